@@ -15,8 +15,33 @@ export GOFLAGS := -trimpath -buildvcs=false
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-13s %s\n", $$1, $$2}'
 
-build: ## bin/repld and bin/replctl
-	go build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/repld ./cmd/replctl
+build: ## bin/repld, bin/replctl and bin/repld-address
+	go build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/repld ./cmd/replctl ./cmd/repld-address
+
+PREFIX ?= /usr/local
+
+.PHONY: install
+install: build ## binaries, manual pages, completion and the systemd units (PREFIX=/usr/local, DESTDIR=)
+	install -D -t $(DESTDIR)$(PREFIX)/bin bin/repld bin/replctl bin/repld-address
+	install -d $(addprefix $(DESTDIR)$(PREFIX)/, lib/systemd/system share/man/man8 share/bash-completion/completions share/zsh/site-functions share/fish/vendor_completions.d)
+	@for unit in repld repld-address; do sed 's,/usr/local/bin,$(PREFIX)/bin,g' deploy/$$unit.service > $(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit.service; done
+	@set -e; cd $(DESTDIR)$(PREFIX)/share; for b in repld replctl; do \
+	  $(CURDIR)/bin/$$b man > man/man8/$$b.8; \
+	  $(CURDIR)/bin/$$b completion bash > bash-completion/completions/$$b; \
+	  $(CURDIR)/bin/$$b completion zsh > zsh/site-functions/_$$b; \
+	  $(CURDIR)/bin/$$b completion fish > fish/vendor_completions.d/$$b.fish; \
+	done
+
+# A tool, and no dependency of the product.
+NFPM := go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.45.2
+# That of the tag; between two releases that of the last one and the commit.
+PACKAGE_VERSION ?= $(or $(patsubst v%,%,$(shell git describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null)),$(shell sed -n 's/^## \([0-9][0-9.]*\).*/\1/p' CHANGELOG.md | head -n 1)+git$(shell git log -1 --format=%cd.%h --date=format:%Y%m%d))
+
+.PHONY: packages
+packages: ## bin/*.deb and bin/*.rpm: static binaries, user, folders, units, manual pages, completion
+	@rm -rf bin/root bin/*.deb bin/*.rpm
+	CGO_ENABLED=0 $(MAKE) install DESTDIR=$(CURDIR)/bin/root PREFIX=/usr LDFLAGS='-s -w -X main.version=$(PACKAGE_VERSION)'
+	@for kind in deb rpm; do ARCH=$$(go env GOARCH) PACKAGE_VERSION=$(PACKAGE_VERSION) $(NFPM) package --config deploy/package/nfpm.yaml --packager $$kind --target bin/ || exit 1; done
 
 demo: build ## three real nodes, a killed and a frozen active, nothing lost: under a minute
 	@mkdir -p bin && go build -o bin/demo ./tools/demo
@@ -38,9 +63,14 @@ demo-timetravel: build ## a bad DEL of 10,000 keys of 1 M in mid-traffic, undone
 test: ## all tests (the comparison with redis-server is skipped where there is none, unless CI=true)
 	go test -p 1 -timeout 10m ./internal/node ./internal/torture # whole clusters on real clocks: not beside the others
 	go test -timeout 10m $$(go list ./... | grep -vE '/internal/(node|torture)$$')
+	go test -C tools/bench ./... # a module of its own: what it measures beside us is no dependency of ours
 
 race: ## all tests with the race detector, the long ones shortened (RACE='./wal ./replicate' for some)
 	go test -race -short -timeout 15m $(RACE)
+
+.PHONY: redis-suite
+redis-suite: build ## the tests that Redis has for itself, against a node (UNITS='unit/type/list')
+	@go run ./test/suite -bin bin $(UNITS)
 
 sim: ## SEEDS (2000) lives of whole clusters in simulated time, from seed FROM (1) on, in two processes
 	@mkdir -p bin && go test -c -o bin/sim.test ./test/sim
@@ -54,8 +84,8 @@ mutants: ## plant the deliberate mistakes of test/mutants and say who caught eac
 
 lint: ## gofmt, go vet, staticcheck, go mod verify
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "not formatted by gofmt:"; echo "$$files"; exit 1; fi
-	go vet ./...
-	go tool staticcheck ./...
+	go vet ./... && go vet -C tools/bench ./...
+	go tool staticcheck ./... && cd tools/bench && $$(cd ../.. && go tool -n staticcheck) ./...
 	go mod verify
 
 fuzz: FUZZBUILD ?= -fuzz=Fuzz # guided by coverage, for which everything is compiled anew
@@ -79,7 +109,7 @@ BENCHRUN = @bin/bench -bin bin -dir .bench -piece $(@:bench-%=%) -json bin/$@.js
 
 .PHONY: bench-tool bench-servers bench-report $(addprefix bench-,$(BENCHPIECES))
 bench-tool: build
-	@go build -o bin/bench ./tools/bench
+	@go build -C tools/bench -o $(CURDIR)/bin/bench .
 
 # The versions are pinned in tools/bench/peers/go.mod, so that their dependencies are not ours.
 bench-servers: ## bin/etcd and bin/nats-server, to be measured beside us
@@ -149,9 +179,18 @@ torture-restore: build ## 30 rounds: all nodes wiped and restored to an LSN, a t
 	@go build -o bin/ ./tools/torture ./tools/s3store
 	@bin/torture -bin bin -scenarios restore $(or $(TORTURE),-budget 10m -min-kills 300)
 
+bench-types: bench-tool ## queues, sets, hashes, streams, locks and large collections beside redis-server with a replica that is waited for
+	$(BENCHRUN) -systems repld1,redis1 -rows queue:64,sadd:64,hset:64,xadd:64,lock:64,zadd:64,hsetlarge:64 -together -rounds 8 -seconds 0.5 -keys 100000 $(BENCH)
+
+.PHONY: bench-jobs
+bench-jobs: bench-tool ## jobs a second of asynq and BullMQ, from enqueue to done, beside redis-server with a replica that is waited for
+	@go build -C tools/bench -o $(CURDIR)/bin/ ./clients
+	@mkdir -p bin/js && cp test/clients/js/* bin/js && cd bin/js && npm ci --ignore-scripts --no-audit --no-fund
+	$(BENCHRUN) -systems repld1,redis1 -jobs 3000 -rounds 6 -keys 1000 $(BENCH)
+
 .PHONY: bench-quick
 bench-quick: build ## the ratios to redis-server at 64 clients, in less than a minute
-	@go build -o bin/bench ./tools/bench
+	@go build -C tools/bench -o $(CURDIR)/bin/bench .
 	@bin/bench -bin bin -systems repld,redis,repld1,redis1 -rows set:64,get:64 -together -rounds 12 -seconds 0.4 -keys 100000 $(BENCH)
 
 faults-report: ## run every test that asserts a row of the fault catalogue; writes docs/faults.md

@@ -79,6 +79,8 @@ client:
   forward: off                    # on: clients of the socket keep their connection while this node is a standby; the active executes their commands
   forward_wait: 10s               # how long such a command waits for an active
   standby_reads: false            # true: a standby answers reads, which may be stale
+  # address_from: /run/repld-address/socket # of repld-address, which holds a network address on the machine of the active; default: there is none
+  # events: KEA                   # keyspace events, by the letters of Redis' notify-keyspace-events; default: none. What a client sets with CONFIG SET holds on all nodes, and for good
 
 # The Sentinel API, by which Redis clients find the active. It answers only while this node hears a majority.
 sentinel:
@@ -128,6 +130,7 @@ limits:
   commit_timeout: 10s             # a write without enough acknowledgements is then answered -UNKNOWN
   stall: 5s                       # a disk that stands still for longer makes the node step down
   processors: 0                   # in use at a time, but for flushes and compactions, which may have all; 0: half of them
+  script: 10s                     # a script that runs for longer is ended, and nothing that it wrote is kept
   queue_bytes: 64MiB              # writes waiting for the log before clients are slowed down
 
 heartbeat:

@@ -13,7 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"go.uber.org/goleak"
 
-	"repld/internal/resp"
+	"repld/internal/redis/resp"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -122,7 +122,7 @@ func (c *Client) redisOptions(addr string, first net.Conn) *redis.Options {
 	dialed := make(chan net.Conn, 1)
 	dialed <- first
 	return &redis.Options{
-		Network: network(addr), Addr: addr, Username: c.o.User, Password: c.o.Password, Protocol: 3, MaxRetries: -1, PoolSize: c.o.PoolSize, DisableIdentity: true,
+		Network: network(addr), Addr: addr, Username: c.o.User, Password: c.o.Password, DB: c.o.Database, Protocol: 3, MaxRetries: -1, PoolSize: c.o.PoolSize, DisableIdentity: true,
 		ContextTimeoutEnabled: true, DialTimeout: c.o.Probe, DialerRetries: 1, ReadTimeout: c.o.Attempt, WriteTimeout: c.o.Attempt,
 		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			select {

@@ -21,6 +21,8 @@ type Options struct {
 	User string
 	// Password is given to nodes that ask for one; "" to none.
 	Password string
+	// Database is the one that commands are about, 0 to 15. Default 0.
+	Database int
 	// TLS is how to talk to nodes over TCP; unix sockets are used as they are. ServerName is the host of the address unless it is set. nil: plain text.
 	TLS *tls.Config
 	// SentinelTLS is the same for Sentinels.
@@ -84,6 +86,9 @@ func (o *Options) Validate() error {
 	}
 	if o.Timeout <= 0 || o.Attempt <= 0 || o.Probe <= 0 || o.MinRetry <= 0 || o.MaxRetry < o.MinRetry || o.PoolSize <= 0 {
 		bad("timeouts and sizes must be positive, and max retry not below min retry")
+	}
+	if o.Database < 0 || o.Database > 15 {
+		bad("database %d is not between 0 and 15", o.Database)
 	}
 	if o.User != "" && o.Password == "" {
 		bad("user %s without a password", o.User)

@@ -35,6 +35,8 @@ type Answer struct {
 	Tenures   []Tenure     `json:"tenures,omitempty"`
 	Forgotten wal.Epoch    `json:"forgotten,omitempty"`
 	Position  wal.Position `json:"position"` // durable end of the log, read after the epoch was persisted
+	// SetAside is how far the log reached before its end was cut, because the history went on without it, and set aside (R9). Zero: it never was.
+	SetAside  wal.Position `json:"set_aside,omitzero"`
 	Committed wal.LSN      `json:"committed"`
 	Applied   wal.LSN      `json:"applied"`
 	Voter     bool         `json:"voter"`
@@ -52,6 +54,8 @@ type Answer struct {
 	Stateless string `json:"stateless,omitempty"`
 	// Seen is how far this node saw the logs of the others, by node.
 	Seen map[string]Sighting `json:"seen,omitempty"`
+	// Members is the record that this node knows, once a node has left or is leaving: a candidate takes over the newest one before it begins its epoch.
+	Members *Members `json:"members,omitempty"`
 }
 
 // Sighting is how far a node's log was seen to be durable, by its own word.
@@ -68,6 +72,7 @@ type Situation struct {
 	Token     Record   // the token as read; zero if there is none
 	Shared    bool     // the token store is one for all nodes, so it alone makes an epoch's holder unique
 	Next      wal.SyncSet
+	Vacant    bool // the active is thought to be gone: if it answers, nobody takes its place
 	Shrink    bool // k may be smaller than Next says, if fewer members can ack soon
 	// Fenced is the epoch won, when the answers are those of the fence: then only answers that granted it count.
 	// 0 for a survey.

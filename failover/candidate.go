@@ -66,8 +66,8 @@ func (m *Machine) surveyDone(ev SurveyDone) {
 
 func (m *Machine) situation(answers []Answer, fenced wal.Epoch, next wal.SyncSet) Situation {
 	o := m.promotion.options
-	return Situation{Candidate: m.o.Node, Nodes: m.o.Nodes, Answers: answers, Token: m.promotion.token, Shared: m.o.Shared,
-		Next: next, Shrink: o.Shrink, Fenced: fenced, AllowDataLoss: o.AllowDataLoss, Bootstrap: o.Bootstrap, Cut: o.Cut}
+	return Situation{Candidate: m.o.Node, Nodes: m.promotion.nodes, Answers: answers, Token: m.promotion.token, Shared: m.o.Shared,
+		Next: next, Vacant: o.Vacant, Shrink: o.Shrink, Fenced: fenced, AllowDataLoss: o.AllowDataLoss, Bootstrap: o.Bootstrap, Cut: o.Cut}
 }
 
 func (m *Machine) tokenWon(ev TokenWon) {

@@ -118,6 +118,11 @@ func (q *inquiry) planEpoch() {
 		}
 	}
 	if q.Fenced == 0 {
+		for _, a := range q.Answers {
+			if q.Vacant && a.Reachable && a.Role == RoleActive && a.Epoch == seen && a.Node != q.Candidate {
+				q.hard = append(q.hard, fmt.Sprintf("%s is active in epoch %d and answers: it was silent, and is not gone", a.Node, a.Epoch))
+			}
+		}
 		q.plan.Epoch = seen + 1
 		switch {
 		case q.Shared:
@@ -243,11 +248,11 @@ func (q *inquiry) counts(node string) bool {
 }
 
 // outseen says who saw a node's log, of the same incarnation, ahead of where it is, "" if nobody did: the directory was put back from an older copy, which looks sound to itself and does not know
-// what it acked and promised since (R11). For a moment it is said, too, of a node that cut a suffix which the new history does not contain, until it has that one's first frame.
+// what it acked and promised since (R11). A node that was as far itself and has set the end of its log aside does know.
 func (q *inquiry) outseen(node string) string {
 	a := q.answers[node]
 	for _, o := range q.Answers {
-		if s, ok := o.Seen[node]; ok && o.Reachable && o.Node != node && s.Incarnation == a.Incarnation && s.Position.Ahead(a.Position) {
+		if s, ok := o.Seen[node]; ok && o.Reachable && o.Node != node && s.Incarnation == a.Incarnation && s.Position.Ahead(a.Position) && s.Position.Ahead(a.SetAside) {
 			return fmt.Sprintf("it ends at %s, and %s saw it at %s: an older copy of its directory was put back; empty it, and it is seeded", a.Position, o.Node, s.Position)
 		}
 	}

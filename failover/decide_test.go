@@ -461,6 +461,18 @@ func TestDecideOlderCopy(t *testing.T) {
 			t.Errorf("%s, without the clause: %q", c.name, p.Reasons)
 		}
 	}
+	// What b has set aside itself explains what was seen, and nothing beyond it.
+	for end, allowed := range map[wal.LSN]bool{1: false, 2: true, 3: true} {
+		s := situation(Sighting{"of b", at(2)}, "c")
+		for i := range s.Answers {
+			if s.Answers[i].Node == "b" {
+				s.Answers[i].SetAside = at(end)
+			}
+		}
+		if p := Decide(s); p.Allowed != allowed {
+			t.Errorf("set aside up to %d: allowed %v, want %v: %q", end, p.Allowed, allowed, p.Reasons)
+		}
+	}
 	// A log in doubt does not count for it either, though all answer.
 	s := oneEpoch{n: 3, k: 1, answers: 7}.situation(2, true)
 	for i, a := range s.Answers {
@@ -515,5 +527,34 @@ func TestDecideEmptiedStore(t *testing.T) {
 	s.Token = Record{}
 	if p := Decide(s); p.Allowed {
 		t.Fatal("the holder alone is promoted, whoever may have been since")
+	}
+}
+
+// R16: a node that was about to take over does not when the active answers after all. A person may have it take over, and one that was active in an older epoch does not count.
+func TestDecideVacant(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		role          Role
+		older, vacant bool
+		allowed       bool
+	}{
+		{"a person asks", RoleActive, false, false, true},
+		{"the active answers", RoleActive, false, true, false},
+		{"it answers, and serves no more", RoleStandby, false, true, true},
+		{"one of an older epoch answers", RoleActive, true, true, true},
+	} {
+		s := oneEpoch{n: 3, k: 1, acked: 0, answers: 7}.situation(1, true)
+		s.Vacant = c.vacant
+		for i := range s.Answers {
+			if s.Answers[i].Node == "a" {
+				s.Answers[i].Role = c.role
+				if c.older {
+					s.Answers[i].Epoch--
+				}
+			}
+		}
+		if p := Decide(s); p.Allowed != c.allowed {
+			t.Errorf("%s: allowed %v, want %v: %q", c.name, p.Allowed, c.allowed, p.Reasons)
+		}
 	}
 }

@@ -38,6 +38,8 @@ type Detector struct {
 	clock Mono // of the last Clock
 	self  Self
 	peers map[string]*peerView
+	names DetectorOptions // as given: Nodes and Witnesses before any left
+	left  []string        // nodes that were removed
 
 	startup   Mono   // when this node may become a candidate although some have not been heard
 	vacant    Mono   // since when there has been no active, 0 while there is one
@@ -94,15 +96,24 @@ const (
 
 // NewDetector returns a detector of a node that just started and has heard nobody.
 func NewDetector(o DetectorOptions) *Detector {
-	d := &Detector{o: o, peers: map[string]*peerView{}, now: 1}
-	for _, n := range slices.Concat(o.Nodes, o.Witnesses) {
-		if n != o.Node {
-			d.peers[n] = &peerView{heard: d.now}
-		}
-	}
+	d := &Detector{o: o, names: o, peers: map[string]*peerView{}, now: 1}
+	d.meet()
 	d.startup = d.now + o.Startup
 	d.leased = true
 	return d
+}
+
+// meet has the detector look after the nodes that are to be looked after, and no others.
+func (d *Detector) meet() {
+	d.o.Nodes, d.o.Witnesses = without(d.names.Nodes, d.left), without(d.names.Witnesses, d.left)
+	for _, n := range d.left {
+		delete(d.peers, n)
+	}
+	for _, n := range slices.Concat(d.o.Nodes, d.o.Witnesses) {
+		if n != d.o.Node && d.peers[n] == nil {
+			d.peers[n] = &peerView{heard: d.now}
+		}
+	}
 }
 
 // Step takes one observation and returns what is to be done, in order.
@@ -150,7 +161,15 @@ func (d *Detector) emit(m Measure) { d.out = append(d.out, m) }
 // advance lets time pass, at most maxStep intervals of it: what a process missed while it stood still it has not observed (P3, P4, C3).
 func (d *Detector) advance(now Mono) {
 	if d.clock != 0 && now > d.clock {
-		d.now += min(now-d.clock, maxStep*d.o.Interval)
+		before, step := d.now, min(now-d.clock, maxStep*d.o.Interval)
+		d.now += step
+		if step < now-d.clock { // whom it heard since it looked at the clock, it heard after it had stood still: that one's lease began then (R14)
+			for _, p := range d.peers {
+				if p.heard == before {
+					p.heard = d.now
+				}
+			}
+		}
 	}
 	d.clock = now
 	d.rises = slices.DeleteFunc(d.rises, func(at Mono) bool { return d.now-at > rememberRises })
@@ -185,6 +204,10 @@ func (d *Detector) selfChanged(s Self) {
 		d.election.fails, d.election.retry = 0, 0
 	}
 	d.self = s
+	if s.Members != nil && !slices.Equal(s.Members.Left, d.left) {
+		d.left = s.Members.Left
+		d.meet()
+	}
 }
 
 // silent reports whether nothing of p was heard for so long that it counts as gone, and why.
@@ -379,171 +402,6 @@ func (d *Detector) delay() Mono {
 		wait += min(d.o.Backoff, Mono(1e9)<<min(n, 10))
 	}
 	return wait
-}
-
-// claimOf is what a node would say in a poll of its own.
-func claimOf(b Beat) Poll {
-	return Poll{Candidate: b.Node, Epoch: b.Epoch, Lagged: b.Lagged, Sick: b.Sick, Priority: b.Priority, Zone: b.Zone, LSN: b.Position.LSN, Blank: b.Blank}
-}
-
-func (d *Detector) claim() Poll {
-	c := claimOf(d.self.Beat)
-	c.Candidate = d.o.Node
-	return c
-}
-
-// better reports whether x should rather be active than y: a hot one before a lagged one, one whose application answers, one that is not far behind, the preferred zone, the
-// higher priority; then the name decides.
-func (d *Detector) better(x, y Poll) bool {
-	no := func(b bool) int {
-		if b {
-			return 1
-		}
-		return 0
-	}
-	far := func(a, b Poll) int { return no(a.LSN+farBehind < b.LSN) }
-	return cmp.Or(
-		cmp.Compare(no(x.Lagged), no(y.Lagged)),
-		cmp.Compare(no(x.Sick != ""), no(y.Sick != "")),
-		cmp.Compare(far(x, y), far(y, x)),
-		cmp.Compare(no(x.Zone != d.o.PreferZone), no(y.Zone != d.o.PreferZone)),
-		cmp.Compare(y.Priority, x.Priority),
-		cmp.Compare(x.Candidate, y.Candidate),
-	) < 0
-}
-
-func (d *Detector) poll() {
-	e := &d.election
-	e.round++
-	e.polling, e.asked, e.votes = true, d.now, map[string]Vote{}
-	d.emit(AskVotes{Round: e.round, Poll: d.claim()})
-	d.count()
-}
-
-func (d *Detector) voted(v Voted) {
-	e := &d.election
-	if !e.polling || v.Round != e.round || d.peers[v.Node] == nil {
-		return
-	}
-	e.votes[v.Node] = v.Vote
-	d.count()
-}
-
-// count ends the poll when its outcome is clear. Nobody waits for the answer of a voter that is suspected itself, as the old active is.
-func (d *Detector) count() {
-	e := &d.election
-	support, open, reason, wait := 1, 0, "", Mono(0)
-	voters := 1
-	for n, p := range d.peers {
-		if slices.Contains(d.self.Away, n) {
-			continue
-		}
-		voters++
-		v, voted := e.votes[n]
-		switch {
-		case !voted && !p.suspected:
-			open++
-		case !voted:
-		case v.Support:
-			support++
-		default:
-			if text := n + ": " + v.Reason; reason == "" || text < reason {
-				reason = text
-			}
-			if v.Wait > 0 && (wait == 0 || v.Wait < wait) {
-				wait = v.Wait
-			}
-		}
-	}
-	switch {
-	case support > voters/2 && d.self.Members.Elects(d.self.Away, func(n string) bool { return n == d.o.Node || e.votes[n].Support }):
-		e.polling, e.trying = false, true
-		d.said = ""
-		d.emit(Promote{Vacant: d.vacant, Reason: fmt.Sprintf("automatic, supported by %d of %d voters: %s", support, voters, d.why)})
-	case support+open <= voters/2, open == 0:
-		d.pollFailed(cmp.Or(reason, noMajority), wait)
-	}
-}
-
-const noMajority = "no majority of the voters answered"
-
-// pollFailed tries again soon: whom another voter still hears it may cease to hear in a moment, at the latest after wait, if that is known.
-func (d *Detector) pollFailed(reason string, wait Mono) {
-	e := &d.election
-	e.polling = false
-	e.fails++
-	after := (d.o.Interval / 4) << min(e.fails-1, 5)
-	if wait > 0 {
-		after = min(after, wait)
-	}
-	e.retry = d.now + after
-	d.wait("not supported: " + reason)
-}
-
-func (d *Detector) tried(err error) {
-	e := &d.election
-	e.trying = false
-	if err == nil {
-		e.fails, e.retry = 0, d.now+2*d.o.Interval
-		return
-	}
-	e.fails++
-	e.retry = d.now + d.o.Interval<<min(e.fails, 6)
-	d.wait("promotion failed: " + err.Error())
-}
-
-// Judge answers the poll of another node: would this voter have it take over? It grants nothing.
-func (d *Detector) Judge(p Poll) Vote {
-	no := func(format string, args ...any) Vote { return Vote{Reason: fmt.Sprintf(format, args...)} }
-	switch {
-	case d.self.Paused.On:
-		return no("paused for maintenance: %s", d.self.Paused.Reason)
-	case !d.o.Automatic:
-		return no("failover.mode is manual here")
-	case d.peers[p.Candidate] == nil || !slices.Contains(d.o.Nodes, p.Candidate):
-		return no("%s is not a data node of this cluster", p.Candidate)
-	case p.Epoch < d.self.Epoch:
-		return no("epoch %d of %s is known here", d.self.Epoch, d.self.Holder)
-	case d.self.Role == RoleActive:
-		return no("it is active in epoch %d", d.self.Epoch)
-	case d.self.Role == RoleCandidate:
-		return no("it is taking over itself")
-	}
-	if why := d.unleased(p.Candidate); why != "" {
-		return no("%s", why)
-	}
-	if node, age := d.hears(p.Candidate); node != "" {
-		v := no("it heard the active %s %d ms ago", node, age.Milliseconds())
-		v.Wait = max(d.o.Lease, d.o.Suspect) - age
-		return v
-	}
-	if !d.isWitness() && p.Lagged && !d.self.Lagged && !d.self.Held && d.self.Voter && !d.self.Blank && d.self.Unfit == "" {
-		return no("it is a hot standby, the candidate a lagged one")
-	}
-	if e := d.election; (e.polling || e.trying) && d.better(d.claim(), p) {
-		return no("it is a candidate itself")
-	}
-	if s := d.supported; s.candidate != p.Candidate && d.now < s.until {
-		return no("it supports %s", s.candidate)
-	}
-	d.supported.candidate, d.supported.until = p.Candidate, d.now+2*d.o.Interval
-	d.election.polling = false
-	return Vote{Support: true}
-}
-
-// hears names the active that this node has heard within the lease, unless its process is proven to be gone or it says itself that it is active no more.
-func (d *Detector) hears(candidate string) (node string, age Mono) {
-	for _, n := range d.o.Nodes {
-		p := d.peers[n]
-		if p == nil || !p.ever || p.dead || n == candidate || p.beat.Epoch < d.self.Epoch {
-			continue
-		}
-		serves := p.beat.Role == RoleActive || p.beat.Role == RoleCandidate
-		if age := d.now - p.heard; serves && age < max(d.o.Lease, d.o.Suspect) {
-			return n, age
-		}
-	}
-	return "", 0
 }
 
 // actActive has an active that lost its lease give up, and hands over to the preferred node.

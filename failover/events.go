@@ -21,6 +21,7 @@ type (
 		ID      uint64
 		Options PromoteOptions
 		Next    wal.SyncSet
+		Nodes   []string // data nodes as they are now; nil: MachineOptions.Nodes
 	}
 	// DemoteRequested asks this node to stop being active.
 	DemoteRequested struct {

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"repld/internal/faultfs"
+	"repld/internal/torture/faultfs"
 	"repld/wal"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"repld/internal/failpoint"
+	"repld/internal/base/failpoint"
 )
 
 // jobs are the actions that take time. Those that touch the log run one at a time: a writer is stopped only after the step
@@ -155,8 +155,10 @@ func (j *jobs) progress(attempt uint64) func(string) {
 }
 
 // survey loads the token and asks the nodes, at once: what it sees is only a reason to try. The token is taken against the revision that was loaded, and what binds
-// are the answers to the fence.
+// are the answers to the fence. It ends before the step's bound does: who is missing then says more than that the time is over.
 func (j *jobs) survey(ctx context.Context, a Survey) SurveyDone {
+	ctx, cancel := context.WithTimeout(ctx, j.r.o.Bounds.Survey*4/5)
+	defer cancel()
 	type loaded struct {
 		token Record
 		err   error
@@ -168,6 +170,9 @@ func (j *jobs) survey(ctx context.Context, a Survey) SurveyDone {
 	}()
 	answers := j.r.o.Host.Survey(ctx)
 	l := <-load
+	if l.err != nil && ctx.Err() != nil {
+		l.err = fmt.Errorf("%w: %w", ErrTimeout, l.err)
+	}
 	if l.err != nil {
 		return SurveyDone{Attempt: a.Attempt, Err: fmt.Errorf("load token: %w", l.err)}
 	}

@@ -144,6 +144,14 @@ func (l *Lease) SetMajority(on bool) {
 	}
 }
 
+// SetVoters changes LeaseOptions.Voters: a node has left.
+func (l *Lease) SetVoters(others []string) {
+	if !slices.Equal(l.o.Voters, others) {
+		l.o.Voters = others
+		l.update()
+	}
+}
+
 // SetAway names the voters that a person gave up and that are not back yet: nobody is elected by them.
 func (l *Lease) SetAway(names []string) {
 	if !slices.Equal(l.away, names) {

@@ -63,6 +63,7 @@ type promotion struct {
 	id      uint64
 	options PromoteOptions
 	next    wal.SyncSet
+	nodes   []string
 	token   Record
 	plan    Plan
 	start   wal.LSN
@@ -171,7 +172,10 @@ func (m *Machine) becomeStandby(reason string) {
 func (m *Machine) becomeCandidate(ev PromoteRequested) {
 	m.become(RoleCandidate, "promotion asked for: "+ev.Options.Reason)
 	m.attempt++
-	m.promotion = promotion{id: ev.ID, options: ev.Options, next: ev.Next}
+	m.promotion = promotion{id: ev.ID, options: ev.Options, next: ev.Next, nodes: ev.Nodes}
+	if ev.Nodes == nil {
+		m.promotion.nodes = m.o.Nodes
+	}
 	m.waitFor(stageSurvey)
 	if seen := ev.Options.Surveyed; seen != nil {
 		m.surveyDone(SurveyDone{Attempt: m.attempt, Answers: seen.Answers, Token: seen.Token})

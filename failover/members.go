@@ -41,6 +41,11 @@ type Members struct {
 	Leased bool          `json:"leased"`           // the active serves by the support of a majority only
 	Lease  time.Duration `json:"lease_ns"`         // for which it counts on a voter's word
 
+	Leaving Leaving  `json:"leaving,omitzero"` // at most one node at a time
+	Joining Joining  `json:"joining,omitzero"` // or one that had left and comes back
+	Moved   bool     `json:"moved,omitempty"`  // a node left at some time: the list of a configuration says no longer who votes
+	Left    []string `json:"left,omitempty"`   // nodes that were removed, sorted: they count nowhere, whatever a configuration says
+
 	Incarnations map[string]Lineage `json:"incarnations,omitempty"` // by name
 	Cluster      ClusterID          `json:"cluster,omitzero"`
 }
@@ -81,7 +86,7 @@ func (m *Members) Begin(epoch wal.Epoch, holder string, voters []string, leased 
 	}
 	next := *m
 	next.Epoch, next.Change, next.Holder, next.Leased, next.Lease = epoch, 1, holder, leased, lease
-	next.Voters = slices.Sorted(slices.Values(voters))
+	next.Voters = slices.Sorted(slices.Values(m.Voting(voters)))
 	next.Former = nil
 	for _, e := range m.electorates() {
 		asked := leased && slices.Equal(e, next.Voters) // all the time, for the lease
@@ -163,6 +168,7 @@ func (m *Members) Merge(o *Members) *Members {
 	next := *m
 	if o.Newer(m) {
 		next.Epoch, next.Change, next.Holder, next.Voters, next.Former, next.Leased, next.Lease = o.Epoch, o.Change, o.Holder, o.Voters, o.Former, o.Leased, o.Lease
+		next.Leaving, next.Joining, next.Moved, next.Left = o.Leaving, o.Joining, o.Moved, o.Left
 	}
 	next.Cluster = m.Cluster.merge(o.Cluster)
 	next.Incarnations = maps.Clone(m.Incarnations)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/durable"
-	"repld/internal/strict"
+	"repld/internal/base/durable"
+	"repld/internal/base/strict"
 )
 
 // MembersFile is the name of the record in a group's directory: the same box (see doc.go) twice, each padded with zeros to membersSlot, replaced as a whole.

@@ -87,6 +87,12 @@ func (l *ReadLease) Away(names []string, now Mono) {
 	l.settle(now)
 }
 
+// Voters is Lease.SetVoters.
+func (l *ReadLease) Voters(others []string, now Mono) {
+	l.lease.SetVoters(others)
+	l.settle(now)
+}
+
 // Ask is Lease.Ask.
 func (l *ReadLease) Ask(former []Electorate, now Mono) {
 	l.lease.Ask(former)

@@ -16,6 +16,7 @@ import (
 type RunnerOptions struct {
 	Node   string             // this node's name
 	Nodes  []string           // all configured data nodes, this one among them
+	Among  func() []string    // those of Nodes that were not removed; default: all
 	Host   Host               // the node
 	Fence  *Fence             // this node's
 	Store  Store              // where the token lives
@@ -34,6 +35,9 @@ func (o *RunnerOptions) EnsureDefaults() {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.Among == nil {
+		o.Among = func() []string { return o.Nodes }
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -57,6 +61,7 @@ type PromoteOptions struct {
 	AllowDataLoss bool   `json:"allow_data_loss"`  // consent to lose what R5 cannot show to be safe
 	Bootstrap     bool   `json:"bootstrap"`        // this is a new cluster
 	K             *int   `json:"k,omitempty"`      // start the epoch with this k instead of the configured one
+	Vacant        bool   `json:"vacant,omitempty"` // refuse it if the active answers after all
 	Shrink        bool   `json:"shrink,omitempty"` // or with a smaller one, if too few members can ack soon
 	Cut           *Cut   `json:"cut,omitempty"`    // end the history there: consent to give up what comes after
 
@@ -181,7 +186,7 @@ func (r *Runner) Subscribe(fn func(RoleChange)) (cancel func()) {
 // called on the caller's goroutine. When ctx ends the caller leaves, but a promotion under way goes on to its end.
 func (r *Runner) Promote(ctx context.Context, o PromoteOptions, progress func(string)) (Result, error) {
 	id := r.lastID.Add(1)
-	rep, err := r.ask(ctx, request{id: id, event: PromoteRequested{ID: id, Options: o, Next: r.next(o)}}, progress)
+	rep, err := r.ask(ctx, request{id: id, event: PromoteRequested{ID: id, Options: o, Next: r.next(o), Nodes: r.o.Among()}}, progress)
 	if err != nil {
 		return Result{}, err
 	}
@@ -211,7 +216,7 @@ func (r *Runner) look(ctx context.Context, o PromoteOptions) (Plan, SurveyDone, 
 	if seen.Err != nil {
 		return Plan{}, seen, seen.Err
 	}
-	return Decide(Situation{Candidate: r.o.Node, Nodes: r.o.Nodes, Answers: seen.Answers, Token: seen.Token,
+	return Decide(Situation{Candidate: r.o.Node, Nodes: r.o.Among(), Answers: seen.Answers, Token: seen.Token,
 		Shared: r.o.Store.Shared(), Next: r.next(o), AllowDataLoss: o.AllowDataLoss, Bootstrap: o.Bootstrap, Cut: o.Cut}), seen, nil
 }
 

@@ -264,7 +264,7 @@ func TestRunnerHigherEpochWhileActive(t *testing.T) {
 func TestRunnerBounds(t *testing.T) {
 	var b Bounds
 	b.EnsureDefaults()
-	for step, bound := range map[string]time.Duration{"survey": b.Survey, "fence": b.Fence, "fast-forward": b.FastForward, "start": b.EpochStart, "replay": b.Replay} {
+	for step, bound := range map[string]time.Duration{"fence": b.Fence, "fast-forward": b.FastForward, "start": b.EpochStart, "replay": b.Replay} {
 		t.Run(step, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := newFakeHost()
@@ -281,6 +281,32 @@ func TestRunnerBounds(t *testing.T) {
 			})
 		})
 	}
+}
+
+// slowStore is a token that too few voters answer for.
+type slowStore struct {
+	*FileStore
+	why error
+}
+
+func (s slowStore) Load(ctx context.Context) (Record, error) {
+	<-ctx.Done()
+	return Record{}, s.why
+}
+
+// A survey that some do not answer ends with what is known of them, not with the end of its time.
+func TestRunnerSurveyNamesTheSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, newFakeHost(), vfs.NewMem())
+		why := errors.New("silent: w")
+		r.o.Store = slowStore{r.store, why}
+		if _, err := r.Promote(t.Context(), PromoteOptions{}, nil); !errors.Is(err, why) || !errors.Is(err, ErrTimeout) {
+			t.Fatal(err)
+		}
+		r.o.Store = r.store
+		r.host.hook["survey"] = func(ctx context.Context, _ func(string)) error { <-ctx.Done(); return nil }
+		r.mustPromote(t) // by those that answered
+	})
 }
 
 // R12: a long step that progresses is not cut off.

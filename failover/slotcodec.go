@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"repld/internal/strict"
+	"repld/internal/base/strict"
 )
 
 // encodeState refuses what decodeState would refuse, and what does not fit a slot.

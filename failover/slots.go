@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/durable"
-	"repld/internal/failpoint"
+	"repld/internal/base/durable"
+	"repld/internal/base/failpoint"
 )
 
 // slotBytes is the distance of the two slots: far more than a sector or page, so that a torn or misdirected write of one

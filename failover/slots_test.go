@@ -11,8 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/durable"
-	"repld/internal/faultfs"
+	"repld/internal/base/durable"
+	"repld/internal/torture/faultfs"
 	"repld/wal"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/durable"
-	"repld/internal/strict"
+	"repld/internal/base/durable"
+	"repld/internal/base/strict"
 )
 
 // link stores rec under its revision's name; false when the name was taken. Content is synced before the name

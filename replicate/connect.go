@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"repld/internal/admit"
+	"repld/internal/base/admit"
 )
 
 // keepConnected dials p whenever there is no session with it.

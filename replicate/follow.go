@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"repld/internal/failpoint"
+	"repld/internal/base/failpoint"
 	"repld/wal"
 )
 

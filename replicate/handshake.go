@@ -127,6 +127,8 @@ func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 	case info.Version < p.MinVersion || info.Version < m.o.MinVersion:
 		return info, refusal(RefuseVersion, "node %s speaks protocol versions %d to %d, node %s %d to %d",
 			p.Node, p.MinVersion, p.Version, m.o.Node, m.o.MinVersion, m.o.Version)
+	case info.Version < m.requires(p.Node):
+		return info, refusal(RefuseVersion, "node %s speaks protocol version %d, and the cluster holds what needs %d by now: start a newer program there", p.Node, info.Version, m.requires(p.Node))
 	case p.Cluster != m.o.Cluster:
 		return info, refusal(RefuseCluster, "node %s is of cluster %q, node %s of cluster %q", p.Node, p.Cluster, m.o.Node, m.o.Cluster)
 	case p.Node == m.o.Node:
@@ -136,6 +138,9 @@ func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 	case p.To != m.o.Node:
 		return info, refusal(RefuseNode, "node %s wanted node %s, this is node %s", p.Node, p.To, m.o.Node)
 	case m.peers[p.Node] == nil:
+		if err := m.o.Admit(p.Node, p.Incarnation); err != nil { // it was one of them
+			return info, err
+		}
 		return info, refusal(RefuseNode, "node %s is not in the peer list of node %s", p.Node, m.o.Node)
 	case p.Incarnation == own:
 		return info, refusal(RefuseIncarnation, "nodes %s and %s have the same incarnation %s: a data directory was copied", p.Node, m.o.Node, own)
@@ -148,6 +153,10 @@ func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 		old.close(errors.New("dead, and the node came back with another incarnation"))
 	}
 	if err := m.o.Admit(p.Node, p.Incarnation); err != nil {
+		var own *HandshakeError
+		if errors.As(err, &own) {
+			return info, own
+		}
 		return info, refusal(RefuseIncarnation, "%v", err)
 	}
 	return info, nil

@@ -22,6 +22,7 @@ type Mesh struct {
 
 	mu       sync.Mutex
 	handlers map[string]func(*Stream)
+	required map[string]int // versions of the protocol, by peer; nil: none are
 	links    map[string]func(PeerInfo, net.Conn)
 	stop     context.CancelFunc // of Run
 	finished chan struct{}      // closed when Run has returned
@@ -39,6 +40,7 @@ type peerState struct {
 	session     *session
 	since       time.Time // of the session, or of its loss
 	incarnation string    // last seen
+	version     int       // of the protocol, last spoken; 0: never
 	lastError   string
 	refusal     Refusal // the last one
 	twins       twins
@@ -74,6 +76,7 @@ func NewMesh(o MeshOptions) (*Mesh, error) {
 	for _, p := range o.Peers {
 		m.peers[p.Name] = &peerState{Peer: p}
 	}
+	m.HandleLink(linkReach, func(PeerInfo, net.Conn) {})
 	return m, nil
 }
 
@@ -130,6 +133,33 @@ func (m *Mesh) Speaks(peer string, version int) bool {
 	}
 	s := p.current()
 	return s != nil && s.peer.Version >= version
+}
+
+// Spoke is the version of the protocol that was last spoken with a peer, 0 if there was no session yet.
+func (m *Mesh) Spoke(peer string) int {
+	p := m.peers[peer]
+	if p == nil {
+		return 0
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.version
+}
+
+// Require refuses a peer from now on that speaks no such version of the protocol: it could not read what it would be sent. A session that it has stays.
+func (m *Mesh) Require(peer string, version int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.required == nil {
+		m.required = map[string]int{}
+	}
+	m.required[peer] = version
+}
+
+func (m *Mesh) requires(peer string) int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.required[peer]
 }
 
 // Peers returns the status of all peers, in the order of the options.
@@ -258,7 +288,7 @@ func (p *peerState) current() *session {
 func (p *peerState) set(s *session) (old *session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	old, p.session, p.since, p.incarnation, p.lastError = p.session, s, s.since, s.peer.Incarnation, ""
+	old, p.session, p.since, p.incarnation, p.version, p.lastError = p.session, s, s.since, s.peer.Incarnation, s.peer.Version, ""
 	return old
 }
 

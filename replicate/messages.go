@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"repld/internal/strict"
+	"repld/internal/base/strict"
 	"repld/wal"
 )
 

@@ -42,7 +42,8 @@ const (
 	RefuseIncarnation = "incarnation"
 	RefuseMalformed   = "malformed"
 	RefuseCertificate = "certificate"
-	RefuseTwin        = "twin" // another process with that incarnation is connected
+	RefuseRemoved     = "removed" // the node with that incarnation was removed from the cluster
+	RefuseTwin        = "twin"    // another process with that incarnation is connected
 )
 
 // HandshakeError says why a session was refused, by us or by the peer. Both sides get the same words.

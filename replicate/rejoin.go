@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"repld/internal/procs"
+	"repld/internal/base/procs"
 	"repld/snapshot"
 	"repld/wal"
 )

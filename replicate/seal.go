@@ -49,6 +49,9 @@ func newSealedConn(c net.Conn) *sealedConn {
 	return s
 }
 
+// NetConn is the connection below.
+func (c *sealedConn) NetConn() net.Conn { return c.Conn }
+
 // seal wraps a connection whose handshake is done, unless it has a better protection.
 func (m *Mesh) seal(c net.Conn) net.Conn {
 	if m.o.Authenticate != nil {

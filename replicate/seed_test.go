@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"repld/internal/durable"
+	"repld/internal/base/durable"
 	"repld/snapshot"
 	"repld/wal"
 )
@@ -109,9 +109,7 @@ func TestSeedResumes(t *testing.T) {
 		t.Fatalf("first %+v, second %+v", first, second)
 	}
 	b.waitDurable(a.log.Durable().LSN)
-	if len(b.snapshotInstalls()) != 1 {
-		t.Fatalf("installed %+v", b.snapshotInstalls())
-	}
+	eventually(t, "one installation", func() bool { return len(b.snapshotInstalls()) == 1 }) // told of a moment after the log is there
 	sameLog(t, a.log, b.log)
 }
 

@@ -17,6 +17,7 @@ type session struct {
 	mesh  *Mesh
 	peer  PeerInfo
 	mux   *yamux.Session
+	conn  net.Conn // below mux, for what the kernel knows of it
 	since time.Time
 	done  chan struct{} // closed when the session is over and not the peer's session any more
 
@@ -39,7 +40,7 @@ func (m *Mesh) newSession(c net.Conn, peer PeerInfo, dialed bool) (*session, err
 	cfg.LogOutput, cfg.Logger = nil, muxLogger{m.log.With("peer", peer.Node)}
 	live := newLiveConn(c, m.o.IdleTimeout, m.o.WriteTimeout)
 	s := &session{
-		mesh: m, peer: peer, since: time.Now(), done: make(chan struct{}),
+		mesh: m, peer: peer, conn: c, since: time.Now(), done: make(chan struct{}),
 		streams: make(chan struct{}, m.o.MaxStreams), pings: make(chan struct{}, 16),
 	}
 	var err error

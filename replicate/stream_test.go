@@ -351,7 +351,9 @@ func TestFastForwardFromAnEmptiedNode(t *testing.T) {
 	wanted.LSN += 20 // what a said before
 	must(t, a.fence.Observe(2, "b", wal.SyncSet{}))
 	must(t, b.fence.Observe(2, "b", wal.SyncSet{}))
-	err := b.follow(context.Background(), "a", FastForward, wanted)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // it would wait for ever for what a said before
+	defer cancel()
+	err := b.follow(ctx, "a", FastForward, wanted)
 	var refused *RefusedError
 	if !errors.As(err, &refused) || refused.Code != CodeUnrelated {
 		t.Errorf("from an emptied source: %v", err)

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"repld/internal/sockio"
+	"repld/internal/base/sockio"
 )
 
 // minRetransmit is how soon a lost segment is sent again at the earliest; Linux's own least is 200 ms.

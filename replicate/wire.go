@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 	"repld/wal"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"repld/internal/durable"
+	"repld/internal/base/durable"
 	"repld/wal"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/durable"
+	"repld/internal/base/durable"
 )
 
 // kept makes a directory as Complete leaves it: files, and the manifest beside them.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"repld/internal/durable"
+	"repld/internal/base/durable"
 )
 
 // Held is a checkpoint of a Ring that is not removed before Release.

@@ -13,7 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/durable"
+	"repld/internal/base/durable"
 	"repld/wal"
 )
 

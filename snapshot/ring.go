@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/durable"
+	"repld/internal/base/durable"
 	"repld/wal"
 )
 

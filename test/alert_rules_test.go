@@ -8,11 +8,15 @@ import (
 	"testing"
 )
 
-// TestAlertRules: the alerts of deploy/alert-rules.yml, and the manual's page on monitoring, speak of metrics that nodes have.
+// TestAlertRules: the alerts of deploy/alert-rules.yml, the dashboard, and the manual's page on monitoring, speak of metrics that nodes have.
 func TestAlertRules(t *testing.T) {
-	files, err := filepath.Glob("../internal/node/*.go")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%v, %v", files, err)
+	var files []string
+	for _, room := range []string{"../internal/node/*.go", "../internal/group/*.go", "../internal/group/*/*.go"} {
+		found, err := filepath.Glob(room)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("%s: %v, %v", room, found, err)
+		}
+		files = append(files, found...)
 	}
 	var code strings.Builder
 	for _, f := range files {
@@ -22,7 +26,7 @@ func TestAlertRules(t *testing.T) {
 		}
 		code.Write(b)
 	}
-	for _, file := range []string{"../deploy/alert-rules.yml", "../docs/operating/monitoring.md"} {
+	for _, file := range []string{"../deploy/alert-rules.yml", "../deploy/grafana.json", "../docs/operating/monitoring.md"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

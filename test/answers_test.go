@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"repld/failover/raftstore"
-	"repld/internal/certs"
+	"repld/internal/operate/certs"
 	"repld/replicate"
 	"repld/test/cluster"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 	"repld/test/cluster"
 )
 

@@ -4,8 +4,9 @@ import (
 	"net"
 	"os/exec"
 	"testing"
+	"time"
 
-	"repld/internal/server/difftest"
+	"repld/internal/redis/server/difftest"
 	"repld/test/cluster"
 )
 
@@ -17,7 +18,7 @@ func TestDifferential(t *testing.T) {
 	c := cluster.InProcess(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
 	a := c.Node("a")
 	a.MustPromote()
-	difftest.Run(t, func() (net.Conn, error) { return net.Dial("unix", a.Socket) }, difftest.Redis(t), difftest.Options{})
+	difftest.Run(t, func() (net.Conn, error) { return net.Dial("unix", a.Socket) }, difftest.Redis(t), difftest.Options{Seed: 2, Commands: 10_000, Time: time.Minute})
 	c.Node("b").WaitCaughtUp(a, waitLong)
 	a.Verify()
 }

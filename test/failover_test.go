@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 	"repld/test/cluster"
 	"repld/wal"
 )

@@ -4,61 +4,65 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 )
 
-// allowed holds the arrows of the house (DESIGN section 3): what each package may import of this module.
-var allowed = map[string][]string{
-	"wal":                      {"internal/bulk", "internal/strict", "internal/durable", "internal/failpoint", "internal/turn"},
-	"snapshot":                 {"internal/durable", "wal"},
-	"replicate":                {"internal/bulk", "internal/procs", "internal/strict", "internal/failpoint", "internal/admit", "internal/sockio", "snapshot", "wal"},
-	"failover":                 {"internal/strict", "internal/durable", "internal/failpoint", "wal"},
-	"failover/raftstore":       {"internal/strict", "internal/durable", "failover", "wal"},
-	"failover/etcdstore":       {"internal/strict", "failover"},
-	"internal/aio":             {},
-	"internal/aiofs":           {"internal/aio"},
-	"internal/bulk":            {"internal/procs"},
-	"internal/durable":         {},
-	"internal/failpoint":       {},
-	"internal/admit":           {},
-	"internal/procs":           {},
-	"internal/sockio":          {"internal/aio"},
-	"internal/secret":          {},
-	"internal/strict":          {},
-	"internal/turn":            {},
-	"internal/kv":              {"internal/bulk", "internal/failpoint", "internal/procs", "internal/turn", "wal"},
-	"internal/resp":            {"internal/bulk"},
-	"internal/server":          {"internal/bulk", "internal/failpoint", "internal/admit", "internal/kv", "internal/resp", "internal/sockio", "wal"},
-	"internal/server/difftest": {},
-	"internal/sentinel":        {"internal/admit", "internal/resp", "internal/server"},
-	"internal/admin":           {"internal/strict", "internal/events", "wal"},
-	"internal/config":          {"internal/secret"},
-	"internal/certs":           {"internal/admit", "internal/secret"},
-	"internal/web":             {"internal/admin", "internal/events"},
-	"internal/events":          {"internal/durable"},
-	"internal/hooks":           {"internal/escape"},
-	"internal/logpipe":         {},
-	"cmd/repld":                {"failover", "failover/etcdstore", "internal/admin", "internal/admit", "internal/archive", "internal/certs", "internal/config", "internal/escape", "internal/events", "internal/failpoint", "internal/logpipe", "internal/node", "internal/procs", "internal/resp", "internal/server", "wal"},
-	"internal/escape":          {},
-	"internal/heartbeat":       {"failover", "wal"},
-	"internal/node":            {"internal/bulk", "failover", "failover/raftstore", "internal/admin", "internal/admit", "internal/aiofs", "internal/archive", "internal/certs", "internal/durable", "internal/events", "internal/failpoint", "internal/heartbeat", "internal/hooks", "internal/kv", "internal/resp", "internal/secret", "internal/sentinel", "internal/server", "internal/web", "replicate", "snapshot", "wal"},
+// rooms are the folders of the house, and which others the packages in each may import. A package is in the room with the longest name that its path begins with. Within a room Go's own
+// rule is enough: no circles.
+var rooms = map[string][]string{
+	"internal/base":       {},
+	"client":              {},
+	"wal":                 {"internal/base"},
+	"snapshot":            {"internal/base", "wal"},
+	"failover":            {"internal/base", "wal"},
+	"replicate":           {"internal/base", "wal", "snapshot"},
+	"internal/kv":         {"internal/base", "wal"},
+	"internal/collection": {"internal/base", "internal/kv"},
+	"internal/redis":      {"internal/base", "wal", "internal/kv", "internal/collection"},
+	"internal/operate":    {"internal/base", "wal"},
+	"internal/archive":    {"internal/base", "wal", "failover", "internal/kv"},
+	"internal/group":      {"internal/base", "wal", "snapshot", "failover", "replicate", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive"},
+	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group"},
+	"internal/torture":    {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
+	"cmd": {"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/node",
+		"internal/torture"},
 }
 
-// TestImportDirection holds the import arrows: the packages below internal/node do not know each other except as listed, and only the
-// commands and the tools may import internal/node or the configuration.
+// outside are the rooms that no part of the product may import.
+var outside = []string{"test", "tools"}
+
+func roomOf(pkg string) string {
+	room := ""
+	for _, name := range append(slices.Collect(maps.Keys(rooms)), outside...) {
+		if (pkg == name || strings.HasPrefix(pkg, name+"/")) && len(name) > len(room) {
+			room = name
+		}
+	}
+	return room
+}
+
+// TestImportDirection holds the arrows of the house. A package that is in no room fails, so that nothing grows outside of them.
 func TestImportDirection(t *testing.T) {
 	eachFile(t, func(path, pkg string, imports []string) {
-		ok, listed := allowed[pkg]
-		if !listed || strings.HasSuffix(path, "_test.go") {
+		room := roomOf(pkg)
+		if room == "" {
+			t.Errorf("%s: package %s is in no room: give it a place, or the house a room", path, pkg)
+		}
+		if slices.Contains(outside, room) || strings.HasSuffix(path, "_test.go") {
 			return
 		}
 		for _, imp := range imports {
 			inner, ours := strings.CutPrefix(imp, "repld/")
-			if ours && inner != pkg && !contains(ok, inner) {
+			if to := roomOf(inner); ours && to != room && !slices.Contains(rooms[room], to) {
 				t.Errorf("%s: package %s must not import %s", path, pkg, inner)
+			}
+			if inner == "internal/operate/config" && room != "cmd" {
+				t.Errorf("%s: settings are read by the commands, which hand on options", path)
 			}
 		}
 	})
@@ -68,7 +72,7 @@ func TestImportDirection(t *testing.T) {
 func TestPureCore(t *testing.T) {
 	pure := map[string]bool{
 		"failover/machine.go": true, "failover/rule.go": true, "failover/decide.go": true,
-		"failover/detect.go": true, "failover/detect_events.go": true, "failover/lease.go": true, "failover/takeover.go": true,
+		"failover/detect.go": true, "failover/votes.go": true, "failover/detect_events.go": true, "failover/lease.go": true, "failover/takeover.go": true,
 		"replicate/progress.go": true, "replicate/commit.go": true, "wal/decide.go": true,
 	}
 	forbidden := []string{"os", "net", "time", "sync", "context", "github.com/cockroachdb/pebble/v2/vfs"}
@@ -79,7 +83,7 @@ func TestPureCore(t *testing.T) {
 		}
 		seen++
 		for _, imp := range imports {
-			if contains(forbidden, imp) {
+			if slices.Contains(forbidden, imp) {
 				t.Errorf("%s is part of the pure core and must not import %s", path, imp)
 			}
 		}
@@ -152,13 +156,4 @@ func walk(t *testing.T, fn func(path string)) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func contains(list []string, s string) bool {
-	for _, x := range list {
-		if x == s {
-			return true
-		}
-	}
-	return false
 }

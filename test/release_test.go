@@ -66,8 +66,25 @@ func TestUpgradeFromRelease(t *testing.T) {
 	}
 	killed(now) // perhaps the last old one
 	killed(now)
-	replace(c.Others(active.Name)[0], old) // a step back
+	back := c.Others(active.Name)[0]
+	replace(back, old) // a step back
+	push := func() error { return active.Redis().LPush(t.Context(), "queue", "job").Err() }
+	if err := push(); err == nil || !strings.Contains(err.Error(), "node "+back.Name+" ") {
+		t.Fatalf("a list is written while node %s cannot read it, or the refusal does not name it: %v", back.Name, err)
+	}
 	killed(now)
+	if active == back {
+		killed(now)
+	} else {
+		replace(back, now)
+	}
+	if err := push(); err != nil {
+		t.Fatalf("all nodes know lists by now: %v", err)
+	}
+	killed(now)
+	if n, err := active.Redis().LLen(t.Context(), "queue").Result(); n != 1 || err != nil {
+		t.Fatalf("the list has %d elements after a failover, %v", n, err)
+	}
 	writers.Stop()
 	writers.Check(active)
 	for _, n := range c.Others(active.Name) {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 	"repld/test/cluster"
 )
 

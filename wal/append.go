@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/failpoint"
+	"repld/internal/base/failpoint"
 )
 
 // groupBytes bounds what AppendFrames writes with one system call.

@@ -7,7 +7,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 )
 
 // Codec says how a frame's payload is compressed.

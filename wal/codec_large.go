@@ -6,7 +6,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 )
 
 // Package s2 takes a payload in one piece, and Go cannot stop it before the end: of 400 MB no other goroutine would run for a second. Its format needs no such thing: behind the length stand operations, one

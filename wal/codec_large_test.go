@@ -7,7 +7,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 )
 
 // mixed is text that shrinks, noise that does not, and long repetitions, in turn.

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"repld/internal/durable"
+	"repld/internal/base/durable"
 )
 
 // directory is the log's directory, held open so that it can be synced.

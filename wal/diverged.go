@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"repld/internal/durable"
-	"repld/internal/strict"
+	"repld/internal/base/durable"
+	"repld/internal/base/strict"
 )
 
 // A saved suffix is a directory with the frames, one behind the other, and their description. It is made under another name

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"repld/internal/durable"
+	"repld/internal/base/durable"
 )
 
 // stagedFrames is the file in which frames wait until all of them are known to be right.

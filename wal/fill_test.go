@@ -12,7 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-	"repld/internal/durable"
+	"repld/internal/base/durable"
 )
 
 // whole is a closed log of several segments; some of its writes hold several frames, one segment was recycled.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 )
 
 // Frame is one or more records, compressed and checksummed as one: the same bytes on disk, on the wire and in the

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 )
 
 // HeaderSize is the length of a frame header and of the zero terminator behind the last frame.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
-	"repld/internal/durable"
+	"repld/internal/base/durable"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

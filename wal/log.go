@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/failpoint"
-	"repld/internal/turn"
+	"repld/internal/base/failpoint"
+	"repld/internal/base/turn"
 )
 
 // Log is one group's log in one directory. All methods are safe for concurrent use.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"repld/internal/durable"
-	"repld/internal/strict"
+	"repld/internal/base/durable"
+	"repld/internal/base/strict"
 )
 
 // Notes are small files beside the segments: one line with a magic and a checksum, then JSON. They are written under

@@ -45,6 +45,29 @@ func TestReadersFollowWriter(t *testing.T) {
 	t.Run("from disk", func(t *testing.T) { testReadersFollowWriter(t, blockFS{vfs.NewMem()}, 1) })
 }
 
+// TestReadersAheadOfTheDisk: what is published and not in a file yet is read from memory, however little of that there is.
+func TestReadersAheadOfTheDisk(t *testing.T) {
+	o := testOptions(blockFS{vfs.NewMem()})
+	o.MemoryBytes = 1
+	l, _ := testOpen(t, o)
+	r, err := l.NewReader(0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	frames := chain(t, Position{}, 4, 1, 100, FrameOptions{})
+	l.app.Lock()
+	defer l.app.Unlock()
+	if err := l.put(frames); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range frames {
+		if f, err := r.TryNext(); err != nil || f == nil || f.First != want.First {
+			t.Fatalf("record %d before its sync: %v, %v", want.First, f, err)
+		}
+	}
+}
+
 func testReadersFollowWriter(t *testing.T, fs vfs.FS, memory int64) {
 	o := testOptions(fs)
 	o.MemoryBytes = memory

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/failpoint"
+	"repld/internal/base/failpoint"
 )
 
 // last reads the last segment in use and decides about its end (R8). behind are files without a good header.

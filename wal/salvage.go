@@ -9,7 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"repld/internal/durable"
+	"repld/internal/base/durable"
 )
 
 // Salvage makes a log that Open refused with e open again, up to e.Good: the way to repair it from a peer, which then sends the

@@ -3,7 +3,7 @@ package wal
 import (
 	"fmt"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 )
 
 // TruncateHead removes the oldest segments whose records are all at or below keepAfter and durable; never the one that is

@@ -63,6 +63,8 @@ const (
 	// KindMark asks every node for a digest of its state at the end of the frame that holds it: the payload is
 	// an opaque identifier.
 	KindMark Kind = 3
+	// KindEffects2 changes state as KindEffects does, with rows that programs before 0.2 do not know.
+	KindEffects2 Kind = 4
 )
 
 // String returns the kind's name as logs and dumps write it.
@@ -74,9 +76,14 @@ func (k Kind) String() string {
 		return "epoch-start"
 	case KindMark:
 		return "mark"
+	case KindEffects2:
+		return "effects-2"
 	}
 	return "kind-" + strconv.Itoa(int(k))
 }
+
+// Effects reports whether records of the kind change state.
+func (k Kind) Effects() bool { return k == KindEffects || k == KindEffects2 }
 
 // Record is one numbered record of a frame. Payload aliases the frame's memory.
 type Record struct {

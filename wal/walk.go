@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 )
 
 // readAhead is how much of a segment is read at once.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 )
 
 // Writer is group commit on the active: callers append records under a short lock, one goroutine makes frames of them.

@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"time"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 )
 
 // run is the writer goroutine.

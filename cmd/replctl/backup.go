@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/admin"
 	"repld/internal/archive"
-	"repld/internal/config"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
 )
 
 const archiveHelp = `The archive is that of --config, or of --from with --of (and --key-file). Credentials of S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`

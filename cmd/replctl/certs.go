@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/certs"
+	"repld/internal/operate/certs"
 )
 
 // soon is how long before its end list says so.
@@ -70,11 +70,12 @@ func (a *app) certsIssueCmd(dir *string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "issue NODE...", Short: "Make key and certificate of nodes: NODE.key and NODE.crt",
 		Long:    "Make a key and a certificate for each NODE, signed by the authority in --dir. Files that are there are not replaced: see renew.",
-		Example: "  replctl certs issue a b c --dir ca\n  replctl certs issue d --dir ca --valid 2160h",
+		Example: "  replctl certs issue a b c --dir ca\n  replctl certs issue d --dir ca --valid 2160h --host db4.example.com --host 192.0.2.14",
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    func(_ *cobra.Command, args []string) error { return a.eachNode(r, *dir, args, certs.Issue) },
 	}
 	certsFlags(cmd, &r, certs.NodeValid, true)
+	cmd.Flags().StringSliceVar(&r.Hosts, "host", nil, "name or `address` under which clients reach the node, for those that check it; may be given again")
 	return cmd
 }
 

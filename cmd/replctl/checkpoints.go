@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 func (a *app) checkpointsCmd() *cobra.Command {

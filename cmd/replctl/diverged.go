@@ -8,14 +8,16 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
-	"repld/internal/admin"
+	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 
@@ -160,21 +162,31 @@ func (a *app) ndjson(path string) error {
 // respPipe writes each effect as a Redis command with absolute expiry. A removal of all keys is left out, as in a salvage: it may be the very mistake that the
 // log was cut for, and the commands are meant for the active.
 func (a *app) respPipe(path string) error {
-	out, clears := bufio.NewWriter(a.bytes), uint64(0)
+	out, clears, db := bufio.NewWriter(a.bytes), uint64(0), 0
 	err := eachDiverged(path, func(f *wal.Frame) error {
 		return f.Each(func(r wal.Record) error {
-			if r.Kind != wal.KindEffects {
+			if !r.Kind.Effects() {
 				return nil
 			}
-			return kv.WalkEffects(r.Payload, func(e kv.Effect) error {
-				if e.Op == kv.OpClear {
+			return kv.WalkEffects(r, func(e kv.Effect) error {
+				switch e.Op {
+				case kv.OpClear:
 					clears++
 					return nil
+				case kv.OpSwap:
+					return respCommand(out, "SWAPDB", strconv.Itoa(e.Database), strconv.Itoa(e.Other))
 				}
-				if e.Row != kv.RowKey {
-					return nil
+				commands := collection.Commands(e)
+				if len(commands) > 0 && e.Database != db {
+					db = e.Database
+					commands = slices.Insert(commands, 0, []string{"SELECT", strconv.Itoa(db)})
 				}
-				return respCommand(out, commandOf(e)...)
+				for _, cmd := range commands {
+					if err := respCommand(out, cmd...); err != nil {
+						return err
+					}
+				}
+				return nil
 			})
 		})
 	})
@@ -182,17 +194,6 @@ func (a *app) respPipe(path string) error {
 		fmt.Fprintf(a.err, "%s of all keys left out: never done again\n", plural(clears, "removal"))
 	}
 	return errors.Join(err, out.Flush())
-}
-
-func commandOf(e kv.Effect) []string {
-	if e.Op == kv.OpDelete {
-		return []string{"DEL", string(e.Key)}
-	}
-	cmd := []string{"SET", string(e.Key), string(e.Value)}
-	if e.ExpireAt != 0 {
-		cmd = append(cmd, "PXAT", strconv.FormatInt(e.ExpireAt, 10))
-	}
-	return cmd
 }
 
 func respCommand(w io.Writer, args ...string) error {

@@ -4,32 +4,67 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
-	"repld/internal/escape"
+	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/operate/escape"
 )
 
 // effect is what a record does to one user key. Rows of the expiry index and the key count follow from it and are left out.
 type effect struct {
-	Op        string `json:"op"` // set, del, clear
+	Op        string `json:"op"` // set, del, clear, swap
+	Database  int    `json:"database,omitempty"`
+	Other     int    `json:"other,omitempty"` // that it is swapped with
+	All       bool   `json:"all,omitempty"`   // databases are cleared
 	Key       string `json:"key,omitempty"`
 	KeyB64    []byte `json:"key_base64,omitempty"`
 	Type      string `json:"type,omitempty"`
+	Element   string `json:"element,omitempty"` // field or member of a collection
 	Value     string `json:"value,omitempty"`
 	ValueB64  []byte `json:"value_base64,omitempty"`
+	Bytes     int    `json:"bytes,omitempty"`      // of a long string, which the records before have brought
 	ExpiresMs int64  `json:"expires_ms,omitempty"` // unix milliseconds
 }
 
 func effectOf(e kv.Effect) effect {
-	out := effect{Op: e.Op.String(), ExpiresMs: e.ExpireAt}
+	out := effect{Op: e.Op.String(), Database: max(e.Database, 0), Other: e.Other, All: e.Database == kv.NoDatabase, ExpiresMs: e.ExpireAt}
 	out.Key, out.KeyB64 = textOr64(e.Key)
-	if e.Op == kv.OpSet {
+	switch {
+	case e.Row == kv.RowCollection:
+		element, _ := collection.ElementOf(e.Name, e.Value)
+		out.Type, out.Element = element.Type.String(), string(element.Name)
+		out.Value, out.ValueB64 = textOr64(element.Value)
+	case e.Op == kv.OpSet && e.Type == kv.TypeLong:
+		out.Type = e.Type.String()
+		out.Bytes, _ = kv.LongLen(e.Value)
+	case e.Op == kv.OpSet && e.Type != kv.TypeString:
+		out.Type = e.Type.String()
+		var words []string
+		for _, element := range collection.Elements(e.Type, e.Value) {
+			for _, word := range [][]byte{element.Name, element.Value} {
+				if word != nil {
+					words = append(words, strconv.Quote(string(word)))
+				}
+			}
+		}
+		out.Value = strings.Join(words, " ")
+	case e.Op == kv.OpSet:
 		out.Type = e.Type.String()
 		out.Value, out.ValueB64 = textOr64(e.Value)
 	}
 	return out
+}
+
+// shown reports whether an effect says something to people; others follow from it.
+func shown(e kv.Effect) bool {
+	if e.Row == kv.RowCollection && e.Key != nil {
+		_, ok := collection.ElementOf(e.Name, e.Value)
+		return ok
+	}
+	return e.Row == kv.RowKey
 }
 
 // textOr64 copies b as text if it is valid UTF-8, else as bytes.
@@ -54,12 +89,33 @@ func (e effect) value() string {
 	return e.Value
 }
 
+// inDatabase is what stands before a key of another database than 0.
+func inDatabase(db int) string {
+	if db == 0 {
+		return ""
+	}
+	return fmt.Sprintf("database %d: ", db)
+}
+
 // text is the effect in one line, its value cut to width bytes.
 func (e effect) text(width int) string {
-	switch e.Op {
-	case kv.OpClear.String():
+	switch {
+	case e.Op == kv.OpSwap.String():
+		return fmt.Sprintf("swap: databases %d and %d", e.Database, e.Other)
+	case e.All:
 		return "clear: all keys"
+	case e.Op == kv.OpClear.String():
+		return fmt.Sprintf("clear: all keys of database %d", e.Database)
+	}
+	return inDatabase(e.Database) + e.keyText(width)
+}
+
+func (e effect) keyText(width int) string {
+	switch e.Op {
 	case kv.OpDelete.String():
+		if e.Type != "" {
+			return fmt.Sprintf("del %s of %s %s", strconv.Quote(e.Element), e.Type, strconv.Quote(e.key()))
+		}
 		return "del " + strconv.Quote(e.key())
 	}
 	v, more := e.value(), ""
@@ -67,6 +123,14 @@ func (e effect) text(width int) string {
 		v, more = v[:width], fmt.Sprintf("… (%d bytes)", len(v))
 	}
 	line := fmt.Sprintf("set %s %s%s", strconv.Quote(e.key()), strconv.Quote(v), more)
+	switch {
+	case e.Bytes > 0:
+		line = fmt.Sprintf("set %s to %d bytes that were written before", strconv.Quote(e.key()), e.Bytes)
+	case e.Element != "":
+		line = fmt.Sprintf("set %s of %s %s %s%s", strconv.Quote(e.Element), e.Type, strconv.Quote(e.key()), strconv.Quote(v), more)
+	case e.Type != kv.TypeString.String():
+		line = fmt.Sprintf("set %s %s: %s%s", e.Type, strconv.Quote(e.key()), v, more)
+	}
 	if e.ExpiresMs != 0 {
 		line += " expires " + time.UnixMilli(e.ExpiresMs).UTC().Format(time.RFC3339)
 	}

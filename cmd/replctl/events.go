@@ -13,9 +13,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
-	"repld/internal/admin"
-	"repld/internal/escape"
-	"repld/internal/events"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/escape"
+	"repld/internal/operate/events"
 )
 
 func (a *app) eventsCmd() *cobra.Command {

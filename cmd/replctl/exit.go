@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 // Exit codes. They are documented in the help and never change their meaning.

@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"go.uber.org/goleak"
 
-	"repld/internal/admin"
-	"repld/internal/events"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
 	"repld/wal"
 )
 

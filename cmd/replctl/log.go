@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
-	"repld/internal/escape"
 	"repld/internal/kv"
+	"repld/internal/operate/escape"
 	"repld/wal"
 )
 
@@ -196,12 +196,12 @@ type logRecord struct {
 // describe decodes a record; with key only its effects on keys like it.
 func describe(h wal.Header, r wal.Record, key string) (logRecord, error) {
 	rec := logRecord{Epoch: h.Epoch, LSN: r.LSN, Time: h.Time, Kind: r.Kind.String()}
-	if r.Kind != wal.KindEffects {
+	if !r.Kind.Effects() {
 		rec.Note = string(r.Payload)
 		return rec, nil
 	}
-	err := kv.WalkEffects(r.Payload, func(e kv.Effect) error {
-		if e.Row == kv.RowKey && (key == "" || e.Op == kv.OpClear || glob(key, string(e.Key))) {
+	err := kv.WalkEffects(r, func(e kv.Effect) error {
+		if shown(e) && (key == "" || e.Op == kv.OpClear || glob(key, string(e.Key))) {
 			rec.Effects = append(rec.Effects, effectOf(e))
 		}
 		return nil

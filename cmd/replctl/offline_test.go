@@ -72,7 +72,7 @@ func (g *group) write(epoch wal.Epoch, edits ...func(*kv.Txn) error) {
 		after := g.log.End().LSN
 		t := g.seq.Begin(g.clock)
 		g.must(edit(t))
-		lsn, err := w.Append(wal.KindEffects, t.Effects())
+		lsn, err := w.Append(t.Kind(), t.Effects())
 		g.must(err)
 		t.Commit(lsn)
 		g.must(w.Close())

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"repld/internal/escape"
+	"repld/internal/operate/escape"
 )
 
 const (

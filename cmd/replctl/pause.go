@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/admin"
-	"repld/internal/escape"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/escape"
 )
 
 func (a *app) pauseCmd() *cobra.Command {

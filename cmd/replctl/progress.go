@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"repld/internal/admin"
-	"repld/internal/escape"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/escape"
 )
 
 // progress shows how far a long piece of work is: a bar that is drawn over again on a terminal, a line each time otherwise. It goes to standard error; results alone are on standard output.

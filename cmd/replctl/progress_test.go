@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 // Without a terminal each step is a line; a bar is as wide as the terminal allows, and no wider.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 func (a *app) promoteCmd() *cobra.Command {

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 // proofText says how the last comparison of all copies came out, as the node that knows of the newest one says.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/admin"
-	"repld/internal/server"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/server"
 	"repld/wal"
 )
 

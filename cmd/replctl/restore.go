@@ -10,14 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/admin"
-	"repld/internal/node"
+	"repld/internal/archive/restore"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 
 func (a *app) restoreCmd() *cobra.Command {
 	f := &archiveFlags{}
-	var o node.RestoreOptions
+	var o restore.Options
 	var lsn, epoch uint64
 	var at string
 	latest := false
@@ -67,8 +67,8 @@ It may be interrupted and run again. A node does not start in a directory that i
 			o.Progress = func(message string, percent float64) { a.progress(admin.Event{Message: message, Percent: percent}) }
 			o.Logger = slog.New(slog.DiscardHandler)
 			defer syscall.Umask(syscall.Umask(0o077)) // the data is nobody else's, whatever folder it is put into
-			out, err := node.Restore(ctx, o)
-			if errors.Is(err, node.ErrNotEmpty) {
+			out, err := restore.Run(ctx, o)
+			if errors.Is(err, restore.ErrNotEmpty) {
 				return &codeError{code: exitRefused, err: err}
 			}
 			if err != nil {
@@ -89,7 +89,7 @@ It may be interrupted and run again. A node does not start in a directory that i
 	return cmd
 }
 
-func restoreText(w io.Writer, r node.RestoreResult) {
+func restoreText(w io.Writer, r restore.Result) {
 	fmt.Fprintf(w, "restored %s to LSN %d of epoch %d", r.Dir, r.Position.LSN, r.Position.Epoch)
 	if !r.Time.IsZero() {
 		fmt.Fprintf(w, ", written at %s", r.Time.UTC().Format(time.RFC3339Nano))

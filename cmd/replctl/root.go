@@ -12,9 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"repld/internal/admin"
-	"repld/internal/config"
-	"repld/internal/escape"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/internal/operate/escape"
+	"repld/internal/operate/manpage"
 )
 
 // streams are the process's three.
@@ -60,10 +61,11 @@ func newRoot(a *app) *cobra.Command {
 		Short: "Operate a repld cluster",
 		Long: `replctl shows and steers a repld cluster through the admin socket of one of its nodes; any node will do.
 
-The socket is found by --socket, else REPLD_ADMIN_SOCKET, else in the node's configuration (--config or REPLD_CONFIG).
+The socket is found by --socket, else REPLD_ADMIN_SOCKET, else in the node's configuration (--config or REPLD_CONFIG, else ` + defaultConfig + `).
 
 ` + exitHelp,
-		Example: `  replctl --config /etc/repld.yml status
+		Version: buildVersion(),
+		Example: `  replctl status
   replctl promote b --plan
   replctl switchover
   replctl verify
@@ -71,6 +73,9 @@ The socket is found by --socket, else REPLD_ADMIN_SOCKET, else in the node's con
 		SilenceUsage: true, SilenceErrors: true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			a.began = true
+			if _, err := os.Stat(defaultConfig); err == nil && a.config == "" && a.socket == "" {
+				a.config = defaultConfig
+			}
 			return errors.Join(notEmpty(cmd.Flags()), a.checkGlobals())
 		},
 	}
@@ -83,13 +88,20 @@ The socket is found by --socket, else REPLD_ADMIN_SOCKET, else in the node's con
 	f.StringVarP(&a.format, "output", "o", formatTable, "table, json or yaml")
 	f.DurationVar(&a.timeout, "timeout", 0, "give up after so long; what a node has begun goes on (default: as long as the node works)")
 	root.AddCommand(a.statusCmd(), a.promoteCmd(), a.demoteCmd(), a.switchoverCmd(), a.verifyCmd(), a.logCmd(), a.divergedCmd(), a.holdCmd(), a.releaseCmd(), a.salvageCmd(), a.versionCmd())
-	root.AddCommand(a.certsCmd(), a.tortureCmd())
-	root.AddCommand(a.eventsCmd(), a.historyCmd())
+	root.AddCommand(a.initCmd(), a.certsCmd(), a.tortureCmd())
+	root.AddCommand(a.eventsCmd(), a.historyCmd(), a.watchCmd())
 	root.AddCommand(a.pauseCmd(), a.resumeCmd())
+	root.AddCommand(a.nodeCmd())
 	root.AddCommand(a.backupCmd(), a.restoreCmd(), a.checkpointsCmd(), a.reseedCmd())
-	root.AddCommand(a.receiptCmd(), a.drillCmd())
+	root.AddCommand(a.importCmd(), a.exportCmd())
+	root.AddCommand(a.podRoleCmd())
+	root.AddCommand(a.receiptCmd(), a.drillCmd(), a.doctorCmd(), manpage.Command(root))
+	a.completeNodes(root)
 	return root
 }
+
+// defaultConfig is where the packages and the systemd unit have a node's configuration.
+const defaultConfig = "/etc/repld/repld.yml"
 
 // notEmpty refuses flags that were given without a value, as by a variable of a script that is not set: promote --before "$EFFECT" must not be an ordinary promotion then.
 func notEmpty(flags *pflag.FlagSet) (err error) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 const salvageHelp = `Salvage writes records again that left the history: those behind a promotion to a moment, or those that only an old active had.
@@ -76,7 +76,7 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 func salvageText(w io.Writer, r admin.SalvageResult) {
 	rows := make([][]string, 0, len(r.Items))
 	for _, i := range r.Items {
-		rows = append(rows, []string{i.Verdict, i.Op, fmt.Sprintf("%q", i.Key), bytesText(int64(i.Bytes)), fmt.Sprint(i.LSN)})
+		rows = append(rows, []string{i.Verdict, i.Op, inDatabase(i.Database) + fmt.Sprintf("%q", i.Key), bytesText(int64(i.Bytes)), fmt.Sprint(i.LSN)})
 	}
 	if len(rows) > 0 {
 		table(w, []string{"VERDICT", "OP", "KEY", ">BYTES", ">LSN"}, rows)

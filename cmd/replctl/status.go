@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/admin"
-	"repld/internal/escape"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/escape"
 )
 
 func (a *app) statusCmd() *cobra.Command {
@@ -189,6 +189,9 @@ func alarms(st admin.ClusterStatus) []string {
 func notes(st admin.ClusterStatus) []string {
 	out := failoverNotes(st)
 	for _, n := range st.Nodes {
+		if len(n.Waiting) > 0 {
+			out = append(out, fmt.Sprintf("%s: changed settings wait for a restart: %s", n.Node, strings.Join(n.Waiting, ", ")))
+		}
 		if n.Diverged > 0 {
 			out = append(out, fmt.Sprintf("%s: %s set aside that the history does not contain; ask that node: replctl diverged list", n.Node, plural(uint64(n.Diverged), "piece")+" of log"))
 		}

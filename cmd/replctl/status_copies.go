@@ -5,8 +5,8 @@ import (
 	"io"
 	"time"
 
-	"repld/internal/admin"
-	"repld/internal/escape"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/escape"
 )
 
 // copiesText says how the copies in time stand: who is held, how far the log is archived, and which checkpoints there are.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
 	"repld/internal/archive"
 	"repld/internal/kv"
+	"repld/internal/operate/admin"
 	"repld/snapshot"
 )
 

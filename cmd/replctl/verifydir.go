@@ -13,9 +13,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/config"
+	"repld/internal/base/datadir"
 	"repld/internal/kv"
-	"repld/internal/node"
+	"repld/internal/operate/config"
 	"repld/snapshot"
 	"repld/wal"
 )
@@ -131,7 +131,7 @@ func verifyGroup(ctx context.Context, dir string, replay bool) groupReport {
 }
 
 func verifyIdentity(g *groupReport, dir string) {
-	who, err := node.CheckIdentity(vfs.Default, dir)
+	who, err := datadir.CheckIdentity(vfs.Default, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		g.add("identity", verdictSkipped, "there is none: no node has run here")
 		return

@@ -8,12 +8,13 @@ import (
 	"os/user"
 	"strconv"
 
-	"repld/internal/admin"
-	"repld/internal/admit"
-	"repld/internal/certs"
-	"repld/internal/config"
+	"repld/internal/base/admit"
 	"repld/internal/node"
-	"repld/internal/server"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/certs"
+	"repld/internal/operate/config"
+	"repld/internal/redis/acl"
+	"repld/internal/redis/server"
 )
 
 // allowed resolves the names of users and groups.
@@ -63,30 +64,24 @@ func (d *daemon) shareFiles(o *node.Options) {
 	connections, reserved := admit.Share()
 	d.files = admit.NewFiles(connections)
 	o.Files, o.OpenFiles = d.files, min(reserved/2, mostStateFiles)
-	if o.Client.MaxClients > connections {
-		d.logger.Warn("fewer clients than client.max_clients: the process may not open more files", "max_clients", connections, "configured", o.Client.MaxClients, "kept_for_log_state_and_peers", reserved)
-		o.Client.MaxClients = connections
+	o.Client.MaxClients = d.clients(d.config)
+}
+
+// clients is how many may be connected at a time.
+func (d *daemon) clients(c *config.Config) int {
+	connections, reserved := admit.Share()
+	if c.Client.MaxClients <= connections {
+		return c.Client.MaxClients
 	}
+	d.logger.Warn("fewer clients than client.max_clients: the process may not open more files", "max_clients", connections, "configured", c.Client.MaxClients, "kept_for_log_state_and_peers", reserved)
+	return connections
 }
 
 // mostStateFiles is more than level 0 of the state has at its deepest.
 const mostStateFiles = 2048
 
-// reloadPasswords puts the passwords that next has in force. Whether one is asked for is not changed while the node runs.
-func (d *daemon) reloadPasswords(next *config.Config) {
-	keep := func(now, next config.Secret) server.Secret {
-		if now == "" || next == "" {
-			return server.Secret(now)
-		}
-		return server.Secret(next)
-	}
-	if n := d.node.SetPasswords(keep(d.config.Client.Password, next.Client.Password), keep(d.config.Sentinel.Password, next.Sentinel.Password)); n > 0 {
-		d.logger.Info("client password reloaded", "connections_closed", n)
-	}
-}
-
 // accessList reads the ACL file, nil if there is none.
-func accessList(c *config.Config) (*server.ACL, error) {
+func accessList(c *config.Config) (*acl.List, error) {
 	if c.Client.ACLFile == "" {
 		return nil, nil
 	}
@@ -95,19 +90,6 @@ func accessList(c *config.Config) (*server.ACL, error) {
 		return nil, fmt.Errorf("%s: %w", c.Client.ACLFile, err)
 	}
 	return a, nil
-}
-
-// reloadACL puts the users that next has in force. Whether there are any is not changed while the node runs.
-func (d *daemon) reloadACL(next *config.Config) error {
-	if d.data == nil || d.config.Client.ACLFile == "" || next.Client.ACLFile == "" {
-		return nil
-	}
-	a, err := accessList(next)
-	if err != nil {
-		return err
-	}
-	d.logger.Info("users reloaded", "file", next.Client.ACLFile, "connections_closed", d.data.SetACL(a))
-	return nil
 }
 
 // secure puts TLS on the listener of a section of the configuration, if there is a certificate for it.

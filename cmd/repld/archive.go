@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"repld/internal/archive"
-	"repld/internal/config"
+	"repld/internal/operate/config"
 )
 
 // checkArchives says what is wrong with the archives that the settings name. No store is asked.

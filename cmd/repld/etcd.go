@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/grpclog"
 
 	"repld/failover/etcdstore"
-	"repld/internal/config"
 	"repld/internal/node"
+	"repld/internal/operate/config"
 )
 
 // etcdStore opens the token in etcd, which need not answer yet.

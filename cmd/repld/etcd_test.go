@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/certs"
-	"repld/internal/config"
+	"repld/internal/operate/certs"
+	"repld/internal/operate/config"
 )
 
 // The client certificate for etcd may be renewed while the node runs: each handshake shows the one that is in the file.

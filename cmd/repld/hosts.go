@@ -4,7 +4,7 @@ import (
 	"net"
 	"os"
 
-	"repld/internal/config"
+	"repld/internal/operate/config"
 )
 
 // hostNames are the names by which browsers reach this node: the host's own, and those that the configuration uses for it.

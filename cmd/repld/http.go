@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"time"
 
-	"repld/internal/admin"
-	"repld/internal/admit"
+	"repld/internal/base/admit"
+	"repld/internal/operate/admin"
 )
 
 // webTimeout bounds the answer to whoever asks for health or metrics and does not read it.

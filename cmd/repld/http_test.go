@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/admit"
+	"repld/internal/base/admit"
 )
 
 // TestWebClientThatDoesNotRead: whoever asks for metrics and does not take the answer holds his connection, and what it costs, for a bounded time.

@@ -7,9 +7,9 @@ import (
 	"os/signal"
 	"syscall"
 
-	"repld/internal/config"
-	"repld/internal/escape"
-	"repld/internal/logpipe"
+	"repld/internal/operate/config"
+	"repld/internal/operate/escape"
+	"repld/internal/operate/logpipe"
 )
 
 // newLogger returns a logger whose level SIGHUP can change, and the pipe that it writes to: nobody who logs waits for whoever reads w. The caller closes it.

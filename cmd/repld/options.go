@@ -9,51 +9,61 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/certs"
-	"repld/internal/config"
+	"repld/internal/base/unixsocket"
+	"repld/internal/group"
+	"repld/internal/group/copies"
+	"repld/internal/group/probe"
+	"repld/internal/group/store"
 	"repld/internal/node"
-	"repld/internal/resp"
-	"repld/internal/server"
+	"repld/internal/operate/address"
+	"repld/internal/operate/certs"
+	"repld/internal/operate/config"
+	"repld/internal/redis/resp"
+	"repld/internal/redis/server"
 	"repld/wal"
 )
 
 // nodeOptions maps the settings to a node. It opens the token store when one is configured.
 func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 	o := node.Options{
-		Cluster: c.Cluster, Name: c.Node, Dir: c.Data, Version: buildVersion(),
-		Mode: node.Mode(c.Mode), ApplyDelay: c.ApplyDelay, StandbyReads: c.Client.StandbyReads,
-		Sync: node.SyncOptions{K: c.Sync.K, Members: c.Sync.Members, Policy: node.SyncPolicy(c.Sync.Policy), ShrinkAfter: c.Sync.ShrinkAfter},
-
-		Client:       clientOptions(c), // its ACL is read below
-		Hooks:        node.HookOptions{OnRoleChange: c.Hooks.OnRoleChange, OnAlarm: c.Hooks.OnAlarm, PrePromote: c.Hooks.PrePromote, Timeout: c.Hooks.Timeout},
-		Reach:        c.Reach(),
-		Hosts:        hostNames(c),
-		Forward:      c.Client.Forward == "on",
-		Sentinel:     node.SentinelOptions{Name: c.Sentinel.Name, Announce: c.SentinelAddr(), Password: server.Secret(c.Sentinel.Password), Failover: c.Sentinel.Failover},
-		Codec:        codecOf(c.WAL.Codec),
-		SegmentBytes: int64(c.WAL.SegmentSize), MemoryTail: int64(c.WAL.MemoryTail), LogBudget: int64(c.WAL.Retain),
-		QueueBytes: int(c.Limits.QueueBytes),
-		CacheBytes: int64(c.State.Cache), MemTableBytes: int64(c.State.Memtable),
-		StallLimit: c.Limits.Stall, CommitTimeout: c.Limits.CommitTimeout,
-		DiskReserve: int64(c.Disk.Reserve), ScrubRate: scrubRate(c.Scrub.Rate), ScrubEvery: c.Scrub.Every,
-		Verify:   node.VerifyOptions{Every: never(c.Verify.Every), Rate: scrubRate(c.Verify.Rate)},
-		Drill:    node.DrillOptions{Every: c.Drill.Every, Command: c.Drill.Command, Timeout: c.Drill.Timeout, RTO: c.Objectives.RTO, RPO: c.Objectives.RPO},
-		BulkRate: int64(c.Limits.BulkRate), DigestRate: int64(c.Limits.DigestRate),
-		Heartbeat: c.Heartbeat.Interval, Gossip: c.Heartbeat.Epochs, PauseLimit: c.Heartbeat.Pause,
-		Archive:     node.ArchiveOptions{URL: c.Archive.URL, KeyFile: c.Archive.KeyFile, Interval: c.Archive.Interval, Role: c.Archive.Role, Rate: int64(c.Archive.Rate), Seed: c.Archive.Seed},
-		Checkpoints: node.CheckpointOptions{Every: c.Checkpoints.Every, Count: c.Checkpoints.Count, Age: c.Checkpoints.Age, Bytes: int64(c.Checkpoints.Bytes)},
-		Ship:        node.ShipOptions{URL: c.Ship.URL, KeyFile: c.Ship.KeyFile, Of: c.Ship.Of, Every: c.Ship.Every, Rate: int64(c.Ship.Rate)},
-		Dangers:     c.Dangers,
-		Logger:      logger,
+		Options: group.Options{
+			Cluster: c.Cluster, Name: c.Node, Dir: c.Data, Version: buildVersion(),
+			Mode: group.Mode(c.Mode), ApplyDelay: c.ApplyDelay, StandbyReads: c.Client.StandbyReads,
+			Sync:         group.SyncOptions{K: c.Sync.K, Members: c.Sync.Members, Policy: group.SyncPolicy(c.Sync.Policy), ShrinkAfter: c.Sync.ShrinkAfter},
+			Hooks:        hookOptions(c),
+			Reach:        c.Reach(),
+			Codec:        codecOf(c.WAL.Codec),
+			SegmentBytes: int64(c.WAL.SegmentSize), MemoryTail: int64(c.WAL.MemoryTail), LogBudget: int64(c.WAL.Retain),
+			QueueBytes: int(c.Limits.QueueBytes),
+			CacheBytes: int64(c.State.Cache), MemTableBytes: int64(c.State.Memtable),
+			StallLimit: c.Limits.Stall, CommitTimeout: c.Limits.CommitTimeout,
+			DiskReserve: int64(c.Disk.Reserve), ScrubRate: scrubRate(c.Scrub.Rate), ScrubEvery: c.Scrub.Every,
+			Verify:   group.VerifyOptions{Every: never(c.Verify.Every), Rate: scrubRate(c.Verify.Rate)},
+			Drill:    group.DrillOptions{Every: c.Drill.Every, Command: c.Drill.Command, Timeout: c.Drill.Timeout, RTO: c.Objectives.RTO, RPO: c.Objectives.RPO},
+			BulkRate: int64(c.Limits.BulkRate), DigestRate: int64(c.Limits.DigestRate),
+			Heartbeat: c.Heartbeat.Interval, Gossip: c.Heartbeat.Epochs, PauseLimit: c.Heartbeat.Pause,
+			Archive:     copies.ArchiveOptions{URL: c.Archive.URL, KeyFile: c.Archive.KeyFile, Interval: c.Archive.Interval, Role: c.Archive.Role, Rate: int64(c.Archive.Rate), Seed: c.Archive.Seed},
+			Checkpoints: store.CheckpointOptions{Every: c.Checkpoints.Every, Count: c.Checkpoints.Count, Age: c.Checkpoints.Age, Bytes: int64(c.Checkpoints.Bytes)},
+			Ship:        copies.ShipOptions{URL: c.Ship.URL, KeyFile: c.Ship.KeyFile, Of: c.Ship.Of, Every: c.Ship.Every, Rate: int64(c.Ship.Rate)},
+			Logger:      logger,
+		},
+		Client:   clientOptions(c),
+		Hosts:    hostNames(c),
+		Forward:  c.Client.Forward == "on",
+		Sentinel: node.SentinelOptions{Name: c.Sentinel.Name, Announce: c.SentinelAddr(), Password: server.Secret(c.Sentinel.Password), Failover: c.Sentinel.Failover},
+		Dangers:  c.Dangers,
 	}
 	failoverOptions(c, &o)
+	if c.Client.AddressFrom != "" {
+		o.Resource = address.NewClient(c.Client.AddressFrom)
+	}
 	acl, err := accessList(c)
 	if err != nil {
 		return o, err
 	}
 	o.Client.ACL = acl
 	for _, p := range c.Others() {
-		o.Peers = append(o.Peers, node.Peer{Name: p.Name, Addr: p.Addr, Client: p.Client, Heartbeat: p.Heartbeat, Witness: p.Role == config.RoleWitness})
+		o.Peers = append(o.Peers, group.Peer{Name: p.Name, Addr: p.Addr, Client: p.Client, Heartbeat: p.Heartbeat, Witness: p.Role == config.RoleWitness})
 	}
 	if len(o.Peers) > 0 {
 		o.Listen = func() (net.Listener, error) {
@@ -74,7 +84,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 // tokenStore opens the token store that is configured, unless the node has it itself.
 func tokenStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
 	if c.Token.Store == config.StoreRaft {
-		o.Raft = &node.RaftOptions{Election: c.Token.Election}
+		o.Raft = &group.RaftOptions{Election: c.Token.Election}
 		return nil
 	}
 	if c.Token.Store == config.StoreEtcd {
@@ -94,16 +104,16 @@ func tokenStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
 // failoverOptions maps what is said about heartbeats, failover and the application.
 func failoverOptions(c *config.Config, o *node.Options) {
 	f := c.Failover
-	o.Failover = node.FailoverOptions{
-		Mode: node.FailoverMode(f.Mode), Suspect: c.Heartbeat.Suspect, Lease: f.Lease, StepDown: f.StepDown, Startup: f.Startup, Backoff: f.Backoff,
+	o.Failover = group.FailoverOptions{
+		Mode: group.FailoverMode(f.Mode), Suspect: c.Heartbeat.Suspect, Lease: f.Lease, StepDown: f.StepDown, Startup: f.Startup, Backoff: f.Backoff,
 		Priority: f.Priority, Zone: f.Zone, PreferZone: f.PreferZone, Preferred: f.Preferred, TakeBack: f.TakeBack,
-		MaxLoss:    node.MaxLoss{Records: uint64(max(0, f.MaxLossRecords)), Bytes: int64(f.MaxLossBytes), Time: f.MaxLossTime},
+		MaxLoss:    group.MaxLoss{Records: uint64(max(0, f.MaxLossRecords)), Bytes: int64(f.MaxLossBytes), Time: f.MaxLossTime},
 		LocalReads: c.Client.Reads == "local", ConfirmedReads: c.Client.Reads == "confirmed",
 	}
 	if f.Backoff == 0 {
 		o.Failover.Backoff = -1 // none, where 0 would mean the default
 	}
-	o.Probe = node.ProbeOptions{
+	o.Probe = probe.Options{
 		RESP: c.Probe.RESP, Addr: c.Probe.Addr, Command: c.Probe.Command, HTTP: c.Probe.HTTP,
 		Interval: c.Probe.Interval, Timeout: c.Probe.Timeout, Failures: c.Probe.Failures,
 	}
@@ -132,8 +142,9 @@ func never(d time.Duration) time.Duration {
 
 func clientOptions(c *config.Config) server.Options {
 	return server.Options{
+		Events:   c.Client.Events,
 		Password: server.Secret(c.Client.Password), SocketMode: c.Client.SocketMode, MaxClients: c.Client.MaxClients,
-		IdleTimeout: c.Client.IdleTimeout, ForwardWait: c.Client.ForwardWait, MaxOutputBytes: int(c.Client.OutputLimit), Limits: resp.Limits{MaxBulk: int(c.Client.MaxBulk)},
+		IdleTimeout: c.Client.IdleTimeout, ForwardWait: c.Client.ForwardWait, ScriptLimit: c.Limits.Script, MaxOutputBytes: int(c.Client.OutputLimit), Limits: resp.Limits{MaxBulk: int(c.Client.MaxBulk)},
 	}
 }
 
@@ -151,7 +162,7 @@ func codecOf(name string) wal.Codec {
 // clientListeners opens the sockets for clients; with auth, a listener's clients have to give the password.
 func (d *daemon) clientListeners() ([]clientListener, error) {
 	c := d.config
-	l, err := server.ListenUnix(c.Client.Socket, c.Client.SocketMode)
+	l, err := unixsocket.Listen(c.Client.Socket, c.Client.SocketMode)
 	if err != nil {
 		return nil, err
 	}

@@ -19,9 +19,9 @@ import (
 	"github.com/redis/go-redis/v9"
 	"go.uber.org/goleak"
 
-	"repld/internal/admin"
-	"repld/internal/config"
-	"repld/internal/freeport"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/internal/torture/freeport"
 	"repld/wal"
 )
 

@@ -9,9 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/config"
-	"repld/internal/failpoint"
-	"repld/internal/logpipe"
+	"repld/internal/base/failpoint"
+	"repld/internal/node"
+	"repld/internal/operate/config"
+	"repld/internal/operate/logpipe"
+	"repld/internal/operate/manpage"
 )
 
 // Exit codes.
@@ -44,7 +46,7 @@ func execute(args []string, out, errOut io.Writer) int {
 	fmt.Fprintln(last, "repld:", err)
 	last.Close()
 	var failed failure
-	if errors.As(err, &failed) {
+	if errors.As(err, &failed) && !errors.Is(err, node.ErrRemoved) { // which is the same at the next start
 		return exitFailed
 	}
 	return exitUsage
@@ -59,10 +61,11 @@ to a log that standbys copy; replctl shows and steers the cluster.
 
 Settings come from flags, REPLD_… environment variables, the file and defaults, in that order. Exit codes: 0 stopped as
 asked, 1 the node stopped for a reason that it logged, 2 the command line or the configuration is wrong.`,
-		Example: `  repld --config /etc/repld.yml
+		Example: `  repld --config /etc/repld/repld.yml
   repld --cluster dev --node a --data ./data        # a node that stands alone
-  repld check-config --config /etc/repld.yml`,
-		Args: cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
+  repld check-config --config /etc/repld/repld.yml`,
+		Version: buildVersion(),
+		Args:    cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.run(cmd) },
 	}
 	root.SetOut(a.out)
@@ -94,6 +97,7 @@ before a start (ExecStartPre), it warns of that, too, so that no node stays down
 			_, err := fmt.Fprintln(a.out, "repld", buildVersion())
 			return err
 		}},
+		manpage.Command(root),
 	)
 	return root
 }

@@ -12,18 +12,21 @@ import (
 	"runtime"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/admin"
-	"repld/internal/admit"
-	"repld/internal/certs"
-	"repld/internal/config"
+	"repld/failover"
+	"repld/internal/base/admit"
+	"repld/internal/base/procs"
 	"repld/internal/node"
-	"repld/internal/procs"
-	"repld/internal/server"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/certs"
+	"repld/internal/operate/config"
+	"repld/internal/operate/hooks"
+	"repld/internal/redis/server"
 )
 
 // run runs the node until a signal or a failure.
@@ -50,14 +53,7 @@ func (a *app) run(cmd *cobra.Command) error {
 			logger.Error("configuration not reloaded", "error", err)
 			return
 		}
-		if err := d.reloadACL(next); err != nil {
-			logger.Error("users not reloaded", "error", err)
-			return
-		}
-		d.reloadPasswords(next)
-		level.Set(levelOf(next.Log.Level))
-		_ = d.node.ReloadCertificates() // said by it
-		logger.Info("configuration reloaded", "log_level", next.Log.Level, "note", "certificates, users and passwords were read again; other settings take effect at the next start")
+		d.reload(next, level)
 	}
 	if err := d.run(signals, reload); err != nil {
 		return failure{err}
@@ -77,6 +73,10 @@ type daemon struct {
 	node    process
 	data    *node.Node // node, unless that is a witness
 	files   *admit.Files
+	token   failover.Store // nil: the node has its own
+
+	inForce atomic.Pointer[config.Config] // config, with what was read again since
+	waiting admin.Waiting
 }
 
 // process is a data node or a witness.
@@ -85,6 +85,7 @@ type process interface {
 	Close() error
 	ReloadCertificates() error
 	SetPasswords(client, sentinel server.Secret) (closed int)
+	SetHooks(o hooks.Options)
 	Notes() *admit.Notes
 	Ready() <-chan struct{}
 	Handler() http.Handler
@@ -130,7 +131,9 @@ func (d *daemon) run(signals <-chan os.Signal, reload func()) error {
 	if err != nil {
 		return err
 	}
-	o.LogLost = d.logLost
+	d.inForce.Store(d.config)
+	o.LogLost, o.Waiting, d.token = d.logLost, &d.waiting, o.Token
+	o.Examine = func(ctx context.Context) admin.Checkup { return examine(ctx, d.inForce.Load()) }
 	d.shareFiles(&o)
 	if os.Getenv("GOMAXPROCS") == "" {
 		d.logger.Info("processors", "in_use", procs.Share(d.config.Limits.Processors), "of", runtime.NumCPU())

@@ -7,8 +7,8 @@ import (
 	"os"
 	"time"
 
-	"repld/internal/certs"
-	"repld/internal/config"
+	"repld/internal/operate/certs"
+	"repld/internal/operate/config"
 )
 
 // identity reads the certificates of the connections between nodes.

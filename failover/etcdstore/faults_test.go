@@ -7,7 +7,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/tools/faultproxy"
+	"repld/internal/torture/faultproxy"
 )
 
 // world is a real etcd that each store reaches through a proxy of its own.

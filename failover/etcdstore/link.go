@@ -66,3 +66,19 @@ func (l *link) close() error {
 	}
 	return l.client.Close()
 }
+
+// SetPassword has the store log in with another password from now on. What is being asked with the old login is asked again.
+func (s *Store) SetPassword(password string) error {
+	l := &s.link
+	l.turn <- struct{}{}
+	defer func() { <-l.turn }()
+	if password == s.o.Password {
+		return nil
+	}
+	s.o.Password = password
+	old := l.client
+	if l.client = nil; old == nil {
+		return nil
+	}
+	return old.Close()
+}

@@ -69,3 +69,34 @@ func TestPings(t *testing.T) {
 		t.Errorf("idle pings: %t, every %s", c.PermitWithoutStream, c.DialKeepAliveTime)
 	}
 }
+
+// TestPasswordChanged: a store goes on with a password that it was told of later, also when the old one is none any more.
+func TestPasswordChanged(t *testing.T) {
+	s := startEtcd(t)
+	s.guarded("root", "one")
+	st := s.open("/t/token")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := st.Load(ctx); err != nil {
+		t.Fatal(err)
+	}
+	client, err := st.client(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := client.UserChangePassword(ctx, "root", "two"); err != nil {
+		t.Fatal(err)
+	}
+	if err := st.SetPassword("two"); err != nil {
+		t.Error(err)
+	}
+	if _, err := st.Load(ctx); err != nil {
+		t.Errorf("with the new password: %v", err)
+	}
+	if err := st.SetPassword("one"); err != nil {
+		t.Error(err)
+	}
+	if _, err := st.Load(ctx); err == nil {
+		t.Error("the old password still works")
+	}
+}

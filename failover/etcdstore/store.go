@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"repld/failover"
-	"repld/internal/strict"
+	"repld/internal/base/strict"
 )
 
 // Store is the token in etcd.

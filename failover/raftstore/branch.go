@@ -137,7 +137,7 @@ func (s *Store) Away() (names []string) {
 	for _, v := range s.servers(r) {
 		in[voterName(string(v.ID))] = true
 	}
-	for _, v := range s.o.Voters {
+	for _, v := range s.voters() {
 		if _, welcome := s.welcomed.Load(v); !in[v] && !welcome {
 			names = append(names, v)
 		}

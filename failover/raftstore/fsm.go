@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/failover"
-	"repld/internal/strict"
+	"repld/internal/base/strict"
 )
 
 // command is what the raft log says: a CompareAndSet. The nonce makes it the same command when its sender, not knowing what became of it, sends it

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/durable"
+	"repld/internal/base/durable"
 )
 
 // fileNames are the two journals, in the order in which each change is written to them.

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/failover"
-	"repld/internal/durable"
-	"repld/internal/faultfs"
+	"repld/internal/base/durable"
+	"repld/internal/torture/faultfs"
 )
 
 // journalDisk is a disk with the journal's directory on it, durable.

@@ -25,6 +25,8 @@ type Options struct {
 	Dir    string   // existing and itself durable; nothing else lies there. Required
 	Node   string   // name of this voter, required
 	Voters []string // names of all voters, this one too, the same list everywhere; required
+	// Voting are those of Voters that still have a vote: nodes leave. Default all.
+	Voting func(voters []string) []string
 	// Prefer are voters that should lead if they can: those without data of their own (witnesses). Default none.
 	Prefer []string
 	// Dial opens a stream of a kind to another voter, and fails at once when there is no connection to it. Required with other voters.
@@ -59,6 +61,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Keep == 0 {
 		o.Keep = 64
+	}
+	if o.Voting == nil {
+		o.Voting = func(voters []string) []string { return voters }
 	}
 	if o.Connected == nil {
 		o.Connected = func(string) bool { return true }

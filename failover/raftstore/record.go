@@ -9,7 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"repld/failover"
-	"repld/internal/strict"
+	"repld/internal/base/strict"
 )
 
 const (

@@ -67,6 +67,7 @@ func (s *Store) config() *raft.Config {
 	c.SnapshotInterval = 30 * time.Second
 	c.Logger = newLogger(s.o.Logger)
 	c.NoLegacyTelemetry = true
+	c.ShutdownOnRemove = false // a leader whose node leaves goes on as one that does not vote, until the node has left: it reads the token, and closes as any other
 	return c
 }
 
@@ -158,7 +159,7 @@ func (s *Store) join(ctx context.Context) error {
 			}
 			continue
 		}
-		d := decideJoin(s.o.Node, s.address(), s.o.Voters, answers)
+		d := decideJoin(s.o.Node, s.address(), s.voters(), answers)
 		switch d.step {
 		case stepBegin:
 			s.o.Logger.Info("token log begins", "voters", d.voters)
@@ -248,7 +249,7 @@ func (s *Store) askAll(ctx context.Context) map[string]answer {
 	var mu sync.Mutex
 	out := map[string]answer{}
 	var all sync.WaitGroup
-	for _, v := range s.o.Voters {
+	for _, v := range s.voters() {
 		if v == s.o.Node {
 			continue
 		}
@@ -282,7 +283,7 @@ func (s *Store) askToJoin(ctx context.Context, leader string) {
 // hello is what this voter says of itself.
 func (s *Store) hello() answer {
 	var a answer
-	a.Names = s.o.Voters
+	a.Names = s.voters()
 	s.journal.view(func(st *state) { a.ID, a.Branch = st.ID, st.Branch })
 	if r := s.raft.Load(); r != nil {
 		a.Started = true
@@ -314,7 +315,7 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 	if r == nil || r.State() != raft.Leader {
 		return errRetry
 	}
-	if voterName(addr) != name || !slices.Contains(s.o.Voters, name) || len(addr) > maxName {
+	if voterName(addr) != name || !slices.Contains(s.voters(), name) || len(addr) > maxName {
 		return fmt.Errorf("voter %q cannot join as %q: %w", name, addr, failover.ErrInvalid)
 	}
 	s.admitting.Lock()

@@ -10,7 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/internal/faultfs"
+	"repld/internal/torture/faultfs"
 )
 
 func TestConformance(t *testing.T) {

@@ -26,17 +26,17 @@ func (s *Store) keepVoters(ctx context.Context) {
 		if r == nil || r.State() != raft.Leader {
 			continue
 		}
-		in := s.servers(r)
-		if !slices.ContainsFunc(in, func(v raft.Server) bool { return !slices.Contains(s.o.Voters, voterName(string(v.ID))) }) && len(in) >= len(s.o.Voters) {
+		in, names := s.servers(r), s.voters()
+		if !slices.ContainsFunc(in, func(v raft.Server) bool { return !slices.Contains(names, voterName(string(v.ID))) }) && len(in) >= len(names) {
 			continue
 		}
 		answers := s.askAll(ctx)
 		answers[s.o.Node] = s.hello()
 		var err error
-		if out := surplus(s.o.Voters, answers[s.o.Node].Voters, answers); out != "" {
+		if out := surplus(names, answers[s.o.Node].Voters, answers); out != "" {
 			s.o.Logger.Warn("voter of the token log is no node of the cluster any more: it is removed", "voter", voterName(out))
 			err = await(ctx, r.RemoveServer(raft.ServerID(out), 0, s.o.Timeout))
-		} else if back := missing(answers[s.o.Node], answers, s.Away()); back != "" {
+		} else if back := missing(names, answers[s.o.Node], answers, s.Away()); back != "" {
 			err = s.admit(ctx, voterName(back), back)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -44,6 +44,9 @@ func (s *Store) keepVoters(ctx context.Context) {
 		}
 	}
 }
+
+// voters are the names of those that are to vote now.
+func (s *Store) voters() []string { return s.o.Voting(s.o.Voters) }
 
 // surplus returns the address of a voter that can go: no voter that answers has its name in its configuration, and those who answer are a majority without it. Nodes get a new configuration one after the
 // other, so an older one may still name it; a program that does not say whom it names does.
@@ -70,10 +73,10 @@ func surplus(names, in []string, answers map[string]answer) string {
 }
 
 // missing returns the address of a voter that took part before, was removed, and is named again. It does not ask by itself: its journal does not tell that it was removed.
-func missing(own answer, answers map[string]answer, away []string) string {
+func missing(names []string, own answer, answers map[string]answer, away []string) string {
 	for name, a := range answers {
 		addr := address(name, a.ID)
-		if a.Started && slices.Equal(a.Branch, own.Branch) && !slices.Contains(own.Voters, addr) && !slices.Contains(away, name) {
+		if slices.Contains(names, name) && a.Started && slices.Equal(a.Branch, own.Branch) && !slices.Contains(own.Voters, addr) && !slices.Contains(away, name) {
 			return addr
 		}
 	}

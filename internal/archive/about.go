@@ -8,7 +8,7 @@ import (
 	"io"
 	"time"
 
-	"repld/internal/secret"
+	"repld/internal/base/secret"
 )
 
 // aboutName is the one object that is not named by what it holds.

@@ -1,14 +1,15 @@
 package kv
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"repld/internal/bulk"
-	"repld/internal/procs"
+	"repld/internal/base/bulk"
+	"repld/internal/base/procs"
 	"repld/wal"
 )
 
@@ -27,9 +28,14 @@ const (
 type gathered struct {
 	n      uint32 // operations
 	end    wal.Position
-	keys   int64
-	counts bool
+	keys   [spaces]int64
+	counts spaceSet // whose numbers of keys were set
+	places *places  // nil: as before
+	next   ID
+	nexts  bool
+	two    bool // a record of KindEffects2 was there
 	clears bool
+	swept  []ID
 	marks  []string
 	recs   uint64
 }
@@ -48,7 +54,7 @@ func (s *Store) Apply(frames []*wal.Frame) error {
 	}
 	defer s.apply.Unlock()
 
-	g := gathered{end: s.Applied(), keys: s.keys.Load()}
+	g := gathered{end: s.Applied(), keys: s.counts(), next: ID(s.next.Load()), two: s.two.Load()}
 	s.apply.buf = append(s.apply.buf[:0], make([]byte, batchHeader)...)
 	for _, f := range frames {
 		skip, err := follows(g.end, f)
@@ -98,17 +104,28 @@ func (s *Store) gather(g *gathered, f *wal.Frame) error {
 	err := f.EachIn(&s.apply.raw, func(r wal.Record) error {
 		g.recs++
 		switch r.Kind {
-		case wal.KindEffects:
-			p, err := parseEffects(r.Payload)
+		case wal.KindEffects, wal.KindEffects2:
+			p, err := parse(r.Kind, r.Payload)
 			if err != nil {
 				return fmt.Errorf("record %d: %w", r.LSN, err)
 			}
 			s.apply.buf = bulk.Append(s.apply.buf, p.ops)
 			g.n += p.n
 			g.clears = g.clears || p.clears
+			g.swept = append(g.swept, p.swept...)
 			if p.counts {
-				g.keys, g.counts = p.count, true
+				g.count(0, p.count)
 			}
+			for _, c := range p.others {
+				g.count(c.space, c.keys)
+			}
+			if p.places != nil {
+				g.places = p.places
+			}
+			if p.nexts {
+				g.next, g.nexts = p.next, true
+			}
+			g.two = g.two || p.two
 		case wal.KindEpochStart:
 		case wal.KindMark:
 			g.marks = append(g.marks, string(r.Payload))
@@ -127,12 +144,21 @@ func (s *Store) gather(g *gathered, f *wal.Frame) error {
 	return nil
 }
 
+func (g *gathered) count(s space, keys int64) {
+	g.keys[s] = keys
+	g.counts |= 1 << s
+}
+
 // commit makes what was gathered visible, together with the position, and starts the next.
 func (s *Store) commit(g *gathered) error {
 	if g.end == s.Applied() {
 		return nil
 	}
 	ops := s.apply.buf[batchHeader:]
+	places := s.places.Load()
+	if g.places != nil {
+		s.places.Store(nil) // readers wait: they must not look for a key where it stands no more, or not yet
+	}
 	var err error
 	if s.staged.takes(ops, g) {
 		err = s.stage(ops, g)
@@ -143,14 +169,21 @@ func (s *Store) commit(g *gathered) error {
 	}
 	s.apply.buf = append(s.apply.buf[:0], make([]byte, batchHeader)...)
 	if err != nil {
+		s.places.Store(places)
 		return fmt.Errorf("apply up to %s: %w", g.end, err)
 	}
 	end := g.end
-	s.keys.Store(g.keys)
+	for i := range g.counts.each() {
+		s.keys[i].Store(g.keys[i])
+	}
+	s.places.Store(cmp.Or(g.places, places))
+	s.next.Store(uint64(g.next))
+	s.two.Store(g.two)
 	s.applied.Store(&end)
 	s.records.Add(g.recs)
+	s.remains.add(g.swept)
 	err = s.emit(end, g.marks)
-	*g = gathered{end: end, keys: g.keys}
+	*g = gathered{end: end, keys: g.keys, next: g.next, two: g.two}
 	return err
 }
 
@@ -284,10 +317,17 @@ func (s *Store) lockApply() error {
 func (s *Store) write(b []byte, g *gathered) ([]byte, error) {
 	repr, n := s.apply.order.sort(b, g.n)
 	sorted := &repr[0] != &b[0]
-	if g.counts {
-		repr, n = appendSet(repr, countRow, binary.BigEndian.AppendUint64(nil, uint64(g.keys))), n+1
+	for i := range g.counts.each() {
+		repr, n = appendSet(repr, countRowOf(i), binary.BigEndian.AppendUint64(nil, uint64(g.keys[i]))), n+1
 	}
-	repr, n = appendSet(repr, positionRow, appendPosition(nil, g.end)), n+1
+	if g.nexts {
+		repr, n = appendSet(repr, nextIDRow, binary.BigEndian.AppendUint64(nil, uint64(g.next))), n+1
+	}
+	version := byte(positionVersion)
+	if g.two {
+		version = positionVersion2
+	}
+	repr, n = appendSet(repr, positionRow, appendPosition(nil, g.end, version)), n+1
 	batch := new(pebble.Batch)
 	binary.LittleEndian.PutUint64(repr, 0) // the sequence number, which Pebble gives
 	binary.LittleEndian.PutUint32(repr[8:], n)

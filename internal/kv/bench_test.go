@@ -36,7 +36,7 @@ func benchFrames(b *testing.B, n, frames, perFrame int) []*wal.Frame {
 				binary.LittleEndian.PutUint64(value[i:], rng.Uint64())
 			}
 			p.reset(p.buf)
-			p.setKey(fmt.Appendf(nil, "key:%012d", k), value, 0)
+			p.setMeta(TypeString, keyRow(fmt.Appendf(nil, "key:%012d", k)), value, 0)
 			c.add(wal.KindEffects, p.finish(count, isNew))
 		}
 		list[i] = c.cut()
@@ -156,7 +156,7 @@ func BenchmarkTxnSet(b *testing.B) {
 func BenchmarkWalkEffects(b *testing.B) {
 	var p payload
 	p.reset(nil)
-	p.setKey([]byte("key:000000000001"), make([]byte, benchValue), 0)
+	p.setMeta(TypeString, keyRow([]byte("key:000000000001")), make([]byte, benchValue), 0)
 	payload := p.finish(1, true)
 	b.ReportAllocs()
 	for b.Loop() {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"repld/internal/procs"
+	"repld/internal/base/procs"
 )
 
 // compactions permits Pebble's compactions: as many at once as Pebble thinks right at the time, and not before they are worth their cost.

@@ -40,13 +40,13 @@ func (s *Store) snapshot() (*Snapshot, error) {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
 	sn := s.db.NewSnapshot()
-	pos, _, err := readSystem(sn)
+	sys, err := readSystem(sn)
 	if err != nil {
 		err = errors.Join(fmt.Errorf("snapshot: %w", err), sn.Close())
 		s.gate.leave()
 		return nil, err
 	}
-	return &Snapshot{s: s, sn: sn, pos: pos}, nil
+	return &Snapshot{s: s, sn: sn, pos: sys.pos}, nil
 }
 
 // YieldTo makes digests that have no rate of their own leave the processor to others while busy says so: they work for 1/yieldShare of the time of one core then, but never slower than YieldFloor.

@@ -15,7 +15,7 @@ func DigestDir(ctx context.Context, fs vfs.FS, dir string, rate int64) (Digest, 
 	if err != nil {
 		return Digest{}, 0, fmt.Errorf("digest: %w", err)
 	}
-	pos, keys, err := readSystem(db)
+	sys, err := readSystem(db)
 	d := newDigester(ctx, rate, nil)
 	if err == nil {
 		err = walkRows(db, d.add)
@@ -23,5 +23,5 @@ func DigestDir(ctx context.Context, fs vfs.FS, dir string, rate int64) (Digest, 
 	if err = errors.Join(err, closeDB()); err != nil {
 		return Digest{}, 0, fmt.Errorf("digest state %s: %w", dir, err)
 	}
-	return d.sum(pos), keys, nil
+	return d.sum(sys.pos), sys.total(), nil
 }

@@ -61,9 +61,18 @@ func nextString(b []byte) (s, rest []byte, ok bool) {
 type parsed struct {
 	ops    []byte // the encoded operations, without the one that sets the number of keys
 	n      uint32 // how many
-	count  int64  // the number of keys after the record, if counts
+	count  int64  // the number of keys in space 0 after the record, if counts
 	counts bool
-	clears bool // one is a range delete
+	clears bool // everything was removed before the rows
+
+	// Of KindEffects2.
+	two    bool
+	others []counted // numbers of keys in other spaces
+	places *places   // nil: as before
+	next   ID        // that the next collection gets, if nexts
+	nexts  bool      //
+	notes  []byte    // for readers of the log
+	swept  []ID      // collections whose rows were removed as a range
 }
 
 // parseEffects checks a payload in one walk, so that what it lets through can be committed as it is.
@@ -94,6 +103,9 @@ func parseEffects(payload []byte) (parsed, error) {
 		}
 		if err := op.check(); err != nil {
 			return p, err
+		}
+		if Row(op.key[0]) == RowKey && op.kind == kindSet && Type(op.value[0]) != TypeString {
+			return p, badEffects("a collection in a record of strings")
 		}
 		p.n++
 		p.clears = p.clears || op.kind == kindRangeDelete
@@ -132,25 +144,34 @@ func (op operation) check() error {
 	}
 	switch Row(op.key[0]) {
 	case RowKey:
-		if len(op.key) > 1+MaxKeyBytes {
-			return badEffects("key is too long")
-		}
-		if op.kind == kindSet {
-			if _, err := decodeMeta(op.value); err != nil {
-				return fmt.Errorf("%w: %w", ErrBadEffects, err)
-			}
-		}
-		return nil
+		return op.checkKey(1)
 	case RowExpiry:
-		if len(op.key) < expiryHead || len(op.key) > expiryHead+MaxKeyBytes || op.key[1]&0x80 != 0 || len(op.value) > 0 {
-			return badEffects("bad expiry row")
-		}
-		return nil
+		return op.checkExpiry(expiryHead)
 	}
 	if Row(op.key[0]) == RowOnce || Row(op.key[0]) == RowOnceExpiry {
 		return op.checkOnce()
 	}
-	return badEffects("row of unknown class")
+	return fmt.Errorf("%w: %w: row of class %02x", ErrBadEffects, ErrVersion, op.key[0])
+}
+
+// checkKey checks a meta row, of which head bytes stand before the key.
+func (op operation) checkKey(head int) error {
+	if len(op.key) > head+MaxKeyBytes {
+		return badEffects("key is too long")
+	}
+	if op.kind == kindSet {
+		if _, err := decodeMeta(op.value); err != nil {
+			return fmt.Errorf("%w: %w", ErrBadEffects, err)
+		}
+	}
+	return nil
+}
+
+func (op operation) checkExpiry(head int) error {
+	if len(op.key) < head || len(op.key) > head+MaxKeyBytes || op.key[1]&0x80 != 0 || len(op.value) > 0 {
+		return badEffects("bad expiry row")
+	}
+	return nil
 }
 
 func badEffects(reason string) error { return fmt.Errorf("%w: %s", ErrBadEffects, reason) }

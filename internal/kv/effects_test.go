@@ -60,7 +60,7 @@ var badPayloads = map[string][]byte{
 func TestBadPayloads(t *testing.T) {
 	for name, p := range badPayloads {
 		called := false
-		err := WalkEffects(p, func(Effect) error { called = true; return nil })
+		err := WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: p}, func(Effect) error { called = true; return nil })
 		if !errors.Is(err, ErrBadEffects) || called {
 			t.Errorf("%s: %v (called %v), want ErrBadEffects", name, err, called)
 		}
@@ -80,7 +80,7 @@ func TestWalkEffects(t *testing.T) {
 		return err
 	})
 	var got []string
-	err := WalkEffects(p, func(e Effect) error {
+	err := WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: p}, func(e Effect) error {
 		got = append(got, fmt.Sprintf("%v %v %q %v %q %d %d", e.Op, e.Row, e.Key, e.Type, e.Value, e.ExpireAt, e.Count))
 		return nil
 	})
@@ -93,7 +93,7 @@ func TestWalkEffects(t *testing.T) {
 		t.Fatalf("%v\n%s\nwant\n%s", err, strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	stop := errors.New("stop")
-	if err := WalkEffects(p, func(Effect) error { return stop }); err != stop {
+	if err := WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: p}, func(Effect) error { return stop }); err != stop {
 		t.Errorf("walk did not stop: %v", err)
 	}
 }
@@ -109,7 +109,7 @@ func FuzzEffects(f *testing.F) {
 	s := openTest(f, Options{})
 	c := &chain{t: f}
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		walked := WalkEffects(payload, func(Effect) error { return nil })
+		walked := WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: payload}, func(Effect) error { return nil })
 		if walked != nil && !errors.Is(walked, ErrBadEffects) {
 			t.Fatalf("walk: %v", walked)
 		}

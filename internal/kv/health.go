@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/failpoint"
-	"repld/internal/procs"
+	"repld/internal/base/failpoint"
+	"repld/internal/base/procs"
 )
 
 // health turns the ways in which Pebble fails without an error into one call of OnFatal (R10, R12).

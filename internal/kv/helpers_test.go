@@ -15,6 +15,9 @@ import (
 // t0 is the time at which tests evaluate.
 var t0 = time.UnixMilli(1_800_000_000_000)
 
+// keyRow is the meta row of a key in database 0.
+func keyRow(key []byte) []byte { return appendKeyRow(nil, 0, key) }
+
 func ms(d time.Duration) int64 { return t0.Add(d).UnixMilli() }
 
 func openTest(t testing.TB, o Options) *Store {
@@ -145,21 +148,39 @@ type mval struct {
 	expireAt int64
 }
 
-// model is what the state should be, expired keys included.
-type model map[string]mval
+// model is what the state should be, expired keys included: of each database that is used.
+type model []map[string]mval
 
-func (m model) visible(now int64) map[string]mval {
-	v := maps.Clone(map[string]mval(m))
-	maps.DeleteFunc(v, func(_ string, e mval) bool { return expiredAt(e.expireAt, now) })
-	return v
+func newModel(databases int) model {
+	m := make(model, databases)
+	for db := range m {
+		m[db] = map[string]mval{}
+	}
+	return m
+}
+
+func (m model) clone() model {
+	c := make(model, len(m))
+	for db := range m {
+		c[db] = maps.Clone(m[db])
+	}
+	return c
 }
 
 func (m model) check(t testing.TB, v View, what string) {
 	t.Helper()
-	if got, want := content(t, v), m.visible(v.Now().UnixMilli()); !maps.Equal(got, want) {
-		t.Fatalf("%s: got %v, want %v", what, got, want)
-	}
-	if n, err := v.Len(); err != nil || n != int64(len(m)) {
-		t.Fatalf("%s: Len = %d, %v, want %d", what, n, err, len(m))
+	now := v.Now().UnixMilli()
+	was := v.Use(0)
+	defer v.Use(was)
+	for db, keys := range m {
+		v.Use(db)
+		want := maps.Clone(keys)
+		maps.DeleteFunc(want, func(_ string, e mval) bool { return expiredAt(e.expireAt, now) })
+		if got := content(t, v); !maps.Equal(got, want) {
+			t.Fatalf("%s, database %d: got %v, want %v", what, db, got, want)
+		}
+		if n, err := v.Len(); err != nil || n != int64(len(keys)) {
+			t.Fatalf("%s, database %d: Len = %d, %v, want %d", what, db, n, err, len(keys))
+		}
 	}
 }

@@ -11,27 +11,28 @@ import (
 type baseIter struct {
 	s       *Store
 	it      *pebble.Iterator // nil: nothing to walk
+	head    int              // bytes before the user key
 	reverse bool
 	started bool
 	now     int64 // hides what has expired; 0 hides nothing
+	longs   longs
 	entry   Entry
 	err     error
 }
 
-// bounds returns the Pebble bounds of a range of user keys; ok is false when it is empty.
-func (o RangeOptions) bounds() (lower, upper []byte, ok bool) {
-	lower = appendKeyRow(nil, o.Lower)
-	upper = []byte{byte(RowCollection)}
-	if o.Upper != nil {
-		upper = appendKeyRow(nil, o.Upper)
+// bounds returns the Pebble bounds of a range of user keys in a space; ok is false when it is empty.
+func (o RangeOptions) bounds(s space) (lower, upper []byte, ok bool) {
+	lower, upper = appendKeyRow(nil, s, o.Lower), appendKeyRow(nil, s, o.Upper)
+	if o.Upper == nil {
+		upper[len(upper)-1]++ // what follows the class, or the space
 	}
 	return lower, upper, bytes.Compare(lower, upper) < 0
 }
 
 // newBaseIter holds the store open until the iterator is closed.
-func newBaseIter(s *Store, r pebble.Reader, o RangeOptions, now int64) (*baseIter, error) {
-	b := &baseIter{s: s, reverse: o.Reverse, now: now}
-	lower, upper, ok := o.bounds()
+func newBaseIter(s *Store, r pebble.Reader, in space, o RangeOptions, now int64) (*baseIter, error) {
+	b := &baseIter{s: s, head: len(appendKeyRow(nil, in, nil)), reverse: o.Reverse, now: now}
+	lower, upper, ok := o.bounds(in)
 	if !ok {
 		return b, nil
 	}
@@ -45,6 +46,7 @@ func newBaseIter(s *Store, r pebble.Reader, o RangeOptions, now int64) (*baseIte
 		return nil, readError("walk keys", err)
 	}
 	b.it = it
+	b.longs = longs{keysOnly: o.KeysOnly, scan: b.scan}
 	return b, nil
 }
 
@@ -64,7 +66,8 @@ func (b *baseIter) Next() bool {
 			return false
 		}
 		if b.now == 0 || !b.entry.expired(b.now) {
-			return true
+			b.err = b.longs.resolve(&b.entry)
+			return b.err == nil
 		}
 	}
 	if err := b.it.Error(); err != nil {
@@ -88,7 +91,7 @@ func (b *baseIter) step() bool {
 }
 
 // Key implements Iterator.
-func (b *baseIter) Key() []byte { return b.it.Key()[1:] }
+func (b *baseIter) Key() []byte { return b.it.Key()[b.head:] }
 
 // Entry implements Iterator.
 func (b *baseIter) Entry() Entry { return b.entry }
@@ -126,6 +129,8 @@ type mergeIter struct {
 	shadows []shadow
 	cmp     func(a, b []byte) int
 	now     int64
+	longs   longs
+	err     error
 	primed  bool
 	more    bool // base stands on a key not yet returned
 	key     []byte
@@ -134,9 +139,10 @@ type mergeIter struct {
 
 // Next implements Iterator.
 func (m *mergeIter) Next() bool {
-	for m.advance() {
+	for m.err == nil && m.advance() {
 		if !m.entry.expired(m.now) {
-			return true
+			m.err = m.longs.resolve(&m.entry)
+			return m.err == nil
 		}
 	}
 	return false
@@ -180,8 +186,8 @@ func (m *mergeIter) Entry() Entry { return m.entry }
 
 // Err implements Iterator.
 func (m *mergeIter) Err() error {
-	if m.base == nil {
-		return nil
+	if m.err != nil || m.base == nil {
+		return m.err
 	}
 	return m.base.Err()
 }

@@ -5,7 +5,7 @@ import "repld/wal"
 // Metrics are numbers for status and monitoring. Counters start at zero with Open.
 type Metrics struct {
 	Applied          wal.Position
-	Keys             int64  // user keys, expired ones that are not yet deleted included
+	Keys             int64  // user keys of all databases, those that have expired or were emptied away and are not yet removed included
 	Records          uint64 // applied
 	Commits          uint64 // Pebble commits that applied them
 	BackgroundErrors uint64
@@ -24,7 +24,10 @@ type Metrics struct {
 
 // Metrics returns the current numbers; after Close, the last that are kept in memory.
 func (s *Store) Metrics() Metrics {
-	m := Metrics{Applied: s.Applied(), Keys: s.keys.Load(), BackgroundErrors: s.health.errors()}
+	m := Metrics{Applied: s.Applied(), BackgroundErrors: s.health.errors()}
+	for _, n := range s.counts() {
+		m.Keys += n
+	}
 	m.Records, m.Commits = s.records.Load(), s.commits.Load()
 	m.WriteStalls = s.health.stalls.Load()
 	if s.enter() != nil {

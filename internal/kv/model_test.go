@@ -3,8 +3,8 @@ package kv
 import (
 	"context"
 	"fmt"
-	"maps"
 	"math/rand/v2"
+	"reflect"
 	"testing"
 	"time"
 
@@ -28,12 +28,13 @@ type world struct {
 	now     time.Time
 }
 
-func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 7)), fs: vfs.NewCrashableMem(), newest: model{}, now: t0}
+func newWorld(t *testing.T, seed uint64, databases int) *world {
+	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 7)), fs: vfs.NewCrashableMem(), newest: newModel(databases), now: t0}
 	w.log.t = t
-	w.history = map[wal.Position]model{{}: {}}
+	w.history = map[wal.Position]model{{}: newModel(databases)}
 	w.s = w.open(w.fs)
 	w.q = w.s.NewSequencer()
+	w.q.few = 8
 	return w
 }
 
@@ -57,10 +58,15 @@ func (w *world) expiry() int64 {
 // evaluate makes one record of random operations, and checks what each of them sees.
 func (w *world) evaluate() {
 	x := w.q.Begin(w.now)
-	m := maps.Clone(w.newest)
+	m := w.newest.clone()
 	now := w.now.UnixMilli()
 	for range 1 + w.rng.IntN(12) {
-		w.operate(x, m, now)
+		db := w.rng.IntN(len(m))
+		x.Use(db)
+		if len(m) > 1 && w.rng.IntN(10) == 0 {
+			w.rearrange(x, m, db)
+		}
+		w.operate(x, m, db, now)
 		if w.rng.IntN(20) == 0 {
 			m.check(w.t, x, "txn")
 		}
@@ -70,14 +76,82 @@ func (w *world) evaluate() {
 		x.Abort()
 		return
 	}
-	if err := WalkEffects(payload, func(Effect) error { return nil }); err != nil {
-		w.t.Fatal(err)
-	}
-	x.Commit(w.log.add(wal.KindEffects, payload))
+	w.checkEffects(wal.Record{Kind: x.Kind(), Payload: payload}, m)
+	x.Commit(w.log.add(x.Kind(), payload))
 	w.newest = m
 }
 
-func (w *world) operate(x *Txn, m model, now int64) {
+// checkEffects does what a record says it does to what was there before, which must come to the same as what the record did.
+func (w *world) checkEffects(r wal.Record, want model) {
+	got := w.newest.clone()
+	if err := WalkEffects(r, func(e Effect) error {
+		switch {
+		case e.Op == OpSwap:
+			got[e.Database], got[e.Other] = got[e.Other], got[e.Database]
+		case e.Op == OpClear:
+			for db := range got {
+				if e.Database == db || e.Database == NoDatabase {
+					clear(got[db])
+				}
+			}
+		case e.Row == RowKey && e.Op == OpSet:
+			got[e.Database][string(e.Key)] = mval{string(e.Value), e.ExpireAt}
+		case e.Row == RowKey:
+			delete(got[e.Database], string(e.Key))
+		}
+		return nil
+	}); err != nil {
+		w.t.Fatal(err)
+	}
+	if !reflect.DeepEqual(got, want) {
+		w.t.Fatalf("the record tells of %v, and made %v", got, want)
+	}
+}
+
+// rearrange does something to whole databases, or to a key in two of them.
+func (w *world) rearrange(x *Txn, m model, db int) {
+	other := w.rng.IntN(len(m))
+	var err error
+	switch w.rng.IntN(3) {
+	case 0:
+		m[db], m[other] = m[other], m[db]
+		err = x.Swap(db, other)
+	case 1:
+		clear(m[db])
+		err = x.Empty()
+	default:
+		key := w.key()
+		if e, ok := m[db][string(key)]; ok && db != other {
+			delete(m[db], string(key))
+			m[other][string(key)] = e
+			err = x.Move(key, other)
+		}
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// sweep removes what was left of databases, as the active does.
+func (w *world) sweep() {
+	rows, err := w.q.Abandoned(w.now, 1+w.rng.IntN(5))
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	x := w.q.Begin(w.now)
+	for _, row := range rows {
+		if ok, err := x.DropAbandoned(row); err != nil || !ok {
+			w.t.Fatalf("abandoned key %q: %v %v", row, ok, err)
+		}
+	}
+	if p := x.Effects(); p != nil {
+		x.Commit(w.log.add(x.Kind(), p))
+	}
+	x.Abort()
+}
+
+func (w *world) operate(x *Txn, all model, db int, now int64) {
+	m := all[db]
 	key := w.key()
 	old, present := m[string(key)]
 	live := present && !expiredAt(old.expireAt, now)
@@ -101,10 +175,12 @@ func (w *world) operate(x *Txn, m model, now int64) {
 		if present && !live {
 			delete(m, string(key))
 		}
-		ok, err = x.DeleteExpired(key)
+		ok, err = x.DeleteExpired(x.of(key))
 		live = present && !live
 	case n == 46:
-		clear(m)
+		for _, keys := range all {
+			clear(keys)
+		}
 		ok, err = live, x.Clear()
 	default:
 		var e Entry
@@ -121,7 +197,7 @@ func (w *world) operate(x *Txn, m model, now int64) {
 func (w *world) cut() {
 	if f := w.log.cut(); f != nil {
 		w.frames = append(w.frames, f)
-		w.history[f.End()] = maps.Clone(w.newest)
+		w.history[f.End()] = w.newest.clone()
 	}
 }
 
@@ -153,10 +229,13 @@ func (w *world) expire() {
 		if err != nil || !ok {
 			w.t.Fatalf("expired key %q: %v %v", key, ok, err)
 		}
-		delete(w.newest, string(key))
+		s, user := splitKeyRow(key)
+		if db := x.places.database(s); db >= 0 {
+			delete(w.newest[db], string(user))
+		}
 	}
 	if p := x.Effects(); p != nil {
-		x.Commit(w.log.add(wal.KindEffects, p))
+		x.Commit(w.log.add(x.Kind(), p))
 	}
 	x.Abort()
 }
@@ -216,7 +295,7 @@ func TestModel(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
-			w := newWorld(t, seed)
+			w := newWorld(t, seed, 1+int(seed%2)*2)
 			for range 1500 {
 				switch n := w.rng.IntN(100); {
 				case n < 60:
@@ -227,8 +306,10 @@ func TestModel(t *testing.T) {
 					w.apply()
 				case n < 95:
 					w.now = w.now.Add(time.Duration(w.rng.IntN(150)) * time.Millisecond)
-				case n < 98:
+				case n < 97:
 					w.expire()
+				case n == 97:
+					w.sweep()
 				case n == 98:
 					if err := w.s.Flush(); err != nil {
 						t.Fatal(err)

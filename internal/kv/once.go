@@ -151,10 +151,10 @@ func (t *Txn) Changed() bool { return t.err == nil && t.payload.n > 0 }
 
 // ExpiredResults returns up to limit ids whose results may go at now and that no record in flight touches. They are candidates: DropResult decides.
 func (q *Sequencer) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
-	ids, err := q.due(RowOnceExpiry, &q.soonestResult, now, limit, func(id []byte) bool { _, ok := q.over.once.by[string(id)]; return ok })
+	ids, err := q.due(&q.expiringResults, now, limit, func(id []byte) bool { _, ok := q.over.once.by[string(id)]; return ok })
 	for _, p := range q.over.once.by {
 		if !p.deleted {
-			q.soonestResult = min(q.soonestResult, p.result.ExpireAt)
+			q.expiringResults.soonest = min(q.expiringResults.soonest, p.result.ExpireAt)
 		}
 	}
 	return ids, err

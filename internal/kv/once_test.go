@@ -51,7 +51,7 @@ func TestResults(t *testing.T) {
 	get(t0, ":1\r\n")
 	q.apply()
 	get(t0, ":1\r\n") // a FLUSHALL keeps it
-	if n := s.keys.Load(); n != 0 {
+	if n := s.keys[0].Load(); n != 0 {
 		t.Errorf("a result counts as one of %d keys", n)
 	}
 	later := t0.Add(2 * time.Minute)

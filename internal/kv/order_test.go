@@ -21,11 +21,11 @@ func TestSorter(t *testing.T) {
 				key = fmt.Appendf(nil, "%d, with the same for long, %d%s", rng.IntN(10), rng.IntN(30), "\x00\x00"[:rng.IntN(3)])
 			}
 			if rng.IntN(4) == 0 {
-				p.deleteKey(key)
+				p.deleteRow(keyRow(key))
 				want[string(key)] = append(want[string(key)], "")
 			} else {
 				value := fmt.Appendf(nil, "value %d", i)
-				p.setKey(key, value, 0)
+				p.setMeta(TypeString, keyRow(key), value, 0)
 				want[string(key)] = append(want[string(key)], string(value))
 			}
 		}

@@ -1,10 +1,14 @@
 package kv
 
-import "repld/wal"
+import (
+	"github.com/RaduBerinde/btreemap"
+
+	"repld/wal"
+)
 
 // pending is what a key holds after the newest record in flight that touches it.
 type pending struct {
-	key     string
+	row     string  // meta row
 	lsn     wal.LSN // of that record; 0 once a Clear made it void
 	entry   Entry   // Value lies in the payload of that record
 	deleted bool
@@ -15,13 +19,15 @@ type flight struct {
 	lsn     wal.LSN
 	buf     []byte // its payload, which the entries of the overlay point into
 	touched []*pending
+	rows    [][]byte // of collections
 }
 
 // overlay is the effects of the records that are in the log but perhaps not yet in Pebble. Keys that it does not hold are
 // as in Pebble, unless cleared is set: then they are gone.
 type overlay struct {
-	keys    map[string]*pending
-	flights []flight // in LSN order, from head
+	keys    map[string]*pending // by their meta rows
+	rows    *rowTree            // of collections
+	flights []flight            // in LSN order, from head
 	head    int
 	cleared wal.LSN // the newest Clear in flight, 0 = none
 	last    wal.LSN
@@ -40,7 +46,7 @@ const (
 )
 
 func newOverlay() overlay {
-	return overlay{keys: make(map[string]*pending), once: onceOverlay{by: make(map[string]pendingOnce)}}
+	return overlay{keys: make(map[string]*pending), rows: newRowTree(), once: onceOverlay{by: make(map[string]pendingOnce)}}
 }
 
 func (o *overlay) buffer() []byte {
@@ -61,7 +67,7 @@ func (o *overlay) recycle(buf []byte) {
 }
 
 // add makes a record's changes the newest of their keys. LSNs must rise: anything else would make reads go back in time.
-func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change) {
+func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, rows *rowTree) {
 	if lsn <= o.last {
 		panic("kv: record committed to the overlay out of LSN order")
 	}
@@ -76,14 +82,22 @@ func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change) {
 	}
 	for i := range changes {
 		c := &changes[i]
-		p := o.keys[string(c.key)]
+		p := o.keys[string(c.row)]
 		if p == nil {
 			p = o.pend()
-			p.key = string(c.key)
-			o.keys[p.key] = p
+			p.row = string(c.row)
+			o.keys[p.row] = p
 		}
 		p.lsn, p.entry, p.deleted = lsn, c.entry, c.deleted
 		f.touched = append(f.touched, p)
+	}
+	if rows != nil && rows.Len() > 0 {
+		rows.AscendFunc(btreemap.Min[[]byte](), btreemap.Max[[]byte](), func(row []byte, v rowValue) bool {
+			v.lsn = lsn
+			o.rows.ReplaceOrInsert(row, v)
+			f.rows = append(f.rows, row)
+			return true
+		})
 	}
 	o.flights = append(o.flights, f)
 }
@@ -103,6 +117,7 @@ func (o *overlay) void() {
 		p.lsn = 0
 	}
 	clear(o.keys)
+	clearUsers(o.rows)
 }
 
 // drop forgets what is in Pebble: every record up to lsn.
@@ -113,10 +128,15 @@ func (o *overlay) drop(lsn wal.LSN) {
 			if p.lsn != f.lsn {
 				continue // a later record, or a Clear, has taken the key over
 			}
-			delete(o.keys, p.key)
+			delete(o.keys, p.row)
 			if len(o.pends) < keepPends {
 				*p = pending{}
 				o.pends = append(o.pends, p)
+			}
+		}
+		for _, row := range f.rows {
+			if _, v, ok := o.rows.Get(row); ok && v.lsn == f.lsn {
+				o.rows.Delete(row)
 			}
 		}
 		o.recycle(f.buf)

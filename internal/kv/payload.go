@@ -23,35 +23,55 @@ func (p *payload) op(kind byte, keyLen int) {
 	p.buf = binary.AppendUvarint(p.buf, uint64(keyLen))
 }
 
-// setKey writes a meta row and returns the copies of key and value that lie in the payload.
-func (p *payload) setKey(key, value []byte, expireAt int64) (k, v []byte) {
-	p.op(kindSet, 1+len(key))
-	p.buf = appendKeyRow(p.buf, key)
+// setMeta writes a meta row and returns the copies of it and of value that lie in the payload.
+func (p *payload) setMeta(typ Type, row, value []byte, expireAt int64) (k, v []byte) {
+	p.op(kindSet, len(row))
+	p.buf = append(p.buf, row...)
 	end := len(p.buf)
-	k = p.buf[end-len(key) : end : end]
+	k = p.buf[end-len(row) : end : end]
 	p.buf = binary.AppendUvarint(p.buf, uint64(metaLen(value, expireAt)))
-	p.buf = appendMeta(p.buf, TypeString, value, expireAt)
+	p.buf = appendMeta(p.buf, typ, value, expireAt)
 	end = len(p.buf)
 	return k, p.buf[end-len(value) : end : end]
 }
 
-// deleteKey removes a meta row and returns the copy of key that lies in the payload.
-func (p *payload) deleteKey(key []byte) []byte {
-	p.op(kindDelete, 1+len(key))
-	p.buf = appendKeyRow(p.buf, key)
+// setRow writes a row and returns the copies of it that lie in the payload.
+func (p *payload) setRow(row, value []byte) (k, v []byte) {
+	k = p.deleteRow(row)
+	p.buf[len(p.buf)-len(row)-uvarintLen(uint64(len(row)))-1] = kindSet
+	p.buf = binary.AppendUvarint(p.buf, uint64(len(value)))
+	p.buf = append(p.buf, value...)
 	end := len(p.buf)
-	return p.buf[end-len(key) : end : end]
+	return k, p.buf[end-len(value) : end : end]
 }
 
-func (p *payload) setExpiry(expireAt int64, key []byte) {
-	p.op(kindSet, expiryHead+len(key))
-	p.buf = appendExpiryRow(p.buf, expireAt, key)
+// deleteRow removes a row and returns the copy of its key that lies in the payload.
+func (p *payload) deleteRow(row []byte) []byte {
+	p.op(kindDelete, len(row))
+	p.buf = append(p.buf, row...)
+	end := len(p.buf)
+	return p.buf[end-len(row) : end : end]
+}
+
+// deleteRows removes all rows of a collection.
+func (p *payload) deleteRows(id ID) {
+	from, to := appendRow(nil, id, nil), appendRow(nil, id+1, nil)
+	p.op(kindRangeDelete, len(from))
+	p.buf = append(p.buf, from...)
+	p.buf = append(p.buf, byte(len(to)))
+	p.buf = append(p.buf, to...)
+}
+
+// setExpiry notes when the key of a meta row expires.
+func (p *payload) setExpiry(expireAt int64, row []byte) {
+	p.op(kindSet, 8+len(row))
+	p.buf = appendExpiryRow(p.buf, expireAt, row)
 	p.buf = append(p.buf, 0)
 }
 
-func (p *payload) deleteExpiry(expireAt int64, key []byte) {
-	p.op(kindDelete, expiryHead+len(key))
-	p.buf = appendExpiryRow(p.buf, expireAt, key)
+func (p *payload) deleteExpiry(expireAt int64, row []byte) {
+	p.op(kindDelete, 8+len(row))
+	p.buf = appendExpiryRow(p.buf, expireAt, row)
 }
 
 func (p *payload) clear() {

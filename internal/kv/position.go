@@ -112,8 +112,8 @@ func ReadPosition(fs vfs.FS, dir string) (wal.Position, error) {
 	if err != nil {
 		return wal.Position{}, err
 	}
-	pos, _, err := readSystem(db)
-	return pos, errors.Join(err, closeDB())
+	sys, err := readSystem(db)
+	return sys.pos, errors.Join(err, closeDB())
 }
 
 // openReadOnly opens a directory that is not in use; the function it returns closes it.

@@ -258,18 +258,41 @@ func DescribeRow(key []byte) string {
 	}
 	switch Row(key[0]) {
 	case RowSystem:
-		if string(key) == countRow {
+		switch string(key[:min(len(key), len(countRow))]) {
+		case countRow:
 			return "the number of keys"
+		case placesRow:
+			return "where databases stand"
+		case nextIDRow:
+			return "the number of collections"
 		}
 	case RowKey:
 		return fmt.Sprintf("key %q", key[1:])
+	case RowOtherKey:
+		if len(key) > 1 {
+			return fmt.Sprintf("key %q in space %d", key[2:], key[1])
+		}
 	case RowExpiry:
 		if len(key) >= expiryHead {
 			at, user := splitExpiryRow(key)
 			return fmt.Sprintf("expiry at %d of key %q", at, user)
 		}
+	case RowFieldExpiry:
+		if len(key) > expiryHead {
+			at, name := splitExpiryRow(key)
+			return fmt.Sprintf("expiry at %d of a field of key %q in space %d", at, name[1:], name[0])
+		}
+	case RowOtherExpiry:
+		if len(key) > expiryHead {
+			at, name := splitExpiryRow(key)
+			return fmt.Sprintf("expiry at %d of key %q in space %d", at, name[1:], name[0])
+		}
 	case RowOnce:
 		return fmt.Sprintf("result of id %q", key[1:])
+	case RowCollection:
+		if id, _, ok := splitRow(key); ok {
+			return fmt.Sprintf("an element of collection %d", id)
+		}
 	case RowOnceExpiry:
 		if len(key) >= expiryHead {
 			at, id := splitExpiryRow(key)

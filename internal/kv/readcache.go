@@ -93,16 +93,19 @@ func newReadCache(limit int64) *readCache {
 	return c
 }
 
-func (c *readCache) find(key []byte) (s *readCacheShard, b *readCacheBucket, hash uint64) {
-	hash = maphash.Bytes(c.seed, key)
+func (c *readCache) find(in space, key []byte) (s *readCacheShard, b *readCacheBucket, hash uint64) {
+	hash = in.salt(maphash.Bytes(c.seed, key))
 	s = &c.shards[hash%readCacheShards]
 	at, _ := bits.Mul64(hash, uint64(len(s.index)))
 	return s, &s.index[at], hash
 }
 
-// readCacheEntry is what stands in a ring: uvarint 2 × length of the key, + 1 if it expires; uvarint length of the value; if it expires, when, u64; key; value.
+// readCacheEntry is what stands in a ring: uvarint 4 × length of the key, + 1 if it expires, + 2 if it is no string of space 0; uvarint length of the value; if it expires, when, u64; if it is no
+// string of space 0, its type + 8 × space, u8; key; value.
 type readCacheEntry struct {
 	key, value []byte
+	typ        Type
+	space      space
 	expireAt   int64
 	size       int // of all
 }
@@ -120,46 +123,56 @@ func (s *readCacheShard) entry(slot readCacheSlot) (e readCacheEntry, ok bool) {
 		e.expireAt = int64(binary.LittleEndian.Uint64(b[n:]))
 		n += 8
 	}
-	k = k/2 + uint64(n)
+	e.typ = TypeString
+	if k&2 != 0 {
+		e.typ, e.space = Type(b[n]%8), space(b[n]/8)
+		n++
+	}
+	k = k/4 + uint64(n)
 	e.size = int(k + v)
 	e.key, e.value = b[n:k], b[k:e.size]
 	return e, true
 }
 
 // of returns key's slot in its bucket, nil if it has none, and its entry. The shard is locked.
-func (s *readCacheShard) of(key []byte, b *readCacheBucket, hash uint64) (*readCacheSlot, readCacheEntry) {
+func (s *readCacheShard) of(in space, key []byte, b *readCacheBucket, hash uint64) (slot *readCacheSlot, e readCacheEntry) {
 	for i := range b {
 		if !b[i].may(hash) {
 			continue
 		}
-		if e, ok := s.entry(b[i]); ok && string(e.key) == string(key) {
+		var ok bool
+		if e, ok = s.entry(b[i]); ok && e.space == in && string(e.key) == string(key) {
 			return &b[i], e
 		}
 	}
-	return nil, readCacheEntry{}
+	return nil, e
 }
 
 // get appends key's value to buf and returns what it holds. known is false for a key that the cache does not have.
-func (c *readCache) get(key, buf []byte) (e Entry, known bool) {
+func (c *readCache) get(in space, key, buf []byte) (e Entry, known bool) {
 	if c == nil {
 		return Entry{}, false
 	}
-	s, b, hash := c.find(key)
+	s, b, hash := c.find(in, key)
 	s.Lock()
 	defer s.Unlock()
-	slot, kept := s.of(key, b, hash)
+	slot, kept := s.of(in, key, b, hash)
 	if slot == nil || slot.hidden(c.version.Load()) {
 		return Entry{}, false
 	}
-	return Entry{Type: TypeString, Value: append(buf, kept.value...), ExpireAt: kept.expireAt}, true
+	e = Entry{Type: kept.typ, Value: append(buf, kept.value...), ExpireAt: kept.expireAt}
+	if e.Type != TypeString {
+		_ = e.readBody(e.Value) // it was checked before it was kept
+	}
+	return e, true
 }
 
 // put keeps what key holds, which was read after version was noted.
-func (c *readCache) put(key []byte, e Entry, version uint64) {
+func (c *readCache) put(in space, key []byte, e Entry, version uint64) {
 	if c == nil || version%2 != 0 {
 		return
 	}
-	s, b, hash := c.find(key)
+	s, b, hash := c.find(in, key)
 	if !s.fits(key, e) {
 		return
 	}
@@ -171,7 +184,7 @@ func (c *readCache) put(key []byte, e Entry, version uint64) {
 	if c.version.Load() != version {
 		return
 	}
-	to, _ := s.of(key, b, hash) // another reader was faster
+	to, _ := s.of(in, key, b, hash) // another reader was faster
 	if to == nil {
 		to = &b[0]
 		for i := range b {
@@ -180,7 +193,7 @@ func (c *readCache) put(key []byte, e Entry, version uint64) {
 			}
 		}
 	}
-	s.write(to, hash, 0, key, e)
+	s.write(to, hash, 0, in, key, e)
 }
 
 func (s *readCacheShard) fits(key []byte, e Entry) bool {
@@ -188,15 +201,22 @@ func (s *readCacheShard) fits(key []byte, e Entry) bool {
 }
 
 // write puts an entry into slot and into the ring, in the place of what the slot had if that is as long: keys that share a full bucket do not drive others out. The shard is locked.
-func (s *readCacheShard) write(slot *readCacheSlot, hash, version uint64, key []byte, e Entry) {
-	var buf [2*binary.MaxVarintLen64 + 8]byte
-	head := binary.AppendUvarint(buf[:0], 2*uint64(len(key)))
+func (s *readCacheShard) write(slot *readCacheSlot, hash, version uint64, in space, key []byte, e Entry) {
+	var buf [2*binary.MaxVarintLen64 + 9]byte
+	head := binary.AppendUvarint(buf[:0], 4*uint64(len(key)))
 	if e.ExpireAt != 0 {
 		head[0]++
+	}
+	plain := e.Type == TypeString && in == 0
+	if !plain {
+		head[0] += 2
 	}
 	head = binary.AppendUvarint(head, uint64(len(e.Value)))
 	if e.ExpireAt != 0 {
 		head = binary.LittleEndian.AppendUint64(head, uint64(e.ExpireAt))
+	}
+	if !plain {
+		head = append(head, byte(e.Type)+8*byte(in))
 	}
 	n, size := uint64(len(s.ring)), len(head)+len(key)+len(e.Value)
 	at := slot.at()
@@ -235,10 +255,11 @@ func (c *readCache) begin(ops []byte, sure bool) {
 	for len(ops) > 0 && c.used.Load() {
 		op, rest, err := nextOperation(ops)
 		switch {
+		case err == nil && op.kind == kindRangeDelete && Row(op.key[0]) == RowCollection: // nobody can name these rows
 		case err != nil || op.kind == kindRangeDelete:
 			c.forgetAll()
 			return
-		case len(op.key) > 0 && Row(op.key[0]) == RowKey:
+		case Row(op.key[0]) == RowKey || Row(op.key[0]) == RowOtherKey:
 			c.replace(op, version, sure)
 		}
 		ops = rest
@@ -254,17 +275,17 @@ func (c *readCache) end() {
 
 // replace forgets the key of op, or with sure puts its new value in the place of the old one.
 func (c *readCache) replace(op operation, version uint64, sure bool) {
-	key := op.key[1:]
-	s, b, hash := c.find(key)
+	in, key := splitKeyRow(op.key)
+	s, b, hash := c.find(in, key)
 	s.Lock()
 	defer s.Unlock()
-	slot, _ := s.of(key, b, hash)
+	slot, _ := s.of(in, key, b, hash)
 	if slot == nil {
 		return
 	}
 	if sure && op.kind == kindSet {
 		if e, err := decodeMeta(op.value); err == nil && s.fits(key, e) {
-			s.write(slot, hash, version, key, e)
+			s.write(slot, hash, version, in, key, e)
 			return
 		}
 	}

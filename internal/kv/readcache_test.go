@@ -25,43 +25,43 @@ func TestReadCacheModel(t *testing.T) {
 		switch n := rng.IntN(100); {
 		case n < 15: // keys that were known stay so, with what the commit leaves, from its end on
 			e := Entry{Type: TypeString, Value: bytes.Repeat([]byte{byte(rng.Uint32())}, rng.IntN(3)*300)}
-			_, before := c.get(key, nil)
+			_, before := c.get(0, key, nil)
 			var p payload
 			p.reset(nil)
-			p.setKey(key, []byte("not the last"), 0)
+			p.setMeta(TypeString, keyRow(key), []byte("not the last"), 0)
 			if n == 0 {
-				p.deleteKey(key)
+				p.deleteRow(keyRow(key))
 				delete(model, string(key))
 			} else {
-				p.setKey(key, e.Value, 0)
+				p.setMeta(TypeString, keyRow(key), e.Value, 0)
 				model[string(key)] = e
 			}
 			c.begin(p.buf[payloadHead:], true)
-			if e, early := c.get(key, nil); early {
+			if e, early := c.get(0, key, nil); early {
 				t.Fatalf("%s: %d bytes before they are visible", key, len(e.Value))
 			}
 			c.end()
-			if _, after := c.get(key, nil); before && n > 0 && !after || n == 0 && after {
+			if _, after := c.get(0, key, nil); before && n > 0 && !after || n == 0 && after {
 				t.Fatalf("%s: known %t, after a commit %t", key, before, after)
 			}
 		case n < 45:
 			e := Entry{Type: TypeString, Value: bytes.Repeat([]byte{byte(rng.Uint32())}, rng.IntN(1200)), ExpireAt: rng.Int64()}
 			var p payload
 			p.reset(nil)
-			p.setKey(key, e.Value, 0)
+			p.setMeta(TypeString, keyRow(key), e.Value, 0)
 			c.begin(p.buf[payloadHead:], false)
 			delete(model, string(key))
-			c.put(key, e, c.now()) // a commit goes on: not kept
+			c.put(0, key, e, c.now()) // a commit goes on: not kept
 			c.end()
 			if v := c.now(); n%2 == 0 {
-				c.put(key, e, v)
-				if s, _, _ := c.find(key); s.fits(key, e) {
+				c.put(0, key, e, v)
+				if s, _, _ := c.find(0, key); s.fits(key, e) {
 					model[string(key)] = e
 				}
 			} else {
 				c.begin(nil, false)
 				c.end()
-				c.put(key, e, v) // one has gone on since: not kept
+				c.put(0, key, e, v) // one has gone on since: not kept
 			}
 		case n == 45 && rng.IntN(200) == 0:
 			var p payload
@@ -71,7 +71,7 @@ func TestReadCacheModel(t *testing.T) {
 			c.end()
 			clear(model)
 		default:
-			e, known := c.get(key, nil)
+			e, known := c.get(0, key, nil)
 			want, put := model[string(key)]
 			if known && (!put || !bytes.Equal(e.Value, want.Value) || e.ExpireAt != want.ExpireAt) {
 				t.Fatalf("%s: %d bytes, want %d, put %t", key, len(e.Value), len(want.Value), put)

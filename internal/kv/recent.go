@@ -9,7 +9,7 @@ import (
 // looks its key up in Pebble's memtables and tables, which costs more than all else that a SET does; with it, most cost a cache miss or two.
 //
 // It says what a key holds after the newest record that was evaluated, so only the Sequencer may use it, and only for keys that are not in the overlay. Keys are
-// known by two seeded hashes, one for the place and 62 bits of the other, which are kept: that two keys meet in both is less likely than an undetected error of the memory.
+// known by two seeded hashes of their meta rows, one for the place and 62 bits of the other, which are kept: that two keys meet in both is less likely than an undetected error of the memory.
 type recent struct {
 	place, tag maphash.Seed
 	buckets    []recentBucket
@@ -38,9 +38,10 @@ func newRecent(limit int64) *recent {
 }
 
 // bucket returns the bucket of a key, and its tag.
-func (r *recent) bucket(key []byte) (*recentBucket, uint64) {
-	at, _ := bits.Mul64(maphash.Bytes(r.place, key), uint64(len(r.buckets)))
-	return &r.buckets[at], maphash.Bytes(r.tag, key) &^ recentKinds
+func (r *recent) bucket(row []byte) (*recentBucket, uint64) {
+	s, key := splitKeyRow(row)
+	at, _ := bits.Mul64(s.salt(maphash.Bytes(r.place, key)), uint64(len(r.buckets)))
+	return &r.buckets[at], s.salt(maphash.Bytes(r.tag, key)) &^ recentKinds
 }
 
 // recentSize is how many words an entry takes that begins so.
@@ -67,9 +68,9 @@ func (b *recentBucket) find(tag uint64) int {
 	return -1
 }
 
-// get returns what is known of key. known is false for a key that was not used recently.
-func (r *recent) get(key []byte) (present bool, expireAt int64, known bool) {
-	b, tag := r.bucket(key)
+// get returns what is known of a key. known is false for a key that was not used recently.
+func (r *recent) get(row []byte) (present bool, expireAt int64, known bool) {
+	b, tag := r.bucket(row)
 	i := b.find(tag)
 	if i < 0 {
 		b = r.other(tag)
@@ -84,9 +85,20 @@ func (r *recent) get(key []byte) (present bool, expireAt int64, known bool) {
 	return b[i]&recentKinds == recentPresent, 0, true
 }
 
-// put notes what key holds from now on. The oldest entries make room.
-func (r *recent) put(key []byte, present bool, expireAt int64) {
-	b, tag := r.bucket(key)
+// note is put for what is known of an entry. One with rows of its own, or fields that expire, is forgotten: whoever replaces it has to know which.
+func (r *recent) note(row []byte, present bool, e Entry) {
+	if e.Rows == 0 && e.Fields == 0 {
+		r.put(row, present, e.ExpireAt)
+		return
+	}
+	b, tag := r.bucket(row)
+	b.remove(tag)
+	r.other(tag).remove(tag)
+}
+
+// put notes what a key holds from now on. The oldest entries make room.
+func (r *recent) put(row []byte, present bool, expireAt int64) {
+	b, tag := r.bucket(row)
 	if b.find(tag) < 0 {
 		r.other(tag).remove(tag)
 	}

@@ -25,7 +25,7 @@ func (s *Store) Reclaim(ctx context.Context, room int64) error {
 	}
 	tables := slices.Concat(levels...)
 	slices.SortFunc(tables, func(a, b pebble.SSTableInfo) int { return bytes.Compare(a.Smallest.UserKey, b.Smallest.UserKey) })
-	for len(tables) > 0 {
+	for len(tables) > 0 && ctx.Err() == nil {
 		from, to, size, n := tables[0].Smallest.UserKey, tables[0].Largest.UserKey, int64(0), 0
 		for n < len(tables) && (n == 0 || size+int64(tables[n].Size) <= room) {
 			if last := tables[n].Largest.UserKey; bytes.Compare(last, to) > 0 {
@@ -51,5 +51,7 @@ func (s *Store) compact(ctx context.Context, from, to []byte) error {
 	if err := s.settleLocked(); err != nil {
 		return err
 	}
+	ctx, done := s.lasting(ctx)
+	defer done()
 	return s.db.Compact(ctx, from, to, false)
 }

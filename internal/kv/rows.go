@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 	"repld/wal"
 )
 
@@ -24,6 +24,15 @@ const (
 	RowOnce Row = 0x04
 	// RowOnceExpiry rows say when a RowOnce row may go.
 	RowOnceExpiry Row = 0x05
+	// RowGarbage rows name collections that no key holds any more.
+	RowGarbage Row = 0x06
+	// RowScript rows are scripts that clients have run.
+	RowScript Row = 0x07
+	// RowOtherKey and RowOtherExpiry rows are RowKey and RowExpiry of spaces other than 0.
+	RowOtherKey    Row = 0x10
+	RowOtherExpiry Row = 0x11
+	// RowFieldExpiry rows are the index of hashes of which a field expires.
+	RowFieldExpiry Row = 0x12
 )
 
 // String returns the name that dumps use.
@@ -31,42 +40,52 @@ func (r Row) String() string {
 	switch r {
 	case RowSystem:
 		return "system"
-	case RowKey:
+	case RowKey, RowOtherKey:
 		return "key"
 	case RowCollection:
 		return "collection"
-	case RowExpiry:
+	case RowExpiry, RowOtherExpiry:
 		return "expiry"
 	case RowOnce:
 		return "once"
 	case RowOnceExpiry:
 		return "once-expiry"
+	case RowGarbage:
+		return "garbage"
+	case RowScript:
+		return "script"
+	case RowFieldExpiry:
+		return "field-expiry"
 	}
 	return fmt.Sprintf("row-%02x", uint8(r))
 }
 
 const (
 	positionRow = "\x00p"
-	countRow    = "\x00n"
+	countRow    = "\x00n" // and the space, unless it is 0
+	placesRow   = "\x00d"
 	clearFrom   = "\x01" // a Clear removes all rows of users …
 	clearTo     = "\x04" // … up to here, exclusively
 
 	positionVersion = 1
-	positionLen     = 1 + 3*8
-	countLen        = 8
-	expiryHead      = 1 + 8 // class and expireAt
+	// From the first KindEffects2 on: an older program refuses the state by name, instead of serving half of it.
+	positionVersion2 = 2
+
+	positionLen = 1 + 3*8
+	countLen    = 8
+	expiryHead  = 1 + 8 // class and expireAt
 )
 
-func appendPosition(b []byte, p wal.Position) []byte {
-	b = append(b, positionVersion)
+func appendPosition(b []byte, p wal.Position, version byte) []byte {
+	b = append(b, version)
 	b = binary.BigEndian.AppendUint64(b, uint64(p.Epoch))
 	b = binary.BigEndian.AppendUint64(b, uint64(p.LSN))
 	return binary.BigEndian.AppendUint64(b, uint64(p.Hash))
 }
 
 func decodePosition(b []byte) (wal.Position, error) {
-	if len(b) > 0 && b[0] != positionVersion {
-		return wal.Position{}, fmt.Errorf("applied position: %w: version %d, known %d", ErrVersion, b[0], positionVersion)
+	if len(b) > 0 && (b[0] == 0 || b[0] > positionVersion2) {
+		return wal.Position{}, fmt.Errorf("applied position: %w: version %d, known %d", ErrVersion, b[0], positionVersion2)
 	}
 	if len(b) != positionLen {
 		return wal.Position{}, fmt.Errorf("applied position: %w: %d bytes, want %d", ErrCorrupt, len(b), positionLen)
@@ -85,21 +104,8 @@ func decodeCount(b []byte) (int64, error) {
 	return int64(binary.BigEndian.Uint64(b)), nil
 }
 
-// appendKeyRow appends the Pebble key of user key's meta row.
-func appendKeyRow(b, key []byte) []byte {
-	b = append(b, byte(RowKey))
-	return append(b, key...)
-}
-
-// appendExpiryRow appends the Pebble key of an expiry index row.
-func appendExpiryRow(b []byte, expireAt int64, key []byte) []byte {
-	b = append(b, byte(RowExpiry))
-	b = binary.BigEndian.AppendUint64(b, uint64(expireAt))
-	return append(b, key...)
-}
-
-// splitExpiryRow is the inverse of appendExpiryRow; row has at least expiryHead bytes.
-func splitExpiryRow(row []byte) (expireAt int64, key []byte) {
+// splitExpiryRow splits a row of an expiry index, which has at least expiryHead bytes, into the time and the name of what expires then.
+func splitExpiryRow(row []byte) (expireAt int64, name []byte) {
 	return int64(binary.BigEndian.Uint64(row[1:])), row[expiryHead:]
 }
 
@@ -120,7 +126,8 @@ func decodeMeta(b []byte) (Entry, error) {
 	if len(b) < 2 {
 		return Entry{}, fmt.Errorf("meta row: %w: %d bytes", ErrCorrupt, len(b))
 	}
-	if Type(b[0]) != TypeString {
+	typ := Type(b[0])
+	if typ < TypeString || typ > TypeLong {
 		return Entry{}, fmt.Errorf("meta row: %w: head %02x", ErrVersion, b[0])
 	}
 	at, n := binary.Uvarint(b[1:])
@@ -128,7 +135,13 @@ func decodeMeta(b []byte) (Entry, error) {
 		return Entry{}, fmt.Errorf("meta row: %w: bad expiry", ErrCorrupt)
 	}
 	v := b[1+n:]
-	return Entry{Type: TypeString, Value: v[:len(v):len(v)], ExpireAt: int64(at)}, nil
+	e := Entry{Type: typ, Value: v[:len(v):len(v)], ExpireAt: int64(at)}
+	if typ != TypeString {
+		if err := e.readBody(v); err != nil {
+			return Entry{}, err
+		}
+	}
+	return e, nil
 }
 
 func uvarintLen(v uint64) int {

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"time"
 
@@ -16,11 +17,19 @@ type Sequencer struct {
 	s       *Store
 	over    overlay
 	recent  *recent
-	count   int64 // number of keys after the newest record in flight
+	keys    [spaces]int64 // numbers of keys after the newest record in flight
+	places  places        // of the databases after it
+	next    ID            // that the next collection gets, after it
+	two     bool          // there was a record of KindEffects2
+	allow   func() error
+	wasted  bool      // there may be collections that no key holds any more
+	uploads []*Upload // whose rows no key has yet
 	txn     Txn
-	touched func(key []byte, all bool)
-	// No row of the expiry index of keys, and of that of results by id, is before these, in unix milliseconds.
-	soonest, soonestResult int64
+	few     int64  // keys that Empty removes one by one
+	swept   []byte // the last row that Abandoned returned; nil: begin anew
+	touched func(db int, key []byte, how Touch)
+
+	expiring, expiringOthers, expiringFields, expiringResults expiryIndex
 }
 
 // What a Sequencer takes, beside the cache, for what it knows of recently used keys: a part of CacheBytes, at most enough for 1.8 million keys.
@@ -32,14 +41,17 @@ const (
 // NewSequencer starts evaluating writes. The whole log must have been applied, and from now on nothing may be applied
 // that did not pass through the Sequencer (epoch starts and marks excepted, which change no keys).
 func (s *Store) NewSequencer() *Sequencer {
-	q := &Sequencer{s: s, over: newOverlay(), recent: newRecent(min(s.o.CacheBytes/recentShare, maxRecentBytes)), count: s.keys.Load()}
+	q := &Sequencer{s: s, over: newOverlay(), recent: newRecent(min(s.o.CacheBytes/recentShare, maxRecentBytes)), keys: s.counts(), places: *s.places.Load(), next: ID(s.next.Load()), two: s.two.Load(), wasted: s.two.Load(), few: emptiedKeys,
+		expiring: expiryIndex{index: RowExpiry}, expiringOthers: expiryIndex{index: RowOtherExpiry}, expiringFields: expiryIndex{index: RowFieldExpiry}, expiringResults: expiryIndex{index: RowOnceExpiry}}
 	q.txn.q = q
 	return q
 }
 
-// Touched sets the hook that Txn.Commit calls for each key that the record changed, and with all for a Clear. It is
-// for WATCH. key is valid during the call.
-func (q *Sequencer) Touched(fn func(key []byte, all bool)) { q.touched = fn }
+// Touched sets the hook that Txn.Commit calls for each key that the record changed, and without a key for what happened to a whole database. It is for WATCH, and for who waits for a key. key is valid during the call.
+func (q *Sequencer) Touched(fn func(db int, key []byte, how Touch)) { q.touched = fn }
+
+// Allow sets what is asked before the first record of KindEffects2 is written: an error refuses it. From then on no older program can read the state or the log.
+func (q *Sequencer) Allow(fn func() error) { q.allow = fn }
 
 // Begin starts the evaluation of one record at time now. Commit or Abort must end it before the next Begin.
 func (q *Sequencer) Begin(now time.Time) *Txn {
@@ -57,34 +69,55 @@ func (q *Sequencer) Applied(lsn wal.LSN) { q.over.drop(lsn) }
 // InFlight is the number of records that were committed to the overlay and are not applied yet.
 func (q *Sequencer) InFlight() int { return len(q.over.flights) - q.over.head }
 
-// Expired returns up to limit keys that are due at now by the expiry index of the applied state, and that no record in flight has
+// Expired returns the meta rows of up to limit keys, of all databases, that are due at now by the expiry indexes of the applied state, and that no record in flight has
 // touched. They are candidates: Txn.DeleteExpired decides again when it deletes them.
-func (q *Sequencer) Expired(now time.Time, limit int) ([][]byte, error) {
+func (q *Sequencer) Expired(now time.Time, limit int) (rows [][]byte, err error) {
 	if q.over.cleared != 0 {
 		return nil, nil
 	}
-	keys, err := q.due(RowExpiry, &q.soonest, now, limit, func(key []byte) bool { return q.over.keys[string(key)] != nil })
-	for _, p := range q.over.keys {
-		if p.entry.ExpireAt != 0 && !p.deleted {
-			q.soonest = min(q.soonest, p.entry.ExpireAt)
+	for _, x := range []*expiryIndex{&q.expiring, &q.expiringOthers} {
+		names, failed := q.due(x, now, limit-len(rows), func(name []byte) bool { return q.over.keys[string(expiringRow(x.index, name))] != nil })
+		err = errors.Join(err, failed)
+		for _, name := range names {
+			rows = append(rows, expiringRow(x.index, name))
 		}
 	}
-	return keys, err
+	for row, p := range q.over.keys {
+		if p.entry.ExpireAt != 0 && !p.deleted {
+			q.expires(Row(row[0]), p.entry.ExpireAt)
+		}
+	}
+	return rows, err
 }
 
-// MayExpire reports whether Expired would read anything at keys, or ExpiredResults at results.
+// expires notes that a key expires whose meta row is of that class.
+func (q *Sequencer) expires(class Row, at int64) {
+	x := &q.expiring
+	if class == RowOtherKey {
+		x = &q.expiringOthers
+	}
+	x.soonest = min(x.soonest, at)
+}
+
+// MayExpire reports whether Expired or DueFields would read anything at keys, or ExpiredResults at results.
 func (q *Sequencer) MayExpire(keys, results time.Time) bool {
-	return q.soonest <= keys.UnixMilli() || q.soonestResult <= results.UnixMilli()
+	return min(q.expiring.soonest, q.expiringOthers.soonest, q.expiringFields.soonest) <= keys.UnixMilli() || q.expiringResults.soonest <= results.UnixMilli()
+}
+
+// expiryIndex is an index of what expires: rows with the time behind their class, and then a name.
+type expiryIndex struct {
+	index   Row
+	soonest int64 // no row is before it, unix milliseconds
 }
 
 // dueAhead is how far ahead an expiry index is looked through, in milliseconds: a state in which nothing expires is walked once in that time. Not further, because a key whose expiry is put off again and again, as a
 // session's, leaves a tombstone each time, and a walk passes over all up to the next row.
 const dueAhead = 1000
 
-// due returns up to limit names of an expiry index that are due at now and not flying, that is touched by a record in flight. No row of the applied state is before soonest: until then nothing is read.
-func (q *Sequencer) due(index Row, soonest *int64, now time.Time, limit int, flying func([]byte) bool) ([][]byte, error) {
+// due returns up to limit names of an expiry index that are due at now and not flying, that is touched by a record in flight. Until soonest nothing is read.
+func (q *Sequencer) due(x *expiryIndex, now time.Time, limit int, flying func([]byte) bool) ([][]byte, error) {
 	nowMs := now.UnixMilli()
-	if *soonest > nowMs {
+	if x.soonest > nowMs || limit <= 0 {
 		return nil, nil
 	}
 	if err := q.s.enter(); err != nil {
@@ -94,16 +127,16 @@ func (q *Sequencer) due(index Row, soonest *int64, now time.Time, limit int, fly
 	if err := q.s.settle(); err != nil {
 		return nil, fmt.Errorf("what has expired: %w", err)
 	}
-	row := func(at int64) []byte { return binary.BigEndian.AppendUint64([]byte{byte(index)}, uint64(at)) }
-	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: row(*soonest), UpperBound: row(nowMs + dueAhead)})
+	row := func(at int64) []byte { return binary.BigEndian.AppendUint64([]byte{byte(x.index)}, uint64(at)) }
+	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: row(x.soonest), UpperBound: row(nowMs + dueAhead)})
 	if err != nil {
 		return nil, readError("what has expired", err)
 	}
 	var names [][]byte
-	*soonest = nowMs + dueAhead
+	x.soonest = nowMs + dueAhead
 	for ok := it.First(); ok && len(names) < limit; ok = it.Next() {
 		at, name := splitExpiryRow(it.Key())
-		*soonest = min(*soonest, at) // the rows before the first are gone: the next scan need not pass over their tombstones
+		x.soonest = min(x.soonest, at) // the rows before the first are gone: the next scan need not pass over their tombstones
 		if at > nowMs {
 			break
 		}
@@ -112,7 +145,7 @@ func (q *Sequencer) due(index Row, soonest *int64, now time.Time, limit int, fly
 		}
 	}
 	if err := it.Close(); err != nil {
-		*soonest = 0
+		x.soonest = 0
 		return nil, readError("what has expired", err)
 	}
 	return names, nil

@@ -33,7 +33,7 @@ func (q *seq) record(now time.Time, fn func(x *Txn)) {
 		x.Abort()
 		return
 	}
-	x.Commit(q.c.add(wal.KindEffects, p))
+	x.Commit(q.c.add(x.Kind(), p))
 }
 
 func (q *seq) apply() {
@@ -144,7 +144,7 @@ func TestExpiry(t *testing.T) {
 		}
 		mustSet(t, x, "b", "2", 0)
 	})
-	if got, err := q.q.Expired(later.Add(time.Hour), 10); err != nil || fmt.Sprintf("%s", got) != "[c]" {
+	if got, err := q.q.Expired(later.Add(time.Hour), 10); err != nil || fmt.Sprintf("%s", got) != "[\x01c]" {
 		t.Errorf("expired while a and b are in flight: %s %v", got, err)
 	}
 	q.apply()
@@ -153,12 +153,12 @@ func TestExpiry(t *testing.T) {
 	}
 	q.record(later, func(x *Txn) { // an earlier expiry than all that was seen
 		mustSet(t, x, "early", "1", ms(time.Millisecond))
-		if ok, err := x.DeleteExpired([]byte("b")); ok || err != nil {
+		if ok, err := x.DeleteExpired(keyRow([]byte("b"))); ok || err != nil {
 			t.Errorf("DeleteExpired of a live key: %v %v", ok, err)
 		}
 	})
 	q.apply()
-	if got, err := q.q.Expired(later.Add(time.Hour), 10); err != nil || fmt.Sprintf("%s", got) != "[early c]" {
+	if got, err := q.q.Expired(later.Add(time.Hour), 10); err != nil || fmt.Sprintf("%s", got) != "[\x01early \x01c]" {
 		t.Errorf("expired: %s %v", got, err)
 	}
 	if got, _ := q.q.Expired(later.Add(time.Hour), 1); len(got) != 1 {
@@ -177,7 +177,7 @@ func TestExpiryInFlight(t *testing.T) {
 		t.Fatalf("before it is applied: %s %v", got, err)
 	}
 	q.apply()
-	if got, err := q.q.Expired(now, 10); err != nil || fmt.Sprintf("%s", got) != "[soon]" {
+	if got, err := q.q.Expired(now, 10); err != nil || fmt.Sprintf("%s", got) != "[\x01soon]" {
 		t.Fatalf("after: %s %v", got, err)
 	}
 }
@@ -185,14 +185,14 @@ func TestExpiryInFlight(t *testing.T) {
 func TestTouched(t *testing.T) {
 	q := newSeq(t)
 	var got []string
-	q.q.Touched(func(key []byte, all bool) { got = append(got, fmt.Sprintf("%s %v", key, all)) })
+	q.q.Touched(func(db int, key []byte, how Touch) { got = append(got, fmt.Sprintf("%d %s %d", db, key, how)) })
 	q.record(t0, func(x *Txn) { mustSet(t, x, "a", "1", 0); mustSet(t, x, "b", "1", 0); mustSet(t, x, "a", "2", 0) })
 	q.record(t0, func(x *Txn) { _, _ = x.Delete([]byte("none")); _, _ = x.Delete([]byte("b")) })
 	x := q.q.Begin(t0)
 	mustSet(t, x, "aborted", "1", 0)
 	x.Abort()
 	q.record(t0, func(x *Txn) { _ = x.Clear(); mustSet(t, x, "c", "1", 0) })
-	if want := []string{"a false", "b false", "b false", " true", "c false"}; !slices.Equal(got, want) {
+	if want := []string{"0 a 0", "0 b 0", "0 b 0", "-1  1", "0 c 0"}; !slices.Equal(got, want) {
 		t.Errorf("touched %q, want %q", got, want)
 	}
 }

@@ -43,6 +43,7 @@ type stage struct {
 	buf   []byte // operations in LSN order, behind room for the batch's header
 	index []uint64
 	after gathered // the state after them; of who holds Store.apply
+	rows  *rowTree // those of collections, in order; nil: there are none
 }
 
 func newStaging(bytes int) *staging {
@@ -81,14 +82,47 @@ func (g *staging) add(ops []byte, after *gathered) {
 	st.buf = append(st.buf, ops...)
 	for rest := st.buf[at:]; len(rest) > 0; {
 		op, next, _ := nextOperation(rest) // checked by gather
+		if op.kind == kindRangeDelete {    // of a collection: nobody can name its rows
+			rest = next
+			continue
+		}
 		hash := maphash.Bytes(g.seed, op.key)
 		*st.slot(hash, op.key) = hash>>32<<32 | uint64(len(st.buf)-len(rest))
+		if c := Row(op.key[0]); c == RowCollection || c == RowGarbage || c == RowScript {
+			st.order(op)
+		}
 		rest = next
 	}
 	n := st.after.n + after.n
-	counts := st.after.counts || after.counts
+	counts, nexts := st.after.counts|after.counts, st.after.nexts || after.nexts
 	st.after = *after
-	st.after.n, st.after.counts = n, counts
+	st.after.n, st.after.counts, st.after.nexts = n, counts, nexts
+}
+
+// order notes a row of a collection for scans. They outlive the stage, so it is copied.
+func (st *stage) order(op operation) {
+	if st.rows == nil {
+		st.rows = newRowTree()
+	}
+	b := append(append(make([]byte, 0, len(op.key)+len(op.value)), op.key...), op.value...)
+	n := len(op.key)
+	st.rows.ReplaceOrInsert(b[:n:n], rowValue{value: b[n:], deleted: op.kind == kindDelete})
+}
+
+// trees are the rows of collections that may not be in Pebble yet, the newest first. They stay as they are.
+func (g *staging) trees() []*rowTree {
+	if !g.some.Load() {
+		return nil
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	var trees []*rowTree
+	for _, st := range [...]*stage{g.mu.fills, g.mu.drains} {
+		if st != nil && st.rows != nil {
+			trees = append(trees, st.rows.Clone())
+		}
+	}
+	return trees
 }
 
 // slot is where the row stands in the index, or would: the upper half of its hash, and the offset of its newest operation in buf. Open addressing, linear probing.
@@ -159,7 +193,7 @@ func (g *staging) empty(buf []byte) {
 	g.mu.drains = nil
 	st.buf = append(buf[:0], make([]byte, batchHeader)...)
 	clear(st.index)
-	st.after = gathered{}
+	st.after, st.rows = gathered{}, nil
 	g.some.Store(len(g.mu.fills.buf) > batchHeader)
 	close(g.drained)
 }

@@ -23,10 +23,10 @@ func TestStaging(t *testing.T) {
 		for range 1 + rng.IntN(5) {
 			key := fmt.Appendf(nil, "%d", rng.IntN(300))
 			if v := fmt.Sprint(rng.Uint64()); rng.IntN(4) == 0 {
-				p.deleteKey(key)
+				p.deleteRow(keyRow(key))
 				next[string(key)] = value{}
 			} else {
-				p.setKey(key, []byte(v), 0)
+				p.setMeta(TypeString, keyRow(key), []byte(v), 0)
 				next[string(key)] = value{v, true}
 			}
 		}
@@ -51,7 +51,7 @@ func TestStaging(t *testing.T) {
 			if !known {
 				want, known = drains[key]
 			}
-			got, present, ok := g.get(appendKeyRow(nil, []byte(key)), nil)
+			got, present, ok := g.get(keyRow([]byte(key)), nil)
 			if ok != known || present != want.present {
 				t.Fatalf("%s: known %t, present %t, want %t, %+v", key, ok, present, known, want)
 			}

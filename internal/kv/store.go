@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/turn"
+	"repld/internal/base/turn"
 	"repld/wal"
 )
 
@@ -26,14 +26,18 @@ type Store struct {
 	watch       io.Closer // of the disk
 
 	applied atomic.Pointer[wal.Position]
-	keys    atomic.Int64 // the row 00 'n' at applied
+	keys    [spaces]atomic.Int64   // the rows 00 'n' at applied
+	places  atomic.Pointer[places] // the row 00 'd' at applied; nil while that changes
+	next    atomic.Uint64          // the row 00 'i' at applied
+	two     atomic.Bool            // a record of KindEffects2 was applied
 	records atomic.Uint64
 	commits atomic.Uint64
 	changes atomic.Uint64 // see ReadView.Changes
 	reads   *readCache
 	views   sync.Pool // of *ReadView
 
-	staged *staging
+	staged  *staging
+	remains remains
 
 	apply struct { // held by who writes to Pebble, or has it written to
 		turn.Mutex
@@ -79,24 +83,67 @@ func Open(o Options) (*Store, error) {
 	return s, nil
 }
 
-// load reads what is kept in memory: the applied position and the number of keys.
+// load reads what is kept in memory: the applied position, the numbers of keys, and where databases stand.
 func (s *Store) load() error {
-	pos, keys, err := readSystem(s.db)
+	sys, err := readSystem(s.db)
 	if err != nil {
 		return err
 	}
-	s.applied.Store(&pos)
-	s.keys.Store(keys)
+	s.applied.Store(&sys.pos)
+	for i, n := range sys.keys {
+		s.keys[i].Store(n)
+	}
+	s.places.Store(&sys.places)
+	s.next.Store(uint64(sys.next))
+	s.two.Store(sys.two)
 	return nil
 }
 
-// readSystem reads the system rows; both are zero in an empty state.
-func readSystem(r pebble.Reader) (pos wal.Position, keys int64, err error) {
-	err = readRow(r, positionRow, func(b []byte) (err error) { pos, err = decodePosition(b); return err })
-	if err == nil {
-		err = readRow(r, countRow, func(b []byte) (err error) { keys, err = decodeCount(b); return err })
+// system is what the system rows say; all is zero in an empty state, but for the first id, which is 1, and the places of databases.
+type system struct {
+	pos    wal.Position
+	keys   [spaces]int64
+	places places
+	next   ID
+	two    bool
+}
+
+// total is the number of keys in all spaces.
+func (sys *system) total() (n int64) {
+	for _, keys := range sys.keys {
+		n += keys
 	}
-	return pos, keys, err
+	return n
+}
+
+func readSystem(r pebble.Reader) (sys system, err error) {
+	sys.next = 1
+	err = readRow(r, positionRow, func(b []byte) (err error) {
+		sys.pos, err = decodePosition(b)
+		sys.two = err == nil && b[0] == positionVersion2
+		return err
+	})
+	if err == nil {
+		sys.places, err = readPlaces(r)
+	}
+	for s := space(0); s < spaces && err == nil && (s == 0 || sys.two); s++ {
+		sys.keys[s], err = readCount(r, s)
+	}
+	if err == nil {
+		err = readRow(r, nextIDRow, func(b []byte) (err error) { sys.next, err = decodeNextID(b); return err })
+	}
+	return sys, err
+}
+
+func readPlaces(r pebble.Reader) (p places, err error) {
+	p = ownPlaces
+	err = readRow(r, placesRow, func(b []byte) (err error) { p, err = decodePlaces(b); return err })
+	return p, err
+}
+
+func readCount(r pebble.Reader, s space) (n int64, err error) {
+	err = readRow(r, countRowOf(s), func(b []byte) (err error) { n, err = decodeCount(b); return err })
+	return n, err
 }
 
 func readRow(r pebble.Reader, row string, decode func([]byte) error) error {
@@ -171,6 +218,9 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 
 // Applied is the position up to which the state holds the log's effects. It costs one atomic load.
 func (s *Store) Applied() wal.Position { return *s.applied.Load() }
+
+// NewRecords reports whether a record of KindEffects2 was applied.
+func (s *Store) NewRecords() bool { return s.two.Load() }
 
 // Err is the reason given to OnFatal, nil while all is well.
 func (s *Store) Err() error { return s.health.err() }

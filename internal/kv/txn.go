@@ -1,10 +1,12 @@
 package kv
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"time"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 	"repld/wal"
 )
 
@@ -18,23 +20,42 @@ type Txn struct {
 	open  bool
 	err   error
 
+	db     int    // the database that keys are looked for in
+	space  space  // which it has
+	places places // of all databases after the record
+	meta   []byte // meta row of the key in question
+
 	payload payload
-	count   int64
+	counts  []counted      // the numbers of keys after the record, of the spaces where that has changed
 	cleared bool           // by this record
 	changes []change       // by this record, one for a key, since its Clear
 	index   map[string]int // into changes, once they are many
 	once    []ownOnce      // results by id, put or removed by this record
 
-	row   []byte // Pebble key of the current read
+	two    bool        // the record is one of KindEffects2
+	next   ID          // that the next collection gets
+	rows   *rowTree    // of collections and garbage, as this record leaves them; nil until there were any
+	owners []owner     // of these collections
+	moves  []move      // of whole databases
+	second []byte      // the payload, if it is one of KindEffects2
+	order  []orderedOp // scratch
+
+	row   []byte // of a collection, that is read
 	value []byte // what Get has returned last
 	fresh []byte // see Store.newest
+
+	rowValue []byte // what Row has returned last
+	uploads  []*Upload
+
+	then []func(wal.LSN) // see Then
 }
 
-// change is what a key holds after the record; key and value lie in the payload.
+// change is what a key holds after the record; its meta row and value lie in the payload.
 type change struct {
-	key     []byte
+	row     []byte
 	entry   Entry
 	deleted bool
+	stale   bool // it had expired
 }
 
 // indexFrom is the number of changes from which a map finds a key sooner than a loop.
@@ -43,107 +64,153 @@ const indexFrom = 8
 func (t *Txn) begin(now time.Time) {
 	t.now, t.nowMs, t.open, t.err = now, now.UnixMilli(), true, nil
 	t.payload.reset(t.q.over.buffer())
-	t.count, t.cleared = t.q.count, false
+	t.counts, t.cleared = t.counts[:0], false
+	t.places, t.db, t.space = t.q.places, 0, t.q.places[0]
 	t.changes = t.changes[:0]
-	clear(t.index)
+	if len(t.index) > 0 {
+		clear(t.index)
+	}
 	t.once = t.once[:0]
+	t.two, t.next, t.owners, t.moves = false, t.q.next, t.owners[:0], t.moves[:0]
 }
 
 // Now implements View.
 func (t *Txn) Now() time.Time { return t.now }
 
+// Use implements View.
+func (t *Txn) Use(db int) (was int) {
+	was = t.db
+	t.db, t.space = db, t.places[db]
+	return was
+}
+
 // Len implements View.
-func (t *Txn) Len() (int64, error) { return t.count, t.err }
+func (t *Txn) Len() (int64, error) { return t.keys(t.space), t.err }
+
+// keys is the number of keys in a space, as the record leaves it.
+func (t *Txn) keys(s space) int64 {
+	for i := range t.counts {
+		if t.counts[i].space == s {
+			return t.counts[i].keys
+		}
+	}
+	return t.q.keys[s]
+}
+
+// count notes that a space has more keys, or fewer.
+func (t *Txn) count(s space, more int64) {
+	for i := range t.counts {
+		if t.counts[i].space == s {
+			t.counts[i].keys += more
+			return
+		}
+	}
+	t.counts = append(t.counts, counted{s, t.q.keys[s] + more})
+}
+
+// of is the meta row of a key in the database that is used, valid until the next call.
+func (t *Txn) of(key []byte) []byte {
+	t.meta = appendKeyRow(t.meta[:0], t.space, key)
+	return t.meta
+}
 
 // Get implements View.
 func (t *Txn) Get(key []byte) (Entry, bool, error) {
-	e, present, err := t.read(key)
-	if err != nil || !present || e.expired(t.nowMs) {
-		return Entry{}, false, err
+	e, ok, err := t.Look(key)
+	if ok && e.Type == TypeLong {
+		return t.long(e)
 	}
-	return e, true, nil
+	return e, ok, err
 }
 
 // Exists implements View.
 func (t *Txn) Exists(key []byte) (bool, error) {
-	present, expireAt, err := t.peek(key)
-	return present && !expiredAt(expireAt, t.nowMs), err
+	e, present, err := t.peek(t.of(key))
+	return present && !e.expired(t.nowMs), err
 }
 
-// find looks a key up in the record's own effects and in the overlay. known means that Pebble need not be asked.
-func (t *Txn) find(key []byte) (e Entry, present, known bool) {
-	if i, ok := t.own(key); ok {
+// find looks a meta row up in the record's own effects and in the overlay. known means that Pebble need not be asked.
+func (t *Txn) find(row []byte) (e Entry, present, known bool) {
+	if i, ok := t.own(row); ok {
 		c := &t.changes[i]
 		return c.entry, !c.deleted, true
 	}
 	if t.cleared {
 		return Entry{}, false, true
 	}
-	if p := t.q.over.keys[string(key)]; p != nil {
+	if p := t.q.over.keys[string(row)]; p != nil {
 		return p.entry, !p.deleted, true
 	}
 	return Entry{}, false, t.q.over.cleared != 0
 }
 
-func (t *Txn) own(key []byte) (int, bool) {
+func (t *Txn) own(row []byte) (int, bool) {
 	if len(t.changes) >= indexFrom {
-		i, ok := t.index[string(key)]
+		i, ok := t.index[string(row)]
 		return i, ok
 	}
 	for i := range t.changes {
-		if string(t.changes[i].key) == string(key) {
+		if string(t.changes[i].row) == string(row) {
 			return i, true
 		}
 	}
 	return 0, false
 }
 
-// read returns what key holds, expired or not.
-func (t *Txn) read(key []byte) (Entry, bool, error) {
+// read returns what the key of a meta row holds, expired or not.
+func (t *Txn) read(row []byte) (Entry, bool, error) {
 	if t.err != nil {
 		return Entry{}, false, t.err
 	}
-	if e, present, known := t.find(key); known {
+	if e, present, known := t.find(row); known {
 		return e, present, nil
 	}
-	e, present, err := t.base(key, true)
+	e, present, err := t.base(row, true)
 	return e, present, err
 }
 
 // peek is read without the value.
-func (t *Txn) peek(key []byte) (present bool, expireAt int64, err error) {
+func (t *Txn) peek(row []byte) (e Entry, present bool, err error) {
 	if t.err != nil {
-		return false, 0, t.err
+		return Entry{}, false, t.err
 	}
-	e, present, known := t.find(key)
+	e, present, known := t.find(row)
 	if known {
-		return present, e.ExpireAt, nil
+		return e, present, nil
 	}
-	if present, expireAt, known = t.q.recent.get(key); known {
-		return present, expireAt, nil
+	if present, e.ExpireAt, known = t.q.recent.get(row); known {
+		return e, present, nil
 	}
-	e, present, err = t.base(key, false)
-	return present, e.ExpireAt, err
+	return t.base(row, false)
 }
 
-// base reads Pebble. The value is copied, if wanted, into a buffer that only the next read of a value overwrites.
-func (t *Txn) base(key []byte, value bool) (Entry, bool, error) {
+// base reads the applied state. The value is copied, if wanted, into a buffer that only the next read of a value overwrites.
+func (t *Txn) base(row []byte, value bool) (Entry, bool, error) {
 	if err := t.q.s.enter(); err != nil {
 		return Entry{}, false, t.fail(err)
 	}
 	defer t.q.s.gate.leave()
-	t.row = appendKeyRow(t.row[:0], key)
-	e, closer, err := t.q.s.newest(t.row, &t.fresh)
+	in, key := splitKeyRow(row)
+	if value {
+		if e, known := t.q.s.reads.get(in, key, t.value[:0]); known {
+			t.value = e.Value
+			e.Value = slices.Clip(e.Value)
+			return e, true, nil
+		}
+	}
+	version := t.q.s.reads.now()
+	e, closer, err := t.q.s.newest(row, &t.fresh)
 	if err != nil {
 		return Entry{}, false, t.fail(err)
 	}
-	t.q.recent.put(key, closer != nil, e.ExpireAt)
+	t.q.recent.note(row, closer != nil, e)
 	if closer == nil {
 		return Entry{}, false, nil
 	}
 	if value {
 		t.value = bulk.Append(t.value[:0], e.Value)
-		e.Value = t.value[:len(t.value):len(t.value)]
+		e.Value = slices.Clip(t.value)
+		t.q.s.reads.put(in, key, e, version)
 	} else {
 		e.Value = nil
 	}
@@ -165,7 +232,37 @@ func (t *Txn) Effects() []byte {
 	if t.err != nil {
 		return nil
 	}
-	return t.payload.finish(t.count, t.count != t.q.count)
+	if t.two && t.payload.n > 0 {
+		var effects []byte
+		effects, t.order = t.payload.ordered(t.second[:0], t.order, t.notes(), t.system)
+		t.second = effects[:0]
+		return effects
+	}
+	keys := t.keys(0) // there were no others before the first record of KindEffects2
+	return t.payload.finish(keys, keys != t.q.keys[0])
+}
+
+// unnamed are the collections whose rows the record changes without a meta row that names them.
+func (t *Txn) unnamed() []owner {
+	return slices.DeleteFunc(slices.Clone(t.owners), func(o owner) bool {
+		i, ok := t.own(o.row)
+		return ok && t.changes[i].entry.Rows == o.id
+	})
+}
+
+// system appends the operations on system rows.
+func (t *Txn) system(b []byte) ([]byte, int) {
+	n := 0
+	if t.next != t.q.next {
+		b, n = appendSystem(b, nextIDRow, uint64(t.next)), n+1
+	}
+	slices.SortFunc(t.counts, func(a, b counted) int { return cmp.Compare(a.space, b.space) })
+	for _, c := range t.counts {
+		if c.keys != t.q.keys[c.space] {
+			b, n = appendSystem(b, countRowOf(c.space), uint64(c.keys)), n+1
+		}
+	}
+	return b, n
 }
 
 // Commit tells that Effects are in the log as record lsn, and ends the Txn. LSNs must rise.
@@ -175,9 +272,13 @@ func (t *Txn) Commit(lsn wal.LSN) {
 		t.Abort()
 		return
 	}
-	q.over.add(lsn, t.payload.buf, t.cleared, t.changes)
+	t.tell(lsn)
+	q.over.add(lsn, t.payload.buf, t.cleared, t.changes, t.rows)
 	q.over.once.add(lsn, t.once)
-	q.count = t.count
+	q.next, q.two, q.places = t.next, q.two || t.two, t.places
+	for _, c := range t.counts {
+		q.keys[c.space] = c.keys
+	}
 	t.touch()
 	t.payload.buf = nil
 	t.end()
@@ -186,25 +287,46 @@ func (t *Txn) Commit(lsn wal.LSN) {
 func (t *Txn) touch() {
 	q := t.q
 	if t.cleared {
+		q.loseUploads()
 		q.recent.forget()
-		if q.touched != nil {
-			q.touched(nil, true)
-		}
+	}
+	if q.touched != nil {
+		t.touchAll()
 	}
 	for i := range t.once {
 		if x := &t.once[i]; !x.deleted {
-			q.soonestResult = min(q.soonestResult, x.result.ExpireAt)
+			q.expiringResults.soonest = min(q.expiringResults.soonest, x.result.ExpireAt)
+		}
+	}
+	if q.touched != nil && len(t.owners) > 0 {
+		for _, o := range t.unnamed() {
+			if !o.ahead {
+				t.touchRow(o.row, TouchedKey)
+			}
 		}
 	}
 	for i := range t.changes {
 		c := &t.changes[i]
-		q.recent.put(c.key, !c.deleted, c.entry.ExpireAt)
+		q.recent.note(c.row, !c.deleted, c.entry)
 		if c.entry.ExpireAt != 0 {
-			q.soonest = min(q.soonest, c.entry.ExpireAt)
+			q.expires(Row(c.row[0]), c.entry.ExpireAt)
 		}
+		q.fieldExpires(c.entry)
 		if q.touched != nil {
-			q.touched(c.key, false)
+			how := TouchedKey
+			if c.stale {
+				how = TouchedStale
+			}
+			t.touchRow(c.row, how)
 		}
+	}
+}
+
+// touchRow tells of a key, if a database still has it.
+func (t *Txn) touchRow(row []byte, how Touch) {
+	s, key := splitKeyRow(row)
+	if db := t.places.database(s); db >= 0 {
+		t.q.touched(db, key, how)
 	}
 }
 
@@ -213,13 +335,16 @@ func (t *Txn) Abort() {
 	if !t.open {
 		return
 	}
+	if t.err == nil && t.payload.n == 0 {
+		t.tell(0)
+	}
 	t.q.over.recycle(t.payload.buf)
 	t.payload.buf = nil
 	t.end()
 }
 
 func (t *Txn) end() {
-	t.open = false
+	t.open, t.then = false, nil
 	t.payload.n = 0
 	t.err = errTxnEnded
 	if cap(t.value) > keepValue {
@@ -233,6 +358,16 @@ func (t *Txn) end() {
 	}
 	clear(t.changes)
 	clear(t.once)
+	t.uploads = nil
+	if t.rows != nil {
+		t.rows.Clear(true)
+	}
+	if cap(t.second) > keepValue {
+		t.second, t.order = nil, nil
+	}
+	if cap(t.rowValue) > keepValue {
+		t.rowValue = nil
+	}
 }
 
 var errTxnEnded = errors.New("record has been committed or aborted")

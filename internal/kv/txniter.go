@@ -7,11 +7,14 @@ import (
 
 // Iter implements View. It costs time in proportion to the effects in flight. What the Txn writes after the call is not
 // seen; the iterator must be closed before Commit or Abort.
-func (t *Txn) Iter(o RangeOptions) (Iterator, error) {
+func (t *Txn) Iter(o RangeOptions) (Iterator, error) { return t.iter(o, t.nowMs) }
+
+// iter hides what has expired at now; 0 hides nothing.
+func (t *Txn) iter(o RangeOptions, now int64) (Iterator, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
-	m := &mergeIter{cmp: bytes.Compare, now: t.nowMs}
+	m := &mergeIter{cmp: bytes.Compare, now: now, longs: longs{keysOnly: o.KeysOnly, scan: t.ScanRows}}
 	if o.Reverse {
 		m.cmp = func(a, b []byte) int { return bytes.Compare(b, a) }
 	}
@@ -23,30 +26,32 @@ func (t *Txn) Iter(o RangeOptions) (Iterator, error) {
 	if err := t.q.s.settle(); err != nil {
 		return nil, t.fail(err)
 	}
-	base, err := newBaseIter(t.q.s, t.q.s.db, o, 0)
+	base, err := newBaseIter(t.q.s, t.q.s.db, t.space, o, 0)
 	if err != nil {
 		return nil, t.fail(err)
 	}
+	base.longs.scan = nil // the merged ones are resolved
 	m.base = base
 	return m, nil
 }
 
-// shadows collects the keys of a range that this record or one in flight has changed.
+// shadows collects the keys of a range, in the database that is used, that this record or one in flight has changed.
 func (t *Txn) shadows(o RangeOptions) []shadow {
 	var list []shadow
 	for i := range t.changes {
 		c := &t.changes[i]
-		if o.contains(c.key) {
-			list = append(list, shadow{key: c.key, entry: c.entry, deleted: c.deleted})
+		if s, key := splitKeyRow(c.row); s == t.space && o.contains(key) {
+			list = append(list, shadow{key: key, entry: c.entry, deleted: c.deleted})
 		}
 	}
 	if t.cleared {
 		return list
 	}
-	for key, p := range t.q.over.keys {
-		k := []byte(key)
-		if _, ok := t.own(k); !ok && o.contains(k) {
-			list = append(list, shadow{key: k, entry: p.entry, deleted: p.deleted})
+	for name, p := range t.q.over.keys {
+		row := []byte(name)
+		s, key := splitKeyRow(row)
+		if _, ok := t.own(row); !ok && s == t.space && o.contains(key) {
+			list = append(list, shadow{key: key, entry: p.entry, deleted: p.deleted})
 		}
 	}
 	return list

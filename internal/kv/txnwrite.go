@@ -4,34 +4,64 @@ import (
 	"errors"
 	"fmt"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 )
 
 // Set makes key hold a string, to expire at expireAt (unix milliseconds, 0 = never). ErrTooLarge above the limits.
 func (t *Txn) Set(key, value []byte, expireAt int64) error {
-	if err := t.checkSizes(key, value, expireAt); err != nil {
+	if u := t.uploaded(value); u != nil {
+		return t.setUploaded(key, u, expireAt)
+	}
+	return t.put(t.of(key), TypeString, value, expireAt)
+}
+
+// put writes a meta row.
+func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
+	if err := t.checkSizes(row, value, expireAt); err != nil {
 		return err
 	}
-	present, was, err := t.peek(key)
+	was, present, err := t.peek(row)
 	if err != nil {
 		return err
 	}
-	if present && was != 0 && was != expireAt {
-		t.payload.deleteExpiry(was, key)
+	e := Entry{Type: typ, ExpireAt: expireAt}
+	s, _ := splitKeyRow(row)
+	if typ != TypeString || !t.plain(s) || was.Fields != 0 {
+		if err := t.newer(); err != nil {
+			return err
+		}
 	}
-	defer bulk.Begin(len(value))()
-	k, v := t.payload.setKey(key, value, expireAt)
-	if expireAt != 0 && (!present || was != expireAt) {
+	if typ != TypeString {
+		if err := e.readBody(value); err != nil {
+			return t.fail(err)
+		}
+	}
+	if was.Rows != e.Rows {
+		if err := t.Discard(was.Rows); err != nil {
+			return err
+		}
+	}
+	if present && was.ExpireAt != 0 && was.ExpireAt != expireAt {
+		t.payload.deleteExpiry(was.ExpireAt, row)
+	}
+	if len(value) >= bulk.Large {
+		defer bulk.Begin(len(value))()
+	}
+	k, v := t.payload.setMeta(typ, row, value, expireAt)
+	e.Value = v
+	if expireAt != 0 && (!present || was.ExpireAt != expireAt) {
 		t.payload.setExpiry(expireAt, k)
 	}
+	t.payload.moveFieldExpiry(k, was.Fields, e.Fields)
 	if !present {
-		t.count++
+		t.count(s, 1)
 	}
-	t.change(change{key: k, entry: Entry{Type: TypeString, Value: v, ExpireAt: expireAt}})
+	t.change(change{row: k, entry: e})
 	return nil
 }
 
-func (t *Txn) checkSizes(key, value []byte, expireAt int64) error {
+func (t *Txn) checkSizes(row, value []byte, expireAt int64) error {
+	_, key := splitKeyRow(row)
 	switch {
 	case t.err != nil:
 		return t.err
@@ -49,43 +79,69 @@ func (t *Txn) checkSizes(key, value []byte, expireAt int64) error {
 
 // Delete removes key. existed is false for a key that had expired, which is removed all the same.
 func (t *Txn) Delete(key []byte) (existed bool, err error) {
-	present, expireAt, err := t.peek(key)
+	row := t.of(key)
+	e, present, err := t.peek(row)
 	if err != nil || !present {
 		return false, err
 	}
-	t.remove(key, expireAt)
-	return !expiredAt(expireAt, t.nowMs), nil
+	return !e.expired(t.nowMs), t.drop(row, e)
 }
 
-// DeleteExpired removes key if it has expired at Now and has not been removed yet, and reports whether it did.
-func (t *Txn) DeleteExpired(key []byte) (bool, error) {
-	present, expireAt, err := t.peek(key)
-	if err != nil || !present || !expiredAt(expireAt, t.nowMs) {
+// DeleteExpired removes the key of a meta row, as Expired returns it, if it has expired at Now and has not been removed yet, and reports whether it did.
+func (t *Txn) DeleteExpired(row []byte) (bool, error) {
+	e, present, err := t.peek(row)
+	if err != nil || !present || !e.expired(t.nowMs) {
 		return false, err
 	}
-	t.remove(key, expireAt)
-	return true, nil
+	return true, t.drop(row, e)
 }
 
-func (t *Txn) remove(key []byte, expireAt int64) {
-	k := t.payload.deleteKey(key)
-	if expireAt != 0 {
-		t.payload.deleteExpiry(expireAt, k)
+// drop removes a key with all that it holds.
+func (t *Txn) drop(row []byte, e Entry) error {
+	if err := t.remove(row, e); err != nil {
+		return err
 	}
-	t.count--
-	t.change(change{key: k, deleted: true})
+	return t.Discard(e.Rows)
+}
+
+// Forget removes a key whose collection has no rows any more.
+func (t *Txn) Forget(key []byte) error {
+	row := t.of(key)
+	e, present, err := t.peek(row)
+	if err == nil && present {
+		err = t.remove(row, e)
+	}
+	return err
+}
+
+// remove removes a meta row, which holds e. The rows of a collection, if it named any, are another key's now.
+func (t *Txn) remove(row []byte, e Entry) error {
+	s, _ := splitKeyRow(row)
+	if !t.plain(s) || e.Fields != 0 {
+		if err := t.newer(); err != nil {
+			return err
+		}
+	}
+	k := t.payload.deleteRow(row)
+	if e.ExpireAt != 0 {
+		t.payload.deleteExpiry(e.ExpireAt, k)
+	}
+	t.payload.moveFieldExpiry(k, e.Fields, 0)
+	t.count(s, -1)
+	t.change(change{row: k, deleted: true, stale: e.expired(t.nowMs)})
+	return nil
 }
 
 // SetExpire changes when key expires (0 = never) and reports whether there is such a key.
 func (t *Txn) SetExpire(key []byte, expireAt int64) (bool, error) {
-	e, ok, err := t.Get(key)
-	if err != nil || !ok {
+	e, present, err := t.read(t.of(key))
+	if err != nil || !present || e.expired(t.nowMs) {
 		return false, err
 	}
 	if e.ExpireAt == expireAt {
 		return true, nil
 	}
-	return true, t.Set(key, e.Value, expireAt)
+	return true, t.put(t.of(key), e.Type, e.Value, expireAt)
 }
 
 // Clear removes every key (FLUSHALL), by one range delete.
@@ -93,19 +149,32 @@ func (t *Txn) Clear() error {
 	if t.err != nil {
 		return t.err
 	}
-	if t.count == 0 && t.payload.n == 0 {
+	if t.total() == 0 && t.payload.n == 0 {
 		return nil
 	}
+	if t.q.two {
+		t.two = true
+	}
 	t.payload.clear()
-	t.count, t.cleared = 0, true
+	for s := range space(spaces) {
+		if n := t.keys(s); n > 0 {
+			t.count(s, -n)
+		}
+	}
+	t.cleared = true
 	t.changes = t.changes[:0]
 	clear(t.index)
+	t.owners, t.moves = t.owners[:0], t.moves[:0]
+	t.place(ownPlaces)
+	if t.rows != nil {
+		clearUsers(t.rows)
+	}
 	return nil
 }
 
 // change notes the newest of a key's changes.
 func (t *Txn) change(c change) {
-	if i, ok := t.own(c.key); ok {
+	if i, ok := t.own(c.row); ok {
 		t.changes[i] = c
 		return
 	}
@@ -116,9 +185,9 @@ func (t *Txn) change(c change) {
 			t.index = make(map[string]int)
 		}
 		for i := range t.changes {
-			t.index[string(t.changes[i].key)] = i
+			t.index[string(t.changes[i].row)] = i
 		}
 	case n > indexFrom:
-		t.index[string(c.key)] = n - 1
+		t.index[string(c.row)] = n - 1
 	}
 }

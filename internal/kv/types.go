@@ -10,12 +10,31 @@ type Type uint8
 const (
 	// TypeString is a value of bytes, stored inline in the key's meta row.
 	TypeString Type = 1
+	// The others are collections: the meta row says how they are kept (package collection).
+	TypeList   Type = 2
+	TypeSet    Type = 3
+	TypeZSet   Type = 4
+	TypeHash   Type = 5
+	TypeStream Type = 6
+	// TypeLong is a string in chunks, which are rows: see Upload. Views answer it as TypeString.
+	TypeLong Type = 7
 )
 
 // String returns the name that the Redis command TYPE answers.
 func (t Type) String() string {
-	if t == TypeString {
+	switch t {
+	case TypeString, TypeLong:
 		return "string"
+	case TypeList:
+		return "list"
+	case TypeSet:
+		return "set"
+	case TypeZSet:
+		return "zset"
+	case TypeHash:
+		return "hash"
+	case TypeStream:
+		return "stream"
 	}
 	return "none"
 }
@@ -23,8 +42,10 @@ func (t Type) String() string {
 // Entry is what a user key holds.
 type Entry struct {
 	Type     Type
-	Value    []byte // the string value; its capacity equals its length, so append copies
+	Value    []byte // the string, or a collection's meta row; its capacity equals its length, so append copies
 	ExpireAt int64  // unix milliseconds, 0 = never
+	Rows     ID     // of a collection that has rows of its own
+	Fields   int64  // a time before which no field of a hash expires, unix milliseconds, 0 = none does
 }
 
 // expired reports whether the entry is hidden at now (unix milliseconds).
@@ -35,14 +56,22 @@ func expiredAt(expireAt, now int64) bool { return expireAt != 0 && expireAt <= n
 // View is state to read, as of one fixed time: keys whose ExpireAt is not after Now are hidden. It is used by one
 // goroutine at a time.
 type View interface {
+	Rows
+	Libraries
+	// Use has all that follows look for keys in a database, and returns the one before. It is 0 at first. Rows of collections are found from any.
+	Use(db int) (was int)
 	// Get returns what key holds, false if nothing. Entry.Value is valid until the next call on the View or its Close.
 	Get(key []byte) (Entry, bool, error)
+	// Look is Get, but for a long string it returns the meta row, TypeLong: see Chunks.
+	Look(key []byte) (Entry, bool, error)
 	// Exists reports whether key holds anything.
 	Exists(key []byte) (bool, error)
 	// Iter walks the keys of a range; the iterator sees the view as it is now and must be closed before the view is.
 	Iter(o RangeOptions) (Iterator, error)
-	// Len is the number of keys, those that have expired but are not yet deleted included. It costs O(1).
+	// Len is the number of keys of the database, those that have expired but are not yet deleted included. It costs O(1).
 	Len() (int64, error)
+	// Script returns the source of a script by its SHA-1, ok false if it is not known. It is valid until the next call.
+	Script(sha [20]byte) (source []byte, ok bool, err error)
 	// Now is the view's time, fixed for its life.
 	Now() time.Time
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
@@ -66,6 +67,7 @@ type verifier struct {
 	checked  func(file string) bool // may be nil
 	progress func(done, total int64)
 	report   VerifyReport
+	keys     [spaces]int64
 	done     int64
 	total    int64
 	keysSum  uint64 // of the hashes of (expiry, key), by the keys …
@@ -75,6 +77,9 @@ type verifier struct {
 	idRows   int64  // … and rows that say when they go
 	idSum    uint64 // of the hashes of (expiry, id), by the results …
 	idIndex  uint64 // … and by the index
+
+	collections collections
+	fields      fieldTimes
 }
 
 func (v *verifier) problem(format string, args ...any) {
@@ -182,11 +187,14 @@ func readerOptions(fs vfs.FS, dir string) sstable.ReaderOptions {
 
 // rows reads everything as a reader would.
 func (v *verifier) rows() error {
-	pos, keys, err := readSystem(v.db)
+	sys, err := readSystem(v.db)
 	if err != nil {
 		v.problem("system rows: %v", err)
 	}
-	v.report.Position = pos
+	v.report.Position = sys.pos
+	if err := v.collections.begin(v.db); err != nil {
+		v.problem("%v", err)
+	}
 	d := newDigester(v.ctx, 0, nil)
 	err = walkRows(v.db, func(key, value []byte) error {
 		v.row(key, value)
@@ -200,12 +208,20 @@ func (v *verifier) rows() error {
 		v.problem("%v", err)
 		return nil // the sums below would only repeat it
 	}
-	v.report.Digest = d.sum(pos)
-	if keys != v.report.Keys {
-		v.problem("number of keys: row says %d, counted %d", keys, v.report.Keys)
+	v.report.Digest = d.sum(sys.pos)
+	for s, n := range v.keys {
+		if sys.keys[s] != n {
+			v.problem("number of keys: row %q says %d, counted %d", countRowOf(space(s)), sys.keys[s], n)
+		}
 	}
 	if v.indexed != v.report.Expiring || v.indexSum != v.keysSum {
 		v.problem("expiry index: %d rows for %d keys that expire, or other ones", v.indexed, v.report.Expiring)
+	}
+	if problem := v.collections.end(); problem != "" {
+		v.problem("%s", problem)
+	}
+	if problem := v.fields.end(); problem != "" {
+		v.problem("%s", problem)
 	}
 	if v.ids != v.idRows || v.idSum != v.idIndex {
 		v.problem("expiry index of results by id: %d rows for %d results, or other ones", v.idRows, v.ids)
@@ -216,30 +232,45 @@ func (v *verifier) rows() error {
 func (v *verifier) row(key, value []byte) {
 	switch Row(key[0]) {
 	case RowSystem:
-		if s := string(key); s != positionRow && s != countRow {
+		if s := string(key); s != positionRow && s != placesRow && s != nextIDRow && (!strings.HasPrefix(s, countRow) || len(s) > len(countRow)+1) {
 			v.problem("unknown system row %q", key)
 		}
-	case RowKey:
-		v.report.Keys++
-		e, err := decodeMeta(value)
-		if err != nil {
-			v.problem("key %q: %v", key[1:], err)
+	case RowKey, RowOtherKey:
+		if err := (operation{kind: kindSet, key: key, value: value}).check2(); err != nil {
+			v.problem("row %q: %v", key, err)
 			return
 		}
+		e, _ := decodeMeta(value) // checked
+		s, user := splitKeyRow(key)
+		v.keys[s]++
+		v.report.Keys++
 		if e.ExpireAt != 0 {
 			v.report.Expiring++
-			v.keysSum += expiryHash(e.ExpireAt, key[1:])
+			v.keysSum += expiryHash(e.ExpireAt, key)
 		}
-	case RowExpiry:
-		if len(key) < expiryHead || len(value) > 0 {
-			v.problem("bad expiry row %q", key)
+		if e.Rows != 0 {
+			v.collections.meta(user, e)
+		}
+		v.fields.meta(key, e)
+	case RowExpiry, RowOtherExpiry:
+		if err := (operation{kind: kindSet, key: key, value: value}).check2(); err != nil {
+			v.problem("row %q: %v", key, err)
 			return
 		}
-		at, user := splitExpiryRow(key)
+		at, name := splitExpiryRow(key)
 		v.indexed++
-		v.indexSum += expiryHash(at, user)
+		v.indexSum += expiryHash(at, expiringRow(Row(key[0]), name))
 	case RowOnce, RowOnceExpiry:
 		v.once(key, value)
+	case RowCollection, RowGarbage, RowScript, RowFieldExpiry:
+		op := operation{kind: kindSet, key: key, value: value}
+		if err := op.check2(); err != nil {
+			v.problem("row %q: %v", key, err)
+		} else if Row(key[0]) == RowCollection {
+			v.collections.row(key, value)
+		} else if Row(key[0]) == RowFieldExpiry {
+			v.fields.row(key)
+		}
 	default:
 		v.problem("row %q of unknown class", key)
 	}

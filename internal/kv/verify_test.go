@@ -42,7 +42,7 @@ func meddle(t *testing.T, fs vfs.FS, fn func(db *pebble.DB) error) {
 }
 
 func TestVerifyFindsContradictions(t *testing.T) {
-	expiry := appendExpiryRow(nil, ms(time.Hour), []byte("b"))
+	expiry := appendExpiryRow(nil, ms(time.Hour), keyRow([]byte("b")))
 	for _, tc := range []struct {
 		name, want string
 		fn         func(db *pebble.DB) error
@@ -55,7 +55,7 @@ func TestVerifyFindsContradictions(t *testing.T) {
 		{"lost index row", "expiry index", func(db *pebble.DB) error { return db.Delete(expiry, pebble.NoSync) }},
 		{"wrong index row", "expiry index", func(db *pebble.DB) error {
 			return errors.Join(db.Delete(expiry, pebble.NoSync),
-				db.Set(appendExpiryRow(nil, ms(time.Minute), []byte("b")), nil, pebble.NoSync))
+				db.Set(appendExpiryRow(nil, ms(time.Minute), keyRow([]byte("b"))), nil, pebble.NoSync))
 		}},
 		{"bad row", "meta row", func(db *pebble.DB) error { return db.Set([]byte("\x01a"), []byte{9, 9}, pebble.NoSync) }},
 		{"unknown class", "unknown class", func(db *pebble.DB) error { return db.Set([]byte("\x09a"), nil, pebble.NoSync) }},

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 )
 
 // ReadView reads committed, applied state. Each read sees the newest state unless the view is pinned. It is for one
@@ -20,8 +20,11 @@ type ReadView struct {
 	nowMs int64
 	snap  *pebble.Snapshot
 	open  bool
-	key   []byte // the row key of the current read
-	value []byte // what Get has returned last
+	db    int     // the database that keys are looked for in
+	at    *places // of databases, for the current read; for all once the view is pinned
+	key   []byte  // the row key of the current read
+	value []byte  // what Get has returned last
+	row   []byte  // what Row has returned last
 }
 
 // View returns a view at time now. It costs no snapshot. On a closed or failed store its methods return the reason.
@@ -29,9 +32,34 @@ func (s *Store) View(now time.Time) *ReadView {
 	v := s.views.Get().(*ReadView)
 	v.now, v.nowMs = now, now.UnixMilli()
 	v.err = s.enter()
-	v.open = true
+	v.open, v.db = true, 0
 	return v
 }
+
+// Use implements View.
+func (v *ReadView) Use(db int) (was int) {
+	was, v.db = v.db, db
+	return was
+}
+
+// locate begins a read: it finds the space of the database. What is read may be another database's if moved says so afterwards.
+func (v *ReadView) locate() (space, error) {
+	if v.err != nil {
+		return 0, v.err
+	}
+	if v.snap == nil {
+		if v.at = v.s.places.Load(); v.at == nil {
+			var err error
+			if v.at, err = v.s.placesNow(); err != nil {
+				return 0, err
+			}
+		}
+	}
+	return v.at[v.db], nil
+}
+
+// moved reports whether the places of databases have changed since locate: then the read begins anew.
+func (v *ReadView) moved() bool { return v.snap == nil && v.s.places.Load() != v.at }
 
 // Pin makes all that follows see one state: for commands that read several keys. It costs a Pebble snapshot.
 func (v *ReadView) Pin() error {
@@ -41,7 +69,12 @@ func (v *ReadView) Pin() error {
 	if err := v.s.settle(); err != nil {
 		return err
 	}
-	v.snap = v.s.db.NewSnapshot()
+	snap := v.s.db.NewSnapshot()
+	at, err := readPlaces(snap)
+	if err != nil {
+		return errors.Join(err, snap.Close())
+	}
+	v.snap, v.at = snap, &at
 	return nil
 }
 
@@ -65,26 +98,46 @@ func (v *ReadView) Now() time.Time { return v.now }
 
 // Get implements View.
 func (v *ReadView) Get(key []byte) (Entry, bool, error) {
-	if v.err != nil {
-		return Entry{}, false, v.err
-	}
-	if v.snap != nil {
-		return v.get(key)
-	}
-	if e, known := v.s.reads.get(key, v.value[:0]); known {
-		return v.found(e)
-	}
-	version := v.s.reads.now()
-	e, ok, err := v.get(key)
-	if ok && err == nil {
-		v.s.reads.put(key, e, version)
+	e, ok, err := v.Look(key)
+	if ok && e.Type == TypeLong {
+		return v.long(key, e)
 	}
 	return e, ok, err
 }
 
-// get is Get from Pebble.
-func (v *ReadView) get(key []byte) (Entry, bool, error) {
-	e, closer, err := v.lookup(key)
+// Look implements View.
+func (v *ReadView) Look(key []byte) (Entry, bool, error) {
+	if at := v.s.places.Load(); at != nil && v.err == nil && v.snap == nil {
+		if e, known := v.s.reads.get(at[v.db], key, v.value[:0]); known && v.s.places.Load() == at {
+			return v.found(e)
+		}
+	}
+	return v.search(key)
+}
+
+// search is Look for a key that the cache does not have.
+func (v *ReadView) search(key []byte) (Entry, bool, error) {
+	in, err := v.locate()
+	switch {
+	case err != nil:
+		return Entry{}, false, err
+	case v.snap != nil:
+		return v.get(in, key)
+	}
+	version := v.s.reads.now()
+	e, ok, err := v.get(in, key)
+	if v.moved() {
+		return v.search(key)
+	}
+	if ok && err == nil {
+		v.s.reads.put(in, key, e, version)
+	}
+	return e, ok, err
+}
+
+// get is Look from Pebble.
+func (v *ReadView) get(in space, key []byte) (Entry, bool, error) {
+	e, closer, err := v.lookup(in, key)
 	if closer == nil {
 		return Entry{}, false, err
 	}
@@ -107,19 +160,23 @@ func (v *ReadView) found(e Entry) (Entry, bool, error) {
 
 // Exists implements View.
 func (v *ReadView) Exists(key []byte) (bool, error) {
-	e, closer, err := v.lookup(key)
-	if closer == nil {
+	in, err := v.locate()
+	if err != nil {
 		return false, err
 	}
-	return !e.expired(v.nowMs), closeRead(closer)
+	e, closer, err := v.lookup(in, key)
+	if closer != nil {
+		err = closeRead(closer)
+	}
+	if err == nil && v.moved() {
+		return v.Exists(key)
+	}
+	return closer != nil && !e.expired(v.nowMs), err
 }
 
 // lookup returns a nil closer when there is nothing to return; otherwise the entry is valid until it is closed.
-func (v *ReadView) lookup(key []byte) (Entry, io.Closer, error) {
-	if v.err != nil {
-		return Entry{}, nil, v.err
-	}
-	v.key = appendKeyRow(v.key[:0], key)
+func (v *ReadView) lookup(in space, key []byte) (Entry, io.Closer, error) {
+	v.key = appendKeyRow(v.key[:0], in, key)
 	if v.snap == nil {
 		return v.s.newest(v.key, &v.value)
 	}
@@ -174,27 +231,37 @@ func closeRead(c io.Closer) error {
 
 // Len implements View.
 func (v *ReadView) Len() (int64, error) {
-	if v.err != nil {
-		return 0, v.err
+	in, err := v.locate()
+	switch {
+	case err != nil:
+		return 0, err
+	case v.snap != nil:
+		return readCount(v.snap, in)
 	}
-	if v.snap == nil {
-		return v.s.keys.Load(), nil
+	n := v.s.keys[in].Load()
+	if v.moved() {
+		return v.Len()
 	}
-	_, keys, err := readSystem(v.snap)
-	return keys, err
+	return n, nil
 }
 
 // Iter implements View. It sees one state, pinned or not.
 func (v *ReadView) Iter(o RangeOptions) (Iterator, error) {
-	if v.err != nil {
-		return nil, v.err
+	in, err := v.locate()
+	if err == nil && v.snap == nil {
+		err = v.s.settle()
 	}
-	if v.snap == nil {
-		if err := v.s.settle(); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	it, err := newBaseIter(v.s, v.reader(), in, o, v.nowMs)
+	if err == nil && v.moved() {
+		if err := it.Close(); err != nil {
 			return nil, err
 		}
+		return v.Iter(o)
 	}
-	return newBaseIter(v.s, v.reader(), o, v.nowMs)
+	return it, err
 }
 
 // Close returns the view to its pool. It must be called exactly once: afterwards the view is another reader's.
@@ -214,6 +281,9 @@ func (v *ReadView) Close() error {
 	v.err = ErrClosed
 	if cap(v.value) > keepValue {
 		v.value = nil
+	}
+	if cap(v.row) > keepValue {
+		v.row = nil
 	}
 	v.s.views.Put(v)
 	return err

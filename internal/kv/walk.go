@@ -1,6 +1,11 @@
 package kv
 
-import "fmt"
+import (
+	"fmt"
+	"iter"
+
+	"repld/wal"
+)
 
 // Op is what an effect does to a row.
 type Op uint8
@@ -10,8 +15,12 @@ const (
 	OpSet Op = iota + 1
 	// OpDelete removes a row.
 	OpDelete
-	// OpClear removes every key (FLUSHALL).
+	// OpClear removes every key of a database (FLUSHDB), or of all (FLUSHALL).
 	OpClear
+	// OpSweep removes the rows of a collection that no key holds any more.
+	OpSweep
+	// OpSwap has two databases change their keys (SWAPDB).
+	OpSwap
 )
 
 // String returns the name that dumps use.
@@ -23,6 +32,10 @@ func (o Op) String() string {
 		return "del"
 	case OpClear:
 		return "clear"
+	case OpSweep:
+		return "sweep"
+	case OpSwap:
+		return "swap"
 	}
 	return fmt.Sprintf("op-%d", uint8(o))
 }
@@ -31,19 +44,32 @@ func (o Op) String() string {
 type Effect struct {
 	Op       Op
 	Row      Row
-	Key      []byte // the user key (RowKey, RowExpiry), the id (RowOnce, RowOnceExpiry)
+	Database int    // that has the key, or is cleared; NoDatabase: all are cleared
+	Other    int    // that it is swapped with
+	Key      []byte // the user key (RowKey, RowExpiry, RowCollection; nil where the record does not name it), the id (RowOnce, RowOnceExpiry)
 	Type     Type   // of a RowKey that is set
-	Value    []byte // of a RowKey that is set
+	Value    []byte // of a RowKey or RowCollection that is set
 	ExpireAt int64  // unix milliseconds: of a RowKey that is set, 0 = never; of a RowExpiry
 	Count    int64  // number of keys after the record (RowSystem)
+	ID       ID     // of the collection (RowCollection, RowGarbage, RowKey with rows)
+	Name     []byte // of the row (RowCollection)
 }
 
-// WalkEffects calls fn for each operation of a wal.KindEffects payload, in order, until fn returns an error. A malformed payload
-// is ErrBadEffects before fn is called at all.
-func WalkEffects(payload []byte, fn func(Effect) error) error {
-	p, err := parseEffects(payload)
+// WalkEffects calls fn for each operation of a record whose kind has effects, in order, until fn returns an error. A malformed payload is ErrBadEffects before fn is called at all. Of other
+// records there is nothing to tell, nor of keys that no database has any more.
+func WalkEffects(r wal.Record, fn func(Effect) error) error {
+	if !r.Kind.Effects() {
+		return nil
+	}
+	p, err := parse(r.Kind, r.Payload)
 	if err != nil {
 		return err
+	}
+	names, databases := p.names()
+	for _, m := range p.moves() {
+		if err := fn(m); err != nil {
+			return err
+		}
 	}
 	rest := p.ops
 	for range p.n {
@@ -55,6 +81,18 @@ func WalkEffects(payload []byte, fn func(Effect) error) error {
 		if err != nil {
 			return err
 		}
+		if s, ok := op.space(); ok {
+			e.Database = databases[s]
+		}
+		if e.Row == RowCollection {
+			e.Key, e.Database = names[e.ID].key, names[e.ID].db
+		}
+		switch {
+		case e.Op == OpClear && string(op.key) != clearFrom: // a part of the same
+			continue
+		case e.Op != OpClear && e.Database == NoDatabase, e.Row == RowSystem:
+			continue
+		}
 		if err := fn(e); err != nil {
 			return err
 		}
@@ -65,33 +103,148 @@ func WalkEffects(payload []byte, fn func(Effect) error) error {
 	return fn(Effect{Op: OpSet, Row: RowSystem, Count: p.count})
 }
 
-// effect decodes an operation that check has accepted.
-func (op operation) effect() (Effect, error) {
-	if op.kind == kindRangeDelete {
-		return Effect{Op: OpClear, Row: RowKey}, nil
+// named is the key of a collection.
+type named struct {
+	db  int
+	key []byte
+}
+
+// names are the keys of the collections whose rows the record changes, and the databases of the spaces: notes tell them, or meta rows.
+func (p *parsed) names() (names map[ID]named, databases [spaces]int) {
+	for s := range databases {
+		databases[s] = s
 	}
+	if !p.two {
+		return nil, databases
+	}
+	names = map[ID]named{}
+	for note := range p.eachNote() {
+		switch {
+		case note[0] == noteKey && len(note) > 2:
+			if id, key, ok := SplitID(note[2:]); ok {
+				names[id] = named{databaseOf(note[1]), key}
+			}
+		case note[0] == noteSpace && len(note) == 3 && note[1] < spaces:
+			databases[note[1]] = databaseOf(note[2])
+		}
+	}
+	for rest := p.ops; len(rest) > 0; {
+		op, after, _ := nextOperation(rest) // checked by parse
+		if s, ok := op.space(); ok && op.kind == kindSet && len(op.value) > 0 {
+			if e, err := decodeMeta(op.value); err == nil && e.Rows != 0 {
+				_, key := splitKeyRow(op.key)
+				names[e.Rows] = named{databases[s], key}
+			}
+		}
+		rest = after
+	}
+	return names, databases
+}
+
+// databaseOf reads a database as notes tell it.
+func databaseOf(b byte) int {
+	if b >= Databases {
+		return NoDatabase
+	}
+	return int(b)
+}
+
+func (p *parsed) eachNote() iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for rest := p.notes; len(rest) > 0; {
+			note, after, _ := nextString(rest[1:]) // checked by parse
+			if !yield(note) {
+				return
+			}
+			rest = after
+		}
+	}
+}
+
+// moves are what the record does to whole databases, but for clearing all.
+func (p *parsed) moves() (list []Effect) {
+	for note := range p.eachNote() {
+		if len(note) != 3 {
+			continue
+		}
+		switch note[0] {
+		case noteEmptied:
+			list = append(list, Effect{Op: OpClear, Row: RowKey, Database: databaseOf(note[1])})
+		case noteSwapped:
+			list = append(list, Effect{Op: OpSwap, Row: RowKey, Database: databaseOf(note[1]), Other: databaseOf(note[2])})
+		}
+	}
+	return list
+}
+
+// space is that of an operation on a row of a key.
+func (op operation) space() (s space, ok bool) {
+	if op.kind == kindRangeDelete {
+		return 0, false
+	}
+	switch Row(op.key[0]) {
+	case RowKey, RowExpiry:
+		return 0, true
+	case RowOtherKey:
+		return space(op.key[1]), true
+	case RowOtherExpiry, RowFieldExpiry:
+		return space(op.key[expiryHead]), true
+	}
+	return 0, false
+}
+
+// effect decodes an operation that parse has accepted.
+func (op operation) effect() (Effect, error) {
 	e := Effect{Op: OpSet, Row: Row(op.key[0])}
-	if op.kind == kindDelete {
+	switch {
+	case op.kind == kindRangeDelete && isCollection(op.key, op.value):
+		e.ID, _, _ = splitRow(op.key)
+		e.Op, e.Row = OpSweep, RowGarbage
+		return e, nil
+	case op.kind == kindRangeDelete:
+		return Effect{Op: OpClear, Row: RowKey, Database: NoDatabase}, nil
+	case op.kind == kindDelete:
 		e.Op = OpDelete
 	}
-	if e.Row == RowExpiry {
+	switch e.Row {
+	case RowSystem:
+		return e, nil
+	case RowOtherExpiry:
+		e.Row = RowExpiry
+		e.ExpireAt, e.Key = splitExpiryRow(op.key)
+		e.Key = e.Key[1:]
+		return e, nil
+	case RowFieldExpiry:
+		e.ExpireAt, e.Key = splitExpiryRow(op.key)
+		e.Key = e.Key[1:]
+		return e, nil
+	case RowExpiry, RowOnceExpiry:
 		e.ExpireAt, e.Key = splitExpiryRow(op.key)
 		return e, nil
-	}
-	if e.Row == RowOnceExpiry {
-		e.ExpireAt, e.Key = splitExpiryRow(op.key)
+	case RowCollection:
+		e.ID, e.Name, _ = splitRow(op.key)
+		e.Value = op.value
+		return e, nil
+	case RowGarbage:
+		e.ID, _, _ = SplitID(op.key[rowHead:])
+		return e, nil
+	case RowScript:
+		e.Name, e.Value = op.key[2:], scriptSource(op.value)
 		return e, nil
 	}
 	e.Key = op.key[1:]
-	if e.Row == RowOnce && e.Op == OpSet {
-		r, err := decodeResult(op.value)
-		e.Value, e.ExpireAt = r.Reply, r.ExpireAt
-		return e, err
+	if e.Row == RowOtherKey {
+		e.Row, e.Key = RowKey, op.key[2:]
 	}
 	if e.Op == OpDelete {
 		return e, nil
 	}
+	if e.Row == RowOnce {
+		r, err := decodeResult(op.value)
+		e.Value, e.ExpireAt = r.Reply, r.ExpireAt
+		return e, err
+	}
 	m, err := decodeMeta(op.value)
-	e.Type, e.Value, e.ExpireAt = m.Type, m.Value, m.ExpireAt
+	e.Type, e.Value, e.ExpireAt, e.ID = m.Type, m.Value, m.ExpireAt, m.Rows
 	return e, err
 }

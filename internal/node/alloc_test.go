@@ -12,14 +12,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/server"
+	"repld/internal/base/unixsocket"
 )
 
 // serve has the node serve clients on a unix socket, and returns how to connect to it until the test ends.
 func (m *member) serve(t *testing.T) (dial func() net.Conn) {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "client.sock")
-	l, err := server.ListenUnix(socket, 0o600)
+	l, err := unixsocket.Listen(socket, 0o600)
 	if err != nil {
 		t.Fatal(err)
 	}

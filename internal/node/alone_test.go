@@ -46,7 +46,7 @@ func TestAloneTokenStoreComesLater(t *testing.T) {
 		t.Error("the store was not asked again")
 	}
 	until(t, func() error {
-		if left := c.nodes["a"].group.alarms.list(); len(left) > 0 {
+		if left := c.nodes["a"].alarmList(); len(left) > 0 {
 			return fmt.Errorf("alarms %v", left)
 		}
 		return nil

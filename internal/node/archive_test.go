@@ -14,8 +14,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
 	"repld/internal/archive"
+	"repld/internal/archive/restore"
+	"repld/internal/base/datadir"
+	"repld/internal/group"
+	"repld/internal/group/copies"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 
@@ -24,7 +28,7 @@ func archived(t *testing.T, more func(name string, o *Options)) (*cluster, strin
 	t.Helper()
 	dir := t.TempDir()
 	c := three(t, func(name string, o *Options) {
-		o.Archive = ArchiveOptions{URL: "file://" + dir, Interval: 20 * time.Millisecond}
+		o.Archive = copies.ArchiveOptions{URL: "file://" + dir, Interval: 20 * time.Millisecond}
 		if more != nil {
 			more(name, o)
 		}
@@ -66,7 +70,7 @@ func (m *member) digestNow(t *testing.T) (wal.Position, wal.Hash) {
 func (m *member) archivedUpTo(t *testing.T, lsn wal.LSN) {
 	t.Helper()
 	until(t, func() error {
-		if s := m.group.archiver.status(); s.Archived.LSN < lsn {
+		if s := m.group.Archiver.Status(); s.Archived.LSN < lsn {
 			return fmt.Errorf("archived up to %s, want %d: %s", s.Archived, lsn, s.Error)
 		}
 		return nil
@@ -112,20 +116,20 @@ func TestRestoreToMoments(t *testing.T) {
 			ar := c.openArchive(t, dir, key)
 			for _, tc := range []struct {
 				name   string
-				o      RestoreOptions
+				o      restore.Options
 				at     wal.LSN
 				digest wal.Hash
 			}{
-				{"first", RestoreOptions{ToLSN: atFirst.LSN}, atFirst.LSN, first},
-				{"second", RestoreOptions{ToLSN: atSecond.LSN}, atSecond.LSN, second},
-				{"time", RestoreOptions{ToTime: between}, atSecond.LSN, second},
-				{"latest", RestoreOptions{}, atLast.LSN, last},
-				{"behind the archive", RestoreOptions{ToTime: time.Now().Add(time.Hour)}, atLast.LSN, last},
+				{"first", restore.Options{ToLSN: atFirst.LSN}, atFirst.LSN, first},
+				{"second", restore.Options{ToLSN: atSecond.LSN}, atSecond.LSN, second},
+				{"time", restore.Options{ToTime: between}, atSecond.LSN, second},
+				{"latest", restore.Options{}, atLast.LSN, last},
+				{"behind the archive", restore.Options{ToTime: time.Now().Add(time.Hour)}, atLast.LSN, last},
 			} {
 				t.Run(tc.name, func(t *testing.T) {
 					o := tc.o
 					o.Archive, o.Of, o.Cluster, o.Node, o.Dir = ar, "shop", "shop-restored", "r", filepath.Join(t.TempDir(), "r")
-					r, err := Restore(t.Context(), o)
+					r, err := restore.Run(t.Context(), o)
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -146,12 +150,12 @@ func TestRestoreToMoments(t *testing.T) {
 }
 
 // serveRestored opens a restored directory as a node of its own.
-func serveRestored(t *testing.T, o RestoreOptions, r RestoreResult) {
+func serveRestored(t *testing.T, o restore.Options, r restore.Result) {
 	t.Helper()
-	if _, err := Restore(t.Context(), o); !errors.Is(err, ErrNotEmpty) {
+	if _, err := restore.Run(t.Context(), o); !errors.Is(err, restore.ErrNotEmpty) {
 		t.Fatalf("restore over data: %v", err)
 	}
-	options := Options{Cluster: o.Cluster, Name: o.Node, Dir: o.Dir, SegmentBytes: 256 << 10}
+	options := Options{Options: group.Options{Cluster: o.Cluster, Name: o.Node, Dir: o.Dir, SegmentBytes: 256 << 10}}
 	wrong := options
 	wrong.Cluster = "shop"
 	if n, err := Open(wrong); err == nil {
@@ -167,12 +171,12 @@ func serveRestored(t *testing.T, o RestoreOptions, r RestoreResult) {
 	go func() { ended <- n.Run(ctx) }()
 	m := &member{Node: n, t: t}
 	until(t, func() error {
-		if !n.group.active() {
-			return fmt.Errorf("the restored node is not active: %v", n.group.alarms.list())
+		if !n.active() {
+			return fmt.Errorf("the restored node is not active: %v", n.alarmList())
 		}
 		return nil
 	})
-	if e := n.group.fence.Epoch(); e <= r.Position.Epoch {
+	if e := n.promised(); e <= r.Position.Epoch {
 		t.Errorf("the restored cluster begins in epoch %d, the history ends in %d", e, r.Position.Epoch)
 	}
 	m.mustSet("after the restore")
@@ -189,9 +193,9 @@ func TestRestoreWithinFrame(t *testing.T) {
 	a := c.nodes["a"]
 	a.backup(t)
 	lsn, before := a.bigFrame(t)
-	a.archivedUpTo(t, a.group.log.End().LSN)
-	o := RestoreOptions{Archive: c.openArchive(t, dir, ""), Of: "shop", Cluster: "other", Node: "r", Dir: t.TempDir(), ToLSN: lsn}
-	r, err := Restore(t.Context(), o)
+	a.archivedUpTo(t, a.logEnd().LSN)
+	o := restore.Options{Archive: c.openArchive(t, dir, ""), Of: "shop", Cluster: "other", Node: "r", Dir: t.TempDir(), ToLSN: lsn}
+	r, err := restore.Run(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -251,27 +255,29 @@ func TestArchiveOutage(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := &faulty{Store: store}
-	c := three(t, func(_ string, o *Options) { o.Archive = ArchiveOptions{Store: f, Interval: 10 * time.Millisecond} })
+	c := three(t, func(_ string, o *Options) {
+		o.Archive = copies.ArchiveOptions{Store: f, Interval: 10 * time.Millisecond}
+	})
 	a := c.nodes["a"]
 	a.backup(t)
 	a.mustSet("one")
-	a.archivedUpTo(t, a.group.log.End().LSN)
+	a.archivedUpTo(t, a.logEnd().LSN)
 	f.down.Store(true)
 	a.mustSet("two")
 	until(t, func() error {
-		if a.group.alarms.get(alarmArchive) == "" {
+		if a.alarm(copies.AlarmArchive) == "" {
 			return errors.New("no alarm while the archive is out of order")
 		}
 		return nil
 	})
 	a.mustSet("three")
-	if s := a.group.archiver.status(); s.LagRecords == 0 || s.Error == "" {
+	if s := a.group.Archiver.Status(); s.LagRecords == 0 || s.Error == "" {
 		t.Fatalf("status %+v", s)
 	}
 	f.down.Store(false)
-	a.archivedUpTo(t, a.group.log.End().LSN)
+	a.archivedUpTo(t, a.logEnd().LSN)
 	until(t, func() error {
-		if text := a.group.alarms.get(alarmArchive); text != "" {
+		if text := a.alarm(copies.AlarmArchive); text != "" {
 			return fmt.Errorf("the alarm stays: %s", text)
 		}
 		return nil
@@ -282,7 +288,7 @@ func TestArchiveOutage(t *testing.T) {
 	}
 	at, digest := a.digestNow(t)
 	a.archivedUpTo(t, at.LSN)
-	r, err := Restore(t.Context(), RestoreOptions{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: at.LSN})
+	r, err := restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: at.LSN})
 	if err != nil || r.Digest.Hash != digest {
 		t.Fatalf("restored %+v, want digest %s: %v", r, digest, err)
 	}
@@ -297,7 +303,7 @@ func TestArchiveGap(t *testing.T) {
 	}
 	f := &faulty{Store: store}
 	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.Archive = ArchiveOptions{Store: f, Interval: 10 * time.Millisecond}
+		o.Archive = copies.ArchiveOptions{Store: f, Interval: 10 * time.Millisecond}
 		o.SegmentBytes, o.LogBudget, o.Trim, o.Codec = 64<<10, 64<<10, 10*time.Millisecond, wal.CodecNone
 	}, "a")
 	c.start()
@@ -309,30 +315,30 @@ func TestArchiveGap(t *testing.T) {
 	f.down.Store(true)
 	value := strings.Repeat("x", 8<<10)
 	until(t, func() error { // the log goes on, and does not grow beyond its budget for the archive's sake (R12)
-		a.mustPut(t, fmt.Sprintf("k%d", a.group.log.End().LSN%50), value)
-		if a.group.log.Start().LSN < 30 {
+		a.mustPut(t, fmt.Sprintf("k%d", a.logEnd().LSN%50), value)
+		if a.logStart().LSN < 30 {
 			return errors.New("the log was not trimmed")
 		}
 		return nil
 	})
-	if alarm := a.group.alarms.get(alarmArchive); !strings.Contains(alarm, "not archived since") {
+	if alarm := a.alarm(copies.AlarmArchive); !strings.Contains(alarm, "not archived since") {
 		t.Errorf("no alarm while the archive is out of order: %q", alarm)
 	}
 	until(t, func() error {
-		if n := a.group.log.Bytes(); n > 2*64<<10+64<<10 { // and the segment that is written
+		if n := a.group.Log.Bytes(); n > 2*64<<10+64<<10 { // and the segment that is written
 			return fmt.Errorf("the log takes %d bytes, its budget is 64 KiB and as much again", n)
 		}
 		return nil
 	})
-	gone := a.group.log.Start().LSN
+	gone := a.logStart().LSN
 	f.down.Store(false)
 	until(t, func() error {
-		if !strings.Contains(a.group.alarms.get(alarmArchive), "misses records") {
-			return fmt.Errorf("no alarm of the gap: %q", a.group.alarms.get(alarmArchive))
+		if !strings.Contains(a.alarm(copies.AlarmArchive), "misses records") {
+			return fmt.Errorf("no alarm of the gap: %q", a.alarm(copies.AlarmArchive))
 		}
 		return nil
 	})
-	if s := a.group.nodeStatus().Archive; s == nil || s.Gap < gone {
+	if s := a.nodeStatus().Archive; s == nil || s.Gap < gone {
 		t.Errorf("status %+v, records up to LSN %d are gone", s, gone)
 	}
 	ar, err := archive.Open(t.Context(), archive.Options{Store: f, Cluster: "shop"})
@@ -340,42 +346,40 @@ func TestArchiveGap(t *testing.T) {
 		t.Fatal(err)
 	}
 	// What the gap means: a moment in or behind it cannot be restored, and is not guessed at; one before it can.
-	r, err := Restore(t.Context(), RestoreOptions{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: before.LSN})
+	r, err := restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: before.LSN})
 	if err != nil || r.Digest.Hash != first {
 		t.Fatalf("restored before the gap %+v, want digest %s: %v", r, first, err)
 	}
-	if _, err := Restore(t.Context(), RestoreOptions{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: gone + 1}); err == nil {
+	if _, err := restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: gone + 1}); err == nil {
 		t.Error("a moment behind a gap was restored without a backup")
 	}
 	c.stop("a") // it is not forgotten
 	c.start("a")
 	a = c.nodes["a"]
 	until(t, func() error {
-		if s := a.group.archiver.status(); s.Gap < gone || !strings.Contains(a.group.alarms.get(alarmArchive), "misses records") {
+		if s := a.group.Archiver.Status(); s.Gap < gone || !strings.Contains(a.alarm(copies.AlarmArchive), "misses records") {
 			return fmt.Errorf("the gap is forgotten after a restart: %+v", s)
 		}
 		return nil
 	})
 	a.backup(t)
 	until(t, func() error {
-		if text := a.group.alarms.get(alarmArchive); text != "" {
+		if text := a.alarm(copies.AlarmArchive); text != "" {
 			return fmt.Errorf("the alarm stays after a backup: %s", text)
 		}
 		return nil
 	})
 	// It would have been closed by the backup of another node, too.
-	a.group.archiver.mu.Lock()
-	a.group.archiver.mu.gap = gone
-	a.group.archiver.mu.Unlock()
+	a.group.Archiver.Missed(gone)
 	until(t, func() error {
-		if s := a.group.archiver.status(); s.Gap != 0 {
+		if s := a.group.Archiver.Status(); s.Gap != 0 {
 			return fmt.Errorf("a backup lies in the archive, and the gap stays: %+v", s)
 		}
 		return nil
 	})
 	at, digest := a.digestNow(t)
 	a.archivedUpTo(t, at.LSN)
-	r, err = Restore(t.Context(), RestoreOptions{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: at.LSN})
+	r, err = restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: at.LSN})
 	if err != nil || r.Digest.Hash != digest {
 		t.Fatalf("restored behind the gap %+v, want digest %s: %v", r, digest, err)
 	}
@@ -394,7 +398,7 @@ func TestRestoreBrokenOff(t *testing.T) {
 	a.archivedUpTo(t, at.LSN)
 	ar := c.openArchive(t, dir, "")
 	target := filepath.Join(t.TempDir(), "r")
-	o := RestoreOptions{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: target, ToLSN: at.LSN}
+	o := restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: target, ToLSN: at.LSN}
 	done := false
 	for stop := 1; !done && stop < 100; stop++ {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -404,7 +408,7 @@ func TestRestoreBrokenOff(t *testing.T) {
 				cancel()
 			}
 		}
-		r, err := Restore(ctx, o)
+		r, err := restore.Run(ctx, o)
 		cancel()
 		if err == nil {
 			if r.Digest.Hash != digest {
@@ -413,7 +417,7 @@ func TestRestoreBrokenOff(t *testing.T) {
 			done = true
 			continue
 		}
-		if _, err := Open(Options{Cluster: "x", Name: "r", Dir: target}); !errors.Is(err, ErrRestoring) {
+		if _, err := Open(Options{Options: group.Options{Cluster: "x", Name: "r", Dir: target}}); !errors.Is(err, restore.ErrUnfinished) {
 			t.Fatalf("a node in a half-restored directory: %v", err)
 		}
 	}
@@ -421,14 +425,14 @@ func TestRestoreBrokenOff(t *testing.T) {
 		t.Fatal("no restore ended well")
 	}
 	o.Progress, o.Force = nil, true
-	r, err := Restore(t.Context(), o)
+	r, err := restore.Run(t.Context(), o)
 	if err != nil || r.Aside == "" {
 		t.Fatalf("forced: %+v, %v", r, err)
 	}
 	if _, err := os.Stat(filepath.Join(r.Aside, "identity")); err != nil {
 		t.Fatalf("what was there is not aside: %v", err)
 	}
-	if _, err := CheckIdentity(vfs.Default, target); err != nil {
+	if _, err := datadir.CheckIdentity(vfs.Default, target); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -461,13 +465,13 @@ func TestRestoreAfterCut(t *testing.T) {
 			t.Fatalf("the history is at %s, the backup at %s", at, bad.Position)
 		}
 		n.archivedUpTo(t, at.LSN)
-		r, err := Restore(t.Context(), RestoreOptions{Archive: c.openArchive(t, dir, ""), Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir()})
+		r, err := restore.Run(t.Context(), restore.Options{Archive: c.openArchive(t, dir, ""), Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir()})
 		if err != nil || r.Backup != good.ID || r.Digest.Hash != digest {
 			t.Errorf("restored %+v, want backup %s and digest %s: %v", r, good.ID, digest, err)
 		}
 	}
 	dr := newCluster(t, 0, func(_ string, o *Options) {
-		o.Cluster, o.Ship = "shop-dr", ShipOptions{URL: "file://" + dir, Of: "shop", Every: 10 * time.Millisecond}
+		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + dir, Of: "shop", Every: 10 * time.Millisecond}
 	}, "z")
 	dr.start()
 	until(t, func() error {
@@ -478,29 +482,6 @@ func TestRestoreAfterCut(t *testing.T) {
 	})
 }
 
-// A backup with a record of after the moment is not restored, though the clock of the node that made it says that it was made before.
-func TestRestoreToTimeWithWrongClock(t *testing.T) {
-	t.Parallel()
-	for _, late := range []bool{false, true} {
-		ar, err := archive.Open(t.Context(), archive.Options{URL: "file://" + t.TempDir(), Cluster: "shop", Create: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		now := time.Now()
-		src := archive.Source{FS: vfs.Default, Position: wal.Position{Epoch: 1, LSN: 4, Hash: 4}}
-		if late {
-			src.Written = now.Add(3 * time.Minute)
-		}
-		if _, err := ar.Create(t.Context(), src, nil); err != nil {
-			t.Fatal(err)
-		}
-		r := restore{RestoreOptions: RestoreOptions{Archive: ar, ToTime: now.Add(time.Minute), Progress: func(string, float64) {}}, dir: t.TempDir()}
-		if _, err := r.choose(t.Context()); errors.Is(err, archive.ErrNotFound) != late {
-			t.Errorf("late %t: %v", late, err)
-		}
-	}
-}
-
 // What the archive lost is archived again by a new active whose log still has it.
 func TestArchiveFilled(t *testing.T) {
 	t.Parallel()
@@ -509,7 +490,7 @@ func TestArchiveFilled(t *testing.T) {
 	b := a.backup(t)
 	for i := range 5 {
 		a.mustSet(fmt.Sprintf("k%d", i))
-		a.archivedUpTo(t, a.group.log.End().LSN)
+		a.archivedUpTo(t, a.logEnd().LSN)
 	}
 	ar := c.openArchive(t, dir, "")
 	chunks, err := ar.Chunks(t.Context())
@@ -527,12 +508,12 @@ func TestArchiveFilled(t *testing.T) {
 	c.settled("b")
 	until(t, func() error {
 		r, err := ar.Check(t.Context(), false, nil)
-		if end := c.nodes["b"].group.log.End(); err == nil && (r.To != end || r.From.LSN > b.Position.LSN) {
+		if end := c.nodes["b"].logEnd(); err == nil && (r.To != end || r.From.LSN > b.Position.LSN) {
 			err = fmt.Errorf("%+v, the log ends at %s", r, end)
 		}
 		return err
 	})
-	if alarm := c.nodes["b"].group.alarms.get(alarmArchive); alarm != "" {
+	if alarm := c.nodes["b"].alarm(copies.AlarmArchive); alarm != "" {
 		t.Error(alarm)
 	}
 }
@@ -544,9 +525,9 @@ func TestArchiveOfAnother(t *testing.T) {
 	for i := range 10 {
 		old.nodes["a"].mustSet(fmt.Sprintf("k%d", i))
 	}
-	old.nodes["a"].archivedUpTo(t, old.nodes["a"].group.log.End().LSN)
+	old.nodes["a"].archivedUpTo(t, old.nodes["a"].logEnd().LSN)
 	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.Archive = ArchiveOptions{URL: "file://" + dir, Interval: 10 * time.Millisecond}
+		o.Archive = copies.ArchiveOptions{URL: "file://" + dir, Interval: 10 * time.Millisecond}
 	}, "a", "b")
 	c.start()
 	for _, active := range []string{"a", "b"} { // an epoch more changes nothing
@@ -555,7 +536,7 @@ func TestArchiveOfAnother(t *testing.T) {
 		m.mustSet("new")
 		c.settled(active)
 		until(t, func() error {
-			if text := m.group.alarms.get(alarmArchive); !strings.Contains(text, "another history") {
+			if text := m.alarm(copies.AlarmArchive); !strings.Contains(text, "another history") {
 				return fmt.Errorf("alarm %q", text)
 			}
 			return nil
@@ -565,41 +546,5 @@ func TestArchiveOfAnother(t *testing.T) {
 				t.Errorf("%s made a backup in the other one's archive", n)
 			}
 		}
-	}
-}
-
-// Frames that were written before the clock went back are archived after the interval, too; and until the archive has said what it has, the log is kept for it.
-func TestArchiveClockWentBack(t *testing.T) {
-	t.Parallel()
-	log, _, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "wal", Identity: wal.Identity{Cluster: "shop", Group: "default"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	w, err := log.NewWriter(wal.WriterOptions{Epoch: 1, Now: func() time.Time { return time.Now().Add(time.Hour) }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := w.Append(wal.KindMark, []byte("m")); err != nil {
-		t.Fatal(err)
-	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
-	a := archiver{group: &group{log: log, commit: newCommit(func() {}, nil)}, o: ArchiveOptions{URL: "file:///x", Role: "any", Interval: 10 * time.Millisecond}}
-	a.commit.learned(log.End().LSN)
-	if lsn, ok := a.needs(); !ok || lsn != 1 {
-		t.Errorf("the archive wants the log from LSN %d, %t", lsn, ok)
-	}
-	r, err := log.NewReader(0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience/3)
-	defer cancel()
-	var next *wal.Frame
-	if frames, err := a.gather(ctx, r, &next); err != nil || len(frames) != 1 {
-		t.Errorf("%d frames: %v", len(frames), err)
 	}
 }

@@ -4,36 +4,11 @@ import (
 	"log/slog"
 	"strings"
 
-	"repld/internal/admin"
-	"repld/internal/admit"
-	"repld/internal/events"
-	"repld/internal/server"
+	"repld/internal/base/admit"
+	"repld/internal/group/alarms"
+	"repld/internal/operate/events"
+	"repld/internal/redis/server"
 )
-
-var _ admin.Auditor = adminAPI{}
-
-// Audit implements admin.Auditor: each request that changes something leaves a line in log and journal, with who asked and the epochs before and after.
-func (a adminAPI) Audit(who admin.Caller, verb, request string) func(error) {
-	before := a.fence.Epoch()
-	return func(err error) {
-		attrs := []slog.Attr{
-			slog.String("verb", verb), slog.String("who", who.String()), slog.Uint64("old_epoch", uint64(before)),
-			slog.Uint64("new_epoch", uint64(a.fence.Epoch())), slog.String("request", request), slog.Bool("ok", err == nil),
-		}
-		if who.Known {
-			attrs = append(attrs, slog.Int("uid", who.UID), slog.Int("pid", who.PID))
-		}
-		if err != nil {
-			attrs = append(attrs, slog.Any("error", err))
-		}
-		a.events.Record(events.Audit, "admin request", attrs...)
-		args := make([]any, 0, len(attrs))
-		for _, x := range attrs {
-			args = append(args, x)
-		}
-		a.logger.Info("audit", args...)
-	}
-}
 
 // newNotes makes what says in log and journal who was not let in.
 func newNotes(logger *slog.Logger, journal *events.Log) *admit.Notes {
@@ -47,9 +22,9 @@ func (n *Node) Notes() *admit.Notes { return n.notes }
 func (w *Witness) Notes() *admit.Notes { return w.notes }
 
 // tellDangers raises the alarm for settings that let strangers in.
-func tellDangers(a *alarms, dangers []string) {
+func tellDangers(a *alarms.Board, dangers []string) {
 	if len(dangers) > 0 {
-		a.raise("unsafe-settings", strings.Join(dangers, "; "))
+		a.Raise("unsafe-settings", strings.Join(dangers, "; "))
 	}
 }
 

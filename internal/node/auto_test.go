@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,7 +14,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/admin"
+	"repld/internal/group"
+	"repld/internal/group/probe"
+	"repld/internal/operate/admin"
 )
 
 // automatic declares a cluster of a, b and c that elects by itself, on a fabric.
@@ -31,7 +35,7 @@ func automatic(t *testing.T, tune func(name string, o *Options)) (*cluster, *fab
 		o.Token = store
 		o.Listen, o.Dial = f.listen(name), f.dialer(name)
 		// Longer than the defaults, so that a busy machine is not taken for a failure.
-		o.Failover = FailoverOptions{Mode: FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, Suspect: 2 * time.Second, Lease: 2 * time.Second}
+		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, Suspect: 2 * time.Second, Lease: 2 * time.Second}
 		if tune != nil {
 			tune(name, o)
 		}
@@ -48,7 +52,7 @@ func (c *cluster) elected(epoch uint64, not ...string) (name string) {
 			if m == nil || contains(not, n) {
 				continue
 			}
-			if g := m.group; g.active() && uint64(g.fence.Epoch()) > epoch {
+			if g := m.group; g.Active() && uint64(g.Fence.Epoch()) > epoch {
 				name = n
 				return nil
 			}
@@ -76,11 +80,11 @@ func (c *cluster) others(name string) (out []string) {
 	return out
 }
 
-func (m *member) epoch() uint64 { return uint64(m.group.fence.Epoch()) }
+func (m *member) epoch() uint64 { return uint64(m.promised()) }
 
 // view reads a key as a client would, with the lease.
 func (m *member) view(key string) (string, error) {
-	b := newBackend(m.group)
+	b := group.NewBackend(m.group)
 	v, err := b.View(time.Now())
 	if err != nil {
 		return "", err
@@ -135,7 +139,7 @@ func TestIsolatedActive(t *testing.T) {
 	until(t, func() error { return c.nodes[next].set("x", "new") })
 	acked.Store(true)
 	until(t, func() error {
-		if a.group.active() {
+		if a.active() {
 			return errors.New("the isolated active does not step down")
 		}
 		return nil
@@ -161,12 +165,12 @@ func TestOneStandbyDeaf(t *testing.T) {
 	deaf := c.others(active)[0]
 	f.drop(active, deaf)
 	until(t, func() error {
-		if n := c.nodes[deaf].group.voter.rounds.Load(); n < 10 {
+		if n := c.nodes[deaf].group.Voter.Polls(); n < 10 {
 			return fmt.Errorf("%s asked %d times", deaf, n)
 		}
 		return nil
 	})
-	if now := c.nodes[active].epoch(); now != epoch || !c.nodes[active].group.active() {
+	if now := c.nodes[active].epoch(); now != epoch || !c.nodes[active].active() {
 		t.Fatalf("a standby that is deaf disturbed the active: epoch %d after %d: %s", now, epoch, c)
 	}
 	c.nodes[active].mustSet("still")
@@ -185,7 +189,7 @@ func TestStopHandsOver(t *testing.T) {
 	epoch := c.nodes[active].epoch()
 	c.stop(active)
 	next := c.elected(epoch)
-	rec, err := c.nodes[next].group.token.Load(t.Context())
+	rec, err := c.nodes[next].group.Token.Load(t.Context())
 	if err != nil || c.nodes[next].epoch() != epoch+1 || !strings.Contains(rec.Reason, "switchover") {
 		t.Fatalf("%s took over in epoch %d after %d: %q, %v", next, c.nodes[next].epoch(), epoch, rec.Reason, err)
 	}
@@ -211,7 +215,7 @@ func TestPauseAndResume(t *testing.T) {
 	c.stop(away)
 	pause := func(n string, resume bool) admin.PauseResult {
 		t.Helper()
-		r, err := adminAPI{c.nodes[n].group}.Pause(t.Context(), admin.PauseRequest{Resume: resume, Reason: "test"}, nil)
+		r, err := c.nodes[n].group.API().Pause(t.Context(), admin.PauseRequest{Resume: resume, Reason: "test"}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -224,7 +228,7 @@ func TestPauseAndResume(t *testing.T) {
 	epoch := c.nodes[active].epoch()
 	c.start(away)
 	until(t, func() error {
-		if c.nodes[away].group.paused() == nil {
+		if c.nodes[away].group.Paused() == nil {
 			return errors.New("the node that was away does not know of the pause")
 		}
 		return nil
@@ -235,15 +239,15 @@ func TestPauseAndResume(t *testing.T) {
 	c.start(other)
 	until(t, func() error {
 		g := c.nodes[other].group
-		if g.paused() == nil {
+		if g.Paused() == nil {
 			t.Fatal("a restart forgot the pause")
 		}
-		if !contains(*g.voter.suspects.Load(), active) {
+		if !contains(g.Voter.Silent(), active) {
 			return errors.New("the active is not missed yet")
 		}
 		return nil
 	})
-	if g := c.nodes[away].group; g.active() || c.nodes[other].group.active() || c.nodes[away].epoch() != epoch {
+	if g := c.nodes[away].group; g.Active() || c.nodes[other].active() || c.nodes[away].epoch() != epoch {
 		t.Fatalf("somebody took over during maintenance: %s", c)
 	}
 	pause(other, true)
@@ -254,14 +258,14 @@ func TestPauseAndResume(t *testing.T) {
 // the consent of max_loss.
 func TestConsentDuringMaintenance(t *testing.T) {
 	t.Parallel()
-	c, f := automatic(t, func(_ string, o *Options) { o.Sync.K, o.Failover.MaxLoss = 0, MaxLoss{Records: 1000} })
+	c, f := automatic(t, func(_ string, o *Options) { o.Sync.K, o.Failover.MaxLoss = 0, group.MaxLoss{Records: 1000} })
 	c.start()
 	old := c.elected(0)
 	c.settled(old)
 	epoch := c.nodes[old].epoch()
 	pause := func(n string, resume bool) {
 		t.Helper()
-		if _, err := (adminAPI{c.nodes[n].group}).Pause(t.Context(), admin.PauseRequest{Resume: resume, Reason: "test"}, nil); err != nil {
+		if _, err := (c.nodes[n].group.API()).Pause(t.Context(), admin.PauseRequest{Resume: resume, Reason: "test"}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -270,7 +274,7 @@ func TestConsentDuringMaintenance(t *testing.T) {
 	pause(c.others(old)[0], true)
 	until(t, func() error {
 		for _, n := range c.others(old) {
-			if strings.Contains(*c.nodes[n].group.voter.waits.Load(), "since before maintenance ended") {
+			if strings.Contains(c.nodes[n].group.Voter.Why(), "since before maintenance ended") {
 				return nil
 			}
 		}
@@ -278,16 +282,22 @@ func TestConsentDuringMaintenance(t *testing.T) {
 	})
 	c.nodes[old].mustSet("still")
 	f.heal()
-	until(t, func() error {
-		if c.nodes[old].group.paused() != nil {
-			return errors.New("the active does not learn that maintenance is over")
+	until(t, func() error { // another node may have been about to take over when the active was heard again, and may go through with it
+		for _, n := range c.names {
+			switch g := c.nodes[n].group; {
+			case g.Runner.Role() != failover.RoleStandby && g.Runner.Role() != failover.RoleActive:
+				return fmt.Errorf("%s is %s", n, g.Runner.Role())
+			case g.Paused() != nil:
+				return fmt.Errorf("%s does not learn that maintenance is over", n)
+			case g.Voter.PausedStill() != "": // cut off before it said so, it would keep max_loss from consenting
+				return fmt.Errorf("%s has not heard from the active that maintenance is over", n)
+			}
 		}
 		return nil
 	})
+	old = c.elected(epoch - 1)
 	c.settled(old)
-	if now := c.nodes[old].epoch(); now != epoch {
-		t.Fatalf("epoch %d after %d: %s", now, epoch, c)
-	}
+	epoch = c.nodes[old].epoch()
 	f.isolate(old, c.others(old)...)
 	c.elected(epoch, old) // as max_loss consents
 }
@@ -298,7 +308,7 @@ func TestPromotionOutlastsTheOldLease(t *testing.T) {
 	f := newFabric()
 	c := newCluster(t, 1, func(name string, o *Options) {
 		o.Listen, o.Dial = f.listen(name), f.dialer(name)
-		o.Failover = FailoverOptions{Suspect: 4 * time.Second, Lease: 4 * time.Second}
+		o.Failover = group.FailoverOptions{Suspect: 4 * time.Second, Lease: 4 * time.Second}
 	}, "a", "b", "c")
 	c.start()
 	c.promote("a")
@@ -307,7 +317,7 @@ func TestPromotionOutlastsTheOldLease(t *testing.T) {
 	a.mustSet("x")
 	f.isolate("a", "b", "c")
 	c.promote("b")
-	if a.group.lease.live() {
+	if a.group.Lease.Live() {
 		t.Fatal("b serves while a may still answer reads")
 	}
 }
@@ -362,14 +372,14 @@ func TestHeartbeatsPassBulk(t *testing.T) {
 	defer end()
 	wrote := make(chan error, 1)
 	go func() { wrote <- c.nodes[active].set("big", strings.Repeat("x", 1<<20)) }()
-	began, lived := time.Now(), a.lease.span.Load().until
+	began, lived := time.Now(), a.Lease.Until()
 	until(t, func() error {
 		for _, n := range c.names {
-			if s := *c.nodes[n].group.voter.suspects.Load(); len(s) > 0 {
+			if s := c.nodes[n].group.Voter.Silent(); len(s) > 0 {
 				t.Fatalf("%s suspects %v behind bulk traffic", n, s)
 			}
 		}
-		if until := a.lease.span.Load().until; until-lived < failover.Mono(4*time.Second) {
+		if until := a.Lease.Until(); until-lived < failover.Mono(4*time.Second) {
 			return fmt.Errorf("the lease was extended by %s in %s", time.Duration(until-lived), time.Since(began))
 		}
 		return nil
@@ -381,7 +391,7 @@ func TestHeartbeatsPassBulk(t *testing.T) {
 	}
 	end()
 	<-wrote
-	if !a.active() || c.nodes[active].epoch() != epoch {
+	if !a.Active() || c.nodes[active].epoch() != epoch {
 		t.Fatalf("bulk traffic caused a failover: %s", c)
 	}
 }
@@ -401,11 +411,11 @@ func TestSwitchoverRollsBack(t *testing.T) {
 	f.isolate(to, active, other)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	if _, err := c.nodes[active].group.runner.Switchover(ctx, to, "test", nil); err == nil {
+	if _, err := c.nodes[active].group.Runner.Switchover(ctx, to, "test", nil); err == nil {
 		t.Fatal("a switchover to a node that is cut off succeeded")
 	}
 	c.nodes[active].mustSet("goes on")
-	if _, err := c.nodes[active].group.switchover(ctx, to, "test", nil); err == nil {
+	if _, err := c.nodes[active].group.SwitchOver(ctx, to, "test", nil); err == nil {
 		t.Fatal("a node that is cut off has prepared to take over")
 	}
 	c.nodes[active].mustSet("was not paused")
@@ -419,39 +429,20 @@ func TestSwitchoverRollsBack(t *testing.T) {
 // A node whose application does not answer hands over to one whose application does.
 func TestSickApplication(t *testing.T) {
 	t.Parallel()
-	c, _ := automatic(t, nil)
+	dir := t.TempDir()
+	c, _ := automatic(t, func(name string, o *Options) { // the application on a host is sick while there is a file of its name
+		o.Probe = probe.Options{Command: []string{"test", "!", "-e", filepath.Join(dir, name)}, Interval: 20 * time.Millisecond, Failures: 1}
+	})
 	c.start()
 	active := c.elected(0)
 	c.settled(active)
 	epoch := c.nodes[active].epoch()
-	why := "it does not answer"
-	c.nodes[active].group.probe.why.Store(&why)
+	errorless(t, os.WriteFile(filepath.Join(dir, active), nil, 0o600))
 	next := c.elected(epoch, active)
 	if c.nodes[next].epoch() != epoch+1 {
 		t.Fatalf("epoch %d after %d", c.nodes[next].epoch(), epoch)
 	}
 	c.settled(next)
-}
-
-// TestProbe asks real applications: a command, an HTTP address and a RESP one.
-func TestProbe(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		o    ProbeOptions
-		well bool
-	}{
-		"command":        {ProbeOptions{Command: []string{"true"}}, true},
-		"command fails":  {ProbeOptions{Command: []string{"false"}}, false},
-		"command hangs":  {ProbeOptions{Command: []string{"sleep", "60"}, Timeout: 50 * time.Millisecond}, false},
-		"no such server": {ProbeOptions{HTTP: "http://127.0.0.1:1/"}, false},
-		"no such socket": {ProbeOptions{RESP: "PING", Addr: "/nonexistent/socket"}, false},
-	} {
-		c.o.ensureDefaults()
-		p := probe{o: c.o}
-		if err := p.ask(t.Context()); (err == nil) != c.well {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
 }
 
 // TestFailoverOptions: what cannot work is refused with the reason.

@@ -14,10 +14,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 
-	"repld/internal/admin"
-	"repld/internal/freeport"
+	"repld/internal/group"
 	"repld/internal/kv"
-	"repld/internal/server"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/backend"
+	"repld/internal/torture/freeport"
 	"repld/wal"
 )
 
@@ -81,13 +82,15 @@ func newCluster(t *testing.T, k int, tune func(name string, o *Options), names .
 
 func (c *cluster) options(name string) Options {
 	o := Options{
-		Cluster: "shop", Name: name, Dir: "data", FS: c.disks[name], SegmentBytes: 256 << 10, StandbyReads: true,
-		Gossip: 50 * time.Millisecond, Heartbeat: 50 * time.Millisecond,
-		Sync: SyncOptions{ShrinkAfter: 200 * time.Millisecond}, Failover: FailoverOptions{LocalReads: true},
+		Options: group.Options{
+			Cluster: "shop", Name: name, Dir: "data", FS: c.disks[name], SegmentBytes: 256 << 10, StandbyReads: true,
+			Gossip: 50 * time.Millisecond, Heartbeat: 50 * time.Millisecond,
+			Sync: group.SyncOptions{ShrinkAfter: 200 * time.Millisecond}, Failover: group.FailoverOptions{LocalReads: true},
+		},
 	}
 	for _, p := range c.names {
 		if p != name {
-			o.Peers = append(o.Peers, Peer{Name: p, Addr: p})
+			o.Peers = append(o.Peers, group.Peer{Name: p, Addr: p})
 		}
 	}
 	if len(o.Peers) > 0 {
@@ -157,15 +160,15 @@ func (c *cluster) settled(active string) {
 	c.t.Helper()
 	until(c.t, func() error {
 		a := c.nodes[active].group
-		if !a.active() {
+		if !a.Active() {
 			return fmt.Errorf("%s is not active: %s", active, c)
 		}
 		for name, m := range c.nodes {
 			g := m.group
-			if name != active && (g.active() || g.follower.target() != active || g.fence.Epoch() != a.fence.Epoch() || !g.fence.Voter() || g.log.Durable() != a.log.Durable()) {
+			if name != active && (g.Active() || g.Follower.Target() != active || g.Fence.Epoch() != a.Fence.Epoch() || !g.Fence.Voter() || g.Log.Durable() != a.Log.Durable()) {
 				return fmt.Errorf("%s does not follow %s: %s", name, active, c)
 			}
-			if at, want := g.state.applied().LSN, a.commit.lsn(); at < want && g.o.ApplyDelay == 0 && g.held() == nil {
+			if at, want := g.State.Applied().LSN, a.Commit.LSN(); at < want && m.o.ApplyDelay == 0 && !g.Held() {
 				return fmt.Errorf("%s has applied %d of the %d records that are committed", name, at, want)
 			}
 		}
@@ -178,8 +181,8 @@ func (c *cluster) String() (s string) {
 	for _, name := range c.names {
 		if m := c.nodes[name]; m != nil {
 			g := m.group
-			s += fmt.Sprintf("[%s %s epoch=%d holder=%s follows=%q durable=%s voter=%t alarms=%v]", name, g.runner.Role(), g.fence.Epoch(), g.holder(),
-				g.follower.target(), g.log.Durable(), g.fence.Voter(), g.alarms.list())
+			s += fmt.Sprintf("[%s %s epoch=%d holder=%s follows=%q durable=%s voter=%t alarms=%v]", name, g.Runner.Role(), g.Fence.Epoch(), g.Holder(),
+				g.Follower.Target(), g.Log.Durable(), g.Fence.Voter(), g.Alarms.List())
 		}
 	}
 	return s
@@ -206,7 +209,7 @@ func (m *member) write(fn func(*kv.Txn) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	done := make(chan error, 1)
-	m.group.seq.submit(ctx, func(s server.Sequence) error { return s.Record(time.Now(), fn) }, func(_ wal.LSN, err error) { done <- err })
+	m.group.Seq.Submit(ctx, func(s backend.Sequence) error { return s.Record(time.Now(), fn) }, func(_ wal.LSN, err error) { done <- err })
 	select {
 	case err := <-done:
 		return err
@@ -235,7 +238,7 @@ func (m *member) get(key string) string {
 
 func read(t *testing.T, n *Node, key string) string {
 	t.Helper()
-	v, err := newBackend(n.group).View(time.Now())
+	v, err := group.NewBackend(n.group).View(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -333,5 +336,5 @@ func (w *wire) heal() {
 
 // verified has all nodes digest their states at one mark.
 func (m *member) verified(ctx context.Context) (admin.VerifyResult, error) {
-	return adminAPI{m.group}.Verify(ctx, admin.VerifyRequest{}, func(admin.Event) {})
+	return m.group.API().Verify(ctx, admin.VerifyRequest{}, func(admin.Event) {})
 }

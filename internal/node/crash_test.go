@@ -95,7 +95,7 @@ func TestFirstStartCrash(t *testing.T) {
 		again.start()
 		a := again.nodes["a"]
 		until(t, func() error {
-			if !a.group.active() {
+			if !a.active() {
 				return fmt.Errorf("power cut before %s: %s", at.before, again)
 			}
 			return nil
@@ -120,17 +120,17 @@ func TestInstallCrash(t *testing.T) {
 	c.nodes["a"].mustSet("first")
 	c.settled("a")
 	a := c.nodes["a"]
-	at := a.group.log.End().LSN
+	at := a.logEnd().LSN
 	until(t, func() error {
-		if b := c.nodes["b"].group; b.state.applied().LSN < at {
-			return fmt.Errorf("b has applied %s, not %d", b.state.applied(), at)
+		if b := c.nodes["b"].group; b.State.Applied().LSN < at {
+			return fmt.Errorf("b has applied %s, not %d", b.State.Applied(), at)
 		}
 		return nil
 	})
 	c.stop("b")
 	a.fill(1 << 20)
 	until(t, func() error {
-		if a.group.log.Start().LSN <= at {
+		if a.logStart().LSN <= at {
 			return errors.New("b can still follow from the log")
 		}
 		return nil
@@ -147,7 +147,7 @@ func TestInstallCrash(t *testing.T) {
 			t.Errorf("power cut before %s: %v", at.before, err)
 			continue
 		}
-		if saved, err := wal.ListDiverged(at.left, n.group.path("diverged")); err != nil || len(saved) > 0 {
+		if saved, err := wal.ListDiverged(at.left, n.file("diverged")); err != nil || len(saved) > 0 {
 			t.Errorf("power cut before %s: saved %+v, %v", at.before, saved, err)
 		}
 		if err := n.Close(); err != nil {

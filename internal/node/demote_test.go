@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 // Demoting a standby is refused while another node is active: "no active" would have a script promote somebody.

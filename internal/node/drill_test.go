@@ -11,16 +11,19 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
-	"repld/internal/freeport"
+	"repld/internal/base/durable"
+	"repld/internal/group"
+	"repld/internal/group/drill"
 	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/torture/freeport"
 )
 
 func (m *member) drilled(t *testing.T) (admin.DrillResult, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	return m.group.drill(ctx, false, func(string) {})
+	return m.group.Driller.Drill(ctx, false, func(string) {})
 }
 
 // tables reads the live tables of a node.
@@ -63,13 +66,13 @@ func TestDrill(t *testing.T) {
 	t.Parallel()
 	c := three(t, func(name string, o *Options) {
 		laggedC(name, o)
-		o.Drill = DrillOptions{RTO: time.Minute}
+		o.Drill = group.DrillOptions{RTO: time.Minute}
 	})
 	a, lag := c.nodes["a"], c.nodes["c"]
 	a.load(t, 2000)
 	c.settled("a")
-	before, digest := c.tables("c"), lag.group.state.applied()
-	log := lag.group.log.End()
+	before, digest := c.tables("c"), lag.applied()
+	log := lag.logEnd()
 	r, err := lag.drilled(t)
 	if err != nil || !r.OK || r.Error != "" {
 		t.Fatalf("%+v, %v", r, err)
@@ -80,11 +83,11 @@ func TestDrill(t *testing.T) {
 	if r.Epoch <= log.Epoch {
 		t.Errorf("the fork wrote in epoch %d", r.Epoch)
 	}
-	if got := lag.group.state.applied(); got != digest {
+	if got := lag.applied(); got != digest {
 		t.Errorf("the live state moved from %s to %s", digest, got)
 	}
-	if e := a.group.fence.Epoch(); e != log.Epoch || lag.group.fence.Epoch() != e {
-		t.Errorf("epochs after the drill: %d and %d, before %d", e, lag.group.fence.Epoch(), log.Epoch)
+	if e := a.promised(); e != log.Epoch || lag.promised() != e {
+		t.Errorf("epochs after the drill: %d and %d, before %d", e, lag.promised(), log.Epoch)
 	}
 	after := c.tables("c")
 	for n, text := range before {
@@ -92,12 +95,12 @@ func TestDrill(t *testing.T) {
 			t.Errorf("table %s was changed", n)
 		}
 	}
-	if exists(c.disks["c"], "data/drill") {
+	if durable.Exists(c.disks["c"], "data/drill") {
 		t.Error("the fork is still there")
 	}
 	a.mustSet("goes on")
 	c.settled("a")
-	if s := lag.group.nodeStatus().Drill; s == nil || !s.OK {
+	if s := lag.nodeStatus().Drill; s == nil || !s.OK {
 		t.Errorf("status: %+v", s)
 	}
 	if _, err := a.drilled(t); !refused(err) {
@@ -117,18 +120,31 @@ func TestDrill(t *testing.T) {
 // Objectives that cannot be met are missed, with an alarm that the next good drill clears; an active that is not heard makes the RPO unknown, which is no success.
 func TestDrillMisses(t *testing.T) {
 	t.Parallel()
-	c := three(t, func(_ string, o *Options) { o.Drill = DrillOptions{RTO: time.Nanosecond} })
-	b := c.nodes["b"]
+	rto := time.Nanosecond
+	c := three(t, func(_ string, o *Options) { o.Drill = group.DrillOptions{RTO: rto} })
 	c.nodes["a"].load(t, 200)
 	c.settled("a")
+	b := c.nodes["b"]
 	r, err := b.drilled(t)
 	if err != nil || r.OK || len(r.Missed) != 1 || !strings.HasPrefix(r.Missed[0], "RTO: ") {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	if b.group.alarms.get(alarmDrill) == "" {
+	if b.alarm(drill.AlarmDrill) == "" {
 		t.Error("no alarm")
 	}
-	b.group.o.Drill.RTO = time.Minute
+	rto = time.Minute
+	c.stop("b")
+	c.start("b")
+	c.settled("a")
+	b = c.nodes["b"]
+	c.wire.partition()
+	if r, err := b.drilled(t); err != nil || r.OK || !slices.Contains(r.Missed, "RPO: not known") {
+		t.Errorf("%+v, %v", r, err)
+	}
+	if b.alarm(drill.AlarmDrill) == "" {
+		t.Error("no alarm of what is not known")
+	}
+	c.wire.heal()
 	until(t, func() error { // on a busy machine the active may not be heard in time
 		r, err := b.drilled(t)
 		if err == nil && !r.OK {
@@ -136,28 +152,23 @@ func TestDrillMisses(t *testing.T) {
 		}
 		return err
 	})
-	if text := b.group.alarms.get(alarmDrill); text != "" {
+	if text := b.alarm(drill.AlarmDrill); text != "" {
 		t.Error(text)
 	}
-	c.wire.partition()
-	if r, err := b.drilled(t); err != nil || r.OK || !slices.Contains(r.Missed, "RPO: not known") {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	c.wire.heal()
 }
 
 // The command gets the fork's socket and its failure is the drill's.
 func TestDrillCommand(t *testing.T) {
 	t.Parallel()
 	c := three(t, func(_ string, o *Options) {
-		o.Drill = DrillOptions{RTO: time.Minute, Command: []string{"/bin/sh", "-c", "cat; exit 7"}}
+		o.Drill = group.DrillOptions{RTO: time.Minute, Command: []string{"/bin/sh", "-c", "cat; exit 7"}}
 	})
 	c.settled("a")
 	r, err := c.nodes["b"].drilled(t)
 	if err == nil || !strings.Contains(err.Error(), "exit status 7") || r.OK || !strings.Contains(r.Probe, "socket") {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	if exists(c.disks["b"], "data/drill") {
+	if durable.Exists(c.disks["b"], "data/drill") {
 		t.Error("the fork of a drill that failed is still there")
 	}
 }
@@ -165,10 +176,15 @@ func TestDrillCommand(t *testing.T) {
 // Killed at any stage of a drill (a clone of the disk as kill -9 leaves it), the node opens as if there had been none: the fork is gone, the live state and log are what they were.
 func TestDrillKilled(t *testing.T) {
 	t.Parallel()
-	mem := vfs.NewCrashableMem()
+	mem, clones := vfs.NewCrashableMem(), map[string]*vfs.MemFS{}
 	c := newCluster(t, 1, func(name string, o *Options) {
 		laggedC(name, o)
-		o.Drill = DrillOptions{RTO: time.Minute}
+		o.Drill = group.DrillOptions{RTO: time.Minute}
+		if name == "c" {
+			o.Drill.Stage = func(stage string) {
+				clones[stage] = mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
+			}
+		}
 	}, "a", "b", "c")
 	c.disks["c"] = mem
 	c.start()
@@ -177,20 +193,16 @@ func TestDrillKilled(t *testing.T) {
 	a, lag := c.nodes["a"], c.nodes["c"]
 	a.load(t, 500)
 	c.settled("a")
-	clones := map[string]*vfs.MemFS{}
-	lag.group.drills.at = func(stage string) {
-		clones[stage] = mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
-	}
 	if r, err := lag.drilled(t); err != nil || !r.OK {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	end, applied := lag.group.log.End(), lag.group.state.applied()
+	end, applied := lag.logEnd(), lag.applied()
 	if len(clones) != 3 {
 		t.Fatalf("stages: %v", clones)
 	}
 	for stage, fs := range clones {
 		t.Run(stage, func(t *testing.T) {
-			if !exists(fs, "data/drill/groups/default/state") {
+			if !durable.Exists(fs, "data/drill/groups/default/state") {
 				t.Fatal("there is no fork: the test shows nothing")
 			}
 			o := c.options("c")
@@ -205,47 +217,12 @@ func TestDrillKilled(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer n.Close()
-			if exists(fs, "data/drill") {
+			if durable.Exists(fs, "data/drill") {
 				t.Error("the fork is still there")
 			}
-			if n.group.log.End() != end || n.group.state.applied() != applied || n.group.fence.Epoch() != lag.group.fence.Epoch() {
-				t.Errorf("log %s, state %s, epoch %d; want %s, %s, %d", n.group.log.End(), n.group.state.applied(), n.group.fence.Epoch(), end, applied, lag.group.fence.Epoch())
+			if n.logEnd() != end || n.applied() != applied || n.promised() != lag.promised() {
+				t.Errorf("log %s, state %s, epoch %d; want %s, %s, %d", n.logEnd(), n.applied(), n.promised(), end, applied, lag.promised())
 			}
 		})
-	}
-}
-
-// Nobody writes into a table of a fork.
-func TestLinkedFS(t *testing.T) {
-	mem := vfs.NewMem()
-	f, err := mem.Create("live.sst", vfs.WriteCategoryUnspecified)
-	if err == nil {
-		_, err = f.Write([]byte("rows"))
-	}
-	if err == nil {
-		err = f.Close()
-	}
-	if err == nil {
-		err = mem.Link("live.sst", "fork.sst")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	fs := linkedFS{mem}
-	if _, err := fs.OpenReadWrite("fork.sst", vfs.WriteCategoryUnspecified); err == nil {
-		t.Error("a linked table was opened for writing")
-	}
-	if _, err := fs.ReuseForWrite("fork.sst", "other.sst", vfs.WriteCategoryUnspecified); err == nil {
-		t.Error("a linked table was used again")
-	}
-	f, err = fs.Create("fork.sst", vfs.WriteCategoryUnspecified)
-	if err == nil {
-		err = f.Close()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := string(whole(t, mem, "live.sst")); got != "rows" {
-		t.Errorf("the live table holds %q", got)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"repld/internal/freeport"
+	"repld/internal/torture/freeport"
 )
 
 // fabric is a network between nodes whose links can be cut one way, silently, as a router does that drops packets, and whose sessions can be stalled while heartbeats

@@ -83,7 +83,7 @@ func TestDiskFault(t *testing.T) {
 			written := make(chan struct{})
 			go func() {
 				defer close(written)
-				for a.group.active() {
+				for a.active() {
 					_ = a.set("k", value) // refused or unknown from some write on
 				}
 			}()

@@ -10,7 +10,9 @@ import (
 
 	"github.com/hashicorp/yamux"
 
-	"repld/internal/server"
+	"repld/internal/group"
+	"repld/internal/group/peers"
+	"repld/internal/redis/server"
 	"repld/replicate"
 )
 
@@ -19,8 +21,9 @@ const epochsSince = 3
 
 // forwarder reaches the active for sessions of this node while it is a standby.
 type forwarder struct {
-	*group
-	links forwardLinks
+	*group.Group
+	node, name string // of this node, and of the group
+	links      forwardLinks
 }
 
 var _ server.Forwarder = (*forwarder)(nil)
@@ -77,18 +80,18 @@ func (f *forwardLinks) closeBut(active string, keep func(node string) bool) (lef
 }
 
 // Active implements server.Forwarder.
-func (f *forwarder) Active() bool { return f.active() }
+func (f *forwarder) Active() bool { return f.Group.Active() }
 
 // Open implements server.Forwarder.
 func (f *forwarder) Open(ctx context.Context) (conn net.Conn, epochs bool, err error) {
-	m, ok := f.roster.active()
+	m, ok := f.Roster.Active()
 	switch {
 	case !ok:
-		return nil, false, fmt.Errorf("no active is known: epoch %d is held by %q", f.fence.Epoch(), f.holder())
-	case m.Node == f.o.Name || m.Epoch < f.fence.Epoch():
-		return nil, false, fmt.Errorf("the active changes: epoch %d is held by %q", f.fence.Epoch(), f.holder())
+		return nil, false, fmt.Errorf("no active is known: epoch %d is held by %q", f.Fence.Epoch(), f.Holder())
+	case m.Node == f.node || m.Epoch < f.Fence.Epoch():
+		return nil, false, fmt.Errorf("the active changes: epoch %d is held by %q", f.Fence.Epoch(), f.Holder())
 	}
-	c, err := f.peers.mesh.Open(ctx, m.Node, streamForward, f.o.Group)
+	c, err := f.Peers.Mesh.Open(ctx, m.Node, peers.StreamForward, f.name)
 	if err != nil {
 		return nil, false, err
 	}
@@ -99,7 +102,7 @@ func (f *forwarder) Open(ctx context.Context) (conn net.Conn, epochs bool, err e
 	}
 	f.links.to[l] = m.Node
 	f.links.Unlock()
-	if now, ok := f.roster.active(); ok && now.Node != m.Node { // run may have looked before this link was among them
+	if now, ok := f.Roster.Active(); ok && now.Node != m.Node { // run may have looked before this link was among them
 		_ = l.Close()
 		return nil, false, fmt.Errorf("the active changes: epoch %d is held by %q", now.Epoch, now.Node)
 	}
@@ -108,7 +111,7 @@ func (f *forwarder) Open(ctx context.Context) (conn net.Conn, epochs bool, err e
 }
 
 // Changed implements server.Forwarder.
-func (f *forwarder) Changed() <-chan struct{} { return f.roster.changed() }
+func (f *forwarder) Changed() <-chan struct{} { return f.Roster.Changed() }
 
 // lastWords is how long a former active that is not suspected to be gone may take to say what became of commands that it was sent: in a switchover it refuses those
 // that wait, so that they are executed by the next one, and nobody sees an error.
@@ -121,16 +124,16 @@ func (f *forwarder) run(ctx context.Context) error {
 	defer late.Stop()
 	patience := "" // node that accepted writes when the wait for last words began
 	for {
-		changed := f.roster.changed()
-		m, ok := f.roster.active()
-		if ok && f.links.closeBut(m.Node, func(n string) bool { return !f.voter.suspected(n) }) > 0 && patience != m.Node {
+		changed := f.Roster.Changed()
+		m, ok := f.Roster.Active()
+		if ok && f.links.closeBut(m.Node, func(n string) bool { return !f.Voter.Suspected(n) }) > 0 && patience != m.Node {
 			patience = m.Node
 			late.Reset(lastWords)
 		}
 		select {
 		case <-changed:
 		case <-late.C:
-			if m, ok := f.roster.active(); ok && m.Node == patience {
+			if m, ok := f.Roster.Active(); ok && m.Node == patience {
 				f.links.closeBut(m.Node, func(string) bool { return false })
 			}
 			patience = ""

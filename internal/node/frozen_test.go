@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"repld/failover"
+	"repld/internal/group/clocks"
 )
 
 // R14: a hypervisor stops a machine and all its clocks with it, so that the lease of the active seems to live on after another one has opened. With `reads: confirmed` it answers nothing that a majority has not
@@ -14,14 +15,14 @@ import (
 // Faults: C3 (all clocks of the machine stood still)
 func TestConfirmedReads(t *testing.T) {
 	t.Parallel()
-	still, boot := map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}, newBootClock()
+	still, boot := map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}, clocks.NewBoot()
 	c, f := automatic(t, func(name string, o *Options) {
 		o.Failover.ConfirmedReads = true
 		o.Clock = func() failover.Mono {
 			if at := still[name].Load(); at != 0 {
 				return failover.Mono(at)
 			}
-			return boot.now()
+			return boot.Now()
 		}
 	})
 	c.start()
@@ -34,13 +35,13 @@ func TestConfirmedReads(t *testing.T) {
 	if got := ask(t, client, "GET k"); got != "$5" {
 		t.Fatalf("confirmed by all: %s", got)
 	}
-	still[old].Store(int64(boot.now()))
+	still[old].Store(int64(boot.Now()))
 	f.isolate(old, c.others(old)...)
 	next := c.elected(epoch, old)
 	if got := ask(t, c.nodes[next].serve(t)(), "SET k newer"); got != "+OK" {
 		t.Fatal(got)
 	}
-	if !c.nodes[old].group.lease.live() {
+	if !c.nodes[old].group.Lease.Live() {
 		t.Fatal("the lease of a node whose clocks stand still is over: this shows nothing")
 	}
 	if got := ask(t, client, "GET k"); !strings.HasPrefix(got, "-MASTERDOWN") {

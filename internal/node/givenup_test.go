@@ -7,14 +7,16 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
+	"repld/internal/base/durable"
+	"repld/internal/group"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 
 // aside lists what the node has set aside.
 func (m *member) aside() []wal.Diverged {
 	m.t.Helper()
-	all, err := wal.ListDiverged(m.group.o.FS, m.group.path("diverged"))
+	all, err := wal.ListDiverged(m.o.FS, m.file("diverged"))
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -25,9 +27,9 @@ func (m *member) aside() []wal.Diverged {
 func (m *member) trimmedBeyond(lsn wal.LSN) {
 	m.t.Helper()
 	until(m.t, func() error {
-		m.fill(m.group.o.LogBudget)
-		if at := m.group.log.Start().LSN; at <= lsn {
-			return fmt.Errorf("the log of %s begins at %d", m.group.o.Name, at)
+		m.fill(m.o.LogBudget)
+		if at := m.logStart().LSN; at <= lsn {
+			return fmt.Errorf("the log of %s begins at %d", m.o.Name, at)
 		}
 		return nil
 	})
@@ -52,12 +54,12 @@ func TestGivenUpRecordsAreKept(t *testing.T) {
 			c.stop("b")
 			c.stop("c")
 			a := c.nodes["a"]
-			parting := a.group.log.End()
+			parting := a.logEnd()
 			a.mustSet("only a has 1", "only a has 2", "only a has 3")
 			if trims.old {
 				a.trimmedBeyond(parting.LSN + 3)
 			}
-			had := a.group.log.End()
+			had := a.logEnd()
 			c.stop("a")
 
 			c.start("b", "c")
@@ -84,16 +86,22 @@ func TestGivenUpRecordsAreKept(t *testing.T) {
 				!trims.old && saved[0].From != parting {
 				t.Fatalf("only a had the records behind %v up to %v; set aside: %+v", parting, had, saved)
 			}
-			state := a.group.o.FS.PathJoin(saved[0].Path, asideState)
+			c.stop("a")
+			c.start("a")
+			a = c.nodes["a"]
+			if end := a.group.Answer().SetAside; end != saved[0].To { // so that who saw it there does not take it for an older copy
+				t.Errorf("after a restart it answers that %v was set aside, not %v", end, saved[0].To)
+			}
+			state := a.o.FS.PathJoin(saved[0].Path, "state")
 			if !trims.old {
-				if exists(a.group.o.FS, state) {
+				if durable.Exists(a.o.FS, state) {
 					t.Error("the state was kept, although the log had all that was given up")
 				}
 				return
 			}
-			o := Options{Cluster: "shop", Name: "reader", Dir: "data", FS: vfs.NewMem(), StandbyReads: true, Failover: FailoverOptions{LocalReads: true}}
+			o := Options{Options: group.Options{Cluster: "shop", Name: "reader", Dir: "data", FS: vfs.NewMem(), StandbyReads: true, Failover: group.FailoverOptions{LocalReads: true}}}
 			into := o.FS.PathJoin(o.Dir, "groups", "default", "state.new")
-			if ok, err := vfs.Clone(a.group.o.FS, o.FS, state, into); !ok || err != nil {
+			if ok, err := vfs.Clone(a.o.FS, o.FS, state, into); !ok || err != nil {
 				t.Fatal(ok, err)
 			}
 			n, err := Open(o)
@@ -117,7 +125,7 @@ func TestNothingGivenUpNothingKept(t *testing.T) {
 	c.settled("a")
 	c.nodes["a"].mustSet("before")
 	c.settled("a")
-	had := c.nodes["c"].group.log.End()
+	had := c.nodes["c"].logEnd()
 	c.stop("c")
 	c.promote("b")
 	c.nodes["b"].mustSet("after")
@@ -138,7 +146,7 @@ func TestBegunAnewBesideOthers(t *testing.T) {
 	c.settled("a")
 	c.nodes["a"].mustSet("precious 1", "precious 2", "precious 3")
 	c.settled("a")
-	had := c.nodes["b"].group.log.End()
+	had := c.nodes["b"].logEnd()
 	for _, n := range c.names {
 		c.stop(n)
 	}
@@ -155,7 +163,7 @@ func TestBegunAnewBesideOthers(t *testing.T) {
 		m := c.nodes[n]
 		until(t, func() error {
 			kept := slices.ContainsFunc(m.aside(), func(d wal.Diverged) bool { return d.From.LSN == 0 && d.To == had })
-			if !kept && m.group.log.End() != had {
+			if !kept && m.logEnd() != had {
 				t.Fatalf("%s had LSN 1 to %d, and has set aside %+v", n, had.LSN, m.aside())
 			}
 			if !kept && m.get("precious 1") == "" {

@@ -1,19 +1,15 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
-	"repld/failover"
-	"repld/internal/admin"
-	"repld/wal"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/hooks"
 )
 
 // The target's hook is asked while clients still write; its veto ends the switchover with nothing changed, and its assent is not asked for again while they wait.
@@ -23,7 +19,7 @@ func TestSwitchoverPreparesFirst(t *testing.T) {
 	asked, reply := filepath.Join(dir, "asked"), filepath.Join(dir, "reply")
 	c := newCluster(t, 1, func(name string, o *Options) {
 		if name == "b" {
-			o.Hooks = HookOptions{Timeout: patience, PrePromote: []string{"/bin/sh", "-c",
+			o.Hooks = hooks.Options{Timeout: patience, PrePromote: []string{"/bin/sh", "-c",
 				"echo asked >> " + asked + "; while ! test -s " + reply + "; do sleep 0.01; done; test $(cat " + reply + ") = yes"}}
 		}
 	}, "a", "b", "c")
@@ -38,7 +34,7 @@ func TestSwitchoverPreparesFirst(t *testing.T) {
 		_ = os.Remove(reply)
 		done := make(chan error, 1)
 		begin := func() {
-			_, err := c.nodes["a"].group.switchover(t.Context(), "b", "test", nil)
+			_, err := c.nodes["a"].group.SwitchOver(t.Context(), "b", "test", nil)
 			done <- err
 		}
 		go begin()
@@ -69,7 +65,7 @@ func TestSwitchoverPreparesFirst(t *testing.T) {
 			t.Fatal(err)
 		case answer == "no" && (!errors.As(err, &fault) || fault.Code != admin.CodeRefused || !strings.Contains(err.Error(), "hook")):
 			t.Fatalf("the hook said no: %v", err)
-		case answer == "no" && (c.nodes["a"].epoch() != epoch || !c.nodes["a"].group.active()):
+		case answer == "no" && (c.nodes["a"].epoch() != epoch || !c.nodes["a"].active()):
 			t.Fatalf("a veto changed something: %s", c)
 		}
 		answers = answers[1:]
@@ -81,65 +77,11 @@ func TestSwitchoverPreparesFirst(t *testing.T) {
 	if now := c.nodes["b"].epoch(); now != epoch+1 {
 		t.Fatalf("epoch %d after %d", now, epoch)
 	}
-	history, err := adminAPI{c.nodes["b"].group}.History(t.Context(), true)
+	history, err := c.nodes["b"].group.API().History(t.Context(), true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if e := history[slices.IndexFunc(history, func(e admin.Epoch) bool { return uint64(e.Epoch) == epoch+1 })]; e.Reason != "switchover from a: test" {
 		t.Fatalf("the history does not say why: %+v", e)
 	}
-}
-
-// A preparation counts once, in the epoch in which it was made, and not for long.
-func TestPreparationExpires(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var h handover
-		prepare := func() {
-			h.seen, h.epoch, h.before = new(failover.SurveyDone), 7, time.Now().Add(prepareKeeps)
-		}
-		prepare()
-		if h.take(7) == nil || h.take(7) != nil {
-			t.Error("a preparation does not count once")
-		}
-		prepare()
-		if h.take(8) != nil || h.take(7) != nil {
-			t.Error("a preparation counts in another epoch")
-		}
-		prepare()
-		ctx, cancel := context.WithTimeout(t.Context(), prepareKeeps)
-		defer cancel()
-		<-ctx.Done()
-		if h.take(7) != nil {
-			t.Error("a preparation counts too long")
-		}
-	})
-}
-
-// A standby waits for the candidate that it granted the epoch, until the epoch begins, something else does, or its time is over (R12).
-func TestServingAwaited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, begins := range []wal.Epoch{0, 4, 5} {
-			var s serving
-			began := time.Now()
-			done := make(chan struct{})
-			go func() {
-				s.await(4, time.Second)
-				close(done)
-			}()
-			synctest.Wait()
-			if begins > 0 {
-				s.set(begins)
-				synctest.Wait()
-			}
-			<-done
-			if waited := time.Since(began); (waited == time.Second) != (begins == 0) {
-				t.Errorf("waited %v, epoch %d began", waited, begins)
-			}
-			s.set(4)
-			s.await(4, time.Hour) // at once
-			if time.Since(began) > time.Second {
-				t.Error("waits for what is there")
-			}
-		}
-	})
 }

@@ -11,8 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/admin"
-	"repld/internal/events"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/internal/operate/hooks"
 )
 
 // The operator's hook is asked before a promotion and aborts it by failing, with nothing changed; a change of role and an alarm are told to their hooks, in
@@ -23,7 +24,7 @@ func TestHooks(t *testing.T) {
 	sh := func(script string) []string { return []string{"/bin/sh", "-c", script} }
 	c := newCluster(t, 1, func(name string, o *Options) {
 		if name == "b" {
-			o.Hooks = HookOptions{
+			o.Hooks = hooks.Options{
 				OnRoleChange: sh("cat >> " + said), OnAlarm: sh("sleep 1000"), Timeout: 5 * time.Second,
 				PrePromote: sh(`read in; echo "asked: $in"; test ! -e ` + veto),
 			}
@@ -35,13 +36,13 @@ func TestHooks(t *testing.T) {
 	if err := os.WriteFile(veto, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	before := c.nodes["b"].group.fence.Epoch()
+	before := c.nodes["b"].promised()
 	_, err := c.nodes["b"].promote(admin.PromoteRequest{Reason: "drill"})
 	var refusal *admin.Error
 	if err == nil || !errors.As(err, &refusal) || refusal.Code != admin.CodeRefused || !strings.Contains(refusal.Message, "hook") {
 		t.Fatalf("promoted against the hook: %v", err)
 	}
-	if now := c.nodes["b"].group.fence.Epoch(); now != before || !c.nodes["a"].group.active() {
+	if now := c.nodes["b"].promised(); now != before || !c.nodes["a"].active() {
 		t.Fatalf("epoch %d, was %d: %s", now, before, c)
 	}
 	if err := os.Remove(veto); err != nil {
@@ -73,7 +74,7 @@ func TestHooks(t *testing.T) {
 	if asked < 2 {
 		t.Errorf("pre_promote is %d times in the journal", asked)
 	}
-	c.nodes["b"].group.alarms.raise("drill", "an alarm whose hook hangs")
+	c.nodes["b"].group.Alarms.Raise("drill", "an alarm whose hook hangs")
 	c.nodes["b"].mustSet("k")
 	c.stop("b") // within the bounds of a stop, or the test fails
 }
@@ -91,9 +92,9 @@ func TestHooksRefuseAndTell(t *testing.T) {
 	c := newCluster(t, 1, func(name string, o *Options) {
 		switch name {
 		case "b":
-			o.Hooks = HookOptions{PrePromote: []string{"/bin/sleep", "1000"}, Timeout: 200 * time.Millisecond}
+			o.Hooks = hooks.Options{PrePromote: []string{"/bin/sleep", "1000"}, Timeout: 200 * time.Millisecond}
 		case "c":
-			o.Hooks = HookOptions{PrePromote: []string{"/bin/false"}, OnAlarm: []string{"/bin/sh", "-c", "cat >> " + said + "; echo >> " + said}}
+			o.Hooks = hooks.Options{PrePromote: []string{"/bin/false"}, OnAlarm: []string{"/bin/sh", "-c", "cat >> " + said + "; echo >> " + said}}
 		}
 	}, "a", "b", "c")
 	c.start()
@@ -111,9 +112,9 @@ func TestHooksRefuseAndTell(t *testing.T) {
 	if c.nodes["a"].epoch() != epoch || c.nodes["b"].epoch() != epoch || c.nodes["c"].epoch() != epoch {
 		t.Fatalf("something was changed: %s", c)
 	}
-	alarms := c.nodes["c"].group.alarms
-	alarms.raise("drill", "the drill has begun")
-	alarms.clear("drill")
+	alarms := c.nodes["c"].group.Alarms
+	alarms.Raise("drill", "the drill has begun")
+	alarms.Clear("drill")
 	until(t, func() error {
 		text, err := os.ReadFile(said)
 		if err != nil {
@@ -121,7 +122,7 @@ func TestHooksRefuseAndTell(t *testing.T) {
 		}
 		var kinds []events.Kind
 		for line := range strings.Lines(string(text)) {
-			var in hookInput
+			var in hooks.Input
 			if strings.TrimSpace(line) == "" {
 				continue
 			}
@@ -146,7 +147,7 @@ func TestSlowHookAsksVotersAgain(t *testing.T) {
 	gate, asked, ended := filepath.Join(dir, "gate"), filepath.Join(dir, "asked"), filepath.Join(dir, "ended")
 	c, f := automatic(t, func(_ string, o *Options) {
 		o.Failover.StepDown = patience
-		o.Hooks = HookOptions{Timeout: patience, PrePromote: []string{"/bin/sh", "-c", fmt.Sprintf("test -e %s || exit 0; echo >> %s; while test -e %s; do sleep 0.02; done; touch %s", gate, asked, gate, ended)}}
+		o.Hooks = hooks.Options{Timeout: patience, PrePromote: []string{"/bin/sh", "-c", fmt.Sprintf("test -e %s || exit 0; echo >> %s; while test -e %s; do sleep 0.02; done; touch %s", gate, asked, gate, ended)}}
 	})
 	c.start()
 	old := c.elected(0)
@@ -158,7 +159,7 @@ func TestSlowHookAsksVotersAgain(t *testing.T) {
 	f.heal()
 	until(t, func() error {
 		for _, n := range c.others(old) {
-			if c.nodes[n].group.voter.suspected(old) {
+			if c.nodes[n].group.Voter.Suspected(old) {
 				return fmt.Errorf("%s does not hear %s", n, old)
 			}
 		}
@@ -168,7 +169,7 @@ func TestSlowHookAsksVotersAgain(t *testing.T) {
 	until(t, func() error { _, err := os.Stat(ended); return err })
 	time.Sleep(300 * time.Millisecond) // in which the promotion would go on
 	c.nodes[old].mustSet("x")
-	if now := c.nodes[old].epoch(); now != epoch || !c.nodes[old].group.active() {
+	if now := c.nodes[old].epoch(); now != epoch || !c.nodes[old].active() {
 		t.Fatalf("the active was back before the hook ended, and was replaced: epoch %d after %d: %s", now, epoch, c)
 	}
 	errorless(t, errors.Join(os.WriteFile(gate, nil, 0o600), os.Remove(asked)))

@@ -9,8 +9,9 @@ import (
 	"slices"
 	"testing"
 
-	"repld/internal/admin"
-	"repld/internal/events"
+	"repld/internal/group/history"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
 )
 
 // kinds counts a node's events by kind.
@@ -38,11 +39,11 @@ func TestHistory(t *testing.T) {
 		for _, name := range c.names {
 			var all []admin.Epoch
 			until(t, func() (err error) {
-				if all, err = (adminAPI{c.nodes[name].group}).History(t.Context(), false); err != nil {
+				if all, err = (c.nodes[name].group.API()).History(t.Context(), false); err != nil {
 					return err
 				}
 				for _, e := range all {
-					if e.Source == fromLog && e.Millis == 0 {
+					if e.Source == history.FromLog && e.Millis == 0 {
 						return fmt.Errorf("%s: epoch %d of %s took an unknown time: %+v", name, e.Epoch, e.Holder, all)
 					}
 				}
@@ -50,7 +51,7 @@ func TestHistory(t *testing.T) {
 			})
 			var holders []string
 			for i, e := range all {
-				if e.Source != fromLog {
+				if e.Source != history.FromLog {
 					continue // granted, not used
 				}
 				holders = append(holders, e.Holder)

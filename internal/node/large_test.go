@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/bulk"
+	"repld/internal/base/bulk"
 )
 
 // A value that is larger than all that may wait takes no room from others: they are written behind it, before it is committed (R12).
@@ -18,12 +18,12 @@ func TestLargeValueLeavesRoom(t *testing.T) {
 	c.stop("b")
 	a := c.nodes["a"]
 	large := strings.Repeat("value ", bulk.Large/3)
-	begin, done := a.group.log.End().LSN, make(chan error, 2)
+	begin, done := a.logEnd().LSN, make(chan error, 2)
 	for _, value := range []string{large, "small"} {
 		go func() { done <- a.set(value[:5], value) }()
 		begin++
 		until(t, func() error {
-			if at := a.group.log.End().LSN; at < begin {
+			if at := a.logEnd().LSN; at < begin {
 				return fmt.Errorf("the log ends at %d", at)
 			}
 			return nil
@@ -39,14 +39,14 @@ func TestLargeValueLeavesRoom(t *testing.T) {
 	until(t, func() error { // a standby applies a moment after it acked
 		for _, m := range c.nodes {
 			if m.get("value") != large || m.get("small") != "small" {
-				return fmt.Errorf("%s has %d bytes of %d", m.group.o.Name, len(m.get("value")), len(large))
+				return fmt.Errorf("%s has %d bytes of %d", m.o.Name, len(m.get("value")), len(large))
 			}
 		}
 		return nil
 	})
 	// Its memory goes back, and it is read again where somebody needs it.
-	a.group.log.Shed()
-	if f, err := a.group.log.FrameAt(begin - 1); err != nil || int(f.Raw) < len(large) {
+	a.group.Log.Shed()
+	if f, err := a.group.Log.FrameAt(begin - 1); err != nil || int(f.Raw) < len(large) {
 		t.Errorf("the frame of the large value: %v", err)
 	}
 }

@@ -6,8 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/faultfs"
+	"repld/internal/group"
 	"repld/internal/kv"
+	"repld/internal/torture/faultfs"
 )
 
 // Disks that hold nothing but the keys of a pair are full, on both nodes. Removing keys is how people make room: it is allowed while other writes are refused, reaches the standby, and really frees.
@@ -34,7 +35,7 @@ func TestDeleteOnFullDisk(t *testing.T) {
 	}
 	until(t, func() error {
 		for _, m := range c.nodes {
-			if m.group.alarms.get(alarmSpace) == "" {
+			if m.alarm(group.AlarmSpace) == "" {
 				return errors.New("no alarm")
 			}
 		}
@@ -44,8 +45,8 @@ func TestDeleteOnFullDisk(t *testing.T) {
 		t.Fatalf("a write on a full disk: %v", err)
 	}
 	var free, wanted int
-	if _, err := fmt.Sscanf(a.group.alarms.get(alarmSpace), "the disk is nearly full (%d MiB free of %d MiB", &free, &wanted); err != nil || free >= wanted {
-		t.Errorf("%d MiB are too little and %d are wanted, %v: %s", free, wanted, err, a.group.alarms.get(alarmSpace))
+	if _, err := fmt.Sscanf(a.alarm(group.AlarmSpace), "the disk is nearly full (%d MiB free of %d MiB", &free, &wanted); err != nil || free >= wanted {
+		t.Errorf("%d MiB are too little and %d are wanted, %v: %s", free, wanted, err, a.alarm(group.AlarmSpace))
 	}
 	full := disks["a"].Used()
 	until(t, func() error { // the standby goes on once it knows that the active is full, too

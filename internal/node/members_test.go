@@ -9,14 +9,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 // says waits for an alarm of a node that has the words.
 func (m *member) says(words string) {
 	m.t.Helper()
 	until(m.t, func() error {
-		if all := m.group.alarms.list(); !strings.Contains(strings.Join(all, "\n"), words) {
+		if all := m.alarmList(); !strings.Contains(strings.Join(all, "\n"), words) {
 			return fmt.Errorf("%s does not say %q: %q", m.o.Name, words, all)
 		}
 		return nil
@@ -54,7 +54,7 @@ func TestClonedStandby(t *testing.T) {
 	b.says("two processes are node a")
 	until(t, func() error {
 		for _, m := range []*member{here, out} {
-			if all := m.group.alarms.list(); strings.Contains(strings.Join(all, "\n"), "node b refuses this node: two processes are node a") {
+			if all := m.alarmList(); strings.Contains(strings.Join(all, "\n"), "node b refuses this node: two processes are node a") {
 				if m == here { // it did not answer for a moment, and the twin was faster
 					here, out, original = out, here, copied
 				}
@@ -64,7 +64,7 @@ func TestClonedStandby(t *testing.T) {
 		return errors.New("nobody knows that it is refused")
 	})
 	until(t, func() error {
-		if out.group.fence.Voter() {
+		if out.votes() {
 			return errors.New("the log of the one that is refused counts, though it has not what the other one acked")
 		}
 		return nil
@@ -92,7 +92,7 @@ func TestReplacedDiskReturns(t *testing.T) {
 		t.Helper()
 		until(t, func() error {
 			for n, m := range c.nodes {
-				if l := m.group.members.get().Incarnations["c"]; l.Present != c.nodes["c"].id.Incarnation {
+				if l := m.group.Members.Get().Incarnations["c"]; l.Present != c.nodes["c"].id.Incarnation {
 					return fmt.Errorf("%s knows c as %+v", n, l)
 				}
 			}
@@ -132,7 +132,7 @@ func TestBegunAnewBesideNodesThatWereDown(t *testing.T) {
 	c.settled("a")
 	until(t, func() error {
 		for n, m := range c.nodes {
-			if !m.group.members.get().Cluster.Final {
+			if !m.group.Members.Get().Cluster.Final {
 				return fmt.Errorf("%s does not know that the cluster has a name", n)
 			}
 		}

@@ -9,20 +9,21 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/group"
 	"repld/internal/kv"
-	"repld/internal/server"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/backend"
 	"repld/wal"
 )
 
 // laggedC makes c the lagged standby of a cluster.
 func laggedC(name string, o *Options) {
 	if name == "c" {
-		o.Mode, o.ApplyDelay = ModeLagged, time.Hour
+		o.Mode, o.ApplyDelay = group.ModeLagged, time.Hour
 	}
 }
 
-func (m *member) api() adminAPI { return adminAPI{m.group} }
+func (m *member) api() group.API { return m.group.API() }
 
 func ignore(admin.Event) {}
 
@@ -82,14 +83,14 @@ func TestPromoteToMoment(t *testing.T) {
 	if m := plan.Moment; m.Matched != 1 || m.MatchedEffects != 3 || m.Aside < 4 || len(m.Around) == 0 {
 		t.Fatalf("moment %+v", m)
 	}
-	if !a.group.active() {
+	if !a.active() {
 		t.Fatal("a plan changed the active")
 	}
 	// Without consent nothing is cut, but c is held from now on.
 	if _, err := c.nodes["c"].promote(admin.PromoteRequest{Before: "DEL user:*"}); !refused(err) {
 		t.Fatalf("a cut without consent: %v", err)
 	}
-	if c.nodes["c"].group.held() == nil {
+	if c.nodes["c"].group.HeldSince() == nil {
 		t.Fatal("a promotion to a moment does not hold the state")
 	}
 	r, err := c.nodes["c"].promote(admin.PromoteRequest{Before: "DEL user:*", AcceptCut: true})
@@ -154,7 +155,7 @@ func TestPromoteToMoment(t *testing.T) {
 		t.Fatalf("salvage of a's suffix %+v", again)
 	}
 	until(t, func() error { // the promise is the configured one again
-		if k := n.group.fence.State().Sync().K; k != 1 {
+		if k := n.group.Fence.State().Sync().K; k != 1 {
 			return fmt.Errorf("sync is still %d", k)
 		}
 		return nil
@@ -168,12 +169,12 @@ func refused(err error) bool {
 
 func epochStarts(t *testing.T, m *member) (out []wal.EpochStart) {
 	t.Helper()
-	frames, err := m.group.logFrames(1, 0)
+	frames, err := m.group.History.Frames(1, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, f := range frames {
-		frame, err := m.group.log.FrameAt(f.First)
+		frame, err := m.group.Log.FrameAt(f.First)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -198,7 +199,7 @@ func TestCutWithinFrame(t *testing.T) {
 	a := c.nodes["a"]
 	cut, before := a.bigFrame(t)
 	c.settled("a")
-	f, err := a.group.log.FrameAt(cut)
+	f, err := a.group.Log.FrameAt(cut)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -209,12 +210,12 @@ func TestCutWithinFrame(t *testing.T) {
 	if want := uint64(cut - f.First + 1); r.Moment.Carried != want {
 		t.Fatalf("carried %d records, want %d: %+v", r.Moment.Carried, want, r.Moment)
 	}
-	st, err := c.nodes["c"].group.state.acquire()
+	st, err := c.nodes["c"].group.State.Acquire()
 	if err != nil {
 		t.Fatal(err)
 	}
 	keys := st.Metrics().Keys
-	c.nodes["c"].group.state.release()
+	c.nodes["c"].group.State.Release()
 	if want := int64(cut - before); keys != want {
 		t.Fatalf("%d keys after a cut at LSN %d, want %d", keys, cut, want)
 	}
@@ -223,10 +224,10 @@ func TestCutWithinFrame(t *testing.T) {
 // bigFrame writes new keys, one a record, so that some share a frame, and returns an LSN in the middle of such a frame, and the log's end before.
 func (m *member) bigFrame(t *testing.T) (middle, before wal.LSN) {
 	t.Helper()
-	before = m.group.log.End().LSN
+	before = m.logEnd().LSN
 	const n = 200
 	done := make(chan error, 1)
-	m.group.seq.submit(t.Context(), func(q server.Sequence) error { // under one lock: they gather in few frames
+	m.group.Seq.Submit(t.Context(), func(q backend.Sequence) error { // under one lock: they gather in few frames
 		for i := range n {
 			if err := q.Record(time.Now(), func(x *kv.Txn) error { return x.Set(fmt.Appendf(nil, "k%03d", i), []byte("x"), 0) }); err != nil {
 				return err
@@ -237,8 +238,8 @@ func (m *member) bigFrame(t *testing.T) (middle, before wal.LSN) {
 	if err := soon(t, done, "the answer to a batch"); err != nil {
 		t.Fatal(err)
 	}
-	for lsn := before + 1; lsn <= m.group.log.End().LSN; {
-		f, err := m.group.log.FrameAt(lsn)
+	for lsn := before + 1; lsn <= m.logEnd().LSN; {
+		f, err := m.group.Log.FrameAt(lsn)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -266,14 +267,14 @@ func TestHold(t *testing.T) {
 	if _, err := c.nodes["c"].api().Hold(t.Context(), admin.HoldRequest{Reason: "a look"}, ignore); err != nil {
 		t.Fatal(err)
 	}
-	at := c.nodes["c"].group.state.applied()
+	at := c.nodes["c"].applied()
 	c.nodes["a"].mustSet("y")
 	c.settled("a")
 	c.stop("c")
 	c.start("c")
 	c.nodes["a"].mustSet("z")
 	c.settled("a")
-	if got := c.nodes["c"].group.state.applied(); got != at {
+	if got := c.nodes["c"].applied(); got != at {
 		t.Fatalf("a held node went on from %s to %s", at, got)
 	}
 	if _, err := c.nodes["c"].promote(admin.PromoteRequest{}); !refused(err) || !strings.Contains(err.Error(), "held") {

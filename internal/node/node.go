@@ -13,13 +13,21 @@ import (
 	"sync"
 	"time"
 
-	"repld/failover"
-	"repld/internal/admin"
-	"repld/internal/admit"
-	"repld/internal/durable"
-	"repld/internal/events"
-	"repld/internal/sentinel"
-	"repld/internal/server"
+	"repld/internal/archive/restore"
+	"repld/internal/base/admit"
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/group"
+	"repld/internal/group/alarms"
+	"repld/internal/group/election"
+	"repld/internal/group/peers"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/internal/redis/acl"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/resp"
+	"repld/internal/redis/sentinel"
+	"repld/internal/redis/server"
 	"repld/replicate"
 )
 
@@ -28,13 +36,14 @@ type Node struct {
 	o       Options
 	logger  *slog.Logger
 	lock    io.Closer
-	id      identity
-	members *members
+	id      datadir.Identity
+	members *election.Members
 	mesh    *replicate.Mesh
-	group   *group
+	group   *group.Group
 	server  *server.Server
 	admin   http.Handler
 	events  *events.Log
+	alarms  *alarms.Board
 	notes   *admit.Notes
 
 	sentinel *sentinel.Server
@@ -61,49 +70,49 @@ func Open(o Options) (_ *Node, err error) {
 		if err != nil && n.lock != nil {
 			err = errors.Join(err, n.lock.Close())
 		}
-		err = explainOwner(err, o.Dir)
+		err = datadir.ExplainOwner(err, o.Dir)
 	}()
 	if err := durable.MakeDir(o.FS, o.Dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	if n.lock, err = lockDir(o.FS, o.Dir); err != nil {
+	if n.lock, err = datadir.Lock(o.FS, o.Dir); err != nil {
 		return nil, err
 	}
 	// What was held in reserve is for the start too. It is taken anew, as large as it is to be now, when the node runs (space).
-	if err := o.FS.Remove(o.FS.PathJoin(o.Dir, spaceFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := o.FS.Remove(o.FS.PathJoin(o.Dir, datadir.Reserve)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("give back the disk's reserve: %w", err)
 	}
-	if exists(o.FS, o.FS.PathJoin(o.Dir, restoringDir)) {
-		return nil, fmt.Errorf("%s: %w: run replctl restore again, or empty the directory", o.Dir, ErrRestoring)
+	if durable.Exists(o.FS, o.FS.PathJoin(o.Dir, datadir.Restoring)) {
+		return nil, fmt.Errorf("%s: %w: run replctl restore again, or empty the directory", o.Dir, restore.ErrUnfinished)
 	}
 	var fresh bool
-	n.id, fresh, err = openIdentity(o.FS, o.Dir, o.Cluster, o.Name, time.Now())
+	n.id, fresh, err = datadir.OpenIdentity(o.FS, o.Dir, o.Cluster, o.Name, time.Now())
 	if err != nil {
 		return nil, err
 	}
 	if err := n.openEvents(); err != nil {
 		return nil, err
 	}
-	if n.members, err = openMembers(&n.o, n.id, n.fail); err != nil {
+	if n.members, err = election.OpenMembers(o.FS, o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), o.Name, n.id.Incarnation, n.logger, n.fail); err != nil {
 		return nil, err
 	}
+	n.o.Know(n.members)
 	n.mesh, err = replicate.NewMesh(n.meshOptions(n.peerChanged))
 	if err != nil {
 		return nil, err
 	}
-	n.o.repairMesh = func() (*replicate.Mesh, error) { return replicate.NewMesh(n.meshOptions(nil)) }
-	n.group, err = openGroup(&n.o, n.id, fresh, n.mesh, n.members, n.events, n.fail)
+	n.group, err = group.Open(&n.o.Options, group.Node{
+		Identity: n.id, Fresh: fresh, Mesh: n.mesh, RepairMesh: func() (*replicate.Mesh, error) { return replicate.NewMesh(n.meshOptions(nil)) },
+		Members: n.members, Events: n.events, Alarms: n.alarms, Fail: n.fail, Fork: openFork, Load: n.load, CertificateEnd: n.o.certificateEnd,
+	})
 	if err != nil {
 		return nil, err
 	}
-	n.certificate.id, n.certificate.events, n.certificate.alarms = o.TLS, n.events, n.group.alarms
+	n.certificate.id, n.certificate.events, n.certificate.alarms = o.TLS, n.events, n.alarms
 	if err := n.newServers(); err != nil {
-		return nil, errors.Join(err, n.group.closeDisk())
+		return nil, errors.Join(err, n.group.Close())
 	}
-	n.logger.Info("node opened", "incarnation", n.id.Incarnation, "epoch", n.group.fence.Epoch(), "log", n.group.log.End(), "applied", n.group.state.applied(),
-		"clean", n.group.recovery.Clean)
-	n.opened()
-	tellDangers(n.group.alarms, n.o.Dangers)
+	tellDangers(n.alarms, n.o.Dangers)
 	return n, nil
 }
 
@@ -111,21 +120,22 @@ func Open(o Options) (_ *Node, err error) {
 func (n *Node) meshOptions(onPeer func(string, bool)) replicate.MeshOptions {
 	o := &n.o
 	m := replicate.MeshOptions{
-		Cluster: o.Cluster, Node: o.Name, Incarnation: n.id.incarnation(), Peers: o.meshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
+		Cluster: o.Cluster, Node: o.Name, Incarnation: n.id.Bytes(), Peers: o.MeshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
 		OnPeer: onPeer, Logger: n.logger,
 	}
 	secure(&m, o.TLS, n.events)
 	holdToRole(&m, o, n.notes)
-	n.members.identify(&m)
+	n.members.Identify(&m)
 	return m
 }
 
 func (n *Node) newServers() (err error) {
 	opts := n.o.Client
-	opts.Backend, opts.Logger, opts.OnReply = newBackend(n.group), n.logger, n.group.phases.replied
+	n.group.Clients(&opts)
+	opts.Logger = n.logger
 	opts.Files, opts.Notes = n.o.Files, n.notes
-	opts.Correct = n.group.voter.clocks.correction
-	n.forwarder = &forwarder{group: n.group}
+	n.forwarder = &forwarder{Group: n.group, node: n.o.Name, name: n.o.Group}
+	opts.Messages = n.forwarder
 	if n.o.Forward {
 		opts.Forward = n.forwarder
 	}
@@ -133,11 +143,19 @@ func (n *Node) newServers() (err error) {
 	if err != nil {
 		return err
 	}
-	n.mesh.Handle(streamForward, n.serveForwarded)
-	n.group.clients = func() int { return n.server.Stats().Clients }
-	n.group.commands = func() uint64 { return n.server.Stats().Commands }
-	n.admin = admin.NewHandler(adminAPI{n.group}, n.logger)
+	n.group.Serves(n.server)
+	n.mesh.Handle(peers.StreamForward, n.serveForwarded)
+	n.admin = admin.NewHandler(n.group.API(), n.logger)
 	return n.newSentinel()
+}
+
+// load is groupNode.Load.
+func (n *Node) load() (clients int, commands uint64) {
+	if n.server == nil {
+		return 0, 0 // while the node is opened
+	}
+	s := n.server.Stats()
+	return s.Clients, s.Commands
 }
 
 // fail stops the node with the reason: what is on disk decides when it is started again (R10).
@@ -152,12 +170,8 @@ func (n *Node) fail(err error) {
 // peerChanged is called for each session that comes up or goes away.
 func (n *Node) peerChanged(name string, up bool) {
 	n.events.Record(events.Peer, "session with a peer changed", slog.String("peer", name), slog.Bool("up", up))
-	if g := n.group; up && g != nil {
-		g.follower.kick()
-		select {
-		case g.met <- struct{}{}:
-		default:
-		}
+	if up && n.group != nil {
+		n.group.Met()
 	}
 }
 
@@ -179,100 +193,64 @@ func (n *Node) Ready() <-chan struct{} { return n.ready }
 // ServeClients serves the Redis protocol on l until the node stops; with auth, clients must give the password first.
 func (n *Node) ServeClients(l net.Listener, auth bool) error {
 	err := n.server.Serve(l, auth)
-	if errors.Is(err, server.ErrClosed) {
+	if errors.Is(err, backend.ErrClosed) {
 		return nil
 	}
 	return err
 }
 
 // SetACL puts the users of an ACL file that was read again in force, where there is one. It returns how many connections were closed for it.
-func (n *Node) SetACL(a *server.ACL) int { return n.server.SetACL(a) }
+func (n *Node) SetACL(a *acl.List) int { return n.server.SetACL(a) }
 
 // Promote makes this node the active: what `replctl promote` does.
 func (n *Node) Promote(ctx context.Context, req admin.PromoteRequest) (admin.PromoteResult, error) {
-	return adminAPI{n.group}.Promote(ctx, req, func(admin.Event) {})
+	return n.group.API().Promote(ctx, req, func(admin.Event) {})
 }
 
 // Status describes the cluster as this node sees it; with local only this node.
 func (n *Node) Status(ctx context.Context, local bool) admin.ClusterStatus {
-	return n.group.clusterStatus(ctx, local)
-}
-
-// part is one goroutine of the node.
-type part struct {
-	name string
-	run  func(context.Context) error
+	return n.group.ClusterStatus(ctx, local)
 }
 
 // parts lists every long-lived goroutine, in the order in which they start; they stop in reverse.
-func (n *Node) parts() []part {
-	g := n.group
-	peerHTTP := &http.Server{Handler: onlyFor(&n.o, g.peerHandler(n.admin)), ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(n.logger.Handler(), slog.LevelDebug), ConnContext: admin.WithCaller}
-	parts := []part{
-		{"events", n.journal},
-		{"data directory", func(ctx context.Context) error { return stayDir(ctx, n.o.FS, n.o.Dir) }},
-		{"digests", g.digests.run},
-		{"pause guard", g.guard.run},
-		{"applier", g.applier.run},
-		{"role runner", g.runner.Run},
-		{"peer calls", func(ctx context.Context) error { return serveHTTP(ctx, peerHTTP, n.mesh.Listener(streamHTTP)) }},
-		{"sessions", n.mesh.Run},
-		{"token store", g.runToken},
-		{"follower", g.follower.run},
-		{"gossip", g.gossip},
-		{"roster", g.roster.run},
-		{"links to the active", n.forwarder.run},
-		{"client moves", func(ctx context.Context) error { return g.moveClients(ctx, n.server) }},
-		{"sentinel", n.sentinel.Run},
-		{"expiry", g.expire},
-		{"log trimming", g.retention.run},
-		{"scrub", g.scrub.run},
-		{"disk space", (&space{g: g, fs: n.o.FS, reserve: n.o.DiskReserve}).run},
-		{"archiver", g.archiver.run},
-		{"checkpoints", g.keepCheckpoints},
-		{"drills", g.drillNow},
-		{"watchdog", g.watch},
-		{"answer bound", func(ctx context.Context) error { return g.seq.sweep(ctx, n.o.CommitTimeout) }},
+func (n *Node) parts() []group.Part {
+	peerHTTP := &http.Server{Handler: onlyFor(&n.o, n.group.PeerHandler(n.admin)), ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(n.logger.Handler(), slog.LevelDebug), ConnContext: admin.WithCaller}
+	role, services := n.group.Parts()
+	parts := []group.Part{
+		{Name: "events", Run: n.events.Run},
+		{Name: "data directory", Run: func(ctx context.Context) error { return datadir.Stay(ctx, n.o.FS, n.o.Dir) }},
 	}
+	parts = append(parts, role...)
+	parts = append(parts,
+		group.Part{Name: "peer calls", Run: func(ctx context.Context) error { return peers.Serve(ctx, peerHTTP, n.mesh.Listener(peers.StreamHTTP)) }},
+		group.Part{Name: "sessions", Run: n.mesh.Run},
+		group.Part{Name: "links to the active", Run: n.forwarder.run},
+		group.Part{Name: "client moves", Run: func(ctx context.Context) error { return n.group.MoveClients(ctx, n.server) }},
+		group.Part{Name: "sentinel", Run: n.sentinel.Run},
+	)
 	if n.o.TLS != nil {
-		parts = append(parts, part{"certificates", n.certificate.run})
+		parts = append(parts, group.Part{Name: "certificates", Run: n.certificate.run})
 	}
-	switch {
-	case g.ship != nil:
-		parts = append(parts, part{"log shipping", g.ship.run})
-	case len(n.o.Peers) == 0:
-		parts = append(parts, part{"serving alone", g.serveAlone})
-	}
-	if h := n.o.Hooks; len(h.OnRoleChange)+len(h.OnAlarm) > 0 {
-		parts = append(parts, part{"hooks", g.hooks.run})
-	}
-	if len(n.o.Peers) > 0 {
-		parts = append(parts, part{"chain heads", g.compareHeads}, part{"self-verification", g.selfVerify}, part{"sync set", (&syncSet{group: g}).run}, part{"scheduled switchover", g.keepSchedule}, part{"application probe", g.probe.run},
-			part{"sightings", g.sightings.run}, part{"strangers", g.strangers}, part{"obstacles", g.lookAhead}, part{"failure detector", g.voter.run}, part{"heartbeats", g.voter.agent.Run},
-			part{"watchman", (&watchman{
-				o: &n.o, alarms: g.alarms, suspects: g.voter.silent, status: func(ctx context.Context) admin.ClusterStatus { return g.clusterStatus(ctx, false) },
-			}).run})
-	}
-	return parts
+	return append(parts, services...)
 }
 
 // running is a part at work.
 type running struct {
-	part
+	group.Part
 	cancel context.CancelFunc
 	done   chan error
 }
 
 // start sets parts to work. They are stopped one by one, so ctx ends none of them; one that ends by itself with an error is told to fail.
-func start(ctx context.Context, parts []part, fail func(error)) []running {
+func start(ctx context.Context, parts []group.Part, fail func(error)) []running {
 	all := make([]running, 0, len(parts))
 	for _, p := range parts {
 		pctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-		r := running{part: p, cancel: cancel, done: make(chan error, 1)}
+		r := running{Part: p, cancel: cancel, done: make(chan error, 1)}
 		go func() {
-			err := p.run(pctx)
+			err := p.Run(pctx)
 			if err != nil && pctx.Err() == nil {
-				fail(fmt.Errorf("%s: %w", p.name, err))
+				fail(fmt.Errorf("%s: %w", p.Name, err))
 			}
 			r.done <- err
 		}()
@@ -285,14 +263,14 @@ func start(ctx context.Context, parts []part, fail func(error)) []running {
 // closed cleanly. It returns nil after a stop that was asked for.
 func (n *Node) Run(ctx context.Context) error {
 	all := start(ctx, n.parts(), n.fail)
-	n.group.begin()
+	n.group.Begin()
 	close(n.ready)
 	select {
 	case <-ctx.Done():
-		n.group.handOverAtStop(n.o.StallLimit)
+		n.group.HandOverAtStop(n.o.StallLimit)
 	case <-n.failed:
 	}
-	n.group.stopping.Store(true)
+	n.group.Leave()
 	ended := make(chan error, 1)
 	go func() { ended <- n.stop(all) }()
 	select {
@@ -321,13 +299,13 @@ func (n *Node) stop(all []running) error {
 	var errs []error
 	for i := len(all) - 1; i >= 0; i-- {
 		all[i].cancel()
-		if all[i].name == "role runner" {
-			errs = append(errs, n.group.stopWriter())
+		if all[i].End != nil {
+			errs = append(errs, all[i].End())
 		}
 		select {
 		case <-all[i].done:
 		case <-time.After(stopTimeout):
-			errs = append(errs, fmt.Errorf("%s does not stop", all[i].name))
+			errs = append(errs, fmt.Errorf("%s does not stop", all[i].Name))
 		}
 	}
 	return n.close(errs)
@@ -338,26 +316,24 @@ const stopTimeout = 10 * time.Second
 
 // stopClients lets running batches finish and then refuses writes.
 func (n *Node) stopClients() {
-	g := n.group
-	g.seq.refuse(server.Errorf("LOADING", "node %s is shutting down", n.o.Name))
+	n.group.Refuse(resp.Errorf("LOADING", "node %s is shutting down", n.o.Name))
 	ctx, cancel := context.WithTimeout(context.Background(), n.o.StallLimit)
 	defer cancel()
 	if err := n.server.Shutdown(ctx); err != nil {
 		n.logger.Warn("clients did not finish", "error", err)
 	}
-	g.shut(server.Errorf("LOADING", "node %s is shutting down", n.o.Name))
+	n.group.Shut(resp.Errorf("LOADING", "node %s is shutting down", n.o.Name))
 }
 
 func (n *Node) close(errs []error) error {
-	n.group.peers.close()
-	n.group.witnesses.close()
-	errs = append(errs, n.server.Close(), n.group.sender.Close(), n.mesh.Close())
+	n.group.Disconnect()
+	errs = append(errs, n.server.Close(), n.group.Sender.Close(), n.mesh.Close())
 	select {
 	case <-n.failed:
 		errs = append([]error{n.failure}, errs...)
 	default:
 	}
-	errs = append(errs, n.group.closeDisk(), n.lock.Close())
+	errs = append(errs, n.group.Close(), n.lock.Close())
 	err := errors.Join(errs...)
 	n.logger.Info("node closed", "error", err)
 	return err
@@ -365,67 +341,3 @@ func (n *Node) close(errs []error) error {
 
 // Close closes a node that was opened but not run.
 func (n *Node) Close() error { return n.close(nil) }
-
-// begin takes the role that the epoch file says: a node starts as a standby of the holder it knows. A node without peers has nobody to follow: see serveAlone.
-func (g *group) begin() {
-	if len(g.o.Peers) > 0 {
-		g.follower.follow(g.holder())
-	}
-}
-
-// serveAlone promotes a node without peers, at once. A token store that does not answer now may do so later: nobody else would try again (R12).
-func (g *group) serveAlone(ctx context.Context) error {
-	const alarm = "not-promoted"
-	again := time.NewTicker(time.Second)
-	defer again.Stop()
-	for said := false; ctx.Err() == nil; {
-		_, err := g.runner.Promote(ctx, failover.PromoteOptions{Reason: "single node", Bootstrap: true}, func(string) {})
-		if err == nil {
-			g.alarms.clear(alarm)
-			return nil
-		}
-		if !said && ctx.Err() == nil {
-			g.logger.Error("single node not promoted, trying again", "error", err)
-			said = true
-		}
-		g.alarms.raise(alarm, fmt.Sprintf("this node has no peers and could not take over: %v", err))
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-		}
-	}
-	return nil
-}
-
-// watch steps down when the log's present write or sync has been running for longer than StallLimit (FAULTS D16, D17): nothing that it completes later
-// is acked (R10).
-func (g *group) watch(ctx context.Context) error {
-	every := g.o.StallLimit / 10
-	t := time.NewTicker(every)
-	defer t.Stop()
-	var seen time.Duration // how long the present write was seen to run; a process that stood still saw one tick of it
-	for {
-		select {
-		case <-t.C:
-			busy := g.log.Busy()
-			if seen = min(seen+every, busy); seen >= g.o.StallLimit {
-				err := fmt.Errorf("log write has been running for %s", busy.Round(time.Millisecond))
-				g.log.Fail(err)
-				return err
-			}
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-// serveHTTP serves until ctx ends.
-func serveHTTP(ctx context.Context, s *http.Server, l net.Listener) error {
-	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
-	defer stop()
-	err := s.Serve(l)
-	if ctx.Err() != nil || errors.Is(err, http.ErrServerClosed) {
-		return nil
-	}
-	return err
-}

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 // A promotion to a moment that cannot be meant holds nothing: the standby goes on.
@@ -19,7 +19,7 @@ func TestMisspeltMoment(t *testing.T) {
 			t.Errorf("%q: %v", before, err)
 		}
 	}
-	if h := b.group.held(); h != nil {
+	if h := b.group.HeldSince(); h != nil {
 		t.Errorf("b is held: %+v", h)
 	}
 	c.nodes["a"].mustSet("on")

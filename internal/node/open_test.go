@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/datadir"
 )
 
 // A data directory is opened by the node and the cluster that it belongs to, once, and nobody else changes it (FAULTS H3).
@@ -24,7 +26,7 @@ func TestForeignDirectory(t *testing.T) {
 	node, other := c.options("a"), c.options("a")
 	node.Name, other.Cluster = "b", "bank"
 	for _, o := range []Options{node, other} {
-		if _, err := Open(o); !errors.Is(err, errIdentity) || !strings.Contains(err.Error(), `belongs to node "a" of cluster "shop"`) {
+		if _, err := Open(o); !errors.Is(err, datadir.ErrIdentity) || !strings.Contains(err.Error(), `belongs to node "a" of cluster "shop"`) {
 			t.Fatalf("opened as node %s of cluster %s: %v", o.Name, o.Cluster, err)
 		}
 	}

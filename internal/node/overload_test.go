@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/server"
+	"repld/internal/base/unixsocket"
 )
 
 // TestOverload offers far more than can be committed: many clients write without pause, and the standby takes nothing. What waits is bounded by QueueBytes, not by what is offered; clients are slowed,
@@ -58,12 +58,10 @@ func overloaded(t *testing.T, limit time.Duration) {
 		p.wg.Go(p.send)
 	}
 	held := func() int64 {
-		a.group.seq.mu.Lock()
-		defer a.group.seq.mu.Unlock()
-		return a.group.seq.mu.bytes
+		return a.group.Seq.Uncommitted()
 	}
 	until(t, func() error {
-		if held() <= overloadQueue || a.group.seq.ready() {
+		if held() <= overloadQueue || a.group.Seq.Ready() {
 			return fmt.Errorf("%d bytes are in flight: not full", held())
 		}
 		return nil
@@ -148,7 +146,7 @@ type pushers []*pusher
 
 func pushClients(t *testing.T, a *member) pushers {
 	socket := filepath.Join(t.TempDir(), "s")
-	l, err := server.ListenUnix(socket, 0o600)
+	l, err := unixsocket.Listen(socket, 0o600)
 	errorless(t, err)
 	go func() { _ = a.server.Serve(l, false) }() // until the node stops
 	var out pushers

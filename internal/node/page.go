@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 
-	"repld/internal/admin"
-	"repld/internal/events"
-	"repld/internal/web"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/internal/operate/web"
 )
 
 // pageSource is what the status page for people asks a node of any kind.

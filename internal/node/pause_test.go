@@ -14,9 +14,9 @@ func TestOldPauseIsForgotten(t *testing.T) {
 	t.Parallel()
 	c := three(t, func(_ string, o *Options) { o.PauseLimit = patience }) // a busy machine is not taken for a pause
 	b := c.nodes["b"].group
-	b.guard.stood.Store(true)
+	b.Guard.Suspect()
 	c.promote("b")
-	if b.guard.stood.Load() {
+	if b.Guard.Paused() {
 		t.Error("a pause from before the promotion is still to be looked into")
 	}
 	c.nodes["b"].mustSet("k")
@@ -33,21 +33,21 @@ func TestConfirmDoesNotWaitForTheSilent(t *testing.T) {
 	c.settled(active)
 	g := c.nodes[active].group
 	gone, here := c.others(active)[0], c.others(active)[1]
-	if g.saysEnough([]string{here}) {
+	if g.SaysEnough([]string{here}) {
 		t.Fatal("a peer that is well need not answer")
 	}
 	f.isolate(gone, active, here)
 	until(t, func() error {
-		if !g.voter.suspected(gone) {
+		if !g.Voter.Suspected(gone) {
 			return fmt.Errorf("%s is not suspected", gone)
 		}
 		return nil
 	})
-	if g.saysEnough(nil) {
+	if g.SaysEnough(nil) {
 		t.Fatal("nobody need answer")
 	}
 	done := make(chan []string, 1)
-	go func() { done <- g.askEpochs(t.Context(), 10*patience, g.saysEnough) }()
+	go func() { done <- g.AskEpochs(t.Context(), 10*patience, g.SaysEnough) }()
 	select {
 	case answered := <-done:
 		if !contains(answered, here) {
@@ -56,8 +56,8 @@ func TestConfirmDoesNotWaitForTheSilent(t *testing.T) {
 	case <-time.After(patience):
 		t.Fatal("waits for a peer that is silent")
 	}
-	g.guard.stood.Store(true)
-	if !g.confirm() || g.guard.stood.Load() {
+	g.Guard.Suspect()
+	if !g.Confirm() || g.Guard.Paused() {
 		t.Fatalf("%s is not sure to be the active: %s", active, c)
 	}
 	f.heal()

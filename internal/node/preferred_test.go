@@ -24,7 +24,7 @@ func TestPreferredTakesBack(t *testing.T) {
 		until(t, func() error { return c.nodes[next].set("k", "newer") })
 		f.heal()
 		c.settled("a")
-		rec, err := c.nodes["a"].group.token.Load(t.Context())
+		rec, err := c.nodes["a"].group.Token.Load(t.Context())
 		if err == nil && rec.Holder == "a" && strings.Contains(rec.Reason, "switchover") {
 			break
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 // The standby of a pair is dead and writes wait for it. A person lets them go on with one copy, on the node that is active already; the set grows back with the standby. Where the standby cannot
@@ -41,10 +41,10 @@ func TestPromiseFewerCopies(t *testing.T) {
 			waits := make(chan error, 1)
 			go func() { waits <- a.set("waits", "waits") }()
 			until(t, func() error {
-				if a.group.commit.lsn() == a.group.log.End().LSN {
+				if a.group.Commit.LSN() == a.logEnd().LSN {
 					return errors.New("nothing waits yet")
 				}
-				if len((&syncSet{group: a.group}).present([]string{"b"}, 0)) > 0 {
+				if s := a.nodeStatus().Standbys; len(s) != 1 || s[0].InSync {
 					return errors.New("a has not noticed that b is gone")
 				}
 				return nil

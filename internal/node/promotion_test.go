@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/admin"
-	"repld/replicate"
+	"repld/internal/group/peers"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 
@@ -37,7 +37,7 @@ func TestPromotedTwice(t *testing.T) {
 		until(t, func() error {
 			var all []string
 			for _, n := range c.names {
-				if c.nodes[n].group.active() {
+				if c.nodes[n].active() {
 					all = append(all, n)
 				}
 			}
@@ -62,14 +62,14 @@ func TestRivalGrantIsReplaced(t *testing.T) {
 	c := three(t, nil)
 	c.nodes["a"].mustSet("acked")
 	c.settled("a")
-	own := wal.SyncSet{Version: c.nodes["a"].group.fence.State().Sync().Version + 1, Members: []string{"a", "c"}, K: 1}
+	own := wal.SyncSet{Version: c.nodes["a"].group.Fence.State().Sync().Version + 1, Members: []string{"a", "c"}, K: 1}
 	c.stop("b")
 	n := c.open("b") // as it is after a crash between its own grant and its first request
-	if err := errors.Join(n.group.fence.Grant(2, "b", own), n.Close()); err != nil {
+	if err := errors.Join(n.group.Fence.Grant(2, "b", own), n.Close()); err != nil {
 		t.Fatal(err)
 	}
 	c.promote("c")
-	if e := c.nodes["c"].group.fence.Epoch(); e != 2 {
+	if e := c.nodes["c"].promised(); e != 2 {
 		t.Fatalf("c won epoch %d, not the one that b granted to itself", e)
 	}
 	c.start("b")
@@ -137,7 +137,7 @@ func TestSlowGrant(t *testing.T) {
 		t.Helper()
 		answers := make(chan []failover.Answer, 1)
 		go func() {
-			answers <- a.group.peers.survey(t.Context(), patient, host{a.group}.terms(0, a.group.nextSync()), func(ctx context.Context, _ string) (failover.Answer, error) {
+			answers <- a.group.Peers.Survey(t.Context(), patient, peers.Terms{}, func(ctx context.Context, _ string) (failover.Answer, error) {
 				select {
 				case <-time.After(takes):
 					return failover.Answer{Voter: true}, nil
@@ -149,7 +149,7 @@ func TestSlowGrant(t *testing.T) {
 		return soon(t, answers, "the end of the questions")[0]
 	}
 	until(t, func() error { // b must answer one question within askTimeout, which a busy machine may spoil
-		if got := ask(true, askTimeout*3/2); !got.Reachable || !got.Voter || got.Node != "b" {
+		if got := ask(true, peers.AskTimeout*3/2); !got.Reachable || !got.Voter || got.Node != "b" {
 			return fmt.Errorf("a slow grant: %+v", got)
 		}
 		return nil
@@ -163,67 +163,6 @@ func TestSlowGrant(t *testing.T) {
 			return fmt.Errorf("a node that is gone: %+v", got)
 		}
 		return nil
-	})
-}
-
-// A node that promised a higher epoch between its own grant and its epoch start commits nothing of its own any more and does not call its log complete
-// (R3, R7, R11).
-func TestStartOfAnOldEpoch(t *testing.T) {
-	t.Parallel()
-	set := func(version uint64, k int) wal.SyncSet {
-		return wal.SyncSet{Version: version, Members: []string{"b", "c"}, K: k}
-	}
-	prepare := func(t *testing.T, k int) (*group, func(ctx context.Context) error) {
-		c := newCluster(t, k, nil, "a", "b", "c")
-		n := c.open("a")
-		t.Cleanup(func() {
-			if err := n.Close(); err != nil {
-				t.Error(err)
-			}
-		})
-		if err := n.group.fence.Grant(5, "a", set(1, k)); err != nil {
-			t.Fatal(err)
-		}
-		return n.group, func(ctx context.Context) error {
-			_, err := n.group.startEpoch(ctx, wal.EpochStart{Epoch: 5, Holder: "a", Sync: set(1, k)})
-			return err
-		}
-	}
-	t.Run("before", func(t *testing.T) {
-		g, begin := prepare(t, 0)
-		if err := g.fence.Grant(6, "b", set(2, 0)); err != nil {
-			t.Fatal(err)
-		}
-		if err := begin(t.Context()); !errors.Is(err, failover.ErrFenced) {
-			t.Fatalf("start of epoch 5 under a promise to obey 6: %v", err)
-		}
-		if g.commit.lsn() != 0 || g.fence.Voter() || g.serving.epoch() != 0 {
-			t.Fatalf("committed %d, voter %t, serving epoch %d", g.commit.lsn(), g.fence.Voter(), g.serving.epoch())
-		}
-	})
-	t.Run("while its first record waits for acks", func(t *testing.T) {
-		g, begin := prepare(t, 1)
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		started := make(chan error, 1)
-		go func() { started <- begin(ctx) }()
-		until(t, func() error {
-			if g.log.Durable().LSN != 1 {
-				return errors.New("the epoch-start record is not durable")
-			}
-			return nil
-		})
-		if err := g.fence.Grant(6, "b", set(2, 1)); err != nil {
-			t.Fatal(err)
-		}
-		g.acked("c", replicate.Ack{Durable: 1, Sync: 1, Counts: true})
-		if g.commit.lsn() != 0 || g.serving.epoch() != 0 {
-			t.Fatalf("an ack after the promise committed up to %d; serving epoch %d", g.commit.lsn(), g.serving.epoch())
-		}
-		cancel()
-		if err := soon(t, started, "the end of the start"); err == nil {
-			t.Fatal("epoch 5 was started after 6 was promised")
-		}
 	})
 }
 
@@ -292,7 +231,7 @@ func TestFailedTokenStep(t *testing.T) {
 			}
 		})
 		if hangs {
-			if err := b.group.runner.Demote(t.Context(), "breaks the promotion off"); err != nil {
+			if err := b.group.Runner.Demote(t.Context(), "breaks the promotion off"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -301,7 +240,7 @@ func TestFailedTokenStep(t *testing.T) {
 		}
 		c.nodes["a"].mustSet(fmt.Sprint("after ", hangs))
 		c.settled("a")
-		if e := b.group.fence.Epoch(); e != 1 {
+		if e := b.promised(); e != 1 {
 			t.Fatalf("b is at epoch %d", e)
 		}
 	}

@@ -5,13 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
+	"repld/internal/group/history"
+	"repld/internal/group/peers"
+	"repld/internal/operate/admin"
 )
 
 // With the certificate of a witness nobody reads or writes data: streams and calls that carry some are refused to its role, and said. What it is there for goes on.
@@ -23,12 +27,12 @@ func TestWitnessReachesNoData(t *testing.T) {
 	c.promote("a")
 	c.nodes["a"].mustSet("secret")
 	until(t, func() error {
-		if !connected(w.mesh, "a") {
+		if !peers.Connected(w.mesh, "a") {
 			return errors.New("the witness has no session with a")
 		}
 		return nil
 	})
-	for _, kind := range []string{streamForward, streamLog, "of-a-later-version"} {
+	for _, kind := range []string{peers.StreamForward, peers.StreamLog, "of-a-later-version"} {
 		s, err := w.mesh.Open(t.Context(), "a", kind, "default")
 		if err != nil {
 			t.Fatal(err)
@@ -39,9 +43,9 @@ func TestWitnessReachesNoData(t *testing.T) {
 		}
 		_ = s.Close()
 	}
-	for _, path := range []string{peerFrames + "?lsn=0&hash=0&to=1", peerSuffix + "x", peerAdmin + admin.PathLog, peerAdmin + admin.PathDiverged, peerAdmin + admin.PathEvents} {
-		r, err := w.peers.get(t.Context(), "a", path)
-		var refused *peerError
+	for _, path := range []string{peers.PathFrames + "?lsn=0&hash=0&to=1", history.PeerSuffix + "x", peers.PathAdmin + admin.PathLog, peers.PathAdmin + admin.PathDiverged, peers.PathAdmin + admin.PathEvents} {
+		r, err := w.peers.Get(t.Context(), "a", path)
+		var refused *peers.Error
 		if !errors.As(err, &refused) || refused.Status != http.StatusForbidden {
 			t.Errorf("%s: %v", path, err)
 		}
@@ -61,5 +65,39 @@ func TestWitnessReachesNoData(t *testing.T) {
 	}
 	if said != 3 {
 		t.Errorf("%d events on refused streams", said)
+	}
+}
+
+// TestWitnessPassesOn: what people ask a witness and only a node with data can do, such a node does; its journal is its own.
+func TestWitnessPassesOn(t *testing.T) {
+	t.Parallel()
+	c := witnessed(t, 1, nil, "a", "b")
+	w, _ := c.witness(vfs.NewMem())
+	at := httptest.NewServer(w.Handler())
+	t.Cleanup(at.Close)
+	person := admin.NewClientDial("w", func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", at.Listener.Addr().String())
+	})
+	t.Cleanup(person.Close)
+	c.start("a", "b")
+	c.promote("a")
+	until(t, func() error {
+		_, err := person.Pause(t.Context(), admin.PauseRequest{Reason: "new switch"})
+		return err
+	})
+	if m := c.nodes["a"].group.Paused(); m == nil || m.Reason != "new switch" {
+		t.Errorf("the active is not paused: %+v", m)
+	}
+	if out, err := person.Checkpoints(t.Context(), admin.CheckpointsRequest{Node: "b"}, nil); err != nil || out.Node != "b" {
+		t.Errorf("checkpoints of b: %+v, %v", out, err)
+	}
+	if all, err := person.History(t.Context()); err != nil || len(all) == 0 || all[0].Holder != "a" {
+		t.Errorf("history: %+v, %v", all, err)
+	}
+	if all, err := (witnessAPI{w}).History(t.Context(), true); err != nil || len(all) > 0 {
+		t.Errorf("the witness asks a node that asks it: %+v, %v", all, err)
+	}
+	if _, err := person.Log(t.Context(), 1, 1); err == nil {
+		t.Error("a witness shows the log")
 	}
 }

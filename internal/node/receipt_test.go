@@ -6,9 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/group"
 	"repld/internal/kv"
-	"repld/internal/server"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/server"
 	"repld/wal"
 )
 
@@ -22,14 +24,14 @@ func (m *member) receipted(t *testing.T, key string) wal.Position {
 		err error
 	}
 	done := make(chan outcome, 1)
-	m.group.seq.submit(ctx, func(s server.Sequence) error {
+	m.group.Seq.Submit(ctx, func(s backend.Sequence) error {
 		return s.Record(time.Now(), func(x *kv.Txn) error { return x.Set([]byte(key), []byte(key), 0) })
 	}, func(lsn wal.LSN, err error) { done <- outcome{lsn, err} })
 	o := soon(t, done, "the write's answer")
 	if o.err != nil {
 		t.Fatal(o.err)
 	}
-	p, err := newBackend(m.group).Receipt(o.lsn)
+	p, err := group.NewBackend(m.group).Receipt(o.lsn)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +50,7 @@ func TestReceiptOfHistories(t *testing.T) {
 	kept := a.receipted(t, "kept")
 	c.settled("a")
 	for _, n := range c.names {
-		if v, why := c.nodes[n].group.inHistory(kept); v != server.VerdictIn {
+		if v, why := c.nodes[n].inHistory(kept); v != server.VerdictIn {
 			t.Fatalf("%s: %s, %s", n, v, why)
 		}
 	}
@@ -66,10 +68,10 @@ func TestReceiptOfHistories(t *testing.T) {
 	})
 	forged := kept
 	forged.Hash++
-	if v, why := b.group.inHistory(forged); v != server.VerdictNotIn {
+	if v, why := b.inHistory(forged); v != server.VerdictNotIn {
 		t.Errorf("another hash: %s, %s", v, why)
 	}
-	if v, why := b.group.inHistory(wal.Position{Epoch: kept.Epoch, LSN: kept.LSN + 1000, Hash: 1}); v != server.VerdictUnknown {
+	if v, why := b.inHistory(wal.Position{Epoch: kept.Epoch, LSN: kept.LSN + 1000, Hash: 1}); v != server.VerdictUnknown {
 		t.Errorf("not come so far: %s, %s", v, why)
 	}
 	if _, err := b.api().Receipt(t.Context(), admin.ReceiptRequest{Receipt: "nonsense"}, ignore); err == nil {
@@ -86,10 +88,10 @@ func TestReceiptOfHistories(t *testing.T) {
 		return err
 	})
 	b.mustSet("after", "and more")
-	if v, why := b.group.inHistory(lost); v != server.VerdictNotIn {
+	if v, why := b.inHistory(lost); v != server.VerdictNotIn {
 		t.Errorf("a record that was given up: %s, %s", v, why)
 	}
-	if v, why := b.group.inHistory(kept); v != server.VerdictIn {
+	if v, why := b.inHistory(kept); v != server.VerdictIn {
 		t.Errorf("after the promotion: %s, %s", v, why)
 	}
 }

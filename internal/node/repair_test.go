@@ -15,7 +15,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
+	"repld/internal/base/durable"
+	"repld/internal/group/peers"
+	"repld/internal/group/repair"
+	"repld/internal/group/store"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 
@@ -106,15 +110,15 @@ func TestRepairFromPeer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.t = t
-			voter, segments := c.nodes["b"].group.fence.Voter(), c.nodes["b"].group.log.Segments()
+			voter, segments := c.nodes["b"].votes(), c.nodes["b"].group.Log.Segments()
 			c.stop("b")
 			harm(segments)
 			c.start("b")
 			g := c.nodes["b"].group
-			if !voter || !g.fence.Voter() {
+			if !voter || !g.Fence.Voter() {
 				t.Error("repaired, it does not count")
 			}
-			if g.alarms.get(alarmLog) == "" || g.repairs.Load() == 0 {
+			if g.Alarms.Get(repair.AlarmLog) == "" || g.Repairs.Count() == 0 {
 				t.Error("nothing says that the log was repaired")
 			}
 			c.settled("a")
@@ -180,7 +184,7 @@ func TestRepairGivenUp(t *testing.T) {
 	c.nodes["a"].fillKeys(60, 200)
 	until(t, func() error {
 		for _, n := range []string{"a", "c"} {
-			if at := c.nodes[n].group.log.Start(); at.LSN < 60 {
+			if at := c.nodes[n].logStart(); at.LSN < 60 {
 				return fmt.Errorf("log of %s begins at %s", n, at)
 			}
 		}
@@ -188,8 +192,8 @@ func TestRepairGivenUp(t *testing.T) {
 	})
 	change(t, c.disks["b"], filesOf(t, c.disks["b"], walDir, ".seg")[1], func(b []byte) []byte { clear(b[300:3000]); return b })
 	n := c.open("b")
-	if n.group.fence.Voter() {
-		t.Errorf("a node that lost acked records counts: %s %v", c, n.group.alarms.list())
+	if n.votes() {
+		t.Errorf("a node that lost acked records counts: %s %v", c, n.alarmList())
 	}
 	errorless(t, n.Close())
 	c.start("b")
@@ -223,7 +227,7 @@ func TestStateRebuilt(t *testing.T) {
 		"gone": func(fs vfs.FS) error { return fs.RemoveAll(stateDir) },
 		"suspected table": func(fs vfs.FS) error {
 			change(t, fs, filesOf(t, fs, stateDir, ".sst")[0], func(b []byte) []byte { b[len(b)/3] ^= 1; return b })
-			return writeWhole(fs, "data/groups/default/"+suspectNote, []byte("test\n"))
+			return durable.ReplaceFile(fs, "data/groups/default/state.suspect", []byte("test\n"))
 		},
 	}
 	for _, trimmed := range []bool{false, true} {
@@ -238,7 +242,7 @@ func TestStateRebuilt(t *testing.T) {
 			c.settled("a")
 			if trimmed {
 				until(t, func() error {
-					if at := c.nodes["b"].group.log.Start(); at.LSN == 0 {
+					if at := c.nodes["b"].logStart(); at.LSN == 0 {
 						return errors.New("log not trimmed")
 					}
 					return nil
@@ -251,17 +255,17 @@ func TestStateRebuilt(t *testing.T) {
 				c.stop("b")
 				errorless(t, harm(c.disks["b"]))
 				n := c.open("b")
-				if !n.group.fence.Voter() {
+				if !n.votes() {
 					t.Errorf("%s: a node whose log is whole does not count", name)
 				}
-				if lacks := n.group.state.lacking(); lacks != "" && !trimmed {
+				if lacks := n.stateTrouble(); lacks != "" && !trimmed {
 					t.Errorf("%s: state lacks %q", name, lacks)
 				}
 				errorless(t, n.Close())
 				c.start("b")
 				if trimmed {
 					_, err := c.nodes["b"].promote(admin.PromoteRequest{})
-					if g := c.nodes["b"].group; err == nil && g.state.lacking() != "" {
+					if g := c.nodes["b"].group; err == nil && g.State.Lacking() != "" {
 						t.Errorf("%s: promoted without a state", name)
 					}
 					if err == nil { // the snapshot was faster
@@ -270,8 +274,8 @@ func TestStateRebuilt(t *testing.T) {
 				}
 				c.settled("a")
 				until(t, func() error {
-					if g := c.nodes["b"].group; g.state.applied() != c.nodes["a"].group.state.applied() {
-						return fmt.Errorf("%s: %s of %s applied, lacks %q", name, g.state.applied(), c.nodes["a"].group.state.applied(), g.state.lacking())
+					if g := c.nodes["b"].group; g.State.Applied() != c.nodes["a"].applied() {
+						return fmt.Errorf("%s: %s of %s applied, lacks %q", name, g.State.Applied(), c.nodes["a"].applied(), g.State.Lacking())
 					}
 					return nil
 				})
@@ -307,7 +311,7 @@ func TestStateAlone(t *testing.T) {
 		c.nodes["a"].fillKeys(0, 120)
 		if trimmed {
 			until(t, func() error {
-				if at := c.nodes["a"].group.log.Start(); at.LSN == 0 {
+				if at := c.nodes["a"].logStart(); at.LSN == 0 {
 					return errors.New("log not trimmed")
 				}
 				return nil
@@ -345,22 +349,22 @@ func TestRottenAlone(t *testing.T) {
 	c.start()
 	c.nodes["a"].fillKeys(0, 120)
 	until(t, func() error {
-		if at := c.nodes["a"].group.log.Start(); at.LSN == 0 {
+		if at := c.nodes["a"].logStart(); at.LSN == 0 {
 			return errors.New("log not trimmed")
 		}
 		return nil
 	})
 	spoil(t, c.disks["a"], filesOf(t, c.disks["a"], stateDir, ".sst")[0], 700)
-	c.nodes["a"].group.scrub.now()
+	c.nodes["a"].group.Scrub.Now()
 	for range 2 {
 		until(t, func() error {
-			if c.nodes["a"].group.alarms.get(alarmState) == "" {
+			if c.nodes["a"].alarm(store.AlarmState) == "" {
 				return errors.New("no alarm")
 			}
 			return nil
 		})
 		c.nodes["a"].mustSet("more")
-		errorless(t, c.nodes["a"].group.suspect(errors.New("a compaction failed, say")))
+		errorless(t, c.nodes["a"].group.Store.Suspect(errors.New("a compaction failed, say")))
 		c.stop("a")
 		c.start()
 		c.settled("a")
@@ -380,11 +384,11 @@ func (d drip) Read(b []byte) (int, error) {
 
 // A peer that drips frames holds nobody up; one that is only slow may go on (R12).
 func TestFramesDrip(t *testing.T) {
-	for each, ends := range map[int]bool{100: true, framesChunk / 5: false} {
+	for each, ends := range map[int]bool{100: true, peers.FramesChunk / 5: false} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
-			s := frameStream{ReadCloser: io.NopCloser(drip{each}), idle: time.AfterFunc(framesIdle, cancel), stop: cancel}
-			b := make([]byte, framesChunk)
+			s := peers.FrameStream{ReadCloser: io.NopCloser(drip{each}), Idle: time.AfterFunc(peers.FramesIdle, cancel), Stop: cancel}
+			b := make([]byte, peers.FramesChunk)
 			for range 60 {
 				if _, err := s.Read(b); err != nil {
 					t.Fatal(err)

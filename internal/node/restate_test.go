@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 // unread is a client of the member that has sent a long pipeline of reads and takes none of the replies.
@@ -24,7 +24,7 @@ func (m *member) unread(t *testing.T, keys int) net.Conn {
 		t.Fatal(err)
 	}
 	until(t, func() error {
-		if m.group.commands() < 10 {
+		if m.server.Stats().Commands < 10 {
 			return errors.New("the pipeline has not begun")
 		}
 		return nil
@@ -35,18 +35,21 @@ func (m *member) unread(t *testing.T, keys int) net.Conn {
 // A client that does not read keeps no state from being replaced, and ends no node (R12).
 func TestStateReplacedBesideSlowReader(t *testing.T) {
 	t.Parallel()
-	c := three(t, func(_ string, o *Options) { o.CommitTimeout = time.Second })
+	c := three(t, func(_ string, o *Options) {
+		o.CommitTimeout = time.Second
+		o.Client.MaxOutputBytes = 1 << 20 // so that the pipeline stops in its middle
+	})
 	for i := range 20 {
 		c.nodes["a"].mustPut(t, fmt.Sprintf("k%d", i), strings.Repeat("v", 30000))
 	}
 	c.settled("a")
 	b := c.nodes["b"]
 	b.unread(t, 20)
-	if _, err := b.group.replaceState(t.Context(), replaceRequest{Reason: "test", Asked: "a"}); err != nil {
+	if err := b.group.ReplaceState(t.Context(), "test", "a"); err != nil {
 		t.Fatal(err)
 	}
 	until(t, func() error {
-		if why := b.group.state.lacking(); why != "" {
+		if why := b.stateTrouble(); why != "" {
 			return errors.New(why)
 		}
 		return nil
@@ -61,13 +64,13 @@ func TestStateInUseStays(t *testing.T) {
 	c.nodes["a"].mustSet("before")
 	c.settled("a")
 	b := c.nodes["b"]
-	if _, err := b.group.state.acquire(); err != nil {
+	if _, err := b.group.State.Acquire(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.group.replaceState(t.Context(), replaceRequest{Reason: "test", Asked: "a"}); !refused(err) {
+	if err := b.group.ReplaceState(t.Context(), "test", "a"); !refused(err) {
 		t.Fatalf("replaced under a reader: %v", err)
 	}
-	b.group.state.release()
+	b.group.State.Release()
 	c.nodes["a"].mustSet("after")
 	c.settled("a")
 	until(t, func() error {
@@ -85,14 +88,14 @@ func TestStateReplacedOrPromoted(t *testing.T) {
 	c.nodes["a"].mustSet("acked")
 	c.settled("a")
 	b := c.nodes["b"]
-	b.group.applier.step.Lock() // a step that takes long
+	resume := b.group.Store.Rest() // a step that takes long
 	replaced := make(chan error, 1)
 	go func() {
-		_, err := b.group.replaceState(t.Context(), replaceRequest{Reason: "test", Asked: "a"})
+		err := b.group.ReplaceState(t.Context(), "test", "a")
 		replaced <- err
 	}()
 	until(t, func() error {
-		if b.group.state.lacking() == "" {
+		if b.stateTrouble() == "" {
 			return errors.New("b has not begun")
 		}
 		return nil
@@ -100,11 +103,11 @@ func TestStateReplacedOrPromoted(t *testing.T) {
 	if _, err := b.promote(admin.PromoteRequest{}); err == nil {
 		t.Error("b was promoted while its state was about to go")
 	}
-	b.group.applier.step.Unlock()
+	resume()
 	if err := <-replaced; err != nil {
 		t.Error(err)
 	}
-	if !c.nodes["a"].group.active() {
+	if !c.nodes["a"].active() {
 		t.Error("nobody is active")
 	}
 	c.settled("a")

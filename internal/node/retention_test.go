@@ -51,16 +51,16 @@ func TestTrimmedLogStartsAgain(t *testing.T) {
 		cuts = append(cuts, disk.CrashClone(crash(50*int(i%3), i)))
 	}
 	until(t, func() error {
-		if n := a.group.log.Bytes(); n > budget || a.group.log.Start().LSN == 0 {
-			return fmt.Errorf("the log has %d bytes from %v on, budget %d", n, a.group.log.Start(), budget)
+		if n := a.group.Log.Bytes(); n > budget || a.logStart().LSN == 0 {
+			return fmt.Errorf("the log has %d bytes from %v on, budget %d", n, a.logStart(), budget)
 		}
 		return nil
 	})
-	start := a.group.log.Start()
+	start := a.logStart()
 	c.stop("a")
 	c.start()
-	if got := c.nodes["a"].get("oldest"); got != "oldest" || c.nodes["a"].group.log.Start().LSN < start.LSN {
-		t.Fatalf("started again: %q, log from %v on", got, c.nodes["a"].group.log.Start())
+	if got := c.nodes["a"].get("oldest"); got != "oldest" || c.nodes["a"].logStart().LSN < start.LSN {
+		t.Fatalf("started again: %q, log from %v on", got, c.nodes["a"].logStart())
 	}
 	c.stop("a")
 	for i, disk := range cuts {
@@ -90,13 +90,13 @@ func TestTrimKeepsWhatIsNeeded(t *testing.T) {
 	a.mustSet("first")
 	g := a.group
 	var needed wal.LSN
-	g.retention.needed = func() (wal.LSN, bool) { return needed, needed != 0 }
+	g.Store.Keep(func() (wal.LSN, bool) { return needed, needed != 0 })
 	once := func() (start wal.LSN, bytes int64) {
 		t.Helper()
-		if err := g.retention.trim(); err != nil {
+		if err := g.Store.TrimOnce(); err != nil {
 			t.Fatal(err)
 		}
-		return g.log.Start().LSN, g.log.Bytes()
+		return g.Log.Start().LSN, g.Log.Bytes()
 	}
 	trim := func() (start wal.LSN, bytes int64) {
 		t.Helper()
@@ -112,7 +112,7 @@ func TestTrimKeepsWhatIsNeeded(t *testing.T) {
 	if start, bytes := trim(); start != 0 || bytes <= budget {
 		t.Fatalf("cut to %d, %d bytes are left, although a standby needs 1 and twice the budget is not reached", start, bytes)
 	}
-	segments := g.log.Segments()
+	segments := g.Log.Segments()
 	needed = segments[1].First
 	if start, _ := trim(); start != segments[0].Last {
 		t.Fatalf("cut to %d, want %d: a standby needs %d", start, segments[0].Last, needed)
@@ -122,7 +122,7 @@ func TestTrimKeepsWhatIsNeeded(t *testing.T) {
 		t.Fatalf("cut to %d, %d bytes are left: want more than the budget and at most twice as much, although a standby needs %d", start, bytes, needed)
 	}
 	needed = 0 // for a moment: the standby is between its snapshot and its stream
-	was := g.log.Start().LSN
+	was := g.Log.Start().LSN
 	if start, _ := once(); start != was {
 		t.Fatalf("cut from %d to %d, although that was needed a moment ago", was, start)
 	}
@@ -130,15 +130,15 @@ func TestTrimKeepsWhatIsNeeded(t *testing.T) {
 		t.Fatalf("%d bytes are left, budget %d, nobody needs them", bytes, budget)
 	}
 	// A snapshot that is kept for a standby needs the log behind it, whether or not the standby is connected now.
-	if lsn, ok := g.needed(); ok {
+	if lsn, ok := g.Store.Needed(); ok {
 		t.Fatalf("%d is needed by nobody", lsn)
 	}
-	s, err := g.AcquireID(t.Context(), "", 0)
+	s, err := g.Store.AcquireID(t.Context(), "", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Release()
-	if lsn, ok := g.needed(); !ok || lsn != s.Manifest().Position.LSN+1 {
+	if lsn, ok := g.Store.Needed(); !ok || lsn != s.Manifest().Position.LSN+1 {
 		t.Fatalf("%d, %t is needed behind a snapshot at %v", lsn, ok, s.Manifest().Position)
 	}
 }
@@ -158,7 +158,7 @@ func TestSeedingUnderLoad(t *testing.T) {
 	a := c.nodes["a"]
 	a.fill(4 * budget)
 	until(t, func() error {
-		if a.group.log.Start().LSN < 5 {
+		if a.logStart().LSN < 5 {
 			return errors.New("the log still reaches to its beginning")
 		}
 		return nil
@@ -167,7 +167,7 @@ func TestSeedingUnderLoad(t *testing.T) {
 	c.start("b")
 	seeds := map[string]bool{}
 	seeding := func() (s replicate.StandbyStatus) {
-		for _, s := range a.group.sender.Standbys() {
+		for _, s := range a.group.Sender.Standbys() {
 			if s.Purpose == replicate.Follow {
 				if s.Seeding != nil {
 					seeds[s.Seeding.ID] = true
@@ -184,7 +184,7 @@ func TestSeedingUnderLoad(t *testing.T) {
 		return nil
 	})
 	a.fill(budget * 5 / 4)
-	over := a.group.log.Bytes() > budget && seeding().Seeding != nil
+	over := a.group.Log.Bytes() > budget && seeding().Seeding != nil
 	until(t, func() error {
 		if s := seeding(); !s.Counts {
 			return fmt.Errorf("b is at %+v after %d snapshots", s, len(seeds))
@@ -199,7 +199,7 @@ func TestSeedingUnderLoad(t *testing.T) {
 	}
 	c.settled("a")
 	until(t, func() error {
-		if n := a.group.log.Bytes(); n > budget {
+		if n := a.group.Log.Bytes(); n > budget {
 			return fmt.Errorf("the log has %d bytes, budget %d, and nobody needs them any more", n, budget)
 		}
 		return nil

@@ -11,9 +11,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
-	"repld/internal/faultfs"
+	"repld/internal/base/durable"
+	"repld/internal/group/store"
 	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/torture/faultfs"
 	"repld/snapshot"
 )
 
@@ -77,11 +79,11 @@ func (c *cluster) sound(t *testing.T) {
 // digestHere digests a node's own state as it is.
 func (m *member) digestHere(t *testing.T) kv.Digest {
 	t.Helper()
-	st, err := m.group.state.acquire()
+	st, err := m.group.State.Acquire()
 	if err != nil {
 		return kv.Digest{} // being replaced
 	}
-	defer m.group.state.release()
+	defer m.group.State.Release()
 	sn, err := st.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -102,18 +104,18 @@ func TestRewindToCheckpoint(t *testing.T) {
 	a := c.nodes["a"].group
 	c.wire.heal()
 	c.sound(t)
-	if a.log.Start().LSN != 0 {
-		t.Errorf("a was seeded: its log begins at %s", a.log.Start())
+	if a.Log.Start().LSN != 0 {
+		t.Errorf("a was seeded: its log begins at %s", a.Log.Start())
 	}
-	if n := a.nodeStatus().Diverged; n != 1 {
+	if n := a.NodeStatus().Diverged; n != 1 {
 		t.Errorf("%d suffixes set aside", n)
 	}
-	for _, cp := range a.ring.List() {
-		if !a.ours(cp.Position) {
+	for _, cp := range a.Ring.List() {
+		if !a.Store.Ours(cp.Position) {
 			t.Errorf("a checkpoint of the history that was given up is kept: %s", cp.Position)
 		}
 	}
-	if !a.fence.Voter() {
+	if !a.Fence.Voter() {
 		t.Error("a has no vote")
 	}
 	c.nodes["a"].checkpoint(t)
@@ -131,20 +133,20 @@ func TestRewindBehindTrim(t *testing.T) {
 	a := c.nodes["a"]
 	a.mustSet("one")
 	at := a.checkpoint(t).Position
-	held, ok := a.group.ring.Acquire(func(m snapshot.Manifest) bool { return m.Position == at })
+	held, ok := a.group.Ring.Acquire(func(m snapshot.Manifest) bool { return m.Position == at })
 	if !ok {
 		t.Fatal("no checkpoint")
 	}
 	defer held.Release()
 	a.fill(512 << 10)
 	until(t, func() error {
-		if start := a.group.log.Start(); start.LSN <= at.LSN {
+		if start := a.logStart(); start.LSN <= at.LSN {
 			return fmt.Errorf("log begins at %s", start)
 		}
 		return nil
 	})
-	if err := a.group.rewindTo(held); err == nil || errors.Is(err, errRewind) {
-		t.Fatalf("rewound to %s, the log begins at %s: %v", at, a.group.log.Start(), err)
+	if err := a.group.Store.RewindTo(held); err == nil || errors.Is(err, store.ErrRewind) {
+		t.Fatalf("rewound to %s, the log begins at %s: %v", at, a.logStart(), err)
 	}
 	a.mustSet("two")
 }
@@ -154,9 +156,9 @@ func TestRewindImpossible(t *testing.T) {
 	t.Parallel()
 	c := parted(t, nil)
 	a := c.nodes["a"].group
-	for _, cp := range a.ring.List() {
+	for _, cp := range a.Ring.List() {
 		table := slices.MaxFunc(cp.Files, func(x, y snapshot.File) int { return cmp.Compare(x.Size, y.Size) })
-		f, err := a.o.FS.Create(a.o.FS.PathJoin(cp.Dir, table.Name), vfs.WriteCategoryUnspecified)
+		f, err := c.disks["a"].Create(c.disks["a"].PathJoin(cp.Dir, table.Name), vfs.WriteCategoryUnspecified)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -166,7 +168,7 @@ func TestRewindImpossible(t *testing.T) {
 	}
 	c.wire.heal()
 	c.sound(t)
-	if a.log.Start().LSN == 0 {
+	if a.Log.Start().LSN == 0 {
 		t.Error("a was not seeded")
 	}
 }
@@ -188,13 +190,13 @@ func TestRewindCrash(t *testing.T) {
 			t.Errorf("power cut before %s: %v", at.before, err)
 			continue
 		}
-		if exists(at.left, n.group.path(backName)) {
-			t.Errorf("power cut before %s: %s is left", at.before, backName)
+		if durable.Exists(at.left, n.file("state.back")) {
+			t.Errorf("power cut before %s: %s is left", at.before, "state.back")
 		}
 		if err := n.Close(); err != nil {
 			t.Error(err)
 		}
-		if strings.Contains(at.before, backName) || i%40 == 0 {
+		if strings.Contains(at.before, "state.back") || i%40 == 0 {
 			followed++
 			c.start("a")
 			c.sound(t)
@@ -214,24 +216,24 @@ func TestCheckpointsGoFirst(t *testing.T) {
 	c := newCluster(t, 0, func(name string, o *Options) {
 		tiny(name, o)
 		o.DiskReserve = 4 << 20
-		o.Checkpoints = CheckpointOptions{Every: 20 * time.Millisecond, Count: 2}
+		o.Checkpoints = store.CheckpointOptions{Every: 20 * time.Millisecond, Count: 2}
 	}, "a")
 	c.disks["a"] = disk
 	c.start()
 	a := c.nodes["a"]
 	until(t, func() error {
 		a.mustSet(fmt.Sprint(time.Now().UnixNano()))
-		if s := a.group.nodeStatus().Checkpoints; s == nil || s.Count != 2 || s.Newest.LSN == 0 {
+		if s := a.nodeStatus().Checkpoints; s == nil || s.Count != 2 || s.Newest.LSN == 0 {
 			return fmt.Errorf("status %+v", s)
 		}
 		return nil
 	})
 	until(t, func() error { // short, but not so short that writes are refused; the node itself takes space, too
 		disk.SetCapacity(disk.Used() + 3<<20)
-		if n := len(a.group.ring.List()); n > 0 {
+		if n := len(a.group.Ring.List()); n > 0 {
 			return fmt.Errorf("%d checkpoints are kept on a disk that is short", n)
 		}
-		if !a.group.tight.Load() {
+		if !a.group.Store.IsShort() {
 			return errors.New("not noticed")
 		}
 		return nil
@@ -239,7 +241,7 @@ func TestCheckpointsGoFirst(t *testing.T) {
 	disk.SetCapacity(1 << 30)
 	a.mustSet("goes on")
 	until(t, func() error {
-		if len(a.group.ring.List()) == 0 {
+		if len(a.group.Ring.List()) == 0 {
 			return errors.New("no checkpoint after there was room again")
 		}
 		return nil
@@ -267,11 +269,11 @@ func TestRingOfAnotherHistory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := writeWhole(fs, fs.PathJoin(other.Dir, snapshot.ManifestName), b); err != nil {
+	if err := durable.ReplaceFile(fs, fs.PathJoin(other.Dir, snapshot.ManifestName), b); err != nil {
 		t.Fatal(err)
 	}
 	c.start()
-	if all := c.nodes["a"].group.ring.List(); len(all) != 1 || all[0].ID != good.ID {
+	if all := c.nodes["a"].group.Ring.List(); len(all) != 1 || all[0].ID != good.ID {
 		t.Fatalf("kept %+v", all)
 	}
 }

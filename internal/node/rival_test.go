@@ -15,28 +15,28 @@ func TestGrantedToALoser(t *testing.T) {
 	c.start()
 	c.promote("a")
 	c.settled("a")
-	epoch := c.nodes["a"].group.fence.Epoch()
+	epoch := c.nodes["a"].promised()
 	c.stop("a")
 	for _, name := range []string{"b", "c"} { // c asks for the next epoch, and ends before a has answered
-		if err := c.nodes[name].group.fence.Grant(epoch+1, "c", wal.SyncSet{Version: 1}); err != nil {
+		if err := c.nodes[name].group.Fence.Grant(epoch+1, "c", wal.SyncSet{Version: 1}); err != nil {
 			t.Fatal(err)
 		}
 		c.stop(name)
 	}
 	c.start("a")
 	c.promote("a") // alone: it was the active, and no acks were asked for
-	if now := c.nodes["a"].group.fence.Epoch(); now != epoch+1 {
+	if now := c.nodes["a"].promised(); now != epoch+1 {
 		t.Fatalf("epoch %d after %d: not the one that b has granted c", now, epoch)
 	}
 	c.start("b", "c")
 	c.settled("a")
-	if f := c.nodes["b"].group.fence; f.Holder() != "a" || f.Epoch() != epoch+1 {
+	if f := c.nodes["b"].group.Fence; f.Holder() != "a" || f.Epoch() != epoch+1 {
 		t.Fatalf("b obeys %d of %s", f.Epoch(), f.Holder())
 	}
 	c.nodes["a"].mustSet("after")
 	c.settled("a")
 	until(t, func() error {
-		if alarms := c.nodes["a"].group.alarms.list(); len(alarms) > 0 {
+		if alarms := c.nodes["a"].alarmList(); len(alarms) > 0 {
 			return fmt.Errorf("all obey a, and the alarms are %q", alarms)
 		}
 		return nil

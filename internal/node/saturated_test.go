@@ -138,7 +138,7 @@ func TestHeartbeatsBesideASaturatedLink(t *testing.T) {
 	a := c.nodes[active].group
 	epoch := c.nodes[active].epoch()
 	until(t, func() error {
-		if !a.lease.live() {
+		if !a.Lease.Live() {
 			return errors.New("no lease yet")
 		}
 		return nil
@@ -159,17 +159,17 @@ func TestHeartbeatsBesideASaturatedLink(t *testing.T) {
 		writers.Wait()
 	})
 	defer end()
-	acks, last := 0, a.lease.span.Load().until
+	acks, last := 0, a.Lease.Until()
 	until(t, func() error {
 		for _, n := range c.names {
-			if s := *c.nodes[n].group.voter.suspects.Load(); len(s) > 0 {
+			if s := c.nodes[n].group.Voter.Silent(); len(s) > 0 {
 				t.Fatalf("%s suspects %v beside a saturated link", n, s)
 			}
 		}
-		if !a.lease.live() {
+		if !a.Lease.Live() {
 			t.Fatal("the lease ended beside a saturated link")
 		}
-		if now := a.lease.span.Load().until; now != last {
+		if now := a.Lease.Until(); now != last {
 			acks, last = acks+1, now
 		}
 		if waited := wire.waited.Load(); waited < bulk || acks < 10 {
@@ -178,7 +178,7 @@ func TestHeartbeatsBesideASaturatedLink(t *testing.T) {
 		return nil
 	})
 	end()
-	if !a.active() || c.nodes[active].epoch() != epoch {
+	if !a.Active() || c.nodes[active].epoch() != epoch {
 		t.Fatalf("bulk traffic caused a failover: %s", c)
 	}
 }

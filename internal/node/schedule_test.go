@@ -10,12 +10,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
-	"repld/internal/events"
+	"repld/internal/base/durable"
+	"repld/internal/group"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/internal/operate/hooks"
 )
 
 func (m *member) switchover(req admin.SwitchoverRequest) (admin.PromoteResult, error) {
-	return adminAPI{m.group}.Switchover(m.t.Context(), req, func(admin.Event) {})
+	return m.group.API().Switchover(m.t.Context(), req, func(admin.Event) {})
 }
 
 // outcome waits for how a scheduled switchover ended, as the journal says it.
@@ -39,13 +42,13 @@ func TestScheduledSwitchover(t *testing.T) {
 	c := three(t, nil)
 	c.nodes["b"].mustSchedule(t, admin.SwitchoverRequest{To: "c", At: time.Now().Add(time.Hour), Reason: "kernel"}) // whoever is asked passes it on
 	old := c.nodes["a"]
-	planned := *old.group.schedule.get()
+	planned := *old.group.Schedule.Get()
 	c.stop("a")
 	at := time.Now().UTC() // an hour is over
 	planned.At = at
 	text, err := json.Marshal(planned)
 	if err == nil {
-		err = writeWhole(old.o.FS, old.group.path(scheduleFile), text)
+		err = durable.ReplaceFile(old.o.FS, old.file(group.ScheduleFile), text)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -60,10 +63,10 @@ func TestScheduledSwitchover(t *testing.T) {
 		t.Fatal(why)
 	}
 	c.settled("c")
-	if s := a.group.schedule.get(); s != nil || exists(a.o.FS, a.group.path(scheduleFile)) {
+	if s := a.group.Schedule.Get(); s != nil || durable.Exists(a.o.FS, a.file(group.ScheduleFile)) {
 		t.Fatalf("it is still planned: %+v", s)
 	}
-	rec, err := c.nodes["c"].group.token.Load(t.Context())
+	rec, err := c.nodes["c"].group.Token.Load(t.Context())
 	if err != nil || !strings.Contains(rec.Reason, "switchover") {
 		t.Fatalf("%+v, %v", rec, err)
 	}
@@ -89,7 +92,7 @@ func TestScheduleIsOne(t *testing.T) {
 	var fault *admin.Error
 	for code, req := range map[string]admin.SwitchoverRequest{
 		admin.CodeRefused + "1": {To: "c", At: at}, admin.CodeRefused + "2": {To: "b", At: at.Add(time.Minute)},
-		admin.CodeUsage + "1": {To: "x", At: at}, admin.CodeUsage + "2": {To: "a", At: at}, admin.CodeUsage + "3": {At: at.Add(-2 * time.Hour)}, admin.CodeUsage + "4": {At: at.Add(maxSchedule)},
+		admin.CodeUsage + "1": {To: "x", At: at}, admin.CodeUsage + "2": {To: "a", At: at}, admin.CodeUsage + "3": {At: at.Add(-2 * time.Hour)}, admin.CodeUsage + "4": {At: at.Add(group.MaxSchedule)},
 	} {
 		if r, err := a.switchover(req); !errors.As(err, &fault) || fault.Code != code[:len(code)-1] {
 			t.Errorf("%+v: %+v, %v; want %s", req, r, err, code[:len(code)-1])
@@ -103,7 +106,7 @@ func TestScheduleIsOne(t *testing.T) {
 	}
 	c.stop("a")
 	c.start("a")
-	if s := c.nodes["a"].group.schedule.get(); s != nil {
+	if s := c.nodes["a"].group.Schedule.Get(); s != nil {
 		t.Errorf("a restart brought it back: %+v", s)
 	}
 	c.promote("a")
@@ -128,9 +131,9 @@ func TestScheduleIsOff(t *testing.T) {
 	c.settled("b")
 	b := c.nodes["b"]
 	c.stop("b")
-	text, err := json.Marshal(admin.Scheduled{At: time.Now().Add(-2 * scheduleGrace), To: "c"})
+	text, err := json.Marshal(admin.Scheduled{At: time.Now().Add(-2 * group.ScheduleGrace), To: "c"})
 	if err == nil {
-		err = writeWhole(b.o.FS, b.group.path(scheduleFile), text)
+		err = durable.ReplaceFile(b.o.FS, b.file(group.ScheduleFile), text)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -140,32 +143,8 @@ func TestScheduleIsOff(t *testing.T) {
 	if why := b.outcome(0); !strings.Contains(why, "late") {
 		t.Fatal(why)
 	}
-	if exists(b.o.FS, b.group.path(scheduleFile)) {
+	if durable.Exists(b.o.FS, b.file(group.ScheduleFile)) {
 		t.Fatal("a plan that is off is still on disk")
-	}
-}
-
-// What cannot be made durable is not planned; what cannot be understood plans nothing and stops nobody.
-func TestScheduleFile(t *testing.T) {
-	files := vfs.NewMem()
-	var s schedule
-	if bad, err := s.open(files, "missing/switchover"); bad != nil || err != nil {
-		t.Fatal(bad, err)
-	}
-	if _, err := s.set(admin.Scheduled{At: time.Unix(1, 0)}); err == nil || s.get() != nil {
-		t.Fatalf("planned without a file: %v", err)
-	}
-	for _, text := range []string{"", "{", "{}", "null", `{"at":"now"}`} {
-		if err := writeWhole(files, "switchover", []byte(text)); err != nil {
-			t.Fatal(err)
-		}
-		var s schedule
-		if bad, err := s.open(files, "switchover"); bad == nil || err != nil || s.get() != nil {
-			t.Errorf("%q: %v, %v, planned %+v", text, bad, err, s.get())
-		}
-		if already, err := s.set(admin.Scheduled{At: time.Unix(1, 0)}); already || err != nil {
-			t.Errorf("over %q: %v", text, err)
-		}
 	}
 }
 
@@ -175,7 +154,7 @@ func TestScheduleWaits(t *testing.T) {
 	asked := filepath.Join(t.TempDir(), "asked")
 	c := three(t, func(name string, o *Options) {
 		if name == "b" { // refuses the first time
-			o.Hooks = HookOptions{PrePromote: []string{"/bin/sh", "-c", "test -e " + asked + " || { touch " + asked + "; false; }"}, Timeout: patience}
+			o.Hooks = hooks.Options{PrePromote: []string{"/bin/sh", "-c", "test -e " + asked + " || { touch " + asked + "; false; }"}, Timeout: patience}
 		}
 	})
 	a := c.nodes["a"]
@@ -183,7 +162,7 @@ func TestScheduleWaits(t *testing.T) {
 	if why := a.outcome(0); !strings.Contains(why, "b is active in epoch") {
 		t.Fatal(why)
 	}
-	if !exists(vfs.Default, asked) {
+	if !durable.Exists(vfs.Default, asked) {
 		t.Fatal("the hook was not asked")
 	}
 	c.settled("b")

@@ -10,7 +10,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
+	"repld/internal/group/repair"
+	"repld/internal/group/store"
+	"repld/internal/operate/admin"
 )
 
 // spoil overwrites bytes of a file that a node has open.
@@ -35,17 +37,17 @@ func TestScrubRepairs(t *testing.T) {
 		c.nodes["a"].fillKeys(0, 60)
 		c.settled("a")
 		g := c.nodes[name].group
-		found, repaired := g.scrub.Status().Found, g.scrub.Status().Repaired
-		spoil(t, c.disks[name], g.log.Segments()[1].Path, 3000)
+		found, repaired := g.Scrub.Status().Found, g.Scrub.Status().Repaired
+		spoil(t, c.disks[name], g.Log.Segments()[1].Path, 3000)
 		until(t, func() error {
-			if s := g.scrub.Status(); s.Found == found || s.Repaired == repaired || g.alarms.get(alarmLog) == "" {
+			if s := g.Scrub.Status(); s.Found == found || s.Repaired == repaired || g.Alarms.Get(repair.AlarmLog) == "" {
 				return fmt.Errorf("%+v", s)
 			}
 			return nil
 		})
 		c.stop(name)
 		c.start(name)
-		if n := c.nodes[name].group.repairs.Load(); n > 0 {
+		if n := c.nodes[name].group.Repairs.Count(); n > 0 {
 			t.Errorf("%s had to repair its log again", name)
 		}
 		c.promote("a")
@@ -72,14 +74,14 @@ func TestScrubState(t *testing.T) {
 		t.Fatal("no table")
 	}
 	spoil(t, c.disks["b"], tables[0], 700)
-	b.group.scrub.now()
+	b.group.Scrub.Now()
 	if err := soon(t, b.ended, "the end of b"); err == nil {
 		t.Fatal("no reason")
 	}
 	c.start("b")
 	c.settled("a")
 	c.sameState("a")
-	if g := c.nodes["b"].group; g.alarms.get(alarmState) == "" && g.nodeStatus().Seed == nil { // built from its log: the alarm stays; from a snapshot: status has it
+	if g := c.nodes["b"].group; g.Alarms.Get(store.AlarmState) == "" && g.NodeStatus().Seed == nil { // built from its log: the alarm stays; from a snapshot: status has it
 		t.Error("nothing says that the state was built anew")
 	}
 }
@@ -87,22 +89,24 @@ func TestScrubState(t *testing.T) {
 // TestScrubHoldsNobodyUp: a state is replaced while it is scrubbed, which takes hours; what lies in its place then, half written perhaps, is not taken for its damage (R12, R15).
 func TestScrubHoldsNobodyUp(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 0, tiny, "a")
+	c := newCluster(t, 0, func(name string, o *Options) {
+		tiny(name, o)
+		o.CommitTimeout = 50 * time.Millisecond // for which readers of a state may stay
+	}, "a")
 	c.start()
 	c.nodes["a"].fillKeys(0, 60)
 	c.stop("a")
 	n := c.open("a")
-	n.group.state.drain = 50 * time.Millisecond
 	replaced := false
-	err := n.group.scrub.state(t.Context(), func(context.Context, int) error {
+	err := n.group.Scrub.State(t.Context(), func(context.Context, int) error {
 		if !replaced {
 			replaced = true
-			errorless(t, n.group.state.replace("no snapshot: the same state is opened again", nil))
+			errorless(t, n.group.State.Replace("no snapshot: the same state is opened again", nil))
 			spoil(t, c.disks["a"], filesOf(t, c.disks["a"], stateDir, ".sst")[0], 700)
 		}
 		return nil
 	})
-	if err != nil || !replaced || n.group.scrub.Status().Found > 0 {
+	if err != nil || !replaced || n.group.Scrub.Status().Found > 0 {
 		t.Errorf("replaced %t, %v", replaced, err)
 	}
 	errorless(t, n.Close())
@@ -116,7 +120,7 @@ func TestCandidateScrubbed(t *testing.T) {
 	c.settled("a")
 	c.sameState("a") // or b reads its log to apply it, and repairs it before the promotion looks
 	g := c.nodes["b"].group
-	last := g.log.Segments()[len(g.log.Segments())-1]
+	last := g.Log.Segments()[len(g.Log.Segments())-1]
 	spoil(t, c.disks["b"], last.Path, last.Bytes-50) // over its end
 	if _, err := c.nodes["b"].promote(admin.PromoteRequest{}); err == nil {
 		t.Fatal("promoted with a damaged log")

@@ -16,8 +16,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
 	"repld/internal/archive"
+	"repld/internal/base/durable"
+	"repld/internal/group/copies"
+	"repld/internal/operate/admin"
 )
 
 // seeded makes a cluster that archives and whose logs are short, with a backup and writes behind it, and c stopped with an empty disk: a new node that is to be seeded from the archive.
@@ -25,7 +27,7 @@ func seeded(t *testing.T, store archive.Store, more func(name string, o *Options
 	t.Helper()
 	c := three(t, func(name string, o *Options) {
 		small(128<<10)(name, o)
-		o.Archive = ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
+		o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
 		if more != nil {
 			more(name, o)
 		}
@@ -37,14 +39,14 @@ func seeded(t *testing.T, store archive.Store, more func(name string, o *Options
 	a.mustPut(t, "oldest", "changed")
 	a.fillArchived(t, 512<<10)
 	until(t, func() error {
-		if a.group.log.Start().LSN <= a.group.log.End().LSN/2 {
-			return fmt.Errorf("the log of the active is not trimmed: it begins behind %d", a.group.log.Start().LSN)
+		if a.logStart().LSN <= a.logEnd().LSN/2 {
+			return fmt.Errorf("the log of the active is not trimmed: it begins behind %d", a.logStart().LSN)
 		}
 		return nil
 	})
 	c.stop("c")
 	c.disks["c"] = vfs.NewMem()
-	a.archivedUpTo(t, a.group.log.End().LSN)
+	a.archivedUpTo(t, a.logEnd().LSN)
 	return c
 }
 
@@ -54,7 +56,7 @@ func (m *member) fillArchived(t *testing.T, bytes int64) {
 	const step = 64 << 10
 	for range bytes / step {
 		m.fill(step)
-		m.archivedUpTo(t, m.group.log.End().LSN)
+		m.archivedUpTo(t, m.logEnd().LSN)
 	}
 }
 
@@ -74,7 +76,7 @@ func (c *cluster) seedOf(t *testing.T, active string) admin.SeedStatus {
 	c.nodes[active].mustSet("after the seeding")
 	c.settled(active)
 	c.nodes[active].equal(t)
-	s := c.nodes["c"].group.nodeStatus().Seed
+	s := c.nodes["c"].nodeStatus().Seed
 	if s == nil || s.Running {
 		t.Fatalf("seed of c: %+v", s)
 	}
@@ -91,7 +93,7 @@ func TestSeedFromArchive(t *testing.T) {
 	if s.From != "archive" || s.Snapshot == "" || s.Archived <= s.Position.LSN || s.Note != "" {
 		t.Fatalf("seed %+v", s)
 	}
-	if exists(c.disks["c"], "data/groups/default/"+seedNote) {
+	if durable.Exists(c.disks["c"], "data/groups/default/"+"seed.archive") {
 		t.Error("the note of the seeding is still there")
 	}
 	// It is not blank any more: the next life asks the active alone.
@@ -99,7 +101,7 @@ func TestSeedFromArchive(t *testing.T) {
 	c.start("c")
 	c.nodes["a"].mustSet("and on")
 	c.settled("a")
-	if s := c.nodes["c"].group.nodeStatus().Seed; s != nil {
+	if s := c.nodes["c"].nodeStatus().Seed; s != nil {
 		t.Errorf("seeded again: %+v", s)
 	}
 }
@@ -192,7 +194,7 @@ func TestSeedingIsInterrupted(t *testing.T) {
 	store, _ := folder(t)
 	slow := &slowStore{Store: store, reached: make(chan struct{}, 1)}
 	slow.left.Store(1 << 30)
-	c := seeded(t, slow, func(_ string, o *Options) { o.Archive.candidateWait = patience })
+	c := seeded(t, slow, func(_ string, o *Options) { o.Archive.CandidateWait = patience })
 	ar, err := archive.Open(t.Context(), archive.Options{Store: store, Cluster: "shop"})
 	if err != nil {
 		t.Fatal(err)
@@ -217,7 +219,7 @@ func TestSeedingIsInterrupted(t *testing.T) {
 			case <-slow.reached:
 				stands = true
 			default:
-				if c.nodes["c"].group.answer().Blank {
+				if c.nodes["c"].group.Answer().Blank {
 					return errors.New("it neither reads the archive nor has a state")
 				}
 			}
@@ -254,7 +256,7 @@ func TestSeedOfAnotherHistory(t *testing.T) {
 			store, _ := folder(t)
 			c := newCluster(t, 0, func(name string, o *Options) {
 				if name != "b" {
-					o.Archive = ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
+					o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
 				}
 			}, "a", "b", "c")
 			c.start()
@@ -273,7 +275,7 @@ func TestSeedOfAnotherHistory(t *testing.T) {
 			if applied {
 				a.backup(t)
 			}
-			a.archivedUpTo(t, a.group.log.End().LSN)
+			a.archivedUpTo(t, a.logEnd().LSN)
 			c.stop("a")
 			c.start("b")
 			b := c.nodes["b"]
@@ -295,7 +297,7 @@ func TestSeedOfAnotherHistory(t *testing.T) {
 			if s.From != want {
 				t.Errorf("seed %+v, want it from %s", s, want)
 			}
-			if saved := n.group.nodeStatus().Diverged; saved == 0 && !applied {
+			if saved := n.nodeStatus().Diverged; saved == 0 && !applied {
 				t.Error("what the active does not have was not kept (R9)")
 			}
 		})
@@ -307,13 +309,13 @@ func (c *cluster) seedOf2(t *testing.T, active string) admin.SeedStatus {
 	t.Helper()
 	until(t, func() error {
 		x, y := c.nodes[active].digestHere(t), c.nodes["c"].digestHere(t)
-		s := c.nodes["c"].group.nodeStatus().Seed
-		if x.Hash != y.Hash || s == nil || s.Running || !c.nodes["c"].group.fence.Voter() {
+		s := c.nodes["c"].nodeStatus().Seed
+		if x.Hash != y.Hash || s == nil || s.Running || !c.nodes["c"].votes() {
 			return fmt.Errorf("%+v, %+v, seed %+v", x, y, s)
 		}
 		return nil
 	})
-	return *c.nodes["c"].group.nodeStatus().Seed
+	return *c.nodes["c"].nodeStatus().Seed
 }
 
 // A running standby whose state is wrong gets one from the archive while it goes on acking and voting; its log stays as it is (R1, R11).
@@ -328,7 +330,7 @@ func TestReseedFromArchive(t *testing.T) {
 			store, _ := folder(t)
 			c := three(t, func(name string, o *Options) {
 				small(tc.budget)(name, o)
-				o.Archive = ArchiveOptions{Store: store, Interval: 10 * time.Millisecond}
+				o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond}
 			})
 			a := c.nodes["a"]
 			a.load(t, 2000)
@@ -336,28 +338,28 @@ func TestReseedFromArchive(t *testing.T) {
 			a.mustPut(t, "m000001", "changed")
 			a.fillArchived(t, 512<<10)
 			c.settled("a")
-			a.archivedUpTo(t, a.group.log.End().LSN)
+			a.archivedUpTo(t, a.logEnd().LSN)
 			c.stop("b")
 			c.plant("b", "\x01m000777", "\x00\x00planted")
 			c.start("b")
 			c.settled("a")
 			b := c.nodes["b"]
-			end := b.group.log.End()
+			end := b.logEnd()
 			r := b.reseed(t, admin.ReseedRequest{Archive: true, Only: true})
 			if r.From != "archive" || r.Applied.LSN < r.Position.LSN || r.Note != "" { // how far it is applied is what the active said is committed: a.equal waits for the rest
 				t.Fatalf("%+v", r)
 			}
-			if tc.budget < 1<<30 && b.group.log.Start().LSN <= r.Position.LSN-1 && b.group.log.Start().LSN == 0 {
-				t.Errorf("the log was not trimmed: %s", b.group.log.Start())
+			if tc.budget < 1<<30 && b.logStart().LSN <= r.Position.LSN-1 && b.logStart().LSN == 0 {
+				t.Errorf("the log was not trimmed: %s", b.logStart())
 			}
-			if !b.group.fence.Voter() || b.group.log.End().LSN < end.LSN {
-				t.Errorf("voter %t, log to %s, was %s", b.group.fence.Voter(), b.group.log.End(), end)
+			if !b.votes() || b.logEnd().LSN < end.LSN {
+				t.Errorf("voter %t, log to %s, was %s", b.votes(), b.logEnd(), end)
 			}
 			a.equal(t)
 			if got := b.get("m000777") + b.get("m000001"); got != "m000777changed" {
 				t.Errorf("b has %q", got)
 			}
-			if s := b.group.nodeStatus().Seed; s == nil || s.From != "archive" || s.Snapshot != r.Backup {
+			if s := b.nodeStatus().Seed; s == nil || s.From != "archive" || s.Snapshot != r.Backup {
 				t.Errorf("status %+v", s)
 			}
 		})
@@ -381,7 +383,7 @@ func TestReseedRefusedOrFromActive(t *testing.T) {
 	store, dir := folder(t)
 	c := three(t, func(name string, o *Options) {
 		if name != "c" {
-			o.Archive = ArchiveOptions{Store: store, Interval: 10 * time.Millisecond}
+			o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond}
 		}
 	})
 	a, b := c.nodes["a"], c.nodes["b"]
@@ -409,27 +411,27 @@ func TestReseedRefusedOrFromActive(t *testing.T) {
 			t.Errorf("reseed of the active: %v", err)
 		}
 	}
-	before := b.group.state.applied()
+	before := b.applied()
 	if err := try(a, admin.ReseedRequest{Node: "b", Archive: true, Only: true}); !refused(err) || !strings.Contains(err.Error(), "damaged") {
 		t.Fatalf("a damaged archive: %v", err)
 	}
-	if lacks, now := b.group.state.lacking(), b.group.state.applied(); lacks != "" || now.LSN < before.LSN { // it goes on applying
+	if lacks, now := b.stateTrouble(), b.applied(); lacks != "" || now.LSN < before.LSN { // it goes on applying
 		t.Errorf("a refused reseed changed the state: applied %s, was %s, lacks %q", now, before, lacks)
 	}
-	if exists(c.disks["b"], "data/groups/default/"+incomingBackup) {
+	if durable.Exists(c.disks["b"], "data/groups/default/"+"incoming.backup") {
 		t.Error("a refused reseed leaves files")
 	}
 	var usage *admin.Error
 	if err := try(c.nodes["c"], admin.ReseedRequest{Archive: true}); !errors.As(err, &usage) || usage.Code != admin.CodeUsage {
 		t.Errorf("without an archive: %v", err)
 	}
-	if err := b.group.holdNow("test"); err != nil {
+	if err := b.group.HoldNow("test"); err != nil {
 		t.Fatal(err)
 	}
 	if err := try(b, admin.ReseedRequest{Archive: true}); !refused(err) {
 		t.Errorf("reseed of a held node: %v", err)
 	}
-	if err := b.group.release(); err != nil {
+	if err := b.group.Release(); err != nil {
 		t.Fatal(err)
 	}
 	r := b.reseed(t, admin.ReseedRequest{Archive: true})
@@ -445,7 +447,7 @@ func TestReseedOfLagged(t *testing.T) {
 	store, _ := folder(t)
 	c := three(t, func(name string, o *Options) {
 		laggedC(name, o)
-		o.Archive = ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
+		o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
 	})
 	a, lag := c.nodes["a"], c.nodes["c"]
 	a.load(t, 100)
@@ -456,7 +458,7 @@ func TestReseedOfLagged(t *testing.T) {
 	if _, err := lag.api().Reseed(ctx, admin.ReseedRequest{Archive: true, Only: true}, ignore); !refused(err) {
 		t.Fatalf("a backup that is ahead of the delay: %v", err)
 	}
-	if at := lag.group.state.applied().LSN; at >= a.group.state.applied().LSN {
+	if at := lag.applied().LSN; at >= a.applied().LSN {
 		t.Errorf("the lagged standby has applied LSN %d", at)
 	}
 }

@@ -1,14 +1,17 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
 	"time"
 
-	"repld/internal/admin"
-	"repld/internal/sentinel"
-	"repld/internal/server"
+	"repld/internal/group"
+	"repld/internal/group/peers"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/sentinel"
+	"repld/internal/redis/server"
 )
 
 // SentinelOptions configure the Sentinel API of a node.
@@ -24,29 +27,37 @@ type SentinelOptions struct {
 // only while it says that its lease lives; of itself a node knows that at this moment, so an active that is cut off stops to name itself before another one can be promoted.
 // After this process stood still all answers are older than the window, so that it names nobody before it has asked again (P3).
 type sentinelView struct {
-	roster *roster
+	roster heardNodes
 	o      *Options
+}
+
+// heardNodes is what a node has heard of the roles of all nodes.
+type heardNodes interface {
+	Me() peers.Profile
+	All() []peers.Heard
+	Window() time.Duration
+	Changed() <-chan struct{}
 }
 
 var _ sentinel.View = sentinelView{}
 
 // Changed implements sentinel.View.
-func (v sentinelView) Changed() <-chan struct{} { return v.roster.changed() }
+func (v sentinelView) Changed() <-chan struct{} { return v.roster.Changed() }
 
 // Picture implements sentinel.View.
 func (v sentinelView) Picture() sentinel.Picture {
-	me, peers := v.roster.me(), v.roster.all()
-	p := sentinel.Picture{Voters: len(v.o.Peers) + 1, Heard: 1, Epoch: uint64(me.Epoch), Self: endpoint(me, 0, false)}
-	fresh := []profile{me}
-	for _, h := range peers {
-		silent := time.Since(h.asked)
-		down := silent > v.roster.window()
+	me, others := v.roster.Me(), v.roster.All()
+	p := sentinel.Picture{Voters: len(v.o.Others()) + 1, Heard: 1, Epoch: uint64(me.Epoch), Self: endpoint(me, 0, false)}
+	fresh := []peers.Profile{me}
+	for _, h := range others {
+		silent := time.Since(h.Asked)
+		down := silent > v.roster.Window()
 		if h.Sentinel != "" {
-			p.Peers = append(p.Peers, endpoint(h.profile, silent, down))
+			p.Peers = append(p.Peers, endpoint(h.Profile, silent, down))
 		}
 		if !down {
 			p.Heard++
-			fresh = append(fresh, h.profile)
+			fresh = append(fresh, h.Profile)
 			p.Epoch = max(p.Epoch, uint64(h.Epoch))
 		}
 	}
@@ -61,52 +72,52 @@ func (v sentinelView) Picture() sentinel.Picture {
 		}
 	}
 	if !p.Open && holder != "" {
-		p.Active = sentinel.Instance{Node: holder, Addr: v.clientAddr(holder, peers), Down: true}
+		p.Active = sentinel.Instance{Node: holder, Addr: v.clientAddr(holder, others), Down: true}
 	}
-	for _, h := range peers {
+	for _, h := range others {
 		if i, ok := v.readable(h, &p); ok {
 			p.Reads = append(p.Reads, i)
 		}
 	}
-	if i, ok := v.readable(heard{me, time.Now()}, &p); ok {
+	if i, ok := v.readable(peers.Heard{Profile: me, Asked: time.Now()}, &p); ok {
 		p.Reads = append(p.Reads, i)
 	}
 	return p
 }
 
 // readable is a standby that clients may read from: hot, in this epoch, serving reads. One that is silent stays listed as down.
-func (v sentinelView) readable(h heard, p *sentinel.Picture) (sentinel.Instance, bool) {
-	i := v.reach(h.profile)
-	i.Silent = time.Since(h.asked)
-	i.Down = i.Silent > v.roster.window() || !h.Linked || uint64(h.Epoch) != p.Epoch
-	return i, h.Mode == ModeHot && h.Reads && h.Node != p.Active.Node && i.Addr != ""
+func (v sentinelView) readable(h peers.Heard, p *sentinel.Picture) (sentinel.Instance, bool) {
+	i := v.reach(h.Profile)
+	i.Silent = time.Since(h.Asked)
+	i.Down = i.Silent > v.roster.Window() || !h.Linked || uint64(h.Epoch) != p.Epoch
+	return i, h.Mode == string(group.ModeHot) && h.Reads && h.Node != p.Active.Node && i.Addr != ""
 }
 
-func (v sentinelView) reach(m profile) sentinel.Instance {
+func (v sentinelView) reach(m peers.Profile) sentinel.Instance {
 	addr := m.Client
 	if addr == "" {
-		addr = v.o.client(m.Node)
+		addr = v.o.ClientAddr(m.Node)
 	}
 	return sentinel.Instance{Node: m.Node, Addr: tcpAddr(addr), RunID: m.Incarnation, LSN: uint64(m.Durable)}
 }
 
 // clientAddr is where clients reached a node that says nothing now.
-func (v sentinelView) clientAddr(node string, peers []heard) string {
-	for _, h := range peers {
+func (v sentinelView) clientAddr(node string, others []peers.Heard) string {
+	for _, h := range others {
 		if h.Node == node && h.Client != "" {
 			return tcpAddr(h.Client)
 		}
 	}
-	return tcpAddr(v.o.client(node))
+	return tcpAddr(v.o.ClientAddr(node))
 }
 
-func endpoint(m profile, silent time.Duration, down bool) sentinel.Instance {
+func endpoint(m peers.Profile, silent time.Duration, down bool) sentinel.Instance {
 	return sentinel.Instance{Node: m.Node, Addr: m.Sentinel, RunID: m.Incarnation, Silent: silent, Down: down}
 }
 
 // tcpAddr drops what is no host:port: Sentinel clients cannot dial a unix socket.
 func tcpAddr(addr string) string {
-	if _, port := hostPort(addr); port == 0 {
+	if _, port := group.HostPort(addr); port == 0 {
 		return ""
 	}
 	return addr
@@ -131,9 +142,9 @@ func (o *SentinelOptions) failover(node string, api admin.Handler) func(context.
 
 func (n *Node) newSentinel() (err error) {
 	o := n.o.Sentinel
-	def(&o.Name, n.o.Cluster)
+	o.Name = cmp.Or(o.Name, n.o.Cluster)
 	n.sentinel, err = sentinel.New(sentinel.Options{
-		Name: o.Name, Tick: o.Tick, View: sentinelView{n.group.roster, &n.o}, Failover: o.failover(n.o.Name, adminAPI{n.group}), Password: o.Password, RedisVersion: n.o.Client.RedisVersion, DownAfter: n.group.roster.window(), Files: n.o.Files, Notes: n.notes, Logger: n.logger,
+		Name: o.Name, Tick: o.Tick, View: sentinelView{n.group.Roster, &n.o}, Failover: o.failover(n.o.Name, n.group.API()), Password: o.Password, RedisVersion: n.o.Client.RedisVersion, DownAfter: n.group.Roster.Window(), Files: n.o.Files, Notes: n.notes, Logger: n.logger,
 	})
 	return err
 }

@@ -20,7 +20,7 @@ func TestSentinelFollowsTheLease(t *testing.T) {
 	c.start()
 	old := c.elected(0)
 	c.settled(old)
-	view := func(n string) sentinelView { return sentinelView{c.nodes[n].group.roster, &c.nodes[n].o} }
+	view := func(n string) sentinelView { return sentinelView{c.nodes[n].group.Roster, &c.nodes[n].o} }
 	named := func(n string) string {
 		if p := view(n).Picture(); p.Live && p.Open {
 			return p.Active.Node
@@ -41,9 +41,9 @@ func TestSentinelFollowsTheLease(t *testing.T) {
 	agree(old, c.names...)
 	epoch := c.nodes[old].epoch()
 	f.isolate(old, c.others(old)...)
-	lease := c.nodes[old].group.lease
+	lease := c.nodes[old].group.Lease
 	until(t, func() error {
-		lived := lease.live() // looked at first: cut off, it does not come back
+		lived := lease.Live() // looked at first: cut off, it does not come back
 		p := view(old).Picture()
 		if !lived && p.Open {
 			t.Fatalf("%s names %s without a lease", old, p.Active.Node)

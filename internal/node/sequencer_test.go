@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,7 +9,8 @@ import (
 	"time"
 
 	"repld/internal/kv"
-	"repld/internal/server"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/resp"
 	"repld/wal"
 )
 
@@ -18,10 +18,10 @@ import (
 func TestWatchEndsWithEpoch(t *testing.T) {
 	t.Parallel()
 	c := three(t, nil)
-	w := &server.Watcher{}
+	w := &backend.Watcher{}
 	watched := make(chan error, 1)
-	c.nodes["a"].group.seq.submit(t.Context(), func(s server.Sequence) error {
-		s.Watch([][]byte{[]byte("lock")}, w) // which does not exist
+	c.nodes["a"].group.Seq.Submit(t.Context(), func(s backend.Sequence) error {
+		s.Watch(0, [][]byte{[]byte("lock")}, w) // which does not exist
 		return nil
 	}, func(_ wal.LSN, err error) { watched <- err })
 	if err := soon(t, watched, "the watch"); err != nil {
@@ -52,7 +52,7 @@ func TestUncommittedIsBounded(t *testing.T) {
 	c.settled("a")
 	c.stop("b")
 	a := c.nodes["a"]
-	before := a.group.log.End().LSN
+	before := a.logEnd().LSN
 	value := strings.Repeat("v", size)
 	var mu sync.Mutex
 	var refused, unknown []string
@@ -61,11 +61,11 @@ func TestUncommittedIsBounded(t *testing.T) {
 		all.Go(func() {
 			key := fmt.Sprint("key ", i)
 			err := a.set(key, value)
-			var e *server.Error
+			var e *resp.Error
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
-			case errors.Is(err, server.ErrUnknown):
+			case errors.Is(err, backend.ErrUnknown):
 				unknown = append(unknown, key)
 			case errors.As(err, &e) && e.Code == "NOREPLICAS":
 				refused = append(refused, key)
@@ -76,7 +76,7 @@ func TestUncommittedIsBounded(t *testing.T) {
 	}
 	all.Wait()
 	until(t, func() error { // the writer may be behind
-		if n := int(a.group.log.End().LSN - before); n != len(unknown) {
+		if n := int(a.logEnd().LSN - before); n != len(unknown) {
 			return fmt.Errorf("%d records are in the log, %d writes are unknown", n, len(unknown))
 		}
 		return nil
@@ -114,7 +114,7 @@ func TestExpiry(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	keys := func(n string) int64 { return c.nodes[n].group.nodeStatus().Keys }
+	keys := func(n string) int64 { return c.nodes[n].nodeStatus().Keys }
 	until(t, func() error {
 		if keys("a") != 1 || keys("b") != 1 {
 			return fmt.Errorf("a has %d keys, b %d", keys("a"), keys("b"))
@@ -122,7 +122,7 @@ func TestExpiry(t *testing.T) {
 		return nil
 	})
 	c.settled("a")
-	frames, err := c.nodes["b"].group.logFrames(0, 0)
+	frames, err := c.nodes["b"].group.History.Frames(0, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,40 +141,5 @@ func TestExpiry(t *testing.T) {
 	}
 	if v, err := a.verified(t.Context()); err != nil || !v.OK {
 		t.Fatalf("%+v, %v", v, err)
-	}
-}
-
-// A submission that waits for room leaves with its client.
-func TestRoomIsLeft(t *testing.T) {
-	s := newSequencer(func() wal.LSN { return 0 }, 10, time.Hour, nil)
-	s.mu.gate, s.mu.bytes = gateOpen, 11
-	ctx, cancel := context.WithCancel(t.Context())
-	refused := make(chan error, 1)
-	go s.submit(ctx, func(server.Sequence) error { return errors.New("evaluated") }, func(_ wal.LSN, err error) { refused <- err })
-	until(t, func() error {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.mu.room == nil {
-			return errors.New("the submission does not wait")
-		}
-		return nil
-	})
-	cancel()
-	if err := soon(t, refused, "a refusal"); err == nil || !strings.HasPrefix(err.Error(), "NOREPLICAS") {
-		t.Fatal(err)
-	}
-	refusal := server.ReadOnly(3, "b")
-	go s.submit(t.Context(), func(server.Sequence) error { return errors.New("evaluated") }, func(_ wal.LSN, err error) { refused <- err })
-	until(t, func() error {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.mu.room == nil {
-			return errors.New("the submission does not wait")
-		}
-		return nil
-	})
-	s.stop(refusal) // the node steps down: those who wait for room are told, at once
-	if err := soon(t, refused, "the refusal of a standby"); !errors.Is(err, refusal) {
-		t.Fatal(err)
 	}
 }

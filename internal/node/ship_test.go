@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,8 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/admin"
-	"repld/internal/events"
+	"repld/internal/group/copies"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
 )
 
 // A log-shipping standby is seeded from a backup, follows the archive without any connection to the cluster, across a restart, is promoted only with consent, and serves a cluster of its own
@@ -28,7 +28,7 @@ func TestLogShipping(t *testing.T) {
 	veto := filepath.Join(t.TempDir(), "veto")
 	dr := newCluster(t, 0, func(_ string, o *Options) {
 		o.Hooks.PrePromote = []string{"/bin/sh", "-c", "echo asked; test ! -e " + veto}
-		o.Cluster, o.Ship = "shop-dr", ShipOptions{URL: "file://" + dir, Of: "shop", Every: 10 * time.Millisecond}
+		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + dir, Of: "shop", Every: 10 * time.Millisecond}
 	}, "z")
 	dr.start()
 	same := func() {
@@ -51,14 +51,14 @@ func TestLogShipping(t *testing.T) {
 	if got := z.get("k08"); got != "while it was away" {
 		t.Errorf("k08 is %q", got)
 	}
-	s := z.group.nodeStatus()
-	if s.Role != admin.RoleStandby || s.Link != "archive" || z.group.log.Start().LSN == 0 {
+	s := z.nodeStatus()
+	if s.Role != admin.RoleStandby || s.Link != "archive" || z.logStart().LSN == 0 {
 		t.Errorf("status %+v", s)
 	}
 	if err := z.set("x", "x"); err == nil {
 		t.Error("a log-shipping standby takes writes")
 	}
-	for _, st := range a.group.nodeStatus().Standbys {
+	for _, st := range a.nodeStatus().Standbys {
 		if st.Node == "z" {
 			t.Error("the active counts the log-shipping standby")
 		}
@@ -82,7 +82,7 @@ func TestLogShipping(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, err := z.promote(admin.PromoteRequest{AllowDataLoss: true})
-	if err != nil || r.Epoch <= a.group.fence.Epoch() {
+	if err != nil || r.Epoch <= a.promised() {
 		t.Fatalf("promotion %+v, %v", r, err)
 	}
 	asked := 0
@@ -97,12 +97,12 @@ func TestLogShipping(t *testing.T) {
 	}
 	z.mustPut(t, "k08", "its own")
 	a.mustPut(t, "k09", "not for z any more")
-	a.archivedUpTo(t, a.group.log.End().LSN)
+	a.archivedUpTo(t, a.logEnd().LSN)
 	dr.stop("z")
 	dr.start()
 	z = dr.nodes["z"]
 	until(t, func() error { // it takes over by itself from now on
-		if !z.group.active() {
+		if !z.active() {
 			return errors.New("not active after a restart")
 		}
 		return nil
@@ -122,30 +122,18 @@ func TestShippedPromotionBrokenOff(t *testing.T) {
 	a.mustSet("k")
 	a.backup(t)
 	dr := newCluster(t, 0, func(_ string, o *Options) {
-		o.Cluster, o.Ship = "shop-dr", ShipOptions{URL: "file://" + dir, Of: "shop", Every: 10 * time.Millisecond}
+		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + dir, Of: "shop", Every: 10 * time.Millisecond}
 	}, "z")
 	dr.start()
 	z := dr.nodes["z"]
 	until(t, func() error {
-		if z.group.log.End().LSN == 0 {
+		if z.logEnd().LSN == 0 {
 			return errors.New("not seeded")
 		}
 		return nil
 	})
-	s := z.group.ship
-	s.mu.Lock()
-	done := s.mu.done
-	s.mu.done = make(chan struct{}) // it does not stop in time
-	s.mu.Unlock()
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := s.end(ctx, 1); err == nil || !strings.Contains(z.group.alarms.get(alarmShip), "promote this node again") {
-		t.Errorf("%v, alarm %q", err, z.group.alarms.get(alarmShip))
-	}
-	s.mu.Lock()
-	s.mu.done = done
-	s.mu.Unlock()
-	if _, err := z.promote(admin.PromoteRequest{AllowDataLoss: true}); err != nil || z.group.alarms.get(alarmShip) != "" {
-		t.Errorf("%v, alarm %q", err, z.group.alarms.get(alarmShip))
+	z.group.Alarms.Raise(copies.AlarmShip, "a promotion was broken off") // see TestEndTooLate of the shipper
+	if _, err := z.promote(admin.PromoteRequest{AllowDataLoss: true}); err != nil || z.alarm(copies.AlarmShip) != "" {
+		t.Errorf("%v, alarm %q", err, z.alarm(copies.AlarmShip))
 	}
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,8 +12,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
 
-	"repld/internal/faultfs"
-	"repld/internal/server"
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/group"
+	"repld/internal/redis/resp"
+	"repld/internal/torture/faultfs"
 )
 
 // room is a disk that can be filled and emptied by others.
@@ -43,30 +45,17 @@ func tmpfs(t *testing.T) room {
 		fill: func(t *testing.T) {
 			f, err := os.Create(ballast)
 			errorless(t, err)
-			var free unix.Statfs_t // nearly all at once: the node gives its reserve back before the last byte is taken, and this must not take that, too
-			errorless(t, unix.Statfs(dir, &free))
-			errorless(t, unix.Fallocate(int(f.Fd()), 0, 0, int64(free.Bavail)*free.Bsize-256<<10))
-			_, err = f.Seek(0, io.SeekEnd)
-			buf := make([]byte, 64<<10)
-			for err == nil {
-				_, err = f.Write(buf)
+			// All that is free, at once: the node gives its reserve back as soon as it sees a full disk, and that is for itself.
+			err = syscall.ENOSPC
+			for errors.Is(err, syscall.ENOSPC) { // the node took some meanwhile
+				var free unix.Statfs_t
+				errorless(t, unix.Statfs(dir, &free))
+				err = unix.Fallocate(int(f.Fd()), 0, 0, int64(free.Bavail)*free.Bsize)
 			}
-			if err := errors.Join(f.Close()); err != nil || !errors.Is(errOf(ballast, buf), syscall.ENOSPC) {
-				t.Fatalf("not filled: %v", err)
-			}
+			errorless(t, errors.Join(err, f.Close()))
 		},
 		release: func(t *testing.T) { errorless(t, os.Remove(ballast)) },
 	}
-}
-
-// errOf appends to a file and returns how that failed.
-func errOf(path string, b []byte) error {
-	f, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	return errors.Join(err, f.Close())
 }
 
 // TestDiskFull: a disk that others fill makes a node refuse writes with -OOM while it answers reads; it can be stopped and started like that, and takes writes again by itself when there is
@@ -82,11 +71,11 @@ func TestDiskFull(t *testing.T) {
 	a := c.nodes["a"]
 	a.mustSet("before")
 	a.fillKeys(0, 300)
-	reserve := filepath.Join(r.dir, spaceFile)
+	reserve := filepath.Join(r.dir, datadir.Reserve)
 	until(t, func() error { _, err := os.Stat(reserve); return err })
 	r.fill(t)
 	until(t, func() error {
-		var refused *server.Error
+		var refused *resp.Error
 		if err := a.set("more", "x"); !errors.As(err, &refused) || !strings.HasPrefix(refused.Error(), "OOM") {
 			return fmt.Errorf("a write was answered %v", err)
 		}
@@ -95,7 +84,7 @@ func TestDiskFull(t *testing.T) {
 	if got := a.get("before"); got != "before" {
 		t.Fatalf("read %q", got)
 	}
-	if a.group.alarms.get(alarmSpace) == "" {
+	if a.alarm(group.AlarmSpace) == "" {
 		t.Error("no alarm")
 	}
 	c.stop("a") // cleanly: the reserve was given back
@@ -110,7 +99,7 @@ func TestDiskFull(t *testing.T) {
 	r.release(t)
 	a.mustSet("after")
 	until(t, func() error {
-		if text := a.group.alarms.get(alarmSpace); text != "" {
+		if text := a.alarm(group.AlarmSpace); text != "" {
 			return fmt.Errorf("the alarm stays: %s", text) // it goes a moment after writes are taken again
 		}
 		return nil
@@ -141,7 +130,7 @@ func TestDiskFullStandby(t *testing.T) {
 	disk.SetCapacity(disk.Used() + 100<<10)
 	b := c.nodes["b"].group
 	until(t, func() error {
-		if b.alarms.get(alarmSpace) == "" || b.receiver.Status().Running {
+		if b.Alarms.Get(group.AlarmSpace) == "" || b.Receiver.Status().Running {
 			return errors.New("b takes the log")
 		}
 		return nil
@@ -166,8 +155,8 @@ func TestStartOnFullDisk(t *testing.T) {
 	c.start()
 	c.nodes["a"].mustSet("key")
 	c.stop("a")
-	held := "data/" + spaceFile
-	errorless(t, writeWhole(disk, held, make([]byte, 1<<20)))
+	held := "data/" + datadir.Reserve
+	errorless(t, durable.ReplaceFile(disk, held, make([]byte, 1<<20)))
 	disk.SetCapacity(disk.Used())
 	c.start()
 	until(t, func() error {
@@ -177,14 +166,14 @@ func TestStartOnFullDisk(t *testing.T) {
 		return nil
 	})
 	c.stop("a")
-	if exists(disk, held) {
+	if durable.Exists(disk, held) {
 		t.Error("a reserve is held that is not configured any more")
 	}
 	reserve = 8 << 20
 	disk.SetCapacity(disk.Used() + reserve + reserve/4 + 256<<10)
 	c.start()
 	until(t, func() error {
-		if !exists(disk, held) {
+		if !durable.Exists(disk, held) {
 			return errors.New("no reserve")
 		}
 		return nil

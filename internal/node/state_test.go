@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/server"
+	"repld/internal/group"
+	"repld/internal/group/store"
+	"repld/internal/redis/resp"
 	"repld/snapshot"
 )
 
@@ -16,19 +18,19 @@ func TestStateGate(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b")
 	n := c.open("a")
 	defer n.Close()
-	b := newBackend(n.group)
+	b := group.NewBackend(n.group)
 	slow, err := b.View(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	replaced := make(chan error, 1)
-	go func() { replaced <- n.group.state.replace("no snapshot: the same state is opened again", nil) }()
+	go func() { replaced <- n.group.State.Replace("no snapshot: the same state is opened again", nil) }()
 	until(t, func() error {
 		v, err := b.View(time.Now())
 		if err == nil {
 			return errors.Join(errors.New("the state still takes readers"), v.Close())
 		}
-		var e *server.Error
+		var e *resp.Error
 		if !errors.As(err, &e) || e.Code != "LOADING" {
 			t.Fatalf("a reader is told %v", err)
 		}
@@ -37,10 +39,10 @@ func TestStateGate(t *testing.T) {
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		n.group.answer()
+		n.group.Answer()
 		b.Status()
-		n.group.nodeStatus()
-		n.group.state.applied()
+		n.nodeStatus()
+		n.applied()
 	}()
 	soon(t, answered, "an answer to survey and status while a reader holds the state")
 	select {
@@ -69,20 +71,20 @@ func TestInstallBehindReader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1, func(_ string, o *Options) { o.CommitTimeout = 50 * time.Millisecond }, "a", "b")
 	n := c.open("a")
-	v, err := newBackend(n.group).View(time.Now())
+	v, err := group.NewBackend(n.group).View(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	installed := make(chan error, 1)
-	go func() { installed <- n.group.install(t.Context(), snapshot.Manifest{}, "no snapshot", 0) }()
-	if err := soon(t, installed, "the end of the install"); !errors.Is(err, errStateBusy) {
+	go func() { installed <- n.group.Install(snapshot.Manifest{}, "no snapshot", 0) }()
+	if err := soon(t, installed, "the end of the install"); !errors.Is(err, store.ErrBusy) {
 		t.Fatalf("install: %v", err)
 	}
 	soon(t, n.failed, "the end of the node")
 	if err := v.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.Close(); !errors.Is(err, errStateBusy) {
+	if err := n.Close(); !errors.Is(err, store.ErrBusy) {
 		t.Fatalf("close: %v, want the reason", err)
 	}
 	again, err := Open(c.options("a"))

@@ -10,15 +10,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/admin"
-	"repld/internal/server"
+	"repld/internal/group"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/backend"
 	"repld/replicate"
 	"repld/wal"
 )
 
 // rule is the sync set in force on an active.
 func (m *member) rule() (set wal.SyncSet) {
-	m.group.commit.inspect(func(r *replicate.CommitRule) { set, _ = r.Rule() })
+	m.group.Commit.Inspect(func(r *replicate.CommitRule) { set, _ = r.Rule() })
 	return set
 }
 
@@ -27,7 +28,7 @@ func (c *cluster) grown(active string, k int) {
 	c.t.Helper()
 	m := c.nodes[active]
 	until(c.t, func() error {
-		if set, kept, alarm := m.rule(), m.group.fence.State().Sync(), m.group.alarms.get(alarmDegraded); set.K != k || kept.K != k || alarm != "" {
+		if set, kept, alarm := m.rule(), m.group.Fence.State().Sync(), m.alarm(group.AlarmDegraded); set.K != k || kept.K != k || alarm != "" {
 			return fmt.Errorf("sync in force %s, recorded %s, alarm %q", set, kept, alarm)
 		}
 		return nil
@@ -50,7 +51,7 @@ func TestGrowBack(t *testing.T) {
 	}
 	b.mustSet("alone")
 	until(t, func() error {
-		if b.group.alarms.get(alarmDegraded) == "" {
+		if b.alarm(group.AlarmDegraded) == "" {
 			return errors.New("nobody is told that fewer copies are promised than configured")
 		}
 		return nil
@@ -60,7 +61,7 @@ func TestGrowBack(t *testing.T) {
 	b.mustSet("together")
 	c.settled("b")
 	c.stop("a")
-	if err := b.set("nobody acks", ""); !errors.Is(err, server.ErrUnknown) {
+	if err := b.set("nobody acks", ""); !errors.Is(err, backend.ErrUnknown) {
 		t.Fatalf("sync is 1 and the standby is gone: %v", err)
 	}
 }
@@ -86,7 +87,7 @@ func TestShrink(t *testing.T) {
 		}
 		return rec.Sync
 	}
-	c := newCluster(t, 1, func(_ string, o *Options) { o.Token, o.Sync.Policy = token, PolicyShrink }, "a", "b")
+	c := newCluster(t, 1, func(_ string, o *Options) { o.Token, o.Sync.Policy = token, group.PolicyShrink }, "a", "b")
 	c.start()
 	c.promote("a")
 	c.settled("a")
@@ -103,7 +104,7 @@ func TestShrink(t *testing.T) {
 	if set := recorded(); set.K != 0 || a.rule().K != 0 {
 		t.Fatalf("recorded %s, in force %s", set, a.rule())
 	}
-	if a.group.lease.span.Load().until != failover.Forever {
+	if a.group.Lease.Until() != failover.Forever {
 		t.Fatal("nobody's word is needed any more, and reads will wait for b's")
 	}
 	c.stop("a")
@@ -142,7 +143,7 @@ func TestShrink(t *testing.T) {
 	}
 	c.start("a")
 	until(t, func() error {
-		if b.group.alarms.get(alarmToken) == "" {
+		if b.alarm(group.AlarmToken) == "" {
 			return errors.New("no alarm")
 		}
 		return nil
@@ -150,7 +151,7 @@ func TestShrink(t *testing.T) {
 	errorless(t, b.api().Demote(t.Context(), admin.DemoteRequest{}, ignore))
 	c.promote("b")
 	c.grown("b", 1)
-	if alarm := b.group.alarms.get(alarmToken); alarm != "" {
+	if alarm := b.alarm(group.AlarmToken); alarm != "" {
 		t.Error(alarm)
 	}
 }
@@ -159,7 +160,7 @@ func TestShrink(t *testing.T) {
 func TestShrinkWithoutWrites(t *testing.T) {
 	t.Parallel()
 	c := witnessed(t, 1, func(_ string, o *Options) {
-		o.Sync.Policy = PolicyShrink
+		o.Sync.Policy = group.PolicyShrink
 		electing(o)
 		o.Failover.LocalReads = false
 		o.Failover.StepDown = patience
@@ -179,7 +180,7 @@ func TestShrinkWithoutWrites(t *testing.T) {
 		_, err := m.view("any")
 		return err
 	})
-	if !m.group.active() || m.epoch() != epoch {
+	if !m.active() || m.epoch() != epoch {
 		t.Errorf("%s was to go on in epoch %d: %s", active, epoch, c)
 	}
 }

@@ -10,12 +10,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
+	"repld/internal/group"
+	"repld/internal/operate/admin"
 )
 
 // electing has nodes elect by themselves, more patiently than by default: a busy machine is no failure.
 func electing(o *Options) {
-	o.Failover = FailoverOptions{Mode: FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, Suspect: 2 * time.Second, Lease: 2 * time.Second, LocalReads: true}
+	o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, Suspect: 2 * time.Second, Lease: 2 * time.Second, LocalReads: true}
 }
 
 // heirs waits until a node that is asked names those who would take over by themselves, and returns its status.
@@ -34,7 +35,7 @@ func heirs(t *testing.T, asked func() admin.ClusterStatus, want ...string) (s ad
 func TestWitnessDown(t *testing.T) {
 	t.Parallel()
 	c := witnessed(t, 1, func(_ string, o *Options) {
-		o.Sync.Policy = PolicyShrink
+		o.Sync.Policy = group.PolicyShrink
 		electing(o)
 	}, "a", "b")
 	w, stop := c.witness(vfs.NewMem())
@@ -63,7 +64,7 @@ func TestWitnessDown(t *testing.T) {
 		return nil
 	})
 	until(t, func() error { // what monitoring and Sentinel clients are told follows
-		if p := (sentinelView{c.nodes[standby].group.roster, &c.nodes[standby].o}).Picture(); !strings.Contains(p.Stuck, "start w") {
+		if p := (sentinelView{c.nodes[standby].group.Roster, &c.nodes[standby].o}).Picture(); !strings.Contains(p.Stuck, "start w") {
 			return fmt.Errorf("Sentinel clients are told %q", p.Stuck)
 		}
 		page := httptest.NewRecorder()
@@ -94,7 +95,7 @@ func TestHookThatIsNotThere(t *testing.T) {
 		t.Errorf("the plan says %+v, %v", plan, err)
 	}
 	c.settled(active)
-	epoch := uint64(c.nodes[active].group.fence.Epoch())
+	epoch := uint64(c.nodes[active].promised())
 	c.stop(active)
 	if next := c.elected(epoch); next != other {
 		t.Errorf("%s took over, whose hook forbids it", next)
@@ -116,8 +117,8 @@ func TestReadyWhenItCounts(t *testing.T) {
 	c.start("c")
 	g := c.nodes["c"].group
 	until(t, func() error {
-		err := g.ready()
-		if err == nil && !g.fence.State().Voter {
+		err := g.Ready()
+		if err == nil && !g.Fence.State().Voter {
 			t.Fatal("ready, and does not count")
 		}
 		return err

@@ -11,14 +11,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/admin"
+	"repld/internal/group"
+	"repld/internal/operate/admin"
 )
 
 // waitsFor waits until a node says why it does not take over.
 func (m *member) waitsFor(words string) {
 	m.t.Helper()
 	until(m.t, func() error {
-		if why := *m.group.voter.waits.Load(); !strings.Contains(why, words) {
+		if why := m.group.Voter.Why(); !strings.Contains(why, words) {
 			return fmt.Errorf("%s waits because %q, not because %q", m.o.Name, why, words)
 		}
 		return nil
@@ -35,7 +36,7 @@ func TestModeChangedNodeByNode(t *testing.T) {
 		o.Failover.StepDown = 3 * time.Second
 		o.Failover.MaxLoss.Records = 1000
 		if name == "a" && !changed {
-			o.Failover = FailoverOptions{Mode: FailoverManual, Suspect: 2 * time.Second, Lease: 2 * time.Second}
+			o.Failover = group.FailoverOptions{Mode: group.FailoverManual, Suspect: 2 * time.Second, Lease: 2 * time.Second}
 		}
 	})
 	c.start()
@@ -50,7 +51,7 @@ func TestModeChangedNodeByNode(t *testing.T) {
 	c.nodes["a"].mustSet("two")
 	c.stop("b")
 	c.start("b")
-	if m := c.nodes["b"].group.members.get(); m.Holder != "a" || m.Leased {
+	if m := c.nodes["b"].group.Members.Get(); m.Holder != "a" || m.Leased {
 		t.Errorf("after a restart b goes by the terms %+v", m)
 	}
 	f.heal()
@@ -80,10 +81,10 @@ func TestPeersChangedNodeByNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.Token, o.Listen, o.Dial = store, f.listen(name), f.dialer(name)
-		o.Failover = FailoverOptions{Mode: FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, Suspect: 2 * time.Second, Lease: 2 * time.Second, StepDown: 3 * time.Second}
+		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, Suspect: 2 * time.Second, Lease: 2 * time.Second, StepDown: 3 * time.Second}
 		o.Failover.MaxLoss.Records = 1000
 		if !grown[name] {
-			o.Peers = slices.DeleteFunc(o.Peers, func(p Peer) bool { return p.Name == "d" || p.Name == "e" })
+			o.Peers = slices.DeleteFunc(o.Peers, func(p group.Peer) bool { return p.Name == "d" || p.Name == "e" })
 		}
 	}, "a", "b", "c", "d", "e")
 	c.start("a", "b", "c")
@@ -97,7 +98,7 @@ func TestPeersChangedNodeByNode(t *testing.T) {
 		t.Helper()
 		until(t, func() error {
 			for n, m := range c.nodes {
-				if now := m.group.members.get(); now.Holder != holder || len(now.Former) > 0 {
+				if now := m.group.Members.Get(); now.Holder != holder || len(now.Former) > 0 {
 					return fmt.Errorf("%s goes by the terms %+v", n, now)
 				}
 			}
@@ -106,7 +107,7 @@ func TestPeersChangedNodeByNode(t *testing.T) {
 	}
 	known("a")
 	until(t, func() error {
-		if c.nodes["c"].get("one") == "" || !c.nodes["c"].group.fence.Voter() {
+		if c.nodes["c"].get("one") == "" || !c.nodes["c"].votes() {
 			return errors.New("c is no candidate yet")
 		}
 		return nil
@@ -114,7 +115,7 @@ func TestPeersChangedNodeByNode(t *testing.T) {
 	epoch := c.nodes["a"].epoch()
 	f.isolate("c", "a", "b")
 	c.nodes["c"].waitsFor("not supported")
-	if a := c.nodes["a"]; a.epoch() != epoch || !a.group.active() {
+	if a := c.nodes["a"]; a.epoch() != epoch || !a.active() {
 		t.Fatalf("a serves no more: %s", c)
 	}
 	c.nodes["a"].mustSet("two")
@@ -127,7 +128,7 @@ func TestPeersChangedNodeByNode(t *testing.T) {
 	}
 	next := c.elected(epoch)
 	known(next)
-	if now := c.nodes[next].group.members.get(); len(now.Voters) != 5 {
+	if now := c.nodes[next].group.Members.Get(); len(now.Voters) != 5 {
 		t.Errorf("the terms of the new active name %v", now.Voters)
 	}
 	c.nodes[next].mustSet("three")
@@ -142,7 +143,7 @@ func TestFormerVotersAreAsked(t *testing.T) {
 		o.Sync.K = 0
 		o.CommitTimeout = time.Second
 		if alone {
-			o.Failover = FailoverOptions{Mode: FailoverManual, Suspect: time.Second, Lease: time.Second}
+			o.Failover = group.FailoverOptions{Mode: group.FailoverManual, Suspect: time.Second, Lease: time.Second}
 		}
 	})
 	c.start()
@@ -161,14 +162,14 @@ func TestFormerVotersAreAsked(t *testing.T) {
 	if _, err := a.view("x"); err == nil {
 		t.Error("R2: it serves, and the others may elect")
 	}
-	if err := a.group.pauseFailover(true, "b and c are gone"); err != nil {
+	if err := a.group.PauseFailover(true, "b and c are gone"); err != nil {
 		t.Fatal(err)
 	}
 	until(t, func() error {
 		_, err := a.view("x")
 		return err
 	})
-	if err := a.group.pauseFailover(false, ""); err != nil {
+	if err := a.group.PauseFailover(false, ""); err != nil {
 		t.Fatal(err)
 	}
 	a.mustSet("served")

@@ -7,8 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/certs"
-	"repld/internal/events"
+	"repld/internal/group/alarms"
+	"repld/internal/operate/certs"
+	"repld/internal/operate/events"
 	"repld/replicate"
 )
 
@@ -21,7 +22,7 @@ const (
 type certificate struct {
 	id     *certs.Identity
 	events *events.Log
-	alarms *alarms
+	alarms *alarms.Board
 	told   atomic.Int64 // its end, as told to the journal, unix nanoseconds
 }
 
@@ -64,10 +65,10 @@ func (c *certificate) look(now time.Time) {
 		c.events.Record(events.Security, "certificate in force", slog.Time("not_after", end))
 	}
 	if text := c.id.Problem(now); text != "" {
-		c.alarms.raise(alarmCertificate, text)
+		c.alarms.Raise(alarmCertificate, text)
 		return
 	}
-	c.alarms.clear(alarmCertificate)
+	c.alarms.Clear(alarmCertificate)
 }
 
 // reload reads the files again. If they do not fit, the old ones stay in force.

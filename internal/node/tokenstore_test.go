@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/server"
+	"repld/internal/group"
+	"repld/internal/redis/backend"
 )
 
 // onRaft has the token in the nodes themselves.
-func onRaft(o *Options) { o.Raft = &RaftOptions{Election: 200 * time.Millisecond} }
+func onRaft(o *Options) { o.Raft = &group.RaftOptions{Election: 200 * time.Millisecond} }
 
 // token is the record as a node reads it, as soon as it can.
 func (m *member) token() (rec failover.Record) {
@@ -20,7 +21,7 @@ func (m *member) token() (rec failover.Record) {
 	until(m.t, func() (err error) {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		rec, err = m.group.token.Load(ctx)
+		rec, err = m.group.Token.Load(ctx)
 		return err
 	})
 	return rec
@@ -42,15 +43,15 @@ func TestRaftToken(t *testing.T) {
 		c.start(last)
 		c.settled(next)
 		rec := c.nodes[next].token()
-		if rec.Holder != next || rec.Epoch != c.nodes[next].group.fence.Epoch() {
-			t.Fatalf("%s is active in epoch %d, the token says %+v", next, c.nodes[next].group.fence.Epoch(), rec)
+		if rec.Holder != next || rec.Epoch != c.nodes[next].promised() {
+			t.Fatalf("%s is active in epoch %d, the token says %+v", next, c.nodes[next].promised(), rec)
 		}
 		if again := c.nodes[last].token(); again.Rev != rec.Rev || again.Holder != next {
 			t.Fatalf("%s reads %+v, %s reads %+v", next, rec, last, again)
 		}
 	}
 	until(t, func() error { // losing the active shall cost no election
-		if r := c.nodes["a"].group.raft.Status(); r.Leader == "a" || r.Leader == "" {
+		if r := c.nodes["a"].group.Raft.Status(); r.Leader == "a" || r.Leader == "" {
 			return fmt.Errorf("leader of the token log: %q", r.Leader)
 		}
 		return nil
@@ -64,7 +65,7 @@ func TestRaftTokenLost(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 2, func(_ string, o *Options) {
 		onRaft(o)
-		o.Sync.Policy, o.CommitTimeout = PolicyShrink, time.Second
+		o.Sync.Policy, o.CommitTimeout = group.PolicyShrink, time.Second
 	}, "a", "b", "c")
 	c.start()
 	c.promote("a")
@@ -79,7 +80,7 @@ func TestRaftTokenLost(t *testing.T) {
 	}
 	c.stop("c")
 	// Alone it cannot record that nobody is left: nothing may be acked (R6).
-	if err := a.set("alone", "alone"); !errors.Is(err, server.ErrUnknown) {
+	if err := a.set("alone", "alone"); !errors.Is(err, backend.ErrUnknown) {
 		t.Fatalf("a write that nobody but the active has, and no token store knows of, is answered %v", err)
 	}
 	if set := a.rule(); set.K != 1 {

@@ -10,9 +10,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"repld/internal/admin"
+	"repld/internal/group/verify"
 	"repld/internal/kv"
-	"repld/wal"
+	"repld/internal/operate/admin"
 )
 
 // plant changes a row of a stopped node's state behind everybody's back; an empty value deletes it.
@@ -86,12 +86,12 @@ func TestVerifyNamesAndRepairs(t *testing.T) {
 		t.Fatalf("%+v", d)
 	}
 	for _, n := range []string{"a", "b"} {
-		if alarm := c.nodes[n].group.alarms.get(alarmDiffers); !strings.Contains(alarm, "m000777") {
+		if alarm := c.nodes[n].alarm(verify.AlarmDiffers); !strings.Contains(alarm, "m000777") {
 			t.Errorf("alarm of %s: %q", n, alarm)
 		}
 	}
 	for _, n := range c.names {
-		if s := c.nodes[n].group.nodeStatus().Verified; s == nil || s.OK || !slices.Equal(s.Odd, []string{"b"}) {
+		if s := c.nodes[n].nodeStatus().Verified; s == nil || s.OK || !slices.Equal(s.Odd, []string{"b"}) {
 			t.Errorf("status of %s: %+v", n, s)
 		}
 	}
@@ -100,7 +100,7 @@ func TestVerifyNamesAndRepairs(t *testing.T) {
 	if _, err := a.verify(t, admin.VerifyRequest{RepairFrom: "b"}); !refused(err) {
 		t.Fatalf("repair from the odd one: %v", err)
 	}
-	if !a.group.active() || c.nodes["c"].group.state.lacking() != "" {
+	if !a.active() || c.nodes["c"].stateTrouble() != "" {
 		t.Fatal("a refused repair changed something")
 	}
 	// Asked of any node, from any that is right.
@@ -110,8 +110,8 @@ func TestVerifyNamesAndRepairs(t *testing.T) {
 	}
 	for _, n := range c.names {
 		g := c.nodes[n].group
-		if g.alarms.get(alarmDiffers) != "" || g.nodeStatus().Verified == nil || !g.nodeStatus().Verified.OK {
-			t.Errorf("%s after the repair: %v, %+v", n, g.alarms.list(), g.nodeStatus().Verified)
+		if g.Alarms.Get(verify.AlarmDiffers) != "" || g.NodeStatus().Verified == nil || !g.NodeStatus().Verified.OK {
+			t.Errorf("%s after the repair: %v, %+v", n, g.Alarms.List(), g.NodeStatus().Verified)
 		}
 	}
 	a.mustSet("after")
@@ -119,7 +119,7 @@ func TestVerifyNamesAndRepairs(t *testing.T) {
 	if got := c.nodes["b"].get("m000777"); got != "m000777" {
 		t.Fatalf("b has %q", got)
 	}
-	if at := c.nodes["b"].group.log.Start(); at.LSN != 0 {
+	if at := c.nodes["b"].logStart(); at.LSN != 0 {
 		t.Fatalf("the repair has cost b its log up to %s: what it had acknowledged (R1)", at)
 	}
 }
@@ -157,20 +157,20 @@ func TestReplaceStateIsNoVote(t *testing.T) {
 	a, b := c.nodes["a"], c.nodes["b"]
 	a.load(t, 300)
 	c.settled("a")
-	if _, err := a.group.replaceState(t.Context(), replaceRequest{Reason: "test"}); !refused(err) {
+	if err := a.group.ReplaceState(t.Context(), "test", "test"); !refused(err) {
 		t.Fatalf("the active's state: %v", err)
 	}
-	b.group.follower.hold(true) // no snapshot comes
-	if _, err := b.group.replaceState(t.Context(), replaceRequest{Reason: "test"}); err != nil {
+	b.group.Follower.Hold(true) // no snapshot comes
+	if err := b.group.ReplaceState(t.Context(), "test", "test"); err != nil {
 		t.Fatal(err)
 	}
 	if p, err := b.promote(admin.PromoteRequest{Plan: true}); !refused(err) && p.Allowed {
 		t.Fatalf("a node without a state may be promoted: %+v, %v", p, err)
 	}
-	if b.group.answer().Stateless == "" {
+	if b.group.Answer().Stateless == "" {
 		t.Fatal("a node without a state says that it has one")
 	}
-	b.group.follower.hold(false)
+	b.group.Follower.Hold(false)
 	a.equal(t)
 }
 
@@ -182,7 +182,7 @@ func TestSelfVerification(t *testing.T) {
 	a.load(t, 300)
 	until(t, func() error {
 		for _, n := range c.names {
-			if v := c.nodes[n].group.nodeStatus().Verified; v == nil || !v.OK || !v.Self || len(v.Nodes) != 3 {
+			if v := c.nodes[n].nodeStatus().Verified; v == nil || !v.OK || !v.Self || len(v.Nodes) != 3 {
 				return fmt.Errorf("%s: %+v", n, v)
 			}
 		}
@@ -192,53 +192,11 @@ func TestSelfVerification(t *testing.T) {
 	c.plant("c", "\x01m000100", "\x00\x00planted")
 	c.start("c")
 	until(t, func() error {
-		if text := a.group.alarms.get(alarmDiffers); !strings.Contains(text, "m000100") {
+		if text := a.alarm(verify.AlarmDiffers); !strings.Contains(text, "m000100") {
 			return fmt.Errorf("no alarm: %q", text)
 		}
 		return nil
 	})
-}
-
-// Chain heads that differ at one LSN of one epoch are an alarm on whoever hears of it; equal ones, and suffixes of other epochs, are none.
-func TestChainHeads(t *testing.T) {
-	t.Parallel()
-	c := three(t, nil)
-	a := c.nodes["a"]
-	a.load(t, 300)
-	c.settled("a")
-	g := a.group
-	end := g.log.End()
-	for _, harmless := range []wal.Position{end, {}, {Epoch: end.Epoch + 1, LSN: end.LSN, Hash: 1}, {Epoch: end.Epoch, LSN: end.LSN + 1, Hash: 1}} {
-		g.compareHead("b", harmless)
-		if text := g.alarms.get(alarmChain + "b"); text != "" {
-			t.Fatalf("%s: %s", harmless, text)
-		}
-	}
-	g.proof.heads.heard("x", wal.Position{Epoch: end.Epoch, LSN: end.LSN, Hash: end.Hash + 1}) // as a heartbeat would
-	until(t, func() error {
-		if g.alarms.get(alarmChain+"x") == "" {
-			return fmt.Errorf("no alarm of another history")
-		}
-		return nil
-	})
-	g.compareHead("x", end)
-	if text := g.alarms.get(alarmChain + "x"); text != "" {
-		t.Fatalf("the alarm stays: %s", text)
-	}
-}
-
-func TestMarkRate(t *testing.T) {
-	for _, x := range []struct {
-		id        string
-		own, want int64
-	}{
-		{"verify/a/1/1", 0, 0}, {"verify/a/1/1", 7, 7}, {"verify/a/1/1;rate=5", 0, 5}, {"verify/a/1/1;rate=5", 7, 5}, {"verify/a/1/1;rate=9", 7, 7},
-		{"x;rate=-1", 7, 7}, {"x;rate=zz", 0, 0},
-	} {
-		if got := markRate(x.id, x.own); got != x.want {
-			t.Errorf("markRate(%q, %d) = %d, want %d", x.id, x.own, got, x.want)
-		}
-	}
 }
 
 // setMany writes the keys m000000 … by one record, each with its own name as the value.
@@ -261,26 +219,4 @@ func (quiet) Infof(string, ...any)  {}
 func (quiet) Errorf(string, ...any) {}
 func (quiet) Fatalf(format string, args ...any) {
 	panic(fmt.Sprintf(format, args...))
-}
-
-// A comparison that finds a difference counts though the clock of the node that made the one before is ahead; nor does that clock put off the next one for ever.
-func TestVerifiedWithWrongClock(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 0, nil, "a")
-	c.start()
-	g := c.nodes["a"].group
-	c.nodes["a"].mustSet("k")
-	now, every := time.Now(), 24*time.Hour
-	g.learnVerified(admin.Verification{At: now.Add(1000 * time.Hour), By: "b", OK: true, Mark: wal.Position{Epoch: 1, LSN: 10}})
-	if due := g.firstVerify(now, every); due.After(now.Add(every)) {
-		t.Errorf("the next comparison is due at %s, now it is %s", due, now)
-	}
-	g.learnVerified(admin.Verification{At: now, By: "a", Odd: []string{"c"}, Said: "the copies differ", Mark: wal.Position{Epoch: 2, LSN: 9}})
-	if g.alarms.get(alarmDiffers) == "" {
-		t.Error("no alarm: the newer comparison was thrown away")
-	}
-	g.learnVerified(admin.Verification{At: now.Add(time.Hour), By: "b", OK: true, Mark: wal.Position{Epoch: 1, LSN: 20}})
-	if g.alarms.get(alarmDiffers) == "" {
-		t.Error("an older comparison has cleared the alarm")
-	}
 }

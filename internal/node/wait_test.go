@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 // WAIT speaks of the connection's last write, not of what another active wrote in its place. With client.forward the connection outlives that.

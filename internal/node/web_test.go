@@ -9,13 +9,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
+	"repld/internal/group"
+	"repld/internal/operate/admin"
 )
 
 // single runs a node without peers on a file system in memory until the test ends, and returns it once it is active.
 func single(t *testing.T, fs vfs.FS) *Node {
 	t.Helper()
-	n, err := Open(Options{Cluster: "shop", Name: "a", Dir: "data", FS: fs, SegmentBytes: 256 << 10})
+	n, err := Open(Options{Options: group.Options{Cluster: "shop", Name: "a", Dir: "data", FS: fs, SegmentBytes: 256 << 10}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +29,7 @@ func single(t *testing.T, fs vfs.FS) *Node {
 			t.Errorf("run: %v", err)
 		}
 	})
-	for deadline := time.Now().Add(20 * time.Second); !n.group.active(); {
+	for deadline := time.Now().Add(20 * time.Second); !n.active(); {
 		if time.Now().After(deadline) {
 			t.Fatalf("a node without peers does not take over: %+v", n.Status(ctx, true))
 		}
@@ -65,51 +66,4 @@ func TestWeb(t *testing.T) {
 			t.Errorf("%s is served over TCP: %d", path, code)
 		}
 	}
-}
-
-// The identity file survives damage of one copy, and a directory of another node is refused (FAULTS D11, H3).
-func TestIdentity(t *testing.T) {
-	fs := vfs.NewMem()
-	if err := fs.MkdirAll("d", 0o700); err != nil {
-		t.Fatal(err)
-	}
-	id, fresh, err := openIdentity(fs, "d", "shop", "a", time.Unix(1, 0))
-	if err != nil || !fresh {
-		t.Fatalf("fresh %t, %v", fresh, err)
-	}
-	if err := writeIdentity(fs, "d", id); err != nil {
-		t.Fatal(err)
-	}
-	raw, err := encodeIdentity(id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for at := range raw {
-		bad := append([]byte(nil), raw...)
-		bad[at] ^= 0x10
-		if got, err := decodeIdentity(bad); err != nil || got != id {
-			t.Fatalf("byte %d damaged: %+v, %v", at, got, err)
-		}
-	}
-	if _, _, err := openIdentity(fs, "d", "shop", "b", time.Unix(2, 0)); err == nil || !strings.Contains(err.Error(), `node "a" of cluster "shop"`) {
-		t.Fatalf("directory of another node: %v", err)
-	}
-	again, fresh, err := openIdentity(fs, "d", "shop", "a", time.Unix(3, 0))
-	if err != nil || fresh || again != id {
-		t.Fatalf("opened again: %+v, fresh %t, %v", again, fresh, err)
-	}
-}
-
-// FuzzIdentity: whatever the bytes are, they are refused or taken whole.
-func FuzzIdentity(f *testing.F) {
-	raw, err := encodeIdentity(identity{Format: 1, Cluster: "c", Node: "n", Incarnation: strings.Repeat("0f", 16)})
-	if err != nil {
-		f.Fatal(err)
-	}
-	f.Add(raw)
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if id, err := decodeIdentity(b); err == nil {
-			id.incarnation() // panics if it was not validated
-		}
-	})
 }

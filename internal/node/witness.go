@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,12 +15,18 @@ import (
 
 	"repld/failover"
 	"repld/failover/raftstore"
-	"repld/internal/admin"
-	"repld/internal/admit"
-	"repld/internal/durable"
-	"repld/internal/events"
-	"repld/internal/heartbeat"
-	"repld/internal/sentinel"
+	"repld/internal/base/admit"
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/group"
+	"repld/internal/group/alarms"
+	"repld/internal/group/election"
+	"repld/internal/group/heartbeat"
+	"repld/internal/group/peers"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/internal/operate/hooks"
+	"repld/internal/redis/sentinel"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -31,24 +38,24 @@ type Witness struct {
 	dir      string
 	logger   *slog.Logger
 	lock     io.Closer
-	id       identity
+	id       datadir.Identity
 	started  time.Time
 	mesh     *replicate.Mesh
-	members  *members
+	members  *election.Members
 	fence    *failover.Fence
 	raft     *raftstore.Store // nil when the token is elsewhere
-	voter    *voter
-	peers    *peers
-	roster   *roster
-	alarms   *alarms
+	voter    *election.Voter
+	peers    *peers.Others
+	roster   *peers.Roster
+	alarms   *alarms.Board
 	events   *events.Log
-	hooks    *hookRunner
+	hooks    *hooks.Runner
 	notes    *admit.Notes
 	sentinel *sentinel.Server
 	admin    http.Handler
 
-	sightings   sightings
-	maintenance maintenance
+	sightings   election.Sightings
+	maintenance election.Maintenance
 	certificate certificate
 
 	failed  chan struct{} // closed by fail
@@ -68,7 +75,7 @@ func OpenWitness(o Options) (_ *Witness, err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = explainOwner(errors.Join(err, w.closeDisk()), o.Dir)
+			err = datadir.ExplainOwner(errors.Join(err, w.closeDisk()), o.Dir)
 		}
 	}()
 	if err := w.openDisk(); err != nil {
@@ -96,7 +103,7 @@ func (o *Options) validateWitness() error {
 		return errors.New("witness options: cluster, name, dir and a listener for peers are required")
 	case data == 0:
 		return errors.New("witness options: no peer holds data")
-	case !o.tokenShared():
+	case !o.TokenShared():
 		return errors.New("witness options: the token store is one that a witness has no part in")
 	}
 	return nil
@@ -105,25 +112,25 @@ func (o *Options) validateWitness() error {
 // openDisk recovers what the witness has promised.
 func (w *Witness) openDisk() error {
 	o := &w.o
-	w.dir = o.FS.PathJoin(o.Dir, "groups", o.Group)
+	w.dir = o.FS.PathJoin(o.Dir, datadir.Groups, o.Group)
 	if err := durable.MakeDir(o.FS, o.Dir); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	var err error
-	if w.lock, err = lockDir(o.FS, o.Dir); err != nil {
+	if w.lock, err = datadir.Lock(o.FS, o.Dir); err != nil {
 		return err
 	}
-	id, fresh, err := openIdentity(o.FS, o.Dir, o.Cluster, o.Name, time.Now())
+	id, fresh, err := datadir.OpenIdentity(o.FS, o.Dir, o.Cluster, o.Name, time.Now())
 	if err != nil {
 		return err
 	}
 	w.id = id
-	for _, d := range []string{o.FS.PathJoin(o.Dir, "groups"), w.dir, o.FS.PathJoin(o.Dir, "events")} {
+	for _, d := range []string{o.FS.PathJoin(o.Dir, datadir.Groups), w.dir, o.FS.PathJoin(o.Dir, datadir.Events)} {
 		if err := durable.MakeDir(o.FS, d); err != nil {
 			return err
 		}
 	}
-	if exists(o.FS, o.FS.PathJoin(w.dir, "wal")) {
+	if durable.Exists(o.FS, o.FS.PathJoin(w.dir, "wal")) {
 		return fmt.Errorf("data directory %s holds the log of a data node: give the witness an empty one", o.Dir)
 	}
 	slots, rec, err := failover.OpenSlots(failover.SlotsOptions{FS: o.FS, Dir: w.dir, Name: "epoch", Create: fresh})
@@ -135,22 +142,22 @@ func (w *Witness) openDisk() error {
 	}
 	w.fence = failover.NewFence(slots)
 	if fresh {
-		if err := writeIdentity(o.FS, o.Dir, id); err != nil {
+		if err := datadir.WriteIdentity(o.FS, o.Dir, id); err != nil {
 			return err
 		}
 	}
-	w.sightings.open(o.FS, w.dir, w.logger)
-	if err := w.maintenance.open(o.FS, w.dir); err != nil {
+	w.sightings.Open(o.FS, w.dir, w.logger)
+	if err := w.maintenance.Open(o.FS, w.dir); err != nil {
 		return err
 	}
-	w.events, err = events.Open(events.Options{FS: o.FS, Dir: o.FS.PathJoin(o.Dir, "events"), Logger: w.logger, OnTrouble: func(err error) {
-		w.alarms.clear(alarmJournal)
+	w.events, err = events.Open(events.Options{FS: o.FS, Dir: o.FS.PathJoin(o.Dir, datadir.Events), Logger: w.logger, OnTrouble: func(err error) {
+		w.alarms.Clear(alarmJournal)
 		if err != nil {
-			w.alarms.raise(alarmJournal, fmt.Sprintf("the event journal cannot be written: %v", err))
+			w.alarms.Raise(alarmJournal, fmt.Sprintf("the event journal cannot be written: %v", err))
 		}
 	}})
 	if err == nil {
-		w.alarms, w.hooks, w.notes = newAlarms(w.events), newHookRunner(o, w.events, w.logger), newNotes(w.logger, w.events)
+		w.alarms, w.hooks, w.notes = alarms.New(w.events), hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, w.events, w.logger), newNotes(w.logger, w.events)
 		tellDangers(w.alarms, o.Dangers)
 	}
 	return err
@@ -159,96 +166,99 @@ func (w *Witness) openDisk() error {
 // openParts makes what talks to the other nodes.
 func (w *Witness) openParts() (err error) {
 	o := &w.o
-	if w.members, err = openMembers(o, w.id, w.fail); err != nil {
+	if w.members, err = election.OpenMembers(o.FS, w.dir, o.Name, w.id.Incarnation, w.logger, w.fail); err != nil {
 		return err
 	}
+	o.Know(w.members)
 	mesh := replicate.MeshOptions{
-		Cluster: o.Cluster, Node: o.Name, Incarnation: w.id.incarnation(), Peers: o.meshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
+		Cluster: o.Cluster, Node: o.Name, Incarnation: w.id.Bytes(), Peers: o.MeshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
 		OnPeer: func(name string, up bool) {
 			w.events.Record(events.Peer, "session with a peer changed", slog.String("peer", name), slog.Bool("up", up))
 		},
 		Logger: w.logger,
 	}
 	secure(&mesh, o.TLS, w.events)
-	w.members.identify(&mesh)
+	w.members.Identify(&mesh)
 	w.certificate.id, w.certificate.events, w.certificate.alarms = o.TLS, w.events, w.alarms
 	if w.mesh, err = replicate.NewMesh(mesh); err != nil {
 		return err
 	}
 	if o.Raft != nil && o.Token == nil {
 		parent := o.FS.PathJoin(w.dir, "token")
-		if w.raft, err = openRaft(o, parent, o.FS.PathJoin(parent, "raft"), w.mesh, w.logger, w.fail, func(peer string) bool { return w.voter.suspected(peer) }); err != nil {
+		if w.raft, err = group.OpenRaft(&o.Options, parent, o.FS.PathJoin(parent, "raft"), w.mesh, w.logger, w.fail, func(peer string) bool { return w.voter.Suspected(peer) }); err != nil {
 			return err
 		}
 	}
 	w.fence.OnRise(func(e wal.Epoch, holder string) {
 		w.events.Record(events.Epoch, "epoch promised", slog.Uint64("epoch", uint64(e)), slog.String("holder", holder))
-		w.roster.bump()
+		w.roster.Bump()
 	})
-	w.peers = newPeers(w.mesh, o.dataPeers())
-	w.roster = newRoster(w.profile, w.peers, o.peerNames(), o.Gossip)
+	w.peers = peers.New(w.mesh, o.DataPeers)
+	w.roster = peers.NewRoster(w.profile, w.peers, group.Names(o.Peers), o.Gossip)
 	if err := w.newVoter(); err != nil {
 		return err
 	}
 	w.admin = admin.NewHandler(witnessAPI{w}, w.logger)
 	s := o.Sentinel
-	def(&s.Name, o.Cluster)
+	s.Name = cmp.Or(s.Name, o.Cluster)
 	w.sentinel, err = sentinel.New(sentinel.Options{
-		Name: s.Name, View: sentinelView{w.roster, o}, Failover: s.failover(o.Name, witnessAPI{w}), Password: s.Password, RedisVersion: o.Client.RedisVersion, DownAfter: w.roster.window(), Files: o.Files, Notes: w.notes, Logger: w.logger,
+		Name: s.Name, View: sentinelView{w.roster, o}, Failover: s.failover(o.Name, witnessAPI{w}), Password: s.Password, RedisVersion: o.Client.RedisVersion, DownAfter: w.roster.Window(), Files: o.Files, Notes: w.notes, Logger: w.logger,
 	})
 	return err
 }
 
 func (w *Witness) newVoter() (err error) {
-	o, f := &w.o, &w.o.Failover
-	mono := func(d time.Duration) failover.Mono { return failover.Mono(max(0, d)) }
-	w.voter, err = newVoter(voterOptions{
-		peers: o.peerNames(), interval: o.Heartbeat, lease: f.Lease, clock: o.Clock, logger: w.logger,
-		detector: failover.DetectorOptions{
-			Node: o.Name, Nodes: o.dataPeers(), Witnesses: append(o.witnessPeers(), o.Name), Automatic: f.Mode == FailoverAutomatic,
-			Interval: mono(o.Heartbeat), Suspect: mono(f.Suspect), Lease: mono(f.Lease), StepDown: mono(f.StepDown), Startup: mono(f.Startup),
-			Stagger: mono(o.Heartbeat), Backoff: mono(f.Backoff), Preferred: f.Preferred, TakeBack: mono(f.TakeBack), PreferZone: f.PreferZone,
+	o := &w.o
+	data, witnesses := o.Configured()
+	w.voter, err = election.New(election.Options{
+		Peers: group.Names(o.Peers), Interval: o.Heartbeat, Lease: o.Failover.Lease, Clock: o.Clock, Members: w.members, Detector: o.Detector(data, append(witnesses, o.Name)), Logger: w.logger,
+		Dial: func(ctx context.Context, peer string) (net.Conn, error) {
+			return w.mesh.DialLink(ctx, peer, election.LinkHeartbeat)
 		},
-		dial: func(ctx context.Context, peer string) (net.Conn, error) {
-			return w.mesh.DialLink(ctx, peer, linkHeartbeat)
-		},
-		self:    w.self,
-		members: w.members,
-		obeys: func() (wal.Epoch, string) {
-			st := w.fence.State()
-			return st.Epoch(), st.Holder()
-		},
-		heard: func(b failover.Beat) {
-			w.observe(nodeState{Epoch: b.Epoch, Holder: b.Holder, Sync: b.Sync})
-			w.sightings.heard(b)
-			w.members.hear(b)
-			w.adopt(b.Paused)
-		},
-		acked: func(_ string, a heartbeat.Ack, _ failover.Mono) {
-			w.voter.clocks.tell(w.alarms, w.o.Name)
-			w.observe(nodeState{Epoch: a.Epoch, Holder: a.Holder})
-		},
-		gone:    leaderGone(w.raft),
-		leased:  func() bool { return false },
-		traffic: func() (string, wal.Epoch, bool) { return "", 0, false },
-		do:      func(context.Context, failover.Measure, *voter) {}, // it is no candidate
+		Node: witnessBallot{w},
 	})
 	if err == nil {
-		w.voter.listen(w.mesh)
+		w.voter.Listen(w.mesh)
 	}
 	return err
 }
 
-// self is what the witness says of itself with each heartbeat.
-func (w *Witness) self() failover.Self {
+// witnessBallot is the witness as its voter knows it.
+type witnessBallot struct{ *Witness }
+
+// Self implements election.Node.
+func (w witnessBallot) Self() failover.Self {
 	st := w.fence.State()
 	return failover.Self{Beat: failover.Beat{
-		Node: w.o.Name, Inc: w.id.Incarnation, Role: failover.RoleWitness, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Zone: w.o.Failover.Zone, Paused: w.maintenance.get(), Members: w.members.get(),
+		Node: w.o.Name, Inc: w.id.Incarnation, Role: failover.RoleWitness, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Zone: w.o.Failover.Zone, Paused: w.maintenance.Get(), Members: w.members.Get(),
 	}}
 }
 
+// Obeys implements election.Node.
+func (w witnessBallot) Obeys() (wal.Epoch, string) {
+	st := w.fence.State()
+	return st.Epoch(), st.Holder()
+}
+
+// Heard implements election.Node.
+func (w witnessBallot) Heard(b failover.Beat) {
+	w.observe(peers.NodeState{Epoch: b.Epoch, Holder: b.Holder, Sync: b.Sync})
+	w.sightings.Heard(b)
+	w.members.Hear(b)
+	w.adopt(b.Paused)
+}
+
+// Acked implements election.Node.
+func (w witnessBallot) Acked(_ string, a heartbeat.Ack, _ failover.Mono) {
+	w.voter.Clocks.Tell(w.alarms, w.o.Name)
+	w.observe(peers.NodeState{Epoch: a.Epoch, Holder: a.Holder})
+}
+
+// Gone implements election.Node.
+func (w witnessBallot) Gone(peer string, proof bool) { group.LeaderGone(w.raft)(peer, proof) }
+
 // observe persists a newer epoch before it is answered (R3).
-func (w *Witness) observe(s nodeState) {
+func (w *Witness) observe(s peers.NodeState) {
 	if s.Epoch == 0 || s.Holder == "" || s.Epoch < w.fence.Epoch() {
 		return
 	}
@@ -263,35 +273,35 @@ func (w *Witness) observe(s nodeState) {
 
 // adopt takes over a newer word about maintenance.
 func (w *Witness) adopt(next failover.Maintenance) {
-	if next.Version == 0 || !next.Newer(w.maintenance.get()) {
+	if next.Version == 0 || !next.Newer(w.maintenance.Get()) {
 		return
 	}
-	if _, err := w.maintenance.set(next); err != nil {
+	if _, err := w.maintenance.Set(next); err != nil {
 		w.logger.Warn("maintenance not noted", "error", err) // the next heartbeat brings it again
 	}
 }
 
 // exchange takes note of a peer's epoch and tells it ours.
-func (w *Witness) exchange(_ context.Context, theirs nodeState) (nodeState, error) {
+func (w *Witness) exchange(_ context.Context, theirs peers.NodeState) (peers.NodeState, error) {
 	w.observe(theirs)
 	st := w.fence.State()
-	return nodeState{Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync()}, nil
+	return peers.NodeState{Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync()}, nil
 }
 
 // survey is what the witness answers to those who ask all nodes.
-func (w *Witness) survey(context.Context, struct{}) (surveyed, error) {
+func (w *Witness) survey(context.Context, struct{}) (group.Surveyed, error) {
 	a := w.fence.State().Answer(w.o.Name)
 	a.Incarnation, a.Role, a.Voter, a.Blank = w.id.Incarnation, failover.RoleWitness, false, true
-	a.LeaseOf, a.LeaseLeft = w.voter.left(a.Epoch)
-	a.Seen = w.sightings.all()
-	s := w.stand()
-	return surveyed{a, &s}, nil
+	a.LeaseOf, a.LeaseLeft = w.voter.Left(a.Epoch)
+	a.Seen = w.sightings.All()
+	s := failover.Stand{Automatic: w.o.Failover.Mode == group.FailoverAutomatic, Paused: w.maintenance.Get().On, Voteless: group.Voteless(group.TokenStatus(w.raft))}
+	return group.Surveyed{Answer: a, Stand: &s}, nil
 }
 
 // profile is what the witness tells the others of itself.
-func (w *Witness) profile() profile {
+func (w *Witness) profile() peers.Profile {
 	st := w.fence.State()
-	return profile{Node: w.o.Name, Incarnation: w.id.Incarnation, Epoch: st.Epoch(), Holder: st.Holder(), Sentinel: w.o.Sentinel.Announce}
+	return peers.Profile{Node: w.o.Name, Incarnation: w.id.Incarnation, Epoch: st.Epoch(), Holder: st.Holder(), Sentinel: w.o.Sentinel.Announce}
 }
 
 // status is the witness's own row of the status table.
@@ -299,62 +309,58 @@ func (w *Witness) status() admin.NodeStatus {
 	st := w.fence.State()
 	return admin.NodeStatus{
 		Node: w.o.Name, Role: admin.RoleWitness, Incarnation: w.id.Incarnation, Version: w.o.Version, PID: os.Getpid(), Started: w.started,
-		Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Alarms: w.alarms.list(), AlarmNames: w.alarms.names(), CertificateEnd: w.o.certificateEnd(), Token: tokenStatus(w.raft), Watch: watchStatus(&w.o, w.alarms),
+		Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Alarms: w.alarms.List(), AlarmNames: w.alarms.Names(), CertificateEnd: w.o.certificateEnd(), Token: group.TokenStatus(w.raft), Watch: alarms.Watched(w.alarms, len(w.hooks.Options().OnAlarm) > 0), Waiting: w.o.Waiting.Get(),
 	}
 }
 
 // Status describes the cluster as the witness sees it; with local only itself.
 func (w *Witness) Status(ctx context.Context, local bool) admin.ClusterStatus {
-	c := gatherStatus(ctx, &w.o, w.status(), w.peers, local)
+	c := group.GatherStatus(ctx, &w.o.Options, w.status(), w.peers, local)
 	token := w.o.Token
 	if w.raft != nil {
 		token = w.raft
 	}
 	if !local {
 		own, _ := w.survey(ctx, struct{}{}) // which cannot fail
-		addOutlook(&c, prospect(ctx, &w.o, own, w.peers, token, w.members, c.Active))
+		group.AddOutlook(&c, group.Prospect(ctx, &w.o.Options, own, w.peers, token, w.members, c.Active))
 	}
 	return c
 }
 
 func (w *Witness) peerHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST "+peerState, answerTo(w.exchange))
-	mux.HandleFunc("GET "+peerSurvey, answerTo(w.survey))
-	mux.HandleFunc("GET "+peerStatus, answerTo(func(context.Context, struct{}) (admin.NodeStatus, error) { return w.status(), nil }))
-	mux.HandleFunc("POST "+peerRoster, answerTo(w.roster.answer))
-	mux.Handle(peerAdmin+"/", http.StripPrefix(peerAdmin, w.admin))
+	mux.HandleFunc("POST "+peers.PathState, peers.Answer(w.exchange))
+	mux.HandleFunc("GET "+peers.PathSurvey, peers.Answer(w.survey))
+	mux.HandleFunc("GET "+peers.PathStatus, peers.Answer(func(context.Context, struct{}) (admin.NodeStatus, error) { return w.status(), nil }))
+	mux.HandleFunc("POST "+peers.PathRoster, peers.Answer(w.roster.Answer))
+	mux.Handle(peers.PathAdmin+"/", http.StripPrefix(peers.PathAdmin, w.admin))
 	return mux
 }
 
 // parts lists every long-lived goroutine, in the order in which they start; they stop in reverse.
-func (w *Witness) parts() []part {
+func (w *Witness) parts() []group.Part {
 	peerHTTP := &http.Server{Handler: w.peerHandler(), ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(w.logger.Handler(), slog.LevelDebug)}
-	parts := []part{
-		{"events", w.events.Run},
-		{"data directory", func(ctx context.Context) error { return stayDir(ctx, w.o.FS, w.o.Dir) }},
-		{"peer calls", func(ctx context.Context) error { return serveHTTP(ctx, peerHTTP, w.mesh.Listener(streamHTTP)) }},
-		{"sessions", w.mesh.Run},
-		{"roster", w.roster.run},
-		{"sentinel", w.sentinel.Run},
-		{"sightings", w.sightings.run},
-		{"failure detector", w.voter.run},
-		{"heartbeats", w.voter.agent.Run},
-		{"watchman", (&watchman{
-			o: &w.o, alarms: w.alarms, suspects: w.voter.silent, status: func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) },
-		}).run},
-		{"strangers", func(ctx context.Context) error {
-			return w.members.strangers(ctx, w.mesh, w.alarms, func() {}, func() {})
+	parts := []group.Part{
+		{Name: "events", Run: w.events.Run},
+		{Name: "data directory", Run: func(ctx context.Context) error { return datadir.Stay(ctx, w.o.FS, w.o.Dir) }},
+		{Name: "peer calls", Run: func(ctx context.Context) error { return peers.Serve(ctx, peerHTTP, w.mesh.Listener(peers.StreamHTTP)) }},
+		{Name: "sessions", Run: w.mesh.Run},
+		{Name: "roster", Run: w.roster.Run},
+		{Name: "sentinel", Run: w.sentinel.Run},
+		{Name: "sightings", Run: w.sightings.Run},
+		{Name: "failure detector", Run: w.voter.Run},
+		{Name: "heartbeats", Run: w.voter.Beating},
+		{Name: "hooks", Run: w.hooks.Run},
+		{Name: "watchman", Run: alarms.NewWatchman(w.o.Name, w.alarms, func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }, w.voter.Silent).Run},
+		{Name: "strangers", Run: func(ctx context.Context) error {
+			return w.members.Strangers(ctx, w.mesh, w.alarms, func() {}, func() {})
 		}},
 	}
-	if len(w.o.Hooks.OnAlarm) > 0 {
-		parts = append(parts, part{"hooks", w.hooks.run})
-	}
 	if w.o.TLS != nil {
-		parts = append(parts, part{"certificates", w.certificate.run})
+		parts = append(parts, group.Part{Name: "certificates", Run: w.certificate.run})
 	}
 	if w.raft != nil {
-		parts = append(parts, part{"token store", w.raft.Run})
+		parts = append(parts, group.Part{Name: "token store", Run: w.raft.Run})
 	}
 	return parts
 }
@@ -376,7 +382,7 @@ func (w *Witness) Run(ctx context.Context) error {
 		select {
 		case <-all[i].done:
 		case <-time.After(stopTimeout):
-			errs = append(errs, fmt.Errorf("%s does not stop", all[i].name))
+			errs = append(errs, fmt.Errorf("%s does not stop", all[i].Name))
 		}
 	}
 	return w.close(errs)
@@ -392,7 +398,7 @@ func (w *Witness) fail(err error) {
 }
 
 func (w *Witness) close(errs []error) error {
-	w.peers.close()
+	w.peers.Close()
 	errs = append(errs, w.mesh.Close())
 	select {
 	case <-w.failed:
@@ -428,7 +434,7 @@ func (w *Witness) Close() error { return w.close(nil) }
 func (w *Witness) Ready() <-chan struct{} { return w.ready }
 
 // Handler is what the admin socket serves.
-func (w *Witness) Handler() http.Handler { return adminMux(w.admin) }
+func (w *Witness) Handler() http.Handler { return adminMux(w.passOn(w.admin)) }
 
 // ServeSentinel serves the Sentinel API on l until the witness stops.
 func (w *Witness) ServeSentinel(l net.Listener) error {

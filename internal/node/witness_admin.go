@@ -8,14 +8,26 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"repld/internal/admin"
+	"repld/internal/group"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 
 // witnessAPI is the admin.Handler of a witness: it knows the cluster's status, and passes on what concerns data.
 type witnessAPI struct{ *Witness }
 
-var _ admin.Handler = witnessAPI{}
+var (
+	_ admin.Handler  = witnessAPI{}
+	_ admin.Examined = witnessAPI{}
+)
+
+// Checkups implements admin.Examined.
+func (a witnessAPI) Checkups(ctx context.Context, local bool) ([]admin.Checkup, error) {
+	own := func(ctx context.Context) admin.Checkup {
+		return group.Examine(ctx, &a.o.Options, a.mesh, a.voter.Clocks)
+	}
+	return group.GatherCheckups(ctx, &a.o.Options, own, a.peers, local), nil
+}
 
 // Status implements admin.Handler.
 func (a witnessAPI) Status(ctx context.Context, local bool) (admin.ClusterStatus, error) {
@@ -34,8 +46,8 @@ func (a witnessAPI) Promote(ctx context.Context, req admin.PromoteRequest, emit 
 		return admin.PromoteResult{}, a.noData("name the node to promote")
 	}
 	req.Node = ""
-	end, err := forward(ctx, a.peers, other, admin.PathPromote, req, emit)
-	return value(end.Promote), err
+	end, err := a.peers.Forward(ctx, other, admin.PathPromote, req, emit)
+	return admin.Value(end.Promote), err
 }
 
 // Demote implements admin.Handler.
@@ -45,7 +57,7 @@ func (a witnessAPI) Demote(ctx context.Context, req admin.DemoteRequest, emit fu
 		return a.noData("name the node to demote")
 	}
 	req.Node = ""
-	_, err := forward(ctx, a.peers, other, admin.PathDemote, req, emit)
+	_, err := a.peers.Forward(ctx, other, admin.PathDemote, req, emit)
 	return err
 }
 
@@ -63,8 +75,8 @@ func (a witnessAPI) Switchover(ctx context.Context, req admin.SwitchoverRequest,
 	if err != nil {
 		return admin.PromoteResult{}, err
 	}
-	end, err := forward(ctx, a.peers, active, admin.PathSwitchover, req, emit)
-	return value(end.Promote), err
+	end, err := a.peers.Forward(ctx, active, admin.PathSwitchover, req, emit)
+	return admin.Value(end.Promote), err
 }
 
 // Verify implements admin.Handler.
@@ -73,8 +85,8 @@ func (a witnessAPI) Verify(ctx context.Context, req admin.VerifyRequest, emit fu
 	if err != nil {
 		return admin.VerifyResult{}, err
 	}
-	end, err := forward(ctx, a.peers, active, admin.PathVerify, req, emit)
-	return value(end.Verify), err
+	end, err := a.peers.Forward(ctx, active, admin.PathVerify, req, emit)
+	return admin.Value(end.Verify), err
 }
 
 // Diverged implements admin.Handler: nothing was ever cut here.
@@ -127,10 +139,10 @@ func (m witnessMetrics) Describe(chan<- *prometheus.Desc) {}
 func (m witnessMetrics) Collect(out chan<- prometheus.Metric) {
 	s := m.w.status()
 	gauge := func(name, help string, v float64) {
-		out <- prometheus.MustNewConstMetric(desc(name, help), prometheus.GaugeValue, v)
+		out <- prometheus.MustNewConstMetric(group.Desc(name, help), prometheus.GaugeValue, v)
 	}
-	out <- prometheus.MustNewConstMetric(desc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, 1, admin.RoleWitness)
+	out <- prometheus.MustNewConstMetric(group.Desc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, 1, admin.RoleWitness)
 	gauge("epoch", "highest epoch that this node has promised to obey", float64(s.Epoch))
-	gauge("alarms", "alarms raised", float64(m.w.alarms.count()))
-	tokenMetrics(s.Token, gauge)
+	gauge("alarms", "alarms raised", float64(m.w.alarms.Count()))
+	group.TokenMetrics(s.Token, gauge)
 }

@@ -9,7 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
+	"repld/internal/group"
+	"repld/internal/operate/admin"
 )
 
 // witnessed is a cluster of data nodes and the witness w, which all keep the token.
@@ -88,7 +89,7 @@ func TestWitness(t *testing.T) {
 		t.Fatalf("an acked write is gone: %q", got)
 	}
 	until(t, func() error {
-		if e := w.fence.Epoch(); e != b.group.fence.Epoch() {
+		if e := w.fence.Epoch(); e != b.promised() {
 			return fmt.Errorf("the witness obeys epoch %d, %s", e, c)
 		}
 		return nil
@@ -118,10 +119,11 @@ func TestWitness(t *testing.T) {
 	if _, err := (witnessAPI{again}).Promote(t.Context(), admin.PromoteRequest{}, func(admin.Event) {}); err == nil {
 		t.Fatal("a witness was promoted")
 	}
-	// Commands that concern data are passed on.
-	if _, err := (witnessAPI{again}).Promote(t.Context(), admin.PromoteRequest{Node: "a"}, func(admin.Event) {}); err != nil {
-		t.Fatal(err)
-	}
+	// Commands that concern data are passed on, once it has a session.
+	until(t, func() error {
+		_, err := (witnessAPI{again}).Promote(t.Context(), admin.PromoteRequest{Node: "a"}, func(admin.Event) {})
+		return err
+	})
 	c.settled("a")
 }
 
@@ -129,7 +131,7 @@ func TestWitness(t *testing.T) {
 // one that was left behind is not promoted without it (R1, R5, R6).
 func TestShrinkWithWitness(t *testing.T) {
 	t.Parallel()
-	c := witnessed(t, 1, func(_ string, o *Options) { o.Sync.Policy = PolicyShrink }, "a", "b")
+	c := witnessed(t, 1, func(_ string, o *Options) { o.Sync.Policy = group.PolicyShrink }, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	c.start("a", "b")
 	c.promote("a")
@@ -167,9 +169,9 @@ func TestShrinkWithWitness(t *testing.T) {
 func TestWitnessAutomatic(t *testing.T) {
 	t.Parallel()
 	c := witnessed(t, 1, func(_ string, o *Options) {
-		o.Failover.Mode = FailoverAutomatic
+		o.Failover.Mode = group.FailoverAutomatic
 		o.Failover.Startup = time.Second
-		o.Sync.Policy = PolicyShrink
+		o.Sync.Policy = group.PolicyShrink
 	}, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	c.start("a", "b")
@@ -177,7 +179,7 @@ func TestWitnessAutomatic(t *testing.T) {
 	for {
 		until(t, func() error {
 			for _, n := range []string{"a", "b"} {
-				if c.nodes[n].group.active() {
+				if c.nodes[n].active() {
 					first = n
 					return nil
 				}
@@ -200,7 +202,7 @@ func TestWitnessAutomatic(t *testing.T) {
 		c.start(first) // a slow machine: the set was made smaller at the last moment, so the other one may rightly not be promoted
 	}
 	until(t, func() error {
-		if !c.nodes[other].group.active() {
+		if !c.nodes[other].active() {
 			return fmt.Errorf("%s is not active: %s", other, c)
 		}
 		return nil
@@ -215,7 +217,7 @@ func TestWitnessAutomatic(t *testing.T) {
 func TestRestartBesideBlankStandby(t *testing.T) {
 	t.Parallel()
 	c := witnessed(t, 1, func(_ string, o *Options) {
-		o.Failover.Mode, o.Failover.Startup, o.Sync.Policy = FailoverAutomatic, time.Second, PolicyShrink
+		o.Failover.Mode, o.Failover.Startup, o.Sync.Policy = group.FailoverAutomatic, time.Second, group.PolicyShrink
 		o.Failover.Suspect, o.Failover.Lease = 2*time.Second, 2*time.Second // a busy machine is no failure
 	}, "a", "b")
 	c.witness(vfs.NewMem())
@@ -223,7 +225,7 @@ func TestRestartBesideBlankStandby(t *testing.T) {
 	active := func(names ...string) (name string) {
 		until(t, func() error {
 			for _, name = range names {
-				if c.nodes[name].group.active() {
+				if c.nodes[name].active() {
 					return nil
 				}
 			}
@@ -244,11 +246,11 @@ func TestRestartBesideBlankStandby(t *testing.T) {
 	c.stop(first)
 	c.disks[other] = vfs.NewMem()
 	c.start(other)
-	c.nodes[other].group.follower.hold(true) // its state takes hours to send
+	c.nodes[other].group.Follower.Hold(true) // its state takes hours to send
 	c.start(first)
 	active(first)
 	c.nodes[first].mustSet("still alone")
-	c.nodes[other].group.follower.hold(false)
+	c.nodes[other].group.Follower.Hold(false)
 	c.grown(first, 1)
 }
 

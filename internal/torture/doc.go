@@ -6,7 +6,7 @@
 //	Run ─▶ scenario ─▶ round ─▶ round … until its share of the budget is used ─▶ judge ─▶ row of the report
 //	                   │
 //	                   fleet: 3 (or 1) processes, configuration, sockets
-//	                   load: clients that write, read and remember (test/history)
+//	                   load: clients that write, read and remember (internal/torture/history)
 //	                   one fault after another
 //
 // Each scenario is one file, scenario_NAME.go, and says which rows of the fault catalogue it asserts. What this machine cannot do is reported as skipped, with

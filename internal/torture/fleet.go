@@ -13,8 +13,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/admin"
-	"repld/internal/freeport"
+	"repld/internal/operate/admin"
+	"repld/internal/torture/freeport"
 )
 
 // layout says how the nodes of a scenario are made.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/admin"
-	"repld/test/history"
-	"repld/test/invariant"
+	"repld/internal/operate/admin"
+	"repld/internal/torture/history"
+	"repld/internal/torture/invariant"
 	"repld/wal"
 )
 
@@ -61,21 +61,23 @@ func (p *play) twoActives(whole *history.Log) error {
 	return errors.Join(errs...)
 }
 
-// readBack reads every key of the ledgers from the active.
+// readBack reads every key of the ledgers, and every collection, from the active, when all jobs are done.
 func (p *play) readBack() error {
 	var errs []error
 	for _, l := range p.loads {
-		loss, err := l.ledger.Check(func(keys []string) ([]any, error) { return p.active.redis.MGet(p.ctx, keys...).Result() })
-		p.row.Lost += len(loss.Lost)
-		if err != nil {
-			errs = append(errs, err)
-		}
-		if n := len(loss.Lost); n > 0 {
-			errs = append(errs, fmt.Errorf("%d of %d acked writes lost (R1): %s", n, loss.Acked, few(loss.Lost)))
-		}
-		if n := len(loss.Ghosts); n > 0 {
-			errs = append(errs, fmt.Errorf("%d writes were refused and are there (R13): %s", n, few(loss.Ghosts)))
-		}
+		keys, err := l.ledger.Check(func(keys []string) ([]any, error) { return p.active.redis.MGet(p.ctx, keys...).Result() })
+		errs = append(errs, err, keys.Err(), p.doJobs(l))
+		elements, err := l.elements.Check(func(in string) ([]string, bool, error) {
+			found, ordered, err := elementsOf(p.ctx, p.active.redis, in)
+			if history.Done(in) {
+				p.row.Jobs += len(found)
+			}
+			return found, ordered, err
+		})
+		errs = append(errs, err, elements.Err())
+		p.row.Lost += len(keys.Lost) + len(elements.Lost)
+		p.row.Checked += l.elements.Len()
+		p.log.Info("elements of collections, and jobs", "acked", elements.Acked, "unknown", elements.Unknown, "of_them_there", elements.Survived, "popped_unseen", elements.Unseen)
 	}
 	return errors.Join(errs...)
 }

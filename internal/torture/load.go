@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/test/history"
+	"repld/internal/torture/history"
 	"repld/wal"
 )
 
@@ -38,8 +38,11 @@ type load struct {
 	ledger    history.Ledger
 	registers history.Registers
 	order     history.Order
-	tenures   *history.Tenures // of all loads: clients that stay at an old active are loads of their own
-	acked     atomic.Int64     // commands of all kinds
+	elements  history.Elements
+	workers   []*history.Worker
+	replace   map[string]*redis.Script // the content of a whole collection, by its shape
+	tenures   *history.Tenures         // of all loads: clients that stay at an old active are loads of their own
+	acked     atomic.Int64             // commands of all kinds
 	groupOps  [clients/perKey + 1]atomic.Int64
 
 	mu      sync.Mutex
@@ -50,11 +53,25 @@ type load struct {
 func (p *play) startLoad(tag string, n int, reads bool, target *node) *load {
 	seed := p.rnd.Uint64()
 	ctx, cancel := context.WithCancel(p.ctx)
-	l := &load{tag: tag, reads: reads, pace: p.o.Pace, began: p.start, tenures: &p.tenures, stopIt: cancel, moved: make(chan struct{}), lastLSN: map[string]wal.LSN{}}
+	l := &load{tag: tag, reads: reads, pace: p.o.Pace, began: p.start, tenures: &p.tenures, stopIt: cancel, moved: make(chan struct{}), lastLSN: map[string]wal.LSN{}, replace: map[string]*redis.Script{}}
 	l.target.Store(target)
+	for _, s := range history.Shapes {
+		l.replace[s.Name] = redis.NewScript(s.Replace())
+	}
+	for _, q := range history.Queues {
+		l.workers = append(l.workers, &history.Worker{Queue: q, Tag: tag, Wait: workWait, Elements: &l.elements})
+	}
+	for _, w := range l.workers {
+		l.wg.Go(func() {
+			l.follow(ctx, func(conn *redis.Client, _ *node) history.Outcome {
+				_, out := w.Work(doing(conn))
+				return out
+			})
+		})
+	}
 	for i := range n {
 		c := &client{l: l, id: i, rnd: rand.New(rand.NewPCG(seed, uint64(i)))}
-		l.wg.Go(func() { c.run(ctx) })
+		l.wg.Go(func() { l.follow(ctx, c.one) })
 	}
 	p.loads = append(p.loads, l)
 	return l
@@ -104,23 +121,25 @@ func (l *load) sawLSN(name string, lsn wal.LSN) {
 
 // client is one of them. Its goroutine owns it.
 type client struct {
-	l   *load
-	id  int
-	n   int // commands so far
-	rnd *rand.Rand
+	l    *load
+	id   int
+	n    int // commands so far
+	rnd  *rand.Rand
+	last owned
 }
 
-func (c *client) run(ctx context.Context) {
+// follow does something again and again at the node to use, on a new connection when that is another one or something was not done.
+func (l *load) follow(ctx context.Context, one func(*redis.Client, *node) history.Outcome) {
 	for ctx.Err() == nil {
-		to, moved := c.l.where()
+		to, moved := l.where()
 		conn := redis.NewClient(clientOptions(to.client, opTimeout))
 		done := make(chan struct{})
 		go giveUp(conn, moved, done)
-		for ctx.Err() == nil && c.l.target.Load() == to {
-			if c.one(conn, to) != history.OK {
+		for ctx.Err() == nil && l.target.Load() == to {
+			if one(conn, to) != history.OK {
 				break
 			}
-			time.Sleep(c.l.pace)
+			time.Sleep(l.pace)
 		}
 		close(done)
 		_ = conn.Close()
@@ -153,9 +172,13 @@ func (c *client) one(conn *redis.Client, to *node) history.Outcome {
 	c.n++
 	var out history.Outcome
 	switch x := c.rnd.IntN(100); {
-	case x < 50:
+	case x < 35:
 		out = c.write(conn, to)
-	case x < 75:
+	case x < 45:
+		out = c.element(conn, to)
+	case x < 52:
+		out = c.enqueue(conn, to)
+	case x < 77:
 		out = c.register(conn)
 	default:
 		out = c.transaction(conn, to)
@@ -194,9 +217,22 @@ func (c *client) register(conn *redis.Client) history.Outcome {
 			op.Kind = history.Incr
 		}
 	}
-	ctx := context.Background()
+	do := c.operate
+	if op.Kind != history.Incr && op.Key[len(op.Key)-1] != 'n' && c.rnd.IntN(3) == 0 {
+		s := history.Shapes[c.rnd.IntN(len(history.Shapes))]
+		op.Key += ":" + s.Name
+		do = func(ctx context.Context, conn *redis.Client, op *history.Op) error { return c.whole(ctx, conn, s, op) }
+	}
 	op.Call = c.l.now()
-	var err error
+	err := do(context.Background(), conn, &op)
+	op.Return = c.l.now()
+	op.Outcome = history.OutcomeOf(err)
+	c.l.registers.Add(op)
+	return op.Outcome
+}
+
+// operate does an operation on a string.
+func (c *client) operate(ctx context.Context, conn *redis.Client, op *history.Op) (err error) {
 	switch op.Kind {
 	case history.Get:
 		op.Reply, err = conn.Get(ctx, op.Key).Result()
@@ -219,10 +255,7 @@ func (c *client) register(conn *redis.Client) history.Outcome {
 		n, err = conn.Incr(ctx, op.Key).Result()
 		op.Reply = strconv.FormatInt(n, 10)
 	}
-	op.Return = c.l.now()
-	op.Outcome = history.OutcomeOf(err)
-	c.l.registers.Add(op)
-	return op.Outcome
+	return err
 }
 
 // transaction does several things at once and asks for the LSN.

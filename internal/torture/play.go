@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/admin"
-	"repld/test/history"
+	"repld/internal/operate/admin"
+	"repld/internal/torture/history"
 	"repld/wal"
 )
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"repld/internal/frozen"
+	"repld/internal/torture/frozen"
 )
 
 // process is one child. Its output is appended to a file.

@@ -36,6 +36,7 @@ type Row struct {
 	Cuts     int           `json:"cuts"`   // power cuts
 	Faults   int           `json:"faults"` // other faults
 	Acked    int           `json:"acked"`
+	Jobs     int           `json:"jobs"` // that workers took from queues and did
 	Unknown  int           `json:"unknown"`
 	Refused  int           `json:"refused"`
 	Lost     int           `json:"lost"`
@@ -72,6 +73,7 @@ func (r *Report) finish() {
 		t.Cuts += x.Cuts
 		t.Faults += x.Faults
 		t.Acked += x.Acked
+		t.Jobs += x.Jobs
 		t.Unknown += x.Unknown
 		t.Refused += x.Refused
 		t.Lost += x.Lost
@@ -110,11 +112,11 @@ func byRow(a, b string) int {
 
 // Table writes the report for a person.
 func (r *Report) Table(w io.Writer) {
-	head := []string{"SCENARIO", "ROUNDS", "KILLS", "CUTS", "FAULTS", "ACKED", "UNKNOWN", "LOST", "CHECKED", "SECONDS", "ROWS", "RESULT"}
+	head := []string{"SCENARIO", "ROUNDS", "KILLS", "CUTS", "FAULTS", "ACKED", "JOBS", "UNKNOWN", "LOST", "CHECKED", "SECONDS", "ROWS", "RESULT"}
 	lines := [][]string{head}
 	for _, x := range append(slices.Clone(r.Rows), r.Total) {
 		line := []string{x.Scenario}
-		for _, n := range []int{x.Rounds, x.Kills, x.Cuts, x.Faults, x.Acked, x.Unknown, x.Lost, x.Checked} {
+		for _, n := range []int{x.Rounds, x.Kills, x.Cuts, x.Faults, x.Acked, x.Jobs, x.Unknown, x.Lost, x.Checked} {
 			line = append(line, fmt.Sprint(n))
 		}
 		lines = append(lines, append(line, fmt.Sprintf("%.1f", x.Took.Seconds()), strings.Join(x.Faulted, " "), x.Result))
@@ -128,7 +130,7 @@ func (r *Report) Table(w io.Writer) {
 	for _, l := range lines {
 		text := ""
 		for i, cell := range l {
-			if pad := strings.Repeat(" ", width[i]-len(cell)); i > 0 && i < 10 {
+			if pad := strings.Repeat(" ", width[i]-len(cell)); i > 0 && i < 11 {
 				text += pad + cell + "  "
 			} else {
 				text += cell + pad + "  "

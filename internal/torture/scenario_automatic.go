@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 

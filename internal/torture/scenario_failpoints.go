@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/failpoint"
+	"repld/internal/base/failpoint"
 )
 
 func failpointScenario() scenario {

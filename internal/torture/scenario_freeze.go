@@ -7,12 +7,14 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"repld/internal/operate/admin"
 )
 
 func freezeScenario() scenario {
 	return scenario{
 		name: "freeze", share: 3, rows: []string{"P3", "H9"},
-		about: "SIGSTOP of the active, promotion of another node, SIGCONT while clients still trust it",
+		about: "SIGSTOP of the active, promotion of another node, SIGCONT while clients still trust it; then a switchover under load",
 		run:   runFreeze,
 	}
 }
@@ -30,8 +32,30 @@ func runFreeze(_ context.Context, p *play) error {
 		if err := p.freezeActive(); err != nil {
 			return err
 		}
+		if err := p.handOver(p.any(p.active)); err != nil {
+			return err
+		}
 	}
 	return p.judge()
+}
+
+// handOver has the active give its role to another node while clients write and workers wait.
+func (p *play) handOver(to *node) error {
+	err := p.until(60*time.Second, "switchover to "+to.name, func() error {
+		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
+		defer cancel()
+		_, err := p.active.admin.Switchover(ctx, admin.SwitchoverRequest{To: to.name, Reason: "torture"}, nil)
+		if s, unheard := to.status(ctx); unheard == nil && s.Role == admin.RoleActive {
+			return nil // though the answer was lost
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	p.active = to
+	p.load.move(to)
+	return p.caughtUp()
 }
 
 func (p *play) freezeActive() error {

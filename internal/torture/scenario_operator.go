@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"repld/internal/failpoint"
+	"repld/internal/base/failpoint"
 )
 
 func operatorScenario() scenario {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 func partitionScenario() scenario {

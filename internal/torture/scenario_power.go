@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/failpoint"
-	"repld/internal/frozen"
+	"repld/internal/base/failpoint"
+	"repld/internal/torture/frozen"
 	"repld/wal"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 

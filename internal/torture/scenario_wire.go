@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"repld/tools/faultproxy"
+	"repld/internal/torture/faultproxy"
 )
 
 func wireScenario() scenario {

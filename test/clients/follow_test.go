@@ -5,13 +5,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -58,94 +56,99 @@ func (c *counter) state() (acked int64, wrong string, errs map[string]int) {
 	return c.acked, c.wrong, all
 }
 
+// counters are those of several clients, by name.
+type counters map[string]*counter
+
+// progress returns when each has gone on.
+func (all counters) progress(t *testing.T, after string) {
+	t.Helper()
+	const more = 10
+	from := map[string]int64{}
+	for name, n := range all {
+		from[name], _, _ = n.state()
+	}
+	began := time.Now()
+	cluster.Until(t, 2*time.Minute, func() error {
+		for name, n := range all {
+			acked, _, errs := n.state()
+			if acked-from[name] < more {
+				return fmt.Errorf("%s does not go on after %s: %d steps, errors %v", name, after, acked-from[name], errs)
+			}
+		}
+		return nil
+	})
+	t.Logf("after %s all of %d clients went on within %s", after, len(all), time.Since(began).Round(time.Millisecond))
+}
+
+// report fails the test for what went wrong, and returns how many steps were answered.
+func (all counters) report(t *testing.T) map[string]int64 {
+	t.Helper()
+	steps := map[string]int64{}
+	for name, n := range all {
+		acked, wrong, errs := n.state()
+		if wrong != "" {
+			t.Errorf("%s: %s", name, wrong)
+		}
+		t.Logf("%s: %d steps, errors %v", name, acked, errs)
+		steps[name] = acked
+	}
+	return steps
+}
+
 // TestFollow holds that unmodified clients of the Redis world follow a switchover and a SIGKILL of the active, with a failover that nobody orders, through the Sentinel API, by themselves:
 // each of them goes on after each of the two, and no increment that one of them was told of is missing.
 //
-// Faults: P1 (SIGKILL of the active under go-redis, redis-py, ioredis and node-redis)
+// Faults: P1 (SIGKILL of the active under go-redis, redis-py, ioredis, node-redis and rueidis)
 func TestFollow(t *testing.T) {
-	clients := map[string]func(t *testing.T, key string, sentinels []string, n *counter) (stop func()){"go-redis": goRedis}
-	if argv := python(t); argv != nil {
-		clients["redis-py"] = program(argv)
+	clients := map[string]follower{"go-redis": goRedis}
+	if installed(t, interpreter, "-c", "import redis") {
+		clients["redis-py"] = program([]string{interpreter, filepath.Join("py", "redispy.py")})
 	}
-	if dir := npm(t); dir != "" {
-		for name, file := range map[string]string{"ioredis": "ioredis.cjs", "node-redis": "noderedis.cjs"} {
-			clients[name] = program([]string{"node", filepath.Join(dir, file)})
+	for name, file := range map[string]string{"ioredis": "ioredis.cjs", "node-redis": "noderedis.cjs"} {
+		if argv := npm(t, file); argv != nil {
+			clients[name] = program(argv)
 		}
+	}
+	if argv := golang(t, "rueidis"); argv != nil {
+		clients["rueidis"] = program(argv)
 	}
 	c := group(t, cluster.Spec{Automatic: true, Failover: "  backoff: 0s\n"})
-	var sentinels []string
-	for _, n := range c.Nodes() {
-		sentinels = append(sentinels, n.Guide)
-	}
-	counters := map[string]*counter{}
+	all := counters{}
 	var stops []func()
 	for name, start := range clients {
-		counters[name] = new(counter)
-		stops = append(stops, start(t, name, sentinels, counters[name]))
+		all[name] = new(counter)
+		stops = append(stops, start(t, c, name, all[name]))
 	}
-	stopped := false
-	stop := func() {
-		if !stopped {
-			stopped = true
-			for _, s := range stops {
-				s()
-			}
+	stop := sync.OnceFunc(func() {
+		for _, s := range stops {
+			s()
 		}
-	}
+	})
 	defer stop()
-	const more = 10
-	progress := func(after string) {
-		t.Helper()
-		from := map[string]int64{}
-		for name, n := range counters {
-			from[name], _, _ = n.state()
-		}
-		began := time.Now()
-		cluster.Until(t, 2*time.Minute, func() error {
-			for name, n := range counters {
-				acked, _, errs := n.state()
-				if acked-from[name] < more {
-					return fmt.Errorf("%s does not go on after %s: %d increments, errors %v", name, after, acked-from[name], errs)
-				}
-			}
-			return nil
-		})
-		t.Logf("after %s all of %d clients went on within %s", after, len(counters), time.Since(began).Round(time.Millisecond))
-	}
-	progress("the start")
-	active, _ := c.WaitActive(0, limit)
-	for range rounds() {
-		next := c.Others(active.Name)[0]
-		switchover(t, active, next)
-		progress("a switchover")
-		dead, s := c.WaitActive(0, limit) // next, unless the machine is so busy that it was followed by another
-		for _, n := range c.Others(dead.Name) {
-			n.WaitCaughtUp(dead, limit)
-		}
-		dead.Kill()
-		active, _ = c.WaitActive(s.Epoch, limit, dead.Name)
-		progress("a kill and a failover")
-		dead.Start()
-		dead.WaitCaughtUp(active, limit)
-		active, _ = c.WaitActive(s.Epoch, limit)
-	}
+	overFailovers(t, c, nil, func(after string) { all.progress(t, after) })
 	stop()
-	for name, n := range counters {
-		acked, wrong, errs := n.state()
+	active, _ := c.WaitActive(0, limit)
+	for name, acked := range all.report(t) {
 		got, err := active.Redis().Get(context.Background(), name).Int64()
 		if err != nil || got < acked {
 			t.Errorf("%s was told of %d increments, the counter is %d (%v)", name, acked, got, err)
 		}
-		if wrong != "" {
-			t.Errorf("%s: %s", name, wrong)
-		}
-		t.Logf("%s: %d increments, errors %v", name, acked, errs)
 	}
 }
 
+// follower starts a client that increments key through Sentinel, and returns what stops it.
+type follower func(t *testing.T, c *cluster.Cluster, key string, n *counter) (stop func())
+
+func sentinels(c *cluster.Cluster) (addrs []string) {
+	for _, n := range c.Nodes() {
+		addrs = append(addrs, n.Guide)
+	}
+	return addrs
+}
+
 // goRedis is go-redis' FailoverClient with its defaults.
-func goRedis(_ *testing.T, key string, sentinels []string, n *counter) func() {
-	r := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "test", SentinelAddrs: sentinels})
+func goRedis(_ *testing.T, c *cluster.Cluster, key string, n *counter) func() {
+	r := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "test", SentinelAddrs: sentinels(c)})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -166,87 +169,24 @@ func goRedis(_ *testing.T, key string, sentinels []string, n *counter) func() {
 	}
 }
 
-// program is a client in another language: it prints "ok N" or "err REASON" for each increment, until its standard input ends.
-func program(argv []string) func(*testing.T, string, []string, *counter) func() {
-	return func(t *testing.T, key string, sentinels []string, n *counter) func() {
-		cmd := exec.Command(argv[0], append(append(argv[1:len(argv):len(argv)], "test", key), sentinels...)...)
-		cmd.Stderr = os.Stderr
-		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		in, err := cmd.StdinPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		out, err := cmd.StdoutPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			read(out, n)
-		}()
-		return func() {
-			_ = in.Close()
-			late := time.AfterFunc(20*time.Second, func() { _ = cmd.Process.Kill() })
-			defer late.Stop()
-			<-done
-			_ = cmd.Wait() // what it did is checked by its answers
-		}
+// program is a client that prints "ok N" or "err REASON" for each increment, until its standard input ends.
+func program(argv []string) follower {
+	return func(t *testing.T, c *cluster.Cluster, key string, n *counter) func() {
+		argv := append(append(slices.Clip(argv), "test", key), sentinels(c)...)
+		_, stop := startProgram(t, c, key, argv, n.read)
+		return stop
 	}
 }
 
-func read(out io.Reader, n *counter) {
+func (c *counter) read(out io.Reader) {
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		kind, rest, _ := strings.Cut(lines.Text(), " ")
 		v, err := strconv.ParseInt(rest, 10, 64)
 		switch {
 		case kind == "ok" && err == nil:
-			n.ok(v)
+			c.ok(v)
 		case kind == "err":
-			n.failed(rest)
+			c.failed(rest)
 		}
 	}
-}
-
-// missing skips a client that is not installed, with the reason; in CI it has to be there.
-func missing(t *testing.T, format string, args ...any) {
-	t.Helper()
-	if os.Getenv("CI") == "true" {
-		t.Fatalf(format, args...)
-	}
-	t.Logf("left out: "+format, args...)
-}
-
-// python is how redis-py's program is started, nil without Debian's python3-redis.
-func python(t *testing.T) []string {
-	const interpreter = "/usr/bin/python3"
-	if out, err := exec.Command(interpreter, "-c", "import redis; print(redis.__version__)").CombinedOutput(); err != nil {
-		missing(t, "redis-py: %v: %s", err, out)
-		return nil
-	}
-	return []string{interpreter, filepath.Join("py", "redispy.py")}
-}
-
-// npm installs the JavaScript clients, in the versions that js/package-lock.json pins, into a folder of their own.
-func npm(t *testing.T) string {
-	if _, err := exec.LookPath("npm"); err != nil {
-		missing(t, "ioredis and node-redis: no npm")
-		return ""
-	}
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS("js")); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
-	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		missing(t, "ioredis and node-redis: npm ci: %v\n%s", err, out)
-		return ""
-	}
-	return dir
 }

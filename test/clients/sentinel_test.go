@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 	"repld/test/cluster"
 )
 
@@ -164,6 +164,9 @@ func TestSwitchMaster(t *testing.T) {
 		}
 		return nil
 	})
+	for _, n := range c.Nodes() {
+		waitAddr(t, n, a.TCP) // whoever named the former active tells of the next one
+	}
 	switchover(t, a, b)
 	want := strings.ReplaceAll("test "+a.TCP+" "+b.TCP, ":", " ")
 	seen := map[string]bool{}

@@ -9,10 +9,11 @@ import (
 	"os"
 	"time"
 
-	"repld/internal/admin"
-	"repld/internal/certs"
+	"repld/internal/base/unixsocket"
+	"repld/internal/group"
 	"repld/internal/node"
-	"repld/internal/server"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/certs"
 )
 
 // inProcess runs a node in this process, on real files and sockets.
@@ -42,7 +43,7 @@ func (p *inProcess) start() error {
 	if err != nil {
 		return err
 	}
-	clients, err := server.ListenUnix(n.Socket, 0o660)
+	clients, err := unixsocket.Listen(n.Socket, 0o660)
 	if err != nil {
 		return errors.Join(err, x.Close())
 	}
@@ -82,8 +83,10 @@ func (p *inProcess) start() error {
 func (n *Node) options() node.Options {
 	s := n.c.Spec
 	o := node.Options{
-		Cluster: "test", Name: n.Name, Dir: n.Dir, StandbyReads: s.StandbyReads, ApplyDelay: n.spec.Delay, Sync: node.SyncOptions{K: s.K},
-		SegmentBytes: s.Segment, LogBudget: s.Retain, CommitTimeout: s.Commit, StallLimit: s.Stall,
+		Options: group.Options{
+			Cluster: "test", Name: n.Name, Dir: n.Dir, StandbyReads: s.StandbyReads, ApplyDelay: n.spec.Delay, Sync: group.SyncOptions{K: s.K},
+			SegmentBytes: s.Segment, LogBudget: s.Retain, CommitTimeout: s.Commit, StallLimit: s.Stall,
+		},
 		Listen: func() (net.Listener, error) { return net.Listen("tcp", n.Addr) },
 	}
 	o.Forward, o.Client.ForwardWait = s.Forward, time.Minute
@@ -91,10 +94,10 @@ func (n *Node) options() node.Options {
 		o.Reach, o.Sentinel.Announce = n.TCP, n.Guide
 	}
 	if n.spec.Delay > 0 {
-		o.Mode = node.ModeLagged
+		o.Mode = group.ModeLagged
 	}
 	for _, p := range n.c.Others(n.Name) {
-		o.Peers = append(o.Peers, node.Peer{Name: p.Name, Addr: p.Addr})
+		o.Peers = append(o.Peers, group.Peer{Name: p.Name, Addr: p.Addr})
 	}
 	return o
 }

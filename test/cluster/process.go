@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/frozen"
+	"repld/internal/torture/frozen"
 )
 
 // process runs a node as a process of the repld binary.
@@ -211,7 +211,7 @@ func Binary(t testing.TB, name string) string {
 		if built.err != nil {
 			return
 		}
-		args := []string{"build", "-o", built.dir + "/", "repld/cmd/repld", "repld/cmd/replctl"}
+		args := []string{"build", "-o", built.dir + "/", "repld/cmd/repld", "repld/cmd/replctl", "repld/cmd/repld-address"}
 		if raceEnabled {
 			args = append([]string{"build", "-race"}, args[1:]...)
 		}

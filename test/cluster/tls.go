@@ -3,7 +3,7 @@ package cluster
 import (
 	"path/filepath"
 
-	"repld/internal/certs"
+	"repld/internal/operate/certs"
 )
 
 // secure reports whether the nodes talk TLS.

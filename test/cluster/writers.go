@@ -75,6 +75,14 @@ func (w *Writers) Acked() int {
 	return n
 }
 
+// Troubles are how many writes were refused, and how many had an unknown outcome. It may be called once the writers are stopped.
+func (w *Writers) Troubles() (refused, unknown int) {
+	for _, x := range w.all {
+		refused, unknown = refused+x.refused, unknown+x.unknown
+	}
+	return refused, unknown
+}
+
 // WaitAcked waits until more writes have been acked than before.
 func (w *Writers) WaitAcked(more int, limit time.Duration) {
 	w.t.Helper()

@@ -134,6 +134,7 @@ func Draw(seed uint64) Config {
 	}
 	c.rare()
 	c.mixed()
+	c.partings()
 	return c
 }
 
@@ -160,6 +161,7 @@ func DrawLeases(seed uint64) Config {
 	c.Events = draw(r, c, kinds, 30+r.IntN(100))
 	c.rare()
 	c.mixed()
+	c.partings()
 	return c
 }
 

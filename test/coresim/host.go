@@ -28,6 +28,7 @@ func (p *proc) answer() failover.Answer {
 		a.LeaseOf, a.LeaseLeft = p.voter.promise.Left(a.Epoch, p.n.clock())
 		a.Seen = maps.Clone(p.voter.seen)
 	}
+	a.Members = p.n.disk.members.Told()
 	a.Blank = p.log().End() == wal.Position{} && p.log().Start() == wal.Position{}
 	if p.s.mutant(CountNonVoter) {
 		a.Voter = true
@@ -48,12 +49,7 @@ func (p *proc) answered() {
 
 // askAll asks every peer and goes on with all answers, its own among them, when each has answered or been given up.
 func (p *proc) askAll(what string, ask func(q *proc, r reply), done func([]failover.Answer)) {
-	var peers []*node
-	for _, o := range p.s.nodes {
-		if o != p.n {
-			peers = append(peers, o)
-		}
-	}
+	peers := p.peers()
 	answers, left := make([]failover.Answer, len(peers)), len(peers)
 	if left == 0 {
 		done([]failover.Answer{p.answer()})
@@ -117,6 +113,7 @@ func (p *proc) fencePeers(j *job, a failover.FencePeers, done func(failover.Even
 		p.askAll("fence", func(q *proc, r reply) { q.grant(a.Epoch, p.n.name, a.Next, r) }, func(all []failover.Answer) {
 			p.runner.counted = nil
 			for _, x := range all {
+				p.n.disk.members = p.n.disk.members.Merge(x.Members)
 				if outseen(x, all) {
 					p.s.stats.Outseen++
 				} else if x.Reachable && x.Epoch == a.Epoch && x.Holder == p.n.name && (x.Voter || x.Doubt) && !x.Blank {

@@ -22,6 +22,10 @@ func (s *Sim) inject(e Event) {
 		n.retune(e)
 	case Reject:
 		s.reject(n)
+	case Remove:
+		s.remove(n)
+	case Return:
+		s.bringBack(n)
 	case Crash, CrashWrite, FailSync, Pause, Rot, Wipe, OldCopy:
 		s.hit(n, e)
 	case Cut:
@@ -90,8 +94,8 @@ func (s *Sim) hit(n *node, e Event) {
 		n.thaw()
 		n.paused, restart = s.now+e.For, false
 	case Rot, Wipe, OldCopy:
-		if s.sick(n) {
-			return // one disk at a time, as R1 covers
+		if s.sick(n) || len(n.disk.members.Present(n.configured())) == 1 && len(s.nodes) > 1 {
+			return // one disk at a time, as R1 covers, and never the last copy
 		}
 		s.hurt = true
 		switch e.Kind {
@@ -130,7 +134,7 @@ func (s *Sim) agree(but *node) bool {
 	var first *proc
 	for _, o := range s.nodes {
 		switch {
-		case o == but:
+		case o == but, o.gone:
 		case o.proc == nil:
 			return false
 		case first == nil:

@@ -27,6 +27,7 @@ func (p *proc) leaseTerms() {
 	if p.voter == nil {
 		return
 	}
+	p.voter.lease.Voters(p.n.disk.members.Voting(p.n.configured()[1:]), p.n.clock())
 	p.voter.lease.Terms(p.majority(), p.syncSets(), p.n.clock())
 }
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"repld/test/invariant"
+	"repld/internal/torture/invariant"
 	"repld/wal"
 )
 

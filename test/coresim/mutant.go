@@ -27,6 +27,7 @@ const (
 	ForgetPromise     Mutant = "promises are forgotten at the start"      // R14
 	ForgetLease       Mutant = "a longer lease is forgotten at the start" // R14, R16
 	ResetIsProof      Mutant = "a reset connection is proof of a death"   // R14
+	EarlyParting      Mutant = "a step before the last one is known"      // R16
 	VoteForAll        Mutant = "voters support whoever asks"              // R14
 )
 
@@ -34,5 +35,5 @@ const (
 func Mutants() []Mutant {
 	return []Mutant{AckBeforeSync, DurableBeforeSync, AnswerOnLocalSync, UnsavedGrant, LyingSync, IgnoreEpoch, CommitOn, CountNonVoter, EarlyVoter,
 		ForgetTenures, NoFastForward, SettleUnrecorded, ApplyUncommitted, CutUnsaved, AckAfterFailure, KeepWipedAcks,
-		CountAllAcks, NoLease, NoOutlast, ForgetPromise, ForgetLease, ResetIsProof, VoteForAll}
+		CountAllAcks, NoLease, NoOutlast, ForgetPromise, ForgetLease, ResetIsProof, VoteForAll, EarlyParting}
 }

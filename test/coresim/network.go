@@ -72,6 +72,9 @@ func (p *proc) call(to int, what string, limit Time, ask func(q *proc, r reply),
 				return
 			}
 			s.after(0, q, func() {
+				if q.refuses(p) {
+					return
+				}
 				s.note(q.n, what, uint64(p.n.id))
 				ask(q, func(answer any, err error) {
 					if q.dead || s.lost(to, p.n.id) {

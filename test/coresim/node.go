@@ -41,12 +41,14 @@ type node struct {
 	disk       *disk
 	proc       *proc
 	paused     Time
-	lease      Time  // its configuration: how long a promise lasts
-	manual     bool  // and who promotes
-	frozen     bool  // its clocks stand still with it
-	missed     Time  // what they have missed
-	failSync   bool  // the next sync of the log fails
-	backup     *disk // a copy made earlier
+	lease      Time              // its configuration: how long a promise lasts
+	manual     bool              // and who promotes
+	frozen     bool              // its clocks stand still with it
+	missed     Time              // what they have missed
+	failSync   bool              // the next sync of the log fails
+	backup     *disk             // a copy made earlier
+	gone       bool              // it was told that it was removed
+	since      *failover.Members // the terms with which it came back
 
 	// What a god knows: the disk was set back, and lacks what it had up to owes.
 	setBack bool
@@ -107,7 +109,7 @@ func (d *disk) flush(s *Sim, applied wal.Position) {
 // start recovers the disk and begins as a standby (node.Open, node.Run).
 func (n *node) start() {
 	s, d := n.s, n.disk
-	if n.proc != nil || s.check.Err() != nil {
+	if n.proc != nil || n.gone || s.check.Err() != nil {
 		return
 	}
 	s.stats.Restarts++

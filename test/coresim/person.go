@@ -1,6 +1,7 @@
 package coresim
 
 import (
+	"fmt"
 	"slices"
 
 	"repld/failover"
@@ -206,11 +207,19 @@ func (s *Sim) unhealthy() string {
 		return p.n.name + " is not active"
 	}
 	set, pending := p.commit.rule.Rule()
-	if pending != nil || set.K != s.c.K || len(set.Members) != len(s.nodes)-1 {
+	m := p.n.disk.members
+	present := m.Present(p.n.configured())
+	if pending != nil || set.K != min(s.c.K, len(present)-1) || len(set.Members) != len(present)-1 {
 		return "the sync set is " + set.String()
+	}
+	if m.Leaving.Node != "" || m.Joining.Node != "" || len(m.Former) > 0 {
+		return fmt.Sprintf("%s has not left yet, %s not come back, former voters are asked: %v", m.Leaving.Node, m.Joining.Node, m.Former)
 	}
 	end := p.log().End()
 	for _, n := range s.nodes {
+		if m.IsOut(n.name) {
+			continue
+		}
 		switch q := n.proc; {
 		case q == nil:
 			return n.name + " is down"

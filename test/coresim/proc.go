@@ -52,16 +52,8 @@ func newProc(n *node, f *failover.Fence) *proc {
 	return p
 }
 
-// names lists all data nodes, this one first.
-func (p *proc) names() []string {
-	all := []string{p.n.name}
-	for _, o := range p.s.nodes {
-		if o != p.n {
-			all = append(all, o.name)
-		}
-	}
-	return all
-}
+// names lists all data nodes that were not removed, this one first.
+func (p *proc) names() []string { return p.n.disk.members.Present(p.n.configured()) }
 
 func (p *proc) log() *simLog { return p.n.disk.log }
 
@@ -93,6 +85,7 @@ func (p *proc) boot() {
 		p.startVoter()
 	}
 	p.every(200*ms, p.gossip)
+	p.every(100*ms, p.partings)
 	p.every(100*ms, p.lookAtSync)
 }
 
@@ -220,10 +213,7 @@ func (p *proc) epochState() epochState {
 
 // gossip exchanges epochs with all peers (R15).
 func (p *proc) gossip() {
-	for _, o := range p.s.nodes {
-		if o == p.n {
-			continue
-		}
+	for _, o := range p.peers() {
 		mine := p.epochState()
 		p.call(o.id, "gossip", 500*ms, func(q *proc, r reply) {
 			q.observe(mine)

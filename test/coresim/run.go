@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
-	"repld/test/invariant"
+	"repld/internal/torture/invariant"
 )
 
 // Result is how a run ended.

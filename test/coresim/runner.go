@@ -82,7 +82,7 @@ func (p *proc) promote(o failover.PromoteOptions, done func(failover.Report)) {
 		next.K = *o.K
 	}
 	p.request(func(id uint64) failover.Event {
-		return failover.PromoteRequested{ID: id, Options: o, Next: next}
+		return failover.PromoteRequested{ID: id, Options: o, Next: next, Nodes: p.names()}
 	}, func(r failover.Report) {
 		p.promoted(r)
 		done(r)

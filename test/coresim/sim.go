@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 
-	"repld/test/invariant"
+	"repld/failover"
+	"repld/internal/torture/invariant"
 	"repld/wal"
 )
 
@@ -24,12 +25,13 @@ type Sim struct {
 	stats Stats
 	calm  bool // no more faults: the phase in which the cluster must become healthy
 
-	records  uint64  // numbers contents of records
-	weak     bool    // fewer acks were asked for than configured at some time
-	copies   bool    // a disk was set back to an older copy at some time
-	hurt     bool    // a disk lost something, or a person consented to loss
-	deceived bool    // a lease was not what its holder or the voters took it for: reads are not judged
-	acked    wal.LSN // highest that a client was told
+	records  uint64            // numbers contents of records
+	weak     bool              // fewer acks were asked for than configured at some time
+	copies   bool              // a disk was set back to an older copy at some time
+	hurt     bool              // a disk lost something, or a person consented to loss
+	deceived bool              // a lease was not what its holder or the voters took it for: reads are not judged
+	acked    wal.LSN           // highest that a client was told
+	firm     *failover.Members // the newest terms that enough nodes had when a node that leaves was gone on with
 	clients  clients
 	person   person
 	stopped  error // ends the run
@@ -61,6 +63,9 @@ type Stats struct {
 	Frozen     int       // machines that stood still with their clocks
 	Rejected   int       // nodes that were taken for dead and lived
 	Retuned    int       // nodes that were given another configuration
+	Leaving    int       // nodes that a person removed
+	Left       int       // and that were, in the end
+	Back       int       // nodes that came back
 	Outseen    int       // answers to a fence that did not count, because others remembered more
 	Epoch      wal.Epoch // highest
 	Healed     Time      // from the last fault to health
@@ -90,6 +95,9 @@ func (s *Stats) add(o Stats) {
 	s.Rejected += o.Rejected
 	s.Outseen += o.Outseen
 	s.Retuned += o.Retuned
+	s.Leaving += o.Leaving
+	s.Left += o.Left
+	s.Back += o.Back
 	s.Nudged += o.Nudged
 	s.Stuck += o.Stuck
 	s.Epoch = max(s.Epoch, o.Epoch)

@@ -27,8 +27,14 @@ func TestSeed(t *testing.T) {
 	}
 }
 
+// partings is where the lives begin in which nodes leave.
+const partings = 8_000_000_000
+
 // life is the configuration of a seed in the sweeps: every fourth is hard on leases.
 func life(seed uint64) Config {
+	if seed >= partings {
+		return DrawPartings(seed)
+	}
 	if seed%4 == 3 {
 		return DrawLeases(seed)
 	}

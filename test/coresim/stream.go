@@ -86,7 +86,7 @@ func (t *stream) close(end int) {
 // openStream opens a log stream to node `to` and says hello.
 func (p *proc) openStream(to string, purpose replicate.Purpose, until wal.Position) (*follow, error) {
 	s, n := p.s, p.s.byName(to)
-	if n.proc == nil || !s.reach(p.n.id, n.id) || !s.reach(n.id, p.n.id) || s.lost(p.n.id, n.id) {
+	if n.proc == nil || n.proc.refuses(p) || !s.reach(p.n.id, n.id) || !s.reach(n.id, p.n.id) || s.lost(p.n.id, n.id) {
 		return nil, errNoSession
 	}
 	t := &stream{s: s, ends: [2]*proc{p, n.proc}, purpose: purpose}

@@ -19,7 +19,9 @@ const shrinkAfter = 700 * ms
 
 // nextSync is the configured set.
 func (p *proc) nextSync() wal.SyncSet {
-	return wal.SyncSet{Members: p.names()[1:], K: p.s.c.K}
+	m := p.n.disk.members
+	members := slices.DeleteFunc(slices.Clone(p.names()[1:]), func(n string) bool { return !m.MayCount(n) })
+	return wal.SyncSet{Members: members, K: min(p.s.c.K, len(members))}
 }
 
 func (p *proc) lookAtSync() {
@@ -37,7 +39,7 @@ func (p *proc) lookAtSync() {
 		return
 	}
 	full := p.nextSync()
-	if current.K < full.K || len(current.Members) < len(full.Members) {
+	if current.K < full.K || len(current.Members) < len(full.Members) || slices.ContainsFunc(current.Members, p.n.disk.members.Leaves) {
 		if len(p.present(full.Members, p.commit.lsn)) >= full.K {
 			full.Version = current.Version + 1
 			p.change(full)

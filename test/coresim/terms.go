@@ -44,15 +44,18 @@ func (n *node) promised() failover.Mono {
 
 // beginTerms is group.beginTerms.
 func (p *proc) beginTerms(epoch wal.Epoch) {
-	d := p.n.disk
-	d.members = d.members.Begin(epoch, p.n.name, p.names(), p.s.c.Elections && !p.n.manual, time.Duration(mono(p.n.lease)))
+	d, firm := p.n.disk, p.s.firm
+	if firm != nil && firm.Newer(d.members) && p.s.stats.Consented+p.s.stats.Excused == 0 && !p.s.copies {
+		p.s.check.Fail("R16", "%s begins epoch %d with the terms %d/%d, and %d/%d were known to enough nodes", p.n.name, epoch, d.members.Epoch, d.members.Change, firm.Epoch, firm.Change)
+	}
+	d.members = d.members.Begin(epoch, p.n.name, p.n.configured(), p.s.c.Elections && !p.n.manual, time.Duration(mono(p.n.lease)))
 	p.voter.lease.Ask(d.members.Asked(p.n.name), p.n.clock())
 }
 
 // termsKnown is group.termsKnown.
 func (p *proc) termsKnown() {
 	m := p.n.disk.members
-	if p.mayRead() && len(m.Former) > 0 && m.Holder == p.n.name && m.Epoch == p.fence.Epoch() {
+	if p.mayRead() && len(m.Former) > 0 && !m.Parts() && m.Unspread(p.spread()) == "" && m.Holder == p.n.name && m.Epoch == p.fence.Epoch() {
 		p.n.disk.members = m.Known()
 		p.voter.lease.Ask(nil, p.n.clock())
 	}

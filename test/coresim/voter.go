@@ -133,10 +133,8 @@ func (v *voter) do(m failover.Measure) {
 	case failover.Recovered:
 		v.promise.Alive(m.Node)
 	case failover.AskVotes:
-		for _, o := range s.nodes {
-			if o != p.n {
-				v.poll(o, m)
-			}
+		for _, o := range p.peers() {
+			v.poll(o, m)
 		}
 	case failover.Promote:
 		s.note(p.n, "elected")
@@ -166,7 +164,7 @@ func (v *voter) do(m failover.Measure) {
 func (v *voter) promote(reason string) {
 	p := v.p
 	p.s.after(0, p, func() {
-		p.promote(failover.PromoteOptions{Reason: reason, Shrink: p.s.c.Shrink}, func(r failover.Report) {
+		p.promote(failover.PromoteOptions{Reason: reason, Vacant: true, Shrink: p.s.c.Shrink}, func(r failover.Report) {
 			p.s.weak = p.s.weak || r.Err == nil && r.Result.Plan.Next.K < p.s.c.K
 			v.step(failover.SelfChanged{Self: v.self()})
 			v.step(failover.TriedPromotion{Err: r.Err})
@@ -211,8 +209,8 @@ func (v *voter) judge(poll failover.Poll) failover.Vote {
 // beat sends heartbeats to all.
 func (v *voter) beat() {
 	p, s := v.p, v.p.s
-	for _, o := range s.nodes {
-		if o == p.n || s.lost(p.n.id, o.id) {
+	for _, o := range p.peers() {
+		if s.lost(p.n.id, o.id) {
 			continue
 		}
 		b, sent := v.say(), p.n.clock()
@@ -221,7 +219,11 @@ func (v *voter) beat() {
 			if q == nil || q.voter == nil {
 				return
 			}
-			s.after(0, q, func() { q.voter.answer(v, b, sent) })
+			s.after(0, q, func() {
+				if !q.refuses(p) {
+					q.voter.answer(v, b, sent)
+				}
+			})
 		})
 	}
 }
@@ -262,6 +264,10 @@ func (v *voter) heard(b failover.Beat) {
 	}
 	v.saw(b)
 	p.n.disk.members = p.n.disk.members.Merge(b.Members)
+	if p.n.disk.members.IsOut(p.n.name) {
+		p.dismissed()
+		return
+	}
 	v.adopt(b.Paused)
 	if v.acked.node == b.Node && b.Role != failover.RoleActive && b.Role != failover.RoleCandidate {
 		v.acked.over = true

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/faultfs"
+	"repld/internal/torture/faultfs"
 )
 
 // crash is one power cut of a recorded life.

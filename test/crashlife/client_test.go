@@ -103,18 +103,22 @@ func newClient(c net.Conn) *client { return &client{c, bufio.NewReader(c)} }
 // do sends one command and returns its answer: a string, or a list of strings. An absent value is "".
 func (c *client) do(args ...string) ([]string, error) {
 	_ = c.conn.SetDeadline(time.Now().Add(patience))
+	sent := make(chan error, 1)
+	go func() { // a pipe holds nothing: the server may answer before it has read all
+		_, err := io.WriteString(c.conn, encode(args))
+		sent <- err
+	}()
+	out, err := c.reply()
+	return out, errors.Join(err, <-sent)
+}
+
+func encode(args []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "*%d\r\n", len(args))
 	for _, a := range args {
 		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
 	}
-	sent := make(chan error, 1)
-	go func() { // a pipe holds nothing: the server may answer before it has read all
-		_, err := io.WriteString(c.conn, b.String())
-		sent <- err
-	}()
-	out, err := c.reply()
-	return out, errors.Join(err, <-sent)
+	return b.String()
 }
 
 func (c *client) reply() ([]string, error) {

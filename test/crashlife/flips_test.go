@@ -13,9 +13,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/faultfs"
+	"repld/internal/base/datadir"
 	"repld/internal/kv"
-	"repld/internal/node"
+	"repld/internal/torture/faultfs"
 	"repld/wal"
 )
 
@@ -52,7 +52,7 @@ func flips(d *faultfs.Disk, per int) []flipped {
 // verify does what `replctl verify DIR` does, and says what it found.
 func verify(d *faultfs.Disk) error {
 	group := "data/groups/default/"
-	_, err := node.CheckIdentity(d, "data")
+	_, err := datadir.CheckIdentity(d, "data")
 	errs := []error{err}
 	if rep, err := wal.Verify(d, group+"wal", wal.VerifyOptions{}); err != nil || len(rep.Problems) > 0 {
 		errs = append(errs, err, errors.Join(rep.Problems...))

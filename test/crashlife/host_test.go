@@ -16,8 +16,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
+	"repld/internal/group"
 	"repld/internal/node"
+	"repld/internal/operate/admin"
 )
 
 // patience is how long something that must happen may take.
@@ -40,15 +41,17 @@ type host struct {
 
 func (h *host) options() node.Options {
 	o := node.Options{
-		Cluster: "shop", Name: h.name, Dir: "data", FS: h.fs, StandbyReads: true, Sync: node.SyncOptions{K: h.k},
-		SegmentBytes: 16 << 10, LogBudget: 48 << 10, MemTableBytes: 64 << 10, CacheBytes: 1 << 20,
-		StallLimit: time.Second, Trim: 10 * time.Millisecond, Gossip: 20 * time.Millisecond, Heartbeat: 20 * time.Millisecond,
+		Options: group.Options{
+			Cluster: "shop", Name: h.name, Dir: "data", FS: h.fs, StandbyReads: true, Sync: group.SyncOptions{K: h.k},
+			SegmentBytes: 16 << 10, LogBudget: 48 << 10, MemTableBytes: 64 << 10, CacheBytes: 1 << 20,
+			StallLimit: time.Second, Trim: 10 * time.Millisecond, Gossip: 20 * time.Millisecond, Heartbeat: 20 * time.Millisecond,
+		},
 	}
 	if os.Getenv("CRASHLIFE_LOG") != "" {
 		o.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
 	for _, p := range h.peers {
-		o.Peers = append(o.Peers, node.Peer{Name: p, Addr: p})
+		o.Peers = append(o.Peers, group.Peer{Name: p, Addr: p})
 	}
 	if len(h.peers) > 0 {
 		o.Listen = func() (net.Listener, error) { return h.net.listen(h.name), nil }
@@ -132,15 +135,6 @@ func (h *host) active() error {
 		_, err := h.client.do("DEL", "no such key") // a write: the role is told a moment before writes are taken
 		return err
 	})
-}
-
-// all reads every key.
-func (h *host) all() ([]string, error) {
-	args := []string{"MGET"}
-	for i := range keys {
-		args = append(args, keyName(i))
-	}
-	return h.client.do(args...)
 }
 
 func (h *host) promote(req admin.PromoteRequest) error {

@@ -74,25 +74,23 @@ func before(all []moment, n int) (v int) {
 
 // check compares what is found after a crash at operation n: each key has a version that was sent, and at least the one that was acked (R1).
 func (m *model) check(n int, found []string) error {
-	if len(found) != keys {
-		return fmt.Errorf("%d values for %d keys", len(found), keys)
+	if len(found) != keys+1 {
+		return fmt.Errorf("%d values for %d keys and the jobs", len(found), keys)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for i, value := range found {
+	for i, value := range found[:keys] {
 		key := keyName(i)
 		low, high := before(m.acked[key], n), before(m.sent[key], n)
-		v := 0
-		if value != "" {
-			if _, err := fmt.Sscanf(value, key+"/%d/", &v); err != nil || value != valueOf(key, v) {
-				return fmt.Errorf("%s has a value that nobody wrote: %.40q", key, value)
-			}
+		v, ok := versionOf(key, value, high)
+		if !ok {
+			return fmt.Errorf("%s has a value that nobody wrote: %.40q", key, value)
 		}
 		if v < low || v > high {
 			return fmt.Errorf("%s has version %d: version %d was acked, %d sent", key, v, low, high)
 		}
 	}
-	return nil
+	return m.checkJobs(n, strings.Fields(found[keys]))
 }
 
 // promised is the epoch that the node had persisted before operation n (R3).

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 
-	"repld/internal/admin"
-	"repld/internal/faultfs"
+	"repld/internal/operate/admin"
+	"repld/internal/torture/faultfs"
 	"repld/wal"
 )
 
@@ -90,6 +91,7 @@ func (p *pair) try(what string, do func() error) error {
 func (p *pair) life() error {
 	none := 0
 	a, b := p.hosts["a"], p.hosts["b"]
+	var worker *waiter
 	steps := []struct {
 		what string
 		do   func() error
@@ -100,7 +102,10 @@ func (p *pair) life() error {
 		}},
 		{"settling", func() error { return p.settled("a") }},
 		{"replicated writes", func() error { return p.write(a, 12) }},
-		{"writes alone, never acked", func() error {
+		{"writes alone, never acked", func() (err error) {
+			if worker, err = wait(a); err != nil {
+				return err
+			}
 			p.net.part(true)
 			return p.unacked(a, 3)
 		}},
@@ -113,8 +118,11 @@ func (p *pair) life() error {
 			if err := p.settled("b"); err != nil {
 				return err
 			}
-			if s := a.status(); s.Diverged == 0 {
-				return errors.New("nothing was saved aside")
+			if err := worker.closed(); err != nil {
+				return err
+			}
+			if x, err := cutAway(a.fs); err != nil || !x.Served || !x.Spread {
+				return fmt.Errorf("set aside are no job that a worker got, or no collection that became rows: %+v, %w", x, err)
 			}
 			return nil
 		}},
@@ -122,7 +130,9 @@ func (p *pair) life() error {
 			return p.try("switchover to a", func() error { return b.post(admin.PathSwitchover, admin.SwitchoverRequest{To: "a"}) })
 		}},
 		{"settling again", func() error { return p.settled("a") }},
-		{"replicated writes again", func() error { return p.write(a, 8) }},
+		{"replicated writes again", func() error {
+			return errors.Join(p.write(a, 8), p.try("a job", func() error { return enqueue(a, p.model) }))
+		}},
 		{"clean stop", a.stop},
 		{"the other one promoted again", func() error {
 			return b.promote(admin.PromoteRequest{AllowDataLoss: true, Sync: &none})
@@ -182,12 +192,16 @@ func (p *pair) write(h *host, n int) error {
 // unacked sends writes whose answer is not waited for: there is nobody to ack them. The client is given up for a new one.
 func (p *pair) unacked(h *host, n int) error {
 	end := h.status().End
-	var b strings.Builder
+	b := strings.Builder{}
+	b.WriteString(encode([]string{"RPUSH", jobs, strconv.Itoa(p.model.next(jobs))}))
 	for i := range n {
 		key := keyName(i)
-		value := valueOf(key, p.model.next(key))
-		fmt.Fprintf(&b, "*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n", len(key), key, len(value), value)
+		b.WriteString(encode(command(key, p.model.next(key))))
 	}
+	for range period { // it outgrows its packed form on the way
+		b.WriteString(encode(command(keyName(keys-4), p.model.next(keyName(keys-4)))))
+	}
+	n += 1 + period + 1 // and the job is taken
 	go func() { _, _ = h.client.conn.Write([]byte(b.String())) }()
 	err := until(func() error {
 		if s := h.status(); s.Durable.LSN < end.LSN+wal.LSN(n) {

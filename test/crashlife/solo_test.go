@@ -4,14 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/admin"
-	"repld/internal/faultfs"
+	"repld/internal/operate/admin"
+	"repld/internal/torture/faultfs"
 )
 
 // solo is one recorded life of a node without peers.
@@ -35,15 +37,29 @@ func (s *solo) write(n, from int) {
 	for i := range n {
 		s.must(put(s.host, s.model, keyName((from+i*7)%keys)))
 	}
+	s.must(enqueue(s.host, s.model))
+	s.must(enqueue(s.host, s.model))
+	_, err := work(s.host.client)
+	s.must(err)
 }
 
 // put writes the next version of a key and notes the ack.
 func put(h *host, m *model, key string) error {
 	v := m.next(key)
-	if _, err := h.client.do("SET", key, valueOf(key, v)); err != nil {
+	if _, err := h.client.do(command(key, v)...); err != nil {
 		return err
 	}
 	m.ack(key, v)
+	return nil
+}
+
+// enqueue wants a job done, and notes the ack.
+func enqueue(h *host, m *model) error {
+	v := m.next(jobs)
+	if _, err := h.client.do("RPUSH", jobs, strconv.Itoa(v)); err != nil {
+		return err
+	}
+	m.ack(jobs, v)
 	return nil
 }
 
@@ -55,8 +71,7 @@ func (s *solo) several(from, n int) {
 	for i := range n {
 		key := keyName((from + i) % keys)
 		versions[i] = s.model.next(key)
-		value := valueOf(key, versions[i])
-		fmt.Fprintf(&b, "*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n", len(key), key, len(value), value)
+		b.WriteString(encode(command(key, versions[i])))
 	}
 	var sending sync.WaitGroup
 	sending.Go(func() { _, _ = s.host.client.conn.Write([]byte(b.String())) })
@@ -95,6 +110,9 @@ func (s *solo) live() {
 		s.several(3, 16)
 		if what := missing(s.disk.Trace()); what != "" {
 			return fmt.Errorf("no %s", what)
+		}
+		if len(logged(s.disk).Swept) == 0 {
+			return errors.New("no sweep")
 		}
 		return nil
 	}))
@@ -166,10 +184,19 @@ func TestSolo(t *testing.T) {
 	s := record(t)
 	ops := s.disk.Trace()
 	t.Logf("%d operations, %d bytes on disk", len(ops), s.disk.Used())
+	var unswept atomic.Int64
 	run(t, cases(s.disk, s.disk.Clock().Now()), budget(t, 10), func(c crash) error {
 		image := s.disk.Crash(c.at, c.policy)
+		if len(logged(image).unswept) > 0 {
+			unswept.Add(1)
+		}
 		if err := s.recovered(c.at, image); err != nil {
 			return fmt.Errorf("%w%s", err, keep(s.disk.Crash(c.at, c.policy)))
+		}
+		if c.at%4 == 0 { // counts agree with rows, and each row belongs to somebody
+			if err := verify(image); err != nil {
+				return fmt.Errorf("replctl verify: %w%s", err, keep(s.disk.Crash(c.at, c.policy)))
+			}
 		}
 		if c.again == 0 {
 			return nil
@@ -181,4 +208,7 @@ func TestSolo(t *testing.T) {
 		}
 		return nil
 	})
+	if t.Logf("%d times rows were there that no key held any more", unswept.Load()); unswept.Load() == 0 {
+		t.Error("no power cut came between the end of a collection and that of its rows")
+	}
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"repld/internal/admin"
-	"repld/internal/faultfs"
+	"repld/internal/operate/admin"
+	"repld/internal/torture/faultfs"
 )
 
 // recovered starts both nodes on what a crash before operation n left, promotes the first that the rule allows, without consent to loss, and expects the other

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/faultfs"
+	"repld/internal/torture/faultfs"
 )
 
 // trouble is a disk fault that a running node meets.

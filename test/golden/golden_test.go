@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/sha1"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -23,6 +24,9 @@ import (
 
 	"repld/failover"
 	"repld/internal/archive"
+	"repld/internal/archive/restore"
+	"repld/internal/base/datadir"
+	"repld/internal/group"
 	"repld/internal/kv"
 	"repld/internal/node"
 	"repld/snapshot"
@@ -44,7 +48,7 @@ type expected struct {
 }
 
 func options(dir string) node.Options {
-	return node.Options{Cluster: "golden", Name: "a", Dir: dir, SegmentBytes: 64 << 10, Verify: node.VerifyOptions{Every: -1}}
+	return node.Options{Options: group.Options{Cluster: "golden", Name: "a", Dir: dir, SegmentBytes: 64 << 10, Verify: group.VerifyOptions{Every: -1}}}
 }
 
 // run runs a node on dir while do talks to it as a client.
@@ -157,6 +161,86 @@ func TestWrite(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(version, "expected.json"), append(text, '\n'), 0o644))
 }
 
+// collections is a node's directory with a value of each type, as 1.1 writes them: small ones, and some with rows of their own.
+const collections = "1.1/collections"
+
+// typed are commands that make the values, and what they are asked afterwards.
+func typed() (makes []string, answers map[string]string) {
+	makes = []string{"HSET small f v", "RPUSH queue a b c", "SADD tags x y", "ZADD board 1 ann 2 bob", "SET text t", "SETBIT bits 9 1", "PFADD sketch a b c",
+		"XADD events 1-1 f v", "XGROUP CREATE events g 0", "XREADGROUP GROUP g ann STREAMS events >", "EVAL return(1) 0", "HSET swept f v", "DEL swept"}
+	answers = map[string]string{"HGET small f": "v", "LINDEX queue 1": "b", "SISMEMBER tags y": ":1", "ZSCORE board bob": "2", "GET text": "t", "GETBIT bits 9": ":1", "PFCOUNT sketch": ":3",
+		"XLEN events": ":1", "XACK events g 1-1": ":1", "EVALSHA " + sha1Of("return(1)") + " 0": ":1", "EXISTS swept": ":0"}
+	for _, large := range []struct{ add, count, has, want string }{{"HSET largehash f%d v%d", "HLEN largehash", "HGET largehash f7", "v7"}, {"RPUSH largelist e%d", "LLEN largelist", "LINDEX largelist 7", "e7"},
+		{"SADD largeset m%d", "SCARD largeset", "SISMEMBER largeset m7", ":1"}, {"ZADD largezset %d m%d", "ZCARD largezset", "ZSCORE largezset m7", "7"}} {
+		for i := range 200 {
+			makes = append(makes, strings.ReplaceAll(large.add, "%d", fmt.Sprint(i)))
+		}
+		answers[large.count], answers[large.has] = ":200", large.want
+	}
+	return makes, answers
+}
+
+func sha1Of(s string) string {
+	h := sha1.Sum([]byte(s)) // Redis names scripts by it
+	return hex.EncodeToString(h[:])
+}
+
+// TestWriteCollections makes the directory.
+func TestWriteCollections(t *testing.T) {
+	makes, _ := typed()
+	writeNode(t, collections, makes)
+}
+
+// writeNode makes a node's directory by what a client sends.
+func writeNode(t *testing.T, dir string, makes []string) {
+	t.Helper()
+	if !*writeGolden {
+		t.Skip("only with -write: what was written once is not written again")
+	}
+	home := filepath.Join(t.TempDir(), "node")
+	run(t, home, func(ask func(string) string) {
+		for _, line := range makes {
+			if got := ask(line); strings.HasPrefix(got, "-") {
+				t.Fatalf("%s: %s", line, got)
+			}
+		}
+	})
+	must(t, os.CopyFS(dir, os.DirFS(home)))
+	for _, leave := range []string{"LOCK", "events", "reserve", "groups/default/state/LOCK"} {
+		must(t, os.RemoveAll(filepath.Join(dir, leave)))
+	}
+}
+
+// A node starts on collections, streams and scripts that 1.1 wrote, from its state and from its log alone.
+func TestCollections(t *testing.T) {
+	_, answers := typed()
+	startsOn(t, collections, answers)
+}
+
+// startsOn has a node start on a copy of a golden directory, with its state and without, and asks it.
+func startsOn(t *testing.T, golden string, answers map[string]string) {
+	t.Helper()
+	for name, lose := range map[string]string{"state": "", "log": "groups/default/state"} {
+		t.Run(name, func(t *testing.T) {
+			dir := filepath.Join(t.TempDir(), "copy")
+			must(t, os.CopyFS(dir, os.DirFS(golden)))
+			if lose != "" {
+				must(t, os.RemoveAll(filepath.Join(dir, lose)))
+			}
+			run(t, dir, func(ask func(string) string) {
+				for line, want := range answers {
+					if got := ask(line); got != want {
+						t.Errorf("%s: %s, want %s", line, got, want)
+					}
+				}
+			})
+			if _, err := kv.VerifyDir(t.Context(), vfs.Default, filepath.Join(dir, "groups/default/state"), nil); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -218,7 +302,7 @@ func TestArchive(t *testing.T) {
 	if err != nil || rep.Backups != 1 || rep.To != want.Log {
 		t.Fatalf("%+v, %v; want %+v", rep, err, want)
 	}
-	r, err := node.Restore(t.Context(), node.RestoreOptions{Archive: ar, Of: "golden", Dir: filepath.Join(t.TempDir(), "restored"), Cluster: "restored", Node: "a"})
+	r, err := restore.Run(t.Context(), restore.Options{Archive: ar, Of: "golden", Dir: filepath.Join(t.TempDir(), "restored"), Cluster: "restored", Node: "a"})
 	if err != nil || r.Digest.Hash != want.Digest || r.Backup != want.Backup {
 		t.Fatalf("%+v, %v; want %+v", r, err, want)
 	}
@@ -399,7 +483,7 @@ func TestToken(t *testing.T) {
 
 func TestIdentity(t *testing.T) {
 	dir, _ := copied(t, "node")
-	said, err := node.CheckIdentity(vfs.Default, dir)
+	said, err := datadir.CheckIdentity(vfs.Default, dir)
 	if err != nil || !strings.Contains(said, "node a of cluster golden") {
 		t.Fatalf("%q, %v", said, err)
 	}

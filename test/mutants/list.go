@@ -29,26 +29,31 @@ func (l Layer) only(run string) Layer {
 var (
 	logTests       = Layer{Name: "wal", Package: "./wal"}
 	logQuick       = Layer{Name: "wal", Package: "./wal", Run: "Append|Decide|Every|Short|Fill|Frame|Lookup|Truncat|Reset|Reader|Diverged|Recover$|Salvage|Verify|Tail"}
-	fileTests      = Layer{Name: "aiofs", Package: "./internal/aiofs"}
+	fileTests      = Layer{Name: "aiofs", Package: "./internal/base/aiofs"}
 	failoverTests  = Layer{Name: "failover", Package: "./failover", Run: "Slots|Fence|Decide|Advance|Token|FileStore"}
 	replicateTests = Layer{Name: "replicate", Package: "./replicate"}
 	raftTests      = Layer{Name: "raftstore", Package: "./failover/raftstore", Run: "TestJournal"}
 	clientTests    = Layer{Name: "client", Package: "./client"}
 	snapshotTests  = Layer{Name: "snapshot", Package: "./snapshot"}
 	stateTests     = Layer{Name: "kv", Package: "./internal/kv"}
-	sessionTests   = Layer{Name: "server", Package: "./internal/server", Run: "TestSeveralKeys"}
+	sessionTests   = Layer{Name: "server", Package: "./internal/redis/server", Run: "TestSeveralKeys"}
+	waitTests      = Layer{Name: "server", Package: "./internal/redis/server", Run: "Wait|Message|Halves|Publish"}
+	groupTests     = Layer{Name: "group", Package: "./internal/group"}
 	nodeTests      = Layer{Name: "node", Package: "./internal/node"}
 	crashTests     = Layer{Name: "crashlife", Package: "./test/crashlife"}
 	coreTests      = Layer{Name: "coresim", Package: "./test/coresim", Run: "TestSeeds|TestCareless"}
 	simTests       = Layer{Name: "sim", Package: "./test/sim", Run: "TestSeeds"}
 )
 
+// room are the tests of a package of the group's.
+func room(name string) Layer { return Layer{Name: name, Package: "./internal/group/" + name} }
+
 func layers(l ...Layer) []Layer { return l }
 
 // List is all mistakes.
 func List() []Mutant {
 	var all []Mutant
-	for _, part := range [][]Mutant{logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants, evidenceMutants} {
+	for _, part := range [][]Mutant{logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants, typeMutants, evidenceMutants} {
 		all = append(all, part...)
 	}
 	return all

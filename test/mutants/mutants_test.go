@@ -5,7 +5,9 @@ import (
 	"go/token"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,7 +26,26 @@ func root(t *testing.T) string {
 	return filepath.Join(filepath.Dir(file), "..", "..")
 }
 
-// Every mistake fits the code as it is, and makes Go of it.
+// tests are the names of those in a package.
+func tests(t *testing.T, dir string) (names []string) {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		src, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, found := range regexp.MustCompile(`(?m)^func (Test\w+)`).FindAllSubmatch(src, -1) {
+			names = append(names, string(found[1]))
+		}
+	}
+	return names
+}
+
+// Every mistake fits the code as it is, and makes Go of it, and there are tests that look for it.
 func TestFit(t *testing.T) {
 	names := map[string]bool{}
 	for _, m := range List() {
@@ -32,6 +53,13 @@ func TestFit(t *testing.T) {
 			t.Errorf("%s is there twice, or nobody looks for it", m.Name)
 		}
 		names[m.Name] = true
+		for _, l := range m.Layers {
+			top, _, _ := strings.Cut(l.Run, "/")
+			run := regexp.MustCompile(top)
+			if !slices.ContainsFunc(tests(t, filepath.Join(root(t), l.Package)), run.MatchString) {
+				t.Errorf("%s: no test %q in %s", m.Name, l.Run, l.Package)
+			}
+		}
 		src, err := m.Changed(root(t))
 		if err != nil {
 			t.Error(err)

@@ -103,7 +103,7 @@ func (w *writer) commands() []command {
 func (w *writer) burst(all []command) (refused bool) {
 	c := w.session()
 	if c == nil {
-		w.elsewhere()
+		w.target = w.l.elsewhere(w.rng)
 		return true
 	}
 	target, lost := w.target, w.send(c, all)
@@ -133,7 +133,7 @@ func (w *writer) burst(all []command) (refused bool) {
 		w.counts(c, last.value)
 	}
 	if move {
-		w.elsewhere()
+		w.target = w.l.elsewhere(w.rng)
 	}
 	return refused
 }
@@ -184,15 +184,16 @@ func (w *writer) noted(target int, x command, got []string, err error) (refused 
 	return false
 }
 
-// elsewhere moves, mostly, to the node that became active last.
-func (w *writer) elsewhere() {
-	w.target = w.rng.IntN(len(w.l.hosts))
-	if w.rng.IntN(4) == 0 {
-		return
+// elsewhere is a node to go to: mostly the one that became active last.
+func (l *life) elsewhere(rng *rand.Rand) int {
+	target := rng.IntN(len(l.hosts))
+	if rng.IntN(4) == 0 {
+		return target
 	}
-	if a := w.l.facts.latest(); a != "" {
-		w.target = slices.IndexFunc(w.l.hosts, func(h *host) bool { return h.name == a })
+	if a := l.facts.latest(); a != "" {
+		target = slices.IndexFunc(l.hosts, func(h *host) bool { return h.name == a })
 	}
+	return target
 }
 
 // session speaks the Redis protocol.

@@ -26,6 +26,7 @@ type Config struct {
 	Forward   bool          // standbys have the active execute what clients send them
 	Wait      bool          // writers ask how many standbys have their writes
 	Hook      bool          // a program is asked before a node is promoted
+	MaxLoss   bool          // nodes may promote themselves though something is known to be missing
 	Lagged    int           // node that applies late, -1 none
 	Lag       time.Duration // of that node
 	Segment   int64         // bytes of a log segment
@@ -47,9 +48,9 @@ type Config struct {
 
 // String is the option set in one line.
 func (c Config) String() string {
-	return fmt.Sprintf("seed %d: %d nodes, k %d, shared token %v, raft %v, witness %v, scrub %v, automatic %v, drift %d/1000, shrink %v, local reads %v, forward %v, wait %v, hook %v, lagged %d by %v, segments of %d, retain %d, memtable %d, log in memory %d, codec %v, heartbeat %v, delay %v+%v, "+
+	return fmt.Sprintf("seed %d: %d nodes, k %d, shared token %v, raft %v, witness %v, scrub %v, automatic %v, drift %d/1000, shrink %v, local reads %v, forward %v, wait %v, hook %v, max_loss %v, lagged %d by %v, segments of %d, retain %d, memtable %d, log in memory %d, codec %v, heartbeat %v, delay %v+%v, "+
 		"sync up to %v, %d writers every %v %d at once, values up to %d bytes, %v with %d events",
-		c.Seed, c.Nodes, c.K, c.Shared, c.Raft, c.Witness, c.Scrub, c.Auto, c.Drift, c.Shrink, c.Local, c.Forward, c.Wait, c.Hook, c.Lagged, c.Lag, c.Segment, c.Retain, c.MemTable, c.Memory, c.Codec, c.Heartbeat, c.Delay, c.Jitter,
+		c.Seed, c.Nodes, c.K, c.Shared, c.Raft, c.Witness, c.Scrub, c.Auto, c.Drift, c.Shrink, c.Local, c.Forward, c.Wait, c.Hook, c.MaxLoss, c.Lagged, c.Lag, c.Segment, c.Retain, c.MemTable, c.Memory, c.Codec, c.Heartbeat, c.Delay, c.Jitter,
 		c.Slow, c.Writers, c.Pace, c.Burst, c.Value, c.Length, len(c.Events))
 }
 
@@ -85,13 +86,15 @@ const (
 	Demote     Kind = "demote"      // whoever is active
 	NoWitness  Kind = "no-witness"  // the witness loses power, and is started again after For
 	CutWitness Kind = "cut-witness" // nothing arrives at the witness for For; Arg 1: nor from it
+	Renew      Kind = "renew"       // a clean stop of node, and a start after For with other settings
+	Remove     Kind = "remove"      // a person takes node out of the cluster, for good
 	Pause      Kind = "pause"       // a person at node pauses automatic failover, for For
 )
 
 // fault reports whether the kind is a fault and not a person's word.
 func (k Kind) fault() bool {
 	switch k {
-	case Promote, Twice, Force, Switchover, Demote, Pause:
+	case Promote, Twice, Force, Switchover, Demote, Pause, Renew, Remove:
 		return false
 	}
 	return true
@@ -152,12 +155,41 @@ func Draw(seed uint64) Config {
 	}
 	own := rand.New(rand.NewPCG(seed, 0x0f7)) // of their own, so that the lives of a seed stay what they were
 	c.Local, c.Forward, c.Wait, c.Hook = own.IntN(6) == 0, own.IntN(3) == 0, own.IntN(3) == 0, own.IntN(8) == 0
+	c.MaxLoss = c.Auto && own.IntN(6) == 0
 	kinds := weights(r, c)
 	calm := 18000 + r.IntN(16000) // ms from storm to storm, on average
 	for at := 2 * time.Second; at < c.Length; at += time.Duration(1+r.IntN(2*calm)) * time.Millisecond {
 		c.Events = append(c.Events, storm(r, c, kinds, at)...)
 	}
+	if own.IntN(4) == 0 {
+		c.Events = append(c.Events, renewals(own, c)...)
+	}
+	if parts := rand.New(rand.NewPCG(seed, 0x9a2)); c.Shared && c.Nodes > 1 && c.Lagged < 0 && parts.IntN(5) == 0 {
+		c.Events = append(c.Events, partings(parts, c)...)
+	}
 	slices.SortStableFunc(c.Events, func(a, b Event) int { return int(a.At - b.At) })
+	return c
+}
+
+// renewals give the nodes other settings, one after the other. Some may be left out.
+func renewals(r *rand.Rand, c Config) (all []Event) {
+	at := c.Length / 4
+	for node := range c.Nodes {
+		if r.IntN(4) > 0 {
+			all = append(all, Event{At: at, Kind: Renew, Node: node, For: time.Duration(50+r.IntN(2000)) * time.Millisecond})
+		}
+		at += time.Duration(1+r.IntN(5)) * time.Second
+	}
+	return all
+}
+
+// renewed are the settings that a node has after a renewal: all that nodes need not agree on are others.
+func (c Config) renewed() Config {
+	c.Segment, c.Retain, c.MemTable, c.Memory = 2*c.Segment, 2*c.Retain, 2*c.MemTable, 32<<10
+	c.Forward, c.Scrub = !c.Forward, !c.Scrub
+	if c.Codec = wal.CodecZstd; c.Seed%2 == 0 {
+		c.Codec = wal.CodecNone
+	}
 	return c
 }
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/faultfs"
+	"repld/internal/torture/faultfs"
 )
 
 // What the disks of all hosts are like while nothing is wrong.
@@ -132,7 +132,7 @@ func (l *life) anyRotten() bool {
 
 // decay has a bit of a node's disk go wrong, when all the others have what it has and none is in trouble: more than one disk at a time is not what R1 promises for.
 func (l *life) decay(h *host, e Event, r *rand.Rand, done func()) {
-	if l.c.K == 0 || l.c.Shrink || l.unhealthy(true) != "" {
+	if l.c.K == 0 || l.c.Shrink || h.isGone() || len(l.others(h)) == 0 || l.unhealthy(true) != "" {
 		done()
 		return
 	}

@@ -17,6 +17,9 @@
 // which it may only for a disk error that was injected; R12 and R15 by the second phase. In the end every
 // key is what the committed history makes of it, on all nodes.
 //
+// Beside the writers of strings a gatherer has collections of all types, and workers wait for jobs (gather.go): no element that was acked is missing, none is there twice, every job is done. What is
+// rare among that is counted (rare.go), and a run of some hundred seeds fails if it did not happen.
+//
 // # What is not the same as in a real cluster
 //
 // A process cannot be killed inside this one: it is cut off from network, clients and probe at one moment, its disk is cloned as the power cut left it, and then it ends by

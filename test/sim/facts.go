@@ -10,7 +10,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"repld/internal/kv"
-	"repld/test/invariant"
+	"repld/internal/torture/history"
+	"repld/internal/torture/invariant"
 	"repld/wal"
 )
 
@@ -29,6 +30,8 @@ type facts struct {
 	vague    bool            // a log that was adopted with consent did not reach back to what was committed
 	served   map[uint64]bool // epochs that were opened to clients
 	opened   string          // the node that opened last
+	left     leftovers
+	swept    int // collections whose rows a later active removed than the one that left them
 }
 
 // set is what a committed record does: a key gets a value. The zero set does nothing to keys.
@@ -39,7 +42,7 @@ type set struct {
 }
 
 func newFacts() *facts {
-	return &facts{check: invariant.New(), where: map[string]int{}, denied: map[string]bool{}, served: map[uint64]bool{}}
+	return &facts{check: invariant.New(), where: map[string]int{}, denied: map[string]bool{}, served: map[uint64]bool{}, left: leftovers{}}
 }
 
 // err is the first violation.
@@ -99,7 +102,7 @@ func (p *probe) Committed(epoch wal.Epoch, log *wal.Log, lsn wal.LSN) {
 	for _, f := range frames {
 		p.consented(f)
 	}
-	p.check.Committed(p.node, epoch, history{log, p.told, frames}, p.told, lsn)
+	p.check.Committed(p.node, epoch, realLog{log, p.told, frames}, p.told, lsn)
 	p.told = lsn
 	if p.check.Over(epoch) {
 		for _, f := range frames {
@@ -167,12 +170,19 @@ func (p *probe) rewindLocked() {
 // consented looks for epochs that began with consent.
 func (f *facts) consented(x *wal.Frame) {
 	_ = x.Each(func(r wal.Record) error { // the frame was checked when it was made
-		if r.Kind == wal.KindEpochStart && strings.Contains(string(r.Payload), consentReason) {
+		if r.Kind == wal.KindEpochStart && (strings.Contains(string(r.Payload), consentReason) || strings.Contains(string(r.Payload), "max_loss consents: ")) {
 			f.check.Consented(x.Epoch)
 			f.consents++
 		}
 		return nil
 	})
+}
+
+// lossy reports whether anybody has consented to data loss.
+func (f *facts) lossy() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.consents > 0
 }
 
 // latest is the node that let clients write last.
@@ -185,7 +195,7 @@ func (f *facts) latest() string {
 // lose remembers what a frame did that is committed in a history which consent has ended.
 func (f *facts) lose(x *wal.Frame) {
 	_ = x.Each(func(r wal.Record) error { // the frame was checked when it was made
-		if r.Kind == wal.KindEffects {
+		if r.Kind.Effects() {
 			f.givenUp = append(f.givenUp, set{value: "a write of a deposed node", epoch: x.Epoch, record: number(r)})
 		}
 		return nil
@@ -201,9 +211,10 @@ func (f *facts) take(x *wal.Frame) {
 		if int(r.LSN) <= len(f.sets) {
 			return nil
 		}
+		f.swept += f.left.see(history.RareIn(r), x.Epoch)
 		s := set{epoch: x.Epoch, record: number(r)}
-		if r.Kind == wal.KindEffects {
-			if err := kv.WalkEffects(r.Payload, func(e kv.Effect) error {
+		if r.Kind.Effects() {
+			if err := kv.WalkEffects(r, func(e kv.Effect) error {
 				if e.Row == kv.RowKey && e.Op == kv.OpSet {
 					s.key, s.value = string(e.Key), string(e.Value)
 				}
@@ -240,7 +251,7 @@ func (p *probe) Opened(epoch wal.Epoch, log *wal.Log) {
 		return
 	}
 	p.served[uint64(epoch)], p.opened = true, p.node
-	p.check.Active(p.node, epoch, history{Log: log})
+	p.check.Active(p.node, epoch, realLog{Log: log})
 }
 
 // Applied implements node.Observer.
@@ -337,15 +348,15 @@ func (f *facts) state() (values map[string]string, exact bool) {
 	return values, !f.vague
 }
 
-// history is a real log as the checker reads it.
-type history struct {
+// realLog is a real log as the checker reads it.
+type realLog struct {
 	*wal.Log
 	from wal.LSN // read holds all frames above it
 	read []*wal.Frame
 }
 
 // Frames implements invariant.History.
-func (h history) Frames(after, to wal.LSN) []invariant.Frame {
+func (h realLog) Frames(after, to wal.LSN) []invariant.Frame {
 	frames := h.read
 	if frames == nil || after < h.from {
 		var err error

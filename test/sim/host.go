@@ -12,12 +12,14 @@ import (
 	"path"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"repld/failover"
-	"repld/internal/admin"
-	"repld/internal/faultfs"
+	"repld/internal/group"
 	"repld/internal/node"
+	"repld/internal/operate/admin"
+	"repld/internal/torture/faultfs"
 )
 
 // host is a machine with a disk, on which one process runs at a time.
@@ -29,13 +31,15 @@ type host struct {
 	mu          sync.Mutex
 	rng         *rand.Rand
 	disk        *faultfs.Disk
-	incarnation uint64 // counts disks
+	incarnation uint64      // counts disks
+	renewed     atomic.Bool // it has new settings from its next start on
 	proc        *process
 	starting    bool
 	stays       int // faults that keep it down
 	full        int // faults that leave no room on its disk
 	capacity    int64
 	rotten      bool // a bit of its disk went wrong at some time
+	gone        bool // its node was removed from the cluster, and knows it
 }
 
 // process is one run of a node, from its start to its death, and beyond: a goroutine cannot be killed, so a dead process is cut off from everything and ends by itself.
@@ -66,12 +70,20 @@ const (
 
 func (h *host) options(p *process) node.Options {
 	c := h.l.c
+	if h.renewed.Load() {
+		c = c.renewed()
+	}
 	o := node.Options{
-		Cluster: "shop", Name: h.name, Dir: "data", FS: p.fs, Sync: node.SyncOptions{K: c.K, ShrinkAfter: 3 * time.Second},
-		SegmentBytes: c.Segment, LogBudget: c.Retain, MemTableBytes: c.MemTable, CacheBytes: 256 << 10, MemoryTail: c.Memory, Codec: c.Codec,
-		StallLimit: stallLimit, CommitTimeout: commitTimeout, Trim: 2 * time.Second, Heartbeat: c.Heartbeat, Gossip: 4 * c.Heartbeat, PauseLimit: 4 * c.Heartbeat,
-		Listen: p.net.listen, Dial: p.net.dial, Observer: p.probe, Sentinel: node.SentinelOptions{Tick: time.Second},
-		Logger: slog.New(slog.NewTextHandler(h.l.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
+		Options: group.Options{
+			Cluster: "shop", Name: h.name, Dir: "data", FS: p.fs, Sync: group.SyncOptions{K: c.K, ShrinkAfter: 3 * time.Second},
+			SegmentBytes: c.Segment, LogBudget: c.Retain, MemTableBytes: c.MemTable, CacheBytes: 256 << 10, MemoryTail: c.Memory, Codec: c.Codec,
+			StallLimit: stallLimit, CommitTimeout: commitTimeout, Trim: 2 * time.Second, Heartbeat: c.Heartbeat, Gossip: 4 * c.Heartbeat, PauseLimit: 4 * c.Heartbeat,
+			Observer: p.probe,
+			Logger:   slog.New(slog.NewTextHandler(h.l.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
+		},
+		Listen:   p.net.listen,
+		Dial:     p.net.dial,
+		Sentinel: node.SentinelOptions{Tick: time.Second},
 	}
 	o.DiskReserve, o.RepairWait = diskReserve, 3*time.Second
 	if c.Scrub {
@@ -80,25 +92,28 @@ func (h *host) options(p *process) node.Options {
 	o.Clock = h.l.clock(h.id)
 	o.Failover.Suspect, o.Failover.Lease = 5*c.Heartbeat, 5*c.Heartbeat
 	if c.Auto {
-		o.Failover.Mode = node.FailoverAutomatic
+		o.Failover.Mode = group.FailoverAutomatic
+	}
+	if c.MaxLoss {
+		o.Failover.MaxLoss = group.MaxLoss{Records: 1000}
 	}
 	if c.Shrink {
-		o.Sync.Policy = node.PolicyShrink
+		o.Sync.Policy = group.PolicyShrink
 	}
 	o.Failover.LocalReads, o.Forward = c.Local, c.Forward
 	if c.Hook {
 		o.Hooks.PrePromote = []string{"true"}
 	}
 	if c.Lagged == h.id {
-		o.Mode, o.ApplyDelay = node.ModeLagged, c.Lag
+		o.Mode, o.ApplyDelay = group.ModeLagged, c.Lag
 	}
 	h.l.token(&o)
 	if c.Witness {
-		o.Peers = append(o.Peers, node.Peer{Name: witnessName, Addr: witnessName, Witness: true})
+		o.Peers = append(o.Peers, group.Peer{Name: witnessName, Addr: witnessName, Witness: true})
 	}
 	for i := range c.Nodes {
 		if i != h.id {
-			o.Peers = append(o.Peers, node.Peer{Name: name(i), Addr: name(i)})
+			o.Peers = append(o.Peers, group.Peer{Name: name(i), Addr: name(i)})
 		}
 	}
 	return o
@@ -108,7 +123,7 @@ func (h *host) options(p *process) node.Options {
 func (l *life) token(o *node.Options) {
 	switch c := l.c; {
 	case c.Raft:
-		o.Raft = &node.RaftOptions{Election: 4 * c.Heartbeat}
+		o.Raft = &group.RaftOptions{Election: 4 * c.Heartbeat}
 	case c.Shared:
 		o.Token = reach{tokens: l.tokens, node: o.Name, net: l.net}
 	}
@@ -130,7 +145,7 @@ func (h *host) running() *process {
 // start starts a process, unless one runs or something keeps it down.
 func (h *host) start() {
 	h.mu.Lock()
-	if h.proc != nil || h.starting || h.stays > 0 || h.l.over() {
+	if h.proc != nil || h.starting || h.gone || h.stays > 0 || h.l.over() {
 		h.mu.Unlock()
 		return
 	}
@@ -154,6 +169,8 @@ func (h *host) start() {
 	if err != nil {
 		h.mu.Unlock()
 		switch {
+		case h.left(err):
+			return
 		case strings.Contains(err.Error(), errInjected.Error()), noRoom(err):
 		case h.unreadable(err):
 			return
@@ -199,7 +216,7 @@ func (p *process) exited() {
 		h.disk = h.disk.Crash(h.disk.Clock().Now(), faultfs.Everything())
 	}
 	h.mu.Unlock()
-	if asked {
+	if asked || h.left(p.result) {
 		return
 	}
 	h.l.count(func(s *Stats) { s.Exits++ })

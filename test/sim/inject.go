@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"repld/internal/admin"
-	"repld/internal/faultfs"
+	"repld/internal/operate/admin"
+	"repld/internal/torture/faultfs"
 )
 
 // inject does one event. It runs on the life's own goroutine and does not wait.
@@ -34,7 +34,11 @@ func (l *life) inject(e Event, r *rand.Rand) {
 			l.down(h, faultfs.Random(r.Uint64()), e.For, func() {})
 		}
 		l.after(e.For, done)
-	case Stop:
+	case Stop, Renew:
+		if e.Kind == Renew {
+			h.renewed.Store(true)
+			l.count(func(s *Stats) { s.Renewed++ })
+		}
 		h.keepDown(true)
 		l.all.Go(func() {
 			if err := h.stop(); err != nil {
@@ -93,9 +97,13 @@ func (l *life) inject(e Event, r *rand.Rand) {
 	case Wipe:
 		l.lose(h, e.For, done)
 	case Coup:
-		undo := func() {}
-		if a := l.active(); a != nil && a != h {
+		undo, a := func() {}, l.active()
+		if a == h {
+			h = peer
+		}
+		if a != nil && a != h {
 			undo = l.isolate(a, false)
+			l.alone(a)
 		}
 		l.ask(h, admin.PromoteRequest{Reason: "coup"})
 		lasting(undo)
@@ -127,6 +135,9 @@ func (l *life) inject(e Event, r *rand.Rand) {
 		l.post(h, admin.PathPause, admin.PauseRequest{Reason: "for a test"})
 		l.after(e.For, func() { l.post(h, admin.PathPause, admin.PauseRequest{Resume: true}) })
 		done()
+	case Remove:
+		l.remove(h)
+		done()
 	case Demote:
 		if a := l.active(); a != nil {
 			l.post(a, admin.PathDemote, admin.DemoteRequest{Reason: "for a test"})
@@ -146,7 +157,7 @@ func all(undo []func()) func() {
 func (l *life) others(h *host) []*host {
 	var hs []*host
 	for _, o := range l.hosts {
-		if o != h {
+		if o != h && !o.isGone() {
 			hs = append(hs, o)
 		}
 	}
@@ -222,7 +233,7 @@ func (l *life) failing(h *host, rule faultfs.Rule, e Event, done func()) {
 // lose empties the disk of a node, when all the others have what it has and none is in trouble: more than one disk at a time is not what R1 promises for. The
 // emptied node is started when the others are up and agree: an empty node has forgotten what it promised (coresim's TestCareless).
 func (l *life) lose(h *host, d time.Duration, done func()) {
-	if l.c.K == 0 || l.c.Shrink || l.unhealthy(false) != "" {
+	if l.c.K == 0 || l.c.Shrink || h.isGone() || len(l.others(h)) == 0 || l.unhealthy(false) != "" {
 		done()
 		return
 	}

@@ -22,7 +22,7 @@ func (l *life) kept() {
 	}
 	saved := map[uint64]bool{}
 	for _, h := range l.hosts {
-		if err := h.aside(saved); err != nil {
+		if err := h.eachAside(func(x wal.Record) { saved[number(x)] = true }); err != nil {
 			l.facts.fail("R9", "what %s has set aside cannot be read: %v", h.name, err)
 			return
 		}
@@ -36,8 +36,8 @@ func (l *life) kept() {
 	l.count(func(s *Stats) { s.GivenUp = len(lost) })
 }
 
-// aside adds the records that the node has set aside.
-func (h *host) aside(saved map[uint64]bool) error {
+// eachAside calls fn for each record that the node has set aside.
+func (h *host) eachAside(fn func(wal.Record)) error {
 	p := h.running()
 	if p == nil {
 		return errors.New("it does not run")
@@ -48,7 +48,7 @@ func (h *host) aside(saved map[uint64]bool) error {
 		if openErr != nil {
 			return openErr
 		}
-		err = errors.Join(err, eachRecord(r, func(x wal.Record) { saved[number(x)] = true }), r.Close())
+		err = errors.Join(err, eachRecord(r, fn), r.Close())
 	}
 	return err
 }

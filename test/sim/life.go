@@ -9,8 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"repld/internal/admin"
-	"repld/internal/faultfs"
+	"repld/internal/operate/admin"
+	"repld/internal/torture/faultfs"
+	"repld/internal/torture/history"
 )
 
 // clients is the name of all clients in the network.
@@ -38,9 +39,18 @@ type Stats struct {
 	Denied      int
 	Waited      int
 	Read        int
+	Jobs        int // that workers did
+	Unseen      int // jobs that were popped, and the answer lost
+	Aside       int // records that were cut away, and kept
+	Served      int // given to a worker in a record that was cut away: the active lost its role
+	Spread      int // packed collections that became rows in such a record
+	Swept       int // collections whose rows were removed by a later active than the one that left them
 	Committed   int
 	Epochs      int
 	Replaced    int           // disks that a person replaced because the node did not start
+	Renewed     int           // nodes that got other settings
+	Consented   int           // epochs that began with consent to loss: a person's, or max_loss
+	Left        int           // nodes that a person removed
 	Paused      int           // maintenance that a person ordered
 	Stuck       int           // promotions for which only consent was left, though nothing was lost
 	GivenUp     int           // committed writes that consent gave up, and that a node has kept
@@ -73,6 +83,10 @@ type life struct {
 	witness *witness       // nil: there is none
 	all     sync.WaitGroup // all goroutines
 	end     chan struct{}  // closed when everything ends
+
+	elements history.Elements // what gatherers put into collections
+	workers  []*history.Worker
+	loyal    sync.WaitGroup // clients that stay with an active that was cut off
 
 	mu    sync.Mutex
 	calm  bool
@@ -107,6 +121,7 @@ func Run(c Config, verbose func(string)) Result {
 		w := &writer{l: l, id: i, rng: rand.New(rand.NewPCG(c.Seed, uint64(100+i)))}
 		writers.Go(w.run)
 	}
+	writers.Go(l.gather())
 	patience := time.Duration(1+c.Seed%4) * time.Second
 	if c.Auto {
 		patience = 20 * time.Second // more than nodes need among themselves
@@ -138,7 +153,7 @@ func (l *life) result() Result {
 	s := l.stats
 	s.Lives, s.Time = 1, time.Since(l.began)-leave
 	l.facts.mu.Lock()
-	s.Committed, s.Epochs = len(l.facts.sets), len(l.facts.served)
+	s.Committed, s.Epochs, s.Swept, s.Consented = len(l.facts.sets), len(l.facts.served), l.facts.swept, l.facts.consents
 	l.facts.mu.Unlock()
 	r := Result{Config: l.c, Err: l.facts.err(), Stats: s}
 	if r.Err != nil {
@@ -174,6 +189,8 @@ func (l *life) heal(writers *sync.WaitGroup) {
 	writers.Wait()
 	for bad := 0; l.recovers() && !l.compare(bad < 3); bad++ {
 	}
+	l.gathered()
+	l.cutAway()
 	l.kept()
 }
 

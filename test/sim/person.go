@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 // person looks after the cluster: when nobody has been active for a while, the most advanced node is promoted, then the others.
@@ -55,10 +55,14 @@ func (w *person) act() {
 	_ = w.l.promote(p, req)
 }
 
-// found makes the first node active.
+// found makes the first node active. To say that the cluster is new when a grant has come to nothing is consent: the other node may have begun its log.
 func (l *life) found() {
+	req := admin.PromoteRequest{Reason: "first"}
 	for n := 0; !l.quiet(); n++ {
-		if p := l.hosts[0].running(); p != nil && l.promote(p, admin.PromoteRequest{Reason: "first", Bootstrap: n > 3}) == nil {
+		if n > 3 {
+			req = admin.PromoteRequest{Reason: consentReason + "first", Bootstrap: true}
+		}
+		if p := l.hosts[0].running(); p != nil && l.promote(p, req) == nil {
 			return
 		}
 		l.sleep(200 * time.Millisecond)
@@ -143,13 +147,20 @@ func (l *life) unhealthy(level bool) string {
 		return "the active is down"
 	}
 	s := p.status()
-	if s.Sync.K != l.c.K || len(s.Sync.Members) != l.c.Nodes-1 || s.Degraded != "" {
+	left, leaving := l.left(p)
+	if leaving != "" {
+		return leaving + " has not left yet"
+	}
+	if n := l.c.Nodes - 1 - len(left); s.Sync.K != min(l.c.K, n) || len(s.Sync.Members) != n || s.Degraded != "" {
 		return fmt.Sprintf("the sync set of %s is %v, %s", a.name, s.Sync, s.Degraded)
 	}
 	if level && (s.Durable != s.End || s.Committed != s.End.LSN || s.Applied != s.End) {
 		return fmt.Sprintf("%s ends at %v, is durable to %v, committed to %d, applied to %v", a.name, s.End, s.Durable, s.Committed, s.Applied)
 	}
 	for _, h := range l.others(a) {
+		if slices.Contains(left, h.name) {
+			continue
+		}
 		q := h.running()
 		if q == nil {
 			return h.name + " is down"

@@ -122,6 +122,9 @@ func TestSeeds(t *testing.T) {
 	if all.Lives > 30 && (all.Denied == 0 || all.Waited == 0 || all.Unknown == 0 || all.Promotions == 0) {
 		t.Errorf("what the lives are there for did not happen: %+v", all)
 	}
+	if all.Lives > 300 && (all.Unseen == 0 || all.Served == 0 || all.Spread == 0 || all.Swept == 0) {
+		t.Errorf("what happens to collections and those who wait for them seldom did not happen: %+v", all)
+	}
 }
 
 func (s *Stats) add(o Stats) {
@@ -144,10 +147,19 @@ func (s *Stats) add(o Stats) {
 	s.Denied += o.Denied
 	s.Waited += o.Waited
 	s.Read += o.Read
+	s.Jobs += o.Jobs
+	s.Unseen += o.Unseen
+	s.Aside += o.Aside
+	s.Served += o.Served
+	s.Spread += o.Spread
+	s.Swept += o.Swept
 	s.Committed += o.Committed
 	s.Epochs += o.Epochs
 	s.Replaced += o.Replaced
+	s.Renewed += o.Renewed
+	s.Consented += o.Consented
 	s.Paused += o.Paused
+	s.Left += o.Left
 	s.Stuck += o.Stuck
 	s.GivenUp += o.GivenUp
 	s.Healed = max(s.Healed, o.Healed)

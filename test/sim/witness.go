@@ -7,9 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"repld/internal/admin"
-	"repld/internal/faultfs"
+	"repld/internal/group"
 	"repld/internal/node"
+	"repld/internal/operate/admin"
+	"repld/internal/torture/faultfs"
 )
 
 // witnessName is the witness' name in the network.
@@ -41,16 +42,20 @@ type watching struct {
 func (w *witness) options(p *watching, fs *faultfs.FS) node.Options {
 	c := w.l.c
 	o := node.Options{
-		Cluster: "shop", Name: witnessName, Dir: "data", FS: fs, Heartbeat: c.Heartbeat, Gossip: 4 * c.Heartbeat, Listen: p.net.listen, Dial: p.net.dial,
-		Clock: w.l.clock(c.Nodes), Logger: slog.New(slog.NewTextHandler(w.l.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
+		Options: group.Options{
+			Cluster: "shop", Name: witnessName, Dir: "data", FS: fs, Heartbeat: c.Heartbeat, Gossip: 4 * c.Heartbeat,
+			Clock: w.l.clock(c.Nodes), Logger: slog.New(slog.NewTextHandler(w.l.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
+		},
+		Listen: p.net.listen,
+		Dial:   p.net.dial,
 	}
 	o.Failover.Suspect, o.Failover.Lease = 5*c.Heartbeat, 5*c.Heartbeat
 	if c.Auto {
-		o.Failover.Mode = node.FailoverAutomatic
+		o.Failover.Mode = group.FailoverAutomatic
 	}
 	w.l.token(&o)
 	for i := range c.Nodes {
-		o.Peers = append(o.Peers, node.Peer{Name: name(i), Addr: name(i)})
+		o.Peers = append(o.Peers, group.Peer{Name: name(i), Addr: name(i)})
 	}
 	return o
 }

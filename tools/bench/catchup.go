@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 

@@ -12,6 +12,7 @@
 //	bench -rate 5000,20000   open loop: requests arrive at a set rate; latency counts from the moment they were due
 //	bench -overload          twice the capacity is offered for a while: memory, latency, refusals, recovery, nothing lost
 //	bench -sweep clients     how cost grows with clients, value, keys or standbys
+//	bench -jobs 5000         job queues: jobs a second from enqueue to done
 //	bench -verify            what comparing all copies costs the clients
 //	bench -report FILE…      tables in Markdown from what -json wrote
 package main

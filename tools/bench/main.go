@@ -94,6 +94,8 @@ func (r *results) measure(ctx context.Context, o options) (err error) {
 			return err
 		}
 		return toFile(o.plot, r.plotCurves)
+	case o.jobs > 0:
+		return r.jobs(ctx, o)
 	case o.together:
 		return r.together(ctx, o)
 	default:

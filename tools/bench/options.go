@@ -31,6 +31,7 @@ type options struct {
 	seeding    bool
 	overload   bool
 	sweep      string
+	jobs       int
 	verify     bool
 	verifyRate string
 	report     bool
@@ -61,6 +62,7 @@ func parse() (options, error) {
 	flag.BoolVar(&o.seeding, "seeding", false, "instead: a blank standby that a snapshot is sent to, beside the write rate of the disk")
 	flag.BoolVar(&o.overload, "overload", false, "offer twice the capacity to the first of -systems, over as many connections as the last of -clients, for -seconds, between two times of half of it")
 	flag.StringVar(&o.sweep, "sweep", "", "how cost grows with one thing: clients (1 to 1,024), value (16 B to 1 MiB), keys (10,000 to -keys), standbys (0 to 4)")
+	flag.IntVar(&o.jobs, "jobs", 0, "how many jobs asynq and BullMQ add and do in each round; instead of requests")
 	flag.BoolVar(&o.keep, "keep", false, "leave the folder for a look")
 	flag.BoolVar(&o.together, "together", false, "have all systems run at once and take turns of -seconds, a short time, in many -rounds: that tells small differences on a noisy machine")
 	flag.StringVar(&o.other, "other", "", "folder with another build of repld, for the system \"other\"")

@@ -20,10 +20,11 @@ type row struct {
 	Value    int    `json:"value_bytes"`
 }
 
-func (r row) get() bool { return r.Request == requestGet }
+func (r row) get() bool   { return r.Request == requestGet }
+func (r row) typed() bool { return typed[r.Request] != nil }
 
 func (r row) String() string {
-	s := "durable SET"
+	s := "durable " + r.Request
 	if r.get() {
 		s = "GET"
 	}
@@ -53,8 +54,8 @@ func parseRows(text string, value int) ([]row, error) {
 func parseRow(s string, value int) (row, error) {
 	request, rest, _ := strings.Cut(s, ":")
 	r := row{Request: strings.ToUpper(request), Pipeline: 1, Value: value}
-	if r.Request != requestSet && r.Request != requestGet {
-		return r, fmt.Errorf("request %q", request)
+	if r.Request != requestSet && r.Request != requestGet && !r.typed() {
+		return r, fmt.Errorf("request %q: there are %s", request, requests())
 	}
 	rest, size, sized := strings.Cut(rest, ":")
 	clients, pipeline, piped := strings.Cut(rest, "x")

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 func startRepld(ctx context.Context, o options, dir string) (*running, error) {

@@ -12,13 +12,14 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/freeport"
+	"repld/internal/torture/freeport"
 )
 
 // system is one contender.
 type system struct {
 	id, name  string
 	gets      bool   // measured for GET too: one is enough of each kind of server
+	types     bool   // other than strings
 	pipelines bool   // its clients can send many requests at once
 	needs     string // a program that has to be installed; "": none
 	hint      string // how it comes there
@@ -61,7 +62,11 @@ func (r *running) dial(ctx context.Context, x row, w *work) (caller, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &respCaller{respConn: c, get: x.get(), wait: r.wait && !x.get(), w: w}, nil
+	caller := &respCaller{respConn: c, get: x.get(), wait: r.wait && !x.get(), w: w}
+	if x.typed() {
+		return newTyped(caller, x)
+	}
+	return caller, nil
 }
 
 // Names of the systems, as in the tables.
@@ -86,12 +91,12 @@ const (
 
 func allSystems() []system {
 	return []system{
-		{id: "repld", name: nameRepld, gets: true, pipelines: true, start: startRepld},
-		{id: "redis", name: nameRedis, gets: true, pipelines: true, needs: "redis-server", hint: "Debian: redis-server", start: startRedis},
-		{id: "repld1", name: nameRepld1, pipelines: true, start: startRepldPair},
-		{id: "other", name: nameOther, pipelines: true, start: startOther},
-		{id: "repldw", name: nameRepldW, pipelines: true, start: startRepldWitness},
-		{id: "redis1", name: nameRedis1, pipelines: true, needs: "redis-server", hint: "Debian: redis-server", start: startRedisPair},
+		{id: "repld", name: nameRepld, types: true, gets: true, pipelines: true, start: startRepld},
+		{id: "redis", name: nameRedis, types: true, gets: true, pipelines: true, needs: "redis-server", hint: "Debian: redis-server", start: startRedis},
+		{id: "repld1", name: nameRepld1, types: true, pipelines: true, start: startRepldPair},
+		{id: "other", name: nameOther, types: true, pipelines: true, start: startOther},
+		{id: "repldw", name: nameRepldW, types: true, pipelines: true, start: startRepldWitness},
+		{id: "redis1", name: nameRedis1, types: true, pipelines: true, needs: "redis-server", hint: "Debian: redis-server", start: startRedisPair},
 		{id: "etcd", name: nameEtcd, gets: true, needs: "etcd", hint: hintPeers, start: startEtcd},
 		{id: "postgres", name: namePostgres, gets: true, needs: "postgres", hint: "Debian: postgresql-15, installed with RUNLEVEL=1 so that it starts no server of its own", start: startPostgres},
 		{id: "nats", name: nameNats, needs: "nats-server", hint: hintPeers, start: startNats},
@@ -132,7 +137,7 @@ func (o options) program(name string) string {
 
 // measures reports whether the system is asked for a row.
 func (s system) measures(x row) bool {
-	return (s.gets || !x.get()) && (s.pipelines || x.Pipeline == 1)
+	return (s.types || !x.typed()) && (s.gets || !x.get()) && (s.pipelines || x.Pipeline == 1)
 }
 
 // measure starts the system on an empty folder, writes all keys, measures, and stops it.

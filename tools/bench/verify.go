@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/admin"
-	"repld/internal/config"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
 )
 
 // verifyRun measures what a comparison of all copies costs the clients: an active and a synchronous standby with all keys; in each round the same load without and with verify going on, in

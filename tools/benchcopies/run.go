@@ -18,8 +18,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/admin"
 	"repld/internal/kv"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 

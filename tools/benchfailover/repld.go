@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 )
 
 var nodeNames = [machineCount]string{"a", "b", "c"}

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"repld/internal/admin"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 

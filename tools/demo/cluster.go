@@ -14,9 +14,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/admin"
-	"repld/internal/certs"
-	"repld/internal/freeport"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/certs"
+	"repld/internal/torture/freeport"
 	"repld/wal"
 )
 

@@ -18,7 +18,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"repld/internal/aiofs"
+	"repld/internal/base/aiofs"
 	"repld/wal"
 )
 

@@ -1,7 +1,7 @@
 // Command wals measures log libraries beside each other in one run: 128-byte records, each durable before its caller goes on. `make bench-wals` runs it.
 //
 // repld's wal and Pebble's own commit take many callers. The others take one: there a goroutine gathers what callers bring while the last batch is written, and writes it as one, which is the best that
-// can be done with them. Each library has its defaults; each sync is a real one. Each is measured with all processors and with half of them, which is what repld uses (internal/procs), and the better rate counts:
+// can be done with them. Each library has its defaults; each sync is a real one. Each is measured with all processors and with half of them, which is what repld uses (internal/base/procs), and the better rate counts:
 // with few callers Go wakes idle processors in vain.
 package main
 

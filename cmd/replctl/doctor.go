@@ -1,0 +1,167 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/internal/operate/doctor"
+	"repld/internal/operate/escape"
+)
+
+// diagnosis is what doctor prints.
+type diagnosis struct {
+	Cluster  string          `json:"cluster"`
+	Asked    string          `json:"asked,omitempty"` // the node that answered; empty: the one here does not run
+	Active   string          `json:"active,omitempty"`
+	Heirs    []string        `json:"would_take_over,omitempty"`
+	Findings []admin.Finding `json:"findings"`
+	Nodes    []admin.Checkup `json:"nodes,omitempty"`
+}
+
+func (a *app) doctorCmd() *cobra.Command {
+	return &cobra.Command{
+		Use: "doctor", Short: "Look at all nodes and between them, and say what to mend before it does harm",
+		Long: `Have every node look at itself, its host and its ways to the others, and say what is wrong, each with its cure: versions, settings that differ, clocks, round trips and losses,
+addresses that refuse or drop, the disk, limits, hooks, the archive, certificates that end within 30 days, and whether somebody would take over now.
+
+Any node may be asked, a witness too, while others are down. Where no node runs, it looks at the configuration and whether the others can be reached. Nothing is changed, but for a
+small object that is put into the archive and removed.
+
+The exit code is 0, or 3 when there is something to mend.`,
+		Example: "  replctl doctor\n  replctl doctor -o json | jq -r '.findings[].cure'",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var d diagnosis
+			err := a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) (err error) {
+				d, err = examined(ctx, c)
+				return err
+			})
+			if notRunning(err) && a.config != "" {
+				d, err = a.beforeStart(cmd.Context())
+			}
+			if err != nil {
+				return err
+			}
+			if err := a.emit(d, func(w io.Writer) { diagnosisText(w, d) }); err != nil || len(d.Findings) == 0 {
+				return err
+			}
+			return silent(exitDegraded)
+		},
+	}
+}
+
+// notRunning reports whether nobody listens at the admin socket.
+func notRunning(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT)
+}
+
+func examined(ctx context.Context, c *admin.Client) (diagnosis, error) {
+	all, err := c.Checkups(ctx)
+	if err != nil {
+		return diagnosis{}, err
+	}
+	st, err := c.Status(ctx, false)
+	if err != nil {
+		return diagnosis{}, err
+	}
+	slices.SortFunc(all, func(a, b admin.Checkup) int { return strings.Compare(a.Node, b.Node) })
+	d := diagnosis{Cluster: st.Cluster, Asked: st.Asked, Active: st.Active, Findings: doctor.Examine(st, all), Nodes: all}
+	if st.TakeOver != nil {
+		d.Heirs = st.TakeOver.Heirs
+	}
+	return d, nil
+}
+
+// connectTimeout is what another node's address may take to answer.
+const connectTimeout = 3 * time.Second
+
+// beforeStart looks at what can be seen while the node here does not run.
+func (a *app) beforeStart(ctx context.Context) (diagnosis, error) {
+	c, err := config.Load(config.LoadOptions{File: a.config, Strict: true})
+	if c == nil {
+		return diagnosis{}, err
+	}
+	d := diagnosis{Cluster: c.Cluster, Findings: []admin.Finding{{Node: c.Node, About: "silent", Says: "it does not run here", Cure: "systemctl enable --now repld; if it ends again: journalctl -u repld -n 30"}}}
+	var wrong *config.Error
+	if errors.As(err, &wrong) {
+		for _, p := range wrong.Problems {
+			d.Findings = append(d.Findings, admin.Finding{Node: c.Node, About: "configuration", Says: p.String(), Cure: "mend it, then: repld check-config --config " + a.config})
+		}
+	} else if err != nil {
+		return diagnosis{}, err
+	}
+	for _, p := range c.Others() {
+		conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", p.Addr)
+		if err == nil {
+			_ = conn.Close()
+			continue
+		}
+		f := admin.Finding{About: "way", Says: fmt.Sprintf("%s cannot connect to %s at %s: nobody listens there", c.Node, p.Name, p.Addr), Cure: fmt.Sprintf("on %s: systemctl enable --now repld", p.Name)}
+		if !errors.Is(err, syscall.ECONNREFUSED) {
+			f.Says, f.Cure = fmt.Sprintf("%s cannot connect to %s at %s: %v", c.Node, p.Name, p.Addr, err), doctor.LetThrough(p.Name, p.Addr)
+		}
+		d.Findings = append(d.Findings, f)
+	}
+	return d, nil
+}
+
+func diagnosisText(w io.Writer, d diagnosis) {
+	if len(d.Nodes) > 0 {
+		figures(w, d.Nodes)
+	}
+	for i, f := range d.Findings {
+		where := ""
+		if f.Node != "" {
+			where = f.Node + ": "
+		}
+		fmt.Fprintf(w, "%d. %s%s\n   → %s\n", i+1, where, escape.Line(f.Says), escape.Line(f.Cure))
+	}
+	switch {
+	case len(d.Findings) > 0:
+	case len(d.Heirs) > 0:
+		fmt.Fprintf(w, "nothing to mend; if %s died now, %s would take over\n", d.Active, strings.Join(d.Heirs, " or "))
+	default:
+		fmt.Fprintln(w, "nothing to mend")
+	}
+}
+
+// figures are what the nodes measured.
+func figures(w io.Writer, all []admin.Checkup) {
+	var nodes, ways [][]string
+	for _, c := range all {
+		if c.Error != "" {
+			continue
+		}
+		sync := "-"
+		if c.Syncs > 0 {
+			sync = fmt.Sprintf("%.1f ms", c.SyncMillis)
+		}
+		nodes = append(nodes, []string{c.Node, dash(c.FileSystem), sync, fmt.Sprint(c.Files)})
+		for _, x := range c.Ways {
+			if c.Node < x.To && x.Connected {
+				lost := 0.0
+				if x.Sent > 0 {
+					lost = 100 * float64(x.Resent) / float64(x.Sent)
+				}
+				ways = append(ways, []string{c.Node + " – " + x.To, fmt.Sprintf("%.1f ms", x.RTTMillis), fmt.Sprintf("%.1f %%", lost), fmt.Sprintf("%+.3f s", x.ClockAhead)})
+			}
+		}
+	}
+	table(w, []string{"NODE", "DISK", ">SYNC", ">FILES"}, nodes)
+	fmt.Fprintln(w)
+	if len(ways) > 0 {
+		table(w, []string{"WAY", ">ROUND TRIP", ">LOST", ">CLOCKS"}, ways)
+		fmt.Fprintln(w)
+	}
+}

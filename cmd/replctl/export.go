@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"repld/internal/operate/admin"
+)
+
+func (a *app) exportCmd() *cobra.Command {
+	reader := "7.0"
+	cmd := &cobra.Command{
+		Use: "export FILE.rdb", Short: "Write the state into a file that Redis and Valkey load",
+		Long: `Write all keys, as they are at one moment, into an RDB file, while clients go on. The node that is asked writes its own state: a standby spares the active the work, a lagged one
+shows an earlier moment. FILE appears when it is whole, and must not exist.
+
+Redis and Valkey from 7.0 on load the file: stop the server, put the file in the place of its dump.rdb, turn appendonly off, start it.
+Hashes of which fields expire are known from Redis 7.4 on: where there are any, the export is refused without --for 7.4.`,
+		Example: "  replctl export /var/tmp/shop.rdb\n  replctl export --for 7.4 shop.rdb",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if reader != "7.0" && reader != "7.4" {
+				return usageError("--for %s: want 7.0 or 7.4", reader)
+			}
+			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				return a.export(ctx, c, args[0], admin.ExportRequest{Times: reader == "7.4"})
+			})
+		},
+	}
+	cmd.Flags().StringVar(&reader, "for", reader, "the oldest `version` of Redis that is to load it: 7.0 or 7.4")
+	return cmd
+}
+
+func (a *app) export(ctx context.Context, c *admin.Client, name string, req admin.ExportRequest) (err error) {
+	if _, err := os.Lstat(name); err == nil {
+		return usageError("%s exists: give another name, or remove it", name)
+	}
+	file, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".part-*")
+	if err != nil {
+		return err
+	}
+	defer func() {
+		_ = file.Close() // again, or what is removed
+		_ = os.Remove(file.Name())
+	}()
+	out, err := c.Export(ctx, req, &growing{a: a, w: file, last: a.now()})
+	if err != nil {
+		return fmt.Errorf("%w. No file was written", err)
+	}
+	if err := file.Sync(); err != nil {
+		return err
+	}
+	if err := file.Close(); err != nil {
+		return err
+	}
+	if err := os.Link(file.Name(), name); err != nil { // unlike a rename it replaces nothing
+		return err
+	}
+	return a.emit(out, func(w io.Writer) {
+		fmt.Fprintf(w, "%s: %d keys, %s, the state of %s at LSN %d\n", name, out.Keys, bytesText(out.Bytes), out.Node, out.LSN)
+	})
+}
+
+// growing tells how much was written.
+type growing struct {
+	a    *app
+	w    io.Writer
+	done int64
+	last time.Time
+}
+
+// Write implements io.Writer.
+func (g *growing) Write(b []byte) (int, error) {
+	n, err := g.w.Write(b)
+	g.done += int64(n)
+	if now := g.a.now(); now.Sub(g.last) >= time.Second {
+		g.last = now
+		g.a.progress(admin.Event{Message: bytesText(g.done) + " written"})
+	}
+	return n, err
+}

@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/internal/redis/psync"
+)
+
+// followRedis has the active follow a Redis, and shows how that goes until it is close.
+func (a *app) followRedis(ctx context.Context, address string, o importing) error {
+	if o.merge || o.leaveOut || o.check {
+		return usageError("--check, --merge and --leave-out are for files: have the Redis write one (redis-cli SAVE), and check that")
+	}
+	s, err := psync.Parse(address)
+	if err != nil {
+		return usageError("%v", err)
+	}
+	req := admin.FollowRequest{Do: admin.FollowBegin, Addr: s.Addr, User: s.User, TLS: s.TLS}
+	for _, f := range []struct {
+		from string
+		to   *string
+	}{{o.password, &req.PasswordFile}, {o.ca, &req.CA}} {
+		if f.from != "" {
+			if *f.to, err = filepath.Abs(f.from); err != nil {
+				return err
+			}
+		}
+	}
+	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
+		r, err := c.Follow(ctx, req, a.progress)
+		if err != nil {
+			return importHint(err)
+		}
+		tick := time.NewTicker(500 * time.Millisecond)
+		defer tick.Stop()
+		last := time.Time{}
+		for r.Problem == "" && !(r.Linked && r.Behind >= 0 && r.Behind < closeBytes) {
+			select {
+			case <-tick.C:
+			case <-ctx.Done():
+				return fmt.Errorf("%w: the active goes on by itself, see replctl import --status", context.Cause(ctx))
+			}
+			next, err := c.Follow(ctx, admin.FollowRequest{Do: admin.FollowStatus}, nil)
+			var fault *admin.Error
+			if errors.As(err, &fault) && fault.Code != admin.CodeNoActive {
+				return err
+			} else if err != nil {
+				continue // there may be an active again soon
+			}
+			if r = next; a.now().Sub(last) >= time.Second {
+				last = a.now()
+				a.progress(followEvent(r, last))
+			}
+		}
+		if err := a.emit(r, func(w io.Writer) { followText(w, r) }); err != nil {
+			return err
+		}
+		if r.Problem != "" {
+			return silent(exitError)
+		}
+		return nil
+	})
+}
+
+// closeBytes is how far behind a source somebody is who follows it closely.
+const closeBytes = 1 << 20
+
+func followEvent(r admin.FollowResult, now time.Time) admin.Event {
+	if !r.Loading {
+		return admin.Event{Message: fmt.Sprintf("%s is followed, %s behind", r.Source, bytesText(r.Behind))}
+	}
+	rate := float64(r.Read) / max(now.Sub(r.Since).Seconds(), 0.001)
+	if r.Size == 0 || rate == 0 {
+		return admin.Event{Message: fmt.Sprintf("%s loaded, %s/s", bytesText(r.Read), bytesText(int64(rate)))}
+	}
+	left := time.Duration(float64(r.Size-r.Read) / rate * float64(time.Second)).Round(time.Second)
+	return admin.Event{Message: fmt.Sprintf("%s of %s loaded, %s/s, %v left", bytesText(r.Read), bytesText(r.Size), bytesText(int64(rate)), left), Percent: 100 * float64(r.Read) / float64(r.Size)}
+}
+
+func followText(w io.Writer, r admin.FollowResult) {
+	switch {
+	case r.Problem != "":
+		fmt.Fprintln(w, r.Problem)
+	case r.Linked && r.Behind >= 0:
+		fmt.Fprintf(w, "%s is followed, %s behind. Clients may read here. When it suits: replctl import --cut-over\n", r.Source, bytesText(r.Behind))
+	case r.Linked:
+		fmt.Fprintf(w, "%s is followed\n", r.Source)
+	case r.Loading:
+		fmt.Fprintf(w, "what %s holds is being loaded: %s so far\n", r.Source, bytesText(r.Read))
+	default:
+		fmt.Fprintf(w, "%s is looked for\n", r.Source)
+	}
+}
+
+// followDo is --status, --cut-over and --abort.
+func (a *app) followDo(ctx context.Context, req admin.FollowRequest) error {
+	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
+		r, err := c.Follow(ctx, req, a.progress)
+		if err != nil {
+			return err
+		}
+		return a.emit(r, func(w io.Writer) {
+			switch req.Do {
+			case admin.FollowCutOver:
+				fmt.Fprintln(w, "clients write here now, and the old server refuses writes")
+			case admin.FollowAbort:
+				fmt.Fprintln(w, "nothing is followed any more, and what came from there is removed; the old server is as before")
+			default:
+				followText(w, r)
+			}
+		})
+	})
+}

@@ -1,0 +1,285 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"repld/internal/operate/admin"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/rdb"
+)
+
+func (a *app) importCmd() *cobra.Command {
+	var o importing
+	cmd := &cobra.Command{
+		Use: "import FILE.rdb | redis://[USER@]HOST[:PORT]", Short: "Take in what a Redis or Valkey has saved, or follow one that runs",
+		Long: `Bring the keys of a Redis or Valkey into the cluster: all types, databases, times to live and functions.
+
+FILE.rdb, as Redis 5 to 8 and Valkey 7 to 9 write it, is read twice. The first time nothing is changed: whatever cannot be kept here is listed, and then the import is refused. With --check
+that is all that is done. While the file is loaded clients can neither read nor write. An import that fails, or is broken off by a crash, leaves the empty state that it began with: do it
+again. A state that has keys already is refused, unless --merge is given: then keys of the file take the place of those with the same names, and what was loaded before a failure stays.
+
+redis://… (rediss:// with TLS) is a server that runs, and goes on serving its clients. The active loads what it has, and follows each change from then on, over crashes and failovers. Clients
+may read here meanwhile. Then, whenever it suits:
+
+  --status    how far it is
+  --cut-over  writes pause on the old server, the last ones arrive, the numbers of keys are compared, the old server refuses writes for good, and clients may write here
+  --abort     end it, and remove what came from there. The old server is as before
+
+The files of --password-file and --ca are read by whichever node is the active: have them on all nodes, under the same name.`,
+		Example: `  replctl import --check /var/lib/redis/dump.rdb
+  replctl import /var/lib/redis/dump.rdb
+  replctl import redis://old.example:6379 --password-file /etc/repld/old-redis
+  replctl import --cut-over`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			do := ""
+			for name, is := range map[string]bool{admin.FollowStatus: o.status, admin.FollowCutOver: o.cutOver, admin.FollowAbort: o.abort} {
+				if is && (do != "" || len(args) > 0) {
+					return usageError("--%s stands alone", name)
+				} else if is {
+					do = name
+				}
+			}
+			switch {
+			case do != "":
+				return a.followDo(cmd.Context(), admin.FollowRequest{Do: do})
+			case len(args) == 0:
+				return usageError("import what? give FILE.rdb or redis://HOST:PORT")
+			case strings.Contains(args[0], "://"):
+				return a.followRedis(cmd.Context(), args[0], o)
+			}
+			o.name = args[0]
+			return a.importFile(cmd.Context(), o)
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVar(&o.check, "check", false, "only say what the file holds, and what cannot be kept")
+	f.BoolVar(&o.merge, "merge", false, "a file into a state that has keys")
+	f.BoolVar(&o.leaveOut, "leave-out", false, "a file without the keys that cannot be kept")
+	f.StringVar(&o.password, "password-file", "", "`file` with the password of the Redis, mode 0600")
+	f.StringVar(&o.ca, "ca", "", "`file` with the authority of its certificate (default: those of the system)")
+	f.BoolVar(&o.status, "status", false, "say how far the Redis is followed")
+	f.BoolVar(&o.cutOver, "cut-over", false, "have clients write here, and no more there")
+	f.BoolVar(&o.abort, "abort", false, "end following, and remove what came from there")
+	return cmd
+}
+
+type importing struct {
+	name                   string
+	check, merge, leaveOut bool
+	password, ca           string
+	status, cutOver, abort bool
+}
+
+// fileContent is what a file holds.
+type fileContent struct {
+	File      string           `json:"file"`
+	Format    string           `json:"format"`
+	Bytes     int64            `json:"bytes"`
+	Keys      int64            `json:"keys"`
+	Databases map[int]int64    `json:"databases"` // keys by number
+	Types     map[string]int64 `json:"types"`     // keys by type
+	Expiring  int64            `json:"expiring"`
+	Expired   int64            `json:"expired"`
+	Libraries int64            `json:"libraries"` // of functions
+	Misfits   []misfit         `json:"misfits"`   // what cannot be kept
+
+	Import *admin.ImportResult `json:"import,omitempty"`
+}
+
+// misfit are keys that cannot be kept for one reason.
+type misfit struct {
+	Why      string   `json:"why"`
+	Keys     int64    `json:"keys"`
+	Examples []string `json:"examples"`
+}
+
+const misfitExamples = 5
+
+func (a *app) importFile(ctx context.Context, o importing) error {
+	file, err := os.Open(o.name)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	if !info.Mode().IsRegular() {
+		return usageError("%s is no file", o.name)
+	}
+	content, err := lookThrough(a.measured(ctx, file, info.Size(), "checked"), a.now())
+	if err != nil {
+		return &codeError{exitDifference, fmt.Errorf("%s: %w", o.name, err)}
+	}
+	content.File, content.Bytes = o.name, info.Size()
+	refused := len(content.Misfits) > 0 && !o.leaveOut
+	if o.check || refused {
+		if err := a.emit(content, func(w io.Writer) { contentTable(w, content) }); err != nil {
+			return err
+		}
+		if refused && !o.check {
+			return &codeError{exitRefused, errors.New("nothing was imported: not everything can be kept. To go on without, give --leave-out")}
+		}
+		if refused {
+			return silent(exitRefused)
+		}
+		return nil
+	}
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
+		out, err := c.Import(ctx, admin.ImportRequest{Name: o.name, Merge: o.merge, LeaveOut: o.leaveOut}, a.measured(ctx, file, info.Size(), "imported"))
+		if err != nil {
+			return importHint(err)
+		}
+		content.Import = &out
+		return a.emit(content, func(w io.Writer) {
+			fmt.Fprintf(w, "%d keys imported in %.1f s\n", out.Keys, out.Seconds)
+			for _, more := range []struct {
+				n    int64
+				text string
+			}{{out.Libraries, "libraries of functions"}, {out.Expired, "keys had expired"}, {out.LeftOut, "keys were left out"}} {
+				if more.n > 0 {
+					fmt.Fprintf(w, "  %d %s\n", more.n, more.text)
+				}
+			}
+		})
+	})
+}
+
+// importHint says what to do about a refusal.
+func importHint(err error) error {
+	var fault *admin.Error
+	if errors.As(err, &fault) && fault.Code == admin.CodeRefused && strings.Contains(fault.Message, "not empty") {
+		return fmt.Errorf("%w. Nothing was changed: to import into it all the same, give --merge", err)
+	}
+	return err
+}
+
+// lookThrough reads a file to its end.
+func lookThrough(r io.Reader, now time.Time) (*fileContent, error) {
+	out := &fileContent{Databases: map[int]int64{}, Types: map[string]int64{}, Misfits: []misfit{}}
+	f, err := rdb.Open(r)
+	if err != nil {
+		return nil, err
+	}
+	out.Format = f.Format
+	passed := false
+	err = f.Each(func(p *rdb.Part) error {
+		if p.Library != nil {
+			out.Libraries++
+			return nil
+		}
+		if p.First {
+			passed = false
+			out.Keys++
+			out.Databases[p.DB]++
+			if p.Object != nil {
+				out.Types[p.Type.String()]++
+			}
+			if p.ExpireAt != 0 {
+				out.Expiring++
+				if p.ExpireAt <= now.UnixMilli() {
+					out.Expired++
+					passed = true
+				}
+			}
+		}
+		if passed {
+			return nil
+		}
+		if why := commands.Misfit(p); why != "" {
+			passed = true
+			out.misfit(why, p)
+		}
+		return nil
+	})
+	return out, err
+}
+
+func (c *fileContent) misfit(why string, p *rdb.Part) {
+	at := slices.IndexFunc(c.Misfits, func(m misfit) bool { return m.Why == why })
+	if at < 0 {
+		at = len(c.Misfits)
+		c.Misfits = append(c.Misfits, misfit{Why: why})
+	}
+	m := &c.Misfits[at]
+	if m.Keys++; len(m.Examples) < misfitExamples {
+		m.Examples = append(m.Examples, fmt.Sprintf("%.60q", p.Key))
+	}
+}
+
+func contentTable(w io.Writer, c *fileContent) {
+	fmt.Fprintf(w, "%s: %s, %s, %d keys", c.File, c.Format, bytesText(c.Bytes), c.Keys)
+	if c.Expiring > 0 {
+		fmt.Fprintf(w, ", %d of them with a time to live (over: %d)", c.Expiring, c.Expired)
+	}
+	if c.Libraries > 0 {
+		fmt.Fprintf(w, ", %d libraries of functions", c.Libraries)
+	}
+	fmt.Fprintln(w)
+	for db := range 1 << 10 {
+		if n := c.Databases[db]; n > 0 {
+			fmt.Fprintf(w, "  database %d: %d keys\n", db, n)
+		}
+	}
+	for _, t := range []string{"string", "list", "set", "zset", "hash", "stream"} {
+		if n := c.Types[t]; n > 0 {
+			fmt.Fprintf(w, "  %s: %d\n", t, n)
+		}
+	}
+	if len(c.Misfits) == 0 {
+		fmt.Fprintln(w, "all of it can be imported")
+		return
+	}
+	fmt.Fprintln(w, "\ncannot be kept here:")
+	rows := [][]string{}
+	for _, m := range c.Misfits {
+		rows = append(rows, []string{fmt.Sprint(m.Keys), m.Why, strings.Join(m.Examples, " ")})
+	}
+	table(w, []string{">KEYS", "WHY", "EXAMPLES"}, rows)
+}
+
+// measured reads r, which has so many bytes, and shows how far it is.
+func (a *app) measured(ctx context.Context, r io.Reader, size int64, verb string) io.Reader {
+	now := a.now()
+	return &measured{a: a, ctx: ctx, r: r, size: size, verb: verb, began: now, last: now}
+}
+
+type measured struct {
+	a           *app
+	ctx         context.Context
+	r           io.Reader
+	size, done  int64
+	verb        string
+	began, last time.Time
+}
+
+// Read implements io.Reader.
+func (m *measured) Read(b []byte) (int, error) {
+	if m.ctx.Err() != nil {
+		return 0, context.Cause(m.ctx)
+	}
+	n, err := m.r.Read(b)
+	m.done += int64(n)
+	if now := m.a.now(); now.Sub(m.last) >= time.Second {
+		m.last = now
+		rate := float64(m.done) / now.Sub(m.began).Seconds()
+		left := time.Duration(float64(m.size-m.done) / rate * float64(time.Second))
+		m.a.progress(admin.Event{Message: fmt.Sprintf("%s of %s %s, %s/s, %v left", bytesText(m.done), bytesText(m.size), m.verb, bytesText(int64(rate)), left.Round(time.Second)),
+			Percent: 100 * float64(m.done) / float64(max(m.size, 1))})
+	}
+	return n, err
+}

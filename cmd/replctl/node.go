@@ -1,0 +1,186 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/escape"
+)
+
+func (a *app) nodeCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "node",
+		Short: "Show who belongs to the cluster, and take nodes out and back in while it works",
+		Long: `Show who belongs to the cluster, and take nodes out and back in while it works.
+
+Nodes that were never in it are added by the peers in the configuration of each node.`,
+		Example: "  replctl node list\n  replctl node remove c --plan\n  replctl node remove c",
+	}
+	cmd.AddCommand(a.nodeListCmd(), a.nodeRemoveCmd(), a.nodeAddCmd())
+	return cmd
+}
+
+// nodeRow is a node as `node list` shows it.
+type nodeRow struct {
+	Node        string `json:"node"`
+	Role        string `json:"role,omitempty"`
+	Vote        bool   `json:"vote"`
+	Address     string `json:"address,omitempty"`
+	Incarnation string `json:"incarnation,omitempty"`
+	State       string `json:"state"` // member, leaving, left or joining
+	Error       string `json:"error,omitempty"`
+}
+
+func (a *app) nodeListCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List the nodes: role, vote, address, incarnation, state",
+		Long: `List the nodes of the cluster as the asked node knows them.
+
+  VOTE         yes: it counts when the nodes decide who is active
+  INCARNATION  identity of its data directory: another one after the disk was replaced
+  STATE        member; leaving: replctl node remove is under way; left: it was removed;
+               joining: replctl node add is under way`,
+		Example: "  replctl node list\n  replctl node list -o json",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				st, err := c.Status(ctx, false)
+				if err != nil {
+					return err
+				}
+				rows := nodeRows(st)
+				return a.emit(rows, func(w io.Writer) { nodeTable(w, rows) })
+			})
+		},
+	}
+}
+
+func nodeRows(st admin.ClusterStatus) []nodeRow {
+	status := map[string]admin.NodeStatus{}
+	members := st.Members
+	for _, n := range st.Nodes {
+		status[n.Node] = n
+		if st.Members == nil { // an older program
+			members = append(members, admin.Member{Node: n.Node, Stage: admin.StageMember, Vote: true})
+		}
+	}
+	rows := make([]nodeRow, 0, len(members))
+	for _, m := range members {
+		n := status[m.Node]
+		rows = append(rows, nodeRow{Node: m.Node, Role: n.Role, Vote: m.Vote, Address: n.Address, Incarnation: n.Incarnation, State: m.Stage, Error: n.Error})
+	}
+	return rows
+}
+
+func nodeTable(w io.Writer, nodes []nodeRow) {
+	var rows [][]string
+	for _, n := range nodes {
+		vote, role := "no", dash(n.Role)
+		if n.Vote {
+			vote = "yes"
+		}
+		if n.Error != "" {
+			role = "? (does not answer)"
+		}
+		rows = append(rows, []string{n.Node, role, vote, dash(n.Address), dash(n.Incarnation), n.State})
+	}
+	table(w, []string{"NODE", "ROLE", "VOTE", "ADDRESS", "INCARNATION", "STATE"}, rows)
+}
+
+func (a *app) nodeRemoveCmd() *cobra.Command {
+	var req admin.RemoveRequest
+	cmd := &cobra.Command{
+		Use:   "remove NODE",
+		Short: "Take a node out of the cluster for good, dead or alive, while clients write",
+		Long: `Take NODE out of the cluster, whether it runs or not. Clients of the other nodes notice nothing.
+
+Writes wait for its copy no more, then it loses its vote, then it has left: it stops, serves nobody, and is refused should it come back. Its data stays where it is.
+The configuration of the other nodes may go on naming it.
+
+The command may be repeated, and ended: the active goes on with what was begun, and so does the next one.
+
+Refused (exit code 5) for the active, while another node leaves or too few answer, and when nobody could take over afterwards though somebody can now.`,
+		Example: "  replctl node remove c --plan\n  replctl node remove c\n  replctl node remove b --without-failover     # the last one goes on alone",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req.Node = args[0]
+			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				out, err := c.Remove(ctx, req, a.progress)
+				if err != nil {
+					return err
+				}
+				if err := a.emit(out, func(w io.Writer) { removeText(w, out) }); err != nil {
+					return err
+				}
+				if !out.Allowed {
+					return silent(exitRefused)
+				}
+				return nil
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&req.Plan, "plan", false, "say what would follow, and change nothing")
+	cmd.Flags().BoolVar(&req.WithoutFailover, "without-failover", false, "go on although nobody could take over afterwards")
+	return cmd
+}
+
+func (a *app) nodeAddCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "add NODE",
+		Short: "Have a node come back that was removed, while clients write",
+		Long: `Have NODE come back that was removed. Start it with an empty data directory, before or after this command: it is filled, then writes count on its copy, then it gets
+its vote. The command ends when it has.
+
+A node that was never in the cluster is written into the peers of every node, and the nodes are restarted one by one.`,
+		Example: "  replctl node add c",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				out, err := c.Add(ctx, admin.AddRequest{Node: args[0]}, a.progress)
+				if err != nil {
+					return err
+				}
+				return a.emit(out, func(w io.Writer) {
+					if out.Already {
+						fmt.Fprintf(w, "%s is a member already\n", out.Node)
+						return
+					}
+					fmt.Fprintf(w, "%s is a member again, and votes\n", out.Node)
+				})
+			})
+		},
+	}
+}
+
+func removeText(w io.Writer, out admin.RemoveResult) {
+	switch {
+	case out.Already:
+		fmt.Fprintf(w, "%s has left already\n", out.Node)
+		return
+	case !out.Allowed:
+		fmt.Fprintf(w, "%s would not be removed:\n", out.Node)
+		for _, why := range out.Reasons {
+			fmt.Fprintf(w, "  %s\n", escape.Line(why))
+		}
+		return
+	case out.Plan:
+		fmt.Fprintf(w, "%s would be removed\n", out.Node)
+	default:
+		fmt.Fprintf(w, "%s has left the cluster; its data stays where it is\n", out.Node)
+	}
+	fmt.Fprintf(w, "  nodes afterwards: %s\n", list(out.Stay))
+	fmt.Fprintf(w, "  copies that a write needs besides the active's: %d (now %d)\n", out.Sync.K, out.SyncWas.K)
+	if len(out.Heirs) > 0 {
+		fmt.Fprintf(w, "  could take over from the active: %s\n", list(out.Heirs))
+	} else {
+		fmt.Fprintln(w, "  NOBODY could take over from the active")
+	}
+	if !out.Told {
+		fmt.Fprintf(w, "  %s does not answer: it is refused when it comes back, and stops then\n", out.Node)
+	}
+}

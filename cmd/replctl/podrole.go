@@ -1,0 +1,44 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"repld/internal/operate/kube"
+)
+
+func (a *app) podRoleCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "pod-role [ROLE]",
+		Short: "In Kubernetes: write the node's role on its pod, for a Service that leads to the active",
+		Long: `Set the label ` + kube.Label + ` of the pod in which this runs. Without ROLE it is a program for hooks.on_role_change: it reads the event from standard input. The pod's service account
+needs the right to patch pods. See deploy/kubernetes.yaml.`,
+		Example: "  replctl pod-role standby\n  hooks: {on_role_change: [/usr/local/bin/replctl, pod-role]}",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var event struct {
+				Event struct {
+					Attrs struct {
+						New string `json:"new"`
+					} `json:"attrs"`
+				} `json:"event"`
+			}
+			role := &event.Event.Attrs.New
+			if len(args) > 0 {
+				*role = args[0]
+			} else if err := json.NewDecoder(a.in).Decode(&event); err != nil {
+				return fmt.Errorf("read the event of the hook: %w", err)
+			}
+			if *role == "" {
+				return usageError("pod-role: no role is named")
+			}
+			pod, err := kube.Here()
+			if err != nil {
+				return err
+			}
+			return pod.SetRole(cmd.Context(), *role)
+		},
+	}
+}

@@ -1,0 +1,260 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+	"github.com/spf13/cobra"
+
+	"repld/internal/operate/escape"
+)
+
+// watching is what replctl watch was asked for.
+type watching struct {
+	url     string
+	from    string
+	pattern string
+	db      string
+	width   int
+}
+
+func (a *app) watchCmd() *cobra.Command {
+	q := &watching{}
+	cmd := &cobra.Command{
+		Use: "watch [PATTERN]", Short: "Print every committed change of keys like PATTERN, as it happens",
+		Long: `Print each committed change of keys like PATTERN (default: all), once and in order, until interrupted. While the node is away, watch waits for it and goes on behind the last change.
+
+The node is asked as by any client, over its client socket (client.socket of --config) or at --url. The password is taken from REDISCLI_AUTH, or from the URL.
+
+One line a change: ID  TIME  CHANGE. -o json prints one object a line, with whole values; its id is where --from goes on. There an entry with "op":"mark" only moves the id on.
+
+Exit code 1 when what follows --from is no longer in the log, or was given up: the message names the id from which one can go on.`,
+		Example: "  replctl watch 'cart:*'\n  replctl watch 'cart:*' --from 320737-8589934592 -o json | while read -r change; do …; done\n  REDISCLI_AUTH=… replctl watch --url rediss://shop@192.0.2.11:6379 --db '*'",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				q.pattern = args[0]
+			}
+			return a.followChanges(cmd.Context(), q)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&q.url, "url", "", "address of a node for clients: redis://HOST:PORT, rediss:// with TLS, unix:///PATH")
+	f.StringVar(&q.from, "from", "$", "go on behind this `id`, or begin with this LSN (default: now)")
+	f.StringVar(&q.db, "db", "0", "`number` of the database, * for all")
+	f.IntVar(&q.width, "width", 60, "longest value in the table")
+	return cmd
+}
+
+// options are how the node is reached.
+func (q *watching) options(a *app) (*redis.Options, error) {
+	address := q.url
+	if address == "" {
+		if a.config == "" {
+			return nil, usageError("which node? give --config FILE or --url URL")
+		}
+		c, err := a.settings()
+		if err != nil {
+			return nil, err
+		}
+		address = "unix://" + c.Client.Socket
+	}
+	o, err := redis.ParseURL(address)
+	if err != nil {
+		return nil, usageError("--url: %v", err)
+	}
+	o.Password = cmp.Or(o.Password, os.Getenv("REDISCLI_AUTH"))
+	o.Protocol, o.PoolSize, o.MaxRetries, o.DisableIdentity, o.ContextTimeoutEnabled = 2, 1, -1, true, true
+	return o, nil
+}
+
+const (
+	watchBlock = 10 * time.Second
+	watchRetry = 200 * time.Millisecond
+)
+
+func (a *app) followChanges(ctx context.Context, q *watching) error {
+	o, err := q.options(a)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := a.bounded(ctx)
+	defer cancel()
+	o.ReadTimeout = 3 * watchBlock
+	redis.SetLogger(&logging.VoidLogger{}) // what matters is said below
+	c := redis.NewClient(o)
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })() // ends what waits; there is nobody to tell
+	stream, id, away := "repld:log@"+q.db+":"+cmp.Or(q.pattern, "*"), q.from, false
+	if id == "$" { // from now on, whenever the first change comes
+		if id, err = c.Do(ctx, "REPLD.POSITION").Text(); err != nil {
+			return fmt.Errorf("%s: %w", o.Addr, err)
+		}
+	}
+	for ctx.Err() == nil {
+		answer, err := c.Do(ctx, "XREAD", "BLOCK", watchBlock.Milliseconds(), "STREAMS", stream, id).Slice()
+		var refused redis.Error
+		switch {
+		case errors.Is(err, redis.Nil):
+			away = false
+			continue
+		case ctx.Err() != nil:
+			return nil
+		case errors.As(err, &refused) && !strings.HasPrefix(err.Error(), "LOADING"):
+			return err
+		case err != nil:
+			if !away {
+				fmt.Fprintf(a.err, "replctl: %s does not answer (%v): trying again, from %s on\n", o.Addr, err, id)
+			}
+			away = true
+			time.Sleep(watchRetry)
+			continue
+		}
+		away = false
+		for _, entry := range answer[0].([]any)[1].([]any) {
+			change := changeOf(entry.([]any))
+			if err := a.showChange(change, q.width); err != nil {
+				return err
+			}
+			id = change.ID
+		}
+	}
+	return nil
+}
+
+// change is an entry of the stream of changes as -o json prints it. What is not text is in base64, in fields of its own.
+type change struct {
+	ID        string          `json:"id"`
+	Op        string          `json:"op"`
+	Time      time.Time       `json:"time"`
+	DB        int             `json:"db"`
+	With      int             `json:"with,omitempty"`
+	Key       string          `json:"key,omitempty"`
+	KeyB64    []byte          `json:"key_base64,omitempty"`
+	Type      string          `json:"type,omitempty"`
+	Value     *string         `json:"value,omitempty"`
+	ValueB64  []byte          `json:"value_base64,omitempty"`
+	ExpiresMs *int64          `json:"expires_ms,omitempty"` // unix milliseconds, 0: never
+	Omitted   string          `json:"omitted,omitempty"`    // value or elements: read the key
+	Elements  []changeElement `json:"elements,omitempty"`
+}
+
+type changeElement struct {
+	Name      string `json:"name"`
+	NameB64   []byte `json:"name_base64,omitempty"`
+	Value     string `json:"value,omitempty"`
+	ValueB64  []byte `json:"value_base64,omitempty"`
+	ExpiresMs int64  `json:"expires_ms,omitempty"`
+	Gone      bool   `json:"gone,omitempty"`
+}
+
+func changeOf(entry []any) (c change) {
+	c.ID = entry[0].(string)
+	fields := entry[1].([]any)
+	for i := 0; i+1 < len(fields); i += 2 {
+		name, value := fields[i].(string), fields[i+1].(string)
+		number, _ := strconv.ParseInt(value, 10, 64) // of a field that is one
+		switch name {
+		case "op":
+			c.Op = value
+		case "time_ms":
+			c.Time = time.UnixMilli(number).UTC()
+		case "db":
+			c.DB = int(number)
+		case "with":
+			c.With = int(number)
+		case "key":
+			c.Key, c.KeyB64 = textOr64([]byte(value))
+		case "type":
+			c.Type = value
+		case "value":
+			var text string
+			if text, c.ValueB64 = textOr64([]byte(value)); c.ValueB64 == nil {
+				c.Value = &text
+			}
+		case "expires_ms":
+			c.ExpiresMs = &number
+		case "omitted":
+			c.Omitted = value
+		default:
+			c.element(name, value, number)
+		}
+	}
+	return c
+}
+
+// element takes a field that is about an element; others are of a later version.
+func (c *change) element(name, value string, number int64) {
+	switch n := len(c.Elements); {
+	case name[0] == '~' && n > 0:
+		c.Elements[n-1].ExpiresMs = number // it stands behind its field
+	case name[0] == '+', name[0] == '-':
+		e := changeElement{Gone: name[0] == '-'}
+		e.Name, e.NameB64 = textOr64([]byte(name[1:]))
+		e.Value, e.ValueB64 = textOr64([]byte(value))
+		c.Elements = append(c.Elements, e)
+	}
+}
+
+func (a *app) showChange(c change, width int) error {
+	switch {
+	case a.format != formatTable:
+		return a.emitLine(c)
+	case c.Op == "mark":
+		return nil
+	}
+	_, err := fmt.Fprintf(a.out, "%s  %s  %s\n", c.ID, c.Time.Format("2006-01-02T15:04:05.000Z"), escape.Line(c.text(width)))
+	return err
+}
+
+// text is the change in one line, its values cut to width bytes.
+func (c *change) text(width int) string {
+	quote := func(text string, bytes []byte) string {
+		if bytes != nil {
+			text = string(bytes)
+		}
+		if len(text) > width {
+			return strconv.Quote(text[:width]) + fmt.Sprintf("… (%d bytes)", len(text))
+		}
+		return strconv.Quote(text)
+	}
+	line := inDatabase(c.DB) + c.Op
+	if c.Op == "swap" {
+		return fmt.Sprintf("swap databases %d and %d", c.DB, c.With)
+	}
+	if c.Type != "" && c.Type != "string" {
+		line += " " + c.Type
+	}
+	if c.Key != "" || c.KeyB64 != nil {
+		line += " " + quote(c.Key, c.KeyB64)
+	}
+	if c.Value != nil {
+		line += " " + quote(*c.Value, nil)
+	} else if c.ValueB64 != nil {
+		line += " " + quote("", c.ValueB64)
+	}
+	for _, e := range c.Elements {
+		if e.Gone {
+			line += " -" + quote(e.Name, e.NameB64)
+			continue
+		}
+		line += " +" + quote(e.Name, e.NameB64)
+		if e.Value != "" || e.ValueB64 != nil {
+			line += "=" + quote(e.Value, e.ValueB64)
+		}
+	}
+	if c.Omitted != "" {
+		line += " (" + c.Omitted + " not told)"
+	}
+	if c.ExpiresMs != nil && *c.ExpiresMs != 0 {
+		line += " expires " + time.UnixMilli(*c.ExpiresMs).UTC().Format(time.RFC3339)
+	}
+	return line
+}

@@ -1,0 +1,127 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"repld/internal/operate/address"
+)
+
+// held is the address on its interface. The kernel removes it when nobody renews it.
+type held struct {
+	addr   netlink.Addr
+	link   string
+	logger *slog.Logger
+
+	mu   sync.Mutex
+	quit context.CancelFunc // ends the announcements; nil while the address is not here
+}
+
+var _ address.Interface = (*held)(nil)
+
+func newHeld(cidr, link string, logger *slog.Logger) (*held, error) {
+	ip, network, err := net.ParseCIDR(cidr)
+	if err != nil {
+		return nil, fmt.Errorf("%q is no address with a prefix length, like 192.0.2.50/24", cidr)
+	}
+	if link == "" {
+		if link, err = linkOf(ip, network); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := netlink.LinkByName(link); err != nil {
+		return nil, fmt.Errorf("interface %s: %w", link, err)
+	}
+	h := &held{link: link, logger: logger}
+	seconds := int(address.Life / time.Second)
+	h.addr.IPNet, h.addr.ValidLft, h.addr.PreferedLft = &net.IPNet{IP: ip, Mask: network.Mask}, seconds, seconds
+	if ip.To4() == nil {
+		h.addr.Flags = unix.IFA_F_NODAD // the old active may have it for another moment, and this one must not wait for that
+	}
+	return h, nil
+}
+
+// linkOf is the interface by which this machine is in the same network as ip.
+func linkOf(ip net.IP, network *net.IPNet) (string, error) {
+	addrs, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	if err != nil {
+		return "", fmt.Errorf("list addresses: %w", err)
+	}
+	for _, a := range addrs {
+		if network.Contains(a.IP) && !a.IP.Equal(ip) {
+			link, err := netlink.LinkByIndex(a.LinkIndex)
+			if err != nil {
+				return "", err
+			}
+			return link.Attrs().Name, nil
+		}
+	}
+	return "", fmt.Errorf("no interface of this machine has an address in %s: name one with --interface", network)
+}
+
+// Hold implements address.Interface.
+func (h *held) Hold() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	link, err := netlink.LinkByName(h.link) // its number changes when it is made anew
+	if err != nil {
+		return fmt.Errorf("interface %s: %w", h.link, err)
+	}
+	if err := netlink.AddrReplace(link, &h.addr); err != nil {
+		return fmt.Errorf("add %s to %s: %w", h.addr.IPNet, h.link, err)
+	}
+	if h.quit == nil {
+		ctx, quit := context.WithCancel(context.Background())
+		h.quit = quit
+		go h.announce(ctx)
+	}
+	return nil
+}
+
+// Drop implements address.Interface.
+func (h *held) Drop() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.quit != nil {
+		h.quit()
+		h.quit = nil
+	}
+	link, err := netlink.LinkByName(h.link)
+	if err == nil {
+		err = netlink.AddrDel(link, &h.addr)
+	}
+	if errors.Is(err, unix.EADDRNOTAVAIL) {
+		return nil // its time was over
+	}
+	return err
+}
+
+// announce tells the network where the address is while this machine has it: machines beside it remember the former one. Often at first, because a single packet may be lost, or the former active be
+// frozen with the address for the rest of its life; then now and then, for switches that forget.
+func (h *held) announce(ctx context.Context) {
+	for n := 0; ; n++ {
+		if err := announce(h.link, h.addr.IP); err != nil && n == 0 {
+			h.logger.Warn("address not announced: machines that know the former active find this one late", "error", err)
+		}
+		wait := 30 * time.Second
+		switch {
+		case n < 5:
+			wait = 20 * time.Millisecond << n
+		case n < 10:
+			wait = time.Second
+		}
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,101 @@
+// Command repld-address holds the network address of the active on this machine while the node here is the active. See docs/operating/address.md.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"os/signal"
+	"os/user"
+	"strconv"
+	"syscall"
+
+	"repld/internal/base/unixsocket"
+	"repld/internal/operate/address"
+	"repld/internal/operate/admin"
+)
+
+var version = "dev"
+
+const usage = `repld-address holds an address on an interface while the repld node of this machine is the active.
+
+  repld-address --address 192.0.2.50/24
+
+Give the socket to the node: address.socket: /run/repld-address/socket
+
+`
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	code := run(ctx, os.Args[1:], os.Stderr)
+	stop()
+	os.Exit(code)
+}
+
+// run returns the exit code: 0 after a signal, 1 if it did not work, 2 if it was started wrongly.
+func run(ctx context.Context, args []string, out io.Writer) int {
+	f := flag.NewFlagSet("repld-address", flag.ContinueOnError)
+	f.SetOutput(out)
+	f.Usage = func() { fmt.Fprint(out, usage); f.PrintDefaults() }
+	cidr := f.String("address", "", "address and prefix length, like 192.0.2.50/24 or 2001:db8::50/64")
+	link := f.String("interface", "", "interface that gets it (default: the one that is in its network)")
+	socket := f.String("socket", "/run/repld-address/socket", "where the node asks")
+	owner := f.String("user", "repld", "user as which the node runs: nobody else may ask")
+	about := f.Bool("version", false, "say the version and exit")
+	switch err := f.Parse(args); {
+	case errors.Is(err, flag.ErrHelp):
+		return 0
+	case err != nil:
+		return 2
+	}
+	if *about {
+		fmt.Fprintln(out, version)
+		return 0
+	}
+	logger := slog.New(slog.NewTextHandler(out, nil))
+	uid, err := userID(*owner)
+	if err != nil {
+		logger.Error("wrong --user", "error", err)
+		return 2
+	}
+	held, err := newHeld(*cidr, *link, logger)
+	if err != nil {
+		logger.Error("wrong --address or --interface", "error", err)
+		return 2
+	}
+	l, err := unixsocket.Listen(*socket, 0o666) // who may ask is decided by user
+	if err != nil {
+		logger.Error("not started", "error", err)
+		return 1
+	}
+	allowed := func(c net.Conn) error {
+		cred, err := admin.PeerCred(c)
+		if err == nil && cred.Uid != uid {
+			err = fmt.Errorf("process %d of user %d is not the node", cred.Pid, cred.Uid)
+		}
+		return err
+	}
+	logger.Info("waiting for the node", "address", *cidr, "interface", held.link, "socket", *socket)
+	if err := address.Serve(ctx, l, held, allowed, logger); err != nil {
+		logger.Error("ended", "error", err)
+		return 1
+	}
+	return 0
+}
+
+func userID(name string) (uint32, error) {
+	if n, err := strconv.ParseUint(name, 10, 32); err == nil {
+		return uint32(n), nil
+	}
+	u, err := user.Lookup(name)
+	if err != nil {
+		return 0, err
+	}
+	n, err := strconv.ParseUint(u.Uid, 10, 32)
+	return uint32(n), err
+}

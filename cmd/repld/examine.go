@@ -1,0 +1,34 @@
+package main
+
+import (
+	"context"
+
+	"repld/internal/archive"
+	"repld/internal/base/admit"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/internal/operate/doctor/host"
+)
+
+// examine is what this process knows for a checkup: its settings, and its host.
+func examine(ctx context.Context, c *config.Config) admin.Checkup {
+	o := host.Options{Cluster: c.Cluster, Node: c.Node, Data: c.Data}
+	for _, x := range [][2]string{
+		{"tls.cert", c.TLS.Cert}, {"tls.ca", c.TLS.CA}, {"client.tls_cert", c.Client.TLSCert}, {"client.tls_ca", c.Client.TLSCA}, {"sentinel.tls_cert", c.Sentinel.TLSCert}, {"token.etcd.cert", c.Token.Etcd.Cert},
+	} {
+		o.Certificates = append(o.Certificates, host.File{Key: x[0], Path: x[1]})
+	}
+	if c.Role != config.RoleWitness {
+		_, o.Reserved = admit.Share()
+		o.Clients = c.Client.MaxClients
+		for _, p := range c.Programs() {
+			o.Programs = append(o.Programs, host.File{Key: p.Key, Path: p.Path})
+		}
+		if url := c.Archive.URL; url != "" {
+			o.Archives = append(o.Archives, host.Archive{Key: "archive.url", URL: url, Try: func(ctx context.Context) error { return archive.Try(ctx, url, c.Node) }})
+		}
+	}
+	found := host.Look(ctx, o)
+	found.Settings = c.ToAgree()
+	return found
+}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"log/slog"
+	"strings"
+
+	"repld/failover/etcdstore"
+	"repld/internal/operate/config"
+	"repld/internal/operate/hooks"
+	"repld/internal/redis/server"
+)
+
+// reload puts in force what a running node can take of settings that were read again, and names the rest. What does not fit stays as it was; the others are taken all the same.
+func (d *daemon) reload(next *config.Config, level *slog.LevelVar) {
+	before := d.inForce.Load()
+	users, err := accessList(next)
+	if err != nil {
+		d.logger.Error("users not reloaded, the old ones stay in force", "error", err)
+		next.Client.ACL, next.Client.ACLFile = before.Client.ACL, before.Client.ACLFile
+		users, _ = accessList(next) // as it was
+	}
+	now, waiting := before.Reload(next)
+	d.inForce.Store(now)
+	d.waiting.Set(waiting)
+
+	if n := d.node.SetPasswords(server.Secret(now.Client.Password), server.Secret(now.Sentinel.Password)); n > 0 {
+		d.logger.Info("client password reloaded", "connections_closed", n)
+	}
+	if d.data != nil {
+		if users != nil && before.Client.ACL != "" {
+			d.logger.Info("users reloaded", "file", now.Client.ACLFile, "connections_closed", d.data.SetACL(users))
+		}
+		if err := d.data.SetLimits(d.clients(now), now.Client.IdleTimeout); err != nil {
+			d.logger.Error("limits of clients not reloaded", "error", err)
+		}
+	}
+	d.node.SetHooks(hookOptions(now))
+	if s, ok := d.token.(*etcdstore.Store); ok {
+		if err := s.SetPassword(now.Token.Etcd.Password); err != nil {
+			d.logger.Warn("connection to etcd with the old password not closed cleanly", "error", err)
+		}
+	}
+	level.Set(levelOf(now.Log.Level))
+	_ = d.node.ReloadCertificates() // said by it
+	d.logger.Info("configuration reloaded", "log_level", now.Log.Level)
+	if len(waiting) > 0 {
+		d.logger.Warn("settings that were changed wait for a restart", "settings", strings.Join(waiting, ", "))
+	}
+}
+
+func hookOptions(c *config.Config) hooks.Options {
+	return hooks.Options{OnRoleChange: c.Hooks.OnRoleChange, OnAlarm: c.Hooks.OnAlarm, PrePromote: c.Hooks.PrePromote, Timeout: c.Hooks.Timeout}
+}

@@ -1,0 +1,35 @@
+# What `make packages` puts into the deb and the rpm, from what `make install` laid below bin/root.
+name: repld
+arch: ${ARCH}
+platform: linux
+version: ${PACKAGE_VERSION}
+version_schema: none
+section: database
+maintainer: the repld developers <root@localhost>
+description: |
+  Failover cluster for the state of services, with the Redis protocol.
+  Every write goes to a log that standbys copy. When the active dies another node takes over, and nothing that was
+  acknowledged is lost. /usr/share/doc/repld says how to begin: replctl init.
+license: Apache-2.0
+overrides:
+  deb:
+    depends: [passwd]
+    recommends: [time-daemon]
+  rpm:
+    depends: [shadow-utils]
+    recommends: [chrony]
+contents:
+  - {src: bin/root/usr/bin/*, dst: /usr/bin/}
+  - {src: bin/root/usr/lib/systemd/system/*, dst: /usr/lib/systemd/system/}
+  - {src: bin/root/usr/share/man/man8/*, dst: /usr/share/man/man8/}
+  - {src: bin/root/usr/share/bash-completion/completions/*, dst: /usr/share/bash-completion/completions/}
+  - {src: bin/root/usr/share/zsh/site-functions/*, dst: /usr/share/zsh/site-functions/}
+  - {src: bin/root/usr/share/fish/vendor_completions.d/*, dst: /usr/share/fish/vendor_completions.d/}
+  - {src: LICENSE, dst: /usr/share/doc/repld/copyright}
+  - {src: repld.yml, dst: /usr/share/doc/repld/repld.yml}
+  - {src: docs/operating/*.md, dst: /usr/share/doc/repld/operating/}
+  - {src: deploy/alert-rules.yml, dst: /usr/share/doc/repld/alert-rules.yml}
+scripts:
+  postinstall: deploy/package/postinstall.sh
+  preremove: deploy/package/preremove.sh
+  postremove: deploy/package/postremove.sh

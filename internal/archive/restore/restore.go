@@ -1,0 +1,342 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sync/errgroup"
+
+	"repld/failover"
+	"repld/internal/archive"
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/kv"
+	"repld/wal"
+)
+
+// Options say what is restored, to which moment, and as whom.
+type Options struct {
+	Archive *archive.Archive
+	Of      string // cluster that the archive is of
+	Group   string // default "default"
+	Dir     string // data directory of the new node; must be empty
+	Cluster string // name of the new cluster, another one than Of (R11)
+	Node    string // name of the new node
+	ToLSN   wal.LSN
+	ToTime  time.Time // neither: the newest
+	Epoch   wal.Epoch // of the history to follow: at most this one; 0: the newest
+	Force   bool      // move what is in Dir aside instead of refusing
+	Logger  *slog.Logger
+	// Progress is told how far it is, in words and percent (0: not known).
+	Progress func(message string, percent float64)
+}
+
+// Result is what was restored.
+type Result struct {
+	Cluster  string       `json:"cluster"`
+	Node     string       `json:"node"`
+	Dir      string       `json:"dir"`
+	Backup   string       `json:"backup"`
+	From     wal.Position `json:"from"`     // of the backup
+	Position wal.Position `json:"position"` // of the restored state
+	Time     time.Time    `json:"time"`     // when its last frame was written, zero if that is the backup's
+	Replayed uint64       `json:"replayed"` // records
+	Rate     float64      `json:"rate"`     // of these, a second
+	Digest   kv.Digest    `json:"digest"`
+	Keys     int64        `json:"keys"`
+	Seconds  float64      `json:"seconds"`
+	Aside    string       `json:"aside,omitempty"` // where Force has moved what was there
+	Ends     time.Time    `json:"ends,omitzero"`   // of the archive's last record, if that lies before the moment that was asked for: what was written later is missing
+}
+
+// Run makes a data directory from an archive: the newest backup at or before the moment, and the archived log from there on. The node is the only one of a new cluster of its
+// own: another cluster name keeps the nodes of the old one from talking to it, and it from them (R11). It may be killed at any moment and run again.
+func Run(ctx context.Context, o Options) (Result, error) {
+	r := &restoring{Options: o, began: time.Now()}
+	r.Group = cmp.Or(r.Group, "default")
+	if r.Logger == nil {
+		r.Logger = slog.New(slog.DiscardHandler)
+	}
+	if r.Progress == nil {
+		r.Progress = func(string, float64) {}
+	}
+	if r.Cluster == r.Of || r.Cluster == "" || r.Node == "" {
+		return r.result, fmt.Errorf("a restored cluster needs a name of its own, other than %q, so that none of its nodes can join the old one by mistake, and a node name", r.Of)
+	}
+	r.result = Result{Cluster: r.Cluster, Node: r.Node, Dir: r.Dir}
+	lock, err := r.prepare()
+	if err != nil {
+		return r.result, err
+	}
+	err = r.run(ctx)
+	err = errors.Join(err, lock.Close())
+	r.result.Seconds = time.Since(r.began).Seconds()
+	return r.result, err
+}
+
+type restoring struct {
+	Options
+	result Result
+	began  time.Time
+	dir    string // of the group, below datadir.Restoring
+	store  *kv.Store
+	rest   *wal.Frame // frame of which only a part is wanted
+	moment time.Time  // of the backup
+	past   bool       // the archive goes on behind the moment
+}
+
+func (r *restoring) run(ctx context.Context) error {
+	path, err := r.choose(ctx)
+	if err != nil {
+		return err
+	}
+	id, err := datadir.NewIdentity(r.Cluster, r.Node, r.began)
+	if err != nil {
+		return err
+	}
+	r.store, err = kv.Open(kv.Options{Dir: filepath.Join(r.dir, "state"), CacheBytes: restoreCache, MemTableBytes: restoreMemTable, MemTables: restoreMemTables, StallLimit: RestoreStall, OnFatal: func(err error) { panic(err) }, Logger: r.Logger})
+	if err != nil {
+		return err
+	}
+	err = r.replay(ctx, path)
+	if err == nil {
+		err = r.finish(ctx, id)
+	}
+	if err = errors.Join(err, r.store.Close()); err != nil {
+		return err
+	}
+	return r.install(id)
+}
+
+// choose fetches the newest backup that lies at or before the moment, in the history that is wanted, and returns the log to replay behind it.
+func (r *restoring) choose(ctx context.Context) ([]archive.Step, error) {
+	all, err := r.Archive.Backups(ctx)
+	if err != nil {
+		r.Progress(fmt.Sprintf("some backups cannot be read: %v", err), 0)
+	}
+	chunks, err := r.Archive.Chunks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var why error
+	for i := len(all) - 1; i >= 0; i-- {
+		b := all[i]
+		if (r.ToLSN != 0 && b.Position.LSN > r.ToLSN) || (!r.ToTime.IsZero() && b.Moment().After(r.ToTime)) || (r.Epoch != 0 && b.Position.Epoch > r.Epoch) {
+			continue
+		}
+		path, err := r.Archive.Follow(ctx, chunks, b.Position, r.ToLSN, r.Epoch)
+		if r.ToLSN == b.Position.LSN && errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory) {
+			err = nil // nothing behind it is wanted
+		}
+		if err != nil {
+			why = errors.Join(why, fmt.Errorf("backup %s at LSN %d: %w", b.ID, b.Position.LSN, err))
+			continue
+		}
+		if n := len(path); r.ToLSN > b.Position.LSN && (n == 0 || path[n-1].End.LSN < r.ToLSN) {
+			end := b.Position.LSN
+			if n > 0 {
+				end = path[n-1].End.LSN
+			}
+			return nil, fmt.Errorf("the archive ends at LSN %d, before LSN %d", end, r.ToLSN)
+		}
+		r.result.Backup, r.result.From, r.moment = b.ID, b.Position, b.Moment()
+		r.Progress(fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes", b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.Bytes()), 0)
+		last := time.Now()
+		return path, r.Archive.Fetch(ctx, b, filepath.Join(r.dir, "state"), func(p archive.Progress) {
+			if time.Since(last) > 200*time.Millisecond || p.Files == p.FilesTotal {
+				last = time.Now()
+				r.Progress(fmt.Sprintf("file %d of %d", p.Files, p.FilesTotal), 100*float64(p.Bytes)/float64(max(p.Total, 1)))
+			}
+		})
+	}
+	return nil, errors.Join(fmt.Errorf("%w: no backup of cluster %s lies before the moment and can be followed to it", archive.ErrNotFound, r.Of), why)
+}
+
+// A restore may run beside a node, so it takes less than a node: two memtables. (Smaller ones take more: below 32 MiB the C library keeps the room of freed ones in pieces.)
+const (
+	restoreCache     = 16 << 20
+	restoreMemTable  = 32 << 20
+	restoreMemTables = 2
+)
+
+// RestoreStall is how long the disk may stand still under a restore, which nobody waits for as for an answer.
+const RestoreStall = 2 * time.Minute
+
+// Bounds of what is on its way between the archive and the state.
+const (
+	RestoreBatch  = 4 << 20
+	RestoreFrames = 1024
+)
+
+// replay applies the archived log up to the moment; the next batch is fetched while one is applied.
+func (r *restoring) replay(ctx context.Context, path []archive.Step) error {
+	from := r.store.Applied()
+	if from != r.result.From {
+		return fmt.Errorf("%w: the files of backup %s hold %s, not %s", archive.ErrDamaged, r.result.Backup, from, r.result.From)
+	}
+	began := time.Now()
+	target := r.ToLSN
+	if n := len(path); target == 0 && n > 0 {
+		target = path[n-1].End.LSN
+	}
+	g, gctx := errgroup.WithContext(ctx)
+	batches := make(chan []*wal.Frame, 1)
+	g.Go(func() error {
+		defer close(batches)
+		return r.read(gctx, path, from, batches)
+	})
+	g.Go(func() error {
+		last := time.Now()
+		for frames := range batches {
+			if err := r.store.Apply(frames); err != nil {
+				return err
+			}
+			r.result.Time = frames[len(frames)-1].Time
+			if at := r.store.Applied().LSN; time.Since(last) > 500*time.Millisecond {
+				last = time.Now()
+				r.Progress(fmt.Sprintf("replay: lsn %d of %d, %.0f records/s", at, target, float64(at-from.LSN)/time.Since(began).Seconds()), 100*float64(at-from.LSN)/float64(max(target-from.LSN, 1)))
+			}
+		}
+		return nil
+	})
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	if !r.ToTime.IsZero() && !r.past {
+		r.result.Ends = r.result.Time
+		if r.result.Ends.IsZero() {
+			r.result.Ends = r.moment // of the backup
+		}
+	}
+	r.result.Replayed = uint64(r.store.Applied().LSN - from.LSN)
+	if s := time.Since(began).Seconds(); s > 0 {
+		r.result.Rate = float64(r.result.Replayed) / s
+	}
+	return nil
+}
+
+// read hands the wanted frames over in batches.
+func (r *restoring) read(ctx context.Context, path []archive.Step, from wal.Position, out chan<- []*wal.Frame) error {
+	batches := wal.Batches{MaxBytes: RestoreBatch, MaxFrames: RestoreFrames, Take: func(b []*wal.Frame) error {
+		select {
+		case out <- b:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}}
+	err := r.Archive.Walk(ctx, path, from, func(f *wal.Frame) error {
+		switch {
+		case r.ToLSN != 0 && f.First > r.ToLSN, !r.ToTime.IsZero() && f.Time.After(r.ToTime):
+			r.past = true
+			return archive.ErrStop
+		case r.ToLSN != 0 && f.Last() > r.ToLSN:
+			r.rest = f
+			return archive.ErrStop
+		}
+		return batches.Add(f)
+	})
+	if err != nil {
+		return err
+	}
+	return batches.Flush()
+}
+
+// finish begins the log at the state's position, with the records of a frame of which only a part is wanted, and writes the epoch file: the new cluster's
+// epochs are above all that the old one had, and this node's log counts.
+func (r *restoring) finish(ctx context.Context, id datadir.Identity) error {
+	at := r.store.Applied()
+	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, "wal"), Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.Bytes()}, Logger: r.Logger})
+	if err != nil {
+		return err
+	}
+	err = log.Reset(at, wal.SaveOptions{})
+	if err == nil && r.rest != nil {
+		err = r.applyPart(log, at)
+	}
+	if err = errors.Join(err, log.Close()); err != nil {
+		return err
+	}
+	if err := r.store.Flush(); err != nil {
+		return err
+	}
+	r.Progress("digest of the restored state", 0)
+	sn, err := r.store.Snapshot()
+	if err != nil {
+		return err
+	}
+	r.result.Digest, err = sn.Digest(ctx, 0)
+	if err = errors.Join(err, sn.Close()); err != nil {
+		return err
+	}
+	r.result.Position, r.result.Keys = r.store.Applied(), r.store.Metrics().Keys
+	slots, _, err := failover.OpenSlots(failover.SlotsOptions{FS: vfs.Default, Dir: r.dir, Name: "epoch", Create: true})
+	if err != nil {
+		return err
+	}
+	fence := failover.NewFence(slots)
+	if at.Epoch > 0 {
+		err = fence.Grant(at.Epoch, r.Node, wal.SyncSet{Version: 1})
+	}
+	if err == nil {
+		err = fence.SetVoter(true)
+	}
+	return errors.Join(err, fence.Close())
+}
+
+// applyPart writes the wanted records of a frame as a frame of the new cluster's own, and applies that.
+func (r *restoring) applyPart(log *wal.Log, at wal.Position) error {
+	w, err := log.NewWriter(wal.WriterOptions{Epoch: at.Epoch, Now: func() time.Time { return r.rest.Time }})
+	if err != nil {
+		return err
+	}
+	err = r.rest.Each(func(rec wal.Record) error {
+		if rec.LSN > r.ToLSN {
+			return nil
+		}
+		_, err := w.Append(rec.Kind, rec.Payload)
+		return err
+	})
+	if err = errors.Join(err, w.Close()); err != nil {
+		return err
+	}
+	for lsn := at.LSN + 1; lsn <= r.ToLSN; {
+		f, err := log.FrameAt(lsn)
+		if err != nil {
+			return err
+		}
+		if err := r.store.Apply([]*wal.Frame{f}); err != nil {
+			return err
+		}
+		lsn = f.Last() + 1
+		r.result.Replayed += uint64(f.Count)
+	}
+	r.result.Time = r.rest.Time
+	return nil
+}
+
+// install makes the directory a node's: identity, then the group, and the mark that nothing is open any more goes last.
+func (r *restoring) install(id datadir.Identity) error {
+	fs := vfs.Default
+	if err := datadir.WriteIdentity(fs, r.Dir, id); err != nil {
+		return err
+	}
+	work := filepath.Join(r.Dir, datadir.Restoring)
+	if err := os.Rename(filepath.Join(work, "groups"), filepath.Join(r.Dir, "groups")); err != nil {
+		return err
+	}
+	if err := durable.SyncDir(fs, r.Dir); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(work); err != nil {
+		return err
+	}
+	return durable.SyncDir(fs, r.Dir)
+}

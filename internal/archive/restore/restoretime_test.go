@@ -1,0 +1,35 @@
+package restore
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/archive"
+	"repld/wal"
+)
+
+// A backup with a record of after the moment is not restored, though the clock of the node that made it says that it was made before.
+func TestRestoreToTimeWithWrongClock(t *testing.T) {
+	t.Parallel()
+	for _, late := range []bool{false, true} {
+		ar, err := archive.Open(t.Context(), archive.Options{URL: "file://" + t.TempDir(), Cluster: "shop", Create: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		now := time.Now()
+		src := archive.Source{FS: vfs.Default, Position: wal.Position{Epoch: 1, LSN: 4, Hash: 4}}
+		if late {
+			src.Written = now.Add(3 * time.Minute)
+		}
+		if _, err := ar.Create(t.Context(), src, nil); err != nil {
+			t.Fatal(err)
+		}
+		r := restoring{Options: Options{Archive: ar, ToTime: now.Add(time.Minute), Progress: func(string, float64) {}}, dir: t.TempDir()}
+		if _, err := r.choose(t.Context()); errors.Is(err, archive.ErrNotFound) != late {
+			t.Errorf("late %t: %v", late, err)
+		}
+	}
+}

@@ -1,0 +1,32 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+)
+
+// Try reports whether a node could write to the store: it puts a small object beside the archives and removes it. A folder that is not there is not made.
+func Try(ctx context.Context, text, node string) error {
+	s, err := OpenStore(text)
+	if err != nil {
+		return err
+	}
+	if u, err := url.Parse(text); err == nil && u.Scheme == "file" {
+		if _, err := os.Stat(u.Path); err != nil {
+			return fmt.Errorf("archive: %w", err)
+		}
+	}
+	key, said := "try/"+node, time.Now().UTC().Format(time.RFC3339)
+	if err := s.Put(ctx, key, strings.NewReader(said), int64(len(said))); err != nil {
+		return err
+	}
+	if err := s.Delete(ctx, key); err != nil && !errors.Is(err, ErrNotFound) {
+		return fmt.Errorf("%s was written and cannot be removed, as expired backups will have to be: %w", key, err)
+	}
+	return nil
+}

@@ -1,0 +1,72 @@
+package datadir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/user"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+const lockFile = "LOCK"
+
+// Lock makes this process the only one that uses a data directory.
+func Lock(disk vfs.FS, dir string) (io.Closer, error) {
+	lock, err := disk.Lock(disk.PathJoin(dir, lockFile))
+	var path *fs.PathError
+	switch {
+	case err == nil:
+		return lock, nil
+	case errors.As(err, &path): // the file cannot even be opened
+		return nil, fmt.Errorf("data directory %s cannot be locked: %w", dir, err)
+	}
+	return nil, fmt.Errorf("data directory %s is in use by another process: %w", dir, err)
+}
+
+// ExplainOwner adds whose a file is to an error about permissions: a start as root by mistake leaves files that the service cannot open.
+func ExplainOwner(err error, dir string) error {
+	var path *fs.PathError
+	if !errors.Is(err, fs.ErrPermission) || !errors.As(err, &path) {
+		return err
+	}
+	info, statErr := os.Stat(path.Path)
+	if statErr != nil {
+		return err
+	}
+	st, ok := info.Sys().(*syscall.Stat_t)
+	if own := os.Geteuid(); ok && int(st.Uid) != own {
+		return fmt.Errorf("%w: the file belongs to %s and this process runs as %s, as if it had been started as another user once: chown -R %s %s", err, userName(int(st.Uid)), userName(own), userName(own), dir)
+	}
+	return err
+}
+
+func userName(uid int) string {
+	id := strconv.Itoa(uid)
+	if u, err := user.LookupId(id); err == nil {
+		return u.Username
+	}
+	return id
+}
+
+// Stay returns an error when the data directory is removed under the running node, by a clean-up job, say, or with its mount: all that is durable then lies in deleted files, and the next start would be a blank one.
+func Stay(ctx context.Context, disk vfs.FS, dir string) error {
+	t := time.NewTicker(time.Second)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return nil
+		}
+		if _, err := disk.Stat(disk.PathJoin(dir, lockFile)); errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%s was removed while this node runs: what it writes is lost with the process. Put the directory back from a backup, or start the node with an empty one, which the others fill", dir)
+		}
+	}
+}

@@ -1,0 +1,156 @@
+package datadir
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/durable"
+)
+
+// Identity is who a data directory belongs to; written once, when the directory is new. Losing the directory loses the incarnation, so that a
+// node with an empty disk cannot be taken for its former self (R11).
+type Identity struct {
+	Format      int       `json:"format"`
+	Cluster     string    `json:"cluster"`
+	Node        string    `json:"node"`
+	Incarnation string    `json:"incarnation"` // 32 hex digits
+	Created     time.Time `json:"created"`
+}
+
+// The file holds the same slot twice, so that one damaged sector does not cost the node its name (FAULTS D11): length (4, little endian),
+// JSON, zeros, xxhash64 over all that (8).
+const (
+	identityFormat = 1
+	identitySlot   = 1024
+)
+
+// ErrIdentity: the directory belongs to another node or cluster, or its identity cannot be read.
+var ErrIdentity = errors.New("identity")
+
+func identityPath(fs vfs.FS, dir string) string { return fs.PathJoin(dir, "identity") }
+
+// OpenIdentity reads the identity of a data directory. When the directory is fresh it makes one up, which the caller writes once the epoch file is durable: a crash
+// before leaves a directory that is still fresh, one after a node that knows its promises (R3, R11).
+func OpenIdentity(fs vfs.FS, dir, cluster, node string, now time.Time) (id Identity, fresh bool, err error) {
+	path := identityPath(fs, dir)
+	f, err := fs.Open(path)
+	if err != nil && durable.Exists(fs, path) {
+		return Identity{}, false, fmt.Errorf("open %s: %w", path, err)
+	}
+	if err != nil {
+		id, err = NewIdentity(cluster, node, now)
+		return id, true, err
+	}
+	defer f.Close()
+	raw, err := io.ReadAll(io.LimitReader(f, 2*identitySlot))
+	if err != nil {
+		return Identity{}, false, fmt.Errorf("read %s: %w", path, err)
+	}
+	id, err = decodeIdentity(raw)
+	if err != nil {
+		return Identity{}, false, fmt.Errorf("%s: %w", path, err)
+	}
+	if id.Cluster != cluster || id.Node != node {
+		return Identity{}, false, fmt.Errorf("%w: %s belongs to node %q of cluster %q, not to node %q of cluster %q: check the data directory in the configuration",
+			ErrIdentity, dir, id.Node, id.Cluster, node, cluster)
+	}
+	return id, false, nil
+}
+
+// CheckIdentity reads the identity file of a data directory, changing nothing, and says whose it is. Both copies must be whole.
+func CheckIdentity(fs vfs.FS, dir string) (string, error) {
+	path := identityPath(fs, dir)
+	f, err := fs.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	raw, err := io.ReadAll(io.LimitReader(f, 2*identitySlot+1))
+	if err != nil {
+		return "", fmt.Errorf("read %s: %w", path, err)
+	}
+	id, err := decodeIdentity(raw)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	if want, err := encodeIdentity(id); err != nil || !bytes.Equal(raw, want) {
+		return "", fmt.Errorf("%s: %w: one of the two copies is damaged, the other one is used", path, ErrIdentity)
+	}
+	return fmt.Sprintf("node %s of cluster %s, incarnation %s, since %s", id.Node, id.Cluster, id.Incarnation, id.Created.Format(time.RFC3339)), nil
+}
+
+func NewIdentity(cluster, node string, now time.Time) (Identity, error) {
+	var inc [16]byte
+	if _, err := rand.Read(inc[:]); err != nil {
+		return Identity{}, err
+	}
+	return Identity{Format: identityFormat, Cluster: cluster, Node: node, Incarnation: hex.EncodeToString(inc[:]), Created: now.UTC().Truncate(time.Second)}, nil
+}
+
+// Bytes returns the incarnation's bytes.
+func (id Identity) Bytes() (inc [16]byte) {
+	b, err := hex.DecodeString(id.Incarnation)
+	if err != nil || len(b) != len(inc) {
+		panic("node: identity was not validated")
+	}
+	copy(inc[:], b)
+	return inc
+}
+
+func encodeIdentity(id Identity) ([]byte, error) {
+	text, err := json.Marshal(id)
+	if err != nil {
+		return nil, err
+	}
+	if len(text) > identitySlot-12 {
+		return nil, fmt.Errorf("%w: %d bytes do not fit the slot", ErrIdentity, len(text))
+	}
+	slot := make([]byte, identitySlot)
+	binary.LittleEndian.PutUint32(slot, uint32(len(text)))
+	copy(slot[4:], text)
+	binary.LittleEndian.PutUint64(slot[identitySlot-8:], xxhash.Sum64(slot[:identitySlot-8]))
+	return bytes.Repeat(slot, 2), nil
+}
+
+// decodeIdentity returns the first slot that is whole.
+func decodeIdentity(raw []byte) (Identity, error) {
+	for ; len(raw) >= identitySlot; raw = raw[identitySlot:] {
+		slot := raw[:identitySlot]
+		n := binary.LittleEndian.Uint32(slot)
+		if xxhash.Sum64(slot[:identitySlot-8]) != binary.LittleEndian.Uint64(slot[identitySlot-8:]) || n > identitySlot-12 {
+			continue
+		}
+		var id Identity
+		if err := json.Unmarshal(slot[4:4+n], &id); err != nil {
+			return Identity{}, fmt.Errorf("%w: %v", ErrIdentity, err)
+		}
+		if id.Format != identityFormat {
+			return Identity{}, fmt.Errorf("%w: format %d, this program knows %d", ErrIdentity, id.Format, identityFormat)
+		}
+		if b, err := hex.DecodeString(id.Incarnation); err != nil || len(b) != 16 {
+			return Identity{}, fmt.Errorf("%w: incarnation %q", ErrIdentity, id.Incarnation)
+		}
+		return id, nil
+	}
+	return Identity{}, fmt.Errorf("%w: no slot is readable: restore this file from a copy, or empty the directory to let the node be seeded anew", ErrIdentity)
+}
+
+// WriteIdentity makes the file durable under its name, whole or not at all.
+func WriteIdentity(fs vfs.FS, dir string, id Identity) error {
+	path := identityPath(fs, dir)
+	raw, err := encodeIdentity(id)
+	if err != nil {
+		return err
+	}
+	return durable.ReplaceFile(fs, path, raw)
+}

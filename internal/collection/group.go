@@ -1,0 +1,433 @@
+package collection
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"repld/internal/kv"
+)
+
+// Group is a consumer group of a stream: up to which entry it has read, and which entries its consumers have been given and have not confirmed. Its rows are a collection of their own, so that it can
+// be removed at once, however much is pending.
+type Group struct {
+	Name    []byte
+	Last    StreamID // delivered
+	Read    int64    // entries read so far; -1 if that is not known
+	Pending int
+
+	s          *Stream
+	id         kv.ID
+	lowest     StreamID // nothing pending is before it
+	lowestGone bool
+	next       uint32 // number of the next consumer
+	changed    bool
+	known      map[uint32]*Consumer
+	name       []byte // scratch
+}
+
+// Consumer is one that reads for a group.
+type Consumer struct {
+	Name    []byte
+	Seen    int64 // when it was heard of last, unix milliseconds
+	Pending int
+
+	number  uint32
+	changed bool
+}
+
+// Pending is an entry that a consumer has been given and has not confirmed.
+type Pending struct {
+	ID       StreamID
+	Consumer uint32 // see Group.Owner
+	At       int64  // when it was given last, unix milliseconds
+	Times    uint64 // that it was given
+}
+
+func groupRow(name []byte) []byte { return append([]byte{kv.NameGroup}, name...) }
+
+// Group returns a consumer group, nil if there is none of that name.
+func (s *Stream) Group(name []byte) (*Group, error) {
+	if s.id == 0 {
+		return nil, nil
+	}
+	value, ok, err := s.rows.Row(s.id, groupRow(name))
+	if !ok || err != nil {
+		return nil, err
+	}
+	return s.groupOf(name, value)
+}
+
+func (s *Stream) groupOf(name, value []byte) (*Group, error) {
+	g := &Group{Name: bytes.Clone(name), s: s}
+	id, b, ok := kv.SplitID(value)
+	if !ok || len(b) < 2*streamIDLen+3 {
+		return nil, errBody
+	}
+	g.id, g.Last, g.lowest = id, streamIDOf(b), streamIDOf(b[streamIDLen:])
+	b = b[2*streamIDLen:]
+	var numbers [3]uint64
+	for i := range numbers {
+		v, size := binary.Uvarint(b)
+		if size <= 0 {
+			return nil, errBody
+		}
+		numbers[i], b = v, b[size:]
+	}
+	g.Read, g.Pending, g.next = int64(numbers[0])-1, int(numbers[1]), uint32(numbers[2])
+	return g, nil
+}
+
+// NewGroup makes a consumer group. There is none of that name.
+func (s *Stream) NewGroup(name []byte) (*Group, error) {
+	if len(name) > MaxMember {
+		return nil, ErrTooLong
+	}
+	id, err := s.txn.NewID()
+	if err != nil {
+		return nil, err
+	}
+	g := &Group{Name: bytes.Clone(name), s: s, id: id, changed: true}
+	return g, s.txn.SetRow(s.key, id, []byte{kv.NameStream}, s.id.Append(nil))
+}
+
+// Groups calls fn for each consumer group, in the order of their names.
+func (s *Stream) Groups(fn func(*Group) error) error {
+	if s.id == 0 {
+		return nil
+	}
+	var list []*Group
+	it := s.rows.ScanRows(s.id, []byte{kv.NameGroup}, []byte{kv.NameGroup + 1}, false)
+	var err error
+	for err == nil && it.Next() {
+		var g *Group
+		g, err = s.groupOf(it.Name()[1:], it.Value())
+		list = append(list, g)
+	}
+	if closed := it.Close(); err == nil {
+		err = closed
+	}
+	for i := 0; err == nil && i < len(list); i++ {
+		err = fn(list[i])
+	}
+	return err
+}
+
+// Remove removes the group with all that is pending.
+func (g *Group) Remove() error {
+	if err := g.s.deleteRow(groupRow(g.Name)); err != nil {
+		return err
+	}
+	return g.s.txn.Discard(g.id)
+}
+
+// Save writes what was changed.
+func (g *Group) Save() error {
+	for _, c := range g.known {
+		if c.changed {
+			if err := g.set(g.consumerRow(c.number), c.encode()); err != nil {
+				return err
+			}
+			c.changed = false
+		}
+	}
+	if !g.changed {
+		return nil
+	}
+	if g.lowestGone && g.Pending > 0 {
+		if err := g.Each(nil, StreamID{}, LastStreamID, func(p Pending) bool { g.lowest = p.ID; return false }); err != nil {
+			return err
+		}
+	}
+	g.changed, g.lowestGone = false, false
+	b := g.lowest.appendRow(g.Last.appendRow(g.id.Append(nil)))
+	for _, v := range [...]uint64{uint64(g.Read + 1), uint64(g.Pending), uint64(g.next)} {
+		b = binary.AppendUvarint(b, v)
+	}
+	return g.s.setRow(groupRow(g.Name), b)
+}
+
+// Advance notes that the group has read up to an entry, the number read of all that were added; -1 if that is not known.
+func (g *Group) Advance(last StreamID, read int64) { g.Last, g.Read, g.changed = last, read, true }
+
+func (g *Group) set(name, value []byte) error { return g.s.txn.SetRow(g.s.key, g.id, name, value) }
+func (g *Group) delete(name []byte) error     { return g.s.txn.DeleteRow(g.s.key, g.id, name) }
+
+func nameRow(name []byte) []byte { return append([]byte{kv.NameConsumer}, name...) }
+
+// consumerRow is the name of the row that tells of a consumer, by its number.
+func (g *Group) consumerRow(number uint32) []byte {
+	g.name = binary.BigEndian.AppendUint32(append(g.name[:0], kv.NameDelivered), number)
+	return g.name
+}
+
+func (c *Consumer) encode() []byte {
+	b := binary.AppendUvarint(nil, uint64(c.Seen))
+	return append(binary.AppendUvarint(b, uint64(c.Pending)), c.Name...)
+}
+
+// Owner returns a consumer by its number.
+func (g *Group) Owner(number uint32) (*Consumer, error) {
+	if c := g.known[number]; c != nil {
+		return c, nil
+	}
+	b, ok, err := g.s.rows.Row(g.id, g.consumerRow(number))
+	if err != nil {
+		return nil, err
+	}
+	seen, n := binary.Uvarint(b)
+	if !ok || n <= 0 {
+		return nil, errBody
+	}
+	pending, m := binary.Uvarint(b[n:])
+	if m <= 0 {
+		return nil, errBody
+	}
+	return g.know(&Consumer{Name: bytes.Clone(b[n+m:]), Seen: int64(seen), Pending: int(pending), number: number}), nil
+}
+
+func (g *Group) know(c *Consumer) *Consumer {
+	if g.known == nil {
+		g.known = map[uint32]*Consumer{}
+	}
+	g.known[c.number] = c
+	return c
+}
+
+// Consumer returns a consumer by its name, nil if there is none.
+func (g *Group) Consumer(name []byte) (*Consumer, error) {
+	b, ok, err := g.s.rows.Row(g.id, nameRow(name))
+	if !ok || err != nil {
+		return nil, err
+	}
+	return g.consumerOf(b)
+}
+
+func (g *Group) consumerOf(b []byte) (*Consumer, error) {
+	number, n := binary.Uvarint(b)
+	if n <= 0 {
+		return nil, errBody
+	}
+	return g.Owner(uint32(number))
+}
+
+// NewConsumer makes a consumer. There is none of that name.
+func (g *Group) NewConsumer(name []byte, now int64) (*Consumer, error) {
+	if len(name) > MaxMember {
+		return nil, ErrTooLong
+	}
+	c := g.know(&Consumer{Name: bytes.Clone(name), Seen: now, number: g.next, changed: true})
+	g.next++
+	g.changed = true
+	return c, g.set(nameRow(name), binary.AppendUvarint(nil, uint64(c.number)))
+}
+
+// seenAgain is after how many milliseconds it is worth a write that a consumer was heard of, and nothing else.
+const seenAgain = 1000
+
+// See notes that a consumer was heard of.
+func (c *Consumer) See(now int64) {
+	if now-c.Seen >= seenAgain || c.changed {
+		c.Seen, c.changed = now, true
+	}
+}
+
+// Consumers calls fn for each consumer, in the order of their names.
+func (g *Group) Consumers(fn func(*Consumer) error) error {
+	var numbers [][]byte
+	it := g.s.rows.ScanRows(g.id, []byte{kv.NameConsumer}, []byte{kv.NameConsumer + 1}, false)
+	for it.Next() {
+		numbers = append(numbers, slices.Clone(it.Value()))
+	}
+	err := it.Close()
+	for i := 0; err == nil && i < len(numbers); i++ {
+		var c *Consumer
+		if c, err = g.consumerOf(numbers[i]); err == nil {
+			err = fn(c)
+		}
+	}
+	return err
+}
+
+// RemoveConsumer removes a consumer with all that is pending for it.
+func (g *Group) RemoveConsumer(c *Consumer) error {
+	var ids []StreamID
+	if err := g.Each(c, StreamID{}, LastStreamID, func(p Pending) bool { ids = append(ids, p.ID); return true }); err != nil {
+		return err
+	}
+	for _, id := range ids {
+		if _, err := g.Confirm(id); err != nil {
+			return err
+		}
+	}
+	delete(g.known, c.number)
+	if err := g.delete(g.consumerRow(c.number)); err != nil {
+		return err
+	}
+	return g.delete(nameRow(c.Name))
+}
+
+func pendingRow(id StreamID) []byte { return id.appendRow([]byte{kv.NamePending}) }
+
+func (g *Group) deliveredRow(number uint32, id StreamID) []byte {
+	return id.appendRow(g.consumerRow(number))
+}
+
+func pendingOf(id StreamID, b []byte) Pending {
+	number, n := binary.Uvarint(b)
+	at, m := binary.Uvarint(b[max(n, 0):])
+	times, _ := binary.Uvarint(b[max(n+m, 0):])
+	return Pending{id, uint32(number), int64(at), times}
+}
+
+// Lookup returns what is known about an entry that is pending.
+func (g *Group) Lookup(id StreamID) (p Pending, ok bool, err error) {
+	if g.Pending == 0 {
+		return p, false, nil
+	}
+	b, ok, err := g.s.rows.Row(g.id, pendingRow(id))
+	if !ok || err != nil {
+		return p, false, err
+	}
+	return pendingOf(id, b), true, nil
+}
+
+// Each calls fn for what is pending, for one consumer or, with nil, for all, from one id to another, both included, until it returns false.
+func (g *Group) Each(c *Consumer, from, to StreamID, fn func(Pending) bool) error {
+	if from.Compare(g.lowest) < 0 {
+		from = g.lowest // what was confirmed before it need not be passed
+	}
+	if g.Pending == 0 || from.Compare(to) > 0 {
+		return nil
+	}
+	if c == nil {
+		return g.s.eachID(g.id, []byte{kv.NamePending}, from, to, false, func(id StreamID, value []byte) bool { return fn(pendingOf(id, value)) })
+	}
+	var inner error
+	err := g.s.eachID(g.id, slices.Clone(g.consumerRow(c.number)), from, to, false, func(id StreamID, _ []byte) bool {
+		p, ok, err := g.Lookup(id)
+		if err != nil || !ok {
+			if inner = err; err == nil {
+				inner = errBody
+			}
+			return false
+		}
+		return fn(p)
+	})
+	if inner != nil {
+		return inner
+	}
+	return err
+}
+
+// Give makes an entry pending for a consumer, whoever had it before. p says when, and how often it was given; its Consumer is set here.
+func (g *Group) Give(c *Consumer, p Pending) error {
+	was, ok, err := g.Lookup(p.ID)
+	if err != nil {
+		return err
+	}
+	if !ok || was.Consumer != c.number {
+		if ok {
+			if err := g.take(was); err != nil {
+				return err
+			}
+		} else {
+			if g.Pending == 0 || p.ID.Compare(g.lowest) < 0 {
+				g.lowest, g.lowestGone = p.ID, false
+			}
+			g.Pending++
+			g.changed = true
+		}
+		c.Pending++
+		c.changed = true
+		if err := g.set(g.deliveredRow(c.number, p.ID), nil); err != nil {
+			return err
+		}
+	}
+	b := binary.AppendUvarint(nil, uint64(c.number))
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(p.At)), p.Times)
+	return g.set(pendingRow(p.ID), b)
+}
+
+// take takes an entry away from its consumer.
+func (g *Group) take(p Pending) error {
+	c, err := g.Owner(p.Consumer)
+	if err != nil {
+		return err
+	}
+	c.Pending--
+	c.changed = true
+	return g.delete(g.deliveredRow(p.Consumer, p.ID))
+}
+
+// Confirm ends that an entry is pending, and reports whether it was.
+func (g *Group) Confirm(id StreamID) (bool, error) {
+	p, ok, err := g.Lookup(id)
+	if !ok || err != nil {
+		return false, err
+	}
+	if err := g.take(p); err != nil {
+		return false, err
+	}
+	g.Pending--
+	g.changed = true
+	g.lowestGone = g.lowestGone || id == g.lowest
+	return true, g.delete(pendingRow(id))
+}
+
+// CopyGroups gives copies of a stream's consumer groups to the stream that key holds in the rows of another id.
+func CopyGroups(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID) error {
+	it := from.ScanRows(id, []byte{kv.NameGroup}, []byte{kv.NameGroup + 1}, false)
+	var err error
+	for err == nil && it.Next() {
+		group, rest, ok := kv.SplitID(it.Value())
+		if !ok {
+			err = errBody
+			break
+		}
+		var copied kv.ID
+		if copied, err = t.NewID(); err == nil {
+			err = t.SetRow(key, to, it.Name(), append(copied.Append(nil), rest...))
+		}
+		if err == nil {
+			err = CopyRows(t, from, key, group, copied, to.Append(nil))
+		}
+	}
+	if closed := it.Close(); err == nil {
+		err = closed
+	}
+	return err
+}
+
+// CopyRows copies the rows of one id to another, whose owner is named by owner. Consumer groups are left out.
+func CopyRows(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID, owner []byte) error {
+	it := from.ScanRows(id, nil, []byte{0xff}, false)
+	var err error
+	for err == nil && it.Next() {
+		name, value := it.Name(), it.Value()
+		switch name[0] {
+		case kv.NameGroup:
+			continue
+		case kv.NameOwner, kv.NameStream:
+			value = owner
+		}
+		err = t.SetRow(key, to, name, value)
+	}
+	if closed := it.Close(); err == nil {
+		err = closed
+	}
+	return err
+}
+
+// Bounds returns the first and the last entry that is pending. There is one.
+func (g *Group) Bounds() (first, last StreamID, err error) {
+	for _, end := range [...]struct {
+		id      *StreamID
+		reverse bool
+	}{{&first, false}, {&last, true}} {
+		if err == nil {
+			err = g.s.eachID(g.id, []byte{kv.NamePending}, g.lowest, LastStreamID, end.reverse, func(id StreamID, _ []byte) bool { *end.id = id; return false })
+		}
+	}
+	return first, last, err
+}

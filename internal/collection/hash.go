@@ -1,0 +1,280 @@
+package collection
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"repld/internal/kv"
+)
+
+// Hash maps fields to values. Fields may expire: see hashtimes.go.
+type Hash struct {
+	head
+	now int64 // fields that expire up to then are hidden, unix milliseconds; 0: none is
+}
+
+// Open takes what key holds; see head.open.
+func (h *Hash) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
+	h.now = 0
+	if err := h.open(rows, kv.TypeHash, key, e, ok); err != nil || !h.timed() {
+		return err
+	}
+	return h.openTimes()
+}
+
+// Redis keeps larger hashes than these in another way, and OBJECT ENCODING tells.
+const (
+	hashListpack      = 512
+	hashListpackValue = 64
+)
+
+// place is where a field stands in a packed hash.
+type place struct{ from, to int }
+
+// find looks a field up in a packed hash, expired or not.
+func (h *Hash) find(field []byte) (at place, value []byte, expireAt int64, ok bool) {
+	for b := h.elements(); len(b) > 0; {
+		f, v, expireAt, next := h.element(b)
+		if string(f) == string(field) {
+			return place{len(h.rest) - len(b), len(h.rest) - len(next)}, v, expireAt, true
+		}
+		b = next
+	}
+	return place{}, nil, 0, false
+}
+
+// Get returns the value of a field. It is valid until the next call.
+func (h *Hash) Get(field []byte) (value []byte, ok bool, err error) {
+	value, _, ok, err = h.Lookup(field)
+	return value, ok, err
+}
+
+// Lookup is Get, and tells when the field expires: unix milliseconds, 0 = never.
+func (h *Hash) Lookup(field []byte) (value []byte, expireAt int64, ok bool, err error) {
+	if h.id == 0 {
+		_, value, expireAt, ok = h.find(field)
+	} else {
+		value, ok, err = h.rows.Row(h.id, h.hashed(kv.NameField, field))
+		if !ok || err != nil {
+			return nil, 0, false, err
+		}
+		expireAt, value = splitTime(value)
+	}
+	if h.hides(expireAt) {
+		return nil, 0, false, nil
+	}
+	return value, expireAt, ok, nil
+}
+
+// Set gives a field a value, for ever, and reports whether it is new.
+func (h *Hash) Set(field, value []byte) (added bool, err error) { return h.SetUntil(field, value, 0) }
+
+// SetUntil gives a field a value, which is not the hash's own memory, until expireAt: unix milliseconds, 0 = for ever. It reports whether the field is new.
+func (h *Hash) SetUntil(field, value []byte, expireAt int64) (added bool, err error) {
+	if len(field) > MaxMember {
+		return false, ErrTooLong
+	}
+	if h.n >= hashListpack || len(field) > hashListpackValue || len(value) > hashListpackValue {
+		h.mark(kv.FlagLarge)
+	}
+	if expireAt != 0 {
+		h.noteTime(expireAt)
+	}
+	if h.id == 0 {
+		at, _, was, ok := h.find(field)
+		size := textLen(field) + textLen(value)
+		if ok && h.keeps(len(h.rest)-(at.to-at.from)+size) || !ok && h.fits(size) {
+			h.body = h.appendElement(h.body[:0], field, value, expireAt)
+			if !ok {
+				at = place{len(h.rest), len(h.rest)}
+				h.n++
+			}
+			h.replace(at.from, at.to, h.body)
+			return !ok || h.hides(was), nil
+		}
+		if err := h.unpack(); err != nil {
+			return false, err
+		}
+	}
+	name := h.hashed(kv.NameField, field)
+	row, ok, err := h.rows.Row(h.id, name)
+	if err != nil {
+		return false, err
+	}
+	was := int64(0)
+	if ok {
+		was, _ = splitTime(row)
+	} else {
+		h.n++
+		h.changed = true
+	}
+	h.body = append(binary.AppendUvarint(h.body[:0], uint64(expireAt)), value...)
+	if err := h.setRow(name, h.body); err != nil {
+		return false, err
+	}
+	return !ok || h.hides(was), h.index(field, was, expireAt)
+}
+
+// mark sets a flag that never goes back.
+func (h *head) mark(flag byte) {
+	if h.flags&flag == 0 {
+		h.flags |= flag
+		h.changed = true
+	}
+}
+
+// unpack gives each field a row.
+func (h *Hash) unpack() error {
+	b := h.elements()
+	if err := h.spread(); err != nil {
+		return err
+	}
+	for len(b) > 0 {
+		f, v, expireAt, next := h.element(b)
+		h.body = append(binary.AppendUvarint(h.body[:0], uint64(expireAt)), v...)
+		if err := h.setRow(h.hashed(kv.NameField, f), h.body); err != nil {
+			return err
+		}
+		if err := h.index(f, 0, expireAt); err != nil {
+			return err
+		}
+		b = next
+	}
+	return nil
+}
+
+// Delete removes a field and reports whether it was there.
+func (h *Hash) Delete(field []byte) (bool, error) {
+	if h.id == 0 {
+		at, _, expireAt, ok := h.find(field)
+		if ok {
+			h.replace(at.from, at.to, nil)
+			h.n--
+		}
+		return ok && !h.hides(expireAt), nil
+	}
+	name := h.hashed(kv.NameField, field)
+	row, ok, err := h.rows.Row(h.id, name)
+	if !ok || err != nil {
+		return false, err
+	}
+	expireAt, _ := splitTime(row)
+	h.n--
+	h.changed = true
+	if err := h.deleteRow(name); err != nil {
+		return false, err
+	}
+	return !h.hides(expireAt), h.index(field, expireAt, 0)
+}
+
+// Each calls fn for each field until it returns false. Both are valid during the call.
+func (h *Hash) Each(fn func(field, value []byte) bool) error {
+	return h.EachUntil(func(field, value []byte, _ int64) bool { return fn(field, value) })
+}
+
+// EachUntil is Each, and tells when the field expires: unix milliseconds, 0 = never.
+func (h *Hash) EachUntil(fn func(field, value []byte, expireAt int64) bool) error {
+	if h.id == 0 {
+		for b := h.elements(); len(b) > 0; {
+			f, v, expireAt, next := h.element(b)
+			if !h.hides(expireAt) && !fn(f, v, expireAt) {
+				return nil
+			}
+			b = next
+		}
+		return nil
+	}
+	return h.eachRow(kv.NameField, 0, func(_ uint32, field, row []byte) bool {
+		expireAt, value := splitTime(row)
+		return h.hides(expireAt) || fn(field, value, expireAt)
+	})
+}
+
+// eachRow calls fn for the rows of one kind whose hash is at or above from.
+func (h *head) eachRow(kind byte, from uint32, fn func(hash uint32, member, value []byte) bool) error {
+	it := h.rows.ScanRows(h.id, binary.BigEndian.AppendUint32([]byte{kind}, from), []byte{kind + 1}, false)
+	for it.Next() {
+		name := it.Name()
+		if !fn(binary.BigEndian.Uint32(name[1:]), name[hashedHead:], it.Value()) {
+			break
+		}
+	}
+	return it.Close()
+}
+
+// Scan calls fn for about count fields from where the cursor stands, and returns the next cursor, 0 at the end.
+func (h *Hash) Scan(cursor uint64, count int, fn func(field, value []byte)) (next uint64, err error) {
+	if h.id == 0 {
+		return 0, h.Each(func(f, v []byte) bool { fn(f, v); return true })
+	}
+	return h.scan(kv.NameField, cursor, count, func(field, row []byte) {
+		if expireAt, value := splitTime(row); !h.hides(expireAt) {
+			fn(field, value)
+		}
+	})
+}
+
+// scan walks rows in the order of their hashes. A cursor is the last hash that was answered, and 1; rows of one hash are answered together.
+func (h *head) scan(kind byte, cursor uint64, count int, fn func(member, value []byte)) (next uint64, err error) {
+	if cursor > 1<<32-1 {
+		return 0, nil
+	}
+	last := uint64(0)
+	err = h.eachRow(kind, uint32(cursor), func(hash uint32, member, value []byte) bool {
+		if count <= 0 && uint64(hash) != last {
+			next = last + 1
+			return false
+		}
+		last = uint64(hash)
+		count--
+		fn(member, value)
+		return true
+	})
+	return next, err
+}
+
+// Save writes the meta row.
+func (h *Hash) Save() error {
+	if h.id != 0 && h.changed && h.n > 0 && h.n <= repackElements {
+		if err := h.repack(); err != nil {
+			return err
+		}
+	}
+	return h.save(h.times())
+}
+
+// repack packs the few fields that are left, if they are small.
+func (h *Hash) repack() error {
+	packed := bytes.Clone(h.times())
+	if err := h.eachRow(kv.NameField, 0, func(_ uint32, field, row []byte) bool { // those that have expired, too
+		expireAt, value := splitTime(row)
+		packed = h.appendElement(packed, field, value, expireAt)
+		return len(packed) <= repackBytes
+	}); err != nil || len(packed) > repackBytes {
+		return err
+	}
+	for b := packed[len(h.times()):]; len(b) > 0; {
+		f, _, expireAt, next := h.element(b)
+		if err := h.deleteRow(h.hashed(kv.NameField, f)); err != nil {
+			return err
+		}
+		if err := h.index(f, expireAt, 0); err != nil {
+			return err
+		}
+		b = next
+	}
+	err := h.gather()
+	h.replace(0, 0, packed)
+	return err
+}
+
+// Encoding is what OBJECT ENCODING answers.
+func (h *Hash) Encoding() string {
+	if h.flags&kv.FlagLarge != 0 {
+		return "hashtable"
+	}
+	if h.timed() {
+		return "listpackex"
+	}
+	return "listpack"
+}

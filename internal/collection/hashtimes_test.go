@@ -1,0 +1,156 @@
+package collection
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"repld/internal/kv"
+)
+
+// until is a field of the model.
+type until struct {
+	value string
+	at    int64 // 0: for ever
+}
+
+// timedHash is what a hash should be: a map, and a clock.
+type timedHash struct {
+	*state
+	fields map[string]until // those that have expired stay until somebody removes them
+}
+
+func (m *timedHash) living() map[string]until {
+	now := m.now.UnixMilli()
+	living := maps.Clone(m.fields)
+	maps.DeleteFunc(living, func(_ string, f until) bool { return f.at != 0 && f.at <= now })
+	return living
+}
+
+// check compares all ways to read the hash.
+func (m *timedHash) check(v kv.View) {
+	m.Helper()
+	var h Hash
+	e, ok := entry(m.T, v)
+	if err := h.Open(v, key, e, ok); err != nil {
+		m.Fatal(err)
+	}
+	want := m.living()
+	got, scanned := map[string]until{}, map[string]until{}
+	if err := h.EachUntil(func(f, v []byte, at int64) bool { got[string(f)] = until{string(v), at}; return true }); err != nil {
+		m.Fatal(err)
+	}
+	for cursor := uint64(0); ; {
+		next, err := h.Scan(cursor, 10, func(f, v []byte) { scanned[string(f)] = until{string(v), want[string(f)].at} })
+		if err != nil {
+			m.Fatal(err)
+		}
+		if cursor = next; next == 0 {
+			break
+		}
+	}
+	living := must[int](m.T)(h.Living())
+	if !maps.Equal(got, want) || !maps.Equal(scanned, want) || living != len(want) || h.Len() != len(m.fields) {
+		m.Fatalf("%d fields, %d scanned, %d living, Len %d; want %d of %d", len(got), len(scanned), living, h.Len(), len(want), len(m.fields))
+	}
+}
+
+// step changes a field as a command would.
+func (m *timedHash) step(h *Hash, words int) {
+	f := m.word(words)
+	was, living := m.living()[string(f)]
+	at := int64(0)
+	if m.IntN(2) == 0 {
+		at = m.now.Add(time.Duration(1+m.IntN(60)) * time.Second).UnixMilli()
+	}
+	switch n := m.IntN(10); {
+	case n < 4:
+		v := m.word(1000)
+		if added := must[bool](m.T)(h.SetUntil(f, v, at)); added == living {
+			m.Fatalf("set %.20q: added %v", f, added)
+		}
+		m.fields[string(f)] = until{string(v), at}
+	case n < 6 && living:
+		if err := h.SetExpire(f, at); err != nil {
+			m.Fatal(err)
+		}
+		m.fields[string(f)] = until{was.value, at}
+	case n < 8:
+		if removed := must[bool](m.T)(h.Delete(f)); removed != living {
+			m.Fatalf("delete %.20q: %v", f, removed)
+		}
+		delete(m.fields, string(f))
+	default:
+		v, at, ok, err := h.Lookup(f)
+		if err != nil || ok != living || string(v) != was.value || at != was.at {
+			m.Fatalf("get %.20q: %.20q until %d, %v %v; want %+v", f, v, at, ok, err, was)
+		}
+	}
+}
+
+// removeDue does what the active does from time to time.
+func (m *timedHash) removeDue(h *Hash, most int) {
+	living := m.living()
+	due := len(m.fields) - len(living)
+	if n := must[int](m.T)(h.removeDue(most)); n != min(due, most) {
+		m.Fatalf("%d fields removed, %d are due", n, due)
+	}
+	if due > most { // which of them were is not said
+		now := h.now
+		h.now = 0
+		for f := range m.fields {
+			if _, ok, err := h.Get([]byte(f)); err != nil {
+				m.Fatal(err)
+			} else if !ok {
+				delete(m.fields, f)
+			}
+		}
+		h.now = now
+		return
+	}
+	m.fields = living
+	times := slices.ContainsFunc(slices.Collect(maps.Values(living)), func(f until) bool { return f.at != 0 })
+	if times != (h.Flags()&kv.FlagTimes != 0) {
+		m.Fatalf("fields with times: %v, flags %x", times, h.Flags())
+	}
+}
+
+func TestHashTimes(t *testing.T) {
+	lives(t, func(s *state, words int) {
+		m := &timedHash{s, map[string]until{}}
+		var h Hash
+		change := func(fn func()) {
+			s.write(func(x *kv.Txn) error {
+				e, ok := entry(s.T, x)
+				if err := h.Open(x, key, e, ok); err != nil {
+					return err
+				}
+				fn()
+				if err := h.Save(); err != nil {
+					return err
+				}
+				m.check(x)
+				return nil
+			})
+		}
+		for range 400 {
+			s.now = s.now.Add(time.Duration(s.IntN(1000)) * time.Millisecond)
+			change(func() {
+				for range 1 + s.IntN(4) {
+					m.step(&h, words)
+				}
+			})
+			if s.IntN(10) == 0 {
+				change(func() { m.removeDue(&h, 1+s.IntN(20)) })
+			}
+			if len(s.recs) == 0 {
+				v := s.store.View(s.now)
+				m.check(v)
+				_ = v.Close()
+			}
+		}
+		s.now = s.now.Add(time.Hour)
+		change(func() { m.removeDue(&h, 1000) })
+	})
+}

@@ -1,0 +1,541 @@
+package collection
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"repld/internal/kv"
+)
+
+// List holds elements in an order. Both ends are reached at once, however long it is.
+type List struct {
+	head
+	first, last uint64 // positions: no element stands outside of them
+	loose       uint64 // elements whose position has a fraction
+}
+
+// listMiddle is where the first element of a list stands: pushes never reach an end.
+const listMiddle = 1 << 63
+
+// Open takes what key holds; see head.open.
+func (l *List) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
+	if err := l.open(rows, kv.TypeList, key, e, ok); err != nil || l.id == 0 {
+		return err
+	}
+	if len(l.rest) < 17 {
+		return errBody
+	}
+	l.first, l.last = binary.BigEndian.Uint64(l.rest), binary.BigEndian.Uint64(l.rest[8:])
+	l.loose, _ = binary.Uvarint(l.rest[16:])
+	return nil
+}
+
+// dense reports whether the element at an index is found by its position.
+func (l *List) dense() bool { return l.loose == 0 && l.last-l.first+1 == uint64(l.n) }
+
+func (l *List) position(pos uint64) []byte {
+	l.name = binary.BigEndian.AppendUint64(append(l.name[:0], kv.NameElement), pos)
+	return l.name
+}
+
+// Push adds an element at the left or the right end.
+func (l *List) Push(element []byte, left bool) error {
+	if l.id == 0 {
+		if size := textLen(element); l.fits(size) {
+			if left {
+				l.body = appendText(l.body[:0], element)
+				l.replace(0, 0, l.body)
+			} else {
+				l.own()
+				l.rest = appendText(l.rest, element)
+			}
+			l.n++
+			return nil
+		}
+		if err := l.unpack(); err != nil {
+			return err
+		}
+	}
+	l.changed = true
+	pos := uint64(listMiddle)
+	switch {
+	case l.n == 0:
+		l.first, l.last = pos, pos
+	case left:
+		l.first--
+		pos = l.first
+	default:
+		l.last++
+		pos = l.last
+	}
+	l.n++
+	return l.setRow(l.position(pos), element)
+}
+
+func (l *List) unpack() error {
+	b := l.rest
+	if err := l.spread(); err != nil {
+		return err
+	}
+	l.first, l.loose = listMiddle, 0
+	for pos := l.first; len(b) > 0; pos++ {
+		var e []byte
+		e, b = text(b)
+		if err := l.setRow(l.position(pos), e); err != nil {
+			return err
+		}
+		l.last = pos
+	}
+	return nil
+}
+
+// Pop removes the element at one end and returns it, copied into buf. The list is not empty.
+func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
+	if l.id == 0 {
+		from, to, e := l.end(left)
+		buf = append(buf, e...)
+		l.replace(from, to, nil)
+		l.n--
+		return buf, nil
+	}
+	l.changed = true
+	if l.dense() {
+		pos := l.last
+		if left {
+			pos = l.first
+		}
+		name := l.position(pos)
+		e, ok, err := l.rows.Row(l.id, name)
+		if err != nil {
+			return nil, err
+		}
+		if !ok {
+			return nil, errBody
+		}
+		buf = append(buf, e...)
+		l.shrink(pos, left)
+		return buf, l.deleteRow(name)
+	}
+	it := l.walk(!left)
+	var name []byte
+	if it.Next() {
+		buf, name = append(buf, it.Value()...), bytes.Clone(it.Name())
+	}
+	if err := it.Close(); err != nil {
+		return nil, err
+	}
+	if name == nil {
+		return nil, errBody
+	}
+	fraction := len(name) > wholePlace
+	if fraction {
+		l.loose--
+	}
+	pos := binary.BigEndian.Uint64(name[1:])
+	if l.shrink(pos, left); fraction && !left && l.n > 0 {
+		l.last = pos // one without a fraction may stand there still
+	}
+	return buf, l.deleteRow(name)
+}
+
+// shrink notes that the element at an end is gone.
+func (l *List) shrink(pos uint64, left bool) {
+	l.n--
+	switch {
+	case l.n == 0:
+		l.first, l.last = listMiddle, listMiddle
+	case !left && l.loose == 0:
+		l.last = pos - 1
+	case !left:
+		l.last = pos
+	case l.loose == 0:
+		l.first = pos + 1
+	default:
+		l.first = pos
+	}
+}
+
+// drop notes that an element in the middle is gone.
+func (l *List) drop(name []byte) {
+	l.n--
+	l.changed = true
+	if len(name) > wholePlace {
+		l.loose--
+	}
+}
+
+// end returns the place of the packed element at one end.
+func (l *List) end(left bool) (from, to int, e []byte) {
+	for b := l.rest; len(b) > 0; {
+		var next []byte
+		e, next = text(b)
+		from, to = len(l.rest)-len(b), len(l.rest)-len(next)
+		if left {
+			break
+		}
+		b = next
+	}
+	return from, to, e
+}
+
+// walk goes over all rows. The bounds spare it what was popped before.
+func (l *List) walk(reverse bool) *kv.RowIterator { return l.between(l.first, l.last, reverse) }
+
+// between goes over the rows from one position to another, both included, with their fractions.
+func (l *List) between(from, to uint64, reverse bool) *kv.RowIterator {
+	end := []byte{kv.NameElement + 1}
+	if to != 1<<64-1 {
+		end = binary.BigEndian.AppendUint64([]byte{kv.NameElement}, to+1)
+	}
+	return l.rows.ScanRows(l.id, binary.BigEndian.AppendUint64([]byte{kv.NameElement}, from), end, reverse)
+}
+
+// Each calls fn for the elements from index from on, backwards with reverse, until it returns false. at is what Insert, Replace and Remove take; both are valid during the call.
+func (l *List) Each(from int, reverse bool, fn func(at Place, element []byte) bool) error {
+	if from < 0 || from >= l.n {
+		return nil
+	}
+	if l.id == 0 {
+		return l.eachPacked(from, reverse, fn)
+	}
+	var it *kv.RowIterator
+	skip := from
+	if reverse {
+		skip = l.n - 1 - from
+	}
+	if l.dense() {
+		at := l.first + uint64(from)
+		if skip = 0; reverse {
+			it = l.between(l.first, at, true)
+		} else {
+			it = l.between(at, l.last, false)
+		}
+	} else {
+		it = l.walk(reverse)
+	}
+	for it.Next() {
+		if skip--; skip < 0 && !fn(Place{name: it.Name()}, it.Value()) {
+			break
+		}
+	}
+	return it.Close()
+}
+
+// Place is where an element stands. It is valid until the list changes.
+type Place struct {
+	name     []byte // of its row
+	from, to int    // in a packed list
+}
+
+// Keep makes the place outlive the walk.
+func (p Place) Keep() Place {
+	p.name = bytes.Clone(p.name)
+	return p
+}
+
+func (l *List) eachPacked(from int, reverse bool, fn func(Place, []byte) bool) error {
+	var places []Place
+	i := 0
+	for b := l.rest; len(b) > 0; i++ {
+		e, next := text(b)
+		p := Place{from: len(l.rest) - len(b), to: len(l.rest) - len(next)}
+		b = next
+		if reverse {
+			if i > from {
+				break
+			}
+			places = append(places, p)
+			continue
+		}
+		if i >= from && !fn(p, e) {
+			return nil
+		}
+	}
+	for i := len(places) - 1; i >= 0; i-- {
+		e, _ := text(l.rest[places[i].from:])
+		if !fn(places[i], e) {
+			return nil
+		}
+	}
+	return nil
+}
+
+// Index returns the element at an index, copied into buf. The index is within the list.
+func (l *List) Index(i int, buf []byte) ([]byte, error) {
+	if l.id != 0 && l.dense() {
+		e, ok, err := l.rows.Row(l.id, l.position(l.first+uint64(i)))
+		if err == nil && !ok {
+			err = errBody
+		}
+		return append(buf, e...), err
+	}
+	found := false
+	err := l.Each(i, i > l.n/2, func(_ Place, e []byte) bool { buf, found = append(buf, e...), true; return false })
+	if err == nil && !found {
+		err = errBody
+	}
+	return buf, err
+}
+
+// Replace puts another element in a place.
+func (l *List) Replace(at Place, element []byte) error {
+	if l.id != 0 {
+		return l.setRow(at.name, element)
+	}
+	l.body = appendText(l.body[:0], element)
+	if l.keeps(len(l.rest) - (at.to - at.from) + len(l.body)) {
+		l.replace(at.from, at.to, l.body)
+		return nil
+	}
+	index := l.indexOf(at)
+	if err := l.unpack(); err != nil {
+		return err
+	}
+	return l.setRow(l.position(l.first+uint64(index)), element)
+}
+
+func (l *List) indexOf(at Place) int {
+	i := 0
+	for b := l.rest; len(l.rest)-len(b) < at.from; i++ {
+		_, b = text(b)
+	}
+	return i
+}
+
+// Remove removes the elements in some places, which stand in the order of the list.
+func (l *List) Remove(places []Place) error {
+	if l.id == 0 {
+		for i := len(places) - 1; i >= 0; i-- {
+			l.replace(places[i].from, places[i].to, nil)
+			l.n--
+		}
+		return nil
+	}
+	for _, p := range places {
+		l.drop(p.name)
+		if err := l.deleteRow(p.name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Trim keeps the elements from index from to index to, both included.
+func (l *List) Trim(from, to int) error {
+	if from > to || from >= l.n {
+		from, to = l.n, l.n-1
+	}
+	left, right := from, l.n-1-to
+	if l.id == 0 || !l.dense() {
+		var places []Place
+		i := 0
+		if err := l.Each(0, false, func(at Place, _ []byte) bool {
+			if i < from || i > to {
+				places = append(places, at.Keep())
+			}
+			i++
+			return true
+		}); err != nil {
+			return err
+		}
+		return l.Remove(places)
+	}
+	for ; left > 0; left-- {
+		pos := l.first
+		l.shrink(pos, true)
+		if err := l.deleteRow(l.position(pos)); err != nil {
+			return err
+		}
+	}
+	for ; right > 0; right-- {
+		pos := l.last
+		l.shrink(pos, false)
+		if err := l.deleteRow(l.position(pos)); err != nil {
+			return err
+		}
+	}
+	l.changed = true
+	return nil
+}
+
+// Insert puts an element before or behind a place.
+func (l *List) Insert(at Place, element []byte, before bool) error {
+	if l.id == 0 {
+		if l.fits(textLen(element)) {
+			l.body = appendText(l.body[:0], element)
+			point := at.to
+			if before {
+				point = at.from
+			}
+			l.replace(point, point, l.body)
+			l.n++
+			return nil
+		}
+		index := l.indexOf(at)
+		if err := l.unpack(); err != nil {
+			return err
+		}
+		at.name = bytes.Clone(l.position(l.first + uint64(index)))
+	}
+	neighbour, err := l.neighbour(at.name, before)
+	if err != nil {
+		return err
+	}
+	if neighbour == nil { // it becomes the first or the last
+		l.changed = true
+		pos := binary.BigEndian.Uint64(at.name[1:])
+		if before {
+			pos--
+			l.first = pos
+		} else {
+			pos++
+			l.last = pos
+		}
+		l.n++
+		return l.setRow(l.position(pos), element)
+	}
+	low, high := at.name, neighbour
+	if before {
+		low, high = neighbour, at.name
+	}
+	name := middle(low, high)
+	if len(name) > longestPlace {
+		if err := l.renumber(&name, at.name, before); err != nil {
+			return err
+		}
+	}
+	l.n++
+	l.changed = true
+	if len(name) > wholePlace {
+		l.loose++
+	}
+	return l.setRow(name, element)
+}
+
+// wholePlace is the length of the name of an element's row whose position has no fraction.
+const wholePlace = 1 + 8
+
+// longestPlace is the longest name of an element's row. Insertions again and again in one place reach it after some hundred; then the list is numbered anew.
+const longestPlace = wholePlace + 48
+
+// neighbour is the name of the row before or behind another one, nil if there is none.
+func (l *List) neighbour(name []byte, before bool) ([]byte, error) {
+	var it *kv.RowIterator
+	if before {
+		it = l.rows.ScanRows(l.id, []byte{kv.NameElement}, name, true)
+	} else {
+		it = l.rows.ScanRows(l.id, append(bytes.Clone(name), 0), []byte{kv.NameElement + 1}, false)
+	}
+	var found []byte
+	if it.Next() {
+		found = bytes.Clone(it.Name())
+	}
+	return found, it.Close()
+}
+
+// middle is a short name that sorts between two others. It never ends in a zero byte, so that there is always room before it.
+func middle(low, high []byte) []byte {
+	name := bytes.Clone(low)
+	n := 0
+	for n < len(low) && n < len(high) && low[n] == high[n] {
+		n++
+	}
+	if n >= wholePlace && n < len(low) && n < len(high) && high[n]-low[n] > 1 {
+		return append(name[:n], low[n]+(high[n]-low[n])/2)
+	}
+	if n == len(low) { // high goes on: something before its next bytes
+		for ; high[n] == 0; n++ {
+			name = append(name, 0)
+		}
+		if high[n] > 1 {
+			return append(name, high[n]/2)
+		}
+		return append(name, 0, 0x80)
+	}
+	// Behind low, and still before high, which is larger in an earlier byte.
+	for i := max(n+1, wholePlace); i < len(low); i++ {
+		if low[i] < 0xff {
+			return append(name[:i], low[i]+(0xff-low[i]+1)/2)
+		}
+	}
+	return append(name, 0x80)
+}
+
+// renumber gives all elements whole positions again, and leaves one free for the element that goes before or behind a place.
+func (l *List) renumber(name *[]byte, at []byte, before bool) error {
+	type element struct{ name, value []byte }
+	var all []element
+	it := l.walk(false)
+	for it.Next() {
+		all = append(all, element{bytes.Clone(it.Name()), bytes.Clone(it.Value())})
+	}
+	if err := it.Close(); err != nil {
+		return err
+	}
+	for _, e := range all {
+		if err := l.deleteRow(e.name); err != nil {
+			return err
+		}
+	}
+	l.first, l.loose = listMiddle, 0
+	pos := l.first
+	for _, e := range all {
+		here := bytes.Equal(e.name, at)
+		if here && before {
+			*name = bytes.Clone(l.position(pos))
+			pos++
+		}
+		if err := l.setRow(l.position(pos), e.value); err != nil {
+			return err
+		}
+		pos++
+		if here && !before {
+			*name = bytes.Clone(l.position(pos))
+			pos++
+		}
+	}
+	l.last = pos - 1
+	return nil
+}
+
+// Save writes the meta row.
+func (l *List) Save() error {
+	if l.id != 0 && l.changed && l.n > 0 && l.n <= repackElements {
+		if err := l.repack(); err != nil {
+			return err
+		}
+	}
+	var bounds []byte
+	if l.id != 0 {
+		bounds = binary.BigEndian.AppendUint64(make([]byte, 0, 26), l.first)
+		bounds = binary.BigEndian.AppendUint64(bounds, l.last)
+		bounds = binary.AppendUvarint(bounds, l.loose)
+	}
+	return l.save(bounds)
+}
+
+func (l *List) repack() error {
+	var packed []byte
+	var names [][]byte
+	it := l.walk(false)
+	for it.Next() && len(packed) <= repackBytes {
+		packed = appendText(packed, it.Value())
+		names = append(names, bytes.Clone(it.Name()))
+	}
+	if err := it.Close(); err != nil || len(packed) > repackBytes {
+		return err
+	}
+	for _, name := range names {
+		if err := l.deleteRow(name); err != nil {
+			return err
+		}
+	}
+	if err := l.gather(); err != nil {
+		return err
+	}
+	l.replace(0, 0, packed)
+	return nil
+}
+
+// Encoding is what OBJECT ENCODING answers.
+func (l *List) Encoding() string { return "quicklist" }

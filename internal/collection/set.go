@@ -1,0 +1,210 @@
+package collection
+
+import (
+	"math/rand/v2"
+	"strconv"
+
+	"repld/internal/kv"
+)
+
+// Set holds members.
+type Set struct{ head }
+
+// Open takes what key holds; see head.open.
+func (s *Set) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
+	return s.open(rows, kv.TypeSet, key, e, ok)
+}
+
+// setIntegers is up to how many members Redis keeps a set of integers as such.
+const setIntegers = 512
+
+func (s *Set) find(member []byte) (from, to int, ok bool) {
+	for b := s.rest; len(b) > 0; {
+		m, next := text(b)
+		if string(m) == string(member) {
+			return len(s.rest) - len(b), len(s.rest) - len(next), true
+		}
+		b = next
+	}
+	return 0, 0, false
+}
+
+// Has reports whether the set has a member.
+func (s *Set) Has(member []byte) (bool, error) {
+	if s.n == 0 {
+		return false, nil
+	}
+	if s.id == 0 {
+		_, _, ok := s.find(member)
+		return ok, nil
+	}
+	_, ok, err := s.rows.Row(s.id, s.hashed(kv.NameMember, member))
+	return ok, err
+}
+
+// Add adds a member and reports whether it is new.
+func (s *Set) Add(member []byte) (bool, error) {
+	if len(member) > MaxMember {
+		return false, ErrTooLong
+	}
+	if s.id == 0 {
+		if _, _, ok := s.find(member); ok {
+			return false, nil
+		}
+		s.encode(member)
+		if s.fits(textLen(member)) {
+			s.own()
+			s.rest = appendText(s.rest, member)
+			s.n++
+			return true, nil
+		}
+		if err := s.unpack(); err != nil {
+			return false, err
+		}
+	}
+	name := s.hashed(kv.NameMember, member)
+	_, ok, err := s.rows.Row(s.id, name)
+	if ok || err != nil {
+		return false, err
+	}
+	s.encode(member)
+	s.n++
+	s.changed = true
+	return true, s.setRow(name, nil)
+}
+
+// encode follows how Redis would keep the set, for OBJECT ENCODING.
+func (s *Set) encode(added []byte) {
+	integer := isInteger(added)
+	switch {
+	case s.n == 0 && integer:
+		s.flags |= kv.FlagIntegers
+	case !integer || s.n >= setIntegers:
+		s.flags &^= kv.FlagIntegers
+	}
+}
+
+// isInteger reports whether b is how a 64-bit integer is written.
+func isInteger(b []byte) bool {
+	if len(b) == 0 || len(b) > 20 {
+		return false
+	}
+	v, err := strconv.ParseInt(string(b), 10, 64)
+	var digits [20]byte
+	return err == nil && string(strconv.AppendInt(digits[:0], v, 10)) == string(b)
+}
+
+func (s *Set) unpack() error {
+	b := s.rest
+	if err := s.spread(); err != nil {
+		return err
+	}
+	for len(b) > 0 {
+		m, next := text(b)
+		if err := s.setRow(s.hashed(kv.NameMember, m), nil); err != nil {
+			return err
+		}
+		b = next
+	}
+	return nil
+}
+
+// Remove removes a member and reports whether it was there.
+func (s *Set) Remove(member []byte) (bool, error) {
+	if s.id == 0 {
+		from, to, ok := s.find(member)
+		if ok {
+			s.replace(from, to, nil)
+			s.n--
+		}
+		return ok, nil
+	}
+	name := s.hashed(kv.NameMember, member)
+	_, ok, err := s.rows.Row(s.id, name)
+	if !ok || err != nil {
+		return false, err
+	}
+	s.n--
+	s.changed = true
+	return true, s.deleteRow(name)
+}
+
+// Each calls fn for each member until it returns false. It is valid during the call.
+func (s *Set) Each(fn func(member []byte) bool) error {
+	if s.id == 0 {
+		for b := s.rest; len(b) > 0; {
+			m, next := text(b)
+			if !fn(m) {
+				return nil
+			}
+			b = next
+		}
+		return nil
+	}
+	return s.eachRow(kv.NameMember, 0, func(_ uint32, member, _ []byte) bool { return fn(member) })
+}
+
+// Scan calls fn for about count members from where the cursor stands, and returns the next cursor, 0 at the end.
+func (s *Set) Scan(cursor uint64, count int, fn func(member []byte)) (next uint64, err error) {
+	if s.id == 0 {
+		return 0, s.Each(func(m []byte) bool { fn(m); return true })
+	}
+	return s.scan(kv.NameMember, cursor, count, func(member, _ []byte) { fn(member) })
+}
+
+// Random returns a member by chance, copied into buf. The set is not empty.
+func (s *Set) Random(buf []byte) ([]byte, error) {
+	if s.id == 0 {
+		at := rand.IntN(s.n)
+		err := s.Each(func(m []byte) bool { buf = append(buf[:0], m...); at--; return at >= 0 })
+		return buf, err
+	}
+	return s.random(kv.NameMember, buf)
+}
+
+// random is the member at a random place among the hashes, or behind it; the first one if none is.
+func (h *head) random(kind byte, buf []byte) ([]byte, error) {
+	for _, from := range [...]uint32{rand.Uint32(), 0} {
+		found := false
+		err := h.eachRow(kind, from, func(_ uint32, member, _ []byte) bool {
+			buf, found = append(buf[:0], member...), true
+			return false
+		})
+		if found || err != nil {
+			return buf, err
+		}
+	}
+	return nil, errBody
+}
+
+// Save writes the meta row.
+func (s *Set) Save() error {
+	if s.id != 0 && s.changed && s.n > 0 && s.n <= repackElements {
+		var packed []byte
+		if err := s.Each(func(m []byte) bool { packed = appendText(packed, m); return len(packed) <= repackBytes }); err != nil {
+			return err
+		}
+		if len(packed) <= repackBytes {
+			for b := packed; len(b) > 0; {
+				var m []byte
+				m, b = text(b)
+				if err := s.deleteRow(s.hashed(kv.NameMember, m)); err != nil {
+					return err
+				}
+			}
+			if err := s.gather(); err != nil {
+				return err
+			}
+			s.replace(0, 0, packed)
+		}
+	}
+	return s.save(nil)
+}
+
+// Encoding is what OBJECT ENCODING answers.
+func (s *Set) Encoding() string {
+	if s.flags&kv.FlagIntegers != 0 {
+		return "intset"
+	}
+	return "hashtable"
+}

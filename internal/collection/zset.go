@@ -1,0 +1,395 @@
+package collection
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+
+	"repld/internal/kv"
+)
+
+// ZSet holds members with scores, in the order of the scores, and of the members where these are equal.
+type ZSet struct {
+	head
+	lowest, highest []byte // no element's rank row is outside of them
+}
+
+// Scored is a member with its score.
+type Scored struct {
+	Member []byte
+	Score  float64
+}
+
+// Redis keeps larger sorted sets than these in another way, and OBJECT ENCODING tells.
+const (
+	zsetListpack      = 128
+	zsetListpackValue = 64
+)
+
+// boundBytes is how much of a score and its member a bound holds.
+const boundBytes = 32
+
+// Open takes what key holds; see head.open.
+func (z *ZSet) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
+	if err := z.open(rows, kv.TypeZSet, key, e, ok); err != nil || z.id == 0 {
+		return err
+	}
+	low, rest := text(z.rest)
+	high, _ := text(rest)
+	z.lowest, z.highest = bytes.Clone(low), bytes.Clone(high)
+	return nil
+}
+
+// AppendScore appends a score so that scores sort as numbers. There is no -0.
+func AppendScore(b []byte, score float64) []byte {
+	bits := math.Float64bits(score)
+	if bits>>63 == 0 {
+		bits |= 1 << 63
+	} else {
+		bits = ^bits
+	}
+	return binary.BigEndian.AppendUint64(b, bits)
+}
+
+func scoreOf(b []byte) float64 {
+	bits := binary.BigEndian.Uint64(b)
+	if bits>>63 != 0 {
+		return math.Float64frombits(bits &^ (1 << 63))
+	}
+	return math.Float64frombits(^bits)
+}
+
+// less reports whether a stands before b.
+func (a Scored) less(b Scored) bool {
+	return a.Score < b.Score || a.Score == b.Score && bytes.Compare(a.Member, b.Member) < 0
+}
+
+// next reads a packed element.
+func (z *ZSet) next(b []byte) (e Scored, rest []byte) {
+	e.Score = math.Float64frombits(binary.BigEndian.Uint64(b))
+	e.Member, rest = text(b[8:])
+	return e, rest
+}
+
+func (z *ZSet) find(member []byte) (from, to int, score float64, ok bool) {
+	for b := z.rest; len(b) > 0; {
+		e, rest := z.next(b)
+		if string(e.Member) == string(member) {
+			return len(z.rest) - len(b), len(z.rest) - len(rest), e.Score, true
+		}
+		b = rest
+	}
+	return 0, 0, 0, false
+}
+
+// Score returns that of a member, ok false if there is none.
+func (z *ZSet) Score(member []byte) (score float64, ok bool, err error) {
+	if z.n == 0 {
+		return 0, false, nil
+	}
+	if z.id == 0 {
+		_, _, score, ok = z.find(member)
+		return score, ok, nil
+	}
+	b, ok, err := z.rows.Row(z.id, z.hashed(kv.NameScore, member))
+	if !ok || err != nil {
+		return 0, false, err
+	}
+	return math.Float64frombits(binary.BigEndian.Uint64(b)), true, nil
+}
+
+func (z *ZSet) rank(e Scored) []byte {
+	z.name = AppendScore(append(z.name[:0], kv.NameRank), e.Score)
+	z.name = append(z.name, e.Member...)
+	return z.name
+}
+
+// Set gives a member a score, which it did not have; old is the one it had, if had says so.
+func (z *ZSet) Set(e Scored, old float64, had bool) error {
+	if len(e.Member) > MaxMember {
+		return ErrTooLong
+	}
+	if e.Score == 0 {
+		e.Score = 0 // and not -0
+	}
+	if !had && z.n >= zsetListpack || len(e.Member) > zsetListpackValue {
+		z.mark(kv.FlagLarge)
+	}
+	if z.id == 0 {
+		if had || z.fits(8+textLen(e.Member)) {
+			if had {
+				from, to, _, _ := z.find(e.Member)
+				z.replace(from, to, nil)
+				z.n--
+			}
+			z.insert(e)
+			return nil
+		}
+		if err := z.unpack(); err != nil {
+			return err
+		}
+	}
+	if had {
+		if err := z.deleteRow(z.rank(Scored{e.Member, old})); err != nil {
+			return err
+		}
+	} else {
+		z.n++
+		z.changed = true
+	}
+	return z.put(e)
+}
+
+func (z *ZSet) insert(e Scored) {
+	at := len(z.rest)
+	for b := z.rest; len(b) > 0; {
+		other, rest := z.next(b)
+		if e.less(other) {
+			at = len(z.rest) - len(b)
+			break
+		}
+		b = rest
+	}
+	z.body = binary.BigEndian.AppendUint64(z.body[:0], math.Float64bits(e.Score))
+	z.body = appendText(z.body, e.Member)
+	z.replace(at, at, z.body)
+	z.n++
+}
+
+// put writes the rows of an element, and widens the bounds for it.
+func (z *ZSet) put(e Scored) error {
+	if err := z.setRow(z.hashed(kv.NameScore, e.Member), binary.BigEndian.AppendUint64(z.body[:0], math.Float64bits(e.Score))); err != nil {
+		return err
+	}
+	name := z.rank(e)
+	short := name[1:min(len(name), 1+boundBytes)]
+	if len(z.lowest) == 0 || bytes.Compare(short, z.lowest) < 0 {
+		z.lowest, z.changed = bytes.Clone(short), true
+	}
+	if bytes.Compare(short, z.highest) > 0 {
+		z.highest, z.changed = bytes.Clone(short), true
+	}
+	return z.setRow(name, nil)
+}
+
+func (z *ZSet) unpack() error {
+	b := z.rest
+	if err := z.spread(); err != nil {
+		return err
+	}
+	z.lowest, z.highest = nil, nil
+	for len(b) > 0 {
+		var e Scored
+		e, b = z.next(b)
+		if err := z.put(e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Remove removes a member that has this score.
+func (z *ZSet) Remove(e Scored) error {
+	if z.id == 0 {
+		if from, to, _, ok := z.find(e.Member); ok {
+			z.replace(from, to, nil)
+			z.n--
+		}
+		return nil
+	}
+	z.n--
+	z.changed = true
+	if err := z.deleteRow(z.hashed(kv.NameScore, e.Member)); err != nil {
+		return err
+	}
+	return z.deleteRow(z.rank(e))
+}
+
+// Cut removes elements that stand together, in their order. With low they were the first, with high the last of all: the next search for such begins behind them.
+func (z *ZSet) Cut(list []Scored, low, high bool) error {
+	for _, e := range list {
+		if err := z.Remove(e); err != nil {
+			return err
+		}
+	}
+	if z.id == 0 || len(list) == 0 {
+		return nil
+	}
+	short := func(e Scored) []byte {
+		name := z.rank(e)
+		return bytes.Clone(name[1:min(len(name), 1+boundBytes)])
+	}
+	if low {
+		z.lowest = short(list[len(list)-1])
+	}
+	if high {
+		z.highest = short(list[0])
+	}
+	return nil
+}
+
+// Edge is a place in the order, between elements: it stands before all that are at or above it.
+type Edge struct{ at []byte }
+
+// Start and End are before and behind all elements.
+var (
+	Start = Edge{[]byte{0}}
+	End   = Edge{bytes.Repeat([]byte{0xff}, 9)}
+)
+
+// Before is the place before the elements with a score and a member at or above the given one.
+func Before(score float64, member []byte) Edge {
+	return Edge{append(AppendScore(nil, score), member...)}
+}
+
+// Behind is the place behind an element.
+func Behind(score float64, member []byte) Edge {
+	return Edge{append(append(AppendScore(nil, score), member...), 0)}
+}
+
+// BehindScore is the place behind all elements with a score.
+func BehindScore(score float64) Edge {
+	b := AppendScore(nil, score)
+	binary.BigEndian.PutUint64(b, binary.BigEndian.Uint64(b)+1)
+	return Edge{b}
+}
+
+// Each calls fn for the elements between two places until it returns false, the last one first with reverse. The member is valid during the call.
+func (z *ZSet) Each(from, to Edge, reverse bool, fn func(Scored) bool) error {
+	if bytes.Compare(from.at, to.at) >= 0 {
+		return nil
+	}
+	if z.id == 0 {
+		var list []Scored
+		var place []byte
+		for b := z.rest; len(b) > 0; {
+			var e Scored
+			e, b = z.next(b)
+			place = append(AppendScore(place[:0], e.Score), e.Member...)
+			if bytes.Compare(place, from.at) < 0 {
+				continue
+			}
+			if bytes.Compare(place, to.at) >= 0 {
+				break
+			}
+			if reverse {
+				list = append(list, e)
+			} else if !fn(e) {
+				return nil
+			}
+		}
+		for i := len(list) - 1; i >= 0; i-- {
+			if !fn(list[i]) {
+				return nil
+			}
+		}
+		return nil
+	}
+	low, high := from.at, to.at
+	if bytes.Compare(low, z.lowest) < 0 {
+		low = z.lowest
+	}
+	if top := successor(z.highest); top != nil && bytes.Compare(high, top) > 0 {
+		high = top
+	}
+	if bytes.Compare(low, high) >= 0 {
+		return nil
+	}
+	it := z.rows.ScanRows(z.id, append([]byte{kv.NameRank}, low...), append([]byte{kv.NameRank}, high...), reverse)
+	for it.Next() {
+		name := it.Name()
+		if !fn(Scored{Member: name[1+8:], Score: scoreOf(name[1:])}) {
+			break
+		}
+	}
+	return it.Close()
+}
+
+// successor is the least string that is greater than every one with the prefix; nil if there is none.
+func successor(prefix []byte) []byte {
+	next := bytes.Clone(prefix)
+	for i := len(next) - 1; i >= 0; i-- {
+		if next[i] < 0xff {
+			next[i]++
+			return next[:i+1]
+		}
+	}
+	return nil
+}
+
+// Range calls fn for the elements from index from on, counted from the end with reverse, until it returns false.
+func (z *ZSet) Range(from int, reverse bool, fn func(Scored) bool) error {
+	return z.Each(Start, End, reverse, func(e Scored) bool {
+		from--
+		return from >= 0 || fn(e)
+	})
+}
+
+// Rank is the index of a member with its score, counted from the end with reverse. It counts the elements before it.
+func (z *ZSet) Rank(e Scored, reverse bool) (int, error) {
+	n := 0
+	err := z.Each(Start, Before(e.Score, e.Member), false, func(Scored) bool { n++; return true })
+	if reverse {
+		n = z.n - 1 - n
+	}
+	return n, err
+}
+
+// All calls fn for each element, in order.
+func (z *ZSet) All(fn func(Scored) bool) error { return z.Each(Start, End, false, fn) }
+
+// Scan calls fn for about count members from where the cursor stands, and returns the next cursor, 0 at the end.
+func (z *ZSet) Scan(cursor uint64, count int, fn func(Scored)) (next uint64, err error) {
+	if z.id == 0 {
+		return 0, z.All(func(e Scored) bool { fn(e); return true })
+	}
+	return z.scan(kv.NameScore, cursor, count, func(member, value []byte) {
+		fn(Scored{member, math.Float64frombits(binary.BigEndian.Uint64(value))})
+	})
+}
+
+// Save writes the meta row.
+func (z *ZSet) Save() error {
+	if z.id != 0 && z.changed && z.n > 0 && z.n <= repackElements {
+		if err := z.repack(); err != nil {
+			return err
+		}
+	}
+	var bounds []byte
+	if z.id != 0 {
+		bounds = appendText(appendText(nil, z.lowest), z.highest)
+	}
+	return z.save(bounds)
+}
+
+func (z *ZSet) repack() error {
+	var packed []byte
+	if err := z.All(func(e Scored) bool {
+		packed = binary.BigEndian.AppendUint64(packed, math.Float64bits(e.Score))
+		packed = appendText(packed, e.Member)
+		return len(packed) <= repackBytes
+	}); err != nil || len(packed) > repackBytes {
+		return err
+	}
+	for b := packed; len(b) > 0; {
+		var e Scored
+		e, b = z.next(b)
+		z.n++ // Remove counts, and all stay
+		if err := z.Remove(e); err != nil {
+			return err
+		}
+	}
+	if err := z.gather(); err != nil {
+		return err
+	}
+	z.replace(0, 0, packed)
+	return nil
+}
+
+// Encoding is what OBJECT ENCODING answers.
+func (z *ZSet) Encoding() string {
+	if z.flags&kv.FlagLarge != 0 {
+		return "skiplist"
+	}
+	return "listpack"
+}

@@ -1,0 +1,339 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"repld/failover"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/replicate"
+	"repld/wal"
+)
+
+// API is the admin.Handler of a node.
+type API struct{ *Group }
+
+// API is what the admin API does with this group.
+func (g *Group) API() API { return API{g} }
+
+var (
+	_ admin.Handler = API{}
+	_ admin.Copies  = API{}
+	_ admin.Proof   = API{}
+	_ admin.Auditor = API{}
+)
+
+// Status implements admin.Handler.
+func (a API) Status(ctx context.Context, local bool) (admin.ClusterStatus, error) {
+	return a.ClusterStatus(ctx, local), nil
+}
+
+// Promote implements admin.Handler.
+func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
+	if other := a.elsewhere(&req.Node); other != "" {
+		end, err := a.forward(ctx, other, admin.PathPromote, req, emit)
+		return admin.Value(end.Promote), err
+	}
+	if k := req.Sync; k != nil && (*k < 0 || *k > len(a.o.syncMembers())) {
+		return admin.PromoteResult{}, &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("sync %d: the sync set has %d members", *k, len(a.o.syncMembers()))}
+	}
+	if req.Reason == "" {
+		req.Reason = "by hand"
+	}
+	opts := failover.PromoteOptions{Reason: req.Reason, AllowDataLoss: req.AllowDataLoss, Bootstrap: req.Bootstrap, K: req.Sync}
+	if a.ship.Shipping() {
+		return a.promoteShipped(ctx, req, opts, emit)
+	}
+	if req.ToMoment() {
+		return a.promoteToMoment(ctx, req, opts, emit)
+	}
+	if !a.Active() || req.Sync != nil {
+		if lost := a.noMajority(ctx); lost != nil {
+			return a.promoteSurvivor(ctx, lost, req, opts, emit)
+		}
+	}
+	if a.Active() && req.Sync != nil {
+		return a.promise(ctx, *req.Sync, req)
+	}
+	r, err := a.promoteOrPlan(ctx, req.Plan, opts, emit)
+	if failed := (*admin.Error)(nil); errors.As(err, &failed) && failed.Code == admin.CodeFailed {
+		if lost := a.noMajority(ctx); lost != nil { // it was lost so lately that nobody knew before
+			return a.promoteSurvivor(ctx, lost, req, opts, emit)
+		}
+	}
+	return r, err
+}
+
+func (a API) promoteOrPlan(ctx context.Context, plan bool, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
+	if plan {
+		return a.promotePlan(ctx, opts)
+	}
+	return a.promote(ctx, opts, emit)
+}
+
+func (a API) promote(ctx context.Context, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
+	if err := a.askPrePromote(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil {
+		return a.promoteResult(failover.Plan{}), err
+	}
+	return a.promoteAllowed(ctx, opts, emit)
+}
+
+// promoteAllowed is promote for whoever has asked the operator's hook.
+func (a API) promoteAllowed(ctx context.Context, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
+	a.urged.Add(1)
+	defer a.urged.Add(-1)
+	began := time.Now()
+	lines := make(chan string, 16)
+	said := make(chan struct{})
+	go func() { // emit may be called from one goroutine only
+		defer close(said)
+		for line := range lines {
+			emit(admin.Event{Message: line})
+		}
+	}()
+	previous, applied := a.Fence.Epoch(), a.State.Applied().LSN
+	if end := a.Group.Log.Durable().LSN; end > applied {
+		lines <- fmt.Sprintf("%d records of this node's log are to be replayed, about %.1f s", end-applied, a.Store.ReplayTime(applied, end).Seconds())
+	}
+	res, err := a.tryPromote(ctx, opts, func(line string) {
+		select {
+		case lines <- line:
+		default: // a slow reader of progress does not hold up a promotion
+		}
+	})
+	close(lines)
+	<-said
+	var refused *failover.RefusedError
+	if errors.As(err, &refused) {
+		res.Plan = refused.Plan
+	}
+	r := a.promoteResult(res.Plan)
+	r.Already, r.Previous, r.Millis = res.Already, previous, float64(time.Since(began).Microseconds())/1000
+	r.Replay = uint64(max(res.Plan.Target.LSN, applied) - applied)
+	if err == nil {
+		r.Epoch, r.Allowed = res.Epoch, true
+		r.ReplaySec = time.Duration(a.replayTook.Load()).Seconds()
+	}
+	return r, asAdmin(err)
+}
+
+const (
+	promoteAttempts = 3                // of tryPromote
+	busyWithin      = 15 * time.Second // for which it waits for another promotion of this node to end: that may ask a token store without a majority
+)
+
+// tryPromote promotes this node, again when it was refused by the answers to its fence: another node was promoted at the same time (FAULTS H7), or one that had answered
+// the survey was gone. The next survey sees what is left. It also tries again while this node is busy with a promotion of its own accord, which may be refused where this one is not.
+func (a API) tryPromote(ctx context.Context, opts failover.PromoteOptions, progress func(string)) (failover.Result, error) {
+	began := time.Now()
+	for attempt := 1; ; attempt++ {
+		res, err := a.Runner.Promote(ctx, opts, progress)
+		for errors.Is(err, failover.ErrBusy) && time.Since(began) < busyWithin && ctx.Err() == nil {
+			time.Sleep(20 * time.Millisecond)
+			res, err = a.Runner.Promote(ctx, opts, progress)
+		}
+		var refused *failover.RefusedError
+		if !errors.As(err, &refused) || refused.Phase != "fence" || attempt == promoteAttempts {
+			return res, err
+		}
+		progress(fmt.Sprintf("attempt %d: %v; trying again", attempt, err))
+		select {
+		case <-time.After(time.Duration(20+rand.IntN(100)) * time.Millisecond):
+		case <-ctx.Done():
+			return res, err
+		}
+	}
+}
+
+// Demote implements admin.Handler.
+func (a API) Demote(ctx context.Context, req admin.DemoteRequest, emit func(admin.Event)) error {
+	if other := a.elsewhere(&req.Node); other != "" {
+		_, err := a.forward(ctx, other, admin.PathDemote, req, emit)
+		return err
+	}
+	if a.Runner.Role() == failover.RoleStandby {
+		e := &admin.Error{Code: admin.CodeNoActive, Message: fmt.Sprintf("node %s is not active, nothing was changed", a.o.Name)}
+		if active := a.OtherHolder(); active != "" {
+			e.Code, e.Message = admin.CodeRefused, fmt.Sprintf("%s; epoch %d is held by %s", e.Message, a.Fence.Epoch(), active)
+		}
+		return e
+	}
+	return asAdmin(a.Runner.Demote(ctx, req.Reason))
+}
+
+// Switchover implements admin.Handler. Whoever is asked passes it on to the active.
+func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
+	if req.Cancel && a.OtherHolder() == "" {
+		return a.unschedule()
+	}
+	if !a.Active() {
+		active := a.OtherHolder()
+		if active == "" {
+			return admin.PromoteResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "there is no active to hand over from: use promote"}
+		}
+		end, err := a.forward(ctx, active, admin.PathSwitchover, req, emit)
+		return admin.Value(end.Promote), err
+	}
+	if req.Plan {
+		return a.switchoverPlan(req.To)
+	}
+	if !req.At.IsZero() {
+		return a.later(req)
+	}
+	r, err := a.SwitchOver(ctx, req.To, req.Reason, emit)
+	return r, asAdmin(err)
+}
+
+// Verify implements admin.Handler.
+func (a API) Verify(ctx context.Context, req admin.VerifyRequest, emit func(admin.Event)) (admin.VerifyResult, error) {
+	return a.verifier.Verify(ctx, req, emit)
+}
+
+// Diverged implements admin.Handler.
+func (a API) Diverged(context.Context) ([]admin.Diverged, error) {
+	saved, err := wal.ListDiverged(a.o.FS, a.Path("diverged"))
+	if err != nil {
+		return nil, err
+	}
+	var all []admin.Diverged
+	for _, d := range saved {
+		all = append(all, admin.Diverged{
+			Node: a.o.Name, Name: a.o.FS.PathBase(d.Path), Path: d.Path, From: d.From, To: d.To, Records: d.Records, Bytes: d.Bytes,
+			Reason: d.Reason, Time: d.Time,
+		})
+	}
+	return all, nil
+}
+
+// Log implements admin.Handler.
+func (a API) Log(_ context.Context, from, to wal.LSN) ([]admin.LogFrame, error) {
+	return a.Group.History.Frames(from, to)
+}
+
+// Ready implements admin.Handler.
+func (a API) Ready(context.Context) error { return a.Group.Ready() }
+
+// Ready says why this node is not one that others can be stopped for: it neither serves clients nor is a copy that counts; nil if it is.
+func (g *Group) Ready() error {
+	r := g.Receiver.Status()
+	switch {
+	case g.Active():
+		return nil
+	case !r.Running:
+		return fmt.Errorf("node %s is %s and follows nobody", g.o.Name, g.Runner.Role())
+	case r.State != replicate.StateStream || !g.Fence.State().Voter:
+		return fmt.Errorf("node %s is still being filled and does not count yet", g.o.Name)
+	}
+	return nil
+}
+
+// elsewhere is the node that a request names, if it is another one: there the request names nobody.
+func (a API) elsewhere(named *string) (node string) {
+	if *named != a.o.Name {
+		node, *named = *named, ""
+	}
+	return node
+}
+
+// forward passes a request on to another node's admin API and its events back.
+func (a API) forward(ctx context.Context, peer, path string, req any, emit func(admin.Event)) (admin.Event, error) {
+	return a.Peers.Forward(ctx, peer, path, req, emit)
+}
+
+// asAdmin gives an error of the role machine the code that the operator's tool turns into an exit code.
+func asAdmin(err error) error {
+	var already *admin.Error
+	switch {
+	case err == nil, errors.As(err, &already):
+		return err
+	case errors.Is(err, failover.ErrRefused):
+		return &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
+	case errors.Is(err, failover.ErrNotActive):
+		return &admin.Error{Code: admin.CodeNoActive, Message: err.Error()}
+	}
+	return &admin.Error{Code: admin.CodeFailed, Message: err.Error()}
+}
+
+var _ admin.Journal = API{}
+
+// Events implements admin.Journal.
+func (a API) Events(seq uint64, limit int) ([]events.Event, <-chan struct{}) {
+	return a.events.Since(seq, limit)
+}
+
+// History implements admin.Journal.
+func (a API) History(ctx context.Context, local bool) ([]admin.Epoch, error) {
+	return a.Group.History.Epochs(ctx, local)
+}
+
+// Receipt implements admin.Proof.
+func (a API) Receipt(ctx context.Context, req admin.ReceiptRequest, _ func(admin.Event)) (admin.ReceiptResult, error) {
+	return a.Group.History.Check(ctx, req)
+}
+
+// Salvage implements admin.Handler. Whoever is asked passes it on to the active.
+func (a API) Salvage(ctx context.Context, req admin.SalvageRequest, emit func(admin.Event)) (admin.SalvageResult, error) {
+	if a.Active() {
+		return a.Group.History.Salvage(ctx, req, emit)
+	}
+	active := a.OtherHolder()
+	if active == "" {
+		return admin.SalvageResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "there is no active to write to"}
+	}
+	req.Node = cmp.Or(req.Node, a.o.Name)
+	end, err := a.forward(ctx, active, admin.PathSalvage, req, emit)
+	return admin.Value(end.Salvage), err
+}
+
+// Backup implements admin.Handler.
+func (a API) Backup(ctx context.Context, req admin.BackupRequest, emit func(admin.Event)) (admin.BackupResult, error) {
+	if other := a.elsewhere(&req.Node); other != "" {
+		end, err := a.forward(ctx, other, admin.PathBackup, req, emit)
+		return admin.Value(end.Backup), err
+	}
+	if !a.o.Archive.On() {
+		return admin.BackupResult{}, admin.Usage("node %s has no archive: set archive.url in its configuration", a.o.Name)
+	}
+	return a.Archiver.Backup(ctx, req, emit)
+}
+
+// Reseed implements admin.Copies.
+func (a API) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(admin.Event)) (admin.ReseedResult, error) {
+	if other := a.elsewhere(&req.Node); other != "" {
+		end, err := a.forward(ctx, other, admin.PathReseed, req, emit)
+		return admin.Value(end.Reseed), err
+	}
+	if a.ship != nil {
+		return admin.ReseedResult{Node: a.o.Name}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("nothing was changed: node %s lives from another cluster's archive: to seed it anew, stop it and empty its data directory", a.o.Name)}
+	}
+	return a.seeder.Reseed(ctx, req, emit)
+}
+
+// Audit implements admin.Auditor: each request that changes something leaves a line in log and journal, with who asked and the epochs before and after.
+func (a API) Audit(who admin.Caller, verb, request string) func(error) {
+	before := a.Fence.Epoch()
+	return func(err error) {
+		attrs := []slog.Attr{
+			slog.String("verb", verb), slog.String("who", who.String()), slog.Uint64("old_epoch", uint64(before)),
+			slog.Uint64("new_epoch", uint64(a.Fence.Epoch())), slog.String("request", request), slog.Bool("ok", err == nil),
+		}
+		if who.Known {
+			attrs = append(attrs, slog.Int("uid", who.UID), slog.Int("pid", who.PID))
+		}
+		if err != nil {
+			attrs = append(attrs, slog.Any("error", err))
+		}
+		a.events.Record(events.Audit, "admin request", attrs...)
+		args := make([]any, 0, len(attrs))
+		for _, x := range attrs {
+			args = append(args, x)
+		}
+		a.logger.Info("audit", args...)
+	}
+}

@@ -1,0 +1,85 @@
+package group
+
+import (
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/server"
+	"repld/wal"
+)
+
+// audience is the server that the clients have, if there is one yet. It hears what becomes of their keys.
+type audience struct{ atomic.Pointer[server.Server] }
+
+// Serves tells which server that is.
+func (g *Group) Serves(clients *server.Server) { g.audience.Store(clients) }
+
+// applied is told of frames that have become visible.
+func (a *audience) applied(frames []*wal.Frame) {
+	if s := a.Load(); s != nil {
+		s.Applied(frames)
+	}
+}
+
+// expire removes a key whose time is over, if it is.
+func (a *audience) expire(t *kv.Txn, row []byte) (bool, error) {
+	gone, err := t.DeleteExpired(row)
+	if s := a.Load(); gone && s != nil {
+		s.Expired(t, row)
+	}
+	return gone, err
+}
+
+// loader writes what comes from elsewhere with the commands that the clients have.
+func (a *audience) loader() *commands.Loader {
+	if s := a.Load(); s != nil {
+		return s.Loader()
+	}
+	return nil
+}
+
+// fieldsExpired is told that fields of a hash were removed because their time was over.
+func (a *audience) fieldsExpired(t *kv.Txn, hash kv.DueHash) {
+	if s := a.Load(); s != nil {
+		s.FieldsExpired(t, hash)
+	}
+}
+
+// replaced is told that the state is another one.
+func (a *audience) replaced() {
+	if s := a.Load(); s != nil {
+		s.Replaced()
+	}
+}
+
+// opened is told that clients may write here from now on.
+func (a *audience) opened() {
+	if s := a.Load(); s != nil {
+		s.Opened()
+	}
+}
+
+// setting is server.Options.Setting.
+func (g *Group) setting(name string) (value string, ok bool) {
+	st, err := g.State.Acquire()
+	if err != nil {
+		return "", false
+	}
+	defer g.State.Release()
+	v := st.View(time.Now())
+	value, ok, err = v.Setting(name)
+	if err = errors.Join(err, v.Close()); err != nil {
+		g.logger.Warn("setting not read", "name", name, "error", err)
+	}
+	return value, ok && err == nil
+}
+
+// resigned is told that this node is not the active any more.
+func (a *audience) resigned() {
+	if s := a.Load(); s != nil {
+		s.Resigned()
+	}
+}

@@ -1,0 +1,259 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/election"
+	"repld/internal/group/heartbeat"
+	"repld/internal/group/peers"
+	"repld/internal/group/probe"
+	"repld/internal/operate/admin"
+	"repld/replicate"
+	"repld/wal"
+)
+
+// leaseMargin is what the active gives away of the lease for clocks that run at different speeds: a tenth.
+func leaseMargin(lease time.Duration) failover.Mono { return failover.Mono(lease / 10) }
+
+// newFailover makes the group's lease, voter and what belongs to them. Nothing runs yet.
+func (g *Group) newFailover(mesh *replicate.Mesh) error {
+	o, f := g.o, &g.o.Failover
+	clock := o.Clock
+	data, witnesses := o.Configured()
+	g.probe = probe.New(o.Probe, g.logger)
+	if err := g.maintenance.Open(o.FS, g.dir); err != nil {
+		return err
+	}
+	g.Sightings.Open(o.FS, g.dir, g.logger)
+	if bad, err := g.Schedule.open(o.FS, g.Path(ScheduleFile)); err != nil {
+		return err
+	} else if bad != nil {
+		g.logger.Warn("nothing is scheduled", "error", bad)
+	}
+	g.Lease = election.NewLease(failover.LeaseOptions{
+		Voters: o.PeerNames(), Majority: g.majorityLease(), Length: failover.Mono(f.Lease), Margin: leaseMargin(f.Lease),
+	}, clock, func() election.LeaseTerms {
+		return election.LeaseTerms{Majority: g.majorityLease(), Voters: g.Members.Get().Voting(o.PeerNames()), Away: g.away(), Sets: g.syncSets()}
+	})
+	v, err := election.New(election.Options{
+		Peers: Names(o.Peers), Interval: o.Heartbeat, Lease: f.Lease, Clock: clock, Members: g.Members, Detector: o.Detector(append(data, o.Name), witnesses), Logger: g.logger,
+		Dial: func(ctx context.Context, peer string) (net.Conn, error) {
+			if g.Members.Get().IsOut(peer) {
+				return nil, errLeft
+			}
+			return mesh.DialLink(ctx, peer, election.LinkHeartbeat)
+		},
+		Node: ballot{g}, Candidate: ballot{g},
+	})
+	if err != nil {
+		return err
+	}
+	g.Voter = v
+	v.Listen(mesh)
+	g.Runner.Subscribe(func(failover.RoleChange) { v.Kick() })
+	return nil
+}
+
+// majorityLease reports whether the lease needs a majority of the voters: whenever they may elect.
+func (g *Group) majorityLease() bool {
+	return g.o.elects() && !g.maintenance.Get().On
+}
+
+// ballot is the group as its voter knows it.
+type ballot struct{ *Group }
+
+var (
+	_ election.Node      = ballot{}
+	_ election.Candidate = ballot{}
+)
+
+// Obeys implements election.Node.
+func (b ballot) Obeys() (wal.Epoch, string) {
+	st := b.Fence.State()
+	return st.Epoch(), st.Holder()
+}
+
+// Gone implements election.Node.
+func (b ballot) Gone(peer string, proof bool) { LeaderGone(b.Raft)(peer, proof) }
+
+// Leased implements election.Candidate.
+func (b ballot) Leased() bool { return b.Lease.Live() }
+
+// Self implements election.Node.
+func (b ballot) Self() failover.Self { return b.self() }
+
+// self is what this node says of itself with each heartbeat.
+func (g *Group) self() failover.Self {
+	st := g.Fence.State()
+	role := g.Runner.Role()
+	if g.stopping.Load() {
+		role = failover.RoleStandby // it takes no writes any more, and does not come back
+	}
+	durable := g.Log.Durable()
+	return failover.Self{
+		Beat: failover.Beat{
+			Node: g.o.Name, Inc: g.node.Identity.Incarnation, Role: role, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Position: durable, End: max(durable.LSN, g.Commit.LSN()),
+			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.HeldSince() != nil, Unfit: admin.Value(g.obstacles.unfit.Load()),
+			Priority: g.o.Failover.Priority, Zone: g.o.Failover.Zone, Sick: g.probe.Sick(), Full: g.Seq.IsShort(), Paused: g.maintenance.Get(), Linked: peers.Linked(g.Peers.Mesh), Members: g.Members.Get(),
+		},
+		Seen: g.exposure.Seen(),
+		Away: g.away(),
+	}
+}
+
+// Heard implements election.Node: a newer epoch is persisted before it is answered (R3), maintenance is adopted, and what the active has is remembered.
+func (g ballot) Heard(b failover.Beat) {
+	if b.Epoch > g.Fence.Epoch() {
+		g.observe("", peers.NodeState{Epoch: b.Epoch, Holder: b.Holder, Sync: b.Sync})
+	}
+	g.Members.Hear(b)
+	g.Sightings.Heard(b)
+	g.adoptMaintenance(b.Paused)
+	if b.Role == failover.RoleActive && b.Epoch == g.Fence.Epoch() {
+		g.exposure.Heard(b.End, g.Log.Durable().LSN, g.o.Clock())
+	}
+}
+
+// Acked implements election.Node.
+func (g ballot) Acked(peer string, a heartbeat.Ack, sent failover.Mono) {
+	g.Voter.Clocks.Tell(g.Alarms, g.o.Name)
+	if a.Epoch > g.Fence.Epoch() {
+		g.observe("", peers.NodeState{Epoch: a.Epoch, Holder: a.Holder})
+	}
+	if a.Supports {
+		g.Lease.Acked(peer, a, sent)
+		g.termsKnown(g.Lease.Live())
+		g.clusterNamed()
+	}
+}
+
+// syncSets are the sync sets in force: the recorded one and, while it is being changed, the one to come. nil while this node commits nothing.
+func (g *Group) syncSets() (sets []wal.SyncSet) {
+	g.Commit.Inspect(func(r *replicate.CommitRule) {
+		current, pending := r.Rule()
+		sets = append(sets, current)
+		if pending != nil {
+			sets = append(sets, *pending)
+		}
+	})
+	return sets
+}
+
+// Traffic implements election.Candidate: the log stream is a sign of the active's life.
+func (g ballot) Traffic() (node string, epoch wal.Epoch, heard bool) {
+	r := g.Receiver.Status()
+	if !r.Running || !r.Heard.After(g.trafficSeen) {
+		return "", 0, false
+	}
+	g.trafficSeen = r.Heard
+	return g.Follower.Target(), r.Epoch, true
+}
+
+// CarryOut implements election.Candidate.
+func (g ballot) CarryOut(ctx context.Context, m failover.Measure, v *election.Voter) {
+	switch m := m.(type) {
+	case failover.AskVotes:
+		v.Poll(m)
+	case failover.Promote:
+		v.Aside(func() {
+			err := g.promoteBySelf(ctx, m)
+			if err != nil {
+				g.logger.Warn("automatic promotion failed", "error", err)
+			}
+			v.Post(failover.SelfChanged{Self: g.self()})
+			v.Post(failover.TriedPromotion{Err: err})
+		})
+	case failover.GiveUp:
+		v.Aside(func() {
+			if err := g.Runner.Demote(ctx, m.Reason); err != nil && ctx.Err() == nil {
+				g.logger.Error("stepping down failed", "error", err)
+			}
+		})
+	case failover.HandOverTo:
+		v.Aside(func() {
+			_, err := g.SwitchOver(ctx, m.Node, m.Reason, nil)
+			if err != nil {
+				g.logger.Warn("automatic switchover failed", "to", m.Node, "error", err)
+			}
+			v.Post(failover.SelfChanged{Self: g.self()})
+			v.Post(failover.TriedHandOver{Err: err})
+		})
+	}
+}
+
+// promoteBySelf promotes this node by the rule R5, and with the consent of max_loss when that is not met.
+func (g *Group) promoteBySelf(ctx context.Context, m failover.Promote) error {
+	if g.urged.Load() > 0 {
+		return errors.New("a person promotes this node")
+	}
+	say := func(text string) { g.logger.Info("promotion", "progress", text) }
+	opts := failover.PromoteOptions{Reason: m.Reason, Vacant: true, Shrink: g.mayShrink()}
+	if err := g.askForVotes(ctx, m.Vacant, opts, say); err != nil {
+		return err
+	}
+	_, err := API{g}.tryPromote(ctx, opts, say)
+	var refused *failover.RefusedError
+	if !errors.As(err, &refused) {
+		return err
+	}
+	if !g.o.Failover.MaxLoss.set() {
+		return err
+	}
+	if old := g.Voter.PausedStill(); old != "" {
+		return fmt.Errorf("%w; max_loss does not consent: node %s is cut off since before maintenance ended, so it may serve without an end: promote by hand if it is stopped", err, old)
+	}
+	said, ok := g.consents(refused.Plan)
+	if !ok {
+		return fmt.Errorf("%w; max_loss does not consent: %s", err, said)
+	}
+	g.logger.Warn("promotion with the consent of max_loss", "loss", said)
+	g.consented.Store(true)
+	defer g.consented.Store(false)
+	opts.Reason, opts.AllowDataLoss = m.Reason+"; max_loss consents: "+said, true
+	if err := g.askForVotes(ctx, m.Vacant, opts, say); err != nil {
+		return err
+	}
+	_, err = API{g}.tryPromote(ctx, opts, say)
+	return err
+}
+
+// mayShrink reports whether an epoch may begin with fewer copies than configured.
+func (g *Group) mayShrink() bool { return g.o.Sync.Policy == PolicyShrink && g.Token.Shared() }
+
+// consents weighs what a promotion as planned may lose against max_loss.
+func (g *Group) consents(p failover.Plan) (said string, ok bool) {
+	m, now := g.o.Failover.MaxLoss, g.o.Clock()
+	if g.exposure.Seen() == 0 {
+		return "this node has not heard the old active since it started, so nobody knows how much is missing", false
+	}
+	records, age := g.exposure.Beyond(p.Target.LSN, now)
+	perRecord := 0.0
+	if n := g.Log.Durable().LSN - g.Log.Start().LSN; n > 0 {
+		perRecord = float64(g.Log.Bytes()) / float64(n)
+	}
+	bytes := int64(min(float64(records)*perRecord, math.MaxInt64/2))
+	said = fmt.Sprintf("%d records known to be missing, about %d bytes; everything was here %s ago", records, bytes, age.Round(time.Millisecond))
+	ok = (m.Records == 0 || records <= m.Records) && (m.Bytes == 0 || bytes <= m.Bytes) && (m.Time == 0 || age <= m.Time)
+	return said, ok
+}
+
+// HandOverAtStop hands the activity over before this node stops (SIGTERM in automatic mode). What is in its way is only logged: the others elect.
+func (g *Group) HandOverAtStop(limit time.Duration) {
+	if g.o.Failover.Mode != FailoverAutomatic || len(g.o.Peers) == 0 || !g.Active() || g.maintenance.Get().On {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	r, err := g.SwitchOver(ctx, "", "node "+g.o.Name+" is stopping", nil)
+	if err != nil {
+		g.logger.Warn("not handed over before the stop", "error", err)
+		return
+	}
+	g.logger.Info("handed over before the stop", "to", r.Node, "epoch", r.Epoch)
+}

@@ -1,0 +1,234 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/resp"
+	"repld/internal/redis/server"
+	"repld/replicate"
+	"repld/wal"
+)
+
+// forClients is the group as sessions see it.
+type forClients struct {
+	*Group
+	views sync.Pool // of *readView
+}
+
+var (
+	_ backend.Backend  = (*forClients)(nil)
+	_ server.Historian = (*forClients)(nil)
+)
+
+func NewBackend(g *Group) *forClients { return &forClients{Group: g} }
+
+// readView is a kv.ReadView that gives the state back when it is closed.
+type readView struct {
+	*kv.ReadView
+	b *forClients
+}
+
+// Close implements backend.View.
+func (v *readView) Close() error {
+	err := v.ReadView.Close()
+	b := v.b
+	v.ReadView, v.b = nil, nil
+	b.State.Release()
+	b.views.Put(v)
+	return err
+}
+
+// View implements backend.Backend.
+func (b *forClients) View(now time.Time) (backend.View, error) {
+	if err := b.readable(); err != nil {
+		return nil, err
+	}
+	st, err := b.State.Acquire()
+	if err != nil {
+		return nil, backend.Loading()
+	}
+	v, _ := b.views.Get().(*readView)
+	if v == nil {
+		v = new(readView)
+	}
+	v.ReadView, v.b = st.View(now), b
+	return v, nil
+}
+
+// readable says why reads are not served here now.
+func (b *forClients) readable() error {
+	if b.Active() {
+		if b.Guard.Paused() && !b.Confirm() {
+			return backend.MasterDown()
+		}
+		if !b.mayRead(readWait * b.o.Failover.Lease) {
+			return b.errNoLease()
+		}
+		if b.Intake.Loading() {
+			return backend.Loading()
+		}
+		return nil
+	}
+	if !b.o.StandbyReads {
+		return resp.Errorf("MASTERDOWN", "This node is a standby that serves no reads (standby_reads is off). (epoch %d, active %s)", b.Fence.Epoch(), b.OtherHolder())
+	}
+	return nil
+}
+
+// Submit implements backend.Backend.
+func (g *Group) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
+	g.Seq.SubmitForClient(ctx, fn, done)
+}
+
+// Release implements backend.Backend.
+//
+// It waits for the lease as long as a write waits for its acks.
+func (b *forClients) Release() bool {
+	return (!b.Guard.Paused() || b.Confirm()) && b.mayAnswerWrites(b.o.CommitTimeout)
+}
+
+// Ready implements backend.Backend.
+func (b *forClients) Ready() bool {
+	if !b.Active() {
+		return true // refused or answered at once
+	}
+	return !b.Guard.Paused() && !b.o.Failover.ConfirmedReads && (b.Lease.Live() || b.mayWriteWithout()) && b.Seq.Ready()
+}
+
+// EndWait implements backend.Backend.
+func (g *Group) EndWait(w *backend.Waiter, why error) bool { return g.Seq.EndWait(w, why) }
+
+// Unwatch implements backend.Backend.
+func (g *Group) Unwatch(w *backend.Watcher) { g.Seq.Unwatch(w) }
+
+// WaitAcked implements backend.Backend.
+func (b *forClients) WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.LSN, standbys int) int {
+	for {
+		changed := b.Commit.Wait()
+		if !b.holds(epoch, lsn) {
+			return 0
+		}
+		n := b.ackedBy(lsn)
+		if n >= standbys || !b.Active() {
+			return n
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return n
+		}
+	}
+}
+
+// holds reports whether the history still has the record lsn of an epoch.
+func (b *forClients) holds(epoch wal.Epoch, lsn wal.LSN) bool {
+	if epoch == 0 || epoch == b.Fence.Epoch() {
+		return true
+	}
+	history, err := b.Log.Epochs()
+	if err != nil {
+		return false
+	}
+	for i, o := range history.List {
+		if o.First.Epoch == epoch {
+			return o.After.LSN < lsn && (i+1 == len(history.List) || lsn <= history.List[i+1].After.LSN)
+		}
+	}
+	return false
+}
+
+// ackedBy counts the connected standbys that hold lsn durably.
+func (b *forClients) ackedBy(lsn wal.LSN) int {
+	n := 0
+	for _, s := range b.Sender.Standbys() {
+		if s.Purpose == replicate.Follow && s.Counts && s.Durable >= lsn {
+			n++
+		}
+	}
+	return n
+}
+
+// Switchover implements backend.Backend. It leaves an audit line, as a switchover that a person asks for does.
+func (b *forClients) Switchover(ctx context.Context, to string) error {
+	done := API{b.Group}.Audit(admin.Caller{Node: b.o.Name, For: "a client"}, "switchover", "FAILOVER command, to "+cmp.Or(to, "any standby"))
+	_, err := b.SwitchOver(ctx, to, "FAILOVER command", nil)
+	done(err)
+	return err
+}
+
+// Status implements backend.Backend.
+func (b *forClients) Status() backend.Status {
+	st := b.Fence.State()
+	s := backend.Status{
+		Cluster: b.o.Cluster, Group: b.o.Group, Node: b.o.Name, Incarnation: b.node.Identity.Incarnation, Version: b.o.Version,
+		Role: backend.RoleStandby, Mode: string(b.o.Mode), Epoch: st.Epoch(), Active: b.Holder(),
+		Durable: b.Log.Durable().LSN, Committed: b.Commit.LSN(), Applied: b.State.Applied().LSN, Sync: st.Sync(),
+		ReadsAllowed: b.o.StandbyReads, LogBytes: b.Log.Bytes(), DiskBytes: b.Store.Bytes(), ExpiredKeys: b.expired.Load(), Phases: b.phases.List,
+	}
+	if b.Active() {
+		s.Role = backend.RoleActive
+		s.Standbys = b.redisStandbys()
+		return s
+	}
+	s.ActiveHost, s.ActivePort = HostPort(b.o.ClientAddr(s.Active))
+	r := b.Receiver.Status()
+	s.LastHeard = r.Heard
+	switch {
+	case !r.Running:
+		s.Link = backend.LinkConnect
+	case r.State == replicate.StateSnapshot:
+		s.Link = backend.LinkSync
+	case r.State == replicate.StateStream:
+		s.Link = backend.LinkConnected
+	default:
+		s.Link = backend.LinkConnecting
+	}
+	return s
+}
+
+func (b *forClients) redisStandbys() []backend.StandbyStatus {
+	var all []backend.StandbyStatus
+	for _, p := range b.Sender.Standbys() {
+		if p.Purpose != replicate.Follow {
+			continue
+		}
+		s := backend.StandbyStatus{Name: p.Name, State: backend.LinkConnecting, Durable: p.Durable, Applied: p.Applied, LastAck: p.LastAck}
+		s.Host, s.Port = HostPort(b.o.ClientAddr(p.Name))
+		switch p.State {
+		case replicate.StateStream:
+			s.State = backend.LinkConnected
+		case replicate.StateSnapshot:
+			s.State = backend.LinkSync
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+func HostPort(addr string) (string, int) {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return "", 0
+	}
+	n, err := strconv.Atoi(port)
+	if err != nil {
+		return "", 0
+	}
+	return host, n
+}
+
+// Receipt implements server.Historian.
+func (b *forClients) Receipt(lsn wal.LSN) (wal.Position, error) { return b.History.Receipt(lsn) }
+
+// InHistory implements server.Historian.
+func (b *forClients) InHistory(p wal.Position) (server.Verdict, string) {
+	return b.History.InHistory(p)
+}

@@ -1,0 +1,43 @@
+package group
+
+import (
+	"context"
+
+	"repld/internal/operate/admin"
+)
+
+// Checkpoints implements admin.Copies: it lists the checkpoints of this node, after making one if that is asked for.
+func (a API) Checkpoints(ctx context.Context, req admin.CheckpointsRequest, emit func(admin.Event)) (admin.CheckpointsResult, error) {
+	if other := a.elsewhere(&req.Node); other != "" {
+		end, err := a.forward(ctx, other, admin.PathCheckpoints, req, emit)
+		return admin.Value(end.Checkpoints), err
+	}
+	if req.Create {
+		if _, err := a.Ring.Take(ctx); err != nil {
+			return admin.CheckpointsResult{}, err
+		}
+	}
+	extra, err := a.Ring.Extra()
+	out := admin.CheckpointsResult{Node: a.o.Name, Extra: extra, Checkpoints: []admin.Checkpoint{}}
+	start := a.Group.Log.Start().LSN
+	for _, c := range a.Ring.List() {
+		out.Checkpoints = append(out.Checkpoints, admin.Checkpoint{
+			ID: c.ID, Position: c.Position, Created: c.Created, Files: len(c.Files), Bytes: c.Bytes(), Digest: c.Digest, Keys: c.Keys, Dir: c.Dir, Rewind: c.Position.LSN >= start && a.Store.Ours(c.Position),
+		})
+	}
+	return out, err
+}
+
+// checkpointStatus is what status says of the ring.
+func (g *Group) checkpointStatus() *admin.CheckpointStatus {
+	all := g.Ring.List()
+	if len(all) == 0 && g.o.Checkpoints.Every <= 0 {
+		return nil
+	}
+	s := &admin.CheckpointStatus{Count: len(all), Every: g.o.Checkpoints.Every}
+	if len(all) > 0 {
+		s.Newest, s.Created = all[0].Position, all[0].Created
+	}
+	s.Extra, _ = g.Ring.Extra() // what cannot be counted is 0: status goes on
+	return s
+}

@@ -1,0 +1,116 @@
+package group
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"repld/internal/group/clocks"
+	"repld/internal/group/peers"
+	"repld/internal/operate/admin"
+	"repld/replicate"
+)
+
+// speaksCheckup is the protocol version from which on nodes know links and calls of a checkup.
+const speaksCheckup = 3
+
+// reachTimeout is what one attempt to connect to another node may take.
+const reachTimeout = 2 * time.Second
+
+var _ admin.Examined = API{}
+
+// Checkups implements admin.Examined.
+func (a API) Checkups(ctx context.Context, local bool) ([]admin.Checkup, error) {
+	own := func(ctx context.Context) admin.Checkup {
+		c := Examine(ctx, a.o, a.Peers.Mesh, a.Voter.Clocks)
+		if s := a.Group.Log.Stats(); s.Syncs > 0 {
+			c.Syncs, c.SyncMillis = s.Syncs, s.SyncTime.Seconds()*1000/float64(s.Syncs)
+		}
+		return c
+	}
+	return GatherCheckups(ctx, a.o, own, a.Peers, local), nil
+}
+
+// GatherCheckups has this node and all others examine themselves, at the same time.
+func GatherCheckups(ctx context.Context, o *Options, own func(context.Context) admin.Checkup, others *peers.Others, local bool) []admin.Checkup {
+	ctx, cancel := context.WithTimeout(ctx, admin.CheckupTimeout+peers.StatusTimeout)
+	defer cancel()
+	all := make([]admin.Checkup, 1, len(o.Peers)+1)
+	var wg sync.WaitGroup
+	wg.Go(func() { all[0] = own(ctx) })
+	if !local {
+		all = all[:cap(all)]
+		for i, p := range o.Peers {
+			wg.Go(func() { all[i+1] = askCheckup(ctx, others, p.Name) })
+		}
+	}
+	wg.Wait()
+	return all
+}
+
+func askCheckup(ctx context.Context, others *peers.Others, peer string) admin.Checkup {
+	if peers.Connected(others.Mesh, peer) && !others.Mesh.Speaks(peer, speaksCheckup) {
+		return admin.Checkup{Node: peer, Error: "it is of an older version, which cannot be examined"}
+	}
+	var c []admin.Checkup
+	if err := others.Call(ctx, peer, peers.PathAdmin+admin.PathCheckup+"?local=1", nil, &c); err != nil {
+		return admin.Checkup{Node: peer, Error: err.Error()}
+	}
+	if len(c) != 1 {
+		return admin.Checkup{Node: peer, Error: "it answered for other nodes than itself"}
+	}
+	c[0].Node = peer
+	return c[0]
+}
+
+// Examine is what a node finds out about its host, by Options.Examine, and about the ways to the others.
+func Examine(ctx context.Context, o *Options, mesh *replicate.Mesh, clock *clocks.Nodes) admin.Checkup {
+	ctx, cancel := context.WithTimeout(ctx, admin.CheckupTimeout)
+	defer cancel()
+	var c admin.Checkup
+	var wg sync.WaitGroup
+	if o.Examine != nil {
+		wg.Go(func() { c = o.Examine(ctx) })
+	}
+	ways := make([]admin.Way, len(o.Peers))
+	ahead := clock.Ahead()
+	for i, p := range mesh.Peers() {
+		w := &ways[i]
+		wire := mesh.Wire(p.Name)
+		*w = admin.Way{To: p.Name, Connected: p.Connected, RTTMillis: wire.RTT.Seconds() * 1000, Sent: wire.Sent, Resent: wire.Resent}
+		if !p.Connected {
+			w.Session = p.LastError
+		}
+		if d, ok := ahead[p.Name]; ok {
+			w.Clocked, w.ClockAhead = true, d.Seconds()
+		}
+		if !p.Connected || mesh.Speaks(p.Name, speaksCheckup) {
+			wg.Go(func() { w.Blocked = blocked(ctx, mesh, p.Name) })
+		}
+	}
+	wg.Wait()
+	c.Node, c.Ways = o.Name, ways
+	return c
+}
+
+// blocked are the addresses of a peer that this node cannot connect to.
+func blocked(ctx context.Context, mesh *replicate.Mesh, peer string) (all []admin.Blocked) {
+	reached, err := mesh.Reach(ctx, peer, reachTimeout)
+	if err != nil {
+		return []admin.Blocked{{How: admin.HowFailed, Error: err.Error()}}
+	}
+	for _, r := range reached {
+		if r.Err == nil {
+			continue
+		}
+		b := admin.Blocked{Address: r.Addr, How: admin.HowFailed, Error: r.Err.Error()}
+		switch {
+		case r.Refused():
+			b.How = admin.HowRefused
+		case r.Silent():
+			b.How = admin.HowSilent
+		}
+		all = append(all, b)
+	}
+	return all
+}

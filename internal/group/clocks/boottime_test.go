@@ -1,0 +1,53 @@
+package clocks
+
+import (
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"repld/failover"
+)
+
+// The clock of leases agrees with the kernel's, whether it asks it or not.
+func TestBootClock(t *testing.T) {
+	b := NewBoot()
+	for range 10_000 {
+		var before, after unix.Timespec
+		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &before); err != nil {
+			t.Fatal(err)
+		}
+		got := b.Now()
+		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &after); err != nil {
+			t.Fatal(err)
+		}
+		slack := failover.Mono(bootExact)
+		if got < failover.Mono(before.Nano())-slack || got > failover.Mono(after.Nano())+slack {
+			t.Fatalf("%d is not between %d and %d", got, before.Nano(), after.Nano())
+		}
+	}
+	if b.compared.Load() == nil {
+		t.Error("each look costs a system call")
+	}
+}
+
+// A sleep of the machine, which the monotonic clock leaves out, makes the kernel be asked again: a lease that ended meanwhile must not live (R14, C3).
+func TestBootClockAfterSleep(t *testing.T) {
+	c := reading{wall: 1000, mono: 50, boot: 70}
+	second := int64(time.Second)
+	for _, x := range []struct {
+		name       string
+		wall, mono int64
+		ok         bool
+	}{
+		{"awake", second, second, true},
+		{"asleep for a second", 2 * second, second, false},
+		{"asleep for a millisecond", second + 1e6, second, false},
+		{"the wall clock was set back", -3600 * second, second, false},
+	} {
+		boot, ok := c.later(c.wall+x.wall, c.mono+x.mono)
+		if ok != x.ok || ok && boot != c.boot+failover.Mono(x.mono) {
+			t.Errorf("%s: %d, %t", x.name, boot, ok)
+		}
+	}
+}

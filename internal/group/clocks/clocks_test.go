@@ -1,0 +1,102 @@
+package clocks
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/group/alarms"
+	"repld/internal/operate/events"
+)
+
+// R19: clocks that differ are an alarm, which names the one that is wrong where a majority can tell, and ends when it is set right.
+// Faults: C1
+func TestClocksDiffer(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, c := range []struct {
+		name    string
+		nodes   int
+		ahead   map[string]time.Duration // of this node's clock
+		want    string
+		correct time.Duration
+	}{
+		{"all agree", 3, map[string]time.Duration{"b": 300 * time.Millisecond, "c": -700 * time.Millisecond}, "", 0},
+		{"one is ahead", 3, map[string]time.Duration{"b": day, "c": 0}, "the clock of b is 24h0m0s ahead of that of a:", 0},
+		{"one is behind", 3, map[string]time.Duration{"b": 0, "c": -time.Minute}, "the clock of c is 1m0s behind that of a:", 0},
+		{"this one is ahead", 3, map[string]time.Duration{"b": -day, "c": -day - time.Second/2}, "the clock of a is 24h0m0s ahead of those of the other nodes:", -day},
+		{"all differ", 3, map[string]time.Duration{"b": time.Hour, "c": day}, "the clock of b is 1h0m0s ahead of that of a, the clock of c is 24h0m0s ahead of that of a:", 0},
+		{"one of two", 2, map[string]time.Duration{"b": -day}, "the clock of b is 24h0m0s behind that of a:", 0},
+		{"two of five are no majority", 5, map[string]time.Duration{"b": day, "c": day, "d": 0}, "the clock of b is 24h0m0s ahead of that of a, the clock of c", 0},
+	} {
+		journal, err := events.Open(events.Options{FS: vfs.NewMem(), Dir: "events", Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		alarms, now, lease := alarms.New(journal), time.Now(), failover.Mono(time.Hour)
+		clocks := NewNodes(c.nodes, func() failover.Mono { return lease })
+		clocks.wall = func() time.Time { return now }
+		for peer, d := range c.ahead {
+			clocks.Heard(peer, now.Add(d).UnixNano(), lease)
+			clocks.Heard(peer, 0, lease)                                                        // of an older version
+			clocks.Heard(peer, now.Add(time.Hour).UnixNano(), lease-failover.Mono(time.Second)) // an answer that took too long tells nothing
+		}
+		clocks.Tell(alarms, "a")
+		if text := alarms.Get(alarmClocks); !strings.HasPrefix(text, c.want) || (text == "") != (c.want == "") {
+			t.Errorf("%s: alarm %q, want %q", c.name, text, c.want)
+		}
+		if d := clocks.Now().Sub(now) - c.correct; d.Abs() > time.Second {
+			t.Errorf("%s: corrected by %s, want %s", c.name, clocks.Now().Sub(now), c.correct)
+		}
+		for peer := range c.ahead {
+			clocks.Heard(peer, now.UnixNano(), lease)
+		}
+		if clocks.Tell(alarms, "a"); alarms.Get(alarmClocks) != "" || !clocks.Now().Equal(now) {
+			t.Errorf("%s: after all were set right: %q", c.name, alarms.Get(alarmClocks))
+		}
+	}
+}
+
+// R19: times of frames never run back, and do not run away when the clock of an earlier active was ahead.
+func TestFrameTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		f := NewFrameTime(began.Add(time.Hour), time.Now) // the last frame is an hour ahead
+		last := f.last
+		for range 150 {
+			time.Sleep(time.Minute)
+			now := f.Now()
+			if now.Before(last) {
+				t.Fatalf("%s after %s", now, last)
+			}
+			last = now
+		}
+		if ahead := time.Until(last); ahead != 0 {
+			t.Errorf("still %s ahead after %s", ahead, time.Since(began))
+		}
+		if now := NewFrameTime(time.Time{}, time.Now).Now(); !now.Equal(time.Now()) {
+			t.Errorf("the first frame of a log is of %s, at %s", now, time.Now())
+		}
+	})
+}
+
+// R13, R19: results of writes by id are kept for their time, though the clock of a new active is ahead of the one by which that time was set.
+func TestResultTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		frame := time.Now().Add(-24 * time.Hour) // the former active's clock a moment ago: this node's is a day ahead
+		r := &ResultTime{From: frame, Began: time.Now()}
+		time.Sleep(time.Minute)
+		if got := r.Now(); !got.Equal(frame.Add(time.Minute)) {
+			t.Errorf("a minute later results are dropped as of %s, not %s", got, frame.Add(time.Minute))
+		}
+		for _, r := range []*ResultTime{nil, {Began: time.Now()}, {From: time.Now().Add(time.Hour), Began: time.Now()}} {
+			if got := r.Now(); !got.Equal(time.Now()) {
+				t.Errorf("%+v: %s", r, got)
+			}
+		}
+	})
+}

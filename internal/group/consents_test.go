@@ -1,0 +1,52 @@
+package group
+
+import (
+	"testing"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/election"
+	"repld/wal"
+)
+
+// max_loss consents only when every limit that is set holds, and to nothing when what may be missing is not known.
+func TestConsents(t *testing.T) {
+	t.Parallel()
+	now := failover.Mono(time.Hour)
+	g := still(t, 0, func(o *Options) { o.Clock = func() failover.Mono { return now } })
+	p := failover.Plan{Target: wal.Position{LSN: 100}}
+	for _, x := range []struct {
+		name  string
+		limit MaxLoss
+		end   wal.LSN // the active was heard to have
+		ago   time.Duration
+		ok    bool
+	}{
+		{"nothing is missing", MaxLoss{Records: 10}, 100, 0, true},
+		{"as many as allowed", MaxLoss{Records: 10}, 110, 0, true},
+		{"one more", MaxLoss{Records: 10}, 111, 0, false},
+		{"recent enough", MaxLoss{Time: time.Second}, 100, time.Second, true},
+		{"too long ago", MaxLoss{Time: time.Second}, 100, time.Second + 1, false},
+		{"few, but too long ago", MaxLoss{Records: 10, Time: time.Second}, 101, 2 * time.Second, false},
+		{"recent, but too many", MaxLoss{Records: 10, Time: time.Minute}, 200, 0, false},
+	} {
+		g.o.Failover.MaxLoss = x.limit
+		g.exposure = election.Exposure{}
+		g.exposure.Heard(100, 100, now-failover.Mono(x.ago)) // everything was here
+		g.exposure.Heard(x.end, 100, now)
+		if x.end == 100 && x.ago > 0 { // and then nothing was heard
+			g.exposure = election.Exposure{}
+			g.exposure.Heard(100, 100, now-failover.Mono(x.ago))
+		}
+		if said, ok := g.consents(p); ok != x.ok || said == "" {
+			t.Errorf("%s: %t, %s", x.name, ok, said)
+		}
+	}
+	g.exposure = election.Exposure{}
+	for _, m := range []MaxLoss{{Time: 365 * 24 * time.Hour}, {Records: 1 << 40}, {Bytes: 1 << 40}} {
+		g.o.Failover.MaxLoss = m
+		if said, ok := g.consents(p); ok {
+			t.Errorf("an active that was never heard, %+v: %s", m, said)
+		}
+	}
+}

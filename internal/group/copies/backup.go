@@ -1,0 +1,66 @@
+package copies
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"repld/internal/archive"
+	"repld/internal/base/secret"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+)
+
+// Backup copies a checkpoint of this node's state into the archive while writes go on.
+func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit func(admin.Event)) (admin.BackupResult, error) {
+	began := time.Now()
+	ar, err := a.opened(ctx)
+	if err != nil {
+		return admin.BackupResult{}, err
+	}
+	if _, err := a.chunks(ctx, ar); err != nil { // of another history
+		return admin.BackupResult{}, err
+	}
+	snap, err := a.o.Store.Snapshot(ctx)
+	if err != nil {
+		return admin.BackupResult{}, err
+	}
+	defer snap.Release()
+	m := snap.Manifest()
+	emit(admin.Event{Message: fmt.Sprintf("checkpoint at LSN %d: %d files, %d bytes", m.Position.LSN, len(m.Files), m.Bytes())})
+	// Reading it proves that what is sent is sound, and gives the digest that a restore has to arrive at.
+	known, err := ar.Known(ctx)
+	if err != nil {
+		return admin.BackupResult{}, err
+	}
+	files := map[string]archive.File{}
+	for _, f := range m.Files {
+		files[f.Name] = archive.File{Name: f.Name, Size: f.Size, Hash: f.Hash}
+	}
+	rep, err := kv.VerifyNew(ctx, a.o.FS, snap.Dir(), func(file string) bool { return known(files[file]) })
+	if err != nil {
+		return admin.BackupResult{}, fmt.Errorf("checkpoint: %w", err)
+	}
+	src := archive.Source{FS: a.o.FS, Dir: snap.Dir(), Node: a.o.Node, Position: m.Position, Digest: rep.Digest.Hash, Keys: rep.Keys, Note: req.Note}
+	if t, err := a.o.Store.Log.TimeOf(m.Position.LSN); err == nil { // the log may begin there
+		src.Written = t.UTC()
+	}
+	for _, f := range m.Files {
+		src.Files = append(src.Files, files[f.Name])
+	}
+	last := time.Now()
+	b, err := ar.Create(ctx, src, func(p archive.Progress) {
+		if time.Since(last) < 200*time.Millisecond && p.Files < p.FilesTotal {
+			return
+		}
+		last = time.Now()
+		emit(admin.Event{Message: fmt.Sprintf("file %d of %d, %d bytes sent", p.Files, p.FilesTotal, p.Sent), Percent: 100 * float64(p.Bytes) / float64(max(p.Total, 1))})
+	})
+	if err != nil {
+		return admin.BackupResult{}, err
+	}
+	a.backedUp(b.Position)
+	a.o.Logger.Info("backup made", "id", b.ID, "position", b.Position, "files", len(b.Files), "bytes", b.Bytes(), "sent", b.Sent, "duration", time.Since(began))
+	return admin.BackupResult{ID: b.ID, Node: a.o.Node, URL: secret.URL(a.o.Archive.URL), Position: b.Position, Digest: b.Digest, Keys: b.Keys, Files: len(b.Files), Bytes: b.Bytes(), Sent: b.Sent,
+		Seconds: time.Since(began).Seconds()}, nil
+}

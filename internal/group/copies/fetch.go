@@ -1,0 +1,68 @@
+package copies
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"repld/internal/archive"
+	"repld/snapshot"
+)
+
+// fetchBackup brings the files of a backup into a directory of the group. Every file is checked by its hashes; one that is here, whole, is not fetched again. got, if not nil, is told of bytes as they come.
+func (o *Options) fetchBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, dir string, got func(int64)) (*snapshot.Receiver, snapshot.Manifest, error) {
+	m := snapshot.Manifest{Format: snapshot.Format, Cluster: o.Cluster, Group: o.Group, ID: b.ID, Position: b.Position, Created: b.Created}
+	objects := map[string]archive.File{}
+	for _, f := range b.Files {
+		m.Files = append(m.Files, snapshot.File{Name: f.Name, Size: f.Size, Hash: f.Hash})
+		objects[f.Name] = f
+	}
+	r := snapshot.NewReceiver(o.FS, o.Store.Path(dir))
+	defer r.Stop() // whoever tries again uses the same directory
+	have, err := r.Begin(m)
+	if err != nil {
+		return nil, m, err
+	}
+	for i, f := range m.Files {
+		if n, ok := have[f.Name]; ok {
+			if got != nil {
+				got(n)
+			}
+			continue
+		}
+		w, err := r.File(f.Name)
+		if err != nil {
+			return nil, m, err
+		}
+		err = ar.Read(ctx, objects[f.Name], counted{w, got})
+		if err = errors.Join(err, w.Close()); errors.Is(err, snapshot.ErrCorrupt) {
+			err = errors.Join(archive.ErrDamaged, err)
+		}
+		if err != nil {
+			return nil, m, err
+		}
+		o.Logger.Info("seeding from the archive", "backup", b.ID, "file", i+1, "of", len(m.Files), "bytes", f.Size)
+	}
+	return r, m, r.Wait()
+}
+
+// counted tells how many bytes pass.
+type counted struct {
+	io.Writer
+	got func(int64)
+}
+
+// Write implements io.Writer.
+func (c counted) Write(b []byte) (int, error) {
+	n, err := c.Writer.Write(b)
+	if c.got != nil {
+		c.got(int64(n))
+	}
+	return n, err
+}
+
+// openArchive opens the archive of this cluster for reading; one that does not exist is not made.
+func (o *Options) openArchive(ctx context.Context) (*archive.Archive, error) {
+	a := o.Archive
+	return archive.Open(ctx, archive.Options{URL: a.URL, KeyFile: a.KeyFile, Cluster: o.Cluster, Group: o.Group, Rate: a.Rate, Store: a.Store})
+}

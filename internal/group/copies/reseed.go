@@ -1,0 +1,281 @@
+package copies
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/archive"
+	"repld/internal/group/store"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/wal"
+)
+
+// A standby that has a log is given another state from the archive without touching the log: a backup, and archived frames until the log reaches back to it; the log itself does the rest. So the
+// node goes on acking and voting all the time (R1, R11), and serves its old state until the new one is whole.
+//
+//	incoming.backup/     files of the backup as they come
+//	state.back.archive/  all of them; archived frames are applied here
+//	state.back/          complete, at a position of this node's log: put in the state's place, by the next start if a crash comes between (ring.go)
+
+// Reseed gives this standby another state, from the archive if that is asked for and possible, else from the active.
+func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(admin.Event)) (admin.ReseedResult, error) {
+	refused := func(format string, args ...any) (admin.ReseedResult, error) {
+		return admin.ReseedResult{Node: s.o.Node}, &admin.Error{Code: admin.CodeRefused, Message: "nothing was changed: " + fmt.Sprintf(format, args...)}
+	}
+	if req.Reason == "" {
+		req.Reason = "by hand"
+	}
+	if !s.one.TryLock() {
+		return refused("node %s is being reseeded already", s.o.Node)
+	}
+	defer s.one.Unlock()
+	active := s.o.Host.OtherHolder()
+	switch {
+	case s.o.Host.Active() || s.o.Host.Role() != failover.RoleStandby:
+		return refused("node %s is %s: only a standby's state is replaced; switch over first", s.o.Node, s.o.Host.Role())
+	case s.o.Host.Held():
+		return refused("node %s is held: its state is what the hold keeps; release it first", s.o.Node)
+	case s.o.Store.Blank():
+		return refused("node %s is blank: it is seeded by itself", s.o.Node)
+	case req.Archive && !s.o.Archive.On():
+		return admin.ReseedResult{Node: s.o.Node}, admin.Usage("node %s has no archive: set archive.url in its configuration", s.o.Node)
+	case active == "":
+		return admin.ReseedResult{Node: s.o.Node}, &admin.Error{Code: admin.CodeNoActive, Message: "nothing was changed: there is no active to follow"}
+	}
+	began := time.Now()
+	out := admin.ReseedResult{Node: s.o.Node, From: active}
+	if req.Archive {
+		b, at, err := s.stateFromArchive(ctx, emit)
+		switch {
+		case err == nil:
+			out.From, out.Backup, out.Position = SeedArchive, b.ID, at
+		case errors.Is(err, store.ErrRewind), ctx.Err() != nil:
+			return out, err
+		case req.Only:
+			return refused("the archive cannot be used: %v", err)
+		default:
+			out.Note = fmt.Sprintf("the archive cannot be used: %v", err)
+			emit(admin.Event{Message: out.Note + "; the state is taken from " + active})
+		}
+	}
+	if out.From != SeedArchive {
+		if err := s.o.Host.ReplaceState(ctx, req.Reason, s.o.Node); err != nil {
+			return out, err
+		}
+		emit(admin.Event{Message: fmt.Sprintf("the state is set aside and taken from %s", active)})
+		if err := s.o.Store.AwaitState(ctx); err != nil {
+			return out, err
+		}
+		s.note(func(x *admin.SeedStatus) { out.Position, x.Note, x.Running = x.Position, out.Note, false })
+	}
+	err := s.awaitApplied(ctx, emit)
+	out.Applied, out.Seconds = s.o.Store.State.Applied(), time.Since(began).Seconds()
+	return out, err
+}
+
+// awaitApplied waits until the state is where the log was, or the delay lets it be, when it was replaced.
+func (s *Seeder) awaitApplied(ctx context.Context, emit func(admin.Event)) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceLimit, fmt.Errorf("the log is not applied within %s", store.ReplaceLimit))
+	defer cancel()
+	end := s.o.Committed.LSN()
+	if s.o.ApplyDelay > 0 {
+		return nil // what is older than the delay is applied at once, and nobody waits for the rest
+	}
+	said := time.Now()
+	for s.o.Store.State.Applied().LSN < end {
+		if time.Since(said) > 500*time.Millisecond {
+			said = time.Now()
+			emit(admin.Event{Message: fmt.Sprintf("replay: lsn %d of %d", s.o.Store.State.Applied().LSN, end)})
+		}
+		select {
+		case <-time.After(10 * time.Millisecond):
+		case <-ctx.Done():
+			return fmt.Errorf("waiting for the replay: %w", context.Cause(ctx))
+		}
+	}
+	return nil
+}
+
+// stateFromArchive replaces the state by one that is made from the newest backup that fits this node's log. With an error that is not ErrRewind nothing was changed.
+func (s *Seeder) stateFromArchive(ctx context.Context, emit func(admin.Event)) (archive.Backup, wal.Position, error) {
+	ctx, alive, stop := stalls(ctx)
+	defer stop()
+	limit, err := s.reseedLimit()
+	if err != nil {
+		return archive.Backup{}, wal.Position{}, err
+	}
+	s.hold(max(s.o.Store.Log.Start().LSN, 1)) // the log goes on from there
+	defer s.hold(0)
+	ar, err := s.o.openArchive(ctx)
+	if err != nil {
+		return archive.Backup{}, wal.Position{}, cause(ctx, err)
+	}
+	all, bad := ar.Backups(ctx)
+	chunks, err := ar.Chunks(ctx)
+	if err != nil {
+		return archive.Backup{}, wal.Position{}, cause(ctx, err)
+	}
+	why := []error{bad}
+	for _, b := range s.newestFirst(all) {
+		at, err := s.stateFrom(ctx, ar, b, chunks, limit, alive, emit)
+		if err == nil || errors.Is(err, store.ErrRewind) || ctx.Err() != nil {
+			return b, at, cause(ctx, err)
+		}
+		why = append(why, fmt.Errorf("backup %s: %w", b.ID, err))
+	}
+	if len(all) == 0 {
+		why = append(why, fmt.Errorf("there is no backup of %s", s.o.Cluster))
+	}
+	return archive.Backup{}, wal.Position{}, fmt.Errorf("%w: %w", errNoSeed, errors.Join(why...))
+}
+
+// reseedLimit is the LSN beyond which a new state must not be: what is committed (R7), and on a lagged standby what is applied, so that it does not get ahead of its delay.
+func (s *Seeder) reseedLimit() (wal.LSN, error) {
+	switch {
+	case s.o.ApplyDelay == 0:
+		return s.o.Committed.LSN(), nil
+	case s.o.Store.State.Lacking() != "":
+		return 0, errors.New("this lagged standby has no state, so that it is not known how far it may be")
+	}
+	return s.o.Store.State.Applied().LSN, nil
+}
+
+// hold keeps the log from lsn on, 0: not any more.
+func (s *Seeder) hold(lsn wal.LSN) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.held = lsn
+}
+
+// stateFrom makes a state from one backup and puts it in the place of the present one. It returns where the new state begins.
+func (s *Seeder) stateFrom(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, limit wal.LSN, alive func(), emit func(admin.Event)) (at wal.Position, err error) {
+	path, err := s.reseedPath(b, chunks, limit)
+	if err != nil {
+		return at, err
+	}
+	if err := s.roomFor(b.Bytes()); err != nil {
+		return at, err
+	}
+	part := s.o.Store.Path(store.ArchivePart)
+	defer func() {
+		err = errors.Join(err, s.o.FS.RemoveAll(part), s.o.FS.RemoveAll(s.o.Store.Path(store.IncomingBackup)))
+	}()
+	emit(admin.Event{Message: fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes", b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.Bytes())})
+	done, last := int64(0), time.Now()
+	r, _, err := s.o.fetchBackup(ctx, ar, b, store.IncomingBackup, func(n int64) {
+		alive()
+		if done += n; time.Since(last) > 200*time.Millisecond || done == b.Bytes() {
+			last = time.Now()
+			emit(admin.Event{Message: fmt.Sprintf("%d of %d bytes", done, b.Bytes()), Percent: 100 * float64(done) / float64(max(b.Bytes(), 1))})
+		}
+	})
+	if err != nil {
+		return at, err
+	}
+	if err := r.Complete(part); err != nil {
+		return at, err
+	}
+	if at, err = s.rollForward(ctx, ar, b, path, part, alive); err != nil {
+		return at, err
+	}
+	before := s.o.Store.State.Applied()
+	err = s.o.Store.PutBack(part, func() error {
+		switch { // a cut lowers the committed LSN before it waits for those who are here: so what is above the cut is seen here, or by the cut
+		case !s.o.Store.Ours(at) || at.LSN > s.o.Committed.LSN():
+			return fmt.Errorf("the state that it gives, at %s, does not lie on this node's log, which begins behind LSN %d and ends at %s", at, s.o.Store.Log.Start().LSN, s.o.Store.Log.End())
+		case s.o.Host.Role() != failover.RoleStandby || s.o.Host.Held():
+			return fmt.Errorf("node %s is %s or held by now", s.o.Node, s.o.Host.Role())
+		}
+		return nil
+	})
+	if err != nil {
+		return at, err
+	}
+	s.o.Store.Ring.Forget(0) // whoever replaces a state does not trust it, nor what was made from it
+	s.o.Alarms.Clear(store.AlarmState)
+	s.Installed(admin.SeedStatus{From: SeedArchive, Snapshot: b.ID, Position: at, At: time.Now()})
+	s.o.Logger.Info("state replaced by one from the archive", "backup", b.ID, "position", at.String(), "before", before.String())
+	s.o.Events.Record(events.Snapshot, "state replaced by one from the archive", slog.String("backup", b.ID), slog.Any("position", at), slog.Any("before", before))
+	s.o.Store.Applier.Kick()
+	return at, nil
+}
+
+// reseedPath is the archived log that leads from a backup to where this node's log begins; none if that reaches back to the backup.
+func (s *Seeder) reseedPath(b archive.Backup, chunks []archive.Chunk, limit wal.LSN) ([]archive.Step, error) {
+	start := s.o.Store.Log.Start()
+	switch {
+	case b.Position.LSN > limit:
+		return nil, fmt.Errorf("it is at LSN %d, this node may have a state of up to LSN %d", b.Position.LSN, limit)
+	case b.Position.LSN >= start.LSN:
+		if !s.o.Store.Ours(b.Position) {
+			return nil, fmt.Errorf("it is at %s, which is not of this node's history", b.Position)
+		}
+		return nil, nil
+	}
+	path, err := archive.Path(chunks, b.Position, s.o.Fence.Epoch())
+	if err != nil {
+		return nil, err
+	}
+	if n := len(path); n == 0 || path[n-1].End.LSN < start.LSN {
+		return nil, fmt.Errorf("the archived log does not reach to LSN %d, where this node's log begins", start.LSN)
+	}
+	return path, nil
+}
+
+// Bounds of the roll forward: frames of one commit, and how long the disk may stand still, for which nobody waits as for an answer.
+const (
+	batchFrames = 1024
+	rollStall   = 2 * time.Minute
+)
+
+// rollForward applies archived frames to the state in dir until the log of this node goes on from it.
+func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive.Backup, path []archive.Step, dir string, alive func()) (at wal.Position, err error) {
+	if at, err = kv.ReadPosition(s.o.FS, dir); err != nil || at != b.Position {
+		return at, errors.Join(fmt.Errorf("%w: the files hold %s, not %s", archive.ErrDamaged, at, b.Position), err)
+	}
+	if len(path) == 0 {
+		return at, nil
+	}
+	st, err := kv.Open(kv.Options{FS: s.o.FS, Dir: dir, CacheBytes: 16 << 20, MemTableBytes: 16 << 20, StallLimit: rollStall, Logger: s.o.Logger,
+		OnFatal: func(err error) { s.o.Logger.Error("state from the archive failed", "error", err) }})
+	if err != nil {
+		return at, err
+	}
+	start := s.o.Store.Log.Start().LSN
+	batches := wal.Batches{MaxBytes: batchBytes, MaxFrames: batchFrames, Take: st.Apply}
+	err = ar.Walk(ctx, path, at, func(f *wal.Frame) error {
+		alive()
+		if f.First > start {
+			return archive.ErrStop
+		}
+		return batches.Add(f)
+	})
+	if err = errors.Join(err, batches.Flush()); err == nil {
+		err = st.Flush()
+	}
+	at = st.Applied()
+	return at, errors.Join(err, st.Close())
+}
+
+// roomFor refuses what would fill the disk.
+func (s *Seeder) roomFor(bytes int64) error {
+	u, err := s.o.FS.GetDiskUsage(s.o.Dir)
+	if errors.Is(err, vfs.ErrUnsupported) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if free := int64(u.AvailBytes); s.o.Store.IsShort() || free < bytes+bytes/4+s.o.Reserve {
+		return fmt.Errorf("the disk has %d MiB free: the state takes %d MiB beside the present one", free>>20, bytes>>20)
+	}
+	return nil
+}

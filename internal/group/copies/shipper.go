@@ -1,0 +1,214 @@
+package copies
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"repld/internal/archive"
+	"repld/internal/base/durable"
+	"repld/internal/base/secret"
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// ShipOptions make a node without peers a log-shipping standby: its log and state come from another cluster's archive, and from nowhere else.
+type ShipOptions struct {
+	URL     string // of the archive; empty: it is no such standby
+	KeyFile string
+	Of      string        // cluster that the archive is of; another one than this node's (R11)
+	Every   time.Duration // between two looks; default 5 s
+	Rate    int64         // bytes/s, 0 = unlimited
+	Store   archive.Store // instead of URL, for tests
+}
+
+// On reports whether this node is such a standby.
+func (o ShipOptions) On() bool { return o.URL != "" || o.Store != nil }
+
+// shipEnded is a file: a person has promoted this node, so that its history is its own from there on.
+const shipEnded = "ship.ended"
+
+// AlarmShip is raised while the archive cannot be followed.
+const AlarmShip = "log-shipping"
+
+// Shipper follows an archive: it seeds a blank node from the newest backup and appends the archived log, again and again. The archive holds committed frames only, so what is appended is committed.
+//
+// It knows nobody of the cluster that the archive is of: it is no member of a sync set, has no vote, and is not counted in any promise (R1). For the same reason its promotion cannot fence that
+// cluster's active (R2): it becomes the active of a cluster with a name of its own, as a restored one does, and a person says that writes of after the archive's end may be missing.
+type Shipper struct {
+	o    Options
+	from ShipOptions
+
+	mu struct {
+		sync.Mutex
+		cancel context.CancelFunc
+		done   chan struct{} // closed when run has ended; nil before it runs
+		newest wal.Position  // of the archive, at the last look
+		failed error
+		looked time.Time
+	}
+}
+
+func NewShipper(o Options, from ShipOptions) *Shipper { return &Shipper{o: o, from: from} }
+
+// Shipping reports whether this node lives from an archive and was not promoted yet.
+func (s *Shipper) Shipping() bool {
+	return s != nil && !durable.Exists(s.o.FS, s.o.Store.Path(shipEnded))
+}
+
+// Of is the cluster that the archive is of, and where that lies.
+func (s *Shipper) Of() (cluster, url string) { return s.from.Of, s.from.URL }
+
+// Run follows the archive until ctx ends or the node is promoted.
+func (s *Shipper) Run(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	s.mu.Lock()
+	s.mu.cancel, s.mu.done = cancel, done
+	s.mu.Unlock()
+	s.follow(ctx)
+	cancel()
+	close(done)
+}
+
+func (s *Shipper) follow(ctx context.Context) {
+	s.o.Committed.Learned(s.o.Store.Log.End().LSN) // all of it came from the archive
+	t := time.NewTicker(s.from.Every)
+	defer t.Stop()
+	for {
+		err := s.look(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		s.note(err)
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Shipper) note(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.failed = err; err == nil {
+		s.mu.looked = time.Now()
+		s.o.Alarms.Clear(AlarmShip)
+		return
+	}
+	s.o.Logger.Warn("archive not followed", "error", err)
+	text := fmt.Sprintf("the archive of %s is not followed: %v", s.from.Of, err)
+	if errors.Is(err, archive.ErrGap) {
+		text += " (empty the data directory to have this node seeded from the newest backup)"
+	}
+	s.o.Alarms.Raise(AlarmShip, text)
+}
+
+// look appends what has come since the last time.
+func (s *Shipper) look(ctx context.Context) error {
+	ar, err := archive.Open(ctx, archive.Options{URL: s.from.URL, KeyFile: s.from.KeyFile, Cluster: s.from.Of, Group: s.o.Group, Rate: s.from.Rate, Store: s.from.Store})
+	if err != nil {
+		return err
+	}
+	if s.o.Store.Blank() {
+		if err := s.seedFrom(ctx, ar); err != nil {
+			return fmt.Errorf("seed from the archive: %w", err)
+		}
+	}
+	chunks, err := ar.Chunks(ctx)
+	if err != nil {
+		return err
+	}
+	from := s.o.Store.Log.End()
+	path, err := archive.Path(chunks, from, 0)
+	if err != nil {
+		return err
+	}
+	if n := len(path); n > 0 {
+		s.mu.Lock()
+		s.mu.newest = path[n-1].End
+		s.mu.Unlock()
+	}
+	batches := wal.Batches{MaxBytes: batchBytes, Take: func(b []*wal.Frame) error {
+		end, err := s.o.Store.Log.AppendFrames(b)
+		if err == nil {
+			s.o.Committed.Learned(end.LSN)
+		}
+		return err
+	}}
+	err = ar.Walk(ctx, path, from, batches.Add)
+	return errors.Join(err, batches.Flush()) // what was read before an error is sound
+}
+
+// seedFrom makes the newest backup of the newest history this node's state. Every file is checked by its hashes; a transfer that was broken off goes on where it was.
+func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive) error {
+	all, why := ar.Backups(ctx)
+	chunks, err := ar.Chunks(ctx)
+	if err != nil {
+		return err
+	}
+	for _, b := range slices.Backward(all) {
+		if _, err := ar.Follow(ctx, chunks, b.Position, 0, 0); errors.Is(err, archive.ErrHistory) {
+			why = errors.Join(why, fmt.Errorf("backup %s: %w", b.ID, err))
+			continue
+		}
+		r, m, err := s.o.fetchBackup(ctx, ar, b, "incoming", nil)
+		if err != nil {
+			return err
+		}
+		if err := r.Complete(s.o.Store.Path("state.new")); err != nil {
+			return err
+		}
+		return s.o.Host.Install(m, s.o.Store.Path("state.new"), 0)
+	}
+	return errors.Join(fmt.Errorf("%w: there is no backup of %s in its newest history", archive.ErrNotFound, s.from.Of), why)
+}
+
+// Status is what a person sees of it.
+func (s *Shipper) Status(out *admin.NodeStatus) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out.Source, out.Link = secret.URL(s.from.URL), "archive"
+	if s.mu.failed != nil {
+		out.Link = "archive: not followed"
+	}
+	if s.mu.newest.LSN > out.Durable.LSN {
+		out.Lag.Records = uint64(s.mu.newest.LSN - out.Durable.LSN)
+	}
+}
+
+// End stops following the archive, for ever: from here on the log may go on with records of this node's own.
+func (s *Shipper) End(ctx context.Context, epoch wal.Epoch) (err error) {
+	defer func() {
+		if err != nil {
+			s.o.Alarms.Raise(AlarmShip, fmt.Sprintf("the archive of %s is not followed, because a promotion was broken off: promote this node again, or restart it to have it followed (%v)", s.from.Of, err))
+		} else {
+			s.o.Alarms.Clear(AlarmShip)
+		}
+	}()
+	s.mu.Lock()
+	cancel, done := s.mu.cancel, s.mu.done
+	s.mu.Unlock()
+	if done != nil {
+		cancel()
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	epoch = max(epoch, s.o.Store.Log.End().Epoch)
+	if s.o.Fence.Epoch() < epoch { // the new cluster's epochs are above all that the archive has
+		if err := s.o.Fence.Grant(epoch, s.o.Node, wal.SyncSet{Version: 1}); err != nil {
+			return err
+		}
+	}
+	if err := s.o.Fence.SetVoter(true); err != nil {
+		return err
+	}
+	return durable.ReplaceFile(s.o.FS, s.o.Store.Path(shipEnded), []byte("promoted at "+time.Now().UTC().Format(time.RFC3339)+"\n"))
+}

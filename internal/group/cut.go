@@ -1,0 +1,105 @@
+package group
+
+import (
+	"context"
+	"fmt"
+
+	"repld/failover"
+	"repld/internal/group/history"
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// promoteToMoment promotes this node with a history that ends where a person says. It holds the state first: the decision must not be overtaken by the delay.
+func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
+	n := 0
+	for _, given := range []bool{req.ToLSN != 0, req.ToTime != nil, req.Before != ""} {
+		if given {
+			n++
+		}
+	}
+	if n != 1 {
+		return admin.PromoteResult{}, admin.Usage("say one of an LSN, a time, and what the history is to end before")
+	}
+	if a.Active() {
+		return admin.PromoteResult{}, admin.Usage("node %s is the active and has applied all that it acknowledged: promote a standby that is behind, or restore a backup", a.o.Name)
+	}
+	if req.Before != "" {
+		if err := history.CheckPredicate(req.Before); err != nil { // nothing is held for a word that is misspelt
+			return admin.PromoteResult{}, err
+		}
+	}
+	if !req.Plan {
+		if err := a.HoldNow("promotion to a moment"); err != nil {
+			return admin.PromoteResult{}, err
+		}
+		emit(admin.Event{Message: fmt.Sprintf("%s is held at LSN %d", a.o.Name, a.State.Applied().LSN)})
+	}
+	m, err := a.Group.History.FindMoment(ctx, req)
+	if err != nil {
+		return admin.PromoteResult{}, err
+	}
+	m.Held = a.HeldSince() != nil
+	opts.Cut = &m.Cut
+	if opts.K == nil {
+		opts.K = new(int) // the others have to be rebuilt before they can ack: see syncSet, which raises it again
+	}
+	plan, err := a.Runner.Plan(ctx, opts)
+	r := a.promoteResult(plan)
+	r.Plan, r.Moment = true, &m.Moment
+	switch {
+	case req.Plan || err != nil:
+		return r, asAdmin(err)
+	case !plan.Allowed:
+		return r, &admin.Error{Code: admin.CodeRefused, Message: (&failover.RefusedError{Plan: plan, Phase: "survey"}).Error()}
+	case !req.AcceptCut:
+		return r, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("%d records behind LSN %d would leave the history: that needs a person's consent", m.Aside, m.LSN)}
+	}
+	r, err = a.promote(ctx, opts, emit)
+	r.Moment = &m.Moment
+	if err != nil {
+		return r, err
+	}
+	if err := a.Release(); err != nil {
+		return r, err
+	}
+	r.Replay = uint64(m.LSN - min(m.Applied.LSN, m.LSN))
+	emit(admin.Event{Message: "the other nodes are rebuilt from this one; until then the new epoch promises no copies, then as many as configured"})
+	return r, nil
+}
+
+// cutLog ends the log at start.Previous, having saved what comes after (R9), and returns the records up to CutAt, which have to be written again. A crash
+// before the epoch-start record leaves a log that is only shorter: the next promotion continues from a longer one, and the cut never was.
+func (g *Group) cutLog(start wal.EpochStart) ([]wal.Record, error) {
+	carried, err := g.carried(start)
+	if err != nil {
+		return nil, err
+	}
+	d, err := g.Store.EndAt(start.Previous, wal.SaveOptions{Reason: fmt.Sprintf("cut %s by the promotion of %s to epoch %d: %s", start.Cut, g.o.Name, start.Epoch, start.Reason)})
+	if err != nil {
+		return nil, fmt.Errorf("end the history at %s: %w", start.Previous, err)
+	}
+	g.logger.Warn("history cut by a person's word", "at", start.CutAt, "cut", start.Cut, "epoch", start.Epoch, "saved", d.Path, "records", d.Records, "carried", len(carried))
+	return carried, nil
+}
+
+// carried copies the records between start.Previous and CutAt: they share a frame with what is cut.
+func (g *Group) carried(start wal.EpochStart) (out []wal.Record, err error) {
+	if start.CutAt == start.Previous.LSN {
+		return nil, nil
+	}
+	f, err := g.Log.FrameAt(start.CutAt)
+	if err != nil {
+		return nil, err
+	}
+	if f.First != start.Previous.LSN+1 || f.Prev != start.Previous.Hash {
+		return nil, fmt.Errorf("%w: LSN %d is not in the frame behind %s", wal.ErrDiverged, start.CutAt, start.Previous)
+	}
+	err = f.Each(func(r wal.Record) error {
+		if r.LSN <= start.CutAt && r.Kind.Effects() {
+			out = append(out, wal.Record{Kind: r.Kind, Payload: append([]byte(nil), r.Payload...)})
+		}
+		return nil
+	})
+	return out, err
+}

@@ -1,0 +1,373 @@
+package drill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/group/alarms"
+	"repld/internal/group/peers"
+	"repld/internal/group/store"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/wal"
+)
+
+const (
+	AlarmDrill = "drill"
+
+	// drillLimit bounds a drill.
+	drillLimit = 30 * time.Minute
+	// drillBatch is how much of the log is copied at once.
+	drillBatch = 4 << 20
+)
+
+// Options are what a drill needs of its node.
+type Options struct {
+	Node, Cluster, Group string
+	Others               int // nodes that the cluster has besides
+	FS                   vfs.FS
+	Dir                  string // of the node
+	Reserve              int64  // bytes of the disk that stay free
+
+	Every    time.Duration // between two drills of the node's own accord; 0: none
+	Command  []string      // after the fork answered SET and GET; empty: none
+	Timeout  time.Duration // of Command
+	RTO, RPO time.Duration // objectives, as in the configuration
+	Detect   time.Duration // that passes in earnest before anybody acts
+
+	Store  *store.Store
+	Log    wal.Options // sizes
+	Peers  *peers.Others
+	Host   Group
+	Open   func(Sandbox) (Fork, error) // opens a node of its own on the sandbox
+	Stage  func(string)                // for tests; may be nil
+	Alarms *alarms.Board
+	Events *events.Log
+	Logger *slog.Logger
+}
+
+// Group is the group on this node.
+type Group interface {
+	Active() bool
+	OtherHolder() string
+	// Stuck says why nobody would take over from the holder by itself, "" if somebody would.
+	Stuck(ctx context.Context, holder string) string
+}
+
+// Sandbox is where a fork lives.
+type Sandbox struct {
+	Cluster string // its name: no other cluster has it
+	Dir     string
+	FS      vfs.FS
+	Logger  *slog.Logger
+}
+
+// Fork is a node on a sandbox.
+type Fork interface {
+	Run(ctx context.Context) error
+	Ready() <-chan struct{}
+	ServeClients(l net.Listener, auth bool) error
+	// Served is the epoch that it serves in, how many keys it has, and how long its log took to replay.
+	Served() (epoch wal.Epoch, keys int64, replay time.Duration)
+}
+
+// Driller makes the drills of a node.
+type Driller struct {
+	o       Options
+	running sync.Mutex
+	last    atomic.Pointer[admin.DrillResult]
+}
+
+func New(o Options) *Driller { return &Driller{o: o} }
+
+// Last is how the last drill came out, nil if there was none.
+func (g *Driller) Last() *admin.DrillResult { return g.last.Load() }
+
+type drill struct {
+	o   *Options
+	fs  vfs.FS
+	dir string
+	out admin.DrillResult
+
+	stuck string // why the fork would serve, and nobody would in earnest
+}
+
+// Clean removes what a drill left. The directory is this node's alone: nothing else is ever put there.
+func Clean(fs vfs.FS, dir string) error {
+	path := fs.PathJoin(dir, datadir.Drill)
+	if !durable.Exists(fs, path) {
+		return nil
+	}
+	if err := fs.RemoveAll(path); err != nil {
+		return fmt.Errorf("remove what a drill left in %s: %w", path, err)
+	}
+	return durable.SyncDir(fs, dir)
+}
+
+// errDrilling refuses a second drill.
+var errDrilling = &admin.Error{Code: admin.CodeRefused, Message: "a drill is going on on this node already"}
+
+// Drill runs one drill on this node. An error is a drill that could not be carried through; objectives that are missed are in the result.
+func (g *Driller) Drill(ctx context.Context, scheduled bool, emit func(string)) (admin.DrillResult, error) {
+	if g.o.Host.Active() && g.o.Others > 0 {
+		return admin.DrillResult{}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is the active: a drill is for a standby", g.o.Node)}
+	}
+	if why := g.o.Store.State.Lacking(); why != "" {
+		return admin.DrillResult{}, &admin.Error{Code: admin.CodeRefused, Message: "this node has no state now: " + why}
+	}
+	if !g.running.TryLock() {
+		return admin.DrillResult{}, errDrilling
+	}
+	defer g.running.Unlock()
+	ctx, cancel := context.WithTimeoutCause(ctx, drillLimit, fmt.Errorf("the drill took longer than %s", drillLimit))
+	defer cancel()
+	d := &drill{o: &g.o, fs: linkedFS{g.o.FS}, dir: g.o.FS.PathJoin(g.o.Dir, datadir.Drill)}
+	d.out = admin.DrillResult{Node: g.o.Node, Scheduled: scheduled, At: time.Now(), ObjectiveRTO: g.o.RTO.Seconds(), ObjectiveRPO: g.o.RPO.Seconds()}
+	err := Clean(g.o.FS, g.o.Dir)
+	if err == nil {
+		err = d.run(ctx, emit)
+		err = errors.Join(err, Clean(g.o.FS, g.o.Dir))
+	}
+	if err != nil {
+		if cause := context.Cause(ctx); cause != nil && ctx.Err() != nil {
+			err = fmt.Errorf("%w: %w", cause, err)
+		}
+		d.out.Error = err.Error()
+	}
+	d.judge()
+	g.drilled(d.out)
+	return d.out, err
+}
+
+func (d *drill) run(ctx context.Context, emit func(string)) error {
+	d.exposure(ctx)
+	d.successor(ctx)
+	began := time.Now()
+	at, end, err := d.fork(ctx)
+	if err != nil {
+		return fmt.Errorf("fork: %w", err)
+	}
+	d.out.Position, d.out.End, d.out.Records, d.out.ForkSeconds = at, end, uint64(end.LSN-at.LSN), time.Since(began).Seconds()
+	emit(fmt.Sprintf("forked: state at LSN %d, log up to LSN %d, in %.2f s", at.LSN, end.LSN, d.out.ForkSeconds))
+	d.stage("forked")
+	return d.serve(ctx, emit)
+}
+
+// stage is a place where tests look.
+func (d *drill) stage(name string) {
+	if at := d.o.Stage; at != nil {
+		at(name)
+	}
+}
+
+// exposure notes what this node would lose if the active were gone now: committed there, not durable here. Nobody is asked in a real promotion either, if this node is all that is left.
+func (d *drill) exposure(ctx context.Context) {
+	holder := d.o.Host.OtherHolder()
+	if holder == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
+	defer cancel()
+	s := d.o.Peers.Status(ctx, holder)
+	have := d.o.Store.Log.Durable()
+	switch {
+	case s.Error != "":
+		d.out.Unknown = append(d.out.Unknown, fmt.Sprintf("the active, %s, was not heard (%s): what it has that this node lacks is not known", holder, s.Error))
+	case s.Committed > have.LSN:
+		d.out.RPORecords, d.out.RPO = uint64(s.Committed-have.LSN), max(d.o.Store.Age(have.LSN), 1e-3)
+	}
+}
+
+// fork makes the sandbox's files.
+func (d *drill) fork(ctx context.Context) (at, end wal.Position, err error) {
+	if usage, err := d.o.FS.GetDiskUsage(d.o.Dir); err == nil && usage.AvailBytes < uint64(2*d.o.Store.Log.Bytes()+d.o.Reserve) {
+		return at, end, fmt.Errorf("%d bytes free on the disk are too few for a copy of the log", usage.AvailBytes)
+	}
+	home := d.fs.PathJoin(d.dir, "groups", d.o.Group)
+	if err := durable.MakeDir(d.fs, d.fs.PathJoin(home, "state")); err != nil {
+		return at, end, err
+	}
+	if at, err = d.forkState(ctx, d.fs.PathJoin(home, "state")); err != nil {
+		return at, end, err
+	}
+	id, err := datadir.NewIdentity(d.cluster(), "drill", time.Now())
+	if err != nil {
+		return at, end, err
+	}
+	if end, err = d.forkLog(ctx, d.fs.PathJoin(home, "wal"), id, at); err != nil {
+		return at, end, err
+	}
+	if err := datadir.WriteIdentity(d.fs, d.dir, id); err != nil {
+		return at, end, err
+	}
+	slots, _, err := failover.OpenSlots(failover.SlotsOptions{FS: d.fs, Dir: home, Name: "epoch", Create: true})
+	if err != nil {
+		return at, end, err
+	}
+	fence := failover.NewFence(slots)
+	if end.Epoch > 0 {
+		err = fence.Grant(end.Epoch, "drill", wal.SyncSet{Version: 1})
+	}
+	if err == nil {
+		err = fence.SetVoter(true)
+	}
+	return at, end, errors.Join(err, fence.Close())
+}
+
+// cluster is the fork's name: no other cluster may have it, for a dash is followed by nothing that a person would choose.
+func (d *drill) cluster() string {
+	name := "drill-of-" + d.o.Cluster
+	return name[:min(len(name), 32)]
+}
+
+// forkState links the tables of a checkpoint, and copies what Pebble may write to.
+func (d *drill) forkState(ctx context.Context, to string) (wal.Position, error) {
+	snap, err := d.o.Store.Snapshot(ctx)
+	if err != nil {
+		return wal.Position{}, err
+	}
+	defer snap.Release()
+	fs := d.o.FS
+	for _, f := range snap.Manifest().Files {
+		from, into := fs.PathJoin(snap.Dir(), f.Name), fs.PathJoin(to, f.Name)
+		if strings.HasSuffix(f.Name, ".sst") {
+			err = fs.Link(from, into)
+		} else {
+			err = vfs.Copy(fs, from, into)
+		}
+		if err != nil {
+			return wal.Position{}, err
+		}
+	}
+	return snap.Manifest().Position, nil
+}
+
+// forkLog writes the log behind the state, durable frames only, as a log of the fork's own.
+func (d *drill) forkLog(ctx context.Context, to string, id datadir.Identity, at wal.Position) (wal.Position, error) {
+	if err := durable.MakeDir(d.fs, to); err != nil {
+		return at, err
+	}
+	log, _, err := wal.Open(wal.Options{
+		FS: d.fs, Dir: to, Identity: wal.Identity{Cluster: d.cluster(), Group: d.o.Group, Incarnation: id.Bytes()},
+		SegmentBytes: d.o.Log.SegmentBytes, MaxFrameBytes: d.o.Log.MaxFrameBytes, Logger: d.o.Logger,
+	})
+	if err != nil {
+		return at, err
+	}
+	if err := log.Reset(at, wal.SaveOptions{}); err != nil {
+		return at, errors.Join(err, log.Close())
+	}
+	err = d.copyFrames(ctx, log, at)
+	end := log.End()
+	return end, errors.Join(err, log.Close())
+}
+
+func (d *drill) copyFrames(ctx context.Context, log *wal.Log, at wal.Position) error {
+	limit := d.o.Store.Log.Durable().LSN
+	r, err := d.o.Store.Log.NewReader(at.LSN)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	batches := wal.Batches{MaxBytes: drillBatch, Take: func(b []*wal.Frame) error {
+		_, err := log.AppendFrames(b)
+		return err
+	}}
+	for ctx.Err() == nil {
+		f, err := r.TryNext()
+		if err != nil {
+			return err
+		}
+		if f == nil || f.Last() > limit {
+			return batches.Flush()
+		}
+		if err := batches.Add(f); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// serve opens the fork, lets it promote itself, and probes it.
+func (d *drill) serve(ctx context.Context, emit func(string)) (err error) {
+	opened := time.Now()
+	n, err := d.o.Open(Sandbox{Cluster: d.cluster(), Dir: d.dir, FS: d.fs, Logger: d.o.Logger.With("drill", true)})
+	if err != nil {
+		return fmt.Errorf("open the fork: %w", err)
+	}
+	d.out.OpenSeconds = time.Since(opened).Seconds()
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var why error // of its end
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		why = n.Run(running)
+	}()
+	defer func() {
+		stop()
+		if <-ended; why != nil {
+			err = errors.Join(err, fmt.Errorf("the fork ended with: %w", why))
+		}
+	}()
+	select {
+	case <-n.Ready():
+	case <-ended:
+		return errors.New("the fork could not be run")
+	}
+	d.stage("opened")
+	socket, closeSocket, err := d.listen(n)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, closeSocket()) }()
+	if err := d.probe(ctx, socket, ended); err != nil {
+		return err
+	}
+	d.out.ServeSeconds = time.Since(opened).Seconds()
+	epoch, keys, replay := n.Served()
+	d.out.Epoch, d.out.Keys, d.out.ReplaySeconds = epoch, keys, replay.Seconds()
+	if replay > 0 {
+		d.out.ReplayRate = float64(d.out.Records) / d.out.ReplaySeconds
+	}
+	emit(fmt.Sprintf("the fork served after %.3f s: opened in %.3f s, %d records replayed in %.3f s", d.out.ServeSeconds, d.out.OpenSeconds, d.out.Records, d.out.ReplaySeconds))
+	d.stage("served")
+	return d.command(ctx, socket)
+}
+
+// judge holds the figures against the objectives.
+func (d *drill) judge() {
+	o, out := d.o, &d.out
+	out.DetectSeconds = o.Detect.Seconds()
+	out.RTO = out.DetectSeconds + out.ServeSeconds
+	out.Took = time.Since(out.At).Seconds()
+	if out.Error != "" {
+		out.Missed = append(out.Missed, "the drill did not come to its end")
+	} else if rto := o.RTO.Seconds(); rto > 0 && out.RTO > rto {
+		out.Missed = append(out.Missed, fmt.Sprintf("RTO: %.3f s, the objective is %.3f s", out.RTO, rto))
+	}
+	if d.stuck != "" {
+		out.Missed = append(out.Missed, d.stuck)
+	}
+	switch rpo := o.RPO.Seconds(); {
+	case rpo < 0:
+	case len(out.Unknown) > 0:
+		out.Missed = append(out.Missed, "RPO: not known")
+	case out.RPO > rpo:
+		out.Missed = append(out.Missed, fmt.Sprintf("RPO: %d committed records of %.3f s were missing, the objective is %.3f s", out.RPORecords, out.RPO, rpo))
+	}
+	out.OK = len(out.Missed) == 0
+	slices.Sort(out.Missed)
+}

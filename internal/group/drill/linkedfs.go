@@ -1,0 +1,42 @@
+package drill
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/durable"
+)
+
+// linkedFS keeps everybody from writing into a table, which may be a link to one of the live state.
+type linkedFS struct{ vfs.FS }
+
+var errLinked = errors.New("tables of a fork are links to live ones and are not written to")
+
+// OpenReadWrite implements vfs.FS.
+func (f linkedFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
+	if strings.HasSuffix(name, ".sst") {
+		return nil, fmt.Errorf("%s: %w", name, errLinked)
+	}
+	return f.FS.OpenReadWrite(name, c, opts...)
+}
+
+// ReuseForWrite implements vfs.FS.
+func (f linkedFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if strings.HasSuffix(old, ".sst") {
+		return nil, fmt.Errorf("%s: %w", old, errLinked)
+	}
+	return f.FS.ReuseForWrite(old, name, c)
+}
+
+// Create implements vfs.FS. A table that is there is unlinked first: making one anew must not cut the live one.
+func (f linkedFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if strings.HasSuffix(name, ".sst") && durable.Exists(f.FS, name) {
+		if err := f.FS.Remove(name); err != nil {
+			return nil, err
+		}
+	}
+	return f.FS.Create(name, c)
+}

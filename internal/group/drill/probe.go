@@ -1,0 +1,149 @@
+package drill
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/internal/operate/hooks"
+)
+
+const probeKey = "repld:drill"
+
+// listen serves the fork's clients on a socket of its own, in a folder that nobody else may enter.
+func (d *drill) listen(n Fork) (path string, closed func() error, err error) {
+	dir, err := os.MkdirTemp("", "repld-drill-")
+	if err != nil {
+		return "", nil, err
+	}
+	path = filepath.Join(dir, "s")
+	l, err := net.Listen("unix", path)
+	if err != nil {
+		return "", nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	done := make(chan error, 1)
+	go func() { done <- n.ServeClients(l, false) }()
+	return path, func() error {
+		err := l.Close()
+		if errors.Is(err, net.ErrClosed) {
+			err = nil
+		}
+		<-done
+		return errors.Join(err, os.RemoveAll(dir))
+	}, nil
+}
+
+// probe writes and reads a key as a client does, until that works: then the fork serves.
+func (d *drill) probe(ctx context.Context, socket string, ended <-chan struct{}) error {
+	value := fmt.Sprint(d.out.At.UnixNano())
+	// Each question has a connection of its own, because nothing is written on one behind a refusal.
+	ask := func(line string) (string, error) {
+		c, err := net.Dial("unix", socket)
+		if err != nil {
+			return "", err
+		}
+		defer c.Close()
+		defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+		if _, err := fmt.Fprintf(c, "%s\r\n", line); err != nil {
+			return "", err
+		}
+		in := bufio.NewReader(c)
+		text, err := in.ReadString('\n')
+		if err == nil && strings.HasPrefix(text, "$") {
+			text, err = in.ReadString('\n')
+		}
+		return strings.TrimSpace(text), err
+	}
+	retry := time.NewTicker(2 * time.Millisecond)
+	defer retry.Stop()
+	for {
+		answer, err := ask("SET " + probeKey + " " + value)
+		if err != nil {
+			return fmt.Errorf("probe: %w", errors.Join(err, context.Cause(ctx)))
+		}
+		if answer == "+OK" {
+			break
+		}
+		d.out.Probe = answer
+		select {
+		case <-retry.C:
+		case <-ended:
+			return fmt.Errorf("the fork ended while it was to take over; its last answer was %q", answer)
+		case <-ctx.Done():
+			return fmt.Errorf("probe: the fork still answers %q: %w", answer, context.Cause(ctx))
+		}
+	}
+	answer, err := ask("GET " + probeKey)
+	if err != nil || answer != value {
+		return fmt.Errorf("probe: read %q instead of %q: %w", answer, value, err)
+	}
+	d.out.Probe = "SET and GET"
+	return nil
+}
+
+// successor notes whether anybody would take over by itself in earnest: a fork needs nobody's vote and no token.
+func (d *drill) successor(ctx context.Context) {
+	if holder := d.o.Host.OtherHolder(); holder != "" {
+		d.stuck = d.o.Host.Stuck(ctx, holder)
+	}
+}
+
+// command runs the probe of the configuration.
+func (d *drill) command(ctx context.Context, socket string) error {
+	o := d.o
+	if len(o.Command) == 0 {
+		return nil
+	}
+	h := hooks.Hook{Name: "drill.command", Command: o.Command, Timeout: o.Timeout, Cluster: o.Cluster, Node: o.Node}
+	r, err := h.Run(ctx, map[string]any{"socket": socket, "lsn": d.out.End.LSN, "keys": d.out.Keys})
+	d.out.Probe += fmt.Sprintf(", %s in %.3f s: %s", o.Command[0], r.Took.Seconds(), strings.TrimSpace(r.Output))
+	if err != nil {
+		return fmt.Errorf("probe: %w", err)
+	}
+	return nil
+}
+
+// drilled remembers and tells how a drill came out.
+func (g *Driller) drilled(r admin.DrillResult) {
+	g.last.Store(&r)
+	if r.OK {
+		g.o.Alarms.Clear(AlarmDrill)
+	} else {
+		g.o.Alarms.Raise(AlarmDrill, "the last drill missed its objectives: "+strings.Join(r.Missed, "; "))
+	}
+	g.o.Logger.Info("drill ended", "ok", r.OK, "rto", r.RTO, "rpo", r.RPO, "records", r.Records, "missed", r.Missed, "error", r.Error)
+	g.o.Events.Record(events.Drill, "drill ended", slog.Bool("ok", r.OK), slog.Float64("rto_seconds", r.RTO), slog.Float64("rpo_seconds", r.RPO), slog.Uint64("records", r.Records),
+		slog.Any("missed", r.Missed), slog.String("error", r.Error), slog.Bool("scheduled", r.Scheduled))
+}
+
+// Run drills now and then, while this node is a standby.
+func (g *Driller) Run(ctx context.Context) error {
+	every := g.o.Every
+	if every <= 0 {
+		return nil
+	}
+	t := time.NewTicker(every)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return nil
+		}
+		if g.o.Host.Active() && g.o.Others > 0 {
+			continue
+		}
+		if _, err := g.Drill(ctx, true, func(string) {}); err != nil && ctx.Err() == nil {
+			g.o.Logger.Warn("drill did not come to its end", "error", err)
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package group
+
+import (
+	"context"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/drill"
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// Drill implements admin.Proof. Without a node the asked one drills if it is a standby, else the first standby that is connected.
+func (a API) Drill(ctx context.Context, req admin.DrillRequest, emit func(admin.Event)) (admin.DrillResult, error) {
+	node := req.Node
+	if node == "" && a.Active() {
+		for _, s := range a.NodeStatus().Standbys {
+			if s.State == "stream" && node == "" {
+				node = s.Node
+			}
+		}
+		if node == "" && len(a.o.Peers) > 0 {
+			return admin.DrillResult{}, &admin.Error{Code: admin.CodeFailed, Message: "no standby is connected that could drill"}
+		}
+	}
+	if node != "" && node != a.o.Name {
+		end, err := a.forward(ctx, node, admin.PathDrill, admin.DrillRequest{Node: node}, emit)
+		return admin.Value(end.Drill), err
+	}
+	return a.Driller.Drill(ctx, false, func(line string) { emit(admin.Event{Message: line}) })
+}
+
+// Stuck says why nobody would take over from holder by itself, "" if somebody would (R18).
+func (g *Group) Stuck(ctx context.Context, holder string) string {
+	if o := failover.TakeOver(Prospect(ctx, g.o, g.surveyed(), g.Peers, g.Token, g.Members, holder)); o.Stuck() {
+		return noHeirs(holder, o)
+	}
+	return ""
+}
+
+// newDriller makes what drills on this node.
+func (g *Group) newDriller() *drill.Driller {
+	o := drill.Options{
+		Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, Others: len(g.o.Peers), FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve,
+		Every: g.o.Drill.Every, Command: g.o.Drill.Command, Timeout: g.o.Drill.Timeout, RTO: g.o.Drill.RTO, RPO: g.o.Drill.RPO, Stage: g.o.Drill.Stage,
+		Store: g.Store, Log: wal.Options{SegmentBytes: g.o.SegmentBytes, MaxFrameBytes: g.o.MaxFrameBytes}, Peers: g.Peers, Host: g, Open: func(s drill.Sandbox) (drill.Fork, error) { return g.node.Fork(g.o, s) },
+		Alarms: g.Alarms, Events: g.events, Logger: g.logger,
+	}
+	if g.o.elects() {
+		o.Detect = g.o.Failover.Suspect
+	}
+	return drill.New(o)
+}
+
+// Served is the epoch that this node serves in, how many keys it has, and how long its log took to replay.
+func (g *Group) Served() (epoch wal.Epoch, keys int64, replay time.Duration) {
+	return g.Fence.Epoch(), g.NodeStatus().Keys, time.Duration(g.replayTook.Load())
+}

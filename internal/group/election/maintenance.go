@@ -1,0 +1,63 @@
+package election
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/base/durable"
+)
+
+// Maintenance is the word of a person that nothing is to happen by itself, as this node knows it: persisted in the file `maintenance`, spread by heartbeats, the highest version
+// wins.
+type Maintenance struct {
+	fs    vfs.FS
+	dir   string
+	write sync.Mutex // held while the file is written; whoever reads, heartbeats do, waits for no disk
+	value atomic.Pointer[failover.Maintenance]
+}
+
+const maxMaintenanceBytes = 16 << 10
+
+// Open reads what was said before the start.
+func (h *Maintenance) Open(files vfs.FS, dir string) error {
+	h.fs, h.dir = files, dir
+	said := new(failover.Maintenance)
+	text, err := durable.ReadFile(files, h.path(), maxMaintenanceBytes)
+	if err == nil {
+		err = json.Unmarshal(text, said)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read %s: %w: remove it if nothing is to be paused", h.path(), err)
+	}
+	h.value.Store(said)
+	return nil
+}
+
+func (h *Maintenance) path() string { return h.fs.PathJoin(h.dir, "maintenance") }
+
+func (h *Maintenance) Get() failover.Maintenance { return *h.value.Load() }
+
+// Set persists next if it is newer than what is known; it reports whether it was.
+func (h *Maintenance) Set(next failover.Maintenance) (bool, error) {
+	h.write.Lock()
+	defer h.write.Unlock()
+	if !next.Newer(h.Get()) {
+		return false, nil
+	}
+	text, err := json.Marshal(next)
+	if err == nil {
+		err = durable.ReplaceFile(h.fs, h.path(), text)
+	}
+	if err != nil {
+		return false, fmt.Errorf("write maintenance: %w", err)
+	}
+	h.value.Store(&next)
+	return true, nil
+}

@@ -1,0 +1,107 @@
+package election
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/torture/faultfs"
+	"repld/wal"
+)
+
+func openSightings(files vfs.FS) *Sightings {
+	s := new(Sightings)
+	s.Open(files, ".", slog.New(slog.DiscardHandler))
+	return s
+}
+
+func beatOf(inc string, epoch wal.Epoch, lsn wal.LSN) failover.Beat {
+	return failover.Beat{Node: "b", Inc: inc, Position: wal.Position{Epoch: epoch, LSN: lsn, Hash: wal.Hash(lsn)}}
+}
+
+// TestSightings: of one incarnation the most advanced position stays, over restarts and power cuts (R11).
+// Faults: H2 (what others remember of a node)
+func TestSightings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.NewDisk()
+		s := openSightings(faultfs.New(disk, 1))
+		ctx, stop := context.WithCancel(context.Background())
+		ended := make(chan error)
+		go func() { ended <- s.Run(ctx) }()
+		expect := func(what string, s *Sightings, inc string, epoch wal.Epoch, lsn wal.LSN) {
+			t.Helper()
+			if got := s.All()["b"]; got.Incarnation != inc || got.Position.Epoch != epoch || got.Position.LSN != lsn {
+				t.Errorf("%s: %+v", what, got)
+			}
+		}
+		s.Heard(beatOf("1", 2, 20))
+		s.Heard(beatOf("1", 2, 10))
+		s.Heard(beatOf("1", 1, 30))
+		s.Heard(beatOf("", 9, 90)) // a version that does not say who it is
+		expect("heard", s, "1", 2, 20)
+		time.Sleep(seenEvery + time.Millisecond) // simulated
+		cut := disk.Crash(disk.Clock().Now(), faultfs.Nothing())
+		expect("after a power cut", openSightings(faultfs.New(cut, 1)), "1", 2, 20)
+		s.Heard(beatOf("1", 3, 5))
+		expect("a newer epoch with a shorter log", s, "1", 3, 5)
+		s.Heard(beatOf("2", 1, 1))
+		expect("another incarnation", s, "2", 1, 1)
+		stop()
+		if err := <-ended; err != nil {
+			t.Fatal(err)
+		}
+		cut = disk.Crash(disk.Clock().Now(), faultfs.Nothing())
+		expect("after a clean stop", openSightings(faultfs.New(cut, 1)), "2", 1, 1)
+	})
+}
+
+// TestSightingsDamaged: what cannot be read is no evidence, and no reason not to start: every bit of the file flipped, every length.
+func TestSightingsDamaged(t *testing.T) {
+	write := func(b []byte) *Sightings {
+		files := vfs.NewMem()
+		f, err := files.Create(seenFile, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := f.Write(b); err != nil {
+			t.Fatal(err)
+		}
+		if err := f.Close(); err != nil {
+			t.Fatal(err)
+		}
+		return openSightings(files)
+	}
+	files := vfs.NewMem()
+	want := map[string]failover.Sighting{"b": {Incarnation: "1", Position: wal.Position{Epoch: 2, LSN: 20, Hash: 7}}}
+	if err := writeSeen(files, ".", want); err != nil {
+		t.Fatal(err)
+	}
+	f, err := files.Open(seenFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	whole := make([]byte, 1000)
+	n, _ := f.Read(whole)
+	whole = whole[:n]
+	if got := write(append([]byte{}, whole...)).All()["b"]; got != want["b"] {
+		t.Fatalf("%q was read as %+v", whole, got)
+	}
+	for i := range 8 * len(whole) {
+		b := append([]byte{}, whole...)
+		b[i/8] ^= 1 << (i % 8)
+		if got := write(b).All(); len(got) > 0 && got["b"] != want["b"] { // the names of the JSON's fields may change without harm: then there is nothing, or the same
+			t.Errorf("bit %d: %+v", i, got)
+		}
+	}
+	for i := range whole {
+		if got := write(append([]byte{}, whole[:i]...)).All(); len(got) > 0 {
+			t.Errorf("%d bytes: %+v", i, got)
+		}
+	}
+}

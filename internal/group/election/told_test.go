@@ -1,0 +1,31 @@
+package election
+
+import (
+	"testing"
+
+	"repld/failover"
+)
+
+// Beats of a peer come on two connections: one that was overtaken is not noted any more, and is answered by what is newer (R14).
+func TestTold(t *testing.T) {
+	var noted []uint64
+	note := func(b failover.Beat) { noted = append(noted, b.No) }
+	peer := newSayer()
+	say := func(role failover.Role) failover.Beat {
+		return peer.say(func() failover.Self { return failover.Self{Beat: failover.Beat{Node: "a", Role: role}} })
+	}
+	var here told
+	if _, ok := here.last("a"); ok {
+		t.Error("a word of a node that was never heard")
+	}
+	older, newer := say(failover.RoleCandidate), say(failover.RoleActive)
+	here.hear(newer, note)
+	if b := here.hear(older, note); b.Role != failover.RoleActive {
+		t.Errorf("an overtaken beat is answered as from a node that is %s", b.Role)
+	}
+	peer = newSayer()
+	here.hear(say(failover.RoleStandby), note)
+	if b, _ := here.last("a"); b.Role != failover.RoleStandby || len(noted) != 2 {
+		t.Errorf("after a new start: %+v, noted %v", b, noted)
+	}
+}

@@ -1,0 +1,398 @@
+package election
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/clocks"
+	"repld/internal/group/heartbeat"
+	"repld/replicate"
+	"repld/wal"
+)
+
+// LinkHeartbeat is the kind of the links that heartbeats travel on.
+const LinkHeartbeat = "heartbeat"
+
+// Node is the node that a voter speaks for, a data node or a witness.
+type Node interface {
+	// Self is the node as it is now; cheap.
+	Self() failover.Self
+	// Obeys is the epoch of the fence, and who holds it.
+	Obeys() (wal.Epoch, string)
+	// Heard takes every beat of a peer, before that is answered: it persists a newer epoch (R3).
+	Heard(failover.Beat)
+	// Acked takes a peer's answer to a beat that was sent at sent.
+	Acked(peer string, ack heartbeat.Ack, sent failover.Mono)
+	// Gone is told that a peer is suspected, with proof that its process is dead; it does not block.
+	Gone(peer string, proof bool)
+}
+
+// Candidate is what a node that may be promoted does besides.
+type Candidate interface {
+	// Leased reports whether this node, if active, has its lease.
+	Leased() bool
+	// Traffic is the log stream since the last call, as a sign of its source's life.
+	Traffic() (node string, epoch wal.Epoch, heard bool)
+	// Found and Voted are for the journal.
+	Found(failover.Measure)
+	Voted(failover.Poll, failover.Vote)
+	// CarryOut does what the detector wants; it does not block.
+	CarryOut(ctx context.Context, m failover.Measure, v *Voter)
+}
+
+// Options configure a voter.
+type Options struct {
+	Peers     []string
+	Interval  time.Duration
+	Lease     time.Duration
+	Detector  failover.DetectorOptions
+	Dial      func(ctx context.Context, peer string) (net.Conn, error)
+	Clock     func() failover.Mono
+	Members   *Members
+	Node      Node
+	Candidate Candidate // nil: this node is a witness
+	Logger    *slog.Logger
+}
+
+// Voter is a node's part in finding failure and in electing: it sends and answers heartbeats, owns the detector, and remembers what it promised (R14).
+type Voter struct {
+	o            Options
+	agent        *heartbeat.Agent
+	observations chan failover.Observation
+	judged       chan judgement
+	done         chan struct{} // closed when run ends
+	suspects     atomic.Pointer[[]string]
+	rounds       atomic.Uint64                 // polls asked
+	refusals     atomic.Uint64                 // polls refused
+	supported    atomic.Pointer[failover.Poll] // the last one that was
+	sayer        *sayer
+	Clocks       *clocks.Nodes
+	told         told
+	waits        atomic.Pointer[string] // why there is no failover, "" if there is nothing to say
+	work         sync.WaitGroup
+
+	promise struct {
+		sync.Mutex
+		failover.Promise
+	}
+}
+
+type judgement struct {
+	poll failover.Poll
+	vote chan failover.Vote
+}
+
+func New(o Options) (v *Voter, err error) {
+	v = &Voter{o: o, observations: make(chan failover.Observation, 256), judged: make(chan judgement), done: make(chan struct{}), sayer: newSayer(), Clocks: clocks.NewNodes(len(o.Peers)+1, o.Clock)}
+	v.suspects.Store(new([]string))
+	v.waits.Store(new(string))
+	if o.Candidate == nil {
+		v.o.Candidate = noCandidate{}
+	}
+	if epoch, holder := o.Node.Obeys(); epoch > 0 && len(o.Peers) > 0 {
+		v.promise.Length = failover.Mono(max(o.Lease, o.Members.Get().Lease)) // the lease may have been longer before the start
+		v.promise.Start(holder, epoch, o.Clock())
+	}
+	v.promise.Length = failover.Mono(o.Lease)
+	v.agent, err = heartbeat.NewAgent(heartbeat.Options{
+		Peers: o.Peers, Interval: o.Interval, Dial: o.Dial, Clock: o.Clock, Logger: o.Logger,
+		Beat:     v.beat,
+		Answer:   v.answer,
+		Answered: v.answered,
+		Lost:     func(peer string) { v.Post(failover.LinkLost{Node: peer}) },
+		Refused:  func(peer string) { v.Post(failover.LinkRefused{Node: peer}) },
+	})
+	return v, err
+}
+
+// Listen takes the peers' links.
+func (v *Voter) Listen(mesh *replicate.Mesh) {
+	mesh.HandleLink(LinkHeartbeat, func(peer replicate.PeerInfo, c net.Conn) { v.agent.Serve(peer.Node, c) })
+}
+
+// Post tells the detector something.
+func (v *Voter) Post(ob failover.Observation) {
+	select {
+	case v.observations <- ob:
+	case <-v.done:
+	}
+}
+
+// quietRounds is of how many polls, and refusals of polls, one is told: they are repeated many times a second while a candidate is not supported.
+const quietRounds = 20
+
+// TickEvery is the resolution of suspicion, and of waits for what heartbeats tell.
+const TickEvery = 20 * time.Millisecond
+
+// tick is how often the detector looks at the clock: a 25th of the shortest of its times, so that a slow cluster does not look as often as a fast one.
+func (v *Voter) tick() time.Duration {
+	return max(TickEvery, min(time.Duration(v.o.Detector.Suspect), v.o.Lease)/25)
+}
+
+// Run owns the detector until ctx ends.
+func (v *Voter) Run(ctx context.Context) error {
+	defer v.work.Wait()
+	defer close(v.done)
+	d := failover.NewDetector(v.o.Detector)
+	step := func(ob failover.Observation) {
+		for _, m := range d.Step(ob) {
+			if _, again := m.(failover.AskVotes); again && v.rounds.Add(1)%quietRounds != 1 {
+				v.o.Candidate.CarryOut(ctx, m, v)
+				continue // a poll that is repeated says nothing new
+			}
+			v.note(m)
+			v.o.Candidate.Found(m)
+			v.o.Candidate.CarryOut(ctx, m, v)
+		}
+	}
+	t := time.NewTicker(v.tick())
+	defer t.Stop()
+	for {
+		select {
+		case ob := <-v.observations:
+			step(ob)
+		case q := <-v.judged:
+			step(failover.SelfChanged{Self: v.o.Node.Self()})
+			q.vote <- d.Judge(q.poll)
+		case <-t.C:
+			if node, epoch, heard := v.o.Candidate.Traffic(); heard {
+				step(failover.TrafficHeard{Node: node, Epoch: epoch})
+			}
+			step(failover.SelfChanged{Self: v.o.Node.Self()})
+			step(failover.LeaseChanged{Held: v.o.Candidate.Leased()})
+			step(failover.Clock{Now: v.o.Clock()})
+		case <-ctx.Done():
+			return nil
+		}
+		if now := d.Suspects(); len(now)+len(*v.suspects.Load()) > 0 {
+			v.suspects.Store(&now)
+		}
+	}
+}
+
+// note keeps what others ask for.
+func (v *Voter) note(m failover.Measure) {
+	switch m := m.(type) {
+	case failover.Suspected:
+		v.o.Logger.Warn("node suspected", "peer", m.Node, "evidence", m.Evidence)
+		v.o.Node.Gone(m.Node, m.Proof)
+		if m.Proof {
+			v.promise.Lock()
+			v.promise.Dead(m.Node)
+			v.promise.Unlock()
+		}
+	case failover.Recovered:
+		v.o.Logger.Info("node heard again", "peer", m.Node)
+		v.promise.Lock()
+		v.promise.Alive(m.Node)
+		v.promise.Unlock()
+	case failover.Waits:
+		v.o.Logger.Info("no failover yet", "reason", m.Reason)
+		v.waits.Store(&m.Reason)
+	case failover.AskVotes:
+		v.o.Logger.Info("asking for support", "round", m.Round, "epoch", m.Poll.Epoch)
+	case failover.Promote:
+		v.o.Logger.Warn("taking over", "reason", m.Reason)
+		v.waits.Store(new(string))
+	case failover.GiveUp:
+		v.o.Logger.Warn("stepping down", "reason", m.Reason)
+	case failover.HandOverTo:
+		v.o.Logger.Info("handing over", "to", m.Node, "reason", m.Reason)
+	}
+}
+
+// Poll asks the other voters.
+func (v *Voter) Poll(m failover.AskVotes) {
+	v.agent.Poll(m.Poll, func(peer string, vote *failover.Vote) {
+		if vote == nil {
+			vote = &failover.Vote{Reason: "it does not answer"}
+		}
+		// Not on this goroutine: it may be the detector's own.
+		v.work.Go(func() { v.Post(failover.Voted{Round: m.Round, Node: peer, Vote: *vote}) })
+	})
+}
+
+// judge asks the detector for its vote.
+func (v *Voter) judge(p failover.Poll) failover.Vote {
+	j := judgement{poll: p, vote: make(chan failover.Vote, 1)}
+	select {
+	case v.judged <- j:
+		return <-j.vote
+	case <-v.done:
+		return failover.Vote{Reason: "it is stopping"}
+	}
+}
+
+// beat is this node's word of itself.
+func (v *Voter) beat() failover.Beat { return v.sayer.say(v.o.Node.Self) }
+
+func (v *Voter) heard(b failover.Beat) {
+	v.o.Node.Heard(b)
+	v.Post(failover.BeatHeard{Beat: b})
+}
+
+// answer answers a peer's heartbeat or poll.
+func (v *Voter) answer(peer string, r heartbeat.Request) heartbeat.Response {
+	r.Beat.Node = peer // as the handshake says
+	out := heartbeat.Response{Ack: v.ack(v.told.hear(r.Beat, v.heard))}
+	if r.Poll != nil {
+		p := *r.Poll
+		p.Candidate = peer
+		vote := failover.Vote{Reason: v.backward(r.Beat)}
+		if vote.Reason == "" {
+			vote = v.judge(p)
+		}
+		if v.isNews(p, vote) {
+			v.o.Candidate.Voted(p, vote)
+		}
+		out.Vote = &vote
+	}
+	out.Beat = v.beat()
+	return out
+}
+
+// isNews reports whether an answer is worth a line in the journal: a candidate that others refuse asks again and again.
+func (v *Voter) isNews(p failover.Poll, vote failover.Vote) bool {
+	if !vote.Support {
+		return v.refusals.Add(1)%quietRounds == 1
+	}
+	last := v.supported.Swap(&p)
+	return last == nil || last.Candidate != p.Candidate || last.Epoch != p.Epoch
+}
+
+// ack is this voter's word to a node that serves, or is about to, in an epoch that it obeys (R14). The check of the fence and the promise are one step with regard to
+// left, which a candidate's fence asks after its grant is persisted.
+func (v *Voter) ack(b failover.Beat) heartbeat.Ack {
+	v.promise.Lock()
+	defer v.promise.Unlock()
+	var a heartbeat.Ack
+	a.Epoch, a.Holder = v.o.Node.Obeys()
+	if v.backward(b) != "" {
+		return a
+	}
+	serves := (b.Role == failover.RoleActive || b.Role == failover.RoleCandidate) && b.Holder == b.Node
+	if !serves || a.Epoch != b.Epoch || a.Holder != b.Node {
+		return a
+	}
+	now := v.o.Clock()
+	if !v.promise.Heard(b.Node, b.Epoch, now) {
+		return a
+	}
+	of, left := v.promise.Left(b.Epoch, now)
+	a.Supports, a.For, a.Of, a.Left = true, v.o.Lease, of, time.Duration(left)
+	return a
+}
+
+// backward says why this node supports nobody by the terms that a peer says, "" if it may (R16).
+func (v *Voter) backward(b failover.Beat) string {
+	m := v.o.Members
+	if !m.mayVote(v.o.Detector.Automatic) {
+		return "its disk is new, and too few others know it yet"
+	}
+	if own := m.Get(); b.Members != nil && own.Newer(b.Members) {
+		return fmt.Sprintf("newer terms are known here, of epoch %d", own.Epoch)
+	}
+	return ""
+}
+
+// Left is for how much longer an active of an epoch below `epoch` may answer reads by this node's word.
+func (v *Voter) Left(epoch wal.Epoch) (of string, left failover.Mono) {
+	v.promise.Lock()
+	defer v.promise.Unlock()
+	return v.promise.Left(epoch, v.o.Clock())
+}
+
+// answered takes a peer's answer.
+func (v *Voter) answered(peer string, r heartbeat.Response, sent failover.Mono, _ bool) {
+	r.Beat.Node = peer
+	v.Clocks.Heard(peer, r.Beat.At, sent)
+	v.told.hear(r.Beat, v.heard)
+	v.o.Members.counted(len(v.peers()), v.Beats)
+	v.o.Node.Acked(peer, r.Ack, sent)
+}
+
+// peers are those of the Peers that were not removed.
+func (v *Voter) peers() []string { return v.o.Members.Get().Present(v.o.Peers) }
+
+// Beats yields the newest word of each peer.
+func (v *Voter) Beats(yield func(failover.Beat)) {
+	for _, p := range v.peers() {
+		if b, ok := v.told.last(p); ok {
+			yield(b)
+		}
+	}
+}
+
+// Knows waits until a peer has said that it has a maintenance, or a newer one, on disk.
+func (v *Voter) Knows(ctx context.Context, peer string, m failover.Maintenance) bool {
+	t := time.NewTicker(TickEvery)
+	defer t.Stop()
+	for {
+		if b, ok := v.told.last(peer); ok && !m.Newer(b.Paused) {
+			return true
+		}
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// PausedStill names a node, alive for all that is known, that said last that it is active and in maintenance, "" if there is none: an active serves on without a majority then.
+func (v *Voter) PausedStill() (node string) {
+	v.promise.Lock()
+	defer v.promise.Unlock()
+	for _, peer := range v.peers() {
+		if b, ok := v.told.last(peer); ok && b.Paused.On && (b.Role == failover.RoleActive || b.Role == failover.RoleCandidate) && !v.promise.Gone(peer) {
+			return peer
+		}
+	}
+	return ""
+}
+
+// Last is the newest word of a peer, false if there is none.
+func (v *Voter) Last(peer string) (failover.Beat, bool) { return v.told.last(peer) }
+
+// Kick has heartbeats sent at once.
+func (v *Voter) Kick() { v.agent.Kick() }
+
+// Beating sends heartbeats until ctx ends.
+func (v *Voter) Beating(ctx context.Context) error { return v.agent.Run(ctx) }
+
+// Aside runs what the detector wants beside it; run waits for its end.
+func (v *Voter) Aside(f func()) { v.work.Go(f) }
+
+// Why says why there is no failover, "" if there is nothing to say.
+func (v *Voter) Why() string { return *v.waits.Load() }
+
+// Polls is how many times the others were asked for support.
+func (v *Voter) Polls() uint64 { return v.rounds.Load() }
+
+// Silent lists the peers that count as silent or dead.
+func (v *Voter) Silent() []string { return *v.suspects.Load() }
+
+// Suspected reports whether a peer counts as silent or dead.
+func (v *Voter) Suspected(peer string) bool {
+	for _, n := range *v.suspects.Load() {
+		if n == peer {
+			return true
+		}
+	}
+	return false
+}
+
+// noCandidate is the candidate of a witness.
+type noCandidate struct{}
+
+func (noCandidate) Leased() bool                                        { return false }
+func (noCandidate) Traffic() (node string, epoch wal.Epoch, heard bool) { return "", 0, false }
+func (noCandidate) Found(failover.Measure)                              {}
+func (noCandidate) Voted(failover.Poll, failover.Vote)                  {}
+func (noCandidate) CarryOut(context.Context, failover.Measure, *Voter)  {}

@@ -1,0 +1,62 @@
+package election
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"testing"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/heartbeat"
+	"repld/wal"
+)
+
+// Once the process of the active is known to be gone, a heartbeat of it that was read before and is answered late renews no promise: the next active would wait for the end of a
+// lease that nobody holds (R14 holds: the dead answer no reads). A process that is heard again is promised again.
+func TestNoPromiseToTheDead(t *testing.T) {
+	now := failover.Mono(time.Hour)
+	known := new(Members)
+	known.record.Store(new(failover.Members))
+	v, err := New(Options{
+		Members: known,
+		Peers:   []string{"a", "c"}, Interval: 100 * time.Millisecond, Lease: 500 * time.Millisecond, Clock: func() failover.Mono { return now },
+		Node: obeysA{}, Logger: slog.New(slog.DiscardHandler),
+		Dial: func(context.Context, string) (net.Conn, error) { return nil, errors.New("nobody") },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	now += failover.Mono(time.Second) // what it may have promised before its start is over
+	beat := failover.Beat{Node: "a", Role: failover.RoleActive, Epoch: 3, Holder: "a"}
+	if !v.ack(beat).Supports {
+		t.Fatal("the active is not supported")
+	}
+	v.note(failover.Suspected{Node: "a", Evidence: "killed", Proof: true})
+	if _, left := v.Left(4); left != 0 {
+		t.Fatalf("the dead are owed %d", left)
+	}
+	if v.ack(beat).Supports {
+		t.Error("the dead are supported")
+	}
+	if _, left := v.Left(4); left != 0 {
+		t.Errorf("their last words are promised %v", time.Duration(left))
+	}
+	v.note(failover.Recovered{Node: "a"})
+	if !v.ack(beat).Supports {
+		t.Error("a process that is heard again is not supported")
+	}
+	if _, left := v.Left(4); left == 0 {
+		t.Error("and nothing is owed to it")
+	}
+}
+
+// obeysA is a node in epoch 3 of a.
+type obeysA struct{}
+
+func (obeysA) Self() failover.Self                        { return failover.Self{} }
+func (obeysA) Obeys() (wal.Epoch, string)                 { return 3, "a" }
+func (obeysA) Heard(failover.Beat)                        {}
+func (obeysA) Acked(string, heartbeat.Ack, failover.Mono) {}
+func (obeysA) Gone(string, bool)                          {}

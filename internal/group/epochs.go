@@ -1,0 +1,23 @@
+package group
+
+import (
+	"context"
+	"time"
+
+	"repld/wal"
+)
+
+// peerEpochs is the call by which a node that is about to give up its log learns what of it the new history has: GET, wal.Epochs. Nodes of version 1.0 do not know it.
+const peerEpochs = "/peer/v1/epochs"
+
+// epochsWait bounds the question. Without an answer the whole log is copied, which takes longer.
+const epochsWait = 5 * time.Second
+
+// epochsOf asks a peer for the history of epochs of its log.
+func (g *Group) epochsOf(ctx context.Context, peer string) (wal.Epochs, error) {
+	ctx, cancel := context.WithTimeout(ctx, epochsWait)
+	defer cancel()
+	var e wal.Epochs
+	err := g.Peers.Call(ctx, peer, peerEpochs, nil, &e)
+	return e, err
+}

@@ -1,0 +1,19 @@
+package group
+
+import (
+	"testing"
+	"time"
+)
+
+// Expiry leaves clients three quarters of the time, and gives that up bit by bit when it finds no end.
+func TestExpiryGivesWay(t *testing.T) {
+	const took = 10 * time.Millisecond
+	last := time.Hour
+	for _, x := range []struct{ sweeping, want time.Duration }{{0, 3 * took}, {wayEnds / 3, 2 * took}, {wayEnds * 2 / 3, took}, {wayEnds, 0}, {time.Hour, 0}} {
+		got := wayFor(took, x.sweeping).Round(time.Microsecond)
+		if got != x.want || got > last {
+			t.Errorf("after %v clients have %v for themselves, want %v", x.sweeping, got, x.want)
+		}
+		last = got
+	}
+}

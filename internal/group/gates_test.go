@@ -1,0 +1,169 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"repld/failover"
+	"repld/replicate"
+	"repld/wal"
+)
+
+// These tests hold single steps of a group that is open and does not run: nothing but the test moves it.
+
+var ours = wal.SyncSet{Version: 1, Members: []string{"b", "c"}, K: 1}
+
+// leads makes the node commit by a rule whose epoch began with LSN 1, with so many records durable.
+func leads(t *testing.T, g *Group, durable wal.LSN) {
+	t.Helper()
+	check(t, g.Fence.Grant(1, "a", ours))
+	rule := replicate.NewCommitRule("a", ours, 0, 1)
+	rule.Durable(durable)
+	if !g.Commit.Start(rule, 1, func() bool { return true }) {
+		t.Fatal("not started")
+	}
+}
+
+// R11: an ack of a standby that does not count commits nothing, however much it has.
+func TestOnlyVotersCommit(t *testing.T) {
+	t.Parallel()
+	g := still(t, 1, nil)
+	leads(t, g, 10)
+	g.acked("b", replicate.Ack{Durable: 10, Sync: 1})
+	if at := g.Commit.LSN(); at != 0 {
+		t.Fatalf("a standby that does not count committed up to %d", at)
+	}
+	g.acked("c", replicate.Ack{Durable: 7, Sync: 1, Counts: true})
+	if at := g.Commit.LSN(); at != 7 {
+		t.Fatalf("committed %d, want 7", at)
+	}
+}
+
+// R11: what a standby acked before it lost its disk commits nothing after it.
+func TestLostDiskIsForgotten(t *testing.T) {
+	t.Parallel()
+	g := still(t, 1, nil)
+	leads(t, g, 5)
+	g.acked("b", replicate.Ack{Durable: 10, Sync: 1, Counts: true}) // ahead of our own sync
+	g.regressed("b", replicate.Regress{Had: 10, Has: 0, Reason: "test"})
+	g.durable(wal.Position{LSN: 10})
+	if at := g.Commit.LSN(); at != 5 {
+		t.Fatalf("committed %d, 5 before b lost its disk", at)
+	}
+}
+
+// R3: from the moment at which a newer epoch is persisted, and before anybody is told of it, nothing of the older one is committed.
+func TestNothingCommitsUnderANewerEpoch(t *testing.T) {
+	t.Parallel()
+	g := still(t, 1, nil)
+	leads(t, g, 10)
+	g.epochRose(2, "b")
+	g.acked("c", replicate.Ack{Durable: 10, Sync: 1, Counts: true})
+	g.durable(wal.Position{LSN: 11})
+	if at := g.Commit.LSN(); at != 0 {
+		t.Fatalf("committed up to %d of epoch 1 after epoch 2 was known", at)
+	}
+}
+
+// R7: what was heard to be committed before the log is cut says nothing about the records that come in their place.
+func TestRewind(t *testing.T) {
+	t.Parallel()
+	g := still(t, 1, nil)
+	g.Commit.Learned(10)
+	if _, err := g.Store.Rewind(wal.Position{LSN: 4}); err != nil {
+		t.Fatal(err)
+	}
+	if at := g.Commit.LSN(); at != 4 {
+		t.Fatalf("committed %d after a rewind to 4", at)
+	}
+	g.Commit.Learned(6)
+	if _, err := g.Store.Rewind(wal.Position{LSN: 8}); err != nil {
+		t.Fatal(err)
+	}
+	if at := g.Commit.LSN(); at != 6 {
+		t.Fatalf("a rewind to 8 committed %d, want 6 as before", at)
+	}
+}
+
+// R5: an epoch is not open before its first record is committed: durable here is not enough.
+func TestEpochOpensWithItsFirstRecord(t *testing.T) {
+	t.Parallel()
+	g := still(t, 1, nil)
+	check(t, g.Fence.Grant(1, "a", ours))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	started := make(chan error, 1)
+	go func() {
+		_, err := g.startEpoch(ctx, wal.EpochStart{Epoch: 1, Holder: "a", Sync: ours})
+		started <- err
+	}()
+	until(t, func() error {
+		if g.Log.Durable().LSN == 0 {
+			return errors.New("the epoch-start record is not durable")
+		}
+		return nil
+	})
+	select {
+	case err := <-started:
+		t.Fatalf("the epoch began (%v), nobody has acked", err)
+	default:
+	}
+	cancel()
+	if err := <-started; err == nil {
+		t.Fatal("the epoch began and nobody has acked")
+	}
+}
+
+// A node that promised a higher epoch between its own grant and its epoch start commits nothing of its own any more and does not call its log complete
+// (R3, R7, R11).
+func TestStartOfAnOldEpoch(t *testing.T) {
+	t.Parallel()
+	set := func(version uint64, k int) wal.SyncSet {
+		return wal.SyncSet{Version: version, Members: []string{"b", "c"}, K: k}
+	}
+	prepare := func(t *testing.T, k int) (*Group, func(ctx context.Context) error) {
+		g := still(t, k, nil)
+		check(t, g.Fence.Grant(5, "a", set(1, k)))
+		return g, func(ctx context.Context) error {
+			_, err := g.startEpoch(ctx, wal.EpochStart{Epoch: 5, Holder: "a", Sync: set(1, k)})
+			return err
+		}
+	}
+	t.Run("before", func(t *testing.T) {
+		g, begin := prepare(t, 0)
+		if err := g.Fence.Grant(6, "b", set(2, 0)); err != nil {
+			t.Fatal(err)
+		}
+		if err := begin(t.Context()); !errors.Is(err, failover.ErrFenced) {
+			t.Fatalf("start of epoch 5 under a promise to obey 6: %v", err)
+		}
+		if g.Commit.LSN() != 0 || g.Fence.Voter() || g.serving.epoch() != 0 {
+			t.Fatalf("committed %d, voter %t, serving epoch %d", g.Commit.LSN(), g.Fence.Voter(), g.serving.epoch())
+		}
+	})
+	t.Run("while its first record waits for acks", func(t *testing.T) {
+		g, begin := prepare(t, 1)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		started := make(chan error, 1)
+		go func() { started <- begin(ctx) }()
+		until(t, func() error {
+			if g.Log.Durable().LSN != 1 {
+				return errors.New("the epoch-start record is not durable")
+			}
+			return nil
+		})
+		if err := g.Fence.Grant(6, "b", set(2, 1)); err != nil {
+			t.Fatal(err)
+		}
+		g.acked("c", replicate.Ack{Durable: 1, Sync: 1, Counts: true})
+		if g.Commit.LSN() != 0 || g.serving.epoch() != 0 {
+			t.Fatalf("an ack after the promise committed up to %d; serving epoch %d", g.Commit.LSN(), g.serving.epoch())
+		}
+		cancel()
+		if err := <-started; err == nil {
+			t.Fatal("epoch 5 was started after 6 was promised")
+		}
+	})
+}

@@ -1,0 +1,30 @@
+package group
+
+import (
+	"context"
+	"time"
+)
+
+// giveBackEvery is how often the room of large collections that are gone is given back.
+const giveBackEvery = 5 * time.Second
+
+// giveBack has the state's files shrink by what was deleted, on each node.
+func (g *Group) giveBack(ctx context.Context) error {
+	t := time.NewTicker(giveBackEvery)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return nil
+		}
+		st, err := g.State.Acquire()
+		if err != nil {
+			continue // it is being replaced
+		}
+		if err := st.GiveBack(ctx); err != nil && ctx.Err() == nil {
+			g.logger.Warn("removed collections do not give their room back", "error", err)
+		}
+		g.State.Release()
+	}
+}

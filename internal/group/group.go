@@ -1,0 +1,181 @@
+package group
+
+import (
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/failover"
+	"repld/failover/raftstore"
+	"repld/internal/group/alarms"
+	"repld/internal/group/clocks"
+	"repld/internal/group/copies"
+	"repld/internal/group/drill"
+	"repld/internal/group/election"
+	"repld/internal/group/history"
+	"repld/internal/group/intake"
+	"repld/internal/group/peers"
+	"repld/internal/group/probe"
+	"repld/internal/group/repair"
+	"repld/internal/group/store"
+	"repld/internal/group/verify"
+	"repld/internal/group/writes"
+	"repld/internal/operate/events"
+	"repld/internal/operate/hooks"
+	"repld/replicate"
+	"repld/snapshot"
+	"repld/wal"
+)
+
+// Group is one replicated log with its state and its epoch: the parts, and how they are tied together. Who may write is the runner's business,
+// for whom the group is the failover.Host (host.go); what clients see is in backend.go.
+type Group struct {
+	o      *Options
+	node   Node
+	dir    string
+	logger *slog.Logger
+
+	Fence     *failover.Fence
+	Members   *election.Members
+	Token     failover.Store
+	closeTok  func() error
+	Raft      *raftstore.Store // the token store, when it is raft
+	Store     *store.Store
+	Log       *wal.Log // the store's, as are recovery, state, applier and ring
+	Recovery  wal.Recovery
+	State     *store.State
+	Commit    *writes.Commit
+	Seq       *writes.Sequencer
+	applier   *store.Applier
+	Repairs   *repair.Ledger
+	phases    *writes.Phases
+	digests   *verify.Digests
+	Alarms    *alarms.Board
+	events    *events.Log
+	hooks     *hooks.Runner
+	Guard     *clocks.PauseGuard
+	hold      hold
+	Peers     *peers.Others // that hold data
+	witnesses *peers.Others
+	Roster    *peers.Roster
+	Sender    *replicate.Sender
+	Receiver  *replicate.Receiver
+	Follower  *follower
+	Archiver  *copies.Archiver
+	Ring      *snapshot.Ring
+	ship      *copies.Shipper // nil unless this node lives from an archive
+	seeder    *copies.Seeder
+	Runner    *failover.Runner
+	Lease     *election.Lease
+	Voter     *election.Voter
+	probe     *probe.Probe
+	exposure  election.Exposure
+	verifier  *verify.Verifier
+	History   *history.History
+	Intake    *intake.Intake
+	Driller   *drill.Driller
+	handover  handover
+	urged     atomic.Int32 // persons whose promotion of this node is under way: it begins none of its own accord meanwhile
+	obstacles obstacles
+
+	maintenance election.Maintenance
+	Sightings   election.Sightings
+	consented   atomic.Bool // max_loss consented to the promotion under way
+	hookWord    hookWord    // for promoteBySelf
+	stopping    atomic.Bool // this node is on its way out
+	Schedule    schedule
+	trafficSeen time.Time // owned by the voter's goroutine
+	Scrub       *repair.Scrubber
+
+	audience audience
+	serving  serving
+	holding  holding
+	open     atomic.Bool                     // clients may write
+	opened   atomic.Uint64                   // epoch in which open was set last
+	left     atomic.Uint64                   // epoch in which this node was open, until its clients were sent to the next active; 0 = none
+	gaveUp   atomic.Pointer[peers.NodeState] // an epoch that was granted here, and its holder, who has given it up since
+	setAside atomic.Pointer[wal.Position]    // failover.Answer.SetAside
+	expired  atomic.Uint64                   // keys deleted by expiry
+	results  atomic.Pointer[clocks.ResultTime]
+
+	leavingWaits atomic.Pointer[string] // for what a node that leaves waits
+
+	replayTook atomic.Int64 // nanoseconds, of the newest promotion
+	started    time.Time
+	met        chan struct{} // capacity 1: a session with a peer came up
+
+	confirming sync.Mutex // one confirm at a time
+	syncing    sync.Mutex // one change of the sync set at a time
+
+	writer struct {
+		sync.Mutex
+		w *wal.Writer
+	}
+}
+
+// nodes lists all data nodes, this one first.
+func (g *Group) nodes() []string {
+	return append([]string{g.o.Name}, g.o.DataPeers()...)
+}
+
+// nextSync is the sync set as configured: what an epoch of this node starts with.
+func (g *Group) nextSync() wal.SyncSet {
+	members := g.o.syncMembers()
+	k := g.o.Sync.K
+	if g.Members.Get().Told() != nil { // a person let copies go
+		k = min(k, len(members))
+	}
+	return wal.SyncSet{Members: members, K: k}
+}
+
+// Active reports whether clients may write here.
+func (g *Group) Active() bool { return g.open.Load() }
+
+// Holder returns who holds the epoch as far as this node knows.
+func (g *Group) Holder() string { return g.Fence.Holder() }
+
+// committedMoved is called with the commit lock held whenever the committed LSN rose: the applier applies, the standbys are told.
+func (g *Group) committedMoved() {
+	g.phases.Committed(g.Commit.LSN())
+	g.applier.Kick()
+	if g.serving.epoch() != 0 {
+		g.Sender.CommittedChanged()
+	}
+	g.Seq.Progress(g.Commit.LSN())
+}
+
+// advanced is called by the applier after each step: clients up to there are answered. A node that stood still asks its peers first whether it
+// is still the active.
+func (g *Group) advanced(at wal.Position, frames []*wal.Frame) {
+	if g.Active() && g.Guard.Paused() {
+		g.Confirm()
+	}
+	g.audience.applied(frames)
+	g.phases.Applied(at.LSN)
+	g.Seq.Finish(at.LSN)
+}
+
+// durable is the log writer's word that its file is synced up to p.
+func (g *Group) durable(p wal.Position) {
+	g.Commit.Update(func(r *replicate.CommitRule) { r.Durable(p.LSN) })
+}
+
+func (g *Group) acked(standby string, a replicate.Ack) {
+	if a.Counts {
+		g.Commit.Update(func(r *replicate.CommitRule) { r.Acked(standby, a.Durable, a.Sync) })
+	}
+}
+
+func (g *Group) regressed(standby string, r replicate.Regress) {
+	g.logger.Warn("standby lost records that it had acked", "standby", standby, "had", r.Had, "has", r.Has, "reason", r.Reason)
+	g.regressEvent(standby, r)
+	g.Commit.Update(func(c *replicate.CommitRule) { c.Forget(standby) })
+}
+
+// operations counts what clients have had done, here or on the active.
+func (g *Group) operations() uint64 {
+	n := uint64(g.Commit.LSN())
+	_, commands := g.node.Load()
+	return n + commands
+}

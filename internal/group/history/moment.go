@@ -1,0 +1,190 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"repld/failover"
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// moment is a place in this node's log at which a person wants the history to end.
+type moment struct {
+	admin.Moment
+	Cut failover.Cut
+}
+
+// errFound ends a walk.
+var errFound = errors.New("found")
+
+// walk calls fn with every frame behind lsn up to the durable end.
+func (h *History) walk(ctx context.Context, after wal.LSN, fn func(*wal.Frame) error) error {
+	end := h.o.Log.Durable().LSN
+	r, err := h.o.Log.NewReader(after)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	for r.Position().LSN < end {
+		if err := ctx.Err(); err != nil {
+			return context.Cause(ctx)
+		}
+		f, err := r.TryNext()
+		if err != nil || f == nil {
+			return err
+		}
+		if err := fn(f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// FindMoment turns a person's words into a cut of this node's log, and shows what lies around it. What the state has applied cannot be left out any more, so the search begins there.
+func (h *History) FindMoment(ctx context.Context, req admin.PromoteRequest) (m moment, err error) {
+	m.Applied = h.o.Applied()
+	var bad predicate
+	switch {
+	case req.Before != "":
+		if bad, err = parsePredicate(req.Before); err != nil {
+			return m, err
+		}
+		m.LSN, err = h.findBefore(ctx, bad, req)
+		m.Why = "before " + req.Before
+	case req.ToTime != nil:
+		m.LSN, err = h.findTime(ctx, *req.ToTime)
+		m.Why = "at " + req.ToTime.UTC().Format(time.RFC3339Nano)
+	default:
+		m.LSN, m.Why = req.ToLSN, cmp.Or(req.CutWhy, fmt.Sprintf("at LSN %d", req.ToLSN))
+	}
+	if err == nil {
+		err = h.describeMoment(ctx, &m, req.Before != "", bad)
+	}
+	if err == nil || errors.Is(err, errFound) {
+		m.Around, err = h.around(m.LSN)
+	}
+	return m, err
+}
+
+// findBefore returns the LSN just before the first record that the predicate means.
+func (h *History) findBefore(ctx context.Context, bad predicate, req admin.PromoteRequest) (wal.LSN, error) {
+	var found wal.LSN
+	err := h.walk(ctx, h.o.Applied().LSN, func(f *wal.Frame) error {
+		if f.Last() <= req.After || (req.AfterTime != nil && f.Time.Before(*req.AfterTime)) {
+			return nil
+		}
+		return f.Each(func(r wal.Record) error {
+			n, err := bad.record(r)
+			if err == nil && n > 0 && r.LSN > req.After {
+				found, err = r.LSN, errFound
+			}
+			return err
+		})
+	})
+	switch {
+	case errors.Is(err, errFound):
+		return found - 1, nil
+	case err != nil:
+		return 0, err
+	}
+	return 0, admin.Usage("no record behind LSN %d, which the state of %s has applied, is %q: look for it with 'replctl log grep'; if it is applied here already, use another node or restore a backup",
+		h.o.Applied().LSN, h.o.Node, req.Before)
+}
+
+// findTime returns the last LSN before the first frame that was written after t: a frame is written at one moment.
+func (h *History) findTime(ctx context.Context, t time.Time) (wal.LSN, error) {
+	at := h.o.Applied().LSN
+	err := h.walk(ctx, at, func(f *wal.Frame) error {
+		if f.Time.After(t) {
+			return errFound
+		}
+		at = f.Last()
+		return nil
+	})
+	if err != nil && !errors.Is(err, errFound) {
+		return 0, err
+	}
+	if first, e := h.o.Log.TimeOf(h.o.Applied().LSN + 1); at == h.o.Applied().LSN && e == nil && first.After(t) {
+		if last, e := h.o.Log.TimeOf(at); at > 0 && e == nil && last.After(t) {
+			return 0, admin.Usage("the state of %s has applied records up to %s, after %s", h.o.Node, last.UTC().Format(time.RFC3339Nano), t.UTC().Format(time.RFC3339Nano))
+		}
+	}
+	return at, nil
+}
+
+// Records shown before and behind a cut.
+const (
+	shownBefore = 3
+	shownBehind = 5
+)
+
+// describeMoment fills in the place of the cut and what lies around it.
+func (h *History) describeMoment(ctx context.Context, m *moment, counted bool, bad predicate) error {
+	end := h.o.Log.Durable()
+	lsn := m.LSN
+	switch {
+	case lsn < m.Applied.LSN:
+		return admin.Usage("LSN %d is applied at %s already, which is at LSN %d: effects are never undone; use a node that is further behind, or restore a backup", lsn, h.o.Node, m.Applied.LSN)
+	case lsn > end.LSN:
+		return admin.Usage("the log of %s ends at LSN %d, before LSN %d", h.o.Node, end.LSN, lsn)
+	}
+	at, err := h.o.Log.PositionAt(lsn)
+	if err != nil {
+		return err
+	}
+	m.At = at
+	m.Cut = failover.Cut{At: at, LSN: lsn, Why: m.Why}
+	m.Aside = uint64(end.LSN - lsn)
+	if t, err := h.o.Log.TimeOf(lsn); err == nil && lsn > 0 {
+		m.Time = t
+	}
+	return h.walk(ctx, at.LSN, func(f *wal.Frame) error {
+		if !counted && f.First > lsn+shownBehind {
+			return errFound
+		}
+		return f.Each(func(r wal.Record) error {
+			if r.LSN <= lsn && r.Kind.Effects() {
+				m.Carried++
+			}
+			if counted && r.LSN > lsn {
+				n, err := bad.record(r)
+				if err != nil {
+					return err
+				}
+				if n > 0 {
+					m.Matched, m.MatchedEffects = m.Matched+1, m.MatchedEffects+n
+				}
+			}
+			return nil
+		})
+	})
+}
+
+// around returns the records on both sides of a cut.
+func (h *History) around(lsn wal.LSN) ([]admin.MomentRecord, error) {
+	var out []admin.MomentRecord
+	from := wal.LSN(1)
+	if lsn > shownBefore {
+		from = lsn - shownBefore + 1
+	}
+	frames, err := h.Frames(from, min(lsn+shownBehind, h.o.Log.Durable().LSN))
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range frames {
+		for _, r := range f.Records {
+			if r.LSN >= from && r.LSN <= lsn+shownBehind {
+				effects := r.Effects
+				if len(effects) > 4 {
+					effects = append(effects[:4:4], fmt.Sprintf("… %d effects in all", len(r.Effects)))
+				}
+				out = append(out, admin.MomentRecord{LSN: r.LSN, Time: f.Time, Kind: r.Kind, Effects: effects, Kept: r.LSN <= lsn})
+			}
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,86 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"repld/internal/group/peers"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/server"
+	"repld/wal"
+)
+
+const peerReceipt = "/peer/v1/receipt" // POST: whether a receipt is of this node's history
+
+// Receipt implements server.Historian.
+func (h *History) Receipt(lsn wal.LSN) (wal.Position, error) {
+	f, err := h.o.Log.FrameAt(lsn)
+	if err != nil {
+		return wal.Position{}, err
+	}
+	return wal.Position{Epoch: f.Epoch, LSN: lsn, Hash: f.End().Hash}, nil
+}
+
+// InHistory compares a receipt with this node's log. Only what the log shows is said: a log that does not reach the record says nothing, unless it has gone on without it in a newer
+// epoch.
+func (h *History) InHistory(p wal.Position) (server.Verdict, string) {
+	start, end := h.o.Log.Start(), h.o.Log.Durable()
+	switch {
+	case p.LSN == 0:
+		return server.VerdictUnknown, "a receipt of no record"
+	case p.LSN <= start.LSN:
+		return server.VerdictUnknown, fmt.Sprintf("the log of %s begins behind LSN %d: it was trimmed", h.o.Node, start.LSN)
+	case p.LSN > end.LSN && end.Epoch > p.Epoch:
+		return server.VerdictNotIn, fmt.Sprintf("the log of %s went on in epoch %d and ends at LSN %d: the record is not in it", h.o.Node, end.Epoch, end.LSN)
+	case p.LSN > end.LSN:
+		return server.VerdictUnknown, fmt.Sprintf("the log of %s ends at LSN %d of epoch %d: it has not come so far", h.o.Node, end.LSN, end.Epoch)
+	}
+	f, err := h.o.Log.FrameAt(p.LSN)
+	switch {
+	case errors.Is(err, wal.ErrTrimmed):
+		return server.VerdictUnknown, fmt.Sprintf("the log of %s begins behind LSN %d: it was trimmed", h.o.Node, h.o.Log.Start().LSN)
+	case err != nil:
+		return server.VerdictUnknown, fmt.Sprintf("the log of %s could not be read: %v", h.o.Node, err)
+	}
+	here := wal.Position{Epoch: f.Epoch, LSN: p.LSN, Hash: f.End().Hash}
+	if here != p {
+		return server.VerdictNotIn, fmt.Sprintf("%s has %s there", h.o.Node, here)
+	}
+	return server.VerdictIn, fmt.Sprintf("%s has it in a frame of %s, up to LSN %d", h.o.Node, f.Time.UTC().Format("2006-01-02T15:04:05.000Z"), f.Last())
+}
+
+// receiptHere answers for this node.
+func (h *History) receiptHere(_ context.Context, r admin.ReceiptRequest) (admin.ReceiptRow, error) {
+	p, err := wal.ParsePosition(r.Receipt)
+	if err != nil {
+		return admin.ReceiptRow{}, &admin.Error{Code: admin.CodeUsage, Message: err.Error()}
+	}
+	v, why := h.InHistory(p)
+	return admin.ReceiptRow{Node: h.o.Node, Verdict: string(v), Why: why}, nil
+}
+
+// Check asks all nodes that hold data whether a receipt is of their history.
+func (h *History) Check(ctx context.Context, req admin.ReceiptRequest) (admin.ReceiptResult, error) {
+	own, err := h.receiptHere(ctx, req)
+	if err != nil {
+		return admin.ReceiptResult{}, err
+	}
+	others := h.o.Peers.Data()
+	rows := make([]admin.ReceiptRow, len(others)+1)
+	rows[0] = own
+	ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
+	defer cancel()
+	var all sync.WaitGroup
+	for i, peer := range others {
+		all.Go(func() {
+			row := &rows[i+1]
+			if err := h.o.Peers.Call(ctx, peer, peerReceipt, req, row); err != nil {
+				*row = admin.ReceiptRow{Node: peer, Verdict: string(server.VerdictUnknown), Why: err.Error()}
+			}
+		})
+	}
+	all.Wait()
+	return admin.ReceiptResult{Receipt: req.Receipt, Nodes: rows}, nil
+}

@@ -1,0 +1,110 @@
+package history
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+
+	"repld/internal/group/peers"
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// peerSuffix serves a saved suffix to the active: its description in a header, then its frames as they lie on disk.
+const (
+	PeerSuffix  = "/peer/v1/diverged/"
+	suffixAbout = "Repld-About"
+)
+
+// Answer has mux answer what the other nodes ask of this one's past.
+func (h *History) Answer(mux *http.ServeMux) {
+	mux.HandleFunc("GET "+PeerSuffix+"{name}", h.serveSuffix)
+	mux.HandleFunc("POST "+peerReceipt, peers.Answer(h.receiptHere))
+}
+
+// suffix reads a piece of log that was set aside, here or at a peer, frame by frame.
+type suffix struct {
+	about wal.Diverged
+	next  func() (*wal.Frame, error) // io.EOF behind the last one
+	close func() error
+}
+
+// openSuffix opens what node set aside under name.
+func (h *History) openSuffix(ctx context.Context, node, name string) (*suffix, error) {
+	if node == "" || node == h.o.Node {
+		return h.ownSuffix(name)
+	}
+	resp, err := h.o.Peers.Get(ctx, node, PeerSuffix+url.PathEscape(name))
+	if err != nil {
+		return nil, fmt.Errorf("ask %s for what it set aside: %w", node, err)
+	}
+	s := &suffix{close: resp.Body.Close}
+	if err := json.Unmarshal([]byte(resp.Header.Get(suffixAbout)), &s.about); err != nil {
+		return nil, errors.Join(fmt.Errorf("suffix %s of %s: %w", name, node, err), s.close())
+	}
+	pos := s.about.From
+	s.next = func() (*wal.Frame, error) {
+		if pos == s.about.To {
+			return nil, io.EOF
+		}
+		f, err := wal.ReadFrame(resp.Body, wal.MaxFrameBytes)
+		if err == nil && (f.First != pos.LSN+1 || f.Prev != pos.Hash) {
+			err = fmt.Errorf("%w: frame of LSN %d behind %s", wal.ErrCorrupt, f.First, pos)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("suffix %s of %s behind LSN %d: %w", name, node, pos.LSN, err)
+		}
+		pos = f.End()
+		return f, nil
+	}
+	return s, nil
+}
+
+// ownSuffix opens a suffix of this node by its name, which may come from anybody: only names that are there are opened.
+func (h *History) ownSuffix(name string) (*suffix, error) {
+	saved, listErr := wal.ListDiverged(h.o.FS, h.o.Aside)
+	for _, d := range saved {
+		if h.o.FS.PathBase(d.Path) != name {
+			continue
+		}
+		r, err := wal.OpenDiverged(h.o.FS, d.Path)
+		if err != nil {
+			return nil, err
+		}
+		return &suffix{about: d, next: r.Next, close: r.Close}, nil
+	}
+	return nil, errors.Join(admin.Usage("node %s has set nothing aside that is called %q: see replctl salvage list", h.o.Node, name), listErr)
+}
+
+// serveSuffix answers a peer that wants to salvage.
+func (h *History) serveSuffix(w http.ResponseWriter, r *http.Request) {
+	s, err := h.ownSuffix(r.PathValue("name"))
+	if err != nil {
+		peers.Fail(w, http.StatusNotFound, err)
+		return
+	}
+	defer s.close()
+	about, err := json.Marshal(s.about)
+	if err != nil {
+		peers.Fail(w, http.StatusInternalServerError, err)
+		return
+	}
+	w.Header().Set(suffixAbout, string(about))
+	for {
+		f, err := s.next()
+		if errors.Is(err, io.EOF) {
+			return
+		}
+		if err != nil { // the reader finds that frames are missing
+			h.o.Logger.Error("suffix not served", "name", r.PathValue("name"), "error", err)
+			return
+		}
+		if _, err := w.Write(f.Bytes); err != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,272 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/peers"
+	"repld/internal/redis/backend"
+	"repld/replicate"
+	"repld/wal"
+)
+
+// host is the group as the role machine's runner drives it.
+type host struct{ *Group }
+
+var _ failover.Host = host{}
+
+// Answer is what this node says of itself in a survey. Read after a grant, it is also the answer to a fence: nothing of an older epoch moves
+// the log any more.
+func (g *Group) Answer() failover.Answer {
+	a := g.Fence.State().Answer(g.o.Name)
+	a.Incarnation = g.node.Identity.Incarnation
+	a.Doubt = g.Recovery.Doubt && !a.Voter
+	a.Role = g.Runner.Role()
+	a.Position = g.Log.Durable()
+	a.SetAside = *g.setAside.Load()
+	a.Committed = g.Commit.LSN()
+	a.Applied = g.State.Applied().LSN
+	a.Held = g.HeldSince() != nil
+	a.LeaseOf, a.LeaseLeft = g.Voter.Left(a.Epoch)
+	a.Stateless = g.State.Lacking()
+	a.Seen = g.Sightings.All()
+	a.Blank = g.Store.Blank()
+	a.Members = g.Members.Get().Told()
+	return a
+}
+
+// Survey implements failover.Host. From here on this node looks at its own tail: what is wrong with it is said when it stops following.
+func (h host) Survey(ctx context.Context) []failover.Answer {
+	go func() { _ = h.Scrub.CheckTail(context.WithoutCancel(ctx)) }()
+	next := h.nextSync()
+	if h.mayShrink() {
+		next.K = 0 // an epoch may begin with fewer copies: then the one that is gone is no reason to wait either
+	}
+	witnessed := h.askWitnesses(ctx)
+	all := h.Peers.Survey(ctx, false, h.terms(0, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
+		err = h.Peers.Call(ctx, peer, peers.PathSurvey, nil, &a)
+		return a, err
+	})
+	return append(append(all, h.Answer()), witnessed()...)
+}
+
+// terms let a survey end without the nodes that are suspected when the rule R5 is met without them.
+func (h host) terms(fenced wal.Epoch, next wal.SyncSet) peers.Terms {
+	return peers.Terms{Suspected: h.Voter.Suspected, Enough: func(answers []failover.Answer) bool {
+		return failover.Decide(failover.Situation{
+			Candidate: h.o.Name, Nodes: h.nodes(), Answers: append(answers, h.Answer()), Shared: h.Token.Shared(), Next: next, Fenced: fenced,
+		}).Allowed
+	}}
+}
+
+// StopFollowing implements failover.Host.
+func (h host) StopFollowing(ctx context.Context) error {
+	if err := h.Follower.stop(ctx); err != nil {
+		return err
+	}
+	return h.Scrub.CheckTail(ctx)
+}
+
+// FencePeers implements failover.Host.
+func (h host) FencePeers(ctx context.Context, epoch wal.Epoch, candidate string, next wal.SyncSet) []failover.Answer {
+	h.Guard.Cleared() // whoever was promoted while this process stood still in the past does not grant this epoch
+	witnessed := h.askWitnesses(ctx)
+	all := h.Peers.Survey(ctx, true, h.terms(epoch, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
+		err = h.Peers.Call(ctx, peer, peers.PathFence, peers.FenceRequest{Epoch: epoch, Candidate: candidate, Sync: next}, &a)
+		return a, err
+	})
+	h.Members.Learn(all)
+	all = append(all, h.Answer())
+	h.Lease.Fenced(epoch, candidate, all)
+	return append(all, witnessed()...)
+}
+
+// FastForward implements failover.Host.
+func (h host) FastForward(ctx context.Context, from string, to wal.Position, progress func(string)) error {
+	stream, err := h.Peers.Mesh.Open(ctx, from, peers.StreamLog, h.o.Group)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	start := h.Log.Durable().LSN
+	done := make(chan error, 1)
+	go func() { done <- h.Receiver.Run(ctx, stream, from, replicate.FastForward, to) }()
+	last := start
+	tick := time.NewTicker(500 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		select {
+		case err := <-done:
+			h.StreamEnded(err)
+			return err
+		case <-tick.C:
+			if at := h.Log.Durable().LSN; at != last {
+				last = at
+				progress(fmt.Sprintf("fast-forward from %s: lsn %d of %d", from, at, to.LSN))
+			}
+		}
+	}
+}
+
+// StartEpoch implements failover.Host.
+func (h host) StartEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, error) {
+	return h.startEpoch(ctx, start)
+}
+
+// Replay implements failover.Host: it applies all that the log holds, ignoring the delay of a lagged standby.
+func (h host) Replay(ctx context.Context, progress func(string)) error {
+	h.applier.Hurry(true)
+	target := h.Commit.LSN()
+	from, began := h.State.Applied().LSN, time.Now()
+	last := from
+	tick := time.NewTicker(200 * time.Millisecond)
+	defer tick.Stop()
+	done := make(chan struct{})
+	h.applier.Notify(target, done)
+	for {
+		select {
+		case <-done:
+			h.replayTook.Store(int64(time.Since(began)))
+			if err := h.outlastOlder(ctx); err != nil {
+				return err
+			}
+			h.takeResource(ctx)
+			return nil
+		case <-ctx.Done():
+			return fmt.Errorf("replayed to lsn %d of %d: %w", h.State.Applied().LSN, target, context.Cause(ctx))
+		case <-tick.C:
+			at := h.State.Applied().LSN
+			if at == last {
+				continue // progress extends the bound
+			}
+			last = at
+			rate := float64(at-from) / time.Since(began).Seconds()
+			progress(fmt.Sprintf("replay: lsn %d of %d, %.0f records/s", at, target, rate))
+		}
+	}
+}
+
+// OpenClients implements failover.Host.
+func (h host) OpenClients(epoch wal.Epoch) {
+	st, err := h.State.Acquire()
+	if err != nil {
+		h.node.Fail(err)
+		return
+	}
+	overlay := h.evaluator(st)
+	h.State.Release()
+	h.writer.Lock()
+	w := h.writer.w
+	h.writer.Unlock()
+	if w == nil || h.Fence.Epoch() != epoch || h.Holder() != h.o.Name {
+		return // a higher epoch came in between; the runner learns of it next
+	}
+	h.Seq.Start(w, epoch, overlay, h.Log.End().LSN)
+	h.opened.Store(uint64(epoch))
+	h.audience.opened()
+	h.Intake.Opened()
+	h.o.Observer.Opened(epoch, h.Log)
+	h.open.Store(true)
+	h.Seq.Open()
+	h.Roster.Bump()
+	if h.Fence.Epoch() != epoch { // it rose since the check above, and epochRose may have found the gate still closed
+		h.Shut(backend.ReadOnly(h.Fence.Epoch(), h.Holder()))
+	}
+}
+
+// CloseClients implements failover.Host.
+func (h host) CloseClients(reason string) {
+	h.Shut(backend.ReadOnly(h.Fence.Epoch(), h.OtherHolder()))
+}
+
+// PauseWrites implements failover.Host.
+func (h host) PauseWrites() { h.Seq.Pause() }
+
+// ResumeWrites implements failover.Host.
+func (h host) ResumeWrites() { h.Seq.Open() }
+
+// Drain implements failover.Host.
+func (h host) Drain(ctx context.Context, to string) (wal.Position, error) {
+	ctx, cancel := h.whileWell(ctx, to)
+	defer cancel()
+	for {
+		changed := h.Commit.Wait()
+		end := h.Log.Durable()
+		if h.Seq.Idle() && h.Log.End() == end && h.Commit.LSN() >= end.LSN && h.durableAt(to) >= end.LSN {
+			return end, nil
+		}
+		// The last of these conditions may come true without a commit: look again soon.
+		again := time.NewTimer(500 * time.Microsecond)
+		select {
+		case <-changed:
+		case <-again.C:
+		case <-ctx.Done():
+			again.Stop()
+			return end, fmt.Errorf("drain: end %s, committed %d, %s has %d: %w", end, h.Commit.LSN(), to, h.durableAt(to), context.Cause(ctx))
+		}
+		again.Stop()
+	}
+}
+
+// durableAt is how far a standby's log is durable, as far as known here.
+func (g *Group) durableAt(standby string) wal.LSN {
+	for _, s := range g.Sender.Standbys() {
+		if s.Name == standby && s.Purpose == replicate.Follow {
+			return s.Durable
+		}
+	}
+	return 0
+}
+
+// HandOver implements failover.Host.
+func (h host) HandOver(ctx context.Context, to string, at wal.Position, reason string) (wal.Epoch, error) {
+	ctx, cancel := h.whileWell(ctx, to)
+	defer cancel()
+	var r peers.TakeOverAnswer
+	err := h.Peers.Call(ctx, to, peers.PathTakeOver, peers.TakeOverRequest{Position: at, Reason: reason}, &r)
+	return r.Epoch, err
+}
+
+// StopWriter implements failover.Host.
+func (h host) StopWriter(ctx context.Context) error {
+	done := make(chan error, 1)
+	go func() { done <- h.stopWriter() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("log writer does not end: %w", context.Cause(ctx))
+	}
+}
+
+// Follow implements failover.Host.
+func (h host) Follow(holder string, epoch wal.Epoch) {
+	if holder == "" {
+		holder = h.OtherHolder() // an attempt that changed nothing: go on as before
+	}
+	h.applier.Hurry(false)
+	h.Seq.Refuse(backend.ReadOnly(epoch, holder))
+	h.Follower.follow(holder)
+}
+
+// Exit implements failover.Host.
+func (h host) Exit(err error) { h.node.Fail(err) }
+
+// OtherHolder is the holder of the epoch, unless that is this node.
+func (g *Group) OtherHolder() string {
+	if h := g.Holder(); h != g.o.Name {
+		return h
+	}
+	return ""
+}
+
+// Role is this node's part in the group.
+func (g *Group) Role() failover.Role { return g.Runner.Role() }
+
+// Held reports whether a person keeps the state where it is.
+func (g *Group) Held() bool { return g.HeldSince() != nil }
+
+// Follows reports whether this node is a standby that receives the log.
+func (g *Group) Follows() bool { return !g.Active() && g.Receiver.Status().Running }

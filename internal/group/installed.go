@@ -1,0 +1,72 @@
+package group
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"repld/internal/group/copies"
+	"repld/internal/group/store"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/snapshot"
+	"repld/wal"
+)
+
+// installReceived is replicate.ReceiverOptions.Install.
+func (g *Group) installReceived(_ context.Context, m snapshot.Manifest, dir string, known wal.LSN) error {
+	return g.Install(m, dir, known)
+}
+
+// Install has a received snapshot replace log and state.
+func (g *Group) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
+	err := g.Store.Install(m, dir, known)
+	if err == nil {
+		g.installed(m)
+	}
+	return err
+}
+
+// replaceByActive has a received snapshot that lies on the log replace the state.
+func (g *Group) replaceByActive(m snapshot.Manifest, known wal.LSN) error {
+	err := g.Store.Replace(m, known)
+	if err == nil {
+		g.installed(m)
+	}
+	return err
+}
+
+// installed is called when the state is that of a snapshot.
+func (g *Group) installed(m snapshot.Manifest) {
+	g.Alarms.Clear(store.AlarmState)
+	from := copies.SeedArchive
+	if r := g.Receiver.Status(); r.Running {
+		from = r.Source
+	}
+	g.seeder.Installed(admin.SeedStatus{From: from, Snapshot: m.ID, Position: m.Position, At: time.Now()})
+	g.events.Record(events.Snapshot, "snapshot installed", slog.String("from", from), slog.Any("position", m.Position), slog.Int64("bytes", m.Bytes()))
+	g.applier.Kick()
+}
+
+// alarmAside is raised while there is no room for a copy of records that the new history does not have.
+const alarmAside = "diverged-no-room"
+
+// diverged is called when a piece of the log was saved.
+func (g *Group) diverged(d wal.Diverged) {
+	g.Alarms.Clear(alarmAside)
+	g.noteAside(d)
+	g.logger.Warn("records that the new history does not have are set aside", "path", d.Path, "from", d.From, "to", d.To, "records", d.Records)
+	g.divergedEvent(d)
+}
+
+// noteAside remembers the most advanced end that was set aside. The pieces in diverged/ say it after a restart; without them this node may look like an older copy of itself, and does not count until
+// it has followed an active.
+func (g *Group) noteAside(pieces ...wal.Diverged) {
+	end := admin.Value(g.setAside.Load())
+	for _, d := range pieces {
+		if d.To.Ahead(end) {
+			end = d.To
+		}
+	}
+	g.setAside.Store(&end)
+}

@@ -1,0 +1,412 @@
+package intake
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/psync"
+	"repld/internal/redis/rdb"
+	"repld/internal/redis/resp"
+)
+
+// progress is how far a source is followed.
+type progress struct {
+	read      atomic.Int64 // of the file, bytes
+	size      atomic.Int64 // 0: not known
+	committed atomic.Int64 // offset up to which everything is in the state
+	began     atomic.Int64 // unix ms: the file
+	linked    atomic.Bool
+	problem   atomic.Pointer[string]
+	broken    atomic.Bool // it would fail again: a person has to do something
+}
+
+// Following is what is known about a source that is followed.
+type Following struct {
+	Source    string
+	Loading   bool
+	Linked    bool
+	Read      int64 // of the file that is loaded, bytes
+	Size      int64 // 0: not known
+	Since     time.Time
+	Offset    int64
+	Behind    int64 // bytes of the source's stream; -1: not known
+	Different string
+	Problem   string
+}
+
+// ErrNothing is returned where no source is followed.
+var ErrNothing = errors.New("no Redis is followed")
+
+// Follow begins to follow a source, if the state is empty. One that is followed already goes on.
+func (i *Intake) Follow(ctx context.Context, s psync.Source) error {
+	if m, ok := i.mark(); ok {
+		if m.Source == nil || m.Source.Addr != s.Addr {
+			return ErrBusy
+		}
+		i.state.broken.Store(false)
+		i.wake()
+		return nil
+	}
+	if err := psync.Once(ctx, s, func(*psync.Conn) error { return nil }); err != nil {
+		return fmt.Errorf("%s: %w", s, err)
+	}
+	if !i.busy.TryLock() {
+		return ErrBusy
+	}
+	defer i.busy.Unlock()
+	m := mark{Cluster: i.o.Cluster, Source: &s}
+	i.shut(true, m)
+	if err := i.begin(ctx, m); err != nil {
+		i.giveUp(m)
+		return err
+	}
+	i.state.broken.Store(false)
+	i.state.problem.Store(nil)
+	i.wake()
+	return nil
+}
+
+func (i *Intake) wake() {
+	select {
+	case i.look <- struct{}{}:
+	default:
+	}
+}
+
+// follow keeps one link to the source until it breaks.
+func (i *Intake) follow(ctx context.Context, m mark) {
+	if i.state.broken.Load() {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	i.link.Lock()
+	held := i.link.held
+	if !held {
+		i.link.end = cancel
+	}
+	i.link.Unlock()
+	if held {
+		return
+	}
+	err := i.followOnce(ctx, m)
+	i.link.Lock()
+	i.link.end = nil
+	i.link.Unlock()
+	i.state.linked.Store(false)
+	if err == nil || ctx.Err() != nil || !i.o.Active() {
+		return
+	}
+	text := fmt.Sprintf("%s is not followed: %v", m.Source, err)
+	var refused *resp.Error
+	var final *finalError
+	if errors.As(err, &final) && !errors.As(err, &refused) && !errors.Is(err, backend.ErrUnknown) {
+		i.state.broken.Store(true)
+		text += ". It is not tried again: repeat the import when that is mended, or give it up with replctl import --abort"
+	}
+	i.state.problem.Store(&text)
+	i.o.Alarm(text)
+	i.o.Logger.Warn("source is not followed", "source", m.Source.Addr, "error", err)
+}
+
+// finalError would come again.
+type finalError struct{ error }
+
+func (e *finalError) Unwrap() error { return e.error }
+
+func (i *Intake) followOnce(ctx context.Context, m mark) error {
+	if err := i.unfence(ctx, m); err != nil {
+		return err
+	}
+	c, err := psync.Dial(ctx, *m.Source)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	from, whole, err := c.Follow(m.Place, i.o.Dir, i.o.Room)
+	if err != nil {
+		return err
+	}
+	if whole {
+		if m, err = i.loadAll(ctx, c, m, from); err != nil {
+			return err
+		}
+	} else {
+		known := m.ID == from.ID
+		m.Place = from
+		if !known { // it has been a replica, and writes a history of its own now
+			if err := i.record(ctx, func(t *kv.Txn) error { return keepMark(t, m) }); err != nil {
+				return err
+			}
+		}
+	}
+	i.shut(true, m)
+	i.state.committed.Store(m.Offset)
+	i.state.linked.Store(true)
+	i.state.problem.Store(nil)
+	i.o.Alarm("")
+	i.o.Logger.Info("source is followed", "source", m.Source.Addr, "offset", m.Offset)
+	acks := make(chan struct{})
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer close(acks)
+		i.acknowledge(ctx, c)
+	}()
+	defer func() { cancel(); <-acks }()
+	f := &following{stream: i.stream(ctx), c: c, loader: i.o.Loader(), m: m, kept: m}
+	return errors.Join(f.run(), f.wait())
+}
+
+const ackEvery = 200 * time.Millisecond
+
+func (i *Intake) acknowledge(ctx context.Context, c *psync.Conn) {
+	t := time.NewTicker(ackEvery)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+			if c.Ack(i.state.committed.Load()) != nil {
+				return // who reads learns of it
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// loadAll takes the source's file in the place of what the state has.
+func (i *Intake) loadAll(ctx context.Context, c *psync.Conn, m mark, from psync.Place) (mark, error) {
+	m.Place, m.DB = psync.Place{}, 0
+	i.shut(true, m)
+	if err := i.record(ctx, func(t *kv.Txn) error {
+		if err := t.Clear(); err != nil {
+			return err
+		}
+		return keepMark(t, m)
+	}); err != nil {
+		return m, err
+	}
+	i.state.began.Store(time.Now().UnixMilli())
+	i.state.read.Store(0)
+	f, size, err := c.File()
+	if err != nil {
+		return m, err
+	}
+	i.state.size.Store(size)
+	l := loading{stream: i.stream(ctx), loader: i.o.Loader(), file: f, read: &i.state.read}
+	if err = f.Each(l.take); err == nil {
+		err = l.flush()
+	}
+	if waited := l.wait(); err != nil || waited != nil {
+		if l.wrong || errors.Is(err, rdb.ErrFormat) {
+			err = &finalError{err}
+		}
+		return m, errors.Join(err, waited)
+	}
+	if err := c.Stream(f); err != nil {
+		return m, err
+	}
+	m.Place = from
+	return m, i.record(ctx, func(t *kv.Txn) error { return keepMark(t, m) })
+}
+
+// following executes the commands of a stream, several in one record with the place behind them.
+type following struct {
+	*stream
+	c      *psync.Conn
+	loader *commands.Loader
+	m      mark // behind what was read
+	kept   mark // as the state has it when all records are there
+	batch  []command
+	bytes  int64
+	multi  bool
+	size   int64 // of the newest command
+}
+
+type command struct {
+	db   int
+	args [][]byte
+}
+
+const (
+	batchCommands = 500
+	batchRead     = 1 << 20
+)
+
+func (f *following) run() error {
+	for {
+		if !f.multi && (f.c.Waits() || len(f.batch) >= batchCommands || f.bytes >= batchRead) {
+			if err := f.flush(); err != nil {
+				return err
+			}
+		}
+		args, size, err := f.c.Command()
+		if err != nil {
+			return err
+		}
+		f.m.Offset, f.size = f.m.Offset+size, size
+		f.bytes += size
+		if err := f.take(args); err != nil {
+			return err
+		}
+	}
+}
+
+func (f *following) take(args [][]byte) error {
+	switch name := strings.ToLower(string(args[0])); name {
+	case "select":
+		db, ok := commands.Database(args[len(args)-1])
+		if !ok {
+			return &finalError{fmt.Errorf("the source uses database %.20q: there are %d", args[len(args)-1], kv.Databases)}
+		}
+		f.m.DB = db
+	case "multi":
+		f.multi = true
+	case "exec":
+		f.multi = false
+	case "ping", "replconf", "publish", "spublish", "pfcount": // change nothing
+	default:
+		args = absolute(name, args, time.Now())
+		name = strings.ToLower(string(args[0]))
+		if (name == "set" || name == "mset") && !f.multi {
+			for at := 2; at < len(args); at += 2 {
+				if len(args[at]) >= kv.LongString && (at == 2 || name == "mset") {
+					return f.long(command{f.m.DB, args}, at)
+				}
+			}
+		}
+		f.batch = append(f.batch, command{f.m.DB, args})
+	}
+	return nil
+}
+
+func (f *following) flush() error { return f.write(f.batch, nil) }
+
+// write writes commands, and the place behind them: together, or not at all.
+func (f *following) write(batch []command, uploaded *kv.Upload) error {
+	was, is := f.kept, f.m
+	if len(batch) == 0 && was.Place == is.Place && was.DB == is.DB {
+		return nil
+	}
+	err := f.writeThen(func(t *kv.Txn) error {
+		if len(batch) == 0 {
+			return nil // the place alone is not worth a record: who comes back here changes nothing
+		}
+		now, ok, err := markOf(t)
+		if err != nil {
+			return err
+		}
+		if !ok || now.Source == nil || now.ID != was.ID || now.Offset > was.Offset {
+			return errors.New("somebody else has followed the source meanwhile")
+		}
+		if uploaded != nil {
+			t.Uploaded(uploaded)
+		}
+		for _, c := range batch {
+			if err := f.loader.Do(t, c.db, c.args); err != nil {
+				return &finalError{fmt.Errorf("what the source has done cannot be done here: %w", err)}
+			}
+		}
+		return keepMark(t, is)
+	}, func() { f.state.committed.Store(is.Offset) })
+	f.kept, f.bytes = is, 0
+	clear(f.batch)
+	f.batch = f.batch[:0]
+	return err
+}
+
+// long writes a command with a long string: the string first, by records of its own.
+func (f *following) long(c command, at int) error {
+	here := f.m
+	f.m.Offset -= f.size
+	if err := f.flush(); err != nil { // what is before it
+		return err
+	}
+	f.m = here
+	u := kv.NewUpload(c.args[at-1], c.args[at])
+	defer u.End()
+	for u.Left() > 0 {
+		before := u.Left()
+		if err := f.stream.write(func(t *kv.Txn) error { t.Use(c.db); return t.Upload(u) }); err != nil {
+			return err
+		}
+		if u.Left() == before {
+			return errors.Join(errors.New("a long string was not written"), f.wait())
+		}
+	}
+	return f.write([]command{c}, u)
+}
+
+// absolute has a command say when something expires, not for how long it lives: a Redis before 7.0 sends some as its clients did.
+func absolute(name string, args [][]byte, now time.Time) [][]byte {
+	at := func(arg []byte, unit int64) []byte {
+		v, ok := resp.ParseInt(arg)
+		if !ok {
+			return arg
+		}
+		return []byte(resp.FormatInt(now.UnixMilli() + v*unit))
+	}
+	units := map[string]int64{"expire": 1000, "pexpire": 1, "setex": 1000, "psetex": 1, "ex": 1000, "px": 1}
+	switch {
+	case (name == "expire" || name == "pexpire") && len(args) >= 3:
+		args[0], args[2] = []byte("pexpireat"), at(args[2], units[name])
+	case (name == "setex" || name == "psetex") && len(args) == 4:
+		return [][]byte{[]byte("set"), args[1], args[3], []byte("pxat"), at(args[2], units[name])}
+	case name == "set":
+		for i := 3; i+1 < len(args); i++ {
+			if unit := units[strings.ToLower(string(args[i]))]; unit != 0 {
+				args[i], args[i+1] = []byte("pxat"), at(args[i+1], unit)
+				break
+			}
+		}
+	case name == "restore" && len(args) >= 4 && string(args[2]) != "0":
+		for _, a := range args[4:] {
+			if commands.EqualFold(a, "absttl") {
+				return args
+			}
+		}
+		args[2] = at(args[2], 1)
+		return append(args, []byte("absttl"))
+	}
+	return args
+}
+
+// Status says how far the source is followed, and with compare whether both have the same numbers of keys.
+func (i *Intake) Status(ctx context.Context) (s Following, err error) {
+	m, ok := i.mark()
+	if !ok || m.Source == nil {
+		return s, ErrNothing
+	}
+	s = Following{Source: m.Source.String(), Loading: i.loading.Load(), Linked: i.state.linked.Load(), Read: i.state.read.Load(), Size: i.state.size.Load(), Since: time.UnixMilli(i.state.began.Load()),
+		Offset: i.state.committed.Load(), Behind: -1}
+	if text := i.state.problem.Load(); text != nil {
+		s.Problem = *text
+	}
+	if !s.Linked {
+		return s, nil
+	}
+	_ = psync.Once(ctx, *m.Source, func(c *psync.Conn) error { // without it the distance is not known, and that is said
+		end, err := c.Offset()
+		if err == nil {
+			s.Behind = max(0, end-i.state.committed.Load())
+		}
+		return err
+	})
+	return s, nil
+}
+
+// differs says where two servers have other numbers of keys, "" if nowhere.
+func differs(there, here map[int]int64) string {
+	if maps.Equal(there, here) {
+		return ""
+	}
+	return fmt.Sprintf("keys by database: %v there, %v here", there, here)
+}

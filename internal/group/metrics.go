@@ -1,0 +1,133 @@
+package group
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"repld/internal/operate/admin"
+)
+
+// metrics are what a group says of itself at each scrape. Names are in base units; roles are 0/1 gauges, as Patroni's are; every metric carries cluster and node.
+type metrics struct{ g *Group }
+
+// Metrics yields the metrics of the group.
+func (g *Group) Metrics() prometheus.Collector { return metrics{g} }
+
+// Desc describes one metric of the group; standby-labelled ones are per standby.
+func Desc(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc("repld_"+name, help, labels, nil)
+}
+
+// Describe implements prometheus.Collector: what there is depends on the role, so the collector is unchecked.
+func (m metrics) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (m metrics) Collect(out chan<- prometheus.Metric) {
+	s := m.g.NodeStatus()
+	gauge := func(name, help string, v float64, labels ...string) {
+		names := []string{"standby"}[:len(labels)]
+		out <- prometheus.MustNewConstMetric(Desc(name, help, names...), prometheus.GaugeValue, v, labels...)
+	}
+	count := func(name, help string, v float64) {
+		out <- prometheus.MustNewConstMetric(Desc(name, help), prometheus.CounterValue, v)
+	}
+	flag := func(b bool) float64 {
+		if b {
+			return 1
+		}
+		return 0
+	}
+	for _, role := range []string{admin.RoleActive, admin.RoleStandby, admin.RoleCandidate, admin.RoleFenced} {
+		out <- prometheus.MustNewConstMetric(Desc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, flag(s.Role == role), role)
+	}
+	gauge("voter", "1 while this node's log counts in promotions", flag(s.Voter))
+	gauge("epoch", "highest epoch that this node has promised to obey", float64(s.Epoch))
+	gauge("durable_lsn", "last LSN that is fsynced in this node's log", float64(s.Durable.LSN))
+	gauge("committed_lsn", "last LSN known to be committed", float64(s.Committed))
+	gauge("applied_lsn", "last LSN applied to this node's state", float64(s.Applied.LSN))
+	gauge("lag_records", "records of the active that are not durable here", float64(s.Lag.Records))
+	gauge("lag_seconds", "age of the newest durable record while records are missing", s.Lag.Seconds)
+	gauge("apply_lag_records", "records that are durable here and not applied", float64(s.Lag.ApplyRecords))
+	gauge("apply_lag_seconds", "age of the oldest record that is not applied", s.Lag.ApplySeconds)
+	gauge("sync_k", "acks that a commit needs besides the active", float64(s.Sync.K))
+	if o := m.g.obstacles.outlook.Load(); o != nil && o.Meant && m.g.Active() {
+		gauge("would_take_over", "on the active: 1 while a standby would take over by itself if it died now; absent when a person is to", flag(!o.Stuck()))
+	}
+	gauge("degraded", "1 while fewer copies are promised than configured", flag(s.Degraded != ""))
+	scrub := m.g.Scrub.Status()
+	count("scrub_rounds_total", "scrubs of log and state that came to their end", float64(scrub.Rounds))
+	count("scrub_found_total", "damaged places that the scrub found", float64(scrub.Found))
+	count("scrub_repaired_total", "of these, places repaired from a peer", float64(scrub.Repaired))
+	gauge("scrub_bytes", "bytes that the present or the last scrub has read", float64(scrub.Bytes))
+	if !scrub.Finished.IsZero() {
+		gauge("scrub_finished_timestamp_seconds", "when the last scrub ended", float64(scrub.Finished.Unix()))
+	}
+	verifiedMetrics(s.Verified, func(name, help string, v float64) { gauge(name, help, v) })
+	drillMetrics(s.Drill, func(name, help string, v float64) { gauge(name, help, v) })
+	count("log_repairs_total", "damaged places of the log that were repaired, at start or by the scrub", float64(m.g.Repairs.Count()))
+	gauge("alarms", "alarms raised", float64(m.g.Alarms.Count()))
+	apart, _ := m.g.Voter.Clocks.Apart(m.g.o.Name)
+	gauge("clock_difference_seconds", "by how much the wall clock of another node is ahead of this node's: the largest difference, negative if it is behind", apart.Seconds())
+	if end := s.CertificateEnd; !end.IsZero() {
+		gauge("certificate_expiry_timestamp_seconds", "when the certificate that peers see, or its authority, ends", float64(end.Unix()))
+	}
+	count("events_lost_total", "events that the journal could not write", float64(m.g.events.Lost()))
+	gauge("diverged", "suffixes saved aside", float64(s.Diverged))
+	gauge("log_bytes", "size of the log on disk", float64(s.LogBytes))
+	gauge("state_bytes", "size of the state on disk", float64(s.StateBytes))
+	gauge("keys", "keys in the state", float64(s.Keys))
+	TokenMetrics(s.Token, func(name, help string, v float64) { gauge(name, help, v) })
+	if a := s.Archive; a != nil {
+		gauge("archived_lsn", "last LSN in the archive, as far as this node knows", float64(a.Archived.LSN))
+		gauge("archive_lag_records", "committed records that are not archived, on the node that archives", float64(a.LagRecords))
+		gauge("archive_lag_seconds", "age of the oldest committed record that is not archived", a.LagSeconds)
+		gauge("archive_failed", "1 while the archive cannot be written", flag(a.Error != ""))
+	}
+	gauge("held", "1 while this node applies nothing, at a person's word", flag(s.Hold != nil))
+	if c := s.Checkpoints; c != nil {
+		gauge("checkpoints", "checkpoints that this node keeps", float64(c.Count))
+		gauge("checkpoint_lsn", "position of the newest checkpoint", float64(c.Newest.LSN))
+		gauge("checkpoint_extra_bytes", "what the checkpoints take beyond the state itself", float64(c.Extra))
+	}
+	for _, p := range s.Standbys {
+		gauge("standby_durable_lsn", "last LSN durable on a standby", float64(p.Durable), p.Node)
+		gauge("standby_in_sync", "1 while a standby's acks count", flag(p.InSync), p.Node)
+	}
+	l := m.g.Log.Stats()
+	count("log_frames_total", "frames written to the log", float64(l.Frames))
+	count("log_records_total", "records written to the log", float64(l.Records))
+	count("log_written_bytes_total", "bytes written to the log", float64(l.Bytes))
+	count("log_syncs_total", "fsyncs of the log", float64(l.Syncs))
+	count("log_sync_seconds_total", "time spent in fsyncs of the log", l.SyncTime.Seconds())
+	m.g.phases.Collect(out)
+}
+
+// verifiedMetrics are those of the last comparison.
+func verifiedMetrics(v *admin.Verification, gauge func(name, help string, v float64)) {
+	if v == nil {
+		return
+	}
+	equal := 0.0
+	if v.OK {
+		equal = 1
+	}
+	gauge("verified_equal", "1 when the last comparison found all copies equal", equal)
+	gauge("verified_differ", "copies that the last comparison found to differ", float64(len(v.Odd)))
+	gauge("verified_lsn", "position of the last comparison", float64(v.Mark.LSN))
+	gauge("verified_timestamp_seconds", "when the last comparison ended", float64(v.At.Unix()))
+	gauge("verified_duration_seconds", "how long the last comparison took", v.Took)
+}
+
+// drillMetrics are those of the last drill.
+func drillMetrics(r *admin.DrillResult, gauge func(name, help string, v float64)) {
+	if r == nil {
+		return
+	}
+	ok := 0.0
+	if r.OK {
+		ok = 1
+	}
+	gauge("drill_ok", "1 when the last drill met its objectives", ok)
+	gauge("drill_rto_seconds", "time to serve that the last drill measured, with the time to notice", r.RTO)
+	gauge("drill_rpo_seconds", "age of what was missing in the last drill", r.RPO)
+	gauge("drill_timestamp_seconds", "when the last drill began", float64(r.At.Unix()))
+}

@@ -1,0 +1,138 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"repld/internal/group/intake"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/psync"
+	"repld/internal/redis/rdb"
+)
+
+var _ admin.Moves = API{}
+
+// Import implements admin.Moves. Whoever is asked passes the file on to the active.
+func (a API) Import(ctx context.Context, req admin.ImportRequest, file io.Reader) (admin.ImportResult, error) {
+	if !a.Active() {
+		active := a.OtherHolder()
+		if active == "" {
+			return admin.ImportResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "there is no active to import into"}
+		}
+		end, err := a.Peers.ForwardBody(ctx, active, req.Path(), file, func(admin.Event) {})
+		return admin.Value(end.Import), err
+	}
+	began := time.Now()
+	done, err := a.Intake.Load(ctx, file, intake.File{Name: req.Name, Merge: req.Merge, LeaveOut: req.LeaveOut})
+	out := admin.ImportResult{Keys: done.Keys, Libraries: done.Libraries, Expired: done.Expired, LeftOut: done.LeftOut, Seconds: time.Since(began).Seconds()}
+	if errors.Is(err, intake.ErrBusy) || errors.Is(err, intake.ErrNotEmpty) {
+		err = &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
+	}
+	return out, err
+}
+
+// Export implements admin.Moves.
+func (a API) Export(_ context.Context, req admin.ExportRequest, file io.Writer) (admin.ExportResult, error) {
+	out := admin.ExportResult{Node: a.o.Name}
+	v, err := NewBackend(a.Group).View(time.Now())
+	if err != nil {
+		return out, err
+	}
+	out.LSN = a.State.Applied().LSN
+	if err = v.Pin(); err == nil {
+		f := rdb.NewWriter(file, req.Times)
+		out.Keys, err = commands.Save(v, f)
+		if err == nil {
+			out.Bytes, err = f.End()
+		}
+	}
+	return out, errors.Join(err, v.Close())
+}
+
+// alarmIntake says why a Redis is not followed that should be.
+const alarmIntake = "import"
+
+func (g *Group) intakeOptions() intake.Options {
+	return intake.Options{
+		Submit: g.Seq.Submit, Keep: g.Seq.Keep, Active: g.Active, Setting: g.setting, Loader: g.audience.loader, Keys: g.keys, Dir: g.o.Dir, Room: g.roomFor, Cluster: g.o.Cluster, Logger: g.logger,
+		Alarm: func(text string) {
+			if text == "" {
+				g.Alarms.Clear(alarmIntake)
+			} else {
+				g.Alarms.Raise(alarmIntake, text)
+			}
+		},
+	}
+}
+
+// keys are the numbers of keys in the databases that have any.
+func (g *Group) keys() (map[int]int64, error) {
+	st, err := g.State.Acquire()
+	if err != nil {
+		return nil, err
+	}
+	defer g.State.Release()
+	v := st.View(time.Now())
+	all := map[int]int64{}
+	for db := range kv.Databases {
+		v.Use(db)
+		n, failed := v.Len()
+		if err = errors.Join(err, failed); n > 0 {
+			all[db] = n
+		}
+	}
+	return all, errors.Join(err, v.Close())
+}
+
+// roomFor says why a file that has grown to so many bytes may not grow further: log and state need what is left.
+func (g *Group) roomFor(bytes int64) error {
+	free, err := g.o.FS.GetDiskUsage(g.o.Dir)
+	if err != nil {
+		return err
+	}
+	if least := uint64(2*g.o.DiskReserve + 64<<20); free.AvailBytes < least {
+		return fmt.Errorf("the disk has %d MiB left, and %d MiB of what the source has sent wait there: make room", free.AvailBytes>>20, bytes>>20)
+	}
+	return nil
+}
+
+// Follow implements admin.Moves. Whoever is asked passes it on to the active.
+func (a API) Follow(ctx context.Context, req admin.FollowRequest, emit func(admin.Event)) (out admin.FollowResult, err error) {
+	if !a.Active() {
+		active := a.OtherHolder()
+		if active == "" {
+			return out, &admin.Error{Code: admin.CodeNoActive, Message: "there is no active that could follow a Redis"}
+		}
+		end, err := a.forward(ctx, active, admin.PathFollow, req, emit)
+		return admin.Value(end.Follow), err
+	}
+	switch req.Do {
+	case admin.FollowBegin:
+		err = a.Intake.Follow(ctx, psync.Source{Addr: req.Addr, User: req.User, PasswordFile: req.PasswordFile, TLS: req.TLS, CA: req.CA})
+	case admin.FollowCutOver:
+		if err = a.Intake.CutOver(ctx, func(line string) { emit(admin.Event{Message: line}) }); err == nil {
+			return admin.FollowResult{Done: true}, nil
+		}
+	case admin.FollowAbort:
+		if err = a.Intake.Abort(ctx); err == nil {
+			return admin.FollowResult{Done: true}, nil
+		}
+	case admin.FollowStatus:
+	default:
+		return out, admin.Usage("do %q: want begin, status, cut-over or abort", req.Do)
+	}
+	if err == nil {
+		var s intake.Following
+		s, err = a.Intake.Status(ctx)
+		out = admin.FollowResult{Source: s.Source, Loading: s.Loading, Linked: s.Linked, Read: s.Read, Size: s.Size, Since: s.Since, Offset: s.Offset, Behind: s.Behind, Problem: s.Problem}
+	}
+	if errors.Is(err, intake.ErrBusy) || errors.Is(err, intake.ErrNotEmpty) || errors.Is(err, intake.ErrNothing) {
+		err = &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
+	}
+	return out, err
+}

@@ -1,0 +1,228 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"repld/failover"
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/group/alarms"
+	"repld/internal/group/clocks"
+	"repld/internal/group/copies"
+	"repld/internal/group/drill"
+	"repld/internal/group/election"
+	"repld/internal/group/history"
+	"repld/internal/group/intake"
+	"repld/internal/group/peers"
+	"repld/internal/group/repair"
+	"repld/internal/group/store"
+	"repld/internal/group/verify"
+	"repld/internal/group/writes"
+	"repld/internal/kv"
+	"repld/internal/operate/events"
+	"repld/internal/operate/hooks"
+	"repld/internal/redis/backend"
+	"repld/replicate"
+	"repld/wal"
+)
+
+// Node is what a group shares with the rest of its process.
+type Node struct {
+	Identity   datadir.Identity
+	Fresh      bool // the data directory is new: its identity is written once the epoch file is durable
+	Mesh       *replicate.Mesh
+	RepairMesh func() (*replicate.Mesh, error) // for a log that has to be repaired before Mesh runs
+	Members    *election.Members
+	Events     *events.Log
+	Alarms     *alarms.Board
+	Fail       func(error)                                       // stops the node; the first reason counts (R10)
+	Fork       func(*Options, drill.Sandbox) (drill.Fork, error) // opens a drill's node
+	Load       func() (clients int, commands uint64)             // connections now, and what they had executed since the start
+
+	CertificateEnd func() time.Time // zero without certificates
+}
+
+// Open opens everything that lies on disk. Nothing runs yet.
+func Open(o *Options, node Node) (_ *Group, err error) {
+	g := &Group{
+		o: o, node: node, dir: o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), Members: node.Members,
+		logger: o.Logger.With("group", o.Group), Alarms: node.Alarms, events: node.Events, met: make(chan struct{}, 1), holding: holding{shut: make(chan struct{}, 1)}, started: time.Now(),
+	}
+	g.hooks = hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, node.Events, g.logger)
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, g.Close())
+		}
+	}()
+	for _, d := range []string{o.FS.PathJoin(o.Dir, datadir.Groups), g.dir, g.Path("diverged"), g.Path("wal"), g.Path("token")} {
+		// Always synced, not only when made: a crash may have come between making it and syncing its parent.
+		if err := durable.MakeDir(o.FS, d); err != nil {
+			return nil, err
+		}
+	}
+	if err := drill.Clean(o.FS, o.Dir); err != nil {
+		return nil, err
+	}
+	if err := g.openFence(node.Fresh, node.Mesh); err != nil {
+		return nil, err
+	}
+	if node.Fresh {
+		if err := datadir.WriteIdentity(o.FS, o.Dir, node.Identity); err != nil {
+			return nil, err
+		}
+	}
+	g.Guard = clocks.NewPauseGuard(o.PauseLimit)
+	g.digests = verify.NewDigests(o.Name, o.DigestRate, g.logger)
+	g.digests.Busy = writes.NewBusyness(g.operations).Now
+	g.phases = writes.NewPhases()
+	g.Commit = writes.NewCommit(g.committedMoved, func(e wal.Epoch, lsn wal.LSN) { o.Observer.Committed(e, g.Log, lsn) })
+	if err := g.openStore(node.Identity); err != nil {
+		return nil, err
+	}
+	pieces, err := wal.ListDiverged(o.FS, g.Path(store.DivergedDir))
+	if err != nil {
+		g.logger.Warn("what was set aside is not all known", "error", err)
+	}
+	g.noteAside(pieces...)
+	g.Commit.Reset(g.Store.KnownCommitted())
+	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.QueueBytes), o.CommitTimeout, backend.ReadOnly(g.Fence.Epoch(), g.Holder()))
+	if err := g.openHold(); err != nil {
+		return nil, err
+	}
+	g.Peers, g.witnesses = peers.New(node.Mesh, g.o.DataPeers), peers.New(node.Mesh, g.o.WitnessPeers)
+	g.openCopies()
+	g.Driller = g.newDriller()
+	g.Scrub = repair.NewScrubber(repair.ScrubOptions{Every: o.ScrubEvery, Rate: o.ScrubRate, Store: g.Store, Peers: g.Peers, Ledger: g.Repairs, Alarms: g.Alarms, Logger: g.logger})
+	g.verifier = verify.New(verify.Options{
+		Node: o.Name, Others: o.DataPeers, Every: o.Verify.Every, Rate: o.Verify.Rate, DigestRate: o.DigestRate, ApplyDelay: o.ApplyDelay, Store: g.Store, Digests: g.digests, Peers: g.Peers, Group: g,
+		Head: func(peer string) (wal.Position, bool) {
+			b, heard := g.Voter.Last(peer)
+			return b.Position, heard
+		},
+		Alarms: g.Alarms, Events: g.events, Logger: g.logger,
+	})
+	g.History = history.New(history.Options{
+		Node: o.Name, Others: o.PeerNames, FS: o.FS, Aside: g.Path(store.DivergedDir), Log: g.Log, Applied: g.State.Applied, Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
+		Events: g.events, Peers: g.Peers, Group: g, Logger: g.logger,
+	})
+	g.Roster = peers.NewRoster(g.profile, g.Peers, Names(g.o.Peers), g.o.Gossip)
+	if err := g.tie(node.Mesh); err != nil {
+		return nil, err
+	}
+	g.began()
+	return g, nil
+}
+
+func (g *Group) Path(name string) string { return g.o.FS.PathJoin(g.dir, name) }
+
+func (g *Group) openFence(fresh bool, mesh *replicate.Mesh) error {
+	slots, rec, err := failover.OpenSlots(failover.SlotsOptions{FS: g.o.FS, Dir: g.dir, Name: "epoch", Create: fresh})
+	if err != nil {
+		return fmt.Errorf("open epoch file: %w", err)
+	}
+	for _, bad := range rec.Bad {
+		g.logger.Warn("epoch slot damaged, the other one is used", "error", bad)
+	}
+	g.Fence = failover.NewFence(slots)
+	return g.openToken(mesh)
+}
+
+// openStore opens log and state, which may need the help of peers.
+func (g *Group) openStore(id datadir.Identity) (err error) {
+	o := g.o
+	g.Repairs = repair.NewLedger(g.Alarms, g.logger)
+	r := repair.New(repair.Options{
+		Node: o.Name, Others: o.DataPeers(), Mesh: g.node.RepairMesh, Wait: o.RepairWait, Fence: g.Fence, Aside: g.Path(store.DivergedDir), Ledger: g.Repairs, Logger: g.logger,
+	})
+	defer r.End()
+	g.Store, err = store.Open(store.Options{
+		FS: o.FS, Dir: g.dir, Cluster: o.Cluster, Group: o.Group, Incarnation: id.Bytes(), Alone: len(o.DataPeers()) == 0,
+		Log:   wal.Options{SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes, MemoryBytes: o.MemoryTail},
+		State: kv.Options{CacheBytes: o.CacheBytes, MemTableBytes: o.MemTableBytes, OpenFiles: o.OpenFiles, StallLimit: o.StallLimit},
+		Drain: o.CommitTimeout, ApplyDelay: o.ApplyDelay, LogBudget: o.LogBudget, Trim: o.Trim, Checkpoints: o.Checkpoints, DigestRate: o.DigestRate,
+		Committed: g.Commit, Marks: g.digests, Opener: r, Applies: o.Observer.Applied, Applied: g.advanced, Replaced: g.audience.replaced,
+		Alarms: g.Alarms, Events: g.events, Logger: g.logger, Fatal: g.node.Fail,
+	})
+	if err != nil {
+		return err
+	}
+	g.Log, g.State, g.applier, g.Ring, g.Recovery = g.Store.Log, g.Store.State, g.Store.Applier, g.Store.Ring, g.Store.Recovery
+	if g.Recovery.Doubt && len(o.Peers) > 0 && g.Fence.Voter() {
+		g.logger.Warn("log tail was damaged and cut: this node does not vote for data until a peer has shown it that nothing is missing", "end", g.Log.End())
+		return g.Fence.SetVoter(false)
+	}
+	return nil
+}
+
+// openCopies makes what has to do with an archive.
+func (g *Group) openCopies() {
+	o := copies.Options{
+		Archive: g.o.Archive, Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, ApplyDelay: g.o.ApplyDelay,
+		Store: g.Store, Committed: g.Commit, Fence: g.Fence, Host: g, Peers: g.Peers, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
+	}
+	g.Archiver, g.seeder = copies.NewArchiver(o), copies.NewSeeder(o)
+	g.Store.Keep(g.Archiver.Needs)
+	g.Store.Keep(g.seeder.Needs)
+	if g.o.Ship.On() {
+		g.ship = copies.NewShipper(o, g.o.Ship)
+	}
+}
+
+// tie makes the parts that call each other.
+func (g *Group) tie(mesh *replicate.Mesh) (err error) {
+	fence := replicateFence{g.Fence, g.hasGivenUp}
+	g.Sender, err = replicate.NewSender(replicate.SenderOptions{
+		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Snapshots: g.Store, Committed: g.Commit.LSN,
+		MayServe: g.mayServe, OnAck: g.acked, OnRegress: g.regressed, OnStale: g.stale,
+		Heartbeat: g.o.Heartbeat, BulkRate: g.o.BulkRate, Logger: g.o.Logger,
+	})
+	if err != nil {
+		return err
+	}
+	g.Store.Keep(g.Sender.Needs)
+	g.Receiver, err = replicate.NewReceiver(replicate.ReceiverOptions{
+		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Applied: g.State.Applied,
+		Voter: g.Fence.Voter, SetVoter: g.SetVoter, Rebuild: g.State.Lacking,
+		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.Learned(lsn) },
+		OnDiverged:  g.diverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
+		ReplaceState: g.replaceByActive, StateDir: g.Path(store.SeedPart), Rewind: g.Store.Rewind, Epochs: g.epochsOf,
+		Logger: g.o.Logger,
+	})
+	if err != nil {
+		return err
+	}
+	g.Follower = newFollower(g.o.Name, g.o.Group, mesh, g.Receiver, g.StreamEnded, g.logger)
+	g.Follower.before = g.seeder.Before
+	g.Intake = intake.New(g.intakeOptions())
+	g.Fence.OnRise(g.epochRose)
+	g.Runner, err = failover.NewRunner(failover.RunnerOptions{
+		Node: g.o.Name, Nodes: g.nodes(), Among: g.nodes, Host: host{g}, Fence: g.Fence, Store: g.Token, Next: g.nextSync, Logger: g.logger,
+	})
+	if err != nil {
+		return err
+	}
+	g.witness()
+	if err := g.newFailover(mesh); err != nil {
+		return err
+	}
+	mesh.Handle(peers.StreamLog, func(peer replicate.PeerInfo, name string, s net.Conn) { g.Sender.Serve(peer, name, s) })
+	return nil
+}
+
+// Close closes what openGroup opened, in reverse.
+func (g *Group) Close() error {
+	var errs []error
+	if g.Store != nil {
+		errs = append(errs, g.Store.Close())
+	}
+	if g.closeTok != nil {
+		errs = append(errs, g.closeTok())
+	}
+	if g.Fence != nil {
+		errs = append(errs, g.Fence.Close())
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,59 @@
+package peers
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+
+	"repld/failover"
+	"repld/internal/operate/admin"
+)
+
+// Answer decodes one JSON request and encodes one JSON answer.
+func Answer[In, Out any](do func(context.Context, In) (Out, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var in In
+		if r.Method == http.MethodPost {
+			if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxPeerBody)).Decode(&in); err != nil {
+				Fail(w, http.StatusBadRequest, fmt.Errorf("decode request: %w", err))
+				return
+			}
+		}
+		out, err := do(r.Context(), in)
+		if err != nil {
+			Fail(w, http.StatusConflict, err)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(out) // a caller that left needs no answer
+	}
+}
+
+// Fail answers a call with an error, and the code that the operator's tool turns into an exit code.
+func Fail(w http.ResponseWriter, status int, err error) {
+	e := Error{Code: admin.CodeFailed, Message: err.Error()}
+	var coded *admin.Error
+	switch {
+	case errors.As(err, &coded):
+		e.Code = coded.Code
+	case errors.Is(err, failover.ErrRefused):
+		e.Code = admin.CodeRefused
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(e)
+}
+
+// Serve serves until ctx ends.
+func Serve(ctx context.Context, s *http.Server, l net.Listener) error {
+	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
+	defer stop()
+	err := s.Serve(l)
+	if ctx.Err() != nil || errors.Is(err, http.ErrServerClosed) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,59 @@
+package peers
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"repld/internal/operate/admin"
+)
+
+// Forward passes a request on to another node's admin API and its events back.
+func (p *Others) Forward(ctx context.Context, peer, path string, req any, emit func(admin.Event)) (admin.Event, error) {
+	body, err := json.Marshal(req)
+	if err != nil {
+		return admin.Event{}, err
+	}
+	return p.ForwardBody(ctx, peer, path, bytes.NewReader(body), emit)
+}
+
+// ForwardBody is Forward for a request that is no document: path says what is to be done with body.
+func (p *Others) ForwardBody(ctx context.Context, peer, path string, body io.Reader, emit func(admin.Event)) (admin.Event, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+peer+PathAdmin+path, body)
+	if err != nil {
+		return admin.Event{}, err
+	}
+	admin.Forward(ctx, r)
+	resp, err := p.http.Do(r)
+	if err != nil {
+		return admin.Event{}, fmt.Errorf("node %s cannot be asked: %w", peer, trimURL(err))
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		e := &admin.Error{Code: admin.CodeFailed, Message: resp.Status}
+		_ = json.NewDecoder(resp.Body).Decode(e) // the status says enough
+		return admin.Event{}, e
+	}
+	lines := bufio.NewScanner(resp.Body)
+	lines.Buffer(nil, maxPeerBody)
+	for lines.Scan() {
+		var e admin.Event
+		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
+			return admin.Event{}, fmt.Errorf("answer of node %s: %w", peer, err)
+		}
+		if !e.Done {
+			emit(e)
+			continue
+		}
+		if e.Error != "" {
+			return e, &admin.Error{Code: e.Code, Message: e.Error}
+		}
+		return e, nil
+	}
+	return admin.Event{}, fmt.Errorf("answer of node %s ended early: %w", peer, errors.Join(lines.Err(), context.Cause(ctx)))
+}

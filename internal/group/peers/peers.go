@@ -1,0 +1,343 @@
+package peers
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"repld/failover"
+	"repld/internal/operate/admin"
+	"repld/replicate"
+	"repld/wal"
+)
+
+// Kinds of streams between nodes.
+const (
+	StreamLog  = "log"
+	StreamHTTP = "http"
+
+	StreamForward = "forward" // commands of a standby's clients: package server's links
+)
+
+// Paths of the calls between nodes: HTTP over streams of the yamux session.
+const (
+	PathState    = "/peer/v1/state"         // POST: exchange of epochs
+	PathSurvey   = "/peer/v1/survey"        // GET: failover.Answer
+	PathFence    = "/peer/v1/fence"         // POST: grant an epoch to a candidate, failover.Answer
+	PathPrepare  = "/peer/v1/prepare"       // POST: the active is about to hand over
+	PathTakeOver = "/peer/v1/takeover"      // POST: the active hands over
+	PathStatus   = "/peer/v1/status"        // GET: admin.NodeStatus
+	PathDigest   = "/peer/v1/digest"        // POST: admin.NodeDigest of a mark
+	PathMark     = "/peer/v1/mark"          // POST: append a digest mark
+	PathReplace  = "/peer/v1/replace-state" // POST: set the state aside and take the active's
+	PathRoster   = "/peer/v1/roster"        // POST: profile, when it changes
+	PathAdmin    = "/admin"                 // the admin API, for commands that concern another node
+)
+
+// maxPeerBody bounds what a peer may say in one call.
+const maxPeerBody = 1 << 20
+
+// NodeState is what nodes tell each other to find the newest epoch (R3, R15).
+type NodeState struct {
+	Epoch  wal.Epoch   `json:"epoch"`
+	Holder string      `json:"holder"`
+	Sync   wal.SyncSet `json:"sync"`
+}
+
+type FenceRequest struct {
+	Epoch     wal.Epoch   `json:"epoch"`
+	Candidate string      `json:"candidate"`
+	Sync      wal.SyncSet `json:"sync"`
+}
+
+type TakeOverRequest struct {
+	Position wal.Position `json:"position"`
+	Reason   string       `json:"reason"`
+}
+
+type TakeOverAnswer struct {
+	Epoch wal.Epoch `json:"epoch"`
+}
+
+// ReplaceRequest is that of PathReplace.
+type ReplaceRequest struct {
+	Reason string `json:"reason"`
+	Asked  string `json:"asked"` // by which node
+}
+
+type MarkRequest struct {
+	ID string `json:"id"`
+}
+
+type MarkAnswer struct {
+	LSN wal.LSN `json:"lsn"`
+}
+
+// ErrUnreached says that there is no connection to a node.
+var ErrUnreached = errors.New("not connected to node")
+
+// Error is an error that a peer answered with.
+type Error struct {
+	Peer    string `json:"-"`
+	Status  int    `json:"-"`
+	Code    string `json:"code"`
+	Message string `json:"error"`
+}
+
+func (e *Error) Error() string { return fmt.Sprintf("node %s: %s", e.Peer, e.Message) }
+
+// Others calls the other nodes.
+type Others struct {
+	Mesh *replicate.Mesh
+	Data func() []string // those that hold data
+	http http.Client
+}
+
+func New(mesh *replicate.Mesh, data func() []string) *Others {
+	return &Others{Mesh: mesh, Data: data, http: http.Client{Transport: &http.Transport{
+		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+			name, _, err := net.SplitHostPort(addr)
+			if err != nil {
+				return nil, err
+			}
+			return mesh.Open(ctx, name, StreamHTTP, "")
+		},
+		DisableCompression:  true,
+		MaxIdleConnsPerHost: 2,
+		IdleConnTimeout:     30 * time.Second,
+	}}}
+}
+
+// Among is p with other names to be asked.
+func (p *Others) Among(names []string) *Others {
+	q := *p
+	q.Data = func() []string { return names }
+	return &q
+}
+
+func (p *Others) Close() { p.http.CloseIdleConnections() }
+
+// Call sends in (nil for GET) to a peer and decodes its answer into out.
+func (p *Others) Call(ctx context.Context, peer, path string, in, out any) error {
+	method, body := http.MethodGet, io.Reader(nil)
+	if in != nil {
+		b, err := json.Marshal(in)
+		if err != nil {
+			return err
+		}
+		method, body = http.MethodPost, bytes.NewReader(b)
+	}
+	resp, err := p.do(ctx, method, peer, path, body)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	limited := io.LimitReader(resp.Body, maxPeerBody)
+	if err := json.NewDecoder(limited).Decode(out); err != nil {
+		return fmt.Errorf("answer of node %s: %w", peer, err)
+	}
+	return nil
+}
+
+// Get asks a peer for something that is not JSON. The caller closes the body.
+func (p *Others) Get(ctx context.Context, peer, path string) (*http.Response, error) {
+	return p.do(ctx, http.MethodGet, peer, path, nil)
+}
+
+// do makes a call, and ends with ctx. Whatever the peer says but OK is a *peerError.
+func (p *Others) do(ctx context.Context, method, peer, path string, body io.Reader) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+peer+path, body)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := p.send(req)
+	if errors.Is(err, replicate.ErrNotConnected) {
+		return nil, fmt.Errorf("%w: %s", ErrUnreached, peer)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("call node %s: %w", peer, trimURL(err))
+	}
+	if resp.StatusCode == http.StatusOK {
+		return resp, nil
+	}
+	defer resp.Body.Close()
+	e := &Error{Peer: peer, Status: resp.StatusCode, Message: resp.Status}
+	_ = json.NewDecoder(io.LimitReader(resp.Body, maxPeerBody)).Decode(e) // the status says enough
+	return nil, e
+}
+
+// send is http.Client.Do, which waits for the end of a write after its context has ended: as long as the session is full.
+func (p *Others) send(req *http.Request) (*http.Response, error) {
+	type reply struct {
+		resp *http.Response
+		err  error
+	}
+	ch := make(chan reply, 1)
+	go func() {
+		resp, err := p.http.Do(req)
+		ch <- reply{resp, err}
+	}()
+	select {
+	case r := <-ch:
+		return r.resp, r.err
+	case <-req.Context().Done():
+		go func() {
+			if r := <-ch; r.err == nil {
+				_ = r.resp.Body.Close()
+			}
+		}()
+		return nil, req.Context().Err()
+	}
+}
+
+// trimURL drops the "Post http://…" that net/http puts before an error.
+func trimURL(err error) error {
+	for {
+		u := errors.Unwrap(err)
+		if u == nil {
+			return err
+		}
+		if _, opaque := err.(interface{ Timeout() bool }); !opaque {
+			return err
+		}
+		err = u
+	}
+}
+
+// Connected reports whether there is a session with a node.
+func Connected(mesh *replicate.Mesh, peer string) bool {
+	for _, p := range mesh.Peers() {
+		if p.Name == peer {
+			return p.Connected
+		}
+	}
+	return false
+}
+
+// Linked lists the nodes with which there is a session.
+func Linked(mesh *replicate.Mesh) []string {
+	names := []string{}
+	for _, p := range mesh.Peers() {
+		if p.Connected {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// AskTimeout is how long a promotion waits for a node that shows no sign of life, in each of its rounds of questions.
+const AskTimeout = 500 * time.Millisecond
+
+// suspectGrace is how long a peer that is suspected to be gone is waited for once all others have answered, if their answers are enough.
+const suspectGrace = 20 * time.Millisecond
+
+// Terms say whom a survey need not wait for. The zero value waits for everybody.
+type Terms struct {
+	Suspected func(peer string) bool               // gone, as far as this node knows
+	Enough    func(answers []failover.Answer) bool // these answers, without those of the suspected, decide
+}
+
+// Survey asks all peers that hold data the same question at once. A peer that does not answer within askTimeout is given up, and reported as unreachable; one that is suspected
+// already, soon after the others have answered, if that is enough. With patient, a peer that is alive but slow (its disk is) is waited for until ctx ends.
+func (p *Others) Survey(ctx context.Context, patient bool, terms Terms, ask func(ctx context.Context, peer string) (failover.Answer, error)) []failover.Answer {
+	names := p.Data()
+	answers := make([]failover.Answer, len(names))
+	var all, healthy sync.WaitGroup
+	others := make(chan struct{}) // closed when all that are not suspected have answered
+	doubt := make([]bool, len(names))
+	for i, name := range names {
+		if doubt[i] = terms.Suspected != nil && terms.Suspected(name); !doubt[i] {
+			healthy.Add(1)
+		}
+	}
+	go func() {
+		healthy.Wait()
+		var have []failover.Answer
+		for i := range names {
+			if !doubt[i] {
+				have = append(have, answers[i]) // written before healthy was done
+			}
+		}
+		if len(have) < len(names) && terms.Enough(have) {
+			close(others)
+		}
+	}()
+	for i, name := range names {
+		all.Go(func() {
+			if !doubt[i] {
+				defer healthy.Done()
+			}
+			ctx, cancel := context.WithCancelCause(ctx)
+			defer cancel(nil)
+			if doubt[i] {
+				stop := giveUpAfter(ctx, others, cancel)
+				defer stop()
+			}
+			late := time.AfterFunc(AskTimeout, func() {
+				if !patient || !p.alive(ctx, name) {
+					cancel(fmt.Errorf("no answer within %s", AskTimeout))
+				}
+			})
+			defer late.Stop()
+			a, err := ask(ctx, name)
+			if err != nil {
+				a = failover.Answer{Err: fmt.Sprintf("%v", errors.Join(err, context.Cause(ctx)))}
+			}
+			a.Node, a.Reachable = name, err == nil
+			answers[i] = a
+		})
+	}
+	all.Wait()
+	return answers
+}
+
+// giveUpAfter cancels a question to a suspected peer suspectGrace after others is closed, unless stop is called before.
+func giveUpAfter(ctx context.Context, others <-chan struct{}, cancel context.CancelCauseFunc) (stop func()) {
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		select {
+		case <-others:
+		case <-ctx.Done():
+			return
+		}
+		t := time.NewTimer(suspectGrace)
+		defer t.Stop()
+		select {
+		case <-t.C:
+			cancel(errors.New("suspected to be gone, and no answer"))
+		case <-ctx.Done():
+		}
+	}()
+	return func() {
+		cancel(nil)
+		<-ended
+	}
+}
+
+// alive asks a peer something that costs it no disk access.
+func (p *Others) alive(ctx context.Context, peer string) bool {
+	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	defer cancel()
+	var a failover.Answer
+	return p.Call(ctx, peer, PathSurvey, nil, &a) == nil
+}
+
+// StatusTimeout is how long a question to a person's benefit waits for another node.
+const StatusTimeout = 2 * time.Second
+
+// Status asks a peer for its own row of the status table.
+func (p *Others) Status(ctx context.Context, peer string) admin.NodeStatus {
+	var s admin.NodeStatus
+	if err := p.Call(ctx, peer, PathStatus, nil, &s); err != nil {
+		return admin.NodeStatus{Node: peer, Error: err.Error()}
+	}
+	return s
+}

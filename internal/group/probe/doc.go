@@ -1,0 +1,2 @@
+// Package probe asks the application that a node serves whether it is well.
+package probe

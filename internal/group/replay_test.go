@@ -1,0 +1,51 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/wal"
+)
+
+// A replay says how far it is whenever it got further, which extends its bound, and ends at what is committed (R12).
+func TestReplayProgress(t *testing.T) {
+	t.Parallel()
+	g := still(t, 1, func(o *Options) { o.Mode, o.ApplyDelay = ModeLagged, time.Hour })
+	for range 6 { // each a frame of its own
+		w, err := g.Log.NewWriter(wal.WriterOptions{Epoch: 1})
+		check(t, err)
+		_, err = w.Append(wal.KindEpochStart, []byte("{}"))
+		check(t, errors.Join(err, w.Close()))
+	}
+	end := g.Log.End().LSN
+	g.Commit.Learned(end)
+	said := make(chan string, 100)
+	done := make(chan error, 1)
+	go func() { done <- host{g}.Replay(t.Context(), func(line string) { said <- line }) }()
+	for at := end - 2; at <= end; at++ {
+		until(t, func() error { // the replay lifts the delay first
+			check(t, g.Store.ApplyTo(at))
+			if got := g.State.Applied().LSN; got != at {
+				return fmt.Errorf("applied up to %d, want %d", got, at)
+			}
+			return nil
+		})
+		if at == end {
+			break
+		}
+		if line, want := <-said, fmt.Sprintf("lsn %d of %d", at, end); !strings.Contains(line, want) {
+			t.Fatalf("said %q, want %q", line, want)
+		}
+	}
+	check(t, <-done)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	g.Commit.Learned(end + 1)
+	if err := (host{g}).Replay(ctx, func(string) {}); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("replayed to lsn %d of %d", end, end+1)) {
+		t.Fatalf("a replay that was broken off: %v", err)
+	}
+}

@@ -1,0 +1,132 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/alarms"
+	"repld/internal/group/store"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/server"
+)
+
+// Part is one goroutine of a node or of a group.
+type Part struct {
+	Name string
+	Run  func(context.Context) error
+	End  func() error // is called when Run was told to end, and may be nil
+}
+
+// Parts lists the goroutines of the group, in the order in which they start; they stop in reverse. Those of the role run before any session with a peer does.
+func (g *Group) Parts() (role, services []Part) {
+	role = []Part{
+		{Name: "digests", Run: g.digests.Run},
+		{Name: "pause guard", Run: g.Guard.Run},
+		{Name: "applier", Run: g.Store.Apply},
+		{Name: "role runner", Run: g.Runner.Run, End: g.stopWriter},
+	}
+	services = []Part{
+		{Name: "token store", Run: g.runToken},
+		{Name: "follower", Run: g.Follower.run},
+		{Name: "gossip", Run: g.gossip},
+		{Name: "roster", Run: g.Roster.Run},
+		{Name: "expiry", Run: g.expire},
+		{Name: "intake", Run: g.Intake.Run},
+		{Name: "room of what is gone", Run: g.giveBack},
+		{Name: "log trimming", Run: g.Store.Trim},
+		{Name: "scrub", Run: g.Scrub.Run},
+		{Name: "disk space", Run: (&space{g: g, fs: g.o.FS, reserve: g.o.DiskReserve}).run},
+		{Name: "archiver", Run: g.Archiver.Run},
+		{Name: "checkpoints", Run: g.Store.KeepCheckpoints},
+		{Name: "drills", Run: g.Driller.Run},
+		{Name: "hooks", Run: g.hooks.Run},
+		{Name: "watchdog", Run: func(ctx context.Context) error { return store.Watchdog(ctx, g.Log, g.o.StallLimit) }},
+		{Name: "answer bound", Run: func(ctx context.Context) error { return g.Seq.Sweep(ctx, g.o.CommitTimeout) }},
+	}
+	switch {
+	case g.ship != nil:
+		services = append(services, Part{Name: "log shipping", Run: g.followArchive})
+	case len(g.o.Others()) == 0 && !g.o.elects():
+		services = append(services, Part{Name: "serving alone", Run: g.serveAlone})
+	}
+	if g.o.Resource != nil {
+		services = append(services, Part{Name: "resource", Run: g.keepResource})
+	}
+	if len(g.o.Peers) == 0 {
+		return role, services
+	}
+	watchman := alarms.NewWatchman(g.o.Name, g.Alarms, func(ctx context.Context) admin.ClusterStatus { return g.ClusterStatus(ctx, false) }, g.Voter.Silent)
+	return role, append(services, []Part{
+		{Name: "chain heads", Run: g.verifier.CompareHeads},
+		{Name: "self-verification", Run: g.verifier.Run},
+		{Name: "sync set", Run: (&syncSet{Group: g}).run},
+		{Name: "nodes that leave", Run: g.partings},
+		{Name: "scheduled switchover", Run: g.keepSchedule},
+		{Name: "application probe", Run: g.probe.Run},
+		{Name: "sightings", Run: g.Sightings.Run},
+		{Name: "strangers", Run: g.strangers},
+		{Name: "obstacles", Run: g.lookAhead},
+		{Name: "failure detector", Run: g.Voter.Run},
+		{Name: "heartbeats", Run: g.Voter.Beating},
+		{Name: "watchman", Run: watchman.Run},
+	}...)
+}
+
+// Met tells that a session with a peer came up.
+func (g *Group) Met() {
+	g.Follower.kick()
+	select {
+	case g.met <- struct{}{}:
+	default:
+	}
+}
+
+// Clients gives the server of the clients what it needs of the group.
+func (g *Group) Clients(o *server.Options) {
+	o.Backend, o.OnReply, o.Correct, o.Setting = NewBackend(g), g.phases.ErrReplied, g.Voter.Clocks.Correction, g.setting
+}
+
+// Leave says that this node is on its way out: it takes no writes any more, and does not come back.
+func (g *Group) Leave() { g.stopping.Store(true) }
+
+// Refuse changes what writes are told that come while this node is not the active.
+func (g *Group) Refuse(why error) { g.Seq.Refuse(why) }
+
+// Disconnect ends the calls to other nodes.
+func (g *Group) Disconnect() {
+	g.Peers.Close()
+	g.witnesses.Close()
+}
+
+// Begin takes the role that the epoch file says: a node starts as a standby of the holder it knows. A node without peers has nobody to follow: see serveAlone.
+func (g *Group) Begin() {
+	if len(g.o.Peers) > 0 {
+		g.Follower.follow(g.Holder())
+	}
+}
+
+// serveAlone promotes a node without peers, at once. A token store that does not answer now may do so later: nobody else would try again (R12).
+func (g *Group) serveAlone(ctx context.Context) error {
+	const alarm = "not-promoted"
+	again := time.NewTicker(time.Second)
+	defer again.Stop()
+	for said := false; ctx.Err() == nil; {
+		_, err := g.Runner.Promote(ctx, failover.PromoteOptions{Reason: "single node", Bootstrap: len(g.o.Peers) == 0}, func(string) {})
+		if err == nil {
+			g.Alarms.Clear(alarm)
+			return nil
+		}
+		if !said && ctx.Err() == nil {
+			g.logger.Error("single node not promoted, trying again", "error", err)
+			said = true
+		}
+		g.Alarms.Raise(alarm, fmt.Sprintf("this node has no peers and could not take over: %v", err))
+		select {
+		case <-again.C:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}

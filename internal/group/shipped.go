@@ -1,0 +1,57 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"repld/failover"
+	"repld/internal/base/secret"
+	"repld/internal/operate/admin"
+)
+
+// promoteShipped makes a log-shipping standby the active of its own cluster. It needs a person's consent, always: what the other cluster has acknowledged behind the end of the archive is not here,
+// and nothing here can end that cluster's writes.
+func (a API) promoteShipped(ctx context.Context, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
+	of, url := a.ship.Of()
+	end := a.Group.Log.End()
+	written := "never"
+	if t, err := a.Group.Log.TimeOf(end.LSN); err == nil && !t.IsZero() {
+		written = fmt.Sprintf("%s, %s ago", t.UTC().Format(time.RFC3339), time.Since(t).Round(time.Second))
+	}
+	r := admin.PromoteResult{Node: a.o.Name, Plan: req.Plan, Epoch: end.Epoch + 1, Previous: a.Fence.Epoch(), From: end, Source: secret.URL(url), Allowed: req.AllowDataLoss,
+		LossSaid: fmt.Sprintf("whatever %s acknowledged behind LSN %d (written %s), the end of what this node has from the archive", of, end.LSN, written),
+		Reasons:  []string{fmt.Sprintf("%s may still be running and cannot be fenced from here: stop its nodes, or its clients, first", of)}}
+	warning := fmt.Sprintf("%s is a log-shipping standby: it lacks %s; %s", a.o.Name, r.LossSaid, r.Reasons[0])
+	switch {
+	case a.Store.Blank() || a.State.Lacking() != "":
+		r.Allowed = false
+		return r, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("%s has no state from the archive yet", a.o.Name)}
+	case req.Plan:
+		return r, nil
+	case !req.AllowDataLoss:
+		return r, &admin.Error{Code: admin.CodeRefused, Message: warning + "; then say --allow-data-loss"}
+	}
+	emit(admin.Event{Message: warning})
+	if err := a.askPrePromote(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil { // while nothing is changed
+		r.Allowed = false
+		return r, err
+	}
+	if err := a.ship.End(ctx, end.Epoch); err != nil {
+		return r, err
+	}
+	said := r.LossSaid
+	r, err := a.promoteAllowed(ctx, opts, emit)
+	r.LossSaid = said
+	return r, err
+}
+
+// followArchive follows the archive until ctx ends or the node is promoted; then, or if it was before, it serves alone.
+func (g *Group) followArchive(ctx context.Context) error {
+	if !g.ship.Shipping() {
+		return g.serveAlone(ctx)
+	}
+	g.ship.Run(ctx)
+	<-ctx.Done() // a promotion that is under way does the rest
+	return nil
+}

@@ -1,0 +1,248 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/alarms"
+	"repld/internal/group/peers"
+	"repld/internal/operate/admin"
+	"repld/replicate"
+	"repld/wal"
+)
+
+// NodeStatus is this node's own row of the status table.
+func (g *Group) NodeStatus() admin.NodeStatus {
+	st := g.Fence.State()
+	s := admin.NodeStatus{
+		Node: g.o.Name, Role: g.RoleUnder(st), Mode: string(g.o.Mode), ApplyDelay: g.o.ApplyDelay, Incarnation: g.node.Identity.Incarnation,
+		Version: g.o.Version, PID: os.Getpid(), Started: g.started, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Voter: st.Voter,
+		Blank: g.Answer().Blank, Start: g.Log.Start(), Durable: g.Log.Durable(), End: g.Log.End(), Committed: g.Commit.LSN(),
+		LogBytes: g.Log.Bytes(), Degraded: g.Alarms.Get(AlarmDegraded), Alarms: g.Alarms.List(), AlarmNames: g.Alarms.Names(), CertificateEnd: g.node.CertificateEnd(), Token: TokenStatus(g.Raft),
+		Failover: g.failoverStatus(),
+	}
+	s.Clients, _ = g.node.Load()
+	s.Waiting = g.o.Waiting.Get()
+	if len(g.o.Peers) > 0 {
+		s.Watch = alarms.Watched(g.Alarms, len(g.hooks.Options().OnAlarm) > 0)
+	}
+	if st, err := g.State.Acquire(); err == nil {
+		m := st.Metrics()
+		s.Applied, s.Keys, s.StateBytes = st.Applied(), m.Keys, int64(m.DiskBytes)
+		g.State.Release()
+	}
+	if saved, err := wal.ListDiverged(g.o.FS, g.Path("diverged")); err == nil {
+		s.Diverged = len(saved)
+	}
+	if g.serving.epoch() != 0 {
+		s.Standbys = g.standbyRows(s)
+	} else {
+		g.followStatus(&s)
+	}
+	if g.ship.Shipping() {
+		g.ship.Status(&s)
+	}
+	s.Hold, s.Archive, s.Checkpoints, s.Verified = g.HeldSince(), g.Archiver.Status(), g.checkpointStatus(), g.verifier.Last()
+	s.Drill = g.Driller.Last()
+	g.seeder.Status(&s)
+	s.Lag.ApplyRecords = uint64(s.Durable.LSN - min(s.Applied.LSN, s.Durable.LSN))
+	if s.Lag.ApplyRecords > 0 {
+		s.Lag.ApplySeconds = g.Store.Age(s.Applied.LSN + 1)
+	}
+	return s
+}
+
+// RoleUnder is what this node says to be under the epoch that it names with it. Between the moment at which a newer epoch of another node is persisted and the moment at
+// which the role machine has heard of it, the gate is shut and nothing commits (epochRose): then this node is fenced, not the active of that epoch. Until the gate is
+// open, clients are refused, and it is a candidate still.
+func (g *Group) RoleUnder(st failover.State) string {
+	r := g.Runner.Role()
+	switch {
+	case r != failover.RoleActive:
+	case st.Holder() != g.o.Name:
+		r = failover.RoleFenced
+	case !g.Active():
+		r = failover.RoleCandidate
+	}
+	return string(r)
+}
+
+// followStatus fills in what a standby knows of its source.
+func (g *Group) followStatus(s *admin.NodeStatus) {
+	r := g.Receiver.Status()
+	s.Source = g.Follower.Target()
+	s.Link = "connecting"
+	if r.Running {
+		s.Link = string(r.State)
+	}
+	if s.Source == "" {
+		s.Link = ""
+	}
+	if r.Epoch == s.Epoch && r.End > s.Durable.LSN {
+		s.Lag.Records = uint64(r.End - s.Durable.LSN)
+		if n := uint64(s.Durable.LSN - s.Start.LSN); n > 0 {
+			s.Lag.Bytes = int64(float64(s.LogBytes) / float64(n) * float64(s.Lag.Records))
+		}
+		s.Lag.Seconds = g.Store.Age(s.Durable.LSN)
+	}
+}
+
+// standbyRows is what the active knows of each configured standby.
+func (g *Group) standbyRows(s admin.NodeStatus) []admin.Standby {
+	streams := map[string]replicate.StandbyStatus{}
+	for _, p := range g.Sender.Standbys() {
+		if p.Purpose == replicate.Follow {
+			streams[p.Name] = p
+		}
+	}
+	var rows []admin.Standby
+	for _, p := range g.o.Others() {
+		if p.Witness {
+			continue
+		}
+		r := admin.Standby{Node: p.Name, State: "down"}
+		if st, ok := streams[p.Name]; ok {
+			r = admin.Standby{
+				Node: p.Name, State: string(st.State), Sent: st.Sent, Durable: st.Durable, Applied: st.Applied,
+				InSync: st.Counts && s.Sync.Has(p.Name), LastAck: st.LastAck, Bytes: st.BytesBehind,
+			}
+		}
+		rows = append(rows, r)
+	}
+	return rows
+}
+
+// ClusterStatus asks all nodes and adds up what they say.
+func (g *Group) ClusterStatus(ctx context.Context, local bool) admin.ClusterStatus {
+	c := GatherStatus(ctx, g.o, g.NodeStatus(), g.Peers, local)
+	if !local {
+		o := AddOutlook(&c, Prospect(ctx, g.o, g.surveyed(), g.Peers, g.Token, g.Members, c.Active))
+		g.obstacles.outlook.Store(&o) // the watchman asks every few seconds
+	}
+	return c
+}
+
+// GatherStatus adds the rows of all other nodes to own, unless only that is asked for.
+func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *peers.Others, local bool) admin.ClusterStatus {
+	c := admin.ClusterStatus{Cluster: o.Cluster, Asked: o.Name, Time: time.Now(), Nodes: []admin.NodeStatus{own}}
+	if !local {
+		others := o.Others()
+		rows := make([]admin.NodeStatus, len(others))
+		ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
+		defer cancel()
+		var asked sync.WaitGroup
+		for i, p := range others {
+			asked.Go(func() {
+				rows[i] = all.Status(ctx, p.Name)
+				rows[i].Address = p.Addr
+				if p.Witness {
+					rows[i].Role = admin.RoleWitness // also when it does not answer
+				}
+			})
+		}
+		asked.Wait()
+		c.Nodes = append(c.Nodes, rows...)
+		slices.SortFunc(c.Nodes, func(a, b admin.NodeStatus) int { return strings.Compare(a.Node, b.Node) })
+	}
+	c.Members = o.listMembers()
+	summarize(&c)
+	return c
+}
+
+// summarize fills in what follows from the rows.
+func summarize(c *admin.ClusterStatus) {
+	for _, n := range c.Nodes {
+		c.Epoch = max(c.Epoch, n.Epoch)
+	}
+	for _, n := range c.Nodes {
+		if n.Epoch != c.Epoch {
+			continue
+		}
+		if n.Role == admin.RoleActive {
+			c.Active = n.Node
+		}
+		if n.Sync.Version > c.Sync.Version {
+			c.Sync = n.Sync
+		}
+	}
+	for _, n := range c.Nodes {
+		if n.Error != "" {
+			c.Raise("no-answer "+n.Node, n.Node+": does not answer")
+		}
+	}
+	if c.Active == "" {
+		c.Raise("no-active", "no node that answers is active: writes are refused")
+	}
+	c.AtRisk = atRisk(*c)
+}
+
+// atRisk says what would be lost if the active died now with its disk (R5 applied to what is known).
+func atRisk(c admin.ClusterStatus) admin.AtRisk {
+	var r admin.AtRisk
+	var promised wal.LSN // committed as far as anybody knows
+	var best wal.LSN
+	voters, members := 0, 0
+	for _, n := range c.Nodes {
+		promised = max(promised, n.Committed)
+		r.Known = r.Known || n.Node == c.Active
+	}
+	for _, n := range c.Nodes {
+		if n.Node == c.Active || n.Error != "" || !n.Voter || n.Epoch != c.Epoch {
+			continue
+		}
+		voters++
+		best = max(best, n.Durable.LSN)
+		if c.Sync.Has(n.Node) {
+			members++
+		}
+		if n.Durable.LSN >= promised {
+			r.Lossless = append(r.Lossless, n.Node)
+		}
+	}
+	if promised > best {
+		r.Records = uint64(promised - best)
+	}
+	enough := c.Sync.K > 0 && members >= len(c.Sync.Members)-c.Sync.K+1
+	switch {
+	case c.Active == "" && len(r.Lossless) == 0:
+		r.Statement = "there is no active, and no standby that answers is known to have every acked write"
+	case c.Active == "":
+		r.Statement = "there is no active; as far as the answering nodes know, " + strings.Join(r.Lossless, ", ") + " has every acked write"
+	case voters == 0:
+		r.Statement = "that cannot be told: no standby that answers has a log that counts"
+	case c.Sync.K == 0:
+		r.Statement = fmt.Sprintf("acked writes that no standby has yet (now %d): sync is 0, so an ack promises one disk only", r.Records)
+	case !enough:
+		r.Statement = fmt.Sprintf("no acked write, but too few standbys answer (%d of the %d that rule R5 needs) to prove it: a promotion would be refused without --allow-data-loss",
+			members, len(c.Sync.Members)-c.Sync.K+1)
+	default:
+		r.Statement = "nothing that was acked"
+		if len(r.Lossless) == 0 {
+			r.Statement = "nothing that was acked: the standbys that answer hold it together"
+		}
+	}
+	return r
+}
+
+// promoteResult turns a plan of the promotion rule into the words of the admin API.
+func (g *Group) promoteResult(p failover.Plan) admin.PromoteResult {
+	st := g.Fence.State()
+	r := admin.PromoteResult{
+		Node: g.o.Name, Allowed: p.Allowed, Epoch: p.Epoch, Previous: st.Epoch(), From: p.Target, Source: p.Source, Sync: p.Next,
+		LostFrom: p.Loss.From, LostTo: p.Loss.To, Have: p.Have, Missing: p.Missing, Reasons: p.Reasons,
+	}
+	if p.Loss != (failover.Loss{}) {
+		r.LossSaid = p.Loss.String()
+	}
+	if at := g.State.Applied().LSN; p.Target.LSN > at {
+		r.Replay = uint64(p.Target.LSN - at)
+		r.ReplaySec = g.Store.ReplayTime(at, p.Target.LSN).Seconds()
+	}
+	return r
+}

@@ -1,0 +1,74 @@
+package group
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/datadir"
+	"repld/internal/group/alarms"
+	"repld/internal/group/election"
+	"repld/internal/operate/events"
+	"repld/internal/torture/freeport"
+	"repld/replicate"
+)
+
+// still opens node a of a cluster of a, b and c, which does not run: nothing but the test moves it.
+func still(t *testing.T, k int, tune func(*Options)) *Group {
+	t.Helper()
+	o := Options{
+		Cluster: "shop", Name: "a", Dir: "data", FS: vfs.NewMem(), Sync: SyncOptions{K: k}, CacheBytes: 4 << 20, SegmentBytes: 256 << 10,
+		Peers: []Peer{{Name: "b", Addr: "b"}, {Name: "c", Addr: "c"}}, Failover: FailoverOptions{LocalReads: true},
+	}
+	if tune != nil {
+		tune(&o)
+	}
+	o.EnsureDefaults()
+	fail := func(err error) { t.Errorf("the node stops: %v", err) }
+	id, err := datadir.NewIdentity(o.Cluster, o.Name, time.Now())
+	check(t, err)
+	journal, err := events.Open(events.Options{FS: o.FS, Dir: "events", Logger: o.Logger})
+	check(t, err)
+	members, err := election.OpenMembers(o.FS, o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), o.Name, id.Incarnation, o.Logger, fail)
+	check(t, err)
+	mesh, err := replicate.NewMesh(replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Incarnation: id.Bytes(), Peers: o.MeshPeers(), Listen: freeport.Listen, Logger: o.Logger})
+	check(t, err)
+	g, err := Open(&o, Node{
+		Identity: id, Fresh: true, Mesh: mesh, Members: members, Events: journal, Alarms: alarms.New(journal), Fail: fail,
+		Load: func() (int, uint64) { return 0, 0 }, CertificateEnd: func() time.Time { return time.Time{} },
+	})
+	check(t, err)
+	t.Cleanup(func() {
+		g.Disconnect()
+		check(t, errors.Join(g.Sender.Close(), mesh.Close(), g.Close()))
+	})
+	return g
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// patience is how long a test waits for something that must happen before it says that it does not.
+const patience = 30 * time.Second
+
+// until waits for the condition.
+func until(t *testing.T, holds func() error) {
+	t.Helper()
+	tick := time.NewTicker(2 * time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(patience); ; <-tick.C {
+		err := holds()
+		if err == nil {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,289 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/base/failpoint"
+	"repld/wal"
+)
+
+// Applier is the one goroutine that moves committed frames from the log into the state (R7: applied ⊆ committed, in LSN order). It runs
+// in every role: on the active it goes on to answer the clients, on a hot standby it applies what the active says is committed, on a lagged
+// standby the same, apply_delay after the frame's commit time, until a promotion rushes it.
+type Applier struct {
+	log     *wal.Log
+	state   *State
+	limit   func() wal.LSN // committed, as far as this node knows
+	delay   time.Duration
+	applies func(wal.Position, []*wal.Frame) // before each step, on this goroutine
+	applied func(wal.Position, []*wal.Frame) // after each step
+
+	step   sync.Mutex    // held from the look at limit to the end of the step
+	rush   atomic.Bool   // ignore the delay
+	held   atomic.Bool   // apply nothing, unless in a rush
+	moved  atomic.Bool   // the state was put back: the reader stands elsewhere
+	kicked chan struct{} // capacity 1: limit or rush changed, or frames came
+
+	reader *wal.Reader
+	next   *wal.Frame // read but not yet due
+	seen   *arrivals  // of a lagged standby
+
+	mu struct {
+		sync.Mutex
+		waiting  []appliedWaiter
+		busy     time.Duration // spent in the state
+		expected time.Duration // of what was applied in busy, by replayCost
+	}
+}
+
+type appliedWaiter struct {
+	lsn  wal.LSN
+	done chan<- struct{}
+}
+
+// Bounds of one Pebble commit.
+const (
+	applyFrames = 1024
+	applyBytes  = 4 << 20
+)
+
+func newApplier(log *wal.Log, st *State, delay time.Duration) *Applier {
+	return &Applier{log: log, state: st, delay: delay, seen: newArrivals(delay), kicked: make(chan struct{}, 1)}
+}
+
+func (a *Applier) Kick() {
+	select {
+	case a.kicked <- struct{}{}:
+	default:
+	}
+}
+
+// Hurry lifts the delay of a lagged standby.
+func (a *Applier) Hurry(on bool) {
+	a.rush.Store(on)
+	a.Kick()
+}
+
+// replayCost is what applying records of so many bytes of log takes on a machine of today: 300,000 small ones or 128 MiB a second.
+func replayCost(records uint64, bytes int64) time.Duration {
+	return time.Duration(float64(time.Second) * (float64(records)/300_000 + float64(bytes)/(128<<20)))
+}
+
+// enoughSeen is what this node has to have applied, by replayCost, before its own speed is known.
+const enoughSeen = 30 * time.Millisecond
+
+// takes is how long this node needs to apply so much while it does nothing else, by what it needed lately.
+func (a *Applier) takes(records uint64, bytes int64) time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	cost := replayCost(records, bytes)
+	if a.mu.expected < enoughSeen || a.mu.busy <= 0 {
+		return cost
+	}
+	return time.Duration(float64(cost) * float64(a.mu.busy) / float64(a.mu.expected))
+}
+
+// measured remembers the recent past: the sums are halved now and then.
+func (a *Applier) measured(records uint64, bytes int64, took time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.mu.expected += replayCost(records, bytes)
+	a.mu.busy += took
+	if a.mu.busy > time.Minute {
+		a.mu.expected /= 2
+		a.mu.busy /= 2
+	}
+}
+
+// Notify closes done as soon as lsn is applied.
+func (a *Applier) Notify(lsn wal.LSN, done chan<- struct{}) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.state.Applied().LSN >= lsn {
+		close(done)
+		return
+	}
+	a.mu.waiting = append(a.mu.waiting, appliedWaiter{lsn, done})
+}
+
+func (a *Applier) reached(lsn wal.LSN) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	keep := a.mu.waiting[:0]
+	for _, w := range a.mu.waiting {
+		if w.lsn <= lsn {
+			close(w.done)
+		} else {
+			keep = append(keep, w)
+		}
+	}
+	a.mu.waiting = keep
+}
+
+// run applies until ctx ends. It returns an error only when the state can no longer follow the log: then the node must stop (R10).
+func (a *Applier) run(ctx context.Context) error {
+	defer a.drop()
+	frames := make([]*wal.Frame, 0, applyFrames)
+	for ctx.Err() == nil {
+		n, wait, err := a.once(frames[:0])
+		if err != nil {
+			return err
+		}
+		if n == 0 {
+			a.wait(ctx, wait)
+		}
+	}
+	return nil
+}
+
+// once applies what is due and returns how many frames that were, or how long to wait.
+func (a *Applier) once(frames []*wal.Frame) (n int, wait time.Duration, err error) {
+	a.step.Lock()
+	defer a.step.Unlock()
+	if a.state.Lacking() != "" {
+		return 0, 0, nil // until a snapshot is installed
+	}
+	frames, wait, err = a.due(frames)
+	if err != nil || len(frames) == 0 {
+		return 0, wait, err
+	}
+	defer clear(frames)
+	return len(frames), 0, a.apply(frames)
+}
+
+// due collects the frames that may be applied now, or says how long until the next one is due (0: when something happens).
+func (a *Applier) due(frames []*wal.Frame) ([]*wal.Frame, time.Duration, error) {
+	// The limit first, then the reader: if the tail was not cut since next was read, then next is of the history that limit speaks of.
+	limit, bytes := a.limit(), 0
+	if a.moved.Swap(false) || a.next != nil && a.reader.Err() != nil {
+		a.drop()
+	}
+	if a.held.Load() && !a.rush.Load() {
+		return frames, 0, nil
+	}
+	late := a.delay > 0 && !a.rush.Load()
+	if late {
+		a.seen.look(a.log, a.state.Applied().LSN)
+	}
+	for len(frames) < applyFrames && bytes < applyBytes {
+		f, err := a.peek()
+		if err != nil || f == nil || f.Last() > limit {
+			return frames, 0, err
+		}
+		if late {
+			if d := time.Until(a.seen.written(f).Add(a.delay)); d > 0 {
+				return frames, min(d, a.seen.pace), nil
+			}
+		}
+		frames = append(frames, f)
+		bytes += int(f.Raw)
+		a.next = nil
+	}
+	return frames, 0, nil
+}
+
+// peek returns the next frame after the applied position, nil if the log has none yet. A reader whose place is gone, because the tail was cut or log and state were replaced, is opened again at
+// the applied position at once: what woke the applier may have been the last that will for a long time.
+func (a *Applier) peek() (*wal.Frame, error) {
+	if a.next != nil {
+		return a.next, nil
+	}
+	for again := a.reader != nil; ; again = false {
+		if a.reader == nil {
+			r, err := a.log.NewReader(a.state.Applied().LSN)
+			if err != nil {
+				return nil, fmt.Errorf("read log after applied position %s: %w", a.state.Applied(), err)
+			}
+			a.reader = r
+		}
+		f, err := a.reader.TryNext()
+		switch {
+		case errors.Is(err, wal.ErrClosed):
+			return nil, nil
+		case errors.Is(err, wal.ErrDiverged), errors.Is(err, wal.ErrTrimmed):
+			a.drop()
+			if again {
+				continue
+			}
+			return nil, nil
+		case err != nil:
+			return nil, fmt.Errorf("read log: %w", err)
+		}
+		a.next = f
+		return f, nil
+	}
+}
+
+// apply commits frames to the state. A frame that a snapshot install made obsolete in between is skipped by the store; one that no longer
+// follows the state makes the reader start again.
+func (a *Applier) apply(frames []*wal.Frame) error {
+	st, err := a.state.Acquire()
+	if err != nil {
+		return nil // closing
+	}
+	if first := frames[0].First; first > st.Applied().LSN+1 {
+		a.state.Release()
+		a.drop()
+		return nil
+	}
+	began, from := time.Now(), st.Applied().LSN
+	failpoint.Hit(failpoint.BeforeApply)
+	a.applies(st.Applied(), frames)
+	err = st.Apply(frames)
+	at := st.Applied()
+	bytes := 0
+	for _, f := range frames {
+		bytes += len(f.Bytes)
+	}
+	a.measured(uint64(at.LSN-from), int64(bytes), time.Since(began))
+	a.state.Release()
+	if err != nil {
+		return fmt.Errorf("apply lsn %d to %d: %w", frames[0].First, frames[len(frames)-1].Last(), err)
+	}
+	failpoint.Hit(failpoint.AfterApply)
+	a.applied(at, frames)
+	a.reached(at.LSN)
+	return nil
+}
+
+func (a *Applier) wait(ctx context.Context, d time.Duration) {
+	var due <-chan time.Time
+	if d > 0 {
+		t := time.NewTimer(d)
+		defer t.Stop()
+		due = t.C
+	}
+	var published <-chan struct{}
+	if a.reader != nil && a.next == nil {
+		published = a.reader.Notify()
+	}
+	select {
+	case <-a.kicked:
+	case <-published:
+	case <-due:
+	case <-ctx.Done():
+	}
+}
+
+// drop forgets the reader and what was read ahead.
+func (a *Applier) drop() {
+	if a.reader != nil {
+		a.reader.Close()
+	}
+	a.reader, a.next = nil, nil
+}
+
+// Hold stops the applier, or lets it go on. When hold(true) returns, a step that was going on has ended, and no other begins but in a promotion (hurry).
+func (a *Applier) Hold(on bool) {
+	a.held.Store(on)
+	func() {
+		a.step.Lock() // waits for the step that may be going on
+		defer a.step.Unlock()
+	}()
+	a.Kick()
+}

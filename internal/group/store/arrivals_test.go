@@ -1,0 +1,74 @@
+package store
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"repld/wal"
+)
+
+// R12, R19: a lagged standby applies a frame once it is as old as the delay, though it was stamped by a clock that was a day ahead; and not before, whatever the clock.
+// Faults: C1
+func TestLaggedBehindAFastClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const delay = 20 * time.Second
+		log, st := logAndState(t)
+		write := func(ahead time.Duration) {
+			t.Helper()
+			store, err := st.Acquire()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer st.Release()
+			x := store.NewSequencer().Begin(time.Now())
+			if err := x.Set([]byte("key"), []byte{1}, 0); err != nil {
+				t.Fatal(err)
+			}
+			w, err := log.NewWriter(wal.WriterOptions{Epoch: 1, Now: func() time.Time { return time.Now().Add(ahead) }})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := w.Append(wal.KindEffects, x.Effects()); err != nil {
+				t.Fatal(err)
+			}
+			if err := w.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		a := newApplier(log, st, delay)
+		a.limit, a.applied, a.applies = func() wal.LSN { return log.End().LSN }, func(wal.Position, []*wal.Frame) {}, func(wal.Position, []*wal.Frame) {}
+		defer a.drop()
+		applied := func(want wal.LSN) {
+			t.Helper()
+			for {
+				n, wait, err := a.once(nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if n == 0 {
+					if wait <= 0 && want < log.End().LSN {
+						t.Error("it does not look again by itself")
+					}
+					break
+				}
+			}
+			if got := st.Applied().LSN; got != want {
+				t.Errorf("applied up to %d, want %d", got, want)
+			}
+		}
+		write(24 * time.Hour)
+		applied(0)
+		time.Sleep(delay / 2)
+		write(24 * time.Hour)
+		applied(0)
+		time.Sleep(delay/2 + a.seen.pace)
+		applied(1)
+		time.Sleep(delay / 2)
+		applied(2)
+		write(24 * time.Hour)
+		write(0) // the clock was set right: what comes before it is older, though nobody has looked since
+		time.Sleep(delay)
+		applied(4)
+	})
+}

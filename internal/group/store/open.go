@@ -1,0 +1,70 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/aiofs"
+	"repld/internal/base/failpoint"
+	"repld/snapshot"
+	"repld/wal"
+)
+
+// logFS is fs for the log. Only on the kernel's own file system are its syncs asynchronous: what stands between in a test is to see them.
+func logFS(fs vfs.FS) vfs.FS {
+	if fs == vfs.Default {
+		return aiofs.New(fs)
+	}
+	return fs
+}
+
+// open opens the state, then the log, which must reach at least as far as the state surely did (R8), then checks that the state lies on the log's history. What is damaged is repaired or built
+// anew (logOpener, rebuild.go).
+func (s *Store) open() error {
+	o := &s.o
+	o.State.FS, o.State.Dir, o.State.OnFatal, o.State.OnMark, o.State.Logger = o.FS, s.Path("state"), s.stateFailed, o.Marks.Marked, o.Logger
+	s.State = &State{drain: o.Drain, options: o.State}
+	o.Log.FS, o.Log.Dir, o.Log.Identity, o.Log.Logger = logFS(o.FS), s.Path("wal"), wal.Identity{Cluster: o.Cluster, Group: o.Group, Incarnation: o.Incarnation}, o.Logger
+	if err := s.finishRewind(); err != nil {
+		return err
+	}
+	err := s.openState(func(at wal.Position) (err error) {
+		// A crash interrupted the install of a snapshot: the log begins anew at its position.
+		if s.Log, s.Recovery, err = o.Opener.OpenFor(o.Log, at); err != nil {
+			return err
+		}
+		m, err := snapshot.ReadManifest(o.FS, s.Path("state.new"))
+		if err != nil {
+			o.Logger.Warn("the whole log is saved aside, because nothing says what of it is in the new history", "error", err)
+		}
+		return s.resetLog(at, min(m.Known, s.Log.End().LSN))
+	})
+	if err != nil {
+		return err
+	}
+	at := s.State.Applied()
+	if s.Log == nil {
+		if s.Log, s.Recovery, err = o.Opener.Open(o.Log, at); err != nil {
+			return err
+		}
+	}
+	failpoint.Hit(failpoint.RecoverState)
+	return s.fitState(at)
+}
+
+// fitState checks that the state lies on the log's history. One that does not is no state: its MANIFEST was damaged in a way that Pebble takes for an older or an
+// empty one, or it is of another copy than the log.
+func (s *Store) fitState(at wal.Position) error {
+	have, err := s.Log.PositionAt(at.LSN)
+	if s.State.Lacking() == "" && err == nil && have == at {
+		s.rebuilt()
+		return nil
+	}
+	reason := s.State.Lacking()
+	if reason == "" {
+		reason = fmt.Sprintf("state at %s is not on the history of the log, which has %s there (%v): %s is damaged, or of another copy than the log", at, have, err, s.Path("state"))
+	}
+	return s.rebuild(errors.New(reason))
+}

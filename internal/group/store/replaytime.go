@@ -1,0 +1,40 @@
+package store
+
+import (
+	"time"
+
+	"repld/wal"
+)
+
+// ReplayTime is how long this node needs to apply what its log has, or is about to get, behind from and up to to.
+func (s *Store) ReplayTime(from, to wal.LSN) time.Duration {
+	if to <= from {
+		return 0
+	}
+	return s.Applier.takes(uint64(to-from), logBytes(s.Log.Segments(), from, to))
+}
+
+// logBytes estimates how much log the records behind from and up to to are: within a segment, and beyond the last one, records are taken to be of one size.
+func logBytes(segments []wal.SegmentInfo, from, to wal.LSN) int64 {
+	var bytes, perRecord float64
+	seen := from // records up to here are counted
+	for _, s := range segments {
+		if s.Last < s.First || s.Last <= from || s.First > to {
+			continue
+		}
+		perRecord = float64(s.Bytes) / float64(s.Last-s.First+1)
+		last := min(s.Last, to)
+		bytes += perRecord * float64(last-max(s.First-1, from))
+		seen = max(seen, last)
+	}
+	return int64(bytes + perRecord*float64(to-seen))
+}
+
+// Age is how many seconds ago the frame that holds lsn was written, 0 if the log does not have it.
+func (s *Store) Age(lsn wal.LSN) float64 {
+	t, err := s.Log.TimeOf(lsn)
+	if err != nil || t.IsZero() {
+		return 0
+	}
+	return max(0, time.Since(t).Seconds())
+}

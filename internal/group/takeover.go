@@ -1,0 +1,210 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/election"
+	"repld/internal/group/peers"
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+const (
+	// obstaclesEvery is how often a node looks whether it could be promoted, besides its log.
+	obstaclesEvery = 2 * time.Second
+	// tokenRounds is in how many of these looks the token's store is asked once whether it takes writes.
+	tokenRounds = 3
+)
+
+// Surveyed is what a node answers to a survey. Nodes of the first release answer without a stand, and ignore it.
+type Surveyed struct {
+	failover.Answer
+	Stand *failover.Stand `json:"stand,omitempty"`
+}
+
+// obstacles are what would keep this node from being promoted, besides its log, as of the last look: answers to a survey wait for no disk and no store.
+type obstacles struct {
+	unfit     atomic.Pointer[string]
+	unwritten atomic.Pointer[string]
+	outlook   atomic.Pointer[failover.Outlook] // what would follow, as of the last status; of use on the active
+}
+
+// writable is a token store that can tell whether a record could be written.
+type writable interface {
+	Writable(ctx context.Context) error
+}
+
+// seeHook looks for the program that has to allow promotions.
+func (o *obstacles) seeHook(command []string) {
+	unfit := ""
+	if len(command) > 0 {
+		if _, err := exec.LookPath(command[0]); err != nil {
+			unfit = fmt.Sprintf("its hook pre_promote cannot be run (%v); mend hooks.pre_promote there", err)
+		}
+	}
+	o.unfit.Store(&unfit)
+}
+
+// seeToken asks the token's store, if that is one which can tell.
+func (o *obstacles) seeToken(ctx context.Context, token failover.Store) {
+	unwritten := ""
+	if s, ok := token.(writable); ok {
+		ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
+		defer cancel()
+		if err := s.Writable(ctx); err != nil {
+			unwritten = err.Error()
+		}
+	}
+	o.unwritten.Store(&unwritten)
+}
+
+// obstacle says why a promotion of this node would be refused now whatever its log has, "" if it would not. The active needs none.
+func (g *Group) obstacle(ctx context.Context) string {
+	if g.Active() {
+		return ""
+	}
+	g.obstacles.seeHook(g.hooks.Options().PrePromote)
+	g.obstacles.seeToken(ctx, g.Token)
+	if why := admin.Value(g.obstacles.unwritten.Load()); why != "" {
+		return "the token cannot be written: " + why
+	}
+	return admin.Value(g.obstacles.unfit.Load())
+}
+
+// promotePlan tells how a promotion of this node would go now and, while the active still answers, how it would go without it.
+func (a API) promotePlan(ctx context.Context, opts failover.PromoteOptions) (admin.PromoteResult, error) {
+	p, err := a.Runner.Plan(ctx, opts)
+	if why := a.obstacle(ctx); why != "" && err == nil {
+		p.Allowed, p.Reasons = false, append(p.Reasons, why)
+	}
+	r := a.promoteResult(p)
+	r.Plan, r.Already = true, a.Active()
+	if holder := a.OtherHolder(); holder != "" && r.Allowed && !opts.AllowDataLoss {
+		if why := failover.Unable(Prospect(ctx, a.o, a.surveyed(), a.Peers, a.Token, a.Members, holder), a.o.Name); why != "" {
+			r.WithoutActive = fmt.Sprintf("it would be refused if %s did not answer: %s", holder, why)
+		}
+	}
+	return r, asAdmin(err)
+}
+
+// stand is what this node says of its part in a failover.
+func (g *Group) stand() failover.Stand {
+	s := failover.Stand{
+		Automatic: g.o.Failover.Mode == FailoverAutomatic, Paused: g.maintenance.Get().On, Lagged: g.o.Mode == ModeLagged, Next: g.nextSync(), Shrink: g.mayShrink(),
+		Unfit: admin.Value(g.obstacles.unfit.Load()), Unwritten: admin.Value(g.obstacles.unwritten.Load()), Full: g.Seq.IsShort(), Voteless: Voteless(TokenStatus(g.Raft)),
+	}
+	if g.o.Failover.MaxLoss.set() && g.OtherHolder() != "" {
+		if said, ok := g.consents(failover.Plan{Target: g.Log.Durable()}); ok {
+			s.Consents = said
+		}
+	}
+	return s
+}
+
+// Voteless says why a node's vote on the token does not count, "" if it does or the token is elsewhere.
+func Voteless(t *admin.TokenVoter) string {
+	if t == nil || t.Started {
+		return ""
+	}
+	return "it waits: " + t.Waits
+}
+
+// Prospect gathers what decides on a take-over (R18): the survey of a promotion, put to witnesses too, and the token. own is this node's answer.
+func Prospect(ctx context.Context, o *Options, own Surveyed, all *peers.Others, token failover.Store, m *election.Members, without string) failover.Prospect {
+	p := failover.Prospect{Without: without, Members: m.Get(), Shared: token.Shared(), Voted: o.Raft != nil && o.Token == nil, Stands: map[string]failover.Stand{own.Node: *own.Stand}}
+	if s, ok := token.(interface{ Away() []string }); ok {
+		p.Away = s.Away()
+	}
+	for _, peer := range o.Others() {
+		if peer.Witness {
+			p.Witnesses = append(p.Witnesses, peer.Name)
+		} else {
+			p.Nodes = append(p.Nodes, peer.Name)
+		}
+	}
+	if own.Role == failover.RoleWitness {
+		p.Witnesses = append(p.Witnesses, own.Node)
+	} else {
+		p.Nodes = append(p.Nodes, own.Node)
+	}
+	slices.Sort(p.Nodes)
+	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout+100*time.Millisecond)
+	defer cancel()
+	read := make(chan error, 1)
+	go func() {
+		var err error
+		p.Token, err = token.Load(ctx)
+		read <- err
+	}()
+	var mu sync.Mutex
+	p.Answers = all.Among(o.PeerNames()).Survey(ctx, false, peers.Terms{}, func(ctx context.Context, peer string) (failover.Answer, error) {
+		var a Surveyed
+		err := all.Call(ctx, peer, peers.PathSurvey, nil, &a)
+		if a.Stand == nil { // it does not say: the file is the same on all nodes
+			a.Stand = &failover.Stand{Automatic: o.Failover.Mode == FailoverAutomatic, Shrink: o.Sync.Policy == PolicyShrink && token.Shared(),
+				Next: wal.SyncSet{Members: o.Sync.Members, K: o.Sync.K}}
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			p.Stands[peer] = *a.Stand
+		}
+		return a.Answer, err
+	})
+	own.Reachable = true
+	p.Answers = append(p.Answers, own.Answer)
+	if err := <-read; err != nil {
+		p.Unread = err.Error()
+	}
+	return p
+}
+
+// surveyed is this node's answer to a survey.
+func (g *Group) surveyed() Surveyed {
+	s := g.stand()
+	return Surveyed{g.Answer(), &s}
+}
+
+// AddOutlook completes a status by who would follow the active, and who may be promoted.
+func AddOutlook(c *admin.ClusterStatus, p failover.Prospect) failover.Outlook {
+	if p.Unread != "" {
+		c.Raise("no-token", "the token store does not answer, so nobody can be promoted: "+p.Unread)
+	}
+	o := failover.TakeOver(p)
+	c.AtRisk.Promotable = append([]string{}, o.Able...)
+	c.TakeOver = &admin.TakeOver{Meant: o.Meant, Heirs: o.Heirs, Why: o.Why}
+	if c.Active != "" && o.Stuck() {
+		c.Raise("no-take-over", noHeirs(c.Active, o))
+	}
+	return o
+}
+
+// noHeirs says that nobody would take over from active, and why.
+func noHeirs(active string, o failover.Outlook) string {
+	return fmt.Sprintf("if %s died now, nobody would take over: %s", active, strings.Join(o.Why, "; "))
+}
+
+// lookAhead keeps what this node says of its part in a failover true.
+func (g *Group) lookAhead(ctx context.Context) error {
+	t := time.NewTicker(obstaclesEvery)
+	defer t.Stop()
+	for round := 0; ; round++ {
+		g.obstacles.seeHook(g.hooks.Options().PrePromote)
+		if round%tokenRounds == 0 {
+			g.obstacles.seeToken(ctx, g.Token)
+		}
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package verify
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/group/alarms"
+	"repld/internal/group/store"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/wal"
+)
+
+// onlyLog is a verifier of an active that knows its log, which holds a record, and what heads tells of the other nodes.
+func onlyLog(t *testing.T, heads map[string]wal.Position) *Verifier {
+	t.Helper()
+	disk, logger := vfs.NewMem(), slog.New(slog.DiscardHandler)
+	log, _, err := wal.Open(wal.Options{FS: disk, Dir: "wal", Identity: wal.Identity{Cluster: "shop", Group: "default", Incarnation: [16]byte{1}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := log.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	w, err := log.NewWriter(wal.WriterOptions{Epoch: 3})
+	if err == nil {
+		_, err = w.Append(wal.KindMark, []byte("m"))
+		err = errors.Join(err, w.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	journal, err := events.Open(events.Options{FS: disk, Dir: "events", Logger: logger})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return New(Options{
+		Node: "a", Others: func() []string { return []string{"b"} }, Store: &store.Store{Log: log}, Group: activeGroup{}, Alarms: alarms.New(journal), Events: journal, Logger: logger,
+		Head: func(peer string) (wal.Position, bool) {
+			at, heard := heads[peer]
+			return at, heard
+		},
+	})
+}
+
+// activeGroup is a group whose active is this node.
+type activeGroup struct{}
+
+func (activeGroup) Active() bool                                       { return true }
+func (activeGroup) OtherHolder() string                                { return "" }
+func (activeGroup) Mark(context.Context, string) (wal.LSN, error)      { return 0, errors.ErrUnsupported }
+func (activeGroup) ReplaceState(context.Context, string, string) error { return errors.ErrUnsupported }
+
+// Chain heads that differ at one LSN of one epoch are an alarm on whoever hears of it; equal ones, and suffixes of other epochs, are none.
+func TestChainHeads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		heads := map[string]wal.Position{}
+		v := onlyLog(t, heads)
+		end := v.o.Store.Log.End()
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- v.CompareHeads(ctx) }()
+		says := func(at wal.Position) string {
+			heads["b"] = at // between two looks
+			time.Sleep(compareHeads)
+			synctest.Wait()
+			return v.o.Alarms.Get(alarmChain + "b")
+		}
+		time.Sleep(compareHeads / 2)
+		for _, harmless := range []wal.Position{end, {}, {Epoch: end.Epoch + 1, LSN: end.LSN, Hash: 1}, {Epoch: end.Epoch, LSN: end.LSN + 1, Hash: 1}} {
+			if text := says(harmless); text != "" {
+				t.Fatalf("%s: %s", harmless, text)
+			}
+		}
+		if says(wal.Position{Epoch: end.Epoch, LSN: end.LSN, Hash: end.Hash + 1}) == "" {
+			t.Error("no alarm of another history")
+		}
+		if text := says(end); text != "" {
+			t.Errorf("the alarm stays: %s", text)
+		}
+		cancel()
+		if err := <-ended; err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// A comparison that finds a difference counts though the clock of the node that made the one before is ahead; nor does that clock put off the next one for ever.
+func TestVerifiedWithWrongClock(t *testing.T) {
+	v := onlyLog(t, nil)
+	now, every := time.Now(), 24*time.Hour
+	v.learnVerified(admin.Verification{At: now.Add(1000 * time.Hour), By: "b", OK: true, Mark: wal.Position{Epoch: 1, LSN: 10}})
+	if due := v.firstVerify(now, every); due.After(now.Add(every)) {
+		t.Errorf("the next comparison is due at %s, now it is %s", due, now)
+	}
+	v.learnVerified(admin.Verification{At: now, By: "a", Odd: []string{"c"}, Said: "the copies differ", Mark: wal.Position{Epoch: 2, LSN: 9}})
+	if v.o.Alarms.Get(AlarmDiffers) == "" {
+		t.Error("no alarm: the newer comparison was thrown away")
+	}
+	v.learnVerified(admin.Verification{At: now.Add(time.Hour), By: "b", OK: true, Mark: wal.Position{Epoch: 1, LSN: 20}})
+	if v.o.Alarms.Get(AlarmDiffers) == "" {
+		t.Error("an older comparison has cleared the alarm")
+	}
+}

@@ -1,0 +1,150 @@
+package verify
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/internal/group/peers"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/wal"
+)
+
+const (
+	AlarmDiffers = "copies-differ"
+
+	// Between verifyFirst and five times as long after it became active a node compares all copies for the first time: nodes are restarted more often than they compare.
+	verifyFirst = 2 * time.Minute
+	// verifyLook is how often it looks whether it is due.
+	verifyLook = 5 * time.Second
+	// tellWithin bounds the telling of a result.
+	tellWithin = 5 * time.Second
+)
+
+// verification puts a result into the words of status.
+func verification(v admin.VerifyResult, by string, self bool, began time.Time) admin.Verification {
+	out := admin.Verification{At: time.Now(), Took: time.Since(began).Seconds(), By: by, Self: self, OK: v.OK, Mark: v.Mark, Odd: odd(v)}
+	for _, d := range v.Nodes {
+		if d.Error == "" {
+			out.Nodes = append(out.Nodes, d.Node)
+		}
+	}
+	switch {
+	case v.OK:
+		out.Said = fmt.Sprintf("all copies are equal at lsn %d of epoch %d", v.Mark.LSN, v.Mark.Epoch)
+	case len(out.Odd) > 0:
+		out.Said = fmt.Sprintf("the copies on %s and %s differ at lsn %d of epoch %d", v.Reference, strings.Join(out.Odd, ", "), v.Mark.LSN, v.Mark.Epoch)
+		for i, d := range v.Differences {
+			if i == 3 {
+				out.Said += "; …"
+				break
+			}
+			out.Said += fmt.Sprintf("; %s from %s to %s", d.Node, d.From, d.To)
+		}
+	default:
+		out.Said = "not all copies could be compared: " + strings.Join(v.Notes, "; ")
+	}
+	return out
+}
+
+// tellVerified has every node remember how a comparison came out: each may be asked, and may be the next active.
+func (v *Verifier) tellVerified(ctx context.Context, found admin.Verification) {
+	v.learnVerified(found)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tellWithin)
+	defer cancel()
+	for _, peer := range v.o.Others() {
+		var none struct{}
+		if err := v.o.Peers.Call(ctx, peer, peerVerified, found, &none); err != nil {
+			v.o.Logger.Info("result of a verification not told", "peer", peer, "error", err)
+		}
+	}
+}
+
+// learned answers tellVerified.
+func (v *Verifier) learned(_ context.Context, found admin.Verification) (struct{}, error) {
+	v.learnVerified(found)
+	return struct{}{}, nil
+}
+
+// learnVerified remembers the newest result, by its place in the log: clocks differ. The alarm is raised on those that differ and on the active; it stays until a comparison of all copies finds them equal.
+func (v *Verifier) learnVerified(found admin.Verification) {
+	if old := v.verified.Load(); old != nil && found.Mark != (wal.Position{}) && old.Mark.Ahead(found.Mark) {
+		return
+	}
+	v.verified.Store(&found)
+	level := slog.LevelInfo
+	switch {
+	case found.OK:
+		v.o.Alarms.Clear(AlarmDiffers)
+	case found.Difference():
+		level = slog.LevelError
+		if v.o.Group.Active() || slices.Contains(found.Odd, v.o.Node) {
+			v.o.Alarms.Raise(AlarmDiffers, found.Said+": see replctl verify --keys")
+		}
+	}
+	v.o.Logger.Log(context.Background(), level, "copies compared", "ok", found.OK, "by", found.By, "result", found.Said)
+	v.o.Events.Record(events.Verified, "copies compared", slog.Bool("ok", found.OK), slog.String("by", found.By), slog.Bool("self", found.Self), slog.Any("mark", found.Mark),
+		slog.Any("odd", found.Odd), slog.String("result", found.Said))
+}
+
+// Run compares all copies now and then while this node is the active. With the log as it is, and the nodes' digests at a low rate, it costs a record and some reading.
+func (v *Verifier) Run(ctx context.Context) error {
+	o := v.o
+	if o.Every < 0 {
+		return nil
+	}
+	t := time.NewTicker(min(verifyLook, max(o.Every/4, time.Millisecond)))
+	defer t.Stop()
+	var due time.Time
+	for {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return nil
+		}
+		if !v.o.Group.Active() {
+			due = time.Time{}
+			continue
+		}
+		if due.IsZero() {
+			due = v.firstVerify(time.Now(), o.Every)
+		}
+		if time.Now().Before(due) {
+			continue
+		}
+		req := admin.VerifyRequest{BytesPerSec: max(0, o.Rate), WaitSeconds: v.selfVerifyWait(o.Rate).Seconds()}
+		if _, err := v.verifyOnce(ctx, req, true, func(admin.Event) {}); err != nil && ctx.Err() == nil {
+			v.o.Logger.Warn("copies not compared", "error", err)
+		}
+		due = time.Now().Add(o.Every)
+	}
+}
+
+// firstVerify is when a node that is active now compares next: when it would have been due, or soon after it took over.
+func (v *Verifier) firstVerify(now time.Time, every time.Duration) time.Time {
+	soon := now.Add(min(every, verifyFirst+rand.N(4*verifyFirst)))
+	if last := v.verified.Load(); last != nil && last.At.Add(every).After(soon) {
+		return now.Add(min(every, last.At.Add(every).Sub(now))) // another node's clock may be ahead
+	}
+	return soon
+}
+
+// selfVerifyWait is how long a comparison waits for a node: for its delay, and for reading the state at that rate twice over.
+func (v *Verifier) selfVerifyWait(rate int64) time.Duration {
+	wait := verifySlack + v.o.ApplyDelay
+	for _, peer := range v.o.Others() {
+		ctx, cancel := context.WithTimeout(context.Background(), peers.StatusTimeout)
+		wait = max(wait, verifySlack+v.delayOf(ctx, peer))
+		cancel()
+	}
+	if rate <= 0 {
+		rate = kv.YieldFloor
+	}
+	return wait + 2*time.Duration(float64(v.o.Store.State.Size())/float64(rate)*float64(time.Second))
+}

@@ -1,0 +1,274 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/group/alarms"
+	"repld/internal/group/peers"
+	"repld/internal/group/store"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/wal"
+)
+
+// Options are what a comparison needs of its node.
+type Options struct {
+	Node       string
+	Others     func() []string // that hold data
+	Every      time.Duration   // between two comparisons of the active's own accord; negative: never
+	Rate       int64           // bytes/s that each node reads for those; negative: as fast as it can
+	DigestRate int64           // most that this node reads for any; 0: no bound
+	ApplyDelay time.Duration   // of this node
+	Store      *store.Store
+	Digests    *Digests
+	Peers      *peers.Others
+	Group      Group
+	Head       func(peer string) (wal.Position, bool) // the end of a peer's log by its newest heartbeat
+	Alarms     *alarms.Board
+	Events     *events.Log
+	Logger     *slog.Logger
+}
+
+// Group is the group on this node.
+type Group interface {
+	Active() bool
+	// OtherHolder is the other node that holds the epoch, "" if there is none.
+	OtherHolder() string
+	// Mark appends a digest mark to the log of the active, which this node is, and returns once it is applied.
+	Mark(ctx context.Context, id string) (wal.LSN, error)
+	// ReplaceState has this standby give its state up for the active's.
+	ReplaceState(ctx context.Context, reason, askedBy string) error
+}
+
+// Verifier compares the copies.
+type Verifier struct {
+	o        Options
+	marks    atomic.Uint64 // numbers digest marks
+	verified atomic.Pointer[admin.Verification]
+}
+
+func New(o Options) *Verifier { return &Verifier{o: o} }
+
+// nodes lists all data nodes, this one first.
+func (v *Verifier) nodes() []string { return append([]string{v.o.Node}, v.o.Others()...) }
+
+// Last is how the newest comparison came out, nil if none is known.
+func (v *Verifier) Last() *admin.Verification { return v.verified.Load() }
+
+// Answer has mux answer what the other nodes' verifiers ask.
+func (v *Verifier) Answer(mux *http.ServeMux) {
+	mux.HandleFunc("POST "+peers.PathDigest, peers.Answer(v.o.Digests.answer))
+	mux.HandleFunc("POST "+peerRanges, peers.Answer(v.ranges))
+	mux.HandleFunc("POST "+peerVerified, peers.Answer(v.learned))
+}
+
+// Verify proves that the copies agree: a mark goes through the log, every node digests its state where it applies the mark, and the digests
+// and positions must be the same everywhere. Equal positions include equal chain hashes, so the logs agree up to there too. States that differ are compared range by range,
+// and replaced if that is asked for.
+func (v *Verifier) Verify(ctx context.Context, req admin.VerifyRequest, emit func(admin.Event)) (admin.VerifyResult, error) {
+	if err := v.checkVerify(req); err != nil {
+		return admin.VerifyResult{}, err
+	}
+	out, err := v.verifyOnce(ctx, req, false, emit)
+	if err != nil || req.RepairFrom == "" || out.OK {
+		return out, err
+	}
+	repaired, err := v.repairStates(ctx, req.RepairFrom, out, emit)
+	if err != nil || len(repaired) == 0 {
+		return out, err
+	}
+	again, err := v.verifyOnce(ctx, req, false, emit)
+	again.Repaired = repaired
+	return again, err
+}
+
+// verifyOnce makes one comparison, and tells all nodes how it came out.
+func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, self bool, emit func(admin.Event)) (admin.VerifyResult, error) {
+	active := v.o.Node
+	if !v.o.Group.Active() {
+		active = v.o.Group.OtherHolder()
+	}
+	if active == "" {
+		return admin.VerifyResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "no active: a mark cannot be written"}
+	}
+	began := time.Now()
+	id := fmt.Sprintf("verify/%s/%d/%d", v.o.Node, began.UnixNano(), v.marks.Add(1))
+	if req.BytesPerSec > 0 {
+		id += fmt.Sprintf("%s%d", rateSeparator, req.BytesPerSec)
+	}
+	at, err := v.askMark(ctx, active, id)
+	if err != nil {
+		return admin.VerifyResult{}, fmt.Errorf("append digest mark on %s: %w", active, err)
+	}
+	emit(admin.Event{Message: fmt.Sprintf("mark at lsn %d written by %s; each node digests its state there", at, active)})
+	var mu sync.Mutex
+	results := make([]admin.NodeDigest, len(v.nodes()))
+	waiting := slices.Clone(v.nodes())
+	var all sync.WaitGroup
+	for i, node := range v.nodes() {
+		all.Go(func() {
+			d := v.nodeDigest(ctx, node, id, req.WaitSeconds)
+			mu.Lock()
+			defer mu.Unlock()
+			results[i] = d
+			waiting = slices.DeleteFunc(waiting, func(n string) bool { return n == node })
+			if d.Error == "" {
+				emit(admin.Event{Message: fmt.Sprintf("%s: digest %s of %d rows at %s", node, d.Digest, d.Rows, d.Position)})
+			}
+		})
+	}
+	watched, done := context.WithCancel(ctx)
+	var keeping sync.WaitGroup
+	keeping.Go(func() { v.keepStates(watched, id) })
+	keeping.Go(func() {
+		each(watched, verifySays, func() {
+			mu.Lock()
+			defer mu.Unlock()
+			if len(waiting) > 0 {
+				emit(admin.Event{Message: fmt.Sprintf("after %s: %s still reading", time.Since(began).Round(time.Second), strings.Join(waiting, ", "))})
+			}
+		})
+	})
+	all.Wait()
+	done()
+	keeping.Wait()
+	out := compare(results, active)
+	v.narrow(ctx, id, req.Keys, &out)
+	v.tellVerified(ctx, verification(out, v.o.Node, self, began))
+	return out, nil
+}
+
+func (v *Verifier) askMark(ctx context.Context, active, id string) (wal.LSN, error) {
+	if active == v.o.Node {
+		return v.o.Group.Mark(ctx, id)
+	}
+	var a peers.MarkAnswer
+	err := v.o.Peers.Call(ctx, active, peers.PathMark, peers.MarkRequest{ID: id}, &a)
+	return a.LSN, err
+}
+
+// verifySays is how often a comparison that lasts says for whom it waits.
+const verifySays = 5 * time.Second
+
+// each calls fn now and then until ctx ends.
+func each(ctx context.Context, every time.Duration, fn func()) {
+	t := time.NewTicker(every)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+			fn()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// verifySlack is how long a node may take beyond its delay.
+const verifySlack = 30 * time.Second
+
+// nodeDigest asks a node until it has the digest, for as long as its delay allows and the reading may take; a node that is not heard is given verifySlack.
+func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64) admin.NodeDigest {
+	limit, silence := time.Duration(wait*float64(time.Second)), time.Duration(0)
+	if limit <= 0 {
+		rate := markRate(id, v.o.DigestRate)
+		rate = cmp.Or(rate, kv.YieldFloor)
+		silence = verifySlack
+		limit = verifySlack + v.delayOf(ctx, node) + time.Duration(float64(v.o.Store.State.Size())/float64(rate)*float64(time.Second))
+	}
+	heard := time.Now()
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no digest within %s", limit))
+	defer cancel()
+	for {
+		var d admin.NodeDigest
+		var err error
+		if node == v.o.Node {
+			d, err = v.o.Digests.answer(ctx, peers.MarkRequest{ID: id})
+		} else {
+			err = v.o.Peers.Call(ctx, node, peers.PathDigest, peers.MarkRequest{ID: id}, &d)
+		}
+		if err == nil {
+			return d
+		}
+		if ctx.Err() != nil {
+			return admin.NodeDigest{Node: node, Error: fmt.Sprintf("%v: %v", context.Cause(ctx), err)}
+		}
+		var said *peers.Error
+		switch {
+		case node == v.o.Node || errors.As(err, &said): // it has none yet
+			heard = time.Now()
+		case silence > 0 && time.Since(heard) > silence:
+			return admin.NodeDigest{Node: node, Error: fmt.Sprintf("no digest within %s: %v", silence, err)}
+		}
+		select {
+		case <-time.After(50 * time.Millisecond):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// delayOf is the apply delay of a node.
+func (v *Verifier) delayOf(ctx context.Context, node string) time.Duration {
+	if node == v.o.Node {
+		return v.o.ApplyDelay
+	}
+	return v.o.Peers.Status(ctx, node).ApplyDelay
+}
+
+// compare holds every digest against the active's, or the first one that there is.
+func compare(results []admin.NodeDigest, active string) admin.VerifyResult {
+	v := admin.VerifyResult{Nodes: results, OK: true}
+	var ref *admin.NodeDigest
+	for i := range results {
+		if d := &results[i]; d.Error == "" && (ref == nil || d.Node == active) {
+			ref = d
+		}
+	}
+	if ref != nil {
+		v.Reference, v.Mark = ref.Node, ref.Position
+	}
+	for i := range results {
+		d := &results[i]
+		switch {
+		case d.Error != "":
+			v.OK = false
+			v.Notes = append(v.Notes, fmt.Sprintf("%s: %s", d.Node, d.Error))
+		case d.Position != ref.Position:
+			v.OK = false
+			v.Notes = append(v.Notes, fmt.Sprintf("logs differ: %s has %s, %s has %s", ref.Node, ref.Position, d.Node, d.Position))
+		case !sameState(*d, *ref):
+			v.OK = false
+			v.Notes = append(v.Notes, fmt.Sprintf("states differ at lsn %d: %s has digest %s of %d rows, %s has %s of %d rows",
+				d.Position.LSN, ref.Node, ref.Digest, ref.Rows, d.Node, d.Digest, d.Rows))
+		}
+	}
+	return v
+}
+
+func sameState(a, b admin.NodeDigest) bool { return a.Digest == b.Digest && a.Rows == b.Rows }
+
+// odd lists the nodes that differ from the reference.
+func odd(v admin.VerifyResult) (names []string) {
+	for _, ref := range v.Nodes {
+		if ref.Node != v.Reference {
+			continue
+		}
+		for _, d := range v.Nodes {
+			if d.Error == "" && (d.Position != ref.Position || !sameState(d, ref)) {
+				names = append(names, d.Node)
+			}
+		}
+	}
+	return names
+}

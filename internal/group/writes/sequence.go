@@ -1,0 +1,91 @@
+package writes
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/resp"
+	"repld/wal"
+)
+
+// sequence is the backend.Sequence of the evaluation that holds the sequencer lock.
+type sequence struct {
+	s     *Sequencer
+	wrote bool  // a record of this submission is in the log
+	bytes int64 // of its records
+	err   error // first failure to append; nothing more is written after it
+	waits bool  // the submission is answered when its waiter is
+	serve bool  // commands that waited are being served
+}
+
+// Record implements backend.Sequence: one atomic record.
+func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
+	if b.err != nil {
+		return b.err
+	}
+	t := b.s.mu.overlay.Begin(now)
+	if err := fn(t); err != nil {
+		t.Abort()
+		return err
+	}
+	effects := t.Effects()
+	if effects == nil {
+		t.Abort()
+		return nil
+	}
+	if full := b.s.full.Load(); full != nil && !(b.s.mayFree.Load() && t.Frees()) {
+		t.Abort()
+		return full // nothing of this record is written
+	}
+	lsn, err := b.append(t.Kind(), effects)
+	if err != nil {
+		t.Abort()
+		return err
+	}
+	t.Commit(lsn)
+	b.serveWaiters()
+	return nil
+}
+
+// serveWaiters has those try that wait for what was just written. Each writes a record of its own, before anybody else does.
+func (b *sequence) serveWaiters() {
+	if b.serve || !b.s.mu.waits.Ready() {
+		return
+	}
+	b.serve = true
+	b.s.mu.waits.Serve(b, func(w *backend.Waiter) {
+		b.s.mu.waiting = append(b.s.mu.waiting, waiter{lsn: b.s.mu.last, since: b.s.mu.sweeps, done: w.Done})
+	})
+	b.serve = false
+}
+
+func (b *sequence) append(kind wal.Kind, payload []byte) (wal.LSN, error) {
+	lsn, err := b.s.writer.Load().Append(kind, payload)
+	switch {
+	case errors.Is(err, wal.ErrTooLarge):
+		return 0, resp.Errorf("ERR", "%v", err)
+	case err != nil:
+		b.err = resp.Errorf("MASTERDOWN", "the log takes no records: %v", err)
+		return 0, b.err
+	case lsn != b.s.mu.last+1:
+		panic(fmt.Sprintf("node: record got lsn %d after %d", lsn, b.s.mu.last))
+	}
+	b.s.mu.last, b.wrote = lsn, true
+	b.bytes += int64(len(payload))
+	return lsn, nil
+}
+
+// Epoch implements backend.Sequence.
+func (b *sequence) Epoch() wal.Epoch { return b.s.mu.epoch }
+
+// Watch implements backend.Sequence.
+func (b *sequence) Watch(db int, keys [][]byte, w *backend.Watcher) { b.s.watches.Add(db, keys, w) }
+
+// Wait implements backend.Sequence.
+func (b *sequence) Wait(db int, keys [][]byte, w *backend.Waiter) {
+	b.s.mu.waits.Add(w, db, keys)
+	b.waits = !b.serve || b.waits
+}

@@ -1,0 +1,188 @@
+package kv
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/wal"
+)
+
+// A large database is emptied by one row; what it held is removed afterwards, and then its space can be another's. Collections go with their rows.
+func TestEmptyLarge(t *testing.T) {
+	fs := vfs.NewMem()
+	s := openTest(t, Options{FS: fs})
+	q := &seq{t: t, s: s, q: s.NewSequencer(), c: chain{t: t}}
+	q.record(t0, func(x *Txn) { mustSet(t, x, "kept", "0", 0) })
+	for round := range 3 * spaces {
+		q.record(t0, func(x *Txn) {
+			x.Use(5)
+			id, err := x.NewID()
+			if err = errors.Join(err, x.Put([]byte("set"), TypeSet, body(id, 1), 0), x.SetRow([]byte("set"), id, []byte{NameOwner}, []byte("set")), x.SetRow([]byte("set"), id, []byte{NameMember, 'm'}, nil)); err != nil {
+				t.Fatal(err)
+			}
+			for i := range emptiedKeys {
+				mustSet(t, x, fmt.Sprint(i), "5", ms(1)*int64(i%2))
+			}
+		})
+		q.record(t0, func(x *Txn) {
+			x.Use(5)
+			if err := x.Empty(); err != nil {
+				t.Fatal(err)
+			}
+			if n := len(x.Effects()); n > 100 {
+				t.Fatalf("round %d: a record of %d bytes", round, n)
+			}
+			mustSet(t, x, "new", "5", 0)
+			if got := keys(t, x, RangeOptions{}); got != "new" {
+				t.Fatalf("round %d: keys %.50q", round, got)
+			}
+			if _, err := x.Delete([]byte("new")); err != nil {
+				t.Fatal(err)
+			}
+		})
+		q.apply()
+		for q.q.MayHaveAbandoned() {
+			rows, err := q.q.Abandoned(t0, 300)
+			if err != nil {
+				t.Fatal(err)
+			}
+			q.record(t0, func(x *Txn) {
+				for _, row := range rows {
+					if ok, err := x.DropAbandoned(row); !ok || err != nil {
+						t.Fatal(ok, err)
+					}
+				}
+			})
+			q.apply()
+		}
+	}
+	if ids, err := q.q.Garbage(t0, 1000); len(ids) != 3*spaces || err != nil {
+		t.Errorf("%d collections are garbage: %v", len(ids), err)
+	}
+	if err := errors.Join(s.Flush(), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if rep, err := VerifyDir(context.Background(), fs, "state", nil); err != nil || rep.Keys != 1 {
+		t.Errorf("%+v: %v", rep, err)
+	}
+}
+
+// A reader never finds another database's key, however often databases are swapped while it reads.
+func TestReadsWhileSwapped(t *testing.T) {
+	s := openTest(t, Options{})
+	c := &chain{t: t}
+	swap := func() *wal.Frame {
+		x := s.NewSequencer().Begin(t0)
+		defer x.Abort()
+		err := x.Swap(1, 2)
+		for db := 1; db <= 2; db++ {
+			x.Use(db)
+			err = errors.Join(err, x.Set([]byte("name"), fmt.Append(nil, db), 0))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c.frame(x.Kind(), x.Effects())
+	}
+	if err := s.Apply([]*wal.Frame{swap()}); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan struct{})
+	var wg sync.WaitGroup
+	for db := 1; db <= 2; db++ {
+		wg.Go(func() {
+			for i := 0; ; i++ {
+				select {
+				case <-done:
+					return
+				default:
+				}
+				v := s.View(t0)
+				v.Use(db)
+				if i%4 == 0 {
+					if err := v.Pin(); err != nil {
+						t.Error(err)
+					}
+				}
+				var got string
+				if i%4 == 1 {
+					for _, e := range content(t, v) {
+						got += e.value
+					}
+				} else if e, ok, err := v.Get([]byte("name")); ok && err == nil {
+					got = string(e.Value)
+				}
+				if n, err := v.Len(); got != fmt.Sprint(db) || n != 1 || err != nil {
+					t.Errorf("database %d of %d keys has that of %q: %v", db, n, got, err)
+				}
+				_ = v.Close()
+			}
+		})
+	}
+	for range 2000 {
+		if err := s.Apply([]*wal.Frame{swap()}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	close(done)
+	wg.Wait()
+}
+
+// Other databases than 0 need records that older programs cannot read: none is written while a node is there that would refuse it.
+func TestDatabasesAreAllowed(t *testing.T) {
+	q := newSeq(t)
+	no := errors.New("node c runs an older program")
+	q.q.Allow(func() error { return no })
+	for name, write := range map[string]func(x *Txn) error{
+		"set":  func(x *Txn) error { x.Use(3); return x.Set([]byte("k"), nil, 0) },
+		"move": func(x *Txn) error { return x.Move([]byte("a"), 3) },
+		"swap": func(x *Txn) error { return x.Swap(0, 3) },
+	} {
+		q.record(t0, func(x *Txn) { mustSet(t, x, "a", "1", 0) })
+		x := q.q.Begin(t0)
+		if err := write(x); !errors.Is(err, no) || x.Effects() != nil {
+			t.Errorf("%s: %v, %d bytes", name, err, len(x.Effects()))
+		}
+		x.Abort()
+	}
+	q.record(t0, func(x *Txn) {
+		x.Use(3)
+		if err := x.Empty(); err != nil {
+			t.Error(err)
+		}
+		x.Use(0)
+		if err := x.Empty(); err != nil || x.Kind() != wal.KindEffects || len(x.Effects()) == 0 {
+			t.Errorf("FLUSHDB of the only database in use: %v, %v", x.Kind(), err)
+		}
+	})
+}
+
+func TestBadDatabases(t *testing.T) {
+	eight := strings.Repeat("\x00", 8)
+	for name, p := range map[string][]byte{
+		"space 0 as another":  encode(set("\x10\x00k", "\x01\x00v")),
+		"no such space":       encode(set("\x10\x20k", "\x01\x00v")),
+		"no space":            encode(del("\x10")),
+		"expiry of no space":  encode(set("\x11"+eight, "")),
+		"expiry of space 0":   encode(set("\x11"+eight+"\x00k", "")),
+		"too few places":      encode(set(placesRow, "\x00\x01")),
+		"one place twice":     encode(set(placesRow, "\x00\x00"+string(ownPlaces.encode()[2:]))),
+		"places removed":      encode(del(placesRow)),
+		"number of space 0":   encode(set("\x00n\x00", eight)),
+		"numbers out of turn": encode(set("\x00n\x02", eight), set("\x00n\x01", eight)),
+		"number before row":   encode(set("\x00n\x02", eight), del("\x10\x02k")),
+	} {
+		if _, err := parse(wal.KindEffects2, p); !errors.Is(err, ErrBadEffects) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if _, err := parse(wal.KindEffects, encode(set("\x10\x01k", "\x01\x00v"))); !errors.Is(err, ErrVersion) {
+		t.Errorf("another database in a record of the first kind: %v", err)
+	}
+}

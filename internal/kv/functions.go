@@ -1,0 +1,197 @@
+package kv
+
+import (
+	"crypto/sha1" // as scripts are named
+	"encoding/binary"
+	"fmt"
+	"slices"
+)
+
+// Libraries of functions are part of the state, as scripts are:
+//
+//	07 'f' library  -> uvarint 0 · source
+//	07 'c' function -> uvarint 0 · sha1(20 bytes) of that source · library
+//
+// The second, whose name is lower-case, spares a call to look through all libraries.
+
+// Libraries are what a View and a Txn know of functions.
+type Libraries interface {
+	// Function says which library has a function, and the SHA-1 of that library's source; ok false if none has. The name is lower-case; library is valid until the next call.
+	Function(name string) (library []byte, sha [shaBytes]byte, ok bool, err error)
+	// Library returns the source of a library. It is valid until the next call.
+	Library(name string) (source []byte, ok bool, err error)
+	// EachLibrary calls fn for all libraries by name. What fn is given is valid until it returns.
+	EachLibrary(fn func(name, source []byte) error) error
+}
+
+var (
+	_ Libraries = (*Txn)(nil)
+	_ Libraries = (*ReadView)(nil)
+)
+
+func sourceSHA(source []byte) [shaBytes]byte { return sha1.Sum(source) }
+
+func libraryRow(name string) []byte  { return append([]byte{byte(RowScript), 'f'}, name...) }
+func functionRow(name string) []byte { return append([]byte{byte(RowScript), 'c'}, name...) }
+
+// checkLibrary is checkScript for the rows of functions.
+func (op operation) checkLibrary() error {
+	if len(op.key) == 2 {
+		return badEffects("library or function without a name")
+	}
+	if op.kind != kindSet {
+		return nil
+	}
+	number, n := binary.Uvarint(op.value)
+	switch {
+	case n <= 0:
+		return badEffects("library or function without a version")
+	case number != 0:
+		return fmt.Errorf("%w: %w: library or function of version %d", ErrBadEffects, ErrVersion, number)
+	case op.key[1] == 'c' && len(op.value) <= n+shaBytes:
+		return badEffects("function without a library")
+	}
+	return nil
+}
+
+// rowGetter returns what a row holds, valid until the next call.
+type rowGetter func(row []byte) (value []byte, ok bool, err error)
+
+func (get rowGetter) function(name string) (library []byte, sha [shaBytes]byte, ok bool, err error) {
+	row := functionRow(name)
+	value, ok, err := get(row)
+	if !ok || err != nil {
+		return nil, sha, false, err
+	}
+	if err := (operation{kind: kindSet, key: row, value: value}).checkLibrary(); err != nil {
+		return nil, sha, false, fmt.Errorf("function %s: %w: %w", name, ErrCorrupt, err)
+	}
+	return value[1+shaBytes:], [shaBytes]byte(value[1:]), true, nil
+}
+
+func (get rowGetter) loadLibrary(name string) (source []byte, ok bool, err error) {
+	value, ok, err := get(libraryRow(name))
+	if !ok || err != nil {
+		return nil, false, err
+	}
+	source, err = librarySource(name, value)
+	return source, err == nil, err
+}
+
+func librarySource(name string, value []byte) ([]byte, error) {
+	if err := (operation{kind: kindSet, key: libraryRow(name), value: value}).checkLibrary(); err != nil {
+		return nil, fmt.Errorf("library %s: %w: %w", name, ErrCorrupt, err)
+	}
+	return value[1:], nil
+}
+
+// Function implements Libraries.
+func (v *ReadView) Function(name string) (library []byte, sha [shaBytes]byte, ok bool, err error) {
+	return rowGetter(v.raw).function(name)
+}
+
+// Function implements Libraries.
+func (t *Txn) Function(name string) (library []byte, sha [shaBytes]byte, ok bool, err error) {
+	return rowGetter(t.get).function(name)
+}
+
+// Library implements Libraries.
+func (v *ReadView) Library(name string) (source []byte, ok bool, err error) {
+	return rowGetter(v.raw).loadLibrary(name)
+}
+
+// Library implements Libraries.
+func (t *Txn) Library(name string) (source []byte, ok bool, err error) {
+	return rowGetter(t.get).loadLibrary(name)
+}
+
+// EachLibrary implements Libraries.
+func (v *ReadView) EachLibrary(fn func(name, source []byte) error) error {
+	if v.err != nil {
+		return v.err
+	}
+	if v.snap != nil {
+		return eachLibrary(v.s.scan(v.snap, scriptRows('f'), 2), fn)
+	}
+	return eachLibrary(v.s.scan(nil, scriptRows('f'), 2), fn)
+}
+
+// EachLibrary implements Libraries.
+func (t *Txn) EachLibrary(fn func(name, source []byte) error) error {
+	it := t.scanRaw(scriptRows('f'))
+	it.head = 2
+	return eachLibrary(it, fn)
+}
+
+func eachLibrary(it *RowIterator, fn func(name, source []byte) error) error {
+	for it.Next() {
+		source, err := librarySource(string(it.Name()), it.Value())
+		if err == nil {
+			err = fn(it.Name(), source)
+		}
+		if err != nil {
+			_ = it.Close() // the walk was given up
+			return err
+		}
+	}
+	return it.Close()
+}
+
+// SetLibrary makes a library part of the state, with the lower-case names of its functions, in the place of one of that name.
+func (t *Txn) SetLibrary(name string, source []byte, functions []string) error {
+	if err := t.DeleteLibrary(name); err != nil {
+		return err
+	}
+	sha := sourceSHA(source)
+	for _, f := range functions {
+		if err := t.setRaw(functionRow(f), append(append([]byte{0}, sha[:]...), name...)); err != nil {
+			return err
+		}
+	}
+	return t.setRaw(libraryRow(name), append([]byte{0}, source...))
+}
+
+// DeleteLibrary removes a library and its functions, if it is there.
+func (t *Txn) DeleteLibrary(name string) error {
+	if _, ok, err := t.Library(name); !ok || err != nil {
+		return err
+	}
+	if err := t.deleteScripts('c', func(value []byte) bool { return string(value[min(1+shaBytes, len(value)):]) == name }); err != nil {
+		return err
+	}
+	return t.deleteRaw(libraryRow(name))
+}
+
+// DropLibraries removes all libraries.
+func (t *Txn) DropLibraries() error {
+	all := func([]byte) bool { return true }
+	if err := t.deleteScripts('c', all); err != nil {
+		return err
+	}
+	return t.deleteScripts('f', all)
+}
+
+// deleteScripts removes the rows of a letter that which wants to go.
+func (t *Txn) deleteScripts(letter byte, which func(value []byte) bool) error {
+	var rows [][]byte
+	it := t.scanRaw(scriptRows(letter))
+	for it.Next() {
+		if which(it.Value()) {
+			rows = append(rows, slices.Clone(it.key))
+		}
+	}
+	if err := it.Close(); err != nil {
+		return t.fail(fmt.Errorf("scripts: %w", err))
+	}
+	for _, row := range rows {
+		if err := t.deleteRaw(row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scriptRows are the rows of one letter.
+func scriptRows(letter byte) rowRange {
+	return rowRange{from: []byte{byte(RowScript), letter}, to: []byte{byte(RowScript), letter + 1}}
+}

@@ -1,0 +1,66 @@
+package kv
+
+import (
+	"context"
+	"fmt"
+	"sync"
+)
+
+// remains are large collections whose rows were removed, and whose room the files may still have.
+type remains struct {
+	sync.Mutex
+	ids []ID
+}
+
+// manyRemains is how many are remembered; Pebble's own compactions come to the others in time.
+const manyRemains = 1024
+
+func (r *remains) add(ids []ID) {
+	if len(ids) == 0 {
+		return
+	}
+	r.Lock()
+	defer r.Unlock()
+	r.ids = append(r.ids, ids[:min(len(ids), manyRemains-len(r.ids))]...)
+}
+
+func (r *remains) take() []ID {
+	r.Lock()
+	defer r.Unlock()
+	ids := r.ids
+	r.ids = nil
+	return ids
+}
+
+// largeRemains is the least room that is worth writing files anew, with all that they hold besides.
+const largeRemains = 4 << 20
+
+// GiveBack has the files give back the room of large collections that were swept since the last call: without it that takes Pebble until it has a reason to write them anew. Others read and write meanwhile.
+func (s *Store) GiveBack(ctx context.Context) error {
+	ids := s.remains.take()
+	if len(ids) == 0 {
+		return nil
+	}
+	if err := s.enter(); err != nil {
+		return fmt.Errorf("give back: %w", err)
+	}
+	defer s.gate.leave()
+	flushed := false
+	for _, id := range ids {
+		from, to := appendRow(nil, id, nil), appendRow(nil, id+1, nil)
+		size, err := s.db.EstimateDiskUsage(from, to)
+		if err == nil && size < largeRemains {
+			continue
+		}
+		if err == nil && !flushed {
+			err, flushed = s.flush(), true
+		}
+		if err == nil { // no memtable has these rows any more, so none is ended: see flush
+			err = s.db.Compact(ctx, from, to, false)
+		}
+		if err != nil {
+			return fmt.Errorf("give back the room of collection %d: %w", id, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,194 @@
+package kv
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/wal"
+)
+
+// clerk evaluates records and applies each at once, as an active without standbys does.
+type clerk struct {
+	chain
+	s *Store
+	q *Sequencer
+}
+
+// do returns for how long the evaluation held up other writes, and the application all answers.
+func (c *clerk) do(fn func(x *Txn) error) (held, applied time.Duration) {
+	c.t.Helper()
+	began := time.Now()
+	x := c.q.Begin(t0)
+	defer x.Abort()
+	if err := fn(x); err != nil {
+		c.t.Fatal(err)
+	}
+	payload, kind := bytes.Clone(x.Effects()), x.Kind()
+	if payload == nil {
+		return time.Since(began), 0
+	}
+	x.Commit(c.end.LSN + 1)
+	held = time.Since(began)
+	f := c.frame(kind, payload)
+	began = time.Now()
+	if err := c.s.Apply([]*wal.Frame{f}); err != nil {
+		c.t.Fatal(err)
+	}
+	applied = time.Since(began)
+	c.q.Applied(f.End().LSN)
+	return held, applied
+}
+
+// fill makes key hold a hash of n fields, which take about 30 bytes each.
+func (c *clerk) fill(key []byte, n int) {
+	lot := min(n, 10_000)
+	var id ID
+	for i := 0; i < n; i += lot {
+		c.do(func(x *Txn) error {
+			if i == 0 {
+				var err error
+				if id, err = x.NewID(); err != nil {
+					return err
+				}
+				if err := x.SetRow(key, id, []byte{NameOwner}, key); err != nil {
+					return err
+				}
+			}
+			for j := range lot {
+				name := binary.BigEndian.AppendUint64([]byte{NameField}, uint64(i+j)*0x9e3779b97f4a7c15)
+				if err := x.SetRow(key, id, name, []byte("\x00a value of 16 B")); err != nil {
+					return err
+				}
+			}
+			body := binary.AppendUvarint(id.Append([]byte{FlagRows}), uint64(i+lot))
+			return x.Put(key, TypeHash, body, 0)
+		})
+	}
+}
+
+// BenchmarkLargeGoes measures for how long a collection of a million members holds up others when it is renamed, deleted and swept, and how long its space takes to be back.
+func BenchmarkLargeGoes(b *testing.B) {
+	report := func(name string, d time.Duration) { b.ReportMetric(float64(d.Microseconds())/1000, name+"-ms") }
+	large, other := []byte("large"), []byte("other")
+	for b.Loop() {
+		s := openTest(b, Options{FS: vfs.Default, Dir: b.TempDir(), MemTableBytes: 32 << 20, CacheBytes: 64 << 20})
+		c := &clerk{chain{t: b}, s, s.NewSequencer()}
+		c.fill(large, 1_000_000)
+		if err := s.Flush(); err != nil {
+			b.Fatal(err)
+		}
+		full := s.Metrics().DiskBytes
+		c.do(func(x *Txn) error { return x.Set(other, nil, 0) })
+		held, applied := c.do(func(x *Txn) error { return x.Rename(large, other) })
+		report("rename", held+applied)
+		held, applied = c.do(func(x *Txn) error { _, err := x.Delete(other); return err })
+		report("delete", held+applied)
+		for range 10_000 { // the sweep comes among the writes of others
+			c.do(func(x *Txn) error { return x.Set(other, nil, 0) })
+		}
+		ids, err := c.q.Garbage(t0, 1)
+		if err != nil || len(ids) != 1 {
+			b.Fatal(ids, err)
+		}
+		held, applied = c.do(func(x *Txn) error { _, err := x.Sweep(ids[0]); return err })
+		report("sweep", held+applied)
+		began := time.Now()
+		if err := s.GiveBack(b.Context()); err != nil {
+			b.Fatal(err)
+		}
+		report("space", time.Since(began))
+		b.ReportMetric(float64(full)/1e6, "MB-before")
+		b.ReportMetric(float64(s.Metrics().DiskBytes)/1e6, "MB-after")
+		_ = s.Close()
+	}
+}
+
+// BenchmarkSweep measures for how long the sweep of many collections that are not large holds up others.
+func BenchmarkSweep(b *testing.B) {
+	const collections, members = 16, 1000
+	s := openTest(b, Options{FS: vfs.Default, Dir: b.TempDir(), MemTableBytes: 32 << 20, CacheBytes: 64 << 20})
+	c := &clerk{chain{t: b}, s, s.NewSequencer()}
+	best := time.Hour
+	for b.Loop() {
+		for i := range collections {
+			key := []byte{byte(i)}
+			c.fill(key, members)
+			c.do(func(x *Txn) error { _, err := x.Delete(key); return err })
+		}
+		if err := s.Flush(); err != nil {
+			b.Fatal(err)
+		}
+		ids, err := c.q.Garbage(t0, collections)
+		if err != nil || len(ids) != collections {
+			b.Fatal(ids, err)
+		}
+		held, _ := c.do(func(x *Txn) error {
+			for _, id := range ids {
+				if _, err := x.Sweep(id); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		best = min(best, held)
+	}
+	b.ReportMetric(float64(best.Microseconds())/1000, "held-ms")
+}
+
+// A large collection that is gone gives its room back, and nothing else changes.
+func TestGiveBack(t *testing.T) {
+	s := openTest(t, Options{})
+	c := &clerk{chain{t: t}, s, s.NewSequencer()}
+	noise := make([]byte, 8<<10)
+	rng := rand.NewChaCha8([32]byte{})
+	fill := func(key string) {
+		c.do(func(x *Txn) error {
+			id, err := x.NewID()
+			for i := range sweepRows + 1 {
+				_, _ = rng.Read(noise) // never fails
+				if err == nil {
+					err = x.SetRow([]byte(key), id, binary.BigEndian.AppendUint32([]byte{NameElement}, uint32(i)), noise)
+				}
+			}
+			if err != nil {
+				return err
+			}
+			return x.Put([]byte(key), TypeList, binary.AppendUvarint(id.Append([]byte{FlagRows}), sweepRows+1), 0)
+		})
+	}
+	fill("stays")
+	fill("goes")
+	if err := s.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	c.do(func(x *Txn) error { _, err := x.Delete([]byte("goes")); return err })
+	ids, err := c.q.Garbage(t0, 10)
+	if err != nil || len(ids) != 1 {
+		t.Fatal(ids, err)
+	}
+	c.do(func(x *Txn) error { _, err := x.Sweep(ids[0]); return err })
+	if err := s.GiveBack(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for id, want := range map[ID]int{ids[0] - 1: sweepRows + 1, ids[0]: 0} {
+		bytes, err := s.db.EstimateDiskUsage(appendRow(nil, id, nil), appendRow(nil, id+1, nil))
+		if err != nil || (bytes > 0) != (want > 0) {
+			t.Errorf("collection %d: %d bytes, %v", id, bytes, err)
+		}
+		v := s.View(t0)
+		it := v.ScanRows(id, nil, []byte{0xff}, false)
+		n := 0
+		for it.Next() {
+			n++
+		}
+		if err := errors.Join(it.Close(), v.Close()); err != nil || n != want {
+			t.Errorf("collection %d: %d rows, %v, want %d", id, n, err, want)
+		}
+	}
+}

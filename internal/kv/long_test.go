@@ -1,0 +1,183 @@
+package kv
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/wal"
+)
+
+// longLife is a store whose records are applied when the test says so.
+type longLife struct {
+	t   *testing.T
+	fs  vfs.FS
+	s   *Store
+	q   *Sequencer
+	log chain
+}
+
+func newLongLife(t *testing.T) *longLife {
+	fs := vfs.NewMem()
+	s := openTest(t, Options{FS: fs, MemTableBytes: 8 << 20})
+	return &longLife{t: t, fs: fs, s: s, q: s.NewSequencer(), log: chain{t: t}}
+}
+
+func (l *longLife) record(fn func(x *Txn) error) {
+	l.t.Helper()
+	x := l.q.Begin(t0)
+	defer x.Abort()
+	if err := fn(x); err != nil {
+		l.t.Fatal(err)
+	}
+	x.Commit(l.log.add(x.Kind(), x.Effects()))
+}
+
+func (l *longLife) apply() {
+	l.t.Helper()
+	if f := l.log.cut(); f != nil {
+		if err := l.s.Apply([]*wal.Frame{f}); err != nil {
+			l.t.Fatal(err)
+		}
+		l.q.Applied(l.s.Applied().LSN)
+	}
+}
+
+func (l *longLife) upload(value []byte) *Upload {
+	l.t.Helper()
+	u := NewUpload([]byte("k"), value)
+	for u.Left() > 0 {
+		l.record(func(x *Txn) error { return x.Upload(u) })
+	}
+	return u
+}
+
+// holds checks what every way of reading says of a key.
+func (l *longLife) holds(key string, want []byte, expireAt int64) {
+	l.t.Helper()
+	x := l.q.Begin(t0)
+	defer x.Abort()
+	views := map[string]View{"a record": x}
+	if l.q.InFlight() == 0 {
+		v, pinned := l.s.View(t0), l.s.View(t0)
+		defer func() { _, _ = v.Close(), pinned.Close() }()
+		if err := pinned.Pin(); err != nil {
+			l.t.Fatal(err)
+		}
+		views["a view"], views["a pinned view"] = v, pinned
+	}
+	for name, v := range views {
+		e, ok, err := v.Get([]byte(key))
+		if err != nil || ok != (want != nil) || !bytes.Equal(e.Value, want) || ok && (e.Type != TypeString || e.ExpireAt != expireAt) {
+			l.t.Fatalf("%s, by %s: %v of %d bytes, expires %d, %t, %v; want %d bytes", key, name, e.Type, len(e.Value), e.ExpireAt, ok, err, len(want))
+		}
+		if got := content(l.t, v)[key]; got.value != string(want) {
+			l.t.Fatalf("%s, by an iterator of %s: %d bytes, want %d", key, name, len(got.value), len(want))
+		}
+	}
+}
+
+// verify ends the life.
+func (l *longLife) verify() {
+	l.t.Helper()
+	if err := errors.Join(l.s.Flush(), l.s.Close()); err != nil {
+		l.t.Fatal(err)
+	}
+	if r, err := VerifyDir(l.t.Context(), l.fs, "state", nil); err != nil {
+		l.t.Fatal(err, r.Problems)
+	}
+}
+
+func (l *longLife) sweep() (swept int) {
+	l.t.Helper()
+	ids, err := l.q.Garbage(t0, 100)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	for _, id := range ids {
+		l.record(func(x *Txn) error { _, err := x.Sweep(id); return err })
+	}
+	l.apply()
+	return len(ids)
+}
+
+// TestLongString: a string that came in parts is one for all who read, in flight and applied; what it leaves is swept, and never while it is on its way.
+func TestLongString(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for _, size := range []int{1, chunkBytes - 1, chunkBytes, chunkBytes + 1, PartBytes, 2*PartBytes + 3*chunkBytes + 7} {
+		l := newLongLife(t)
+		value := make([]byte, size)
+		for i := range value {
+			value[i] = byte(rng.Uint32())
+		}
+		u := l.upload(value)
+		l.apply()
+		if n := l.sweep(); n != 0 {
+			t.Fatalf("%d swept while a string was on its way", n)
+		}
+		l.holds("k", nil, 0)
+		l.record(func(x *Txn) error { x.Uploaded(u); return x.Set([]byte("k"), value, 0) })
+		l.holds("k", value, 0)
+		l.apply()
+		l.holds("k", value, 0)
+		l.record(func(x *Txn) error { _, err := x.SetExpire([]byte("k"), ms(1e9)); return err })
+		l.record(func(x *Txn) error { return x.Rename([]byte("k"), []byte("other")) })
+		l.holds("other", value, ms(1e9))
+		l.apply()
+		l.holds("other", value, ms(1e9))
+		if n := l.sweep(); n != 0 {
+			t.Fatalf("%d swept of a string that a key holds", n)
+		}
+		l.record(func(x *Txn) error { return x.Set([]byte("other"), []byte("short"), 0) })
+		l.apply()
+		if n := l.sweep(); n != 1 {
+			t.Fatalf("%d swept of a string that no key holds", n)
+		}
+		l.holds("other", []byte("short"), 0)
+		it := l.s.scan(nil, rowRange{from: []byte{byte(RowCollection)}, to: []byte{byte(RowExpiry)}}, rowHead)
+		if it.Next() {
+			t.Fatalf("rows are left: %x", it.key)
+		}
+		if err := it.Close(); err != nil {
+			t.Fatal(err)
+		}
+		l.record(func(x *Txn) error { x.Uploaded(u); return x.Set([]byte("k"), value, 0) }) // too late
+		u = l.upload(value)
+		l.record(func(x *Txn) error { x.Uploaded(u); return x.Set([]byte("again"), value, 0) })
+		l.upload(value)
+		l.apply()
+		l.verify()
+	}
+}
+
+// TestLostUpload: whoever has no rows to take writes the string itself: after a FLUSHALL, in the same record too, and on the next active. What was given up is swept.
+func TestLostUpload(t *testing.T) {
+	l := newLongLife(t)
+	value := bytes.Repeat([]byte("x"), 3*chunkBytes)
+	u := l.upload(value)
+	l.record(func(x *Txn) error { x.Uploaded(u); _ = x.Clear(); return x.Set([]byte("same"), value, 0) })
+	l.holds("same", value, 0)
+	l.record(func(x *Txn) error { x.Uploaded(u); return x.Set([]byte("later"), value, 0) })
+	l.apply()
+	l.holds("same", value, 0)
+	l.holds("later", value, 0)
+	u = l.upload(value)
+	l.apply()
+	l.q = l.s.NewSequencer()
+	l.record(func(x *Txn) error { x.Uploaded(u); return x.Set([]byte("next"), value, 0) })
+	l.apply()
+	l.holds("next", value, 0)
+	if n := l.sweep(); n != 1 {
+		t.Fatalf("%d swept of what the active before had begun", n)
+	}
+	u = l.upload(value)
+	l.apply()
+	u.End()
+	if n := l.sweep(); n != 1 {
+		t.Fatalf("%d swept of what was given up", n)
+	}
+	l.verify()
+}

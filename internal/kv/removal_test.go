@@ -1,0 +1,46 @@
+package kv
+
+import (
+	"fmt"
+	"testing"
+
+	"repld/wal"
+)
+
+// However large a collection is, the record that removes its key says only that its rows are garbage: each range delete would make the next reader order all of them anew.
+func TestRemovalIsShort(t *testing.T) {
+	s := openTest(t, Options{})
+	q := s.NewSequencer()
+	x := q.Begin(t0)
+	id, err := x.NewID()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 3 * sweepRows {
+		if err := x.SetRow([]byte("large"), id, fmt.Appendf(nil, "%c%d", NameElement, i), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := x.Put([]byte("large"), TypeList, body(id, 3*sweepRows), 0); err != nil {
+		t.Fatal(err)
+	}
+	c := &chain{t: t}
+	x.Commit(c.add(x.Kind(), x.Effects()))
+	x = q.Begin(t0)
+	defer x.Abort()
+	if existed, err := x.Delete([]byte("large")); !existed || err != nil {
+		t.Fatal(existed, err)
+	}
+	ops := 0
+	if err := WalkEffects(wal.Record{Kind: x.Kind(), Payload: x.Effects()}, func(e Effect) error {
+		if ops++; e.Op == OpSweep || e.Row == RowCollection {
+			t.Errorf("the record has %v of a row of class %02x", e.Op, byte(e.Row))
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if ops == 0 || ops > 4 {
+		t.Errorf("%d operations", ops)
+	}
+}

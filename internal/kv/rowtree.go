@@ -1,0 +1,101 @@
+package kv
+
+import (
+	"bytes"
+
+	"github.com/RaduBerinde/btreemap"
+
+	"repld/wal"
+)
+
+// rowTree holds the newest of some rows in their order, those that were removed as well: they hide older ones.
+type rowTree = btreemap.BTreeMap[[]byte, rowValue]
+
+type rowValue struct {
+	value   []byte
+	lsn     wal.LSN // of the record that left it so; only the overlay looks at it
+	deleted bool
+}
+
+func newRowTree() *rowTree { return btreemap.New[[]byte, rowValue](16, bytes.Compare) }
+
+// clearUsers removes all rows but scripts, which a Clear leaves.
+func clearUsers(t *rowTree) {
+	var scripts []treeRow
+	t.AscendFunc(btreemap.GE([]byte{byte(RowScript)}), btreemap.LT([]byte{byte(RowScript) + 1}), func(key []byte, v rowValue) bool {
+		scripts = append(scripts, treeRow{key, v})
+		return true
+	})
+	t.Clear(true)
+	for _, r := range scripts {
+		t.ReplaceOrInsert(r.key, r.rowValue)
+	}
+}
+
+// rowRange are the rows in [from, to), whole Pebble keys, in either direction.
+type rowRange struct {
+	from, to []byte
+	reverse  bool
+}
+
+// rowSource is one of the places that a scan looks into.
+type rowSource interface {
+	// next moves to the next row; false at the end or after an error.
+	next() bool
+	row() (key, value []byte, deleted bool)
+	close() error
+}
+
+// treeSource walks a tree, which must not change meanwhile. It takes rows in lots, so that each costs little.
+type treeSource struct {
+	tree *rowTree
+	rows rowRange
+	lot  []treeRow
+	at   int
+	over bool
+}
+
+type treeRow struct {
+	key []byte
+	rowValue
+}
+
+const treeLot = 32
+
+func newTreeSource(tree *rowTree, r rowRange) *treeSource { return &treeSource{tree: tree, rows: r} }
+
+func (s *treeSource) next() bool {
+	if s.at++; s.at < len(s.lot) {
+		return true
+	}
+	if s.over {
+		return false
+	}
+	take := func(key []byte, v rowValue) bool {
+		s.lot = append(s.lot, treeRow{key, v})
+		return len(s.lot) < treeLot
+	}
+	if s.lot = s.lot[:0]; s.rows.reverse {
+		s.tree.DescendFunc(btreemap.LT(s.rows.to), btreemap.GE(s.rows.from), take)
+	} else {
+		s.tree.AscendFunc(btreemap.GE(s.rows.from), btreemap.LT(s.rows.to), take)
+	}
+	s.at = 0
+	if s.over = len(s.lot) < treeLot; s.over {
+		return len(s.lot) > 0
+	}
+	last := s.lot[treeLot-1].key
+	if s.rows.reverse {
+		s.rows.to = last
+	} else {
+		s.rows.from = append(bytes.Clone(last), 0)
+	}
+	return true
+}
+
+func (s *treeSource) row() (key, value []byte, deleted bool) {
+	r := &s.lot[s.at]
+	return r.key, r.value, r.deleted
+}
+
+func (s *treeSource) close() error { return nil }

@@ -1,0 +1,60 @@
+package kv
+
+import (
+	"testing"
+	"time"
+
+	"repld/wal"
+)
+
+// TestScriptsStayInAFlush: a FLUSHALL that is in flight hides no script that is in flight as well, before it in the same record or in an earlier one.
+func TestScriptsStayInAFlush(t *testing.T) {
+	s := openTest(t, Options{})
+	q := s.NewSequencer()
+	log := chain{t: t}
+	record := func(fn func(x *Txn) error) {
+		t.Helper()
+		x := q.Begin(time.UnixMilli(1))
+		if err := fn(x); err != nil {
+			t.Fatal(err)
+		}
+
+		x.Commit(log.add(x.Kind(), x.Effects()))
+		x.Abort()
+	}
+	one, two := [shaBytes]byte{1}, [shaBytes]byte{2}
+	known := func(want int) {
+		t.Helper()
+		x := q.Begin(time.UnixMilli(1))
+		defer x.Abort()
+		n := 0
+		for _, sha := range [][shaBytes]byte{one, two} {
+			if _, ok, err := x.Script(sha); err != nil {
+				t.Fatal(err)
+			} else if ok {
+				n++
+			}
+		}
+		if n != want {
+			t.Fatalf("%d scripts are known, want %d", n, want)
+		}
+	}
+	record(func(x *Txn) error { return x.KeepScript(one, []byte("return 1"), true) })
+	record(func(x *Txn) error {
+		if err := x.Set([]byte("k"), []byte("v"), 0); err != nil {
+			return err
+		}
+		if err := x.KeepScript(two, []byte("return 2"), true); err != nil {
+			return err
+		}
+		return x.Clear()
+	})
+	known(2)
+	record(func(x *Txn) error { return x.DropScripts() })
+	known(0)
+	if err := s.Apply([]*wal.Frame{log.cut()}); err != nil {
+		t.Fatal(err)
+	}
+	q.Applied(s.Applied().LSN)
+	known(0)
+}

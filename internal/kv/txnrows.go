@@ -1,0 +1,283 @@
+package kv
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"repld/wal"
+)
+
+// owner is a collection whose rows the record changes.
+type owner struct {
+	id    ID
+	row   []byte // meta row of its key
+	ahead bool   // the key does not hold them yet: nobody need know
+}
+
+// newer is called before the record holds what programs before KindEffects2 do not know.
+func (t *Txn) newer() error {
+	if t.err != nil || t.two {
+		return t.err
+	}
+	if !t.q.two && t.q.allow != nil {
+		if err := t.q.allow(); err != nil {
+			return t.fail(err)
+		}
+	}
+	t.two = true
+	return nil
+}
+
+// Put makes key hold a collection, to expire at expireAt (unix milliseconds, 0 = never). body is its meta row. The rows of what key held before become garbage, unless body names them.
+func (t *Txn) Put(key []byte, typ Type, body []byte, expireAt int64) error {
+	return t.put(t.of(key), typ, body, expireAt)
+}
+
+// NewID is the id for a new collection.
+func (t *Txn) NewID() (ID, error) {
+	if err := t.newer(); err != nil {
+		return 0, err
+	}
+	t.next++
+	return t.next - 1, nil
+}
+
+// Row implements Rows.
+func (t *Txn) Row(id ID, name []byte) (value []byte, ok bool, err error) {
+	t.row = appendRow(t.row[:0], id, name)
+	return t.get(t.row)
+}
+
+// get returns what a row holds that is no meta row.
+func (t *Txn) get(row []byte) (value []byte, ok bool, err error) {
+	if t.err != nil {
+		return nil, false, t.err
+	}
+	if t.rows != nil {
+		if _, v, found := t.rows.Get(row); found {
+			return v.value, !v.deleted, nil
+		}
+	}
+	scripts := Row(row[0]) == RowScript // they outlive a Clear
+	if t.cleared && !scripts {
+		return nil, false, nil
+	}
+	if _, v, found := t.q.over.rows.Get(row); found {
+		return v.value, !v.deleted, nil
+	}
+	if t.q.over.cleared != 0 && !scripts {
+		return nil, false, nil
+	}
+	if err := t.q.s.enter(); err != nil {
+		return nil, false, t.fail(err)
+	}
+	defer t.q.s.gate.leave()
+	if t.rowValue, ok, err = t.q.s.row(row, t.rowValue[:0]); err != nil {
+		return nil, false, t.fail(err)
+	}
+	return slices.Clip(t.rowValue), ok, nil
+}
+
+// ScanRows implements Rows.
+func (t *Txn) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
+	if t.err != nil {
+		return &RowIterator{err: t.err}
+	}
+	rows, head := rangeOf(id, from, to, reverse)
+	own := t.ownRows()
+	if t.cleared {
+		return onlyTrees(rows, head, own)
+	}
+	if t.q.over.cleared != 0 {
+		return onlyTrees(rows, head, own, t.q.over.rows)
+	}
+	return t.q.s.scan(nil, rows, head, own, t.q.over.rows)
+}
+
+// ownRows are those of the record, as they are now.
+func (t *Txn) ownRows() *rowTree {
+	if t.rows == nil || t.rows.Len() == 0 {
+		return nil
+	}
+	return t.rows.Clone()
+}
+
+// scanRaw walks rows that a Clear does not touch.
+func (t *Txn) scanRaw(rows rowRange) *RowIterator {
+	if t.err != nil {
+		return &RowIterator{err: t.err}
+	}
+	return t.q.s.scan(nil, rows, 0, t.ownRows(), t.q.over.rows)
+}
+
+func (t *Txn) setRaw(row, value []byte) error {
+	if err := t.newer(); err != nil {
+		return err
+	}
+	if t.rows == nil {
+		t.rows = newRowTree()
+	}
+	k, v := t.payload.setRow(row, value)
+	t.rows.ReplaceOrInsert(k, rowValue{value: v})
+	return nil
+}
+
+func (t *Txn) deleteRaw(row []byte) error {
+	if err := t.newer(); err != nil {
+		return err
+	}
+	if t.rows == nil {
+		t.rows = newRowTree()
+	}
+	t.rows.ReplaceOrInsert(t.payload.deleteRow(row), rowValue{deleted: true})
+	return nil
+}
+
+func onlyTrees(rows rowRange, head int, trees ...*rowTree) *RowIterator {
+	it := &RowIterator{reverse: rows.reverse, head: head}
+	for _, tree := range trees {
+		if tree != nil && tree.Len() > 0 {
+			it.sources = append(it.sources, newTreeSource(tree, rows))
+		}
+	}
+	it.on, it.over = make([]bool, len(it.sources)), make([]bool, len(it.sources))
+	return it
+}
+
+// SetRow writes a row of the collection that key holds, or will hold when the record ends.
+func (t *Txn) SetRow(key []byte, id ID, name, value []byte) error {
+	if err := t.changeRow(key, id); err != nil {
+		return err
+	}
+	if len(t.payload.buf)+len(name)+len(value) > t.q.s.o.MaxRecordBytes {
+		return t.fail(fmt.Errorf("record of %d bytes and more: %w: limit %d", len(t.payload.buf)+len(name)+len(value), ErrTooLarge, t.q.s.o.MaxRecordBytes))
+	}
+	t.row = appendRow(t.row[:0], id, name)
+	k, v := t.payload.setRow(t.row, value)
+	t.rows.ReplaceOrInsert(k, rowValue{value: v})
+	return nil
+}
+
+// DeleteRow removes a row.
+func (t *Txn) DeleteRow(key []byte, id ID, name []byte) error {
+	if err := t.changeRow(key, id); err != nil {
+		return err
+	}
+	t.row = appendRow(t.row[:0], id, name)
+	t.rows.ReplaceOrInsert(t.payload.deleteRow(t.row), rowValue{deleted: true})
+	return nil
+}
+
+func (t *Txn) changeRow(key []byte, id ID) error {
+	if err := t.newer(); err != nil {
+		return err
+	}
+	if t.rows == nil {
+		t.rows = newRowTree()
+	}
+	if !slices.ContainsFunc(t.owners, func(o owner) bool { return o.id == id }) {
+		t.owners = append(t.owners, owner{id: id, row: slices.Clone(t.of(key))})
+	}
+	return nil
+}
+
+// Rename gives what from holds to another key, in the place of what that held. Rows stay where they are: however large a collection is, this costs the same.
+func (t *Txn) Rename(from, to []byte) error {
+	e, present, err := t.read(t.of(from))
+	if err != nil || !present {
+		return err
+	}
+	if err := t.put(t.of(to), e.Type, e.Value, e.ExpireAt); err != nil {
+		return err
+	}
+	if e.Rows != 0 {
+		if err := t.SetRow(to, e.Rows, []byte{NameOwner}, to); err != nil {
+			return err
+		}
+	}
+	return t.remove(t.of(from), e)
+}
+
+// Discard has the rows of a collection that no key holds any more removed later: see Sweep.
+func (t *Txn) Discard(id ID) error {
+	if id == 0 {
+		return nil
+	}
+	t.q.wasted = true
+	t.row = appendGarbage(t.row[:0], id)
+	return t.setRaw(t.row, nil)
+}
+
+// MayHaveGarbage reports whether Garbage may find any.
+func (q *Sequencer) MayHaveGarbage() bool { return q.wasted }
+
+// Garbage returns up to limit collections that no key holds any more, by the applied state, and that no record in flight has touched.
+func (q *Sequencer) Garbage(_ time.Time, limit int) ([]ID, error) {
+	if !q.wasted || q.over.cleared != 0 {
+		return nil, nil
+	}
+	var ids []ID
+	it := q.s.scan(nil, rowRange{from: []byte{byte(RowGarbage)}, to: []byte{byte(RowGarbage) + 1}}, rowHead)
+	for len(ids) < limit && it.Next() {
+		if id, _, ok := SplitID(it.Name()); ok && !q.over.rows.Has(it.key) && !q.uploading(id) {
+			ids = append(ids, id)
+		}
+	}
+	q.wasted = len(ids) > 0 || q.InFlight() > 0 || len(q.uploads) > 0
+	return ids, it.Close()
+}
+
+// sweepRows is the most rows that a sweep removes one by one. More go by one deletion of their range: the next reader has to order all such deletions of a memtable anew.
+const sweepRows = 1000
+
+// Sweep removes the rows of a collection that Garbage has returned. Consumer groups of a stream have rows of their own, which become garbage in turn.
+func (t *Txn) Sweep(id ID) (bool, error) {
+	if err := t.newer(); err != nil {
+		return false, err
+	}
+	if t.rows == nil {
+		t.rows = newRowTree()
+	}
+	var names [][]byte
+	var groups []ID
+	it := t.ScanRows(id, nil, []byte{0xff}, false)
+	for it.Next() && len(names) <= sweepRows {
+		names = append(names, slices.Clone(it.Name()))
+	}
+	if err := it.Close(); err != nil {
+		return false, t.fail(err)
+	}
+	it = t.ScanRows(id, []byte{NameGroup}, []byte{NameGroup + 1}, false)
+	for it.Next() {
+		if group, _, ok := SplitID(it.Value()); ok {
+			groups = append(groups, group)
+		}
+	}
+	if err := it.Close(); err != nil {
+		return false, t.fail(err)
+	}
+	for _, group := range groups {
+		if err := t.Discard(group); err != nil {
+			return false, err
+		}
+	}
+	if len(names) > sweepRows {
+		t.payload.deleteRows(id)
+	} else {
+		for _, name := range names {
+			t.row = appendRow(t.row[:0], id, name)
+			t.payload.deleteRow(t.row)
+		}
+	}
+	t.row = appendGarbage(t.row[:0], id)
+	return true, t.deleteRaw(t.row)
+}
+
+// Kind is that of the record that Effects are the payload of.
+func (t *Txn) Kind() wal.Kind {
+	if t.two {
+		return wal.KindEffects2
+	}
+	return wal.KindEffects
+}

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"repld/internal/group"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+)
+
+// in reads a key of a database from the applied state of a node.
+func (m *member) in(db int, key string) string {
+	m.t.Helper()
+	v, err := group.NewBackend(m.group).View(time.Now())
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	defer v.Close()
+	v.Use(db)
+	e, _, err := v.Get([]byte(key))
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return string(e.Value)
+}
+
+// A salvage writes keys again in the databases that they were in. Those of databases that the suffix has swapped are left to a person (R9).
+func TestSalvageDatabases(t *testing.T) {
+	t.Parallel()
+	c := three(t, laggedC)
+	a := c.nodes["a"]
+	set := func(db int, key, value string) {
+		t.Helper()
+		errorless(t, a.write(func(x *kv.Txn) error { x.Use(db); return x.Set([]byte(key), []byte(value), 0) }))
+	}
+	set(0, "k", "zero")
+	set(3, "k", "three")
+	a.mustPut(t, "user:1", "old")
+	a.del(t, "user:1") // the mistake
+	set(3, "k", "late")
+	set(5, "moved", "5")
+	errorless(t, a.write(func(x *kv.Txn) error { return x.Swap(5, 6) }))
+	c.settled("a")
+
+	n := c.nodes["c"]
+	if _, err := n.promote(admin.PromoteRequest{Before: "DEL user:*", AcceptCut: true}); err != nil {
+		t.Fatal(err)
+	}
+	if got := n.in(3, "k"); got != "three" {
+		t.Fatalf("after the cut database 3 has %q", got)
+	}
+	saved, err := n.api().Diverged(t.Context())
+	if err != nil || len(saved) != 1 {
+		t.Fatalf("set aside: %+v, %v", saved, err)
+	}
+	if r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Except: "DEL user:*", Apply: true}); r.Apply != 1 || r.Conflicts != 1 {
+		t.Errorf("salvage %+v", r)
+	}
+	if zero, three, moved := n.in(0, "k"), n.in(3, "k"), n.in(5, "moved")+n.in(6, "moved"); zero != "zero" || three != "late" || moved != "" {
+		t.Errorf("after the salvage: %q, %q, %q", zero, three, moved)
+	}
+}

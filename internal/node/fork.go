@@ -1,0 +1,25 @@
+package node
+
+import (
+	"time"
+
+	"repld/internal/group"
+	"repld/internal/group/drill"
+	"repld/wal"
+)
+
+// openFork opens a drill's fork: a node as that of o where it matters for time, and nothing of what reaches others.
+func openFork(o *group.Options, s drill.Sandbox) (drill.Fork, error) {
+	return Open(Options{
+		Options: group.Options{
+			Cluster: s.Cluster, Name: "drill", Group: o.Group, Dir: s.Dir, FS: s.FS, Version: o.Version, Codec: o.Codec, SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes,
+			CacheBytes: min(o.CacheBytes, 32<<20), MemTableBytes: min(o.MemTableBytes, 16<<20), StallLimit: o.StallLimit, LogBudget: o.LogBudget,
+			Verify: group.VerifyOptions{Every: -1}, Drill: group.DrillOptions{}, Logger: s.Logger,
+		},
+	})
+}
+
+// Served implements drill.Fork.
+func (n *Node) Served() (epoch wal.Epoch, keys int64, replay time.Duration) {
+	return n.group.Served()
+}

@@ -1,0 +1,104 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"testing"
+	"time"
+
+	"repld/internal/collection"
+	"repld/internal/group"
+	"repld/internal/kv"
+)
+
+// hsetUntil sets fields that expire.
+func (m *member) hsetUntil(key string, at time.Time, fields ...string) {
+	m.t.Helper()
+	until(m.t, func() error {
+		return m.write(func(t *kv.Txn) error {
+			var h collection.Hash
+			e, ok, err := t.Get([]byte(key))
+			if err == nil {
+				err = h.Open(t, []byte(key), e, ok)
+			}
+			for _, f := range fields {
+				if err == nil {
+					_, err = h.SetUntil([]byte(f), []byte(f), at.UnixMilli())
+				}
+			}
+			if err != nil {
+				return err
+			}
+			return h.Save()
+		})
+	})
+}
+
+// times are the fields of a hash on a node, each with when it expires, and whether there is such a key.
+func (m *member) times(key string) (times map[string]int64, there bool) {
+	m.t.Helper()
+	v, err := group.NewBackend(m.group).View(time.Now())
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	defer v.Close()
+	var h collection.Hash
+	times = map[string]int64{}
+	e, there, err := v.Get([]byte(key))
+	if err == nil {
+		err = h.Open(v, []byte(key), e, there)
+	}
+	if err == nil {
+		err = h.EachUntil(func(f, _ []byte, at int64) bool { times[string(f)] = at; return true })
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return times, there
+}
+
+// Fields keep their times through restarts and promotions, a lagged standby's too. The active removes those that have expired, by records, so that all nodes have the same rows (R7).
+func TestFieldsExpire(t *testing.T) {
+	t.Parallel()
+	c := three(t, laggedC)
+	a, later := c.nodes["a"], time.Now().Add(time.Hour)
+	a.hset("large", many("for ever ", 100)...)
+	a.hsetUntil("large", later, many("later ", 300)...)
+	a.hsetUntil("small", later, "later")
+	want := map[string]map[string]int64{}
+	for _, key := range []string{"large", "small"} {
+		want[key], _ = a.times(key)
+	}
+	a.hsetUntil("large", time.Now().Add(10*time.Millisecond), many("soon ", 600)...)
+	a.hsetUntil("small", time.Now().Add(10*time.Millisecond), "soon")
+	a.hsetUntil("gone", time.Now().Add(10*time.Millisecond), many("soon ", 300)...)
+	check := func(name string) {
+		t.Helper()
+		until(t, func() error {
+			for key, want := range want {
+				if got, _ := c.nodes[name].times(key); !maps.Equal(got, want) {
+					return fmt.Errorf("%s: %q has %d fields with their times, want %d", name, key, len(got), len(want))
+				}
+			}
+			if _, there := c.nodes[name].times("gone"); there {
+				return fmt.Errorf("%s: a hash without a living field is there", name)
+			}
+			return nil
+		})
+	}
+	check("a")
+	check("b")
+
+	c.stop("a")
+	c.promote("b")
+	check("b")
+	c.start("a")
+	c.settled("b")
+	check("a")
+	if a, b := c.nodes["a"].digestHere(t), c.nodes["b"].digestHere(t); a != b {
+		t.Errorf("a has %+v, b has %+v", a, b)
+	}
+	c.stop("b")
+	c.promote("c")
+	check("c")
+}

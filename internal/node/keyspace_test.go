@@ -1,0 +1,69 @@
+package node
+
+import (
+	"io"
+	"strings"
+	"testing"
+)
+
+// skip reads up to text, and with it.
+func (w talker) skip(text string) {
+	w.t.Helper()
+	var got strings.Builder
+	for b := make([]byte, 1); !strings.HasSuffix(got.String(), text); got.Write(b) {
+		if _, err := io.ReadFull(w, b); err != nil {
+			w.t.Fatalf("got %q (%v), want %q", got.String(), err, text)
+		}
+	}
+}
+
+// Events reach who listens on any node, whichever was told that they are wanted, and whoever is the active. Clients that keep values are told on every node as well.
+func TestEventsOnAllNodes(t *testing.T) {
+	t.Parallel()
+	c := three(t, func(_ string, o *Options) { o.Forward = true })
+	listeners, keepers, writers := map[string]talker{}, map[string]talker{}, map[string]talker{}
+	for name, m := range c.nodes {
+		dial := m.serve(t)
+		listeners[name], keepers[name], writers[name] = talker{dial(), t}, talker{dial(), t}, talker{dial(), t}
+		listeners[name].say("SUBSCRIBE __keyevent@0__:append __keyevent@0__:expired\r\n")
+		listeners[name].skip(":2\r\n")
+		keepers[name].say("HELLO 3\r\nCLIENT TRACKING ON\r\n")
+		keepers[name].skip("+OK\r\n")
+	}
+	writers["b"].say("CONFIG SET notify-keyspace-events E$x\r\n")
+	writers["b"].hear("+OK\r\n")
+	for _, active := range []string{"a", "b"} {
+		if active != "a" {
+			c.promote(active)
+		}
+		for _, k := range keepers {
+			k.say("STRLEN n\r\n")
+			k.skip(":")
+			k.skip("\r\n")
+		}
+		writers["c"].say("APPEND n x\r\nPEXPIRE n 1\r\n")
+		writers["c"].skip("\r\n:1\r\n")
+		for name := range c.nodes {
+			listeners[name].skip(":append\r\n$1\r\nn\r\n")
+			listeners[name].skip(":expired\r\n$1\r\nn\r\n")
+			keepers[name].hear(">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nn\r\n")
+		}
+	}
+	writers["c"].say("CONFIG GET notify-keyspace-events\r\n")
+	writers["c"].skip("$3\r\n$xE\r\n")
+}
+
+// The node removes fields whose time is over, and tells so.
+func TestFieldsExpired(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 0, nil, "a")
+	c.start()
+	until(t, func() error { return c.nodes["a"].set("k", "v") })
+	dial := c.nodes["a"].serve(t)
+	listener, writer := talker{dial(), t}, talker{dial(), t}
+	listener.say("PSUBSCRIBE __keyevent@0__:*\r\n")
+	listener.skip(":1\r\n")
+	writer.say("CONFIG SET notify-keyspace-events Ehg\r\nHSET h f v g w\r\nHPEXPIRE h 1 FIELDS 1 f\r\nHPEXPIRE h 2 FIELDS 1 g\r\n")
+	listener.skip(":hexpired\r\n$1\r\nh\r\n")
+	listener.skip(":del\r\n$1\r\nh\r\n")
+}

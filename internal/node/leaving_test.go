@@ -1,0 +1,161 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/group/election"
+	"repld/internal/operate/admin"
+)
+
+// remove is `replctl node remove` at m.
+func (m *member) remove(node string, without bool) (admin.RemoveResult, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	return m.group.API().Remove(ctx, admin.RemoveRequest{Node: node, WithoutFailover: without}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })
+}
+
+// R1, R5, R6, R16: nodes are removed one after the other, down to the last, which still writes. A removed node ends by itself and does not start again, whatever the configurations say; the others
+// may be restarted with the same ones.
+func TestNodesLeave(t *testing.T) {
+	c, _ := automatic(t, func(_ string, o *Options) { o.Failover.Startup = time.Second })
+	c.start()
+	active := c.elected(0)
+	c.settled(active)
+	c.nodes[active].mustSet("one")
+	others := c.others(active)
+	if r, err := c.nodes[others[0]].remove(active, true); err == nil || r.Allowed {
+		t.Fatalf("the active would be removed: %+v, %v", r, err)
+	}
+	refused, err := c.nodes[others[0]].remove(others[1], false)
+	if err == nil || !strings.Contains(err.Error(), "--without-failover") {
+		t.Fatalf("two voters cannot elect when one dies, and that is said: %+v, %v", refused, err)
+	}
+
+	out := c.forget(others[1])
+	r, err := c.nodes[others[0]].remove(others[1], true)
+	if err != nil || !r.Told || r.Sync.K != 1 || !slices.Equal(r.Sync.Members, others[:1]) {
+		t.Fatalf("removed: %+v, %v", r, err)
+	}
+	if err := soon(t, out.ended, "the end of a removed node"); !errors.Is(err, election.ErrRemoved) {
+		t.Fatalf("the removed node ended with %v", err)
+	}
+	if _, err := Open(c.options(others[1])); !errors.Is(err, election.ErrRemoved) {
+		t.Fatalf("the removed node starts again: %v", err)
+	}
+	if r, err := c.nodes[active].remove(others[1], false); err != nil || !r.Already {
+		t.Fatalf("once more: %+v, %v", r, err)
+	}
+	c.nodes[active].mustSet("two")
+
+	for _, n := range []string{active, others[0]} { // their configuration still names all three
+		epoch := c.nodes[active].epoch()
+		c.stop(n)
+		c.start(n)
+		active = c.elected(epoch - 1)
+		c.settled(active)
+	}
+	c.nodes[active].mustSet("three")
+	last := c.others(active)[0]
+	out = c.forget(last)
+	until(t, func() error { // it was started a moment ago, and may not have been heard
+		r, err := c.nodes[active].remove(last, true)
+		if err == nil && r.Sync.K != 0 {
+			t.Fatalf("the last but one: %+v", r)
+		}
+		return err
+	})
+	if err := soon(t, out.ended, "the end of a removed node"); !errors.Is(err, election.ErrRemoved) {
+		t.Fatalf("the removed node ended with %v", err)
+	}
+	c.nodes[active].mustSet("four")
+	epoch := c.nodes[active].epoch()
+	c.stop(active)
+	c.start(active)
+	c.elected(epoch - 1)
+	c.nodes[active].mustSet("five")
+	for _, key := range []string{"one", "two", "three", "four", "five"} {
+		if got := c.nodes[active].get(key); got != key {
+			t.Errorf("%s is %q", key, got)
+		}
+	}
+}
+
+// R11: a node that was away when it was removed is refused when it is back, ends, and counts for nothing.
+func TestNodeLeavesWhileAway(t *testing.T) {
+	c, _ := automatic(t, nil)
+	c.start()
+	active := c.elected(0)
+	c.settled(active)
+	c.nodes[active].mustSet("one")
+	away := c.others(active)[1]
+	c.stop(away)
+	until(t, func() error {
+		if !c.nodes[active].group.Voter.Suspected(away) {
+			return fmt.Errorf("%s does not miss %s", active, away)
+		}
+		return nil
+	})
+	if r, err := c.nodes[active].remove(away, true); err != nil || r.Told {
+		t.Fatalf("removed: %+v, %v", r, err)
+	}
+	until(t, func() error {
+		for n, m := range c.nodes {
+			if !m.group.Members.Get().IsOut(away) {
+				return fmt.Errorf("%s does not know it", n)
+			}
+		}
+		return nil
+	})
+	c.start(away)
+	out := c.forget(away)
+	if err := soon(t, out.ended, "the end of a removed node"); !errors.Is(err, election.ErrRemoved) {
+		t.Fatalf("the removed node ended with %v", err)
+	}
+	if n, err := Open(c.options(away)); !errors.Is(err, election.ErrRemoved) {
+		t.Fatalf("the removed node starts again: %v, %v", n, err)
+	}
+	c.nodes[active].mustSet("two")
+
+	// With another disk it may come back, once a person says so: it is filled, then it counts, then it votes.
+	c.disks[away] = vfs.NewMem()
+	c.start(away)
+	c.nodes[away].says("was removed from the cluster")
+	if r, err := c.nodes[active].add(away); err != nil || r.Already {
+		t.Fatalf("added: %+v, %v", r, err)
+	}
+	c.settled(active)
+	until(t, func() error {
+		for n, m := range c.nodes {
+			if r := m.group.Members.Get(); len(r.Voters) != 3 || len(r.Former) > 0 || len(r.Left) > 0 {
+				return fmt.Errorf("%s knows %+v", n, r)
+			}
+		}
+		if v := c.nodes[active].group.Fence.State().Sync(); len(v.Members) != 2 {
+			return fmt.Errorf("the sync set is %s", v)
+		}
+		return nil
+	})
+	epoch := c.nodes[active].epoch()
+	c.stop(active)
+	next := c.elected(epoch)
+	for _, key := range []string{"one", "two"} {
+		if got := c.nodes[next].get(key); got != key {
+			t.Errorf("%s is %q", key, got)
+		}
+	}
+}
+
+// add is `replctl node add` at m.
+func (m *member) add(node string) (admin.AddResult, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	return m.group.API().Add(ctx, admin.AddRequest{Node: node}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })
+}

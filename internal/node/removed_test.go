@@ -1,0 +1,22 @@
+package node
+
+import (
+	"strings"
+	"testing"
+)
+
+// A data directory that is removed under the active ends it with the reason, so that another node can take over what was acked.
+func TestDirectoryRemoved(t *testing.T) {
+	t.Parallel()
+	c := three(t, nil)
+	a := c.forget("a")
+	a.mustSet("key")
+	errorless(t, c.disks["a"].Remove("data/LOCK"))
+	if err := soon(t, a.ended, "the end of a node without its directory"); err == nil || !strings.Contains(err.Error(), "was removed") {
+		t.Fatalf("the node ended with %v", err)
+	}
+	c.promote("b")
+	if got := c.nodes["b"].get("key"); got != "key" {
+		t.Errorf("b has %q", got)
+	}
+}

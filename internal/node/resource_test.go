@@ -1,0 +1,92 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+
+	"repld/internal/operate/admin"
+)
+
+// resource is what one machine at a time should have.
+type resource struct {
+	mu    sync.Mutex
+	has   map[string]bool
+	fails map[string]bool
+}
+
+// of is the resource as one node sees it.
+type of struct {
+	*resource
+	node string
+}
+
+func (o of) Take(context.Context) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.fails[o.node] {
+		return errors.New("no interface")
+	}
+	o.has[o.node] = true
+	return nil
+}
+
+func (o of) Give(context.Context) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	delete(o.has, o.node)
+	return nil
+}
+
+func (r *resource) holders() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return fmt.Sprint(r.has)
+}
+
+// The machine of the active has the address, before its clients are let in, and nobody else keeps it. One that cannot have it serves all the same, and says so.
+func TestResourceFollowsTheActive(t *testing.T) {
+	t.Parallel()
+	r := &resource{has: map[string]bool{}, fails: map[string]bool{}}
+	c := newCluster(t, 1, func(name string, o *Options) { o.Resource = of{resource: r, node: name} }, "a", "b", "c")
+	c.start()
+	if got := r.holders(); got != "map[]" {
+		t.Fatalf("before there is an active: %s", got)
+	}
+	c.promote("a")
+	if got := r.holders(); got != "map[a:true]" {
+		t.Fatalf("a is active: %s", got)
+	}
+	c.settled("a")
+	if _, err := c.nodes["a"].switchover(admin.SwitchoverRequest{To: "b"}); err != nil {
+		t.Fatal(err)
+	}
+	only := func(node string) {
+		t.Helper()
+		until(t, func() error {
+			if got := r.holders(); got != fmt.Sprintf("map[%s:true]", node) {
+				return fmt.Errorf("%s is active: %s", node, got)
+			}
+			return nil
+		})
+	}
+	only("b")
+	c.settled("b")
+	c.stop("b")
+	if got := r.holders(); got != "map[]" {
+		t.Fatalf("b has stopped: %s", got)
+	}
+	r.mu.Lock()
+	r.fails["c"] = true
+	r.mu.Unlock()
+	c.promote("c")
+	c.nodes["c"].mustSet("served")
+	until(t, func() error {
+		if c.nodes["c"].alarm("active-address") == "" {
+			return errors.New("nobody is told that c has no address")
+		}
+		return nil
+	})
+}

@@ -1,0 +1,65 @@
+package node
+
+import (
+	"net/http"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"repld/internal/group"
+	"repld/internal/redis/server"
+)
+
+// processMetrics are what the process says of its clients and its own log at each scrape.
+type processMetrics struct {
+	server  *server.Server
+	logLost func() uint64
+}
+
+// Describe implements prometheus.Collector: what there is depends on the options, so the collector is unchecked.
+func (m processMetrics) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (m processMetrics) Collect(out chan<- prometheus.Metric) {
+	c := m.server.Stats()
+	gauge := func(name, help string, v float64) {
+		out <- prometheus.MustNewConstMetric(group.Desc(name, help), prometheus.GaugeValue, v)
+	}
+	count := func(name, help string, v float64) {
+		out <- prometheus.MustNewConstMetric(group.Desc(name, help), prometheus.CounterValue, v)
+	}
+	if lost := m.logLost; lost != nil {
+		count("log_lines_lost_total", "lines of the program's own log that were dropped because nobody read them", float64(lost()))
+	}
+	gauge("clients", "client connections", float64(c.Clients))
+	count("connections_total", "client connections accepted", float64(c.Connections))
+	count("commands_total", "commands executed", float64(c.Commands))
+	count("command_errors_total", "commands that were answered with an error", float64(c.Errors))
+	count("unknown_outcomes_total", "writes that were answered with -UNKNOWN", float64(c.UnknownOutcomes))
+	count("net_input_bytes_total", "bytes read from clients", float64(c.NetInput))
+	count("net_output_bytes_total", "bytes written to clients", float64(c.NetOutput))
+}
+
+// Web is what monitoring may see over TCP: metrics and health, nothing that changes anything. Health answers 200 or 503: /livez while the process runs, /readyz while
+// it serves clients or is a copy that counts, /active and /standby by role.
+func (n *Node) Web() http.Handler {
+	reg := prometheus.NewRegistry()
+	prometheus.WrapRegistererWith(prometheus.Labels{"cluster": n.o.Cluster, "node": n.o.Name}, reg).MustRegister(
+		n.group.Metrics(), processMetrics{n.server, n.o.LogLost}, collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
+	mux := http.NewServeMux()
+	mux.Handle("/metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
+	mux.Handle("/", statusPage(n.group.API(), n.o.Hosts))
+	health := func(path string, ok func() bool) {
+		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) {
+			if !ok() {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		})
+	}
+	health("/livez", func() bool { return true })
+	health("/readyz", func() bool { return n.group.Ready() == nil })
+	health("/active", n.group.Active)
+	health("/standby", func() bool { return n.group.Follows() })
+	return mux
+}

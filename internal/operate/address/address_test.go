@@ -1,0 +1,119 @@
+package address
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/base/unixsocket"
+)
+
+// fakeInterface tells of each call, and refuses while it holds an error.
+type fakeInterface struct {
+	calls chan string
+	err   chan error
+}
+
+func (f *fakeInterface) note(call string) error {
+	f.calls <- call
+	select {
+	case err := <-f.err:
+		return err
+	default:
+		return nil
+	}
+}
+
+func (f *fakeInterface) Hold() error { return f.note("hold") }
+func (f *fakeInterface) Drop() error { return f.note("drop") }
+
+func (f *fakeInterface) expect(t *testing.T, want string) {
+	t.Helper()
+	select {
+	case got := <-f.calls:
+		if got != want {
+			t.Fatalf("%s, want %s", got, want)
+		}
+	case <-time.After(time.Minute):
+		t.Fatalf("no %s", want)
+	}
+}
+
+func serve(t *testing.T, allowed func(net.Conn) error) (*fakeInterface, string) {
+	t.Helper()
+	socket := filepath.Join(t.TempDir(), "socket")
+	l, err := unixsocket.Listen(socket, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := &fakeInterface{calls: make(chan string, 10), err: make(chan error, 1)}
+	ctx, stop := context.WithCancel(context.Background())
+	done := make(chan error)
+	go func() { done <- Serve(ctx, l, f, allowed, slog.New(slog.DiscardHandler)) }()
+	t.Cleanup(func() {
+		stop()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+	return f, socket
+}
+
+func everybody(net.Conn) error { return nil }
+
+// The address is held for one process, and goes with its connection, however that ends.
+func TestHoldEndsWithTheConnection(t *testing.T) {
+	f, socket := serve(t, everybody)
+	a, b := NewClient(socket), NewClient(socket)
+	defer b.Close()
+	if err := a.Give(t.Context()); err != nil {
+		t.Fatal("nothing to give up: ", err)
+	}
+	if err := a.Take(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	f.expect(t, "hold")
+	if err := b.Take(t.Context()); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "another process") {
+		t.Fatalf("held twice: %v", err)
+	}
+	a.Close()
+	f.expect(t, "drop")
+	if err := b.Take(t.Context()); err != nil {
+		t.Fatal("given up, and not to be had: ", err)
+	}
+	f.expect(t, "hold")
+	if err := b.Give(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	f.expect(t, "drop")
+	f.err <- errors.New("the interface\nis gone")
+	if err := b.Take(t.Context()); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "the interface; is gone") {
+		t.Fatalf("refused with: %v", err)
+	}
+}
+
+// Who is not the node gets no answer, and one that never answers holds nobody up for longer than he waits.
+func TestStrangersAndSilence(t *testing.T) {
+	f, socket := serve(t, func(net.Conn) error { return errors.New("a stranger") })
+	if err := NewClient(socket).Take(t.Context()); err == nil {
+		t.Error("a stranger got the address")
+	}
+	if len(f.calls) > 0 {
+		t.Errorf("%s for a stranger", <-f.calls)
+	}
+	silent, err := unixsocket.Listen(filepath.Join(t.TempDir(), "silent"), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	if err := NewClient(silent.Addr().String()).Take(ctx); err == nil {
+		t.Error("silence taken for an answer")
+	}
+}

@@ -1,0 +1,106 @@
+package address
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"time"
+)
+
+// The requests are lines, and so are the answers: ok, or error and why.
+const (
+	wordHold  = "hold"
+	wordDrop  = "drop"
+	wordOK    = "ok"
+	wordError = "error "
+	maxLine   = 512
+)
+
+// ErrRefused is the word of repld-address that it cannot hold the address.
+var ErrRefused = errors.New("the address is not held")
+
+// Client speaks for this node at the socket of repld-address.
+type Client struct {
+	path string
+	mu   struct {
+		sync.Mutex
+		conn net.Conn // nil when there is none
+		in   *bufio.Reader
+	}
+}
+
+func NewClient(socket string) *Client { return &Client{path: socket} }
+
+// Take takes the address, or keeps it for another Life.
+func (c *Client) Take(ctx context.Context) error { return c.ask(ctx, wordHold) }
+
+// Give gives it up. Without a connection there is nothing to give up: the address went with that.
+func (c *Client) Give(ctx context.Context) error {
+	c.mu.Lock()
+	none := c.mu.conn == nil
+	c.mu.Unlock()
+	if none {
+		return nil
+	}
+	return c.ask(ctx, wordDrop)
+}
+
+// Close ends the connection, and with it the hold.
+func (c *Client) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.hangUp()
+}
+
+func (c *Client) hangUp() {
+	if c.mu.conn != nil {
+		_ = c.mu.conn.Close()
+		c.mu.conn = nil
+	}
+}
+
+// ask sends one request and reads its answer. After any trouble with the connection the next request makes a new one.
+func (c *Client) ask(ctx context.Context, word string) (err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.conn == nil {
+		conn, err := new(net.Dialer).DialContext(ctx, "unix", c.path)
+		if err != nil {
+			return fmt.Errorf("ask repld-address: %w", err)
+		}
+		c.mu.conn, c.mu.in = conn, bufio.NewReaderSize(conn, maxLine)
+	}
+	deadline, _ := ctx.Deadline() // the zero time is none
+	stop := context.AfterFunc(ctx, func() { _ = c.mu.conn.SetDeadline(time.Unix(1, 0)) })
+	defer func() {
+		if !stop() && err == nil {
+			err = context.Cause(ctx)
+		}
+		if err != nil && !errors.Is(err, ErrRefused) {
+			c.hangUp()
+			err = fmt.Errorf("ask repld-address: %w", err)
+		}
+	}()
+	if err := c.mu.conn.SetDeadline(deadline); err != nil {
+		return err
+	}
+	if _, err := fmt.Fprintln(c.mu.conn, word); err != nil {
+		return err
+	}
+	line, err := c.mu.in.ReadSlice('\n')
+	if err != nil {
+		return err
+	}
+	answer := strings.TrimSpace(string(line))
+	if why, refused := strings.CutPrefix(answer, wordError); refused {
+		return fmt.Errorf("%w: %s", ErrRefused, why)
+	}
+	if answer != wordOK {
+		return fmt.Errorf("it answers %q", answer)
+	}
+	return nil
+}

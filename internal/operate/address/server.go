@@ -1,0 +1,121 @@
+package address
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+)
+
+// Interface is where the address is held.
+type Interface interface {
+	Hold() error // for another Life
+	Drop() error
+}
+
+// server holds the address for one connection at a time.
+type server struct {
+	iface  Interface
+	logger *slog.Logger
+	mu     struct {
+		sync.Mutex
+		owner net.Conn // nil: nobody has the address
+	}
+}
+
+// Serve answers the connections of l until ctx ends. allowed says whether a connection comes from the node: others are closed without an answer. At the end the address is dropped.
+func Serve(ctx context.Context, l net.Listener, iface Interface, allowed func(net.Conn) error, logger *slog.Logger) error {
+	s := &server{iface: iface, logger: logger}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = l.Close() })
+	var open sync.WaitGroup
+	defer open.Wait()
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			if cancel(); errors.Is(err, net.ErrClosed) {
+				return nil
+			}
+			return err
+		}
+		if err := allowed(conn); err != nil {
+			logger.Warn("connection refused", "error", err)
+			_ = conn.Close()
+			continue
+		}
+		open.Go(func() {
+			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+			s.serve(conn)
+		})
+	}
+}
+
+// serve answers one connection. Its end, whatever ended it, is the end of its hold.
+func (s *server) serve(conn net.Conn) {
+	defer conn.Close()
+	defer s.leave(conn)
+	in := bufio.NewReaderSize(conn, maxLine)
+	for {
+		line, err := in.ReadSlice('\n')
+		if err != nil {
+			return
+		}
+		answer := wordOK
+		if err := s.do(conn, strings.TrimSpace(string(line))); err != nil {
+			answer = wordError + strings.ReplaceAll(err.Error(), "\n", "; ")
+		}
+		if _, err := conn.Write([]byte(answer + "\n")); err != nil {
+			return
+		}
+	}
+}
+
+func (s *server) do(conn net.Conn, word string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case word != wordHold && word != wordDrop:
+		return errors.New("unknown request")
+	case s.mu.owner != nil && s.mu.owner != conn:
+		return errors.New("another process of this machine holds it")
+	case word == wordDrop:
+		return s.drop()
+	}
+	if err := s.iface.Hold(); err != nil {
+		return err
+	}
+	if s.mu.owner == nil {
+		s.logger.Info("address taken")
+	}
+	s.mu.owner = conn
+	return nil
+}
+
+// drop removes the address, if conn's owner had it. s.mu is held.
+func (s *server) drop() error {
+	if s.mu.owner == nil {
+		return nil
+	}
+	if err := s.iface.Drop(); err != nil {
+		return err // it ends by itself
+	}
+	s.mu.owner = nil
+	s.logger.Info("address given up")
+	return nil
+}
+
+func (s *server) leave(conn net.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.owner != conn {
+		return
+	}
+	if err := s.drop(); err != nil {
+		s.logger.Warn("address not removed: it ends by itself", "within", Life, "error", err)
+		s.mu.owner = nil
+	}
+}

@@ -1,0 +1,77 @@
+package config
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"repld/internal/operate/doctor"
+)
+
+// agree are the settings that have to be the same on all nodes, so that a failover changes nothing but who is active.
+var agree = []string{
+	"insecure", "sync.k", "sync.members", "sync.policy", "token.store", "token.shared", "token.etcd.endpoints", "token.etcd.prefix",
+	"client.insecure", "client.max_bulk", "client.reads", "client.events", "sentinel.name", "limits.commit_timeout",
+	"heartbeat.interval", "heartbeat.suspect", "failover.mode", "failover.lease", "failover.preferred", "failover.take_back",
+	"failover.max_loss_records", "failover.max_loss_bytes", "failover.max_loss_time", "archive.url",
+}
+
+// ToAgree returns the settings that have to be the same on all nodes, by key; of secrets it has fingerprints. A setting that nothing reads on this node is left out.
+func (c *Config) ToAgree() map[string]string {
+	out := map[string]string{}
+	for _, f := range fields(c) {
+		if !slices.Contains(agree, f.key) || c.whyIdle(f.key) != "" || f.key == "sync.members" && c.sources[f.key].kind == "default" {
+			continue
+		}
+		n := f.node()
+		if n == nil {
+			out[f.key] = ""
+			continue
+		}
+		out[f.key] = n.Value
+		for _, item := range n.Content {
+			out[f.key] = strings.TrimPrefix(out[f.key]+","+item.Value, ",")
+		}
+	}
+	for _, p := range c.Peers {
+		text := p.Addr
+		for _, x := range [][2]string{{"clients", p.Client}, {"heartbeats", p.Heartbeat}, {"role", string(p.Role)}} {
+			if x[1] != "" && x[1] != string(RoleData) {
+				text += " (" + x[0] + " " + x[1] + ")"
+			}
+		}
+		out[doctor.PeerSetting+p.Name] = text
+	}
+	if c.Role != RoleWitness {
+		key, _ := os.ReadFile(c.Archive.KeyFile) // a missing one is said by who needs it
+		for name, secret := range map[string]string{"client.password_file": string(c.Client.Password), "client.acl_file": usersOf(string(c.Client.ACL)), "archive.key_file": string(key)} {
+			out[name] = c.fingerprint(name, secret)
+		}
+	}
+	return out
+}
+
+// fingerprint tells two secrets apart. It has 16 bits: of a password that could be guessed it rules out too little to be of use.
+func (c *Config) fingerprint(key, secret string) string {
+	if secret == "" {
+		return ""
+	}
+	h := hmac.New(sha256.New, []byte(c.Cluster+"\x00"+key))
+	h.Write([]byte(secret)) // never fails
+	return fmt.Sprintf("%s%x", doctor.SecretSetting, h.Sum(nil)[:2])
+}
+
+// usersOf are the lines of an ACL file that count.
+func usersOf(text string) string {
+	var lines []string
+	for line := range strings.Lines(text) {
+		if line = strings.Join(strings.Fields(line), " "); line != "" && !strings.HasPrefix(line, "#") {
+			lines = append(lines, line)
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}

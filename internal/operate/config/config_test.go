@@ -1,0 +1,433 @@
+package config_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/spf13/pflag"
+
+	"repld/internal/operate/config"
+)
+
+func write(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "repld.yml")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// The annotated example is the documentation of the settings: it has to load, and what it shows as defaults has to be the defaults.
+func TestExample(t *testing.T) {
+	c, err := config.Load(config.LoadOptions{File: "../../../repld.yml"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(c.Warnings) > 0 {
+		t.Errorf("warnings %q", c.Warnings)
+	}
+	minimal, err := config.Load(config.LoadOptions{File: write(t, `{cluster: shop, node: a, data: /var/lib/repld,
+		tls: {ca: /etc/repld/tls/ca.crt, cert: /etc/repld/tls/a.crt, key: /etc/repld/tls/a.key},
+		peers: [{name: a, addr: "192.0.2.11:7600"}, {name: b, addr: "192.0.2.12:7600"}, {name: c, addr: "192.0.2.13:7600", mode: lagged}]}`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := values(t, c), values(t, minimal); got != want {
+		t.Errorf("the example does not show the defaults\nexample:\n%s\ndefaults:\n%s", got, want)
+	}
+	text, err := os.ReadFile("../../../repld.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sections, section := map[string]string{}, ""
+	for line := range strings.SplitSeq(string(text), "\n") {
+		if m := topKey.FindStringSubmatch(line); m != nil {
+			section = m[1]
+		}
+		sections[section] += line + "\n"
+	}
+	set := pflag.NewFlagSet("", pflag.ContinueOnError)
+	config.Flags(set)
+	set.VisitAll(func(f *pflag.Flag) {
+		key := strings.ReplaceAll(f.Name, "-", "_")
+		section, name, _ := strings.Cut(key, "_")
+		if sections[key] == "" && !strings.Contains(sections[section], " "+strings.TrimPrefix(name, "etcd_")+":") {
+			t.Errorf("the example does not mention the setting of --%s", f.Name)
+		}
+	})
+}
+
+// topKey is a setting or a section of the example, which may be a comment.
+var topKey = regexp.MustCompile(`^(?:# )?([a-z_]+):`)
+
+// values is Print without the comments.
+func values(t *testing.T, c *config.Config) string {
+	t.Helper()
+	text, err := c.Print()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out []string
+	for line := range strings.SplitSeq(string(text), "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		if strings.TrimSpace(line) != "" {
+			out = append(out, strings.TrimRight(line, " "))
+		}
+	}
+	return strings.Join(out, "\n")
+}
+
+func TestPrecedence(t *testing.T) {
+	path := write(t, "cluster: shop\nnode: a\ndata: d\nlog:\n  level: warn\nwal:\n  codec: zstd\nlimits:\n  queue_bytes: 1MiB\n")
+	t.Setenv("REPLD_WAL_CODEC", "none")
+	t.Setenv("REPLD_LIMITS_QUEUE_BYTES", "2MiB")
+	set := pflag.NewFlagSet("", pflag.ContinueOnError)
+	config.Flags(set)
+	if err := set.Parse([]string{"--limits-queue-bytes=3MiB", "--client-standby-reads"}); err != nil {
+		t.Fatal(err)
+	}
+	c, err := config.Load(config.LoadOptions{File: path, Flags: set})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c.Log.Level != "warn" || c.WAL.Codec != "none" || c.Limits.QueueBytes != 3<<20 || c.Log.Format != "text" || !c.Client.StandbyReads {
+		t.Fatalf("file %s, environment %s, flag %s, default %s", c.Log.Level, c.WAL.Codec, c.Limits.QueueBytes, c.Log.Format)
+	}
+	if c.Data != filepath.Join(filepath.Dir(path), "d") || c.Admin.Socket != c.Data+"/admin.sock" {
+		t.Fatalf("paths: %s, %s", c.Data, c.Admin.Socket)
+	}
+	text, err := c.Print()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"level: warn # " + path + ":5", "codec: none # REPLD_WAL_CODEC", "queue_bytes: 3MiB # --limits-queue-bytes", "format: text # default"} {
+		if !strings.Contains(string(text), want) {
+			t.Errorf("print has no %q:\n%s", want, text)
+		}
+	}
+	// What is printed is itself a configuration with the same meaning.
+	again, err := config.Load(config.LoadOptions{File: write(t, string(text)), Flags: set})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if values(t, again) != values(t, c) {
+		t.Errorf("printed settings load as\n%s\nwant\n%s", values(t, again), values(t, c))
+	}
+}
+
+func TestEnvironmentOnly(t *testing.T) {
+	t.Setenv("REPLD_CLUSTER", "shop")
+	t.Setenv("REPLD_NODE", "b")
+	t.Setenv("REPLD_DATA", "/d")
+	t.Setenv("REPLD_PEERS", "a=127.0.0.1:7601, b=127.0.0.1:7602")
+	t.Setenv("REPLD_INSECURE", "true")
+	t.Setenv("REPLD_SYNK_K", "1")
+	c, err := config.Load(config.LoadOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c.Listen != "127.0.0.1:7602" || len(c.Others()) != 1 || c.Others()[0].Name != "a" || c.Sync.K != 1 {
+		t.Fatalf("listen %s, others %v, k %d", c.Listen, c.Others(), c.Sync.K)
+	}
+	if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0], "REPLD_SYNK_K") {
+		t.Fatalf("warnings %q", c.Warnings)
+	}
+	t.Setenv("REPLD_STOP_TIMEOUT", "soon")
+	var fault *config.Error
+	if _, err := config.Load(config.LoadOptions{}); !errors.As(err, &fault) || fault.Problems[0].Place != "REPLD_STOP_TIMEOUT" {
+		t.Fatalf("error %v", err)
+	}
+}
+
+// Each transcript is a file and everything that is wrong with it: load as a start finds it, check for what a start accepts and whoever checks the settings is told.
+// Faults: H4 (unknown keys and bad values)
+func TestRefused(t *testing.T) {
+	datadriven.RunTest(t, "testdata/refused.txt", func(t *testing.T, d *datadriven.TestData) string {
+		path := write(t, d.Input)
+		c, err := config.Load(config.LoadOptions{File: path})
+		if d.Cmd == "check" {
+			if err != nil {
+				t.Fatalf("%s: a start refuses it: %v", d.Pos, err)
+			}
+			warnings := len(c.Warnings)
+			var fault *config.Error
+			if _, err = config.Load(config.LoadOptions{File: path, Strict: true}); errors.As(err, &fault) && len(fault.Problems) != warnings {
+				t.Errorf("%s: a start warns of %d of %d problems", d.Pos, warnings, len(fault.Problems))
+			}
+		}
+		if err == nil && d.Cmd == "check" && len(c.Warnings) > 0 {
+			return "accepted, with a warning: " + strings.Join(c.Warnings, "\n  ") + "\n"
+		}
+		if err == nil {
+			return "accepted\n"
+		}
+		return strings.ReplaceAll(err.Error(), filepath.Dir(path)+"/", "") + "\n"
+	})
+}
+
+func TestPasswordFile(t *testing.T) {
+	dir := t.TempDir()
+	load := func() (*config.Config, error) {
+		return config.Load(config.LoadOptions{File: write(t, "cluster: x\nnode: a\ndata: /d\nclient: {tcp: \"0.0.0.0:6379\", insecure: true, password_file: "+dir+"/p}")})
+	}
+	if _, err := load(); err == nil || !strings.Contains(err.Error(), "no such file") {
+		t.Fatalf("missing file: %v", err)
+	}
+	if err := os.WriteFile(dir+"/p", []byte("secret\n"), 0o640); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := load(); err == nil || !strings.Contains(err.Error(), "0600") {
+		t.Fatalf("readable by the group: %v", err)
+	}
+	if err := os.Chmod(dir+"/p", 0o400); err != nil {
+		t.Fatal(err)
+	}
+	c, err := load()
+	if err != nil || c.Client.Password != "secret" {
+		t.Fatalf("password %q, %v", c.Client.Password, err)
+	}
+	if text, _ := c.Print(); strings.Contains(string(text), "secret") || c.Redacted().Client.Password == "secret" {
+		t.Fatal("the password is shown")
+	}
+}
+
+// Who only looks for a socket need not be allowed to read the passwords.
+func TestWithoutSecrets(t *testing.T) {
+	c, err := config.Load(config.LoadOptions{WithoutSecrets: true, File: write(t, `{cluster: x, node: a, data: /d, client: {tcp: "127.0.0.1:6379", password_file: none, acl_file: none},
+		sentinel: {listen: "127.0.0.1:26379", password_file: none}, token: {store: etcd, etcd: {endpoints: ["https://h:1"], user: u, password_file: none}}}`)})
+	if err != nil || c.Admin.Socket != "/d/admin.sock" {
+		t.Fatalf("%+v, %v", c, err)
+	}
+}
+
+// What is printed has all that was said of a peer.
+func TestPrintPeers(t *testing.T) {
+	load := func(text string) *config.Config {
+		c, err := config.Load(config.LoadOptions{File: write(t, text)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	c := load(`{cluster: x, node: a, data: /d, insecure: true, token: {store: raft}, peers: [{name: a, addr: "h1:1"}, {name: b, addr: "h2:1", client: "h2:2", heartbeat: "h2:3", mode: lagged},
+		{name: c, addr: "h3:1", heartbeat: "h3:3", role: witness}]}`)
+	text, err := c.Print()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if again := load(string(text)); !reflect.DeepEqual(again.Peers, c.Peers) {
+		t.Errorf("printed peers load as\n%+v\nwant\n%+v", again.Peers, c.Peers)
+	}
+}
+
+// A file with users is as secret as one with a password, and lets other hosts in as well.
+func TestACLFile(t *testing.T) {
+	dir := t.TempDir()
+	load := func() (*config.Config, error) {
+		return config.Load(config.LoadOptions{File: write(t, "cluster: x\nnode: a\ndata: /d\nclient: {tcp: \"0.0.0.0:6379\", insecure: true, acl_file: "+dir+"/u}")})
+	}
+	if _, err := load(); err == nil || !strings.Contains(err.Error(), "no such file") {
+		t.Fatalf("missing file: %v", err)
+	}
+	if err := os.WriteFile(dir+"/u", []byte("user a on >secret +@all\n"), 0o604); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := load(); err == nil || !strings.Contains(err.Error(), "0600") {
+		t.Fatalf("readable by others: %v", err)
+	}
+	if err := os.Chmod(dir+"/u", 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c, err := load()
+	if err != nil || c.Client.ACL != "user a on >secret +@all\n" {
+		t.Fatalf("%v", err)
+	}
+	if text, _ := c.Print(); strings.Contains(string(text), "secret") || c.Redacted().Client.ACL == c.Client.ACL {
+		t.Fatal("passwords are shown")
+	}
+}
+
+func TestUnreadableFile(t *testing.T) {
+	if _, err := config.Load(config.LoadOptions{File: t.TempDir() + "/none.yml"}); !errors.Is(err, os.ErrNotExist) {
+		t.Fatalf("error %v", err)
+	}
+}
+
+func TestSize(t *testing.T) {
+	for text, want := range map[string]config.Size{"0": 0, "17": 17, "64MiB": 64 << 20, "1 GiB": 1 << 30, "5KB": 5000, "12B": 12, "1TiB": 1 << 40,
+		"1G": 1 << 30, "64M": 64 << 20, "64Mi": 64 << 20, "64mib": 64 << 20, "64mb": 64e6, "512k": 512 << 10, "1.5GiB": 3 << 29, "2 g": 2 << 30} {
+		got, err := config.ParseSize(text)
+		if err != nil || got != want {
+			t.Errorf("%s: %d, %v, want %d", text, got, err, want)
+		}
+		if again, err := config.ParseSize(got.String()); err != nil || again != got {
+			t.Errorf("%s prints as %s", text, got)
+		}
+	}
+	for _, text := range []string{"", "MiB", "-1", "1.3", "9999999999TiB", "1e6", "1,5G", "64 megs", "G"} {
+		if got, err := config.ParseSize(text); err == nil {
+			t.Errorf("%q was read as %d", text, got)
+		}
+	}
+}
+
+// TestSpellings: what people write means what they mean, and what the last release read it reads alike.
+func TestSpellings(t *testing.T) {
+	const base = "cluster: shop\nnode: a\ndata: /d\n"
+	for spelled, plain := range map[string]string{
+		"wal: {retain: 1G, segment_size: 64M}":                      "wal: {retain: 1GiB, segment_size: 64MiB}",
+		"wal: {retain: 2000MB}":                                     "wal: {retain: 2000000000}",
+		"checkpoints: {age: 1d, every: 5 m}":                        "checkpoints: {age: 24h, every: 5m}",
+		"checkpoints: {age: 1w2d12h}":                               "checkpoints: {age: 228h}",
+		"verify: {every: 0}":                                        "verify: {every: 0s}",
+		"client: {standby_reads: yes}":                              "client: {standby_reads: true}",
+		"client: {standby_reads: True}":                             "client: {standby_reads: true}",
+		"client: {standby_reads: \"on\"}":                           "client: {standby_reads: true}",
+		"client: {standby_reads: No, reads: Local}":                 "client: {standby_reads: false, reads: local}",
+		"client: {socket_mode: 660}":                                "client: {socket_mode: 0660}",
+		"log: {level: WARNING, format: JSON}":                       "log: {level: warn, format: json}",
+		"client: {max_bulk: ~, events: null}\nwal: ~":               "",
+		"\ufefflog: {level: warn}":                                  "log: {level: warn}",
+		"log:\r\n  level: warn\r\n":                                 "log: {level: warn}",
+		"peers: [{name: a, addr: 'h:1', client: ~}]\ninsecure: yes": "peers: [{name: a, addr: 'h:1'}]\ninsecure: true",
+	} {
+		var got [2]string
+		for i, text := range []string{spelled, plain} {
+			mark := ""
+			if rest, ok := strings.CutPrefix(text, "\ufeff"); ok {
+				mark, text = "\ufeff", rest
+			}
+			c, err := config.Load(config.LoadOptions{File: write(t, mark+base+text)})
+			if err != nil {
+				t.Errorf("%q: %v", text, err)
+				break
+			}
+			got[i] = values(t, c)
+		}
+		if got[0] != got[1] {
+			t.Errorf("%q means\n%s\nwant\n%s", spelled, got[0], got[1])
+		}
+	}
+}
+
+// TestSavedSecrets: files with passwords and users mean the same however an editor left them. A blank may be meant, and is told.
+func TestSavedSecrets(t *testing.T) {
+	for saved, want := range map[string]string{
+		"secret": "secret", "secret\n": "secret", "secret\r\n": "secret", "\ufeffsecret\r\n": "secret", "\xff\xfes\x00e\x00c\x00\r\x00\n\x00": "sec", "secret \n": "secret ",
+	} {
+		dir := t.TempDir()
+		for name, text := range map[string]string{"p": saved, "u": "\ufeffuser a on >x +@all\r\nuser b off", "c.yml": "{cluster: shop, node: a, data: d, client: {password_file: p, acl_file: u}}"} {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c, err := config.Load(config.LoadOptions{File: filepath.Join(dir, "c.yml")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if string(c.Client.Password) != want || !strings.HasPrefix(string(c.Client.ACL), "user a") {
+			t.Errorf("%q is read as %q, users %q", saved, string(c.Client.Password), string(c.Client.ACL))
+		}
+		if told := strings.Contains(strings.Join(c.Warnings, ""), "blank"); told != strings.HasSuffix(want, " ") {
+			t.Errorf("%q: warnings %q", saved, c.Warnings)
+		}
+	}
+}
+
+// FuzzLoad: no file makes Load panic, and what it accepts is complete.
+func FuzzLoad(f *testing.F) {
+	f.Add("cluster: shop\nnode: a\ndata: /d\n")
+	f.Add("a: &x [*x]\npeers: [{name: [1]}]\nsync: {k: 99999999999999999999}")
+	f.Add("<<: {node: a}\n? [a]\n: b\n")
+	path := filepath.Join(f.TempDir(), "f.yml")
+	f.Fuzz(func(t *testing.T, text string) {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c, err := config.Load(config.LoadOptions{File: path})
+		if err != nil {
+			return
+		}
+		if c.Cluster == "" || c.Node == "" || c.Data == "" || c.Listen == "" || c.Client.Socket == "" || c.Stop.Timeout <= time.Duration(0) {
+			t.Fatalf("accepted with holes: %+v", c)
+		}
+		if _, err := c.Print(); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// Credentials in URLs are not printed, and what lets strangers in is told to a start, which goes on.
+func TestSafety(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/key", []byte("AGE-SECRET-KEY-1\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	text := `{cluster: shop, node: a, data: d, archive: {url: "s3://KEY:se/cret@bucket/p?endpoint=h:1", key_file: key}, client: {tcp: "127.0.0.1:6379"},
+		sentinel: {listen: "0.0.0.0:26379", announce: "192.0.2.1:26379", failover: true}}`
+	if err := os.WriteFile(dir+"/c.yml", []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c, err := config.Load(config.LoadOptions{File: dir + "/c.yml"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if said := strings.Join(c.Dangers, "\n"); len(c.Dangers) != 2 || !strings.Contains(said, "archive.key_file") || !strings.Contains(said, "sentinel.failover") {
+		t.Errorf("dangers: %s", said)
+	}
+	if out, err := c.Print(); err != nil || strings.Contains(string(out), "cret") || !strings.Contains(string(out), "s3://KEY:***@bucket/p") {
+		t.Errorf("%v\n%s", err, out)
+	}
+	if _, err := config.Load(config.LoadOptions{File: dir + "/c.yml", Strict: true}); err == nil || strings.Contains(err.Error(), "cret") {
+		t.Errorf("checked: %v", err)
+	}
+}
+
+// TestReloadSettings: a running node takes some settings, and is told of the others. Whether a password is asked for at all is settled at its start.
+func TestReloadSettings(t *testing.T) {
+	load := func(text string) *config.Config {
+		t.Helper()
+		dir := t.TempDir()
+		for name, secret := range map[string]string{"p": "one", "q": "two"} {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(secret), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := os.WriteFile(filepath.Join(dir, "c"), []byte("{cluster: shop, node: a, data: /d, "+text+"}"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c, err := config.Load(config.LoadOptions{File: filepath.Join(dir, "c")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	for _, x := range []struct{ was, is, waiting, password string }{
+		{"log: {level: info}", "log: {level: debug}, hooks: {timeout: 3s}, client: {idle_timeout: 5s}", "", ""},
+		{"client: {password_file: p}", "client: {password_file: q}", "", "two"},
+		{"client: {password_file: p}", "client: {}", "client.password_file", "one"},
+		{"client: {}", "client: {password_file: p}", "client.password_file", ""},
+		{"wal: {retain: 2G}", "limits: {stall: 9s}", "wal.retain limits.stall", ""},
+		{"client: {max_bulk: 1M}", "client: {max_bulk: 2M}", "client.max_bulk", ""}, // and not output_limit, which follows from it
+	} {
+		was, is := load(x.was), load(x.is)
+		now, waiting := was.Reload(is)
+		if got := strings.Join(waiting, " "); got != x.waiting || string(now.Client.Password) != x.password {
+			t.Errorf("%s → %s: waiting %q, password %q", x.was, x.is, got, string(now.Client.Password))
+		}
+		if x.waiting == "" && now.Log.Level != is.Log.Level {
+			t.Errorf("%s: not in force", x.is)
+		}
+		if _, again := now.Reload(was); x.waiting != "" && len(again) != 0 {
+			t.Errorf("%s → %s and back: %v wait", x.was, x.is, again)
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package config
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// ineffective lists settings that nothing reads, and when: who writes one believes that it has an effect. A key that ends with a dot or a low line stands for all that begin so. What was refused at a start
+// already is in the checks of its section.
+var ineffective = []struct {
+	when func(*Config) bool
+	why  string
+	keys []string
+}{
+	{func(c *Config) bool { return c.Role == RoleWitness }, "a witness holds no data and serves no clients", []string{
+		"client.", "sync.", "hooks.on_role_change", "hooks.pre_promote", "wal.", "state.", "limits.bulk_rate", "limits.digest_rate", "limits.commit_timeout", "limits.script", "limits.queue_bytes", "disk.", "scrub.", "verify.",
+		"objectives.", "drill.", "archive.", "checkpoints.", "ship.", "probe.", "failover.priority", "failover.max_loss_",
+	}},
+	{func(c *Config) bool { return len(c.Peers) == 0 }, "this node stands alone, without peers", []string{
+		"tls.", "sync.policy", "sync.members", "failover.", "heartbeat.listen", "heartbeat.suspect", "client.forward",
+	}},
+	{func(c *Config) bool { return c.Failover.Mode != "automatic" }, "failover.mode is manual, so that only a person promotes", []string{
+		"failover.step_down", "failover.startup", "failover.backoff", "failover.priority", "failover.prefer_zone", "failover.preferred", "failover.take_back", "failover.max_loss_",
+	}},
+	{func(c *Config) bool { return c.Token.Store != StoreRaft }, "it is for token.store raft", []string{"token.election"}},
+	{func(c *Config) bool { return c.Token.Store != StoreEtcd }, "it is for token.store etcd", []string{"token.etcd."}},
+	{func(c *Config) bool { return c.Client.Forward != "on" }, "client.forward is off", []string{"client.forward_wait"}},
+	{func(c *Config) bool { return c.Client.TCP == "" }, "client.tcp is not set", []string{"client.insecure", "client.tls_key"}},
+	{func(c *Config) bool { return c.Sentinel.Listen == "" }, "sentinel.listen is not set", []string{"sentinel.failover"}},
+	{func(c *Config) bool { return c.Archive.URL == "" }, "archive.url is not set", []string{"archive."}},
+	{func(c *Config) bool { return c.Ship.URL == "" }, "ship.url is not set", []string{"ship.key_file", "ship.every", "ship.rate"}},
+	{func(c *Config) bool {
+		return len(c.Hooks.OnRoleChange)+len(c.Hooks.OnAlarm)+len(c.Hooks.PrePromote) == 0
+	}, "there is no hook", []string{"hooks.timeout"}},
+	{func(c *Config) bool { return c.Probe.RESP == "" && len(c.Probe.Command) == 0 && c.Probe.HTTP == "" }, "there is no probe", []string{"probe.interval", "probe.timeout", "probe.failures"}},
+	{func(c *Config) bool { return len(c.Drill.Command) == 0 }, "drill.command is not set", []string{"drill.timeout"}},
+}
+
+// idle says which settings nothing reads, and why. One that is as declared is harmless: print-config writes them all.
+func (c *Config) idle() map[string]string {
+	out, declared := map[string]string{}, fields(&Config{})
+	for i, f := range fields(c) {
+		d := declared[i]
+		if d.def != "" && d.def != "auto" {
+			_ = d.setText(d.def) // as Load does
+		}
+		if !reflect.DeepEqual(d.value.Interface(), f.value.Interface()) {
+			out[f.key] = c.whyIdle(f.key)
+		}
+	}
+	return out
+}
+
+func (c *Config) whyIdle(key string) string {
+	for _, x := range ineffective {
+		for _, k := range x.keys {
+			begins := strings.HasSuffix(k, ".") || strings.HasSuffix(k, "_")
+			if (k == key || begins && strings.HasPrefix(key, k)) && x.when(c) {
+				return x.why
+			}
+		}
+	}
+	return ""
+}
+
+// checkIdle refuses settings without effect, unless something was said about them already.
+func (c *Config) checkIdle(p *problems) {
+	said := map[string]bool{}
+	for _, x := range p.list {
+		said[x.Key] = true
+	}
+	idle := c.idle()
+	for _, key := range slices.Sorted(maps.Keys(idle)) {
+		if why := idle[key]; why != "" && !said[key] && c.sources[key].kind != "default" {
+			c.unwise(p, key, "has no effect: %s", why)
+		}
+	}
+}

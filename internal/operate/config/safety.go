@@ -1,0 +1,44 @@
+package config
+
+import (
+	"os"
+
+	"repld/internal/base/secret"
+)
+
+// unsafe reports what lets in whom nobody means. Whoever checks the settings is refused; a start goes on as it always did, with an alarm.
+func (c *Config) unsafe(p *problems, key, format string, args ...any) {
+	n := len(p.unwise)
+	if c.unwise(p, key, format, args...); len(p.unwise) > n {
+		c.Dangers = append(c.Dangers, p.unwise[n].String())
+	}
+}
+
+// checkSafety refuses combinations that admit more than they say.
+func (c *Config) checkSafety(p *problems) {
+	cl, s := &c.Client, &c.Sentinel
+	if cl.TCP != "" && cl.PasswordFile == "" && cl.ACLFile == "" && cl.TLSCA == "" {
+		for key, list := range map[string][]string{"client.users": cl.Users, "client.groups": cl.Groups} {
+			if len(list) > 0 {
+				c.unwise(p, key, "is for the unix socket, and nobody has to log in at client.tcp %s: set client.password_file or client.acl_file, too", cl.TCP)
+			}
+		}
+	}
+	if s.Listen != "" && !loopback(s.Listen) && s.Failover && s.PasswordFile == "" && s.TLSCA == "" {
+		c.unsafe(p, "sentinel.failover", "lets whoever reaches sentinel.listen %s hand the group over: set sentinel.password_file or sentinel.tls_ca, or leave sentinel.failover out", s.Listen)
+	}
+}
+
+// checkKeys looks at the key files that are not read here.
+func (c *Config) checkKeys(p *problems) {
+	for key, path := range map[string]string{"archive.key_file": c.Archive.KeyFile, "ship.key_file": c.Ship.KeyFile} {
+		if path == "" {
+			continue
+		}
+		if info, err := os.Stat(path); err != nil {
+			continue // said by who reads it
+		} else if err := secret.Private(path, info); err != nil {
+			c.unsafe(p, key, "%v", err)
+		}
+	}
+}

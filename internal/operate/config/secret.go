@@ -1,0 +1,94 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+
+	"repld/internal/base/saved"
+	"repld/internal/base/secret"
+)
+
+// Secret is a password that logs and dumps print as ***.
+type Secret string
+
+// String hides the secret.
+func (Secret) String() string { return "***" }
+
+// GoString hides the secret.
+func (Secret) GoString() string { return "***" }
+
+// LogValue hides the secret.
+func (Secret) LogValue() slog.Value { return slog.StringValue("***") }
+
+// MarshalText hides the secret.
+func (Secret) MarshalText() ([]byte, error) { return []byte("***"), nil }
+
+// readSecrets reads the files that only the node's own user may read.
+func (c *Config) readSecrets(p *problems) {
+	password := func(key, path string) string {
+		if path == "" {
+			return ""
+		}
+		text, err := readPassword(path)
+		if err != nil {
+			c.wrong(p, key, "%v", err)
+		}
+		if strings.TrimSpace(text) != text {
+			c.Warnings = append(c.Warnings, key+": the password in "+path+" begins or ends with a blank, which clients have to send, too")
+		}
+		return text
+	}
+	c.Client.Password = Secret(password("client.password_file", c.Client.PasswordFile))
+	c.Sentinel.Password = Secret(password("sentinel.password_file", c.Sentinel.PasswordFile))
+	if c.Token.Store == StoreEtcd {
+		c.Token.Etcd.Password = password("token.etcd.password_file", c.Token.Etcd.PasswordFile)
+	}
+	if c.Client.ACLFile != "" {
+		text, err := readSecret(c.Client.ACLFile, maxACLFile)
+		if err != nil {
+			c.wrong(p, "client.acl_file", "%v", err)
+		}
+		c.Client.ACL = Secret(text)
+	}
+}
+
+// readPassword reads the one line of a private file.
+func readPassword(path string) (string, error) {
+	text, err := readSecret(path, maxPasswordFile)
+	if err != nil {
+		return "", err
+	}
+	password := strings.TrimRight(text, "\r\n")
+	if password == "" || strings.ContainsAny(password, "\r\n\x00") {
+		return "", fmt.Errorf("%s has to hold one line with a password", path)
+	}
+	return password, nil
+}
+
+// readSecret reads a private file of at most limit bytes.
+func readSecret(path string, limit int64) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", fmt.Errorf("cannot be read: %w", errors.Unwrap(err))
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return "", fmt.Errorf("cannot be read: %w", err)
+	}
+	if err := secret.Private(path, info); err != nil {
+		return "", err
+	}
+	text, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if err != nil {
+		return "", fmt.Errorf("cannot be read: %w", err)
+	}
+	if int64(len(text)) > limit {
+		return "", fmt.Errorf("%s has more than %d bytes", path, limit)
+	}
+	return string(saved.Text(text)), nil
+}

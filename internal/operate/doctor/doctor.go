@@ -1,0 +1,332 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/internal/operate/admin"
+)
+
+// What is told, and from when on.
+const (
+	clockSlack  = time.Second // R19: keys expire by clocks
+	syncSlow    = 100.0       // ms that a sync of the log takes on average
+	syncsEnough = 50          // of which an average is told
+	lossPercent = 3
+	lossEnough  = 500 // segments of which losses are told
+)
+
+// Examine finds what is wrong, from what all nodes say of themselves and of each other.
+func Examine(st admin.ClusterStatus, all []admin.Checkup) []admin.Finding {
+	e := &exam{st: st, all: slices.Clone(all), rows: map[string]admin.NodeStatus{}, found: []admin.Finding{}}
+	slices.SortFunc(e.all, func(a, b admin.Checkup) int { return strings.Compare(a.Node, b.Node) })
+	for _, n := range st.Nodes {
+		e.rows[n.Node] = n
+	}
+	e.silence()
+	e.versions()
+	e.settings()
+	e.ways()
+	e.clocks()
+	for _, c := range e.all {
+		e.found = append(e.found, c.Findings...)
+		e.disk(c)
+	}
+	e.alarms()
+	for _, n := range st.Nodes {
+		if len(n.Waiting) > 0 {
+			e.add(n.Node, "restart", "replctl switchover if it is the active, then: systemctl restart repld", "changed settings wait for a restart: %s", strings.Join(n.Waiting, ", "))
+		}
+	}
+	e.takeOver()
+	return e.found
+}
+
+type exam struct {
+	st    admin.ClusterStatus
+	all   []admin.Checkup
+	rows  map[string]admin.NodeStatus
+	found []admin.Finding
+}
+
+func (e *exam) add(node, about, cure, format string, args ...any) {
+	e.found = append(e.found, admin.Finding{Node: node, About: about, Says: fmt.Sprintf(format, args...), Cure: cure})
+}
+
+func (e *exam) silent(node string) bool { return e.rows[node].Error != "" }
+
+// silence tells of nodes that do not answer, and what those that do ran into on the way there.
+func (e *exam) silence() {
+	for _, n := range e.st.Nodes {
+		if n.Error == "" {
+			continue
+		}
+		const start = "start it: systemctl start repld; if it ends again: journalctl -u repld -n 30"
+		why, cure := n.Error, start
+		for _, c := range e.all {
+			for _, w := range c.Ways {
+				if w.To != n.Node || len(w.Blocked) == 0 {
+					continue
+				}
+				b := w.Blocked[0]
+				switch b.How {
+				case admin.HowRefused:
+					why = fmt.Sprintf("nobody listens at %s", b.Address)
+					cure = start + "; if it runs, mend its addr in peers, or its listen"
+				case admin.HowSilent:
+					why = fmt.Sprintf("nothing comes back from %s: its machine is off, or a firewall drops what is sent", b.Address)
+					cure = LetThrough(n.Node, b.Address)
+				default:
+					why, cure = b.Error, "the logs of both nodes say more: journalctl -u repld -n 30"
+				}
+			}
+		}
+		e.add(n.Node, "silent", cure, "it does not answer: %s", why)
+	}
+	for _, c := range e.all {
+		if c.Error != "" && !e.silent(c.Node) {
+			e.add(c.Node, "not-examined", "install the package there that the others have", "it could not be examined: %s", c.Error)
+		}
+	}
+}
+
+// LetThrough is how a firewall of node is told to let others connect to addr.
+func LetThrough(node, addr string) string {
+	_, port, _ := net.SplitHostPort(addr)
+	return fmt.Sprintf("on %s: ufw allow %s/tcp, or: firewall-cmd --permanent --add-port=%[2]s/tcp && firewall-cmd --reload", node, port)
+}
+
+func (e *exam) versions() {
+	by := map[string][]string{}
+	for _, n := range e.st.Nodes {
+		if version, _, _ := strings.Cut(n.Version, " "); version != "" {
+			by[version] = append(by[version], n.Node)
+		}
+	}
+	if len(by) > 1 {
+		e.add("", "version", "install the newest on all, standbys first: docs/operating/upgrade.md", "the versions differ: %s", spread(by))
+	}
+}
+
+// spread says who has which value, the most common first.
+func spread(by map[string][]string) string {
+	var parts []string
+	for _, v := range byCount(by) {
+		parts = append(parts, fmt.Sprintf("%s on %s", cmp.Or(v, "nothing"), names(by[v])))
+	}
+	return strings.Join(parts, ", ")
+}
+
+func byCount(by map[string][]string) []string {
+	values := slices.Sorted(maps.Keys(by))
+	slices.SortStableFunc(values, func(a, b string) int { return len(by[b]) - len(by[a]) })
+	return values
+}
+
+func names(all []string) string {
+	slices.Sort(all)
+	all = slices.Compact(all)
+	if n := len(all); n > 1 {
+		return strings.Join(all[:n-1], ", ") + " and " + all[n-1]
+	}
+	return strings.Join(all, "")
+}
+
+const (
+	// PeerSetting begins the keys of a checkup's settings that stand for entries of peers.
+	PeerSetting = "peers."
+	// SecretSetting begins the values that are fingerprints.
+	SecretSetting = "fingerprint "
+)
+
+// settings tells of those that differ. One that a node does not have, as a witness has none for clients, is no difference; an entry of peers is.
+func (e *exam) settings() {
+	by := map[string]map[string][]string{}
+	for _, c := range e.all {
+		for key := range c.Settings {
+			by[key] = map[string][]string{}
+		}
+	}
+	for key, values := range by {
+		for _, c := range e.all {
+			if v, has := c.Settings[key]; has || len(c.Settings) > 0 && strings.HasPrefix(key, PeerSetting) {
+				values[v] = append(values[v], c.Node)
+			}
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(by)) {
+		values := by[key]
+		if len(values) < 2 {
+			continue
+		}
+		order := byCount(values)
+		most, odd := order[0], []string{}
+		for _, v := range order[1:] {
+			odd = append(odd, values[v]...)
+		}
+		tie := len(values[order[0]]) == len(values[order[1]])
+		peer, isPeer := strings.CutPrefix(key, PeerSetting)
+		switch {
+		case isPeer:
+			e.add("", "settings", "write the same list of peers on every node, then on each that had another one: systemctl restart repld", "the entry of %s in peers differs: %s", peer, spread(values))
+		case strings.HasPrefix(most, SecretSetting) || strings.HasPrefix(order[1], SecretSetting):
+			e.add("", "settings", fmt.Sprintf("copy the file of %s to %s, then: systemctl reload repld", values[most][0], names(odd)),
+				"%s: the file is another one on %s than on %s: what one node takes the other refuses after a failover", key, names(odd), names(values[most]))
+		case tie:
+			e.add("", "settings", fmt.Sprintf("write the same %s on both, then: systemctl restart repld", key), "%s differs: %s", key, spread(values))
+		default:
+			e.add("", "settings", fmt.Sprintf("%s on %s, then: systemctl restart repld", line(key, most), names(odd)), "%s differs: %s", key, spread(values))
+		}
+	}
+}
+
+// line is how a setting is written.
+func line(key, value string) string {
+	section, name, nested := strings.Cut(key, ".")
+	if !nested {
+		return fmt.Sprintf("%s: %s", key, value)
+	}
+	return fmt.Sprintf("%s: {%s}", section, line(name, value))
+}
+
+// ways tells of connections between nodes that answer: blocked, slow, or losing what is sent.
+func (e *exam) ways() {
+	said := map[[2]string]bool{}
+	for _, c := range e.all {
+		for _, w := range c.Ways {
+			if e.silent(w.To) {
+				continue
+			}
+			for _, b := range w.Blocked {
+				e.blocked(c.Node, w.To, b)
+			}
+			pair := [2]string{min(c.Node, w.To), max(c.Node, w.To)}
+			if !w.Connected && len(w.Blocked) == 0 && !said[pair] {
+				said[pair] = true
+				e.add("", "way", "the logs of both nodes say more: journalctl -u repld -n 30", "%s and %s have no session with each other: %s", c.Node, w.To, cmp.Or(w.Session, "it has just ended"))
+			}
+			if w.Connected && !said[pair] {
+				said[pair] = true
+				e.quality(c, w)
+			}
+		}
+	}
+}
+
+func (e *exam) blocked(from, to string, b admin.Blocked) {
+	cure := ""
+	switch b.How {
+	case admin.HowRefused:
+		cure = fmt.Sprintf("mend the addr of %s in peers on %s, or its listen: %s", to, from, b.Address)
+	case admin.HowSilent:
+		cure = LetThrough(to, b.Address)
+	default:
+		cure = "the logs of both nodes say more: journalctl -u repld -n 30"
+	}
+	says := map[string]string{admin.HowRefused: "nobody listens there", admin.HowSilent: "nothing comes back, as when a firewall drops what is sent"}[b.How]
+	e.add("", "way", cure, "%s cannot connect to %s at %s: %s", from, to, b.Address, cmp.Or(says, b.Error))
+}
+
+func (e *exam) quality(c admin.Checkup, w admin.Way) {
+	if suspect, err := time.ParseDuration(c.Settings["heartbeat.suspect"]); err == nil && w.RTTMillis*3 > float64(suspect.Milliseconds()) {
+		longer := (time.Duration(w.RTTMillis*5) * time.Millisecond).Round(100 * time.Millisecond)
+		e.add("", "round-trip", fmt.Sprintf("heartbeat: {suspect: %v} and failover: {lease: %[1]v} on every node", longer),
+			"a round trip between %s and %s takes %.0f ms, and a node that is silent for %v counts as gone", c.Node, w.To, w.RTTMillis, suspect)
+	}
+	if w.Sent >= lossEnough && float64(w.Resent)*100 > lossPercent*float64(w.Sent) {
+		e.add("", "loss", fmt.Sprintf("look for it with: mtr -T -P PORT %s, and at cables, duplex and MTU", w.To), "between %s and %s %.1f %% of what was sent was lost or late", c.Node, w.To, float64(w.Resent)*100/float64(w.Sent))
+	}
+}
+
+// clocks names the nodes whose clocks are not those of the most.
+func (e *exam) clocks() {
+	ahead := map[string]time.Duration{}
+	for _, c := range e.all { // as seen by the node that heard the most others
+		seen := map[string]time.Duration{c.Node: 0}
+		for _, w := range c.Ways {
+			if w.Clocked {
+				seen[w.To] = time.Duration(w.ClockAhead * float64(time.Second))
+			}
+		}
+		if len(seen) > len(ahead) {
+			ahead = seen
+		}
+	}
+	if len(ahead) < 2 {
+		return
+	}
+	sorted := slices.Sorted(maps.Values(ahead))
+	middle := sorted[(len(sorted)-1)/2]
+	for _, node := range slices.Sorted(maps.Keys(ahead)) {
+		d := ahead[node] - middle
+		if d.Abs() <= clockSlack {
+			continue
+		}
+		way := "ahead of"
+		if d < 0 {
+			way = "behind"
+		}
+		e.add(node, "clock", "timedatectl set-ntp true", "its clock is %v %s that of the others: keys with a time to live expire by the active's clock", d.Abs().Round(100*time.Millisecond), way)
+	}
+}
+
+func (e *exam) disk(c admin.Checkup) {
+	if c.Syncs >= syncsEnough && c.SyncMillis > syncSlow {
+		e.add(c.Node, "sync-time", "data: FOLDER, on an SSD, best on one that keeps its cache without power", "a sync of its log takes %.0f ms on average, and each write waits for one", c.SyncMillis)
+	}
+}
+
+// covered are alarms that are told here in other words, by what those are about.
+var covered = map[string]string{"certificate": "certificate", "archive": "archive", "clocks-differ": "clock"}
+
+func (e *exam) alarms() {
+	missing := slices.ContainsFunc(e.st.Nodes, func(n admin.NodeStatus) bool { return n.Error != "" })
+	for _, n := range e.st.Nodes {
+		for i, name := range n.AlarmNames {
+			told := name == "degraded" && missing || slices.ContainsFunc(e.found, func(f admin.Finding) bool {
+				return f.About == covered[name] && (f.Node == n.Node || f.About == "clock")
+			})
+			if !told && i < len(n.Alarms) {
+				e.add(n.Node, "alarm "+name, KindOf(name).Cure, "%s", n.Alarms[i])
+			}
+		}
+	}
+}
+
+// takeOver passes on what the one function says that knows.
+func (e *exam) takeOver() {
+	t := e.st.TakeOver
+	switch {
+	case len(e.st.Nodes) < 2 && e.st.Active != "" || t == nil:
+	case e.st.Active == "" && len(e.st.AtRisk.Promotable) > 0:
+		e.add("", "no-active", "replctl promote "+e.st.AtRisk.Promotable[0], "nobody is active, so that writes are refused")
+	case e.st.Active == "":
+		e.because("no-active", "nobody is active, so that writes are refused", t.Why)
+	case t.Stuck():
+		e.because("take-over", fmt.Sprintf("if %s died now, nobody would take over", e.st.Active), t.Why)
+	case !t.Meant && len(e.st.AtRisk.Promotable) == 0:
+		e.because("take-over", fmt.Sprintf("if %s died now, nobody could be promoted without loss", e.st.Active), t.Why)
+	}
+	for _, n := range e.st.Nodes {
+		if f := n.Failover; f != nil && f.Paused != nil {
+			e.add("", "paused", "replctl resume", "automatic failover is paused since %s: %s", f.Paused.Since.UTC().Format(time.RFC3339), cmp.Or(f.Paused.Reason, "no reason was given"))
+			return
+		}
+	}
+}
+
+// because adds a finding whose reasons end with what to do.
+func (e *exam) because(about, says string, why []string) {
+	cure := "replctl status"
+	for i, w := range why {
+		if at := strings.LastIndex(w, "; "); at > 0 && i == 0 {
+			why, cure = append([]string{w[:at]}, why[1:]...), w[at+2:]
+		}
+	}
+	e.add("", about, cure, "%s: %s", says, strings.Join(why, "; "))
+}

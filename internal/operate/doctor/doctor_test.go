@@ -1,0 +1,91 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"repld/internal/operate/admin"
+)
+
+// healthy are three nodes that have nothing to mend.
+func healthy() (admin.ClusterStatus, []admin.Checkup) {
+	st := admin.ClusterStatus{Cluster: "shop", Active: "a", TakeOver: &admin.TakeOver{Meant: true, Heirs: []string{"b"}}}
+	var all []admin.Checkup
+	for _, name := range []string{"a", "b", "c"} {
+		st.Nodes = append(st.Nodes, admin.NodeStatus{Node: name, Version: "1.2 go1.26"})
+		c := admin.Checkup{Node: name, Syncs: 1000, SyncMillis: 2, Settings: map[string]string{"sync.k": "1", "heartbeat.suspect": "500ms", "peers.a": "192.0.2.1:7600", "client.acl_file": "fingerprint aaaa"}}
+		for _, to := range []string{"a", "b", "c"} {
+			if to != name {
+				c.Ways = append(c.Ways, admin.Way{To: to, Connected: true, RTTMillis: 1, Sent: 1000, Clocked: true})
+			}
+		}
+		all = append(all, c)
+	}
+	return st, all
+}
+
+// TestExamine holds what is said of each mistake alone: one finding, with its cure.
+func TestExamine(t *testing.T) {
+	const b = 1
+	for name, x := range map[string]struct {
+		plant             func(*admin.ClusterStatus, []admin.Checkup)
+		node, about, says string
+		cure              string
+	}{
+		"version": {func(st *admin.ClusterStatus, _ []admin.Checkup) { st.Nodes[b].Version = "1.1 go1.26" },
+			"", "version", "1.2 on a and c, 1.1 on b", "install the newest on all"},
+		"older version": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[b] = admin.Checkup{Node: "b", Error: "too old"} },
+			"b", "not-examined", "too old", "install the package"},
+		"setting": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[b].Settings["sync.k"] = "0" },
+			"", "settings", "sync.k differs: 1 on a and c, 0 on b", "sync: {k: 1} on b, then: systemctl restart repld"},
+		"peer left out": {func(_ *admin.ClusterStatus, all []admin.Checkup) { delete(all[b].Settings, "peers.a") },
+			"", "settings", "the entry of a in peers differs: 192.0.2.1:7600 on a and c, nothing on b", "write the same list"},
+		"users": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
+			all[b].Settings["client.acl_file"] = "fingerprint bbbb"
+		}, "", "settings", "client.acl_file: the file is another one on b than on a and c", "copy the file of a to b"},
+		"clock": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
+			all[0].Ways[0].ClockAhead, all[2].Ways[1].ClockAhead = -7, -7
+			all[b].Ways[0].ClockAhead, all[b].Ways[1].ClockAhead = 7, 7
+		}, "b", "clock", "its clock is 7s behind that of the others", "timedatectl set-ntp true"},
+		"far away": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[0].Ways[0].RTTMillis = 210 },
+			"", "round-trip", "between a and b takes 210 ms", "heartbeat: {suspect: 1.1s}"},
+		"loss": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[0].Ways[0].Resent = 80 },
+			"", "loss", "between a and b 8.0 %", "mtr"},
+		"slow disk": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[b].SyncMillis = 140 },
+			"b", "sync-time", "140 ms", "SSD"},
+		"dropped one way": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
+			all[b].Ways[0].Blocked = []admin.Blocked{{Address: "192.0.2.1:7600", How: admin.HowSilent}}
+		}, "", "way", "b cannot connect to a at 192.0.2.1:7600", "on a: ufw allow 7600/tcp"},
+		"no session": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
+			all[0].Ways[0] = admin.Way{To: "b", Session: "refused: another cluster"}
+			all[b].Ways[0] = admin.Way{To: "a"}
+		}, "", "way", "a and b have no session with each other: refused: another cluster", "journalctl"},
+		"nobody would follow": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
+			st.TakeOver = &admin.TakeOver{Meant: true, Why: []string{"b is blank; wait", "c is blank; wait"}}
+		}, "", "take-over", "if a died now, nobody would take over: b is blank; c is blank; wait", "wait"},
+		"nobody is active": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
+			st.Active, st.AtRisk.Promotable = "", []string{"b"}
+		}, "", "no-active", "writes are refused", "replctl promote b"},
+		"paused": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
+			st.Nodes[b].Failover = &admin.FailoverStatus{Paused: &admin.Pause{Reason: "new switch"}}
+		}, "", "paused", "new switch", "replctl resume"},
+		"an alarm": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
+			st.Nodes[b].AlarmNames, st.Nodes[b].Alarms = []string{"disk-full"}, []string{"4 MiB are left"}
+		}, "b", "alarm disk-full", "4 MiB are left", "Make room"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			st, all := healthy()
+			x.plant(&st, all)
+			found := Examine(st, all)
+			if len(found) != 1 {
+				t.Fatalf("%d findings: %+v", len(found), found)
+			}
+			if f := found[0]; f.Node != x.node || f.About != x.about || !strings.Contains(f.Says, x.says) || !strings.Contains(f.Cure, x.cure) {
+				t.Errorf("%+v", f)
+			}
+		})
+	}
+	if found := Examine(healthy()); len(found) > 0 {
+		t.Errorf("healthy: %+v", found)
+	}
+}

@@ -1,0 +1,188 @@
+// Package host looks for what on this machine is in a node's way: its disk, its limits, the programs and the archive that it will need one day, certificates that end.
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/certs"
+)
+
+// soon is how long before its end a certificate is to be renewed.
+const soon = 30 * 24 * time.Hour
+
+// Options say what a node relies on.
+type Options struct {
+	Cluster, Node string
+	Data          string
+	Clients       int // connections that are to be served at a time, 0 = none
+	Reserved      int // descriptors that the node itself needs
+	Programs      []File
+	Certificates  []File
+	Archives      []Archive
+	Now           func() time.Time // default time.Now
+}
+
+// File is one that a setting names.
+type File struct{ Key, Path string }
+
+// Archive is one that the node writes to when it is the active.
+type Archive struct {
+	Key, URL string
+	Try      func(ctx context.Context) error // writes something small
+}
+
+// Look fills in what is found, and the figures that go with it.
+func Look(ctx context.Context, o Options) (c admin.Checkup) {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	l := &looker{o: o}
+	var wg sync.WaitGroup
+	found := make([]admin.Finding, len(o.Archives))
+	for i, a := range o.Archives {
+		wg.Go(func() { found[i] = l.archive(ctx, a) })
+	}
+	l.disk(&c)
+	l.files(&c)
+	l.programs()
+	l.certificates()
+	wg.Wait()
+	for _, f := range found {
+		if f.About != "" {
+			l.found = append(l.found, f)
+		}
+	}
+	c.Findings = l.found
+	return c
+}
+
+type looker struct {
+	o     Options
+	found []admin.Finding
+}
+
+func (l *looker) add(about, cure, format string, args ...any) {
+	l.found = append(l.found, admin.Finding{Node: l.o.Node, About: about, Says: fmt.Sprintf(format, args...), Cure: cure})
+}
+
+// kinds of file systems by the number that statfs(2) gives, and why data is not safe on some.
+var kinds = map[int64]struct{ name, harm string }{
+	unix.EXT4_SUPER_MAGIC:      {name: "ext4"},
+	unix.XFS_SUPER_MAGIC:       {name: "xfs"},
+	unix.BTRFS_SUPER_MAGIC:     {name: "btrfs"},
+	0x2fc12fc1:                 {name: "zfs"},
+	unix.F2FS_SUPER_MAGIC:      {name: "f2fs"},
+	unix.OVERLAYFS_SUPER_MAGIC: {name: "overlay"}, // of a container: whether a volume is meant is not known
+	unix.TMPFS_MAGIC:           {"tmpfs", "it is in memory and gone when the machine stops"},
+	unix.RAMFS_MAGIC:           {"ramfs", "it is in memory and gone when the machine stops"},
+	unix.NFS_SUPER_MAGIC:       {"nfs", "a sync there does not prove that a write is on a disk, and another machine may have the same folder"},
+	unix.SMB_SUPER_MAGIC:       {"smb", "a sync there does not prove that a write is on a disk"},
+	unix.SMB2_SUPER_MAGIC:      {"smb", "a sync there does not prove that a write is on a disk"},
+	unix.CIFS_SUPER_MAGIC:      {"smb", "a sync there does not prove that a write is on a disk"},
+	unix.FUSE_SUPER_MAGIC:      {name: "fuse"},
+	unix.V9FS_MAGIC:            {"9p", "a sync there does not prove that a write is on a disk"},
+	unix.MSDOS_SUPER_MAGIC:     {"fat", "it has neither permissions nor a journal"},
+}
+
+func (l *looker) disk(c *admin.Checkup) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(l.o.Data, &st); err != nil {
+		l.add("file-system", "mount the disk that "+l.o.Data+" is on", "its data %s cannot be looked at: %v", l.o.Data, err)
+		return
+	}
+	k, known := kinds[int64(st.Type)]
+	if !known {
+		k.name = fmt.Sprintf("%#x", st.Type)
+	}
+	if c.FileSystem = k.name; k.harm != "" {
+		l.add("file-system", "data: FOLDER, on a disk of this machine (ext4, xfs)", "its data %s is on %s: %s", l.o.Data, k.name, k.harm)
+	}
+}
+
+// files compares what the process may have open with what it is to serve.
+func (l *looker) files(c *admin.Checkup) {
+	var limit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
+		return
+	}
+	c.Files = limit.Cur
+	if need := l.o.Clients + l.o.Reserved; l.o.Clients > 0 && limit.Cur < uint64(need) {
+		l.add("descriptors", fmt.Sprintf("LimitNOFILE=%d in the section [Service] of its unit, or client: {max_clients: %d}", max(65536, need), max(int(limit.Cur)-l.o.Reserved, 1)),
+			"it may have %d files open, and client.max_clients %d needs %d: later clients are turned away", limit.Cur, l.o.Clients, need)
+	}
+}
+
+func (l *looker) programs() {
+	for _, p := range l.o.Programs {
+		_, err := exec.LookPath(p.Path)
+		if err == nil {
+			continue
+		}
+		cure := fmt.Sprintf("put the program there, or take %s out of the configuration", p.Key)
+		if errors.Is(err, fs.ErrPermission) {
+			cure = "chmod 755 " + p.Path
+		}
+		l.add("hook", cure, "%s cannot be run: %v", p.Key, err)
+	}
+}
+
+func (l *looker) certificates() {
+	seen := map[string]bool{}
+	for _, f := range l.o.Certificates {
+		if f.Path == "" || seen[f.Path] {
+			continue
+		}
+		seen[f.Path] = true
+		all, err := certs.ReadCerts(f.Path)
+		if err != nil {
+			l.add("certificate", "replctl certs list "+f.Path+" says what is wrong with it", "%s: %v", f.Key, err)
+			continue
+		}
+		end := all[0].NotAfter
+		for _, c := range all[1:] { // of several authorities the last one counts
+			if c.IsCA && all[0].IsCA && c.NotAfter.After(end) {
+				end = c.NotAfter
+			}
+		}
+		left := end.Sub(l.o.Now())
+		if left >= soon {
+			continue
+		}
+		cure := fmt.Sprintf("replctl certs renew %s --dir FOLDER_OF_THE_AUTHORITY, then copy %s.crt to %s; it is taken without a restart", l.o.Node, l.o.Node, f.Path)
+		if all[0].IsCA {
+			cure = "make a new authority beside the old one: docs/operating/security.md, Renew"
+		}
+		when := fmt.Sprintf("ends in %.0f days", left.Hours()/24)
+		if left <= 0 {
+			when = "has ended at " + end.UTC().Format(time.RFC3339)
+		}
+		l.add("certificate", cure, "the certificate %s (%s) %s", f.Path, f.Key, when)
+	}
+}
+
+func (l *looker) archive(ctx context.Context, a Archive) admin.Finding {
+	err := a.Try(ctx)
+	if err == nil {
+		return admin.Finding{}
+	}
+	cure := "give its credentials the right to put objects there; repld reads AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+	if dir, ok := strings.CutPrefix(a.URL, "file://"); ok {
+		cure = fmt.Sprintf("mount the storage that all nodes share at %s, owned by the user that repld runs as; under systemd name it in ReadWritePaths=", dir)
+		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+			cure = fmt.Sprintf("mount the storage that all nodes share, then: install -d -o repld -g repld -m 700 %s", dir)
+		}
+	}
+	return admin.Finding{Node: l.o.Node, About: "archive", Says: fmt.Sprintf("%s cannot be written: %v", a.Key, err), Cure: cure}
+}

@@ -1,0 +1,88 @@
+// Package manpage writes the manual page of a program from what its commands say of themselves.
+package manpage
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// Command is a hidden verb that prints the page of root.
+func Command(root *cobra.Command) *cobra.Command {
+	return &cobra.Command{Use: "man", Short: "Print the manual page", Hidden: true, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
+		return Write(cmd.OutOrStdout(), root)
+	}}
+}
+
+// Write writes the page of a program, with all its verbs, for section 8 (system administration).
+func Write(w io.Writer, root *cobra.Command) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, ".TH %s 8 \"\" \"repld %s\"\n.SH NAME\n%s \\- %s\n", strings.ToUpper(root.Name()), text(root.Version), root.Name(), text(root.Short))
+	fmt.Fprintf(&b, ".SH SYNOPSIS\n.nf\n%s\n.fi\n", text(root.UseLine()))
+	describe(&b, ".SH DESCRIPTION", root)
+	flags(&b, ".SH OPTIONS", root.PersistentFlags())
+	flags(&b, ".SH SETTINGS", root.LocalNonPersistentFlags())
+	fmt.Fprint(&b, ".SH COMMANDS\n")
+	verbs(&b, root)
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+func verbs(b *strings.Builder, parent *cobra.Command) {
+	for _, cmd := range parent.Commands() {
+		if !cmd.IsAvailableCommand() || cmd.Name() == "completion" {
+			continue
+		}
+		fmt.Fprintf(b, ".SS %s\n", text(strings.TrimPrefix(cmd.UseLine(), cmd.Root().Name()+" ")))
+		describe(b, "", cmd)
+		flags(b, ".PP", cmd.LocalFlags())
+		verbs(b, cmd)
+	}
+}
+
+func describe(b *strings.Builder, head string, cmd *cobra.Command) {
+	long := cmd.Long
+	if long == "" {
+		long = cmd.Short + "."
+	}
+	if head != "" {
+		fmt.Fprintln(b, head)
+	}
+	fmt.Fprintf(b, ".nf\n%s\n.fi\n", text(long))
+	if cmd.Example != "" {
+		fmt.Fprintf(b, ".PP\n.nf\n%s\n.fi\n", text(cmd.Example))
+	}
+}
+
+func flags(b *strings.Builder, head string, set *pflag.FlagSet) {
+	set.VisitAll(func(f *pflag.Flag) {
+		if f.Hidden || f.Name == "help" || f.Name == "version" {
+			return
+		}
+		if head != "" {
+			fmt.Fprintln(b, head)
+			head = ""
+		}
+		name, usage := pflag.UnquoteUsage(f)
+		fmt.Fprintf(b, ".TP\n.B %s\n%s", text(strings.TrimSpace("--"+f.Name+" "+name)), text(usage))
+		if f.DefValue != "" && f.DefValue != "false" && f.DefValue != "[]" && f.DefValue != "0" && f.DefValue != "0s" {
+			fmt.Fprintf(b, " (default %s)", text(f.DefValue))
+		}
+		fmt.Fprintln(b)
+	})
+}
+
+// text keeps what people wrote from being taken for requests of roff.
+func text(s string) string {
+	s = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(strings.TrimRight(s, "\n"))
+	lines := strings.Split(s, "\n")
+	for i, l := range lines {
+		if strings.HasPrefix(l, ".") || strings.HasPrefix(l, "'") {
+			lines[i] = `\&` + l
+		}
+	}
+	return strings.Join(lines, "\n")
+}

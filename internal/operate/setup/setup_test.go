@@ -1,0 +1,86 @@
+package setup
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"repld/internal/operate/certs"
+	"repld/internal/operate/config"
+)
+
+func cluster(t *testing.T, nodes ...string) *Cluster {
+	t.Helper()
+	c := &Cluster{Name: "shop", Dir: filepath.Join(t.TempDir(), "shop"), Port: 7600, ClientPort: 6379, SentinelPort: 26379}
+	for _, s := range nodes {
+		n, err := ParseNode(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Nodes = append(c.Nodes, n)
+	}
+	return c
+}
+
+// TestWrite: what is written is a configuration that a node accepts as it is, with certificates that name the machine.
+func TestWrite(t *testing.T) {
+	for _, nodes := range [][]string{
+		{"a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness"},
+		{"a=db1.example.com", "b=db2.example.com", "c=db3.example.com"},
+		{"a=2001:db8::1", "b=[2001:db8::2]", "w=[2001:db8::3]:witness"},
+		{"alone=192.0.2.11"},
+	} {
+		c := cluster(t, nodes...)
+		c.Address, c.Archive, c.Also = "192.0.2.50/24", "file://"+t.TempDir(), []string{"shop.example.com"}
+		if err := c.Write(); err != nil {
+			t.Fatal(nodes, err)
+		}
+		for _, n := range c.Nodes {
+			dir := filepath.Join(c.Dir, n.Name)
+			o, err := config.Load(config.LoadOptions{File: filepath.Join(dir, ConfigFile)})
+			if err != nil {
+				t.Errorf("%s: %v", n.Name, err)
+				continue
+			}
+			if len(o.Warnings) > 0 || o.Node != n.Name || len(nodes) > 1 && len(o.Peers) != len(nodes) {
+				t.Errorf("%s: %v, %+v", n.Name, o.Warnings, o)
+			}
+			all, err := certs.ReadCerts(filepath.Join(dir, n.Name+".crt"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, host := range []string{n.Host, "192.0.2.50", "shop.example.com"} {
+				if err := all[0].VerifyHostname(host); err != nil {
+					t.Errorf("%s: %v", n.Name, err)
+				}
+			}
+		}
+		if err := c.Write(); err == nil {
+			t.Errorf("%v: written twice", nodes)
+		}
+	}
+}
+
+func TestCheck(t *testing.T) {
+	for want, nodes := range map[string][]string{
+		"a small third machine":     {"a=192.0.2.11", "b=192.0.2.12"},
+		"two nodes are named a":     {"a=192.0.2.11", "a=192.0.2.12", "b=192.0.2.13"},
+		"both at 192.0.2.11":        {"a=192.0.2.11", "b=192.0.2.11", "c=192.0.2.13"},
+		"no node holds data":        {"a=192.0.2.11:witness"},
+		"nobody to take over":       {"a=192.0.2.11", "v=192.0.2.12:witness", "w=192.0.2.13:witness"},
+		"what breaks that machine ": {"a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.12:witness"},
+	} {
+		if err := cluster(t, nodes...).Check(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: %v, want %q", nodes, err, want)
+		}
+	}
+	c := cluster(t, "a=192.0.2.11")
+	if c.Address = "192.0.2.50"; c.Check() == nil {
+		t.Error("an address without its network is taken")
+	}
+	for _, s := range []string{"a", "a=", "=h", "a=h:7600", "a=h h", "a=x/y"} {
+		if n, err := ParseNode(s); err == nil {
+			t.Errorf("%q is taken for %+v", s, n)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package web
+
+import (
+	"bytes"
+	"context"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// alive is a cluster in which two seconds pass, and some thousand writes, with each look.
+type alive struct{ *fixed }
+
+func living() alive {
+	began := time.Date(2027, 1, 5, 9, 30, 0, 0, time.UTC)
+	node := func(name, role string) admin.NodeStatus {
+		return admin.NodeStatus{Node: name, Role: role, Mode: "hot", Epoch: 4, Voter: true, Link: "stream", Keys: 1_204_331}
+	}
+	a, b, c := node("a", admin.RoleActive), node("b", admin.RoleStandby), node("c", admin.RoleStandby)
+	a.Clients = 64
+	a.Verified = &admin.Verification{OK: true, At: began.Add(-3 * time.Hour)}
+	a.Archive = &admin.ArchiveStatus{Archives: true, LagSeconds: 2}
+	b.Drill = &admin.DrillResult{Node: "b", OK: true, RTO: 0.61, At: began.Add(-9 * time.Hour)}
+	c.AlarmNames = []string{"certificate"}
+	return alive{&fixed{
+		status: admin.ClusterStatus{
+			Cluster: "shop", Asked: "a", Time: began, Epoch: 4, Active: "a", Sync: wal.SyncSet{Members: []string{"b", "c"}, K: 1}, AtRisk: admin.AtRisk{Promotable: []string{"b", "c"}},
+			Nodes: []admin.NodeStatus{a, b, c},
+		},
+		epochs: []admin.Epoch{{Epoch: 3, Holder: "b", Time: began.Add(-80 * time.Hour), Millis: 73}, {Epoch: 4, Holder: "a", Time: began.Add(-79 * time.Hour), Millis: 15}},
+	}}
+}
+
+func (a alive) Status(ctx context.Context) admin.ClusterStatus {
+	s := a.fixed.Status(ctx)
+	looks := int(a.asked.Load())
+	s.Time = s.Time.Add(time.Duration(2*looks) * time.Second)
+	s.Nodes = append([]admin.NodeStatus(nil), s.Nodes...)
+	for i := range s.Nodes {
+		for n := range looks {
+			s.Nodes[i].Committed += 60_000 + 2_500*[]wal.LSN{0, 1, 3, 2, 4, 2, 1}[n*n%7] // not a straight line
+		}
+	}
+	s.Nodes[2].Lag.Records = uint64(looks * looks % 9 * 40)
+	return s
+}
+
+// TestBrowser opens the page in Chromium: its script runs under its own policy, draws the curves and complains about nothing. REPLD_PICTURES=DIR has it take the pictures of the manual.
+func TestBrowser(t *testing.T) {
+	browser, err := exec.LookPath("chromium")
+	if err != nil {
+		if os.Getenv("CI") != "" {
+			t.Fatal(err)
+		}
+		t.Skip("there is no chromium")
+	}
+	srv := httptest.NewServer(Handler(Options{Source: living(), Every: time.Nanosecond}))
+	defer srv.Close()
+	open := func(args ...string) (page, said string) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+		defer cancel()
+		all := []string{
+			"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--enable-logging=stderr",
+			"--user-data-dir=" + t.TempDir(), "--virtual-time-budget=300000",
+		}
+		if os.Geteuid() == 0 {
+			all = append(all, "--no-sandbox") // it does not start as root otherwise
+		}
+		cmd := exec.CommandContext(ctx, browser, append(append(all, args...), srv.URL)...)
+		var out, log bytes.Buffer
+		cmd.Stdout, cmd.Stderr = &out, &log
+		if err := cmd.Run(); err != nil {
+			t.Fatalf("%v\n%s", err, log.String())
+		}
+		return out.String(), log.String()
+	}
+	page, said := open("--dump-dom")
+	for _, line := range strings.Split(said, "\n") {
+		if strings.Contains(line, "CONSOLE") && strings.Contains(line, srv.URL) { // the browser talks to itself, too
+			t.Error(line)
+		}
+	}
+	if strings.Contains(page, `class="curves" hidden`) || strings.Count(page, "<polyline") != 3 || strings.Contains(page, `<b id="rate">0</b>`) {
+		t.Errorf("the curves are not drawn:\n%s", page)
+	}
+	dir := os.Getenv("REPLD_PICTURES")
+	if dir == "" {
+		return
+	}
+	for name, look := range map[string][]string{
+		"light":  {"--window-size=1000,1150"},
+		"dark":   {"--window-size=1000,1150", "--blink-settings=preferredColorScheme=0"},
+		"narrow": {"--window-size=500,1500"},
+	} {
+		open(append(look, "--hide-scrollbars", "--screenshot="+filepath.Join(dir, "status-"+name+".png"))...)
+	}
+}

@@ -1,0 +1,155 @@
+package web
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	_ "embed"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"html/template"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+)
+
+// Source is what a node knows of its cluster.
+type Source interface {
+	Status(ctx context.Context) admin.ClusterStatus
+	History(ctx context.Context) ([]admin.Epoch, error)
+	Events(most int) []events.Event
+}
+
+// Options configure the page.
+type Options struct {
+	Source Source
+	// Hosts are names by which browsers may ask for the page, besides addresses, localhost and the host's own name. Any other is refused, so that a page of somebody else cannot read this one under a name of its own.
+	Hosts []string
+	// Every is how often the cluster is asked at most. Default 1 s.
+	Every time.Duration
+}
+
+// page serves the status page and its data.
+type page struct {
+	o Options
+
+	mu struct {
+		sync.Mutex // held while the cluster is asked: all who come meanwhile get that answer
+		view       View
+		at         time.Time
+		epochs     []admin.Epoch
+		history    time.Time
+	}
+}
+
+// historyEvery is how often the epochs are looked up, which reads the log.
+const historyEvery = 30 * time.Second
+
+// Handler serves the page at / and what it shows as JSON at /view.json. It answers GET and HEAD only.
+func Handler(o Options) http.Handler {
+	if o.Every == 0 {
+		o.Every = time.Second
+	}
+	p := &page{o: o}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{$}", p.guarded(p.html))
+	mux.HandleFunc("GET /view.json", p.guarded(p.json))
+	return mux
+}
+
+//go:embed page.html
+var source string
+
+//go:embed page.css
+var style string
+
+//go:embed page.js
+var script string
+
+var (
+	tmpl   = template.Must(template.New("page").Funcs(template.FuncMap{"clock": clock, "css": func() template.CSS { return template.CSS(style) }, "js": func() template.JS { return template.JS(script) }}).Parse(source))
+	policy = fmt.Sprintf("default-src 'none'; style-src '%s'; script-src '%s'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'", hashOf(style), hashOf(script))
+)
+
+// hashOf is how a policy names the one script, or style, that may run.
+func hashOf(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return "sha256-" + base64.StdEncoding.EncodeToString(sum[:])
+}
+
+func clock(t time.Time) string {
+	if t.IsZero() {
+		return "–"
+	}
+	return t.UTC().Format("2006-01-02 15:04:05") + " UTC"
+}
+
+// guarded refuses foreign names and sends the policy.
+func (p *page) guarded(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if !p.known(r.Host) {
+			http.Error(w, "This page is served under the node's address, not under this name.", http.StatusMisdirectedRequest)
+			return
+		}
+		h := w.Header()
+		h.Set("Content-Security-Policy", policy)
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Referrer-Policy", "no-referrer")
+		h.Set("Cache-Control", "no-store")
+		next(w, r)
+	}
+}
+
+func (p *page) known(host string) bool {
+	name := host
+	if h, _, err := net.SplitHostPort(host); err == nil {
+		name = h
+	}
+	name = strings.Trim(name, "[]")
+	if _, err := netip.ParseAddr(name); err == nil {
+		return true
+	}
+	return strings.EqualFold(name, "localhost") || slices.ContainsFunc(p.o.Hosts, func(h string) bool { return strings.EqualFold(h, name) })
+}
+
+func (p *page) html(w http.ResponseWriter, r *http.Request) {
+	var b bytes.Buffer
+	if err := tmpl.Execute(&b, p.look(r.Context())); err != nil {
+		http.Error(w, "The page cannot be made.", http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	_, _ = w.Write(b.Bytes()) // the browser may have gone
+}
+
+func (p *page) json(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(p.look(r.Context())) // the same
+}
+
+// look asks the cluster, unless that was done a moment ago.
+func (p *page) look(ctx context.Context) View {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.mu.at.IsZero() && time.Since(p.mu.at) < p.o.Every {
+		return p.mu.view
+	}
+	ctx = context.WithoutCancel(ctx) // others wait for this answer, too
+	s := p.o.Source.Status(ctx)
+	if n := len(p.mu.epochs); p.mu.history.IsZero() || time.Since(p.mu.history) > historyEvery || n > 0 && p.mu.epochs[n-1].Epoch != s.Epoch {
+		if epochs, err := p.o.Source.History(ctx); err == nil {
+			p.mu.epochs = epochs
+		}
+		p.mu.history = time.Now()
+	}
+	p.mu.view, p.mu.at = look(s, p.mu.epochs, p.o.Source.Events(10*mostEvents)), time.Now()
+	return p.mu.view
+}

@@ -1,0 +1,158 @@
+package web
+
+import (
+	"context"
+	"encoding/json"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/wal"
+)
+
+// fixed is a cluster that says always the same, and counts who asks.
+type fixed struct {
+	status admin.ClusterStatus
+	epochs []admin.Epoch
+	events []events.Event
+	asked  atomic.Int32
+}
+
+func (f *fixed) Status(context.Context) admin.ClusterStatus { f.asked.Add(1); return f.status }
+
+func (f *fixed) History(context.Context) ([]admin.Epoch, error) { return f.epochs, nil }
+
+func (f *fixed) Events(int) []events.Event { return f.events }
+
+// secret stands for all that persons and programs write: keys, reasons, errors, addresses.
+const secret = `S3CRET<script>alert(1)</script>`
+
+func three() *fixed {
+	node := func(name, role string, behind uint64) admin.NodeStatus {
+		return admin.NodeStatus{
+			Node: name, Role: role, Mode: "hot", Epoch: 3, Voter: true, Committed: 1000, Link: "stream", Address: secret, Alarms: []string{secret}, AlarmNames: []string{"copies-differ"},
+			Lag: admin.Lag{Records: behind, Seconds: float64(behind)}, Keys: 7, Clients: 2, Hold: nil, Degraded: secret,
+			Failover: &admin.FailoverStatus{Waiting: secret, Sick: secret, Paused: &admin.Pause{Reason: secret}},
+			Archive:  &admin.ArchiveStatus{URL: secret, Archives: true, Error: secret}, Drill: &admin.DrillResult{Node: name, Error: secret, Missed: []string{secret}},
+			Verified: &admin.Verification{Said: secret},
+		}
+	}
+	return &fixed{
+		status: admin.ClusterStatus{
+			Cluster: "shop", Asked: "a", Time: time.Unix(1000, 0), Epoch: 3, Active: "a", Alarms: []string{secret}, Sync: wal.SyncSet{Members: []string{"b", "c"}, K: 1},
+			AtRisk: admin.AtRisk{Promotable: []string{"b", "c"}, Statement: secret},
+			Nodes:  []admin.NodeStatus{node("a", admin.RoleActive, 0), node("b", admin.RoleStandby, 0), node("c", admin.RoleStandby, 12)},
+		},
+		epochs: []admin.Epoch{{Epoch: 2, Holder: "b", Reason: secret}, {Epoch: 3, Holder: "a", Reason: secret, Millis: 81, LostFrom: 4}},
+		events: []events.Event{
+			{Kind: events.Role, Msg: "role changed", Attrs: map[string]any{"old": "standby", "new": "active", "reason": secret}},
+			{Kind: events.Alarm, Msg: "alarm raised", Attrs: map[string]any{"alarm": "copies-differ", "text": secret}},
+			{Kind: events.Audit, Msg: "admin request", Attrs: map[string]any{"reason": secret}},
+			{Kind: events.Stop, Msg: "node stops because it failed", Attrs: map[string]any{"error": secret}},
+		},
+	}
+}
+
+func get(o Options, method, host, path string) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	r := httptest.NewRequest(method, path, nil)
+	r.Host = host
+	Handler(o).ServeHTTP(w, r)
+	return w
+}
+
+// TestPageTellsNoSecrets: whoever has no login sees nothing that persons or programs wrote, in the page and in its data.
+func TestPageTellsNoSecrets(t *testing.T) {
+	for _, path := range []string{"/", "/view.json"} {
+		w := get(Options{Source: three()}, "GET", "192.0.2.1:7680", path)
+		text := w.Body.String()
+		if w.Code != 200 || strings.Contains(text, "S3CRET") {
+			t.Errorf("%s answers %d:\n%s", path, w.Code, text)
+		}
+		for _, want := range []string{"shop", "Copies of the data differ.", "12 records behind", "standby → active", "node stops because it failed"} {
+			if !strings.Contains(text, want) {
+				t.Errorf("%s does not say %q", path, want)
+			}
+		}
+	}
+}
+
+// TestPageIsRestricted: nothing but reading, under known names, with a policy that names the one script and the one style that the page has.
+func TestPageIsRestricted(t *testing.T) {
+	o := Options{Source: three(), Hosts: []string{"db1.example.com"}}
+	for host, want := range map[string]int{"127.0.0.1:7680": 200, "[::1]:7680": 200, "localhost": 200, "DB1.example.com:7680": 200, "rebound.example.net:7680": 421, "": 421} {
+		for _, path := range []string{"/", "/view.json"} {
+			if w := get(o, "GET", host, path); w.Code != want {
+				t.Errorf("%s of host %q answers %d, want %d", path, host, w.Code, want)
+			}
+		}
+	}
+	for _, method := range []string{"POST", "PUT", "DELETE", "OPTIONS"} {
+		if w := get(o, method, "localhost", "/"); w.Code != 405 {
+			t.Errorf("%s answers %d", method, w.Code)
+		}
+	}
+	w := get(o, "GET", "localhost", "/")
+	policy := w.Header().Get("Content-Security-Policy")
+	for _, part := range []string{"default-src 'none'", "frame-ancestors 'none'", "form-action 'none'"} {
+		if !strings.Contains(policy, part) {
+			t.Errorf("the policy %q has no %s", policy, part)
+		}
+	}
+	for tag, directive := range map[string]string{"style": "style-src", "script": "script-src"} {
+		inside := regexp.MustCompile("(?s)<"+tag+">(.*?)</"+tag+">").FindAllStringSubmatch(w.Body.String(), -1)
+		if len(inside) != 1 || !strings.Contains(policy, directive+" '"+hashOf(inside[0][1])+"'") {
+			t.Errorf("%d elements %s, and the policy does not name what is in it: %s", len(inside), tag, policy)
+		}
+	}
+}
+
+// TestPageAsksSeldom: however many look, the cluster is asked once in a while.
+func TestPageAsksSeldom(t *testing.T) {
+	f := three()
+	h := Handler(Options{Source: f, Every: time.Hour})
+	for range 50 {
+		h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "http://localhost/view.json", nil))
+	}
+	if n := f.asked.Load(); n != 1 {
+		t.Errorf("50 looks asked the cluster %d times", n)
+	}
+}
+
+func TestVerdict(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*admin.ClusterStatus)
+		level  Level
+		says   string
+	}{
+		"well":              {func(s *admin.ClusterStatus) {}, OK, "b or c would have every acknowledged write"},
+		"nobody":            {func(s *admin.ClusterStatus) { s.Active = "" }, Bad, "writes are refused"},
+		"no heir":           {func(s *admin.ClusterStatus) { s.AtRisk.Promotable = nil }, Bad, "nobody would take over"},
+		"no heir by itself": {func(s *admin.ClusterStatus) { s.TakeOver = &admin.TakeOver{Meant: true} }, Bad, "nobody would take over"},
+		"one silent":        {func(s *admin.ClusterStatus) { s.Nodes[2].Error = secret }, Warn, "1 node does not answer"},
+		"an alarm":          {func(s *admin.ClusterStatus) { s.Nodes[1].AlarmNames = []string{"disk-full"} }, Warn, "1 alarm needs a look"},
+		"a node only":       {func(s *admin.ClusterStatus) { s.Nodes, s.AtRisk.Promotable = s.Nodes[:1], nil }, OK, "nobody else has a copy"},
+	} {
+		s := three().status
+		for i := range s.Nodes {
+			s.Nodes[i].AlarmNames = nil
+		}
+		c.change(&s)
+		if v := look(s, nil, nil); v.Level != c.level || !strings.Contains(v.Title+" "+v.Text, c.says) {
+			t.Errorf("%s: %s, %s %s", name, v.Level, v.Title, v.Text)
+		}
+	}
+}
+
+// TestViewIsWhole: the script reads lists, never null.
+func TestViewIsWhole(t *testing.T) {
+	b, err := json.Marshal(look(admin.ClusterStatus{}, nil, nil))
+	if err != nil || strings.Contains(string(b), "null") {
+		t.Errorf("%s, %v", b, err)
+	}
+}

@@ -1,0 +1,235 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/doctor"
+	"repld/internal/operate/events"
+)
+
+// View is all that the page shows.
+type View struct {
+	Cluster string    `json:"cluster"`
+	Asked   string    `json:"asked"` // the node that serves the page
+	Time    time.Time `json:"time"`
+	Level   Level     `json:"level"`
+	Title   string    `json:"title"` // one sentence on the whole
+	Text    string    `json:"text"`  // what follows from it
+	Active  string    `json:"active"`
+	Epoch   uint64    `json:"epoch"`
+	Nodes   []Node    `json:"nodes"`
+	Alarms  []Alarm   `json:"alarms"`
+	Checks  []Check   `json:"checks"`
+	Epochs  []Epoch   `json:"epochs"` // the newest first
+	Events  []Event   `json:"events"` // of the node that serves the page, the newest first
+}
+
+// Level is how well something is.
+type Level string
+
+// Levels.
+const (
+	OK   Level = "ok"
+	Warn Level = "warn"
+	Bad  Level = "bad"
+)
+
+// Node is one row.
+type Node struct {
+	Name      string  `json:"name"`
+	Role      string  `json:"role"` // as in replctl status, or "silent"
+	Mode      string  `json:"mode"`
+	Level     Level   `json:"level"`
+	Copy      string  `json:"copy"` // how its copy is, in a few words
+	Committed uint64  `json:"committed"`
+	Behind    uint64  `json:"behind"` // records that its disk lacks
+	Seconds   float64 `json:"seconds"`
+	Keys      int64   `json:"keys"`
+	Clients   int     `json:"clients"`
+	Version   string  `json:"version"`
+}
+
+// Alarm is one kind of alarm of a node, with its cure.
+type Alarm struct {
+	Node string `json:"node"`
+	Kind string `json:"kind"`
+	Says string `json:"says"`
+	Cure string `json:"cure"`
+}
+
+// Check is a proof that was made: of copies, of a failover, of backups.
+type Check struct {
+	Name  string    `json:"name"`
+	Level Level     `json:"level"`
+	Text  string    `json:"text"`
+	At    time.Time `json:"at,omitzero"`
+}
+
+// Epoch is a time with one active.
+type Epoch struct {
+	Epoch  uint64    `json:"epoch"`
+	Holder string    `json:"holder"`
+	Time   time.Time `json:"time,omitzero"`
+	Took   float64   `json:"took_ms"`
+	Lost   bool      `json:"lost"` // it began with consent to data loss
+}
+
+// Event is something that happened.
+type Event struct {
+	Time time.Time `json:"time"`
+	Kind string    `json:"kind"`
+	Text string    `json:"text"`
+}
+
+// most that the page lists.
+const (
+	mostEpochs = 10
+	mostEvents = 30
+)
+
+// look makes a View of what the nodes say.
+func look(s admin.ClusterStatus, epochs []admin.Epoch, happened []events.Event) View {
+	v := View{Cluster: s.Cluster, Asked: s.Asked, Time: s.Time, Active: s.Active, Epoch: uint64(s.Epoch), Nodes: []Node{}, Alarms: []Alarm{}, Checks: []Check{}, Epochs: []Epoch{}, Events: []Event{}}
+	for _, n := range s.Nodes {
+		v.Nodes = append(v.Nodes, row(s, n))
+		for _, kind := range n.AlarmNames {
+			k := doctor.KindOf(kind)
+			v.Alarms = append(v.Alarms, Alarm{Node: n.Node, Kind: k.Prefix, Says: k.Says, Cure: k.Cure})
+		}
+		v.Checks = append(v.Checks, checks(n)...)
+	}
+	slices.SortStableFunc(v.Checks, func(a, b Check) int { return cmp.Compare(a.Name, b.Name) })
+	v.Checks = slices.CompactFunc(v.Checks, func(a, b Check) bool { return a.Name == b.Name }) // nodes tell each other
+	for _, e := range slices.Backward(epochs) {
+		if len(v.Epochs) < mostEpochs {
+			v.Epochs = append(v.Epochs, Epoch{Epoch: uint64(e.Epoch), Holder: e.Holder, Time: e.Time, Took: e.Millis, Lost: e.LostFrom > 0})
+		}
+	}
+	for _, e := range slices.Backward(happened) {
+		if text := said(e); text != "" && len(v.Events) < mostEvents {
+			v.Events = append(v.Events, Event{Time: e.Time, Kind: string(e.Kind), Text: text})
+		}
+	}
+	v.Level, v.Title, v.Text = verdict(s, v)
+	return v
+}
+
+// verdict is the first thing that somebody reads at night.
+func verdict(s admin.ClusterStatus, v View) (Level, string, string) {
+	silent := 0
+	for _, n := range v.Nodes {
+		if n.Role == roleSilent {
+			silent++
+		}
+	}
+	others := len(v.Nodes) > 1
+	switch who := s.AtRisk.Promotable; {
+	case s.Active == "":
+		return Bad, "Nobody is active: writes are refused.", "Run replctl status on a node: it says who could take over, and what to do."
+	case others && (len(who) == 0 || s.TakeOver.Stuck()):
+		return Bad, "Writes work. If " + s.Active + " died now, nobody would take over.", "Run replctl status on a node: it says why, and what to do."
+	case silent > 0:
+		return Warn, "Writes work, but " + count(silent, "node does", "nodes do") + " not answer.", "If " + s.Active + " died now, " + either(who) + " would have every acknowledged write."
+	case len(v.Alarms) > 0:
+		return Warn, "Writes work. " + count(len(v.Alarms), "alarm needs", "alarms need") + " a look.", "The cures stand below."
+	case !others:
+		return OK, "All is well.", "This cluster has one node: nobody else has a copy."
+	default:
+		return OK, "All is well.", "If " + s.Active + " died now, " + either(who) + " would have every acknowledged write."
+	}
+}
+
+func count(n int, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", n, many)
+}
+
+func either(names []string) string { return strings.Join(names, " or ") }
+
+// roleSilent stands for a node that does not answer.
+const roleSilent = "silent"
+
+func row(s admin.ClusterStatus, n admin.NodeStatus) Node {
+	r := Node{
+		Name: n.Node, Role: n.Role, Mode: n.Mode, Level: OK, Committed: uint64(n.Committed), Behind: n.Lag.Records, Seconds: n.Lag.Seconds,
+		Keys: n.Keys, Clients: n.Clients, Version: n.Version,
+	}
+	switch {
+	case n.Error != "":
+		r.Role, r.Level, r.Copy = roleSilent, Bad, "does not answer"
+	case n.Role == admin.RoleWitness:
+		r.Copy = "votes, holds no data"
+	case n.Role == admin.RoleActive:
+		r.Copy = "takes the writes"
+	case n.Role != admin.RoleStandby:
+		r.Level, r.Copy = Warn, "changes its role"
+	case n.Hold != nil:
+		r.Level, r.Copy = Warn, "held: applies nothing"
+	case n.Link != "stream" && n.Link != "archive":
+		r.Level, r.Copy = Warn, "has no log stream yet"
+	case !n.Voter:
+		r.Level, r.Copy = Warn, "catches up, and does not count yet"
+	case n.Lag.Records > 0 && n.Lag.Seconds > 1:
+		r.Level, r.Copy = Warn, fmt.Sprintf("%d records behind", n.Lag.Records)
+	case n.ApplyDelay > 0:
+		r.Copy = "has all, applies " + n.ApplyDelay.String() + " later"
+	case s.Sync.Has(n.Node):
+		r.Copy = "has all, and its word counts"
+	default:
+		r.Copy = "has all"
+	}
+	return r
+}
+
+func checks(n admin.NodeStatus) (all []Check) {
+	if v := n.Verified; v != nil {
+		c := Check{Name: "Copies", Level: OK, Text: "compared, and equal", At: v.At}
+		if !v.OK {
+			c.Level, c.Text = Bad, "they differ: replctl verify --keys 100"
+		}
+		all = append(all, c)
+	}
+	if d := n.Drill; d != nil {
+		c := Check{Name: "Drill of " + d.Node, Level: OK, Text: fmt.Sprintf("a failover would take %.2f s", d.RTO), At: d.At}
+		if !d.OK {
+			c.Level, c.Text = Warn, "missed its objectives: replctl drill "+d.Node
+		}
+		all = append(all, c)
+	}
+	if a := n.Archive; a != nil && a.Archives {
+		c := Check{Name: "Archive", Level: OK, Text: fmt.Sprintf("%.0f s behind", a.LagSeconds), At: a.Since}
+		if a.Error != "" {
+			c.Level, c.Text = Bad, "the log is not archived: replctl status says why"
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// said is an event in words that hold nothing of what persons or programs wrote: its constant message, and names of nodes. "" for those that only fill the page.
+func said(e events.Event) string {
+	switch e.Kind {
+	case events.Role:
+		return e.Text("old") + " → " + e.Text("new")
+	case events.Alarm:
+		return "began: " + doctor.KindOf(e.Text("alarm")).Says
+	case events.Cleared:
+		return "over: " + doctor.KindOf(e.Text("alarm")).Says
+	case events.Start, events.Stop, events.Epoch, events.SyncSet, events.Promotion, events.Repair, events.Diverged, events.Snapshot, events.Verified, events.Drill, events.Suspicion:
+		text := e.Msg
+		for _, name := range []string{"epoch", "holder", "peer", "to"} {
+			if x := e.Text(name); x != "" {
+				text += ", " + name + " " + x
+			}
+		}
+		return text
+	}
+	return ""
+}

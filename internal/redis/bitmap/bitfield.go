@@ -1,0 +1,183 @@
+package bitmap
+
+import (
+	"math"
+
+	"repld/internal/redis/commands"
+
+	"repld/internal/redis/resp"
+)
+
+// bitOp is one operation of BITFIELD.
+type bitOp struct {
+	name     byte // 'g'et, 's'et, 'i'ncrby
+	signed   bool
+	width    int
+	at       int64
+	operand  int64
+	overflow byte // 'w'rap, 's'at, 'f'ail
+}
+
+// bitType reads a type like i16 or u8.
+func bitType(c *commands.Call, i int) (signed bool, width int, err error) {
+	b := c.Args[i]
+	if len(b) > 1 && (b[0] == 'i' || b[0] == 'u') {
+		signed = b[0] == 'i'
+		if v, ok := resp.ParseInt(b[1:]); ok && v >= 1 && (v <= 63 || v == 64 && signed) {
+			return signed, int(v), nil
+		}
+	}
+	return false, 0, c.Fail("ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.")
+}
+
+var fieldReads, fieldWrites = commands.AccessOf("RO access"), commands.AccessOf("RW access update")
+
+// fieldAccess is what the arguments of BITFIELD do with its key.
+func fieldAccess(args [][]byte) commands.Access {
+	for i := 2; i < len(args); i++ {
+		left := len(args) - i - 1
+		switch {
+		case commands.EqualFold(args[i], "get") && left >= 2:
+			i += 2
+		case commands.EqualFold(args[i], "overflow") && left >= 1:
+			i++
+		default:
+			return fieldWrites
+		}
+	}
+	return fieldReads
+}
+
+func bitOps(c *commands.Call) (ops []bitOp, end int64, err error) {
+	overflow := byte('w')
+	for i := 2; i < len(c.Args); i++ {
+		left := len(c.Args) - i - 1
+		op := bitOp{overflow: overflow}
+		switch {
+		case c.Is(i, "get") && left >= 2:
+			op.name = 'g'
+		case c.Is(i, "set") && left >= 3:
+			op.name = 's'
+		case c.Is(i, "incrby") && left >= 3:
+			op.name = 'i'
+		case c.Is(i, "overflow") && left >= 1:
+			i++
+			switch word := c.LowerArg(i); word {
+			case "wrap", "sat", "fail":
+				overflow = word[0]
+			default:
+				return nil, 0, c.Fail("ERR Invalid OVERFLOW type specified")
+			}
+			continue
+		default:
+			return nil, 0, c.Fail(commands.SyntaxError)
+		}
+		if op.signed, op.width, err = bitType(c, i+1); err != nil {
+			return nil, 0, err
+		}
+		if op.at, err = bitArg(c, i+2, op.width); err != nil {
+			return nil, 0, err
+		}
+		i += 2
+		if op.name != 'g' {
+			i++
+			if op.operand, err = c.IntArg(i); err != nil {
+				return nil, 0, err
+			}
+			end = max(end, op.at+int64(op.width))
+		}
+		ops = append(ops, op)
+	}
+	return ops, end, nil
+}
+
+// cmdBitField is BITFIELD and BITFIELD_RO.
+func cmdBitField(c *commands.Call) error {
+	ops, end, err := bitOps(c)
+	if err != nil {
+		return err
+	}
+	if end > 0 && c.Cmd.Name == "bitfield_ro" {
+		return c.Fail("ERR BITFIELD_RO only supports the GET subcommand")
+	}
+	e, ok, err := c.Str(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.Hit(ok)
+	value := e.Value
+	if end > 0 {
+		if (end+7)/8 > int64(c.Home.MaxString) {
+			return c.Fail("ERR bit offset is not an integer or out of range")
+		}
+		value = grown(value, (end+7)/8)
+	}
+	c.W.Array(len(ops))
+	for _, op := range ops {
+		old := op.read(value)
+		if op.name == 'g' {
+			c.W.Int(old)
+			continue
+		}
+		v, fits := op.result(old)
+		if !fits && op.overflow == 'f' {
+			c.W.Null()
+			continue
+		}
+		writeBits(value, op.at, op.width, uint64(v))
+		if op.name == 's' {
+			v = old
+		}
+		c.W.Int(v)
+	}
+	if end == 0 {
+		return nil
+	}
+	return c.Txn.Set(c.Args[1], value, e.ExpireAt)
+}
+
+func (op *bitOp) read(b []byte) int64 { return op.extend(readBits(b, op.at, op.width)) }
+
+// extend is the value of the lowest bits of v.
+func (op *bitOp) extend(v uint64) int64 {
+	unused := 64 - op.width
+	if op.signed {
+		return int64(v<<unused) >> unused
+	}
+	return int64(v << unused >> unused)
+}
+
+// result is what is written over old, brought into the range of the type if it does not fit.
+func (op *bitOp) result(old int64) (v int64, fits bool) {
+	low, high := int64(0), int64(math.MaxInt64)
+	if op.signed {
+		high >>= 64 - op.width
+		low = -high - 1
+	} else {
+		high >>= 63 - op.width
+	}
+	above, below := false, false
+	if op.name == 's' {
+		v = op.operand
+		above, below = v > high || v < 0 && !op.signed, v < low && op.signed
+	} else {
+		v = old + op.operand
+		switch {
+		case op.operand > 0 && v < old:
+			above = true
+		case op.operand < 0 && v > old:
+			below = true
+		default:
+			above, below = v > high, v < low
+		}
+	}
+	switch {
+	case !above && !below:
+		return v, true
+	case op.overflow == 'w':
+		return op.extend(uint64(v)), false
+	case above:
+		return high, false
+	}
+	return low, false
+}

@@ -1,0 +1,289 @@
+// Package bitmap has the commands on the bits of strings.
+package bitmap
+
+import (
+	"encoding/binary"
+	"math/bits"
+
+	"repld/internal/redis/commands"
+
+	"repld/internal/redis/resp"
+)
+
+// Commands are those on the bits of strings.
+func Commands() []*commands.Command {
+	return commands.InGroup("bitmap", []*commands.Command{
+		{Name: "setbit", Arity: 4, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW access update", Since: "2.2.0", Doc: "Sets a bit and returns what it was.", Do: cmdSetBit},
+		{Name: "getbit", Arity: 3, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO access", Since: "2.2.0", Doc: "Returns a bit.", Do: cmdGetBit},
+		{Name: "bitcount", Arity: -2, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "2.6.0", Doc: "Counts the bits that are set.", Do: cmdBitCount},
+		{Name: "bitpos", Arity: -3, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "2.8.7", Doc: "Finds the first bit that is set, or not.", Do: cmdBitPos},
+		{Name: "bitop", Arity: -4, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeyRange{First: 2, Last: -1, Step: 1}, Specs: "OW update @2|RO access @3:-1", Since: "2.6.0", Doc: "Stores the AND, OR, XOR or NOT of strings.", Do: cmdBitOp},
+		{Name: "bitfield", Arity: -2, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW access update variable_flags", Access: fieldAccess, Since: "3.2.0", Doc: "Reads and changes integers of any width.", Do: cmdBitField},
+		{Name: "bitfield_ro", Arity: -2, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO access", Since: "6.0.0", Doc: "Reads integers of any width.", Do: cmdBitField},
+	})
+}
+
+// bitArg is argument i as the place of a bit. With width, #n stands for the nth field of so many bits.
+func bitArg(c *commands.Call, i, width int) (int64, error) {
+	const wrong = "ERR bit offset is not an integer or out of range"
+	b := c.Args[i]
+	times := int64(1)
+	if width > 0 && len(b) > 0 && b[0] == '#' {
+		b, times = b[1:], int64(width)
+	}
+	v, ok := resp.ParseInt(b)
+	if !ok || v < 0 || v > int64(c.Home.MaxString)*8 || v*times>>3 >= int64(c.Home.MaxString) {
+		return 0, c.Fail(wrong)
+	}
+	return v * times, nil
+}
+
+// grown is a copy of a string that has at least size bytes.
+func grown(value []byte, size int64) []byte {
+	b := make([]byte, max(int64(len(value)), size))
+	copy(b, value)
+	return b
+}
+
+func cmdSetBit(c *commands.Call) error {
+	const wrong = "ERR bit is not an integer or out of range"
+	at, err := bitArg(c, 2, 0)
+	if err != nil {
+		return err
+	}
+	on, err := c.IntOr(3, wrong)
+	if err != nil {
+		return err
+	}
+	if on != 0 && on != 1 {
+		return c.Fail(wrong)
+	}
+	e, _, err := c.Str(c.Args[1])
+	if err != nil {
+		return err
+	}
+	value, mask := grown(e.Value, at>>3+1), byte(0x80)>>(at&7)
+	if value[at>>3]&mask != 0 {
+		c.W.Int(1)
+	} else {
+		c.W.Int(0)
+	}
+	if value[at>>3] &^= mask; on == 1 {
+		value[at>>3] |= mask
+	}
+	return c.Txn.Set(c.Args[1], value, e.ExpireAt)
+}
+
+func cmdGetBit(c *commands.Call) error {
+	at, err := bitArg(c, 2, 0)
+	if err != nil {
+		return err
+	}
+	e, ok, err := c.Str(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.Hit(ok)
+	c.W.Int(int64(readBits(e.Value, at, 1)))
+	return nil
+}
+
+// readBits returns n bits, up to 64, from a place on; behind the end of the string they are 0.
+func readBits(b []byte, at int64, n int) (v uint64) {
+	for i := range int64(n) {
+		v <<= 1
+		if byteAt := (at + i) >> 3; byteAt < int64(len(b)) {
+			v |= uint64(b[byteAt]>>(7-(at+i)&7)) & 1
+		}
+	}
+	return v
+}
+
+func writeBits(b []byte, at int64, n int, v uint64) {
+	for i := range int64(n) {
+		mask := byte(0x80) >> ((at + i) & 7)
+		if b[(at+i)>>3] &^= mask; v>>(int64(n)-1-i)&1 == 1 {
+			b[(at+i)>>3] |= mask
+		}
+	}
+}
+
+// bitRange reads the range that BITCOUNT and BITPOS take: two ends, and whether they count bits or bytes. It returns bits from a place to another, the last one excluded.
+func bitRange(c *commands.Call, i, size int) (from, to int64, err error) {
+	low, err := c.IntArg(i)
+	if err != nil {
+		return 0, 0, err
+	}
+	unit, high := int64(8), int64(-1)
+	end := func() (err error) {
+		if len(c.Args) > i+1 {
+			high, err = c.IntArg(i + 1)
+		}
+		return err
+	}
+	if c.Cmd.Name == "bitcount" { // which mistake is told first
+		if err := end(); err != nil {
+			return 0, 0, err
+		}
+		if low < 0 && high < 0 && low > high {
+			return 0, 0, nil
+		}
+	}
+	if len(c.Args) == i+3 {
+		switch {
+		case c.Is(i+2, "bit"):
+			unit = 1
+		case c.Is(i+2, "byte"):
+		default:
+			return 0, 0, c.Fail(commands.SyntaxError)
+		}
+	}
+	if err := end(); err != nil {
+		return 0, 0, err
+	}
+	total := int64(size) * 8 / unit
+	if low < 0 {
+		low = max(low+total, 0)
+	}
+	if high < 0 {
+		high = max(high+total, 0)
+	}
+	high = min(high, total-1)
+	if low > high {
+		return 0, 0, nil
+	}
+	return low * unit, (high + 1) * unit, nil
+}
+
+func cmdBitCount(c *commands.Call) error {
+	e, ok, err := c.Str(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if c.Hit(ok); !ok {
+		c.W.Int(0)
+		return nil
+	}
+	from, to := int64(0), int64(len(e.Value))*8
+	switch len(c.Args) {
+	case 2:
+	case 4, 5:
+		if from, to, err = bitRange(c, 2, len(e.Value)); err != nil {
+			return err
+		}
+	default:
+		return c.Fail(commands.SyntaxError)
+	}
+	n := int64(0)
+	for from < to {
+		if from&7 == 0 && to-from >= 64 {
+			n += int64(bits.OnesCount64(binary.LittleEndian.Uint64(e.Value[from>>3:])))
+			from += 64
+			continue
+		}
+		n += int64(readBits(e.Value, from, 1))
+		from++
+	}
+	c.W.Int(n)
+	return nil
+}
+
+func cmdBitPos(c *commands.Call) error {
+	bit, err := c.IntArg(2)
+	if err != nil {
+		return err
+	}
+	if bit != 0 && bit != 1 {
+		return c.Fail("ERR The bit argument must be 1 or 0.")
+	}
+	e, ok, err := c.Str(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if c.Hit(ok); !ok {
+		c.W.Int(-bit)
+		return nil
+	}
+	from, to := int64(0), int64(len(e.Value))*8
+	switch len(c.Args) {
+	case 3:
+	case 4, 5, 6:
+		if from, to, err = bitRange(c, 3, len(e.Value)); err != nil {
+			return err
+		}
+	default:
+		return c.Fail(commands.SyntaxError)
+	}
+	skip := byte(0) // a byte without such a bit
+	if bit == 0 {
+		skip = 0xff
+	}
+	empty := from >= to
+	for from < to {
+		switch {
+		case from&7 == 0 && to-from >= 8 && e.Value[from>>3] == skip:
+			from += 8
+		case int64(readBits(e.Value, from, 1)) == bit:
+			c.W.Int(from)
+			return nil
+		default:
+			from++
+		}
+	}
+	if bit == 0 && !empty && len(c.Args) < 5 {
+		c.W.Int(to) // behind the end of the string all are 0
+		return nil
+	}
+	c.W.Int(-1)
+	return nil
+}
+
+func cmdBitOp(c *commands.Call) error {
+	op := c.LowerArg(1)
+	switch op {
+	case "and", "or", "xor":
+	case "not":
+		if len(c.Args) != 4 {
+			return c.Fail("ERR BITOP NOT must be called with a single source key.")
+		}
+	default:
+		return c.Fail(commands.SyntaxError)
+	}
+	var result []byte
+	for i, key := range c.Args[3:] {
+		e, _, err := c.Str(key)
+		if err != nil {
+			return err
+		}
+		if i == 0 {
+			result = grown(e.Value, 0)
+			continue
+		}
+		result = grown(result, int64(len(e.Value)))
+		for j := range result {
+			b := byte(0)
+			if j < len(e.Value) {
+				b = e.Value[j]
+			}
+			switch op {
+			case "and":
+				result[j] &= b
+			case "or":
+				result[j] |= b
+			case "xor":
+				result[j] ^= b
+			}
+		}
+	}
+	if op == "not" {
+		for i := range result {
+			result[i] = ^result[i]
+		}
+	}
+	c.W.Int(int64(len(result)))
+	if len(result) == 0 {
+		_, err := c.Txn.Delete(c.Args[2])
+		return err
+	}
+	return c.Txn.Set(c.Args[2], result, 0)
+}

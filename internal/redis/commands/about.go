@@ -1,0 +1,249 @@
+package commands
+
+import (
+	"math/bits"
+	"strings"
+
+	"repld/internal/redis/glob"
+)
+
+// Categories are the ACL categories of a command.
+func (c *Command) Categories() []string {
+	var list []string
+	if c.Has(Write) && !c.Has(Unsaid) {
+		list = append(list, "@write")
+	}
+	if c.Has(Read) && !c.Has(Unsaid|SkipMonitor) {
+		list = append(list, "@read")
+	}
+	if c.Has(Admin) {
+		list = append(list, "@admin")
+	}
+	if c.Has(Admin | Dangerous) {
+		list = append(list, "@dangerous")
+	}
+	if c.Has(Fast) {
+		list = append(list, "@fast")
+	} else {
+		list = append(list, "@slow")
+	}
+	if c.Cats != "" {
+		return append(list, strings.Fields(c.Cats)...)
+	}
+	if c.Has(NoCats) {
+		return list
+	}
+	switch c.Group {
+	case "generic":
+		list = append(list, "@keyspace")
+	case "transactions":
+		list = append(list, "@transaction")
+	case "sorted-set":
+		list = append(list, "@sortedset")
+	case "server", "cluster", "repld":
+	default:
+		list = append(list, "@"+c.Group)
+	}
+	if c.Has(Waits) {
+		list = append(list, "@blocking")
+	}
+	return list
+}
+
+// describe answers one element of COMMAND: name, arity, flags, first, last and step of the keys, categories, tips, key
+// specifications, subcommands.
+func (c *Call) describe(cmd *Command) {
+	w := c.W
+	w.Array(10)
+	w.BulkString(cmd.Full)
+	w.Int(int64(cmd.Arity))
+	flags := uint32(cmd.Flags) & (1<<len(wireFlags) - 1)
+	if cmd.Has(Unsaid) {
+		flags &^= uint32(Write | Read)
+	}
+	w.Set(bits.OnesCount32(flags))
+	for i, name := range wireFlags {
+		if flags&(1<<i) != 0 {
+			w.Simple(name)
+		}
+	}
+	w.Int(int64(cmd.Keys.First))
+	w.Int(int64(cmd.Keys.Last))
+	w.Int(int64(cmd.Keys.Step))
+	cats := cmd.Categories()
+	w.Set(len(cats))
+	for _, cat := range cats {
+		w.Simple(cat)
+	}
+	tips := strings.Fields(cmd.Tips)
+	w.Set(len(tips))
+	for _, t := range tips {
+		w.BulkString(t)
+	}
+	w.Set(len(cmd.specs))
+	for i := range cmd.specs {
+		cmd.specs[i].describe(w)
+	}
+	w.Set(len(cmd.Subs))
+	for _, sub := range cmd.Subs {
+		c.describe(sub)
+	}
+}
+
+func cmdCommand(c *Call) error {
+	list := c.Home.Table.list
+	c.W.Array(len(list))
+	for _, cmd := range list {
+		c.describe(cmd)
+	}
+	return nil
+}
+
+func cmdCommandCount(c *Call) error {
+	c.W.Int(int64(len(c.Home.Table.list)))
+	return nil
+}
+
+func cmdCommandInfo(c *Call) error {
+	if len(c.Args) == 2 {
+		return cmdCommand(c)
+	}
+	c.W.Array(len(c.Args) - 2)
+	for _, name := range c.Args[2:] {
+		if cmd := c.Home.Table.find(name); cmd != nil {
+			c.describe(cmd)
+		} else {
+			c.W.NullArray()
+		}
+	}
+	return nil
+}
+
+func cmdCommandDocs(c *Call) error {
+	var list []*Command
+	if len(c.Args) == 2 {
+		list = c.Home.Table.list
+	}
+	for _, name := range c.Args[2:] {
+		if cmd := c.Home.Table.find(name); cmd != nil {
+			list = append(list, cmd)
+		}
+	}
+	c.W.Map(len(list))
+	for _, cmd := range list {
+		c.document(cmd)
+	}
+	return nil
+}
+
+func (c *Call) document(cmd *Command) {
+	w := c.W
+	w.BulkString(cmd.Full)
+	arguments := syntaxes()[cmd.Full]
+	if len(cmd.Subs)+len(arguments) > 0 {
+		w.Map(4)
+	} else {
+		w.Map(3)
+	}
+	w.BulkString("summary")
+	w.BulkString(cmd.Doc)
+	w.BulkString("since")
+	w.BulkString(cmd.Since)
+	w.BulkString("group")
+	w.BulkString(cmd.Group)
+	if len(arguments) > 0 {
+		w.BulkString("arguments")
+		describeAll(w, arguments)
+	}
+	if len(cmd.Subs) > 0 {
+		w.BulkString("subcommands")
+		w.Map(len(cmd.Subs))
+		for _, sub := range cmd.Subs {
+			c.document(sub)
+		}
+	}
+}
+
+func cmdCommandList(c *Call) error {
+	keep := func(*Command) bool { return true }
+	switch {
+	case len(c.Args) == 2:
+	case len(c.Args) == 5 && c.Is(2, "filterby") && c.Is(3, "module"):
+		keep = func(*Command) bool { return false }
+	case len(c.Args) == 5 && c.Is(2, "filterby") && c.Is(3, "pattern"):
+		keep = func(cmd *Command) bool { return glob.Match(c.Args[4], []byte(cmd.Full), true) }
+	case len(c.Args) == 5 && c.Is(2, "filterby") && c.Is(3, "aclcat"):
+		keep = func(cmd *Command) bool {
+			for _, cat := range cmd.Categories() {
+				if cat == "@"+c.LowerArg(4) {
+					return true
+				}
+			}
+			return false
+		}
+	default:
+		return c.Fail(SyntaxError)
+	}
+	at, n := c.W.Len(), 0
+	add := func(cmd *Command) {
+		if keep(cmd) {
+			c.W.BulkString(cmd.Full)
+			n++
+		}
+	}
+	c.Home.Table.Each(add)
+	c.W.InsertArray(at, n)
+	return nil
+}
+
+// cmdCommandGetKeys is COMMAND GETKEYS and GETKEYSANDFLAGS.
+func cmdCommandGetKeys(c *Call) error {
+	args, flags := c.Args[2:], c.Cmd.Name == "getkeysandflags"
+	cmd, _ := c.Home.Table.Lookup(args)
+	switch {
+	case cmd == nil:
+		return c.Fail("ERR Invalid command specified")
+	case len(cmd.specs) == 0:
+		return c.Fail("ERR The command has no key arguments")
+	case !cmd.ArityOK(len(args)):
+		return c.Fail("ERR Invalid number of arguments specified for command")
+	}
+	at, n := c.W.Len(), 0
+	ok := cmd.EachKey(args, func(i int, a Access) bool {
+		if !flags {
+			c.W.Bulk(args[i])
+		} else {
+			c.W.Array(2)
+			c.W.Bulk(args[i])
+			c.W.Set(len(a.flags))
+			for _, f := range a.flags {
+				c.W.Simple(f)
+			}
+		}
+		n++
+		return true
+	})
+	if !ok {
+		c.W.Truncate(at)
+		return c.Fail("ERR Invalid arguments specified for command")
+	}
+	c.W.InsertArray(at, n)
+	return nil
+}
+
+// Container answers a container command without a subcommand.
+func Container(c *Call) error { return c.FailArity() }
+
+// cmdHelp lists the subcommands of the container that was called.
+func cmdHelp(c *Call) error {
+	container := c.Home.Table.ByName[strings.TrimSuffix(c.Cmd.Full, "|help")]
+	lines := []string{strings.ToUpper(container.Name) + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"}
+	for _, sub := range container.Subs {
+		lines = append(lines, strings.ToUpper(sub.Name), "    "+sub.Doc)
+	}
+	c.W.Array(len(lines))
+	for _, l := range lines {
+		c.W.Simple(l)
+	}
+	return nil
+}

@@ -1,0 +1,199 @@
+package commands
+
+import (
+	"errors"
+
+	"repld/internal/collection"
+	"repld/internal/kv"
+	"repld/internal/redis/resp"
+)
+
+// openSource opens a key that the command may wait for. Once it waits, a value of another type is as good as none: it goes on waiting.
+func (c *Call) openSource(o opener, typ kv.Type, key []byte) error {
+	if c.Again {
+		if e, ok, err := c.View.Get(key); err != nil || ok && e.Type != typ {
+			return errors.Join(err, o.Open(c.View, key, kv.Entry{}, false))
+		}
+	}
+	return c.open(o, typ, key)
+}
+
+// typed is what key holds, if it is of a type.
+func (c *Call) typed(key []byte, typ kv.Type) (e kv.Entry, ok bool, err error) {
+	e, ok, err = c.View.Get(key)
+	if err != nil {
+		return e, false, err
+	}
+	if ok && e.Type != typ {
+		return e, false, c.Fail(errWrongType)
+	}
+	c.Scattered = c.Scattered || e.Rows != 0
+	return e, ok, nil
+}
+
+// opener is a collection of any type.
+type opener interface {
+	Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error
+	Save() error
+	Len() int
+	Keep()
+}
+
+// open opens what key holds as a collection of its type; it is empty if there is none. It is valid until another key is read, unless it is kept.
+func (c *Call) open(o opener, typ kv.Type, key []byte) error {
+	e, ok, err := c.typed(key, typ)
+	if err != nil {
+		return err
+	}
+	return o.Open(c.View, key, e, ok)
+}
+
+func (c *Call) openHash(key []byte) (*collection.Hash, error) {
+	return &c.hash, c.open(&c.hash, kv.TypeHash, key)
+}
+
+func (c *Call) openSet(key []byte) (*collection.Set, error) {
+	return &c.set, c.open(&c.set, kv.TypeSet, key)
+}
+
+func (c *Call) openList(key []byte) (*collection.List, error) {
+	return &c.list, c.open(&c.list, kv.TypeList, key)
+}
+
+func (c *Call) OpenStream(key []byte) (*collection.Stream, error) {
+	if IsFeed(key) {
+		return nil, c.Fail(errFeed)
+	}
+	return &c.stream, c.open(&c.stream, kv.TypeStream, key)
+}
+
+// OpenStreamSource opens a stream that the command may wait for.
+func (c *Call) OpenStreamSource(key []byte) (*collection.Stream, error) {
+	if IsFeed(key) {
+		return nil, c.Fail(errFeed)
+	}
+	return &c.stream, c.openSource(&c.stream, kv.TypeStream, key)
+}
+
+func (c *Call) OpenZSet(key []byte) (*collection.ZSet, error) {
+	return &c.zset, c.open(&c.zset, kv.TypeZSet, key)
+}
+
+// Changed turns the error of a change into an answer, where the command is to blame. Not by Fail: what the command has changed before must not stay.
+func (c *Call) Changed(err error) error {
+	if errors.Is(err, collection.ErrTooLong) {
+		return resp.Errorf("ERR", "%v. Nothing was done", err)
+	}
+	return err
+}
+
+// scanOptions are what HSCAN, SSCAN and ZSCAN take.
+type scanOptions struct {
+	cursor  uint64
+	pattern []byte
+	count   int
+	names   bool // without values
+}
+
+// scanArgs reads the cursor, argument 2, and what stands behind it.
+func (c *Call) scanArgs() (o scanOptions, err error) {
+	o.count = 10
+	for i := 3; i < len(c.Args); i += 2 {
+		more := i+1 < len(c.Args)
+		switch {
+		case c.Is(i, "count") && more:
+			v, err := c.IntArg(i + 1)
+			if err != nil {
+				return o, err
+			}
+			if v < 1 {
+				return o, c.Fail(SyntaxError)
+			}
+			o.count = int(min(v, maxScanCount))
+		case c.Is(i, "match") && more:
+			o.pattern = c.Args[i+1]
+		case c.Is(i, "novalues") && c.Cmd.Name == "hscan":
+			o.names = true
+			i--
+		default:
+			return o, c.Fail(SyntaxError)
+		}
+	}
+	return o, nil
+}
+
+// scanCollection answers HSCAN, SSCAN or ZSCAN: each writes what belongs to an element, and returns of how many parts that is.
+func (c *Call) scanCollection(o opener, typ kv.Type, scan func(scanOptions) (next uint64, parts int, err error)) error {
+	cursor, ok := parseCursor(c.Args[2])
+	if !ok {
+		return c.Fail("ERR invalid cursor")
+	}
+	if err := c.open(o, typ, c.Args[1]); err != nil {
+		return err
+	}
+	if o.Len() == 0 {
+		c.W.InsertScan(c.W.Len(), 0, 0)
+		return nil
+	}
+	options, err := c.scanArgs()
+	if err != nil {
+		return err
+	}
+	options.cursor = cursor
+	at := c.W.Len()
+	next, parts, err := scan(options)
+	if err != nil {
+		return err
+	}
+	c.W.InsertScan(at, next, parts)
+	return nil
+}
+
+// copyTo makes key hold what e is.
+func (c *Call) copyTo(key []byte, e kv.Entry) error {
+	if e.Type == kv.TypeString {
+		return c.Txn.Set(key, e.Value, e.ExpireAt)
+	}
+	if e.Rows == 0 {
+		return c.Txn.Put(key, e.Type, e.Value, e.ExpireAt)
+	}
+	id, err := c.Txn.NewID()
+	if err != nil {
+		return err
+	}
+	if err := collection.CopyRows(c.Txn, c.View, key, e.Rows, id, key); err != nil {
+		return err
+	}
+	if e.Type == kv.TypeStream {
+		if err := collection.CopyGroups(c.Txn, c.View, key, e.Rows, id); err != nil {
+			return err
+		}
+	}
+	return c.Txn.Put(key, e.Type, kv.WithID(e.Value, id), e.ExpireAt)
+}
+
+// encodingOf is what OBJECT ENCODING answers.
+func encodingOf(e kv.Entry) string {
+	var o interface {
+		opener
+		Encoding() string
+	}
+	switch e.Type {
+	case kv.TypeHash:
+		o = new(collection.Hash)
+	case kv.TypeSet:
+		o = new(collection.Set)
+	case kv.TypeZSet:
+		o = new(collection.ZSet)
+	case kv.TypeList:
+		o = new(collection.List)
+	case kv.TypeStream:
+		return "stream"
+	default:
+		return encoding(e.Value)
+	}
+	if err := o.Open(nil, nil, e, true); err != nil {
+		return "unknown"
+	}
+	return o.Encoding()
+}

@@ -1,0 +1,112 @@
+package commands
+
+import (
+	"repld/internal/kv"
+	"repld/internal/redis/resp"
+)
+
+const (
+	errNoDatabase = "ERR DB index is out of range"
+	errSameObject = "ERR source and destination objects are the same"
+)
+
+// Database is the number that an argument says, if there is such a database.
+func Database(arg []byte) (db int, ok bool) {
+	v, ok := resp.ParseInt(arg)
+	return int(v), ok && v >= 0 && v < kv.Databases
+}
+
+// databaseArg is argument i as the number of a database.
+func (c *Call) databaseArg(i int) (int, error) {
+	if _, err := c.RangeArg(i, -1<<31, 1<<31-1); err != nil {
+		return 0, err
+	}
+	db, ok := Database(c.Args[i])
+	if !ok {
+		return 0, c.Fail(errNoDatabase)
+	}
+	return db, nil
+}
+
+// Use has the keys of what follows looked for in a database.
+func (c *Call) Use(db int) {
+	c.DB = db
+	if c.View != nil {
+		c.View.Use(db)
+	}
+}
+
+// CmdSelect is SELECT. In a script it is about what the script does only.
+func CmdSelect(c *Call) error {
+	db, err := c.databaseArg(1)
+	if err != nil {
+		return err
+	}
+	c.Use(db)
+	c.W.OK()
+	return nil
+}
+
+func cmdSwapDB(c *Call) error {
+	var dbs [2]int
+	for i, which := range []string{"first", "second"} {
+		if v, err := c.IntOr(i+1, "ERR invalid "+which+" DB index"); err != nil {
+			return err
+		} else if v != int64(int32(v)) {
+			return c.Fail("ERR invalid " + which + " DB index")
+		}
+	}
+	for i := range dbs {
+		var ok bool
+		if dbs[i], ok = Database(c.Args[i+1]); !ok {
+			return c.Fail(errNoDatabase)
+		}
+	}
+	c.W.OK()
+	return c.Txn.Swap(dbs[0], dbs[1])
+}
+
+func cmdMove(c *Call) error {
+	key := c.Args[1]
+	to, err := c.databaseArg(2)
+	if err != nil {
+		return err
+	}
+	if to == c.DB {
+		return c.Fail(errSameObject)
+	}
+	ok, err := c.View.Exists(key)
+	if err != nil {
+		return err
+	}
+	taken, err := c.existsIn(to, key)
+	if err != nil {
+		return err
+	}
+	if !ok || taken {
+		c.W.Int(0)
+		return nil
+	}
+	c.W.Int(1)
+	return c.Txn.Move(key, to)
+}
+
+// existsIn reports whether another database has a key.
+func (c *Call) existsIn(db int, key []byte) (bool, error) {
+	defer c.View.Use(c.View.Use(db))
+	return c.View.Exists(key)
+}
+
+// cmdFlushDB is FLUSHDB.
+func cmdFlushDB(c *Call) error { return c.flush((*kv.Txn).Empty) }
+
+// cmdFlushAll is FLUSHALL.
+func cmdFlushAll(c *Call) error { return c.flush((*kv.Txn).Clear) }
+
+func (c *Call) flush(what func(*kv.Txn) error) error {
+	if len(c.Args) > 2 || len(c.Args) == 2 && !c.Is(1, "sync") && !c.Is(1, "async") {
+		return c.Fail(SyntaxError)
+	}
+	c.W.OK()
+	return what(c.Txn)
+}

@@ -1,0 +1,20 @@
+package commands
+
+import "testing"
+
+// FuzzExtended: whatever is taken for a number can be written, and what was written is taken again.
+func FuzzExtended(f *testing.F) {
+	for _, s := range []string{"3.0e3", "0x1p-3", "-inf", "1e4932", ".5", "5.", "1e-4950", "-0", "123456789012345678901234567890"} {
+		f.Add([]byte(s))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		x, ok := parseExtended(b)
+		if !ok || x.inf != 0 {
+			return
+		}
+		text := x.format()
+		if _, ok := parseExtended(text); !ok {
+			t.Fatalf("%q became %q, which is no number", b, text)
+		}
+	})
+}

@@ -1,0 +1,359 @@
+package commands
+
+import (
+	"context"
+	"crypto/sha1" // as scripts are named
+	"errors"
+	"fmt"
+	"strings"
+
+	"repld/internal/kv"
+	"repld/internal/redis/glob"
+	"repld/internal/redis/rdb"
+	"repld/internal/redis/script"
+)
+
+// Functions are FUNCTION and FCALL. A library is part of the state, as a key is: whoever becomes the active has it, and a standby that serves reads runs its functions that only read.
+func Functions() []*Command {
+	const call = NoScript | Stale | SkipMonitor | NoKeys | Movable
+	const all, tip = "request_policy:all_shards response_policy:all_succeeded", "nondeterministic_output"
+	return InGroup("scripting", []*Command{
+		{Name: "fcall", Arity: -3, Flags: call | Write | Unsaid, Specs: "RW access update @2#", Since: "7.0.0", Doc: "Calls a function.", Do: cmdFCall},
+		{Name: "fcall_ro", Arity: -3, Flags: call | Read, Specs: "RO access @2#", Since: "7.0.0", Doc: "Calls a function that only reads.", Do: cmdFCall},
+		{Name: "function", Arity: -2, Flags: NoCats, Since: "7.0.0", Doc: "Libraries of functions.", Do: Container, Subs: []*Command{
+			{Name: "load", Arity: -3, Flags: NoScript | Write | DenyOOM, Tips: all, Doc: "Loads a library. With REPLACE there may be one of its name.", Do: cmdFunctionLoad},
+			{Name: "delete", Arity: 3, Flags: NoScript | Write, Tips: all, Doc: "Deletes a library.", Do: cmdFunctionDelete},
+			{Name: "flush", Arity: -2, Flags: NoScript | Write, Tips: all, Doc: "Deletes all libraries.", Do: cmdFunctionFlush},
+			{Name: "list", Arity: -2, Flags: NoScript | Read | Unsaid, Tips: "nondeterministic_output_order", Doc: "Lists libraries: LIBRARYNAME pattern chooses, WITHCODE shows their sources.", Do: cmdFunctionList},
+			{Name: "dump", Arity: 2, Flags: NoScript | Read | Unsaid, Doc: "Returns all libraries in the format of Redis' snapshots.", Do: cmdFunctionDump},
+			{Name: "restore", Arity: -3, Flags: NoScript | Write | DenyOOM, Tips: all, Doc: "Loads what FUNCTION DUMP has returned, here or in Redis: APPEND to the libraries that there are, which is the default, REPLACE those of the same names, or FLUSH all before.", Do: cmdFunctionRestore},
+			{Name: "stats", Arity: 2, Flags: NoScript | AllowBusy | Read | Unsaid, Tips: tip + " request_policy:all_shards response_policy:special", Doc: "Tells which function runs, and how many there are.", Do: cmdFunctionStats},
+			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Ends the function that runs. Nothing that it wrote is kept.", Do: cmdFunctionKill},
+			Help(""),
+		}},
+	})
+}
+
+// cmdFCall is FCALL and FCALL_RO.
+func cmdFCall(c *Call) error {
+	name := strings.ToLower(string(c.Args[1]))
+	c.Scattered = true // several rows are read, which must be of one state
+	library, sha, ok, err := c.View.Function(name)
+	if err != nil {
+		return err
+	}
+	if !ok {
+		return c.Fail("ERR Function not found")
+	}
+	b, err := c.loadLibrary(string(library), sha)
+	if err != nil {
+		return err
+	}
+	f := b.Function(name)
+	if f == nil {
+		return fmt.Errorf("function %s: %w: library %s has none of that name", name, kv.ErrCorrupt, b.Name)
+	}
+	keys, args, err := c.keysAndArgs("ERR Bad number of keys provided")
+	if err != nil {
+		return err
+	}
+	return c.run(f.Name, f.Flags, func(ctx context.Context, e *script.Engine, host script.Host) {
+		e.Call(ctx, b, f.Name, keys, args, host, c.W)
+	})
+}
+
+// loadLibrary is one that the state has.
+func (c *Call) loadLibrary(name string, sha [sha1.Size]byte) (*script.Library, error) {
+	b, err := c.Home.Scripts.loadLibrary(sha, func() ([]byte, error) {
+		source, ok, err := c.View.Library(name)
+		if err == nil && (!ok || sha1.Sum(source) != sha) {
+			err = fmt.Errorf("library %s: %w: it is not what its functions say", name, kv.ErrCorrupt)
+		}
+		return source, err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("library %s: %w", name, err)
+	}
+	return b, nil
+}
+
+// eachLibrary calls fn for all libraries of the state.
+func (c *Call) eachLibrary(fn func(b *script.Library, source []byte)) error {
+	return c.View.EachLibrary(func(name, source []byte) error {
+		b, err := c.Home.Scripts.loadLibrary(sha1.Sum(source), func() ([]byte, error) { return source, nil })
+		if err != nil {
+			return fmt.Errorf("library %s: %w", name, err)
+		}
+		fn(b, source)
+		return nil
+	})
+}
+
+// load reads a library that a client has sent.
+func (c *Call) load(source []byte) (*script.Library, error) {
+	b, err := c.Home.Scripts.loadLibrary(sha1.Sum(source), func() ([]byte, error) { return source, nil })
+	var wrong *rejected
+	if errors.As(err, &wrong) {
+		return nil, c.Fail("ERR " + wrong.Error())
+	}
+	return b, err
+}
+
+func cmdFunctionLoad(c *Call) error {
+	last := len(c.Args) - 1
+	for i := 2; i < last; i++ {
+		if !c.Is(i, "replace") {
+			return c.Fail("ERR Unknown option given: " + Text(c.Args[i]))
+		}
+	}
+	source := c.Args[last]
+	name, err := script.LibraryName(source)
+	if err != nil {
+		return c.Fail("ERR " + err.Error())
+	}
+	if last == 2 {
+		if _, ok, err := c.View.Library(name); err != nil {
+			return err
+		} else if ok {
+			return c.Fail("ERR Library '" + name + "' already exists")
+		}
+	}
+	b, err := c.load(source)
+	if err != nil {
+		return err
+	}
+	if err := c.noneTaken([]*script.Library{b}); err != nil {
+		return err
+	}
+	c.W.BulkString(name)
+	return c.keepLibrary(b, source)
+}
+
+// noneTaken fails if a function has the name of one in a library that list does not replace.
+func (c *Call) noneTaken(list []*script.Library) error {
+	replaced := map[string]bool{}
+	for _, b := range list {
+		replaced[b.Name] = true
+	}
+	for _, b := range list {
+		for _, f := range b.Functions {
+			library, _, ok, err := c.View.Function(strings.ToLower(f.Name))
+			if err != nil {
+				return err
+			}
+			if ok && !replaced[string(library)] {
+				return c.Fail("ERR Function " + f.Name + " already exists")
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Call) keepLibrary(b *script.Library, source []byte) error {
+	names := make([]string, len(b.Functions))
+	for i, f := range b.Functions {
+		names[i] = strings.ToLower(f.Name)
+	}
+	return c.Txn.SetLibrary(b.Name, source, names)
+}
+
+func cmdFunctionDelete(c *Call) error {
+	name := string(c.Args[2])
+	_, ok, err := c.Txn.Library(name)
+	if err != nil {
+		return err
+	}
+	if !ok {
+		return c.Fail("ERR Library not found")
+	}
+	c.W.OK()
+	return c.Txn.DeleteLibrary(name)
+}
+
+func cmdFunctionFlush(c *Call) error {
+	if len(c.Args) > 3 {
+		return c.FailSubArity()
+	}
+	if len(c.Args) == 3 && !c.Is(2, "sync") && !c.Is(2, "async") {
+		return c.Fail("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
+	}
+	c.W.OK()
+	return c.Txn.DropLibraries()
+}
+
+func cmdFunctionList(c *Call) error {
+	code, pattern := false, []byte(nil)
+	for i := 2; i < len(c.Args); i++ {
+		switch {
+		case !code && c.Is(i, "withcode"):
+			code = true
+		case pattern == nil && c.Is(i, "libraryname"):
+			if i++; i == len(c.Args) {
+				return c.Fail("ERR library name argument was not given")
+			}
+			pattern = c.Args[i]
+		default:
+			// Redis does not trim this text, as it does others: line ends become spaces.
+			return c.Fail("ERR Unknown argument " + strings.NewReplacer("\r", " ", "\n", " ").Replace(Text(c.Args[i])))
+		}
+	}
+	at, n := c.W.Len(), 0
+	err := c.eachLibrary(func(b *script.Library, source []byte) {
+		if pattern != nil && !glob.Match(pattern, []byte(b.Name), true) {
+			return
+		}
+		if n++; !code {
+			source = nil
+		}
+		c.tellLibrary(b, source)
+	})
+	c.W.InsertArray(at, n)
+	return err
+}
+
+// tellLibrary describes a library, with its source if that is given.
+func (c *Call) tellLibrary(b *script.Library, source []byte) {
+	w := c.W
+	if source == nil {
+		w.Map(3)
+	} else {
+		w.Map(4)
+	}
+	w.BulkString("library_name")
+	w.BulkString(b.Name)
+	w.BulkString("engine")
+	w.BulkString("LUA")
+	w.BulkString("functions")
+	w.Array(len(b.Functions))
+	for _, f := range b.Functions {
+		w.Map(3)
+		w.BulkString("name")
+		w.BulkString(f.Name)
+		w.BulkString("description")
+		if f.Description == "" {
+			w.Null()
+		} else {
+			w.BulkString(f.Description)
+		}
+		w.BulkString("flags")
+		flags := f.Flags.Names()
+		w.Set(len(flags))
+		for _, flag := range flags {
+			w.Simple(flag)
+		}
+	}
+	if source != nil {
+		w.BulkString("library_code")
+		w.Bulk(source)
+	}
+}
+
+func cmdFunctionStats(c *Call) error {
+	libraries, functions := 0, 0
+	if err := c.eachLibrary(func(b *script.Library, _ []byte) {
+		libraries++
+		functions += len(b.Functions)
+	}); err != nil {
+		return err
+	}
+	w := c.W
+	w.Map(2)
+	w.BulkString("running_script")
+	c.Home.Scripts.tellRunning(w)
+	w.BulkString("engines")
+	w.Map(1)
+	w.BulkString("LUA")
+	w.Map(2)
+	w.BulkString("libraries_count")
+	w.Int(int64(libraries))
+	w.BulkString("functions_count")
+	w.Int(int64(functions))
+	return nil
+}
+
+func cmdFunctionKill(c *Call) error {
+	if problem := c.Home.Scripts.kill(true); problem != "" {
+		return c.Fail(problem)
+	}
+	c.W.OK()
+	return nil
+}
+
+func cmdFunctionDump(c *Call) error {
+	var sources [][]byte
+	if err := c.View.EachLibrary(func(_, source []byte) error {
+		sources = append(sources, append([]byte(nil), source...))
+		return nil
+	}); err != nil {
+		return err
+	}
+	c.W.Bulk(rdb.EncodeLibraries(sources))
+	return nil
+}
+
+func cmdFunctionRestore(c *Call) error {
+	if len(c.Args) > 4 {
+		return c.FailSubArity()
+	}
+	policy := "append"
+	if len(c.Args) == 4 {
+		if policy = c.LowerArg(3); policy != "append" && policy != "replace" && policy != "flush" {
+			return c.Fail("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
+		}
+	}
+	sources, err := rdb.DecodeLibraries(c.Args[2])
+	switch {
+	case errors.Is(err, rdb.ErrChecksum):
+		return c.Fail("ERR DUMP payload version or checksum are wrong")
+	case err != nil:
+		return c.Fail("ERR failed loading the given functions payload")
+	}
+	list, err := c.restored(sources, policy == "append")
+	if err != nil {
+		return err
+	}
+	if policy == "flush" {
+		if err := c.Txn.DropLibraries(); err != nil {
+			return err
+		}
+	} else if err := c.noneTaken(list); err != nil {
+		return err
+	}
+	for i, b := range list {
+		if err := c.keepLibrary(b, sources[i]); err != nil {
+			return err
+		}
+	}
+	c.W.OK()
+	return nil
+}
+
+// restored reads the libraries of a dump, of which no two may have a name in common; with fresh neither may the state have one of theirs.
+func (c *Call) restored(sources [][]byte, fresh bool) ([]*script.Library, error) {
+	list, taken := make([]*script.Library, len(sources)), map[string]bool{}
+	for i, source := range sources {
+		b, err := c.load(source)
+		if err != nil {
+			return nil, err
+		}
+		exists := taken["library "+b.Name]
+		if fresh && !exists {
+			if _, exists, err = c.Txn.Library(b.Name); err != nil {
+				return nil, err
+			}
+		}
+		if exists {
+			return nil, c.Fail("ERR Library " + b.Name + " already exists")
+		}
+		taken["library "+b.Name] = true
+		for _, f := range b.Functions {
+			name := strings.ToLower(f.Name)
+			if taken[name] {
+				return nil, c.Fail("ERR Function " + f.Name + " already exists")
+			}
+			taken[name] = true
+		}
+		list[i] = b
+	}
+	return list, nil
+}

@@ -1,0 +1,183 @@
+package commands
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/collection"
+	"repld/internal/kv"
+)
+
+// modelField is a field as a client thinks of it.
+type modelField struct {
+	value string
+	at    int64 // unix milliseconds, 0: for ever
+}
+
+// modelHash answers commands on one hash out of a map. What has expired is deleted before each command.
+type modelHash struct {
+	*rand.Rand
+	fields map[string]modelField
+	now    int64
+}
+
+// some are a few names of fields.
+func (m *modelHash) some(names int) []string {
+	list := make([]string, 1+m.IntN(3))
+	for i := range list {
+		list[i] = "f" + strconv.Itoa(m.IntN(names))
+	}
+	return list
+}
+
+// each is the array that fn answers for the fields, one by one.
+func (m *modelHash) each(fields []string, fn func(name string, f modelField, ok bool) string) string {
+	reply := "*" + strconv.Itoa(len(fields))
+	for _, name := range fields {
+		f, ok := m.fields[name]
+		reply += " " + fn(name, f, ok)
+	}
+	return reply
+}
+
+func bulkOf(s string, ok bool) string {
+	if !ok {
+		return "$-1"
+	}
+	return fmt.Sprintf("$%d %s", len(s), s)
+}
+
+// command is a random command with the reply that the model gives.
+func (m *modelHash) command(names int) (args []string, reply string) {
+	fields := m.some(names)
+	counted := append([]string{"FIELDS", strconv.Itoa(len(fields))}, fields...)
+	ttl := int64(m.IntN(20_000))
+	until := func(name string, f modelField, at int64) {
+		if f.at = at; at != 0 && at <= m.now {
+			delete(m.fields, name)
+			return
+		}
+		m.fields[name] = f
+	}
+	switch m.IntN(11) {
+	case 0, 1:
+		n := 0
+		args = []string{"HSET", "h"}
+		for _, name := range fields {
+			if _, ok := m.fields[name]; !ok {
+				n++
+			}
+			m.fields[name] = modelField{value: strconv.Itoa(m.IntN(100))}
+			args = append(args, name, m.fields[name].value)
+		}
+		return args, ":" + strconv.Itoa(n)
+	case 2, 3:
+		args = []string{"HSETEX", "h", "PX", strconv.FormatInt(ttl, 10), "FIELDS", strconv.Itoa(len(fields))}
+		for _, name := range fields {
+			value := strconv.Itoa(m.IntN(100))
+			until(name, modelField{value: value}, m.now+ttl)
+			args = append(args, name, value)
+		}
+		return args, ":1"
+	case 4, 5:
+		condition := []string{"NX", "XX", "GT", "LT"}[m.IntN(4)]
+		return append([]string{"HPEXPIREAT", "h", strconv.FormatInt(m.now+ttl-100, 10), condition}, counted...), m.each(fields, func(name string, f modelField, ok bool) string {
+			at := m.now + ttl - 100
+			allowed := map[string]bool{"NX": f.at == 0, "XX": f.at != 0, "GT": f.at != 0 && at > f.at, "LT": f.at == 0 || at < f.at}[condition]
+			switch {
+			case !ok:
+				return ":-2"
+			case !allowed:
+				return ":0"
+			}
+			if until(name, f, at); at <= m.now {
+				return ":2"
+			}
+			return ":1"
+		})
+	case 6:
+		return append([]string{"HPERSIST", "h"}, counted...), m.each(fields, func(name string, f modelField, ok bool) string {
+			switch {
+			case !ok:
+				return ":-2"
+			case f.at == 0:
+				return ":-1"
+			}
+			until(name, f, 0)
+			return ":1"
+		})
+	case 7:
+		return append([]string{"HGETDEL", "h"}, counted...), m.each(fields, func(name string, f modelField, ok bool) string {
+			delete(m.fields, name)
+			return bulkOf(f.value, ok)
+		})
+	case 8:
+		return append([]string{"HGETEX", "h", "PX", strconv.FormatInt(ttl, 10)}, counted...), m.each(fields, func(name string, f modelField, ok bool) string {
+			if ok {
+				until(name, f, m.now+ttl)
+			}
+			return bulkOf(f.value, ok)
+		})
+	case 9:
+		name := fields[0]
+		f := m.fields[name]
+		n, _ := strconv.Atoi(f.value)
+		f.value = strconv.Itoa(n + 1)
+		m.fields[name] = f
+		return []string{"HINCRBY", "h", name, "1"}, ":" + f.value
+	}
+	return append([]string{"HPEXPIRETIME", "h"}, counted...), m.each(fields, func(_ string, f modelField, ok bool) string {
+		switch {
+		case !ok:
+			return ":-2"
+		case f.at == 0:
+			return ":-1"
+		}
+		return ":" + strconv.FormatInt(f.at, 10)
+	})
+}
+
+// TestHashLikeModel compares random commands with a model that knows nothing of how hashes are kept. Now and then it does what the active does: it removes fields that have expired.
+func TestHashLikeModel(t *testing.T) {
+	for seed := range uint64(8) {
+		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
+			d := newDesk(t)
+			m := &modelHash{rand.New(rand.NewPCG(seed, 9)), map[string]modelField{}, 0}
+			names := []int{5, 400}[seed%2]
+			for range 1500 {
+				d.now = d.now.Add(time.Duration(m.IntN(500)) * time.Millisecond)
+				m.now = d.now.UnixMilli()
+				maps.DeleteFunc(m.fields, func(_ string, f modelField) bool { return f.at != 0 && f.at <= m.now })
+				if m.IntN(20) == 0 {
+					d.write(func(x *kv.Txn) error {
+						_, err := collection.RemoveDue(x, kv.DueHash{Key: []byte("h")}, 1000)
+						return err
+					})
+					if got := d.do("HLEN", "h"); got != ":"+strconv.Itoa(len(m.fields)) {
+						t.Fatalf("HLEN: %s, want %d", got, len(m.fields))
+					}
+				}
+				args, want := m.command(names)
+				if got := d.do(args...); got != want {
+					t.Fatalf("%v: got %s, want %s", args, got, want)
+				}
+				all := strings.Fields(d.do("HGETALL", "h"))
+				wanted := []string{"*" + strconv.Itoa(2*len(m.fields))}
+				for name, f := range m.fields {
+					wanted = append(wanted, strings.Fields(bulkOf(name, true)+" "+bulkOf(f.value, true))...)
+				}
+				slices.Sort(all)
+				slices.Sort(wanted)
+				if !slices.Equal(all, wanted) {
+					t.Fatalf("after %v: HGETALL %v, want %v", args, all, wanted)
+				}
+			}
+		})
+	}
+}

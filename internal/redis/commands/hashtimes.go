@@ -1,0 +1,350 @@
+package commands
+
+import (
+	"strings"
+
+	"repld/internal/collection"
+	"repld/internal/redis/resp"
+)
+
+// fieldExpiry are the commands on when fields of a hash expire.
+func fieldExpiry() []*Command {
+	set := func(name, doc string) *Command {
+		return &Command{Name: name, Arity: -6, Flags: Write | Fast, Keys: Key1, Specs: "RW update", Since: "7.4.0", Doc: doc, Do: cmdHExpire}
+	}
+	get := func(name, doc string) *Command {
+		return &Command{Name: name, Arity: -5, Flags: Read | Fast, Keys: Key1, Specs: "RO access", Since: "7.4.0", Doc: doc, Do: cmdHTTL}
+	}
+	return []*Command{
+		set("hexpire", "Sets the expiry of fields, seconds from now."),
+		set("hpexpire", "Sets the expiry of fields, milliseconds from now."),
+		set("hexpireat", "Sets the expiry of fields, unix seconds."),
+		set("hpexpireat", "Sets the expiry of fields, unix milliseconds."),
+		get("httl", "Returns the seconds until fields expire."),
+		get("hpttl", "Returns the milliseconds until fields expire."),
+		get("hexpiretime", "Returns the unix seconds at which fields expire."),
+		get("hpexpiretime", "Returns the unix milliseconds at which fields expire."),
+		{Name: "hpersist", Arity: -5, Flags: Write | Fast, Keys: Key1, Specs: "RW update", Since: "7.4.0", Doc: "Removes the expiry of fields.", Do: cmdHPersist},
+		{Name: "hgetex", Arity: -5, Flags: Write | Fast, Keys: Key1, Specs: "RW access update", Since: "8.0.0", Doc: "Returns the values of fields and may set or remove their expiry.", Do: cmdHGetEX},
+		{Name: "hsetex", Arity: -6, Flags: Write | DenyOOM | Fast, Keys: Key1, Specs: "RW update", Since: "8.0.0", Doc: "Sets fields of a hash with their expiry.", Do: cmdHSetEX},
+		{Name: "hgetdel", Arity: -5, Flags: Write | Fast, Keys: Key1, Specs: "RW access delete", Since: "8.0.0", Doc: "Returns the values of fields and deletes them.", Do: cmdHGetDel},
+	}
+}
+
+// maxFieldTime is the last time at which a field may expire, unix milliseconds: Redis takes none above.
+const maxFieldTime = 1<<46 - 1
+
+const noFieldCount = "ERR Number of fields must be a positive integer"
+
+// fieldTime is argument i as the time at which fields expire, unix milliseconds. unit is how many of them 1 stands for, and it counts from now if relative.
+func (c *Call) fieldTime(i int, unit int64, relative bool) (int64, error) {
+	v, err := c.IntArg(i)
+	if err != nil {
+		return 0, err
+	}
+	if v < 0 {
+		return 0, c.Fail("ERR invalid expire time, must be >= 0")
+	}
+	from := int64(0)
+	if relative {
+		from = c.NowMs
+	}
+	if v > (maxFieldTime-from)/unit {
+		return 0, c.failExpire()
+	}
+	return max(from+v*unit, 1), nil // 0 would be never
+}
+
+// fieldArgs are the fields behind FIELDS, which is argument i, and their number.
+func (c *Call) fieldArgs(i int, noCount string) ([][]byte, error) {
+	if !c.Is(i, "fields") {
+		return nil, c.Fail("ERR Mandatory argument FIELDS is missing or not at the right position")
+	}
+	if i+1 >= len(c.Args) {
+		return nil, c.FailArity()
+	}
+	if n, ok := resp.ParseInt(c.Args[i+1]); !ok || n < 1 {
+		return nil, c.Fail(noCount)
+	} else if n != int64(len(c.Args)-i-2) {
+		return nil, c.Fail("ERR The `numfields` parameter must match the number of arguments")
+	}
+	return c.Args[i+2:], nil
+}
+
+// eachField answers an array with what fn answers for each field, if it is there or not, and saves the hash if it was changed.
+func (c *Call) eachField(h *collection.Hash, fields [][]byte, fn func(field, value []byte, expireAt int64, ok bool) error) error {
+	c.W.Array(len(fields))
+	for _, f := range fields {
+		value, expireAt, ok, err := h.Lookup(f)
+		if err == nil {
+			err = fn(f, value, expireAt, ok)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return h.Save()
+}
+
+// expireField changes when a field expires, 0 for never; a time that has passed deletes it.
+func (c *Call) expireField(h *collection.Hash, field []byte, at int64) error {
+	if at != 0 && at <= c.NowMs {
+		_, err := h.Delete(field)
+		return err
+	}
+	return h.SetExpire(field, at)
+}
+
+// cmdHExpire is HEXPIRE, HPEXPIRE, HEXPIREAT and HPEXPIREAT.
+func cmdHExpire(c *Call) error {
+	h, err := c.openHash(c.Args[1])
+	if err != nil {
+		return err
+	}
+	name, absolute := strings.CutSuffix(c.Cmd.Name, "at")
+	unit := int64(1000)
+	if name == "hpexpire" {
+		unit = 1
+	}
+	when, err := c.fieldTime(2, unit, !absolute)
+	if err != nil {
+		return err
+	}
+	o := expireOptions{nx: c.Is(3, "nx"), xx: c.Is(3, "xx"), gt: c.Is(3, "gt"), lt: c.Is(3, "lt")}
+	at := 3
+	if o != (expireOptions{}) {
+		at++
+	}
+	fields, err := c.fieldArgs(at, "ERR Parameter `numFields` should be greater than 0")
+	if err != nil {
+		return err
+	}
+	return c.eachField(h, fields, func(field, _ []byte, expireAt int64, ok bool) error {
+		switch {
+		case !ok:
+			c.W.Int(-2)
+			return nil
+		case !o.allow(expireAt, when):
+			c.W.Int(0)
+			return nil
+		case when <= c.NowMs:
+			c.W.Int(2)
+		default:
+			c.W.Int(1)
+		}
+		return c.expireField(h, field, when)
+	})
+}
+
+// cmdHTTL is HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME: -2 for a missing field, -1 for one that does not expire. Seconds are rounded up.
+func cmdHTTL(c *Call) error {
+	h, err := c.openHash(c.Args[1])
+	if err != nil {
+		return err
+	}
+	fields, err := c.fieldArgs(2, noFieldCount)
+	if err != nil {
+		return err
+	}
+	c.Hit(h.Len() > 0)
+	now := c.View.Now().UnixMilli()
+	return c.eachField(h, fields, func(_, _ []byte, expireAt int64, ok bool) error {
+		switch {
+		case !ok:
+			c.W.Int(-2)
+		case expireAt == 0:
+			c.W.Int(-1)
+		case c.Cmd.Name == "httl":
+			c.W.Int((expireAt - now + 999) / 1000)
+		case c.Cmd.Name == "hpttl":
+			c.W.Int(expireAt - now)
+		case c.Cmd.Name == "hexpiretime":
+			c.W.Int((expireAt + 999) / 1000)
+		default:
+			c.W.Int(expireAt)
+		}
+		return nil
+	})
+}
+
+func cmdHPersist(c *Call) error {
+	h, err := c.openHash(c.Args[1])
+	if err != nil {
+		return err
+	}
+	fields, err := c.fieldArgs(2, noFieldCount)
+	if err != nil {
+		return err
+	}
+	return c.eachField(h, fields, func(field, _ []byte, expireAt int64, ok bool) error {
+		switch {
+		case !ok:
+			c.W.Int(-2)
+		case expireAt == 0:
+			c.W.Int(-1)
+		default:
+			c.W.Int(1)
+			return h.SetExpire(field, 0)
+		}
+		return nil
+	})
+}
+
+func cmdHGetDel(c *Call) error {
+	h, err := c.openHash(c.Args[1])
+	if err != nil {
+		return err
+	}
+	fields, err := c.fieldArgs(2, noFieldCount)
+	if err != nil {
+		return err
+	}
+	return c.eachField(h, fields, func(field, value []byte, _ int64, ok bool) error {
+		if c.bulkOrNull(value, ok); !ok {
+			return nil
+		}
+		_, err := h.Delete(field)
+		return err
+	})
+}
+
+// expiryOption is the time that argument i and the one behind it set, if it is EX, PX, EXAT or PXAT.
+func (c *Call) expiryOption(i int) (at int64, ok bool, err error) {
+	if i+1 >= len(c.Args) {
+		return 0, false, nil
+	}
+	switch c.LowerArg(i) {
+	case "ex":
+		at, err = c.fieldTime(i+1, 1000, true)
+	case "px":
+		at, err = c.fieldTime(i+1, 1, true)
+	case "exat":
+		at, err = c.fieldTime(i+1, 1000, false)
+	case "pxat":
+		at, err = c.fieldTime(i+1, 1, false)
+	default:
+		return 0, false, nil
+	}
+	return at, true, err
+}
+
+func cmdHGetEX(c *Call) error {
+	h, err := c.openHash(c.Args[1])
+	if err != nil {
+		return err
+	}
+	at, change, err := c.expiryOption(2)
+	if err != nil {
+		return err
+	}
+	from := 2
+	if change {
+		from = 4
+	} else if c.Is(2, "persist") {
+		change, from = true, 3
+	}
+	fields, err := c.fieldArgs(from, noFieldCount)
+	if err != nil {
+		return err
+	}
+	return c.eachField(h, fields, func(field, value []byte, _ int64, ok bool) error {
+		if c.bulkOrNull(value, ok); !ok || !change {
+			return nil
+		}
+		return c.expireField(h, field, at)
+	})
+}
+
+// fieldSetting is what HSETEX takes before its fields.
+type fieldSetting struct {
+	fnx, fxx, keepTTL bool
+	at                int64    // 0: for ever
+	pairs             [][]byte // field, value, field, value …
+}
+
+func (c *Call) fieldSetting() (o fieldSetting, err error) {
+	for i := 2; i < len(c.Args); i++ {
+		at, expires, err := c.expiryOption(i)
+		if err != nil {
+			return o, err
+		}
+		switch name := c.LowerArg(i); {
+		case name == "fields":
+			o.pairs, err = c.pairArgs(i)
+			return o, err
+		case name == "fnx" || name == "fxx":
+			if o.fnx || o.fxx {
+				return o, c.Fail("ERR Only one of FXX or FNX arguments can be specified")
+			}
+			o.fnx, o.fxx = name == "fnx", name == "fxx"
+		case name == "keepttl" || expires:
+			if o.keepTTL || o.at != 0 {
+				return o, c.Fail("ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified")
+			}
+			if o.keepTTL, o.at = !expires, at; expires {
+				i++
+			}
+		default:
+			return o, c.Fail("ERR unknown argument: " + Short(c.Args[i]))
+		}
+	}
+	return o, c.Fail("ERR missing FIELDS argument")
+}
+
+// pairArgs are the fields and values behind FIELDS, which is argument i, and their number.
+func (c *Call) pairArgs(i int) ([][]byte, error) {
+	if i+1 >= len(c.Args) {
+		return nil, c.FailArity()
+	}
+	n, ok := resp.ParseInt(c.Args[i+1])
+	if !ok || n < 1 {
+		return nil, c.Fail("ERR invalid number of fields")
+	}
+	pairs := c.Args[i+2:]
+	if len(pairs)%2 != 0 || n != int64(len(pairs)/2) {
+		return nil, c.FailArity()
+	}
+	return pairs, nil
+}
+
+func cmdHSetEX(c *Call) error {
+	h, err := c.openHash(c.Args[1])
+	if err != nil {
+		return err
+	}
+	o, err := c.fieldSetting()
+	if err != nil {
+		return err
+	}
+	for i := 0; i < len(o.pairs) && (o.fnx || o.fxx); i += 2 {
+		_, ok, err := h.Get(o.pairs[i])
+		if err != nil {
+			return err
+		}
+		if ok == o.fnx {
+			c.W.Int(0)
+			return nil
+		}
+	}
+	c.W.Int(1)
+	for i := 0; i < len(o.pairs); i += 2 {
+		if err := c.setField(h, o.pairs[i], o.pairs[i+1], o); err != nil {
+			return err
+		}
+	}
+	return h.Save()
+}
+
+func (c *Call) setField(h *collection.Hash, field, value []byte, o fieldSetting) (err error) {
+	if o.at != 0 && o.at <= c.NowMs {
+		_, err = h.Delete(field)
+		return err
+	}
+	if o.keepTTL {
+		if _, o.at, _, err = h.Lookup(field); err != nil {
+			return err
+		}
+	}
+	_, err = h.SetUntil(field, value, o.at)
+	return c.Changed(err)
+}

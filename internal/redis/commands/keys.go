@@ -1,0 +1,189 @@
+package commands
+
+import (
+	"repld/internal/kv"
+	"repld/internal/redis/resp"
+)
+
+func cmdDel(c *Call) error {
+	n := int64(0)
+	for _, key := range c.Args[1:] {
+		existed, err := c.Txn.Delete(key)
+		if err != nil {
+			return err
+		}
+		if existed {
+			n++
+		}
+	}
+	c.W.Int(n)
+	return nil
+}
+
+// cmdExists is EXISTS and TOUCH. A key named twice counts twice.
+func cmdExists(c *Call) error {
+	n := int64(0)
+	for _, key := range c.Args[1:] {
+		ok, err := c.View.Exists(key)
+		if err != nil {
+			return err
+		}
+		c.Hit(ok)
+		if ok {
+			n++
+		}
+	}
+	c.W.Int(n)
+	return nil
+}
+
+func cmdType(c *Call) error {
+	e, ok, err := c.View.Get(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if !ok {
+		c.W.Simple("none")
+		return nil
+	}
+	c.W.Simple(e.Type.String())
+	return nil
+}
+
+func cmdRename(c *Call) error {
+	done, err := c.rename(false)
+	if err == nil && done {
+		c.W.OK()
+	}
+	return err
+}
+
+func cmdRenameNX(c *Call) error {
+	done, err := c.rename(true)
+	if err != nil {
+		return err
+	}
+	if done {
+		c.W.Int(1)
+	} else {
+		c.W.Int(0)
+	}
+	return nil
+}
+
+// rename moves a key with its expiry; done is false only when the target was in the way.
+func (c *Call) rename(unlessExists bool) (done bool, err error) {
+	from, to := c.Args[1], c.Args[2]
+	ok, err := c.View.Exists(from)
+	if err != nil {
+		return false, err
+	}
+	if !ok {
+		return false, c.Fail(ErrNoKey)
+	}
+	if string(from) == string(to) {
+		return !unlessExists, nil
+	}
+	if unlessExists {
+		taken, err := c.View.Exists(to)
+		if err != nil || taken {
+			return false, err
+		}
+	}
+	return true, c.Txn.Rename(from, to)
+}
+
+func cmdCopy(c *Call) error {
+	replace, db := false, c.DB
+	for i := 3; i < len(c.Args); i++ {
+		switch {
+		case c.Is(i, "replace"):
+			replace = true
+		case c.Is(i, "db") && i+1 < len(c.Args):
+			i++
+			var err error
+			if db, err = c.databaseArg(i); err != nil {
+				return err
+			}
+		default:
+			return c.Fail(SyntaxError)
+		}
+	}
+	from, to := c.Args[1], c.Args[2]
+	if db == c.DB && string(from) == string(to) {
+		return c.Fail(errSameObject)
+	}
+	e, ok, err := c.View.Get(from)
+	if err != nil {
+		return err
+	}
+	if !ok {
+		c.W.Int(0)
+		return nil
+	}
+	c.Scratch = append(c.Scratch[:0], e.Value...)
+	e.Value = c.Scratch
+	if !replace {
+		taken, err := c.existsIn(db, to)
+		if err != nil {
+			return err
+		}
+		if taken {
+			c.W.Int(0)
+			return nil
+		}
+	}
+	c.W.Int(1)
+	defer c.Txn.Use(c.Txn.Use(db))
+	return c.copyTo(to, e)
+}
+
+func cmdDBSize(c *Call) error {
+	n, err := c.View.Len()
+	if err != nil {
+		return err
+	}
+	c.W.Int(n)
+	return nil
+}
+
+// object answers a subcommand of OBJECT about a key that exists.
+func (c *Call) object(answer func(e kv.Entry)) error {
+	e, ok, err := c.View.Get(c.Args[2])
+	if err != nil {
+		return err
+	}
+	if !ok {
+		c.W.Null()
+		return nil
+	}
+	answer(e)
+	return nil
+}
+
+// cmdObjectEncoding tells what Redis would have chosen for a value that was set whole.
+func cmdObjectEncoding(c *Call) error {
+	return c.object(func(e kv.Entry) { c.W.BulkString(encodingOf(e)) })
+}
+
+func cmdObjectFreq(c *Call) error {
+	return c.object(func(kv.Entry) {
+		c.W.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.")
+	})
+}
+
+func cmdObjectIdleTime(c *Call) error { return c.object(func(kv.Entry) { c.W.Int(0) }) }
+func cmdObjectRefCount(c *Call) error { return c.object(func(kv.Entry) { c.W.Int(1) }) }
+
+// DescribeObject answers DEBUG OBJECT. There are no addresses, and nothing is kept of when a key was used.
+func (c *Call) DescribeObject(key []byte) error {
+	e, ok, err := c.View.Get(key)
+	if err != nil {
+		return err
+	}
+	if !ok {
+		return c.Fail(ErrNoKey)
+	}
+	c.W.Simple("Value at:0x0 refcount:1 encoding:" + encodingOf(e) + " serializedlength:" + resp.FormatInt(int64(len(e.Value))) + " lru:0 lru_seconds_idle:0")
+	return nil
+}

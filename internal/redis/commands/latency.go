@@ -1,0 +1,103 @@
+package commands
+
+import (
+	"math/bits"
+	"sync/atomic"
+)
+
+// latencies are the times that the executions of a command took, in nanoseconds: their sum, and how many took up to 1, 2, 4, … microseconds.
+type latencies struct {
+	sum     atomic.Uint64
+	buckets [26]atomic.Uint64 // the last one takes all that are longer
+}
+
+func (l *latencies) Add(nanos uint64) {
+	l.sum.Add(nanos)
+	micros := (nanos + 999) / 1000
+	l.buckets[min(bits.Len64(max(micros, 1)-1), len(l.buckets)-1)].Add(1)
+}
+
+func (l *latencies) Load() uint64 { return l.sum.Load() }
+
+func (l *latencies) reset() {
+	l.sum.Store(0)
+	for i := range l.buckets {
+		l.buckets[i].Store(0)
+	}
+}
+
+// LatencyHistogram is LATENCY HISTOGRAM [command …]: of each command that was executed how many took up to so many microseconds. A container stands for its subcommands.
+func LatencyHistogram(c *Call) error {
+	at, n := c.W.Len(), 0
+	answer := func(cmd *Command) {
+		if cmd.Stats.Nanos.answer(c, cmd.Full) {
+			n++
+		}
+	}
+	if len(c.Args) == 2 {
+		c.Home.Table.Each(answer)
+	}
+	for _, name := range c.Args[2:] {
+		cmd := c.Home.Table.find(name)
+		if cmd == nil {
+			continue
+		}
+		answer(cmd)
+		for _, sub := range cmd.Subs {
+			answer(sub)
+		}
+	}
+	if c.W.Proto() == 3 {
+		c.W.InsertMap(at, n)
+	} else {
+		c.W.InsertArray(at, 2*n)
+	}
+	return nil
+}
+
+// answer writes what is known of a command, false if that is nothing.
+func (l *latencies) answer(c *Call, name string) bool {
+	var counts [len(l.buckets)]int64
+	total, n := int64(0), 0
+	for i := range l.buckets {
+		if counts[i] = int64(l.buckets[i].Load()); counts[i] > 0 {
+			total += counts[i]
+			n++
+		}
+	}
+	if n == 0 {
+		return false
+	}
+	c.W.BulkString(name)
+	c.W.Map(2)
+	c.W.BulkString("calls")
+	c.W.Int(total)
+	c.W.BulkString("histogram_usec")
+	c.W.Map(n)
+	upTo := int64(0)
+	for i, count := range counts {
+		if upTo += count; count > 0 {
+			c.W.Int(1 << i)
+			c.W.Int(upTo)
+		}
+	}
+	return true
+}
+
+// Quantile is a time, in microseconds, that a part p of the executions took at most; of the bucket that it falls into the upper end.
+func (l *latencies) Quantile(p float64) float64 {
+	total := uint64(0)
+	for i := range l.buckets {
+		total += l.buckets[i].Load()
+	}
+	seen, last := uint64(0), 0
+	for i := range l.buckets {
+		if n := l.buckets[i].Load(); n > 0 {
+			seen, last = seen+n, i
+		}
+		if seen > 0 && float64(seen) >= p*float64(total) {
+			return float64(uint64(1) << i)
+		}
+	}
+	return float64(uint64(1) << last)
+}

@@ -1,0 +1,143 @@
+package commands
+
+import (
+	"slices"
+
+	"repld/internal/kv"
+)
+
+// errCommonTooLong is Redis' text: it keeps a number of four bytes for each pair of bytes, and takes as many pairs as fit into the longest string.
+const errCommonTooLong = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
+
+// cmdLCS is LCS a b [LEN] [IDX [MINMATCHLEN length] [WITHMATCHLEN]].
+func cmdLCS(c *Call) error {
+	var texts [2][]byte
+	for i := range texts {
+		e, ok, err := c.View.Get(c.Args[1+i])
+		if err != nil {
+			return err
+		}
+		if ok && e.Type != kv.TypeString {
+			return c.Fail("ERR The specified keys must contain string values")
+		}
+		texts[i] = slices.Clone(e.Value)
+	}
+	a, b := texts[0], texts[1]
+	var length, index, lengths bool
+	var least int64
+	for i := 3; i < len(c.Args); i++ {
+		switch {
+		case c.Is(i, "len"):
+			length = true
+		case c.Is(i, "idx"):
+			index = true
+		case c.Is(i, "withmatchlen"):
+			lengths = true
+		case c.Is(i, "minmatchlen") && i+1 < len(c.Args):
+			i++
+			var err error
+			if least, err = c.IntArg(i); err != nil {
+				return err
+			}
+		default:
+			return c.Fail(SyntaxError)
+		}
+	}
+	switch {
+	case length && index:
+		return c.Fail("ERR If you want both the length and indexes, please just use IDX.")
+	case (len(a)+1)*(len(b)+1) > c.Home.MaxString/4:
+		return c.Fail(errCommonTooLong)
+	}
+	runs, n := common(a, b)
+	switch {
+	case length:
+		c.W.Int(int64(n))
+	case index:
+		c.answerRuns(runs, n, least, lengths)
+	default:
+		text := make([]byte, 0, n)
+		for _, r := range slices.Backward(runs) {
+			text = append(text, a[r.a:r.a+r.n]...)
+		}
+		c.W.Bulk(text)
+	}
+	return nil
+}
+
+// run are n bytes that stand at a in one string and at b in another one.
+type run struct{ a, b, n int }
+
+func (c *Call) answerRuns(runs []run, total int, least int64, lengths bool) {
+	c.W.Map(2)
+	c.W.BulkString("matches")
+	at, n := c.W.Len(), 0
+	span := func(from, n int) {
+		c.W.Array(2)
+		c.W.Int(int64(from))
+		c.W.Int(int64(from + n - 1))
+	}
+	for _, r := range runs {
+		if int64(r.n) < least {
+			continue
+		}
+		n++
+		if lengths {
+			c.W.Array(3)
+		} else {
+			c.W.Array(2)
+		}
+		span(r.a, r.n)
+		span(r.b, r.n)
+		if lengths {
+			c.W.Int(int64(r.n))
+		}
+	}
+	c.W.InsertArray(at, n)
+	c.W.BulkString("len")
+	c.W.Int(int64(total))
+}
+
+// common finds the longest sequence of bytes that a and b have in common, with others in between: its runs, the last one first, and its length. Among several it takes the one that Redis does.
+func common(a, b []byte) (runs []run, length int) {
+	best := make([]uint32, len(b)+1)         // the length for a up to here, and each beginning of b
+	up := make([]uint64, len(a)*len(b)/64+1) // a bit for each pair of bytes that differ: the best is without that of a
+	at := func(i, j int) int { return i*len(b) + j }
+	for i, x := range a {
+		corner := uint32(0)
+		for j, y := range b {
+			above := best[j+1]
+			switch {
+			case x == y:
+				best[j+1] = corner + 1
+			case above > best[j]:
+				up[at(i, j)/64] |= 1 << (at(i, j) % 64)
+			default:
+				best[j+1] = best[j]
+			}
+			corner = above
+		}
+	}
+	var r run
+	end := func() {
+		if r.n > 0 {
+			runs = append(runs, r)
+		}
+		r.n = 0
+	}
+	for i, j := len(a)-1, len(b)-1; i >= 0 && j >= 0; {
+		switch {
+		case a[i] == b[j]:
+			r = run{i, j, r.n + 1}
+			i, j = i-1, j-1
+		case up[at(i, j)/64]>>(at(i, j)%64)&1 == 1:
+			end()
+			i--
+		default:
+			end()
+			j--
+		}
+	}
+	end()
+	return runs, int(best[len(b)])
+}

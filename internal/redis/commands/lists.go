@@ -1,0 +1,528 @@
+package commands
+
+import (
+	"math"
+
+	"repld/internal/collection"
+	"repld/internal/kv"
+)
+
+// Lists are the commands on lists.
+func Lists() []*Command {
+	const add = Write | DenyOOM | Fast
+	push := func(name, since, doc string) *Command {
+		return &Command{Name: name, Arity: -3, Flags: add, Keys: Key1, Specs: "RW insert", Since: since, Doc: doc, Do: cmdPush}
+	}
+	pop := func(name, doc string) *Command {
+		return &Command{Name: name, Arity: -2, Flags: Write | Fast, Keys: Key1, Specs: "RW access delete", Since: "1.0.0", Doc: doc, Do: cmdPop}
+	}
+	return InGroup("list", []*Command{
+		push("rpush", "1.0.0", "Adds elements behind the last one."),
+		push("lpush", "1.0.0", "Adds elements before the first one."),
+		push("rpushx", "2.2.0", "Adds elements behind the last one, if the list exists."),
+		push("lpushx", "2.2.0", "Adds elements before the first one, if the list exists."),
+		{Name: "linsert", Arity: 5, Flags: Write | DenyOOM, Keys: Key1, Specs: "RW insert", Since: "2.2.0", Doc: "Adds an element before or behind another one.", Do: cmdLInsert},
+		pop("rpop", "Removes the last elements and returns them."),
+		pop("lpop", "Removes the first elements and returns them."),
+		{Name: "lmpop", Arity: -4, Flags: Write | Movable, Specs: "RW access delete @1#", Since: "7.0.0", Doc: "Pops from the first of several lists that has elements.", Do: cmdLMPop},
+		{Name: "llen", Arity: 2, Flags: Read | Fast, Keys: Key1, Specs: "RO", Since: "1.0.0", Doc: "Counts the elements.", Do: cmdLLen},
+		{Name: "lindex", Arity: 3, Flags: Read, Keys: Key1, Specs: "RO access", Since: "1.0.0", Doc: "Returns the element at an index.", Do: cmdLIndex},
+		{Name: "lset", Arity: 4, Flags: Write | DenyOOM, Keys: Key1, Specs: "RW update", Since: "1.0.0", Doc: "Replaces the element at an index.", Do: cmdLSet},
+		{Name: "lrange", Arity: 4, Flags: Read, Keys: Key1, Specs: "RO access", Since: "1.0.0", Doc: "Returns the elements between two indexes.", Do: cmdLRange},
+		{Name: "ltrim", Arity: 4, Flags: Write, Keys: Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Keeps the elements between two indexes.", Do: cmdLTrim},
+		{Name: "lpos", Arity: -3, Flags: Read, Keys: Key1, Specs: "RO access", Since: "6.0.6", Doc: "Returns where an element stands.", Do: cmdLPos},
+		{Name: "lrem", Arity: 4, Flags: Write, Keys: Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Removes elements that are equal to one.", Do: cmdLRem},
+		{Name: "rpoplpush", Arity: 3, Flags: Write | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Since: "1.2.0", Doc: "Moves the last element of a list before the first one of another.", Do: cmdLMove},
+		{Name: "lmove", Arity: 5, Flags: Write | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Since: "6.2.0", Doc: "Moves an element from one end of a list to one of another.", Do: cmdLMove},
+	})
+}
+
+// cmdPush is LPUSH, RPUSH, LPUSHX and RPUSHX.
+func cmdPush(c *Call) error {
+	l, err := c.openList(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if l.Len() == 0 && len(c.Cmd.Name) == len("lpushx") {
+		c.W.Int(0)
+		return nil
+	}
+	for _, e := range c.Args[2:] {
+		if err := l.Push(e, c.Cmd.Name[0] == 'l'); err != nil {
+			return err
+		}
+	}
+	c.W.Int(int64(l.Len()))
+	return l.Save()
+}
+
+// cmdPop is LPOP and RPOP.
+func cmdPop(c *Call) error {
+	if len(c.Args) > 3 {
+		return c.FailArity()
+	}
+	count := int64(-1)
+	if len(c.Args) == 3 {
+		var err error
+		if count, err = c.positiveArg(2); err != nil {
+			return err
+		}
+	}
+	l, err := c.openList(c.Args[1])
+	if err != nil {
+		return err
+	}
+	switch {
+	case l.Len() == 0 && count < 0:
+		c.W.Null()
+		return nil
+	case l.Len() == 0:
+		c.W.NullArray()
+		return nil
+	case count < 0:
+		count = 1
+	default:
+		count = min(count, int64(l.Len()))
+		c.W.Array(int(count))
+	}
+	return c.pop(l, count, c.Cmd.Name[0] == 'l')
+}
+
+// pop removes elements from one end and answers each.
+func (c *Call) pop(l *collection.List, count int64, left bool) (err error) {
+	for range count {
+		if c.Scratch, err = l.Pop(left, c.Scratch[:0]); err != nil {
+			return err
+		}
+		if c.W.Bulk(c.Scratch); c.W.Overflow() {
+			return nil
+		}
+	}
+	return l.Save()
+}
+
+// end is argument i as an end of a list.
+func (c *Call) end(i int) (left bool, err error) {
+	if i < len(c.Args) && (c.Is(i, "left") || c.Is(i, "right")) {
+		return c.Is(i, "left"), nil
+	}
+	return false, c.Fail(SyntaxError)
+}
+
+// mpopArgs are the arguments of LMPOP and ZMPOP, and of their blocking forms, from the number of keys on.
+func (c *Call) mpopArgs(from int, end func(i int) (bool, error)) (keys [][]byte, first bool, count int64, err error) {
+	if keys, err = c.numKeys(from, 1, errNumKeys, SyntaxError); err != nil {
+		return nil, false, 0, err
+	}
+	i := from + 1 + len(keys)
+	if first, err = end(i); err != nil {
+		return nil, false, 0, err
+	}
+	count = -1
+	for i++; i < len(c.Args); i += 2 {
+		if !c.Is(i, "count") || i+1 == len(c.Args) || count >= 0 {
+			return nil, false, 0, c.Fail(SyntaxError)
+		}
+		const text = "ERR count should be greater than 0"
+		if count, err = c.IntOr(i+1, text); err != nil {
+			return nil, false, 0, err
+		}
+		if count <= 0 {
+			return nil, false, 0, c.Fail(text)
+		}
+	}
+	return keys, first, max(count, 1), nil
+}
+
+func cmdLMPop(c *Call) error {
+	keys, left, count, err := c.mpopArgs(1, c.end)
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		l, err := c.openList(key)
+		if err != nil {
+			return err
+		}
+		if l.Len() > 0 {
+			return c.popFrom(l, key, count, left)
+		}
+	}
+	c.W.NullArray()
+	return nil
+}
+
+// popFrom answers the key, and what was popped.
+func (c *Call) popFrom(l *collection.List, key []byte, count int64, left bool) error {
+	count = min(count, int64(l.Len()))
+	c.W.Array(2)
+	c.W.Bulk(key)
+	c.W.Array(int(count))
+	return c.pop(l, count, left)
+}
+
+func cmdLLen(c *Call) error {
+	l, err := c.openList(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.Hit(l.Len() > 0)
+	c.W.Int(int64(l.Len()))
+	return nil
+}
+
+// index is argument i as an index into n elements; negative ones count from the end. ok is false for one outside.
+func (c *Call) index(i, n int) (at int, ok bool, err error) {
+	v, err := c.IntArg(i)
+	if err != nil {
+		return 0, false, err
+	}
+	if v < 0 {
+		v += int64(n)
+	}
+	return int(v), v >= 0 && v < int64(n), nil
+}
+
+func cmdLIndex(c *Call) error {
+	l, err := c.openList(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.Hit(l.Len() > 0)
+	if l.Len() == 0 {
+		c.W.Null()
+		return nil
+	}
+	at, ok, err := c.index(2, l.Len())
+	if err != nil {
+		return err
+	}
+	if !ok {
+		c.W.Null()
+		return nil
+	}
+	if c.Scratch, err = l.Index(at, c.Scratch[:0]); err == nil {
+		c.W.Bulk(c.Scratch)
+	}
+	return err
+}
+
+// placeOf is where the element at an index stands.
+func placeOf(l *collection.List, at int) (place collection.Place, err error) {
+	err = l.Each(at, at > l.Len()/2, func(p collection.Place, _ []byte) bool { place = p.Keep(); return false })
+	return place, err
+}
+
+func cmdLSet(c *Call) error {
+	l, err := c.openList(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if l.Len() == 0 {
+		return c.Fail(ErrNoKey)
+	}
+	at, ok, err := c.index(2, l.Len())
+	if err != nil {
+		return err
+	}
+	if !ok {
+		return c.Fail("ERR index out of range")
+	}
+	place, err := placeOf(l, at)
+	if err != nil {
+		return err
+	}
+	if err := l.Replace(place, c.Args[3]); err != nil {
+		return err
+	}
+	c.W.OK()
+	return l.Save()
+}
+
+// between are arguments i and i+1 as the first and the last index of a range of n elements; from > to for an empty one.
+func (c *Call) between(i, n int) (from, to int, err error) {
+	a, err := c.IntArg(i)
+	if err != nil {
+		return 0, 0, err
+	}
+	b, err := c.IntArg(i + 1)
+	if err != nil {
+		return 0, 0, err
+	}
+	from, to = clampIndexes(a, b, n)
+	return from, to, nil
+}
+
+func clampIndexes(a, b int64, n int) (from, to int) {
+	if a < 0 {
+		a = max(a+int64(n), 0)
+	}
+	if b < 0 {
+		b += int64(n)
+	}
+	if a > b || a >= int64(n) {
+		return 0, -1
+	}
+	return int(a), int(min(b, int64(n)-1))
+}
+
+func cmdLRange(c *Call) error {
+	if _, err := c.IntArg(2); err != nil {
+		return err
+	}
+	if _, err := c.IntArg(3); err != nil {
+		return err
+	}
+	l, err := c.openList(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.Hit(l.Len() > 0)
+	from, to, err := c.between(2, l.Len())
+	if err != nil {
+		return err
+	}
+	left := to - from + 1
+	c.W.Array(left)
+	if left <= 0 {
+		return nil
+	}
+	return l.Each(from, false, func(_ collection.Place, e []byte) bool {
+		c.W.Bulk(e)
+		left--
+		return left > 0 && !c.W.Overflow()
+	})
+}
+
+func cmdLTrim(c *Call) error {
+	if _, err := c.IntArg(2); err != nil {
+		return err
+	}
+	if _, err := c.IntArg(3); err != nil {
+		return err
+	}
+	l, err := c.openList(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.W.OK()
+	if l.Len() == 0 {
+		return nil
+	}
+	from, to, err := c.between(2, l.Len())
+	if err != nil {
+		return err
+	}
+	if from == 0 && to == l.Len()-1 {
+		return nil
+	}
+	if err := l.Trim(from, to); err != nil {
+		return err
+	}
+	return l.Save()
+}
+
+func cmdLInsert(c *Call) error {
+	before := c.Is(2, "before")
+	if !before && !c.Is(2, "after") {
+		return c.Fail(SyntaxError)
+	}
+	l, err := c.openList(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if l.Len() == 0 {
+		c.W.Int(0)
+		return nil
+	}
+	var place collection.Place
+	found := false
+	if err := l.Each(0, false, func(p collection.Place, e []byte) bool {
+		if found = string(e) == string(c.Args[3]); found {
+			place = p.Keep()
+		}
+		return !found
+	}); err != nil {
+		return err
+	}
+	if !found {
+		c.W.Int(-1)
+		return nil
+	}
+	if err := l.Insert(place, c.Args[4], before); err != nil {
+		return err
+	}
+	c.W.Int(int64(l.Len()))
+	return l.Save()
+}
+
+func cmdLRem(c *Call) error {
+	count, err := c.IntArg(2)
+	if err != nil {
+		return err
+	}
+	l, err := c.openList(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if l.Len() == 0 {
+		c.W.Int(0)
+		return nil
+	}
+	reverse, from := count < 0, 0
+	if reverse {
+		count, from = -count, l.Len()-1
+	}
+	var places []collection.Place
+	if err := l.Each(from, reverse, func(p collection.Place, e []byte) bool {
+		if string(e) == string(c.Args[3]) {
+			places = append(places, p.Keep())
+		}
+		return count == 0 || int64(len(places)) < count
+	}); err != nil {
+		return err
+	}
+	if reverse {
+		for i, j := 0, len(places)-1; i < j; i, j = i+1, j-1 {
+			places[i], places[j] = places[j], places[i]
+		}
+	}
+	c.W.Int(int64(len(places)))
+	if err := l.Remove(places); err != nil || len(places) == 0 {
+		return err
+	}
+	return l.Save()
+}
+
+// lposOptions are RANK, COUNT and MAXLEN.
+func (c *Call) lposOptions() (rank, count, longest int64, err error) {
+	rank, count = 1, -1
+	for i := 3; i < len(c.Args); i += 2 {
+		if i+1 == len(c.Args) {
+			return 0, 0, 0, c.Fail(SyntaxError)
+		}
+		switch {
+		case c.Is(i, "rank"):
+			rank, err = c.IntArg(i + 1)
+			if rank = max(rank, -math.MaxInt64); err == nil && rank == 0 {
+				err = c.Fail("ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list")
+			}
+		case c.Is(i, "count"):
+			const text = "ERR COUNT can't be negative"
+			if count, err = c.IntOr(i+1, text); err == nil && count < 0 {
+				err = c.Fail(text)
+			}
+		case c.Is(i, "maxlen"):
+			const text = "ERR MAXLEN can't be negative"
+			if longest, err = c.IntOr(i+1, text); err == nil && longest < 0 {
+				err = c.Fail(text)
+			}
+		default:
+			err = c.Fail(SyntaxError)
+		}
+		if err != nil {
+			return 0, 0, 0, err
+		}
+	}
+	return rank, count, longest, nil
+}
+
+func cmdLPos(c *Call) error {
+	rank, count, longest, err := c.lposOptions()
+	if err != nil {
+		return err
+	}
+	l, err := c.openList(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.Hit(l.Len() > 0)
+	if l.Len() == 0 {
+		if count >= 0 {
+			c.W.Array(0)
+		} else {
+			c.W.Null()
+		}
+		return nil
+	}
+	reverse, at, step := rank < 0, 0, 1
+	if reverse {
+		rank, at, step = -rank, l.Len()-1, -1
+	}
+	var found []int
+	looked := int64(0)
+	if err := l.Each(at, reverse, func(_ collection.Place, e []byte) bool {
+		if string(e) == string(c.Args[2]) {
+			if rank--; rank <= 0 {
+				found = append(found, at)
+			}
+		}
+		at += step
+		looked++
+		return looked != longest && (count == 0 || int64(len(found)) < max(count, 1))
+	}); err != nil {
+		return err
+	}
+	switch {
+	case count >= 0:
+		c.W.Array(len(found))
+		for _, i := range found {
+			c.W.Int(int64(i))
+		}
+	case len(found) > 0:
+		c.W.Int(int64(found[0]))
+	default:
+		c.W.Null()
+	}
+	return nil
+}
+
+// cmdLMove is LMOVE and RPOPLPUSH.
+func cmdLMove(c *Call) error {
+	fromLeft, toLeft := false, true
+	if c.Cmd.Name == "lmove" {
+		var err error
+		if fromLeft, err = c.end(3); err != nil {
+			return err
+		}
+		if toLeft, err = c.end(4); err != nil {
+			return err
+		}
+	}
+	moved, err := c.move(c.Args[1], c.Args[2], fromLeft, toLeft)
+	if err == nil && !moved {
+		c.W.Null()
+	}
+	return err
+}
+
+// move takes an element from one list to another, which may be the same, and answers it; false if there is none.
+func (c *Call) move(source, target []byte, fromLeft, toLeft bool) (bool, error) {
+	from := &c.list
+	if err := c.openSource(from, kv.TypeList, source); err != nil || from.Len() == 0 {
+		return false, err
+	}
+	to := from
+	if string(source) != string(target) {
+		from.Keep()
+		to = new(collection.List)
+		if err := c.open(to, kv.TypeList, target); err != nil {
+			return false, err
+		}
+		to.Keep()
+	}
+	var err error
+	if c.Scratch, err = from.Pop(fromLeft, c.Scratch[:0]); err != nil {
+		return false, err
+	}
+	if err := to.Push(c.Scratch, toLeft); err != nil {
+		return false, err
+	}
+	c.W.Bulk(c.Scratch)
+	if to != from {
+		if err := from.Save(); err != nil {
+			return false, err
+		}
+	}
+	return true, to.Save()
+}

@@ -1,0 +1,109 @@
+package commands
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"repld/internal/collection"
+	"repld/internal/kv"
+	"repld/internal/redis/rdb"
+	"repld/internal/redis/resp"
+)
+
+// Loader writes into the state what a file of Redis holds. It is for one goroutine at a time.
+type Loader struct{ call Call }
+
+// NewLoader makes a Loader that has the commands of a server.
+func NewLoader(home *Home) *Loader {
+	return &Loader{Call{W: resp.NewWriter(keepReply), Home: home, Host: operator{}}}
+}
+
+// operator is who sends the commands of a Loader: they are nobody's in particular, and wait for nothing.
+type operator struct{}
+
+func (operator) OpenView(bool) error               { return nil }
+func (operator) GoOn(*Listing) bool                { return false }
+func (operator) Refuses(*Command, [][]byte) string { return "" }
+func (operator) Patience() time.Duration           { return 0 }
+func (operator) Wait(Waiting) bool                 { return false }
+
+// Timeless is the time at which a Loader writes: nothing has expired then.
+var Timeless = time.UnixMilli(1)
+
+func (l *Loader) begin(t *kv.Txn, db int) *Call {
+	c := &l.call
+	c.Txn, c.View, c.Now, c.NowMs = t, t, time.Now(), Timeless.UnixMilli()
+	c.W.Reset(keepReply)
+	c.Use(db)
+	return c
+}
+
+// Load writes a part, of which Misfit says nothing. The first one of a key takes the place of what the key holds.
+func (l *Loader) Load(t *kv.Txn, p *rdb.Part) error {
+	c := l.begin(t, p.DB)
+	if p.Library != nil {
+		return l.Do(t, 0, [][]byte{[]byte("function"), []byte("load"), []byte("replace"), p.Library})
+	}
+	if p.First {
+		if _, err := t.Delete(p.Key); err != nil {
+			return err
+		}
+	}
+	if err := c.restore(p); err != nil {
+		return fmt.Errorf("key %.100q of database %d: %w", p.Key, p.DB, err)
+	}
+	return nil
+}
+
+// Do executes a command. An error reply is an error.
+func (l *Loader) Do(t *kv.Txn, db int, args [][]byte) error {
+	c := l.begin(t, db)
+	cmd, _ := c.Home.Table.Lookup(args)
+	if cmd == nil || !cmd.Has(Write) || cmd.Do == nil || !cmd.ArityOK(len(args)) {
+		return fmt.Errorf("command %.100q with %d arguments is not known, or writes nothing", args[0], len(args)-1)
+	}
+	c.Cmd, c.Args = cmd, args
+	if err := cmd.Do(c); err != nil && !errors.Is(err, ErrReplied) {
+		return fmt.Errorf("%s: %w", cmd.Full, err)
+	}
+	if b := c.W.Bytes(); len(b) > 0 && b[0] == '-' {
+		return fmt.Errorf("%s: %.200q", cmd.Full, b[1:])
+	}
+	return nil
+}
+
+// Misfit says why a part cannot be kept here, "" if it can.
+func Misfit(p *rdb.Part) string {
+	switch {
+	case p.Library != nil:
+		return ""
+	case p.Unknown != "":
+		return p.Unknown
+	case p.DB >= kv.Databases:
+		return fmt.Sprintf("database %d: there are %d", p.DB, kv.Databases)
+	case len(p.Key) > kv.MaxKeyBytes:
+		return fmt.Sprintf("key of %d bytes: at most %d", len(p.Key), kv.MaxKeyBytes)
+	case len(p.Text) > kv.MaxValueBytes:
+		return fmt.Sprintf("string of %d bytes: at most %d", len(p.Text), kv.MaxValueBytes)
+	}
+	step := 1
+	switch p.Type {
+	case rdb.List, rdb.String, rdb.StreamType:
+		return ""
+	case rdb.Hash:
+		step = 2
+	}
+	for i := 0; i < len(p.Items); i += step {
+		if n := len(p.Items[i]); n > collection.MaxMember {
+			return fmt.Sprintf("field or member of %d bytes: at most %d", n, collection.MaxMember)
+		}
+	}
+	for _, score := range p.Scores {
+		if math.IsNaN(score) {
+			return "score that is no number"
+		}
+	}
+	return ""
+}

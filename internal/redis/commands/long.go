@@ -1,0 +1,59 @@
+package commands
+
+import (
+	"time"
+
+	"repld/internal/kv"
+)
+
+// A long string is answered in pieces, as its client takes them: it is never in memory as a whole.
+
+// replyLong answers a long string that View.Look has found.
+func (c *Call) replyLong(key []byte, e kv.Entry) error {
+	if !c.InExec && c.Txn == nil { // else there is one state anyway
+		if err := c.Host.OpenView(true); err != nil {
+			return err
+		}
+		var ok bool
+		var err error
+		if e, ok, err = c.View.Look(key); err != nil || !ok || e.Type != kv.TypeLong {
+			return c.replyFound(e, ok, err)
+		}
+	}
+	n, err := kv.LongLen(e.Value)
+	if err != nil {
+		return err
+	}
+	if n > c.W.Limit() {
+		return c.TooLong()
+	}
+	c.W.BulkHead(n)
+	left := n
+	l := &Listing{it: kv.Chunks(c.View, e), Left: 1, Until: time.Now().Add(listWait)}
+	l.each = func(it kv.Iterator) bool {
+		piece := it.Entry().Value
+		c.W.Raw(piece)
+		if left -= len(piece); left == 0 {
+			c.W.Raw(lineEnd)
+		}
+		return left == 0
+	}
+	return c.goOn(l)
+}
+
+var lineEnd = []byte("\r\n")
+
+// replyFound answers a string that was read.
+func (c *Call) replyFound(e kv.Entry, ok bool, err error) error {
+	switch {
+	case err != nil:
+		return err
+	case !ok:
+		c.W.Null()
+	case e.Type != kv.TypeString:
+		return c.Fail(errWrongType)
+	default:
+		c.W.Bulk(e.Value)
+	}
+	return nil
+}

@@ -1,0 +1,29 @@
+package commands
+
+// keyOverhead is about what a key takes besides its bytes and its value's, in the store's memory table.
+const keyOverhead = 56
+
+func MemoryUsage(c *Call) error {
+	for i := 3; i < len(c.Args); i += 2 {
+		if !c.Is(i, "samples") || i+1 >= len(c.Args) {
+			return c.Fail(SyntaxError)
+		}
+		n, err := c.IntArg(i + 1)
+		if err != nil {
+			return err
+		}
+		if n < 0 {
+			return c.Fail(SyntaxError)
+		}
+	}
+	e, ok, err := c.View.Get(c.Args[2])
+	if err != nil {
+		return err
+	}
+	if !ok {
+		c.W.Null()
+		return nil
+	}
+	c.W.Int(int64(len(c.Args[2]) + len(e.Value) + keyOverhead))
+	return nil
+}

@@ -1,0 +1,62 @@
+package commands
+
+import (
+	"bytes"
+
+	"repld/internal/kv"
+)
+
+// cmdKVRange is KV.RANGE start end [LIMIT n] [REV]: the keys k with start <= k < end in byte order, with REV from the
+// highest down, at most n. "-" as start and "+" as end leave that side open. RESP2 is answered with a flat array of keys
+// and values; RESP3 with an array of pairs, because a map would lose the order in most clients.
+func cmdKVRange(c *Call) error {
+	limit, o := int64(-1), kv.RangeOptions{}
+	for i := 3; i < len(c.Args); i++ {
+		switch {
+		case c.Is(i, "rev"):
+			o.Reverse = true
+		case c.Is(i, "limit") && i+1 < len(c.Args):
+			i++
+			n, err := c.IntArg(i)
+			if err != nil {
+				return err
+			}
+			if n < 0 {
+				return c.Fail("ERR LIMIT can't be negative")
+			}
+			limit = n
+		default:
+			return c.Fail(SyntaxError)
+		}
+	}
+	if lower := c.Args[1]; string(lower) != "-" {
+		o.Lower = lower
+	}
+	if upper := c.Args[2]; string(upper) != "+" {
+		o.Upper = upper
+	}
+	if limit == 0 || o.Upper != nil && bytes.Compare(o.Lower, o.Upper) >= 0 {
+		c.W.Array(0)
+		return nil
+	}
+	return c.kvRange(o, limit)
+}
+
+func (c *Call) kvRange(o kv.RangeOptions, limit int64) error {
+	pairs, parts := c.W.Proto() == 3, 2
+	if pairs {
+		parts = 1
+	}
+	return c.listKeys(o, limit, parts, func(it kv.Iterator) bool {
+		e := it.Entry()
+		if e.Type != kv.TypeString {
+			return false
+		}
+		if pairs {
+			c.W.Array(2)
+		}
+		c.W.Bulk(it.Key())
+		c.W.Bulk(e.Value)
+		return true
+	})
+}

@@ -1,0 +1,139 @@
+package commands
+
+import (
+	"fmt"
+	"slices"
+
+	"repld/internal/collection"
+	"repld/internal/kv"
+	"repld/internal/redis/rdb"
+)
+
+// Save writes all that a view shows into a file, and returns the number of keys. The view shows one state.
+func Save(v kv.View, f *rdb.Writer) (keys int64, err error) {
+	if err := v.EachLibrary(func(_, source []byte) error { f.Library(source); return nil }); err != nil {
+		return 0, err
+	}
+	c := &Call{View: v}
+	for db := range kv.Databases {
+		v.Use(db)
+		n, err := v.Len()
+		if err != nil {
+			return 0, err
+		}
+		if n == 0 {
+			continue
+		}
+		f.Database(db, n)
+		it, err := v.Iter(kv.RangeOptions{})
+		if err != nil {
+			return 0, err
+		}
+		for err == nil && f.Err() == nil && it.Next() {
+			keys++
+			if err = c.save(f, it.Key(), it.Entry()); err != nil {
+				err = fmt.Errorf("key %.100q of database %d: %w", it.Key(), db, err)
+			}
+		}
+		if closed := it.Close(); err == nil {
+			err = closed
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return keys, f.Err()
+}
+
+func (c *Call) save(f *rdb.Writer, key []byte, e kv.Entry) error {
+	switch e.Type {
+	case kv.TypeList:
+		if err := c.list.Open(c.View, key, e, true); err != nil {
+			return err
+		}
+		f.Collection(rdb.List, key, e.ExpireAt, c.list.Len())
+		return c.list.Each(0, false, func(_ collection.Place, element []byte) bool { f.Text(element); return true })
+	case kv.TypeSet:
+		if err := c.set.Open(c.View, key, e, true); err != nil {
+			return err
+		}
+		f.Collection(rdb.Set, key, e.ExpireAt, c.set.Len())
+		return c.set.Each(func(member []byte) bool { f.Text(member); return true })
+	case kv.TypeZSet:
+		if err := c.zset.Open(c.View, key, e, true); err != nil {
+			return err
+		}
+		f.Collection(rdb.ZSet, key, e.ExpireAt, c.zset.Len())
+		return c.zset.All(func(e collection.Scored) bool { f.Scored(e.Member, e.Score); return true })
+	case kv.TypeHash:
+		return c.saveHash(f, key, e)
+	case kv.TypeStream:
+		return c.saveStream(f, key, e)
+	}
+	f.String(key, e.Value, e.ExpireAt)
+	return nil
+}
+
+func (c *Call) saveHash(f *rdb.Writer, key []byte, e kv.Entry) error {
+	if err := c.hash.Open(c.View, key, e, true); err != nil {
+		return err
+	}
+	n, first := c.hash.Len(), int64(0)
+	if e.Fields != 0 {
+		n = 0
+		if err := c.hash.EachUntil(func(_, _ []byte, at int64) bool {
+			if n++; at != 0 && (first == 0 || at < first) {
+				first = at
+			}
+			return true
+		}); err != nil || n == 0 {
+			return err
+		}
+	}
+	if first == 0 {
+		f.Collection(rdb.Hash, key, e.ExpireAt, n)
+		return c.hash.Each(func(field, value []byte) bool { f.Text(field); f.Text(value); return true })
+	}
+	if !f.Times {
+		return ErrTimes
+	}
+	f.TimedHash(key, e.ExpireAt, n, first)
+	return c.hash.EachUntil(func(field, value []byte, at int64) bool { f.Timed(field, value, at, first); return true })
+}
+
+// ErrTimes is returned for a hash of which fields expire, where the file is for a Redis that does not know that.
+var ErrTimes = fmt.Errorf("fields of this hash expire, which Redis knows from 7.4 on")
+
+func (c *Call) saveStream(f *rdb.Writer, key []byte, e kv.Entry) error {
+	s := &c.stream
+	if err := s.Open(c.View, key, e, true); err != nil {
+		return err
+	}
+	n := s.Len()
+	f.Stream(key, e.ExpireAt, n)
+	var list []rdb.Entry
+	if err := s.Range(collection.StreamID{}, collection.LastStreamID, false, func(id collection.StreamID, entry []byte) bool {
+		list = append(list, dumpedEntry(id, entry))
+		if len(list) == rdb.EntriesAtOnce {
+			f.Entries(list)
+			list = list[:0]
+		}
+		return true
+	}); err != nil {
+		return err
+	}
+	if len(list) > 0 {
+		f.Entries(list)
+	}
+	groups, err := dumpedGroups(s)
+	if err == nil {
+		f.Groups(groups, n)
+	}
+	return err
+}
+
+func dumpedEntry(id collection.StreamID, entry []byte) rdb.Entry {
+	e := rdb.Entry{ID: id}
+	collection.Texts(entry, func(int) {}, func(t []byte) { e.Texts = append(e.Texts, slices.Clone(t)) })
+	return e
+}

@@ -1,0 +1,213 @@
+package commands
+
+import (
+	"bytes"
+	"math/rand/v2"
+
+	"repld/internal/kv"
+	"repld/internal/redis/glob"
+	"repld/internal/redis/resp"
+)
+
+// encoding is what Redis chooses for a string that is set whole.
+func encoding(value []byte) string {
+	switch _, isInt := resp.ParseInt(value); {
+	case isInt:
+		return "int"
+	case len(value) <= 44:
+		return "embstr"
+	default:
+		return "raw"
+	}
+}
+
+// walk calls fn for the keys of a range until it returns false.
+func (c *Call) walk(o kv.RangeOptions, fn func(it kv.Iterator) bool) error {
+	it, err := c.View.Iter(o)
+	if err != nil {
+		return err
+	}
+	for it.Next() && fn(it) {
+	}
+	err = it.Err()
+	if e := it.Close(); err == nil {
+		err = e
+	}
+	return err
+}
+
+func cmdKeys(c *Call) error {
+	pattern := c.Args[1]
+	o := kv.RangeOptions{KeysOnly: true}
+	if prefix := glob.Prefix(pattern); len(prefix) > 0 {
+		o.Lower, o.Upper = prefix, successor(prefix)
+	}
+	return c.listKeys(o, -1, 1, func(it kv.Iterator) bool {
+		if !glob.Match(pattern, it.Key(), false) {
+			return false
+		}
+		c.W.Bulk(it.Key())
+		return true
+	})
+}
+
+// successor is the least key that is greater than every key with the prefix; nil if there is none.
+func successor(prefix []byte) []byte {
+	next := bytes.Clone(prefix)
+	for i := len(next) - 1; i >= 0; i-- {
+		if next[i] < 0xff {
+			next[i]++
+			return next[:i+1]
+		}
+	}
+	return nil
+}
+
+// cmdRandomKey looks at a random place between the first and the last key and walks a few keys up or down from there:
+// every key may come, though not each as often as another, since the state is ordered and not hashed.
+func cmdRandomKey(c *Call) error {
+	first, any, err := c.keyAfter(kv.RangeOptions{}, 0)
+	if err != nil {
+		return err
+	}
+	if !any {
+		c.W.Null()
+		return nil
+	}
+	last, _, err := c.keyAfter(kv.RangeOptions{Reverse: true}, 0)
+	if err != nil {
+		return err
+	}
+	n, err := c.View.Len()
+	if err != nil {
+		return err
+	}
+	o, steps := kv.RangeOptions{}, rand.IntN(randomSteps)
+	if n <= randomSteps {
+		steps = rand.IntN(int(max(n, 1)))
+	} else if rand.IntN(2) == 0 {
+		o.Lower = between(first, last)
+	} else {
+		o.Upper, o.Reverse = between(first, last), true
+	}
+	key, any, err := c.keyAfter(o, steps)
+	if err != nil {
+		return err
+	}
+	if !any {
+		key = last
+	}
+	c.W.Bulk(key)
+	return nil
+}
+
+// randomSteps is how far RANDOMKEY walks on at most.
+const randomSteps = 32
+
+// keyAfter is the key that many steps after the first of a range, or the last if there are fewer.
+func (c *Call) keyAfter(o kv.RangeOptions, steps int) (key []byte, any bool, err error) {
+	o.KeysOnly = true
+	err = c.walk(o, func(it kv.Iterator) bool {
+		key, any = append(key[:0], it.Key()...), true
+		steps--
+		return steps >= 0
+	})
+	return key, any, err
+}
+
+// between is a random string from first to last, as far as 8 bytes after what they have in common tell them apart.
+func between(first, last []byte) []byte {
+	n := 0
+	for n < len(first) && n < len(last) && first[n] == last[n] {
+		n++
+	}
+	lo, hi := word(first[n:]), word(last[n:])
+	v := lo
+	if hi > lo {
+		v += rand.Uint64N(hi - lo)
+	}
+	key := append([]byte(nil), first[:n]...)
+	for shift := 56; shift >= 0; shift -= 8 {
+		key = append(key, byte(v>>shift))
+	}
+	return key
+}
+
+// word is the first 8 bytes as a big-endian number, zeros after the end.
+func word(b []byte) uint64 {
+	var v uint64
+	for i := range 8 {
+		v <<= 8
+		if i < len(b) {
+			v |= uint64(b[i])
+		}
+	}
+	return v
+}
+
+// maxScanCount bounds the work of one SCAN.
+const maxScanCount = 100_000
+
+func cmdScan(c *Call) error {
+	cursor, ok := parseCursor(c.Args[1])
+	if !ok {
+		return c.Fail("ERR invalid cursor")
+	}
+	var pattern, wantType []byte
+	count := int64(10)
+	for i := 2; i < len(c.Args); i += 2 {
+		more := i+1 < len(c.Args)
+		switch {
+		case c.Is(i, "count") && more:
+			v, err := c.IntArg(i + 1)
+			if err != nil {
+				return err
+			}
+			if v < 1 {
+				return c.Fail(SyntaxError)
+			}
+			count = min(v, maxScanCount)
+		case c.Is(i, "match") && more:
+			pattern = c.Args[i+1]
+		case c.Is(i, "type") && more:
+			wantType = c.Args[i+1]
+		default:
+			return c.Fail(SyntaxError)
+		}
+	}
+	return c.scan(cursor, pattern, wantType, int(count))
+}
+
+// scan examines up to count keys from where the cursor stands and answers those that match.
+func (c *Call) scan(cursor uint64, pattern, wantType []byte, count int) error {
+	o := kv.RangeOptions{KeysOnly: true, Lower: c.Home.Cursors.position(cursor)}
+	if prefix := glob.Prefix(pattern); len(prefix) > 0 {
+		o.Upper = successor(prefix)
+		if bytes.Compare(prefix, o.Lower) > 0 {
+			o.Lower = prefix
+		}
+	}
+	if o.Upper != nil && bytes.Compare(o.Lower, o.Upper) >= 0 {
+		c.W.Array(2)
+		c.W.BulkString("0")
+		c.W.Array(0)
+		return nil
+	}
+	start := c.W.Len()
+	found, next := 0, uint64(0)
+	err := c.walk(o, func(it kv.Iterator) bool {
+		key := it.Key()
+		if count == 0 {
+			next = c.Home.Cursors.remember(key)
+			return false
+		}
+		count--
+		if (pattern == nil || glob.Match(pattern, key, false)) && (wantType == nil || EqualFold(wantType, it.Entry().Type.String())) {
+			c.W.Bulk(key)
+			found++
+		}
+		return !c.W.Overflow()
+	})
+	c.W.InsertScan(start, next, found)
+	return err
+}

@@ -1,0 +1,189 @@
+package commands
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"strings"
+
+	"repld/internal/redis/script"
+)
+
+// Scripting are the commands that run scripts. A script is evaluated as a transaction is: all that it writes is one record. One that reads only and says so (EVAL_RO) does not wait for writes.
+func Scripting() []*Command {
+	const base = NoScript | Stale | SkipMonitor | NoKeys | Movable
+	eval := func(name, since string, flags Flag, spec, doc string) *Command {
+		return &Command{Name: name, Arity: -3, Flags: base | flags, Specs: spec + " @2#", Since: since, Doc: doc, Do: cmdEval}
+	}
+	const writes, reads = "RW access update", "RO access"
+	return InGroup("scripting", []*Command{
+		eval("eval", "2.6.0", Write|Unsaid, writes, "Runs a script."),
+		eval("evalsha", "2.6.0", Write|Unsaid, writes, "Runs a script that is known, by its SHA-1."),
+		eval("eval_ro", "7.0.0", Read, reads, "Runs a script that only reads."),
+		eval("evalsha_ro", "7.0.0", Read, reads, "Runs a script that is known and only reads, by its SHA-1."),
+		{Name: "script", Arity: -2, Flags: NoCats, Since: "2.6.0", Doc: "Scripts that are known.", Do: Container, Subs: []*Command{
+			{Name: "load", Arity: 3, Flags: NoScript | Stale | Write | Unsaid, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Makes a script known, for good.", Do: cmdScriptLoad},
+			{Name: "exists", Arity: -3, Flags: NoScript | Read | Unsaid, Tips: "request_policy:all_shards response_policy:agg_logical_and", Doc: "Says which scripts are known.", Do: cmdScriptExists},
+			{Name: "flush", Arity: -2, Flags: NoScript | Write | Unsaid, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Forgets all scripts.", Do: cmdScriptFlush},
+			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Ends the script that runs. Nothing that it wrote is kept.", Do: cmdScriptKill},
+			Help(""),
+		}},
+	})
+}
+
+// cmdEval is EVAL, EVALSHA and their forms that only read.
+func cmdEval(c *Call) error {
+	keys, args, err := c.keysAndArgs(errNotInt)
+	if err != nil {
+		return err
+	}
+	p, err := c.program()
+	if err != nil {
+		return err
+	}
+	return c.run("", p.Flags, func(ctx context.Context, e *script.Engine, host script.Host) { e.Run(ctx, p, keys, args, host, c.W) })
+}
+
+// program is the script that argument 1 is, or names.
+func (c *Call) program() (*script.Program, error) {
+	named := strings.HasPrefix(c.Cmd.Name, "evalsha")
+	sha := strings.ToLower(string(c.Args[1]))
+	if !named {
+		sha = script.SHA(c.Args[1])
+	}
+	p, err := c.Home.Scripts.program(sha, func() ([]byte, error) {
+		if !named {
+			return c.Args[1], nil
+		}
+		name, ok := parseSHA(sha)
+		if !ok {
+			return nil, nil
+		}
+		source, ok, err := c.View.Script(name)
+		if !ok {
+			return nil, err
+		}
+		return source, err
+	})
+	var wrong *rejected
+	switch {
+	case errors.As(err, &wrong):
+		return nil, c.Fail("ERR " + wrong.Error())
+	case err != nil:
+		return nil, err
+	case p == nil:
+		return nil, c.Fail("NOSCRIPT No matching script. Please use EVAL.")
+	}
+	if !named && c.Txn != nil {
+		return p, c.keepScript(p.SHA, c.Args[1], false)
+	}
+	return p, nil
+}
+
+func parseSHA(text string) (sha [20]byte, ok bool) {
+	b, err := hex.DecodeString(text)
+	if err != nil || len(b) != len(sha) {
+		return sha, false
+	}
+	return [20]byte(b), true
+}
+
+// keepScript makes a script part of the state, so that the next active knows it, unless it is.
+func (c *Call) keepScript(sha string, source []byte, forGood bool) error {
+	s := c.Home.Scripts
+	s.mu.Lock()
+	kept := s.kept[sha]
+	s.mu.Unlock()
+	if kept && !forGood || !c.Txn.MayKeepScripts() {
+		return nil
+	}
+	name, _ := parseSHA(sha)
+	_, ok, err := c.Txn.Script(name)
+	if err != nil {
+		return err
+	}
+	if ok && !forGood {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.kept[sha] = true
+		return nil
+	}
+	return c.Txn.KeepScript(name, source, forGood)
+}
+
+func cmdScriptLoad(c *Call) error {
+	p, err := c.Home.Scripts.program(script.SHA(c.Args[2]), func() ([]byte, error) { return c.Args[2], nil })
+	if err != nil {
+		return c.Fail("ERR " + err.Error())
+	}
+	c.W.BulkString(p.SHA)
+	return c.keepScript(p.SHA, c.Args[2], true)
+}
+
+func cmdScriptExists(c *Call) error {
+	c.W.Array(len(c.Args) - 2)
+	for _, a := range c.Args[2:] {
+		sha, ok := parseSHA(strings.ToLower(string(a)))
+		if ok {
+			var err error
+			if _, ok, err = c.View.Script(sha); err != nil {
+				return err
+			}
+			c.Home.Scripts.mu.Lock()
+			ok = ok || c.Home.Scripts.known[strings.ToLower(string(a))] != nil
+			c.Home.Scripts.mu.Unlock()
+		}
+		if ok {
+			c.W.Int(1)
+		} else {
+			c.W.Int(0)
+		}
+	}
+	return nil
+}
+
+func cmdScriptFlush(c *Call) error {
+	if len(c.Args) > 3 || len(c.Args) == 3 && !c.Is(2, "sync") && !c.Is(2, "async") {
+		return c.Fail("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
+	}
+	s := c.Home.Scripts
+	s.mu.Lock()
+	s.known, s.kept = nil, nil
+	s.mu.Unlock()
+	c.W.OK()
+	return c.Txn.DropScripts()
+}
+
+func cmdScriptKill(c *Call) error {
+	if problem := c.Home.Scripts.kill(false); problem != "" {
+		return c.Fail(problem)
+	}
+	c.W.OK()
+	return nil
+}
+
+// Reading returns the command by which a script or function is run that says that it writes nothing (no-writes), if c is about to run one; nil for all else. It reads the state.
+func (c *Call) Reading() *Command {
+	reads := map[string]string{"eval": "eval_ro", "evalsha": "evalsha_ro", "fcall": "fcall_ro"}[c.Cmd.Name]
+	if reads == "" || !c.Cmd.ArityOK(len(c.Args)) {
+		return nil
+	}
+	from := c.W.Len()
+	defer c.W.Truncate(from) // what is wrong is said when it is run
+	if reads != "fcall_ro" {
+		if p, err := c.program(); err != nil || p.Flags&script.NoWrites == 0 {
+			return nil
+		}
+	} else {
+		name := strings.ToLower(string(c.Args[1]))
+		library, sha, ok, err := c.View.Function(name)
+		if err != nil || !ok {
+			return nil
+		}
+		b, err := c.loadLibrary(string(library), sha)
+		if err != nil || b.Function(name) == nil || b.Function(name).Flags&script.NoWrites == 0 {
+			return nil
+		}
+	}
+	return c.Home.Table.ByName[reads]
+}

@@ -1,0 +1,47 @@
+package commands
+
+import (
+	"testing"
+	"time"
+
+	"repld/internal/redis/resp"
+	"repld/internal/redis/script"
+)
+
+// echoHost answers each call of a script with a string.
+type echoHost struct{ w *resp.Writer }
+
+func (h echoHost) Call([][]byte) []byte {
+	h.w.Reset(1 << 10)
+	h.w.BulkString("token")
+	return h.w.Bytes()
+}
+
+func (h echoHost) Log(int, string) {}
+
+func (h echoHost) Speak(int) {}
+
+func (h echoHost) Allows([][]byte) (yes, known bool) { return true, true }
+
+// anyHost has time.
+type anyHost struct{ Host }
+
+func (anyHost) Patience() time.Duration { return 0 }
+
+// BenchmarkScript gives up a lock, without what the commands inside cost.
+func BenchmarkScript(b *testing.B) {
+	p, err := script.Compile([]byte(`if redis.call("get",KEYS[1])==ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`))
+	if err != nil {
+		b.Fatal(err)
+	}
+	w, h := resp.NewWriter(1<<20), echoHost{resp.NewWriter(1 << 20)}
+	s, r := &Scripts{Limit: 1 << 40}, &scriptRun{outer: &Call{Host: anyHost{}}}
+	keys, args := [][]byte{[]byte("lock")}, [][]byte{[]byte("token")}
+	b.ReportAllocs()
+	for b.Loop() {
+		w.Reset(1 << 10)
+		e := s.engine()
+		e.Run(s.begin(r), p, keys, args, h, w)
+		s.end(r, e)
+	}
+}

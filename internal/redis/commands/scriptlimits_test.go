@@ -1,0 +1,25 @@
+package commands
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/redis/resp"
+	"repld/internal/redis/script"
+)
+
+// TestScriptMemory: a script that keeps on taking memory is ended long before its time is over.
+func TestScriptMemory(t *testing.T) {
+	p, err := script.Compile([]byte("local s, t = string.rep('x', 2^20), {} while true do t[#t+1] = s .. #t end"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, r := &Scripts{Limit: time.Minute, Memory: 32 << 20}, &scriptRun{outer: &Call{Host: anyHost{}}}
+	w, e := resp.NewWriter(1<<20), s.engine()
+	e.Run(s.begin(r), p, nil, nil, r, w)
+	s.end(r, e)
+	if got := string(w.Bytes()); !strings.HasPrefix(got, "-ERR the script took too much memory") {
+		t.Error(got)
+	}
+}

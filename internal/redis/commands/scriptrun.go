@@ -1,0 +1,136 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"repld/internal/redis/resp"
+	"repld/internal/redis/script"
+)
+
+// scriptRun executes the commands of one run.
+type scriptRun struct {
+	outer    *Call
+	inner    Call
+	readOnly bool
+	failure  error // of the state: nothing of the script may be kept
+	log      func(level int, line string)
+
+	// Others look at these with Scripts.mu.
+	function string // "" for a script
+	begun    time.Time
+	heap     uint64 // what the process held when it was first looked at; 0: not yet
+	cancel   context.CancelCauseFunc
+	timer    *time.Timer
+}
+
+const keepReply = 64 << 10
+
+// Call implements script.Host.
+func (r *scriptRun) Call(args [][]byte) []byte {
+	w := r.inner.W
+	w.Reset(keepReply)
+	cmd, _ := r.outer.Home.Table.Lookup(args)
+	if text := r.refuses(cmd, args); text != "" {
+		w.Error(text)
+		return w.Bytes()
+	}
+	r.inner.Cmd, r.inner.Args = cmd, args
+	cmd.Stats.Calls.Add(1)
+	if err := cmd.Do(&r.inner); err != nil && !errors.Is(err, ErrReplied) {
+		var coded *resp.Error
+		if !errors.As(err, &coded) {
+			coded = resp.Errorf("ERR", "%v", err)
+		}
+		r.failure = err
+		w.Reset(keepReply)
+		w.Error(coded.Error())
+	}
+	if w.Overflow() {
+		r.failure = r.outer.TooLong()
+	}
+	return w.Bytes()
+}
+
+func (r *scriptRun) refuses(cmd *Command, args [][]byte) string {
+	switch {
+	case r.failure != nil:
+		return "ERR the script has failed before"
+	case cmd == nil:
+		return "ERR Unknown Redis command called from script"
+	case !cmd.ArityOK(len(args)):
+		return "ERR Wrong number of args calling Redis command from script"
+	case cmd.Has(NoScript|Blocking|Own|Control) || cmd.Has(Alone) && !cmd.Has(Read) || cmd.Do == nil:
+		return "ERR This Redis command is not allowed from script"
+	case cmd.TimeoutWord != "" && cmd.TimeoutAt(args) > 0:
+		return "ERR " + cmd.Name + " command is not allowed with BLOCK option from scripts"
+	case r.readOnly && cmd.Has(Write|NotTwice):
+		return "ERR Write commands are not allowed from read-only scripts."
+	}
+	return r.outer.Host.Refuses(cmd, args)
+}
+
+// Speak implements script.Host.
+func (r *scriptRun) Speak(version int) { r.inner.W.SetProto(version) }
+
+// Allows implements script.Host.
+func (r *scriptRun) Allows(args [][]byte) (yes, known bool) {
+	cmd, _ := r.outer.Home.Table.Lookup(args)
+	return cmd != nil && r.outer.Host.Refuses(cmd, args) == "", cmd != nil
+}
+
+// Log implements script.Host.
+func (r *scriptRun) Log(level int, line string) {
+	if r.log != nil {
+		r.log(level, line)
+	}
+}
+
+// keysAndArgs are the arguments behind the number of keys.
+func (c *Call) keysAndArgs(notInt string) (keys, args [][]byte, err error) {
+	n, err := c.IntOr(2, notInt)
+	if err != nil {
+		return nil, nil, err
+	}
+	if n > int64(len(c.Args)-3) {
+		return nil, nil, c.Fail("ERR Number of keys can't be greater than number of args")
+	}
+	if n < 0 {
+		return nil, nil, c.Fail("ERR Number of keys can't be negative")
+	}
+	return c.Args[3 : 3+n], c.Args[3+n:], nil
+}
+
+// ErrOverrun ends a script that takes longer than the caller may be held up. Nothing of it was done: it is to be executed again where it may take its time.
+var ErrOverrun = errors.New("the script takes longer than may be waited for")
+
+// run has a script or a function of these flags run by start. function is the latter's name.
+func (c *Call) run(function string, flags script.Flags, start func(context.Context, *script.Engine, script.Host)) error {
+	reads := !c.Cmd.Has(Write)
+	if reads && flags&(script.Plain|script.NoWrites) == 0 {
+		return c.Fail("ERR Can not execute a script with write flag using *_ro command.")
+	}
+	s := c.Home.Scripts
+	r := &scriptRun{outer: c, function: function, readOnly: reads || flags&script.NoWrites != 0, log: s.Log, inner: Call{
+		W: resp.NewWriter(c.W.Limit()), Now: c.Now, NowMs: c.NowMs, View: c.View, Txn: c.Txn, DB: c.DB, InExec: true, Script: true, Home: c.Home, Host: c.Host,
+	}}
+	e := s.engine()
+	ctx := s.begin(r)
+	from := c.W.Len()
+	start(ctx, e, r)
+	c.View.Use(c.DB) // what a script selects is its own
+	ended := context.Cause(ctx)
+	s.end(r, e)
+	c.Scattered = c.Scattered || r.inner.Scattered || c.Txn == nil
+	if ended == ErrOverrun {
+		return ErrOverrun
+	}
+	if r.failure == nil && ended != nil { // the error of the record, so that nothing of it is kept
+		text := strings.TrimSuffix(strings.TrimPrefix(string(c.W.Bytes()[from:]), "-"), "\r\n")
+		code, message, _ := strings.Cut(text, " ")
+		r.failure = resp.Errorf(code, "%s", message)
+	}
+	return r.failure
+}

@@ -1,0 +1,217 @@
+package commands
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/redis/resp"
+	"repld/internal/redis/script"
+)
+
+// Scripts are what the sessions of a server share to run scripts.
+type Scripts struct {
+	// Limit ends a script that runs for longer. It holds up all writes meanwhile.
+	Limit time.Duration
+	// Memory ends a script while which the process comes to hold so many bytes more. Default 512 MiB.
+	Memory uint64
+	// Log takes what scripts say, and where.
+	Log func(level int, line string)
+
+	// BusyAfter is how long a script holds up writes before further ones are refused instead; nanoseconds, 0: for as long as it may run.
+	BusyAfter atomic.Int64
+	holder    atomic.Pointer[scriptRun] // the run that holds up writes
+
+	mu        sync.Mutex
+	known     map[string]*script.Program // by SHA-1
+	kept      map[string]bool            // those that the state was seen to have
+	libraries map[[20]byte]*script.Library
+	running   map[*scriptRun]bool
+	engines   []*script.Engine // that do nothing
+}
+
+const (
+	keptPrograms = 1000
+	keptEngines  = 4
+)
+
+// program returns a compiled script. source is called if it is not known yet, and returns nil if nobody knows it.
+func (s *Scripts) program(sha string, source func() ([]byte, error)) (*script.Program, error) {
+	s.mu.Lock()
+	p := s.known[sha]
+	s.mu.Unlock()
+	if p != nil {
+		return p, nil
+	}
+	text, err := source()
+	if err != nil || text == nil {
+		return nil, err
+	}
+	if p, err = script.Compile(text); err != nil {
+		return nil, &rejected{err}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.known == nil || len(s.known) >= keptPrograms {
+		s.known, s.kept = map[string]*script.Program{}, map[string]bool{}
+	}
+	s.known[p.SHA] = p
+	return p, nil
+}
+
+// rejected is what is wrong with a source, in words for the client.
+type rejected struct{ error }
+
+// loadLimit is how long a library may take to register its functions.
+const loadLimit = 500 * time.Millisecond
+
+// loadLibrary returns a library that is ready to be called. source is called if it is not known yet.
+func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*script.Library, error) {
+	s.mu.Lock()
+	b := s.libraries[sha]
+	s.mu.Unlock()
+	if b != nil {
+		return b, nil
+	}
+	text, err := source()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), loadLimit)
+	defer cancel()
+	e := s.engine()
+	defer s.release(e)
+	if b, err = e.Load(ctx, text, &scriptRun{log: s.Log}); err != nil {
+		return nil, &rejected{err}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.libraries == nil || len(s.libraries) >= keptPrograms {
+		s.libraries = map[[20]byte]*script.Library{}
+	}
+	s.libraries[b.SHA] = b
+	return b, nil
+}
+
+// Cached is how many scripts are compiled.
+func (s *Scripts) Cached() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.known)
+}
+
+func (s *Scripts) engine() *script.Engine {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if n := len(s.engines); n > 0 {
+		e := s.engines[n-1]
+		s.engines = s.engines[:n-1]
+		return e
+	}
+	return script.NewEngine()
+}
+
+func (s *Scripts) release(e *script.Engine) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keep(e)
+}
+
+func (s *Scripts) keep(e *script.Engine) {
+	if len(s.engines) < keptEngines {
+		s.engines = append(s.engines, e)
+	}
+}
+
+func (s *Scripts) begin(r *scriptRun) context.Context {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	r.cancel, r.begun = cancel, time.Now()
+	if r.outer.Txn != nil {
+		s.holder.Store(r)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.running == nil {
+		s.running = map[*scriptRun]bool{}
+	}
+	s.running[r] = true
+	if p := r.outer.Host.Patience(); p > 0 && p < s.Limit {
+		r.timer = time.AfterFunc(p, func() { cancel(ErrOverrun) })
+	} else {
+		r.timer = time.AfterFunc(min(lookEvery, s.Limit), func() { s.look(r) })
+	}
+	return ctx
+}
+
+func (s *Scripts) end(r *scriptRun, e *script.Engine) {
+	r.cancel(nil)
+	s.holder.CompareAndSwap(r, nil)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.running, r)
+	r.timer.Stop()
+	s.keep(e)
+}
+
+// Busy is the refusal for a write while a script holds up writes for long, nil if none does.
+func (s *Scripts) Busy() error {
+	r, after := s.holder.Load(), time.Duration(s.BusyAfter.Load())
+	if r == nil || after == 0 || time.Since(r.begun) < after {
+		return nil
+	}
+	return resp.Errorf("BUSY", "%s", busy[r.function != ""])
+}
+
+// busy tells how to end a script, or a function.
+var busy = map[bool]string{
+	false: "Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.",
+	true:  "Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.",
+}
+
+// slowScript is how long a script runs before it can be killed: others are over before anybody could mean them.
+const slowScript = 100 * time.Millisecond
+
+// kill ends the scripts that run for long, or the functions. It returns the error reply, "" if there were any.
+func (s *Scripts) kill(functions bool) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	problem := "NOTBUSY No scripts in execution right now."
+	for r := range s.running {
+		switch {
+		case time.Since(r.begun) < slowScript:
+		case functions == (r.function != ""):
+			r.cancel(script.ErrKilled)
+			problem = ""
+		case problem != "":
+			problem = "BUSY " + busy[r.function != ""]
+		}
+	}
+	return problem
+}
+
+// tellRunning answers which function runs, the oldest if there are several.
+func (s *Scripts) tellRunning(w *resp.Writer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var oldest *scriptRun
+	for r := range s.running {
+		if r.function != "" && (oldest == nil || r.begun.Before(oldest.begun)) {
+			oldest = r
+		}
+	}
+	if oldest == nil {
+		w.Null()
+		return
+	}
+	w.Map(3)
+	w.BulkString("name")
+	w.BulkString(oldest.function)
+	w.BulkString("command")
+	w.Array(len(oldest.outer.Args))
+	for _, a := range oldest.outer.Args { // they stay until the run has ended, which takes s.mu
+		w.Bulk(a)
+	}
+	w.BulkString("duration_ms")
+	w.Int(time.Since(oldest.begun).Milliseconds())
+}

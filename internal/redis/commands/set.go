@@ -1,0 +1,161 @@
+package commands
+
+import (
+	"math"
+	"slices"
+)
+
+// setOptions are what SET and GETEX take after their fixed arguments.
+type setOptions struct {
+	nx, xx, get, keepTTL, persist bool
+	expire                        string // "ex", "px", "exat" or "pxat"; "" if none
+	at                            int    // index of the expiry's argument
+}
+
+// parseSetOptions reads the options from argument i on. SET and GETEX each take their own; what excludes what is as in
+// Redis' parseExtendedStringArgumentsOrReply, including that an expiry may be given twice, the last counting.
+func (c *Call) parseSetOptions(i int, set bool) (setOptions, error) {
+	var o setOptions
+	for ; i < len(c.Args); i++ {
+		switch name := c.LowerArg(i); {
+		case name == "nx" && set && !o.xx:
+			o.nx = true
+		case name == "xx" && set && !o.nx:
+			o.xx = true
+		case name == "get" && set:
+			o.get = true
+		case name == "keepttl" && set && o.expire == "":
+			o.keepTTL = true
+		case name == "persist" && !set && o.expire == "":
+			o.persist = true
+		case (name == "ex" || name == "px" || name == "exat" || name == "pxat") && !o.keepTTL && !o.persist &&
+			(o.expire == "" || o.expire == name) && i+1 < len(c.Args):
+			o.expire, o.at = name, i+1
+			i++
+		default:
+			return o, c.Fail(SyntaxError)
+		}
+	}
+	return o, nil
+}
+
+// expireAt is the time that the options set, unix milliseconds; 0 without one.
+func (c *Call) expireAt(o setOptions) (int64, error) {
+	switch o.expire {
+	case "ex":
+		return c.expireArg(o.at, 1000, true)
+	case "px":
+		return c.expireArg(o.at, 1, true)
+	case "exat":
+		return c.expireArg(o.at, 1000, false)
+	case "pxat":
+		return c.expireArg(o.at, 1, false)
+	}
+	return 0, nil
+}
+
+func cmdSet(c *Call) error {
+	key, value := c.Args[1], c.Args[2]
+	if len(c.Args) == 3 {
+		c.W.OK()
+		return c.Txn.Set(key, value, 0)
+	}
+	o, err := c.parseSetOptions(3, true)
+	if err != nil {
+		return err
+	}
+	at, err := c.expireAt(o)
+	if err != nil {
+		return err
+	}
+	if o.get {
+		if _, _, err := c.replyString(key); err != nil {
+			return err
+		}
+	}
+	if o.nx || o.xx || o.keepTTL {
+		e, ok, err := c.View.Get(key)
+		if err != nil {
+			return err
+		}
+		if o.nx && ok || o.xx && !ok {
+			if !o.get {
+				c.W.Null()
+			}
+			return nil
+		}
+		if o.keepTTL {
+			at = e.ExpireAt
+		}
+	}
+	if !o.get {
+		c.W.OK()
+	}
+	return c.put(key, value, at)
+}
+
+func cmdGetEX(c *Call) error {
+	key := c.Args[1]
+	o, err := c.parseSetOptions(2, false)
+	if err != nil {
+		return err
+	}
+	e, ok, err := c.Str(key)
+	if err != nil {
+		return err
+	}
+	if !ok {
+		c.W.Null()
+		return nil
+	}
+	at, err := c.expireAt(o)
+	if err != nil {
+		return err
+	}
+	c.W.Bulk(e.Value)
+	if o.expire == "" && !(o.persist && e.ExpireAt != 0) {
+		return nil
+	}
+	return c.setExpire(key, at)
+}
+
+// setExpire changes when an existing key expires, 0 for never; a time that has passed deletes it.
+func (c *Call) setExpire(key []byte, at int64) error {
+	if at != 0 && at <= c.NowMs {
+		_, err := c.Txn.Delete(key)
+		return err
+	}
+	_, err := c.Txn.SetExpire(key, at)
+	return err
+}
+
+// expiryWhen is argument 2 of the EXPIRE family, unix milliseconds. Negative times are allowed: they delete.
+func (c *Call) expiryWhen() (int64, error) {
+	when, err := c.IntArg(2)
+	if err != nil {
+		return 0, err
+	}
+	if c.Cmd.Name == "expire" || c.Cmd.Name == "expireat" {
+		if when > math.MaxInt64/1000 || when < math.MinInt64/1000 {
+			return 0, c.failExpire()
+		}
+		when *= 1000
+	}
+	if c.Cmd.Name == "expire" || c.Cmd.Name == "pexpire" {
+		if when > math.MaxInt64-c.NowMs {
+			return 0, c.failExpire()
+		}
+		when += c.NowMs
+	}
+	return when, nil
+}
+
+var setsOnly, setsAndGets = AccessOf("OW update"), AccessOf("RW access update")
+
+// setAccess is what the arguments of SET do with its key.
+func setAccess(args [][]byte) Access {
+	if len(args) > 3 && slices.ContainsFunc(args[3:], func(a []byte) bool { return EqualFold(a, "get") }) {
+		return setsAndGets
+	}
+	return setsOnly
+}

@@ -1,0 +1,450 @@
+package commands
+
+import (
+	"bytes"
+	"slices"
+
+	"repld/internal/collection"
+	"repld/internal/kv"
+	"repld/internal/redis/glob"
+)
+
+// Sets are the commands on sets.
+func Sets() []*Command {
+	const order = "nondeterministic_output_order"
+	combine := func(name, doc string, do func(*Call) error) *Command {
+		return &Command{Name: name, Arity: -2, Flags: Read | Pin, Keys: KeysAll, Specs: "RO access", Tips: order, Since: "1.0.0", Doc: doc, Do: do}
+	}
+	store := func(name, spec, doc string, do func(*Call) error) *Command {
+		return &Command{Name: name, Arity: -3, Flags: Write | DenyOOM, Keys: KeysAll, Specs: spec + " update @1|RO access @2:-1", Since: "1.0.0", Doc: doc, Do: do}
+	}
+	return InGroup("set", []*Command{
+		{Name: "sadd", Arity: -3, Flags: Write | DenyOOM | Fast, Keys: Key1, Specs: "RW insert", Since: "1.0.0", Doc: "Adds members to a set.", Do: cmdSAdd},
+		{Name: "srem", Arity: -3, Flags: Write | Fast, Keys: Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Removes members, and the set with the last one.", Do: cmdSRem},
+		{Name: "smove", Arity: 4, Flags: Write | Fast, Keys: KeyPair, Specs: "RW access delete|RW insert", Since: "1.0.0", Doc: "Moves a member to another set.", Do: cmdSMove},
+		{Name: "sismember", Arity: 3, Flags: Read | Fast, Keys: Key1, Specs: "RO", Since: "1.0.0", Doc: "Says whether a set has a member.", Do: cmdSIsMember},
+		{Name: "smismember", Arity: -3, Flags: Read | Fast, Keys: Key1, Specs: "RO access", Since: "6.2.0", Doc: "Says which of several members a set has.", Do: cmdSMIsMember},
+		{Name: "scard", Arity: 2, Flags: Read | Fast, Keys: Key1, Specs: "RO", Since: "1.0.0", Doc: "Counts the members.", Do: cmdSCard},
+		{Name: "spop", Arity: -2, Flags: Write | Fast, Keys: Key1, Specs: "RW access delete", Tips: "nondeterministic_output", Since: "1.0.0", Doc: "Removes random members and returns them.", Do: cmdSPop},
+		{Name: "srandmember", Arity: -2, Flags: Read, Keys: Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "1.0.0", Doc: "Returns random members.", Do: cmdSRandMember},
+		combine("sinter", "Returns the members that all sets have.", cmdSInter),
+		{Name: "sintercard", Arity: -3, Flags: Read | Pin | Movable, Specs: "RO access @1#", Since: "7.0.0", Doc: "Counts the members that all sets have.", Do: cmdSInterCard},
+		store("sinterstore", "RW", "Stores the members that all sets have.", cmdSInter),
+		combine("sunion", "Returns the members that any set has.", cmdSUnion),
+		store("sunionstore", "OW", "Stores the members that any set has.", cmdSUnion),
+		combine("sdiff", "Returns the members that only the first set has.", cmdSDiff),
+		store("sdiffstore", "OW", "Stores the members that only the first set has.", cmdSDiff),
+		{Name: "smembers", Arity: 2, Flags: Read, Keys: Key1, Specs: "RO access", Tips: order, Since: "1.0.0", Doc: "Returns all members.", Do: cmdSMembers},
+		{Name: "sscan", Arity: -3, Flags: Read, Keys: Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "2.8.0", Doc: "Walks the members in steps.", Do: cmdSScan},
+	})
+}
+
+// countChanges applies change to each argument from 2 on and answers how often it did something.
+func (c *Call) countChanges(change func([]byte) (bool, error)) error {
+	n := int64(0)
+	for _, m := range c.Args[2:] {
+		did, err := change(m)
+		if err != nil {
+			return c.Changed(err)
+		}
+		if did {
+			n++
+		}
+	}
+	c.W.Int(n)
+	return nil
+}
+
+func cmdSAdd(c *Call) error {
+	s, err := c.openSet(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if err := c.countChanges(s.Add); err != nil {
+		return err
+	}
+	return s.Save()
+}
+
+func cmdSRem(c *Call) error {
+	s, err := c.openSet(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if err := c.countChanges(s.Remove); err != nil {
+		return err
+	}
+	return s.Save()
+}
+
+func cmdSMove(c *Call) error {
+	from, err := c.openSet(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if from.Len() == 0 {
+		c.W.Int(0)
+		return nil
+	}
+	from.Keep()
+	var to collection.Set
+	if err := c.open(&to, kv.TypeSet, c.Args[2]); err != nil {
+		return err
+	}
+	if string(c.Args[1]) == string(c.Args[2]) {
+		return c.answerHas(from, c.Args[3])
+	}
+	removed, err := from.Remove(c.Args[3])
+	if err != nil {
+		return err
+	}
+	if !removed {
+		c.W.Int(0)
+		return nil
+	}
+	to.Keep()
+	if _, err := to.Add(c.Args[3]); err != nil {
+		return err
+	}
+	c.W.Int(1)
+	if err := from.Save(); err != nil {
+		return err
+	}
+	return to.Save()
+}
+
+func cmdSIsMember(c *Call) error {
+	s, err := c.openSet(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.Hit(s.Len() > 0)
+	return c.answerHas(s, c.Args[2])
+}
+
+func (c *Call) answerHas(s *collection.Set, member []byte) error {
+	ok, err := s.Has(member)
+	if err != nil {
+		return err
+	}
+	if ok {
+		c.W.Int(1)
+	} else {
+		c.W.Int(0)
+	}
+	return nil
+}
+
+func cmdSMIsMember(c *Call) error {
+	s, err := c.openSet(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.Hit(s.Len() > 0)
+	c.W.Array(len(c.Args) - 2)
+	for _, m := range c.Args[2:] {
+		if err := c.answerHas(s, m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func cmdSCard(c *Call) error {
+	s, err := c.openSet(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.Hit(s.Len() > 0)
+	c.W.Int(int64(s.Len()))
+	return nil
+}
+
+// positiveArg is argument i, which counts something.
+func (c *Call) positiveArg(i int) (int64, error) {
+	v, err := c.IntOr(i, "ERR value is out of range, must be positive")
+	if err == nil && v < 0 {
+		return 0, c.Fail("ERR value is out of range, must be positive")
+	}
+	return v, err
+}
+
+func cmdSPop(c *Call) error {
+	if len(c.Args) > 3 {
+		return c.Fail(SyntaxError)
+	}
+	count := int64(-1)
+	if len(c.Args) == 3 {
+		var err error
+		if count, err = c.positiveArg(2); err != nil {
+			return err
+		}
+	}
+	s, err := c.openSet(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if count < 0 {
+		if s.Len() == 0 {
+			c.W.Null()
+			return nil
+		}
+		count = 1
+	} else {
+		count = min(count, int64(s.Len()))
+		c.W.Set(int(count))
+	}
+	for range count {
+		if c.Scratch, err = s.Random(c.Scratch[:0]); err != nil {
+			return err
+		}
+		if _, err := s.Remove(c.Scratch); err != nil {
+			return err
+		}
+		c.W.Bulk(c.Scratch)
+		if c.W.Overflow() {
+			return nil
+		}
+	}
+	return s.Save()
+}
+
+func cmdSRandMember(c *Call) error {
+	if len(c.Args) > 3 {
+		return c.Fail(SyntaxError)
+	}
+	if len(c.Args) == 2 {
+		s, err := c.openSet(c.Args[1])
+		if err != nil {
+			return err
+		}
+		if s.Len() == 0 {
+			c.W.Null()
+			return nil
+		}
+		if c.Scratch, err = s.Random(c.Scratch[:0]); err == nil {
+			c.W.Bulk(c.Scratch)
+		}
+		return err
+	}
+	n, again, err := c.randomCount(2)
+	if err != nil {
+		return err
+	}
+	s, err := c.openSet(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if s.Len() == 0 || n == 0 {
+		c.W.Array(0)
+		return nil
+	}
+	return c.answerDrawn(c.draw(s.Len(), n, again), false, func(fn func([]byte, func()) bool) error {
+		return s.Each(func(m []byte) bool { return fn(m, nil) })
+	})
+}
+
+func cmdSMembers(c *Call) error {
+	s, err := c.openSet(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.Hit(s.Len() > 0)
+	c.W.Set(s.Len())
+	return s.Each(func(m []byte) bool {
+		c.W.Bulk(m)
+		return !c.W.Overflow()
+	})
+}
+
+func cmdSScan(c *Call) error {
+	return c.scanCollection(&c.set, kv.TypeSet, func(o scanOptions) (uint64, int, error) {
+		n := 0
+		next, err := c.set.Scan(o.cursor, o.count, func(m []byte) {
+			if o.pattern == nil || glob.Match(o.pattern, m, false) {
+				c.W.Bulk(m)
+				n++
+			}
+		})
+		return next, n, err
+	})
+}
+
+// openSets opens several sets at once.
+func (c *Call) openSets(keys [][]byte) ([]*collection.Set, error) {
+	list := make([]*collection.Set, len(keys))
+	for i, key := range keys {
+		list[i] = new(collection.Set)
+		if err := c.open(list[i], kv.TypeSet, key); err != nil {
+			return nil, err
+		}
+		list[i].Keep()
+	}
+	return list, nil
+}
+
+// combined answers a combination of sets, or stores it in the set that argument 1 names. combine calls add with each member.
+func (c *Call) combined(combine func(sets []*collection.Set, add func([]byte) bool) error) error {
+	keys, store := c.Args[1:], c.Cmd.Has(Write)
+	if store {
+		keys = c.Args[2:]
+	}
+	sets, err := c.openSets(keys)
+	if err != nil {
+		return err
+	}
+	if !store {
+		at, n := c.W.Len(), 0
+		err := combine(sets, func(m []byte) bool {
+			c.W.Bulk(m)
+			n++
+			return !c.W.Overflow()
+		})
+		c.W.InsertSet(at, n)
+		return err
+	}
+	var members [][]byte // the target may be one of the sources
+	if err := combine(sets, func(m []byte) bool {
+		members = append(members, bytes.Clone(m))
+		return true
+	}); err != nil {
+		return err
+	}
+	if _, err := c.Txn.Delete(c.Args[1]); err != nil {
+		return err
+	}
+	var target collection.Set
+	if err := target.Open(c.Txn, c.Args[1], kv.Entry{}, false); err != nil {
+		return err
+	}
+	for _, m := range members {
+		if _, err := target.Add(m); err != nil {
+			return c.Changed(err)
+		}
+	}
+	c.W.Int(int64(len(members)))
+	return target.Save()
+}
+
+func cmdSInter(c *Call) error { return c.combined(intersect) }
+
+// intersect walks the smallest set and asks the others.
+func intersect(sets []*collection.Set, add func([]byte) bool) error {
+	slices.SortStableFunc(sets, func(a, b *collection.Set) int { return a.Len() - b.Len() })
+	if sets[0].Len() == 0 {
+		return nil
+	}
+	var failed error
+	err := sets[0].Each(func(m []byte) bool {
+		for _, other := range sets[1:] {
+			ok, err := other.Has(m)
+			if failed = err; !ok || err != nil {
+				return err == nil
+			}
+		}
+		return add(m)
+	})
+	if failed != nil {
+		return failed
+	}
+	return err
+}
+
+const errNumKeys = "ERR numkeys should be greater than 0"
+
+// numKeys are the keys whose number argument i tells. least and most are the errors for too few and too many; behind them there are at least so many arguments more.
+func (c *Call) numKeys(i, behind int, least, most string) (keys [][]byte, err error) {
+	notInt := least
+	if least != errNumKeys {
+		notInt = errNotInt
+	}
+	n, err := c.IntOr(i, notInt)
+	if err != nil {
+		return nil, err
+	}
+	if n <= 0 {
+		return nil, c.Fail(least)
+	}
+	if n > int64(len(c.Args)-i-1-behind) {
+		return nil, c.Fail(most)
+	}
+	return c.Args[i+1 : i+1+int(n)], nil
+}
+
+// limitArg is the option LIMIT, the last one there may be, of SINTERCARD and ZINTERCARD; 0 is none.
+func (c *Call) limitArg(from int) (limit int64, err error) {
+	for i := from; i < len(c.Args); i++ {
+		if !c.Is(i, "limit") || i+1 == len(c.Args) {
+			return 0, c.Fail(SyntaxError)
+		}
+		i++
+		const text = "ERR LIMIT can't be negative"
+		if limit, err = c.IntOr(i, text); err != nil {
+			return 0, err
+		}
+		if limit < 0 {
+			return 0, c.Fail(text)
+		}
+	}
+	return limit, nil
+}
+
+func cmdSInterCard(c *Call) error {
+	keys, err := c.numKeys(1, 0, errNumKeys, "ERR Number of keys can't be greater than number of args")
+	if err != nil {
+		return err
+	}
+	limit, err := c.limitArg(2 + len(keys))
+	if err != nil {
+		return err
+	}
+	sets, err := c.openSets(keys)
+	if err != nil {
+		return err
+	}
+	n := int64(0)
+	err = intersect(sets, func([]byte) bool { n++; return n != limit })
+	c.W.Int(n)
+	return err
+}
+
+func cmdSUnion(c *Call) error {
+	return c.combined(func(sets []*collection.Set, add func([]byte) bool) error {
+		seen := map[string]bool{}
+		for i, s := range sets {
+			over := false
+			if err := s.Each(func(m []byte) bool {
+				if i > 0 && seen[string(m)] {
+					return true
+				}
+				if len(sets) > 1 {
+					seen[string(m)] = true
+				}
+				over = !add(m)
+				return !over
+			}); err != nil || over {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func cmdSDiff(c *Call) error {
+	return c.combined(func(sets []*collection.Set, add func([]byte) bool) error {
+		var failed error
+		err := sets[0].Each(func(m []byte) bool {
+			for _, other := range sets[1:] {
+				ok, err := other.Has(m)
+				if failed = err; ok || err != nil {
+					return err == nil
+				}
+			}
+			return add(m)
+		})
+		if failed != nil {
+			return failed
+		}
+		return err
+	})
+}

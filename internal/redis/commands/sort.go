@@ -1,0 +1,267 @@
+package commands
+
+import (
+	"bytes"
+	"cmp"
+	"math"
+	"slices"
+
+	"repld/internal/collection"
+	"repld/internal/kv"
+)
+
+// Sorting is SORT and its form that only reads.
+func Sorting() []*Command {
+	const cats = "@set @sortedset @list @dangerous"
+	return InGroup("generic", []*Command{
+		{Name: "sort", Arity: -2, Flags: Write | DenyOOM | Movable, Cats: cats, Keys: Key1, Specs: "RO access|RO access @?|OW update @?", Since: "1.0.0", Doc: "Returns or stores the elements of a list, a set or a sorted set in order.", Do: cmdSort},
+		{Name: "sort_ro", Arity: -2, Flags: Read | Pin | Movable, Cats: cats, Keys: Key1, Specs: "RO access|RO access @?", Since: "7.0.0", Doc: "Returns the elements of a list, a set or a sorted set in order.", Do: cmdSort},
+	})
+}
+
+type sorting struct {
+	by            []byte   // weights are in keys of this pattern
+	get           [][]byte // patterns of what is returned
+	offset, count int64
+	desc, alpha   bool
+	native        bool // the order is that of the collection
+	store         []byte
+}
+
+func (c *Call) sortOptions() (o sorting, err error) {
+	o.count = -1
+	for i := 2; i < len(c.Args); i++ {
+		left := len(c.Args) - i - 1
+		switch {
+		case c.Is(i, "asc"):
+			o.desc = false
+		case c.Is(i, "desc"):
+			o.desc = true
+		case c.Is(i, "alpha"):
+			o.alpha = true
+		case c.Is(i, "limit") && left >= 2:
+			if o.offset, err = c.IntArg(i + 1); err == nil {
+				o.count, err = c.IntArg(i + 2)
+			}
+			if err != nil {
+				return o, err
+			}
+			i += 2
+		case c.Cmd.Name == "sort" && c.Is(i, "store") && left >= 1:
+			i++
+			o.store = c.Args[i]
+		case c.Is(i, "by") && left >= 1:
+			i++
+			o.by = c.Args[i]
+			o.native = o.native || !bytes.ContainsRune(o.by, '*')
+		case c.Is(i, "get") && left >= 1:
+			i++
+			o.get = append(o.get, c.Args[i])
+		default:
+			return o, c.Fail(SyntaxError)
+		}
+	}
+	return o, nil
+}
+
+// sortTarget is where the key stands that SORT stores to, 0 if there is none. Of several the last one counts.
+func sortTarget(args [][]byte) (at int) {
+	for i := 2; i+1 < len(args); i++ {
+		switch {
+		case EqualFold(args[i], "limit"):
+			i += 2
+		case EqualFold(args[i], "by"), EqualFold(args[i], "get"):
+			i++
+		case EqualFold(args[i], "store"):
+			i++
+			at = i
+		}
+	}
+	return at
+}
+
+// sorted is an element with what it is sorted by.
+type sorted struct {
+	element []byte
+	weight  float64
+	text    []byte // nil: none
+}
+
+func (c *Call) sortElements(o *sorting) (list []sorted, err error) {
+	e, ok, err := c.View.Get(c.Args[1])
+	if err != nil || !ok {
+		return nil, err
+	}
+	c.Scattered = c.Scattered || e.Rows != 0
+	add := func(element []byte) bool {
+		list = append(list, sorted{element: bytes.Clone(element)})
+		return true
+	}
+	switch e.Type {
+	case kv.TypeList:
+		if err = c.list.Open(c.View, c.Args[1], e, ok); err == nil {
+			err = c.list.Each(0, false, func(_ collection.Place, element []byte) bool { return add(element) })
+		}
+	case kv.TypeSet:
+		if o.native && (o.store != nil || c.Script) { // a set has no order of its own, and what scripts write must not depend on it
+			o.native, o.alpha, o.by = false, true, nil
+		}
+		if err = c.set.Open(c.View, c.Args[1], e, ok); err == nil {
+			err = c.set.Each(add)
+		}
+	case kv.TypeZSet:
+		if err = c.zset.Open(c.View, c.Args[1], e, ok); err == nil {
+			err = c.zset.Each(collection.Start, collection.End, o.native && o.desc, func(e collection.Scored) bool { return add(e.Member) })
+		}
+	default:
+		err = c.Fail(errWrongType)
+	}
+	return list, err
+}
+
+// lookup is what a pattern stands for: the string of a key, or pattern->field of a hash, with * replaced by the element. nil is nothing.
+func (c *Call) lookup(pattern, element []byte) ([]byte, error) {
+	if string(pattern) == "#" {
+		return element, nil
+	}
+	before, behind, ok := bytes.Cut(pattern, []byte{'*'})
+	if !ok {
+		return nil, nil
+	}
+	var field []byte
+	if tail, f, ok := bytes.Cut(behind, []byte("->")); ok && len(f) > 0 {
+		behind, field = tail, f
+	}
+	key := slices.Concat(before, element, behind)
+	e, ok, err := c.View.Get(key)
+	if err != nil || !ok || field == nil && e.Type != kv.TypeString || field != nil && e.Type != kv.TypeHash {
+		return nil, err
+	}
+	if field == nil {
+		return append([]byte{}, e.Value...), nil
+	}
+	c.Scattered = c.Scattered || e.Rows != 0
+	if err := c.hash.Open(c.View, key, e, true); err != nil {
+		return nil, err
+	}
+	value, ok, err := c.hash.Get(field)
+	if err != nil || !ok {
+		return nil, err
+	}
+	return append([]byte{}, value...), nil
+}
+
+// weigh finds what the elements are sorted by.
+func (c *Call) weigh(o *sorting, list []sorted) error {
+	wrong := false
+	for i := range list {
+		s := &list[i]
+		s.text = s.element
+		if o.by != nil {
+			var err error
+			if s.text, err = c.lookup(o.by, s.element); err != nil {
+				return err
+			}
+		}
+		if !o.alpha && s.text != nil {
+			text, _, _ := bytes.Cut(s.text, []byte{0}) // as strtod has it
+			v, inRange, ok := parseDouble(bytes.TrimLeft(text, " \t\n\v\f\r"))
+			wrong = wrong || len(text) > 0 && (!ok || !inRange) || math.IsNaN(v)
+			s.weight = v
+		}
+	}
+	if wrong {
+		return c.Fail("ERR One or more scores can't be converted into double")
+	}
+	return nil
+}
+
+func (o *sorting) compare(a, b sorted) int {
+	n := 0
+	switch {
+	case !o.alpha:
+		n = cmp.Or(cmp.Compare(a.weight, b.weight), bytes.Compare(a.element, b.element))
+	case a.text == nil || b.text == nil:
+		if a.text != nil {
+			n = 1
+		} else if b.text != nil {
+			n = -1
+		}
+	default:
+		n = bytes.Compare(a.text, b.text)
+	}
+	if o.desc {
+		return -n
+	}
+	return n
+}
+
+// cmdSort is SORT and SORT_RO.
+func cmdSort(c *Call) error {
+	o, err := c.sortOptions()
+	if err != nil {
+		return err
+	}
+	list, err := c.sortElements(&o)
+	if err != nil {
+		return err
+	}
+	if !o.native {
+		if err := c.weigh(&o, list); err != nil {
+			return err
+		}
+		slices.SortStableFunc(list, o.compare)
+	}
+	list = list[min(max(o.offset, 0), int64(len(list))):]
+	if o.count >= 0 {
+		list = list[:min(o.count, int64(len(list)))]
+	}
+	if len(o.get) == 0 {
+		o.get = [][]byte{[]byte("#")}
+	}
+	if o.store != nil {
+		return c.storeSorted(&o, list)
+	}
+	c.W.Array(len(list) * len(o.get))
+	for _, s := range list {
+		for _, pattern := range o.get {
+			v, err := c.lookup(pattern, s.element)
+			if err != nil {
+				return err
+			}
+			if v == nil {
+				c.W.Null()
+			} else {
+				c.W.Bulk(v)
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Call) storeSorted(o *sorting, list []sorted) error {
+	var values [][]byte
+	for _, s := range list {
+		for _, pattern := range o.get {
+			v, err := c.lookup(pattern, s.element)
+			if err != nil {
+				return err
+			}
+			values = append(values, v)
+		}
+	}
+	if _, err := c.Txn.Delete(o.store); err != nil {
+		return err
+	}
+	var target collection.List
+	if err := target.Open(c.Txn, o.store, kv.Entry{}, false); err != nil {
+		return err
+	}
+	for _, v := range values {
+		if err := target.Push(v, false); err != nil {
+			return err
+		}
+	}
+	c.W.Int(int64(len(values)))
+	return target.Save()
+}

@@ -1,0 +1,171 @@
+package commands
+
+import (
+	_ "embed"
+	"slices"
+	"strings"
+	"sync"
+
+	"repld/internal/redis/resp"
+)
+
+// syntaxText has a line for each command with arguments, as manuals write them: WORD is sent as it is, name stands for a value, [ ] need not be given, | separates choices, < > keep together,
+// ... may be repeated, and ,,, may be repeated with the word before it.
+//
+//go:embed syntax.txt
+var syntaxText string
+
+// argument is a part of a command's syntax, as COMMAND DOCS answers it.
+type argument struct {
+	name, kind, token string
+	optional          bool
+	repeats           string // "...", ",,," or ""
+	parts             []argument
+}
+
+// syntaxes are the arguments of the commands, by their full names.
+var syntaxes = sync.OnceValue(func() map[string][]argument {
+	all := map[string][]argument{}
+	for line := range strings.Lines(syntaxText) {
+		name, text, _ := strings.Cut(line, ": ")
+		p := syntaxParser{words: strings.Fields(brackets.Replace(text))}
+		all[strings.ReplaceAll(name, " ", "|")] = p.sequence()
+	}
+	return all
+})
+
+var brackets = strings.NewReplacer("[", " [ ", "]", " ] ", "<", " < ", ">", " > ")
+
+type syntaxParser struct{ words []string }
+
+func (p *syntaxParser) next() string {
+	if len(p.words) == 0 {
+		return ""
+	}
+	return p.words[0]
+}
+
+// sequence reads parts up to what ends them.
+func (p *syntaxParser) sequence() (parts []argument) {
+	for {
+		switch word := p.next(); {
+		case word == "" || word == "|" || word == "]" || word == ">":
+			return parts
+		case word == "[" || word == "<":
+			a := p.group()
+			a.optional = word == "["
+			parts = append(parts, p.repeated(a))
+		default:
+			p.words = p.words[1:]
+			parts = append(parts, p.repeated(p.single(word)))
+		}
+	}
+}
+
+// group reads what stands in brackets: choices, or parts that belong together.
+func (p *syntaxParser) group() argument {
+	var choices []argument
+	for p.next() != "]" && p.next() != ">" {
+		p.words = p.words[1:] // the bracket, or |
+		parts := p.sequence()
+		if len(parts) == 1 {
+			choices = append(choices, parts[0])
+		} else {
+			choices = append(choices, argument{name: parts[0].name, kind: "block", parts: parts})
+		}
+	}
+	p.words = p.words[1:]
+	if len(choices) == 1 {
+		return choices[0]
+	}
+	return argument{name: choices[0].name, kind: "oneof", parts: choices}
+}
+
+// single is a value, or a word with the value that belongs to it, if there is one.
+func (p *syntaxParser) single(word string) argument {
+	if !isToken(word) {
+		return argument{name: word, kind: kindOfValue(word)}
+	}
+	a := argument{name: strings.ToLower(word), kind: "pure-token"}
+	switch next := p.next(); {
+	case next == "<":
+		a = p.group()
+	case next != "" && !strings.Contains("[]>|", next) && !isToken(next):
+		p.words = p.words[1:]
+		a = argument{name: next, kind: kindOfValue(next)}
+	}
+	a.token = word
+	return a
+}
+
+func (p *syntaxParser) repeated(a argument) argument {
+	if next := p.next(); next == "..." || next == ",,," {
+		p.words = p.words[1:]
+		a.repeats = next
+	}
+	return a
+}
+
+// isToken reports whether a word is sent as it is.
+func isToken(word string) bool {
+	return word == strings.ToUpper(word) && word != "..." && word != ",,,"
+}
+
+func kindOfValue(name string) string {
+	switch {
+	case name == "key", name == "pattern":
+		return name
+	case strings.HasPrefix(name, "unix-time"):
+		return "unix-time"
+	case slices.Contains([]string{"count", "offset", "numkeys", "numfields", "seconds", "milliseconds", "start", "stop", "end", "index", "limit", "cursor"}, name):
+		return "integer"
+	}
+	return "string"
+}
+
+// describe answers the argument as COMMAND DOCS does.
+func (a *argument) describe(w *resp.Writer) {
+	var flags []string
+	if a.optional {
+		flags = append(flags, "optional")
+	}
+	if a.repeats != "" {
+		flags = append(flags, "multiple")
+	}
+	if a.repeats == ",,," {
+		flags = append(flags, "multiple_token")
+	}
+	n := 2
+	for _, there := range []bool{a.token != "", len(flags) > 0, len(a.parts) > 0} {
+		if there {
+			n++
+		}
+	}
+	w.Map(n)
+	w.BulkString("name")
+	w.BulkString(a.name)
+	w.BulkString("type")
+	w.BulkString(a.kind)
+	if a.token != "" {
+		w.BulkString("token")
+		w.BulkString(a.token)
+	}
+	if len(flags) > 0 {
+		w.BulkString("flags")
+		w.Set(len(flags))
+		for _, f := range flags {
+			w.Simple(f)
+		}
+	}
+	if len(a.parts) > 0 {
+		w.BulkString("arguments")
+		describeAll(w, a.parts)
+	}
+}
+
+func describeAll(w *resp.Writer, list []argument) {
+	w.Array(len(list))
+	for i := range list {
+		list[i].describe(w)
+	}
+}

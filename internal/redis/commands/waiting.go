@@ -1,0 +1,224 @@
+package commands
+
+import (
+	"math"
+	"strconv"
+	"time"
+
+	"repld/internal/collection"
+	"repld/internal/kv"
+)
+
+// Waiting is what a command tells its Host when its keys have nothing for it yet.
+type Waiting struct {
+	Keys    [][]byte
+	Timeout time.Duration // 0: as long as it takes
+	Kind    byte          // of what it waits for: see backend.Waiter
+	Null    func()        // answers when the time is over
+}
+
+// Wait has the command executed again when one of its keys may have something. Inside of a transaction or a script its time is over at once.
+func (c *Call) Wait(w Waiting) error {
+	if c.InExec || !c.Host.Wait(w) {
+		w.Null()
+	}
+	return ErrReplied
+}
+
+// timeoutArg is argument i, seconds to wait for.
+func (c *Call) timeoutArg(i int) (time.Duration, error) {
+	x, ok := parseExtended(c.Args[i])
+	if !ok {
+		return 0, c.Fail("ERR timeout is not a float or out of range")
+	}
+	seconds, _ := x.f.Float64()
+	switch {
+	case x.inf > 0 || seconds > math.MaxInt64/1000:
+		return 0, c.Fail("ERR timeout is out of range")
+	case x.inf < 0 || seconds < 0:
+		return 0, c.Fail("ERR timeout is negative")
+	case seconds == 0:
+		return 0, nil
+	}
+	return time.Duration(min(math.Ceil(seconds*1000), longestWait)) * time.Millisecond, nil
+}
+
+// longestWait is as many milliseconds as a Duration takes.
+const longestWait = float64(math.MaxInt64 / 2 / int64(time.Millisecond))
+
+// TimeoutAt returns where the arguments of a command that waits say how long, 0 if it is not to wait.
+func (c *Command) TimeoutAt(args [][]byte) int {
+	switch {
+	case !c.Has(Waits):
+		return 0
+	case c.TimeoutWord == "" && c.Timeout < 0:
+		return len(args) + c.Timeout
+	case c.TimeoutWord == "":
+		return c.Timeout
+	}
+	for i := 1; i+1 < len(args) && !EqualFold(args[i], "streams"); i++ {
+		switch {
+		case EqualFold(args[i], c.TimeoutWord):
+			return i + 1
+		case EqualFold(args[i], "group"):
+			i += 2
+		case EqualFold(args[i], "count"):
+			i++
+		}
+	}
+	return 0
+}
+
+// Shorten takes the time that a command has waited elsewhere off what it may wait. over says that nothing is left.
+func (c *Command) Shorten(args [][]byte, waited time.Duration) (shorter [][]byte, over bool) {
+	i, unit := c.TimeoutAt(args), time.Second
+	if c.TimeoutWord != "" {
+		unit = time.Millisecond
+	}
+	x, ok := parseExtended(args[i])
+	timeout, _ := x.f.Float64()
+	if !ok || timeout <= 0 {
+		return args, false
+	}
+	left := timeout - float64(waited)/float64(unit)
+	shorter = append([][]byte(nil), args...)
+	if unit == time.Second {
+		shorter[i] = strconv.AppendFloat(nil, left, 'f', 3, 64)
+		return shorter, left < 0.001
+	}
+	shorter[i] = strconv.AppendInt(nil, int64(left), 10)
+	return shorter, left < 1
+}
+
+// Blockers are the commands that wait until a list or a sorted set has something.
+func Blockers() []*Command {
+	const list = Write | NoScript | Waits
+	many := KeyRange{1, -2, 1}
+	return append(InGroup("list", []*Command{
+		{Name: "blpop", Arity: -3, Flags: list, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the first element of a list, and waits for one.", Do: cmdBPop},
+		{Name: "brpop", Arity: -3, Flags: list, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the last element of a list, and waits for one.", Do: cmdBPop},
+		{Name: "blmpop", Arity: -5, Flags: Write | Waits | Movable, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first of several lists that has elements, and waits for one.", Do: cmdBLMPop},
+		{Name: "brpoplpush", Arity: 4, Flags: list | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Timeout: -1, Since: "2.2.0", Doc: "Moves the last element of a list before the first one of another, and waits for one.", Do: cmdBLMove},
+		{Name: "blmove", Arity: 6, Flags: list | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Timeout: -1, Since: "6.2.0", Doc: "Moves an element from one end of a list to one of another, and waits for one.", Do: cmdBLMove},
+	}), InGroup("sorted-set", []*Command{
+		{Name: "bzpopmin", Arity: -3, Flags: list | Fast, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the lowest score, and waits for one.", Do: cmdBZPop},
+		{Name: "bzpopmax", Arity: -3, Flags: list | Fast, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the highest score, and waits for one.", Do: cmdBZPop},
+		{Name: "bzmpop", Arity: -5, Flags: Write | Waits | Movable, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first of several sorted sets that has members, and waits for one.", Do: cmdBZMPop},
+	})...)
+}
+
+// Kinds of Waiting.
+const (
+	forList = 'l'
+	forZSet = 'z'
+)
+
+// cmdBPop is BLPOP and BRPOP.
+func cmdBPop(c *Call) error {
+	timeout, err := c.timeoutArg(len(c.Args) - 1)
+	if err != nil {
+		return err
+	}
+	keys := c.Args[1 : len(c.Args)-1]
+	for _, key := range keys {
+		l := &c.list
+		if err := c.openSource(l, kv.TypeList, key); err != nil {
+			return err
+		}
+		if l.Len() > 0 {
+			c.W.Array(2)
+			c.W.Bulk(key)
+			return c.pop(l, 1, c.Cmd.Name == "blpop")
+		}
+	}
+	return c.Wait(Waiting{keys, timeout, forList, c.W.NullArray})
+}
+
+func cmdBLMPop(c *Call) error {
+	timeout, err := c.timeoutArg(1)
+	if err != nil {
+		return err
+	}
+	keys, left, count, err := c.mpopArgs(2, c.end)
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		l := &c.list
+		if err := c.openSource(l, kv.TypeList, key); err != nil {
+			return err
+		}
+		if l.Len() > 0 {
+			return c.popFrom(l, key, count, left)
+		}
+	}
+	return c.Wait(Waiting{keys, timeout, forList, c.W.NullArray})
+}
+
+// cmdBLMove is BLMOVE and BRPOPLPUSH.
+func cmdBLMove(c *Call) error {
+	fromLeft, toLeft := false, true
+	if c.Cmd.Name == "blmove" {
+		var err error
+		if fromLeft, err = c.end(3); err != nil {
+			return err
+		}
+		if toLeft, err = c.end(4); err != nil {
+			return err
+		}
+	}
+	timeout, err := c.timeoutArg(len(c.Args) - 1)
+	if err != nil {
+		return err
+	}
+	moved, err := c.move(c.Args[1], c.Args[2], fromLeft, toLeft)
+	if moved || err != nil {
+		return err
+	}
+	return c.Wait(Waiting{c.Args[1:2], timeout, forList, c.W.Null})
+}
+
+// cmdBZPop is BZPOPMIN and BZPOPMAX.
+func cmdBZPop(c *Call) error {
+	timeout, err := c.timeoutArg(len(c.Args) - 1)
+	if err != nil {
+		return err
+	}
+	keys := c.Args[1 : len(c.Args)-1]
+	for _, key := range keys {
+		z := &c.zset
+		if err := c.openSource(z, kv.TypeZSet, key); err != nil {
+			return err
+		}
+		if z.Len() > 0 {
+			c.W.Array(3)
+			c.W.Bulk(key)
+			return popScored(z, 1, c.Cmd.Name == "bzpopmax", func(e collection.Scored) {
+				c.W.Bulk(e.Member)
+				c.W.Double(e.Score)
+			})
+		}
+	}
+	return c.Wait(Waiting{keys, timeout, forZSet, c.W.NullArray})
+}
+
+func cmdBZMPop(c *Call) error {
+	timeout, err := c.timeoutArg(1)
+	if err != nil {
+		return err
+	}
+	keys, low, count, err := c.mpopArgs(2, c.lowest)
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		z := &c.zset
+		if err := c.openSource(z, kv.TypeZSet, key); err != nil {
+			return err
+		}
+		if z.Len() > 0 {
+			return c.zpopFrom(z, key, count, !low)
+		}
+	}
+	return c.Wait(Waiting{keys, timeout, forZSet, c.W.NullArray})
+}

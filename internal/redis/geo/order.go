@@ -1,0 +1,104 @@
+package geo
+
+import "math"
+
+// order cuts ranges so that places come in the order in which Redis finds them. Nothing promises it, and whoever asks for any few, or does not ask for an order, sees it all the same.
+func (a *Area) order(ranges []Range) (ordered []Range) {
+	for _, c := range a.cells() {
+		var rest []Range
+		for _, r := range ranges {
+			in := Range{max(r.From, c.From), min(r.To, c.To)}
+			if in.From >= in.To {
+				rest = append(rest, r)
+				continue
+			}
+			ordered = append(ordered, in)
+			if r.From < in.From {
+				rest = append(rest, Range{r.From, in.From})
+			}
+			if in.To < r.To {
+				rest = append(rest, Range{in.To, r.To})
+			}
+		}
+		ranges = rest
+	}
+	return append(ordered, ranges...)
+}
+
+// grid divides the earth into 2^step columns and as many rows.
+type grid struct {
+	step int
+	x, y uint32 // the cell of a place
+}
+
+func (p Point) grid(step int) grid {
+	v := p.Encode() >> (2 * (steps - step))
+	return grid{step, gather(v >> 1), gather(v)}
+}
+
+// beside is a cell so many columns and rows away; the last ones are followed by the first.
+func (g grid) beside(x, y int) (column, row uint32) {
+	last := uint32(1)<<g.step - 1
+	return (g.x + uint32(x)) & last, (g.y + uint32(y)) & last
+}
+
+// edge is the beginning of a column, or row, in degrees.
+func (g grid) edge(i uint32, most float64) float64 {
+	return -most + float64(i)/float64(uint64(1)<<g.step)*2*most
+}
+
+// cells are those that Redis looks into, one after another: that of the middle, and the eight around it.
+func (a *Area) cells() (list [9]Range) {
+	g := a.Center.grid(a.step())
+	if g.step > 1 && !a.within(g) {
+		g = a.Center.grid(g.step - 1)
+	}
+	for i, d := range [...][2]int{{0, 0}, {0, 1}, {0, -1}, {1, 0}, {-1, 0}, {1, 1}, {-1, 1}, {1, -1}, {-1, -1}} {
+		x, y := g.beside(d[0], d[1])
+		v, shift := spread(y)|spread(x)<<1, 2*(steps-g.step)
+		list[i] = Range{v << shift, (v + 1) << shift}
+	}
+	return list
+}
+
+// halves are half the height and half the width of the area.
+func (a *Area) halves() (height, width float64) {
+	if a.Box {
+		return a.Height / 2, a.Width / 2
+	}
+	return a.Radius, a.Radius
+}
+
+// step is how fine a grid is whose cells are about as large as the area.
+func (a *Area) step() int {
+	const halfEquator = 20037726.37
+	reach := a.Radius
+	if a.Box {
+		reach = math.Sqrt(a.Width/2*(a.Width/2) + a.Height/2*(a.Height/2))
+	}
+	if reach == 0 {
+		return steps
+	}
+	step := -1
+	for ; reach < halfEquator; reach *= 2 {
+		step++
+	}
+	for _, lat := range [...]float64{66, 80} { // cells are narrow there
+		if math.Abs(a.Center.Lat) > lat {
+			step--
+		}
+	}
+	return min(max(step, 1), steps)
+}
+
+// within reports whether the area ends within the cells around its middle.
+func (a *Area) within(g grid) bool {
+	height, width := a.halves()
+	lat := height / earthRadius * (180 / math.Pi)
+	far := a.Center.Lat + math.Copysign(lat, a.Center.Lat)
+	lon := width / earthRadius / math.Cos(radians(far)) * (180 / math.Pi)
+	east, north := g.beside(1, 1)
+	west, south := g.beside(-1, -1)
+	return g.edge(north+1, MaxLat) >= a.Center.Lat+lat && g.edge(south, MaxLat) <= a.Center.Lat-lat &&
+		g.edge(east+1, MaxLon) >= a.Center.Lon+lon && g.edge(west, MaxLon) <= a.Center.Lon-lon
+}

@@ -1,0 +1,204 @@
+// Package hyperloglog estimates how many different elements a set has had, from 12 KB at most, in the format of Redis.
+package hyperloglog
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"math"
+	"math/bits"
+)
+
+const (
+	registers = 1 << indexBits
+	indexBits = 14
+	restBits  = 64 - indexBits
+	width     = 6 // bits of a register
+	headLen   = 16
+	denseLen  = headLen + registers*width/8
+	sparseMax = headLen + 3000 // a longer one is kept dense
+
+	dense, sparse = 0, 1 // the byte behind the magic
+	stale         = 0x80 // in the last byte of the head: the estimate that Redis would keep there is not up to date
+)
+
+var magic = []byte("HYLL")
+
+// Errors that tell what a string is not.
+var (
+	ErrFormat  = errors.New("not a HyperLogLog")
+	ErrCorrupt = errors.New("corrupted HyperLogLog")
+)
+
+// Sketch is what is known of a set. The zero value is that of an empty one.
+type Sketch struct {
+	registers [registers]uint8
+	dense     bool
+}
+
+// Decode reads a string.
+func (s *Sketch) Decode(b []byte) error {
+	*s = Sketch{}
+	switch {
+	case len(b) < headLen || !bytes.HasPrefix(b, magic) || b[4] > sparse || b[4] == dense && len(b) != denseLen:
+		return ErrFormat
+	case b[4] == dense:
+		s.dense = true
+		b = b[headLen:]
+		for i := range s.registers {
+			bit := i * width
+			v := uint16(b[bit/8])
+			if bit/8+1 < len(b) {
+				v |= uint16(b[bit/8+1]) << 8
+			}
+			s.registers[i] = uint8(v>>(bit%8)) & (1<<width - 1)
+		}
+		return nil
+	}
+	at := 0
+	for b = b[headLen:]; len(b) > 0; b = b[1:] {
+		n, value := 0, uint8(0)
+		switch op := b[0]; {
+		case op&0x80 != 0:
+			n, value = int(op&3)+1, op>>2&0x1f+1
+		case op&0x40 != 0:
+			if len(b) < 2 {
+				return ErrCorrupt
+			}
+			n = int(op&0x3f)<<8 + int(b[1]) + 1
+			b = b[1:]
+		default:
+			n = int(op&0x3f) + 1
+		}
+		if at+n > registers {
+			return ErrCorrupt
+		}
+		for range n {
+			s.registers[at] = value
+			at++
+		}
+	}
+	if at != registers {
+		return ErrCorrupt
+	}
+	return nil
+}
+
+// Encode returns the string.
+func (s *Sketch) Encode() []byte {
+	b := make([]byte, headLen, sparseMax+2)
+	copy(b, magic)
+	b[4], b[headLen-1] = sparse, stale
+	for i := 0; i < registers && !s.dense; {
+		v, n := s.registers[i], 1
+		for i+n < registers && s.registers[i+n] == v {
+			n++
+		}
+		i += n
+		switch {
+		case v > 32:
+			s.dense = true
+		case v > 0:
+			for ; n > 0; n -= 4 {
+				b = append(b, 0x80|(v-1)<<2|byte(min(n, 4)-1))
+			}
+		case n > 64:
+			b = append(b, 0x40|byte((n-1)>>8), byte(n-1))
+		default:
+			b = append(b, byte(n-1))
+		}
+		s.dense = s.dense || len(b) > sparseMax
+	}
+	if !s.dense {
+		return b
+	}
+	b = make([]byte, denseLen+1)
+	copy(b, magic)
+	b[headLen-1] = stale
+	for i, v := range s.registers {
+		bit := i * width
+		word := b[headLen+bit/8:]
+		binary.LittleEndian.PutUint16(word, binary.LittleEndian.Uint16(word)|uint16(v)<<(bit%8))
+	}
+	return b[:denseLen]
+}
+
+// Add adds an element and reports whether that changed anything.
+func (s *Sketch) Add(element []byte) bool {
+	h := murmur(element)
+	i := h & (registers - 1)
+	v := uint8(bits.TrailingZeros64(h>>indexBits|1<<restBits)) + 1
+	if v <= s.registers[i] {
+		return false
+	}
+	s.registers[i] = v
+	return true
+}
+
+// Merge adds what another sketch knows.
+func (s *Sketch) Merge(o *Sketch) {
+	s.dense = s.dense || o.dense
+	for i, v := range o.registers {
+		s.registers[i] = max(s.registers[i], v)
+	}
+}
+
+// Count estimates the number of elements, by Ertl's "New cardinality estimation algorithms for HyperLogLog sketches".
+func (s *Sketch) Count() int64 {
+	var histogram [64]float64
+	for _, v := range s.registers {
+		histogram[v]++
+	}
+	const m = registers
+	z := m * tau((m-histogram[restBits+1])/m)
+	for i := restBits; i >= 1; i-- {
+		z = (z + histogram[i]) * 0.5
+	}
+	z += m * sigma(histogram[0]/m)
+	return int64(math.Round(1 / (2 * math.Ln2) * m * m / z))
+}
+
+func sigma(x float64) float64 {
+	if x == 1 {
+		return math.Inf(1)
+	}
+	y, z := 1.0, x
+	for before := math.NaN(); z != before; y += y {
+		x *= x
+		before = z
+		z += x * y
+	}
+	return z
+}
+
+func tau(x float64) float64 {
+	if x == 0 || x == 1 {
+		return 0
+	}
+	y, z := 1.0, 1-x
+	for before := math.NaN(); z != before; {
+		x = math.Sqrt(x)
+		before = z
+		y *= 0.5
+		z -= (1 - x) * (1 - x) * y
+	}
+	return z / 3
+}
+
+// murmur is MurmurHash64A with the seed of Redis.
+func murmur(b []byte) uint64 {
+	const m, r = 0xc6a4a7935bd1e995, 47
+	h := uint64(0xadc83b19) ^ uint64(len(b))*m
+	for ; len(b) >= 8; b = b[8:] {
+		k := binary.LittleEndian.Uint64(b) * m
+		k = (k ^ k>>r) * m
+		h = (h ^ k) * m
+	}
+	if len(b) > 0 {
+		var tail [8]byte
+		copy(tail[:], b)
+		h = (h ^ binary.LittleEndian.Uint64(tail[:])) * m
+	}
+	h = (h ^ h>>r) * m
+	return h ^ h>>r
+}

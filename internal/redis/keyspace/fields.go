@@ -1,0 +1,37 @@
+package keyspace
+
+// fieldRules are those of commands on when fields of hashes expire. A time that has passed deletes the field, and that is told then.
+func fieldRules(table map[string]*rule) {
+	for _, cmd := range []string{"hexpire", "hpexpire", "hexpireat", "hpexpireat", "hgetex"} {
+		table[cmd] = &rule{tell: (*execution).fieldsExpire, measure: length("hlen")}
+	}
+	table["hsetex"] = &rule{tell: (*execution).hsetex}
+}
+
+func (x *execution) fieldsExpire() {
+	event, t := "hexpire", x.keys[0]
+	switch {
+	case !x.wrote:
+		return
+	case x.changed(t):
+		event = "hdel"
+	case x.c.Is(2, "persist"):
+		event = "hpersist"
+	}
+	x.happened(Hash, event, t)
+}
+
+func (x *execution) hsetex() {
+	if !x.wrote {
+		return
+	}
+	t := x.keys[0]
+	x.came(t)
+	x.tell(Hash, "hset", t)
+	for i := 2; i < len(x.c.Args) && !x.c.Is(i, "fields"); i++ {
+		if x.c.Is(i, "ex") || x.c.Is(i, "px") || x.c.Is(i, "exat") || x.c.Is(i, "pxat") {
+			x.tell(Hash, "hexpire", t)
+		}
+	}
+	x.gone(t)
+}

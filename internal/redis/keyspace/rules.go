@@ -1,0 +1,287 @@
+package keyspace
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+
+	"repld/internal/redis/commands"
+)
+
+// rule says which events a command makes.
+type rule struct {
+	// tell is called when the command has answered no error.
+	tell func(x *execution)
+	// measure returns a number that is another one once the command has changed the key in a way that its own answer does not tell; may be nil.
+	measure func(x *execution, key []byte) int
+}
+
+// Most commands make one event, of their first key, if they have changed something: COMMAND, or COMMAND:EVENT.
+var plain = map[Class]string{
+	Generic: "persist",
+	String:  "append setrange incr:incrby decr:incrby incrby decrby:incrby incrbyfloat getset:set setnx:set pfadd pfmerge:pfadd",
+	List:    "lpush rpush lpushx:lpush rpushx:rpush lpop rpop linsert lset lrem",
+	Set:     "sadd srem spop",
+	Hash:    "hset hmset:hset hsetnx:hset hincrby hincrbyfloat hdel hgetdel:hdel hpersist",
+	ZSet:    "zincrby:zincr zrem zremrangebyrank zremrangebyscore zremrangebylex zpopmin zpopmax geoadd:zadd",
+	Stream:  "xtrim xdel xsetid xgroup|create:xgroup-create xgroup|setid:xgroup-setid xgroup|destroy:xgroup-destroy xgroup|createconsumer:xgroup-createconsumer xgroup|delconsumer:xgroup-delconsumer",
+}
+
+// These make theirs of every key that there is, even if they leave it as it was.
+var steady = map[Class]string{
+	List: "ltrim",
+}
+
+// Those that keep a result make theirs if there is any; else the key goes.
+var results = map[Class]string{
+	Generic: "restore",
+	String:  "bitop:set",
+	List:    "sort:sortstore",
+	Set:     "sinterstore sunionstore sdiffstore",
+	ZSet:    "zunionstore zinterstore zdiffstore zrangestore geosearchstore georadius:georadiusstore georadiusbymember:georadiusstore",
+}
+
+// rules are all of them, by command.
+func rules() map[string]*rule {
+	table := map[string]*rule{
+		"setbit": {tell: (*execution).bits, measure: hash}, "bitfield": {tell: (*execution).bits, measure: hash}, "mset": {tell: (*execution).setAll}, "msetnx": {tell: (*execution).setAll},
+		"set": {tell: (*execution).set}, "setex": {tell: (*execution).set}, "psetex": {tell: (*execution).set}, "getex": {tell: (*execution).getex},
+		"del": {tell: (*execution).removed}, "unlink": {tell: (*execution).removed}, "getdel": {tell: (*execution).removed},
+		"expire": {tell: (*execution).expire}, "pexpire": {tell: (*execution).expire}, "expireat": {tell: (*execution).expire}, "pexpireat": {tell: (*execution).expire},
+		"rename": {tell: (*execution).rename}, "renamenx": {tell: (*execution).rename}, "copy": {tell: (*execution).copied}, "move": {tell: (*execution).transferred},
+		"rpoplpush": {tell: (*execution).moved}, "brpoplpush": {tell: (*execution).moved}, "lmove": {tell: (*execution).moved}, "blmove": {tell: (*execution).moved},
+		"smove": {tell: (*execution).smove, measure: length("scard")}, "zadd": {tell: (*execution).zadd}, "xadd": {tell: (*execution).xadd, measure: length("xlen")},
+		"blpop": popped(List, "lpop"), "brpop": popped(List, "rpop"), "bzpopmin": popped(ZSet, "zpopmin"), "bzpopmax": popped(ZSet, "zpopmax"),
+		"lmpop": popped(List, ""), "blmpop": popped(List, ""), "zmpop": popped(ZSet, ""), "bzmpop": popped(ZSet, ""),
+	}
+	each(plain, func(class Class, cmd, event string) {
+		table[cmd] = &rule{tell: func(x *execution) {
+			if x.wrote {
+				x.happened(class, event, x.keys[0])
+			}
+		}}
+	})
+	each(steady, func(class Class, cmd, event string) {
+		table[cmd] = &rule{tell: func(x *execution) {
+			if x.keys[0].was {
+				x.happened(class, event, x.keys[0])
+			}
+		}}
+	})
+	each(results, func(class Class, cmd, event string) {
+		table[cmd] = &rule{tell: func(x *execution) {
+			if x.wrote {
+				x.result(class, event, x.keys[0])
+			}
+		}}
+	})
+	fieldRules(table)
+	for _, cmd := range []string{"xreadgroup", "xclaim", "xautoclaim"} {
+		table[cmd] = &rule{tell: (*execution).consumers, measure: func(x *execution, key []byte) int { return x.ask("xinfo", []byte("consumers"), key, x.c.Args[2]) }}
+	}
+	return table
+}
+
+func each(list map[Class]string, fn func(class Class, cmd, event string)) {
+	for class, names := range list {
+		for _, name := range strings.Fields(names) {
+			cmd, event, named := strings.Cut(name, ":")
+			if !named {
+				event = cmd
+			}
+			fn(class, cmd, event)
+		}
+	}
+}
+
+func length(cmd string) func(x *execution, key []byte) int {
+	return func(x *execution, key []byte) int { return x.ask(cmd, key) }
+}
+
+func hash(x *execution, key []byte) int {
+	e, _, err := x.c.Txn.Get(key)
+	if err != nil {
+		return 0 // the record is given up
+	}
+	return int(xxhash.Sum64(e.Value))
+}
+
+// eachKey calls fn with the keys that the command may change. XREADGROUP says that it only reads them.
+func eachKey(c *commands.Call, fn func(key []byte)) {
+	c.Cmd.EachKey(c.Args, func(i int, a commands.Access) bool {
+		if a.Write || c.Cmd.Name == "xreadgroup" {
+			fn(c.Args[i])
+		}
+		return true
+	})
+}
+
+// result is told of a key that holds what the command has found, or nothing if that is nothing.
+func (x *execution) result(class Class, event string, t *target) {
+	if x.exists(t) {
+		x.happened(class, event, t)
+	} else {
+		x.gone(t)
+	}
+}
+
+func (x *execution) setAll() {
+	if x.wrote {
+		for _, t := range x.keys {
+			x.happened(String, "set", t)
+		}
+	}
+}
+
+// bits makes a key even if all that was to be written did not fit.
+func (x *execution) bits() {
+	t := x.keys[0]
+	x.came(t)
+	if bytes.IndexByte(x.reply, ':') >= 0 && x.changed(t) {
+		x.tell(String, "setbit", t)
+	}
+}
+
+func (x *execution) removed() {
+	for _, t := range x.keys {
+		x.gone(t)
+	}
+}
+
+// set may come with an expiry, even one that is over.
+func (x *execution) set() {
+	t := x.keys[0]
+	if !x.wrote && x.reply[0] != '+' && (t.was || slices.ContainsFunc(x.c.Args[3:], func(option []byte) bool { return commands.EqualFold(option, "xx") })) {
+		return // it did not come to it; with GET the answer does not say so
+	}
+	over := !x.exists(t)
+	if over && !t.was {
+		x.tell(New, "new", t)
+	}
+	t.was = t.was && !over
+	x.happened(String, "set", t)
+	if x.c.Cmd.Name != "set" || slices.ContainsFunc(x.c.Args[3:], isExpiry) {
+		x.tell(Generic, "expire", t)
+	}
+	if over {
+		x.tell(Expired, "expired", t)
+	}
+}
+
+func isExpiry(option []byte) bool {
+	return slices.ContainsFunc([]string{"ex", "px", "exat", "pxat"}, func(name string) bool { return commands.EqualFold(option, name) })
+}
+
+func (x *execution) getex() {
+	t := x.keys[0]
+	switch {
+	case !t.was || len(x.c.Args) == 2:
+	case !x.c.Is(2, "persist"):
+		x.result(Generic, "expire", t)
+	case x.wrote:
+		x.tell(Generic, "persist", t)
+	}
+}
+
+func (x *execution) expire() {
+	if number(x.reply) == 1 {
+		x.result(Generic, "expire", x.keys[0])
+	}
+}
+
+// rename makes a new key, even in the place of another.
+func (x *execution) rename() {
+	if x.wrote {
+		x.tell(New, "new", x.keys[1])
+		x.tell(Generic, "rename_from", x.keys[0])
+		x.tell(Generic, "rename_to", x.keys[1])
+	}
+}
+
+// side is which end of a list an argument names.
+func (x *execution) side(i int) string { return string(x.c.Args[i][0] | 0x20) }
+
+// moved is an element that goes from one list to another, or to the other end.
+func (x *execution) moved() {
+	from, to := "r", "l"
+	if strings.HasSuffix(x.c.Cmd.Name, "move") {
+		from, to = x.side(3), x.side(4)
+	}
+	if x.keys[0].was && x.reply[0] == '$' {
+		x.happened(List, to+"push", x.keys[1])
+		x.happened(List, from+"pop", x.keys[0])
+	}
+}
+
+func (x *execution) smove() {
+	if !x.wrote || x.keys[0] == x.keys[1] {
+		return
+	}
+	x.happened(Set, "srem", x.keys[0])
+	if x.changed(x.keys[1]) {
+		x.happened(Set, "sadd", x.keys[1])
+	}
+}
+
+func (x *execution) zadd() {
+	event := "zadd"
+	for i := 2; i < len(x.c.Args); i++ {
+		if x.c.Is(i, "incr") {
+			event = "zincr"
+		}
+	}
+	if x.wrote {
+		x.happened(ZSet, event, x.keys[0])
+	}
+}
+
+// xadd may drop old entries.
+func (x *execution) xadd() {
+	if t := x.keys[0]; x.wrote {
+		x.happened(Stream, "xadd", t)
+		if x.measure(t) <= t.measured {
+			x.tell(Stream, "xtrim", t)
+		}
+	}
+}
+
+// consumers are made by the first command that names them.
+func (x *execution) consumers() {
+	for _, t := range x.keys {
+		if x.changed(t) {
+			x.tell(Stream, "xgroup-createconsumer", t)
+		}
+	}
+}
+
+// popped is the rule of commands that take something from the first of several keys that has it, and answer which that was.
+func popped(class Class, event string) *rule {
+	return &rule{tell: func(x *execution) {
+		name := event
+		if name == "" {
+			name = x.popEvent(class)
+		}
+		_, rest, _ := bytes.Cut(x.reply, []byte("\r\n$"))
+		_, rest, _ = bytes.Cut(rest, []byte("\r\n"))
+		for _, t := range x.keys {
+			if x.wrote && bytes.HasPrefix(rest, append(t.key[:len(t.key):len(t.key)], "\r\n"...)) {
+				x.happened(class, name, t)
+				return
+			}
+		}
+	}}
+}
+
+// popEvent is that of LMPOP, ZMPOP and the like: which end they take is said behind the keys.
+func (x *execution) popEvent(class Class) string {
+	at := 2 + len(x.keys)
+	if x.c.Cmd.Name[0] == 'b' {
+		at++
+	}
+	if class == List {
+		return x.side(at) + "pop"
+	}
+	return "zpop" + strings.ToLower(string(x.c.Args[at]))
+}

@@ -1,0 +1,137 @@
+package keyspace
+
+import (
+	"repld/internal/redis/commands"
+	"repld/internal/redis/resp"
+)
+
+// execution is one command that is watched.
+type execution struct {
+	e     *Events
+	c     *commands.Call
+	rule  *rule
+	keys  []*target // one that is named twice is the same
+	reply []byte
+	wrote bool // the record has grown
+	list  []Event
+}
+
+// target is one of the command's keys.
+type target struct {
+	key      []byte
+	seen     bool
+	was      bool // it was there before
+	measured int  // see rule.measure
+}
+
+func (e *Events) watch(c *commands.Call, r *rule, do func(*commands.Call) error) error {
+	x := &execution{e: e, c: c, rule: r}
+	if err := x.look(); err != nil {
+		return err
+	}
+	from, size := c.W.Len(), c.Txn.Written()
+	err := do(c)
+	x.reply, x.wrote = c.W.Bytes()[from:], c.Txn.Written() > size
+	if len(x.keys) > 0 && len(x.reply) > 0 && x.reply[0] != '-' {
+		r.tell(x)
+	}
+	e.then(c.Txn, x.list)
+	return err
+}
+
+// look finds the keys, and sees how they are. One whose time is over goes now.
+func (x *execution) look() error {
+	known := map[string]*target{}
+	eachKey(x.c, func(key []byte) {
+		if known[string(key)] == nil {
+			known[string(key)] = &target{key: key}
+		}
+		x.keys = append(x.keys, known[string(key)])
+	})
+	for _, t := range x.keys {
+		if t.seen {
+			continue
+		}
+		gone, err := x.c.Txn.DropDue(t.key)
+		if err != nil {
+			return err
+		}
+		if gone {
+			x.tell(Expired, "expired", t)
+		}
+		if t.was, err = x.c.Txn.Exists(t.key); err != nil {
+			return err
+		}
+		t.seen, t.measured = true, x.measure(t)
+	}
+	return nil
+}
+
+// tell notes an event, if anybody wants it.
+func (x *execution) tell(class Class, name string, t *target) {
+	if x.e.wants(class) {
+		x.list = append(x.list, Event{class, name, x.c.Txn.Database(), string(t.key)})
+	}
+}
+
+// happened notes an event, and that the key came with it, or went.
+func (x *execution) happened(class Class, name string, t *target) {
+	x.came(t)
+	x.tell(class, name, t)
+	x.gone(t)
+}
+
+// came notes that there is a new key, if it is.
+func (x *execution) came(t *target) {
+	if !t.was && x.exists(t) {
+		x.tell(New, "new", t)
+		t.was = true
+	}
+}
+
+// gone notes that a key went, if it did.
+func (x *execution) gone(t *target) {
+	is := x.exists(t)
+	if t.was && !is {
+		x.tell(Generic, "del", t)
+	}
+	t.was = is
+}
+
+func (x *execution) exists(t *target) bool {
+	ok, err := x.c.Txn.Exists(t.key)
+	return ok && err == nil // with an error the record is given up
+}
+
+func (x *execution) measure(t *target) int {
+	if x.rule.measure == nil {
+		return 0
+	}
+	return x.rule.measure(x, t.key)
+}
+
+// changed reports whether the command has changed what the rule measures.
+func (x *execution) changed(t *target) bool { return x.measure(t) != t.measured }
+
+// ask has a command that reads answer a number.
+func (x *execution) ask(name string, args ...[]byte) int {
+	inner := *x.c
+	inner.W, inner.Args = resp.NewWriter(1<<30), append([][]byte{[]byte(name)}, args...)
+	inner.Cmd, _ = x.c.Home.Table.Lookup(inner.Args)
+	if err := x.e.does[inner.Cmd.Full](&inner); err != nil {
+		return 0
+	}
+	return number(inner.W.Bytes())
+}
+
+// number is that in the first line of a reply, an integer or the length of an array.
+func number(reply []byte) int {
+	n := 0
+	for _, c := range reply[min(1, len(reply)):] {
+		if c < '0' || c > '9' {
+			break
+		}
+		n = n*10 + int(c-'0')
+	}
+	return n
+}

@@ -1,0 +1,280 @@
+package psync
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"repld/internal/redis/rdb"
+)
+
+// Conn is a connection to a source. One goroutine reads; Ack may be called by another.
+type Conn struct {
+	raw     net.Conn
+	r       *bufio.Reader
+	left    func() bool
+	spool   *spool
+	writing sync.Mutex
+	mark    string // that stands behind the file
+}
+
+func (c *Conn) read(from io.Reader) { c.r = bufio.NewReaderSize(from, 64<<10) }
+
+// Close ends the connection.
+func (c *Conn) Close() error {
+	c.left()
+	err := c.raw.Close()
+	if c.spool != nil {
+		c.spool.end()
+	}
+	return err
+}
+
+// Error is an error reply.
+type Error string
+
+func (e Error) Error() string { return string(e) }
+
+func (c *Conn) send(words ...string) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "*%d\r\n", len(words))
+	for _, w := range words {
+		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(w), w)
+	}
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	if err := c.raw.SetWriteDeadline(time.Now().Add(askTime)); err != nil {
+		return err
+	}
+	_, err := io.WriteString(c.raw, b.String())
+	return err
+}
+
+// Ask sends a command whose reply is one text or number.
+func (c *Conn) Ask(words ...string) (string, error) {
+	if err := c.raw.SetReadDeadline(time.Now().Add(askTime)); err != nil {
+		return "", err
+	}
+	if err := c.send(words...); err != nil {
+		return "", err
+	}
+	line, err := c.line()
+	switch {
+	case err != nil:
+		return "", err
+	case line == "":
+		return "", errReply
+	case line[0] == '-':
+		return "", Error(line[1:])
+	case line[0] == '$':
+		n, err := strconv.Atoi(line[1:])
+		if err != nil || n < 0 || n > 1<<20 {
+			return "", errReply
+		}
+		b := make([]byte, n+2)
+		_, err = io.ReadFull(c.r, b)
+		return string(b[:n]), err
+	}
+	return line[1:], nil
+}
+
+var errReply = errors.New("the source has sent what cannot be understood")
+
+func (c *Conn) line() (string, error) {
+	b, err := c.r.ReadSlice('\n')
+	if errors.Is(err, bufio.ErrBufferFull) {
+		err = errReply
+	}
+	return strings.TrimRight(string(b), "\r\n"), err
+}
+
+// Place is where in the stream of a source somebody is.
+type Place struct {
+	ID     string `json:"id,omitempty"` // of the source's history
+	Offset int64  `json:"offset,omitempty"`
+}
+
+// Follow asks for what comes behind a place; an empty one is before everything. With whole a file comes first (File), and what follows it begins at the place that is returned. What arrives in the meantime is
+// kept in a file in dir; room says whether there is any for so many bytes.
+func (c *Conn) Follow(at Place, dir string, room func(int64) error) (from Place, whole bool, err error) {
+	for _, words := range [][]string{{"REPLCONF", "capa", "eof", "capa", "psync2"}} {
+		if _, err := c.Ask(words...); err != nil {
+			return from, false, err
+		}
+	}
+	id, next := "?", "-1"
+	if at.ID != "" {
+		id, next = at.ID, strconv.FormatInt(at.Offset+1, 10)
+	}
+	if c.spool, err = newSpool(c.raw, dir, room); err != nil {
+		return from, false, err
+	}
+	c.read(c.spool)
+	if err := c.send("PSYNC", id, next); err != nil {
+		return from, false, err
+	}
+	line := ""
+	for line == "" && err == nil { // it sends empty lines while it thinks
+		line, err = c.line()
+	}
+	words := strings.Fields(line)
+	switch {
+	case err != nil:
+		return from, false, err
+	case len(words) == 3 && words[0] == "+FULLRESYNC":
+		from.ID = words[1]
+		from.Offset, err = strconv.ParseInt(words[2], 10, 64)
+		return from, true, err
+	case len(words) > 0 && words[0] == "+CONTINUE":
+		if len(words) > 1 {
+			at.ID = words[1]
+		}
+		return at, false, nil
+	case line[0] == '-':
+		return from, false, Error(line[1:])
+	}
+	return from, false, errReply
+}
+
+// File returns the file, and how large it is; 0 if the source does not say.
+func (c *Conn) File() (*rdb.File, int64, error) {
+	line, err := "", error(nil)
+	for line == "" && err == nil {
+		line, err = c.line()
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	size := int64(0)
+	if mark, ok := strings.CutPrefix(line, "$EOF:"); ok {
+		c.mark = mark
+	} else if size, err = strconv.ParseInt(strings.TrimPrefix(line, "$"), 10, 64); err != nil || line[0] != '$' {
+		return nil, 0, errReply
+	}
+	f, err := rdb.Open(c.r)
+	return f, size, err
+}
+
+// Stream goes on behind the file, which was read to its end.
+func (c *Conn) Stream(f *rdb.File) error {
+	c.read(f.Rest())
+	b := make([]byte, len(c.mark))
+	if _, err := io.ReadFull(c.r, b); err != nil {
+		return err
+	}
+	if string(b) != c.mark {
+		return errReply
+	}
+	return nil
+}
+
+// Command is the next one, and how many bytes of the stream it takes.
+func (c *Conn) Command() (args [][]byte, size int64, err error) {
+	number := func(kind byte) (int, error) {
+		b, err := c.r.ReadSlice('\n')
+		size += int64(len(b))
+		if err != nil {
+			return 0, err
+		}
+		if len(b) < 4 || b[0] != kind {
+			return 0, errReply
+		}
+		n, err := strconv.Atoi(string(b[1 : len(b)-2]))
+		if err != nil || n < 0 {
+			return 0, errReply
+		}
+		return n, nil
+	}
+	for {
+		b, err := c.r.Peek(1)
+		if err != nil {
+			return nil, 0, err
+		}
+		if b[0] != '\n' {
+			break
+		}
+		_, _ = c.r.Discard(1) // was peeked at
+		size++
+	}
+	n, err := number('*')
+	if err != nil || n == 0 || n > 1<<20 {
+		return nil, 0, errors.Join(err, errReply)
+	}
+	args = make([][]byte, 0, min(n, 1024))
+	for range n {
+		length, err := number('$')
+		if err != nil || length > 512<<20 {
+			return nil, 0, errors.Join(err, errReply)
+		}
+		arg := make([]byte, length+2)
+		if _, err := io.ReadFull(c.r, arg); err != nil {
+			return nil, 0, err
+		}
+		size += int64(len(arg))
+		args = append(args, arg[:length:length])
+	}
+	return args, size, nil
+}
+
+// Waits reports whether the next Command has to be waited for.
+func (c *Conn) Waits() bool { return c.r.Buffered() == 0 && c.spool.empty() }
+
+// Ack tells the source up to where everything is kept.
+func (c *Conn) Ack(offset int64) error {
+	return c.send("REPLCONF", "ACK", strconv.FormatInt(offset, 10))
+}
+
+// Offset asks a source for the end of its stream.
+func (c *Conn) Offset() (int64, error) {
+	v, err := c.info("replication", "master_repl_offset")
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(v, 10, 64)
+}
+
+// Keys asks for the number of keys in each database that has any.
+func (c *Conn) Keys() (map[int]int64, error) {
+	text, err := c.Ask("INFO", "keyspace")
+	if err != nil {
+		return nil, err
+	}
+	out := map[int]int64{}
+	for line := range strings.Lines(text) {
+		var db int
+		var keys int64
+		if _, err := fmt.Sscanf(line, "db%d:keys=%d,", &db, &keys); err == nil {
+			out[db] = keys
+		}
+	}
+	return out, nil
+}
+
+func (c *Conn) info(section, name string) (string, error) {
+	text, err := c.Ask("INFO", section)
+	if err != nil {
+		return "", err
+	}
+	for line := range strings.Lines(text) {
+		if v, ok := strings.CutPrefix(strings.TrimSpace(line), name+":"); ok {
+			return v, nil
+		}
+	}
+	return "", fmt.Errorf("the source does not tell its %s", name)
+}
+
+// Once asks a source some commands on a connection of their own.
+func Once(ctx context.Context, s Source, do func(*Conn) error) error {
+	c, err := Dial(ctx, s)
+	if err != nil {
+		return err
+	}
+	return errors.Join(do(c), c.Close())
+}

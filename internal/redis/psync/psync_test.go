@@ -1,0 +1,90 @@
+package psync
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"testing"
+)
+
+func TestParse(t *testing.T) {
+	for text, want := range map[string]string{
+		"redis://old": "redis://old:6379", "rediss://ann@[::1]:7": "rediss://[::1]:7", "redis://old:1/": "redis://old:1", "http://old": "want redis", "redis://a:b@old": "--password-file", "redis://old/3": "all databases", "redis://": "want redis",
+		"redis://%zz": "cannot be read",
+	} {
+		s, err := Parse(text)
+		if got := s.String(); err != nil && !strings.Contains(err.Error(), want) || err == nil && got != want {
+			t.Errorf("%s: %s, %v; want %s", text, got, err, want)
+		}
+	}
+}
+
+// TestSpool: what was sent is read in its order, whoever is faster, and then why nothing more comes.
+func TestSpool(t *testing.T) {
+	here, there := net.Pipe()
+	asked := false
+	s, err := newSpool(here, t.TempDir(), func(int64) error { asked = true; return nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	var sent bytes.Buffer
+	for i := range 300 {
+		sent.Write(bytes.Repeat([]byte{byte(i)}, i*40))
+	}
+	go func() {
+		for b := sent.Bytes(); len(b) > 0; {
+			n := min(len(b), 70_001)
+			if _, err := there.Write(b[:n]); err != nil {
+				return
+			}
+			b = b[n:]
+		}
+		_ = there.Close()
+	}()
+	got, err := io.ReadAll(s)
+	if err != nil || !bytes.Equal(got, sent.Bytes()) || !asked {
+		t.Errorf("%d of %d bytes, %v", len(got), sent.Len(), err)
+	}
+	s.end()
+	here, there = net.Pipe()
+	full := errors.New("no room")
+	if s, err = newSpool(here, t.TempDir(), func(bytes int64) error { return full }); err != nil {
+		t.Fatal(err)
+	}
+	defer there.Close()
+	for range 2 { // nobody reads yet
+		if _, err := there.Write(make([]byte, 1000)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	<-s.done
+	if _, err := io.Copy(io.Discard, s); !errors.Is(err, full) {
+		t.Errorf("%v, want that there is no room", err)
+	}
+	_ = here.Close()
+	s.end()
+}
+
+// FuzzCommand: whatever a source sends is a command or an error, and its size is what was read.
+func FuzzCommand(f *testing.F) {
+	f.Add([]byte("*2\r\n$3\r\nDEL\r\n$1\r\na\r\n"))
+	f.Add([]byte("\n*1\r\n$4\r\nPING\r\n"))
+	f.Add([]byte("*1\r\n$999999999999\r\n"))
+	f.Add([]byte("*-1\r\n"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		c := &Conn{}
+		c.read(bytes.NewReader(b))
+		total := int64(0)
+		for {
+			args, size, err := c.Command()
+			if err != nil {
+				return
+			}
+			if total += size; len(args) == 0 || total > int64(len(b)) || total != int64(len(b)-c.r.Buffered()) && len(b) < 60<<10 {
+				t.Fatalf("%q: %d arguments, %d bytes", b, len(args), total)
+			}
+		}
+	})
+}

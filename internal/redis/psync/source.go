@@ -1,0 +1,131 @@
+package psync
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"repld/internal/base/secret"
+)
+
+// Source says where a Redis is. It holds no secret: those stand in files.
+type Source struct {
+	Addr         string `json:"addr"`
+	User         string `json:"user,omitempty"`
+	PasswordFile string `json:"password_file,omitempty"`
+	TLS          bool   `json:"tls,omitempty"`
+	CA           string `json:"ca,omitempty"` // file with the authorities; default: those of the system
+}
+
+// Parse reads redis://[USER@]HOST[:PORT], or rediss:// for TLS.
+func Parse(text string) (s Source, err error) {
+	u, err := url.Parse(text)
+	if err != nil {
+		return s, errors.New("the address of the Redis cannot be read: want redis://HOST:PORT")
+	}
+	_, password := u.User.Password()
+	switch {
+	case u.Scheme != "redis" && u.Scheme != "rediss" || u.Hostname() == "":
+		return s, errors.New("want redis://HOST:PORT, or rediss://HOST:PORT for TLS")
+	case password:
+		return s, errors.New("a password in the address is seen by others: write it into a file with mode 0600, and give --password-file")
+	case u.Path != "" && u.Path != "/" || u.RawQuery != "":
+		return s, errors.New("all databases are followed: want nothing behind HOST:PORT")
+	}
+	port := u.Port()
+	if port == "" {
+		port = "6379"
+	}
+	return Source{Addr: net.JoinHostPort(u.Hostname(), port), User: u.User.Username(), TLS: u.Scheme == "rediss"}, nil
+}
+
+// String is the address as people write it.
+func (s Source) String() string {
+	if s.TLS {
+		return "rediss://" + s.Addr
+	}
+	return "redis://" + s.Addr
+}
+
+const (
+	dialTime = 10 * time.Second
+	askTime  = 30 * time.Second
+	// Silence is how long a source may say nothing: it sends something every 10 s.
+	Silence = 60 * time.Second
+)
+
+// Dial connects and logs in. The connection is closed when ctx ends.
+func Dial(ctx context.Context, s Source) (*Conn, error) {
+	dialer := net.Dialer{Timeout: dialTime}
+	raw, err := dialer.DialContext(ctx, "tcp", s.Addr)
+	if err != nil {
+		return nil, err
+	}
+	c := &Conn{raw: raw}
+	if s.TLS {
+		if c.raw, err = s.secure(ctx, raw); err != nil {
+			_ = raw.Close()
+			return nil, err
+		}
+	}
+	c.read(c.raw)
+	c.left = context.AfterFunc(ctx, func() { _ = raw.Close() })
+	if err := c.login(s); err != nil {
+		_ = c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func (s Source) secure(ctx context.Context, raw net.Conn) (net.Conn, error) {
+	host, _, err := net.SplitHostPort(s.Addr)
+	if err != nil {
+		return nil, err
+	}
+	o := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
+	if s.CA != "" {
+		pem, err := os.ReadFile(s.CA)
+		if err != nil {
+			return nil, err
+		}
+		if o.RootCAs = x509.NewCertPool(); !o.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("%s holds no certificate", s.CA)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	defer cancel()
+	c := tls.Client(raw, o)
+	return c, c.HandshakeContext(ctx)
+}
+
+func (c *Conn) login(s Source) error {
+	if s.PasswordFile != "" {
+		info, err := os.Stat(s.PasswordFile)
+		if err == nil {
+			err = secret.Private(s.PasswordFile, info)
+		}
+		if err != nil {
+			return err
+		}
+		password, err := os.ReadFile(s.PasswordFile)
+		if err != nil {
+			return err
+		}
+		words := []string{"AUTH", strings.TrimRight(string(password), "\r\n")}
+		if s.User != "" {
+			words = []string{"AUTH", s.User, words[1]}
+		}
+		if _, err := c.Ask(words...); err != nil {
+			return fmt.Errorf("log in: %w", err)
+		}
+	}
+	_, err := c.Ask("PING")
+	return err
+}

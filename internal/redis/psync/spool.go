@@ -1,0 +1,115 @@
+package psync
+
+import (
+	"io"
+	"net"
+	"os"
+	"sync"
+	"time"
+)
+
+// spool takes what a connection brings at once, and keeps in a file what nobody has read yet.
+type spool struct {
+	f  *os.File
+	mu struct {
+		sync.Mutex
+		come    sync.Cond
+		to, at  int64 // written, read
+		largest int64 // of the file
+		err     error // why nothing more comes
+	}
+	done chan struct{}
+}
+
+const spoolPiece = 256 << 10
+
+func newSpool(from net.Conn, dir string, room func(int64) error) (*spool, error) {
+	f, err := os.CreateTemp(dir, "from-redis-*")
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(f.Name()); err != nil { // it lives until it is closed, and no longer
+		_ = f.Close()
+		return nil, err
+	}
+	s := &spool{f: f, done: make(chan struct{})}
+	s.mu.come.L = &s.mu
+	go func() {
+		defer close(s.done)
+		err := s.take(from, room)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.mu.err = err
+		s.mu.come.Broadcast()
+	}()
+	return s, nil
+}
+
+func (s *spool) take(from net.Conn, room func(int64) error) error {
+	buf := make([]byte, spoolPiece)
+	for {
+		if err := from.SetReadDeadline(time.Now().Add(Silence)); err != nil {
+			return err
+		}
+		n, err := from.Read(buf)
+		if err != nil {
+			return err
+		}
+		s.mu.Lock()
+		if s.mu.at == s.mu.to { // all was read: begin anew
+			s.mu.at, s.mu.to = 0, 0
+			if s.mu.largest > 64*spoolPiece {
+				err, s.mu.largest = s.f.Truncate(0), 0
+			}
+		}
+		to, grows := s.mu.to, s.mu.to > 0 && s.mu.to+int64(n) > s.mu.largest
+		s.mu.Unlock()
+		if err == nil && grows && room != nil {
+			err = room(to)
+		}
+		if err != nil {
+			return err
+		}
+		if _, err := s.f.WriteAt(buf[:n], to); err != nil {
+			return err
+		}
+		s.mu.Lock()
+		s.mu.to += int64(n)
+		s.mu.largest = max(s.mu.largest, s.mu.to)
+		s.mu.come.Broadcast()
+		s.mu.Unlock()
+	}
+}
+
+// Read implements io.Reader.
+func (s *spool) Read(b []byte) (int, error) {
+	s.mu.Lock()
+	for s.mu.at == s.mu.to && s.mu.err == nil {
+		s.mu.come.Wait()
+	}
+	at, n, err := s.mu.at, min(int64(len(b)), s.mu.to-s.mu.at), s.mu.err
+	s.mu.Unlock()
+	if n == 0 {
+		return 0, err
+	}
+	got, err := s.f.ReadAt(b[:n], at)
+	if err == io.EOF && int64(got) == n {
+		err = nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.at += int64(got)
+	return got, err
+}
+
+func (s *spool) empty() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.at == s.mu.to
+}
+
+// end is called when the connection is closed.
+func (s *spool) end() {
+	<-s.done
+	_ = s.f.Close() // nobody wants what is in it
+}

@@ -1,0 +1,65 @@
+package pubsub
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+)
+
+func text(s string) *Message { return &Message{Channel: []byte("c"), Payload: []byte(s)} }
+
+// ask takes what there is behind a place.
+func ask(t *testing.T, h *Hub, tenure string, at Place) (got []string, next Place) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // it waits for nothing
+	list, next := h.After(ctx, tenure, at)
+	for _, m := range list {
+		got = append(got, string(m.Payload[:min(len(m.Payload), 10)]))
+	}
+	return got, next
+}
+
+// TestAfter: a standby gets each message once, in order, and after a change of the active all that was published since.
+func TestAfter(t *testing.T) {
+	var a, b Hub
+	a.Publish("1", text("before"))
+	got, at := ask(t, &a, "1", Place{})
+	if len(got) > 0 {
+		t.Errorf("who begins gets %q", got)
+	}
+	for _, s := range []string{"x", "y", string(make([]byte, recentBytes+1))} {
+		a.Publish("1", text(s))
+	}
+	if got, at = ask(t, &a, "1", at); len(got) != 1 { // the large one has taken the room of the others
+		t.Errorf("after a message larger than all that is kept: %q", got)
+	}
+	if got, next := ask(t, &a, "1", at); len(got) > 0 || next != at {
+		t.Errorf("again: %q, %v", got, next)
+	}
+	b.Publish("1", text("of a former tenure"))
+	b.Publish("2", text("first"))
+	b.Publish("2", text("second"))
+	if got, _ = ask(t, &b, "2", at); fmt.Sprint(got) != "[first second]" {
+		t.Errorf("from the next active: %q", got)
+	}
+}
+
+// TestAfterWaits: who asks before anything was published gets it as soon as it is.
+func TestAfterWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var h Hub
+		_, at := ask(t, &h, "1", Place{})
+		got := make(chan []*Message)
+		go func() {
+			list, _ := h.After(t.Context(), "1", at)
+			got <- list
+		}()
+		synctest.Wait()
+		h.Publish("1", text("first"))
+		if list := <-got; len(list) != 1 || string(list[0].Payload) != "first" {
+			t.Errorf("waited for %v", list)
+		}
+	})
+}

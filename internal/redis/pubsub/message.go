@@ -1,0 +1,48 @@
+package pubsub
+
+import (
+	"sync"
+
+	"repld/internal/redis/resp"
+)
+
+// Message is what was published. It does not change.
+type Message struct {
+	Kind    Kind // Channel or Shard
+	Channel []byte
+	Payload []byte
+
+	once    [2]sync.Once // by protocol: most listeners get the same bytes
+	encoded [2][]byte
+}
+
+// Encode is the message as a client gets it; pattern is the one that it matched, "" for a listener to the channel.
+func (m *Message) Encode(proto int, pattern string) []byte {
+	if pattern != "" {
+		return m.encode(proto, pattern)
+	}
+	i := proto - 2
+	m.once[i].Do(func() { m.encoded[i] = m.encode(proto, "") })
+	return m.encoded[i]
+}
+
+func (m *Message) encode(proto int, pattern string) []byte {
+	w := resp.NewWriter(1 << 40)
+	w.SetProto(proto)
+	w.Grow(len(m.Channel) + len(m.Payload) + len(pattern) + 64)
+	switch {
+	case pattern != "":
+		w.Push(4)
+		w.BulkString("pmessage")
+		w.BulkString(pattern)
+	case m.Kind == Shard:
+		w.Push(3)
+		w.BulkString("smessage")
+	default:
+		w.Push(3)
+		w.BulkString("message")
+	}
+	w.Bulk(m.Channel)
+	w.Bulk(m.Payload)
+	return w.Bytes()
+}

@@ -1,0 +1,270 @@
+package rdb
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+)
+
+// What stands between the values of a file.
+const (
+	opSlotImport   = 243 // of a Valkey that takes slots of a cluster over; in files of Redis: what modules know of the next key
+	opSlotInfo     = 244
+	opLibraryEarly = 246
+	opModule       = 247
+	opIdle         = 248
+	opFrequency    = 249
+	opAbout        = 250
+	opSizes        = 251
+	opExpireMs     = 252
+	opExpire       = 253
+	opDatabase     = 254
+	opEnd          = 255
+
+	typeModuleOld = 6
+	typeModule    = 7
+)
+
+// A part of a large value has about so much.
+const (
+	partItems = 1000
+	partBytes = 256 << 10
+)
+
+// Part is a piece of what a file holds: a key with its value, a part of a large value, or a library of functions.
+type Part struct {
+	DB          int
+	Key         []byte
+	ExpireAt    int64 // unix milliseconds, 0 = never
+	First, Last bool  // of its key
+	*Object           // nil for what is Unknown, and for a library
+	Unknown     string
+	Library     []byte // source of a library of functions
+}
+
+// File reads a file as Redis and Valkey write it, a part after the other: of a large collection only some elements are in memory. A string, and what the file has packed into one, is held whole.
+type File struct {
+	reader
+	Format string // what the file begins with: REDIS0011, VALKEY080 …
+
+	part Part
+	each func(*Part) error
+	left error // of each
+}
+
+// ErrNoFile is returned for what does not begin as a file of Redis or Valkey.
+var ErrNoFile = errors.New("not an RDB file of Redis or Valkey")
+
+// Open reads the beginning of a file.
+func Open(r io.Reader) (*File, error) {
+	f := &File{reader: reader{src: newSource(r)}}
+	f.Format = string(f.take(9))
+	digits := 4
+	if f.valkey = len(f.Format) > 6 && f.Format[:6] == "VALKEY"; f.valkey {
+		digits = 3
+	}
+	if f.err != nil && !errors.Is(f.err, io.ErrUnexpectedEOF) {
+		return nil, f.err
+	}
+	if f.err != nil || !f.valkey && f.Format[:5] != "REDIS" {
+		return nil, ErrNoFile
+	}
+	if _, err := strconv.ParseUint(f.Format[9-digits:], 10, 16); err != nil {
+		return nil, ErrNoFile
+	}
+	return f, nil
+}
+
+// Position is how many bytes of the file were read.
+func (f *File) Position() int64 { return f.src.position() }
+
+// Rest is what follows behind the file's end, once Each has returned nil.
+func (f *File) Rest() io.Reader {
+	return io.MultiReader(&tail{f.src}, f.src.r)
+}
+
+// tail is what a source has read and nobody has taken.
+type tail struct{ *source }
+
+// Read implements io.Reader.
+func (t *tail) Read(b []byte) (int, error) {
+	if t.at == t.end {
+		return 0, io.EOF
+	}
+	n := copy(b, t.buf[t.at:t.end])
+	t.at += n
+	return n, nil
+}
+
+// Each calls fn for all parts, in the order of the file, until fn fails. It returns nil only when the file was there to its end, with the right checksum. What fn is given is its own, but for the Part itself.
+func (f *File) Each(fn func(*Part) error) error {
+	f.each = fn
+	f.parts = func(o *Object) { f.emit(o, false) }
+	for f.err == nil {
+		switch op := f.u8(); op {
+		case opEnd:
+			return f.end()
+		case opDatabase:
+			f.part.DB = int(min(f.plain(), 1<<30))
+		case opSizes:
+			f.plain()
+			f.plain()
+		case opSlotInfo:
+			f.plain()
+			f.plain()
+			f.plain()
+		case opAbout:
+			f.text()
+			f.text()
+		case opExpireMs:
+			f.part.ExpireAt = int64(f.u64())
+		case opExpire:
+			if b := f.take(4); b != nil {
+				f.part.ExpireAt = int64(int32(binary.LittleEndian.Uint32(b))) * 1000
+			}
+		case opIdle:
+			f.plain()
+		case opFrequency:
+			f.u8()
+		case opModule:
+			f.plain()
+			f.module()
+		case typeLibrary:
+			if source := f.text(); f.err == nil {
+				f.give(&Part{Library: source, First: true, Last: true})
+			}
+		case opSlotImport:
+			return f.wrong("it was written while slots of a cluster moved, or modules have notes on keys: write it again without")
+		case opLibraryEarly:
+			return f.wrong("it has functions of a Redis 7.0 before its release")
+		default:
+			if f.err == nil {
+				f.value(op)
+			}
+		}
+	}
+	return f.problem()
+}
+
+func (f *File) end() error {
+	if f.err == nil && (f.valkey || f.Format >= "REDIS0005") {
+		sum := f.src.sum()
+		if written := f.u64(); f.err == nil && written != 0 && written != sum { // 0: its writer was told to make none
+			return fmt.Errorf("the file is damaged: %w", ErrChecksum)
+		}
+	}
+	return f.problem()
+}
+
+func (f *File) wrong(why string) error {
+	return fmt.Errorf("%s at byte %d: %w: %s", f.Format, f.Position(), ErrFormat, why)
+}
+
+func (f *File) problem() error {
+	switch {
+	case f.left != nil:
+		return f.left
+	case errors.Is(f.err, io.ErrUnexpectedEOF):
+		return fmt.Errorf("the file is not whole: it ends at byte %d: %w", f.Position(), f.err)
+	case f.err != nil:
+		return fmt.Errorf("byte %d, key %.100q of database %d: %w", f.Position(), f.part.Key, f.part.DB, f.err)
+	}
+	return nil
+}
+
+// value reads a key and what it holds.
+func (f *File) value(kind byte) {
+	f.part.Key, f.part.First = f.text(), true
+	f.from = f.src.position()
+	switch kind {
+	case typeModule:
+		name := moduleName(f.plain())
+		if f.module(); f.err == nil {
+			f.part.Unknown = "value of the module " + name
+			f.emit(nil, true)
+		}
+	case typeModuleOld:
+		f.left = f.wrong(fmt.Sprintf("key %.100q holds a value of a module in a form that cannot be passed over", f.part.Key))
+		f.fail()
+	default:
+		if !f.knows(kind) {
+			f.left = f.wrong(fmt.Sprintf("key %.100q holds a value of type %d, which this version does not know", f.part.Key, kind))
+			f.fail()
+			return
+		}
+		if o := f.object(kind); f.err == nil {
+			f.emit(o, true)
+		}
+	}
+	f.part.ExpireAt, f.part.Unknown = 0, ""
+}
+
+func (f *File) knows(kind byte) bool {
+	switch kind {
+	case 8, 9, 23:
+		return false
+	case typeHashValkey:
+		return f.valkey
+	}
+	return kind <= typeHashTimesPack || kind == typeStream4
+}
+
+func (f *File) emit(o *Object, last bool) {
+	f.part.Object, f.part.Last = o, last
+	f.give(&f.part)
+	f.part.First = false
+}
+
+func (f *File) give(p *Part) {
+	if f.err != nil {
+		return
+	}
+	if f.left = f.each(p); f.left != nil {
+		f.fail()
+	}
+}
+
+// filled hands on what o has so far, if that is much and somebody takes parts.
+func (r *reader) filled(o *Object) {
+	if r.parts == nil || r.err != nil || len(o.Items) < partItems && r.src.position()-r.from < partBytes {
+		return
+	}
+	r.parts(o)
+	r.from = r.src.position()
+	o.Items, o.Scores, o.Times = nil, nil, nil
+	if o.Stream != nil {
+		o.Stream.Entries = nil
+	}
+}
+
+// module passes over what a module has written: marks, each with a value, up to 0.
+func (r *reader) module() {
+	for r.err == nil {
+		switch r.plain() {
+		case 0:
+			return
+		case 1, 2:
+			r.plain()
+		case 3:
+			r.take(4)
+		case 4:
+			r.take(8)
+		case 5:
+			r.text()
+		default:
+			r.fail()
+		}
+	}
+}
+
+// moduleName is the name that the id of a module's type stands for: 9 letters of 6 bits each, and a version.
+func moduleName(id uint64) string {
+	const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+	name := make([]byte, 9)
+	for i := range name {
+		name[i] = letters[id>>(58-6*i)&63]
+	}
+	return string(name)
+}

@@ -1,0 +1,242 @@
+package rdb
+
+import (
+	"encoding/binary"
+	"strconv"
+
+	"repld/internal/collection"
+)
+
+// listpack returns the elements of a listpack.
+func (r *reader) listpack(b []byte) (items [][]byte) {
+	if len(b) < 7 || uint64(binary.LittleEndian.Uint32(b)) != uint64(len(b)) {
+		r.fail()
+		return nil
+	}
+	p := &reader{b: b[6:]}
+	for p.err == nil {
+		before := len(p.b)
+		first := p.u8()
+		if first == 0xff && p.err == nil {
+			if len(p.b) > 0 {
+				break
+			}
+			return items
+		}
+		items = append(items, p.element(first))
+		size := before - len(p.b)
+		p.take(uint64(backLength(size)))
+	}
+	r.fail()
+	return nil
+}
+
+// backLength is how many bytes behind an element tell its size.
+func backLength(size int) int {
+	n := 1
+	for size >>= 7; size > 0; size >>= 7 {
+		n++
+	}
+	return n
+}
+
+func (r *reader) element(first byte) []byte {
+	number := func(v int64) []byte { return strconv.AppendInt(nil, v, 10) }
+	switch {
+	case first < 0x80:
+		return number(int64(first))
+	case first < 0xc0:
+		return r.take(uint64(first & 0x3f))
+	case first < 0xe0:
+		v := int64(first&0x1f)<<8 | int64(r.u8())
+		return number(v << 51 >> 51) // 13 bits with a sign
+	case first < 0xf0:
+		return r.take(uint64(first&0x0f)<<8 | uint64(r.u8()))
+	case first == 0xf0:
+		if b := r.take(4); b != nil {
+			return r.take(uint64(binary.LittleEndian.Uint32(b)))
+		}
+		return nil
+	}
+	widths := map[byte]uint64{0xf1: 2, 0xf2: 3, 0xf3: 4, 0xf4: 8}
+	if widths[first] == 0 {
+		r.fail()
+		return nil
+	}
+	return number(little(r.take(widths[first])))
+}
+
+// ziplist returns the elements of a ziplist, which Redis wrote before 7.0.
+func (r *reader) ziplist(b []byte) (items [][]byte) {
+	const head = 10
+	if len(b) < head+1 || uint64(binary.LittleEndian.Uint32(b)) != uint64(len(b)) {
+		r.fail()
+		return nil
+	}
+	number := func(v int64) []byte { return strconv.AppendInt(nil, v, 10) }
+	p := &reader{b: b[head:]}
+	for p.err == nil {
+		before := p.u8() // length of the element before
+		if before == 0xff && len(p.b) == 0 && p.err == nil {
+			return items
+		}
+		if before == 0xfe {
+			p.take(4)
+		}
+		first := p.u8()
+		widths := map[byte]uint64{0xc0: 2, 0xd0: 4, 0xe0: 8, 0xf0: 3, 0xfe: 1}
+		var item []byte
+		switch {
+		case first < 0x40:
+			item = p.take(uint64(first))
+		case first < 0x80:
+			item = p.take(uint64(first&0x3f)<<8 | uint64(p.u8()))
+		case first == 0x80:
+			if n := p.take(4); n != nil {
+				item = p.take(uint64(binary.BigEndian.Uint32(n)))
+			}
+		case widths[first] > 0:
+			item = number(little(p.take(widths[first])))
+		case first > 0xf0 && first < 0xfe:
+			item = number(int64(first&0x0f) - 1)
+		default:
+			p.fail()
+		}
+		items = append(items, item)
+	}
+	r.fail()
+	return nil
+}
+
+func (r *reader) stream(kind byte) *Stream {
+	s := &Stream{Old: kind < typeStream2}
+	o := &Object{Type: StreamType, Stream: s}
+	found := uint64(0)
+	for i := r.count(2); i > 0 && r.err == nil; i-- {
+		had := len(s.Entries)
+		r.entries(s, r.text(), r.text())
+		if found == 0 && len(s.Entries) > 0 {
+			s.First = s.Entries[0].ID
+		}
+		found += uint64(len(s.Entries) - had)
+		r.filled(o)
+	}
+	if n := r.plain(); n != found {
+		r.fail()
+	}
+	s.Last, s.Added = r.id(), found
+	if kind >= typeStream2 {
+		s.First, s.Deleted, s.Added = r.id(), r.id(), r.plain()
+	}
+	for i := r.count(4); i > 0 && r.err == nil; i-- {
+		s.Groups = append(s.Groups, r.group(kind))
+	}
+	if kind == typeStream4 {
+		r.producers()
+	}
+	return s
+}
+
+// producers passes over what Redis 8.6 knows of producers that number what they send: what they sent last is not known here.
+func (r *reader) producers() {
+	r.plain() // for how long
+	r.plain() // how many
+	for i := r.count(2); i > 0 && r.err == nil; i-- {
+		r.text()
+		for n := r.count(3); n > 0 && r.err == nil; n-- {
+			r.text()
+			r.id()
+		}
+	}
+	r.plain() // numbers that were seen
+	r.plain() // … twice
+}
+
+// entries reads one listpack of a stream, whose ids begin with that of its key.
+func (r *reader) entries(s *Stream, key, pack []byte) {
+	k := &reader{b: key}
+	first := k.rawID()
+	parts := r.listpack(pack)
+	next := func() (v []byte) {
+		if len(parts) == 0 {
+			r.fail()
+			return nil
+		}
+		v, parts = parts[0], parts[1:]
+		return v
+	}
+	number := func() uint64 {
+		v, err := strconv.ParseInt(string(next()), 10, 64)
+		if err != nil {
+			r.fail()
+		}
+		return uint64(v)
+	}
+	several := func(n uint64) (list [][]byte) {
+		if n > uint64(len(parts)) {
+			r.fail()
+			return nil
+		}
+		list, parts = parts[:n], parts[n:]
+		return list
+	}
+	number() // entries
+	number() // deleted ones
+	fields := several(number())
+	next() // end of the fields
+	for len(parts) > 0 && r.err == nil && k.err == nil {
+		const deleted, sameFields = 1, 2
+		flags := number()
+		e := Entry{ID: collection.StreamID{Ms: first.Ms + number(), Seq: first.Seq + number()}}
+		if flags&sameFields != 0 {
+			for i, v := range several(uint64(len(fields))) {
+				e.Texts = append(e.Texts, fields[i], v)
+			}
+		} else if n := number(); n <= uint64(len(parts)) {
+			e.Texts = several(2 * n)
+		} else {
+			r.fail()
+		}
+		next() // how many parts it has
+		if flags&deleted == 0 {
+			s.Entries = append(s.Entries, e)
+		}
+	}
+	if k.err != nil {
+		r.fail()
+	}
+}
+
+func (r *reader) group(kind byte) Group {
+	g := Group{Name: r.text(), Last: r.id(), Read: -1}
+	if kind >= typeStream2 {
+		g.Read = int64(r.plain())
+	}
+	given := map[collection.StreamID]int{}
+	for i := r.count(25); i > 0 && r.err == nil; i-- {
+		p := collection.Pending{ID: r.rawID(), At: int64(r.u64()), Times: r.plain()}
+		given[p.ID] = len(g.Pending)
+		g.Pending = append(g.Pending, p)
+	}
+	owned := 0
+	for i, n := 0, r.count(10); i < n && r.err == nil; i++ {
+		c := Consumer{Name: r.text(), Seen: int64(r.u64())}
+		if kind >= typeStream3 {
+			r.u64() // when it was last given something
+		}
+		for n := r.count(16); n > 0 && r.err == nil; n-- {
+			at, ok := given[r.rawID()]
+			if !ok {
+				r.fail()
+				break
+			}
+			g.Pending[at].Consumer = uint32(i)
+			owned++
+		}
+		g.Consumers = append(g.Consumers, c)
+	}
+	if owned != len(g.Pending) {
+		r.fail()
+	}
+	return g
+}

@@ -1,0 +1,354 @@
+package rdb
+
+import (
+	"encoding/binary"
+	"errors"
+	"math"
+	"strconv"
+
+	"repld/internal/collection"
+)
+
+// Errors of Decode.
+var (
+	ErrChecksum = errors.New("version or checksum are wrong")
+	ErrFormat   = errors.New("bad data format")
+)
+
+// reader reads one value. After the first error all that it returns is nothing.
+type reader struct {
+	b   []byte
+	err error
+
+	src    *source       // a file, in the place of b
+	valkey bool          // which has a type of its own for a number
+	parts  func(*Object) // takes large values in parts; nil: they are held whole
+	from   int64         // where in the file the part begins
+}
+
+func (r *reader) fail() {
+	r.b = nil
+	if r.err == nil {
+		r.err = ErrFormat
+	}
+}
+
+func (r *reader) take(n uint64) []byte {
+	if r.src != nil {
+		return r.fromFile(n)
+	}
+	if n > uint64(len(r.b)) {
+		r.fail()
+		return nil
+	}
+	b := r.b[:n:n]
+	r.b = r.b[n:]
+	return b
+}
+
+func (r *reader) u8() byte {
+	if r.src != nil && r.err == nil && r.src.at < r.src.end { // spares the memory
+		r.src.at++
+		return r.src.buf[r.src.at-1]
+	}
+	if b := r.take(1); b != nil {
+		return b[0]
+	}
+	return 0
+}
+
+func (r *reader) u64() uint64 {
+	if b := r.take(8); b != nil {
+		return binary.LittleEndian.Uint64(b)
+	}
+	return 0
+}
+
+// length reads a length, or how a text is encoded.
+func (r *reader) length() (n uint64, encoded bool) {
+	first := r.u8()
+	switch first >> 6 {
+	case 0:
+		return uint64(first & 0x3f), false
+	case 1:
+		return uint64(first&0x3f)<<8 | uint64(r.u8()), false
+	case 3:
+		return uint64(first & 0x3f), true
+	}
+	switch first {
+	case 0x80:
+		if b := r.take(4); b != nil {
+			return uint64(binary.BigEndian.Uint32(b)), false
+		}
+	case 0x81:
+		if b := r.take(8); b != nil {
+			return binary.BigEndian.Uint64(b), false
+		}
+	default:
+		r.fail()
+	}
+	return 0, false
+}
+
+func (r *reader) plain() uint64 {
+	n, encoded := r.length()
+	if encoded {
+		r.fail()
+	}
+	return n
+}
+
+// count reads how many things of at least size bytes follow.
+func (r *reader) count(size int) int {
+	n := r.plain()
+	if r.src != nil && n <= math.MaxInt/2 {
+		return int(n) // the file ends in time
+	}
+	if n > uint64(len(r.b)/size) {
+		r.fail()
+		return 0
+	}
+	return int(n)
+}
+
+func (r *reader) text() []byte {
+	n, encoded := r.length()
+	if !encoded {
+		return r.take(n)
+	}
+	number := func(v int64) []byte { return strconv.AppendInt(nil, v, 10) }
+	switch n {
+	case 0:
+		return number(int64(int8(r.u8())))
+	case 1:
+		if b := r.take(2); b != nil {
+			return number(int64(int16(binary.LittleEndian.Uint16(b))))
+		}
+	case 2:
+		if b := r.take(4); b != nil {
+			return number(int64(int32(binary.LittleEndian.Uint32(b))))
+		}
+	case 3:
+		packed, size := r.plain(), r.plain()
+		return r.unpack(r.take(packed), size)
+	default:
+		r.fail()
+	}
+	return nil
+}
+
+// maxUnpacked bounds what a compressed text may become: it comes from a client.
+const maxUnpacked = 512 << 20
+
+// unpack undoes LZF: literal runs, and copies of what was before.
+func (r *reader) unpack(b []byte, size uint64) []byte {
+	if size > maxUnpacked || size > uint64(len(b))*300 {
+		r.fail()
+		return nil
+	}
+	out := make([]byte, 0, size)
+	for len(b) > 0 {
+		control := int(b[0])
+		b = b[1:]
+		if control < 32 {
+			if control+1 > len(b) {
+				r.fail()
+				return nil
+			}
+			out, b = append(out, b[:control+1]...), b[control+1:]
+			continue
+		}
+		n := control >> 5
+		if n == 7 && len(b) > 0 {
+			n, b = n+int(b[0]), b[1:]
+		}
+		if len(b) == 0 {
+			r.fail()
+			return nil
+		}
+		from := len(out) - (control&0x1f)<<8 - int(b[0]) - 1
+		if b = b[1:]; from < 0 || uint64(len(out)+n+2) > size {
+			r.fail()
+			return nil
+		}
+		for range n + 2 {
+			out = append(out, out[from])
+			from++
+		}
+	}
+	if uint64(len(out)) != size {
+		r.fail()
+	}
+	return out
+}
+
+func (r *reader) id() collection.StreamID { return collection.StreamID{Ms: r.plain(), Seq: r.plain()} }
+
+func (r *reader) rawID() collection.StreamID {
+	b := r.take(16)
+	if b == nil {
+		return collection.StreamID{}
+	}
+	return collection.StreamID{Ms: binary.BigEndian.Uint64(b), Seq: binary.BigEndian.Uint64(b[8:])}
+}
+
+// Decode reads what DUMP has returned, here or in Redis.
+func Decode(b []byte) (*Object, error) {
+	if len(b) < footLen+1 {
+		return nil, ErrChecksum
+	}
+	foot := b[len(b)-footLen:]
+	if binary.LittleEndian.Uint16(foot) > newest || binary.LittleEndian.Uint64(foot[2:]) != sum(b[:len(b)-8]) {
+		return nil, ErrChecksum
+	}
+	r := &reader{b: b[:len(b)-footLen]}
+	o := r.object(r.u8())
+	if len(r.b) > 0 {
+		r.fail()
+	}
+	return o, r.err
+}
+
+func (r *reader) object(kind byte) *Object {
+	switch kind {
+	case typeString:
+		return &Object{Type: String, Text: r.text()}
+	case typeList, typeSet, typeHash:
+		o := &Object{Type: map[byte]Type{typeList: List, typeSet: Set, typeHash: Hash}[kind]}
+		n := r.count(1)
+		if kind == typeHash {
+			n *= 2
+		}
+		for i := 0; i < n && r.err == nil; i++ {
+			o.Items = append(o.Items, r.text())
+			if kind != typeHash || i%2 == 1 {
+				r.filled(o)
+			}
+		}
+		return o
+	case typeZSet, typeZSetText:
+		o := &Object{Type: ZSet}
+		for i := r.count(2); i > 0 && r.err == nil; i-- {
+			o.Items = append(o.Items, r.text())
+			if kind == typeZSet {
+				o.Scores = append(o.Scores, math.Float64frombits(r.u64()))
+			} else {
+				o.Scores = append(o.Scores, r.scoreText())
+			}
+			r.filled(o)
+		}
+		return o
+	case typeSetIntegers:
+		return &Object{Type: Set, Items: r.integers()}
+	case typeSetPack:
+		return &Object{Type: Set, Items: r.listpack(r.text())}
+	case typeHashPack, typeHashZip:
+		return r.paired(&Object{Type: Hash, Items: r.packed(kind == typeHashPack)})
+	case typeHashTimes, typeHashTimesPack:
+		return r.hashTimes(kind == typeHashTimesPack)
+	case typeZSetPack, typeZSetZip:
+		return r.scored(r.packed(kind == typeZSetPack))
+	case typeHashValkey:
+		if r.valkey {
+			return r.hashValkey()
+		}
+	case typeListZip:
+		return &Object{Type: List, Items: r.packed(false)}
+	case typeListQuick, typeListQuick2:
+		return r.quicklist(kind == typeListQuick2)
+	case typeStream, typeStream2, typeStream3, typeStream4:
+		return &Object{Type: StreamType, Stream: r.stream(kind)}
+	}
+	r.fail()
+	return nil
+}
+
+func (r *reader) paired(o *Object) *Object {
+	if len(o.Items)%2 != 0 {
+		r.fail()
+	}
+	return o
+}
+
+// scored takes members and scores in turns.
+func (r *reader) scored(items [][]byte) *Object {
+	o := &Object{Type: ZSet}
+	if len(items)%2 != 0 {
+		r.fail()
+		return o
+	}
+	for i := 0; i < len(items); i += 2 {
+		score, err := strconv.ParseFloat(string(items[i+1]), 64)
+		if err != nil && !errors.Is(err, strconv.ErrRange) {
+			r.fail()
+		}
+		o.Items, o.Scores = append(o.Items, items[i]), append(o.Scores, score)
+	}
+	return o
+}
+
+// scoreText is a score as Redis wrote it before 4.0.
+func (r *reader) scoreText() float64 {
+	switch n := r.u8(); n {
+	case 253:
+		return math.NaN()
+	case 254:
+		return math.Inf(1)
+	case 255:
+		return math.Inf(-1)
+	default:
+		v, err := strconv.ParseFloat(string(r.take(uint64(n))), 64)
+		if err != nil {
+			r.fail()
+		}
+		return v
+	}
+}
+
+func (r *reader) integers() (items [][]byte) {
+	b := r.text()
+	if len(b) < 8 {
+		r.fail()
+		return nil
+	}
+	width, n := int(binary.LittleEndian.Uint32(b)), binary.LittleEndian.Uint32(b[4:])
+	if b = b[8:]; width != 2 && width != 4 && width != 8 || uint64(len(b)) != uint64(n)*uint64(width) {
+		r.fail()
+		return nil
+	}
+	for ; len(b) > 0; b = b[width:] {
+		items = append(items, strconv.AppendInt(nil, little(b[:width]), 10))
+	}
+	return items
+}
+
+// little is a signed number of 1 to 8 bytes.
+func little(b []byte) int64 {
+	v := uint64(0)
+	for i, c := range b {
+		v |= uint64(c) << (8 * i)
+	}
+	unused := 64 - 8*len(b)
+	return int64(v<<unused) >> unused
+}
+
+func (r *reader) packed(listpack bool) [][]byte {
+	if listpack {
+		return r.listpack(r.text())
+	}
+	return r.ziplist(r.text())
+}
+
+func (r *reader) quicklist(listpacks bool) *Object {
+	o := &Object{Type: List}
+	for i := r.count(1); i > 0 && r.err == nil; i-- {
+		const plainNode = 1
+		if listpacks && r.plain() == plainNode {
+			o.Items = append(o.Items, r.text())
+		} else {
+			o.Items = append(o.Items, r.packed(listpacks)...)
+		}
+		r.filled(o)
+	}
+	return o
+}

@@ -1,0 +1,134 @@
+package rdb
+
+import (
+	"encoding/binary"
+	"hash/crc64"
+	"io"
+	"math"
+)
+
+// Writer writes a file, a key after the other and each element by element. After the first error it does nothing; End returns it.
+type Writer struct {
+	// Times lets fields of hashes keep their times to live: only Redis from 7.4 on reads the file then.
+	Times bool
+
+	w    io.Writer
+	b    []byte
+	crc  uint64
+	err  error
+	size int64
+}
+
+// NewWriter begins a file that Redis 7.0 loads.
+func NewWriter(w io.Writer, times bool) *Writer {
+	f := &Writer{Times: times, w: w, crc: math.MaxUint64}
+	f.b = append(f.b, "REDIS0010"...)
+	if times {
+		f.b = append(f.b[:0], "REDIS0012"...)
+	}
+	for _, note := range [...]string{"redis-ver", "7.0.0", "redis-bits", "64"} {
+		if note[0] == 'r' {
+			f.b = append(f.b, opAbout)
+		}
+		f.b = appendText(f.b, []byte(note))
+	}
+	return f
+}
+
+func (f *Writer) flush(least int) {
+	if len(f.b) < least || f.err != nil {
+		return
+	}
+	f.crc = crc64.Update(f.crc, table, f.b)
+	f.size += int64(len(f.b))
+	_, f.err = f.w.Write(f.b)
+	f.b = f.b[:0]
+}
+
+// Library writes the source of a library of functions. These come first.
+func (f *Writer) Library(source []byte) { f.b = appendText(append(f.b, typeLibrary), source) }
+
+// Database begins one that has so many keys.
+func (f *Writer) Database(db int, keys int64) {
+	f.b = appendLength(append(f.b, opDatabase), uint64(db))
+	f.b = append(appendLength(append(f.b, opSizes), uint64(keys)), 0)
+}
+
+func (f *Writer) key(kind byte, key []byte, expireAt int64) {
+	if expireAt != 0 {
+		f.b = binary.LittleEndian.AppendUint64(append(f.b, opExpireMs), uint64(expireAt))
+	}
+	f.b = appendText(append(f.b, kind), key)
+}
+
+// String writes a key that holds a string.
+func (f *Writer) String(key, value []byte, expireAt int64) {
+	f.key(typeString, key, expireAt)
+	f.Text(value)
+}
+
+// Collection begins a key that holds n elements: Text follows for each, Field for those of a hash, Scored for those of a sorted set.
+func (f *Writer) Collection(t Type, key []byte, expireAt int64, n int) {
+	f.key(map[Type]byte{List: typeList, Set: typeSet, Hash: typeHash, ZSet: typeZSet}[t], key, expireAt)
+	f.b = appendLength(f.b, uint64(n))
+}
+
+// TimedHash begins a hash of which fields expire, the first of them at a time: Timed follows for each.
+func (f *Writer) TimedHash(key []byte, expireAt int64, n int, first int64) {
+	f.key(typeHashTimes, key, expireAt)
+	f.b = appendLength(binary.LittleEndian.AppendUint64(f.b, uint64(first)), uint64(n))
+}
+
+// Text writes an element, or a value.
+func (f *Writer) Text(s []byte) {
+	f.b = appendText(f.b, s)
+	f.flush(sourceBytes)
+}
+
+// Timed writes a field of a TimedHash.
+func (f *Writer) Timed(field, value []byte, expireAt, first int64) {
+	if expireAt != 0 {
+		expireAt -= first - 1
+	}
+	f.b = appendText(appendLength(f.b, uint64(expireAt)), field)
+	f.Text(value)
+}
+
+// Scored writes a member of a sorted set.
+func (f *Writer) Scored(member []byte, score float64) {
+	f.b = binary.LittleEndian.AppendUint64(appendText(f.b, member), math.Float64bits(score))
+	f.flush(sourceBytes)
+}
+
+// Stream begins a stream of n entries: Entries follow, then Groups.
+func (f *Writer) Stream(key []byte, expireAt int64, n int) {
+	f.key(typeStream2, key, expireAt)
+	f.b = appendLength(f.b, nodes(n))
+}
+
+// Entries writes the next EntriesAtOnce of a stream, or what is left of it.
+func (f *Writer) Entries(list []Entry) {
+	f.b = appendNode(f.b, list)
+	f.flush(sourceBytes)
+}
+
+// EntriesAtOnce is how many entries of a stream are written together.
+const EntriesAtOnce = nodeLength
+
+// Groups ends a stream of n entries.
+func (f *Writer) Groups(s *Stream, n int) {
+	f.b = appendGroups(f.b, s, n)
+	f.flush(sourceBytes)
+}
+
+// End ends the file, and returns its size.
+func (f *Writer) End() (int64, error) {
+	f.b = append(f.b, opEnd)
+	f.flush(1)
+	f.b = binary.LittleEndian.AppendUint64(f.b, ^f.crc)
+	f.flush(1)
+	return f.size, f.err
+}
+
+// Err is the first error.
+func (f *Writer) Err() error { return f.err }

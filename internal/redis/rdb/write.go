@@ -1,0 +1,208 @@
+package rdb
+
+import (
+	"encoding/binary"
+	"hash/crc64"
+	"math"
+	"strconv"
+
+	"repld/internal/collection"
+)
+
+// Types of values, as the first byte tells.
+const (
+	typeString      = 0
+	typeList        = 1
+	typeSet         = 2
+	typeZSetText    = 3
+	typeHash        = 4
+	typeZSet        = 5
+	typeListZip     = 10
+	typeSetIntegers = 11
+	typeZSetZip     = 12
+	typeHashZip     = 13
+	typeListQuick   = 14
+	typeStream      = 15
+	typeHashPack    = 16
+	typeZSetPack    = 17
+	typeListQuick2  = 18
+	typeStream2     = 19
+	typeSetPack     = 20
+	typeStream3     = 21
+	typeHashValkey  = 22 // in files of Valkey only
+	typeStream4     = 26
+)
+
+const (
+	version    = 9  // of what is written: Redis from 5.0 on reads it
+	version2   = 10 // the same with streams of 7.0
+	newest     = 12 // that is read: 7.4
+	footLen    = 2 + 8
+	nodeLength = 100 // entries of a stream in one listpack
+)
+
+// table is that of the CRC-64 by Jones.
+var table = crc64.MakeTable(0x95ac9329ac4bc9b5)
+
+// sum is the CRC as Redis has it: Go's inverts before and after.
+func sum(b []byte) uint64 { return ^crc64.Update(math.MaxUint64, table, b) }
+
+// Encode returns o as DUMP does.
+func Encode(o *Object) []byte {
+	known := uint16(version)
+	var b []byte
+	switch o.Type {
+	case String:
+		b = appendText([]byte{typeString}, o.Text)
+	case List, Set, Hash:
+		if o.expires() {
+			known, b = versionTimes, appendHashTimes(nil, o)
+			break
+		}
+		kind := map[Type]byte{List: typeList, Set: typeSet, Hash: typeHash}[o.Type]
+		n := len(o.Items)
+		if o.Type == Hash {
+			n /= 2
+		}
+		b = appendLength([]byte{kind}, uint64(n))
+		for _, item := range o.Items {
+			b = appendText(b, item)
+		}
+	case ZSet:
+		b = appendLength([]byte{typeZSet}, uint64(len(o.Items)))
+		for i, item := range o.Items {
+			b = binary.LittleEndian.AppendUint64(appendText(b, item), math.Float64bits(o.Scores[i]))
+		}
+	case StreamType:
+		known = version2
+		b = appendStream([]byte{typeStream2}, o.Stream)
+	}
+	b = binary.LittleEndian.AppendUint16(b, known)
+	return binary.LittleEndian.AppendUint64(b, sum(b))
+}
+
+func appendLength(b []byte, n uint64) []byte {
+	switch {
+	case n < 1<<6:
+		return append(b, byte(n))
+	case n < 1<<14:
+		return append(b, 0x40|byte(n>>8), byte(n))
+	case n <= math.MaxUint32:
+		return binary.BigEndian.AppendUint32(append(b, 0x80), uint32(n))
+	}
+	return binary.BigEndian.AppendUint64(append(b, 0x81), n)
+}
+
+func appendText(b, s []byte) []byte { return append(appendLength(b, uint64(len(s))), s...) }
+
+func appendID(b []byte, id collection.StreamID) []byte {
+	return appendLength(appendLength(b, id.Ms), id.Seq)
+}
+
+// rawID is an id as it stands in trees.
+func rawID(b []byte, id collection.StreamID) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, id.Ms), id.Seq)
+}
+
+func appendStream(b []byte, s *Stream) []byte {
+	b = appendLength(b, nodes(len(s.Entries)))
+	for rest := s.Entries; len(rest) > 0; {
+		n := min(len(rest), nodeLength)
+		b = appendNode(b, rest[:n])
+		rest = rest[n:]
+	}
+	return appendGroups(b, s, len(s.Entries))
+}
+
+// nodes is how many listpacks that many entries take.
+func nodes(entries int) uint64 { return uint64((entries + nodeLength - 1) / nodeLength) }
+
+func appendNode(b []byte, entries []Entry) []byte {
+	return appendText(appendText(b, rawID(nil, entries[0].ID)), pack(entries))
+}
+
+// appendGroups appends what follows the entries of a stream.
+func appendGroups(b []byte, s *Stream, entries int) []byte {
+	b = appendLength(b, uint64(entries))
+	b = appendID(appendID(appendID(b, s.Last), s.First), s.Deleted)
+	b = appendLength(appendLength(b, s.Added), uint64(len(s.Groups)))
+	for _, g := range s.Groups {
+		b = appendLength(appendID(appendText(b, g.Name), g.Last), uint64(g.Read))
+		b = appendLength(b, uint64(len(g.Pending)))
+		for _, p := range g.Pending {
+			b = binary.LittleEndian.AppendUint64(rawID(b, p.ID), uint64(p.At))
+			b = appendLength(b, p.Times)
+		}
+		b = appendLength(b, uint64(len(g.Consumers)))
+		for i, c := range g.Consumers {
+			b = binary.LittleEndian.AppendUint64(appendText(b, c.Name), uint64(c.Seen))
+			var own []byte
+			n := uint64(0)
+			for _, p := range g.Pending {
+				if p.Consumer == uint32(i) {
+					own = rawID(own, p.ID)
+					n++
+				}
+			}
+			b = append(appendLength(b, n), own...)
+		}
+	}
+	return b
+}
+
+// pack makes a listpack of entries, which tell their ids as differences to the first.
+func pack(list []Entry) []byte {
+	w := listpack{b: make([]byte, 6)}
+	w.number(uint64(len(list)))
+	w.number(0) // deleted
+	w.number(0) // fields that all have
+	w.number(0)
+	for _, e := range list {
+		w.number(0) // flags
+		w.number(e.ID.Ms - list[0].ID.Ms)
+		w.number(e.ID.Seq - list[0].ID.Seq)
+		w.number(uint64(len(e.Texts) / 2))
+		for _, t := range e.Texts {
+			w.text(t)
+		}
+		w.number(uint64(len(e.Texts) + 4)) // parts before this one
+	}
+	b := append(w.b, 0xff)
+	binary.LittleEndian.PutUint32(b, uint32(len(b)))
+	binary.LittleEndian.PutUint16(b[4:], uint16(min(w.n, math.MaxUint16)))
+	return b
+}
+
+// listpack writes all as texts: who reads numbers takes these, too.
+type listpack struct {
+	b []byte
+	n int
+}
+
+func (w *listpack) number(v uint64) { w.text(strconv.AppendInt(nil, int64(v), 10)) }
+
+func (w *listpack) text(s []byte) {
+	from := len(w.b)
+	switch n := len(s); {
+	case n < 1<<6:
+		w.b = append(w.b, 0x80|byte(n))
+	case n < 1<<12:
+		w.b = append(w.b, 0xe0|byte(n>>8), byte(n))
+	default:
+		w.b = binary.LittleEndian.AppendUint32(append(w.b, 0xf0), uint32(n))
+	}
+	w.b = append(w.b, s...)
+	size := len(w.b) - from
+	back := 1
+	for v := size >> 7; v > 0; v >>= 7 {
+		back++
+	}
+	for i := back - 1; i >= 0; i-- { // the highest bits first; all bytes but that are marked
+		part := byte(size>>(7*i)) & 0x7f
+		if i < back-1 {
+			part |= 0x80
+		}
+		w.b = append(w.b, part)
+	}
+	w.n++
+}

@@ -1,0 +1,14 @@
+package resp
+
+// Words splits a line as an inline request is split; false when its quotes do not match.
+func Words(line string) ([]string, bool) {
+	var r Reader
+	if !r.split([]byte(line)) {
+		return nil, false
+	}
+	words := make([]string, len(r.args))
+	for i, w := range r.args {
+		words[i] = string(w)
+	}
+	return words, true
+}

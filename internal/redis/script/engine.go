@@ -1,0 +1,148 @@
+package script
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+
+	"repld/internal/redis/resp"
+)
+
+// Host executes what a script asks for.
+type Host interface {
+	// Call executes a command and returns its reply. It is valid until the next call.
+	Call(args [][]byte) []byte
+	// Speak has replies written in a version of the protocol; it is 2 when a script begins.
+	Speak(version int)
+	// Allows reports whether the script's user may execute a command; known is false if there is none like that.
+	Allows(args [][]byte) (yes, known bool)
+	// Log takes a line of redis.log; level is 0 for debug to 3 for warnings.
+	Log(level int, line string)
+}
+
+// Engine runs scripts, one at a time.
+type Engine struct {
+	l     *lua.LState
+	shut  *lua.LTable // what getmetatable tells of a table that cannot be changed
+	env   *lua.LTable // metatable of the globals that scripts and functions see …
+	loads *lua.LTable // … and of those that a library sees while it registers its functions
+
+	loaded map[*Library][]Function
+
+	// Of the run in progress.
+	host       Host
+	version    int // of the protocol
+	globals    *lua.LTable
+	registered *[]Function // by the library that is being run
+	chance     *rand.Rand  // nil: not asked yet
+	json       cjson
+}
+
+// Limits of the interpreter: deeper recursion, and more values at once, end a script with an error.
+const (
+	callDepth    = 200
+	registrySize = 1 << 10
+	registryMost = 1 << 20
+)
+
+// NewEngine makes an interpreter with its libraries.
+func NewEngine() *Engine {
+	l := lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: callDepth, RegistrySize: registrySize, RegistryMaxSize: registryMost, RegistryGrowStep: mostResults})
+	e := &Engine{l: l}
+	e.open()
+	return e
+}
+
+func (e *Engine) begin(ctx context.Context, host Host) {
+	e.host, e.version, e.chance, e.json.jsonSettings = host, 2, nil, jsonDefaults
+	e.l.SetContext(ctx)
+}
+
+func (e *Engine) end() {
+	e.l.RemoveContext()
+	e.l.SetTop(0)
+	e.host, e.globals = nil, nil
+}
+
+// Run executes a program and writes its result, or its error, as the reply.
+func (e *Engine) Run(ctx context.Context, p *Program, keys, args [][]byte, host Host, w *resp.Writer) {
+	e.begin(ctx, host)
+	defer e.end()
+	l := e.l
+	e.globals = l.CreateTable(0, 2) // NewTable makes room for 32
+	e.globals.RawSetString("KEYS", strings2(l, keys))
+	e.globals.RawSetString("ARGV", strings2(l, args))
+	l.SetMetatable(e.globals, e.env)
+	fn := l.NewFunctionFromProto(p.proto)
+	fn.Env = e.globals
+	l.Push(fn)
+	e.reply(ctx, p.SHA, scriptChunk, l.PCall(0, 1, nil), w)
+}
+
+// reply writes what a run has returned, or why it has failed.
+func (e *Engine) reply(ctx context.Context, name, chunk string, err error, w *resp.Writer) {
+	switch {
+	case ctx.Err() != nil: // a pcall of the script's may have caught it
+		w.Error(ended(ctx))
+	case err != nil:
+		text, line := e.describe(err)
+		w.Error(oneLine(fmt.Sprintf("%s script: %s, on @%s:%d.", text, name, chunk, line)))
+	default:
+		e.answer(w, e.l.Get(-1), 0)
+	}
+}
+
+// strings2 makes a table of strings.
+func strings2(l *lua.LState, list [][]byte) *lua.LTable {
+	t := l.CreateTable(len(list), 0)
+	for _, s := range list {
+		t.Append(lua.LString(s))
+	}
+	return t
+}
+
+// Causes of a context that has ended before its time was over.
+var (
+	ErrKilled = errors.New("killed")
+	ErrMemory = errors.New("too much memory")
+)
+
+func ended(ctx context.Context) string {
+	switch context.Cause(ctx) {
+	case ErrKilled:
+		return "ERR Error running script: Script killed by user with SCRIPT KILL. Nothing of it was written."
+	case ErrMemory:
+		return "ERR the script took too much memory and was ended: nothing of it was written"
+	}
+	return "ERR the script ran for too long and was ended: nothing of it was written"
+}
+
+// describe is the error that a run has ended with, and its line.
+func (e *Engine) describe(err error) (text string, line int) {
+	var failed *lua.ApiError
+	if !errors.As(err, &failed) {
+		return oneLine(err.Error()), 0
+	}
+	switch v := failed.Object.(type) {
+	case *lua.LTable:
+		text = lua.LVAsString(v.RawGetString("err"))
+		if at, ok := v.RawGetString("line").(lua.LNumber); ok {
+			return oneLine(text), int(at)
+		}
+	case lua.LString:
+		text = "ERR " + string(v)
+	default:
+		text, _, _ = strings.Cut("ERR "+err.Error(), "\n")
+	}
+	if _, at, ok := strings.Cut(failed.StackTrace, "user_"); ok {
+		_, at, _ = strings.Cut(at, ":")
+		_, _ = fmt.Sscanf(at, "%d:", &line) // 0 if the interpreter writes it otherwise one day
+	}
+	return oneLine(text), line
+}
+
+func oneLine(s string) string { return strings.NewReplacer("\r", " ", "\n", " ").Replace(s) }

@@ -1,0 +1,252 @@
+package script
+
+import (
+	"context"
+	"crypto/sha1" // as scripts are named
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+
+	"repld/internal/redis/resp"
+)
+
+// Library is source that registers functions when it is run.
+type Library struct {
+	Name      string
+	SHA       [sha1.Size]byte
+	Functions []Function // in the order in which they are registered
+	proto     *lua.FunctionProto
+}
+
+// Function is one of a library.
+type Function struct {
+	Name        string
+	Description string // "" if there is none
+	Flags       Flags
+	callback    *lua.LFunction // of the engine that has registered it
+}
+
+// Function finds a function, whose name may be written in either case; nil if the library has none like that.
+func (b *Library) Function(name string) *Function { return named(b.Functions, name) }
+
+func named(list []Function, name string) *Function {
+	for i := range list {
+		if strings.EqualFold(list[i].Name, name) {
+			return &list[i]
+		}
+	}
+	return nil
+}
+
+const badName = problem("Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
+
+func nameOK(name string) bool {
+	for _, c := range []byte(name) {
+		if (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && c != '_' {
+			return false
+		}
+	}
+	return name != ""
+}
+
+// LibraryName is what the first line of a library calls it: #!lua name=…
+func LibraryName(source []byte) (string, error) {
+	if len(source) < 2 || source[0] != '#' || source[1] != '!' {
+		return "", problem("Missing library metadata")
+	}
+	line, _, ended := strings.Cut(string(source), "\n")
+	words, ok := resp.Words(line)
+	if !ended || !ok {
+		return "", problem("Invalid library metadata")
+	}
+	name, given := "", false
+	for _, word := range words[1:] {
+		if len(word) < 5 || !strings.EqualFold(word[:5], "name=") {
+			return "", problemf("Invalid metadata value given: %s", word)
+		}
+		if given {
+			return "", problem("Invalid metadata value, name argument was given multiple times")
+		}
+		name, given = word[5:], true
+	}
+	switch engine := words[0][2:]; {
+	case !given:
+		return "", problem("Library name was not given")
+	case !nameOK(name):
+		return "", badName
+	case !strings.EqualFold(engine, "lua"):
+		return "", problemf("Engine '%s' not found", engine)
+	}
+	return name, nil
+}
+
+// Load reads a library and runs it once, to learn which functions it has.
+func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, error) {
+	name, err := LibraryName(source)
+	if err != nil {
+		return nil, err
+	}
+	b := &Library{Name: name, SHA: sha1.Sum(source)}
+	_, text, _ := strings.Cut(string(source), "\n")
+	if b.proto, err = compile("\n"+text, libraryChunk); err != nil {
+		return nil, problemf("Error compiling function: %v", err)
+	}
+	e.begin(ctx, host)
+	defer e.end()
+	list, err := e.register(b)
+	switch {
+	case ctx.Err() != nil:
+		return nil, problem("Error registering functions: ERR FUNCTION LOAD timeout")
+	case err != nil:
+		text, _ := e.describe(err)
+		return nil, problemf("Error registering functions: %s", text)
+	case len(list) == 0:
+		return nil, problem("No functions registered")
+	}
+	for _, f := range list {
+		f.callback = nil
+		b.Functions = append(b.Functions, f)
+	}
+	return b, nil
+}
+
+// Call runs a function of a library and writes its result, or its error, as the reply.
+func (e *Engine) Call(ctx context.Context, b *Library, name string, keys, args [][]byte, host Host, w *resp.Writer) {
+	e.begin(ctx, host)
+	defer e.end()
+	list, err := e.functions(b)
+	if err == nil {
+		f := named(list, name)
+		e.globals = f.callback.Env
+		e.l.Push(f.callback)
+		e.l.Push(strings2(e.l, keys))
+		e.l.Push(strings2(e.l, args))
+		err = e.l.PCall(2, 1, nil)
+	}
+	e.reply(ctx, name, libraryChunk, err, w)
+}
+
+// register runs a library. It sees nothing but what registers its functions, which see all that scripts do.
+func (e *Engine) register(b *Library) ([]Function, error) {
+	l := e.l
+	e.globals = l.CreateTable(0, 0)
+	l.SetMetatable(e.globals, e.loads)
+	defer l.SetMetatable(e.globals, e.env)
+	fn := l.NewFunctionFromProto(b.proto)
+	fn.Env = e.globals
+	var list []Function
+	e.registered = &list
+	defer func() { e.registered = nil }()
+	l.Push(fn)
+	err := l.PCall(0, 0, nil)
+	return list, err
+}
+
+// registerFunction is redis.register_function.
+func (e *Engine) registerFunction(l *lua.LState) int {
+	if e.registered == nil {
+		raise(l, "redis.register_function can only be called on FUNCTION LOAD command")
+	}
+	var f Function
+	var err error
+	switch l.GetTop() {
+	case 1:
+		f, err = byName(l.Get(1))
+	case 2:
+		f, err = positional(l.Get(1), l.Get(2))
+	default:
+		err = problem("wrong number of arguments to redis.register_function")
+	}
+	switch {
+	case err != nil:
+	case !nameOK(f.Name):
+		err = badName
+	case named(*e.registered, f.Name) != nil: // calls do not tell upper from lower case
+		err = problem("Function already exists in the library")
+	}
+	if err != nil {
+		raise(l, err.Error())
+	}
+	*e.registered = append(*e.registered, f)
+	return 0
+}
+
+func positional(name, callback lua.LValue) (f Function, err error) {
+	var ok bool
+	if f.Name, ok = stringOf(name); !ok {
+		return f, problem("first argument to redis.register_function must be a string")
+	}
+	if f.callback, ok = callback.(*lua.LFunction); !ok {
+		return f, problem("second argument to redis.register_function must be a function")
+	}
+	return f, nil
+}
+
+// byName reads {function_name=…, callback=…, description=…, flags={…}}.
+func byName(v lua.LValue) (f Function, err error) {
+	t, ok := v.(*lua.LTable)
+	if !ok {
+		return f, problem("calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
+	}
+	given := false
+	for key, v := range each(t) {
+		name, ok := stringOf(key)
+		if !ok {
+			return f, problem("named argument key given to redis.register_function is not a string")
+		}
+		switch strings.ToLower(name) {
+		case "function_name":
+			if f.Name, given = stringOf(v); !given {
+				return f, problem("function_name argument given to redis.register_function must be a string")
+			}
+		case "description":
+			if f.Description, ok = stringOf(v); !ok {
+				return f, problem("description argument given to redis.register_function must be a string")
+			}
+		case "callback":
+			if f.callback, ok = v.(*lua.LFunction); !ok {
+				return f, problem("callback argument given to redis.register_function must be a function")
+			}
+		case "flags":
+			if f.Flags, err = listedFlags(v); err != nil {
+				return f, err
+			}
+		default:
+			return f, problem("unknown argument given to redis.register_function")
+		}
+	}
+	switch {
+	case !given:
+		return f, problem("redis.register_function must get a function name argument")
+	case f.callback == nil:
+		return f, problem("redis.register_function must get a callback argument")
+	}
+	return f, nil
+}
+
+func listedFlags(v lua.LValue) (flags Flags, err error) {
+	t, ok := v.(*lua.LTable)
+	if !ok {
+		return 0, problem("flags argument to redis.register_function must be a table representing function flags")
+	}
+	for i := 1; t.RawGetInt(i) != lua.LNil; i++ {
+		name, _ := stringOf(t.RawGetInt(i))
+		f, ok := flagNamed(strings.ToLower(name))
+		if !ok {
+			return 0, problem("unknown flag given")
+		}
+		flags |= f
+	}
+	return flags, nil
+}
+
+// stringOf is a value that Lua takes for a string.
+func stringOf(v lua.LValue) (string, bool) {
+	switch v := v.(type) {
+	case lua.LString:
+		return string(v), true
+	case lua.LNumber:
+		return number(float64(v), 14), true
+	}
+	return "", false
+}

@@ -1,0 +1,104 @@
+package script
+
+import (
+	"crypto/sha1" // how clients name scripts
+	"encoding/hex"
+	"fmt"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+	"github.com/yuin/gopher-lua/parse"
+
+	"repld/internal/redis/resp"
+)
+
+// Program is a script that can be run.
+type Program struct {
+	SHA   string // 40 hex digits
+	Flags Flags
+	proto *lua.FunctionProto
+}
+
+// SHA names a script as EVALSHA does.
+func SHA(source []byte) string {
+	sum := sha1.Sum(source)
+	return hex.EncodeToString(sum[:])
+}
+
+// What scripts and libraries call themselves in their errors.
+const (
+	scriptChunk  = "user_script"
+	libraryChunk = "user_function"
+)
+
+// problem is an error that clients get as it stands.
+type problem string
+
+func (p problem) Error() string { return string(p) }
+
+func problemf(format string, args ...any) error {
+	return problem(oneLine(fmt.Sprintf(format, args...)))
+}
+
+// Compile reads a script. Its first line may be #!lua flags=…
+func Compile(source []byte) (*Program, error) {
+	p := &Program{SHA: SHA(source), Flags: Plain}
+	text := string(source)
+	if strings.HasPrefix(text, "#!") {
+		line, _, ok := strings.Cut(text, "\n")
+		if !ok {
+			return nil, problem("Invalid script shebang")
+		}
+		var err error
+		if p.Flags, err = headFlags(line); err != nil {
+			return nil, err
+		}
+		text = text[len(line):] // with its end, so that lines keep their numbers
+	}
+	var err error
+	if p.proto, err = compile(text, scriptChunk); err != nil {
+		return nil, problemf("Error compiling script (new function): %v", err)
+	}
+	return p, nil
+}
+
+// headFlags are those that the first line of a script names.
+func headFlags(line string) (flags Flags, err error) {
+	words, ok := resp.Words(line)
+	if !ok {
+		return 0, problem("Invalid engine in script shebang")
+	}
+	if words[0] != "#!lua" {
+		return 0, problemf("Unexpected engine in script shebang: %s", words[0])
+	}
+	for _, word := range words[1:] {
+		names, ok := strings.CutPrefix(word, "flags=")
+		if !ok {
+			return 0, problemf("Unknown lua shebang option: %s", word)
+		}
+		if names == "" {
+			continue
+		}
+		for name := range strings.SplitSeq(names, ",") {
+			f, ok := flagNamed(name)
+			if !ok {
+				return 0, problemf("Unexpected flag in script shebang: %s", name)
+			}
+			flags |= f
+		}
+	}
+	return flags, nil
+}
+
+func compile(text, chunk string) (*lua.FunctionProto, error) {
+	tree, err := parse.Parse(strings.NewReader(text), chunk)
+	if err != nil {
+		return nil, err
+	}
+	proto, err := lua.Compile(tree, chunk)
+	if err != nil {
+		return nil, err
+	}
+	proto.IsVarArg &^= lua.VarArgNeedsArg // spares each run a table of arguments that it has not
+	return proto, nil
+}

@@ -1,0 +1,145 @@
+package script
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/redis/resp"
+)
+
+// pingHost answers each command with PONG.
+type pingHost struct{ said []string }
+
+func (h *pingHost) Call([][]byte) []byte              { return []byte("+PONG\r\n") }
+func (h *pingHost) Speak(int)                         {}
+func (h *pingHost) Allows([][]byte) (yes, known bool) { return true, true }
+func (h *pingHost) Log(_ int, line string)            { h.said = append(h.said, line) }
+func source(lines ...string) []byte                   { return []byte(strings.Join(lines, "\n")) }
+func reply(w *resp.Writer) string                     { return strings.ReplaceAll(string(w.Bytes()), "\r\n", " ") }
+func loaded(t *testing.T, e *Engine, text []byte) *Library {
+	t.Helper()
+	return must(e.Load(t.Context(), text, &pingHost{}))(t)
+}
+
+func must[T any](v T, err error) func(t *testing.T) T {
+	return func(t *testing.T) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+}
+
+// TestLibrary: functions are called in either case, see what scripts see, and nothing of an earlier call.
+func TestLibrary(t *testing.T) {
+	e := NewEngine()
+	b := loaded(t, e, source("#!lua name=lib", "local n = 0", "redis.register_function('Count', function(keys, args) n = n + 1; return {n, #keys, args[1], redis.call('ping').ok} end)",
+		"redis.register_function{function_name='second', callback=function() return KEYS end, description='d', flags={'no-writes', 'allow-oom'}}"))
+	if len(b.Functions) != 2 || b.Functions[1].Flags != NoWrites|AllowOOM || b.Functions[1].Description != "d" || b.Function("COUNT") == nil || b.Function("none") != nil {
+		t.Fatalf("%+v", b)
+	}
+	for range 2 {
+		w := resp.NewWriter(1 << 20)
+		e.Call(t.Context(), b, "Count", [][]byte{[]byte("k")}, [][]byte{[]byte("a")}, &pingHost{}, w)
+		if got := reply(w); got != "*4 :1 :1 $1 a $4 PONG " {
+			t.Error(got)
+		}
+	}
+	w := resp.NewWriter(1 << 20)
+	e.Call(t.Context(), b, "second", nil, nil, &pingHost{}, w)
+	if got := reply(w); got != "-ERR user_function:4: Script attempted to access nonexistent global variable 'KEYS' script: second, on @user_function:4. " {
+		t.Error(got)
+	}
+}
+
+// TestWhatIsKept: a library stays loaded only if no call could tell.
+func TestWhatIsKept(t *testing.T) {
+	for body, kept := range map[string]bool{
+		"local a, b = 1, 'x' local function g() return a end redis.register_function('f', function() return g() .. b end)":             true,
+		"local r = redis redis.register_function('f', function() return r.REDIS_VERSION end)":                                          true,
+		"local function g(n) if n == 0 then return 0 end return g(n - 1) end redis.register_function('f', function() return g(3) end)": true,
+		"local n = 0 redis.register_function('f', function() n = n + 1 return n end)":                                                  false,
+		"local t = {} redis.register_function('f', function() t[#t+1] = 1 return #t end)":                                              false,
+		"local t = {} local function g() t[#t+1] = 1 return #t end redis.register_function('f', function() return g() end)":            false,
+		"local n = 0 redis.register_function('f', function() local function g() n = n + 1 end g() return n end)":                       false,
+	} {
+		e := NewEngine()
+		b := loaded(t, e, source("#!lua name=lib", body))
+		var first string
+		for i := range 3 {
+			w := resp.NewWriter(1 << 20)
+			e.Call(t.Context(), b, "f", nil, nil, &pingHost{}, w)
+			if got := reply(w); i == 0 {
+				first = got
+			} else if got != first || got[0] == '-' {
+				t.Errorf("%s: %s, then %s", body, first, got)
+			}
+		}
+		if (e.loaded[b] != nil) != kept {
+			t.Errorf("%s: kept %v", body, !kept)
+		}
+	}
+}
+
+// TestRegistering: a library that registers functions sees nothing else, and has to come to an end.
+func TestRegistering(t *testing.T) {
+	e, h := NewEngine(), &pingHost{}
+	for line, want := range map[string]string{
+		"redis.call('ping')":     "nonexistent global variable 'call'",
+		"return math":            "nonexistent global variable 'math'",
+		"return _G":              "nonexistent global variable '_G'",
+		"x = 1":                  "Attempt to modify a readonly table",
+		"redis.log(3, 'loaded')": "No functions registered",
+		"while true do end":      "FUNCTION LOAD timeout",
+	} {
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		if _, err := e.Load(ctx, source("#!lua name=lib", line), h); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", line, err)
+		}
+		cancel()
+	}
+	if len(h.said) != 1 || h.said[0] != "loaded" {
+		t.Error(h.said)
+	}
+}
+
+// TestNothingStays: whatever a script tries, the next one finds what the first one found.
+func TestNothingStays(t *testing.T) {
+	e := NewEngine()
+	run := func(text string) string {
+		w := resp.NewWriter(1 << 20)
+		e.Run(t.Context(), must(Compile([]byte(text)))(t), nil, nil, &pingHost{}, w)
+		return reply(w)
+	}
+	const look = "return {tostring(x), cjson.encode({{1}}), ('a'):upper(), redis.call('ping').ok, type(redis.sha1hex)}"
+	before := run("local x = nil " + look)
+	for _, text := range []string{
+		"x = 1", "rawset(_G, 'x', 1)", "rawset(redis, 'call', 1)", "setmetatable(redis, {})", "setmetatable(_G, {__index={x=1}})", "getmetatable(_G).__index = {}", "getmetatable('').__index = {}",
+		"getmetatable(redis).__index.call = 1", "string.upper = nil", "cjson.encode_max_depth(1)", "redis.setresp(3)", "string.byte = 1", "table.concat = nil",
+	} {
+		run(text)
+		if after := run("local x = nil " + look); after != before {
+			t.Errorf("%s: %s, before %s", text, after, before)
+		}
+	}
+}
+
+// TestBounds: what the interpreter does in one step does not take long, whatever it is asked for.
+func TestBounds(t *testing.T) {
+	e := NewEngine()
+	for text, want := range map[string]string{
+		"return unpack({}, 1, 1e8)":                                                  "too many results to unpack",
+		"return (string.rep('x', 1e7)):byte(1, -1)":                                  "string slice too long",
+		"return string.rep('x', 1e10)":                                               "resulting string too large",
+		"local t = {} for i = 1, 3e5 do t[i] = 'x' end return #table.concat(t, ',')": ":599999",
+	} {
+		w := resp.NewWriter(1 << 20)
+		e.Run(t.Context(), must(Compile([]byte(text)))(t), nil, nil, &pingHost{}, w)
+		if got := reply(w); !strings.Contains(got, want) {
+			t.Errorf("%s: %s", text, got)
+		}
+	}
+}

@@ -1,0 +1,89 @@
+package server
+
+import (
+	"context"
+	"io"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"repld/internal/redis/backend"
+	"repld/wal"
+)
+
+// copyOf is a node whose state is that of the active's, as a standby's is, and which may become the active.
+type copyOf struct {
+	*fakeBackend
+	active atomic.Bool
+}
+
+func (c *copyOf) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
+	if !c.active.Load() {
+		done(0, backend.ReadOnly(8, "b"))
+		return
+	}
+	c.fakeBackend.Submit(ctx, fn, done)
+}
+
+func (c *copyOf) View(now time.Time) (backend.View, error) {
+	if !c.active.Load() {
+		return nil, backend.MasterDown()
+	}
+	return c.fakeBackend.View(now)
+}
+
+// mute is a link to an active that does what it is asked for and dies before it answers.
+type mute struct {
+	net.Conn
+	died func()
+}
+
+func (l mute) Read(b []byte) (int, error) {
+	if _, err := l.Conn.Read(b); err == nil {
+		l.died()
+	}
+	return 0, io.ErrUnexpectedEOF
+}
+
+// TestDoneOnceOverFailover: what job queues are made of, commands that pop, scripts and transactions, is done once although the active has died after it did it, whether another node takes over or the one
+// that forwards.
+//
+// Faults: P1 (the active dies between a forwarded write and its answer)
+func TestDoneOnceOverFailover(t *testing.T) {
+	for _, here := range []bool{false, true} {
+		for _, x := range []struct{ send, want, look, left string }{
+			{"BRPOP jobs 0", `["jobs" "1"]`, "LLEN jobs", ":2"},
+			{"EVAL return(redis.call('incr','n')) 0", ":1", "GET n", `"1"`},
+			{"MULTI;INCR n;INCR n;EXEC", "[:1 :2]", "GET n", `"2"`},
+			{"MULTI;SELECT 3;INCR n;EXEC;GET n", `"1"`, "EXISTS n", ":0"},
+			{"PUBLISH c m", ":0", "LLEN jobs", ":3"}, // not sent twice either, and no error
+		} {
+			state := newFake(t)
+			open := activeNodeOf(t, Options{Backend: state})
+			own := &copyOf{fakeBackend: state}
+			f := &fakeForwarder{changed: make(chan struct{})}
+			f.set(false, func() (net.Conn, error) {
+				conn, err := open()
+				return mute{conn, func() {
+					own.active.Store(here)
+					f.set(here, open)
+				}}, err
+			})
+			_, path := startServer(t, Options{Backend: own, Forward: f, ForwardWait: 30 * time.Second})
+			_, direct := startServer(t, Options{Backend: state})
+			there, p, got := dial(t, direct), dial(t, path), ""
+			there.do("LPUSH jobs 1 2 3")
+			for _, line := range strings.Split(x.send, ";") {
+				got = p.do(line)
+			}
+			if got != x.want {
+				t.Errorf("%s, next active here %t: %s, want %s", x.send, here, got, x.want)
+			}
+			if got := there.do(x.look); got != x.left {
+				t.Errorf("%s, next active here %t: %s is %s, want %s", x.send, here, x.look, got, x.left)
+			}
+		}
+	}
+}

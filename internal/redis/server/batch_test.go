@@ -1,0 +1,58 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"repld/internal/redis/backend"
+	"repld/wal"
+)
+
+// recordCounter knows the most records that one submission made.
+type recordCounter struct {
+	*fakeBackend
+	most atomic.Uint64
+}
+
+func (b *recordCounter) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
+	b.fakeBackend.Submit(ctx, func(seq backend.Sequence) error {
+		err := fn(seq)
+		b.most.Store(max(b.most.Load(), uint64(len(b.mu.records))))
+		return err
+	}, done)
+}
+
+// A small pipeline can make large records. It is evaluated in pieces then, because between two submissions the Backend asks for room; nobody sees that in the replies.
+func TestBatchEndsWithLargeRecords(t *testing.T) {
+	direct, remote := &recordCounter{fakeBackend: newFake(t)}, &recordCounter{fakeBackend: newFake(t)}
+	_, directPath := startServer(t, Options{Backend: direct})
+	f, _, remotePath := standby(t, 30*time.Second)
+	f.set(false, activeNodeOf(t, Options{Backend: remote}))
+	value := strings.Repeat("v", 1<<20)
+	var lines, want, unknown []string
+	for range 20 {
+		lines = append(lines, "SETRANGE k 0 x", "STRLEN k")
+		want = append(want, ":1048576", ":1048576")
+		unknown = append(unknown, "-"+unknownWrite, "-"+unknownRead)
+	}
+	lines, want = append(lines, "MULTI", "APPEND k y", "EXEC", "KEYS *"), append(want, "+OK", "+QUEUED", "[:1048577]", `["k"]`)
+	for path, b := range map[string]*recordCounter{directPath: direct, remotePath: remote} {
+		p := dial(t, path)
+		p.args("SET", "k", value)
+		if got := p.pipeline(lines...); !slices.Equal(got, want) {
+			t.Errorf("got %s", strings.Join(got, " "))
+		}
+		if n := b.most.Load(); n < 2 || n > 6 {
+			t.Errorf("%d records of 1 MiB in one submission", n)
+		}
+		b.set(func(f *fakeBackend) { f.knobs.result = backend.ErrUnknown })
+		// The last read would be a batch of its own, and be answered.
+		if got := p.pipeline(lines[:len(unknown)-1]...); !slices.Equal(got, unknown[:len(unknown)-1]) {
+			t.Errorf("unknown: got %s", strings.Join(got, " "))
+		}
+	}
+}

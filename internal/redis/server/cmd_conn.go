@@ -1,0 +1,147 @@
+package server
+
+import (
+	"slices"
+
+	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
+)
+
+func cmdPing(c *call) error {
+	if c.s.subscribed() && c.W.Proto() == 2 && len(c.Args) < 3 { // as a message looks
+		c.W.Array(2)
+		c.W.BulkString("pong")
+		c.W.Bulk(slices.Concat(c.Args[1:]...))
+		return nil
+	}
+	switch len(c.Args) {
+	case 1:
+		c.W.Simple("PONG")
+	case 2:
+		c.W.Bulk(c.Args[1])
+	default:
+		return c.FailArity()
+	}
+	return nil
+}
+
+func cmdEcho(c *call) error {
+	c.W.Bulk(c.Args[1])
+	return nil
+}
+
+func cmdQuit(c *call) error {
+	c.W.OK()
+	c.s.closing = true
+	return nil
+}
+
+func cmdReset(c *call) error {
+	s := c.s
+	s.tx.discard(s)
+	s.unlistenAll()
+	s.replyOff, s.skipOne, s.receipts = false, false, false
+	c.Use(0)
+	s.info.setName("")
+	s.setProto(2)
+	s.setUser(nil)
+	s.setAuthed(!s.mustLogin())
+	c.W.Simple("RESET")
+	return nil
+}
+
+func (s *Session) setProto(v int) {
+	s.out.SetProto(v)
+	s.info.proto.Store(int64(v))
+}
+
+func cmdAuth(c *call) error {
+	user, password := []byte("default"), c.Args[1]
+	switch {
+	case len(c.Args) > 3:
+		return c.Fail(commands.SyntaxError)
+	case len(c.Args) == 3:
+		user, password = c.Args[1], c.Args[2]
+	case c.s.srv.password() == "" && c.s.srv.acl.Load() == nil:
+		return c.Fail("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
+	}
+	if !c.s.login(user, password) {
+		return c.failLogin(user)
+	}
+	c.W.OK()
+	return nil
+}
+
+// cmdHello is HELLO [version [AUTH user password] [SETNAME name]].
+func cmdHello(c *call) error {
+	proto := int64(c.W.Proto())
+	if len(c.Args) > 1 {
+		v, err := c.protoArg()
+		if err != nil {
+			return err
+		}
+		proto = v
+	}
+	var user, password, name []byte
+	for i := 2; i < len(c.Args); i++ {
+		left := len(c.Args) - 1 - i
+		switch {
+		case c.Is(i, "auth") && left >= 2:
+			user, password = c.Args[i+1], c.Args[i+2]
+			i += 2
+		case c.Is(i, "setname") && left >= 1:
+			i++
+			if name = c.Args[i]; !commands.NameOK(name) {
+				return c.Fail(errBadName)
+			}
+		default:
+			return c.Fail("ERR Syntax error in HELLO option '" + commands.Text(c.Args[i]) + "'")
+		}
+	}
+	s := c.s
+	if user != nil {
+		if !s.login(user, password) {
+			return c.failLogin(user)
+		}
+	}
+	if !s.authed {
+		return c.Fail("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
+	}
+	if name != nil {
+		s.info.setName(string(name))
+	}
+	s.setProto(int(proto))
+	c.hello()
+	return nil
+}
+
+func (c *call) protoArg() (int64, error) {
+	v, err := c.IntOr(1, "ERR Protocol version is not an integer or out of range")
+	if err == nil && (v < 2 || v > 3) {
+		return 0, c.Fail("NOPROTO unsupported protocol version")
+	}
+	return v, err
+}
+
+func (c *call) hello() {
+	w := c.W
+	w.Map(7)
+	w.BulkString("server")
+	w.BulkString("redis")
+	w.BulkString("version")
+	w.BulkString(c.s.srv.opts.RedisVersion)
+	w.BulkString("proto")
+	w.Int(int64(w.Proto()))
+	w.BulkString("id")
+	w.Int(c.s.info.id)
+	w.BulkString("mode")
+	w.BulkString("standalone")
+	w.BulkString("role")
+	if c.status().Role == backend.RoleActive {
+		w.BulkString("master")
+	} else {
+		w.BulkString("replica")
+	}
+	w.BulkString("modules")
+	w.Array(0)
+}

@@ -1,0 +1,160 @@
+package server
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/glob"
+	"repld/internal/redis/pubsub"
+)
+
+// messageCommands are those of publishers and listeners.
+func messageCommands() []*commands.Command {
+	const quiet = commands.PubSub | commands.Loading | commands.Stale
+	const listen = quiet | commands.NoScript | commands.Alone
+	channels := func(name string, arity int, since, specs, doc string, do func(*call) error) *commands.Command {
+		c := &commands.Command{Name: name, Arity: arity, Flags: listen, Specs: specs, Since: since, Doc: doc, Do: own(do)}
+		if specs != "" {
+			c.Keys = commands.KeysAll
+		}
+		if arity < -1 {
+			c.Flags |= commands.Blocking
+		}
+		return c
+	}
+	tell := func(name string, arity int, doc string, do func(*call) error) *commands.Command {
+		return &commands.Command{Name: name, Arity: arity, Flags: quiet | commands.ByActive, Doc: doc, Do: own(do)}
+	}
+	return commands.InGroup("pubsub", []*commands.Command{
+		channels("subscribe", -2, "2.0.0", "", "Listens to channels.", cmdSubscribe),
+		channels("unsubscribe", -1, "2.0.0", "", "Ends listening to channels, to all without a name.", cmdUnsubscribe),
+		channels("psubscribe", -2, "2.0.0", "", "Listens to all channels whose names match a pattern.", cmdSubscribe),
+		channels("punsubscribe", -1, "2.0.0", "", "Ends listening to patterns.", cmdUnsubscribe),
+		channels("ssubscribe", -2, "7.0.0", "not_key", "Listens to shard channels.", cmdSubscribe),
+		channels("sunsubscribe", -1, "7.0.0", "not_key", "Ends listening to shard channels.", cmdUnsubscribe),
+		{Name: "publish", Arity: 3, Flags: quiet | commands.Fast | commands.ByActive | commands.NotTwice, Since: "2.0.0", Doc: "Sends a message to those who listen to a channel, on all nodes.", Do: own(cmdPublish)},
+		{Name: "spublish", Arity: 3, Flags: quiet | commands.Fast | commands.ByActive | commands.NotTwice, Keys: commands.Key1, Specs: "not_key", Since: "7.0.0", Doc: "Sends a message to a shard channel.", Do: own(cmdPublish)},
+		{Name: "pubsub", Arity: -2, Flags: commands.NoCats, Since: "2.8.0", Doc: "Tells who listens.", Do: commands.Container, Subs: []*commands.Command{
+			tell("channels", -2, "Lists the channels that anybody listens to.", cmdPubSubChannels),
+			tell("numsub", -2, "Counts the listeners of channels.", cmdPubSubNumSub),
+			tell("numpat", 2, "Counts the patterns that anybody listens to.", cmdPubSubNumPat),
+			tell("shardchannels", -2, "Lists the shard channels that anybody listens to.", cmdPubSubChannels),
+			tell("shardnumsub", -2, "Counts the listeners of shard channels.", cmdPubSubNumSub),
+			commands.Help("server"),
+		}},
+	})
+}
+
+// kindOf is what a command names: pSUBSCRIBE, sSUBSCRIBE, or SUBSCRIBE.
+func kindOf(name string) pubsub.Kind {
+	switch {
+	case name[0] == 'p' && name != "publish":
+		return pubsub.Pattern
+	case name != "subscribe" && name[0] == 's':
+		return pubsub.Shard
+	}
+	return pubsub.Channel
+}
+
+// answerListening confirms that a name was added or removed, with how many are left.
+func (c *call) answerListening(kind pubsub.Kind, name []byte) {
+	l := &c.s.listening
+	c.W.Push(3)
+	c.W.BulkString(c.Cmd.Name)
+	if name == nil {
+		c.W.Null()
+	} else {
+		c.W.Bulk(name)
+	}
+	if kind == pubsub.Shard {
+		c.W.Int(int64(len(l.names[pubsub.Shard])))
+	} else {
+		c.W.Int(int64(len(l.names[pubsub.Channel]) + len(l.names[pubsub.Pattern])))
+	}
+}
+
+// listenWait is how long a standby's client waits until messages of the active come in: without one it listens all the same.
+const listenWait = time.Second
+
+func cmdSubscribe(c *call) error {
+	if c.InExec || c.s.pusher == nil {
+		return c.Fail("ERR " + strings.ToUpper(c.Cmd.Name) + " is not allowed inside a transaction")
+	}
+	if c.ctx != nil {
+		ctx, cancel := context.WithTimeout(c.s.info.kicked, listenWait)
+		c.s.srv.relay.wait(ctx)
+		cancel()
+	}
+	kind := kindOf(c.Cmd.Name)
+	for _, name := range c.Args[1:] {
+		c.s.listen(kind, name)
+		c.answerListening(kind, name)
+	}
+	return nil
+}
+
+func cmdUnsubscribe(c *call) error {
+	kind := kindOf(c.Cmd.Name)
+	if c.Cmd.Name == "unsubscribe" {
+		kind = pubsub.Channel
+	}
+	names := c.Args[1:]
+	if len(names) == 0 {
+		for _, name := range slices.Sorted(maps.Keys(c.s.listening.names[kind])) {
+			names = append(names, []byte(name))
+		}
+		if len(names) == 0 {
+			c.answerListening(kind, nil)
+		}
+	}
+	for _, name := range names {
+		c.s.unlisten(kind, string(name))
+		c.answerListening(kind, name)
+	}
+	return nil
+}
+
+func cmdPublish(c *call) error {
+	c.W.Int(int64(c.s.publish(kindOf(c.Cmd.Name), c.Args[1], c.Args[2])))
+	return nil
+}
+
+func shardOr(name string) pubsub.Kind {
+	if strings.HasPrefix(name, "shard") {
+		return pubsub.Shard
+	}
+	return pubsub.Channel
+}
+
+func cmdPubSubChannels(c *call) error {
+	if len(c.Args) > 3 {
+		return c.FailSubArity()
+	}
+	at, n := c.W.Len(), 0
+	for _, name := range c.s.srv.messages.Names(shardOr(c.Cmd.Name)) {
+		if len(c.Args) == 2 || glob.Match(c.Args[2], []byte(name), false) {
+			c.W.BulkString(name)
+			n++
+		}
+	}
+	c.W.InsertArray(at, n)
+	return nil
+}
+
+func cmdPubSubNumSub(c *call) error {
+	c.W.Array(2 * (len(c.Args) - 2))
+	for _, name := range c.Args[2:] {
+		c.W.Bulk(name)
+		c.W.Int(int64(c.s.srv.messages.Count(shardOr(c.Cmd.Name), string(name))))
+	}
+	return nil
+}
+
+func cmdPubSubNumPat(c *call) error {
+	c.W.Int(int64(len(c.s.srv.messages.Names(pubsub.Pattern))))
+	return nil
+}

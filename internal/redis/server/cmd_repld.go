@@ -1,0 +1,97 @@
+package server
+
+import (
+	"encoding/binary"
+
+	"github.com/cespare/xxhash/v2"
+
+	"repld/internal/kv"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/resp"
+)
+
+// cmdEpoch is REPLD.EPOCH [seen]. A client carries the highest epoch that it has seen; a node that does not know of it yet is a stale active, or behind, and
+// must serve that client nothing (R3 as far as clients can help).
+func cmdEpoch(c *call) error {
+	if len(c.Args) > 2 {
+		return c.FailArity()
+	}
+	st := c.status()
+	if len(c.Args) == 2 {
+		seen, err := c.IntArg(1)
+		if err != nil {
+			return err
+		}
+		if seen > int64(st.Epoch) {
+			c.s.closing = true
+			return c.Fail("STALE node " + st.Node + " knows epoch " + resp.FormatInt(int64(st.Epoch)) + ", the client has seen " + resp.FormatInt(seen))
+		}
+	}
+	c.W.Map(5)
+	c.W.BulkString("forwards") // what this connection sends is executed by the active
+	c.W.Bool(c.s.forwards())
+	c.W.BulkString("epoch")
+	c.W.Int(int64(st.Epoch))
+	c.W.BulkString("role")
+	c.W.BulkString(string(st.Role))
+	c.W.BulkString("node")
+	c.W.BulkString(st.Node)
+	c.W.BulkString("active")
+	c.W.BulkString(st.Active)
+	return nil
+}
+
+// longestOnce is how long a result may be kept, ms: results are part of the state.
+const longestOnce = 7 * 24 * 3600 * 1000
+
+// cmdOnce is REPLD.ONCE id ttl-ms command …
+func cmdOnce(c *call) error {
+	id := c.Args[1]
+	if len(id) == 0 || len(id) > kv.MaxIDBytes {
+		return c.Fail("ERR an id has 1 to " + resp.FormatInt(kv.MaxIDBytes) + " bytes")
+	}
+	ttl, err := c.RangeArg(2, 1, longestOnce)
+	if err != nil {
+		return err
+	}
+	cmd, args, err := c.onceCommand()
+	if err != nil {
+		return err
+	}
+	return c.once(id, ttl, cmd, args, func() error {
+		outer, outerArgs := c.Cmd, c.Args
+		c.Cmd, c.Args = cmd, args
+		defer func() { c.Cmd, c.Args = outer, outerArgs }()
+		return cmd.Do(&c.Call)
+	})
+}
+
+// onceCommand is the command inside, if it may be executed by id.
+func (c *call) onceCommand() (*commands.Command, [][]byte, error) {
+	args := c.Args[3:]
+	cmd, _ := c.s.srv.home.Table.Lookup(args)
+	switch {
+	case cmd == nil:
+		return nil, nil, c.Fail(unknownCommand(args))
+	case !cmd.ArityOK(len(args)):
+		return nil, nil, c.Fail("ERR wrong number of arguments for '" + cmd.Full + "' command")
+	case !cmd.Has(commands.Write) || cmd.Has(commands.Control|commands.Alone|commands.Blocking|commands.NoMulti) || cmd.Do == nil:
+		return nil, nil, c.Fail("ERR REPLD.ONCE executes commands that write; '" + cmd.Full + "' is none that it may")
+	}
+	return cmd, args, nil
+}
+
+// onceHash tells commands apart; an argument's length is hashed too, so that no two commands run into each other. How long a command waits does not matter: who asks again has waited already.
+func onceHash(cmd *commands.Command, args [][]byte) uint64 {
+	d, timeout := xxhash.New(), cmd.TimeoutAt(args)
+	var n [8]byte
+	for i, a := range args {
+		if i == timeout && i > 0 {
+			continue
+		}
+		binary.LittleEndian.PutUint64(n[:], uint64(len(a)))
+		_, _ = d.Write(n[:]) // writing to a hash cannot fail
+		_, _ = d.Write(a)
+	}
+	return d.Sum64()
+}

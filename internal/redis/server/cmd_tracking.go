@@ -1,0 +1,177 @@
+package server
+
+import (
+	"slices"
+	"strings"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/tracking"
+)
+
+// wanted is what CLIENT TRACKING was given.
+type wanted struct {
+	mode          tracking.Mode
+	optIn, optOut bool
+	to            int64
+}
+
+func (c *call) parseTracking() (w wanted, err error) {
+	for i := 3; i < len(c.Args); i++ {
+		more := i+1 < len(c.Args)
+		switch {
+		case c.Is(i, "redirect") && more:
+			i++
+			if w.to != 0 {
+				return w, c.Fail("ERR A client can only redirect to a single other client")
+			}
+			if w.to, err = c.IntArg(i); err != nil {
+				return w, err
+			}
+			if c.s.srv.session(w.to) == nil {
+				return w, c.Fail("ERR The client ID you want redirect to does not exist")
+			}
+		case c.Is(i, "prefix") && more:
+			i++
+			w.mode.Prefixes = append(w.mode.Prefixes, string(c.Args[i]))
+		case c.Is(i, "bcast"):
+			w.mode.Broadcast = true
+		case c.Is(i, "optin"):
+			w.optIn = true
+		case c.Is(i, "optout"):
+			w.optOut = true
+		case c.Is(i, "noloop"):
+			w.mode.NoLoop = true
+		default:
+			return w, c.Fail(commands.SyntaxError)
+		}
+	}
+	return w, nil
+}
+
+const errOtherMode = "before disabling tracking for this client, and then re-enabling it with a different mode."
+
+// check refuses what contradicts itself, or how the session tracks now.
+func (w *wanted) check(t *tracks) string {
+	on, m := t.keeper != nil, &w.mode
+	switch {
+	case !m.Broadcast && len(m.Prefixes) > 0:
+		return "PREFIX option requires BCAST mode to be enabled"
+	case on && m.Broadcast != t.mode.Broadcast:
+		return "You can't switch BCAST mode on/off " + errOtherMode
+	case m.Broadcast && (w.optIn || w.optOut):
+		return "OPTIN and OPTOUT are not compatible with BCAST"
+	case w.optIn && w.optOut:
+		return "You can't specify both OPTIN mode and OPTOUT mode"
+	case w.optIn && t.optOut || w.optOut && t.optIn:
+		return "You can't switch OPTIN/OPTOUT mode " + errOtherMode
+	}
+	const overlap = ". Prefixes for a single client must not overlap."
+	for i, p := range m.Prefixes {
+		for _, q := range t.mode.Prefixes {
+			if strings.HasPrefix(p, q) || strings.HasPrefix(q, p) {
+				return "Prefix '" + p + "' overlaps with an existing prefix '" + q + "'" + overlap
+			}
+		}
+		for _, q := range m.Prefixes[i+1:] {
+			if strings.HasPrefix(p, q) || strings.HasPrefix(q, p) {
+				return "Prefix '" + p + "' overlaps with another provided prefix '" + q + "'" + overlap
+			}
+		}
+	}
+	return ""
+}
+
+// cmdClientTracking is CLIENT TRACKING ON | OFF, with how.
+func cmdClientTracking(c *call) error {
+	w, err := c.parseTracking()
+	if err != nil {
+		return err
+	}
+	t := &c.s.listening.tracks
+	switch {
+	case c.Is(2, "off"):
+		c.s.untrack()
+	case !c.Is(2, "on"):
+		return c.Fail(commands.SyntaxError)
+	case c.InExec || c.s.pusher == nil:
+		return c.Fail("ERR CLIENT TRACKING is not allowed inside a transaction")
+	default:
+		if problem := w.check(t); problem != "" {
+			return c.Fail(singleLine("ERR " + problem))
+		}
+		if w.mode.Broadcast && len(w.mode.Prefixes)+len(t.mode.Prefixes) == 0 {
+			w.mode.Prefixes = []string{""}
+		}
+		w.mode.Prefixes = slices.Sorted(slices.Values(append(w.mode.Prefixes, t.mode.Prefixes...)))
+		t.optIn, t.optOut, t.excepted = w.optIn, w.optOut, false
+		t.to.Store(w.to)
+		t.broken.Store(false)
+		c.s.track(w.mode)
+	}
+	c.W.OK()
+	return nil
+}
+
+// cmdClientCaching is CLIENT CACHING YES | NO.
+func cmdClientCaching(c *call) error {
+	t, yes := &c.s.listening.tracks, c.Is(2, "yes")
+	switch {
+	case t.keeper == nil:
+		return c.Fail("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
+	case !yes && !c.Is(2, "no"):
+		return c.Fail(commands.SyntaxError)
+	case yes && !t.optIn:
+		return c.Fail("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
+	case !yes && !t.optOut:
+		return c.Fail("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
+	}
+	t.excepted = true
+	c.W.OK()
+	return nil
+}
+
+// redirection is the connection that is told, as Redis says it.
+func (t *tracks) redirection() int64 {
+	if t.keeper == nil {
+		return -1
+	}
+	return t.to.Load()
+}
+
+func cmdClientGetRedir(c *call) error {
+	c.W.Int(c.s.listening.tracks.redirection())
+	return nil
+}
+
+func cmdClientTrackingInfo(c *call) error {
+	t := &c.s.listening.tracks
+	flags := []string{"on"}
+	for _, f := range []struct {
+		name string
+		set  bool
+	}{
+		{"bcast", t.mode.Broadcast}, {"optin", t.optIn}, {"caching-yes", t.optIn && t.excepted}, {"optout", t.optOut}, {"caching-no", t.optOut && t.excepted},
+		{"noloop", t.mode.NoLoop}, {"broken_redirect", t.broken.Load()},
+	} {
+		if f.set {
+			flags = append(flags, f.name)
+		}
+	}
+	if t.keeper == nil {
+		flags = []string{"off"}
+	}
+	c.W.Map(3)
+	c.W.BulkString("flags")
+	c.W.Set(len(flags))
+	for _, f := range flags {
+		c.W.BulkString(f)
+	}
+	c.W.BulkString("redirect")
+	c.W.Int(t.redirection())
+	c.W.BulkString("prefixes")
+	c.W.Array(len(t.mode.Prefixes))
+	for _, p := range t.mode.Prefixes {
+		c.W.BulkString(p)
+	}
+	return nil
+}

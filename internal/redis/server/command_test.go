@@ -1,0 +1,100 @@
+package server
+
+import (
+	"bufio"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/server/difftest"
+)
+
+// words are the flags, categories or tips of a description, sorted; containers compare as sets.
+func words(s string) []string {
+	list := strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune("[]{} ", r) })
+	slices.Sort(list)
+	return list
+}
+
+// TestCommandTableEqualsRedis compares what COMMAND INFO says of every command that Redis has too: arity, flags, keys,
+// categories, tips, key specifications.
+func TestCommandTableEqualsRedis(t *testing.T) {
+	dialRedis := difftest.Redis(t)
+	conn, err := dialRedis()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	redis := bufio.NewReader(conn)
+	_, path := startServer(t, Options{Backend: newFake(t)})
+	p := dial(t, path)
+
+	ownOnly := map[string]bool{"repld.epoch": true, "repld.receipt": true, "repld.receipts": true, "repld.messages": true, "repld.listeners": true, "repld.history": true, "repld.position": true, "repld.once": true, "kv.range": true}
+	mustNotWait := map[string]bool{"failover": true, "debug": true} // refused inside MULTI, where Redis queues them
+	notes := regexp.MustCompile(`"notes" "[^"]*" `)                 // in words, of some key specifications
+	table := allCommands()
+	table.Each(func(c *commands.Command) {
+		if ownOnly[c.Full] || c.Since > "7.1" { // the Redis that is asked is 7.0
+			return
+		}
+		if _, err := io.WriteString(conn, encode("COMMAND", "INFO", c.Full)); err != nil {
+			t.Fatal(err)
+		}
+		want, err := render(redis)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want == "[nil]" {
+			t.Errorf("%s: Redis does not know it", c.Full)
+			return
+		}
+		got := p.args("COMMAND", "INFO", c.Full)
+		if len(c.Subs) > 0 { // subcommands follow, not all of Redis'
+			got, _, _ = strings.Cut(got, `[["`+c.Name+"|")
+			want, _, _ = strings.Cut(want, `[["`+c.Name+"|")
+		}
+		g, w := words(got), words(notes.ReplaceAllString(want, ""))
+		if mustNotWait[c.Full] {
+			g = slices.DeleteFunc(g, func(s string) bool { return s == "+no_multi" })
+		}
+		if !slices.Equal(g, w) {
+			t.Errorf("%s:\n got  %s\n want %s", c.Full, strings.Join(g, " "), strings.Join(w, " "))
+		}
+	})
+}
+
+func TestCommandTableIsSound(t *testing.T) {
+	table := allCommands()
+	table.Each(func(c *commands.Command) {
+		if c.Doc == "" || c.Since == "" || c.Group == "" || c.Arity == 0 || len(c.Name) > 32 {
+			t.Errorf("%s: incomplete", c.Full)
+		}
+		if c.Do == nil && c.Name != "exec" {
+			t.Errorf("%s: no handler", c.Full)
+		}
+		if c.Has(commands.Blocking) && !c.Has(commands.Alone) {
+			t.Errorf("%s may wait under the sequencer lock", c.Full)
+		}
+		if c.Has(commands.Write) && c.Has(commands.Alone|commands.Pin) {
+			t.Errorf("%s: flags exclude each other", c.Full)
+		}
+		if (c.Keys.First != 0 || c.Has(commands.Movable)) != (c.Specs != "") {
+			t.Errorf("%s: keys without specification, or the other way round", c.Full)
+		}
+	})
+}
+
+func TestCommandDocs(t *testing.T) {
+	_, path := startServer(t, Options{Backend: newFake(t)})
+	p := dial(t, path)
+	p.do("HELLO 3")
+	if got := p.do("COMMAND DOCS kv.range nosuch"); !strings.HasPrefix(got, `{"kv.range" {"summary" "Returns keys`) {
+		t.Errorf("got %s", got)
+	}
+	if got := p.do("COMMAND DOCS"); strings.Count(got, `"summary"`) < 100 {
+		t.Errorf("only %d commands documented", strings.Count(got, `"summary"`))
+	}
+}

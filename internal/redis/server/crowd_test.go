@@ -1,0 +1,139 @@
+package server
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"repld/internal/redis/backend"
+	"repld/wal"
+)
+
+// TestCrowd: while many connections are read and answered together, each gets its own replies, whole and in order, however large they are and however slowly they are taken; some are killed, and in the end the server closes
+// under all of them. Whoever is neither killed nor closed is answered: nobody is forgotten.
+func TestCrowd(t *testing.T) {
+	s, path := startServer(t, Options{Backend: newFake(t)})
+	const clients = 200 // more than sockio.MaxBatch
+	stop, began := make(chan struct{}), make(chan struct{}, clients)
+	var all sync.WaitGroup
+	var closing atomic.Bool
+	for i := range clients {
+		conn, err := net.Dial("unix", path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		all.Go(func() {
+			ended := crowdClient(conn, i, stop, began)
+			if ended != nil && i%10 != 9 && !closing.Load() {
+				t.Errorf("client %d: %v", i, ended)
+			}
+		})
+	}
+	for range clients {
+		<-began
+	}
+	killer := dial(t, path)
+	for _, m := range regexp.MustCompile(`id=(\d+) [^=]*=[^=]*=[^=]*=-1 name=\d*9 `).FindAllStringSubmatch(killer.do("CLIENT LIST"), -1) {
+		if got := killer.do("CLIENT KILL ID " + m[1]); got != ":1" {
+			t.Errorf("kill %s: %s", m[1], got)
+		}
+	}
+	eventually(t, "the killed are gone", func() bool { return s.Stats().Clients == clients-clients/10+1 })
+	closing.Store(true)
+	if err := s.Close(); err != nil {
+		t.Error(err)
+	}
+	close(stop)
+	all.Wait()
+}
+
+// crowdClient reads what it wrote until stop, and returns why it ended before.
+func crowdClient(conn net.Conn, i int, stop <-chan struct{}, began chan<- struct{}) error {
+	rng := rand.New(rand.NewPCG(uint64(i), 1))
+	r := bufio.NewReader(conn)
+	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
+	request, want := encode("CLIENT", "SETNAME", fmt.Sprint(i)), "+OK\r\n"
+	for n := 0; ; n++ {
+		if _, err := io.WriteString(conn, request); err != nil {
+			return err
+		}
+		got := make([]byte, len(want))
+		if _, err := io.ReadFull(r, got); err != nil {
+			return err
+		}
+		if string(got) != want {
+			return fmt.Errorf("request %d: got %.60q, want %.60q", n, got, want)
+		}
+		if n == 3 {
+			began <- struct{}{}
+		}
+		select {
+		case <-stop:
+			return nil
+		default:
+		}
+		value := strings.Repeat(fmt.Sprint(i, "."), 1+rng.IntN(40))
+		if rng.IntN(50) == 0 {
+			value = strings.Repeat(value, 1+rng.IntN(3000)) // more than a socket takes at once
+		}
+		key := fmt.Sprint("key", i)
+		request, want = encode("SET", key, value), "+OK\r\n"
+		for range rng.IntN(4) {
+			request += encode("GET", key)
+			want += fmt.Sprintf("$%d\r\n%s\r\n", len(value), value)
+		}
+	}
+}
+
+// gatedBackend has each submission wait at a gate, and keeps all results back.
+type gatedBackend struct {
+	*fakeBackend
+	came, gate chan struct{}
+}
+
+func (g *gatedBackend) Submit(context.Context, func(backend.Sequence) error, func(wal.LSN, error)) {
+	g.came <- struct{}{}
+	<-g.gate
+}
+
+// TestCloseMeetsCrowd: the server closes while one of several connections that were read together is executed. The others come after it, and are abandoned too, though the Backend never answers.
+func TestCloseMeetsCrowd(t *testing.T) {
+	g := &gatedBackend{newFake(t), make(chan struct{}, 100), make(chan struct{})}
+	s, path := startServer(t, Options{Backend: g})
+	first := dial(t, path)
+	first.send(encode("SET", "a", "1"))
+	<-g.came // the loop is held up: what comes now is read together
+	var others []*peer
+	for range 20 {
+		p := dial(t, path)
+		p.send(encode("SET", "a", "1"))
+		others = append(others, p)
+	}
+	g.gate <- struct{}{}
+	<-g.came
+	closed := make(chan error)
+	go func() { closed <- s.Close() }()
+	<-s.ctx.Done()
+	close(g.gate)
+	if err := <-closed; err != nil {
+		t.Error(err)
+	}
+	for _, p := range append(others, first) {
+		got, err := io.ReadAll(p.conn)
+		if err != nil && !errors.Is(err, syscall.ECONNRESET) || len(got) > 0 && string(got) != "-"+unknownWrite+"\r\n" { // nothing if the request was not executed
+			t.Errorf("got %q, %v", got, err)
+		}
+	}
+}

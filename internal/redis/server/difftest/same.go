@@ -1,0 +1,31 @@
+package difftest
+
+import (
+	"strings"
+	"testing"
+)
+
+// Same sends command lines to both servers, one after another, in both protocols, and fails t at the first difference. Words are separated by spaces; "" is an empty one. Both servers lose all their keys.
+func Same(t testing.TB, subject, redis Dial, lines string) {
+	t.Helper()
+	var steps []step
+	for line := range strings.Lines(lines) {
+		if words := strings.Fields(line); len(words) > 0 {
+			for i := range words {
+				if words[i] == `""` {
+					words[i] = ""
+				}
+			}
+			steps = append(steps, step{commands: [][]string{words}})
+		}
+	}
+	for proto := 2; proto <= 3; proto++ {
+		d, err := compare(subject, redis, [connections]int{proto, proto}, steps)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if d != nil {
+			t.Fatalf("replies differ in RESP%d\n%s%s", proto, transcript(steps[:d.step+1]), d)
+		}
+	}
+}

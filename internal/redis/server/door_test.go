@@ -1,0 +1,228 @@
+package server
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"repld/internal/base/admit"
+	"repld/internal/redis/backend"
+)
+
+// serveTCP has s serve a TCP port, too, and returns how to connect to it.
+func serveTCP(t *testing.T, s *Server, auth bool) func() *peer {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- s.Serve(l, auth) }()
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+		if err := <-ended; !errors.Is(err, backend.ErrClosed) {
+			t.Error(err)
+		}
+	})
+	return func() *peer {
+		t.Helper()
+		conn, err := net.Dial("tcp", l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		return peerOf(t, conn)
+	}
+}
+
+// lockedBuffer is a log that sessions write while a test reads it.
+type lockedBuffer struct {
+	mu sync.Mutex
+	b  bytes.Buffer
+}
+
+func (l *lockedBuffer) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.Write(b)
+}
+
+func (l *lockedBuffer) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.String()
+}
+
+// Strangers who say nothing fill the TCP port. The service on this host gets in, and so does a client over TCP that knows the password; who logged in stays, and the log has a line, not
+// one for each.
+//
+// Faults: R5 (strangers take all places)
+func TestStrangersShutNobodyOut(t *testing.T) {
+	var log lockedBuffer
+	s, path := startServer(t, Options{Backend: newFake(t), Password: "p", MaxClients: 20, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	tcp := serveTCP(t, s, true)
+	first := tcp()
+	if got := first.do("AUTH p"); got != "+OK" {
+		t.Fatal(got)
+	}
+	strangers := make([]*peer, 100)
+	for i := range strangers {
+		strangers[i] = tcp()
+	}
+	for what, p := range map[string]*peer{"the service on this host": dial(t, path), "a client over TCP": tcp()} {
+		if got := p.do("AUTH p"); got != "+OK" {
+			t.Errorf("%s is answered %s", what, got)
+		}
+	}
+	if got := first.do("PING"); got != "+PONG" {
+		t.Errorf("who was there before is answered %s", got)
+	}
+	strangers[0].ended()
+	if n := strings.Count(log.String(), "\n"); n > 3 {
+		t.Errorf("%d log lines:\n%s", n, log.String())
+	}
+}
+
+// Who has to log in and does not is let go, whether it says nothing or half of something; where nobody has to log in silence is fine.
+func TestLoginTimeout(t *testing.T) {
+	s, path := startServer(t, Options{Backend: newFake(t), Password: "p", LoginTimeout: 200 * time.Millisecond})
+	silent, slow, free := dial(t, path), dial(t, path), serveTCP(t, s, false)()
+	slow.send("*3\r\n$3\r\nSE")
+	silent.ended()
+	slow.ended()
+	if got := free.do("PING"); got != "+PONG" {
+		t.Error(got)
+	}
+}
+
+// An HTTP request executes nothing, whatever is in its body: a web page can have a browser send one to this host. What Redis answers to the line before, it is answered here, too.
+func TestHTTPRequestExecutesNothing(t *testing.T) {
+	_, path := startServer(t, Options{Backend: newFake(t)})
+	p := dial(t, path)
+	p.do("SET precious 1")
+	for _, request := range []string{
+		"POST / HTTP/1.1\r\nHost: here\r\n\r\nFLUSHALL\r\n",
+		"GET / HTTP/1.1\r\nhost: here\r\nX: y\r\n\r\nFLUSHALL\r\n",
+		"*1\r\n$4\r\nPoSt\r\nFLUSHALL\r\n",
+		"MULTI\r\nFLUSHALL\r\nHost: here\r\nEXEC\r\n",
+	} {
+		web := dial(t, path)
+		web.send(request)
+		if out, err := io.ReadAll(web.conn); err != nil || strings.Contains(string(out), "HTTP'") {
+			t.Errorf("%q: %q, %v", request, out, err)
+		}
+	}
+	if got := p.do("GET precious"); got != `"1"` {
+		t.Errorf("the key is %s", got)
+	}
+}
+
+// Before a login a connection can have the node keep no more than one small request.
+func TestLittleMemoryBeforeLogin(t *testing.T) {
+	_, path := startServer(t, Options{Backend: newFake(t), Password: "p"})
+	long := strings.Repeat("x", 16<<10)
+	p := dial(t, path)
+	if got := p.do("HELLO 3 AUTH default " + long); !strings.HasPrefix(got, "-WRONGPASS") {
+		t.Errorf("one long password: %.80s", got)
+	}
+	for _, request := range []string{"*10\r\n$16384\r\n" + long + "\r\n$16384\r\n", "PING " + long + long} {
+		p := dial(t, path)
+		p.send(request)
+		if got := p.reply(); !strings.HasPrefix(got, "-ERR Protocol error") {
+			t.Errorf("%.20q…: %.80s", request, got)
+		}
+	}
+}
+
+// Who tries one password after the other is answered ever later, said once, and never holds up others, nor itself once it knows the password.
+func TestGuessingIsSlow(t *testing.T) {
+	var log lockedBuffer
+	notes := admit.NewNotes(slog.New(slog.NewTextHandler(&log, nil)), nil)
+	_, path := startServer(t, Options{Backend: newFake(t), Password: "p", Notes: notes})
+	p := dial(t, path)
+	const guesses = 12
+	began := time.Now()
+	p.send(strings.Repeat(encode("AUTH", "guess-7f"), guesses) + encode("AUTH", "p") + encode("PING"))
+	for i := range guesses {
+		if got := p.reply(); got != "-"+errWrongPass {
+			t.Fatalf("guess %d: %s", i+1, got)
+		}
+	}
+	if took := time.Since(began); took < 200*time.Millisecond {
+		t.Errorf("%d guesses took %v", guesses, took)
+	}
+	expect(t, []string{p.reply(), p.reply()}, "+OK", "+PONG")
+	if got := log.String(); strings.Count(got, "wrong password") != 1 || strings.Contains(got, "guess-7f") {
+		t.Error(got)
+	}
+	quiet := dial(t, path) // replies that a client does not want do not come late either
+	quiet.do("AUTH p")
+	quiet.send(encode("CLIENT", "REPLY", "SKIP") + encode("AUTH", "x") + encode("PING"))
+	if got := quiet.reply(); got != "+PONG" {
+		t.Error(got)
+	}
+}
+
+// A password that was read again counts from then on, and who came in by the old one has to come again.
+func TestPasswordReadAgain(t *testing.T) {
+	s, path := startServer(t, Options{Backend: newFake(t), Password: "old"})
+	p := dial(t, path)
+	p.do("AUTH old")
+	if n := s.SetPassword("old"); n != 0 {
+		t.Errorf("%d connections closed for the same password", n)
+	}
+	if n := s.SetPassword("new"); n != 1 {
+		t.Errorf("%d connections closed", n)
+	}
+	p.ended()
+	q := dial(t, path)
+	expect(t, []string{q.do("AUTH old"), q.do("AUTH new")}, "-"+errWrongPass, "+OK")
+}
+
+// "default" is who the ACL file says, at listeners that ask for no login, too.
+func TestDefaultUserOfFile(t *testing.T) {
+	s, _ := startServer(t, Options{Backend: newFake(t), ACL: readACL(t, "user default on >d ~a* +@read +@connection\nuser shop on >s ~* +@all")})
+	p := serveTCP(t, s, false)()
+	const noAuth = "-NOAUTH Authentication required."
+	expect(t, []string{p.do("FLUSHALL"), p.do("AUTH shop s"), p.do("SET a 1"), p.do("RESET"), p.do("SET a 1"), p.do("AUTH d"), p.do("GET a"), p.do("GET b")},
+		noAuth, "+OK", "+OK", "+RESET", noAuth, "+OK", `"1"`, "-"+noPermKeys)
+	if n := s.SetACL(readACL(t, "user default off\nuser shop on >s ~* +@all")); n != 1 {
+		t.Errorf("%d connections closed", n)
+	}
+	p.ended()
+}
+
+// Channels are held to a user's patterns as in Redis 7: none at the beginning, a pattern only if it is the user's own.
+func TestChannels(t *testing.T) {
+	a := readACL(t, "user none on >x +@all\nuser some on >x &news.* &log\nuser all on >x allchannels\nuser gone on >x &a resetchannels")
+	for _, x := range []struct {
+		user, name string
+		pattern    bool
+		ok         bool
+	}{
+		{"none", "news.x", false, false}, {"some", "news.x", false, true}, {"some", "log", false, true}, {"some", "logs", false, false},
+		{"some", "news.*", true, true}, {"some", "news.x*", true, false}, {"some", "*", true, false}, {"all", "*", true, true}, {"all", "x", false, true}, {"gone", "a", false, false},
+	} {
+		if got := a.Users[x.user].MayChannel([]byte(x.name), x.pattern); got != x.ok {
+			t.Errorf("%s, %s (pattern %v): %v", x.user, x.name, x.pattern, got)
+		}
+	}
+}
+
+// No error about an ACL file quotes what may be a password.
+func TestACLErrorsKeepSecrets(t *testing.T) {
+	for _, rule := range []string{"hunter2", "+hunter2", "-@hunter2", "%hunter2", "#hunter2", "on hunter2 +@all"} {
+		if _, err := ParseACL(fmt.Sprintf("user a on >x\nuser b %s", rule)); err == nil || strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), "line 2") {
+			t.Errorf("%s: %v", rule, err)
+		}
+	}
+}

@@ -1,0 +1,285 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"repld/internal/base/failpoint"
+	"repld/internal/kv"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/resp"
+)
+
+var (
+	errPanicked = errors.New("the command's code panicked") // aborts the record; Settle raises the panic
+)
+
+// run executes one command of the batch and accounts for it.
+func (s *Session) run(e *entry) {
+	from := s.out.Begin()
+	e.quiet = s.replyOff || s.skipOne
+	s.skipOne, s.muted = false, false
+	s.info.command(e.cmd)
+	executed := s.process(e)
+	failed := s.countError(from)
+	if e.size+s.out.Len()-from > largeValue && e.cmd != nil {
+		s.srv.large.learn(e, s.out.Len()-from)
+		s.heavy = true
+	}
+	e.quiet = s.muted || e.quiet && !s.wantsReply(e)
+	if e.quiet {
+		s.out.Truncate(from)
+		s.endListing()
+	}
+	e.from, e.to, e.db = from, s.out.Len(), s.call.DB
+	s.info.use(e.db)
+	s.account(e, executed, failed)
+}
+
+// wantsReply: CLIENT REPLY ON is answered although replies were off, and what SUBSCRIBE and its like answer are messages.
+func (s *Session) wantsReply(e *entry) bool {
+	return e.cmd != nil && (e.cmd.Full == "client|reply" && !s.replyOff && !s.skipOne || e.cmd.Has(commands.PubSub) && e.cmd.Has(commands.Alone))
+}
+
+// account counts a command. One that was refused, or queued, was not executed; one that waits counts when it is answered.
+func (s *Session) account(e *entry, executed, failed bool) {
+	end := time.Since(s.srv.started) // the monotonic clock alone, which is the cheaper one
+	took := end - s.clock
+	s.clock = end
+	s.tracked(e)
+	s.srv.stats.commands.Add(1)
+	if failed {
+		s.srv.stats.errors.Add(1)
+		s.bar(e)
+	}
+	if !executed || s.parked.goesOn() {
+		return
+	}
+	s.show(e.cmd, e.args, e.db)
+	if failed {
+		e.cmd.Stats.Failed.Add(1)
+	}
+	e.cmd.Stats.Calls.Add(1)
+	e.cmd.Stats.Nanos.Add(uint64(took))
+	if s.srv.slowlog.slow(took) && !e.cmd.Has(commands.SkipSlowlog) {
+		s.srv.slowlog.add(s, e.args, time.Now(), took)
+	}
+}
+
+// process does with a command what Redis' processCommand does, in its order: refuse, queue, or execute.
+func (s *Session) process(e *entry) (executed bool) {
+	c := &s.call
+	c.Cmd, c.Args = e.cmd, e.args
+	if text := s.reject(e); text != "" {
+		e.local = true
+		s.srv.rejected(e.cmd)
+		if e.cmd != nil && e.cmd.Name == "exec" {
+			s.tx.discard(s)
+			text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
+		} else if s.tx.open {
+			s.tx.dirty = true
+		}
+		c.W.Error(text)
+		return false
+	}
+	if s.tx.open && !e.cmd.Has(commands.Control) {
+		e.local = true
+		s.queue(e)
+		return false
+	}
+	if e.cmd.Has(commands.Alone) && len(s.batch) > 1 {
+		panic("command " + e.cmd.Full + " in a batch with others") // collect must prevent it: it could wait under the lock
+	}
+	s.execute(e)
+	return true
+}
+
+// reject is the error that keeps a command from being executed or queued, "" if none does.
+func (s *Session) reject(e *entry) string {
+	switch {
+	case e.cmd == nil && e.container != nil:
+		return singleLine("ERR unknown subcommand '" + commands.Short(e.args[1]) + "'. Try " + strings.ToUpper(commands.Text(e.args[0])) + " HELP.")
+	case e.cmd == nil:
+		return unknownCommand(e.args)
+	case !e.cmd.ArityOK(len(e.args)):
+		return "ERR wrong number of arguments for '" + e.cmd.Full + "' command"
+	case !s.authed && !e.cmd.Has(commands.NoAuth):
+		return "NOAUTH Authentication required."
+	case s.tx.open && (e.cmd.Has(commands.NoMulti) || e.cmd.Has(commands.Own) && s.forwards()):
+		return "ERR Command not allowed inside a transaction"
+	case e.size > largeRecord && e.cmd.Has(commands.Write):
+		return errLargeRecord
+	case s.subscribed() && s.out.Proto() == 2 && !mayWhileListening(e.cmd):
+		return "ERR Can't execute '" + e.cmd.Full + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+	case s.user != nil:
+		return s.user.Refuses(s.srv.home.Table, e.cmd, e.args)
+	}
+	return ""
+}
+
+// unknownCommand names the command and the beginning of its arguments, up to about 128 bytes.
+func unknownCommand(args [][]byte) string {
+	var b strings.Builder
+	for _, a := range args[1:] {
+		if b.Len() >= commands.MaxShown {
+			break
+		}
+		text := commands.Text(a)
+		fmt.Fprintf(&b, "'%s' ", text[:min(len(text), commands.MaxShown-b.Len())])
+	}
+	return singleLine("ERR unknown command '" + commands.Short(args[0]) + "', with args beginning with: " + b.String())
+}
+
+func singleLine(s string) string {
+	return strings.NewReplacer("\r", " ", "\n", " ").Replace(s)
+}
+
+// execute calls the command's handler with what it needs of the state.
+func (s *Session) execute(e *entry) {
+	c := &s.call
+	from := s.out.Len()
+	e.receipt = s.receipts && (e.cmd.Has(commands.Write) || e.cmd.Name == "exec" && s.tx.writes)
+	var err error
+	switch {
+	case e.cmd.Name == "exec":
+		err = s.exec(e)
+	case e.cmd.Has(commands.Sequence) && s.tx.open:
+		e.local = true
+		err = cmdWatch(c)
+	case e.cmd.Has(commands.Write|commands.Read|commands.Sequence) && s.mode == modeSubmit:
+		err = s.inRecord(e)
+	case e.cmd.Has(commands.Write | commands.Sequence):
+		cmd := s.reading(e)
+		if cmd == nil {
+			s.out.Error(s.refusal.Error())
+			break
+		}
+		reads := *e
+		c.Cmd, reads.cmd, e.receipt = cmd, cmd, false
+		err = s.read(&reads)
+		c.View = nil
+	case e.cmd.Has(commands.Read):
+		err = s.read(e)
+		c.View = nil
+	default:
+		e.local = !e.cmd.Has(commands.ByActive)
+		err = e.cmd.Do(&c.Call)
+	}
+	s.reply(from, err)
+}
+
+// reply turns an error of the state or of the Backend into the answer.
+func (s *Session) reply(from int, err error) {
+	if s.out.Overflow() {
+		err = s.call.TooLong()
+	}
+	if err == nil || errors.Is(err, commands.ErrReplied) {
+		return
+	}
+	s.out.Truncate(from)
+	if err == commands.ErrOverrun {
+		s.again()
+		return
+	}
+	var coded *resp.Error
+	if errors.As(err, &coded) {
+		s.out.Error(coded.Error())
+		return
+	}
+	s.srv.opts.Logger.Error("command failed inside", "command", s.call.Cmd.Full, "error", err)
+	s.out.Error("ERR " + err.Error())
+}
+
+// read executes a command on committed state. One that reads several keys, or a collection with rows of its own, must see one state: if something was committed meanwhile, which is rare, it is
+// done again with a pinned view.
+func (s *Session) read(e *entry) error {
+	c, several := &s.call.Call, e.cmd.Has(commands.Pin) && len(e.args) != 2
+	if err := s.OpenView(false); err != nil {
+		return err
+	}
+	for from := s.out.Len(); ; s.out.Truncate(from) {
+		before := s.view.Changes()
+		c.Scattered = false
+		err := e.cmd.Do(c)
+		if !several && !c.Scattered || before%2 == 0 && s.view.Changes() == before {
+			return err
+		}
+		if err := s.view.Pin(); err != nil {
+			return err
+		}
+	}
+}
+
+// OpenView makes c.view committed state; with pin all reads from now on see one state.
+func (s *Session) OpenView(pin bool) error {
+	if s.view == nil && s.viewErr == nil {
+		s.view, s.viewErr = s.srv.opts.Backend.View(s.wall)
+	}
+	if s.viewErr != nil {
+		return s.viewErr
+	}
+	if pin {
+		if err := s.view.Pin(); err != nil {
+			return err
+		}
+	}
+	s.view.Use(s.call.DB)
+	s.call.View = s.view
+	return nil
+}
+
+// inRecord evaluates e, under the sequencer lock, as one atomic write.
+func (s *Session) inRecord(e *entry) error {
+	s.current = e
+	db := s.call.DB
+	err := s.seq.Record(s.wall, s.recordFn)
+	if err != nil {
+		e.effects, s.call.DB = false, db
+	}
+	return err
+}
+
+// perform executes s.current.
+func (s *Session) perform() error {
+	if s.current.cmd.Name == "exec" {
+		return s.runTransaction()
+	}
+	return s.current.cmd.Do(&s.call.Call)
+}
+
+// record is the evaluation of s.current. It keeps panics away from the sequencer: the record is aborted.
+func (s *Session) record(t *kv.Txn) (err error) {
+	c, published := &s.call, len(s.published)
+	c.Txn, c.View = t, t
+	t.Use(c.DB)
+	defer func() {
+		c.Txn, c.View = nil, nil
+		if v := recover(); v != nil {
+			s.panicked, err = v, errPanicked
+		}
+		if err != nil {
+			s.published = s.published[:published]
+		}
+	}()
+	for _, u := range s.uploading.list {
+		t.Uploaded(u)
+	}
+	failpoint.Hit(failpoint.Command)
+	if e := s.current; e.id == nil {
+		err = s.perform()
+	} else {
+		err = s.performOnce(e)
+	}
+	if c.W.Overflow() {
+		return c.TooLong() // its client would not learn what it did: nothing is done
+	}
+	if err == nil || errors.Is(err, commands.ErrReplied) {
+		n := len(t.Effects())
+		s.current.effects = n > 0
+		s.recorded += n
+		return nil
+	}
+	return err
+}

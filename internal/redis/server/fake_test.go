@@ -1,0 +1,253 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/wal"
+)
+
+// fakeBackend is a group of one node without a log: a submission is applied to a real state in memory before Submit
+// returns, and done comes in order from another goroutine.
+type fakeBackend struct {
+	store   *kv.Store
+	watches backend.Watches
+	done    chan func()
+	stale   atomic.Bool // Release says no
+	refused atomic.Int64
+	applied func([]*wal.Frame) // is told of what is visible; may be nil
+
+	mu struct { // the sequencer lock
+		sync.Mutex
+		seq     *kv.Sequencer
+		end     wal.Position
+		records []wal.Record
+		waits   backend.Waits
+		waited  bool // the submission is answered when its waiter is
+		serving bool
+		served  []*backend.Waiter
+	}
+
+	knobs struct {
+		sync.Mutex
+		status  backend.Status
+		refuse  error // Submit, before fn runs
+		result  error // Submit, after fn ran; nothing is applied
+		viewErr error
+		acked   func(ctx context.Context, lsn wal.LSN, n int) int
+		handed  []string // Switchover
+	}
+}
+
+func newFake(t testing.TB) *fakeBackend {
+	t.Helper()
+	store, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state", OnFatal: func(err error) { t.Errorf("state: %v", err) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := &fakeBackend{store: store, done: make(chan func(), 4096)}
+	f.mu.seq = store.NewSequencer()
+	f.mu.seq.Touched(func(db int, key []byte, how kv.Touch) {
+		f.watches.Touch(db, key, how, f.mu.seq)
+		f.mu.waits.Touch(db, key, how)
+	})
+	f.knobs.status = backend.Status{
+		Cluster: "c", Group: "default", Node: "a", Incarnation: "i", Version: "test", Role: backend.RoleActive, Epoch: 7, Active: "a",
+	}
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for fn := range f.done {
+			fn()
+		}
+	}()
+	t.Cleanup(func() {
+		close(f.done)
+		<-stopped
+		if err := store.Close(); err != nil {
+			t.Errorf("close state: %v", err)
+		}
+	})
+	return f
+}
+
+func (f *fakeBackend) View(now time.Time) (backend.View, error) {
+	f.knobs.Lock()
+	err := f.knobs.viewErr
+	f.knobs.Unlock()
+	if err != nil {
+		f.refused.Add(1)
+		return nil, err
+	}
+	return &countedView{ReadView: f.store.View(now)}, nil
+}
+
+// countedView panics when it is closed while it is read.
+type countedView struct {
+	*kv.ReadView
+	open int
+}
+
+type countedIter struct {
+	kv.Iterator
+	v *countedView
+}
+
+func (v *countedView) Iter(o kv.RangeOptions) (kv.Iterator, error) {
+	it, err := v.ReadView.Iter(o)
+	if err != nil {
+		return nil, err
+	}
+	v.open++
+	return countedIter{it, v}, nil
+}
+
+func (i countedIter) Close() error {
+	i.v.open--
+	return i.Iterator.Close()
+}
+
+func (v *countedView) Close() error {
+	if v.open > 0 {
+		panic("a view is closed while it is read")
+	}
+	return v.ReadView.Close()
+}
+
+func (f *fakeBackend) Submit(_ context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
+	f.knobs.Lock()
+	refuse, result := f.knobs.refuse, f.knobs.result
+	f.knobs.Unlock()
+	if refuse != nil {
+		f.refused.Add(1)
+		done(0, refuse)
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.waited = false
+	err := fn(fakeSequence{f, result != nil})
+	if err == nil {
+		err = result
+	}
+	if len(f.mu.records) > 0 {
+		err = errors.Join(err, f.applyLocked())
+	}
+	lsn := f.mu.end.LSN
+	for _, w := range f.mu.served {
+		f.done <- func() { w.Done(lsn, err) }
+	}
+	if f.mu.served = nil; !f.mu.waited {
+		f.done <- func() { done(lsn, err) }
+	}
+}
+
+func (f *fakeBackend) applyLocked() error {
+	frame, err := wal.EncodeFrame(f.mu.end, wal.FrameOptions{Epoch: 7, Codec: wal.CodecNone, Time: time.Now()}, f.mu.records)
+	if err != nil {
+		return err
+	}
+	f.mu.records = f.mu.records[:0]
+	if err := f.store.Apply([]*wal.Frame{frame}); err != nil {
+		return err
+	}
+	f.mu.end = frame.End()
+	f.mu.seq.Applied(f.mu.end.LSN)
+	if f.applied != nil {
+		f.applied([]*wal.Frame{frame})
+	}
+	return nil
+}
+
+// Release implements Backend.
+func (f *fakeBackend) Release() bool { return !f.stale.Load() }
+
+// Ready implements Backend.
+func (f *fakeBackend) Ready() bool { return true }
+
+func (f *fakeBackend) Unwatch(w *backend.Watcher) { f.watches.Remove(w) }
+
+func (f *fakeBackend) WaitAcked(ctx context.Context, _ wal.Epoch, lsn wal.LSN, n int) int {
+	f.knobs.Lock()
+	fn := f.knobs.acked
+	f.knobs.Unlock()
+	if fn != nil {
+		return fn(ctx, lsn, n)
+	}
+	<-ctx.Done()
+	return 0
+}
+
+func (f *fakeBackend) Status() backend.Status {
+	f.knobs.Lock()
+	defer f.knobs.Unlock()
+	return f.knobs.status
+}
+
+func (f *fakeBackend) Switchover(_ context.Context, to string) error {
+	f.knobs.Lock()
+	defer f.knobs.Unlock()
+	f.knobs.handed = append(f.knobs.handed, to)
+	return nil
+}
+
+func (f *fakeBackend) set(fn func(f *fakeBackend)) {
+	f.knobs.Lock()
+	defer f.knobs.Unlock()
+	fn(f)
+}
+
+// EndWait implements Backend.
+func (f *fakeBackend) EndWait(w *backend.Waiter, why error) bool {
+	f.mu.Lock()
+	waited := f.mu.waits.Remove(w)
+	f.mu.Unlock()
+	if waited {
+		f.done <- func() { w.Done(0, why) }
+	}
+	return waited
+}
+
+type fakeSequence struct {
+	f       *fakeBackend
+	discard bool // lose the effects, as a refused log would
+}
+
+func (q fakeSequence) Record(now time.Time, fn func(t *kv.Txn) error) error {
+	txn := q.f.mu.seq.Begin(now)
+	defer txn.Abort()
+	if err := fn(txn); err != nil {
+		return err
+	}
+	effects := txn.Effects()
+	if effects == nil || q.discard {
+		return nil
+	}
+	lsn := q.f.mu.end.LSN + wal.LSN(len(q.f.mu.records)) + 1
+	q.f.mu.records = append(q.f.mu.records, wal.Record{LSN: lsn, Kind: txn.Kind(), Payload: slices.Clone(effects)})
+	txn.Commit(lsn)
+	if !q.f.mu.serving && q.f.mu.waits.Ready() {
+		q.f.mu.serving = true
+		q.f.mu.waits.Serve(q, func(w *backend.Waiter) { q.f.mu.served = append(q.f.mu.served, w) })
+		q.f.mu.serving = false
+	}
+	return nil
+}
+
+func (q fakeSequence) Wait(db int, keys [][]byte, w *backend.Waiter) {
+	q.f.mu.waits.Add(w, db, keys)
+	q.f.mu.waited = q.f.mu.waited || !q.f.mu.serving
+}
+
+func (q fakeSequence) Epoch() wal.Epoch { return 7 }
+
+func (q fakeSequence) Watch(db int, keys [][]byte, w *backend.Watcher) { q.f.watches.Add(db, keys, w) }

@@ -1,0 +1,397 @@
+package server
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"repld/internal/redis/backend"
+	"repld/internal/redis/link"
+	"repld/wal"
+)
+
+// fakeForwarder is how a standby of these tests reaches the active.
+type fakeForwarder struct {
+	mu      sync.Mutex
+	active  bool
+	old     bool // the active knows no epochs
+	changed chan struct{}
+	open    func() (net.Conn, error)
+}
+
+func (f *fakeForwarder) Active() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.active
+}
+
+func (f *fakeForwarder) Open(context.Context) (net.Conn, bool, error) {
+	f.mu.Lock()
+	open := f.open
+	f.mu.Unlock()
+	conn, err := open()
+	return conn, !f.old, err
+}
+
+func (f *fakeForwarder) Changed() <-chan struct{} {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.changed
+}
+
+func (f *fakeForwarder) set(active bool, open func() (net.Conn, error)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.active, f.open = active, open
+	close(f.changed)
+	f.changed = make(chan struct{})
+}
+
+func nobody() (net.Conn, error) { return nil, errors.New("no active") }
+
+// standby starts a server that forwards, and the node that it belongs to refuses writes.
+func standby(t *testing.T, wait time.Duration) (*fakeForwarder, *fakeBackend, string) {
+	t.Helper()
+	f := &fakeForwarder{changed: make(chan struct{}), open: nobody}
+	b := newFake(t)
+	away(b)
+	_, path := startServer(t, Options{Backend: b, Forward: f, ForwardWait: wait})
+	return f, b, path
+}
+
+// away makes a node a standby; back makes it the active.
+func away(b *fakeBackend) {
+	b.knobs.Lock()
+	defer b.knobs.Unlock()
+	b.knobs.refuse, b.knobs.viewErr = backend.ReadOnly(8, "b"), backend.MasterDown()
+	b.knobs.status.Role, b.knobs.status.Epoch, b.knobs.status.Active = backend.RoleStandby, 8, "b"
+}
+
+func back(b *fakeBackend) {
+	b.knobs.Lock()
+	defer b.knobs.Unlock()
+	b.knobs.refuse, b.knobs.viewErr = nil, nil
+	b.knobs.status.Role = backend.RoleActive
+}
+
+// activeNode is a server that executes forwarded commands.
+func activeNode(t *testing.T) (*fakeBackend, func() (net.Conn, error)) {
+	t.Helper()
+	b := newFake(t)
+	return b, activeNodeOf(t, Options{Backend: b})
+}
+
+func activeNodeOf(t *testing.T, o Options) (open func() (net.Conn, error)) {
+	t.Helper()
+	s, _ := startServer(t, o)
+	var all sync.WaitGroup
+	t.Cleanup(func() { _ = s.Close(); all.Wait() })
+	return func() (net.Conn, error) {
+		near, far := net.Pipe()
+		all.Go(func() {
+			defer far.Close()
+			if err := s.ServeForwarded(far, "a"); err != nil && !errors.Is(err, io.ErrClosedPipe) && !errors.Is(err, backend.ErrClosed) {
+				t.Errorf("link ended: %v", err)
+			}
+		})
+		return near, nil
+	}
+}
+
+// broken is an active that takes a request and dies.
+func broken() (net.Conn, error) {
+	near, far := net.Pipe()
+	go func() {
+		_, _ = io.ReadFull(far, make([]byte, link.RequestHead+4))
+		_ = far.Close()
+	}()
+	return near, nil
+}
+
+// TestForward goes through what a client on a standby's socket may send.
+func TestForward(t *testing.T) {
+	f, own, path := standby(t, 30*time.Second)
+	_, open := activeNode(t)
+	f.set(false, open)
+	p := dial(t, path)
+	for _, x := range []struct{ send, want string }{
+		{"SET k 1", "+OK"}, {"INCR k", ":2"}, {"GET k", `"2"`}, {"PING", "+PONG"}, {"MULTI", "+OK"}, {"INCR k", "+QUEUED"}, {"GET k", "+QUEUED"},
+		{"EXEC", `[:3 "3"]`}, {"EXEC", "-ERR EXEC without MULTI"}, {"WATCH k", "+OK"}, {"MULTI", "+OK"}, {"INCR k", "+QUEUED"}, {"EXEC", "[:4]"},
+		{"WATCH k", "+OK"}, {"SET k 9", "+OK"}, {"MULTI", "+OK"}, {"INCR k", "+QUEUED"}, {"EXEC", "[nil]"}, {"GET k", `"9"`},
+		{"WATCH k", "+OK"}, {"SET k 9", "+OK"}, {"UNWATCH", "+OK"}, {"MULTI", "+OK"}, {"INCR k", "+QUEUED"}, {"EXEC", "[:10]"},
+		{"MULTI", "+OK"}, {"NONSENSE", "-ERR unknown command 'NONSENSE', with args beginning with:"}, {"EXEC", "-EXECABORT Transaction discarded because of previous errors."},
+		{"NOSUCH", "-ERR unknown command 'NOSUCH', with args beginning with:"}, {"GET", "-ERR wrong number of arguments for 'get' command"},
+		{"DBSIZE", ":1"}, {"REPLD.ONCE id 60000 INCR k", ":11"}, {"REPLD.ONCE id 60000 INCR k", ":11"},
+	} {
+		if got := strings.TrimSpace(p.do(x.send)); got != x.want && !(x.want == "[nil]" && strings.Contains(got, "nil")) {
+			t.Errorf("%s: got %s, want %s", x.send, got, x.want)
+		}
+	}
+	p.send(encode("SET", "a", "1") + encode("PING") + encode("CLIENT", "REPLY", "SKIP") + encode("INCR", "a") + encode("GET", "a") + encode("MULTI") + encode("INCR", "a") + encode("EXEC"))
+	var got []string
+	for range 6 {
+		got = append(got, p.reply())
+	}
+	if s := strings.Join(got, " "); s != `+OK +PONG "2" +OK +QUEUED [:3]` {
+		t.Errorf("pipeline: %s", s)
+	}
+	// This node becomes the active: the connection goes on, and a watch on the other node counts as broken.
+	p.do("WATCH k")
+	back(own)
+	f.set(true, nobody)
+	if got := p.do("SET here 1") + p.do("MULTI") + p.do("SET here 2"); got != "+OK+OK+QUEUED" {
+		t.Error(got)
+	}
+	if got := p.do("EXEC"); !strings.Contains(got, "nil") {
+		t.Errorf("EXEC of a watch on another node: %s", got)
+	}
+	if got := p.do("GET here"); got != `"1"` {
+		t.Error(got)
+	}
+}
+
+// TestForwardOutcomes: commands wait for an active; what was sent and not answered is unknown if it writes and asked again if it reads; what was refused is sent
+// again; and at the end of forward_wait nothing was executed.
+//
+// Faults: P1 (the active dies after it took a forwarded request)
+func TestForwardOutcomes(t *testing.T) {
+	_, _, path := standby(t, 300*time.Millisecond)
+	p := dial(t, path)
+	if got := p.do("SET k 1"); got != "-READONLY You can't write against a read only replica. (epoch 8, active b)" {
+		t.Error(got)
+	}
+	if got := p.do("GET k"); got != "-"+backend.MasterDown().Error() {
+		t.Error(got)
+	}
+
+	f, own, path := standby(t, 30*time.Second)
+	theirs, open := activeNode(t)
+	p = dial(t, path)
+	p.send(encode("SET", "k", "1")) // parked
+	f.set(false, open)
+	if got := p.reply(); got != "+OK" {
+		t.Errorf("parked: %s", got)
+	}
+	tries := 0
+	once := func() (net.Conn, error) {
+		if tries++; tries == 1 {
+			return broken()
+		}
+		return open()
+	}
+	q := dial(t, path)
+	drop := func() { // links that are idle lead to the old active
+		away(theirs)
+		f.set(false, nobody)
+		p.send(encode("GET", "k"))
+		back(theirs)
+		tries = 0
+		f.set(false, once)
+		if got := p.reply(); got != `"1"` {
+			t.Errorf("read over a refusal and a broken link: %s", got)
+		}
+	}
+	drop()
+	tries = 0
+	away(theirs)
+	q.send(encode("SET", "k", "2") + encode("GET", "k"))
+	f.set(false, once)
+	back(theirs)
+	a, b := q.reply(), q.reply()
+	unknown := a == "-"+unknownWrite && b == "-"+unknownRead
+	if !unknown && !(a == "+OK" && b == `"2"`) {
+		t.Errorf("got %s %s", a, b)
+	}
+	// A request whose link breaks after it was sent: unknown, and the connection goes on.
+	f2, _, path2 := standby(t, 30*time.Second)
+	f2.set(false, broken)
+	r := dial(t, path2)
+	if got := r.do("SET k 3"); got != "-"+unknownWrite {
+		t.Errorf("broken link: %s", got)
+	}
+	f2.set(false, open)
+	if got := r.do("SET k 1"); got != "+OK" {
+		t.Errorf("after it: %s", got)
+	}
+	// The node itself becomes the active while commands wait.
+	f.set(false, nobody)
+	away(theirs)
+	q.send(encode("SET", "mine", "1") + encode("GET", "mine"))
+	back(own)
+	f.set(true, nobody)
+	if a, b := q.reply(), q.reply(); a != "+OK" || b != `"1"` {
+		t.Errorf("executed here: %s %s", a, b)
+	}
+	back(theirs)
+}
+
+// brittleLink is a link whose writes fail with err once there is one.
+type brittleLink struct {
+	net.Conn
+	err atomic.Pointer[error]
+}
+
+func (l *brittleLink) Write(b []byte) (int, error) {
+	if err := l.err.Load(); err != nil {
+		return 0, *err
+	}
+	return l.Conn.Write(b)
+}
+
+// What a link did not take whole is sent over another one, and a watch on it counts as broken; after any other failure the active may have it (R13).
+func TestForwardNotSent(t *testing.T) {
+	f, _, path := standby(t, 30*time.Second)
+	_, open := activeNode(t)
+	var newest atomic.Pointer[brittleLink]
+	f.set(false, func() (net.Conn, error) {
+		conn, err := open()
+		l := &brittleLink{Conn: conn}
+		newest.Store(l)
+		return l, err
+	})
+	p := dial(t, path)
+	expect(t, p.pipeline("SET k 1"), "+OK")
+	newest.Load().err.Store(&ErrNotSent)
+	expect(t, p.pipeline("INCR k", "WATCH k"), ":2", "+OK")
+	newest.Load().err.Store(&ErrNotSent)
+	expect(t, p.pipeline("MULTI", "INCR k", "EXEC", "INCR k"), "+OK", "+QUEUED", "nil", ":3")
+	other := io.ErrClosedPipe
+	newest.Load().err.Store(&other)
+	expect(t, p.pipeline("INCR k", "GET k"), "-"+unknownWrite, "-"+unknownRead)
+}
+
+// Others use the link of a transaction next: what would change the connection that it comes over is refused.
+func TestForwardedTransactionLeavesNoTrace(t *testing.T) {
+	f, _, path := standby(t, 30*time.Second)
+	_, open := activeNode(t)
+	f.set(false, open)
+	a, b := dial(t, path), dial(t, path)
+	expect(t, b.pipeline("SET a 1", "SET b 2"), "+OK", "+OK")
+	for _, line := range []string{"HELLO 3", "AUTH default x", "CLIENT SETNAME x", "CLIENT REPLY SKIP", "CLIENT REPLY OFF", "CLIENT KILL TYPE normal SKIPME no"} {
+		expect(t, a.pipeline("MULTI", line, "GET a", "EXEC"), "+OK", "-ERR Command not allowed inside a transaction", "+QUEUED", "-EXECABORT Transaction discarded because of previous errors.")
+		expect(t, b.pipeline("GET a", "GET b"), `"1"`, `"2"`)
+	}
+}
+
+// While others keep all links, by watching keys, a command waits for one as long as for an active, and no longer than until this node is the active.
+func TestForwardWithoutFreeLink(t *testing.T) {
+	f, _, path := standby(t, 300*time.Millisecond)
+	_, open := activeNode(t)
+	f.set(false, open)
+	watcher := func() {
+		if got := dial(t, path).do("WATCH k"); got != "+OK" {
+			t.Fatal(got)
+		}
+	}
+	for range maxLinks {
+		watcher()
+	}
+	if got := dial(t, path).do("GET k"); got != "-"+backend.MasterDown().Error() {
+		t.Error(got)
+	}
+
+	f = &fakeForwarder{changed: make(chan struct{}), open: open}
+	own := newFake(t)
+	away(own)
+	s, path := startServer(t, Options{Backend: own, Forward: f, ForwardWait: time.Hour})
+	for range maxLinks {
+		watcher()
+	}
+	p := dial(t, path)
+	p.send(encode("GET", "k"))
+	eventually(t, "the command waits for a link", func() bool {
+		s.links.mu.Lock()
+		defer s.links.mu.Unlock()
+		return s.links.freed != nil
+	})
+	back(own)
+	f.set(true, nobody)
+	if got := p.reply(); got != "nil" {
+		t.Error(got)
+	}
+}
+
+// TestForwardedRequestLimits: what comes over a link is checked before anything is executed.
+func TestForwardedRequestLimits(t *testing.T) {
+	s, _ := startServer(t, Options{Backend: newFake(t)})
+	for name, head := range map[string][]byte{
+		"version":  append([]byte{9, 2}, make([]byte, link.RequestHead-2)...),
+		"protocol": append([]byte{1, 7}, make([]byte, link.RequestHead-2)...),
+		"none":     append([]byte{1, 2}, make([]byte, link.RequestHead-2)...),
+		"many":     {1, 2, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255, 255, 255, 0, 0, 0, 0, 0, 0, 0, 1},
+	} {
+		near, far := net.Pipe()
+		done := make(chan error, 1)
+		go func() { done <- s.ServeForwarded(far, "a") }()
+		if _, err := near.Write(head); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-done; err == nil {
+			t.Errorf("%s: accepted", name)
+		}
+		_, _ = near.Close(), far.Close()
+	}
+}
+
+// A link that is closed while a request is executed does not say that nothing was: its other end would send the write again.
+func TestForwardedFarewellIsTrue(t *testing.T) {
+	s, _ := startServer(t, Options{Backend: newFake(t)})
+	near, far := net.Pipe()
+	done := make(chan error, 1)
+	go func() { done <- s.ServeForwarded(far, "a"); _ = far.Close() }()
+	eventually(t, "a session", func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, session := range s.mu.sessions {
+			session.info.kick.Store(true) // it is noticed after the request
+		}
+		return len(s.mu.sessions) == 1
+	})
+	body := encode("SET", "k", strings.Repeat("x", 128<<10)) + encode("GET", "k")
+	head := binary.BigEndian.AppendUint64(append([]byte{1, 2}, make([]byte, 8)...), 3<<32|uint64(len(body)>>32)) // count, one too many, and size: 4 and 8 bytes
+	head = binary.BigEndian.AppendUint32(head, uint32(len(body)))
+	if _, err := io.WriteString(near, string(head)+body); err != nil {
+		t.Fatal(err)
+	}
+	said, err := io.ReadAll(near)
+	if ended := <-done; err != nil || len(said) > 0 || ended == nil {
+		t.Fatalf("said %q, %v; ended with %v", said, err, ended)
+	}
+	_ = near.Close()
+}
+
+// An active of the last release is sent requests without epochs, and WAIT is told what can be told to it.
+func TestForwardToAnOldActive(t *testing.T) {
+	for _, old := range []bool{true, false} {
+		f, _, path := standby(t, 30*time.Second)
+		f.old = old
+		b, open := activeNode(t)
+		waited := make(chan wal.LSN, 3)
+		b.set(func(b *fakeBackend) {
+			b.knobs.acked = func(_ context.Context, lsn wal.LSN, _ int) int { waited <- lsn; return 1 }
+		})
+		links := make(chan net.Conn, 8)
+		f.set(false, func() (net.Conn, error) {
+			conn, err := open()
+			links <- conn
+			return conn, err
+		})
+		p := dial(t, path)
+		expect(t, p.pipeline("SET k 1", "WAIT 1 10"), "+OK", ":1")
+		_ = (<-links).Close()
+		if got := p.do("SET k 2"); got != "-"+unknownWrite {
+			t.Fatal(got)
+		}
+		expect(t, []string{p.do("WAIT 1 10"), p.do("SET k 3"), p.do("WAIT 1 10")}, ":0", "+OK", ":1")
+		if first, second := <-waited, <-waited; first != 1 || second != 2 {
+			t.Errorf("waited for %d and %d", first, second)
+		}
+	}
+}

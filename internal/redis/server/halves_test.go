@@ -1,0 +1,32 @@
+package server
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestNothingByHalves: a command that fails in its middle, at a name that is too long, leaves nothing of what it did before.
+func TestNothingByHalves(t *testing.T) {
+	_, path := startServer(t, Options{Backend: newFake(t)})
+	c := dial(t, path)
+	long, big := strings.Repeat("n", 65537), strings.Repeat("x", 2000)
+	for _, line := range []string{"HSET h a " + big + " b " + big, "SADD s " + big + "1 " + big + "2", "ZADD z 1 " + big + "1 2 " + big + "2",
+		"XADD x 1-0 f v", "XADD x 2-0 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g ann STREAMS x >", "XDEL x 1-0"} {
+		if got := c.do(line); strings.HasPrefix(got, "-") {
+			t.Fatal(got)
+		}
+	}
+	for _, line := range []string{"HSET h new 1 " + long + " 2", "HSET fresh a " + big + " b " + big + " " + long + " 2", "SADD s m " + long, "ZADD z 1 m 2 " + long, "XCLAIM x g " + long + " 0 1-0 2-0"} {
+		if got := c.do(line); !strings.HasSuffix(got, "Nothing was done") {
+			t.Errorf("%.20s: %.100s", line, got)
+		}
+	}
+	for line, want := range map[string]string{"HLEN h": ":2", "EXISTS fresh": ":0", "SCARD s": ":2", "ZCARD z": ":2", "XPENDING x g": `[:2 "1-0" "2-0" [["ann" "2"]]]`} {
+		if got := c.do(line); got != want {
+			t.Errorf("%s: %s, want %s", line, got, want)
+		}
+	}
+	if got, want := c.do("XCLAIM x g bob 0 1-0 2-0"), `[["2-0" ["f" "v"]]]`; got != want {
+		t.Errorf("claimed %s, want %s", got, want)
+	}
+}

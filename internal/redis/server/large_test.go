@@ -1,0 +1,60 @@
+package server
+
+import (
+	"strings"
+	"testing"
+)
+
+// Whoever sends or asks for a large value is served apart from the loop, and comes back to it.
+func TestLargeValuesLeaveTheLoop(t *testing.T) {
+	b := newFake(t)
+	s, path := startServer(t, Options{Backend: b})
+	phases := func(p phase) (n int) {
+		for _, d := range s.loops[0].all() {
+			if d.turn.TryLock() {
+				if d.phase == p {
+					n++
+				}
+				d.turn.Unlock()
+			}
+		}
+		return n
+	}
+	p := dial(t, path)
+	expect(t, []string{p.do("PING")}, "+PONG")
+	s.loopsBegin.Do(func() {}) // the loops are there, and seen from here
+	value := strings.Repeat("v", 4<<20)
+	request := encode("SET", "large", value)
+	p.send(request[:3<<20])
+	eventually(t, "a goroutine receives the request", func() bool { return phases(visited) == 1 })
+	p.send(request[3<<20:])
+	expect(t, []string{p.reply(), p.do("STRLEN large")}, "+OK", ":4194304")
+	eventually(t, "the connection is in its loop", func() bool { return phases(idle) == 1 })
+	if e := []entry{{args: [][]byte{[]byte("GET"), []byte("large")}}}; !s.large.has(e) {
+		t.Error("the key is not known to have a large value")
+	}
+	if e := []entry{{args: [][]byte{[]byte("GET"), []byte("small")}}}; s.large.has(e) {
+		t.Error("another key is taken for it")
+	}
+	if got := p.do("GET large"); len(got) != len(value)+2 {
+		t.Errorf("GET: %d bytes", len(got))
+	}
+}
+
+// A write that no record can hold is refused before it is evaluated.
+func TestWriteLargerThanARecord(t *testing.T) {
+	b := newFake(t)
+	s, err := New(Options{Backend: b})
+	if err != nil {
+		t.Fatal(err)
+	}
+	session := newSession(s, 1, "here", "there", false)
+	cmd, _ := s.home.Table.Lookup([][]byte{[]byte("MSET")})
+	e := &entry{cmd: cmd, args: [][]byte{[]byte("MSET"), []byte("k"), []byte("v")}, size: largeRecord + 1}
+	if got := session.reject(e); got != errLargeRecord {
+		t.Errorf("got %q", got)
+	}
+	if e.size = largeRecord; session.reject(e) != "" {
+		t.Error("a write that fits is refused")
+	}
+}

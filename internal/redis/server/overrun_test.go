@@ -1,0 +1,69 @@
+package server
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestLongScript: while a script does not end, others are answered, further writes are refused after a while, and it can be killed, whatever it catches. What is sent behind it is executed.
+func TestLongScript(t *testing.T) {
+	_, path := startServer(t, Options{Backend: newFake(t)})
+	p, other := dial(t, path), dial(t, path)
+	if got := other.do("CONFIG SET busy-reply-threshold 1") + other.args("FUNCTION", "LOAD", library("lib", "redis.register_function('f', function() while true do end end)")); got != `+OK"lib"` {
+		t.Fatal(got)
+	}
+	for _, c := range []struct{ run, right, wrong []string }{
+		{[]string{"EVAL", "redis.call('set', 'x', '1') while true do pcall(function() while true do redis.call('ping') end end) end", "0"}, []string{"SCRIPT", "KILL"}, []string{"FUNCTION", "KILL"}},
+		{[]string{"FCALL", "f", "0"}, []string{"FUNCTION", "KILL"}, []string{"SCRIPT", "KILL"}},
+	} {
+		p.send(encode(c.run...) + encode("PING"))
+		busy := "-BUSY Redis is busy running a script. You can only call " + strings.Join(c.right, " ") + " or SHUTDOWN NOSAVE."
+		eventually(t, "there is a script, of the other kind", func() bool { return other.args(c.wrong...) == busy })
+		if got := other.do("SET y 1") + other.do("PING") + other.do("EXISTS x"); got != busy+"+PONG:0" {
+			t.Error(got)
+		}
+		if c.run[0] == "FCALL" {
+			if got := other.do("FUNCTION STATS"); !strings.HasPrefix(got, `["running_script" ["name" "f" "command" ["FCALL" "f" "0"] "duration_ms" :`) {
+				t.Error(got)
+			}
+		}
+		if got := other.args(c.right...); got != "+OK" {
+			t.Error(got)
+		}
+		if got := p.reply() + p.reply(); !strings.Contains(got, "killed by user") || !strings.HasSuffix(got, "+PONG") {
+			t.Error(got)
+		}
+		if got := other.do("SET y 1"); got != "+OK" {
+			t.Error(got)
+		}
+	}
+}
+
+// TestBegunAnew: a script that a loop has no patience for is executed once, and so is a transaction with one.
+func TestBegunAnew(t *testing.T) {
+	_, path := startServer(t, Options{Backend: newFake(t)})
+	p := dial(t, path)
+	const long = "local n = redis.call('incr', KEYS[1]) for i = 1, 5e6 do end return n"
+	p.send(encode("INCR", "n") + encode("EVAL", long, "1", "n") + encode("INCR", "n") + encode("MULTI") + encode("INCR", "n") + encode("EVAL", long, "1", "n") + encode("INCR", "n") + encode("EXEC") +
+		encode("CLIENT", "REPLY", "SKIP") + encode("EVAL", long, "1", "n") + encode("EVAL_RO", "for i = 1, 5e6 do end return redis.call('get', KEYS[1])", "1", "n"))
+	var got []string
+	for range 9 {
+		got = append(got, p.reply())
+	}
+	if all := strings.Join(got, " "); all != `:1 :2 :3 +OK +QUEUED +QUEUED +QUEUED [:4 :5 :6] "7"` {
+		t.Error(all)
+	}
+}
+
+// TestBegunAnewWhereItWas: a transaction that only reads and is begun anew starts in the database in which it started at first.
+func TestBegunAnewWhereItWas(t *testing.T) {
+	_, path := startServer(t, Options{Backend: newFake(t)})
+	p := dial(t, path)
+	p.send(encode("SET", "k", "0") + encode("MULTI") + encode("GET", "k") + encode("SELECT", "1") + encode("EVAL_RO", "for i = 1, 5e6 do end return redis.call('get', KEYS[1])", "1", "k") + encode("EXEC"))
+	for range 5 {
+		p.reply()
+	}
+	if got := p.reply(); got != `["0" +OK nil]` {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,193 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"repld/internal/redis/backend"
+)
+
+// TestMessages follows who hears what, with both protocols.
+func TestMessages(t *testing.T) {
+	f := newFake(t)
+	_, path := startServer(t, Options{Backend: f})
+	two, three, writer := dial(t, path), dial(t, path), dial(t, path)
+	three.do("HELLO 3")
+	for _, x := range []struct {
+		c          *peer
+		send, want string
+	}{
+		{two, "SUBSCRIBE news", `["subscribe" "news" :1]`},
+		{two, "PSUBSCRIBE n*", `["psubscribe" "n*" :2]`},
+		{two, "GET k", "-ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"},
+		{two, "PING x", `["pong" "x"]`},
+		{three, "SUBSCRIBE news", `["subscribe" "news" :1]`},
+		{three, "SET k v", "+OK"},
+		{writer, "PUBSUB NUMSUB news none", `["news" :2 "none" :0]`},
+		{writer, "PUBSUB CHANNELS n*", `["news"]`},
+		{writer, "PUBSUB NUMPAT", `:1`},
+		{writer, "CLIENT KILL TYPE normal ID 999", ":0"},
+		{writer, "PUBLISH news hello", ":3"},
+		{two, "", `["message" "news" "hello"]`},
+		{two, "", `["pmessage" "n*" "news" "hello"]`},
+		{three, "", `["message" "news" "hello"]`},
+		{two, "UNSUBSCRIBE", `["unsubscribe" "news" :1]`},
+		{two, "PUNSUBSCRIBE n*", `["punsubscribe" "n*" :0]`},
+		{two, "UNSUBSCRIBE", `["unsubscribe" nil :0]`},
+		{two, "GET k", `"v"`},
+		{two, "SSUBSCRIBE news", `["ssubscribe" "news" :1]`},
+		{writer, "SPUBLISH news shard", ":1"},
+		{two, "", `["smessage" "news" "shard"]`},
+		{two, "RESET", "+RESET"},
+		{writer, "SPUBLISH news shard", ":0"},
+		{writer, "EVAL return{redis.call('publish','news','script')} 0", "[:1]"},
+		{three, "", `["message" "news" "script"]`},
+	} {
+		got := ""
+		if x.send == "" {
+			got = x.c.reply()
+		} else {
+			got = x.c.do(x.send)
+		}
+		if got != x.want {
+			t.Errorf("%s: %s, want %s", x.send, got, x.want)
+		}
+	}
+	if got := writer.do("CLIENT LIST TYPE pubsub"); strings.Count(got, "id=") != 1 || !strings.Contains(got, " sub=1 psub=0 ssub=0 ") {
+		t.Errorf("who listens: %s", got)
+	}
+}
+
+// TestMessagesFollowWrites: a message behind a write is sent when that is committed, and not at all if it is refused.
+func TestMessagesFollowWrites(t *testing.T) {
+	f := newFake(t)
+	_, path := startServer(t, Options{Backend: f})
+	listener, writer := dial(t, path), dial(t, path)
+	listener.do("SUBSCRIBE c")
+	writer.send(encode("MULTI") + encode("SET", "k", "1") + encode("PUBLISH", "c", "done") + encode("EXEC"))
+	for range 3 {
+		writer.reply()
+	}
+	if got := writer.reply(); got != "[+OK :1]" {
+		t.Errorf("transaction: %s", got)
+	}
+	if got := listener.reply(); got != `["message" "c" "done"]` {
+		t.Errorf("after the transaction: %s", got)
+	}
+	writer.do("WATCH k")
+	writer.do("SET k 2")
+	writer.send(encode("MULTI") + encode("PUBLISH", "c", "never") + encode("EXEC"))
+	for range 3 {
+		writer.reply()
+	}
+	f.set(func(f *fakeBackend) { f.knobs.result = backend.ErrUnknown })
+	writer.send(encode("SET", "k", "3") + encode("PUBLISH", "c", "unknown"))
+	for range 2 {
+		if got := writer.reply(); !strings.HasPrefix(got, "-UNKNOWN") {
+			t.Errorf("behind a write with an unknown outcome: %s", got)
+		}
+	}
+	f.set(func(f *fakeBackend) { f.knobs.result = nil })
+	writer.do("PUBLISH c next")
+	if got := listener.reply(); got != `["message" "c" "next"]` {
+		t.Errorf("after a transaction that was given up: %s", got)
+	}
+}
+
+// TestSlowListener: one that does not read is closed, and holds up nobody.
+func TestSlowListener(t *testing.T) {
+	f := newFake(t)
+	s, path := startServer(t, Options{Backend: f})
+	slow, writer := dial(t, path), dial(t, path)
+	slow.do("SUBSCRIBE c")
+	text := strings.Repeat("x", 1<<20)
+	for i := 0; ; i++ {
+		writer.send(encode("PUBLISH", "c", text))
+		if writer.reply() == ":0" {
+			break
+		}
+		if i > 200 {
+			t.Fatal("a listener that reads nothing is kept")
+		}
+	}
+	eventually(t, "it is counted", func() bool { return s.Stats().WriteTimeouts == 1 })
+}
+
+// TestManyMessages: nothing is lost or out of order while listeners come and go.
+func TestManyMessages(t *testing.T) {
+	f := newFake(t)
+	_, path := startServer(t, Options{Backend: f})
+	writer := dial(t, path)
+	listeners := make([]*peer, 8)
+	for i := range listeners {
+		listeners[i] = dial(t, path)
+		listeners[i].do("SUBSCRIBE c")
+	}
+	var others sync.WaitGroup
+	defer others.Wait()
+	others.Go(func() {
+		for range 50 {
+			c := dial(t, path)
+			c.do("SUBSCRIBE c other")
+			_ = c.conn.Close()
+		}
+	})
+	const n = 2000
+	for i := range n {
+		writer.send(encode("PUBLISH", "c", fmt.Sprint(i)))
+	}
+	for i := range n {
+		for j, c := range listeners {
+			if got, want := c.reply(), fmt.Sprintf(`["message" "c" "%d"]`, i); got != want {
+				t.Fatalf("listener %d got %s, want %s", j, got, want)
+			}
+		}
+	}
+}
+
+// deafLink loses an answer of the active.
+type deafLink struct {
+	net.Conn
+	lose *atomic.Bool
+}
+
+func (l deafLink) Read(b []byte) (int, error) {
+	n, err := l.Conn.Read(b)
+	if l.lose.CompareAndSwap(true, false) {
+		return 0, errors.New("the link broke")
+	}
+	return n, err
+}
+
+// TestPublishedOnce: a message whose answer is lost on the way is not sent again.
+func TestPublishedOnce(t *testing.T) {
+	f, _, path := standby(t, 5*time.Second)
+	active, activePath := startServer(t, Options{Backend: newFake(t)})
+	defer active.Close() // its links are open
+	var lose atomic.Bool
+	f.set(false, func() (net.Conn, error) {
+		near, far := net.Pipe()
+		go func() {
+			defer far.Close()
+			_ = active.ServeForwarded(far, "a")
+		}()
+		return deafLink{near, &lose}, nil
+	})
+	listener, writer := dial(t, activePath), dial(t, path)
+	listener.do("SUBSCRIBE c")
+	for _, text := range []string{"one", "two", "three"} {
+		lose.Store(text == "two")
+		if got, want := writer.do("PUBLISH c "+text), map[bool]string{true: ":1", false: ":0"}[text != "two"]; got != want {
+			t.Errorf("%s: %s, want %s", text, got, want)
+		}
+		if got, want := listener.reply(), fmt.Sprintf(`["message" "c" "%s"]`, text); got != want {
+			t.Errorf("heard %s, want %s", got, want)
+		}
+	}
+}

@@ -1,0 +1,131 @@
+package server
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/internal/redis/backend"
+	"repld/internal/redis/resp"
+)
+
+// What was sent behind a refusal after which clients repeat it is refused too, however late it arrives (R17): the first write that would be executed ends the connection.
+func TestNothingIsWrittenBehindARefusal(t *testing.T) {
+	lease := func(b *fakeBackend, refusal *resp.Error) {
+		b.set(func(f *fakeBackend) {
+			f.knobs.viewErr, f.knobs.refuse = nil, nil
+			if refusal != nil {
+				f.knobs.viewErr, f.knobs.refuse = refusal, refusal
+			}
+		})
+	}
+	b := newFake(t)
+	_, kinds := dialers(t, Options{Backend: b})
+	active, open := activeNode(t)
+	f, _, remote := standby(t, 30*time.Second)
+	f.set(false, open)
+	kinds["forwarded"] = func() *peer { return dial(t, remote) }
+	for name, dial := range kinds {
+		b := b
+		if name == "forwarded" {
+			b = active
+		}
+		for _, refusal := range []*resp.Error{backend.MasterDown(), backend.Loading(), backend.ReadOnly(7, "b"), backend.NoReplicas(), resp.Errorf("TRYAGAIN", "later"), resp.Errorf("CLUSTERDOWN", "later")} {
+			for _, first := range []string{"GET k", "SET k 0"} {
+				if name == "forwarded" && first != "GET k" {
+					continue // it is sent again until it is done
+				}
+				p, other := dial(), dial()
+				other.do("SET k 1")
+				lease(b, refusal)
+				before := b.refused.Load()
+				p.send(encode(strings.Fields(first)...))
+				eventually(t, first+" is refused", func() bool { return b.refused.Load() > before }) // and its answer is not read
+				lease(b, nil)
+				p.send(encode("GET", "k") + encode("INCR", "k") + encode("INCR", "k"))
+				if got := p.reply(); got != "-"+refusal.Error() {
+					t.Fatalf("%s: %s is answered %s", name, first, got)
+				}
+				if got := p.reply(); got != `"1"` {
+					t.Errorf("%s: a read behind %s is answered %s", name, refusal.Code, got)
+				}
+				for range 2 {
+					if got := p.reply(); !strings.HasPrefix(got, "-"+refusal.Code+" ") {
+						t.Errorf("%s: INCR behind %s is answered %s", name, refusal.Code, got)
+					}
+				}
+				p.ended()
+				if got := other.do("GET k"); got != `"1"` {
+					t.Errorf("%s: behind %s something was written: %s", name, refusal.Code, got)
+				}
+			}
+		}
+	}
+}
+
+// Who has read the refusal before it sends more goes on, on a unix socket.
+func TestWritesAfterARefusalWasRead(t *testing.T) {
+	b := newFake(t)
+	_, path := startServer(t, Options{Backend: b})
+	pause := time.Millisecond
+	eventually(t, "a write is executed on a connection that was refused", func() bool {
+		p := dial(t, path)
+		b.set(func(f *fakeBackend) { f.knobs.refuse = backend.NoReplicas() })
+		p.do("SET k 1")
+		b.set(func(f *fakeBackend) { f.knobs.refuse = nil })
+		pause *= 2
+		<-time.After(pause)
+		return p.do("SET k 2") == "+OK"
+	})
+}
+
+// inPieces holds the second half of a client's first pipeline back.
+type inPieces struct {
+	net.Conn
+	once *sync.Once
+	held func()
+}
+
+func (c inPieces) Write(b []byte) (int, error) {
+	at := strings.Index(string(b), "*2\r\n$4\r\nincr")
+	if at <= 0 {
+		return c.Conn.Write(b)
+	}
+	n, err := c.Conn.Write(b[:at])
+	if err != nil {
+		return n, err
+	}
+	c.once.Do(c.held)
+	m, err := c.Conn.Write(b[at:])
+	return n + m, err
+}
+
+// go-redis repeats a whole pipeline whose first reply tells it to. Its writes are executed once all the same.
+func TestGoRedisRepeatsARefusedPipeline(t *testing.T) {
+	b := newFake(t)
+	s, path := startServer(t, Options{Backend: b})
+	b.set(func(f *fakeBackend) { f.knobs.viewErr = backend.MasterDown() })
+	var once sync.Once
+	client := redis.NewClient(&redis.Options{Dialer: func(context.Context, string, string) (net.Conn, error) {
+		conn, err := net.Dial("unix", path)
+		return inPieces{conn, &once, func() {
+			eventually(t, "the beginning is refused", func() bool { return s.home.Table.ByName["get"].Stats.Failed.Load() > 0 })
+			b.set(func(f *fakeBackend) { f.knobs.viewErr = nil })
+		}}, err
+	}})
+	defer client.Close()
+	p := client.Pipeline()
+	p.Get(t.Context(), "x")
+	n := p.Incr(t.Context(), "n")
+	if _, err := p.Exec(t.Context()); err != nil && err != redis.Nil {
+		t.Fatal(err)
+	}
+	if n.Val() != 1 {
+		t.Errorf("INCR was executed %d times", n.Val())
+	}
+}

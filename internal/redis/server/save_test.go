@@ -1,0 +1,23 @@
+package server
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestSave: a script that has a Redis save, and waits until that is over, goes on.
+func TestSave(t *testing.T) {
+	_, path := startServer(t, Options{Backend: newFake(t)})
+	p := dial(t, path)
+	before := time.Now().Unix()
+	for command, want := range map[string]string{"SAVE": "+OK", "BGSAVE": "+Background saving started", "BGSAVE SCHEDULE": "+Background saving started", "BGSAVE now": "-ERR syntax error"} {
+		if got := p.do(command); got != want {
+			t.Errorf("%s: %s, want %s", command, got, want)
+		}
+	}
+	if at, err := strconv.ParseInt(strings.TrimPrefix(p.do("LASTSAVE"), ":"), 10, 64); err != nil || at < before {
+		t.Errorf("LASTSAVE: %d, %v; it was %d before", at, err, before)
+	}
+}

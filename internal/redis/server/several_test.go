@@ -1,0 +1,69 @@
+package server
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+)
+
+// movingView has something committed after each read, until it is pinned.
+type movingView struct {
+	hotView
+	moved  int
+	pinned bool
+}
+
+func (v *movingView) Get([]byte) (kv.Entry, bool, error) {
+	e := kv.Entry{Type: kv.TypeString, Value: strconv.AppendInt(nil, int64(v.moved), 10)}
+	if !v.pinned {
+		v.moved++
+	}
+	return e, true, nil
+}
+
+func (v *movingView) Pin() error {
+	v.pinned = true
+	return nil
+}
+
+func (v *movingView) Changes() uint64 {
+	if v.pinned {
+		return 0
+	}
+	return uint64(2 * v.moved)
+}
+
+type movingBackend struct {
+	*fakeBackend
+	view movingView
+}
+
+func (b *movingBackend) View(time.Time) (backend.View, error) { return &b.view, nil }
+
+// What reads several keys answers them as of one moment, though something is committed between any two reads; what reads one costs no pinned view.
+func TestSeveralKeys(t *testing.T) {
+	backend := &movingBackend{fakeBackend: newFake(t)}
+	s, err := New(Options{Backend: backend})
+	if err != nil {
+		t.Fatal(err)
+	}
+	session := newSession(s, 1, "here", "there", false)
+	for _, x := range []struct {
+		request, reply string
+		pinned         bool
+	}{
+		{"MGET one\r\n", "*1\r\n$1\r\n0\r\n", false},
+		{"MGET one two\r\n", "*2\r\n$1\r\n3\r\n$1\r\n3\r\n", true},
+	} {
+		session.Input().Feed([]byte(x.request))
+		for session.Step(t.Context()) != NeedInput {
+		}
+		if got := string(session.Output()); got != x.reply || backend.view.pinned != x.pinned {
+			t.Errorf("%q: %q, pinned %t, want %q, %t", x.request, got, backend.view.pinned, x.reply, x.pinned)
+		}
+		session.Sent()
+	}
+}

@@ -1,0 +1,269 @@
+package server
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+
+	"repld/internal/redis/server/difftest"
+)
+
+// trackingSteps are sent to a real redis-server too: the connection, and the command. ID is that of connection d. After each all that connections a and d are sent of their own is read.
+const trackingSteps = `
+a HELLO 3
+d SUBSCRIBE other
+a CLIENT TRACKINGINFO
+a CLIENT GETREDIR
+a CLIENT CACHING YES
+a CLIENT TRACKING ON FOO
+a CLIENT TRACKING ON
+a CLIENT TRACKINGINFO
+a GET k
+b SET k 1
+b SET k 2
+a GET k
+a SET k 3
+a MGET k j
+b MSET k 3 j 4
+a HGETALL h
+b HSET h a 1
+a GET k
+b EXPIRE k 100
+a TTL k
+b DEL k
+a GET k
+b FLUSHALL
+b SET k 1
+a MULTI
+a GET k
+a SET k 2
+a EXEC
+a CLIENT TRACKING ON BCAST
+a CLIENT TRACKING ON OPTIN OPTOUT
+a CLIENT TRACKING ON PREFIX x
+a CLIENT TRACKING OFF
+a CLIENT GETREDIR
+a GET k
+b SET k 1
+a CLIENT TRACKING ON OPTIN
+a CLIENT TRACKING ON OPTOUT
+a GET k
+b SET k 2
+a CLIENT CACHING NO
+a CLIENT CACHING maybe
+a CLIENT CACHING YES
+a CLIENT TRACKINGINFO
+a GET k
+a GET j
+a CLIENT TRACKINGINFO
+b MSET k 3 j 3
+a CLIENT CACHING YES
+a PING
+a GET k
+b SET k 3
+a CLIENT CACHING YES
+a MULTI
+a PTTL k
+a GET j
+a EXEC
+a GET i
+b MSET i 1 j 2 k 3
+a CLIENT TRACKING OFF
+a CLIENT TRACKING ON OPTOUT NOLOOP
+a CLIENT CACHING YES
+a GET k
+a SET k 1
+b SET k 1
+a CLIENT CACHING NO
+a CLIENT TRACKINGINFO
+a GET k
+b SET k 1
+a GET k
+b SET k 1
+a CLIENT TRACKING OFF
+a CLIENT TRACKING ON BCAST PREFIX foo PREFIX foobar
+a CLIENT TRACKING ON BCAST OPTIN
+a CLIENT TRACKING ON BCAST PREFIX foo PREFIX bar
+a CLIENT TRACKING ON BCAST PREFIX fo
+a CLIENT TRACKING ON BCAST PREFIX x
+a CLIENT TRACKINGINFO
+b MSET foo2 2 foo1 1 k 2
+a SET bar 1
+b FLUSHDB
+a RESET
+a HELLO 3
+a CLIENT TRACKING ON BCAST NOLOOP
+a SET k 1
+b SET k 1
+a CLIENT TRACKING OFF
+a CLIENT TRACKING ON REDIRECT 99999999
+a CLIENT TRACKING ON REDIRECT x
+a CLIENT TRACKING ON REDIRECT
+a CLIENT TRACKING ON REDIRECT ID REDIRECT ID
+a CLIENT TRACKING ON REDIRECT ID
+a GET k
+b SET k 1
+a GET k
+b FLUSHALL
+d UNSUBSCRIBE
+a GET k
+b SET k 1
+d HELLO 3
+d SUBSCRIBE other
+a GET k
+b SET k 1
+a RESET
+c CLIENT TRACKING ON
+c CLIENT TRACKINGINFO
+c GET k
+b SET k 2
+c GET k
+c HELLO 3
+a CLIENT TRACKING ON REDIRECT ID
+a GET k
+d QUIT
+b SET k 3
+a CLIENT TRACKINGINFO
+a HELLO 3
+a GET k
+b SET k 3
+a CLIENT TRACKING ON
+a CLIENT TRACKINGINFO
+`
+
+// TestTrackingAsRedis compares what clients are told, and when, with a real redis-server.
+func TestTrackingAsRedis(t *testing.T) {
+	redis := difftest.Redis(t)
+	_, path := watchedServer(t, Options{})
+	here, there := speakersTo(t, func() (net.Conn, error) { return net.Dial("unix", path) }), speakersTo(t, redis)
+	for i, line := range strings.Split(strings.TrimSpace(trackingSteps), "\n") {
+		if got, want := here.step(line), there.step(line); got != want {
+			t.Errorf("line %d, %s\n  here:  %s\n  redis: %s", i+1, line, got, want)
+		}
+	}
+}
+
+// speakers are connections to one server.
+type speakers struct {
+	by map[string]*peer
+	id string // of d
+}
+
+func speakersTo(t *testing.T, dial difftest.Dial) speakers {
+	all := speakers{by: map[string]*peer{}}
+	for _, name := range []string{"a", "b", "c", "d"} {
+		conn, err := dial()
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		all.by[name] = peerOf(t, conn)
+	}
+	all.id = all.by["d"].do("CLIENT ID")[1:]
+	return all
+}
+
+// step returns the reply to a command, and what others are sent for it.
+func (all speakers) step(line string) string {
+	name, command, _ := strings.Cut(line, " ")
+	said := all.by[name].do(strings.ReplaceAll(command, "ID", all.id))
+	if strings.HasPrefix(command, "HELLO") {
+		said = "{}"
+	}
+	if command == "QUIT" {
+		delete(all.by, name)
+		eventually(all.by["b"].t, "it is gone", func() bool { return all.by["b"].do("CLIENT LIST ID "+all.id) == `""` })
+	}
+	if command == "MULTI" || said == "+QUEUED" {
+		return said // PING would be queued too
+	}
+	for _, name := range slices.Sorted(maps.Keys(all.by)) {
+		if heard := all.by[name].unasked(); len(heard) > 0 {
+			said += " " + name + " hears " + strings.Join(heard, " ")
+		}
+	}
+	return strings.ReplaceAll(said, ":"+all.id, ":ID")
+}
+
+// unasked returns what p has been sent without a request.
+func (p *peer) unasked() (list []string) {
+	p.t.Helper()
+	for p.send(encode("PING")); ; {
+		m := p.reply()
+		if m == "+PONG" || m == `["pong" ""]` {
+			return list
+		}
+		list = append(list, m)
+	}
+}
+
+// TestNoStaleValue: whoever reads a value while it changes is told behind the answer, or has read the new one.
+func TestNoStaleValue(t *testing.T) {
+	_, path := watchedServer(t, Options{})
+	reader, writer := dial(t, path), dial(t, path)
+	reader.do("HELLO 3")
+	for _, mode := range []string{"ON", "ON OPTIN", "ON BCAST"} {
+		reader.do("CLIENT TRACKING " + mode)
+		for i := range 500 {
+			value := fmt.Sprintf("%q", fmt.Sprint(i))
+			writer.send(encode("SET", "k", fmt.Sprint(i)))
+			if mode == "ON OPTIN" {
+				reader.send(encode("CLIENT", "CACHING", "YES") + encode("MULTI") + encode("GET", "k") + encode("EXEC"))
+				value = "[" + value + "]"
+			} else {
+				reader.send(encode("GET", "k"))
+			}
+			writer.reply()
+			kept := ""
+			for _, m := range append(reader.unasked(), reader.unasked()...) { // the first PING may be of one batch with the read, and is answered with it
+				switch {
+				case strings.HasPrefix(m, `["invalidate"`):
+					kept = ""
+				case m[0] != '+':
+					kept = m
+				}
+			}
+			if kept != "" && kept != value {
+				t.Fatalf("%s: keeps %s, and the value is %s", mode, kept, value)
+			}
+		}
+		reader.do("CLIENT TRACKING OFF")
+	}
+}
+
+// TestTrackingWhereCommandsAreForwarded: a standby tells its clients of what it applies, behind their answers, wherever that was read.
+func TestTrackingWhereCommandsAreForwarded(t *testing.T) {
+	b := newFake(t)
+	away(b)
+	active, open := activeNode(t)
+	s, path := startServer(t, Options{Backend: b, Forward: &fakeForwarder{changed: make(chan struct{}), open: open}})
+	active.mu.Lock()
+	active.applied = s.Applied // as if it had applied the same
+	active.mu.Unlock()
+	reader, writer := dial(t, path), dial(t, path)
+	reader.do("HELLO 3")
+	expect := func(what, want string) {
+		t.Helper()
+		if got := strings.Join(reader.unasked(), " "); got != want {
+			t.Errorf("%s: %s, want %s", what, got, want)
+		}
+	}
+	reader.do("CLIENT TRACKING ON OPTIN NOLOOP")
+	reader.send(encode("CLIENT", "CACHING", "YES") + encode("GET", "a") + encode("GET", "b"))
+	expect("read", "+OK nil nil")
+	writer.do("MSET a 1 b 1")
+	expect("one of two was to be kept", `["invalidate" ["a"]]`)
+	reader.send(encode("CLIENT", "CACHING", "YES") + encode("MULTI") + encode("GET", "a") + encode("GET", "b") + encode("EXEC") + encode("GET", "c"))
+	expect("transaction", `+OK +OK +QUEUED +QUEUED ["1" "1"] nil`)
+	writer.do("MSET a 2 b 2 c 2")
+	expect("what a transaction has read", `["invalidate" ["a"]] ["invalidate" ["b"]]`)
+
+	b.knobs.Lock()
+	b.knobs.status.Mode = "lagged"
+	b.knobs.Unlock()
+	reader.do("GET a")
+	expect("from a node that applies late", `["invalidate" ["a"]]`)
+}

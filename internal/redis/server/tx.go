@@ -1,0 +1,206 @@
+package server
+
+import (
+	"repld/internal/base/bulk"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
+)
+
+// transaction is what MULTI and WATCH began on a connection.
+type transaction struct {
+	open       bool
+	dirty      bool // a command was refused while queueing: EXEC aborts
+	writes     bool
+	reads      bool
+	needStatus bool
+	watching   bool
+	watcher    *backend.Watcher
+	expires    int64 // unix ms at which the first watched key expires, 0 if none does
+	queued     []queuedCommand
+	bytes      int
+}
+
+type queuedCommand struct {
+	cmd  *commands.Command
+	args [][]byte
+}
+
+// queue keeps a command for EXEC. Its arguments are copied, because they are memory of the reader.
+func (s *Session) queue(e *entry) {
+	tx := &s.tx
+	size := 0
+	for _, a := range e.args {
+		size += len(a) + 24
+	}
+	if tx.bytes+size > min(s.srv.opts.MaxTransactionBytes, largeRecord) {
+		tx.dirty = true
+		s.out.Error("ERR Transaction is larger than the server allows")
+		return
+	}
+	memory := make([]byte, 0, size-24*len(e.args))
+	args := make([][]byte, len(e.args))
+	for i, a := range e.args {
+		at := len(memory)
+		memory = bulk.Append(memory, a)
+		args[i] = memory[at:len(memory):len(memory)]
+	}
+	tx.bytes += size
+	tx.queued = append(tx.queued, queuedCommand{e.cmd, args})
+	tx.writes = tx.writes || e.cmd.Has(commands.Write)
+	tx.reads = tx.reads || e.cmd.Has(commands.Read)
+	tx.needStatus = tx.needStatus || e.cmd.Has(commands.Alone) && !e.cmd.Has(commands.Read)
+	s.out.Simple("QUEUED")
+}
+
+// chosen is the database that the queued commands leave the connection in, if they choose one.
+func (tx *transaction) chosen() (db int, ok bool) {
+	for _, q := range tx.queued {
+		if n, is := commands.Database(q.args[len(q.args)-1]); is && q.cmd.Name == "select" {
+			db, ok = n, true
+		}
+	}
+	return db, ok
+}
+
+// discard ends the transaction and forgets the watched keys.
+func (tx *transaction) discard(s *Session) {
+	s.unwatch()
+	*tx = transaction{}
+}
+
+// unwatch forgets the watched keys.
+func (s *Session) unwatch() {
+	if s.tx.watching {
+		s.srv.opts.Backend.Unwatch(s.tx.watcher)
+	}
+	s.tx.watching, s.tx.watcher, s.tx.expires = false, nil, 0
+	s.dropWatch()
+}
+
+// watchFailed reports whether a watched key changed or expired. It is only right under the sequencer lock.
+func (s *Session) watchFailed() bool {
+	return s.tx.watching && (s.tx.watcher.Dirty() || s.tx.expires != 0 && s.tx.expires <= s.call.NowMs)
+}
+
+func cmdMulti(c *call) error {
+	if c.s.tx.open {
+		return c.Fail("ERR MULTI calls can not be nested")
+	}
+	c.s.tx.open = true
+	c.W.OK()
+	return nil
+}
+
+func cmdDiscard(c *call) error {
+	if !c.s.tx.open {
+		return c.Fail("ERR DISCARD without MULTI")
+	}
+	c.s.tx.discard(c.s)
+	c.W.OK()
+	return nil
+}
+
+// cmdWatch is WATCH: outside of MULTI it runs under the sequencer lock, so that it is ordered with writes, and is
+// answered when all that it saw is applied: reads that follow see at least that.
+func cmdWatch(c *call) error {
+	if c.s.tx.open {
+		return c.Fail("ERR WATCH inside MULTI is not allowed")
+	}
+	tx := &c.s.tx
+	if !tx.watching {
+		tx.watcher = &backend.Watcher{}
+	}
+	size := tx.watcher.Bytes
+	for _, key := range c.Args[1:] {
+		size += len(key) + backend.WatchedKey
+	}
+	if size > c.s.srv.opts.MaxTransactionBytes {
+		return c.Fail("ERR More keys are watched than the server allows")
+	}
+	tx.watching = true
+	for _, key := range c.Args[1:] {
+		e, ok, err := c.View.Get(key)
+		if err != nil {
+			return err
+		}
+		if !ok {
+			continue
+		}
+		tx.watcher.Existing.Store(true)
+		if e.ExpireAt != 0 && (tx.expires == 0 || e.ExpireAt < tx.expires) {
+			tx.expires = e.ExpireAt
+		}
+	}
+	c.s.seq.Watch(c.DB, c.Args[1:], tx.watcher)
+	c.W.OK()
+	return nil
+}
+
+func cmdUnwatch(c *call) error {
+	c.s.unwatch()
+	c.W.OK()
+	return nil
+}
+
+// exec executes the transaction: as one record when the batch is with the sequencer, else, if it only reads, on one
+// pinned state.
+func (s *Session) exec(e *entry) (err error) {
+	tx := &s.tx
+	if !tx.open {
+		e.local = true
+		return s.call.Fail("ERR EXEC without MULTI")
+	}
+	defer func(db int) { s.endTransaction(err, db) }(s.call.DB)
+	switch {
+	case tx.dirty:
+		e.local = true
+		return s.call.Fail("EXECABORT Transaction discarded because of previous errors.")
+	case s.fwd.lost:
+		e.local = true // keys were watched on a node that is not the active any more
+		s.out.NullArray()
+		return nil
+	case s.mode == modeSubmit && s.watchFailed():
+		s.out.NullArray()
+		return nil
+	case s.mode == modeSubmit:
+		return s.inRecord(e)
+	case s.mode == modeRefused && (tx.writes || tx.watching):
+		s.out.Error(s.refusal.Error())
+		return nil
+	case tx.reads:
+		if err := s.OpenView(true); err != nil {
+			return err
+		}
+		defer func() { s.call.View = nil }()
+	default:
+		e.local = true
+	}
+	return s.runTransaction()
+}
+
+// runTransaction executes the queued commands. As in Redis, one that answers an error does not undo the others; an error
+// of the state does undo all.
+func (s *Session) runTransaction() error {
+	c := &s.call
+	cmd, args := c.Cmd, c.Args
+	c.InExec = true
+	s.tx.open = false // commands run as outside of MULTI
+	defer func() {
+		c.InExec = false
+		c.Cmd, c.Args = cmd, args
+	}()
+	c.W.Array(len(s.tx.queued))
+	for _, q := range s.tx.queued {
+		c.Cmd, c.Args = q.cmd, q.args
+		from := c.W.Len()
+		q.cmd.Stats.Calls.Add(1)
+		s.show(q.cmd, q.args, c.DB)
+		if err := q.cmd.Do(&c.Call); err != nil && err != commands.ErrReplied {
+			return err
+		}
+		if c.W.Len() > from && c.W.Bytes()[from] == '-' {
+			q.cmd.Stats.Failed.Add(1)
+		}
+	}
+	return nil
+}

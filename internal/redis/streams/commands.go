@@ -1,0 +1,422 @@
+package streams
+
+import (
+	"bytes"
+	"math"
+	"strconv"
+
+	"repld/internal/redis/commands"
+
+	"repld/internal/collection"
+)
+
+// Commands are those on streams. Those on consumer groups are in StreamGroups.
+func Commands() []*commands.Command {
+	const add = commands.Write | commands.DenyOOM | commands.Fast
+	return commands.InGroup("stream", append([]*commands.Command{
+		{Name: "xadd", Arity: -5, Flags: add, Keys: commands.Key1, Specs: "RW update", Tips: "nondeterministic_output", Since: "5.0.0", Doc: "Adds an entry.", Do: cmdXAdd},
+		{Name: "xrange", Arity: -4, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "5.0.0", Doc: "Returns the entries between two ids.", Do: cmdXRange},
+		{Name: "xrevrange", Arity: -4, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "5.0.0", Doc: "Returns the entries between two ids, the last one first.", Do: cmdXRange},
+		{Name: "xlen", Arity: 2, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO", Since: "5.0.0", Doc: "Counts the entries.", Do: cmdXLen},
+		{Name: "xread", Arity: -4, Flags: commands.Read | commands.Waits | commands.Movable, Specs: "RO access @STREAMS:2", TimeoutWord: "block", Since: "5.0.0", Doc: "Returns the entries behind an id of several streams, and may wait for some.", Do: cmdXRead},
+		{Name: "xsetid", Arity: -3, Flags: add, Keys: commands.Key1, Specs: "RW update", Since: "5.0.0", Doc: "Sets the last id of a stream.", Do: cmdXSetID},
+		{Name: "xdel", Arity: -3, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Since: "5.0.0", Doc: "Deletes entries.", Do: cmdXDel},
+		{Name: "xtrim", Arity: -4, Flags: commands.Write, Keys: commands.Key1, Specs: "RW delete", Tips: "nondeterministic_output", Since: "5.0.0", Doc: "Deletes the first entries, down to a number or up to an id.", Do: cmdXTrim},
+	}, streamGroups()...))
+}
+
+const errStreamID = "ERR Invalid stream ID specified as stream command argument"
+
+// parseStreamID reads an id; missing is the number of one without. seq is false for ms-*.
+func parseStreamID(b []byte, missing uint64) (id collection.StreamID, seq, ok bool) {
+	if len(b) > 127 {
+		return id, true, false
+	}
+	b, _, _ = bytes.Cut(b, []byte{0})
+	ms, rest, more := bytes.Cut(b, []byte{'-'})
+	if id.Ms, ok = parseUnsigned(ms); !ok {
+		return id, true, false
+	}
+	switch {
+	case !more:
+		id.Seq = missing
+	case string(rest) == "*":
+		return id, false, true
+	default:
+		id.Seq, ok = parseUnsigned(rest)
+	}
+	return id, true, ok
+}
+
+// parseUnsigned reads a number as strtoull does, but none that is negative.
+func parseUnsigned(b []byte) (uint64, bool) {
+	b = bytes.TrimPrefix(bytes.TrimLeft(b, " \t\n\v\f\r"), []byte{'+'})
+	v, err := strconv.ParseUint(string(b), 10, 64)
+	return v, err == nil && b[0] != '_'
+}
+
+// streamID is argument i as an id.
+func streamID(c *commands.Call, i int, missing uint64) (collection.StreamID, error) {
+	id, seq, ok := parseStreamID(c.Args[i], missing)
+	if !ok || !seq {
+		return id, c.Fail(errStreamID)
+	}
+	return id, nil
+}
+
+// streamIDs are the arguments from one on, as ids.
+func streamIDs(c *commands.Call, from int) ([]collection.StreamID, error) {
+	var ids []collection.StreamID
+	for i := from; i < len(c.Args); i++ {
+		id, err := streamID(c, i, 0)
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, id)
+	}
+	return ids, nil
+}
+
+// rangeStart and rangeEnd are argument i as an end of a range: an id, ( before one that is not in it, - and +.
+func rangeStart(c *commands.Call, i int) (collection.StreamID, error) {
+	return rangeEdge(c, i, 0, "ERR invalid start ID for the interval", collection.StreamID.Next)
+}
+
+func rangeEnd(c *commands.Call, i int) (collection.StreamID, error) {
+	return rangeEdge(c, i, math.MaxUint64, "ERR invalid end ID for the interval", collection.StreamID.Previous)
+}
+
+func rangeEdge(c *commands.Call, i int, missing uint64, wrong string, beside func(collection.StreamID) (collection.StreamID, bool)) (id collection.StreamID, err error) {
+	b := c.Args[i]
+	switch {
+	case string(b) == "-":
+		return id, nil
+	case string(b) == "+":
+		return collection.LastStreamID, nil
+	case len(b) < 2 || b[0] != '(':
+		return streamID(c, i, missing)
+	}
+	id, seq, ok := parseStreamID(b[1:], missing)
+	if !ok || !seq {
+		return id, c.Fail(errStreamID)
+	}
+	if id, ok = beside(id); !ok {
+		return id, c.Fail(wrong)
+	}
+	return id, nil
+}
+
+// trimming is how XADD and XTRIM shorten a stream.
+type trimming struct {
+	by     byte // 0: not, 'l'ength, 'i'd
+	about  bool
+	length int64
+	before collection.StreamID
+	limit  int64 // of entries that go; 0: none
+}
+
+// trimAbout is how many entries go at most where about so many may stay, and the caller sets no limit.
+const trimAbout = 10000
+
+// addition is what XADD is told.
+type addition struct {
+	trimming
+	keep     bool // make no stream
+	id       collection.StreamID
+	given    bool // the id
+	givenSeq bool // and its number
+}
+
+// trimArgs reads the options of XADD and XTRIM, and returns where the id of XADD stands.
+func trimArgs(c *commands.Call) (a addition, i int, err error) {
+	add, limited := c.Cmd.Name == "xadd", false
+	for i = 2; i < len(c.Args); i++ {
+		more := len(c.Args) - 1 - i
+		switch {
+		case add && string(c.Args[i]) == "*":
+			return a, i, checkTrimming(c, &a.trimming, limited)
+		case (c.Is(i, "maxlen") || c.Is(i, "minid")) && more > 0:
+			if a.by != 0 {
+				return a, 0, c.Fail("ERR syntax error, MAXLEN and MINID options at the same time are not compatible")
+			}
+			length := c.Is(i, "maxlen")
+			a.about = string(c.Args[i+1]) == "~"
+			if more >= 2 && (a.about || string(c.Args[i+1]) == "=") {
+				i++
+			}
+			i++
+			if length {
+				a.by = 'l'
+				if a.length, err = c.IntArg(i); err == nil && a.length < 0 {
+					err = c.Fail("ERR The MAXLEN argument must be >= 0.")
+				}
+			} else {
+				a.by = 'i'
+				a.before, err = streamID(c, i, 0)
+			}
+			if err != nil {
+				return a, 0, err
+			}
+		case c.Is(i, "limit") && more > 0:
+			i++
+			if a.limit, err = c.IntArg(i); err != nil {
+				return a, 0, err
+			}
+			if a.limit < 0 {
+				return a, 0, c.Fail("ERR The LIMIT argument must be >= 0.")
+			}
+			limited = true
+		case add && c.Is(i, "nomkstream"):
+			a.keep = true
+		case add:
+			var ok bool
+			if a.id, a.givenSeq, ok = parseStreamID(c.Args[i], 0); !ok {
+				return a, 0, c.Fail(errStreamID)
+			}
+			a.given = true
+			return a, i, checkTrimming(c, &a.trimming, limited)
+		default:
+			return a, 0, c.Fail(commands.SyntaxError)
+		}
+	}
+	return a, i, checkTrimming(c, &a.trimming, limited)
+}
+
+func checkTrimming(c *commands.Call, t *trimming, limited bool) error {
+	switch {
+	case t.limit > 0 && t.by == 0:
+		return c.Fail("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy")
+	case t.by == 0 && c.Cmd.Name == "xtrim":
+		return c.Fail("ERR syntax error, XTRIM must be called with a trimming strategy")
+	case limited && !t.about:
+		return c.Fail("ERR syntax error, LIMIT cannot be used without the special ~ option")
+	case !limited && t.about:
+		t.limit = trimAbout
+	}
+	return nil
+}
+
+func (t *trimming) cut(s *collection.Stream) (int, error) {
+	n := int64(0)
+	return s.Cut(func(id collection.StreamID) bool {
+		if t.limit > 0 && n >= t.limit {
+			return false
+		}
+		n++
+		return t.by == 'l' && int64(s.Len()) > t.length || t.by == 'i' && id.Compare(t.before) < 0
+	})
+}
+
+func cmdXAdd(c *commands.Call) error {
+	a, at, err := trimArgs(c)
+	if err != nil {
+		return err
+	}
+	if n := len(c.Args) - at - 1; n < 2 || n%2 != 0 {
+		return c.FailArity()
+	}
+	if a.given && a.givenSeq && a.id.IsZero() {
+		return c.Fail("ERR The ID specified in XADD must be greater than 0-0")
+	}
+	s, err := c.OpenStream(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if !s.Exists() && a.keep {
+		c.W.Null()
+		return nil
+	}
+	id, ok := s.Last.Next()
+	switch {
+	case !ok:
+		return c.Fail("ERR The stream has exhausted the last possible ID, unable to add more items")
+	case a.given && (a.givenSeq || a.id.Ms != s.Last.Ms):
+		id = a.id
+	case !a.given && uint64(c.NowMs) > s.Last.Ms:
+		id = collection.StreamID{Ms: uint64(c.NowMs)}
+	}
+	if id.Compare(s.Last) <= 0 || a.given && id.Ms != a.id.Ms {
+		return c.Fail("ERR The ID specified in XADD is equal or smaller than the target stream top item")
+	}
+	if !s.Exists() {
+		if err := s.Make(); err != nil {
+			return err
+		}
+	}
+	if err := s.Add(id, c.Args[at+1:]); err != nil {
+		return err
+	}
+	if _, err := a.cut(s); err != nil {
+		return err
+	}
+	answerID(c, id)
+	return s.Save()
+}
+
+func answerID(c *commands.Call, id collection.StreamID) {
+	var b [41]byte
+	c.W.Bulk(id.AppendText(b[:0]))
+}
+
+func cmdXTrim(c *commands.Call) error {
+	a, _, err := trimArgs(c)
+	if err != nil {
+		return err
+	}
+	s, err := c.OpenStream(c.Args[1])
+	if err != nil {
+		return err
+	}
+	n, err := a.cut(s)
+	if err != nil {
+		return err
+	}
+	c.W.Int(int64(n))
+	return s.Save()
+}
+
+func cmdXLen(c *commands.Call) error {
+	s, err := c.OpenStream(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.Hit(s.Exists())
+	c.W.Int(int64(s.Len()))
+	return nil
+}
+
+func cmdXDel(c *commands.Call) error {
+	s, err := c.OpenStream(c.Args[1])
+	if err != nil {
+		return err
+	}
+	if !s.Exists() {
+		c.W.Int(0)
+		return nil
+	}
+	ids, err := streamIDs(c, 2)
+	if err != nil {
+		return err
+	}
+	n := int64(0)
+	for _, id := range ids {
+		ok, err := s.Delete(id)
+		if err != nil {
+			return err
+		}
+		if ok {
+			n++
+		}
+	}
+	c.W.Int(n)
+	return s.Save()
+}
+
+// answerEntry answers an entry: its id, and its texts.
+func answerEntry(c *commands.Call, id collection.StreamID, entry []byte) {
+	c.W.Array(2)
+	answerID(c, id)
+	collection.Texts(entry, c.W.Array, c.W.Bulk)
+}
+
+// answerEntries answers the entries of a range, count of them if that is not 0.
+func answerEntries(c *commands.Call, s *collection.Stream, from, to collection.StreamID, reverse bool, count int64) (n int, err error) {
+	at := c.W.Len()
+	err = s.Range(from, to, reverse, func(id collection.StreamID, entry []byte) bool {
+		n++
+		answerEntry(c, id, entry)
+		return int64(n) != count && !c.W.Overflow()
+	})
+	c.W.InsertArray(at, n)
+	return n, err
+}
+
+// cmdXRange is XRANGE and XREVRANGE.
+func cmdXRange(c *commands.Call) error {
+	low, high, reverse := 2, 3, c.Cmd.Name == "xrevrange"
+	if reverse {
+		low, high = high, low
+	}
+	from, err := rangeStart(c, low)
+	if err != nil {
+		return err
+	}
+	to, err := rangeEnd(c, high)
+	if err != nil {
+		return err
+	}
+	count := int64(-1)
+	for i := 4; i < len(c.Args); i++ {
+		if !c.Is(i, "count") || i+1 == len(c.Args) {
+			return c.Fail(commands.SyntaxError)
+		}
+		i++
+		if count, err = c.IntArg(i); err != nil {
+			return err
+		}
+		count = max(count, 0)
+	}
+	s, err := c.OpenStream(c.Args[1])
+	if err != nil {
+		return err
+	}
+	c.Hit(s.Exists())
+	if count == 0 && s.Exists() {
+		c.W.NullArray()
+		return nil
+	}
+	_, err = answerEntries(c, s, from, to, reverse, max(count, 0))
+	return err
+}
+
+func cmdXSetID(c *commands.Call) error {
+	id, err := streamID(c, 2, 0)
+	if err != nil {
+		return err
+	}
+	added, deleted := int64(-1), collection.StreamID{}
+	for i := 3; i < len(c.Args); i += 2 {
+		more := i+1 < len(c.Args)
+		switch {
+		case c.Is(i, "entriesadded") && more:
+			if added, err = c.IntArg(i + 1); err == nil && added < 0 {
+				err = c.Fail("ERR entries_added must be positive")
+			}
+		case c.Is(i, "maxdeletedid") && more:
+			if deleted, err = streamID(c, i+1, 0); err == nil && id.Compare(deleted) < 0 {
+				err = c.Fail("ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id")
+			}
+		default:
+			err = c.Fail(commands.SyntaxError)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	s, err := c.OpenStream(c.Args[1])
+	if err != nil {
+		return err
+	}
+	last := collection.StreamID{}
+	if err := s.Range(last, collection.LastStreamID, true, func(id collection.StreamID, _ []byte) bool { last = id; return false }); err != nil {
+		return err
+	}
+	switch {
+	case !s.Exists():
+		return c.Fail(commands.ErrNoKey)
+	case id.Compare(last) < 0:
+		return c.Fail("ERR The ID specified in XSETID is smaller than the target stream top item")
+	case added != -1 && int64(s.Len()) > added:
+		return c.Fail("ERR The entries_added specified in XSETID is smaller than the target stream length")
+	}
+	s.Last = id
+	if added != -1 {
+		s.Added = uint64(added)
+	}
+	if !deleted.IsZero() {
+		s.Deleted = deleted
+	}
+	s.Touch()
+	c.W.OK()
+	return s.Save()
+}

@@ -1,0 +1,309 @@
+package streams
+
+import (
+	"math"
+	"time"
+
+	"repld/internal/redis/commands"
+
+	"repld/internal/collection"
+)
+
+// reading is what XREAD and XREADGROUP are told.
+type reading struct {
+	group, consumer []byte
+	count           int64 // 0: all
+	block           bool
+	timeout         time.Duration
+	noAck           bool
+	keys            int // where the first key stands; behind the keys stand as many ids
+	streams         int
+}
+
+func readingArgs(c *commands.Call) (r reading, err error) {
+	inGroup := c.Cmd.Name == "xreadgroup"
+	for i := 1; i < len(c.Args) && r.keys == 0; i++ {
+		more := len(c.Args) - 1 - i
+		switch {
+		case c.Is(i, "block") && more > 0:
+			i++
+			if r.timeout, err = millisArg(c, i); err != nil {
+				return r, err
+			}
+			r.block = true
+		case c.Is(i, "count") && more > 0:
+			i++
+			if r.count, err = c.IntArg(i); err != nil {
+				return r, err
+			}
+			r.count = max(r.count, 0)
+		case c.Is(i, "streams") && more > 0:
+			r.keys, r.streams = i+1, more/2
+			if more%2 != 0 {
+				return r, c.Fail("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.")
+			}
+		case c.Is(i, "group") && more >= 2:
+			if !inGroup {
+				return r, c.Fail("ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.")
+			}
+			r.group, r.consumer = c.Args[i+1], c.Args[i+2]
+			i += 2
+		case c.Is(i, "noack"):
+			if !inGroup {
+				return r, c.Fail("ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.")
+			}
+			r.noAck = true
+		default:
+			return r, c.Fail(commands.SyntaxError)
+		}
+	}
+	switch {
+	case r.keys == 0:
+		return r, c.Fail(commands.SyntaxError)
+	case inGroup && r.group == nil:
+		return r, c.Fail("ERR Missing GROUP option for XREADGROUP")
+	}
+	return r, nil
+}
+
+// answerStreams answers what read finds in the streams, each behind its key. If no stream has anything it waits.
+func answerStreams(c *commands.Call, r *reading, read func(i int) (bool, error)) error {
+	at, n := c.W.Len(), 0
+	for i := range r.streams {
+		from := c.W.Len()
+		if c.W.Proto() == 2 {
+			c.W.Array(2)
+		}
+		c.W.Bulk(c.Args[r.keys+i])
+		found, err := read(i)
+		if err != nil {
+			return err
+		}
+		if found {
+			n++
+		} else {
+			c.W.Truncate(from)
+		}
+	}
+	if n > 0 {
+		c.W.InsertMap(at, n)
+		return nil
+	}
+	if !r.block {
+		c.W.NullArray()
+		return nil
+	}
+	return c.Wait(commands.Waiting{Keys: c.Args[r.keys : r.keys+r.streams], Timeout: r.timeout, Null: c.W.NullArray})
+}
+
+func cmdXRead(c *commands.Call) error {
+	r, err := readingArgs(c)
+	if err != nil {
+		return err
+	}
+	after := make([]collection.StreamID, r.streams)
+	for i := range after {
+		arg := r.keys + r.streams + i
+		s, err := c.OpenStreamSource(c.Args[arg-r.streams])
+		if err != nil {
+			return err
+		}
+		switch string(c.Args[arg]) {
+		case "$":
+			after[i] = s.Last
+			c.Args[arg] = s.Last.AppendText(nil) // it stays this one while the command waits
+		case ">":
+			return c.Fail("ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.")
+		default:
+			if after[i], err = streamID(c, arg, 0); err != nil {
+				return err
+			}
+		}
+	}
+	return answerStreams(c, &r, func(i int) (bool, error) {
+		s, err := c.OpenStreamSource(c.Args[r.keys+i])
+		if err != nil {
+			return false, err
+		}
+		from, ok := after[i].Next()
+		if !ok {
+			return false, nil
+		}
+		n, err := answerEntries(c, s, from, collection.LastStreamID, false, r.count)
+		return n > 0, err
+	})
+}
+
+// groupReading is what an id asks for: > for new entries, another one for those behind it that were given to the consumer and are pending.
+type groupReading struct {
+	after   collection.StreamID
+	history bool
+}
+
+func cmdXReadGroup(c *commands.Call) error {
+	r, err := readingArgs(c)
+	if err != nil {
+		return err
+	}
+	reads := make([]groupReading, r.streams)
+	for i := range reads { // nothing is changed before all is known to be right
+		arg := r.keys + r.streams + i
+		key := c.Args[arg-r.streams]
+		s, err := c.OpenStreamSource(key)
+		if err != nil {
+			return err
+		}
+		g, err := s.Group(r.group)
+		if err != nil {
+			return err
+		}
+		if g == nil {
+			return c.Fail(noGroup(c, s, key, r.group))
+		}
+		switch string(c.Args[arg]) {
+		case "$":
+			return c.Fail("ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.")
+		case ">":
+		default:
+			reads[i].history = true
+			if reads[i].after, err = streamID(c, arg, 0); err != nil {
+				return err
+			}
+		}
+	}
+	return answerStreams(c, &r, func(i int) (bool, error) {
+		s, err := c.OpenStreamSource(c.Args[r.keys+i])
+		if err != nil {
+			return false, err
+		}
+		g, err := s.Group(r.group)
+		if err != nil {
+			return false, err
+		}
+		found := reads[i].history
+		if found {
+			err = answerHistory(c, s, g, &r, reads[i].after)
+		} else {
+			found, err = answerNew(c, s, g, &r)
+		}
+		if err != nil {
+			return false, err
+		}
+		return found, g.Save()
+	})
+}
+
+// noGroup says that there is no such group, or no more while the command waited for it.
+func noGroup(c *commands.Call, s *collection.Stream, key, group []byte) string {
+	switch {
+	case !c.Again:
+		return "NOGROUP No such key '" + commands.Text(key) + "' or consumer group '" + commands.Text(group) + "' in XREADGROUP with GROUP option"
+	case s.Exists():
+		return "NOGROUP the consumer group this client was blocked on no longer exists"
+	}
+	return "UNBLOCKED the stream key no longer exists"
+}
+
+// consumer returns the consumer of a group, a new one if there is none of that name, and notes that it was heard of.
+func consumer(c *commands.Call, g *collection.Group, name []byte) (*collection.Consumer, error) {
+	consumer, err := g.Consumer(name)
+	if err != nil {
+		return nil, err
+	}
+	if consumer == nil {
+		consumer, err = g.NewConsumer(name, c.NowMs)
+		return consumer, c.Changed(err)
+	}
+	consumer.See(c.NowMs)
+	return consumer, nil
+}
+
+// answerHistory answers what is pending for a consumer, and gives it to it once more. Entries that were deleted meanwhile have null instead of their texts.
+func answerHistory(c *commands.Call, s *collection.Stream, g *collection.Group, r *reading, after collection.StreamID) error {
+	consumer, err := consumer(c, g, r.consumer)
+	if err != nil {
+		return err
+	}
+	from, ok := after.Next()
+	if !ok {
+		c.W.Array(0)
+		return nil
+	}
+	var list []collection.Pending
+	if err := g.Each(consumer, from, collection.LastStreamID, func(p collection.Pending) bool {
+		list = append(list, p)
+		return int64(len(list)) != r.count
+	}); err != nil {
+		return err
+	}
+	c.W.Array(len(list))
+	for _, p := range list {
+		entry, ok, err := s.Entry(p.ID)
+		if err != nil {
+			return err
+		}
+		if !ok {
+			c.W.Array(2)
+			answerID(c, p.ID)
+			c.W.NullArray()
+			continue
+		}
+		answerEntry(c, p.ID, entry)
+		p.At = c.NowMs
+		p.Times++
+		if err := g.Give(consumer, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// answerNew answers entries that nobody in the group was given yet, and gives them to the consumer. If there are none, nothing is written: many ask again and again.
+func answerNew(c *commands.Call, s *collection.Stream, g *collection.Group, r *reading) (bool, error) {
+	from, ok := g.Last.Next()
+	if !ok {
+		return false, nil
+	}
+	var given []collection.StreamID
+	at := c.W.Len()
+	if err := s.Range(from, collection.LastStreamID, false, func(id collection.StreamID, entry []byte) bool {
+		answerEntry(c, id, entry)
+		given = append(given, id)
+		return int64(len(given)) != r.count && !c.W.Overflow()
+	}); err != nil || len(given) == 0 {
+		return false, err
+	}
+	c.W.InsertArray(at, len(given))
+	consumer, err := consumer(c, g, r.consumer)
+	if err != nil {
+		return false, err
+	}
+	for _, id := range given {
+		read := s.Position(id)
+		if g.Read >= 0 && !s.Gaps(id) {
+			read = g.Read + 1
+		} else if s.Added == 0 {
+			read = g.Read
+		}
+		g.Advance(id, read)
+		if r.noAck {
+			continue
+		}
+		if err := g.Give(consumer, collection.Pending{ID: id, At: c.NowMs, Times: 1}); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// millisArg is argument i, milliseconds to wait for.
+func millisArg(c *commands.Call, i int) (time.Duration, error) {
+	v, err := c.IntOr(i, "ERR timeout is not an integer or out of range")
+	switch {
+	case err != nil:
+		return 0, err
+	case v < 0:
+		return 0, c.Fail("ERR timeout is negative")
+	}
+	return time.Duration(min(v, math.MaxInt64/2/int64(time.Millisecond))) * time.Millisecond, nil
+}

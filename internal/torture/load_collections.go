@@ -1,0 +1,110 @@
+package torture
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/internal/torture/history"
+)
+
+const (
+	pageElements = 400 // of all clients in a collection: it outgrows the packed form; then they go on to a new one
+	largeParts   = 150 // so many elements are rows of their own
+)
+
+// owned is an element that its client put into a collection and may take out again.
+type owned struct {
+	in, it string
+	shape  history.Shape
+}
+
+// element puts one more element into a collection that all clients use, or takes its last one out.
+func (c *client) element(conn *redis.Client, to *node) history.Outcome {
+	if last := c.last; last.shape.Take != "" && c.rnd.IntN(3) == 0 {
+		c.last = owned{}
+		n, err := conn.Do(context.Background(), command(last.shape.Take, last.in, last.it)...).Int()
+		out := history.OutcomeOf(err)
+		if n > 0 || out != history.OK { // else it was lost, and will be missed
+			c.l.elements.Take(last.in, last.it, out)
+		}
+		return out
+	}
+	s := history.Shapes[c.rnd.IntN(len(history.Shapes))]
+	in := fmt.Sprintf("e:%s:%s:%d", s.Name, c.l.tag, c.l.elements.Len()/(pageElements*len(history.Shapes)))
+	out := c.put(conn, to, s.Put, in, in)
+	if c.last = (owned{}); out == history.OK {
+		c.last = owned{in, c.name(), s}
+	}
+	return out
+}
+
+// name is what the client's present command writes: nobody else writes it.
+func (c *client) name() string { return fmt.Sprintf("%d.%d", c.id, c.n) }
+
+// put puts an element into a collection with the command in words. In the end it has to be in `into`: jobs are moved there by workers.
+func (c *client) put(conn *redis.Client, to *node, words, in, into string) history.Outcome {
+	call := c.l.now()
+	out := history.OutcomeOf(conn.Do(context.Background(), command(words, in, c.name())...).Err())
+	c.l.elements.Put(into, c.name(), to.name, out, call, c.l.now())
+	return out
+}
+
+// elementsOf reads a collection of elements.
+func elementsOf(ctx context.Context, conn *redis.Client, in string) (found []string, ordered bool, err error) {
+	s := history.ShapeIn(in)
+	reply, err := conn.Do(ctx, command(s.All, in, "")...).Result()
+	return s.Elements(texts(reply)), s.Ordered && !history.Done(in), err
+}
+
+// whole does an operation on a register that is a whole collection: its value is all of its elements together, so that a half of a change, or something of an older collection, is seen.
+func (c *client) whole(ctx context.Context, conn *redis.Client, s history.Shape, op *history.Op) (err error) {
+	var reply any
+	switch op.Kind {
+	case history.Get:
+		reply, err = conn.Do(ctx, command(s.All, op.Key, "")...).Result()
+	case history.Del:
+		reply, err = conn.Del(ctx, op.Key).Result()
+	default:
+		n := 1 + c.rnd.IntN(4)
+		if c.rnd.IntN(4) == 0 {
+			n = largeParts
+		}
+		args := []any{map[history.Kind]string{history.SetNX: "nx"}[op.Kind]}
+		for _, part := range history.Parts(op.Arg, n) {
+			args = append(args, part)
+		}
+		reply, err = c.l.replace[s.Name].Run(ctx, conn, []string{op.Key}, args...).Result()
+	}
+	switch n, number := reply.(int64); {
+	case number:
+		op.Reply = strconv.FormatInt(n, 10)
+	case op.Kind != history.Set:
+		op.Reply, op.Found = history.Whole(s.Elements(texts(reply)))
+	}
+	return err
+}
+
+// command is one in words, for a client.
+func command(words, key, it string) []any {
+	var args []any
+	for _, w := range history.Command(words, key, it) {
+		args = append(args, w)
+	}
+	return args
+}
+
+// texts are all strings of a reply, one after the other.
+func texts(reply any) (list []string) {
+	switch v := reply.(type) {
+	case string:
+		return []string{v}
+	case []any:
+		for _, x := range v {
+			list = append(list, texts(x)...)
+		}
+	}
+	return list
+}

@@ -1,0 +1,44 @@
+package torture
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/internal/torture/history"
+)
+
+// workWait is how long a worker waits for a job.
+const workWait = 100 * time.Millisecond
+
+// enqueue has a job done.
+func (c *client) enqueue(conn *redis.Client, to *node) history.Outcome {
+	q := history.Queues[c.rnd.IntN(len(history.Queues))]
+	return c.put(conn, to, q.Put, q.Key(c.l.tag), q.Into(c.l.tag))
+}
+
+// doing executes the commands of workers.
+func doing(conn *redis.Client) history.Do {
+	return func(args ...string) ([]string, history.Outcome) {
+		all := make([]any, len(args))
+		for i, a := range args {
+			all[i] = a
+		}
+		reply, err := conn.Do(context.Background(), all...).Result()
+		return texts(reply), history.OutcomeOf(err)
+	}
+}
+
+// doJobs has the workers of a load, which has ended, do what is left.
+func (p *play) doJobs(l *load) error {
+	conn := redis.NewClient(clientOptions(p.active.client, opTimeout))
+	defer conn.Close()
+	for _, w := range l.workers {
+		if err := p.until(time.Minute, fmt.Sprintf("jobs of %s are done", w.Key(l.tag)), func() error { return w.Rest(doing(conn)) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,93 @@
+package replicate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// linkReach is the kind of links that only show that they come about.
+const linkReach = "reach"
+
+// Reached is how one address of a peer could be connected to.
+type Reached struct {
+	Addr string
+	Err  error // nil: the whole way, with certificates and names
+}
+
+// Refused reports whether the peer's host says that nobody listens there.
+func (r Reached) Refused() bool { return errors.Is(r.Err, syscall.ECONNREFUSED) }
+
+// Silent reports whether nothing came back at all: the host is off, or something on the way drops what is sent.
+func (r Reached) Silent() bool {
+	var t interface{ Timeout() bool }
+	return errors.Is(r.Err, context.DeadlineExceeded) || errors.As(r.Err, &t) && t.Timeout() || errors.Is(r.Err, syscall.EHOSTUNREACH) || errors.Is(r.Err, syscall.ENETUNREACH)
+}
+
+// Reach connects to each address of a peer, that of sessions first, and closes again. Sessions come about in one direction only, so that a way that is blocked in the other is noticed by nobody before
+// the roles change. Each attempt may take so long.
+func (m *Mesh) Reach(ctx context.Context, peer string, each time.Duration) ([]Reached, error) {
+	p := m.peers[peer]
+	if p == nil {
+		return nil, fmt.Errorf("%w: %q", ErrUnknownPeer, peer)
+	}
+	addrs := []string{p.Addr}
+	if p.LinkAddr != "" {
+		addrs = append(addrs, p.LinkAddr)
+	}
+	var all []Reached
+	for _, addr := range addrs {
+		dctx, cancel := context.WithTimeout(ctx, each)
+		c, _, err := m.dialConn(dctx, addr, p.Name, linkReach)
+		if err == nil {
+			_ = c.Close()
+		}
+		cancel()
+		all = append(all, Reached{Addr: addr, Err: err})
+	}
+	return all, nil
+}
+
+// Wire is what the kernel has measured on the connection of a session. The zero value: nothing.
+type Wire struct {
+	RTT          time.Duration
+	Sent, Resent uint32 // segments; those that were sent again were lost, or late
+}
+
+// Wire tells how the way to a peer is, as long as there is a session.
+func (m *Mesh) Wire(peer string) Wire {
+	if p := m.peers[peer]; p != nil {
+		if s := p.current(); s != nil {
+			return wireOf(s.conn)
+		}
+	}
+	return Wire{}
+}
+
+// wireOf looks for the socket below what wraps it.
+func wireOf(c net.Conn) (w Wire) {
+	for {
+		if s, ok := c.(syscall.Conn); ok {
+			raw, err := s.SyscallConn()
+			if err != nil {
+				return w
+			}
+			_ = raw.Control(func(fd uintptr) {
+				if i, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+					w = Wire{RTT: time.Duration(i.Rtt) * time.Microsecond, Sent: i.Segs_out, Resent: i.Total_retrans}
+				}
+			})
+			return w
+		}
+		wrapped, ok := c.(interface{ NetConn() net.Conn })
+		if !ok {
+			return w
+		}
+		c = wrapped.NetConn()
+	}
+}

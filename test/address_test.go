@@ -1,0 +1,252 @@
+package test
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/vishvananda/netlink"
+
+	"repld/internal/operate/address"
+	"repld/test/cluster"
+	"repld/test/hosts"
+)
+
+const sharedAddress = "10.77.0.50"
+
+// station is a machine with a node and the program that holds the address there.
+type station struct {
+	*hosts.Host
+	t            *testing.T
+	dir          string // of the whole cluster
+	node, holder *exec.Cmd
+}
+
+func (s *station) run(program string, args ...string) *exec.Cmd {
+	s.t.Helper()
+	cmd := s.Command(cluster.Binary(s.t, program), args...)
+	log, err := os.OpenFile(filepath.Join(s.dir, s.Name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer log.Close()
+	cmd.Stderr = log
+	if err := cmd.Start(); err != nil {
+		s.t.Fatal(err)
+	}
+	return cmd
+}
+
+func (s *station) startNode() {
+	run := filepath.Join(s.dir, s.Name)
+	args := []string{"--config", filepath.Join(s.dir, "shop", s.Name, "repld.yml"), "--data", run + ".data", "--admin-socket", run + ".admin", "--admin-http", ""}
+	if s.Name != "w" {
+		args = append(args, "--client-socket", run+".client", "--client-address-from", run+".address")
+	}
+	s.node = s.run("repld", args...)
+}
+
+func (s *station) startHolder() {
+	s.holder = s.run("repld-address", "--address", sharedAddress+"/24", "--user", strconv.Itoa(os.Getuid()), "--socket", filepath.Join(s.dir, s.Name+".address"))
+}
+
+func end(cmd *exec.Cmd) {
+	if cmd != nil {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	}
+}
+
+// has asks the kernel of the machine whether it has the shared address.
+func (s *station) has() (found bool, err error) {
+	err = s.Do(func() error {
+		addrs, err := netlink.AddrList(nil, netlink.FAMILY_V4)
+		found = slices.ContainsFunc(addrs, func(a netlink.Addr) bool { return a.IP.String() == sharedAddress })
+		return err
+	})
+	return found, err
+}
+
+// TestSharedAddress: on machines of their own, clients that know nothing but one address find the active after it was killed, frozen, or killed together with the program that held the address; and
+// two machines never have it for longer than it lives. ROUNDS sets how often.
+func TestSharedAddress(t *testing.T) {
+	rounds := 4
+	if n, err := strconv.Atoi(os.Getenv("ROUNDS")); err == nil {
+		rounds = n
+	}
+	machines := hosts.New(t, "a", "b", "w", "client")
+	dir := t.TempDir()
+	args := []string{"init", "shop", "--dir", filepath.Join(dir, "shop"), "--address", sharedAddress + "/24"}
+	stations := map[string]*station{}
+	for _, name := range []string{"a", "b", "w"} {
+		stations[name] = &station{Host: machines.Host(name), t: t, dir: dir}
+		args = append(args, name+"="+machines.Host(name).IP+map[string]string{"w": ":witness"}[name])
+	}
+	if out, err := exec.Command(cluster.Binary(t, "replctl"), args...).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	t.Cleanup(func() {
+		for _, s := range stations {
+			end(s.node)
+			end(s.holder)
+			if t.Failed() {
+				log, _ := os.ReadFile(filepath.Join(dir, s.Name+".log"))
+				t.Logf("machine %s:\n%s", s.Name, log[max(0, len(log)-20000):])
+			}
+		}
+	})
+	stations["a"].startHolder()
+	stations["b"].startHolder()
+	for _, s := range stations {
+		s.startNode()
+	}
+	password, err := os.ReadFile(filepath.Join(dir, "shop", "a", "password"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca, err := os.ReadFile(filepath.Join(dir, "shop", "a", "ca.crt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	authority := x509.NewCertPool()
+	authority.AppendCertsFromPEM(ca)
+	client := redis.NewClient(&redis.Options{
+		Addr: sharedAddress + ":6379", Password: strings.TrimSpace(string(password)), MaxRetries: -1, DialerRetries: 1, DialTimeout: 300 * time.Millisecond, ReadTimeout: 300 * time.Millisecond,
+		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := machines.Host("client").Dial(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			secure := tls.Client(conn, &tls.Config{RootCAs: authority, ServerName: sharedAddress})
+			ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+			defer cancel()
+			if err := secure.HandshakeContext(ctx); err != nil {
+				_ = conn.Close()
+				return nil, err
+			}
+			return secure, nil
+		},
+	})
+	defer client.Close()
+
+	holder := func() *station {
+		t.Helper()
+		var at *station
+		cluster.Until(t, time.Minute, func() error {
+			if err := client.Set(t.Context(), "who", "asks", 0).Err(); err != nil {
+				return err
+			}
+			for _, s := range []*station{stations["a"], stations["b"]} {
+				if has, err := s.has(); err != nil || has {
+					at = s
+					return err
+				}
+			}
+			return errors.New("nobody has the address")
+		})
+		return at
+	}
+	active := holder()
+	both := watchBoth(t, stations["a"], stations["b"])
+	var silences []time.Duration
+	for round := range rounds {
+		other := stations[map[string]string{"a": "b", "b": "a"}[active.Name]]
+		caughtUp(t, filepath.Join(dir, active.Name+".admin"))
+		hurt, heal := pains[round%len(pains)].hurt, pains[round%len(pains)].heal
+		began := time.Now()
+		hurt(active)
+		cluster.Until(t, time.Minute, func() error { return client.Set(t.Context(), fmt.Sprint("round", round), "written", 0).Err() })
+		silences = append(silences, time.Since(began))
+		t.Logf("%s, %s: answered again after %v", active.Name, pains[round%len(pains)].name, time.Since(began))
+		if has, err := other.has(); err != nil || !has {
+			t.Fatalf("round %d, %s: a write was answered, and %s does not have the address (%v)", round, pains[round%len(pains)].name, other.Name, err)
+		}
+		heal(active)
+		active = other
+	}
+	longest := both()
+	slices.Sort(silences)
+	t.Logf("%d failovers: the address answered again after %v (median), %v (longest); two machines had it for %v at most", rounds, silences[len(silences)/2], silences[len(silences)-1], longest)
+	if longest > address.Life+time.Second { // the kernel counts in seconds
+		t.Errorf("two machines had the address for %v, it lives for %v", longest, address.Life)
+	}
+}
+
+// pains are what happens to the active's machine, and what is done about it later.
+var pains = []struct {
+	name       string
+	hurt, heal func(*station)
+}{
+	{"node killed", func(s *station) { end(s.node) }, (*station).startNode},
+	{"node frozen", func(s *station) { _ = s.node.Process.Signal(syscall.SIGSTOP) }, func(s *station) { _ = s.node.Process.Signal(syscall.SIGCONT) }},
+	{"both killed", func(s *station) { end(s.node); end(s.holder) }, func(s *station) { s.startHolder(); s.startNode() }},
+	{"both frozen", func(s *station) {
+		_ = s.holder.Process.Signal(syscall.SIGSTOP)
+		_ = s.node.Process.Signal(syscall.SIGSTOP)
+	}, func(s *station) {
+		_ = s.node.Process.Signal(syscall.SIGCONT)
+		_ = s.holder.Process.Signal(syscall.SIGCONT)
+	}},
+}
+
+// caughtUp waits until somebody would take over if this active died.
+func caughtUp(t *testing.T, admin string) {
+	t.Helper()
+	cluster.Until(t, time.Minute, func() error {
+		out, err := exec.Command(cluster.Binary(t, "replctl"), "--socket", admin, "status").CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+}
+
+// watchBoth looks all the time which machines have the address. Its result ends that, and returns the longest time for which both had it.
+func watchBoth(t *testing.T, a, b *station) func() time.Duration {
+	stop := make(chan struct{})
+	var longest time.Duration
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		var since time.Time
+		for {
+			select {
+			case <-stop:
+				return
+			case <-time.After(20 * time.Millisecond):
+			}
+			first, err := a.has()
+			second, err2 := b.has()
+			if err := errors.Join(err, err2); err != nil {
+				t.Error(err)
+				return
+			}
+			switch {
+			case !first || !second:
+				since = time.Time{}
+			case since.IsZero():
+				since = time.Now()
+			default:
+				longest = max(longest, time.Since(since))
+			}
+		}
+	})
+	return func() time.Duration {
+		close(stop)
+		watching.Wait()
+		return longest
+	}
+}

@@ -1,0 +1,160 @@
+package clients
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"repld/test/cluster"
+)
+
+// interpreter is Debian's Python, which has Debian's packages.
+const interpreter = "/usr/bin/python3"
+
+// programs are made once for all tests: the JavaScript clients, in the versions that js/package-lock.json pins, and the Go program in tools/bench/clients, which is another module, so that its clients are no dependencies of ours.
+var programs struct {
+	dir        string // set by TestMain
+	js, golang made
+}
+
+type made struct {
+	sync.Once
+	err error
+}
+
+// missing leaves a client out that is not installed, and says why; in CI it has to be there.
+func missing(t *testing.T, format string, args ...any) {
+	t.Helper()
+	if os.Getenv("CI") == "true" {
+		t.Fatalf(format, args...)
+	}
+	t.Logf("left out: "+format, args...)
+}
+
+// installed reports whether a program ends well; else a client is left out.
+func installed(t *testing.T, program string, args ...string) bool {
+	t.Helper()
+	err := quiet(exec.Command(program, args...))
+	if err != nil {
+		missing(t, "%v", err)
+	}
+	return err == nil
+}
+
+// npm returns how a program in js is started, nil without npm.
+func npm(t *testing.T, file string) []string {
+	t.Helper()
+	dir, js := filepath.Join(programs.dir, "js"), &programs.js
+	js.Do(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+		defer cancel()
+		cmd := exec.CommandContext(ctx, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
+		cmd.Dir = dir
+		if js.err = os.CopyFS(dir, os.DirFS("js")); js.err == nil {
+			js.err = quiet(cmd)
+		}
+	})
+	if js.err != nil {
+		missing(t, "clients in JavaScript: %v", js.err)
+		return nil
+	}
+	return []string{"node", filepath.Join(dir, file)}
+}
+
+// golang returns how the Go program is started for a library, nil without the modules that it needs.
+func golang(t *testing.T, library string) []string {
+	t.Helper()
+	path, program := filepath.Join(programs.dir, "clients"), &programs.golang
+	program.Do(func() {
+		program.err = quiet(exec.Command("go", "build", "-C", "../../tools/bench", "-o", path, "./clients"))
+	})
+	if program.err != nil {
+		missing(t, "clients in Go: %v", program.err)
+		return nil
+	}
+	return []string{path, library}
+}
+
+// quiet runs a command whose output matters only if it fails.
+func quiet(cmd *exec.Cmd) error {
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%v: %w\n%s", cmd.Args, err, out)
+	}
+	return nil
+}
+
+// startProgram starts a client. What it prints is read by read, its errors are kept in the cluster's folder. stop closes its standard input, asks it to end and waits for that.
+func startProgram(t *testing.T, c *cluster.Cluster, name string, argv []string, read func(io.Reader)) (in io.Writer, stop func()) {
+	t.Helper()
+	notes, err := os.Create(filepath.Join(c.Dir, name+".txt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer notes.Close()
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Stderr = notes
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	pipe, err := cmd.StdinPipe()
+	out, err2 := cmd.StdoutPipe()
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		read(out)
+	}()
+	stop = sync.OnceFunc(func() {
+		_ = pipe.Close()
+		_ = cmd.Process.Signal(syscall.SIGTERM) // an error means that it has ended
+		late := time.AfterFunc(20*time.Second, func() { _ = cmd.Process.Kill() })
+		defer late.Stop()
+		<-done
+		_ = cmd.Wait() // what it did is checked by what it told
+	})
+	t.Cleanup(stop)
+	return pipe, stop
+}
+
+// forwarding starts a cluster with automatic failover, and returns a node on whose socket applications may be while it is a standby and while it is the active.
+func forwarding(t *testing.T) (c *cluster.Cluster, home *cluster.Node) {
+	t.Helper()
+	c = cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Forward: true, Failover: "  backoff: 0s\n"})
+	active, _ := c.WaitActive(0, limit)
+	return c, c.Others(active.Name)[0]
+}
+
+// overFailovers calls progress at the start, after each SIGKILL of the active and after each switchover. The node home, on whose socket applications are, is never killed; nil: there is none.
+func overFailovers(t *testing.T, c *cluster.Cluster, home *cluster.Node, progress func(after string)) {
+	t.Helper()
+	progress("the start")
+	for range rounds() {
+		dead, s := c.WaitActive(0, limit)
+		if dead == home {
+			switchover(t, home, c.Others(home.Name)[0])
+			dead, s = c.WaitActive(s.Epoch, limit)
+		}
+		for _, n := range c.Others(dead.Name) {
+			n.WaitCaughtUp(dead, limit)
+		}
+		dead.Kill()
+		active, _ := c.WaitActive(s.Epoch, limit, dead.Name)
+		progress("a kill of the active")
+		dead.Start()
+		dead.WaitCaughtUp(active, limit)
+		switchover(t, active, dead)
+		progress("a switchover")
+	}
+}

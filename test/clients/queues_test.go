@@ -1,0 +1,171 @@
+package clients
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"repld/test/cluster"
+)
+
+// jobQueue is a library's queue. Its programs tell of each job with a line "added N" when the library has acknowledged it, "failed N REASON" when it has not, and "done N" when it is worked on.
+type jobQueue struct {
+	mu       sync.Mutex
+	in       io.Writer // numbers of jobs to add, one a line
+	asked    int
+	answered int
+	waiting  map[int]bool // acknowledged, not done
+	done     map[int]int  // how often
+	failed   map[string]int
+}
+
+// ahead is how many jobs wait at most.
+const ahead = 30
+
+func (q *jobQueue) told(word string, n int, reason string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch word {
+	case "added":
+		q.answered++
+		if q.done[n] == 0 {
+			q.waiting[n] = true
+		}
+	case "failed":
+		q.answered++
+		q.failed[reason[:min(len(reason), 80)]]++
+	case "done":
+		q.done[n]++
+		delete(q.waiting, n)
+	}
+	q.ask()
+}
+
+// ask has the next job added, unless the last one is not answered, or too many wait.
+func (q *jobQueue) ask() {
+	if q.in != nil && q.asked == q.answered && len(q.waiting) < ahead {
+		q.asked++
+		fmt.Fprintln(q.in, q.asked) // a program that has ended answers nothing more: that is seen
+	}
+}
+
+func (q *jobQueue) read(out io.Reader) {
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		word, rest, _ := strings.Cut(lines.Text(), " ")
+		number, reason, _ := strings.Cut(rest, " ")
+		if n, err := strconv.Atoi(number); err == nil {
+			q.told(word, n, reason)
+		}
+	}
+}
+
+func (q *jobQueue) count() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.done)
+}
+
+// begin has jobs added by the program whose standard input is in, stop has no more added.
+func (q *jobQueue) begin(in io.Writer) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.in = in
+	q.ask()
+}
+
+func (q *jobQueue) stop() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.in = nil
+}
+
+// left is an error while jobs that were acknowledged are not done, or the last one is not answered.
+func (q *jobQueue) left() error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.waiting) == 0 && q.asked == q.answered {
+		return nil
+	}
+	return fmt.Errorf("%d of %d jobs were added and are not done: %v", len(q.waiting), q.answered, slices.Sorted(maps.Keys(q.waiting)))
+}
+
+func (q *jobQueue) String() string {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	again := 0
+	for _, n := range q.done {
+		again += n - 1
+	}
+	return fmt.Sprintf("%d jobs done, %d of them again; not added: %v", len(q.done), again, q.failed)
+}
+
+// queuePrograms are how each library's programs are started; the first of them adds jobs. What is not installed is left out.
+func queuePrograms(t *testing.T) map[string][][]string {
+	all := map[string][][]string{}
+	if argv := npm(t, "bullmq.cjs"); argv != nil {
+		all["BullMQ"] = [][]string{argv}
+	}
+	if argv := golang(t, "asynq"); argv != nil {
+		all["asynq"] = [][]string{argv}
+	}
+	if installed(t, "ruby", "-e", "require 'sidekiq'") {
+		all["Sidekiq"] = [][]string{{"ruby", "rb/jobs.rb"}, {"sidekiq", "-r", "./rb/jobs.rb"}}
+	}
+	if installed(t, interpreter, "-c", "import celery, redis") {
+		all["Celery"] = [][]string{{interpreter, "py/jobs.py"}, {interpreter, "py/jobs.py", "worker"}}
+	}
+	return all
+}
+
+// TestJobQueues: queues of four languages, unmodified and with their defaults, on the socket of one node: each job whose enqueueing was acknowledged is done, although the active is killed, another one
+// takes over, and the group is handed over. All of them may do a job twice by design; that is only counted.
+//
+// Faults: P1 (SIGKILL of the active under asynq, BullMQ, Celery and Sidekiq)
+func TestJobQueues(t *testing.T) {
+	programs := queuePrograms(t)
+	c, home := forwarding(t)
+	queues := map[string]*jobQueue{}
+	for name, argvs := range programs {
+		q := &jobQueue{waiting: map[int]bool{}, done: map[int]int{}, failed: map[string]int{}}
+		queues[name] = q
+		for i, argv := range slices.Backward(argvs) {
+			in, _ := startProgram(t, c, fmt.Sprint(name, i), append(slices.Clip(argv), home.Socket), q.read)
+			if i == 0 {
+				q.begin(in)
+			}
+		}
+	}
+	overFailovers(t, c, home, func(after string) {
+		from := map[string]int{}
+		for name, q := range queues {
+			from[name] = q.count()
+		}
+		cluster.Until(t, 2*time.Minute, func() error {
+			for name, q := range queues {
+				if done := q.count() - from[name]; done < 2*ahead {
+					return fmt.Errorf("%s does not go on after %s: %d jobs; %v, %v", name, after, done, q.left(), q)
+				}
+			}
+			return nil
+		})
+	})
+	for _, q := range queues {
+		q.stop()
+	}
+	for name, q := range queues {
+		cluster.Until(t, 3*time.Minute, func() error { // asynq comes back to a job whose worker has gone after two minutes
+			if err := q.left(); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+			return nil
+		})
+		t.Logf("%s: %v", name, q)
+	}
+}

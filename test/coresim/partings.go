@@ -1,0 +1,183 @@
+package coresim
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"repld/failover"
+)
+
+// Remove is a person who removes a node while the cluster works. Whoever is active writes it down and goes on with it, step by step (failover.Members.Advance).
+const Remove Kind = "remove"
+
+// Return is a person who has a removed node come back, with an empty disk.
+const Return Kind = "return"
+
+// partings has one life in five with leases and a shared token lose nodes on purpose, down to one.
+func (c *Config) partings() {
+	r := rand.New(rand.NewPCG(c.Seed, 0x9a27))
+	if !c.Leases || !c.Shared || c.Patience > 5 || r.IntN(5) > 0 {
+		return
+	}
+	for range 1 + r.IntN(4) {
+		c.Events = append(c.Events, Event{At: sc + Time(r.Int64N(int64(c.Length-sc))), Kind: Remove, Node: r.IntN(c.Nodes)})
+	}
+}
+
+// DrawPartings makes a configuration of a seed in which nodes leave while others are killed, cut off and deposed.
+func DrawPartings(seed uint64) Config {
+	c := DrawLeases(seed)
+	r := rand.New(rand.NewPCG(seed, 0x9a28))
+	c.Nodes, c.Length, c.Shrink, c.K = 2+r.IntN(3), 8*sc, r.IntN(2) == 0, r.IntN(3)
+	c.K, c.Elections, c.Drift = min(c.K, c.Nodes-1), c.Nodes > 2 && r.IntN(3) > 0, 0
+	c.Patience = 1 + r.IntN(5) // a survey waits for a node that is gone for good
+	c.Events = draw(r, c, []Kind{Crash, Crash, Isolate, Isolate, Cut, Coup, Pause, Resets, Promote, Switchover, CutStore, CrashWrite, Wipe}, 200+r.IntN(600))
+	c.rare()
+	c.mixed()
+	for range 2 + r.IntN(8) {
+		c.Events = append(c.Events, Event{At: sc/2 + Time(r.Int64N(int64(c.Length-sc))), Kind: []Kind{Remove, Return}[r.IntN(2)], Node: r.IntN(c.Nodes), For: Time(r.IntN(500)) * ms})
+	}
+	return c
+}
+
+// configured lists all data nodes, this one first, as its configuration does.
+func (n *node) configured() []string {
+	all := []string{n.name}
+	for _, o := range n.s.nodes {
+		if o != n {
+			all = append(all, o.name)
+		}
+	}
+	return all
+}
+
+// peers are the other nodes that were not removed.
+func (p *proc) peers() (all []*node) {
+	for _, o := range p.s.nodes {
+		if o != p.n && !p.n.disk.members.IsOut(o.name) {
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+// remove is `replctl node remove`: refused when the others are not there, or while another node leaves.
+func (s *Sim) remove(n *node) {
+	for _, a := range s.open() {
+		p, m := a.proc, a.disk.members
+		if a == n || a.paused > s.now || !p.writesTerms() || m.Leaving.Node+m.Joining.Node != "" || m.IsOut(n.name) {
+			continue
+		}
+		rest := slices.DeleteFunc(slices.Clone(p.names()[1:]), func(o string) bool { return o == n.name })
+		if slices.ContainsFunc(rest, func(o string) bool { return !p.streams(o) }) || m.Unspread(p.spread()) != "" {
+			continue
+		}
+		s.stats.Leaving++
+		s.weak = s.weak || len(rest) < s.c.K
+		a.disk.members = m.Leave(n.name, "a person")
+		s.note(a, "removes "+n.name)
+	}
+}
+
+// bringBack is `replctl node add`, and the start of the node.
+func (s *Sim) bringBack(n *node) {
+	for _, a := range s.open() {
+		p, m := a.proc, a.disk.members
+		if a == n || !n.gone || a.paused > s.now || !p.writesTerms() || m.Leaving.Node+m.Joining.Node != "" || !m.IsOut(n.name) || m.Unspread(p.spread()) != "" {
+			continue
+		}
+		s.stats.Back++
+		a.disk.members = m.Join(n.name, "a person")
+		s.note(a, "brings back "+n.name)
+		n.wipe()
+		n.gone, n.since = false, a.disk.members
+		s.startEmpty(n, 100*ms)
+		return
+	}
+}
+
+// writesTerms reports whether this active wrote the terms that it knows.
+func (p *proc) writesTerms() bool {
+	m := p.n.disk.members
+	return p.seq.open && p.voter != nil && m.Holder == p.n.name && m.Epoch == p.fence.Epoch()
+}
+
+// spread is group.spread.
+func (p *proc) spread() failover.Spread {
+	m := p.n.disk.members
+	return failover.Spread{Sets: p.syncSets(), Filled: p.streams, Witness: func(string) bool { return false }, Knows: func(node string) bool {
+		b := p.voter.words[node].beat
+		return b.Members != nil && b.Epoch == m.Epoch && b.Members.Epoch == m.Epoch && b.Members.Holder == m.Holder && b.Members.Change >= m.Change
+	}}
+}
+
+// partings is group.partings: the active goes on with the node that leaves.
+func (p *proc) partings() {
+	m := p.n.disk.members
+	if !p.writesTerms() {
+		return
+	}
+	if m.Leaves(p.n.name) { // it took over meanwhile, and hands over
+		for _, o := range p.peers() {
+			if p.streams(o.name) {
+				p.request(func(id uint64) failover.Event { return failover.SwitchoverRequested{ID: id, To: o.name} }, func(failover.Report) {})
+				return
+			}
+		}
+		return
+	}
+	spread := p.spread()
+	if p.s.mutant(EarlyParting) {
+		spread.Knows = func(string) bool { return true }
+	}
+	next, _ := m.Advance(spread)
+	if next == nil {
+		return
+	}
+	p.barrier(func(ok bool) {
+		if !ok || !p.writesTerms() || p.n.disk.members != m {
+			return
+		}
+		if p.s.firm == nil || m.Newer(p.s.firm) {
+			p.s.firm = m
+		}
+		p.n.disk.members = next
+		p.voter.lease.Ask(next.Asked(p.n.name), p.n.clock())
+		p.leaseTerms()
+		p.s.note(p.n, "parting", next.Change)
+		if len(next.Left) > len(m.Left) {
+			p.s.stats.Left++
+		}
+	})
+}
+
+// barrier writes the token once more: whoever read it before cannot take it any more.
+func (p *proc) barrier(done func(bool)) {
+	p.withToken("load token", 0, nil, func(rec tokenRecord, err error) {
+		if err != nil || rec.Epoch != p.fence.Epoch() || rec.Holder != p.n.name {
+			done(false)
+			return
+		}
+		next := rec
+		next.Reason = "a node leaves"
+		p.withToken("barrier", rec.Rev, &next, func(_ tokenRecord, err error) { done(err == nil) })
+	})
+}
+
+// refuses reports whether this node takes nothing from another one because that was removed. It tells it so, once the name is bound to no other disk.
+func (p *proc) refuses(from *proc) bool {
+	if !p.n.disk.members.IsOut(from.n.name) {
+		return false
+	}
+	if was := from.n.since; (was == nil || p.n.disk.members.Newer(was)) && !p.s.lost(p.n.id, from.n.id) {
+		p.s.after(p.s.delay(), from, from.dismissed)
+	}
+	return true
+}
+
+// dismissed ends a process that was told that its node is none of the cluster any more. It does not come back.
+func (p *proc) dismissed() {
+	p.s.note(p.n, "removed")
+	p.n.gone = true
+	p.n.crash(2)
+}

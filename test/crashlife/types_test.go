@@ -1,0 +1,145 @@
+package crashlife
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/kv"
+	"repld/internal/torture/history"
+	"repld/wal"
+)
+
+// period is how many versions a collection takes to grow, one element after the other, until it is removed and begins anew: version v has v % period elements. It is packed at first, and has rows at the
+// end, which are swept some time after it is gone.
+const period = 10
+
+// shapeOf is the type of a key. The first ones are strings, and two of each type follow.
+func shapeOf(key string) (s history.Shape, ok bool) {
+	i, err := strconv.Atoi(strings.TrimPrefix(key, "key-"))
+	if i -= keys - 2*len(history.Shapes); err != nil || i < 0 {
+		return s, false
+	}
+	return history.Shapes[i/2], true
+}
+
+// command makes a key have version v, whatever it has.
+func command(key string, v int) []string {
+	s, ok := shapeOf(key)
+	if !ok {
+		return []string{"SET", key, valueOf(key, v)}
+	}
+	return append([]string{"EVAL", s.Grow(), "1", key, strconv.Itoa(v % period)}, elements(key, v%period)...)
+}
+
+// elements are the first n of a collection.
+func elements(key string, n int) []string {
+	list := make([]string, n)
+	for i := range list {
+		list[i] = valueOf(key, i)[:160]
+	}
+	return list
+}
+
+// versionOf is the version that a key has with this value, the newest one up to high; false if nobody wrote it. The elements of a collection stand one behind the other.
+func versionOf(key, value string, high int) (v int, ok bool) {
+	if _, is := shapeOf(key); !is {
+		if value == "" {
+			return 0, true
+		}
+		_, err := fmt.Sscanf(value, key+"/%d/", &v)
+		return v, err == nil && value == valueOf(key, v)
+	}
+	found := strings.Fields(value)
+	slices.Sort(found)
+	want := elements(key, len(found))
+	slices.Sort(want)
+	return high - (high-len(found))%period, len(found) < period && slices.Equal(found, want)
+}
+
+// Jobs are moved from one list to another by a worker that waits for them: each that was acked is in one of the two, once.
+const (
+	jobs      = "jobs"
+	takenJobs = "jobs:taken"
+)
+
+// work has a client wait for a job and take it.
+func work(c *client) ([]string, error) {
+	return c.do("BLMOVE", jobs, takenJobs, "LEFT", "RIGHT", "0")
+}
+
+// all reads every key, and the jobs at the end.
+func (h *host) all() ([]string, error) {
+	var found, errs = []string{}, error(nil)
+	read := func(args ...string) []string {
+		texts, err := h.client.do(args...)
+		errs = errors.Join(errs, err)
+		return texts
+	}
+	for i := range keys {
+		s, ok := shapeOf(keyName(i))
+		if !ok {
+			found = append(found, strings.Join(read("GET", keyName(i)), " "))
+			continue
+		}
+		found = append(found, strings.Join(s.Elements(read(history.Command(s.All, keyName(i), "")...)), " "))
+	}
+	return append(found, strings.Join(slices.Concat(read("LRANGE", jobs, "0", "-1"), read("LRANGE", takenJobs, "0", "-1")), " ")), errs
+}
+
+// checkJobs compares the jobs that are found after a crash at operation n with those that were sent and acked.
+func (m *model) checkJobs(n int, found []string) error {
+	count := map[string]int{}
+	for _, job := range found {
+		count[job]++
+	}
+	for _, sent := range m.sent[jobs] {
+		job := strconv.Itoa(sent.v)
+		acked := slices.ContainsFunc(m.acked[jobs], func(a moment) bool { return a.v == sent.v && a.at <= n })
+		if c := count[job]; c > 1 || c == 0 && acked || c > 0 && sent.at > n {
+			return fmt.Errorf("job %s is there %d times (acked %t)", job, c, acked)
+		}
+		delete(count, job)
+	}
+	if len(count) > 0 {
+		return fmt.Errorf("jobs that nobody wanted: %v", count)
+	}
+	return nil
+}
+
+// rare adds up what the records of a log did.
+type rare struct {
+	history.Rare
+	unswept map[kv.ID]bool // collections whose rows are still there
+}
+
+func (x *rare) add(r wal.Record) {
+	one := history.RareIn(r)
+	x.Spread, x.Served = x.Spread || one.Spread, x.Served || one.Served
+	x.Left, x.Swept = append(x.Left, one.Left...), append(x.Swept, one.Swept...)
+	for _, id := range one.Left {
+		if x.unswept == nil {
+			x.unswept = map[kv.ID]bool{}
+		}
+		x.unswept[id] = true
+	}
+	for _, id := range one.Swept {
+		delete(x.unswept, id)
+	}
+}
+
+// logged is what the log on a disk tells, as far as it can be read.
+func logged(fs vfs.FS) *rare {
+	x := &rare{}
+	_, _ = wal.Verify(fs, "data/groups/default/wal", wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
+		return f.Each(func(r wal.Record) error {
+			x.add(r)
+			return nil
+		})
+	}})
+	return x
+}

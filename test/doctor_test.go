@@ -1,0 +1,171 @@
+package test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/test/cluster"
+)
+
+// doctor asks a node, and returns what is to be mended with the exit code.
+func (s *shop) doctor(node string) (found []admin.Finding, code int, err error) {
+	out, err := exec.Command(cluster.Binary(s.t, "replctl"), "--socket", s.socket(node), "--timeout", "30s", "doctor", "-o", "json").Output()
+	var ended *exec.ExitError
+	if errors.As(err, &ended) {
+		if code = ended.ExitCode(); code != 3 {
+			return nil, code, fmt.Errorf("exit code %d: %s", code, ended.Stderr)
+		}
+	} else if err != nil {
+		return nil, 0, err
+	}
+	var d struct{ Findings []admin.Finding }
+	if err := json.Unmarshal(out, &d); err != nil {
+		return nil, code, fmt.Errorf("%w:\n%s", err, out)
+	}
+	return d.Findings, code, nil
+}
+
+// TestDoctorFindsNothing: a healthy cluster has nothing to mend, whoever is asked. How fast the machine of the test is, is its own matter.
+func TestDoctorFindsNothing(t *testing.T) {
+	s := newShop(t, "a", "db_2.example.com", "w:witness")
+	for _, name := range []string{"a", "db_2.example.com", "w"} {
+		s.start(name)
+	}
+	for _, name := range []string{"a", "w"} {
+		cluster.Until(t, time.Minute, func() error {
+			found, _, err := s.doctor(name)
+			found = slices.DeleteFunc(found, func(f admin.Finding) bool {
+				return slices.Contains([]string{"sync-time", "round-trip", "loss"}, f.About)
+			})
+			if err == nil && len(found) > 0 {
+				err = fmt.Errorf("asked %s: %+v", name, found)
+			}
+			return err
+		})
+	}
+}
+
+// TestDoctorFindsMistakes plants ten mistakes of set-up in one cluster, which works all the same. The witness is asked.
+func TestDoctorFindsMistakes(t *testing.T) {
+	s := newShop(t, "a", "b", "c", "w:witness")
+	folder := t.TempDir()
+	write := func(path, text string, mode os.FileMode) string {
+		t.Helper()
+		if err := os.WriteFile(path, []byte(text), mode); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	addr := func(node string) string { return net.JoinHostPort(s.hosts[node], s.ports["port"]) }
+
+	hook := write(filepath.Join(folder, "hook"), "#!/bin/sh\n", 0o600) // 1. it may not be run
+	inMemory, err := os.MkdirTemp("/dev/shm", "repld")                 // 2. data in memory
+	if err != nil {
+		t.Skip("there is no /dev/shm here: ", err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(inMemory) })
+	s.edit("a", "data: /var/lib/repld\n", "data: "+inMemory+"\n", "hooks: {on_alarm: ["+hook+"]}\n")
+	s.edit("a", addr("b")+`",`, addr("b")+`", heartbeat: "`+deaf(t)+`",`, "") // 3. heartbeats to b are dropped on the way
+	s.edit("b", "{mode: automatic}", "{mode: manual}",                        // 4. b waits for a person
+		"archive: {url: \"file://"+hook+"/archive\"}\n") // 5. nothing can be written there
+	write(s.file("b", "password"), "another one\n", 0o600) // 6. clients are refused after a failover
+	s.edit("w", addr("a"), cluster.FreeAddr(t), "")        // 7. nobody listens there
+	s.renew("w", "240h")                                   // 8. the certificate ends in ten days
+	s.start("a")
+	s.start("b", "sh", "-c", `ulimit -n 4096; exec "$@"`, "sh") // 9. fewer descriptors than clients may come
+	s.start("w")                                                // 10. nobody has started c
+
+	want := map[string]func(admin.Finding) bool{
+		"hook":   func(f admin.Finding) bool { return f.Node == "a" && f.About == "hook" && f.Cure == "chmod 755 "+hook },
+		"memory": func(f admin.Finding) bool { return f.Node == "a" && f.About == "file-system" },
+		"dropped": func(f admin.Finding) bool {
+			return f.About == "way" && strings.Contains(f.Says, "a cannot connect to b") && strings.Contains(f.Cure, "ufw allow")
+		},
+		"mode": func(f admin.Finding) bool {
+			return f.About == "settings" && strings.HasPrefix(f.Cure, "failover: {mode: automatic} on b")
+		},
+		"archive": func(f admin.Finding) bool { return f.Node == "b" && f.About == "archive" },
+		"password": func(f admin.Finding) bool {
+			return f.About == "settings" && strings.Contains(f.Says, "client.password_file")
+		},
+		"address": func(f admin.Finding) bool {
+			return f.About == "settings" && strings.Contains(f.Says, "the entry of a in peers differs")
+		},
+		"refused": func(f admin.Finding) bool {
+			return f.About == "way" && strings.Contains(f.Says, "w cannot connect to a") && strings.Contains(f.Says, "nobody listens")
+		},
+		"certificate": func(f admin.Finding) bool {
+			return f.Node == "w" && f.About == "certificate" && strings.Contains(f.Cure, "replctl certs renew w")
+		},
+		"descriptors": func(f admin.Finding) bool {
+			return f.Node == "b" && f.About == "descriptors" && strings.Contains(f.Cure, "LimitNOFILE=")
+		},
+		"not started": func(f admin.Finding) bool {
+			return f.Node == "c" && f.About == "silent" && strings.Contains(f.Cure, "systemctl start repld")
+		},
+	}
+	cluster.Until(t, time.Minute, func() error {
+		found, code, err := s.doctor("w")
+		if err != nil {
+			return err
+		}
+		for name, is := range want {
+			if !slices.ContainsFunc(found, is) {
+				return fmt.Errorf("%s is not found: %+v", name, found)
+			}
+		}
+		if code != 3 {
+			t.Fatalf("exit code %d", code)
+		}
+		return nil
+	})
+}
+
+// renew gives a node a certificate that is valid for so long.
+func (s *shop) renew(node, valid string) {
+	s.t.Helper()
+	ca := filepath.Join(s.dir, "ca")
+	for _, args := range [][]string{{"cp", s.file(node, node+".key"), s.file(node, node+".crt"), ca}, {cluster.Binary(s.t, "replctl"), "certs", "renew", node, "--dir", ca, "--valid", valid}, {"cp", filepath.Join(ca, node+".crt"), filepath.Join(s.dir, node)}} {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			s.t.Fatalf("%v: %v\n%s", args, err, out)
+		}
+	}
+}
+
+// deaf is an address of this test's own from which nothing comes back: its queue of connections is full, and the kernel drops what is sent there.
+func deaf(t *testing.T) string {
+	t.Helper()
+	open := func() int {
+		fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = syscall.Close(fd) })
+		return fd
+	}
+	l := open()
+	if err := errors.Join(syscall.Bind(l, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}), syscall.Listen(l, 0)); err != nil {
+		t.Fatal(err)
+	}
+	at, err := syscall.Getsockname(l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 4 {
+		if err := syscall.Connect(open(), at); err != nil && !errors.Is(err, syscall.EINPROGRESS) {
+			t.Fatal(err)
+		}
+	}
+	return fmt.Sprintf("127.0.0.1:%d", at.(*syscall.SockaddrInet4).Port)
+}

@@ -1,0 +1,105 @@
+// Package hosts makes machines for tests: network namespaces, connected by a switch, with an address each. Nothing that happens in them reaches this machine's network.
+package hosts
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/vishvananda/netns"
+)
+
+// Host is one machine.
+type Host struct {
+	Name  string
+	IP    string
+	space string
+}
+
+// Net is a number of machines.
+type Net struct {
+	t     testing.TB
+	hosts map[string]*Host
+	wire  string // the namespace of the switch
+}
+
+// New makes machines with these names. It skips the test where that is not possible.
+func New(t testing.TB, names ...string) *Net {
+	t.Helper()
+	if _, err := exec.LookPath("ip"); err != nil {
+		t.Skip("iproute2 is missing: ", err)
+	}
+	n := &Net{t: t, hosts: map[string]*Host{}, wire: fmt.Sprintf("repld%d", os.Getpid())}
+	if out, err := exec.Command("ip", "netns", "add", n.wire).CombinedOutput(); err != nil {
+		t.Skipf("network namespaces need root: %v: %s", err, out)
+	}
+	t.Cleanup(func() { n.ip("netns delete " + n.wire) })
+	n.ip("-n " + n.wire + " link add switch type bridge")
+	n.ip("-n " + n.wire + " link set switch up")
+	for i, name := range names {
+		h := &Host{Name: name, IP: fmt.Sprintf("10.77.0.%d", i+1), space: n.wire + name}
+		n.hosts[name] = h
+		n.ip("netns add " + h.space)
+		t.Cleanup(func() { n.ip("netns delete " + h.space) })
+		n.ip(fmt.Sprintf("-n %s link add eth0 type veth peer name port%d netns %s", h.space, i, n.wire))
+		n.ip(fmt.Sprintf("-n %s link set port%d master switch up", n.wire, i))
+		n.ip("-n " + h.space + " addr add " + h.IP + "/24 dev eth0")
+		n.ip("-n " + h.space + " link set eth0 up")
+		n.ip("-n " + h.space + " link set lo up")
+	}
+	return n
+}
+
+func (n *Net) ip(args string) {
+	n.t.Helper()
+	if out, err := exec.Command("ip", strings.Fields(args)...).CombinedOutput(); err != nil {
+		n.t.Errorf("ip %s: %v: %s", args, err, out)
+	}
+}
+
+// Host returns the machine with this name.
+func (n *Net) Host(name string) *Host { return n.hosts[name] }
+
+// Command is a program that runs on the machine. Its process is the program itself.
+func (h *Host) Command(name string, args ...string) *exec.Cmd {
+	return exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.space, name}, args...)...)
+}
+
+// Do calls f with the network of the machine: sockets that f makes itself belong there.
+func (h *Host) Do(f func() error) error {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	ours, err := netns.Get()
+	if err != nil {
+		return err
+	}
+	defer ours.Close()
+	theirs, err := netns.GetFromName(h.space)
+	if err != nil {
+		return err
+	}
+	defer theirs.Close()
+	if err := netns.Set(theirs); err != nil {
+		return err
+	}
+	defer func() {
+		if err := netns.Set(ours); err != nil {
+			panic(fmt.Sprintf("a thread is left on host %s: %v", h.Name, err))
+		}
+	}()
+	return f()
+}
+
+// Dial connects from the machine to an IP address and port.
+func (h *Host) Dial(ctx context.Context, network, addr string) (conn net.Conn, err error) {
+	err = h.Do(func() error {
+		conn, err = new(net.Dialer).DialContext(ctx, network, addr)
+		return err
+	})
+	return conn, err
+}

@@ -1,0 +1,59 @@
+package moving
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"repld/test/cluster"
+)
+
+// TestFiles: what Redis has saved is imported, and what is exported Redis loads, with everything that the keys hold.
+func TestFiles(t *testing.T) {
+	ctx := context.Background()
+	old := newServer(t)
+	fill(t, old.Client, 3000)
+	if err := old.Save(ctx).Err(); err != nil {
+		t.Fatal(err)
+	}
+	want := content(t, old.Client)
+
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
+	a, b := c.Node("a"), c.Node("b")
+	a.MustPromote()
+	saved := filepath.Join(old.dir, "dump.rdb")
+	if out, err := replctl(t, b, "import", "--check", saved); err != nil || !strings.Contains(out, "all of it can be imported") {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	if out, err := replctl(t, b, "import", saved); err != nil { // a standby passes it on
+		t.Fatal(out, err)
+	}
+	same(t, "imported", content(t, a.Redis()), want)
+	if _, err := replctl(t, a, "import", saved); err == nil || !strings.Contains(err.Error(), "not empty") {
+		t.Errorf("into a state that has keys: %v", err)
+	}
+	if err := a.Redis().Set(ctx, "number", "7", 0).Err(); err != nil {
+		t.Fatal("after an import that was refused:", err)
+	}
+	if out, err := replctl(t, a, "import", "--merge", saved); err != nil {
+		t.Fatal(out, err)
+	}
+	same(t, "imported twice", content(t, a.Redis()), want)
+	a.Verify()
+
+	exported := filepath.Join(t.TempDir(), "out.rdb")
+	if out, err := replctl(t, a, "export", exported); err != nil {
+		t.Fatal(out, err)
+	}
+	if _, err := replctl(t, a, "export", exported); err == nil {
+		t.Error("a file was replaced")
+	}
+	old.kill()
+	if err := os.Rename(exported, saved); err != nil {
+		t.Fatal(err)
+	}
+	old.start()
+	same(t, "exported", content(t, old.Client), want)
+}

@@ -1,0 +1,59 @@
+package mutants
+
+// Mistakes that other servers made with collections, commands that wait, streams and scripts.
+
+var (
+	collectionTests = Layer{Name: "collection", Package: "./internal/collection"}
+	trapTests       = Layer{Name: "server", Package: "./internal/redis/server"}
+)
+
+var typeMutants = []Mutant{
+	{Name: "waiter-outlives-the-role", Rule: "R2", Critical: true, File: "internal/group/writes/sequencer.go",
+		Find:    "s.mu.waiting, s.mu.waits.Clear()",
+		Replace: "s.mu.waiting, []*backend.Waiter(nil)", Layers: layers(room("writes").only("TestWaitersKeepTheirTurn"))},
+	{Name: "waits-from-the-next-turn-on", Rule: "R12", Critical: false, File: "internal/group/writes/sequence.go",
+		Find:    "	b.s.mu.waits.Add(w, db, keys)\n",
+		Replace: "	go func() { b.s.mu.Lock(); defer b.s.mu.Unlock(); b.s.mu.waits.Add(w, db, keys) }()\n", Layers: layers(room("writes").only("TestWaitersKeepTheirTurn"))},
+	{Name: "what-a-waiter-moves-wakes-nobody", Rule: "R12", Critical: false, File: "internal/redis/backend/waits.go",
+		Find:    "	for len(t.ready) > 0 {\n",
+		Replace: "	for range len(t.ready) {\n", Layers: layers(trapTests.only("TestWaitOfChain"))},
+	{Name: "waits-once-a-connection", Rule: "R12", Critical: false, File: "internal/redis/server/parked.go",
+		Find:    "	p.waits.Store(false)\n",
+		Replace: "", Layers: layers(trapTests.only("TestWaitsInARow"))},
+	{Name: "waiter-is-told-an-error", Rule: "R13", Critical: false, File: "internal/redis/server/parked.go",
+		Find:    "	case errors.Is(err, backend.ErrLeft), errors.Is(err, backend.ErrMoved):\n",
+		Replace: "	case errors.Is(err, backend.ErrMoved):\n		s.answerParked(e, func() { s.out.Error(unblocked) })\n		s.closing = true\n	case errors.Is(err, backend.ErrLeft):\n", Layers: layers(trapTests.only("TestMovedWithoutAWord"))},
+	{Name: "queue-begins-at-its-tombstones", Rule: "R12", Critical: false, File: "internal/collection/zset.go",
+		Find:    "		z.lowest = short(list[len(list)-1])\n",
+		Replace: "", Layers: layers(collectionTests.only("TestQueueBegins"))},
+	{Name: "removal-is-a-range", Rule: "R12", Critical: false, File: "internal/kv/txnrows.go",
+		Find:    "	t.row = appendGarbage(t.row[:0], id)\n	return t.setRaw(t.row, nil)",
+		Replace: "	t.payload.deleteRows(id)\n	return t.newer()", Layers: layers(stateTests.only("TestRemovalIsShort"))},
+	{Name: "id-given-twice", Rule: "R7", Critical: true, File: "internal/kv/txnrows.go",
+		Find:    "	return t.next - 1, nil",
+		Replace: "	return max(t.next-2, 1), nil", Layers: layers(stateTests.only("TestRows"))},
+	{Name: "expiry-inherited", Rule: "R1", Critical: true, File: "internal/kv/long.go",
+		Find:    "e.expired(t.nowMs) {\n		return Entry{}, false, err",
+		Replace: "e.expired(t.nowMs) {\n		return e, false, err", Layers: layers(collectionTests.only("TestNothingIsInherited"))},
+	{Name: "expired-is-shown", Rule: "R14", Critical: false, File: "internal/kv/view.go",
+		Find:    "	if e.expired(v.nowMs) {",
+		Replace: "	if false {", Layers: layers(trapTests.only("TestKeysExpire"))},
+	{Name: "entry-for-two-consumers", Rule: "R7", Critical: true, File: "internal/redis/streams/read.go",
+		Find:    "		g.Advance(id, read)\n",
+		Replace: "		_ = read\n", Layers: layers(trapTests.only("TestStreamWaits"))},
+	{Name: "woken-without-count", Rule: "R12", Critical: false, File: "internal/redis/streams/read.go",
+		Find:    "return int64(len(given)) != r.count &&",
+		Replace: "return (c.Again || int64(len(given)) != r.count) &&", Layers: layers(trapTests.only("TestCountOfWhoWaited"))},
+	{Name: "group-looked-for-too-late", Rule: "R7", Critical: true, File: "internal/redis/streams/read.go",
+		Find:    "		if g == nil {\n			return c.Fail(noGroup",
+		Replace: "		if g == nil && i == 0 {\n			return c.Fail(noGroup", Layers: layers(trapTests.only("TestSeveralStreamsOrNone"))},
+	{Name: "pending-not-counted-down", Rule: "R7", Critical: false, File: "internal/collection/group.go",
+		Find:    "	g.Pending--\n",
+		Replace: "", Layers: layers(collectionTests.only("TestStream"))},
+	{Name: "script-needs-its-keys-named", Rule: "R17", Critical: false, File: "internal/redis/commands/scriptrun.go",
+		Find:    "	return r.outer.Host.Refuses(cmd, args)",
+		Replace: "	if len(r.outer.Args) > 2 && string(r.outer.Args[2]) == \"0\" {\n		return \"ERR undeclared key\"\n	}\n	return r.outer.Host.Refuses(cmd, args)", Layers: layers(trapTests.only("TestScriptServesWaiters"))},
+	{Name: "script-gets-errors-as-texts", Rule: "R17", Critical: false, File: "internal/redis/script/redis.go",
+		Find:    "		l.Error(t, 1)\n	}\n	l.Push(t)",
+		Replace: "		l.Error(t, 1)\n	}\n	l.Push(lua.LString(text))", Layers: layers(trapTests.only("TestErrorsReachScripts"))},
+}

@@ -1,0 +1,136 @@
+package test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/test/cluster"
+)
+
+// TestPackage installs the deb into a root of its own, in which there is nothing but what its scripts need, and runs a node from there.
+func TestPackage(t *testing.T) {
+	debs, _ := filepath.Glob("../bin/repld_*.deb")
+	if len(debs) != 1 {
+		t.Skip("there is no bin/repld_*.deb: make packages")
+	}
+	if _, err := exec.LookPath("dpkg"); err != nil || os.Geteuid() != 0 {
+		t.Skip("needs dpkg, and root for a root of its own")
+	}
+	root := t.TempDir()
+	in := func(path string) string { return filepath.Join(root, path) }
+	bare(t, root, "sh", "getent", "groupadd", "useradd", "install")
+	run(t, "dpkg", "--root="+root, "--force-depends", "--install", debs[0])
+
+	if text := read(t, in("etc/passwd")); !strings.Contains(text, "repld:") || !strings.Contains(text, "/var/lib/repld:/usr/sbin/nologin") {
+		t.Errorf("users: %s", text)
+	}
+	for path, mode := range map[string]os.FileMode{"etc/repld": 0o750, "var/lib/repld": 0o700} {
+		info, err := os.Stat(in(path))
+		if err != nil || info.Mode().Perm() != mode || info.Sys().(*syscall.Stat_t).Uid == 0 {
+			t.Errorf("%s: %v, %v", path, info, err)
+		}
+	}
+	for _, path := range []string{"usr/share/man/man8/replctl.8", "usr/share/bash-completion/completions/replctl", "usr/share/doc/repld/copyright"} {
+		if read(t, in(path)) == "" {
+			t.Errorf("%s is empty", path)
+		}
+	}
+	if unit := read(t, in("usr/lib/systemd/system/repld.service")); !strings.Contains(unit, "ExecStart=/usr/bin/repld ") || strings.Contains(unit, "/usr/local/") {
+		t.Errorf("the unit starts another program:\n%s", unit)
+	}
+
+	chroot := func(name string, args ...string) *exec.Cmd {
+		cmd := exec.Command(name, args...)
+		cmd.SysProcAttr, cmd.Dir, cmd.Env = &syscall.SysProcAttr{Chroot: root}, "/", []string{"HOME=/"}
+		return cmd
+	}
+	if err := os.WriteFile(in("etc/repld/repld.yml"), []byte("cluster: shop\nnode: a\ndata: /var/lib/repld\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	node := chroot("/usr/bin/repld", "--config", "/etc/repld/repld.yml")
+	var log bytes.Buffer
+	node.Stderr = &log
+	if err := node.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = node.Process.Signal(syscall.SIGTERM)
+		if err := node.Wait(); err != nil {
+			t.Errorf("%v\n%s", err, &log)
+		}
+	})
+	client := redis.NewClient(&redis.Options{Network: "unix", Addr: in("var/lib/repld/client.sock"), MaxRetries: -1})
+	defer client.Close()
+	cluster.Until(t, time.Minute, func() error { return client.Set(t.Context(), "k", "v", 0).Err() })
+	out, err := chroot("/usr/bin/replctl", "status").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "active a") {
+		t.Errorf("replctl finds the configuration by itself: %v\n%s", err, out)
+	}
+}
+
+// bare makes a root with a few programs of this machine and the libraries that they need.
+func bare(t *testing.T, root string, programs ...string) {
+	t.Helper()
+	files := []string{}
+	for _, name := range programs {
+		path, err := exec.LookPath(name)
+		if err != nil {
+			t.Skip(err)
+		}
+		files = append(files, path)
+		for _, word := range strings.Fields(run(t, "ldd", path)) {
+			if strings.HasPrefix(word, "/") {
+				files = append(files, word)
+			}
+		}
+	}
+	for _, path := range files {
+		to := filepath.Join(root, path)
+		text, err := os.ReadFile(path)
+		if err == nil {
+			err = errors.Join(os.MkdirAll(filepath.Dir(to), 0o755), os.WriteFile(to, text, 0o755))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for path, text := range map[string]string{"etc/passwd": "root:x:0:0::/:/bin/sh\n", "etc/group": "root:x:0:\n", "var/lib/dpkg/status": "", "var/lib/dpkg/info/format": "1\n", "var/lib/dpkg/updates/.keep": "", "tmp/.keep": "", "dev/.keep": ""} {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(root, path)), 0o755), os.WriteFile(filepath.Join(root, path), []byte(text), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_ = os.Remove(filepath.Join(root, "var/lib/dpkg/updates/.keep"))
+	if _, err := os.Stat(filepath.Join(root, "bin/sh")); err != nil {
+		if err := os.Symlink("usr/bin", filepath.Join(root, "bin")); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func run(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	out, err := exec.Command(name, args...).CombinedOutput()
+	if err != nil {
+		t.Fatal(fmt.Errorf("%s %v: %w\n%s", name, args, err, out))
+	}
+	return string(out)
+}
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Error(err)
+	}
+	return string(text)
+}

@@ -1,0 +1,90 @@
+package test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/internal/operate/admin"
+	"repld/test/cluster"
+)
+
+// TestReload: SIGHUP puts passwords, limits and hooks in force at once, and the status names what waits for a restart. The old password ends with its connections.
+func TestReload(t *testing.T) {
+	dir := t.TempDir()
+	write := func(name, text string, mode os.FileMode) string {
+		t.Helper()
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, []byte(text), mode); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	settings := "cluster: shop\nnode: a\ndata: data\nadmin: {socket: admin}\n"
+	write("old", "one\n", 0o600)
+	write("new", "two", 0o600)
+	file := write("repld.yml", settings+"client: {socket: client, password_file: old}\n", 0o600)
+	node := exec.Command(cluster.Binary(t, "repld"), "--config", file)
+	node.Stderr = &strings.Builder{}
+	if err := node.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = node.Process.Signal(syscall.SIGTERM) // a hook that runs is waited for
+		_ = node.Wait()
+		if t.Failed() {
+			t.Log(node.Stderr)
+		}
+	})
+	login := func(password string) *redis.Client {
+		c := redis.NewClient(&redis.Options{Network: "unix", Addr: filepath.Join(dir, "client"), Password: password, MaxRetries: -1})
+		t.Cleanup(func() { _ = c.Close() })
+		return c
+	}
+	before, after := login("one"), login("two")
+	cluster.Until(t, time.Minute, func() error { return before.Set(t.Context(), "k", "v", 0).Err() })
+
+	ran := filepath.Join(dir, "ran")
+	hook := write("hook", "#!/bin/sh\ntouch "+ran+"\n", 0o700)
+	write("repld.yml", settings+"client: {socket: client, password_file: new, max_clients: 77}\nhooks: {on_role_change: ["+hook+"]}\nwal: {retain: 2G}\nlog: {format: json, level: debug}\n", 0o600)
+	if err := node.Process.Signal(syscall.SIGHUP); err != nil {
+		t.Fatal(err)
+	}
+	cluster.Until(t, time.Minute, func() error { return after.Get(t.Context(), "k").Err() })
+	if err := before.Get(t.Context(), "k").Err(); err == nil { // the pool finds its connection closed, and dials
+		err = before.Get(t.Context(), "k").Err()
+		if err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
+			t.Errorf("with the old password: %v", err)
+		}
+	}
+	a := admin.NewClient(filepath.Join(dir, "admin"))
+	defer a.Close()
+	cluster.Until(t, time.Minute, func() error {
+		st, err := a.Status(t.Context(), true)
+		if err != nil {
+			return err
+		}
+		if got := st.Nodes[0].Waiting; !slices.Equal(got, []string{"log.format", "wal.retain"}) {
+			return fmt.Errorf("waiting: %v", got)
+		}
+		return nil
+	})
+	if got := after.ConfigGet(t.Context(), "maxclients").Val()["maxclients"]; got != "77" {
+		t.Errorf("maxclients is %s", got)
+	}
+	if err := a.Demote(t.Context(), admin.DemoteRequest{Reason: "test"}, nil); err != nil {
+		t.Fatal(err)
+	}
+	cluster.Until(t, time.Minute, func() error {
+		_, err := os.Stat(ran)
+		return err
+	})
+}

@@ -1,0 +1,205 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/internal/torture/history"
+)
+
+// collections is part of the names of all that gatherers and workers use.
+const collections = "all"
+
+// caller executes commands, one at a time, at whom it believes to be active.
+type caller struct {
+	l      *life
+	rng    *rand.Rand
+	target int
+	conn   *session // to it; nil: none yet
+	why    error    // the newest command was not executed for sure
+}
+
+// do implements history.Do.
+func (c *caller) do(args ...string) (texts []string, out history.Outcome) {
+	if c.conn == nil {
+		conn, err := c.l.dial(c.l.hosts[c.target].name)
+		if err != nil {
+			c.why, c.target = err, c.l.elsewhere(c.rng)
+			return nil, history.Refused
+		}
+		c.conn = conn
+	}
+	texts, err := c.conn.do(args...)
+	if err == nil {
+		return slices.DeleteFunc(texts, func(s string) bool { return s == "" }), history.OK
+	}
+	c.why = fmt.Errorf("%s at %s: %w", args[0], c.l.hosts[c.target].name, err)
+	var said replyError
+	if errors.As(err, &said) && !said.refusal() {
+		return nil, history.Unknown // the node is the right one
+	}
+	c.close()
+	c.target = c.l.elsewhere(c.rng)
+	if said != "" {
+		return nil, history.Refused
+	}
+	return nil, history.Unknown
+}
+
+func (c *caller) close() {
+	if c.conn != nil {
+		_ = c.conn.Close()
+		c.conn = nil
+	}
+}
+
+// gatherer is a client that has collections of all types to itself: it lets them grow until they are rows, takes elements out, reads and deletes them. It also wants jobs done.
+type gatherer struct {
+	caller
+	n    int
+	last [5]string // the element of each shape that was put in last
+	size [5]int    // how many there may be
+}
+
+// largeSize is when a collection has surely outgrown its packed form.
+const largeSize = 24
+
+func (g *gatherer) run() {
+	defer g.close()
+	for !g.l.quiet() {
+		g.l.sleep(time.Duration(g.rng.Int64N(int64(100 * time.Millisecond))))
+		if g.one() != history.OK {
+			g.l.sleep(50 * time.Millisecond)
+		}
+	}
+}
+
+func (g *gatherer) one() history.Outcome {
+	i := g.rng.IntN(len(history.Shapes))
+	s := history.Shapes[i]
+	in := "e:" + s.Name + ":" + collections
+	switch x := g.rng.IntN(20); {
+	case x < 4:
+		q := history.Queues[g.rng.IntN(len(history.Queues))]
+		return g.put(q.Put, q.Key(collections), q.Into(collections), g.name())
+	case x < 6 && s.Take != "" && g.last[i] != "":
+		it := g.last[i]
+		g.last[i] = ""
+		n, out := g.do(history.Command(s.Take, in, it)...)
+		if out != history.OK || n[0] == "1" { // else it was lost, and will be missed
+			g.l.elements.Take(in, it, out)
+		}
+		return out
+	case x < 9:
+		return g.read(s, in)
+	case x < 11 && g.size[i] > largeSize:
+		g.last[i], g.size[i] = "", 0
+		_, out := g.do("DEL", in)
+		g.l.elements.Clear(in, out)
+		return out
+	}
+	it := g.name()
+	out := g.put(s.Put, in, in, it)
+	if g.size[i]++; out == history.OK {
+		g.last[i] = it
+	}
+	return out
+}
+
+// name is a new element's.
+func (g *gatherer) name() string {
+	g.n++
+	return fmt.Sprintf("%d.%s", g.n, strings.Repeat("x", 60))
+}
+
+func (g *gatherer) put(words, in, into, it string) history.Outcome {
+	began := int64(time.Since(g.l.began))
+	_, out := g.do(history.Command(words, in, it)...)
+	g.l.elements.Put(into, it, "", out, began, int64(time.Since(g.l.began)))
+	return out
+}
+
+// read holds that the active shows what it acked, and nothing else (R1, R13, R14).
+func (g *gatherer) read(s history.Shape, in string) history.Outcome {
+	node := g.l.hosts[g.target].name
+	texts, out := g.do(history.Command(s.All, in, "")...)
+	if out != history.OK || g.l.c.Local {
+		return out // what is answered without a lease may be old
+	}
+	loss := g.l.elements.Judge(in, s.Elements(texts))
+	if err := loss.Err(); err != nil && !g.l.facts.lossy() {
+		g.l.facts.fail("R14", "%s shows %s: %v", node, in, err)
+	}
+	return out
+}
+
+// gather begins what draws all types.
+func (l *life) gather() (wait func()) {
+	begin := func(n int, run func(c caller)) func() {
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			run(caller{l: l, rng: rand.New(rand.NewPCG(l.c.Seed, uint64(200+n)))})
+		}()
+		return func() { <-ended }
+	}
+	waits := []func(){begin(0, func(c caller) { (&gatherer{caller: c}).run() })}
+	for i, q := range history.Queues {
+		w := &history.Worker{Queue: q, Tag: collections, Wait: time.Second, Elements: &l.elements}
+		l.workers = append(l.workers, w)
+		waits = append(waits, begin(1+i, func(c caller) {
+			defer c.close()
+			for !l.quiet() {
+				if _, out := w.Work(c.do); out != history.OK {
+					l.sleep(50 * time.Millisecond)
+				}
+			}
+		}))
+	}
+	return all(append(waits, l.loyal.Wait))
+}
+
+// gathered holds that the healthy cluster has all elements that were acked, and has done all jobs (R1, R13).
+func (l *life) gathered() {
+	c := caller{l: l, rng: rand.New(rand.NewPCG(l.c.Seed, 300)), target: l.elsewhere(rand.New(rand.NewPCG(l.c.Seed, 301)))}
+	defer c.close()
+	loss, jobs, err := l.collected(&c)
+	for began := time.Now(); err != nil && l.facts.err() == nil && time.Since(began) < healthyWithin; loss, jobs, err = l.collected(&c) {
+		l.log.note("the collections cannot be read yet: %v", err)
+		l.sleep(500 * time.Millisecond)
+	}
+	switch {
+	case l.facts.err() != nil:
+	case err != nil:
+		l.facts.fail("R12", "%v after the cluster was healthy its collections are not to be read: %v", healthyWithin, err)
+	case !l.facts.lossy() && loss.Err() != nil:
+		l.facts.fail("R1", "%s: %v", l.hosts[c.target].name, loss.Err())
+	}
+	l.count(func(s *Stats) { s.Unseen, s.Jobs = loss.Unseen, jobs })
+}
+
+// collected has all jobs done, reads all collections, and judges them.
+func (l *life) collected(c *caller) (loss history.Loss, jobs int, err error) {
+	for _, w := range l.workers {
+		if err := w.Rest(c.do); err != nil {
+			return loss, 0, fmt.Errorf("%w: %w", err, c.why)
+		}
+	}
+	loss, err = l.elements.Check(func(in string) ([]string, bool, error) {
+		s := history.ShapeIn(in)
+		texts, out := c.do(history.Command(s.All, in, "")...)
+		if out != history.OK {
+			return nil, false, c.why
+		}
+		found := s.Elements(texts)
+		if history.Done(in) {
+			jobs += len(found)
+		}
+		return found, s.Ordered && !history.Done(in), nil
+	})
+	return loss, jobs, err
+}

@@ -1,0 +1,67 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"repld/internal/node"
+	"repld/internal/operate/admin"
+)
+
+// partings have persons remove nodes in the midst of all other events, down to the last.
+func partings(r *rand.Rand, c Config) (all []Event) {
+	for range 1 + r.IntN(4) {
+		all = append(all, Event{At: 2*time.Second + time.Duration(r.Int64N(int64(c.Length-2*time.Second))), Kind: Remove, Node: r.IntN(c.Nodes)})
+	}
+	return all
+}
+
+// remove has a person ask for it at whoever is active, in the background.
+func (l *life) remove(h *host) {
+	a := l.active()
+	if a == nil || a == h || a.running() == nil {
+		return
+	}
+	p := a.running()
+	l.all.Go(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		if _, err := p.post(ctx, admin.PathRemove, admin.RemoveRequest{Node: h.name, WithoutFailover: true}); err != nil {
+			l.log.note("%s is not removed at %s: %v", h.name, a.name, err)
+			return
+		}
+		l.count(func(s *Stats) { s.Left++ })
+	})
+}
+
+// left notes that a node ended because it was removed.
+func (h *host) left(err error) bool {
+	if !errors.Is(err, node.ErrRemoved) {
+		return false
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.gone = true
+	return true
+}
+
+func (h *host) isGone() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.gone
+}
+
+// left lists the nodes that have left as a process knows it, and the one that is leaving.
+func (l *life) left(p *process) (left []string, leaving string) {
+	for _, m := range p.node.Status(context.Background(), true).Members {
+		switch m.Stage {
+		case admin.StageLeft:
+			left = append(left, m.Node)
+		case admin.StageLeaving:
+			leaving = m.Node
+		}
+	}
+	return left, leaving
+}

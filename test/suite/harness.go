@@ -1,0 +1,95 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// tags of the tests that are left out: those that need what a node has not. What else is not for us stands in skips.txt, test by test.
+const tags = "-needs:repl -needs:save -needs:config-maxmemory -needs:pfdebug -slow"
+
+// unitTags are left out of one unit besides: there a script calls DEBUG.
+var unitTags = map[string]string{"unit/scripting": " -needs:debug"}
+
+// result is what the suite says about a test. Some names stand for several.
+type result struct {
+	name    string
+	failure string // "" if it passed
+}
+
+// runUnit runs the tests of a unit on a node of its own.
+func runUnit(ctx context.Context, o options, sources, unit string, s skips) ([]result, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	port, stop, err := startNode(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	base, err := freePort()
+	if err != nil {
+		return nil, errors.Join(err, errors.New(stop()))
+	}
+	args := []string{"tests/test_helper.tcl", "--host", "127.0.0.1", "--port", fmt.Sprint(port), "--baseport", fmt.Sprint(base + 32), // its processes talk at the port 32 below
+		"--ignore-encoding", "--ignore-digest", "--clients", "1", "--durable", "--dont-clean", "--tags", tags + unitTags[unit], "--single", unit}
+	if o.only != "" {
+		args = append(args, "--only", o.only)
+	}
+	for name, out := range s {
+		if out {
+			args = append(args, "--skiptest", name)
+		}
+	}
+	harness := exec.CommandContext(ctx, "tclsh", args...)
+	harness.Dir = sources
+	harness.Env = append(os.Environ(), "TERM=dumb") // no colours
+	harness.WaitDelay = time.Second
+	out, err := harness.Output()
+	if o.all {
+		_, _ = os.Stderr.Write(out)
+	}
+	log := stop()
+	results, complete := parse(bytes.NewReader(out))
+	if !complete { // the exit code only says whether all have passed
+		return results, fmt.Errorf("it did not come to its end: %w\n%s\n%s", errors.Join(err, ctx.Err()), last(string(out), 20), last(log, 20))
+	}
+	return results, nil
+}
+
+// verdict is the first line of what the suite says about a test. A failure goes on in the lines that follow.
+var verdict = regexp.MustCompile(`^\[(ok|err|exception)\]: (.*?)( \(\d+ ms\)| in tests/\S+)?$`)
+
+func parse(r io.Reader) (results []result, complete bool) {
+	lines, failing := bufio.NewScanner(r), false
+	lines.Buffer(nil, 16<<20)
+	for lines.Scan() {
+		line := lines.Text()
+		switch m := verdict.FindStringSubmatch(line); {
+		case strings.TrimSpace(line) == "The End":
+			return results, true
+		case m != nil && m[1] == "ok":
+			results, failing = append(results, result{name: m[2]}), false
+		case m != nil:
+			results, failing = append(results, result{name: m[2], failure: "failed"}), true
+		case strings.HasPrefix(line, "["):
+			failing = false
+		case failing:
+			results[len(results)-1].failure += "\n\t" + line
+		}
+	}
+	return results, false
+}
+
+// last returns the last n lines of text.
+func last(text string, n int) string {
+	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
+	return strings.Join(lines[max(len(lines)-n, 0):], "\n")
+}

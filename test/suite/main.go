@@ -1,0 +1,121 @@
+// Command suite runs the tests that Redis has for itself against a node: `make redis-suite`.
+//
+//	sources    Debian's source package of Redis, fetched once into a cache folder; nothing of it is in this repository
+//	node       one for each unit that runs at a time, alone in its group, with its data in memory
+//	skips.txt  the tests that are not for us, each with its reason
+//
+// It fails for a test that fails and is not in skips.txt, and for one that is there and passes by now. Exit code 3: there are no sources, so nothing was tested.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// units of Redis' suite that ask what a client could notice. The others start servers of their own, or ask about Redis' memory, files and replication.
+var units = []string{
+	"unit/type/zset", "unit/type/list", "unit/type/set", "unit/type/string", "unit/type/stream", "unit/type/stream-cgroups", "unit/type/hash", "unit/type/incr", "unit/type/list-3",
+	"unit/hyperloglog", "unit/geo", "unit/sort", "unit/scan", "unit/scripting", "unit/functions", "unit/multi", "unit/bitops", "unit/bitfield", "unit/expire", "unit/keyspace", "unit/dump",
+	"unit/protocol", "unit/quit", "unit/pubsub", "unit/tracking", "unit/introspection", "unit/introspection-2", "unit/slowlog", "unit/info-command", "unit/other",
+}
+
+// limit bounds the run of one unit (R12).
+const limit = 10 * time.Minute
+
+func main() {
+	cache, _ := os.UserCacheDir()
+	o := options{}
+	flag.StringVar(&o.bin, "bin", "bin", "folder with repld")
+	flag.StringVar(&o.cache, "cache", filepath.Join(cache, "repld-redis-suite"), "folder that keeps the sources of Redis")
+	flag.StringVar(&o.memory, "memory", "/dev/shm", "folder for the nodes' data: tests write thousands of keys one by one, and each waits for its sync")
+	flag.StringVar(&o.only, "only", "", "only the tests with this name, or that /EXPRESSION matches")
+	flag.BoolVar(&o.all, "all", false, "show all that the suite says")
+	parallel := flag.Int("parallel", 2, "how many units run at a time")
+	flag.Usage = func() {
+		fmt.Fprintln(flag.CommandLine.Output(), "usage: suite [flags] [unit/type/list …]")
+		flag.PrintDefaults()
+	}
+	flag.Parse()
+	if o.units = flag.Args(); len(o.units) == 0 {
+		o.units = units
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, o, *parallel)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "suite:", err)
+		if errors.Is(err, errSources) {
+			os.Exit(3)
+		}
+		os.Exit(1)
+	}
+}
+
+type options struct {
+	bin, cache, memory, only string
+	units                    []string
+	all                      bool
+}
+
+// errSources tells that nothing was tested.
+var errSources = errors.New("the sources of Redis could not be fetched")
+
+func run(ctx context.Context, o options, parallel int) error {
+	skips, err := readSkips()
+	if err != nil {
+		return err
+	}
+	sources, err := fetch(ctx, o.cache)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errSources, err)
+	}
+	next := make(chan string, len(o.units))
+	for _, u := range o.units {
+		next <- u
+	}
+	close(next)
+	var all sync.WaitGroup
+	var mu sync.Mutex
+	var total report
+	var failures []error
+	for range parallel {
+		all.Go(func() {
+			for unit := range next {
+				began := time.Now()
+				r, err := judged(ctx, o, sources, unit, skips[unit])
+				if ctx.Err() == nil && (err != nil || r.failed > 0) { // many of these tests wait for so many milliseconds: only what fails twice has failed
+					r, err = judged(ctx, o, sources, unit, skips[unit])
+				}
+				mu.Lock()
+				fmt.Printf("%-26s %4d passed %3d skipped %3d failed  %3.0f s\n%s", unit, r.passed, r.skipped, r.failed, time.Since(began).Seconds(), strings.Join(r.lines, ""))
+				total.add(r)
+				failures = append(failures, err)
+				mu.Unlock()
+			}
+		})
+	}
+	all.Wait()
+	fmt.Printf("%-26s %4d passed %3d skipped %3d failed\n", "all", total.passed, total.skipped, total.failed)
+	if total.failed > 0 {
+		failures = append(failures, fmt.Errorf("%d tests are not as test/suite/skips.txt says", total.failed))
+	}
+	return errors.Join(failures...)
+}
+
+// judged runs a unit on a node of its own, and says how it did.
+func judged(ctx context.Context, o options, sources, unit string, s skips) (report, error) {
+	results, err := runUnit(ctx, o, sources, unit, s)
+	if err != nil {
+		err = fmt.Errorf("%s: %w", unit, err)
+	}
+	return judge(results, s, o.only == ""), err
+}

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/hibiken/asynq"
+)
+
+// jobs adds jobs, numbers that it reads from standard input, and works on them, over the socket of one node.
+func jobs(socket string) {
+	redis := asynq.RedisClientOpt{Network: "unix", Addr: socket}
+	server := asynq.NewServer(redis, asynq.Config{})
+	if err := server.Start(asynq.HandlerFunc(work)); err != nil {
+		panic(err)
+	}
+	client := asynq.NewClient(redis)
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		if _, err := client.Enqueue(asynq.NewTask("job", lines.Bytes())); err != nil {
+			fmt.Println("failed", lines.Text(), err)
+		} else {
+			fmt.Println("added", lines.Text())
+		}
+	}
+	server.Shutdown()
+}
+
+func work(_ context.Context, job *asynq.Task) error {
+	fmt.Printf("done %s\n", job.Payload())
+	return nil
+}

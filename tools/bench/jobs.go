@@ -1,0 +1,91 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// A job queue's program adds so many jobs, 64 at a time, then does them, 64 at a time, on the socket that it is given, and prints the seconds that both took. With "wait" it has a replica confirm each script,
+// which is what repld does by itself.
+var queues = []struct {
+	name string
+	argv func(o options) []string
+}{
+	{"asynq", func(o options) []string { return []string{filepath.Join(o.bin, "clients"), "asynq-speed"} }},
+	{"BullMQ", func(o options) []string { return []string{"node", filepath.Join(o.bin, "js", "bullmq-speed.cjs")} }},
+}
+
+const (
+	jobClients = 64
+	jobBytes   = 100
+)
+
+// jobs has job queues do as many jobs on each system in turn.
+func (r *results) jobs(ctx context.Context, o options) error {
+	all, left, err := systems(o)
+	if err != nil {
+		return err
+	}
+	r.LeftOut = left
+	runs := make([]*running, len(all))
+	for i, s := range all {
+		fmt.Fprintln(os.Stderr, "start", s.name)
+		run, stop, err := started(ctx, o, s)
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.name, err)
+		}
+		defer stop()
+		runs[i] = run
+	}
+	for _, q := range queues {
+		x := row{Request: "jobs of " + q.name, Clients: jobClients, Pipeline: 1, Value: jobBytes}
+		for round := range o.rounds {
+			for k := range all {
+				i := (round + k) % len(all)
+				got, err := runs[i].doJobs(ctx, o, q.argv(o))
+				if err != nil {
+					return errors.Join(fmt.Errorf("%s: %s: %w", all[i].name, q.name, err), runs[i].dead())
+				}
+				r.add(all[i].name, x, got)
+			}
+		}
+	}
+	r.order(all)
+	return nil
+}
+
+func (run *running) doJobs(ctx context.Context, o options, argv []string) (sample, error) {
+	if text, err := ask(run.socket, "FLUSHALL"); err != nil || !strings.HasPrefix(text, "+OK") {
+		return sample{}, fmt.Errorf("FLUSHALL: %q, %w", text, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	defer cancel()
+	argv = append(argv, run.socket, fmt.Sprint(o.jobs))
+	if run.wait {
+		argv = append(argv, "wait")
+	}
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Stderr = os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	before := usageOf(run, o.dir)
+	out, err := cmd.Output()
+	if err != nil {
+		return sample{}, err
+	}
+	var add, do float64
+	if _, err := fmt.Sscan(string(out), &add, &do); err != nil {
+		return sample{}, fmt.Errorf("%v printed %q: %w", argv, out, err)
+	}
+	took := time.Duration((add + do) * float64(time.Second))
+	cost := usageOf(run, o.dir).since(before, o.jobs, took)
+	cost.Generator = (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds()
+	fmt.Fprintf(os.Stderr, "  %s: %d jobs: added %.0f/s, done %.0f/s, %.0f µs of servers' CPU each\n", filepath.Base(run.socket), o.jobs, float64(o.jobs)/add, float64(o.jobs)/do, cost.PerOp)
+	return sample{PerSecond: float64(o.jobs) / (add + do), Cost: cost}, nil
+}
