@@ -7,6 +7,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/iotest"
+	"time"
 )
 
 func TestParse(t *testing.T) {
@@ -24,8 +26,7 @@ func TestParse(t *testing.T) {
 // TestSpool: what was sent is read in its order, whoever is faster, and then why nothing more comes.
 func TestSpool(t *testing.T) {
 	here, there := net.Pipe()
-	asked := false
-	s, err := newSpool(here, t.TempDir(), func(int64) error { asked = true; return nil })
+	s, err := newSpool(here, t.TempDir(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,13 +45,37 @@ func TestSpool(t *testing.T) {
 		_ = there.Close()
 	}()
 	got, err := io.ReadAll(s)
-	if err != nil || !bytes.Equal(got, sent.Bytes()) || !asked {
+	if err != nil || !bytes.Equal(got, sent.Bytes()) {
 		t.Errorf("%d of %d bytes, %v", len(got), sent.Len(), err)
 	}
 	s.end()
-	here, there = net.Pipe()
+}
+
+// ended is a connection that was closed, and has bytes left that come together with the end.
+type ended struct {
+	net.Conn
+	left io.Reader
+}
+
+func (e ended) Read(b []byte) (int, error)    { return e.left.Read(b) }
+func (ended) SetReadDeadline(time.Time) error { return io.ErrClosedPipe }
+
+func TestSpoolKeepsTheLastBytes(t *testing.T) {
+	s, err := newSpool(ended{left: iotest.DataErrReader(strings.NewReader("last"))}, t.TempDir(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.end()
+	if got, err := io.ReadAll(s); string(got) != "last" || err != nil {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func TestSpoolWithoutRoom(t *testing.T) {
+	here, there := net.Pipe()
 	full := errors.New("no room")
-	if s, err = newSpool(here, t.TempDir(), func(bytes int64) error { return full }); err != nil {
+	s, err := newSpool(here, t.TempDir(), func(int64) error { return full })
+	if err != nil {
 		t.Fatal(err)
 	}
 	defer there.Close()

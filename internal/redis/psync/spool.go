@@ -45,40 +45,49 @@ func newSpool(from net.Conn, dir string, room func(int64) error) (*spool, error)
 	return s, nil
 }
 
+// take keeps all that arrives, and returns why nothing more does.
 func (s *spool) take(from net.Conn, room func(int64) error) error {
 	buf := make([]byte, spoolPiece)
 	for {
-		if err := from.SetReadDeadline(time.Now().Add(Silence)); err != nil {
-			return err
-		}
-		n, err := from.Read(buf)
-		if err != nil {
-			return err
-		}
-		s.mu.Lock()
-		if s.mu.at == s.mu.to { // all was read: begin anew
-			s.mu.at, s.mu.to = 0, 0
-			if s.mu.largest > 64*spoolPiece {
-				err, s.mu.largest = s.f.Truncate(0), 0
+		_ = from.SetReadDeadline(time.Now().Add(Silence)) // fails on a connection that has ended, and Read says how it did
+		n, ended := from.Read(buf)
+		if n > 0 { // TLS hands over the last bytes together with the end
+			if err := s.keep(buf[:n], room); err != nil {
+				return err
 			}
 		}
-		to, grows := s.mu.to, s.mu.to > 0 && s.mu.to+int64(n) > s.mu.largest
-		s.mu.Unlock()
-		if err == nil && grows && room != nil {
-			err = room(to)
+		if ended != nil {
+			return ended
 		}
-		if err != nil {
-			return err
-		}
-		if _, err := s.f.WriteAt(buf[:n], to); err != nil {
-			return err
-		}
-		s.mu.Lock()
-		s.mu.to += int64(n)
-		s.mu.largest = max(s.mu.largest, s.mu.to)
-		s.mu.come.Broadcast()
-		s.mu.Unlock()
 	}
+}
+
+// keep writes b behind what is unread.
+func (s *spool) keep(b []byte, room func(int64) error) (err error) {
+	s.mu.Lock()
+	if s.mu.at == s.mu.to { // all was read: begin anew
+		s.mu.at, s.mu.to = 0, 0
+		if s.mu.largest > 64*spoolPiece {
+			err, s.mu.largest = s.f.Truncate(0), 0
+		}
+	}
+	to, grows := s.mu.to, s.mu.to > 0 && s.mu.to+int64(len(b)) > s.mu.largest
+	s.mu.Unlock()
+	if err == nil && grows && room != nil {
+		err = room(to)
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := s.f.WriteAt(b, to); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.to += int64(len(b))
+	s.mu.largest = max(s.mu.largest, s.mu.to)
+	s.mu.come.Broadcast()
+	return nil
 }
 
 // Read implements io.Reader.
