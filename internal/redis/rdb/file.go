@@ -208,7 +208,7 @@ func (f *File) knows(kind byte) bool {
 	case typeHashValkey:
 		return f.valkey
 	}
-	return kind <= typeHashTimesPack || kind == typeStream4
+	return kind <= typeHashTimesPack || kind == typeStream4 || kind == typeStream5
 }
 
 func (f *File) emit(o *Object, last bool) {

@@ -34,7 +34,7 @@ func checked(b []byte) ([]byte, error) {
 		return nil, ErrChecksum
 	}
 	foot := b[len(b)-footLen:]
-	if binary.LittleEndian.Uint16(foot) > newest || binary.LittleEndian.Uint64(foot[2:]) != sum(b[:len(b)-8]) {
+	if !known(foot) || binary.LittleEndian.Uint64(foot[2:]) != sum(b[:len(b)-8]) {
 		return nil, ErrChecksum
 	}
 	return b[:len(b)-footLen], nil

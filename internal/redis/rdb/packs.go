@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"encoding/binary"
+	"slices"
 	"strconv"
 
 	"repld/internal/collection"
@@ -25,6 +26,9 @@ func (r *reader) listpack(b []byte) (items [][]byte) {
 		}
 		items = append(items, p.element(first))
 		size := before - len(p.b)
+		if disputed(size) && len(p.b) > 0 && p.b[0] == 0 {
+			p.take(1)
+		}
 		p.take(uint64(backLength(size)))
 	}
 	r.fail()
@@ -39,6 +43,12 @@ func backLength(size int) int {
 	}
 	return n
 }
+
+// disputed reports whether servers disagree on the backLength of a size: Redis 7.4 and those before write a zero byte first, Redis 8.8 and Valkey 9.1 do not, and each trusts its own way.
+func disputed(size int) bool { return size > 127 && backLength(size+1) > backLength(size) }
+
+// Disputed reports whether no file has a text of a stream's entry in a form that all servers read. It is written as Redis 7 does.
+func Disputed(text []byte) bool { return len(text) >= 1<<12 && disputed(5+len(text)) }
 
 func (r *reader) element(first byte) []byte {
 	number := func(v int64) []byte { return strconv.AppendInt(nil, v, 10) }
@@ -131,7 +141,7 @@ func (r *reader) stream(kind byte) *Stream {
 	for i := r.count(4); i > 0 && r.err == nil; i-- {
 		s.Groups = append(s.Groups, r.group(kind))
 	}
-	if kind == typeStream4 {
+	if kind >= typeStream4 {
 		r.producers()
 	}
 	return s
@@ -219,21 +229,30 @@ func (r *reader) group(kind byte) Group {
 		g.Pending = append(g.Pending, p)
 	}
 	owned := 0
-	for i, n := 0, r.count(10); i < n && r.err == nil; i++ {
-		c := Consumer{Name: r.text(), Seen: int64(r.u64())}
-		if kind >= typeStream3 {
-			r.u64() // when it was last given something
-		}
+	own := func(consumer int) {
 		for n := r.count(16); n > 0 && r.err == nil; n-- {
 			at, ok := given[r.rawID()]
 			if !ok {
 				r.fail()
 				break
 			}
-			g.Pending[at].Consumer = uint32(i)
+			g.Pending[at].Consumer = uint32(consumer)
 			owned++
 		}
-		g.Consumers = append(g.Consumers, c)
+	}
+	for i, n := 0, r.count(10); i < n && r.err == nil; i++ {
+		g.Consumers = append(g.Consumers, Consumer{Name: r.text(), Seen: int64(r.u64())})
+		if kind >= typeStream3 {
+			r.u64() // when it was last given something
+		}
+		own(i)
+	}
+	if kind >= typeStream5 { // entries that were given back (XNACK) go to a consumer without a name, from which others claim them
+		nobody := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return len(c.Name) == 0 })
+		if nobody < 0 && owned < len(g.Pending) {
+			nobody, g.Consumers = len(g.Consumers), append(g.Consumers, Consumer{})
+		}
+		own(nobody)
 	}
 	if owned != len(g.Pending) {
 		r.fail()

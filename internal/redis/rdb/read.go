@@ -198,15 +198,21 @@ func Decode(b []byte) (*Object, error) {
 		return nil, ErrChecksum
 	}
 	foot := b[len(b)-footLen:]
-	if binary.LittleEndian.Uint16(foot) > newest || binary.LittleEndian.Uint64(foot[2:]) != sum(b[:len(b)-8]) {
+	if !known(foot) || binary.LittleEndian.Uint64(foot[2:]) != sum(b[:len(b)-8]) {
 		return nil, ErrChecksum
 	}
-	r := &reader{b: b[:len(b)-footLen]}
+	r := &reader{b: b[:len(b)-footLen], valkey: binary.LittleEndian.Uint16(foot) == versionValkey}
 	o := r.object(r.u8())
 	if len(r.b) > 0 {
 		r.fail()
 	}
 	return o, r.err
+}
+
+// known reports whether the version behind a value is one that is read.
+func known(foot []byte) bool {
+	v := binary.LittleEndian.Uint16(foot)
+	return v <= newest || v == versionValkey
 }
 
 func (r *reader) object(kind byte) *Object {
@@ -256,7 +262,7 @@ func (r *reader) object(kind byte) *Object {
 		return &Object{Type: List, Items: r.packed(false)}
 	case typeListQuick, typeListQuick2:
 		return r.quicklist(kind == typeListQuick2)
-	case typeStream, typeStream2, typeStream3, typeStream4:
+	case typeStream, typeStream2, typeStream3, typeStream4, typeStream5:
 		return &Object{Type: StreamType, Stream: r.stream(kind)}
 	}
 	r.fail()

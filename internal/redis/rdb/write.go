@@ -31,14 +31,16 @@ const (
 	typeStream3     = 21
 	typeHashValkey  = 22 // in files of Valkey only
 	typeStream4     = 26
+	typeStream5     = 27
 )
 
 const (
-	version    = 9  // of what is written: Redis from 5.0 on reads it
-	version2   = 10 // the same with streams of 7.0
-	newest     = 12 // that is read: 7.4
-	footLen    = 2 + 8
-	nodeLength = 100 // entries of a stream in one listpack
+	version       = 9  // of what is written: Redis from 5.0 on reads it
+	version2      = 10 // the same with streams of 7.0
+	newest        = 14 // that is read: Redis 8.8
+	versionValkey = 80 // of Valkey 9
+	footLen       = 2 + 8
+	nodeLength    = 100 // entries of a stream in one listpack
 )
 
 // table is that of the CRC-64 by Jones.
@@ -173,13 +175,21 @@ func pack(list []Entry) []byte {
 	return b
 }
 
-// listpack writes all as texts: who reads numbers takes these, too.
+// listpack is one that is being written.
 type listpack struct {
 	b []byte
 	n int
 }
 
-func (w *listpack) number(v uint64) { w.text(strconv.AppendInt(nil, int64(v), 10)) }
+// number writes a small one in a single byte: XTRIM replaces the flags of an entry in place, and ruins the listpack if that changes their length. Redis takes all other numbers as texts, too.
+func (w *listpack) number(v uint64) {
+	if v >= 0x80 {
+		w.text(strconv.AppendInt(nil, int64(v), 10))
+		return
+	}
+	w.b = append(w.b, byte(v), 1)
+	w.n++
+}
 
 func (w *listpack) text(s []byte) {
 	from := len(w.b)
@@ -193,8 +203,8 @@ func (w *listpack) text(s []byte) {
 	}
 	w.b = append(w.b, s...)
 	size := len(w.b) - from
-	back := 1
-	for v := size >> 7; v > 0; v >>= 7 {
+	back := backLength(size)
+	if disputed(size) {
 		back++
 	}
 	for i := back - 1; i >= 0; i-- { // the highest bits first; all bytes but that are marked
