@@ -60,6 +60,11 @@ demo-timetravel: build ## a bad DEL of 10,000 keys of 1 M in mid-traffic, undone
 	@mkdir -p bin && go build -o bin/demo ./tools/demo
 	@bin/demo -bin bin -timetravel
 
+.PHONY: demo-move
+demo-move: ## a Redis with 1 M keys moves in and out again while 16 clients write (needs redis-server)
+	@mkdir -p bin && go test -c -o bin/moving.test ./test/moving
+	@CI=true KEYS=$(or $(KEYS),1000000) bin/moving.test -test.run 'TestMove$$' -test.v -test.timeout 30m
+
 test: ## all tests (the comparison with redis-server is skipped where there is none, unless CI=true)
 	go test -p 1 -timeout 10m ./internal/node ./internal/torture # whole clusters on real clocks: not beside the others
 	go test -timeout 10m $$(go list ./... | grep -vE '/internal/(node|torture)$$')
@@ -67,6 +72,17 @@ test: ## all tests (the comparison with redis-server is skipped where there is n
 
 race: ## all tests with the race detector, the long ones shortened (RACE='./wal ./replicate' for some)
 	go test -race -short -timeout 15m $(RACE)
+
+OTHER_SERVERS := $(addprefix $(CURDIR)/bin/others/,redis-server@6.2 redis-server@7.4 redis-server@8.8 valkey-server@9.1)
+
+$(OTHER_SERVERS):
+	micromamba create -q -y -p $@ -c conda-forge $(subst @,=,$(@F))
+
+.PHONY: test-others
+test-others: $(OTHER_SERVERS) ## Redis 6.2 to 8.8, Valkey 9.1 and redis-commander, which micromamba and npm install below bin/
+	npm install --prefix bin/others --ignore-scripts --no-audit --no-fund redis-commander@0.9.0
+	PATH="$(CURDIR)/bin/others/node_modules/.bin:$$PATH" go test -count 1 ./test/moving -run TestCommander
+	OTHERS='$(addsuffix /bin,$^)' go test -count 1 -timeout 20m ./test/moving -run TestOtherServers
 
 .PHONY: redis-suite
 redis-suite: build ## the tests that Redis has for itself, against a node (UNITS='unit/type/list')

@@ -326,3 +326,25 @@ func TestWatch(t *testing.T) {
 		t.Errorf("an id of another history: %v, %s", err, out)
 	}
 }
+
+// TestFeedUnblocked: CLIENT UNBLOCK ends the waiting of a reader, whose connection goes on.
+func TestFeedUnblocked(t *testing.T) {
+	a, ctx := cluster.InProcess(t, cluster.Spec{Nodes: cluster.Hot("a")}).Node("a"), t.Context()
+	waitWritable(t, a)
+	reader := a.Redis().Conn()
+	defer reader.Close()
+	id := reader.ClientID(ctx).Val()
+	for how, want := range map[string]string{"TIMEOUT": "redis: nil", "ERROR": "UNBLOCKED"} {
+		ended := make(chan error, 1)
+		go func() { ended <- reader.XRead(ctx, &redis.XReadArgs{Streams: []string{"repld:log", "$"}}).Err() }()
+		cluster.Until(t, waitLong, func() error {
+			if n, err := a.Redis().Do(ctx, "CLIENT", "UNBLOCK", id, how).Int(); n != 1 {
+				return fmt.Errorf("nobody waits: %v", err)
+			}
+			return nil
+		})
+		if err := <-ended; err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%s: %v", how, err)
+		}
+	}
+}

@@ -21,7 +21,7 @@ func (a *app) followRedis(ctx context.Context, address string, o importing) erro
 	if err != nil {
 		return usageError("%v", err)
 	}
-	req := admin.FollowRequest{Do: admin.FollowBegin, Addr: s.Addr, User: s.User, TLS: s.TLS}
+	req := admin.FollowRequest{Do: admin.FollowBegin, Addr: s.Addr, User: s.User, TLS: s.TLS, Announce: o.sentinel}
 	for _, f := range []struct {
 		from string
 		to   *string
@@ -31,6 +31,10 @@ func (a *app) followRedis(ctx context.Context, address string, o importing) erro
 				return err
 			}
 		}
+	}
+	if o.handBack {
+		req.Do = admin.FollowHandBack
+		return a.followDo(ctx, req)
 	}
 	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
 		r, err := c.Follow(ctx, req, a.progress)
@@ -87,6 +91,8 @@ func followText(w io.Writer, r admin.FollowResult) {
 	switch {
 	case r.Problem != "":
 		fmt.Fprintln(w, r.Problem)
+	case r.HandedBack:
+		fmt.Fprintf(w, "this cluster refuses writes: they are handed back to %s\n", r.Source)
 	case r.Linked && r.Behind >= 0:
 		fmt.Fprintf(w, "%s is followed, %s behind. Clients may read here. When it suits: replctl import --cut-over\n", r.Source, bytesText(r.Behind))
 	case r.Linked:
@@ -98,7 +104,7 @@ func followText(w io.Writer, r admin.FollowResult) {
 	}
 }
 
-// followDo is --status, --cut-over and --abort.
+// followDo is --status, --cut-over, --hand-back and --abort.
 func (a *app) followDo(ctx context.Context, req admin.FollowRequest) error {
 	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
 		r, err := c.Follow(ctx, req, a.progress)
@@ -106,10 +112,12 @@ func (a *app) followDo(ctx context.Context, req admin.FollowRequest) error {
 			return err
 		}
 		return a.emit(r, func(w io.Writer) {
-			switch req.Do {
-			case admin.FollowCutOver:
+			switch {
+			case req.Do == admin.FollowCutOver:
 				fmt.Fprintln(w, "clients write here now, and the old server refuses writes")
-			case admin.FollowAbort:
+			case req.Do == admin.FollowAbort && r.HandedBack:
+				fmt.Fprintln(w, "clients may write here again; what they have written to the Redis since it got the writes is not here")
+			case req.Do == admin.FollowAbort:
 				fmt.Fprintln(w, "nothing is followed any more, and what came from there is removed; the old server is as before")
 			default:
 				followText(w, r)

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/operate/admin"
-	"repld/internal/redis/commands"
 	"repld/internal/redis/rdb"
+	"repld/internal/redis/transfer"
 )
 
 func (a *app) importCmd() *cobra.Command {
@@ -34,11 +34,15 @@ may read here meanwhile. Then, whenever it suits:
   --cut-over  writes pause on the old server, the last ones arrive, the numbers of keys are compared, the old server refuses writes for good, and clients may write here
   --abort     end it, and remove what came from there. The old server is as before
 
+With --cut-over --way-back the old server follows this cluster afterwards, and --hand-back gives it the writes again, none lost. An import that is begun with --sentinel is cut over by
+SENTINEL FAILOVER at the old Sentinels, which move the clients, too.
+
 The files of --password-file and --ca are read by whichever node is the active: have them on all nodes, under the same name.`,
 		Example: `  replctl import --check /var/lib/redis/dump.rdb
   replctl import /var/lib/redis/dump.rdb
   replctl import redis://old.example:6379 --password-file /etc/repld/old-redis
-  replctl import --cut-over`,
+  replctl import --cut-over --way-back new.example:6379
+  replctl import redis://old.example:6379 --hand-back`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			do := ""
@@ -50,8 +54,12 @@ The files of --password-file and --ca are read by whichever node is the active: 
 				}
 			}
 			switch {
+			case o.wayBack != "" && !o.cutOver:
+				return usageError("--way-back belongs to --cut-over")
+			case (o.handBack || o.sentinel != "") && (len(args) == 0 || !strings.Contains(args[0], "://")):
+				return usageError("--hand-back and --sentinel need redis://HOST:PORT")
 			case do != "":
-				return a.followDo(cmd.Context(), admin.FollowRequest{Do: do})
+				return a.followDo(cmd.Context(), admin.FollowRequest{Do: do, Announce: o.wayBack})
 			case len(args) == 0:
 				return usageError("import what? give FILE.rdb or redis://HOST:PORT")
 			case strings.Contains(args[0], "://"):
@@ -69,6 +77,9 @@ The files of --password-file and --ca are read by whichever node is the active: 
 	f.StringVar(&o.ca, "ca", "", "`file` with the authority of its certificate (default: those of the system)")
 	f.BoolVar(&o.status, "status", false, "say how far the Redis is followed")
 	f.BoolVar(&o.cutOver, "cut-over", false, "have clients write here, and no more there")
+	f.StringVar(&o.wayBack, "way-back", "", "with --cut-over: the old server follows the active, at this `host:port`")
+	f.StringVar(&o.sentinel, "sentinel", "", "the old Sentinels may cut over, and find the active at this `host:port`")
+	f.BoolVar(&o.handBack, "hand-back", false, "have clients write to the Redis, which follows the active, and no more here")
 	f.BoolVar(&o.abort, "abort", false, "end following, and remove what came from there")
 	return cmd
 }
@@ -78,6 +89,8 @@ type importing struct {
 	check, merge, leaveOut bool
 	password, ca           string
 	status, cutOver, abort bool
+	handBack               bool
+	wayBack, sentinel      string
 }
 
 // fileContent is what a file holds.
@@ -200,7 +213,7 @@ func lookThrough(r io.Reader, now time.Time) (*fileContent, error) {
 		if passed {
 			return nil
 		}
-		if why := commands.Misfit(p); why != "" {
+		if why := transfer.Misfit(p); why != "" {
 			passed = true
 			out.misfit(why, p)
 		}

@@ -1,13 +1,15 @@
 package group
 
 import (
+	"context"
 	"errors"
 	"sync/atomic"
 	"time"
 
 	"repld/internal/kv"
-	"repld/internal/redis/commands"
+	"repld/internal/redis/replica"
 	"repld/internal/redis/server"
+	"repld/internal/redis/transfer"
 	"repld/wal"
 )
 
@@ -34,7 +36,7 @@ func (a *audience) expire(t *kv.Txn, row []byte) (bool, error) {
 }
 
 // loader writes what comes from elsewhere with the commands that the clients have.
-func (a *audience) loader() *commands.Loader {
+func (a *audience) loader() *transfer.Loader {
 	if s := a.Load(); s != nil {
 		return s.Loader()
 	}
@@ -82,4 +84,12 @@ func (a *audience) resigned() {
 	if s := a.Load(); s != nil {
 		s.Resigned()
 	}
+}
+
+// drain is intake.Options.Drain.
+func (a *audience) drain(ctx context.Context, id string) error {
+	if s := a.Load(); s != nil {
+		return s.Replicas().Drain(ctx, id)
+	}
+	return replica.ErrNoLink
 }

@@ -10,9 +10,9 @@ import (
 	"repld/internal/group/intake"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/internal/redis/commands"
 	"repld/internal/redis/psync"
 	"repld/internal/redis/rdb"
+	"repld/internal/redis/transfer"
 )
 
 var _ admin.Moves = API{}
@@ -46,7 +46,7 @@ func (a API) Export(_ context.Context, req admin.ExportRequest, file io.Writer) 
 	out.LSN = a.State.Applied().LSN
 	if err = v.Pin(); err == nil {
 		f := rdb.NewWriter(file, req.Times)
-		out.Keys, err = commands.Save(v, f)
+		out.Keys, err = transfer.Save(v, f, nil)
 		if err == nil {
 			out.Bytes, err = f.End()
 		}
@@ -60,6 +60,10 @@ const alarmIntake = "import"
 func (g *Group) intakeOptions() intake.Options {
 	return intake.Options{
 		Submit: g.Seq.Submit, Keep: g.Seq.Keep, Active: g.Active, Setting: g.setting, Loader: g.audience.loader, Keys: g.keys, Dir: g.o.Dir, Room: g.roomFor, Cluster: g.o.Cluster, Logger: g.logger,
+		Drain: g.audience.drain,
+		Audit: func(what string) func(error) {
+			return API{g}.Audit(admin.Caller{Node: g.o.Name, For: "a client"}, "import", what)
+		},
 		Alarm: func(text string) {
 			if text == "" {
 				g.Alarms.Clear(alarmIntake)
@@ -111,25 +115,33 @@ func (a API) Follow(ctx context.Context, req admin.FollowRequest, emit func(admi
 		end, err := a.forward(ctx, active, admin.PathFollow, req, emit)
 		return admin.Value(end.Follow), err
 	}
+	source := psync.Source{Addr: req.Addr, User: req.User, PasswordFile: req.PasswordFile, TLS: req.TLS, CA: req.CA, Announce: req.Announce}
+	say := func(line string) { emit(admin.Event{Message: line}) }
+	if host, port := HostPort(req.Announce); req.Announce != "" && (host == "" || port <= 0 || port > 65535) {
+		return out, admin.Usage("%q: want the HOST:PORT at which the Redis reaches the active's client.tcp", req.Announce)
+	}
 	switch req.Do {
 	case admin.FollowBegin:
-		err = a.Intake.Follow(ctx, psync.Source{Addr: req.Addr, User: req.User, PasswordFile: req.PasswordFile, TLS: req.TLS, CA: req.CA})
+		err = a.Intake.Follow(ctx, source)
+	case admin.FollowHandBack:
+		err = a.Intake.HandBack(ctx, source, say)
 	case admin.FollowCutOver:
-		if err = a.Intake.CutOver(ctx, func(line string) { emit(admin.Event{Message: line}) }); err == nil {
+		if err = a.Intake.CutOver(ctx, req.Announce, say); err == nil {
 			return admin.FollowResult{Done: true}, nil
 		}
 	case admin.FollowAbort:
-		if err = a.Intake.Abort(ctx); err == nil {
-			return admin.FollowResult{Done: true}, nil
+		if out.HandedBack, err = a.Intake.Abort(ctx); err == nil {
+			out.Done = true
+			return out, nil
 		}
 	case admin.FollowStatus:
 	default:
-		return out, admin.Usage("do %q: want begin, status, cut-over or abort", req.Do)
+		return out, admin.Usage("do %q: want begin, status, cut-over, hand-back or abort", req.Do)
 	}
 	if err == nil {
 		var s intake.Following
 		s, err = a.Intake.Status(ctx)
-		out = admin.FollowResult{Source: s.Source, Loading: s.Loading, Linked: s.Linked, Read: s.Read, Size: s.Size, Since: s.Since, Offset: s.Offset, Behind: s.Behind, Problem: s.Problem}
+		out = admin.FollowResult{Source: s.Source, Loading: s.Loading, Linked: s.Linked, Read: s.Read, Size: s.Size, Since: s.Since, Offset: s.Offset, Behind: s.Behind, Problem: s.Problem, HandedBack: s.HandedBack}
 	}
 	if errors.Is(err, intake.ErrBusy) || errors.Is(err, intake.ErrNotEmpty) || errors.Is(err, intake.ErrNothing) {
 		err = &admin.Error{Code: admin.CodeRefused, Message: err.Error()}

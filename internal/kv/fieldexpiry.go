@@ -100,3 +100,13 @@ func (f *fieldTimes) end() string {
 	}
 	return fmt.Sprintf("index of fields that expire: %d rows for %d hashes, or other ones", f.rows, f.keys)
 }
+
+// FieldsExpire reports whether a field of any hash has a time to live. It pins the view.
+func (v *ReadView) FieldsExpire() (bool, error) {
+	if err := v.Pin(); err != nil {
+		return false, err
+	}
+	it := v.s.scan(v.snap, rowRange{from: []byte{byte(RowFieldExpiry)}, to: []byte{byte(RowFieldExpiry) + 1}}, 1)
+	some := it.Next()
+	return some, it.Close()
+}

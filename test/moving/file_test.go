@@ -2,10 +2,13 @@ package moving
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/redis/go-redis/v9"
 
 	"repld/test/cluster"
 )
@@ -43,6 +46,10 @@ func TestFiles(t *testing.T) {
 	same(t, "imported twice", content(t, a.Redis()), want)
 	a.Verify()
 
+	if !strings.HasPrefix(old.version(), "7.0") { // see rdb.Disputed
+		a.Redis().Del(ctx, "edges")
+		delete(want, "0 edges")
+	}
 	exported := filepath.Join(t.TempDir(), "out.rdb")
 	if out, err := replctl(t, a, "export", exported); err != nil {
 		t.Fatal(out, err)
@@ -56,4 +63,10 @@ func TestFiles(t *testing.T) {
 	}
 	old.start()
 	same(t, "exported", content(t, old.Client), want)
+	for _, c := range []*redis.Client{old.Client, a.Redis()} { // Redis changes in place what it has loaded
+		if err := errors.Join(c.XTrimMaxLen(ctx, "stream", 2850).Err(), c.XDel(ctx, "stream", "777-1").Err(), c.Do(ctx, "XADD", "stream", "5000-1", "n", "1").Err()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	same(t, "exported and changed", content(t, old.Client), content(t, a.Redis()))
 }

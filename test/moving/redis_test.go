@@ -20,9 +20,15 @@ import (
 	"repld/test/cluster"
 )
 
+// figures are printed last, by a test that is run for them.
+var figures string
+
 func TestMain(m *testing.M) {
 	code := m.Run()
 	cluster.Cleanup()
+	if code == 0 {
+		fmt.Print(figures)
+	}
 	os.Exit(code)
 }
 
@@ -36,8 +42,8 @@ type server struct {
 	*redis.Client
 }
 
-// newServer starts one; without the program the test is skipped, or fails where CI is set.
-func newServer(t testing.TB, args ...string) *server {
+// needRedis skips the test without its programs, or fails it where CI is set.
+func needRedis(t testing.TB) {
 	t.Helper()
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		const how = "redis-server is needed: apt-get install redis-server (7.0)"
@@ -46,6 +52,11 @@ func newServer(t testing.TB, args ...string) *server {
 		}
 		t.Skip(how)
 	}
+}
+
+func newServer(t testing.TB, args ...string) *server {
+	t.Helper()
+	needRedis(t)
 	s := &server{t: t, dir: t.TempDir(), addr: cluster.FreeAddr(t), args: args}
 	s.Client = redis.NewClient(&redis.Options{Addr: s.addr, MaxRetries: -1, DisableIdentity: true, ReadTimeout: time.Minute})
 	t.Cleanup(func() {
@@ -68,6 +79,10 @@ func (s *server) start() {
 		s.t.Fatal(err)
 	}
 	cluster.Until(s.t, time.Minute, func() error { return s.Ping(context.Background()).Err() })
+}
+
+func (s *server) version() string {
+	return s.InfoMap(s.t.Context(), "server").Item("Server", "redis_version")
 }
 
 func (s *server) kill() {
@@ -94,6 +109,10 @@ func fill(t testing.TB, c *redis.Client, n int) {
 	add("SETBIT", "bits", 40000, 1)
 	add("PFADD", "sketch", "a", "b", "c")
 	add("RPUSH", "list", "a", "1", "-300", long, "70000", "-9000000000", "")
+	for size := 16376; size < 16381; size++ { // where a listpack needs a third byte for an element's size
+		add("RPUSH", "edge", strings.Repeat("e", size))
+		add("XADD", "edges", size, "f", strings.Repeat("e", size), "behind", "it")
+	}
 	add("SADD", "integers", "1", "-2", "70000", "9000000000")
 	add("SADD", "set", "a", "b", "12")
 	add("HSET", "hash", "f", "v", "n", "17", long, long)
@@ -137,7 +156,7 @@ func fill(t testing.TB, c *redis.Client, n int) {
 // asked are the commands that show what a key of a type holds.
 var asked = map[string][][]string{
 	"string": {{"GET", ""}}, "list": {{"LRANGE", "", "0", "-1"}}, "set": {{"SMEMBERS", ""}}, "zset": {{"ZRANGE", "", "0", "-1", "WITHSCORES"}}, "hash": {{"HGETALL", ""}},
-	"stream": {{"XRANGE", "", "-", "+"}, {"XINFO", "GROUPS", ""}, {"XPENDING", "", "g"}},
+	"stream": {{"XRANGE", "", "-", "+"}, {"XINFO", "STREAM", "", "FULL", "COUNT", "0"}},
 }
 
 // content is all that a server holds: by database and key, with type and time to live.
@@ -181,7 +200,7 @@ func content(t testing.TB, c *redis.Client) map[string]string {
 				whose = append(whose, k)
 			}
 		}
-		all, _ := p.Exec(ctx) // a group that is not there is an error here and there
+		all, _ := p.Exec(ctx) // errors are compared, too
 		for i, one := range all {
 			cmd := one.(*redis.Cmd)
 			v := cmd.Val()
@@ -204,13 +223,19 @@ func content(t testing.TB, c *redis.Client) map[string]string {
 	return out
 }
 
+// ownWay are fields of XINFO that two servers with the same stream need not agree on.
+var ownWay = []any{"radix-tree-keys", "radix-tree-nodes", "seen-time", "active-time", "lag",
+	"idmp-duration", "idmp-maxsize", "pids-tracked", "iids-tracked", "iids-added", "iids-duplicates", "nacked-count"}
+
 // plain is a reply as text.
 func plain(v any) string {
 	switch v := v.(type) {
 	case map[any]any:
 		var all []string
 		for k, item := range v {
-			all = append(all, fmt.Sprintf("%q:%s", k, plain(item)))
+			if !slices.Contains(ownWay, k) {
+				all = append(all, fmt.Sprintf("%q:%s", k, plain(item)))
+			}
 		}
 		slices.Sort(all)
 		return strings.Join(all, ",")

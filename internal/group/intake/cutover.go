@@ -1,6 +1,7 @@
 package intake
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,8 +24,9 @@ const (
 //
 //	source pauses writes ▸ all of it is committed here ▸ same numbers of keys ▸ fenced ▸ source is a replica of nobody ▸ mark gone: clients write here ▸ source sends its clients away
 //
-// What fails before the mark is gone is taken back, now or by whoever is the active next. So never do both take writes.
-func (i *Intake) CutOver(ctx context.Context, say func(string)) error {
+// What fails before the mark is gone is taken back, now or by whoever is the active next. So never do both take writes. With wayBack, the address at which the source reaches this cluster,
+// the source is its replica afterwards.
+func (i *Intake) CutOver(ctx context.Context, wayBack string, say func(string)) error {
 	if !i.cutting.TryLock() {
 		return ErrBusy
 	}
@@ -36,7 +38,21 @@ func (i *Intake) CutOver(ctx context.Context, say func(string)) error {
 	case m.ID == "" || !i.state.linked.Load():
 		return errors.New("the source is not followed closely yet: see replctl import --status")
 	}
-	return psync.Once(ctx, *m.Source, func(c *psync.Conn) error { return i.cutOver(ctx, c, m, say) })
+	return psync.Once(ctx, *m.Source, func(c *psync.Conn) error {
+		to := cmp.Or(wayBack, m.Source.Announce)
+		if err := mayFollow(c, to); err != nil {
+			return err
+		}
+		err := i.cutOver(ctx, c, m, say)
+		if err == nil && to != "" {
+			if err := lead(ctx, c, to); err != nil {
+				say(fmt.Sprintf("%s does not follow this cluster yet: %v", m.Source, err))
+			} else {
+				say(fmt.Sprintf("%s follows this cluster. The way back: replctl import %[1]s --hand-back", m.Source))
+			}
+		}
+		return err
+	})
 }
 
 func (i *Intake) cutOver(ctx context.Context, c *psync.Conn, m mark, say func(string)) (err error) {
@@ -57,7 +73,7 @@ func (i *Intake) cutOver(ctx context.Context, c *psync.Conn, m mark, say func(st
 	say(fmt.Sprintf("writes on %s are paused, and all of them are here", m.Source))
 	if err := i.compare(c); err != nil {
 		release()
-		return err
+		return fmt.Errorf("%w. Nothing was changed. Begin anew: replctl import --abort, then import again", err)
 	}
 	i.hold(true) // the fence breaks the link
 	defer i.hold(false)
@@ -71,6 +87,9 @@ func (i *Intake) cutOver(ctx context.Context, c *psync.Conn, m mark, say func(st
 	}
 	if err == nil {
 		_, err = c.Ask("REPLICAOF", "127.0.0.1", "0")
+	}
+	if err == nil {
+		err = readOnly(c)
 	}
 	if err == nil && time.Since(second) > pauseTime*9/10 {
 		err = errors.New("it took too long, so a write may have come between")
@@ -95,8 +114,20 @@ func (i *Intake) cutOver(ctx context.Context, c *psync.Conn, m mark, say func(st
 	return nil
 }
 
+// readOnly says why a replica takes writes of clients all the same.
+func readOnly(c *psync.Conn) error {
+	r, err := c.Info("replication")
+	if err == nil && r["slave_read_only"] != "1" {
+		err = errors.New("it takes writes as a replica, too (CONFIG SET replica-read-only yes)")
+	}
+	return err
+}
+
 // drained waits until everything that the source has done is committed here.
 func (i *Intake) drained(ctx context.Context, c *psync.Conn) error {
+	if r, err := c.Info("replication"); err != nil || r["role"] != "master" {
+		return cmp.Or(err, errors.New("the source is a replica, and its master would go on taking writes: nothing was changed. Make it the master first"))
+	}
 	end, err := c.Offset()
 	if err != nil {
 		return err
@@ -127,7 +158,7 @@ func (i *Intake) compare(c *psync.Conn) error {
 		return err
 	}
 	if text := differs(there, here); text != "" {
-		return fmt.Errorf("the copies differ, nothing was changed: %s. Begin anew: replctl import --abort, then import again", text)
+		return fmt.Errorf("the copies differ: %s", text)
 	}
 	return nil
 }
@@ -163,30 +194,41 @@ func (i *Intake) unfence(ctx context.Context, m mark) error {
 	return i.record(ctx, func(t *kv.Txn) error { return t.DropSetting(fenced) })
 }
 
-// Abort ends following, and removes what came from the source, which is as before.
-func (i *Intake) Abort(ctx context.Context) error {
+// Abort ends following, and removes what came from the source, which is as before. After HandBack it lets clients write here again, and removes nothing.
+func (i *Intake) Abort(ctx context.Context) (handedBack bool, err error) {
 	if !i.cutting.TryLock() {
-		return ErrBusy
+		return false, ErrBusy
 	}
 	defer i.cutting.Unlock()
 	m, ok := i.mark()
+	if ok && m.Back != nil {
+		defer i.wake() // should the outcome be unknown
+		return true, i.undo(ctx, m)
+	}
 	if !ok || m.Source == nil {
-		return ErrNothing
+		return false, ErrNothing
 	}
 	i.hold(true)
 	defer i.hold(false)
 	if !i.lockBusy(ctx) {
-		return context.Cause(ctx)
+		return false, context.Cause(ctx)
 	}
 	defer i.busy.Unlock()
 	if err := i.unfence(ctx, m); err != nil {
-		return err
+		return false, err
 	}
-	err := i.undo(ctx, m)
+	err = i.undo(ctx, m)
 	if err == nil {
 		i.o.Alarm("")
 	}
-	return err
+	return false, err
+}
+
+// lockSoon takes busy unless an import has it: Run has it now and then, for as long as a commit takes.
+func (i *Intake) lockSoon(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, drainTime)
+	defer cancel()
+	return i.lockBusy(ctx)
 }
 
 func (i *Intake) lockBusy(ctx context.Context) bool {

@@ -6,7 +6,7 @@
 //   - An import into an empty state that was broken off, by a crash or a failover as well, leaves an empty state: the active removes what there is of it, and it can be done again.
 //   - A source that is followed is followed exactly: its place in the source's stream is a part of the record that holds the effects. Whoever is the active next goes on behind it; nothing is missing, and nothing happens twice.
 //   - While a source is followed nothing expires by a clock of this cluster, and clients write nothing.
-//   - Clients may write either there or here (CutOver), whatever dies in between.
+//   - Clients may write either there or here (CutOver, HandBack), whatever dies in between.
 //   - Nothing is left out unless the request says so.
 //   - Of a large collection only a part is in memory.
 //

@@ -1,6 +1,7 @@
 package intake
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,8 +10,8 @@ import (
 	"time"
 
 	"repld/internal/kv"
-	"repld/internal/redis/commands"
 	"repld/internal/redis/rdb"
+	"repld/internal/redis/transfer"
 )
 
 // File is what is asked for a file.
@@ -35,6 +36,9 @@ var (
 // begin makes the state one that takes m in, if it may.
 func (i *Intake) begin(ctx context.Context, m mark) error {
 	return i.record(ctx, func(t *kv.Txn) error {
+		if _, ok, err := markOf(t); ok || err != nil {
+			return cmp.Or(err, ErrBusy)
+		}
 		for db := range kv.Databases {
 			t.Use(db)
 			if n, err := t.Len(); err != nil {
@@ -52,7 +56,7 @@ const undoTime = 10 * time.Second
 
 // Load brings a file into the state.
 func (i *Intake) Load(ctx context.Context, r io.Reader, req File) (done Loaded, err error) {
-	if !i.busy.TryLock() {
+	if !i.lockSoon(ctx) {
 		return done, ErrBusy
 	}
 	defer i.busy.Unlock()
@@ -103,7 +107,7 @@ func (i *Intake) giveUp(m mark) {
 // loading takes the parts of a file.
 type loading struct {
 	*stream
-	loader *commands.Loader
+	loader *transfer.Loader
 	file   *rdb.File
 	req    File
 	now    int64
@@ -137,7 +141,7 @@ func (l *loading) take(p *rdb.Part) error {
 	if l.pass {
 		return nil
 	}
-	if why := commands.Misfit(p); why != "" {
+	if why := transfer.Misfit(p); why != "" {
 		if !l.req.LeaveOut || !p.First {
 			l.wrong = true
 			return fmt.Errorf("key %.100q of database %d cannot be kept: %s", p.Key, p.DB, why)

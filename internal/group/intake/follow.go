@@ -15,6 +15,7 @@ import (
 	"repld/internal/redis/psync"
 	"repld/internal/redis/rdb"
 	"repld/internal/redis/resp"
+	"repld/internal/redis/transfer"
 )
 
 // progress is how far a source is followed.
@@ -30,16 +31,16 @@ type progress struct {
 
 // Following is what is known about a source that is followed.
 type Following struct {
-	Source    string
-	Loading   bool
-	Linked    bool
-	Read      int64 // of the file that is loaded, bytes
-	Size      int64 // 0: not known
-	Since     time.Time
-	Offset    int64
-	Behind    int64 // bytes of the source's stream; -1: not known
-	Different string
-	Problem   string
+	Source     string
+	Loading    bool
+	Linked     bool
+	Read       int64 // of the file that is loaded, bytes
+	Size       int64 // 0: not known
+	Since      time.Time
+	Offset     int64
+	Behind     int64 // bytes of the source's stream; -1: not known
+	HandedBack bool
+	Problem    string
 }
 
 // ErrNothing is returned where no source is followed.
@@ -51,14 +52,17 @@ func (i *Intake) Follow(ctx context.Context, s psync.Source) error {
 		if m.Source == nil || m.Source.Addr != s.Addr {
 			return ErrBusy
 		}
+		if m.Source.Announce != s.Announce {
+			return fmt.Errorf("%w: it was begun with --sentinel %q. To change that, begin anew: replctl import --abort", ErrBusy, m.Source.Announce)
+		}
 		i.state.broken.Store(false)
 		i.wake()
 		return nil
 	}
-	if err := psync.Once(ctx, s, func(*psync.Conn) error { return nil }); err != nil {
+	if err := psync.Once(ctx, s, func(c *psync.Conn) error { return mayFollow(c, s.Announce) }); err != nil {
 		return fmt.Errorf("%s: %w", s, err)
 	}
-	if !i.busy.TryLock() {
+	if !i.lockSoon(ctx) {
 		return ErrBusy
 	}
 	defer i.busy.Unlock()
@@ -131,6 +135,9 @@ func (i *Intake) followOnce(ctx context.Context, m mark) error {
 		return err
 	}
 	defer c.Close()
+	if err := c.Announce(m.Source.Announce); err != nil {
+		return err
+	}
 	from, whole, err := c.Follow(m.Place, i.o.Dir, i.o.Room)
 	if err != nil {
 		return err
@@ -222,7 +229,7 @@ func (i *Intake) loadAll(ctx context.Context, c *psync.Conn, m mark, from psync.
 type following struct {
 	*stream
 	c      *psync.Conn
-	loader *commands.Loader
+	loader *transfer.Loader
 	m      mark // behind what was read
 	kept   mark // as the state has it when all records are there
 	batch  []command
@@ -379,9 +386,12 @@ func absolute(name string, args [][]byte, now time.Time) [][]byte {
 	return args
 }
 
-// Status says how far the source is followed, and with compare whether both have the same numbers of keys.
+// Status says how far the source is followed.
 func (i *Intake) Status(ctx context.Context) (s Following, err error) {
 	m, ok := i.mark()
+	if ok && m.Back != nil {
+		return Following{Source: m.Back.String(), HandedBack: true}, nil
+	}
 	if !ok || m.Source == nil {
 		return s, ErrNothing
 	}

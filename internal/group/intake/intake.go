@@ -1,6 +1,7 @@
 package intake
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,9 +13,9 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/commands"
 	"repld/internal/redis/psync"
 	"repld/internal/redis/resp"
+	"repld/internal/redis/transfer"
 	"repld/wal"
 )
 
@@ -29,11 +30,15 @@ type Options struct {
 	// Setting is one that the state has.
 	Setting func(name string) (value string, ok bool)
 	// Loader writes with the commands that clients have; nil until there are any.
-	Loader func() *commands.Loader
+	Loader func() *transfer.Loader
+	// Drain waits until a Redis that follows this node, named by its master_replid, holds all that is visible.
+	Drain func(ctx context.Context, id string) error
 	// Keys are the numbers of keys in the databases that have any.
 	Keys func() (map[int]int64, error)
 	// Alarm tells the operator what is wrong, "": nothing any more.
 	Alarm func(text string)
+	// Audit notes what a client has asked for, and then how it came out.
+	Audit func(what string) (done func(error))
 	// Dir is where what a source sends waits until it is read; Room says why there is none for so many bytes.
 	Dir  string
 	Room func(bytes int64) error
@@ -46,9 +51,11 @@ type Options struct {
 type Intake struct {
 	o       Options
 	loading atomic.Bool
-	follows atomic.Bool
-	busy    sync.Mutex    // by whoever writes on behalf of mark
-	look    chan struct{} // capacity 1: there may be a mark that nobody works on
+	source  atomic.Pointer[psync.Source] // that is followed; nil: none
+	handed  atomic.Bool                  // writes were handed back
+	asked   chan struct{}                // capacity 1: a Sentinel wants the cut-over
+	busy    sync.Mutex                   // by whoever writes on behalf of mark
+	look    chan struct{}                // capacity 1: there may be a mark that nobody works on
 	state   progress
 	cutting sync.Mutex // one CutOver or Abort at a time
 	link    struct {
@@ -59,7 +66,9 @@ type Intake struct {
 }
 
 // New makes the Intake of a group.
-func New(o Options) *Intake { return &Intake{o: o, look: make(chan struct{}, 1)} }
+func New(o Options) *Intake {
+	return &Intake{o: o, look: make(chan struct{}, 1), asked: make(chan struct{}, 1)}
+}
 
 // setting is where the state has the mark.
 const setting = "import"
@@ -74,6 +83,8 @@ type mark struct {
 	Source *psync.Source `json:"source,omitempty"` // that is followed instead
 	psync.Place
 	DB int `json:"db,omitempty"` // that the source's next command is about
+
+	Back *psync.Source `json:"back,omitempty"` // that was given the writes instead: the keys stay (Merge), and ID names its link
 }
 
 func (i *Intake) mark() (m mark, ok bool) {
@@ -110,8 +121,8 @@ func markOf(t *kv.Txn) (m mark, ok bool, err error) {
 	return m, ok, err
 }
 
-// Timeless reports whether keys expire when the source says so, and not before.
-func (i *Intake) Timeless() bool { return i.follows.Load() }
+// Timeless reports whether a Redis has the writes, so that no key is removed by this cluster's clock.
+func (i *Intake) Timeless() bool { return i.source.Load() != nil || i.handed.Load() }
 
 // Loading reports whether the state is half a file, which nobody may read.
 func (i *Intake) Loading() bool { return i.loading.Load() }
@@ -127,12 +138,19 @@ func (i *Intake) Opened() {
 
 // shut keeps clients out while there is a mark: they may read once a source is followed closely.
 func (i *Intake) shut(yes bool, m mark) {
-	i.follows.Store(yes && m.Source != nil)
+	i.handed.Store(yes && m.Back != nil)
+	if yes {
+		i.source.Store(m.Source)
+	} else {
+		i.source.Store(nil)
+	}
 	switch {
 	case !yes:
 		i.loading.Store(false)
 		i.o.Keep(nil)
 		return
+	case m.Back != nil:
+		i.o.Keep(resp.Errorf("READONLY", "This cluster has handed its writes back to %s: write there", m.Back))
 	case m.Source == nil:
 		i.o.Keep(resp.Errorf("LOADING", "The file %.100q is being imported. Nothing was written", m.File))
 	case m.ID == "":
@@ -148,6 +166,9 @@ const retry = time.Second
 
 // Run ends imports that were broken off, and follows a source, while this node is the active.
 func (i *Intake) Run(ctx context.Context) error {
+	var sentinels sync.WaitGroup
+	defer sentinels.Wait()
+	sentinels.Go(func() { i.obey(ctx) })
 	again := time.NewTimer(0)
 	defer again.Stop()
 	for {
@@ -162,7 +183,8 @@ func (i *Intake) Run(ctx context.Context) error {
 			continue
 		}
 		if !i.busy.TryLock() {
-			continue // who has it wakes this when something is left
+			again.Reset(retry)
+			continue
 		}
 		if i.settle(ctx) {
 			again.Reset(retry)
@@ -182,6 +204,9 @@ func (i *Intake) settle(ctx context.Context) bool {
 		return false
 	case m.Cluster != i.o.Cluster:
 		return i.forget(ctx, m) != nil
+	case m.Back != nil:
+		i.shut(true, m)
+		return false
 	case m.Source != nil:
 		i.follow(ctx, m)
 		return true
@@ -202,9 +227,17 @@ func (i *Intake) forget(ctx context.Context, m mark) error {
 	return err
 }
 
-// undo removes what there is of a file, and the mark.
+// of reports whether two marks are those of one import.
+func (m mark) of(o mark) bool {
+	return m.File == o.File && m.Merge == o.Merge && (m.Source == nil) == (o.Source == nil) && (m.Back == nil) == (o.Back == nil)
+}
+
+// undo removes what there is of an import, and its mark. Only the record itself can know whether the mark is there: without it the keys are the clients', and undo fails with ErrNothing.
 func (i *Intake) undo(ctx context.Context, m mark) error {
 	err := i.record(ctx, func(t *kv.Txn) error {
+		if now, ok, err := markOf(t); err != nil || !ok || !now.of(m) {
+			return cmp.Or(err, ErrNothing)
+		}
 		if !m.Merge {
 			if err := t.Clear(); err != nil {
 				return err
@@ -232,7 +265,7 @@ func (i *Intake) record(ctx context.Context, fn func(*kv.Txn) error) error {
 }
 
 func recorded(fn func(*kv.Txn) error) func(backend.Sequence) error {
-	return func(seq backend.Sequence) error { return seq.Record(commands.Timeless, fn) }
+	return func(seq backend.Sequence) error { return seq.Record(transfer.Timeless, fn) }
 }
 
 // stream has records written one behind the other, without waiting for each.

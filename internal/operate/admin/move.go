@@ -56,10 +56,11 @@ type ExportResult struct {
 
 // What a FollowRequest may ask for.
 const (
-	FollowBegin   = "begin"    // take over what a Redis has, and follow it; one that is followed already goes on
-	FollowStatus  = "status"   // tell how far that is
-	FollowCutOver = "cut-over" // clients write here from now on, and not there
-	FollowAbort   = "abort"    // end following, and remove what came from there
+	FollowBegin    = "begin"     // take over what a Redis has, and follow it; one that is followed already goes on
+	FollowStatus   = "status"    // tell how far that is
+	FollowCutOver  = "cut-over"  // clients write here from now on, and not there
+	FollowHandBack = "hand-back" // clients write to a Redis that follows the active from now on, and not here
+	FollowAbort    = "abort"     // end following, and remove what came from there
 )
 
 // FollowRequest is about a running Redis that the active follows. Its files are read by whichever node is the active.
@@ -70,6 +71,8 @@ type FollowRequest struct {
 	PasswordFile string `json:"password_file,omitempty"`
 	TLS          bool   `json:"tls,omitempty"`
 	CA           string `json:"ca,omitempty"`
+	// Announce is where the Redis reaches the active. With begin its Sentinels may cut over; with that or cut-over it follows this cluster afterwards.
+	Announce string `json:"announce,omitempty"`
 }
 
 // asks reports whether it changes nothing, and is no news.
@@ -77,16 +80,17 @@ func (r FollowRequest) asks() bool { return r.Do == FollowStatus }
 
 // FollowResult is how far a Redis is followed.
 type FollowResult struct {
-	Done    bool      `json:"done,omitempty"` // cut over, or given up: nothing is followed any more
-	Source  string    `json:"source,omitempty"`
-	Loading bool      `json:"loading"` // its file: clients cannot read yet
-	Linked  bool      `json:"linked"`  // each of its changes comes at once
-	Read    int64     `json:"read"`    // of the file, bytes
-	Size    int64     `json:"size"`    // 0: not known
-	Since   time.Time `json:"since,omitzero"`
-	Offset  int64     `json:"offset"` // in its stream, up to which all is committed
-	Behind  int64     `json:"behind"` // bytes of its stream; -1: not known
-	Problem string    `json:"problem,omitempty"`
+	Done       bool      `json:"done,omitempty"` // cut over, or given up: nothing is followed any more
+	Source     string    `json:"source,omitempty"`
+	HandedBack bool      `json:"handed_back,omitempty"` // writes were given to Source
+	Loading    bool      `json:"loading"`               // its file: clients cannot read yet
+	Linked     bool      `json:"linked"`                // each of its changes comes at once
+	Read       int64     `json:"read"`                  // of the file, bytes
+	Size       int64     `json:"size"`                  // 0: not known
+	Since      time.Time `json:"since,omitzero"`
+	Offset     int64     `json:"offset"` // in its stream, up to which all is committed
+	Behind     int64     `json:"behind"` // bytes of its stream; -1: not known
+	Problem    string    `json:"problem,omitempty"`
 }
 
 // Moves is what a Handler may do beyond: moving in and out. NewHandler serves it when its Handler is one.

@@ -260,9 +260,14 @@ func (u *User) mayKeys(cmd *commands.Command, args [][]byte) bool {
 	return may || !ok // the command itself refuses what has no such keys
 }
 
+// MayReadAll reports whether the user may read every key.
+func (u *User) MayReadAll() bool {
+	return slices.ContainsFunc(u.keys, func(p aclPattern) bool { return p.read && string(p.glob) == "*" })
+}
+
 // maySort looks at what SORT names behind its key: patterns of other keys, which are for those who may read all.
 func (u *User) maySort(args [][]byte) bool {
-	all := slices.ContainsFunc(u.keys, func(p aclPattern) bool { return p.read && string(p.glob) == "*" })
+	all := u.MayReadAll()
 	for i := 2; i+1 < len(args); i++ {
 		next := args[i+1]
 		switch {

@@ -150,3 +150,18 @@ type StandbyStatus struct {
 	Applied wal.LSN
 	LastAck time.Time
 }
+
+// Importer is a Backend that may follow a Redis, and that the Sentinels of that Redis may take for its replica.
+type Importer interface {
+	// Watched describes the Redis that this node follows, if the operator lets its Sentinels cut over.
+	Watched() (s Upstream, ok bool)
+	// BeginCutOver has the cut-over done in the background.
+	BeginCutOver()
+}
+
+// Upstream is a Redis that is followed.
+type Upstream struct {
+	Addr   string
+	Linked bool
+	Offset int64 // in its stream, up to which all is committed
+}

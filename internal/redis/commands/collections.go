@@ -9,7 +9,7 @@ import (
 )
 
 // openSource opens a key that the command may wait for. Once it waits, a value of another type is as good as none: it goes on waiting.
-func (c *Call) openSource(o opener, typ kv.Type, key []byte) error {
+func (c *Call) openSource(o Opener, typ kv.Type, key []byte) error {
 	if c.Again {
 		if e, ok, err := c.View.Get(key); err != nil || ok && e.Type != typ {
 			return errors.Join(err, o.Open(c.View, key, kv.Entry{}, false))
@@ -31,8 +31,8 @@ func (c *Call) typed(key []byte, typ kv.Type) (e kv.Entry, ok bool, err error) {
 	return e, ok, nil
 }
 
-// opener is a collection of any type.
-type opener interface {
+// Opener is a collection of any type.
+type Opener interface {
 	Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error
 	Save() error
 	Len() int
@@ -40,7 +40,7 @@ type opener interface {
 }
 
 // open opens what key holds as a collection of its type; it is empty if there is none. It is valid until another key is read, unless it is kept.
-func (c *Call) open(o opener, typ kv.Type, key []byte) error {
+func (c *Call) open(o Opener, typ kv.Type, key []byte) error {
 	e, ok, err := c.typed(key, typ)
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ func (c *Call) scanArgs() (o scanOptions, err error) {
 }
 
 // scanCollection answers HSCAN, SSCAN or ZSCAN: each writes what belongs to an element, and returns of how many parts that is.
-func (c *Call) scanCollection(o opener, typ kv.Type, scan func(scanOptions) (next uint64, parts int, err error)) error {
+func (c *Call) scanCollection(o Opener, typ kv.Type, scan func(scanOptions) (next uint64, parts int, err error)) error {
 	cursor, ok := parseCursor(c.Args[2])
 	if !ok {
 		return c.Fail("ERR invalid cursor")
@@ -175,7 +175,7 @@ func (c *Call) copyTo(key []byte, e kv.Entry) error {
 // encodingOf is what OBJECT ENCODING answers.
 func encodingOf(e kv.Entry) string {
 	var o interface {
-		opener
+		Opener
 		Encoding() string
 	}
 	switch e.Type {

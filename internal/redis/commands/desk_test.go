@@ -25,14 +25,21 @@ type desk struct {
 	end   wal.Position
 }
 
-func newDesk(t testing.TB) *desk {
+// For commands of packages that import this one.
+var NewDesk = newDesk
+
+func (d *desk) Do(args ...string) string { return d.do(args...) }
+func (d *desk) Reply() []byte            { return d.call.W.Bytes() }
+func (d *desk) Pass(span time.Duration)  { d.now = d.now.Add(span) }
+
+func newDesk(t testing.TB, more ...*Command) *desk {
 	t.Helper()
 	store, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	d := &desk{TB: t, table: NewTable(Hashes(), Keys(), Expiry(), Sorting(), Lists(), Dumps()), now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewSequencer()}
+	d := &desk{TB: t, table: NewTable(Hashes(), Keys(), Expiry(), Sorting(), Lists(), more), now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewSequencer()}
 	d.call = Call{W: resp.NewWriter(1 << 20), Home: &Home{Table: d.table, MaxString: 1 << 20}}
 	return d
 }

@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"bytes"
 	"strings"
 	"testing"
 	"time"
@@ -154,27 +153,5 @@ TTL new                                                 => :90`,
 				}
 			}
 		})
-	}
-}
-
-// TestDumpFieldExpiry: fields keep their times through DUMP and RESTORE.
-func TestDumpFieldExpiry(t *testing.T) {
-	d := newDesk(t)
-	d.do("HSET", "h", "a", "1", "b", "2", "c", "3")
-	d.do("HEXPIREAT", "h", "2524600800", "FIELDS", "1", "a")
-	d.do("HPEXPIRE", "h", "5", "FIELDS", "1", "c")
-	d.do("DUMP", "h")
-	_, dump, _ := bytes.Cut(bytes.Clone(d.call.W.Bytes()), []byte("\r\n"))
-	d.now = d.now.Add(time.Second)
-	if got := d.do("RESTORE", "copy", "0", strings.TrimSuffix(string(dump), "\r\n")); got != "+OK" {
-		t.Fatal(got)
-	}
-	if got, want := d.do("HEXPIRETIME", "copy", "FIELDS", "3", "a", "b", "c"), "*3 :2524600800 :-1 :-2"; got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-	d.do("HPEXPIRE", "h", "5", "FIELDS", "2", "a", "b")
-	d.now = d.now.Add(time.Second)
-	if got := d.do("DUMP", "h"); got != "$-1" {
-		t.Errorf("DUMP of a hash whose fields have expired: %q", got)
 	}
 }

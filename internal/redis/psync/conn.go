@@ -104,10 +104,12 @@ type Place struct {
 // Follow asks for what comes behind a place; an empty one is before everything. With whole a file comes first (File), and what follows it begins at the place that is returned. What arrives in the meantime is
 // kept in a file in dir; room says whether there is any for so many bytes.
 func (c *Conn) Follow(at Place, dir string, room func(int64) error) (from Place, whole bool, err error) {
-	for _, words := range [][]string{{"REPLCONF", "capa", "eof", "capa", "psync2"}} {
-		if _, err := c.Ask(words...); err != nil {
-			return from, false, err
-		}
+	if _, err := c.Ask("REPLCONF", "capa", "eof", "capa", "psync2"); err != nil {
+		return from, false, err
+	}
+	// Valkey 9 sends fields that expire only to a replica of its own age. Redis does not know the option.
+	if _, err := c.Ask("REPLCONF", "version", "9.0.0"); err != nil && !errors.As(err, new(Error)) {
+		return from, false, err
 	}
 	id, next := "?", "-1"
 	if at.ID != "" {
@@ -233,11 +235,11 @@ func (c *Conn) Ack(offset int64) error {
 
 // Offset asks a source for the end of its stream.
 func (c *Conn) Offset() (int64, error) {
-	v, err := c.info("replication", "master_repl_offset")
+	r, err := c.Info("replication")
 	if err != nil {
 		return 0, err
 	}
-	return strconv.ParseInt(v, 10, 64)
+	return strconv.ParseInt(r["master_repl_offset"], 10, 64)
 }
 
 // Keys asks for the number of keys in each database that has any.
@@ -257,17 +259,28 @@ func (c *Conn) Keys() (map[int]int64, error) {
 	return out, nil
 }
 
-func (c *Conn) info(section, name string) (string, error) {
+// Info asks for the fields of a section of INFO.
+func (c *Conn) Info(section string) (map[string]string, error) {
 	text, err := c.Ask("INFO", section)
-	if err != nil {
-		return "", err
-	}
+	fields := map[string]string{}
 	for line := range strings.Lines(text) {
-		if v, ok := strings.CutPrefix(strings.TrimSpace(line), name+":"); ok {
-			return v, nil
+		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
+			fields[name] = value
 		}
 	}
-	return "", fmt.Errorf("the source does not tell its %s", name)
+	return fields, err
+}
+
+// Announce has the source list this replica under an address, if there is one: there its Sentinels look for it.
+func (c *Conn) Announce(addr string) error {
+	if addr == "" {
+		return nil
+	}
+	host, port, err := net.SplitHostPort(addr)
+	if err == nil {
+		_, err = c.Ask("REPLCONF", "ip-address", host, "listening-port", port)
+	}
+	return err
 }
 
 // Once asks a source some commands on a connection of their own.

@@ -21,7 +21,8 @@ type Source struct {
 	User         string `json:"user,omitempty"`
 	PasswordFile string `json:"password_file,omitempty"`
 	TLS          bool   `json:"tls,omitempty"`
-	CA           string `json:"ca,omitempty"` // file with the authorities; default: those of the system
+	CA           string `json:"ca,omitempty"`       // file with the authorities; default: those of the system
+	Announce     string `json:"announce,omitempty"` // where it and its Sentinels reach this cluster; "": they need not
 }
 
 // Parse reads redis://[USER@]HOST[:PORT], or rediss:// for TLS.

@@ -89,10 +89,12 @@ func (c *call) onOff() error {
 func clientType(name string) func(*Session) bool {
 	switch name {
 	case "normal":
-		return func(s *Session) bool { return !s.subscribed() }
+		return func(s *Session) bool { return !s.subscribed() && !s.info.replica.Load() }
 	case "pubsub":
 		return (*Session).subscribed
-	case "master", "replica", "slave":
+	case "replica", "slave":
+		return func(s *Session) bool { return s.info.replica.Load() }
+	case "master":
 		return func(*Session) bool { return false }
 	}
 	return nil

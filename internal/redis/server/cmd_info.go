@@ -1,7 +1,9 @@
 package server
 
 import (
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"runtime"
 	"slices"
@@ -190,7 +192,7 @@ func (t *infoText) stats() {
 	t.f("instantaneous_input_kbps:%.2f", now.input/1024)
 	t.f("instantaneous_output_kbps:%.2f", now.output/1024)
 	t.f("rejected_connections:%d", n.Rejected)
-	t.f("sync_full:0")
+	t.f("sync_full:%d", t.s.replicas.Syncs.Load())
 	t.f("sync_partial_ok:0")
 	t.f("sync_partial_err:0")
 	t.f("expired_keys:%d", t.st.ExpiredKeys)
@@ -208,7 +210,9 @@ func (t *infoText) stats() {
 
 func (t *infoText) replication() {
 	t.f("# Replication")
-	if t.st.Role == backend.RoleActive {
+	if up, ok := t.s.watched(); ok {
+		t.upstream(up)
+	} else if t.st.Role == backend.RoleActive {
 		t.f("role:master")
 		t.f("connected_slaves:%d", len(t.st.Standbys))
 		for i, b := range t.st.Standbys {
@@ -220,6 +224,9 @@ func (t *infoText) replication() {
 		}
 	} else {
 		t.standby()
+	}
+	for i, r := range t.s.replicas.List() { // not among the slaves: they are no copies that count, and nobody may promote them
+		t.f("redis_replica%d:addr=%s,offset=%d", i, r.Addr, r.LSN)
 	}
 	t.f("master_failover_state:%s", map[bool]string{false: "no-failover", true: "failover-in-progress"}[t.st.SwitchingOver])
 	t.f("master_replid:%s", t.replID())
@@ -248,6 +255,23 @@ func (t *infoText) standby() {
 	t.f("slave_priority:100")
 	t.f("slave_read_only:1")
 	t.f("replica_announced:1")
+	t.f("connected_slaves:0")
+}
+
+// upstream is what a Sentinel reads of a replica. It promotes the one with the lowest priority above 0.
+func (t *infoText) upstream(up backend.Upstream) {
+	host, port, _ := net.SplitHostPort(up.Addr) // checked when the import began
+	link, priority := "down", 0                 // a cut-over needs the source
+	if up.Linked {
+		link, priority = "up", 1
+	}
+	t.f("role:slave")
+	t.f("master_host:%s", host)
+	t.f("master_port:%s", port)
+	t.f("master_link_status:%s", link)
+	t.f("slave_repl_offset:%d", up.Offset)
+	t.f("slave_priority:%d", priority)
+	t.f("slave_read_only:1")
 	t.f("connected_slaves:0")
 }
 
@@ -290,12 +314,33 @@ func (t *infoText) keyspace() {
 		defer func() { t.c.View = nil }()
 	}
 	defer t.c.View.Use(t.c.DB)
+	expiring := t.s.census.Get()
 	for db := range kv.Databases {
 		t.c.View.Use(db)
 		if n, err := t.c.View.Len(); err == nil && n > 0 {
-			t.f("db%d:keys=%d,expires=0,avg_ttl=0", db, n)
+			t.f("db%d:keys=%d,expires=%d,avg_ttl=%.0f", db, n, min(n, expiring[db].Keys), max(0, expiring[db].Mean-float64(t.c.NowMs)))
 		}
 	}
+}
+
+// countExpiring is keyspace.Census.Count. It gives up when the server ends or the state is to be replaced.
+func (s *Server) countExpiring() (all [kv.Databases]kv.Expiring, err error) {
+	source := s.replicas.Source
+	if source == nil {
+		return all, nil
+	}
+	v, err := source.Whole()
+	if err != nil {
+		return all, err
+	}
+	defer v.Close()
+	return v.Expiring(func() error {
+		still, err := source.Whole()
+		if err != nil {
+			return err
+		}
+		return errors.Join(still.Close(), s.ctx.Err())
+	})
 }
 
 func (t *infoText) repld() {

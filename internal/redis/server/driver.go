@@ -38,7 +38,7 @@ type driver struct {
 
 func newDriver(srv *Server, session *Session, conn net.Conn) *driver {
 	d := &driver{srv: srv, session: session, conn: conn}
-	session.pusher = d.pusher
+	session.pusher, session.surrender = d.pusher, d.surrender
 	return d
 }
 
@@ -191,6 +191,12 @@ func (d *driver) flush() bool {
 func (d *driver) pusher() func(b []byte) {
 	d.makeKept()
 	return d.kept.Push
+}
+
+// surrender returns the connection when all replies are sent.
+func (d *driver) surrender() net.Conn {
+	d.kept.Drain()
+	return d.conn
 }
 
 func (d *driver) makeKept() {

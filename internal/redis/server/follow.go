@@ -83,12 +83,19 @@ func cmdFollow(c *call) error {
 			return c.Fail("ERR Invalid stream ID specified as stream command argument")
 		}
 	}
-	c.s.parked.remote.Store(q.Block)
-	defer c.s.parked.remote.Store(false)
-	ctx, cancel := context.WithCancel(c.ctx)
-	defer cancel()
-	defer context.AfterFunc(c.s.info.kicked, cancel)()
+	ctx, cancel := context.WithCancelCause(c.s.info.kicked)
+	defer cancel(nil)
+	if q.Block {
+		c.s.parked.follows.Store(&cancel)
+		defer c.s.parked.follows.Store(nil)
+	}
 	changes, err := c.s.srv.feed.Read(ctx, q)
+	switch context.Cause(ctx) {
+	case errUnblocked:
+		return c.Fail(unblocked)
+	case errTimeOver:
+		err = nil
+	}
 	return c.answerChanges(name, changes, err)
 }
 

@@ -29,6 +29,7 @@ type sessionInfo struct {
 	db         atomic.Int64
 	listens    [3]atomic.Int64 // names, by pubsub.Kind
 	monitors   atomic.Bool
+	replica    atomic.Bool
 	tracks     func() (flags string, redirect int64) // see tracks.describe
 	names      struct {
 		sync.Mutex
@@ -132,6 +133,7 @@ func (i *sessionInfo) flags(inMulti bool, more string) string {
 		set    bool
 	}{
 		{"O", i.monitors.Load()},
+		{"S", i.replica.Load()},
 		{"P", i.listens[0].Load()+i.listens[1].Load()+i.listens[2].Load() > 0},
 		{"x", inMulti},
 		{"b", i.blocked()},

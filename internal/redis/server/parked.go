@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"sync/atomic"
@@ -15,13 +16,14 @@ import (
 //
 // What ends the waiting (its time, CLIENT UNBLOCK, a client that has gone) takes the sequencer lock to do so: nothing is popped for somebody who waits no more.
 type parked struct {
-	waits  atomic.Bool // set while the sequencer may have the session
-	waiter backend.Waiter
-	again  bool // the command has found nothing once more
-	null   func()
-	timer  *time.Timer
-	since  time.Time
-	remote atomic.Bool // it waits on the active
+	waits   atomic.Bool // set while the sequencer may have the session
+	waiter  backend.Waiter
+	again   bool // the command has found nothing once more
+	null    func()
+	timer   *time.Timer
+	since   time.Time
+	remote  atomic.Bool                             // it waits on the active
+	follows atomic.Pointer[context.CancelCauseFunc] // ends the waiting for the log; nil: there is none
 }
 
 // Reasons that end a Waiter's waiting.
@@ -69,7 +71,18 @@ func (s *Session) try(seq backend.Sequence) (served bool) {
 }
 
 // blocked reports whether the session's command waits for a key, here or on the active.
-func (s *Session) blocked() bool { return s.parked.waits.Load() || s.parked.remote.Load() }
+func (s *Session) blocked() bool {
+	return s.parked.waits.Load() || s.parked.remote.Load() || s.parked.follows.Load() != nil
+}
+
+// unblock ends the waiting of a command here, and reports whether there was one.
+func (s *Session) unblock(why error) bool {
+	if end := s.parked.follows.Swap(nil); end != nil {
+		(*end)(why)
+		return true
+	}
+	return s.parked.waits.Load() && s.srv.opts.Backend.EndWait(&s.parked.waiter, why)
+}
 
 // goesOn reports whether the command that was executed just now has found nothing, and waits.
 func (p *parked) goesOn() bool { return p.waits.Load() && p.again }
@@ -79,7 +92,7 @@ func (s *Session) leave() {
 	if s.parked.waits.Load() {
 		go s.srv.opts.Backend.EndWait(&s.parked.waiter, backend.ErrLeft)
 	}
-	if s.parked.remote.Load() {
+	if s.parked.remote.Load() || s.parked.follows.Load() != nil {
 		s.info.close()
 	}
 }
@@ -162,7 +175,7 @@ func cmdClientUnblock(c *call) error {
 	}
 	list := c.s.srv.sessions()
 	at := slices.IndexFunc(list, func(s *Session) bool { return s.info.id == id })
-	if at >= 0 && list[at].parked.waits.Load() && c.s.srv.opts.Backend.EndWait(&list[at].parked.waiter, why) {
+	if at >= 0 && list[at].unblock(why) {
 		c.W.Int(1)
 	} else {
 		c.W.Int(0)

@@ -19,6 +19,7 @@ import (
 	"repld/internal/redis/feed"
 	"repld/internal/redis/keyspace"
 	"repld/internal/redis/pubsub"
+	"repld/internal/redis/replica"
 	"repld/internal/redis/tracking"
 )
 
@@ -51,6 +52,8 @@ type Server struct {
 	events   keyspace.Events
 	tracking tracking.Table
 	monitors monitors
+	replicas replica.Hub
+	census   keyspace.Census
 	rates    rates
 	paused   paused
 	feed     *feed.Feed        // nil: the Backend has no log to tell
@@ -83,6 +86,9 @@ func New(o Options) (*Server, error) {
 	s.watchKeys()
 	s.trackKeys()
 	s.tellChanges()
+	s.replicas.Source, _ = o.Backend.(replica.Source)
+	s.replicas.Logger = o.Logger
+	s.census.Count = s.countExpiring
 	s.home.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Log: s.scriptLog}
 	s.config = newConfig(&s.opts)
 	s.setBusyAfter(busyAfter)

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"net"
 	"time"
 
 	"repld/internal/kv"
@@ -11,6 +12,7 @@ import (
 	"repld/internal/redis/commands"
 	"repld/internal/redis/link"
 	"repld/internal/redis/pubsub"
+	"repld/internal/redis/replica"
 	"repld/internal/redis/resp"
 	"repld/wal"
 )
@@ -83,6 +85,8 @@ type Session struct {
 	parked            parked
 	listening         listening
 	pusher            func() func(b []byte) // of the driver: how messages are sent; nil on a link
+	surrender         func() net.Conn       // of the driver: the connection, for a command that speaks on it by itself; nil on a link
+	wish              replica.Wish
 	published         []*pubsub.Message
 	tells             bool        // a standby tells over this link who listens there
 	refused           *resp.Error // why the newest submission was refused, for ServeForwarded

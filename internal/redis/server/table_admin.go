@@ -6,6 +6,7 @@ import (
 	"repld/internal/redis/geo"
 	"repld/internal/redis/hyperloglog"
 	"repld/internal/redis/streams"
+	"repld/internal/redis/transfer"
 )
 
 // Commands on the connection, the server and its place in the group.
@@ -13,7 +14,7 @@ import (
 // allCommands is the table of a server.
 func allCommands() *commands.Table {
 	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(), commands.Strings(), commands.Keys(), commands.Expiry(),
-		commands.Hashes(), commands.Lists(), commands.Sets(), commands.ZSets(), streams.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.Sorting(), commands.Dumps(), commands.Blockers(), commands.Scripting(), commands.Functions(),
+		commands.Hashes(), commands.Lists(), commands.Sets(), commands.ZSets(), streams.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.Sorting(), transfer.Commands(), replicaCommands(), commands.Blockers(), commands.Scripting(), commands.Functions(),
 		serverCommands(), savingCommands(), clusterCommands(), diagnosticCommands(), aclCommands(), messageCommands(), relayCommands(), repldCommands())
 }
 

@@ -1,4 +1,4 @@
-package commands
+package transfer
 
 import (
 	"errors"
@@ -7,19 +7,35 @@ import (
 
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/rdb"
 	"repld/internal/redis/resp"
 )
 
-// Dumps are DUMP and RESTORE.
-func Dumps() []*Command {
-	return InGroup("generic", []*Command{
-		{Name: "dump", Arity: 2, Flags: Read, Keys: Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns what a key holds in the format of Redis' snapshots.", Do: cmdDump},
-		{Name: "restore", Arity: -4, Flags: Write | DenyOOM | Dangerous, Keys: Key1, Specs: "OW update", Since: "2.6.0", Doc: "Makes a key hold what DUMP has returned, here or in Redis.", Do: cmdRestore},
+// Commands are DUMP and RESTORE.
+func Commands() []*commands.Command {
+	return commands.InGroup("generic", []*commands.Command{
+		{Name: "dump", Arity: 2, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns what a key holds in the format of Redis' snapshots.", Do: with(cmdDump)},
+		{Name: "restore", Arity: -4, Flags: commands.Write | commands.DenyOOM | commands.Dangerous, Keys: commands.Key1, Specs: "OW update", Since: "2.6.0", Doc: "Makes a key hold what DUMP has returned, here or in Redis.", Do: with(cmdRestore)},
 	})
 }
 
-func cmdDump(c *Call) error {
+// call is a command with a collection of each type to open keys in.
+type call struct {
+	*commands.Call
+	hash   collection.Hash
+	set    collection.Set
+	list   collection.List
+	zset   collection.ZSet
+	stream collection.Stream
+	later  func(db int, key []byte) // see Save
+}
+
+func with(do func(*call) error) func(*commands.Call) error {
+	return func(c *commands.Call) error { return do(&call{Call: c}) }
+}
+
+func cmdDump(c *call) error {
 	key := c.Args[1]
 	e, ok, err := c.View.Get(key)
 	if err != nil {
@@ -43,7 +59,7 @@ func cmdDump(c *Call) error {
 }
 
 // dumped is all that a key holds.
-func (c *Call) dumped(key []byte, e kv.Entry) (*rdb.Object, error) {
+func (c *call) dumped(key []byte, e kv.Entry) (*rdb.Object, error) {
 	o := &rdb.Object{}
 	add := func(items ...[]byte) bool {
 		for _, item := range items {
@@ -147,7 +163,7 @@ var errBadData = resp.Errorf("ERR", "Bad data format")
 // restoring is what RESTORE is told.
 type restoring struct{ replace, absolute bool }
 
-func (c *Call) restoreOptions() (o restoring, err error) {
+func (c *call) restoreOptions() (o restoring, err error) {
 	idle, frequency := false, false
 	for i := 4; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
@@ -173,13 +189,13 @@ func (c *Call) restoreOptions() (o restoring, err error) {
 				return o, c.Fail("ERR Invalid FREQ value, must be >= 0 and <= 255")
 			}
 		default:
-			return o, c.Fail(SyntaxError)
+			return o, c.Fail(commands.SyntaxError)
 		}
 	}
 	return o, nil
 }
 
-func cmdRestore(c *Call) error {
+func cmdRestore(c *call) error {
 	o, err := c.restoreOptions()
 	if err != nil {
 		return err
@@ -222,7 +238,7 @@ func cmdRestore(c *Call) error {
 }
 
 // restore makes a key hold a value, or a further part of one. What is wrong with it is an error that leaves nothing of the record.
-func (c *Call) restore(p *rdb.Part) error {
+func (c *call) restore(p *rdb.Part) error {
 	key, o := p.Key, p.Object
 	var had kv.Entry
 	if !p.First {
@@ -238,9 +254,9 @@ func (c *Call) restore(p *rdb.Part) error {
 	return err
 }
 
-func (c *Call) restoreValue(p *rdb.Part, had kv.Entry) error {
+func (c *call) restoreValue(p *rdb.Part, had kv.Entry) error {
 	key, o := p.Key, p.Object
-	var target opener
+	var target commands.Opener
 	var add func(i int) (bool, error)
 	step := 1
 	switch o.Type {
@@ -276,7 +292,7 @@ func (c *Call) restoreValue(p *rdb.Part, had kv.Entry) error {
 	return target.Save()
 }
 
-func (c *Call) restoreStream(p *rdb.Part, had kv.Entry) error {
+func (c *call) restoreStream(p *rdb.Part, had kv.Entry) error {
 	s, o := &c.stream, p.Stream
 	if err := s.Open(c.Txn, p.Key, had, !p.First); err != nil {
 		return err

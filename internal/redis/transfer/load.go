@@ -1,4 +1,4 @@
-package commands
+package transfer
 
 import (
 	"errors"
@@ -8,31 +8,35 @@ import (
 
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/rdb"
 	"repld/internal/redis/resp"
 )
 
 // Loader writes into the state what a file of Redis holds. It is for one goroutine at a time.
-type Loader struct{ call Call }
+type Loader struct{ call call }
+
+// keepReply is as much of a reply as is kept: only errors are read.
+const keepReply = 64 << 10
 
 // NewLoader makes a Loader that has the commands of a server.
-func NewLoader(home *Home) *Loader {
-	return &Loader{Call{W: resp.NewWriter(keepReply), Home: home, Host: operator{}}}
+func NewLoader(home *commands.Home) *Loader {
+	return &Loader{call{Call: &commands.Call{W: resp.NewWriter(keepReply), Home: home, Host: operator{}}}}
 }
 
 // operator is who sends the commands of a Loader: they are nobody's in particular, and wait for nothing.
 type operator struct{}
 
-func (operator) OpenView(bool) error               { return nil }
-func (operator) GoOn(*Listing) bool                { return false }
-func (operator) Refuses(*Command, [][]byte) string { return "" }
-func (operator) Patience() time.Duration           { return 0 }
-func (operator) Wait(Waiting) bool                 { return false }
+func (operator) OpenView(bool) error                        { return nil }
+func (operator) GoOn(*commands.Listing) bool                { return false }
+func (operator) Refuses(*commands.Command, [][]byte) string { return "" }
+func (operator) Patience() time.Duration                    { return 0 }
+func (operator) Wait(commands.Waiting) bool                 { return false }
 
 // Timeless is the time at which a Loader writes: nothing has expired then.
 var Timeless = time.UnixMilli(1)
 
-func (l *Loader) begin(t *kv.Txn, db int) *Call {
+func (l *Loader) begin(t *kv.Txn, db int) *call {
 	c := &l.call
 	c.Txn, c.View, c.Now, c.NowMs = t, t, time.Now(), Timeless.UnixMilli()
 	c.W.Reset(keepReply)
@@ -61,11 +65,11 @@ func (l *Loader) Load(t *kv.Txn, p *rdb.Part) error {
 func (l *Loader) Do(t *kv.Txn, db int, args [][]byte) error {
 	c := l.begin(t, db)
 	cmd, _ := c.Home.Table.Lookup(args)
-	if cmd == nil || !cmd.Has(Write) || cmd.Do == nil || !cmd.ArityOK(len(args)) {
+	if cmd == nil || !cmd.Has(commands.Write) || cmd.Do == nil || !cmd.ArityOK(len(args)) {
 		return fmt.Errorf("command %.100q with %d arguments is not known, or writes nothing", args[0], len(args)-1)
 	}
 	c.Cmd, c.Args = cmd, args
-	if err := cmd.Do(c); err != nil && !errors.Is(err, ErrReplied) {
+	if err := cmd.Do(c.Call); err != nil && !errors.Is(err, commands.ErrReplied) {
 		return fmt.Errorf("%s: %w", cmd.Full, err)
 	}
 	if b := c.W.Bytes(); len(b) > 0 && b[0] == '-' {

@@ -1,4 +1,4 @@
-package commands
+package transfer
 
 import (
 	"fmt"
@@ -6,16 +6,20 @@ import (
 
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/rdb"
 )
 
 // Save writes all that a view shows into a file, and returns the number of keys. The view shows one state.
-func Save(v kv.View, f *rdb.Writer) (keys int64, err error) {
+//
+// With later, the file is one that every server from Redis 7.0 on reads: it lacks the times of fields, and the streams that later is told of (rdb.Disputed).
+func Save(v kv.View, f *rdb.Writer, later func(db int, key []byte)) (keys int64, err error) {
 	if err := v.EachLibrary(func(_, source []byte) error { f.Library(source); return nil }); err != nil {
 		return 0, err
 	}
-	c := &Call{View: v}
+	c := &call{Call: &commands.Call{View: v}, later: later}
 	for db := range kv.Databases {
+		c.DB = db
 		v.Use(db)
 		n, err := v.Len()
 		if err != nil {
@@ -45,7 +49,7 @@ func Save(v kv.View, f *rdb.Writer) (keys int64, err error) {
 	return keys, f.Err()
 }
 
-func (c *Call) save(f *rdb.Writer, key []byte, e kv.Entry) error {
+func (c *call) save(f *rdb.Writer, key []byte, e kv.Entry) error {
 	switch e.Type {
 	case kv.TypeList:
 		if err := c.list.Open(c.View, key, e, true); err != nil {
@@ -74,7 +78,7 @@ func (c *Call) save(f *rdb.Writer, key []byte, e kv.Entry) error {
 	return nil
 }
 
-func (c *Call) saveHash(f *rdb.Writer, key []byte, e kv.Entry) error {
+func (c *call) saveHash(f *rdb.Writer, key []byte, e kv.Entry) error {
 	if err := c.hash.Open(c.View, key, e, true); err != nil {
 		return err
 	}
@@ -90,7 +94,7 @@ func (c *Call) saveHash(f *rdb.Writer, key []byte, e kv.Entry) error {
 			return err
 		}
 	}
-	if first == 0 {
+	if first == 0 || c.later != nil {
 		f.Collection(rdb.Hash, key, e.ExpireAt, n)
 		return c.hash.Each(func(field, value []byte) bool { f.Text(field); f.Text(value); return true })
 	}
@@ -104,10 +108,16 @@ func (c *Call) saveHash(f *rdb.Writer, key []byte, e kv.Entry) error {
 // ErrTimes is returned for a hash of which fields expire, where the file is for a Redis that does not know that.
 var ErrTimes = fmt.Errorf("fields of this hash expire, which Redis knows from 7.4 on")
 
-func (c *Call) saveStream(f *rdb.Writer, key []byte, e kv.Entry) error {
+func (c *call) saveStream(f *rdb.Writer, key []byte, e kv.Entry) error {
 	s := &c.stream
 	if err := s.Open(c.View, key, e, true); err != nil {
 		return err
+	}
+	if c.later != nil {
+		if is, err := disputed(s); is || err != nil {
+			c.later(c.DB, key)
+			return err
+		}
 	}
 	n := s.Len()
 	f.Stream(key, e.ExpireAt, n)
@@ -130,6 +140,14 @@ func (c *Call) saveStream(f *rdb.Writer, key []byte, e kv.Entry) error {
 		f.Groups(groups, n)
 	}
 	return err
+}
+
+func disputed(s *collection.Stream) (is bool, err error) {
+	err = s.Range(collection.StreamID{}, collection.LastStreamID, false, func(_ collection.StreamID, entry []byte) bool {
+		collection.Texts(entry, func(int) {}, func(text []byte) { is = is || rdb.Disputed(text) })
+		return !is
+	})
+	return is, err
 }
 
 func dumpedEntry(id collection.StreamID, entry []byte) rdb.Entry {

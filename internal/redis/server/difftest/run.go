@@ -252,3 +252,6 @@ func (p *pair) same(name string, got, want reply) bool {
 	}
 	return same(name, got, want)
 }
+
+// Commands are random commands of all kinds for one connection, wrong ones among them.
+func Commands(r *rand.Rand) [][]string { return generator{r}.step().commands }

@@ -1,0 +1,252 @@
+package collection
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+
+	"repld/internal/kv"
+)
+
+// Touched are the names of rows that were written or removed between two states, by collection.
+type Touched map[kv.ID]map[string]struct{}
+
+// Add notes a row, and reports whether that is news. Rows that only help to find others are none.
+func (t Touched) Add(id kv.ID, name []byte) bool {
+	switch name[0] {
+	case kv.NameOwner, kv.NameStream, kv.NameExpiry, kv.NameRank, kv.NameDelivered:
+		return false
+	}
+	if _, known := t[id][string(name)]; known {
+		return false
+	}
+	if t[id] == nil {
+		t[id] = map[string]struct{}{}
+	}
+	t[id][string(name)] = struct{}{}
+	return true
+}
+
+// of are the rows of one kind, in their order.
+func (t Touched) of(id kv.ID, kind byte) (names [][]byte) {
+	for _, name := range slices.Sorted(maps.Keys(t[id])) {
+		if name[0] == kind {
+			names = append(names, []byte(name))
+		}
+	}
+	return names
+}
+
+// Patch says the commands that turn a collection, as a Redis has it from an earlier state, into that of a later one. Its cost is that of the rows that were touched in between, not that of the
+// collection.
+type Patch struct {
+	Was, Is kv.Rows // each of one state
+	Touched Touched
+	// Send takes a command, and reports whether more are wanted. The words are valid during the call.
+	Send func(words ...[]byte) bool
+	// Expire is told when a field that was sent expires, unix milliseconds.
+	Expire func(key, field []byte, at int64)
+
+	key     []byte
+	pending [][]byte // a command that takes more elements
+	bytes   int      // of pending
+}
+
+// errAnew says, before anything was sent, that a collection has changed in a way that no commands describe.
+var errAnew = errors.New("the collection has to be sent whole")
+
+// Collection sends the commands for a key that holds a collection now; was is zero if it held nothing. The entries are the caller's memory. With anew the key was deleted and written whole, so it
+// has no time to live.
+func (p *Patch) Collection(key []byte, was, is kv.Entry) (anew bool, err error) {
+	p.key = key
+	defer p.flush()
+	if is.Rows != 0 && is.Rows == was.Rows {
+		if err := p.changes(was, is); err != errAnew {
+			return false, err
+		}
+	}
+	if was.Type != 0 {
+		p.send("DEL")
+	}
+	return true, p.whole(is)
+}
+
+func (p *Patch) changes(was, is kv.Entry) error {
+	switch is.Type {
+	case kv.TypeHash:
+		return p.members(is.Rows, kv.NameField, "HDEL")
+	case kv.TypeSet:
+		return p.members(is.Rows, kv.NameMember, "SREM")
+	case kv.TypeZSet:
+		return p.members(is.Rows, kv.NameScore, "ZREM")
+	case kv.TypeList:
+		return p.list(was, is)
+	}
+	return p.stream(was, is)
+}
+
+func (p *Patch) whole(is kv.Entry) error {
+	switch {
+	case is.Type == kv.TypeStream:
+		return p.stream(kv.Entry{}, is)
+	case is.Rows == 0:
+		for _, e := range Elements(is.Type, is.Value) {
+			p.add(e)
+		}
+		return nil
+	}
+	it := p.Is.ScanRows(is.Rows, nil, []byte{0xff}, false)
+	for it.Next() {
+		if e, ok := ElementOf(it.Name(), it.Value()); ok && !p.add(e) {
+			break
+		}
+	}
+	return it.Close()
+}
+
+// members patches a hash, set or sorted set. Removals come last: a key that is empty for a moment loses its time to live.
+func (p *Patch) members(id kv.ID, kind byte, remove string) error {
+	var gone [][]byte
+	for _, name := range p.Touched.of(id, kind) {
+		value, there, err := p.Is.Row(id, name)
+		if err != nil {
+			return err
+		}
+		if e, _ := ElementOf(name, value); there {
+			p.add(e)
+		} else {
+			gone = append(gone, e.Name)
+		}
+	}
+	for _, member := range gone {
+		p.join(remove, member)
+	}
+	return nil
+}
+
+// list keeps the longest run of elements among which none came or went, and sends what stands on both sides of it.
+func (p *Patch) list(before, now kv.Entry) error {
+	var was List
+	if err := was.Open(p.Was, p.key, before, true); err != nil {
+		return err
+	}
+	var moved, replaced [][]byte
+	for _, name := range p.Touched.of(was.id, kv.NameElement) {
+		_, had, err1 := p.Was.Row(was.id, name)
+		_, has, err2 := p.Is.Row(was.id, name)
+		switch err := errors.Join(err1, err2); {
+		case err != nil:
+			return err
+		case had && has && was.dense():
+			replaced = append(replaced, name)
+		case had || has:
+			moved = append(moved, name)
+		}
+	}
+	var is List
+	if err := is.Open(p.Is, p.key, now, true); err != nil {
+		return err
+	}
+	from, to := was.longestRun(moved)
+	left, right := 0, 0
+	if err := was.beside(from, to, func([]byte) { left++ }, func([]byte) { right++ }); err != nil {
+		return err
+	}
+	if left+right == was.n {
+		return errAnew
+	}
+	for _, name := range replaced {
+		value, _, err := p.Is.Row(is.id, name)
+		if err != nil {
+			return err
+		}
+		p.send("LSET", number(binary.BigEndian.Uint64(name[1:])-was.first), value)
+	}
+	if left+right > 0 {
+		p.send("LTRIM", number(left), number(-1-right))
+	}
+	return is.beside(from, to, func(e []byte) { p.join("LPUSH", e) }, func(e []byte) { p.join("RPUSH", e) })
+}
+
+// longestRun is the widest range of rows [from, to) of the list that has none of some names, which are in order; nil is an open end.
+func (l *List) longestRun(names [][]byte) (from, to []byte) {
+	var low []byte
+	begin, widest := l.first-1, uint64(0)
+	for _, high := range append(names, nil) {
+		end := l.last + 1
+		if high != nil {
+			end = min(max(binary.BigEndian.Uint64(high[1:]), begin), end)
+		}
+		if end-begin >= widest {
+			from, to, widest = low, high, end-begin
+		}
+		low, begin = append(bytes.Clone(high), 0), end
+	}
+	return from, to
+}
+
+// beside walks the elements on each side of a run, away from it.
+func (l *List) beside(from, to []byte, left, right func(element []byte)) error {
+	walk := func(from, to []byte, reverse bool, fn func([]byte)) error {
+		if from == nil || bytes.Compare(from, to) >= 0 {
+			return nil
+		}
+		it := l.rows.ScanRows(l.id, from, to, reverse)
+		for it.Next() {
+			fn(it.Value())
+		}
+		return it.Close()
+	}
+	return errors.Join(walk(l.position(l.first), from, true, left), walk(to, l.position(l.last+1), false, right))
+}
+
+func (p *Patch) add(e Element) bool {
+	switch e.Type {
+	case kv.TypeHash:
+		if e.Until != 0 {
+			p.Expire(p.key, e.Name, e.Until)
+		}
+		return p.join("HSET", e.Name, e.Value)
+	case kv.TypeSet:
+		return p.join("SADD", e.Name)
+	case kv.TypeZSet:
+		return p.join("ZADD", e.Value, e.Name)
+	}
+	return p.join("RPUSH", e.Value)
+}
+
+// A command takes elements until it has so many words or bytes.
+const (
+	joinedWords = 512
+	joinedBytes = 64 << 10
+)
+
+// join sends words for the key, in one command with the last ones if that is the same.
+func (p *Patch) join(command string, words ...[]byte) (more bool) {
+	more = true
+	if len(p.pending) == 0 || string(p.pending[0]) != command || len(p.pending) >= joinedWords || p.bytes >= joinedBytes {
+		more = p.flush()
+		p.pending = append(p.pending, []byte(command), p.key)
+	}
+	for _, w := range words {
+		p.pending = append(p.pending, bytes.Clone(w))
+		p.bytes += len(w)
+	}
+	return more
+}
+
+func (p *Patch) flush() bool {
+	more := len(p.pending) == 0 || p.Send(p.pending...)
+	p.pending, p.bytes = p.pending[:0], 0
+	return more
+}
+
+// send sends a command of its own for the key.
+func (p *Patch) send(command string, words ...[]byte) bool {
+	return p.flush() && p.Send(append([][]byte{[]byte(command), p.key}, words...)...)
+}
+
+func number[N int | int64 | uint64](n N) []byte { return strconv.AppendInt(nil, int64(n), 10) }

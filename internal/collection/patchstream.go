@@ -1,0 +1,223 @@
+package collection
+
+import (
+	"errors"
+	"slices"
+
+	"repld/internal/kv"
+)
+
+// groupChange is what has become of a consumer group.
+type groupChange struct {
+	*Group
+	fresh      bool
+	came, went [][]byte // consumers
+	given      []Pending
+	confirmed  []StreamID
+}
+
+// stream patches a stream; before is zero if there was none.
+//
+// Redis makes only an entry pending that is there. One that is pending and deleted, a ghost, is therefore added, claimed, and deleted with the others at the end.
+func (p *Patch) stream(before, now kv.Entry) error {
+	var was, is Stream
+	if err := errors.Join(was.Open(p.Was, p.key, before, before.Type != 0), is.Open(p.Is, p.key, now, true)); err != nil {
+		return err
+	}
+	groups, removed, err := p.groupChanges(&was, &is)
+	if err != nil {
+		return err
+	}
+	ghosts, err := ghostsOf(groups, &was, &is)
+	if err != nil {
+		return err
+	}
+	gone, err := p.goneEntries(&was, &is)
+	if err != nil {
+		return err
+	}
+
+	if !was.Exists() && is.n == 0 && len(ghosts) == 0 { // no command makes an empty stream and nothing else
+		p.send("XADD", []byte("MAXLEN"), number(0), []byte("0-1"), nil, nil)
+	}
+	if err := p.newEntries(was.Last, &is, ghosts); err != nil {
+		return err
+	}
+	for _, name := range removed {
+		p.xgroup("DESTROY", name)
+	}
+	for _, g := range groups {
+		if err := p.group(g); err != nil {
+			return err
+		}
+	}
+	p.dropEntries(&is, append(gone, ghosts...))
+	p.send("XSETID", is.Last.AppendText(nil), []byte("ENTRIESADDED"), number(is.Added), []byte("MAXDELETEDID"), is.Deleted.AppendText(nil))
+	for _, g := range groups { // now: Redis takes no more entries as read than were added
+		p.xgroup("SETID", g.Name, g.Last.AppendText(nil), []byte("ENTRIESREAD"), number(g.Read))
+	}
+	return nil
+}
+
+// groupChanges returns the groups that are new or changed, and the names of those that are gone.
+func (p *Patch) groupChanges(was, is *Stream) (changed []groupChange, removed [][]byte, err error) {
+	had := map[kv.ID]*Group{}
+	if err := was.Groups(func(g *Group) error { had[g.id] = g; return nil }); err != nil {
+		return nil, nil, err
+	}
+	err = is.Groups(func(g *Group) (err error) {
+		old, c := had[g.id], groupChange{Group: g}
+		delete(had, g.id)
+		switch {
+		case old == nil:
+			err = c.all()
+		case len(p.Touched[g.id]) == 0 && old.Last == g.Last && old.Read == g.Read:
+			return nil
+		default:
+			err = c.only(p.Touched)
+		}
+		changed = append(changed, c)
+		return err
+	})
+	for _, g := range had {
+		removed = append(removed, g.Name)
+	}
+	return changed, removed, err
+}
+
+func (c *groupChange) all() error {
+	c.fresh = true
+	return errors.Join(
+		c.Consumers(func(one *Consumer) error { c.came = append(c.came, one.Name); return nil }),
+		c.Each(nil, StreamID{}, LastStreamID, func(p Pending) bool { c.given = append(c.given, p); return true }))
+}
+
+func (c *groupChange) only(touched Touched) error {
+	for _, name := range touched.of(c.id, kv.NameConsumer) {
+		switch one, err := c.Consumer(name[1:]); {
+		case err != nil:
+			return err
+		case one == nil:
+			c.went = append(c.went, name[1:])
+		default:
+			c.came = append(c.came, name[1:])
+		}
+	}
+	for _, name := range touched.of(c.id, kv.NamePending) {
+		switch p, pending, err := c.Lookup(streamIDOf(name[1:])); {
+		case err != nil:
+			return err
+		case pending:
+			c.given = append(c.given, p)
+		default:
+			c.confirmed = append(c.confirmed, streamIDOf(name[1:]))
+		}
+	}
+	return nil
+}
+
+// ghostsOf returns, in their order, the entries that are to be pending and are in neither state.
+func ghostsOf(groups []groupChange, was, is *Stream) (ghosts []StreamID, err error) {
+	for _, g := range groups {
+		for _, p := range g.given {
+			_, had, err1 := was.Entry(p.ID)
+			_, has, err2 := is.Entry(p.ID)
+			switch err := errors.Join(err1, err2); {
+			case err != nil:
+				return nil, err
+			case had || has:
+			case was.Exists() && p.ID.Compare(was.Last) <= 0:
+				return nil, errAnew
+			default:
+				ghosts = append(ghosts, p.ID)
+			}
+		}
+	}
+	slices.SortFunc(ghosts, StreamID.Compare)
+	return slices.Compact(ghosts), nil
+}
+
+// goneEntries returns the entries of the earlier state that the later one has not.
+func (p *Patch) goneEntries(was, is *Stream) (gone []StreamID, err error) {
+	if is.Last.Compare(was.Last) < 0 {
+		return nil, errAnew
+	}
+	for _, name := range p.Touched.of(was.id, kv.NameEntry) {
+		id := streamIDOf(name[1:])
+		if id.Compare(was.Last) > 0 {
+			break
+		}
+		switch _, has, err := is.Entry(id); {
+		case err != nil:
+			return nil, err
+		case has: // added again, after XSETID went back
+			return nil, errAnew
+		}
+		gone = append(gone, id)
+	}
+	return gone, nil
+}
+
+// newEntries adds the entries behind an id, with ghosts in their places.
+func (p *Patch) newEntries(after StreamID, is *Stream, ghosts []StreamID) error {
+	from, ok := after.Next()
+	if !ok {
+		return nil
+	}
+	haunt := func(until StreamID) {
+		for ; len(ghosts) > 0 && ghosts[0].Compare(until) <= 0; ghosts = ghosts[1:] {
+			p.send("XADD", ghosts[0].AppendText(nil), nil, nil)
+		}
+	}
+	defer haunt(LastStreamID)
+	return is.Range(from, LastStreamID, false, func(id StreamID, entry []byte) bool {
+		haunt(id)
+		words := [][]byte{id.AppendText(nil)}
+		Texts(entry, func(int) {}, func(t []byte) { words = append(words, t) })
+		return p.send("XADD", words...)
+	})
+}
+
+// dropEntries trims what stands before the first entry, because XDEL would raise the highest deleted id, and deletes the others.
+func (p *Patch) dropEntries(is *Stream, ids []StreamID) {
+	switch {
+	case len(ids) == 0:
+	case is.n == 0:
+		p.send("XTRIM", []byte("MAXLEN"), number(0))
+	default:
+		p.send("XTRIM", []byte("MINID"), is.First.AppendText(nil))
+		for _, id := range ids {
+			if id.Compare(is.First) > 0 {
+				p.join("XDEL", id.AppendText(nil))
+			}
+		}
+	}
+}
+
+func (p *Patch) group(g groupChange) error {
+	if g.fresh {
+		p.xgroup("CREATE", g.Name, number(0))
+	}
+	for _, name := range g.went {
+		p.xgroup("DELCONSUMER", g.Name, name)
+	}
+	for _, name := range g.came {
+		p.xgroup("CREATECONSUMER", g.Name, name)
+	}
+	for _, id := range g.confirmed {
+		p.send("XACK", g.Name, id.AppendText(nil))
+	}
+	for _, e := range g.given {
+		owner, err := g.Owner(e.Consumer)
+		if err != nil {
+			return err
+		}
+		p.send("XCLAIM", g.Name, owner.Name, number(0), e.ID.AppendText(nil), []byte("TIME"), number(e.At), []byte("RETRYCOUNT"), number(e.Times), []byte("FORCE"), []byte("JUSTID"))
+	}
+	return nil
+}
+
+func (p *Patch) xgroup(sub string, words ...[]byte) {
+	p.flush()
+	p.Send(append([][]byte{[]byte("XGROUP"), []byte(sub), p.key}, words...)...)
+}

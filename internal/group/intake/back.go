@@ -1,0 +1,140 @@
+package intake
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/psync"
+	"repld/internal/redis/resp"
+)
+
+// mayFollow says why a Redis could not follow this cluster at an address, if there is one. An older one would drop its keys, and then refuse the file.
+func mayFollow(c *psync.Conn, to string) error {
+	if to == "" {
+		return nil
+	}
+	r, err := c.Info("server")
+	major, _, _ := strings.Cut(r["redis_version"], ".")
+	if n, _ := strconv.Atoi(major); err == nil && n < 7 {
+		err = fmt.Errorf("it is Redis %s, and only 7.0 and later can follow this cluster: go on without --way-back and --sentinel", r["redis_version"])
+	}
+	return err
+}
+
+// Leads says why no Redis may begin to follow: one that has got the writes would drop them for this state.
+func (i *Intake) Leads() error {
+	if m, ok := i.mark(); ok && m.Back != nil {
+		return resp.Errorf("NOMASTERLINK", "This cluster has handed its writes back to %s, and its state is out of date", m.Back)
+	}
+	return nil
+}
+
+// lead makes a Redis the replica of this cluster, and waits until it is being sent the state.
+func lead(ctx context.Context, c *psync.Conn, to string) error {
+	host, port, err := net.SplitHostPort(to)
+	if err != nil {
+		return err
+	}
+	if _, err := c.Ask("REPLICAOF", host, port); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, drainTime)
+	defer cancel()
+	look := time.NewTicker(20 * time.Millisecond)
+	defer look.Stop()
+	for {
+		if r, err := c.Info("replication"); err != nil || r["master_link_status"] == "up" || r["master_sync_in_progress"] == "1" {
+			return err
+		}
+		select {
+		case <-look.C:
+		case <-ctx.Done():
+			return fmt.Errorf("it does not get in at %s, and goes on trying. Its log says why; a password is its masterauth, TLS its tls-replication", to)
+		}
+	}
+}
+
+// HandBack hands the clients' writes over to a Redis that follows this node.
+//
+//	clients write no more here ▸ that is committed ▸ the Redis holds all before it ▸ it takes writes
+//
+// What is known to have failed is taken back. Otherwise this cluster goes on refusing writes, and the call can be repeated: never do both take them.
+func (i *Intake) HandBack(ctx context.Context, to psync.Source, say func(string)) error {
+	if !i.cutting.TryLock() {
+		return ErrBusy
+	}
+	defer i.cutting.Unlock()
+	if !i.lockSoon(ctx) {
+		return ErrBusy
+	}
+	defer i.wake() // opens to clients again if no mark was committed
+	defer i.busy.Unlock()
+	was, begun, err := i.latest(ctx)
+	if err != nil {
+		return err
+	}
+	if begun && (was.Back == nil || was.Back.Addr != to.Addr) {
+		return ErrBusy
+	}
+	return psync.Once(ctx, to, func(c *psync.Conn) error {
+		r, err := c.Info("replication")
+		if err != nil || begun && r["role"] == "master" && r["master_replid2"] == was.ID {
+			return err
+		}
+		m := mark{Cluster: i.o.Cluster, Back: &to, Merge: true, Place: psync.Place{ID: r["master_replid"]}}
+		if err := i.drain(ctx, m); err != nil && begun {
+			return fmt.Errorf("%w. If it takes no writes, let clients write here again (replctl import --abort), and begin anew", err)
+		} else if err != nil {
+			return fmt.Errorf("%w. Nothing was changed: it has to follow the active closely (REPLICAOF there, INFO replication here)", err)
+		}
+		i.shut(true, m)
+		if err := i.record(ctx, func(t *kv.Txn) error { return keepMark(t, m) }); err != nil {
+			return fmt.Errorf("%w: repeat the command", err)
+		}
+		sure, err := i.release(ctx, c, m, say)
+		if err == nil {
+			return nil
+		}
+		if sure && !begun && i.undo(context.WithoutCancel(ctx), m) == nil {
+			return fmt.Errorf("%w. Clients write here as before", err)
+		}
+		return fmt.Errorf("%w. This cluster refuses writes: repeat the command", err)
+	})
+}
+
+// release lets the Redis take writes once it holds everything. After an error, sure says that it takes none.
+func (i *Intake) release(ctx context.Context, c *psync.Conn, m mark, say func(string)) (sure bool, err error) {
+	if err := i.drain(ctx, m); err != nil {
+		return true, err
+	}
+	if err := errors.Join(readOnly(c), obeyed(c), i.compare(c)); err != nil {
+		return true, fmt.Errorf("%s: %w", m.Back, err)
+	}
+	say(fmt.Sprintf("this cluster refuses writes, and %s has all of them", m.Back))
+	_, err = c.Ask("REPLICAOF", "NO", "ONE")
+	return errors.As(err, new(psync.Error)), err
+}
+
+// obeyed says that a replica has refused commands, which it acknowledges all the same.
+func obeyed(c *psync.Conn) error {
+	r, err := c.Info("stats")
+	if n := r["unexpected_error_replies"]; err == nil && n != "0" {
+		err = fmt.Errorf("it has refused %s commands of its master, which its log names (times of fields need Redis 7.4); to go on without them: CONFIG RESETSTAT there", n)
+	}
+	return err
+}
+
+func (i *Intake) drain(ctx context.Context, m mark) error {
+	ctx, cancel := context.WithTimeout(ctx, drainTime)
+	defer cancel()
+	if err := i.o.Drain(ctx, m.ID); err != nil {
+		return fmt.Errorf("%s: %w", m.Back, err)
+	}
+	return nil
+}

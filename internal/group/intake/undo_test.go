@@ -1,0 +1,63 @@
+package intake
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/psync"
+	"repld/wal"
+)
+
+// memory evaluates records on a state in memory, where they stay in flight.
+type memory struct {
+	backend.Sequence
+	seq *kv.Sequencer
+	lsn wal.LSN
+}
+
+func (m *memory) Record(now time.Time, fn func(*kv.Txn) error) error {
+	t := m.seq.Begin(now)
+	defer t.Abort()
+	if err := fn(t); err != nil || t.Effects() == nil {
+		return err
+	}
+	m.lsn++
+	t.Commit(m.lsn)
+	return nil
+}
+
+// TestUndoSparesWhatIsNotImported: an import that was refused, or cut over by a record that is still in flight, has nothing to remove, whatever its caller believes (R1).
+func TestUndoSparesWhatIsNotImported(t *testing.T) {
+	own, other := mark{Source: &psync.Source{}}, mark{Back: &psync.Source{}, Merge: true}
+	for name, has := range map[string]*mark{"no mark": nil, "another one": &other, "its own": &own} {
+		store, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer store.Close()
+		m := &memory{seq: store.NewSequencer()}
+		i := New(Options{Keep: func(error) {}, Logger: slog.New(slog.DiscardHandler),
+			Submit: func(_ context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) { done(0, fn(m)) }})
+		record := func(fn func(*kv.Txn) error) {
+			if err := i.record(t.Context(), fn); err != nil {
+				t.Fatal(err)
+			}
+		}
+		record(func(x *kv.Txn) error { return x.Set([]byte("k"), nil, 0) })
+		if has != nil {
+			record(func(x *kv.Txn) error { return keepMark(x, *has) })
+		}
+		err, kept := i.undo(t.Context(), own), false
+		record(func(x *kv.Txn) (err error) { kept, err = x.Exists([]byte("k")); return err })
+		if want := has != &own; kept != want || errors.Is(err, ErrNothing) != want {
+			t.Errorf("%s: key kept: %v, %v", name, kept, err)
+		}
+	}
+}

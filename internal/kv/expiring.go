@@ -1,0 +1,32 @@
+package kv
+
+import "errors"
+
+// Expiring are the keys of a database that have a time to live.
+type Expiring struct {
+	Keys int64
+	Mean float64 // of the times at which they expire, unix milliseconds
+}
+
+// Expiring counts them for each database, by a walk through the expiry index, which ends early when stop says so. It pins the view.
+func (v *ReadView) Expiring(stop func() error) (all [Databases]Expiring, err error) {
+	if err := v.Pin(); err != nil {
+		return all, err
+	}
+	for _, class := range []Row{RowExpiry, RowOtherExpiry} {
+		it := v.s.scan(v.snap, rowRange{from: []byte{byte(class)}, to: []byte{byte(class) + 1}}, 0)
+		for n := 1; err == nil && it.Next(); n++ {
+			in, _ := operation{key: it.Name()}.space()
+			if db := v.at.database(in); db >= 0 {
+				at, _ := splitExpiryRow(it.Name())
+				all[db].Keys++
+				all[db].Mean += (float64(at) - all[db].Mean) / float64(all[db].Keys)
+			}
+			if n%4096 == 0 {
+				err = stop()
+			}
+		}
+		err = errors.Join(err, it.Close())
+	}
+	return all, err
+}

@@ -1,0 +1,89 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"repld/internal/collection"
+	"repld/internal/kv"
+	"repld/internal/redis/rdb"
+	"repld/internal/redis/transfer"
+)
+
+// sendFile sends a state; times says that fields of it expire. For a replica that has to know the size first the file is made twice, which takes neither memory nor disk.
+func (l *link) sendFile(v kv.View, times bool) error {
+	mark := newID()
+	head := "$EOF:" + mark + "\r\n"
+	if !l.Marks {
+		size, err := l.file(&measuring{out: l.out, said: time.Now()}, v, times)
+		if err != nil {
+			return err
+		}
+		head, mark = fmt.Sprintf("$%d\r\n", size), ""
+	}
+	if err := l.out.say(head); err != nil {
+		return err
+	}
+	if _, err := l.file(l.out.w, v, times); err != nil {
+		return err
+	}
+	return l.out.say(mark)
+}
+
+func (l *link) file(w io.Writer, v kv.View, times bool) (size int64, err error) {
+	f := rdb.NewWriter(w, times && l.FileOnly)
+	switch {
+	case l.NoKeys:
+		err = v.EachLibrary(func(_, source []byte) error { f.Library(source); return nil })
+	case l.FileOnly:
+		_, err = transfer.Save(v, f, nil)
+	default:
+		_, err = transfer.Save(v, f, l.leftOut.lacks)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return f.End()
+}
+
+// measuring drops a file, and sends the empty lines by which the replica knows that it is worked for.
+type measuring struct {
+	out  *wire
+	said time.Time
+}
+
+func (m *measuring) Write(b []byte) (int, error) {
+	if time.Since(m.said) < lookEvery {
+		return len(b), nil
+	}
+	m.said = time.Now()
+	return len(b), m.out.say("\n")
+}
+
+// sendTimes tells when the fields of a state's hashes expire.
+func (l *link) sendTimes(v kv.View) error {
+	var h collection.Hash
+	for db := range kv.Databases {
+		v.Use(db)
+		it, err := v.Iter(kv.RangeOptions{})
+		if err != nil {
+			return err
+		}
+		for err == nil && it.Next() {
+			if e := it.Entry(); e.Fields == 0 {
+				err = l.ping()
+			} else if err = h.Open(v, it.Key(), e, true); err == nil {
+				err = h.EachUntil(func(field, _ []byte, at int64) bool {
+					return at == 0 || l.out.expire(timedField{db, it.Key(), field, at})
+				})
+				err = errors.Join(err, l.out.err)
+			}
+		}
+		if err := errors.Join(err, it.Err(), it.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}

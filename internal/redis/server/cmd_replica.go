@@ -1,0 +1,73 @@
+package server
+
+import (
+	"net"
+
+	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/replica"
+	"repld/internal/redis/transfer"
+)
+
+// replicaCommands are those by which a Redis follows this node, or its Sentinel has this node take over.
+func replicaCommands() []*commands.Command {
+	const admin = commands.Admin | commands.NoScript
+	const sync = admin | commands.NoAsync | commands.NoMulti | commands.Blocking | commands.Alone
+	const of = admin | commands.NoAsync | commands.Stale
+	return commands.InGroup("server", []*commands.Command{
+		{Name: "replconf", Arity: -1, Flags: admin | commands.Loading | commands.Stale | commands.AllowBusy, Since: "3.0.0", Doc: "Tells what a Redis replica wants to be sent.", Do: own(cmdReplconf)},
+		{Name: "psync", Arity: -3, Flags: sync, Since: "2.8.0", Doc: "Sends a Redis replica the whole state, then its changes.", Do: own(cmdSync)},
+		{Name: "sync", Arity: 1, Flags: sync, Since: "1.0.0", Doc: "As PSYNC, without offsets.", Do: own(cmdSync)},
+		{Name: "replicaof", Arity: 3, Flags: of, Since: "5.0.0", Doc: "NO ONE cuts an import over that was begun with --sentinel. A source is named by replctl import only.", Do: own(cmdReplicaOf)},
+		{Name: "slaveof", Arity: 3, Flags: of, Since: "1.0.0", Doc: "As REPLICAOF.", Do: own(cmdReplicaOf)},
+	})
+}
+
+// Loader writes with the commands of this server what comes from another one.
+func (s *Server) Loader() *transfer.Loader { return transfer.NewLoader(&s.home) }
+
+// Replicas are the Redis servers that follow this one.
+func (s *Server) Replicas() *replica.Hub { return &s.replicas }
+
+func cmdReplconf(c *call) error { return c.s.wish.Configure(&c.Call) }
+
+func cmdSync(c *call) error {
+	s := c.s
+	switch {
+	case s.user != nil && !s.user.MayReadAll():
+		return c.Fail("NOPERM a replica is sent all keys: its user needs %R~*")
+	case s.surrender == nil || s.listens():
+		return c.Fail("ERR a replica needs a connection of its own")
+	case len(c.Args) > 3:
+		return c.Fail("ERR PSYNC FAILOVER is not done here: see replctl import --cut-over")
+	}
+	s.wish.Addr, s.wish.Offsets = s.info.addr, c.Cmd.Name == "psync"
+	s.info.replica.Store(true)
+	defer s.info.replica.Store(false)
+	err := s.srv.replicas.Serve(s.info.kicked, s.surrender(), s.wish)
+	s.closing = err == nil
+	return err
+}
+
+// watched is backend.Importer.Watched.
+func (s *Server) watched() (up backend.Upstream, ok bool) {
+	if i, ok := s.opts.Backend.(backend.Importer); ok {
+		return i.Watched()
+	}
+	return up, false
+}
+
+// cmdReplicaOf never makes the node connect anywhere, nor changes who is the active: both are the operator's.
+func cmdReplicaOf(c *call) error {
+	up, watched := c.s.srv.watched()
+	switch nobody := c.Is(1, "no") && c.Is(2, "one"); {
+	case nobody && watched:
+		c.s.srv.opts.Backend.(backend.Importer).BeginCutOver()
+	case nobody:
+		return c.Fail("ERR who takes writes is the operator's choice: see replctl promote, and replctl import --cut-over")
+	case !watched || up.Addr != net.JoinHostPort(string(c.Args[1]), string(c.Args[2])):
+		return c.Fail("ERR which Redis is followed is the operator's choice: replctl import redis://HOST:PORT")
+	}
+	c.W.OK()
+	return nil
+}

@@ -1,0 +1,260 @@
+package moving
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"repld/internal/redis/server/difftest"
+	"repld/test/cluster"
+)
+
+// active starts a node that takes writes, over TCP too.
+func active(t testing.TB) *cluster.Node {
+	t.Helper()
+	n, _ := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a"), Sentinel: true}).WaitActive(0, time.Minute)
+	cluster.Until(t, time.Minute, func() error { return n.Redis().Del(t.Context(), "nothing").Err() })
+	return n
+}
+
+// follow makes the server a replica of a node.
+func (s *server) follow(n *cluster.Node) {
+	s.t.Helper()
+	host, port, _ := net.SplitHostPort(n.TCP)
+	if err := s.Do(s.t.Context(), "REPLICAOF", host, port).Err(); err != nil {
+		s.t.Fatal(err)
+	}
+	s.reach(n)
+	s.reach(n) // by a step, behind what follows the file
+}
+
+// reach waits until the server has all that was written to a node.
+func (s *server) reach(n *cluster.Node) {
+	s.t.Helper()
+	ctx, now := s.t.Context(), time.Now().String()
+	cluster.Until(s.t, time.Minute, func() error { return n.Redis().Set(ctx, "reached", now, 0).Err() })
+	cluster.Until(s.t, time.Minute, func() error {
+		got, err := s.Get(ctx, "reached").Result()
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			s.t.Fatalf("the replica has ended:\n%s", s.log())
+		}
+		if got != now {
+			return fmt.Errorf("the replica is behind: %v\n%s", err, s.log())
+		}
+		return nil
+	})
+}
+
+func (s *server) log() string {
+	b, _ := os.ReadFile(filepath.Join(s.dir, "log"))
+	return string(b)
+}
+
+// syncs fails the test unless a node has sent its whole state so often: doing that again hides a wrong step.
+func syncs(t testing.TB, n *cluster.Node, want string) {
+	t.Helper()
+	if got := n.Redis().InfoMap(t.Context(), "stats").Item("Stats", "sync_full"); got != want {
+		t.Errorf("the whole state was sent %s times, want %s", got, want)
+	}
+}
+
+// churn is a random command on one of a few collections that are large enough to have rows.
+func churn(r *rand.Rand, clock *int) []string {
+	pick := func(list ...string) string { return list[r.IntN(len(list))] }
+	*clock++
+	line := pick(
+		"LPUSH l$ % % %", "RPUSH l$ % % %", "LPOP l$", "RPOP l$ 2", "LSET l$ # %", "LREM l$ 1 %", "LINSERT l$ BEFORE % %", "LINSERT l$ AFTER % %", "LTRIM l$ 1 -2", "LMOVE l$ l$ LEFT RIGHT",
+		"HSET h$ % # % #", "HDEL h$ %", "SADD s$ % %", "SPOP s$", "ZADD z$ # % -inf %", "ZPOPMIN z$", "ZINCRBY z$ 0.1 %",
+		"XADD x$ ! f %", "XADD x$ ! f % g #", "XADD x$ MAXLEN # ! f v", "XDEL x$ ? ? ? ?", "XGROUP CREATE x$ g$ 0 MKSTREAM", "XREADGROUP GROUP g$ c$ COUNT 3 STREAMS x$ >",
+		"XREADGROUP GROUP g$ c$ STREAMS x$ 0", "XACK x$ g$ ? ? ? ?", "XAUTOCLAIM x$ g$ c$ 0 ? COUNT 2")
+	if r.IntN(25) == 0 {
+		line = strings.ReplaceAll(pick(
+			"RENAME k$ k$", "COPY k$ k$ REPLACE", "MOVE k$ $", "DEL k$", "EXPIRE k$ 9999#", "PERSIST k$", "SWAPDB 0 1", "SELECT $",
+			"XGROUP DESTROY x$ g$", "XGROUP DELCONSUMER x$ g$ c$", "XGROUP SETID x$ g$ ?", "XTRIM x$ MAXLEN 0"), "k", pick("l", "h", "s", "z", "x"))
+	}
+	words := strings.Fields(line)
+	for i, w := range words {
+		words[i] = strings.NewReplacer("$", pick("0", "1"), "#", strconv.Itoa(r.IntN(30)), "%", fmt.Sprintf("%0150d", r.IntN(40)), "!", strconv.Itoa(*clock), "?", strconv.Itoa(max(*clock-r.IntN(60), 1))).Replace(w)
+	}
+	return words
+}
+
+// TestReplica: whatever clients do, in short steps and long ones, a Redis that follows holds the same, and refuses no command. REPLD_SEED draws other commands.
+func TestReplica(t *testing.T) {
+	a, s, ctx := active(t), newServer(t), t.Context()
+	fill(t, a.Redis(), 300)
+	s.follow(a)
+	same(t, "from the file", content(t, s.Client), content(t, a.Redis()))
+	if err := errors.Join(a.Redis().FlushAll(ctx).Err(), a.Redis().FunctionFlush(ctx).Err()); err != nil {
+		t.Fatal(err)
+	}
+	s.reach(a)
+	same(t, "emptied", content(t, s.Client), content(t, a.Redis()))
+	fill(t, a.Redis(), 1200)
+	s.reach(a)
+	same(t, "by commands", content(t, s.Client), content(t, a.Redis()))
+	if err := a.Redis().FlushDB(ctx).Err(); err != nil {
+		t.Fatal(err)
+	}
+
+	seed, _ := strconv.ParseUint(os.Getenv("REPLD_SEED"), 10, 64)
+	r, clock := rand.New(rand.NewPCG(seed, 1)), 0
+	for round := range 40 * rounds() {
+		var list [][]string
+		for range 1 << r.IntN(9) {
+			if round%20 < 15 {
+				list = append(list, churn(r, &clock))
+			} else {
+				list = append(list, difftest.Commands(r)...)
+			}
+		}
+		if round%3 == 0 {
+			list = slices.Concat([][]string{{"MULTI"}}, list, [][]string{{"EXEC"}})
+		}
+		send(t, a, list)
+		s.reach(a)
+		alike(t, s.Client, a.Redis())
+	}
+	if strings.Contains(s.log(), "CRITICAL") {
+		t.Errorf("the replica has refused commands:\n%s", s.log())
+	}
+	syncs(t, a, "1")
+}
+
+// send has a node execute commands on a connection of their own, whatever it answers.
+func send(t testing.TB, n *cluster.Node, list [][]string) {
+	t.Helper()
+	conn, err := net.Dial("unix", n.Socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	var b bytes.Buffer
+	for _, words := range append(list, []string{"QUIT"}) {
+		fmt.Fprintf(&b, "*%d\r\n", len(words))
+		for _, w := range words {
+			fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(w), w)
+		}
+	}
+	_ = conn.SetDeadline(time.Now().Add(time.Minute))
+	if _, err = b.WriteTo(conn); err == nil {
+		_, err = io.Copy(io.Discard, conn)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestReplicaIsSentWhatChanged: a change of a large collection costs the replica as little as that of a small one.
+func TestReplicaIsSentWhatChanged(t *testing.T) {
+	a, s, ctx := active(t), newServer(t), t.Context()
+	fill(t, a.Redis(), 3000)
+	s.follow(a)
+	offset := func() int {
+		n, _ := strconv.Atoi(s.InfoMap(ctx, "replication").Item("Replication", "slave_repl_offset"))
+		return n
+	}
+	for _, line := range []string{"LMOVE longlist longlist LEFT RIGHT", "LSET longlist 1500 x", "LREM longlist 1 2lo", "HSET longhash f1 x", "SREM longset m1", "ZADD longzset 7 m1",
+		"XADD stream MAXLEN 2990 * a b", "XREADGROUP GROUP g ann COUNT 1 STREAMS stream >", "EXPIRE longset 9999", "SWAPDB 0 5"} {
+		before := offset()
+		send(t, a, [][]string{strings.Fields(line)})
+		s.reach(a)
+		if n := offset() - before; n <= 0 || n > 2000 {
+			t.Errorf("%s took %d bytes", line, n)
+		}
+	}
+	same(t, "at the end", content(t, s.Client), content(t, a.Redis()))
+}
+
+// TestReplicaOverSwitchover: the link outlives the role of a node that serves reads, and a killed node is followed anew.
+func TestReplicaOverSwitchover(t *testing.T) {
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, Sentinel: true, StandbyReads: true})
+	a, b, s := c.Node("a"), c.Node("b"), newServer(t)
+	a.MustPromote()
+	s.follow(a)
+	if out, err := replctl(t, a, "switchover", "b"); err != nil {
+		t.Fatal(out, err)
+	}
+	fill(t, b.Redis(), 200)
+	s.reach(b)
+	same(t, "from a standby", content(t, s.Client), content(t, b.Redis()))
+	a.Kill()
+	a.Start()
+	s.reach(b)
+	same(t, "after a kill", content(t, s.Client), content(t, b.Redis()))
+	a.Stop() // a replica does not hold that up
+}
+
+// TestFieldsExpireOnReplica: also a Redis that knows no times of fields takes the hash, and loses the field when its time is over.
+func TestFieldsExpireOnReplica(t *testing.T) {
+	a, s := active(t), newServer(t)
+	send(t, a, [][]string{{"HSET", "h", "late", "1", "soon", "2"}, {"HEXPIRE", "h", "9999", "FIELDS", "1", "late"}})
+	s.follow(a)
+	send(t, a, [][]string{{"HPEXPIRE", "h", "100", "FIELDS", "1", "soon"}, {"HSET", "h", "new", "3"}})
+	cluster.Until(t, time.Minute, func() error {
+		if got := s.HGetAll(t.Context(), "h").Val(); !maps.Equal(got, map[string]string{"late": "1", "new": "3"}) {
+			return fmt.Errorf("the replica has %v", got)
+		}
+		return nil
+	})
+	s.reach(a)
+	if at, err := s.HPExpireTime(t.Context(), "h", "late").Result(); err == nil && !slices.Equal(at, a.Redis().HPExpireTime(t.Context(), "h", "late").Val()) {
+		t.Errorf("the field expires at %v", at)
+	} else if err != nil {
+		if _, err := replctl(t, a, "import", "redis://"+s.addr, "--hand-back"); err == nil || !strings.Contains(err.Error(), "has refused") {
+			t.Errorf("writes are handed to a Redis on which the field would stay for ever: %v", err)
+		}
+	}
+	syncs(t, a, "1")
+}
+
+// TestFileBySync: Redis loads what redis-cli --rdb has fetched, and what is sent to a tool that has to know the size first.
+func TestFileBySync(t *testing.T) {
+	a, s := active(t), newServer(t)
+	fill(t, a.Redis(), 300)
+	ask(a.Redis(), "DEL edges") // which a replica is sent behind the file
+	file := filepath.Join(s.dir, "dump.rdb")
+	s.kill()
+	if out, err := exec.Command("redis-cli", "-s", a.Socket, "--rdb", file).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	s.start()
+	same(t, "fetched", content(t, s.Client), content(t, a.Redis()))
+
+	want, _ := os.ReadFile(file)
+	want = append(fmt.Appendf(nil, "%d\r\n", len(want)), want...)
+	for link := range 9 {
+		conn, err := net.Dial("unix", a.Socket)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(time.Minute))
+		fmt.Fprint(conn, "SYNC\r\n")
+		r, got := bufio.NewReader(conn), make([]byte, len(want))
+		if link == 8 {
+			if line, _ := r.ReadString('\n'); !strings.Contains(line, "8 replicas follow") {
+				t.Errorf("one too many: %q", line)
+			}
+			break
+		}
+		_, _ = r.ReadString('$')
+		if _, err := io.ReadFull(r, got); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("%.30q, %v; want %.30q", got, err, want)
+		}
+	}
+}
