@@ -39,13 +39,16 @@ func TestLongScript(t *testing.T) {
 	}
 }
 
+// spin is Lua that takes ten times a loop's patience, however fast the machine is.
+const spin = "local function now() local t = redis.call('time') return t[1] + t[2] / 1e6 end local over = now() + 0.1 while now() < over do end "
+
 // TestBegunAnew: a script that a loop has no patience for is executed once, and so is a transaction with one.
 func TestBegunAnew(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
-	const long = "local n = redis.call('incr', KEYS[1]) for i = 1, 5e6 do end return n"
+	const long = "local n = redis.call('incr', KEYS[1]) " + spin + "return n"
 	p.send(encode("INCR", "n") + encode("EVAL", long, "1", "n") + encode("INCR", "n") + encode("MULTI") + encode("INCR", "n") + encode("EVAL", long, "1", "n") + encode("INCR", "n") + encode("EXEC") +
-		encode("CLIENT", "REPLY", "SKIP") + encode("EVAL", long, "1", "n") + encode("EVAL_RO", "for i = 1, 5e6 do end return redis.call('get', KEYS[1])", "1", "n"))
+		encode("CLIENT", "REPLY", "SKIP") + encode("EVAL", long, "1", "n") + encode("EVAL_RO", spin+"return redis.call('get', KEYS[1])", "1", "n"))
 	var got []string
 	for range 9 {
 		got = append(got, p.reply())
@@ -59,7 +62,7 @@ func TestBegunAnew(t *testing.T) {
 func TestBegunAnewWhereItWas(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
-	p.send(encode("SET", "k", "0") + encode("MULTI") + encode("GET", "k") + encode("SELECT", "1") + encode("EVAL_RO", "for i = 1, 5e6 do end return redis.call('get', KEYS[1])", "1", "k") + encode("EXEC"))
+	p.send(encode("SET", "k", "0") + encode("MULTI") + encode("GET", "k") + encode("SELECT", "1") + encode("EVAL_RO", spin+"return redis.call('get', KEYS[1])", "1", "k") + encode("EXEC"))
 	for range 5 {
 		p.reply()
 	}
