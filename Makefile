@@ -18,6 +18,14 @@ help: ## list the targets
 build: ## bin/repld, bin/replctl and bin/repld-address
 	go build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/repld ./cmd/replctl ./cmd/repld-address
 
+.PHONY: cross
+cross: ## bin/SYSTEM-PROCESSOR/: all for Linux on arm64, repld and replctl for macOS, replctl for Windows
+	GOOS=linux   GOARCH=arm64 $(CROSS) -o bin/linux-arm64/ ./client ./cmd/...
+	GOOS=darwin  GOARCH=arm64 $(CROSS) -o bin/darwin-arm64/ ./client ./cmd/replctl ./cmd/repld
+	GOOS=windows GOARCH=amd64 $(CROSS) -o bin/windows-amd64/ ./client ./cmd/replctl
+
+CROSS = CGO_ENABLED=0 go build $(CROSSFLAGS) -ldflags '$(LDFLAGS)'
+
 PREFIX ?= /usr/local
 
 .PHONY: install

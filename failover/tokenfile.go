@@ -11,12 +11,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
 	"repld/internal/base/strict"
+	"repld/internal/base/system"
 )
 
 // link stores rec under its revision's name; false when the name was taken. Content is synced before the name
@@ -47,18 +47,18 @@ func (s *FileStore) link(rec Record) (bool, error) {
 
 // same reports whether two names are one file. NFS may say that a name exists when the server has just made it and its answer was lost: link(2), BUGS.
 func (s *FileStore) same(a, b string) bool {
-	var files [2]*syscall.Stat_t
+	var files [2]system.File
 	for i, name := range []string{a, b} {
 		info, err := s.o.FS.Stat(name)
 		if err != nil {
 			return false
 		}
-		files[i], _ = info.Sys().(*syscall.Stat_t)
-		if files[i] == nil {
+		var known bool
+		if files[i], known = system.FileOf(info); !known {
 			return false
 		}
 	}
-	return files[0].Ino == files[1].Ino && files[0].Dev == files[1].Dev
+	return files[0].Inode == files[1].Inode && files[0].Device == files[1].Device
 }
 
 // prune removes revisions that nobody needs. Failing to remove is no reason to fail.

@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // linkReach is the kind of links that only show that they come about.
@@ -67,27 +64,4 @@ func (m *Mesh) Wire(peer string) Wire {
 		}
 	}
 	return Wire{}
-}
-
-// wireOf looks for the socket below what wraps it.
-func wireOf(c net.Conn) (w Wire) {
-	for {
-		if s, ok := c.(syscall.Conn); ok {
-			raw, err := s.SyscallConn()
-			if err != nil {
-				return w
-			}
-			_ = raw.Control(func(fd uintptr) {
-				if i, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-					w = Wire{RTT: time.Duration(i.Rtt) * time.Microsecond, Sent: i.Segs_out, Resent: i.Total_retrans}
-				}
-			})
-			return w
-		}
-		wrapped, ok := c.(interface{ NetConn() net.Conn })
-		if !ok {
-			return w
-		}
-		c = wrapped.NetConn()
-	}
 }

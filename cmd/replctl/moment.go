@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"repld/internal/group/history"
+	"repld/internal/group/history/predicate"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -54,7 +54,7 @@ func (m *momentFlags) into(req *admin.PromoteRequest, now time.Time) error {
 		return usageError("--to-lsn 0: the first record is 1")
 	}
 	if m.before != "" { // before the node is held for it
-		if err := history.CheckPredicate(m.before); err != nil {
+		if _, err := predicate.Parse(m.before); err != nil {
 			return usageError("--before: %v", err)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
@@ -52,12 +52,12 @@ func width(w io.Writer) int {
 	if !ok {
 		return 0
 	}
-	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
+	columns, _, err := term.GetSize(int(f.Fd()))
 	if err != nil {
 		return 0
 	}
-	if size.Col == 0 {
+	if columns == 0 {
 		return 80 // a terminal that does not say
 	}
-	return int(size.Col)
+	return columns
 }

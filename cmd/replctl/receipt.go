@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/operate/admin"
-	"repld/internal/redis/server"
+	"repld/internal/redis/backend"
 	"repld/wal"
 )
 
@@ -65,9 +65,9 @@ func receiptTable(w io.Writer, out admin.ReceiptResult) {
 func receiptCode(out admin.ReceiptResult) int {
 	code := exitOK
 	for _, n := range out.Nodes {
-		switch server.Verdict(n.Verdict) {
-		case server.VerdictIn:
-		case server.VerdictNotIn:
+		switch backend.Verdict(n.Verdict) {
+		case backend.VerdictIn:
+		case backend.VerdictNotIn:
 			return exitDifference
 		default:
 			code = exitError

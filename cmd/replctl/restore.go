@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"repld/internal/archive/restore"
+	"repld/internal/base/system"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -66,7 +66,7 @@ It may be interrupted and run again. A node does not start in a directory that i
 			}
 			o.Progress = func(message string, percent float64) { a.progress(admin.Event{Message: message, Percent: percent}) }
 			o.Logger = slog.New(slog.DiscardHandler)
-			defer syscall.Umask(syscall.Umask(0o077)) // the data is nobody else's, whatever folder it is put into
+			defer system.Umask(system.Umask(0o077)) // the data is nobody else's, whatever folder it is put into
 			out, err := restore.Run(ctx, o)
 			if errors.Is(err, restore.ErrNotEmpty) {
 				return &codeError{code: exitRefused, err: err}

@@ -15,9 +15,9 @@ import (
 	"strconv"
 	"syscall"
 
+	"repld/internal/base/system"
 	"repld/internal/base/unixsocket"
 	"repld/internal/operate/address"
-	"repld/internal/operate/admin"
 )
 
 var version = "dev"
@@ -74,9 +74,9 @@ func run(ctx context.Context, args []string, out io.Writer) int {
 		return 1
 	}
 	allowed := func(c net.Conn) error {
-		cred, err := admin.PeerCred(c)
-		if err == nil && cred.Uid != uid {
-			err = fmt.Errorf("process %d of user %d is not the node", cred.Pid, cred.Uid)
+		cred, err := system.PeerOf(c)
+		if err == nil && cred.UID != int(uid) {
+			err = fmt.Errorf("process %d of user %d is not the node", cred.PID, cred.UID)
 		}
 		return err
 	}

@@ -12,7 +12,6 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/resp"
-	"repld/internal/redis/server"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -24,8 +23,8 @@ type forClients struct {
 }
 
 var (
-	_ backend.Backend  = (*forClients)(nil)
-	_ server.Historian = (*forClients)(nil)
+	_ backend.Backend   = (*forClients)(nil)
+	_ backend.Historian = (*forClients)(nil)
 )
 
 func NewBackend(g *Group) *forClients { return &forClients{Group: g} }
@@ -225,10 +224,10 @@ func HostPort(addr string) (string, int) {
 	return host, n
 }
 
-// Receipt implements server.Historian.
+// Receipt implements backend.Historian.
 func (b *forClients) Receipt(lsn wal.LSN) (wal.Position, error) { return b.History.Receipt(lsn) }
 
-// InHistory implements server.Historian.
-func (b *forClients) InHistory(p wal.Position) (server.Verdict, string) {
+// InHistory implements backend.Historian.
+func (b *forClients) InHistory(p wal.Position) (backend.Verdict, string) {
 	return b.History.InHistory(p)
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"repld/failover"
-	"repld/internal/group/history"
+	"repld/internal/group/history/predicate"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -25,7 +25,7 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 		return admin.PromoteResult{}, admin.Usage("node %s is the active and has applied all that it acknowledged: promote a standby that is behind, or restore a backup", a.o.Name)
 	}
 	if req.Before != "" {
-		if err := history.CheckPredicate(req.Before); err != nil { // nothing is held for a word that is misspelt
+		if _, err := predicate.Parse(req.Before); err != nil { // nothing is held for a word that is misspelt
 			return admin.PromoteResult{}, err
 		}
 	}

@@ -2,7 +2,8 @@ package admit
 
 import (
 	"sync"
-	"syscall"
+
+	"repld/internal/base/system"
 )
 
 // Files are the descriptors that the gates of a process may give to connections.
@@ -20,9 +21,7 @@ const leastReserved, mostReserved = 128, 4096
 
 // Share divides the descriptors that this process may have between the connections of others and all that the node itself needs: its log, its state, its peers.
 func Share() (connections, reserved int) {
-	limit := syscall.Rlimit{Cur: 1024}
-	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) // fails for no process
-	n := int(min(limit.Cur, 1<<30))
+	n := system.OpenFiles()
 	reserved = min(max(n/4, leastReserved), mostReserved)
 	return max(n-reserved, 1), reserved
 }

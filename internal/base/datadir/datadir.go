@@ -9,8 +9,9 @@ import (
 	"os"
 	"os/user"
 	"strconv"
-	"syscall"
 	"time"
+
+	"repld/internal/base/system"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -40,9 +41,9 @@ func ExplainOwner(err error, dir string) error {
 	if statErr != nil {
 		return err
 	}
-	st, ok := info.Sys().(*syscall.Stat_t)
-	if own := os.Geteuid(); ok && int(st.Uid) != own {
-		return fmt.Errorf("%w: the file belongs to %s and this process runs as %s, as if it had been started as another user once: chown -R %s %s", err, userName(int(st.Uid)), userName(own), userName(own), dir)
+	st, ok := system.FileOf(info)
+	if own := os.Geteuid(); ok && st.UID != own {
+		return fmt.Errorf("%w: the file belongs to %s and this process runs as %s, as if it had been started as another user once: chown -R %s %s", err, userName(st.UID), userName(own), userName(own), dir)
 	}
 	return err
 }

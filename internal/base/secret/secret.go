@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"syscall"
+
+	"repld/internal/base/system"
 )
 
 // Private reports why others than this process's user can read a file, nil if they cannot. A file of root's may be readable, not writable, for its group: Kubernetes mounts the
@@ -15,9 +16,9 @@ func Private(path string, info fs.FileInfo) error {
 		return fmt.Errorf("%s has to be a file with mode 0600, found %v", path, info.Mode())
 	}
 	open := info.Mode().Perm() & 0o077
-	st, ok := info.Sys().(*syscall.Stat_t)
+	st, ok := system.FileOf(info)
 	switch {
-	case open == 0, ok && st.Uid == 0 && open == 0o040 && (st.Gid != 0 || os.Geteuid() != 0):
+	case !system.Modes, open == 0, ok && st.UID == 0 && open == 0o040 && (st.GID != 0 || os.Geteuid() != 0):
 		return nil
 	}
 	return fmt.Errorf("%s has to be a file with mode 0600 (or root's with 0640, for a group), found %v: others can read it", path, info.Mode())

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"repld/failover"
+	"repld/internal/base/system"
 )
 
 // Boot is the clock of leases: CLOCK_BOOTTIME, which goes on while the machine sleeps and which nobody sets (FAULTS C1, C3).
@@ -42,7 +43,7 @@ func (b *Boot) Now() failover.Mono {
 		}
 	}
 	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
+	if err := unix.ClockGettime(system.BootClock, &ts); err != nil {
 		panic("node: CLOCK_BOOTTIME: " + err.Error()) // Linux has had it since 2.6.39
 	}
 	boot := failover.Mono(ts.Nano())

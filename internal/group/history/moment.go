@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/group/history/predicate"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -47,10 +48,10 @@ func (h *History) walk(ctx context.Context, after wal.LSN, fn func(*wal.Frame) e
 // FindMoment turns a person's words into a cut of this node's log, and shows what lies around it. What the state has applied cannot be left out any more, so the search begins there.
 func (h *History) FindMoment(ctx context.Context, req admin.PromoteRequest) (m moment, err error) {
 	m.Applied = h.o.Applied()
-	var bad predicate
+	var bad predicate.Effects
 	switch {
 	case req.Before != "":
-		if bad, err = parsePredicate(req.Before); err != nil {
+		if bad, err = predicate.Parse(req.Before); err != nil {
 			return m, err
 		}
 		m.LSN, err = h.findBefore(ctx, bad, req)
@@ -71,14 +72,14 @@ func (h *History) FindMoment(ctx context.Context, req admin.PromoteRequest) (m m
 }
 
 // findBefore returns the LSN just before the first record that the predicate means.
-func (h *History) findBefore(ctx context.Context, bad predicate, req admin.PromoteRequest) (wal.LSN, error) {
+func (h *History) findBefore(ctx context.Context, bad predicate.Effects, req admin.PromoteRequest) (wal.LSN, error) {
 	var found wal.LSN
 	err := h.walk(ctx, h.o.Applied().LSN, func(f *wal.Frame) error {
 		if f.Last() <= req.After || (req.AfterTime != nil && f.Time.Before(*req.AfterTime)) {
 			return nil
 		}
 		return f.Each(func(r wal.Record) error {
-			n, err := bad.record(r)
+			n, err := bad.Count(r)
 			if err == nil && n > 0 && r.LSN > req.After {
 				found, err = r.LSN, errFound
 			}
@@ -123,7 +124,7 @@ const (
 )
 
 // describeMoment fills in the place of the cut and what lies around it.
-func (h *History) describeMoment(ctx context.Context, m *moment, counted bool, bad predicate) error {
+func (h *History) describeMoment(ctx context.Context, m *moment, counted bool, bad predicate.Effects) error {
 	end := h.o.Log.Durable()
 	lsn := m.LSN
 	switch {
@@ -151,7 +152,7 @@ func (h *History) describeMoment(ctx context.Context, m *moment, counted bool, b
 				m.Carried++
 			}
 			if counted && r.LSN > lsn {
-				n, err := bad.record(r)
+				n, err := bad.Count(r)
 				if err != nil {
 					return err
 				}

@@ -8,13 +8,13 @@ import (
 
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
-	"repld/internal/redis/server"
+	"repld/internal/redis/backend"
 	"repld/wal"
 )
 
 const peerReceipt = "/peer/v1/receipt" // POST: whether a receipt is of this node's history
 
-// Receipt implements server.Historian.
+// Receipt implements backend.Historian.
 func (h *History) Receipt(lsn wal.LSN) (wal.Position, error) {
 	f, err := h.o.Log.FrameAt(lsn)
 	if err != nil {
@@ -25,30 +25,30 @@ func (h *History) Receipt(lsn wal.LSN) (wal.Position, error) {
 
 // InHistory compares a receipt with this node's log. Only what the log shows is said: a log that does not reach the record says nothing, unless it has gone on without it in a newer
 // epoch.
-func (h *History) InHistory(p wal.Position) (server.Verdict, string) {
+func (h *History) InHistory(p wal.Position) (backend.Verdict, string) {
 	start, end := h.o.Log.Start(), h.o.Log.Durable()
 	switch {
 	case p.LSN == 0:
-		return server.VerdictUnknown, "a receipt of no record"
+		return backend.VerdictUnknown, "a receipt of no record"
 	case p.LSN <= start.LSN:
-		return server.VerdictUnknown, fmt.Sprintf("the log of %s begins behind LSN %d: it was trimmed", h.o.Node, start.LSN)
+		return backend.VerdictUnknown, fmt.Sprintf("the log of %s begins behind LSN %d: it was trimmed", h.o.Node, start.LSN)
 	case p.LSN > end.LSN && end.Epoch > p.Epoch:
-		return server.VerdictNotIn, fmt.Sprintf("the log of %s went on in epoch %d and ends at LSN %d: the record is not in it", h.o.Node, end.Epoch, end.LSN)
+		return backend.VerdictNotIn, fmt.Sprintf("the log of %s went on in epoch %d and ends at LSN %d: the record is not in it", h.o.Node, end.Epoch, end.LSN)
 	case p.LSN > end.LSN:
-		return server.VerdictUnknown, fmt.Sprintf("the log of %s ends at LSN %d of epoch %d: it has not come so far", h.o.Node, end.LSN, end.Epoch)
+		return backend.VerdictUnknown, fmt.Sprintf("the log of %s ends at LSN %d of epoch %d: it has not come so far", h.o.Node, end.LSN, end.Epoch)
 	}
 	f, err := h.o.Log.FrameAt(p.LSN)
 	switch {
 	case errors.Is(err, wal.ErrTrimmed):
-		return server.VerdictUnknown, fmt.Sprintf("the log of %s begins behind LSN %d: it was trimmed", h.o.Node, h.o.Log.Start().LSN)
+		return backend.VerdictUnknown, fmt.Sprintf("the log of %s begins behind LSN %d: it was trimmed", h.o.Node, h.o.Log.Start().LSN)
 	case err != nil:
-		return server.VerdictUnknown, fmt.Sprintf("the log of %s could not be read: %v", h.o.Node, err)
+		return backend.VerdictUnknown, fmt.Sprintf("the log of %s could not be read: %v", h.o.Node, err)
 	}
 	here := wal.Position{Epoch: f.Epoch, LSN: p.LSN, Hash: f.End().Hash}
 	if here != p {
-		return server.VerdictNotIn, fmt.Sprintf("%s has %s there", h.o.Node, here)
+		return backend.VerdictNotIn, fmt.Sprintf("%s has %s there", h.o.Node, here)
 	}
-	return server.VerdictIn, fmt.Sprintf("%s has it in a frame of %s, up to LSN %d", h.o.Node, f.Time.UTC().Format("2006-01-02T15:04:05.000Z"), f.Last())
+	return backend.VerdictIn, fmt.Sprintf("%s has it in a frame of %s, up to LSN %d", h.o.Node, f.Time.UTC().Format("2006-01-02T15:04:05.000Z"), f.Last())
 }
 
 // receiptHere answers for this node.
@@ -77,7 +77,7 @@ func (h *History) Check(ctx context.Context, req admin.ReceiptRequest) (admin.Re
 		all.Go(func() {
 			row := &rows[i+1]
 			if err := h.o.Peers.Call(ctx, peer, peerReceipt, req, row); err != nil {
-				*row = admin.ReceiptRow{Node: peer, Verdict: string(server.VerdictUnknown), Why: err.Error()}
+				*row = admin.ReceiptRow{Node: peer, Verdict: string(backend.VerdictUnknown), Why: err.Error()}
 			}
 		})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"repld/internal/group/history/predicate"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
@@ -35,7 +36,7 @@ const (
 type salvage struct {
 	*History
 	req    admin.SalvageRequest
-	except *predicate
+	except *predicate.Effects
 	result admin.SalvageResult
 	parts  uint64
 	now    time.Time
@@ -68,7 +69,7 @@ func (h *History) Salvage(ctx context.Context, req admin.SalvageRequest, emit fu
 	req.Limit = min(max(cmp.Or(req.Limit, 100), 0), 1000)
 	s := &salvage{History: h, req: req, now: time.Now(), result: admin.SalvageResult{Node: req.Node, Name: req.Name, Applied: req.Apply}}
 	if req.Except != "" {
-		p, err := parsePredicate(req.Except)
+		p, err := predicate.Parse(req.Except)
 		if err != nil {
 			return s.result, err
 		}
@@ -187,7 +188,7 @@ func (s *salvage) record(keys map[string]*netEffect, part uint64, r wal.Record) 
 	return kv.WalkEffects(r, func(e kv.Effect) error {
 		switch {
 		case e.Row != kv.RowKey && (e.Row != kv.RowCollection || e.Key == nil):
-		case s.except != nil && s.except.effect(e):
+		case s.except != nil && s.except.Has(e):
 			if part == 0 {
 				s.result.Excepted++
 			}

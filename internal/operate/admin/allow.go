@@ -5,6 +5,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"repld/internal/base/system"
 )
 
 // Allow says who may connect to a unix socket, or from this host to a TCP port, by the kernel's word. The zero value lets everybody in whom the permissions of the socket's file let in.
@@ -44,8 +46,8 @@ func (r *restricted) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		who := Caller{UID: -1, GID: -1}
-		if cred, err := PeerCred(c); err == nil {
-			who = Caller{UID: int(cred.Uid), GID: int(cred.Gid), PID: int(cred.Pid), Known: true}
+		if cred, err := system.PeerOf(c); err == nil {
+			who = Caller{UID: cred.UID, GID: cred.GID, PID: cred.PID, Known: true}
 		} else if uid, gid, err := tcpOwner(c); err == nil {
 			who = Caller{UID: uid, GID: gid, Known: true}
 		}

@@ -6,7 +6,7 @@ import (
 	"net"
 	"net/http"
 
-	"golang.org/x/sys/unix"
+	"repld/internal/base/system"
 )
 
 // Auditor is what a Handler has that keeps account of who changed what.
@@ -42,8 +42,8 @@ type callerKey struct{}
 // WithCaller puts who is at the other end into the context of a connection's requests: for http.Server.ConnContext.
 func WithCaller(ctx context.Context, c net.Conn) context.Context {
 	who := Caller{}
-	if cred, err := PeerCred(c); err == nil {
-		who = Caller{UID: int(cred.Uid), GID: int(cred.Gid), PID: int(cred.Pid), Known: true}
+	if cred, err := system.PeerOf(c); err == nil {
+		who = Caller{UID: cred.UID, GID: cred.GID, PID: cred.PID, Known: true}
 	} else if p, ok := c.(interface{ PeerNode() string }); ok {
 		who.Node = p.PeerNode()
 	}
@@ -71,22 +71,4 @@ func caller(r *http.Request) Caller {
 		}
 	}
 	return who
-}
-
-// PeerCred asks the kernel who is at the other end of a unix socket.
-func PeerCred(c net.Conn) (*unix.Ucred, error) {
-	u, ok := c.(*net.UnixConn)
-	if !ok {
-		return nil, fmt.Errorf("connection of type %T has no peer credentials", c)
-	}
-	raw, err := u.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	var cred *unix.Ucred
-	var cerr error
-	if err := raw.Control(func(fd uintptr) { cred, cerr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }); err != nil {
-		return nil, err
-	}
-	return cred, cerr
 }

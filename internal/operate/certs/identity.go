@@ -11,8 +11,9 @@ import (
 	"log/slog"
 	"os"
 	"sync"
-	"syscall"
 	"time"
+
+	"repld/internal/base/system"
 )
 
 // Files are where a node finds who it is and whom it believes.
@@ -245,8 +246,8 @@ func stamp(f Files) (s stamps) {
 			continue
 		}
 		s[i].mod, s[i].size = info.ModTime().UnixNano(), info.Size()
-		if st, ok := info.Sys().(*syscall.Stat_t); ok {
-			s[i].ino = st.Ino
+		if st, ok := system.FileOf(info); ok {
+			s[i].ino = st.Inode
 		}
 	}
 	return s

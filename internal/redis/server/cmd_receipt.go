@@ -1,6 +1,7 @@
 package server
 
 import (
+	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/wal"
 )
@@ -14,29 +15,11 @@ import (
 //
 // A receipt is of the last record that the command's batch wrote or saw, which is at or behind the write. A write that changed nothing has one too: what it saw is in the history up to there.
 
-// Verdict says whether a receipt's write is in a node's history.
-type Verdict string
-
-// Verdicts.
-const (
-	VerdictIn      Verdict = "in"
-	VerdictNotIn   Verdict = "not-in"  // this history holds something else there: the write was lost, or given up
-	VerdictUnknown Verdict = "unknown" // this node's log does not reach there: it was trimmed, or has not come so far
-)
-
-// Historian is a Backend that knows receipts.
-type Historian interface {
-	// Receipt returns the position of the frame that holds a committed record, with the record's LSN.
-	Receipt(lsn wal.LSN) (wal.Position, error)
-	// InHistory says whether a receipt is of this node's history, and why.
-	InHistory(p wal.Position) (Verdict, string)
-}
-
 // cmdReceipt is REPLD.RECEIPT as a prefix.
 func cmdReceipt(c *call) error {
 	args := c.Args[1:]
 	cmd, _ := c.s.srv.home.Table.Lookup(args)
-	_, can := c.s.srv.opts.Backend.(Historian)
+	_, can := c.s.srv.opts.Backend.(backend.Historian)
 	switch {
 	case !can:
 		return c.Fail("ERR this server gives no receipts")
@@ -57,7 +40,7 @@ func cmdReceipt(c *call) error {
 
 // cmdReceipts is REPLD.RECEIPTS ON | OFF.
 func cmdReceipts(c *call) error {
-	_, can := c.s.srv.opts.Backend.(Historian)
+	_, can := c.s.srv.opts.Backend.(backend.Historian)
 	on := c.Is(1, "on")
 	switch {
 	case !can:
@@ -74,7 +57,7 @@ func cmdReceipts(c *call) error {
 
 // cmdHistory is REPLD.HISTORY receipt.
 func cmdHistory(c *call) error {
-	h, can := c.s.srv.opts.Backend.(Historian)
+	h, can := c.s.srv.opts.Backend.(backend.Historian)
 	if !can {
 		return c.Fail("ERR this server knows no receipts")
 	}
@@ -95,7 +78,7 @@ func (s *Session) addReceipts() {
 	for i := range s.batch[:s.next] {
 		any = any || s.batch[i].receipt
 	}
-	h, can := s.srv.opts.Backend.(Historian)
+	h, can := s.srv.opts.Backend.(backend.Historian)
 	if !any || !can {
 		return
 	}

@@ -15,7 +15,7 @@ import (
 // whose client does not take its replies, gets a goroutine for that time (driver.visit).
 type loop struct {
 	srv  *Server
-	poll *poller
+	poll *sockio.Poller
 	news chan struct{} // capacity 1: something was posted
 
 	mu struct {
@@ -29,7 +29,7 @@ type loop struct {
 // one, each connection gets a goroutine.
 func (s *Server) startLoops() {
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
-		p, err := newPoller()
+		p, err := sockio.NewPoller()
 		if err != nil {
 			s.opts.Logger.Warn("clients are served by a goroutine each", "error", err)
 			break
@@ -54,7 +54,7 @@ func (s *Server) stopLoops() {
 	}
 	close(s.loopsEnd)
 	for _, l := range s.loops {
-		if err := l.poll.close(); err != nil {
+		if err := l.poll.Close(); err != nil {
 			s.opts.Logger.Warn("close poller", "error", err)
 		}
 	}
@@ -94,7 +94,7 @@ func (l *loop) add(d *driver) {
 	l.mu.Lock()
 	l.mu.drivers[id] = d
 	l.mu.Unlock()
-	if err := l.poll.add(d.raw, id); err != nil {
+	if err := l.poll.Add(d.raw, id); err != nil {
 		l.srv.opts.Logger.Warn("client closed: it cannot be watched", "client", id, "error", err)
 		d.end()
 	}
@@ -128,7 +128,7 @@ func (l *loop) read() {
 		}
 	}
 	for {
-		err := l.poll.wait(hear)
+		err := l.poll.Wait(hear)
 		in.move(execute)
 		out.move((*driver).answered)
 		if err != nil {

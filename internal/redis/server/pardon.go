@@ -3,7 +3,7 @@ package server
 import (
 	"time"
 
-	"golang.org/x/sys/unix"
+	"repld/internal/base/sockio"
 )
 
 // A client of a unix socket that has read a refusal before it sends more is not barred any longer (see refusal.go). The kernel knows: what it has not read yet is
@@ -30,13 +30,7 @@ func (d *driver) pardon() {
 		return
 	}
 	knows := false
-	err := d.raw.Control(func(fd uintptr) {
-		unread, err := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
-		if err == nil && unread == 0 {
-			sent, err := unix.IoctlGetInt(int(fd), unix.SIOCINQ)
-			knows = err == nil && sent == 0 && d.session.in.Buffered() == 0
-		}
-	})
+	err := d.raw.Control(func(fd uintptr) { knows = sockio.Quiet(fd) && d.session.in.Buffered() == 0 })
 	if err != nil || !knows {
 		d.pardonIn(min(2*waited, lastPardon))
 		return

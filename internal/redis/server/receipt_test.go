@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"repld/internal/redis/backend"
 	"repld/wal"
 )
 
@@ -18,11 +19,11 @@ func (h historian) Receipt(lsn wal.LSN) (wal.Position, error) {
 	return wal.Position{Epoch: 7, LSN: lsn, Hash: 0xabc}, h.err
 }
 
-func (h historian) InHistory(p wal.Position) (Verdict, string) {
+func (h historian) InHistory(p wal.Position) (backend.Verdict, string) {
 	if p.Hash == 0xabc {
-		return VerdictIn, "here"
+		return backend.VerdictIn, "here"
 	}
-	return VerdictNotIn, "another one"
+	return backend.VerdictNotIn, "another one"
 }
 
 // A write that asks for a receipt is answered [reply, receipt]; errors, reads, and connections that did not ask are answered as ever, in pipelines, transactions and with REPLD.ONCE too.

@@ -1,4 +1,4 @@
-package server
+package sockio
 
 import (
 	"errors"
@@ -7,23 +7,22 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
-
-	"repld/internal/base/sockio"
 )
 
-// poller tells which of many connections have something to read. It is an epoll instance, edge triggered, that Go's own poller watches: waiting
+// Poller tells which of many connections have something to read. It is an epoll instance, edge triggered, that Go's own poller watches: waiting
 // for all of them parks one goroutine and holds no thread, and no connection is read in vain just to find out that nothing is there.
-type poller struct {
+type Poller struct {
 	file   *os.File
 	fd     int // of file, for epoll_ctl
 	raw    syscall.RawConn
-	events [sockio.MaxBatch]unix.EpollEvent
+	events [MaxBatch]unix.EpollEvent
 	n      int
 	err    error
 	try    func(fd uintptr) bool
 }
 
-func newPoller() (*poller, error) {
+// NewPoller makes one that watches nothing.
+func NewPoller() (*Poller, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("epoll: %w", err)
@@ -31,19 +30,19 @@ func newPoller() (*poller, error) {
 	if err := unix.SetNonblock(fd, true); err != nil { // makes Go watch it
 		return nil, errors.Join(fmt.Errorf("epoll: %w", err), unix.Close(fd))
 	}
-	p := &poller{file: os.NewFile(uintptr(fd), "epoll"), fd: fd}
+	p := &Poller{file: os.NewFile(uintptr(fd), "epoll"), fd: fd}
 	if p.raw, err = p.file.SyscallConn(); err != nil {
 		return nil, errors.Join(fmt.Errorf("epoll: %w", err), p.file.Close())
 	}
 	p.try = func(fd uintptr) bool {
-		p.n, p.err = sockio.EpollWait(fd, p.events[:])
+		p.n, p.err = EpollWait(fd, p.events[:])
 		return p.n != 0 || p.err != nil
 	}
 	return p, nil
 }
 
-// add watches a connection until it is closed. What is there already is told too.
-func (p *poller) add(conn syscall.RawConn, id int64) error {
+// Add watches a connection until it is closed. What is there already is told too.
+func (p *Poller) Add(conn syscall.RawConn, id int64) error {
 	var err error
 	e := conn.Control(func(fd uintptr) {
 		err = unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, int(fd), &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLET, Fd: int32(id), Pad: int32(id >> 32)})
@@ -51,8 +50,8 @@ func (p *poller) add(conn syscall.RawConn, id int64) error {
 	return errors.Join(e, err)
 }
 
-// wait waits for news and calls each with the id of a connection and whether its other end has stopped sending. It is for one goroutine.
-func (p *poller) wait(each func(id int64, hangup bool)) error {
+// Wait waits for news and calls each with the id of a connection and whether its other end has stopped sending. It is for one goroutine.
+func (p *Poller) Wait(each func(id int64, hangup bool)) error {
 	if err := errors.Join(p.raw.Read(p.try), p.err); err != nil {
 		return err
 	}
@@ -62,5 +61,5 @@ func (p *poller) wait(each func(id int64, hangup bool)) error {
 	return nil
 }
 
-// close ends wait with an error.
-func (p *poller) close() error { return p.file.Close() }
+// Close ends Wait with an error.
+func (p *Poller) Close() error { return p.file.Close() }

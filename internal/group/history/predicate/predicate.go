@@ -1,4 +1,5 @@
-package history
+// Package predicate selects effects of the log by what a person says of them.
+package predicate
 
 import (
 	"strings"
@@ -9,16 +10,16 @@ import (
 	"repld/wal"
 )
 
-// predicate selects effects by their kind and key: 'DEL user:*'.
-type predicate struct {
+// Effects selects effects by their kind and key: 'DEL user:*'.
+type Effects struct {
 	op      kv.Op // 0 = any
 	pattern []byte
 }
 
-// parsePredicate reads "KIND [PATTERN]": DEL (which a clear of everything is, too), SET, CLEAR, ANY.
-func parsePredicate(text string) (predicate, error) {
+// Parse reads "KIND [PATTERN]": DEL (which a clear of everything is, too), SET, CLEAR, ANY.
+func Parse(text string) (Effects, error) {
 	kind, pattern, _ := strings.Cut(strings.TrimSpace(text), " ")
-	p := predicate{pattern: []byte(strings.TrimSpace(pattern))}
+	p := Effects{pattern: []byte(strings.TrimSpace(pattern))}
 	switch strings.ToUpper(kind) {
 	case "DEL":
 		p.op = kv.OpDelete
@@ -40,14 +41,8 @@ func parsePredicate(text string) (predicate, error) {
 	return p, nil
 }
 
-// CheckPredicate says what is wrong with a predicate over effects, as in admin.PromoteRequest.Before.
-func CheckPredicate(text string) error {
-	_, err := parsePredicate(text)
-	return err
-}
-
-// effect reports whether e is one of those that are meant.
-func (p predicate) effect(e kv.Effect) bool {
+// Has reports whether e is one of those that are meant.
+func (p Effects) Has(e kv.Effect) bool {
 	switch {
 	case e.Row == kv.RowCollection: // an element that is removed deletes no key
 		return (p.op == 0 || p.op == kv.OpSet && e.Op == kv.OpSet) && e.Key != nil && glob.Match(p.pattern, e.Key, false)
@@ -61,13 +56,13 @@ func (p predicate) effect(e kv.Effect) bool {
 	return glob.Match(p.pattern, e.Key, false)
 }
 
-// record counts the effects of a record that are meant.
-func (p predicate) record(r wal.Record) (n uint64, err error) {
+// Count counts the effects of a record that are meant.
+func (p Effects) Count(r wal.Record) (n uint64, err error) {
 	if !r.Kind.Effects() {
 		return 0, nil
 	}
 	err = kv.WalkEffects(r, func(e kv.Effect) error {
-		if p.effect(e) {
+		if p.Has(e) {
 			n++
 		}
 		return nil

@@ -1,7 +1,3 @@
-// Package sockio reads and writes sockets that do not block without telling Go's scheduler of the system calls.
-//
-// Told of a call, the scheduler wakes its monitor, which looks every 20 µs whether the call lasts, and sleeps again when all is idle. Between the flushes of a disk a node is idle several times for
-// every write that it answers: that monitor and its timers took up to a third of a node's processor time with few clients. Calls that return at once need no monitor (docs/decisions/speed.md).
 package sockio
 
 import (
@@ -50,4 +46,14 @@ func repeated(call, fd, buf, size uintptr) (int, error) {
 			return 0, e
 		}
 	}
+}
+
+// Quiet reports whether the other end of a unix socket had read all that was sent to it, and after that nothing of its own was left to be read.
+func Quiet(fd uintptr) bool {
+	for _, queue := range []uint{unix.SIOCOUTQ, unix.SIOCINQ} {
+		if n, err := unix.IoctlGetInt(int(fd), queue); err != nil || n > 0 {
+			return false
+		}
+	}
+	return true
 }

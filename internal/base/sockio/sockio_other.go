@@ -1,0 +1,33 @@
+//go:build !linux
+
+package sockio
+
+import (
+	"errors"
+	"syscall"
+)
+
+// Other systems have no Poller, so a server gives each connection a goroutine, and comes to none of the calls that belong to one.
+
+type (
+	Poller struct{}
+	Batch  struct{}
+)
+
+const MaxBatch = 1
+
+func NewPoller() (*Poller, error) { return nil, errors.ErrUnsupported }
+
+func (*Poller) Add(syscall.RawConn, int64) error { return errors.ErrUnsupported }
+func (*Poller) Wait(func(int64, bool)) error     { return errors.ErrUnsupported }
+func (*Poller) Close() error                     { return nil }
+
+func NewBatch() *Batch                  { panic(errors.ErrUnsupported) }
+func (*Batch) Recv(uintptr, []byte)     {}
+func (*Batch) Send(uintptr, []byte)     {}
+func (*Batch) Do(func(int, int, error)) {}
+func (*Batch) Close()                   {}
+
+func Recv(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
+func Send(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
+func Quiet(uintptr) bool                { return false }

@@ -1,0 +1,2 @@
+// Package system asks the operating system what Linux, macOS and Windows answer in different ways.
+package system

@@ -1,0 +1,15 @@
+package system
+
+import "golang.org/x/sys/unix"
+
+// BootClock goes on while the machine sleeps, and nobody sets it.
+const BootClock = unix.CLOCK_MONOTONIC_RAW
+
+func peerOf(fd int) (Process, error) {
+	cred, err := unix.GetsockoptXucred(fd, unix.SOL_LOCAL, unix.LOCAL_PEERCRED)
+	if err != nil {
+		return Process{}, err
+	}
+	pid, err := unix.GetsockoptInt(fd, unix.SOL_LOCAL, unix.LOCAL_PEERPID)
+	return Process{int(cred.Uid), int(cred.Groups[0]), pid}, err
+}

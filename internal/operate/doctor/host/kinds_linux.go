@@ -1,0 +1,22 @@
+package host
+
+import "golang.org/x/sys/unix"
+
+// kinds of file systems by the number that statfs(2) gives, and why data is not safe on some.
+var kinds = map[int64]struct{ name, harm string }{
+	unix.EXT4_SUPER_MAGIC:      {name: "ext4"},
+	unix.XFS_SUPER_MAGIC:       {name: "xfs"},
+	unix.BTRFS_SUPER_MAGIC:     {name: "btrfs"},
+	0x2fc12fc1:                 {name: "zfs"},
+	unix.F2FS_SUPER_MAGIC:      {name: "f2fs"},
+	unix.OVERLAYFS_SUPER_MAGIC: {name: "overlay"}, // of a container: whether a volume is meant is not known
+	unix.TMPFS_MAGIC:           {"tmpfs", "it is in memory and gone when the machine stops"},
+	unix.RAMFS_MAGIC:           {"ramfs", "it is in memory and gone when the machine stops"},
+	unix.NFS_SUPER_MAGIC:       {"nfs", "a sync there does not prove that a write is on a disk, and another machine may have the same folder"},
+	unix.SMB_SUPER_MAGIC:       {"smb", "a sync there does not prove that a write is on a disk"},
+	unix.SMB2_SUPER_MAGIC:      {"smb", "a sync there does not prove that a write is on a disk"},
+	unix.CIFS_SUPER_MAGIC:      {"smb", "a sync there does not prove that a write is on a disk"},
+	unix.FUSE_SUPER_MAGIC:      {name: "fuse"},
+	unix.V9FS_MAGIC:            {"9p", "a sync there does not prove that a write is on a disk"},
+	unix.MSDOS_SUPER_MAGIC:     {"fat", "it has neither permissions nor a journal"},
+}

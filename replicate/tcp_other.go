@@ -1,0 +1,10 @@
+//go:build !linux
+
+package replicate
+
+import "net"
+
+// Connections are tuned and measured on Linux only.
+
+func tuned(c net.Conn) net.Conn { return c }
+func wireOf(net.Conn) Wire      { return Wire{} }
