@@ -10,7 +10,7 @@ data: /var/lib/repld              # required; log and state of this node, nobody
 
 # Every node of the cluster, this one too: the list is the same on all nodes. Leave it out for a node that stands alone.
 # `client` is where the node's clients connect; other nodes tell it to clients who want to write. `mode` is for display.
-# `role: witness` is for a node that votes and holds no data.
+# `role: witness` is for a node that votes and holds no data. `addr` may be a list, the best network first.
 peers:
   - {name: a, addr: "192.0.2.11:7600"}
   - {name: b, addr: "192.0.2.12:7600"}

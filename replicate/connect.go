@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"strings"
 	"time"
 
 	"repld/internal/base/admit"
@@ -43,22 +44,29 @@ var errNoSession = errors.New("not connected")
 
 // connect dials once and, if that leads to a session, runs it to its end.
 func (m *Mesh) connect(ctx context.Context, p *peerState) error {
-	s, err := m.dial(ctx, p)
+	addr, stay, done := p.take(ctx)
+	s, err := m.dial(stay, p, addr)
+	defer done(err != nil)
 	if err != nil {
 		p.failed(err)
-		if m.said.fresh(p.Name, err.Error()) && ctx.Err() == nil {
-			m.log.Warn("cannot connect to peer", "peer", p.Name, "addr", p.Addr, "err", err)
+		if stay.Err() == nil && m.said.fresh(p.Name, strings.ReplaceAll(err.Error(), addr, "")) {
+			m.log.Warn("cannot connect to peer", "peer", p.Name, "addr", addr, "err", err)
 			if answered(err) {
-				m.o.OnRefused(p.Name, p.Addr, err)
+				m.o.OnRefused(p.Name, addr, err)
 			}
 		}
 		return errors.Join(errNoSession, err)
 	}
+	defer context.AfterFunc(stay, func() {
+		if ctx.Err() == nil {
+			s.close(context.Cause(stay))
+		}
+	})()
 	return m.adopt(ctx, s)
 }
 
-func (m *Mesh) dial(ctx context.Context, p *peerState) (*session, error) {
-	c, info, err := m.dialConn(ctx, p.Addr, p.Name, "")
+func (m *Mesh) dial(ctx context.Context, p *peerState, addr string) (*session, error) {
+	c, info, err := m.dialConn(ctx, addr, p.Name, "")
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,15 +27,16 @@ func (m *Mesh) HandleLink(kind string, fn func(peer PeerInfo, c net.Conn)) {
 
 // DialLink connects a link of a kind to a peer. The caller closes it.
 func (m *Mesh) DialLink(ctx context.Context, peer, kind string) (net.Conn, error) {
+	return m.DialPath(ctx, peer, kind, 0)
+}
+
+// DialPath is DialLink on one of the peer's Paths.
+func (m *Mesh) DialPath(ctx context.Context, peer, kind string, path int) (net.Conn, error) {
 	p := m.peers[peer]
 	if p == nil {
 		return nil, fmt.Errorf("%w: %q", ErrUnknownPeer, peer)
 	}
-	addr := p.LinkAddr
-	if addr == "" {
-		addr = p.Addr
-	}
-	c, _, err := m.dialConn(ctx, addr, p.Name, kind)
+	c, _, err := m.dialConn(ctx, cmp.Or(p.LinkAddr, p.paths()[path]), p.Name, kind)
 	return c, err
 }
 

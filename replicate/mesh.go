@@ -44,6 +44,8 @@ type peerState struct {
 	lastError   string
 	refusal     Refusal // the last one
 	twins       twins
+	path        int                     // that is dialed
+	leave       context.CancelCauseFunc // ends the attempt or the session on it
 }
 
 // PeerStatus describes the session with one peer.

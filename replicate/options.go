@@ -25,6 +25,8 @@ const oldestVersion = 2
 type Peer struct {
 	Name string
 	Addr string // host:port, as Dial understands it
+	// More are its addresses on further paths, the better ones first: see Mesh.Prefer.
+	More []string
 	// LinkAddr is where the peer takes links; "" means Addr.
 	LinkAddr string
 }

@@ -33,7 +33,7 @@ func (m *Mesh) Reach(ctx context.Context, peer string, each time.Duration) ([]Re
 	if p == nil {
 		return nil, fmt.Errorf("%w: %q", ErrUnknownPeer, peer)
 	}
-	addrs := []string{p.Addr}
+	addrs := p.paths()
 	if p.LinkAddr != "" {
 		addrs = append(addrs, p.LinkAddr)
 	}

@@ -82,12 +82,9 @@ func (s *station) has() (found bool, err error) {
 }
 
 // TestSharedAddress: on machines of their own, clients that know nothing but one address find the active after it was killed, frozen, or killed together with the program that held the address; and
-// two machines never have it for longer than it lives. ROUNDS sets how often.
+// two machines never have it for longer than it lives. REPLD_ROUNDS sets how often.
 func TestSharedAddress(t *testing.T) {
-	rounds := 4
-	if n, err := strconv.Atoi(os.Getenv("ROUNDS")); err == nil {
-		rounds = n
-	}
+	rounds := rounds(t, 4)
 	machines := hosts.New(t, "a", "b", "w", "client")
 	dir := t.TempDir()
 	args := []string{"init", "shop", "--dir", filepath.Join(dir, "shop"), "--address", sharedAddress + "/24"}
@@ -181,6 +178,8 @@ func TestSharedAddress(t *testing.T) {
 	longest := both()
 	slices.Sort(silences)
 	t.Logf("%d failovers: the address answered again after %v (median), %v (longest); two machines had it for %v at most", rounds, silences[len(silences)/2], silences[len(silences)-1], longest)
+	quick, _ := slices.BinarySearch(silences, time.Second)
+	t.Logf("%d of them within a second", quick)
 	if longest > address.Life+time.Second { // the kernel counts in seconds
 		t.Errorf("two machines had the address for %v, it lives for %v", longest, address.Life)
 	}

@@ -3,20 +3,29 @@ package test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/redis/go-redis/v9"
 	"gopkg.in/yaml.v3"
 
 	"repld/test/cluster"
+	"repld/test/hosts"
 )
 
-// TestKubernetes: the configuration and the environment that the manifest gives each pod pass check-config, with the secrets that the page says how to make.
-func TestKubernetes(t *testing.T) {
+var podNames = []string{"repld-0", "repld-1", "repld-2"}
+
+// manifest writes the configuration that the manifest gives each pod into dir/POD.yml, with the secrets that the page says how to make, and returns their environments.
+func manifest(t *testing.T, dir string) map[string][]string {
+	t.Helper()
 	text, err := os.ReadFile("../deploy/kubernetes.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -54,32 +63,146 @@ func TestKubernetes(t *testing.T) {
 	if config == "" || len(env) == 0 || kinds["Service"] != 2 {
 		t.Fatalf("the manifest has %v", kinds)
 	}
-	dir := t.TempDir()
 	args := []string{"init", "shop", "--dir", filepath.Join(dir, "shop")}
-	for _, pod := range []string{"repld-0", "repld-1", "repld-2"} {
+	for _, pod := range podNames {
 		args = append(args, pod+"="+pod+".repld")
 	}
 	if out, err := exec.Command(cluster.Binary(t, "replctl"), args...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for from, to := range map[string]string{"/data": filepath.Join(dir, "data"), "/usr/local/bin/replctl": cluster.Binary(t, "replctl")} {
-		config = strings.ReplaceAll(config, from, to)
-	}
-	for _, pod := range []string{"repld-0", "repld-1", "repld-2"} {
-		secret := filepath.Join(dir, "shop", pod)
-		file := filepath.Join(dir, pod+".yml")
-		if err := os.WriteFile(file, []byte(strings.ReplaceAll(config, "/secret", secret)), 0o600); err != nil {
+	environments := map[string][]string{}
+	for _, pod := range podNames {
+		here := strings.NewReplacer("$(REPLD_NODE)", pod, "/secret", filepath.Join(dir, "shop", pod), "/data", filepath.Join(dir, pod), "/usr/local/bin/replctl", "/bin/true") // no API server takes a label
+		if err := os.WriteFile(filepath.Join(dir, pod+".yml"), []byte(here.Replace(config)), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		cmd := exec.Command(cluster.Binary(t, "repld"), "check-config", "--config", file)
-		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "REPLD_NODE=" + pod}
+		environments[pod] = []string{"PATH=" + os.Getenv("PATH"), "REPLD_NODE=" + pod}
 		for _, v := range env[1:] {
-			cmd.Env = append(cmd.Env, v.Name+"="+strings.NewReplacer("$(REPLD_NODE)", pod, "/secret", secret).Replace(v.Value))
-		}
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Errorf("%s: %v\n%s", pod, err, out)
-		} else {
-			t.Logf("%s: %s", pod, out)
+			environments[pod] = append(environments[pod], v.Name+"="+here.Replace(v.Value))
 		}
 	}
+	return environments
+}
+
+// TestKubernetes: what the manifest gives each pod passes check-config.
+func TestKubernetes(t *testing.T) {
+	dir := t.TempDir()
+	for pod, env := range manifest(t, dir) {
+		cmd := exec.Command(cluster.Binary(t, "repld"), "check-config", "--config", filepath.Join(dir, pod+".yml"))
+		cmd.Env = env
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%s: %v\n%s", pod, err, out)
+		}
+	}
+}
+
+// pods run the manifest's nodes as Kubernetes does: each start is on another machine, and the name follows later.
+type pods struct {
+	t        *testing.T
+	dir      string
+	env      map[string][]string
+	machines *hosts.Net
+	starts   int
+	on       map[string]*hosts.Host
+	process  map[string]*exec.Cmd
+}
+
+func (p *pods) start(pod string) {
+	p.t.Helper()
+	p.on[pod] = p.machines.Host(strconv.Itoa(p.starts))
+	p.starts++
+	const own = `mount --bind "$0/hosts" /etc/hosts && mount --bind /dev/null /etc/resolv.conf && exec "$@"` // the pod's own view of names
+	cmd := p.on[pod].Command("unshare", "--mount", "sh", "-c", own, p.dir, cluster.Binary(p.t, "repld"), "--config", filepath.Join(p.dir, pod+".yml"))
+	cmd.Env, cmd.Stderr = p.env[pod], &strings.Builder{}
+	if err := cmd.Start(); err != nil {
+		p.t.Fatal(err)
+	}
+	p.process[pod] = cmd
+	p.t.Cleanup(func() {
+		if end(cmd); p.t.Failed() {
+			p.t.Logf("%s:\n%s", pod, cmd.Stderr)
+		}
+	})
+	cluster.Until(p.t, waitLong, func() error { return p.probe(pod, "/livez") })
+}
+
+// publish lets the names of the pods lead to where they are now, and waits until all are ready.
+func (p *pods) publish() {
+	p.t.Helper()
+	var names []byte
+	for pod, h := range p.on {
+		names = fmt.Appendf(names, "%s %s.repld\n", h.IP, pod)
+	}
+	if err := os.WriteFile(filepath.Join(p.dir, "hosts"), names, 0o600); err != nil {
+		p.t.Fatal(err)
+	}
+	for pod := range p.on {
+		cluster.Until(p.t, waitLong, func() error { return p.probe(pod, "/readyz") })
+	}
+}
+
+func (p *pods) probe(pod, path string) error {
+	kubelet := http.Client{Timeout: waitLong, Transport: &http.Transport{DialContext: p.on[pod].Dial, DisableKeepAlives: true}}
+	r, err := kubelet.Get("http://" + p.on[pod].IP + ":7680" + path)
+	if err != nil {
+		return err
+	}
+	defer r.Body.Close()
+	if r.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s%s: %s", pod, path, r.Status)
+	}
+	return nil
+}
+
+// add puts a number into a set at whichever pod is the active, which has to have all numbers before it.
+func (p *pods) add(n int) (active string) {
+	p.t.Helper()
+	password, _ := os.ReadFile(filepath.Join(p.dir, "shop", podNames[0], "password"))
+	cluster.Until(p.t, waitLong, func() (err error) {
+		for _, active = range podNames {
+			c := redis.NewClient(&redis.Options{Network: "unix", Addr: filepath.Join(p.dir, active, "client.sock"), Password: strings.TrimSpace(string(password)), MaxRetries: -1})
+			defer c.Close()
+			var has int
+			if has, err = c.Eval(p.t.Context(), "redis.call('sadd', KEYS[1], ARGV[1]) return redis.call('scard', KEYS[1])", []string{"all"}, n).Int(); err != nil {
+				continue
+			}
+			if has != n {
+				p.t.Fatalf("%s has %d of %d writes", active, has, n)
+			}
+			return nil
+		}
+		return err
+	})
+	return active
+}
+
+// TestPods: names appear late; each pod is evicted and comes back with another address; the active loses its machine and its volume. Only /readyz is waited for, and no write is lost.
+func TestPods(t *testing.T) {
+	p := &pods{t: t, dir: t.TempDir(), machines: hosts.New(t, strings.Fields("0 1 2 3 4 5 6")...), on: map[string]*hosts.Host{}, process: map[string]*exec.Cmd{}}
+	p.env = manifest(t, p.dir)
+	p.publish()
+	for _, pod := range podNames {
+		if p.start(pod); p.probe(pod, "/readyz") == nil {
+			t.Errorf("%s is ready, and knows nobody", pod)
+		}
+	}
+	p.publish()
+	for i, pod := range podNames {
+		p.add(i + 1)
+		if err := errors.Join(p.process[pod].Process.Signal(syscall.SIGTERM), p.process[pod].Wait()); err != nil {
+			t.Fatal(pod, err)
+		}
+		p.on[pod].Unplug(0)
+		p.start(pod)
+		p.publish()
+	}
+	active := p.add(4)
+	p.on[active].Unplug(0)
+	end(p.process[active])
+	if err := os.RemoveAll(filepath.Join(p.dir, active)); err != nil {
+		t.Fatal(err)
+	}
+	p.start(active)
+	p.publish()
+	p.add(5)
 }

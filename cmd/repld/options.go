@@ -63,7 +63,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 	}
 	o.Client.ACL = acl
 	for _, p := range c.Others() {
-		o.Peers = append(o.Peers, group.Peer{Name: p.Name, Addr: p.Addr, Client: p.Client, Heartbeat: p.Heartbeat, Witness: p.Role == config.RoleWitness})
+		o.Peers = append(o.Peers, group.Peer{Name: p.Name, Addr: p.Addr, More: p.More, Client: p.Client, Heartbeat: p.Heartbeat, Witness: p.Role == config.RoleWitness})
 	}
 	if len(o.Peers) > 0 {
 		o.Listen = func() (net.Listener, error) {

@@ -43,11 +43,12 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	})
 	v, err := election.New(election.Options{
 		Peers: Names(o.Peers), Interval: o.Heartbeat, Lease: f.Lease, Clock: clock, Members: g.Members, Detector: o.Detector(append(data, o.Name), witnesses), Logger: g.logger,
-		Dial: func(ctx context.Context, peer string) (net.Conn, error) {
+		Paths: func(peer string) int { return len(mesh.Paths(peer)) },
+		Dial: func(ctx context.Context, peer string, path int) (net.Conn, error) {
 			if g.Members.Get().IsOut(peer) {
 				return nil, errLeft
 			}
-			return mesh.DialLink(ctx, peer, election.LinkHeartbeat)
+			return mesh.DialPath(ctx, peer, election.LinkHeartbeat, path)
 		},
 		Node: ballot{g}, Candidate: ballot{g},
 	})

@@ -51,8 +51,9 @@ type SyncOptions struct {
 // Peer is another node of the cluster.
 type Peer struct {
 	Name   string
-	Addr   string // host:port of its peer listener
-	Client string // host:port where its clients reach it, for ROLE, INFO and the Sentinel API; may be empty: then it is what the peer says
+	Addr   string   // host:port of its peer listener
+	More   []string // the same on further networks
+	Client string   // host:port where its clients reach it, for ROLE, INFO and the Sentinel API; may be empty: then it is what the peer says
 	// Heartbeat is where it takes heartbeats, "" for Addr.
 	Heartbeat string
 	// Witness: it votes and holds no data.
@@ -244,7 +245,7 @@ func (o *Options) syncMembers() []string {
 func (o *Options) MeshPeers() []replicate.Peer {
 	var ps []replicate.Peer
 	for _, p := range o.Peers { // one that has left is refused, and may come back
-		ps = append(ps, replicate.Peer{Name: p.Name, Addr: p.Addr, LinkAddr: p.Heartbeat})
+		ps = append(ps, replicate.Peer{Name: p.Name, Addr: p.Addr, More: p.More, LinkAddr: p.Heartbeat})
 	}
 	return ps
 }

@@ -70,6 +70,7 @@ func (g *Group) Parts() (role, services []Part) {
 		{Name: "obstacles", Run: g.lookAhead},
 		{Name: "failure detector", Run: g.Voter.Run},
 		{Name: "heartbeats", Run: g.Voter.Beating},
+		{Name: "paths", Run: func(ctx context.Context) error { return g.Voter.Route(ctx, g.Peers.Mesh, g.Alarms) }},
 		{Name: "watchman", Run: watchman.Run},
 	}...)
 }

@@ -2,7 +2,7 @@ package node
 
 import (
 	"repld/internal/operate/admin"
-	"repld/internal/redis/server"
+	"repld/internal/redis/backend"
 	"repld/wal"
 )
 
@@ -19,6 +19,6 @@ func (n *Node) alarmList() []string          { return n.group.Alarms.List() }
 func (n *Node) nodeStatus() admin.NodeStatus { return n.group.NodeStatus() }
 func (n *Node) stateTrouble() string         { return n.group.State.Lacking() }
 func (n *Node) file(name string) string      { return n.group.Path(name) }
-func (n *Node) inHistory(p wal.Position) (server.Verdict, string) {
+func (n *Node) inHistory(p wal.Position) (backend.Verdict, string) {
 	return n.group.History.InHistory(p)
 }

@@ -10,7 +10,6 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/server"
 	"repld/wal"
 )
 
@@ -50,7 +49,7 @@ func TestReceiptOfHistories(t *testing.T) {
 	kept := a.receipted(t, "kept")
 	c.settled("a")
 	for _, n := range c.names {
-		if v, why := c.nodes[n].inHistory(kept); v != server.VerdictIn {
+		if v, why := c.nodes[n].inHistory(kept); v != backend.VerdictIn {
 			t.Fatalf("%s: %s, %s", n, v, why)
 		}
 	}
@@ -60,7 +59,7 @@ func TestReceiptOfHistories(t *testing.T) {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		for _, n := range r.Nodes {
-			if n.Verdict != string(server.VerdictIn) {
+			if n.Verdict != string(backend.VerdictIn) {
 				return fmt.Errorf("%+v", n)
 			}
 		}
@@ -68,10 +67,10 @@ func TestReceiptOfHistories(t *testing.T) {
 	})
 	forged := kept
 	forged.Hash++
-	if v, why := b.inHistory(forged); v != server.VerdictNotIn {
+	if v, why := b.inHistory(forged); v != backend.VerdictNotIn {
 		t.Errorf("another hash: %s, %s", v, why)
 	}
-	if v, why := b.inHistory(wal.Position{Epoch: kept.Epoch, LSN: kept.LSN + 1000, Hash: 1}); v != server.VerdictUnknown {
+	if v, why := b.inHistory(wal.Position{Epoch: kept.Epoch, LSN: kept.LSN + 1000, Hash: 1}); v != backend.VerdictUnknown {
 		t.Errorf("not come so far: %s, %s", v, why)
 	}
 	if _, err := b.api().Receipt(t.Context(), admin.ReceiptRequest{Receipt: "nonsense"}, ignore); err == nil {
@@ -88,10 +87,10 @@ func TestReceiptOfHistories(t *testing.T) {
 		return err
 	})
 	b.mustSet("after", "and more")
-	if v, why := b.inHistory(lost); v != server.VerdictNotIn {
+	if v, why := b.inHistory(lost); v != backend.VerdictNotIn {
 		t.Errorf("a record that was given up: %s, %s", v, why)
 	}
-	if v, why := b.inHistory(kept); v != server.VerdictIn {
+	if v, why := b.inHistory(kept); v != backend.VerdictIn {
 		t.Errorf("after the promotion: %s, %s", v, why)
 	}
 }

@@ -212,8 +212,9 @@ func (w *Witness) newVoter() (err error) {
 	data, witnesses := o.Configured()
 	w.voter, err = election.New(election.Options{
 		Peers: group.Names(o.Peers), Interval: o.Heartbeat, Lease: o.Failover.Lease, Clock: o.Clock, Members: w.members, Detector: o.Detector(data, append(witnesses, o.Name)), Logger: w.logger,
-		Dial: func(ctx context.Context, peer string) (net.Conn, error) {
-			return w.mesh.DialLink(ctx, peer, election.LinkHeartbeat)
+		Paths: func(peer string) int { return len(w.mesh.Paths(peer)) },
+		Dial: func(ctx context.Context, peer string, path int) (net.Conn, error) {
+			return w.mesh.DialPath(ctx, peer, election.LinkHeartbeat, path)
 		},
 		Node: witnessBallot{w},
 	})
@@ -350,6 +351,7 @@ func (w *Witness) parts() []group.Part {
 		{Name: "sightings", Run: w.sightings.Run},
 		{Name: "failure detector", Run: w.voter.Run},
 		{Name: "heartbeats", Run: w.voter.Beating},
+		{Name: "paths", Run: func(ctx context.Context) error { return w.voter.Route(ctx, w.mesh, w.alarms) }},
 		{Name: "hooks", Run: w.hooks.Run},
 		{Name: "watchman", Run: alarms.NewWatchman(w.o.Name, w.alarms, func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }, w.voter.Silent).Run},
 		{Name: "strangers", Run: func(ctx context.Context) error {

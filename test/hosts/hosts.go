@@ -1,4 +1,4 @@
-// Package hosts makes machines for tests: network namespaces, connected by a switch, with an address each. Nothing that happens in them reaches this machine's network.
+// Package hosts makes machines for tests: network namespaces, connected by two switches, with an address at each. Nothing that happens in them reaches this machine's network.
 package hosts
 
 import (
@@ -18,6 +18,9 @@ import (
 type Host struct {
 	Name  string
 	IP    string
+	Spare string // its address on the second network
+	net   *Net
+	port  int
 	space string
 }
 
@@ -39,17 +42,19 @@ func New(t testing.TB, names ...string) *Net {
 		t.Skipf("network namespaces need root: %v: %s", err, out)
 	}
 	t.Cleanup(func() { n.ip("netns delete " + n.wire) })
-	n.ip("-n " + n.wire + " link add switch type bridge")
-	n.ip("-n " + n.wire + " link set switch up")
+	for network := range 2 {
+		n.ip(fmt.Sprintf("-n %s link add switch%d up type bridge", n.wire, network))
+	}
 	for i, name := range names {
-		h := &Host{Name: name, IP: fmt.Sprintf("10.77.0.%d", i+1), space: n.wire + name}
+		h := &Host{Name: name, IP: fmt.Sprintf("10.77.0.%d", i+1), Spare: fmt.Sprintf("10.77.1.%d", i+1), net: n, port: i, space: n.wire + name}
 		n.hosts[name] = h
 		n.ip("netns add " + h.space)
 		t.Cleanup(func() { n.ip("netns delete " + h.space) })
-		n.ip(fmt.Sprintf("-n %s link add eth0 type veth peer name port%d netns %s", h.space, i, n.wire))
-		n.ip(fmt.Sprintf("-n %s link set port%d master switch up", n.wire, i))
-		n.ip("-n " + h.space + " addr add " + h.IP + "/24 dev eth0")
-		n.ip("-n " + h.space + " link set eth0 up")
+		for network, ip := range []string{h.IP, h.Spare} {
+			n.ip(fmt.Sprintf("-n %s link add eth%d up type veth peer name port%[2]d-%d netns %s", h.space, network, i, n.wire))
+			n.ip(fmt.Sprintf("-n %s addr add %s/24 dev eth%d", h.space, ip, network))
+			h.Plug(network)
+		}
 		n.ip("-n " + h.space + " link set lo up")
 	}
 	return n
@@ -64,6 +69,16 @@ func (n *Net) ip(args string) {
 
 // Host returns the machine with this name.
 func (n *Net) Host(name string) *Host { return n.hosts[name] }
+
+// Plug connects the machine with network 0 or 1.
+func (h *Host) Plug(network int) {
+	h.net.ip(fmt.Sprintf("-n %s link set port%d-%d master switch%[2]d up", h.net.wire, network, h.port))
+}
+
+// Unplug has a network drop all that is from or for the machine, which is told nothing.
+func (h *Host) Unplug(network int) {
+	h.net.ip(fmt.Sprintf("-n %s link set port%d-%d nomaster", h.net.wire, network, h.port))
+}
 
 // Command is a program that runs on the machine. Its process is the program itself.
 func (h *Host) Command(name string, args ...string) *exec.Cmd {

@@ -52,7 +52,8 @@ type Options struct {
 	Interval  time.Duration
 	Lease     time.Duration
 	Detector  failover.DetectorOptions
-	Dial      func(ctx context.Context, peer string) (net.Conn, error)
+	Dial      func(ctx context.Context, peer string, path int) (net.Conn, error)
+	Paths     func(peer string) int // default: one
 	Clock     func() failover.Mono
 	Members   *Members
 	Node      Node
@@ -101,7 +102,7 @@ func New(o Options) (v *Voter, err error) {
 	}
 	v.promise.Length = failover.Mono(o.Lease)
 	v.agent, err = heartbeat.NewAgent(heartbeat.Options{
-		Peers: o.Peers, Interval: o.Interval, Dial: o.Dial, Clock: o.Clock, Logger: o.Logger,
+		Peers: o.Peers, Interval: o.Interval, Dial: o.Dial, Paths: o.Paths, Clock: o.Clock, Logger: o.Logger,
 		Beat:     v.beat,
 		Answer:   v.answer,
 		Answered: v.answered,

@@ -23,7 +23,7 @@ func TestNoPromiseToTheDead(t *testing.T) {
 		Members: known,
 		Peers:   []string{"a", "c"}, Interval: 100 * time.Millisecond, Lease: 500 * time.Millisecond, Clock: func() failover.Mono { return now },
 		Node: obeysA{}, Logger: slog.New(slog.DiscardHandler),
-		Dial: func(context.Context, string) (net.Conn, error) { return nil, errors.New("nobody") },
+		Dial: func(context.Context, string, int) (net.Conn, error) { return nil, errors.New("nobody") },
 	})
 	if err != nil {
 		t.Fatal(err)

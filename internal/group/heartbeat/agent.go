@@ -8,31 +8,36 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"repld/failover"
 )
 
-// Options configure an Agent. All but Interval, Timeout and Logger are required.
+// Options configure an Agent. All but Paths, Interval, Timeout and Logger are required.
 type Options struct {
 	Peers    []string
-	Interval time.Duration                                                // between heartbeats to a peer, default 100 ms
-	Timeout  time.Duration                                                // of a dial, a write, and of waiting for answers; default ten intervals
-	Dial     func(ctx context.Context, peer string) (net.Conn, error)     // the node handshake included
-	Beat     func() failover.Beat                                         // what this node says of itself now
-	Clock    func() failover.Mono                                         // the clock of the lease
-	Answer   func(peer string, r Request) Response                        // to a peer's request; Seq is filled in. Must not block for long
-	Answered func(peer string, r Response, sent failover.Mono, poll bool) // a peer's answer to what was sent at sent
-	Lost     func(peer string)                                            // a connection was closed or reset by the peer's end
-	Refused  func(peer string)                                            // the peer's host says that nobody listens
-	Logger   *slog.Logger                                                 // default: discard
+	Paths    func(peer string) int                                              // how many lead to a peer, default one
+	Interval time.Duration                                                      // between heartbeats to a peer, default 100 ms
+	Timeout  time.Duration                                                      // of a dial, a write, and of waiting for answers; default ten intervals
+	Dial     func(ctx context.Context, peer string, path int) (net.Conn, error) // the node handshake included
+	Beat     func() failover.Beat                                               // what this node says of itself now
+	Clock    func() failover.Mono                                               // the clock of the lease
+	Answer   func(peer string, r Request) Response                              // to a peer's request; Seq is filled in. Must not block for long
+	Answered func(peer string, r Response, sent failover.Mono, poll bool)       // a peer's answer to what was sent at sent
+	Lost     func(peer string)                                                  // a connection was closed or reset by the peer's end
+	Refused  func(peer string)                                                  // the peer's host says that nobody listens
+	Logger   *slog.Logger                                                       // default: discard
 }
 
 // EnsureDefaults fills in what was left out.
 func (o *Options) EnsureDefaults() {
 	if o.Interval == 0 {
 		o.Interval = 100 * time.Millisecond
+	}
+	if o.Paths == nil {
+		o.Paths = func(string) int { return 1 }
 	}
 	if o.Timeout == 0 {
 		o.Timeout = 10 * o.Interval
@@ -53,15 +58,18 @@ func (o *Options) Validate() error {
 // Agent sends heartbeats to all peers and answers theirs.
 type Agent struct {
 	o     Options
-	links map[string]*link
+	links map[string]paths
 }
 
-// link is this node's own connection to a peer.
+// link is this node's own connection to a peer, on one path.
 type link struct {
-	agent *Agent
-	peer  string
-	kick  chan struct{} // capacity 1: send a heartbeat now
-	polls chan *ask     // capacity 1: send a poll
+	agent   *Agent
+	peer    string
+	path    int
+	heard   atomic.Int64  // when the last answer came, by Clock; 0: none yet
+	refused atomic.Bool   // the last dial was
+	kick    chan struct{} // capacity 1: send a heartbeat now
+	polls   chan *ask     // capacity 1: send a poll
 }
 
 // ask is a poll to be sent; done is called once, with nil when there is no answer.
@@ -76,9 +84,11 @@ func NewAgent(o Options) (*Agent, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	a := &Agent{o: o, links: map[string]*link{}}
+	a := &Agent{o: o, links: map[string]paths{}}
 	for _, p := range o.Peers {
-		a.links[p] = &link{agent: a, peer: p, kick: make(chan struct{}, 1), polls: make(chan *ask, 1)}
+		for path := range o.Paths(p) {
+			a.links[p] = append(a.links[p], &link{agent: a, peer: p, path: path, kick: make(chan struct{}, 1), polls: make(chan *ask, 1)})
+		}
 	}
 	return a, nil
 }
@@ -86,7 +96,7 @@ func NewAgent(o Options) (*Agent, error) {
 // Run sends until ctx ends.
 func (a *Agent) Run(ctx context.Context) error {
 	var all sync.WaitGroup
-	for _, l := range a.links {
+	for l := range a.each {
 		all.Go(func() { l.run(ctx) })
 	}
 	all.Wait()
@@ -95,7 +105,7 @@ func (a *Agent) Run(ctx context.Context) error {
 
 // Kick sends everybody a heartbeat now: this node has news.
 func (a *Agent) Kick() {
-	for _, l := range a.links {
+	for l := range a.each {
 		select {
 		case l.kick <- struct{}{}:
 		default:
@@ -105,7 +115,8 @@ func (a *Agent) Kick() {
 
 // Poll asks all peers and calls done for each, once, on some goroutine; with nil for one that is not connected or does not answer.
 func (a *Agent) Poll(p failover.Poll, done func(peer string, v *failover.Vote)) {
-	for _, l := range a.links {
+	for _, all := range a.links {
+		l := all.freshest()
 		q := &ask{poll: p, done: func(v *failover.Vote) { done(l.peer, v) }}
 		select {
 		case l.polls <- q:
@@ -148,6 +159,7 @@ func (l *link) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		began := time.Now()
 		c, err := l.dial(ctx)
+		l.refused.Store(refused(err))
 		if err == nil {
 			err = l.talk(ctx, c)
 			_ = c.Close()
@@ -162,7 +174,7 @@ func (l *link) run(ctx context.Context) {
 				pause = o.Interval / 100
 				continue // dial at once
 			}
-		} else if refused(err) {
+		} else if l.agent.links[l.peer].refused() {
 			o.Refused(l.peer)
 		}
 		if err != nil && err.Error() != last && ctx.Err() == nil {
@@ -177,7 +189,7 @@ func (l *link) run(ctx context.Context) {
 func (l *link) dial(ctx context.Context) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.agent.o.Timeout)
 	defer cancel()
-	return l.agent.o.Dial(ctx, l.peer)
+	return l.agent.o.Dial(ctx, l.peer, l.path)
 }
 
 // rest waits, and answers polls meanwhile: the peer cannot be asked.
@@ -275,6 +287,7 @@ func (l *link) listen(c net.Conn, p *pending) error {
 		if !ok {
 			return fmt.Errorf("answer to heartbeat %d, which was not sent", r.Seq)
 		}
+		l.heard.Store(int64(o.Clock()))
 		o.Answered(l.peer, r, s.at, s.poll != nil)
 		if s.poll != nil {
 			s.poll.done(r.Vote)

@@ -79,7 +79,7 @@ func newFabric(t *testing.T, ctx context.Context, names ...string) *fabric {
 		var err error
 		s.agent, err = NewAgent(Options{
 			Peers: peers,
-			Dial:  func(ctx context.Context, p string) (net.Conn, error) { return f.dial(ctx, n, p) },
+			Dial:  func(ctx context.Context, p string, _ int) (net.Conn, error) { return f.dial(ctx, n, p) },
 			Beat:  func() failover.Beat { return failover.Beat{Node: n} },
 			Clock: func() failover.Mono { return failover.Mono(time.Since(began)) },
 			Answer: func(_ string, r Request) Response {

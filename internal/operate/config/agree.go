@@ -37,7 +37,7 @@ func (c *Config) ToAgree() map[string]string {
 		}
 	}
 	for _, p := range c.Peers {
-		text := p.Addr
+		text := strings.Join(p.addrs(), ", ")
 		for _, x := range [][2]string{{"clients", p.Client}, {"heartbeats", p.Heartbeat}, {"role", string(p.Role)}} {
 			if x[1] != "" && x[1] != string(RoleData) {
 				text += " (" + x[0] + " " + x[1] + ")"

@@ -202,12 +202,17 @@ func (c *Config) checkPeers(p *problems) {
 		default:
 			names[peer.Name] = i + 1
 		}
-		if err := checkAddr(peer.Addr); err != nil {
-			c.wrong(p, "peers", "entry %d: addr %v", i+1, err)
-		} else if other, twice := addrs[peer.Addr]; twice {
-			c.wrong(p, "peers", "%s and %s have the same address %s", other, peer.Name, peer.Addr)
-		} else {
-			addrs[peer.Addr] = peer.Name
+		for _, addr := range peer.addrs() {
+			if err := checkAddr(addr); err != nil {
+				c.wrong(p, "peers", "entry %d: addr %v", i+1, err)
+			} else if other, twice := addrs[addr]; twice {
+				c.wrong(p, "peers", "%s and %s have the same address %s", other, peer.Name, addr)
+			} else {
+				addrs[addr] = peer.Name
+			}
+		}
+		if len(peer.More) > 0 && peer.Heartbeat != "" {
+			c.wrong(p, "peers", "%s has several addresses, which all carry heartbeats: leave its heartbeat out", peer.Name)
 		}
 	}
 	if c.Node != "" && names[c.Node] == 0 {
@@ -215,6 +220,9 @@ func (c *Config) checkPeers(p *problems) {
 	}
 	if own := c.Self(); names[c.Node] > 0 && (own.Role == RoleWitness) != (c.Role == RoleWitness) {
 		c.wrong(p, "peers", "says that the role of %s is %s, but role is %s", c.Node, cmp.Or(own.Role, RoleData), c.Role)
+	}
+	if len(c.Self().More) > 0 && !anyHost(c.Listen) {
+		c.wrong(p, "listen", "this node has several addresses in peers, and would take connections at %s only: write listen: \":PORT\"", c.Listen)
 	}
 	if len(c.DataNodes()) == 0 {
 		c.wrong(p, "peers", "all of them are witnesses: nobody would hold the data")

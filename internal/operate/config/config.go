@@ -88,14 +88,18 @@ type Config struct {
 
 // Peer is one node of the cluster.
 type Peer struct {
-	Name   string // as its own `node` says
-	Addr   string // host:port that the other nodes connect to
-	Client string // host:port or socket path that its clients connect to, told to clients of other nodes; may be empty
+	Name   string   // as its own `node` says
+	Addr   string   // host:port that the other nodes connect to
+	More   []string // the rest of addr, where that is a list: the same on further networks
+	Client string   // host:port or socket path that its clients connect to, told to clients of other nodes; may be empty
 	// Heartbeat is the host:port where it takes heartbeats, its heartbeat.listen; empty: Addr.
 	Heartbeat string
 	Mode      Mode // as its own `mode` says, for display before it was reached; may be empty
 	Role      Role // as its own `role` says; empty means data
 }
+
+// addrs are all of addr.
+func (p Peer) addrs() []string { return append([]string{p.Addr}, p.More...) }
 
 // TLS is how nodes show each other who they are: files of PEM, made by replctl certs or by an authority of your own.
 type TLS struct {

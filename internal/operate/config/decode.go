@@ -235,6 +235,11 @@ func (f field) peer(n *yaml.Node, file *file, p *problems) Peer {
 		case unset(v):
 		case seen[k.Value]:
 			p.add(key, file.at(k), "set twice in one peer")
+		case into == &peer.Addr && v.Kind == yaml.SequenceNode && len(v.Content) > 0: // what is no address is said with the others
+			peer.Addr = v.Content[0].Value
+			for _, more := range v.Content[1:] {
+				peer.More = append(peer.More, more.Value)
+			}
 		case v.Kind != yaml.ScalarNode || v.Tag != "!!str":
 			p.add(key, file.at(v), "has to be text, found %s", describe(v))
 		default:

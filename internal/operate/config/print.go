@@ -125,6 +125,9 @@ func peersNode(peers []Peer) *yaml.Node {
 					&yaml.Node{Kind: yaml.ScalarNode, Value: kv[1], Tag: "!!str"})
 			}
 		}
+		if len(p.More) > 0 {
+			_ = m.Content[3].Encode(p.addrs()) // the value of addr; texts always can be
+		}
 		list.Content = append(list.Content, m)
 	}
 	return list
