@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/collection"
-	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -168,12 +168,12 @@ func (a *app) respPipe(path string) error {
 			if !r.Kind.Effects() {
 				return nil
 			}
-			return kv.WalkEffects(r, func(e kv.Effect) error {
+			return layout.WalkEffects(r, func(e layout.Effect) error {
 				switch e.Op {
-				case kv.OpClear:
+				case layout.OpClear:
 					clears++
 					return nil
-				case kv.OpSwap:
+				case layout.OpSwap:
 					return respCommand(out, "SWAPDB", strconv.Itoa(e.Database), strconv.Itoa(e.Other))
 				}
 				commands := collection.Commands(e)

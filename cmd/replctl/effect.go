@@ -10,6 +10,7 @@ import (
 
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/escape"
 )
 
@@ -29,18 +30,18 @@ type effect struct {
 	ExpiresMs int64  `json:"expires_ms,omitempty"` // unix milliseconds
 }
 
-func effectOf(e kv.Effect) effect {
+func effectOf(e layout.Effect) effect {
 	out := effect{Op: e.Op.String(), Database: max(e.Database, 0), Other: e.Other, All: e.Database == kv.NoDatabase, ExpiresMs: e.ExpireAt}
 	out.Key, out.KeyB64 = textOr64(e.Key)
 	switch {
-	case e.Row == kv.RowCollection:
+	case e.Row == layout.RowCollection:
 		element, _ := collection.ElementOf(e.Name, e.Value)
 		out.Type, out.Element = element.Type.String(), string(element.Name)
 		out.Value, out.ValueB64 = textOr64(element.Value)
-	case e.Op == kv.OpSet && e.Type == kv.TypeLong:
+	case e.Op == layout.OpSet && e.Type == kv.TypeLong:
 		out.Type = e.Type.String()
 		out.Bytes, _ = kv.LongLen(e.Value)
-	case e.Op == kv.OpSet && e.Type != kv.TypeString:
+	case e.Op == layout.OpSet && e.Type != kv.TypeString:
 		out.Type = e.Type.String()
 		var words []string
 		for _, element := range collection.Elements(e.Type, e.Value) {
@@ -51,7 +52,7 @@ func effectOf(e kv.Effect) effect {
 			}
 		}
 		out.Value = strings.Join(words, " ")
-	case e.Op == kv.OpSet:
+	case e.Op == layout.OpSet:
 		out.Type = e.Type.String()
 		out.Value, out.ValueB64 = textOr64(e.Value)
 	}
@@ -59,12 +60,12 @@ func effectOf(e kv.Effect) effect {
 }
 
 // shown reports whether an effect says something to people; others follow from it.
-func shown(e kv.Effect) bool {
-	if e.Row == kv.RowCollection && e.Key != nil {
+func shown(e layout.Effect) bool {
+	if e.Row == layout.RowCollection && e.Key != nil {
 		_, ok := collection.ElementOf(e.Name, e.Value)
 		return ok
 	}
-	return e.Row == kv.RowKey
+	return e.Row == layout.RowKey
 }
 
 // textOr64 copies b as text if it is valid UTF-8, else as bytes.
@@ -100,11 +101,11 @@ func inDatabase(db int) string {
 // text is the effect in one line, its value cut to width bytes.
 func (e effect) text(width int) string {
 	switch {
-	case e.Op == kv.OpSwap.String():
+	case e.Op == layout.OpSwap.String():
 		return fmt.Sprintf("swap: databases %d and %d", e.Database, e.Other)
 	case e.All:
 		return "clear: all keys"
-	case e.Op == kv.OpClear.String():
+	case e.Op == layout.OpClear.String():
 		return fmt.Sprintf("clear: all keys of database %d", e.Database)
 	}
 	return inDatabase(e.Database) + e.keyText(width)
@@ -112,7 +113,7 @@ func (e effect) text(width int) string {
 
 func (e effect) keyText(width int) string {
 	switch e.Op {
-	case kv.OpDelete.String():
+	case layout.OpDelete.String():
 		if e.Type != "" {
 			return fmt.Sprintf("del %s of %s %s", strconv.Quote(e.Element), e.Type, strconv.Quote(e.key()))
 		}

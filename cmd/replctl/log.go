@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
-	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/escape"
 	"repld/wal"
 )
@@ -200,8 +200,8 @@ func describe(h wal.Header, r wal.Record, key string) (logRecord, error) {
 		rec.Note = string(r.Payload)
 		return rec, nil
 	}
-	err := kv.WalkEffects(r, func(e kv.Effect) error {
-		if shown(e) && (key == "" || e.Op == kv.OpClear || glob(key, string(e.Key))) {
+	err := layout.WalkEffects(r, func(e layout.Effect) error {
+		if shown(e) && (key == "" || e.Op == layout.OpClear || glob(key, string(e.Key))) {
 			rec.Effects = append(rec.Effects, effectOf(e))
 		}
 		return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -363,7 +364,7 @@ func TestList(t *testing.T) {
 // TestMiddle: there is always a place between two, and it never ends in a zero byte.
 func TestMiddle(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
-	place := func(pos byte) []byte { return []byte{kv.NameElement, 0x80, 0, 0, 0, 0, 0, 0, pos} }
+	place := func(pos byte) []byte { return []byte{layout.NameElement, 0x80, 0, 0, 0, 0, 0, 0, pos} }
 	for range 200 {
 		low, high := place(1), place(2)
 		for range 300 {

@@ -9,7 +9,7 @@
 //	list       elements                        first u64 · last u64 · loose
 //	set        members                         -
 //	zset       score f64 · member, in order    lowest · highest: a score and up to 32 bytes of the member
-//	hash       field · value [· expires]       -                     with kv.FlagTimes both begin with a time before which no field expires, 8 bytes
+//	hash       field · value [· expires]       -                     with layout.FlagTimes both begin with a time before which no field expires, 8 bytes
 //	stream     never                           first, last and highest deleted id · number ever added; one without entries stays
 //
 //	rows       10 h field     expires · value  h: the first 4 bytes of the hash of field or member, so that a scan survives changes and failovers,

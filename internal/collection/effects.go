@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // Element is an element of a collection, as a record of the log sets or removes it.
@@ -21,21 +22,21 @@ type Element struct {
 // ElementOf is what a row holds, as an effect on a RowCollection tells; ok is false for rows that only help to find others.
 func ElementOf(name, value []byte) (e Element, ok bool) {
 	switch name[0] {
-	case kv.NameField:
+	case layout.NameField:
 		e = Element{Type: kv.TypeHash, Name: name[hashedHead:]}
 		if len(value) > 0 {
 			e.Until, e.Value = splitTime(value)
 		}
-	case kv.NameMember:
+	case layout.NameMember:
 		e = Element{Type: kv.TypeSet, Name: name[hashedHead:]}
-	case kv.NameScore:
+	case layout.NameScore:
 		e = Element{Type: kv.TypeZSet, Name: name[hashedHead:]}
 		if len(value) == 8 {
 			e.Value = scoreText(math.Float64frombits(binary.BigEndian.Uint64(value)))
 		}
-	case kv.NameElement:
+	case layout.NameElement:
 		e = Element{Type: kv.TypeList, Value: value}
-	case kv.NameEntry:
+	case layout.NameEntry:
 		if len(name) != 1+streamIDLen {
 			return e, false
 		}
@@ -55,7 +56,7 @@ func scoreText(v float64) []byte { return strconv.AppendFloat(nil, v, 'g', -1, 6
 // Elements are those of a packed collection, by its meta row; nil if it has rows.
 func Elements(typ kv.Type, body []byte) (list []Element) {
 	e := kv.Entry{Type: typ, Value: body}
-	if len(body) > 0 && body[0]&kv.FlagRows != 0 {
+	if len(body) > 0 && body[0]&layout.FlagRows != 0 {
 		return nil
 	}
 	add := func(name, value []byte) bool {
@@ -95,18 +96,18 @@ func Elements(typ kv.Type, body []byte) (list []Element) {
 }
 
 // Commands are what a client would send to bring an effect about. Where an element of a list stands is not told: it is added behind the others.
-func Commands(e kv.Effect) [][]string {
+func Commands(e layout.Effect) [][]string {
 	key := string(e.Key)
 	switch {
-	case e.Row == kv.RowKey && e.Op == kv.OpDelete:
+	case e.Row == layout.RowKey && e.Op == layout.OpDelete:
 		return [][]string{{"DEL", key}}
-	case e.Row == kv.RowKey && e.Op == kv.OpSet && e.Type == kv.TypeString:
+	case e.Row == layout.RowKey && e.Op == layout.OpSet && e.Type == kv.TypeString:
 		cmd := []string{"SET", key, string(e.Value)}
 		if e.ExpireAt != 0 {
 			cmd = append(cmd, "PXAT", strconv.FormatInt(e.ExpireAt, 10))
 		}
 		return [][]string{cmd}
-	case e.Row == kv.RowKey && e.Op == kv.OpSet:
+	case e.Row == layout.RowKey && e.Op == layout.OpSet:
 		var list [][]string
 		if elements := Elements(e.Type, e.Value); len(elements) > 0 {
 			list = append(append(list, []string{"DEL", key}, addition(key, elements...)), fieldExpiries(key, elements...)...)
@@ -115,9 +116,9 @@ func Commands(e kv.Effect) [][]string {
 			list = append(list, []string{"PEXPIREAT", key, strconv.FormatInt(e.ExpireAt, 10)})
 		}
 		return list
-	case e.Row == kv.RowCollection && e.Key != nil:
+	case e.Row == layout.RowCollection && e.Key != nil:
 		element, ok := ElementOf(e.Name, e.Value)
-		if ok && e.Op == kv.OpSet {
+		if ok && e.Op == layout.OpSet {
 			return append([][]string{addition(key, element)}, fieldExpiries(key, element)...)
 		}
 		if remove := map[kv.Type]string{kv.TypeHash: "HDEL", kv.TypeSet: "SREM", kv.TypeZSet: "ZREM", kv.TypeStream: "XDEL"}[element.Type]; ok && remove != "" {
@@ -154,8 +155,8 @@ func addition(key string, elements ...Element) []string {
 func Count(body []byte) int {
 	var h head
 	e := kv.Entry{Value: body}
-	if len(body) > 0 && body[0]&kv.FlagRows != 0 {
-		e.Rows, _, _ = kv.SplitID(body[1:])
+	if len(body) > 0 && body[0]&layout.FlagRows != 0 {
+		e.Rows, _, _ = layout.SplitID(body[1:])
 	}
 	if len(body) == 0 || h.open(nil, 0, nil, e, true) != nil {
 		return 0

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // Group is a consumer group of a stream: up to which entry it has read, and which entries its consumers have been given and have not confirmed. Its rows are a collection of their own, so that it can
@@ -44,7 +45,7 @@ type Pending struct {
 	Times    uint64 // that it was given
 }
 
-func groupRow(name []byte) []byte { return append([]byte{kv.NameGroup}, name...) }
+func groupRow(name []byte) []byte { return append([]byte{layout.NameGroup}, name...) }
 
 // Group returns a consumer group, nil if there is none of that name.
 func (s *Stream) Group(name []byte) (*Group, error) {
@@ -60,7 +61,7 @@ func (s *Stream) Group(name []byte) (*Group, error) {
 
 func (s *Stream) groupOf(name, value []byte) (*Group, error) {
 	g := &Group{Name: bytes.Clone(name), s: s}
-	id, b, ok := kv.SplitID(value)
+	id, b, ok := layout.SplitID(value)
 	if !ok || len(b) < 2*streamIDLen+3 {
 		return nil, errBody
 	}
@@ -88,7 +89,7 @@ func (s *Stream) NewGroup(name []byte) (*Group, error) {
 		return nil, err
 	}
 	g := &Group{Name: bytes.Clone(name), s: s, id: id, changed: true}
-	return g, s.txn.SetRow(s.key, id, []byte{kv.NameStream}, s.id.Append(nil))
+	return g, s.txn.SetRow(s.key, id, []byte{layout.NameStream}, s.id.Append(nil))
 }
 
 // Groups calls fn for each consumer group, in the order of their names.
@@ -97,7 +98,7 @@ func (s *Stream) Groups(fn func(*Group) error) error {
 		return nil
 	}
 	var list []*Group
-	it := s.rows.ScanRows(s.id, []byte{kv.NameGroup}, []byte{kv.NameGroup + 1}, false)
+	it := s.rows.ScanRows(s.id, []byte{layout.NameGroup}, []byte{layout.NameGroup + 1}, false)
 	var err error
 	for err == nil && it.Next() {
 		var g *Group
@@ -153,11 +154,11 @@ func (g *Group) Advance(last StreamID, read int64) { g.Last, g.Read, g.changed =
 func (g *Group) set(name, value []byte) error { return g.s.txn.SetRow(g.s.key, g.id, name, value) }
 func (g *Group) delete(name []byte) error     { return g.s.txn.DeleteRow(g.s.key, g.id, name) }
 
-func nameRow(name []byte) []byte { return append([]byte{kv.NameConsumer}, name...) }
+func nameRow(name []byte) []byte { return append([]byte{layout.NameConsumer}, name...) }
 
 // consumerRow is the name of the row that tells of a consumer, by its number.
 func (g *Group) consumerRow(number uint32) []byte {
-	g.name = binary.BigEndian.AppendUint32(append(g.name[:0], kv.NameDelivered), number)
+	g.name = binary.BigEndian.AppendUint32(append(g.name[:0], layout.NameDelivered), number)
 	return g.name
 }
 
@@ -235,7 +236,7 @@ func (c *Consumer) See(now int64) {
 // Consumers calls fn for each consumer, in the order of their names.
 func (g *Group) Consumers(fn func(*Consumer) error) error {
 	var numbers [][]byte
-	it := g.s.rows.ScanRows(g.id, []byte{kv.NameConsumer}, []byte{kv.NameConsumer + 1}, false)
+	it := g.s.rows.ScanRows(g.id, []byte{layout.NameConsumer}, []byte{layout.NameConsumer + 1}, false)
 	for it.Next() {
 		numbers = append(numbers, slices.Clone(it.Value()))
 	}
@@ -267,7 +268,7 @@ func (g *Group) RemoveConsumer(c *Consumer) error {
 	return g.delete(nameRow(c.Name))
 }
 
-func pendingRow(id StreamID) []byte { return id.appendRow([]byte{kv.NamePending}) }
+func pendingRow(id StreamID) []byte { return id.appendRow([]byte{layout.NamePending}) }
 
 func (g *Group) deliveredRow(number uint32, id StreamID) []byte {
 	return id.appendRow(g.consumerRow(number))
@@ -301,7 +302,7 @@ func (g *Group) Each(c *Consumer, from, to StreamID, fn func(Pending) bool) erro
 		return nil
 	}
 	if c == nil {
-		return g.s.eachID(g.id, []byte{kv.NamePending}, from, to, false, func(id StreamID, value []byte) bool { return fn(pendingOf(id, value)) })
+		return g.s.eachID(g.id, []byte{layout.NamePending}, from, to, false, func(id StreamID, value []byte) bool { return fn(pendingOf(id, value)) })
 	}
 	var inner error
 	err := g.s.eachID(g.id, slices.Clone(g.consumerRow(c.number)), from, to, false, func(id StreamID, _ []byte) bool {
@@ -377,10 +378,10 @@ func (g *Group) Confirm(id StreamID) (bool, error) {
 
 // CopyGroups gives copies of a stream's consumer groups to the stream that key holds in the rows of another id.
 func CopyGroups(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID) error {
-	it := from.ScanRows(id, []byte{kv.NameGroup}, []byte{kv.NameGroup + 1}, false)
+	it := from.ScanRows(id, []byte{layout.NameGroup}, []byte{layout.NameGroup + 1}, false)
 	var err error
 	for err == nil && it.Next() {
-		group, rest, ok := kv.SplitID(it.Value())
+		group, rest, ok := layout.SplitID(it.Value())
 		if !ok {
 			err = errBody
 			break
@@ -406,9 +407,9 @@ func CopyRows(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID, owner []byte) e
 	for err == nil && it.Next() {
 		name, value := it.Name(), it.Value()
 		switch name[0] {
-		case kv.NameGroup:
+		case layout.NameGroup:
 			continue
-		case kv.NameOwner, kv.NameStream:
+		case layout.NameOwner, layout.NameStream:
 			value = owner
 		}
 		err = t.SetRow(key, to, name, value)
@@ -426,7 +427,7 @@ func (g *Group) Bounds() (first, last StreamID, err error) {
 		reverse bool
 	}{{&first, false}, {&last, true}} {
 		if err == nil {
-			err = g.s.eachID(g.id, []byte{kv.NamePending}, g.lowest, LastStreamID, end.reverse, func(id StreamID, _ []byte) bool { *end.id = id; return false })
+			err = g.s.eachID(g.id, []byte{layout.NamePending}, g.lowest, LastStreamID, end.reverse, func(id StreamID, _ []byte) bool { *end.id = id; return false })
 		}
 	}
 	return first, last, err

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // Hash maps fields to values. Fields may expire: see hashtimes.go.
@@ -54,7 +55,7 @@ func (h *Hash) Lookup(field []byte) (value []byte, expireAt int64, ok bool, err 
 	if h.id == 0 {
 		_, value, expireAt, ok = h.find(field)
 	} else {
-		value, ok, err = h.rows.Row(h.id, h.hashed(kv.NameField, field))
+		value, ok, err = h.rows.Row(h.id, h.hashed(layout.NameField, field))
 		if !ok || err != nil {
 			return nil, 0, false, err
 		}
@@ -75,7 +76,7 @@ func (h *Hash) SetUntil(field, value []byte, expireAt int64) (added bool, err er
 		return false, ErrTooLong
 	}
 	if h.n >= hashListpack || len(field) > hashListpackValue || len(value) > hashListpackValue {
-		h.mark(kv.FlagLarge)
+		h.mark(layout.FlagLarge)
 	}
 	if expireAt != 0 {
 		h.noteTime(expireAt)
@@ -96,7 +97,7 @@ func (h *Hash) SetUntil(field, value []byte, expireAt int64) (added bool, err er
 			return false, err
 		}
 	}
-	name := h.hashed(kv.NameField, field)
+	name := h.hashed(layout.NameField, field)
 	row, ok, err := h.rows.Row(h.id, name)
 	if err != nil {
 		return false, err
@@ -132,7 +133,7 @@ func (h *Hash) unpack() error {
 	for len(b) > 0 {
 		f, v, expireAt, next := h.element(b)
 		h.body = append(binary.AppendUvarint(h.body[:0], uint64(expireAt)), v...)
-		if err := h.setRow(h.hashed(kv.NameField, f), h.body); err != nil {
+		if err := h.setRow(h.hashed(layout.NameField, f), h.body); err != nil {
 			return err
 		}
 		if err := h.index(f, 0, expireAt); err != nil {
@@ -153,7 +154,7 @@ func (h *Hash) Delete(field []byte) (bool, error) {
 		}
 		return ok && !h.hides(expireAt), nil
 	}
-	name := h.hashed(kv.NameField, field)
+	name := h.hashed(layout.NameField, field)
 	row, ok, err := h.rows.Row(h.id, name)
 	if !ok || err != nil {
 		return false, err
@@ -184,7 +185,7 @@ func (h *Hash) EachUntil(fn func(field, value []byte, expireAt int64) bool) erro
 		}
 		return nil
 	}
-	return h.eachRow(kv.NameField, 0, func(_ uint32, field, row []byte) bool {
+	return h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool {
 		expireAt, value := splitTime(row)
 		return h.hides(expireAt) || fn(field, value, expireAt)
 	})
@@ -207,7 +208,7 @@ func (h *Hash) Scan(cursor uint64, count int, fn func(field, value []byte)) (nex
 	if h.id == 0 {
 		return 0, h.Each(func(f, v []byte) bool { fn(f, v); return true })
 	}
-	return h.scan(kv.NameField, cursor, count, func(field, row []byte) {
+	return h.scan(layout.NameField, cursor, count, func(field, row []byte) {
 		if expireAt, value := splitTime(row); !h.hides(expireAt) {
 			fn(field, value)
 		}
@@ -246,7 +247,7 @@ func (h *Hash) Save() error {
 // repack packs the few fields that are left, if they are small.
 func (h *Hash) repack() error {
 	packed := bytes.Clone(h.times())
-	if err := h.eachRow(kv.NameField, 0, func(_ uint32, field, row []byte) bool { // those that have expired, too
+	if err := h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool { // those that have expired, too
 		expireAt, value := splitTime(row)
 		packed = h.appendElement(packed, field, value, expireAt)
 		return len(packed) <= repackBytes
@@ -255,7 +256,7 @@ func (h *Hash) repack() error {
 	}
 	for b := packed[len(h.times()):]; len(b) > 0; {
 		f, _, expireAt, next := h.element(b)
-		if err := h.deleteRow(h.hashed(kv.NameField, f)); err != nil {
+		if err := h.deleteRow(h.hashed(layout.NameField, f)); err != nil {
 			return err
 		}
 		if err := h.index(f, expireAt, 0); err != nil {
@@ -270,7 +271,7 @@ func (h *Hash) repack() error {
 
 // Encoding is what OBJECT ENCODING answers.
 func (h *Hash) Encoding() string {
-	if h.flags&kv.FlagLarge != 0 {
+	if h.flags&layout.FlagLarge != 0 {
 		return "hashtable"
 	}
 	if h.timed() {

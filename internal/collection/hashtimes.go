@@ -7,9 +7,10 @@ import (
 	"strconv"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
-// A hash of which a field expires has kv.FlagTimes. Then the rest of its meta row begins with a time before which no field expires, and an element of a packed one ends with the time at which it
+// A hash of which a field expires has layout.FlagTimes. Then the rest of its meta row begins with a time before which no field expires, and an element of a packed one ends with the time at which it
 // does. One with rows has another for each such field, by which those that are due are found.
 //
 // That first time is lowered by whoever gives a field an earlier one, and raised by RemoveDue alone: a field whose expiry is put off again and again, as a session's, costs no search for the next.
@@ -17,7 +18,7 @@ import (
 // timesLen is how many bytes that time takes.
 const timesLen = 8
 
-func (h *Hash) timed() bool { return h.flags&kv.FlagTimes != 0 }
+func (h *Hash) timed() bool { return h.flags&layout.FlagTimes != 0 }
 
 func (h *Hash) openTimes() error {
 	if len(h.rest) < timesLen {
@@ -95,8 +96,8 @@ func (h *Hash) setNext(expireAt int64) {
 func (h *Hash) setTimed(timed bool) {
 	was := *h
 	var rest []byte
-	if h.flags &^= kv.FlagTimes; timed {
-		h.flags |= kv.FlagTimes
+	if h.flags &^= layout.FlagTimes; timed {
+		h.flags |= layout.FlagTimes
 		rest = make([]byte, timesLen, timesLen+len(h.rest)+h.n)
 	}
 	for b := was.elements(); h.id == 0 && len(b) > 0; {
@@ -109,7 +110,7 @@ func (h *Hash) setTimed(timed bool) {
 
 // timeName is the name of the row by which a field is found when it is due.
 func timeName(expireAt int64, field []byte) []byte {
-	return append(binary.BigEndian.AppendUint64([]byte{kv.NameExpiry}, uint64(expireAt)), field...)
+	return append(binary.BigEndian.AppendUint64([]byte{layout.NameExpiry}, uint64(expireAt)), field...)
 }
 
 // index follows a field's time in a hash with rows.
@@ -205,7 +206,7 @@ func (h *Hash) due(most int) (fields [][]byte, next int64, err error) {
 			b = next
 		}
 	} else {
-		it := h.rows.ScanRows(h.id, timeName(h.next(), nil), []byte{kv.NameExpiry + 1}, false)
+		it := h.rows.ScanRows(h.id, timeName(h.next(), nil), []byte{layout.NameExpiry + 1}, false)
 		for it.Next() && take(it.Name()[1+8:], int64(binary.BigEndian.Uint64(it.Name()[1:]))) {
 		}
 		err = it.Close()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // until is a field of the model.
@@ -111,7 +112,7 @@ func (m *timedHash) removeDue(h *Hash, most int) {
 	}
 	m.fields = living
 	times := slices.ContainsFunc(slices.Collect(maps.Values(living)), func(f until) bool { return f.at != 0 })
-	if times != (h.Flags()&kv.FlagTimes != 0) {
+	if times != (h.Flags()&layout.FlagTimes != 0) {
 		m.Fatalf("fields with times: %v, flags %x", times, h.Flags())
 	}
 }

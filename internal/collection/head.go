@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // Sizes up to which a collection is packed. Readers take any: the limits are no promise.
@@ -62,7 +63,7 @@ func (h *head) open(rows kv.Rows, typ kv.Type, key []byte, e kv.Entry, ok bool) 
 	h.flags, h.id = b[0], e.Rows
 	b = b[1:]
 	if h.id != 0 {
-		_, b, _ = kv.SplitID(b) // the state has checked it
+		_, b, _ = layout.SplitID(b) // the state has checked it
 	}
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > 1<<62 {
@@ -88,7 +89,7 @@ func (h *head) save(bounds []byte) error {
 		return nil
 	case h.n == 0:
 		if h.id != 0 {
-			if err := h.deleteRow([]byte{kv.NameOwner}); err != nil {
+			if err := h.deleteRow([]byte{layout.NameOwner}); err != nil {
 				return err
 			}
 		}
@@ -138,14 +139,14 @@ func (h *head) spread() error {
 	if err != nil {
 		return err
 	}
-	h.id, h.flags, h.changed = id, h.flags|kv.FlagRows, true
-	return h.txn.SetRow(h.key, id, []byte{kv.NameOwner}, h.key)
+	h.id, h.flags, h.changed = id, h.flags|layout.FlagRows, true
+	return h.txn.SetRow(h.key, id, []byte{layout.NameOwner}, h.key)
 }
 
 // gather ends keeping it in rows: the caller has removed all but the owner's.
 func (h *head) gather() error {
-	err := h.deleteRow([]byte{kv.NameOwner})
-	h.id, h.flags, h.changed = 0, h.flags&^kv.FlagRows, true
+	err := h.deleteRow([]byte{layout.NameOwner})
+	h.id, h.flags, h.changed = 0, h.flags&^layout.FlagRows, true
 	h.rest, h.owned = append(h.buf[:0], h.rest[:0]...), true
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // List holds elements in an order. Both ends are reached at once, however long it is.
@@ -34,7 +35,7 @@ func (l *List) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 func (l *List) dense() bool { return l.loose == 0 && l.last-l.first+1 == uint64(l.n) }
 
 func (l *List) position(pos uint64) []byte {
-	l.name = binary.BigEndian.AppendUint64(append(l.name[:0], kv.NameElement), pos)
+	l.name = binary.BigEndian.AppendUint64(append(l.name[:0], layout.NameElement), pos)
 	return l.name
 }
 
@@ -183,11 +184,11 @@ func (l *List) walk(reverse bool) *kv.RowIterator { return l.between(l.first, l.
 
 // between goes over the rows from one position to another, both included, with their fractions.
 func (l *List) between(from, to uint64, reverse bool) *kv.RowIterator {
-	end := []byte{kv.NameElement + 1}
+	end := []byte{layout.NameElement + 1}
 	if to != 1<<64-1 {
-		end = binary.BigEndian.AppendUint64([]byte{kv.NameElement}, to+1)
+		end = binary.BigEndian.AppendUint64([]byte{layout.NameElement}, to+1)
 	}
-	return l.rows.ScanRows(l.id, binary.BigEndian.AppendUint64([]byte{kv.NameElement}, from), end, reverse)
+	return l.rows.ScanRows(l.id, binary.BigEndian.AppendUint64([]byte{layout.NameElement}, from), end, reverse)
 }
 
 // Each calls fn for the elements from index from on, backwards with reverse, until it returns false. at is what Insert, Replace and Remove take; both are valid during the call.
@@ -422,9 +423,9 @@ const longestPlace = wholePlace + 48
 func (l *List) neighbour(name []byte, before bool) ([]byte, error) {
 	var it *kv.RowIterator
 	if before {
-		it = l.rows.ScanRows(l.id, []byte{kv.NameElement}, name, true)
+		it = l.rows.ScanRows(l.id, []byte{layout.NameElement}, name, true)
 	} else {
-		it = l.rows.ScanRows(l.id, append(bytes.Clone(name), 0), []byte{kv.NameElement + 1}, false)
+		it = l.rows.ScanRows(l.id, append(bytes.Clone(name), 0), []byte{layout.NameElement + 1}, false)
 	}
 	var found []byte
 	if it.Next() {

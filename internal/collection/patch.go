@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // Touched are the names of rows that were written or removed between two states, by collection.
@@ -17,7 +18,7 @@ type Touched map[kv.ID]map[string]struct{}
 // Add notes a row, and reports whether that is news. Rows that only help to find others are none.
 func (t Touched) Add(id kv.ID, name []byte) bool {
 	switch name[0] {
-	case kv.NameOwner, kv.NameStream, kv.NameExpiry, kv.NameRank, kv.NameDelivered:
+	case layout.NameOwner, layout.NameStream, layout.NameExpiry, layout.NameRank, layout.NameDelivered:
 		return false
 	}
 	if _, known := t[id][string(name)]; known {
@@ -77,11 +78,11 @@ func (p *Patch) Collection(key []byte, was, is kv.Entry) (anew bool, err error) 
 func (p *Patch) changes(was, is kv.Entry) error {
 	switch is.Type {
 	case kv.TypeHash:
-		return p.members(is.Rows, kv.NameField, "HDEL")
+		return p.members(is.Rows, layout.NameField, "HDEL")
 	case kv.TypeSet:
-		return p.members(is.Rows, kv.NameMember, "SREM")
+		return p.members(is.Rows, layout.NameMember, "SREM")
 	case kv.TypeZSet:
-		return p.members(is.Rows, kv.NameScore, "ZREM")
+		return p.members(is.Rows, layout.NameScore, "ZREM")
 	case kv.TypeList:
 		return p.list(was, is)
 	}
@@ -134,7 +135,7 @@ func (p *Patch) list(before, now kv.Entry) error {
 		return err
 	}
 	var moved, replaced [][]byte
-	for _, name := range p.Touched.of(was.id, kv.NameElement) {
+	for _, name := range p.Touched.of(was.id, layout.NameElement) {
 		_, had, err1 := p.Was.Row(was.id, name)
 		_, has, err2 := p.Is.Row(was.id, name)
 		switch err := errors.Join(err1, err2); {

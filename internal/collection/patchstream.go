@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // groupChange is what has become of a consumer group.
@@ -93,7 +94,7 @@ func (c *groupChange) all() error {
 }
 
 func (c *groupChange) only(touched Touched) error {
-	for _, name := range touched.of(c.id, kv.NameConsumer) {
+	for _, name := range touched.of(c.id, layout.NameConsumer) {
 		switch one, err := c.Consumer(name[1:]); {
 		case err != nil:
 			return err
@@ -103,7 +104,7 @@ func (c *groupChange) only(touched Touched) error {
 			c.came = append(c.came, name[1:])
 		}
 	}
-	for _, name := range touched.of(c.id, kv.NamePending) {
+	for _, name := range touched.of(c.id, layout.NamePending) {
 		switch p, pending, err := c.Lookup(streamIDOf(name[1:])); {
 		case err != nil:
 			return err
@@ -142,7 +143,7 @@ func (p *Patch) goneEntries(was, is *Stream) (gone []StreamID, err error) {
 	if is.Last.Compare(was.Last) < 0 {
 		return nil, errAnew
 	}
-	for _, name := range p.Touched.of(was.id, kv.NameEntry) {
+	for _, name := range p.Touched.of(was.id, layout.NameEntry) {
 		id := streamIDOf(name[1:])
 		if id.Compare(was.Last) > 0 {
 			break

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // Set holds members.
@@ -38,7 +39,7 @@ func (s *Set) Has(member []byte) (bool, error) {
 		_, _, ok := s.find(member)
 		return ok, nil
 	}
-	_, ok, err := s.rows.Row(s.id, s.hashed(kv.NameMember, member))
+	_, ok, err := s.rows.Row(s.id, s.hashed(layout.NameMember, member))
 	return ok, err
 }
 
@@ -62,7 +63,7 @@ func (s *Set) Add(member []byte) (bool, error) {
 			return false, err
 		}
 	}
-	name := s.hashed(kv.NameMember, member)
+	name := s.hashed(layout.NameMember, member)
 	_, ok, err := s.rows.Row(s.id, name)
 	if ok || err != nil {
 		return false, err
@@ -78,9 +79,9 @@ func (s *Set) encode(added []byte) {
 	integer := isInteger(added)
 	switch {
 	case s.n == 0 && integer:
-		s.flags |= kv.FlagIntegers
+		s.flags |= layout.FlagIntegers
 	case !integer || s.n >= setIntegers:
-		s.flags &^= kv.FlagIntegers
+		s.flags &^= layout.FlagIntegers
 	}
 }
 
@@ -101,7 +102,7 @@ func (s *Set) unpack() error {
 	}
 	for len(b) > 0 {
 		m, next := text(b)
-		if err := s.setRow(s.hashed(kv.NameMember, m), nil); err != nil {
+		if err := s.setRow(s.hashed(layout.NameMember, m), nil); err != nil {
 			return err
 		}
 		b = next
@@ -119,7 +120,7 @@ func (s *Set) Remove(member []byte) (bool, error) {
 		}
 		return ok, nil
 	}
-	name := s.hashed(kv.NameMember, member)
+	name := s.hashed(layout.NameMember, member)
 	_, ok, err := s.rows.Row(s.id, name)
 	if !ok || err != nil {
 		return false, err
@@ -141,7 +142,7 @@ func (s *Set) Each(fn func(member []byte) bool) error {
 		}
 		return nil
 	}
-	return s.eachRow(kv.NameMember, 0, func(_ uint32, member, _ []byte) bool { return fn(member) })
+	return s.eachRow(layout.NameMember, 0, func(_ uint32, member, _ []byte) bool { return fn(member) })
 }
 
 // Scan calls fn for about count members from where the cursor stands, and returns the next cursor, 0 at the end.
@@ -149,7 +150,7 @@ func (s *Set) Scan(cursor uint64, count int, fn func(member []byte)) (next uint6
 	if s.id == 0 {
 		return 0, s.Each(func(m []byte) bool { fn(m); return true })
 	}
-	return s.scan(kv.NameMember, cursor, count, func(member, _ []byte) { fn(member) })
+	return s.scan(layout.NameMember, cursor, count, func(member, _ []byte) { fn(member) })
 }
 
 // Random returns a member by chance, copied into buf. The set is not empty.
@@ -159,7 +160,7 @@ func (s *Set) Random(buf []byte) ([]byte, error) {
 		err := s.Each(func(m []byte) bool { buf = append(buf[:0], m...); at--; return at >= 0 })
 		return buf, err
 	}
-	return s.random(kv.NameMember, buf)
+	return s.random(layout.NameMember, buf)
 }
 
 // random is the member at a random place among the hashes, or behind it; the first one if none is.
@@ -188,7 +189,7 @@ func (s *Set) Save() error {
 			for b := packed; len(b) > 0; {
 				var m []byte
 				m, b = text(b)
-				if err := s.deleteRow(s.hashed(kv.NameMember, m)); err != nil {
+				if err := s.deleteRow(s.hashed(layout.NameMember, m)); err != nil {
 					return err
 				}
 			}
@@ -203,7 +204,7 @@ func (s *Set) Save() error {
 
 // Encoding is what OBJECT ENCODING answers.
 func (s *Set) Encoding() string {
-	if s.flags&kv.FlagIntegers != 0 {
+	if s.flags&layout.FlagIntegers != 0 {
 		return "intset"
 	}
 	return "hashtable"

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // Stream holds entries in the order of their ids, each some texts. It is kept in rows always, and stays when it has no entries left: its last id counts.
@@ -62,7 +63,7 @@ func (s *Stream) Save() error {
 func (s *Stream) Touch() { s.changed = true }
 
 func (s *Stream) entry(id StreamID) []byte {
-	s.name = id.appendRow(append(s.name[:0], kv.NameEntry))
+	s.name = id.appendRow(append(s.name[:0], layout.NameEntry))
 	return s.name
 }
 
@@ -148,7 +149,7 @@ func (s *Stream) Range(from, to StreamID, reverse bool, fn func(id StreamID, ent
 	if s.n == 0 || from.Compare(to) > 0 {
 		return nil
 	}
-	return s.eachID(s.id, []byte{kv.NameEntry}, from, to, reverse, fn)
+	return s.eachID(s.id, []byte{layout.NameEntry}, from, to, reverse, fn)
 }
 
 // eachID walks rows whose names are a prefix and the id of an entry.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // streamModel is what a stream with one consumer group should hold.
@@ -196,7 +197,7 @@ func TestStream(t *testing.T) {
 			if err := CopyGroups(t, t, copied, e.Rows, id); err != nil {
 				return err
 			}
-			if err := t.Put(copied, kv.TypeStream, kv.WithID(e.Value, id), 0); err != nil {
+			if err := t.Put(copied, kv.TypeStream, layout.WithID(e.Value, id), 0); err != nil {
 				return err
 			}
 			_, err = t.Delete(key)

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // ZSet holds members with scores, in the order of the scores, and of the members where these are equal.
@@ -91,7 +92,7 @@ func (z *ZSet) Score(member []byte) (score float64, ok bool, err error) {
 		_, _, score, ok = z.find(member)
 		return score, ok, nil
 	}
-	b, ok, err := z.rows.Row(z.id, z.hashed(kv.NameScore, member))
+	b, ok, err := z.rows.Row(z.id, z.hashed(layout.NameScore, member))
 	if !ok || err != nil {
 		return 0, false, err
 	}
@@ -99,7 +100,7 @@ func (z *ZSet) Score(member []byte) (score float64, ok bool, err error) {
 }
 
 func (z *ZSet) rank(e Scored) []byte {
-	z.name = AppendScore(append(z.name[:0], kv.NameRank), e.Score)
+	z.name = AppendScore(append(z.name[:0], layout.NameRank), e.Score)
 	z.name = append(z.name, e.Member...)
 	return z.name
 }
@@ -113,7 +114,7 @@ func (z *ZSet) Set(e Scored, old float64, had bool) error {
 		e.Score = 0 // and not -0
 	}
 	if !had && z.n >= zsetListpack || len(e.Member) > zsetListpackValue {
-		z.mark(kv.FlagLarge)
+		z.mark(layout.FlagLarge)
 	}
 	if z.id == 0 {
 		if had || z.fits(8+textLen(e.Member)) {
@@ -158,7 +159,7 @@ func (z *ZSet) insert(e Scored) {
 
 // put writes the rows of an element, and widens the bounds for it.
 func (z *ZSet) put(e Scored) error {
-	if err := z.setRow(z.hashed(kv.NameScore, e.Member), binary.BigEndian.AppendUint64(z.body[:0], math.Float64bits(e.Score))); err != nil {
+	if err := z.setRow(z.hashed(layout.NameScore, e.Member), binary.BigEndian.AppendUint64(z.body[:0], math.Float64bits(e.Score))); err != nil {
 		return err
 	}
 	name := z.rank(e)
@@ -199,7 +200,7 @@ func (z *ZSet) Remove(e Scored) error {
 	}
 	z.n--
 	z.changed = true
-	if err := z.deleteRow(z.hashed(kv.NameScore, e.Member)); err != nil {
+	if err := z.deleteRow(z.hashed(layout.NameScore, e.Member)); err != nil {
 		return err
 	}
 	return z.deleteRow(z.rank(e))
@@ -295,7 +296,7 @@ func (z *ZSet) Each(from, to Edge, reverse bool, fn func(Scored) bool) error {
 	if bytes.Compare(low, high) >= 0 {
 		return nil
 	}
-	it := z.rows.ScanRows(z.id, append([]byte{kv.NameRank}, low...), append([]byte{kv.NameRank}, high...), reverse)
+	it := z.rows.ScanRows(z.id, append([]byte{layout.NameRank}, low...), append([]byte{layout.NameRank}, high...), reverse)
 	for it.Next() {
 		name := it.Name()
 		if !fn(Scored{Member: name[1+8:], Score: scoreOf(name[1:])}) {
@@ -343,7 +344,7 @@ func (z *ZSet) Scan(cursor uint64, count int, fn func(Scored)) (next uint64, err
 	if z.id == 0 {
 		return 0, z.All(func(e Scored) bool { fn(e); return true })
 	}
-	return z.scan(kv.NameScore, cursor, count, func(member, value []byte) {
+	return z.scan(layout.NameScore, cursor, count, func(member, value []byte) {
 		fn(Scored{member, math.Float64frombits(binary.BigEndian.Uint64(value))})
 	})
 }
@@ -388,7 +389,7 @@ func (z *ZSet) repack() error {
 
 // Encoding is what OBJECT ENCODING answers.
 func (z *ZSet) Encoding() string {
-	if z.flags&kv.FlagLarge != 0 {
+	if z.flags&layout.FlagLarge != 0 {
 		return "skiplist"
 	}
 	return "listpack"

@@ -10,11 +10,11 @@ import (
 
 	"repld/internal/base/bulk"
 	"repld/internal/base/procs"
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
 const (
-	batchHeader = 12 // of Pebble: sequence number u64 (0), number of operations u32
 	// splitDivisor bounds a gathered batch to this part of a memtable: a batch above half of one is kept
 	// by Pebble until it is flushed, and its operations cost a memtable more than their bytes.
 	splitDivisor = 8
@@ -28,9 +28,9 @@ const (
 type gathered struct {
 	n      uint32 // operations
 	end    wal.Position
-	keys   [spaces]int64
-	counts spaceSet // whose numbers of keys were set
-	places *places  // nil: as before
+	keys   [layout.Spaces]int64
+	counts layout.SpaceSet // whose numbers of keys were set
+	places *layout.Places  // nil: as before
 	next   ID
 	nexts  bool
 	two    bool // a record of KindEffects2 was there
@@ -55,7 +55,7 @@ func (s *Store) Apply(frames []*wal.Frame) error {
 	defer s.apply.Unlock()
 
 	g := gathered{end: s.Applied(), keys: s.counts(), next: ID(s.next.Load()), two: s.two.Load()}
-	s.apply.buf = append(s.apply.buf[:0], make([]byte, batchHeader)...)
+	s.apply.buf = append(s.apply.buf[:0], make([]byte, layout.BatchHeader)...)
 	for _, f := range frames {
 		skip, err := follows(g.end, f)
 		if skip {
@@ -105,27 +105,27 @@ func (s *Store) gather(g *gathered, f *wal.Frame) error {
 		g.recs++
 		switch r.Kind {
 		case wal.KindEffects, wal.KindEffects2:
-			p, err := parse(r.Kind, r.Payload)
+			p, err := layout.Parse(r.Kind, r.Payload)
 			if err != nil {
 				return fmt.Errorf("record %d: %w", r.LSN, err)
 			}
-			s.apply.buf = bulk.Append(s.apply.buf, p.ops)
-			g.n += p.n
-			g.clears = g.clears || p.clears
-			g.swept = append(g.swept, p.swept...)
-			if p.counts {
-				g.count(0, p.count)
+			s.apply.buf = bulk.Append(s.apply.buf, p.Ops)
+			g.n += p.N
+			g.clears = g.clears || p.Clears
+			g.swept = append(g.swept, p.Swept...)
+			if p.Counts {
+				g.count(0, p.Count)
 			}
-			for _, c := range p.others {
-				g.count(c.space, c.keys)
+			for _, c := range p.Others {
+				g.count(c.Space, c.Keys)
 			}
-			if p.places != nil {
-				g.places = p.places
+			if p.Places != nil {
+				g.places = p.Places
 			}
-			if p.nexts {
-				g.next, g.nexts = p.next, true
+			if p.Nexts {
+				g.next, g.nexts = p.Next, true
 			}
-			g.two = g.two || p.two
+			g.two = g.two || p.Two
 		case wal.KindEpochStart:
 		case wal.KindMark:
 			g.marks = append(g.marks, string(r.Payload))
@@ -144,7 +144,7 @@ func (s *Store) gather(g *gathered, f *wal.Frame) error {
 	return nil
 }
 
-func (g *gathered) count(s space, keys int64) {
+func (g *gathered) count(s layout.Space, keys int64) {
 	g.keys[s] = keys
 	g.counts |= 1 << s
 }
@@ -154,7 +154,7 @@ func (s *Store) commit(g *gathered) error {
 	if g.end == s.Applied() {
 		return nil
 	}
-	ops := s.apply.buf[batchHeader:]
+	ops := s.apply.buf[layout.BatchHeader:]
 	places := s.places.Load()
 	if g.places != nil {
 		s.places.Store(nil) // readers wait: they must not look for a key where it stands no more, or not yet
@@ -167,13 +167,13 @@ func (s *Store) commit(g *gathered) error {
 		s.apply.buf, err = s.write(s.apply.buf, g)
 		s.end()
 	}
-	s.apply.buf = append(s.apply.buf[:0], make([]byte, batchHeader)...)
+	s.apply.buf = append(s.apply.buf[:0], make([]byte, layout.BatchHeader)...)
 	if err != nil {
 		s.places.Store(places)
 		return fmt.Errorf("apply up to %s: %w", g.end, err)
 	}
 	end := g.end
-	for i := range g.counts.each() {
+	for i := range g.counts.Each() {
 		s.keys[i].Store(g.keys[i])
 	}
 	s.places.Store(cmp.Or(g.places, places))
@@ -204,11 +204,11 @@ func (s *Store) stage(ops []byte, g *gathered) error {
 // begin is called before ops become visible, surely or if all goes well, and end after it. Both count, so that readers of several keys notice.
 func (s *Store) begin(ops []byte, sure bool) {
 	s.changes.Add(1)
-	s.reads.begin(ops, sure)
+	s.reads.Begin(ops, sure)
 }
 
 func (s *Store) end() {
-	s.reads.end()
+	s.reads.End()
 	s.changes.Add(1)
 }
 
@@ -315,19 +315,19 @@ func (s *Store) lockApply() error {
 
 // write has Pebble commit operations, which stand in b behind room for a batch's header, together with the position after them. It returns b's memory, unless that is Pebble's now.
 func (s *Store) write(b []byte, g *gathered) ([]byte, error) {
-	repr, n := s.apply.order.sort(b, g.n)
+	repr, n := s.apply.order.Sort(b, g.n)
 	sorted := &repr[0] != &b[0]
-	for i := range g.counts.each() {
-		repr, n = appendSet(repr, countRowOf(i), binary.BigEndian.AppendUint64(nil, uint64(g.keys[i]))), n+1
+	for i := range g.counts.Each() {
+		repr, n = appendSet(repr, layout.CountRowOf(i), binary.BigEndian.AppendUint64(nil, uint64(g.keys[i]))), n+1
 	}
 	if g.nexts {
-		repr, n = appendSet(repr, nextIDRow, binary.BigEndian.AppendUint64(nil, uint64(g.next))), n+1
+		repr, n = appendSet(repr, layout.NextIDRow, binary.BigEndian.AppendUint64(nil, uint64(g.next))), n+1
 	}
-	version := byte(positionVersion)
+	version := byte(layout.PositionVersion)
 	if g.two {
-		version = positionVersion2
+		version = layout.PositionVersion2
 	}
-	repr, n = appendSet(repr, positionRow, appendPosition(nil, g.end, version)), n+1
+	repr, n = appendSet(repr, layout.PositionRow, layout.AppendPosition(nil, g.end, version)), n+1
 	batch := new(pebble.Batch)
 	binary.LittleEndian.PutUint64(repr, 0) // the sequence number, which Pebble gives
 	binary.LittleEndian.PutUint32(repr[8:], n)
@@ -342,12 +342,12 @@ func (s *Store) write(b []byte, g *gathered) ([]byte, error) {
 	err := s.db.Apply(batch, pebble.NoSync)
 	t.Stop()
 	s.commits.Add(1)
-	if batch.Len() <= batchHeader || cap(repr) > keepBuffer {
+	if batch.Len() <= layout.BatchHeader || cap(repr) > keepBuffer {
 		// A batch above half a memtable is flushed from our buffer: it is Pebble's now.
 		repr = nil
 	}
 	if sorted {
-		s.apply.order.buf = repr
+		s.apply.order.Buf = repr
 		return b, err
 	}
 	return repr, err
@@ -355,7 +355,7 @@ func (s *Store) write(b []byte, g *gathered) ([]byte, error) {
 
 // appendSet appends an operation on a system row.
 func appendSet(b []byte, row string, value []byte) []byte {
-	b = append(b, kindSet, byte(len(row)))
+	b = append(b, layout.KindSet, byte(len(row)))
 	b = append(b, row...)
 	b = append(b, byte(len(value)))
 	return append(b, value...)

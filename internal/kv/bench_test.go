@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -22,7 +23,7 @@ func benchFrames(b *testing.B, n, frames, perFrame int) []*wal.Frame {
 	seen := make([]bool, n)
 	value := make([]byte, benchValue)
 	var count int64
-	var p payload
+	var p layout.Payload
 	list := make([]*wal.Frame, frames)
 	for i := range list {
 		for range perFrame {
@@ -35,9 +36,9 @@ func benchFrames(b *testing.B, n, frames, perFrame int) []*wal.Frame {
 			for i := 0; i+8 <= len(value)/2; i += 8 { // half of it compresses
 				binary.LittleEndian.PutUint64(value[i:], rng.Uint64())
 			}
-			p.reset(p.buf)
-			p.setMeta(TypeString, keyRow(fmt.Appendf(nil, "key:%012d", k)), value, 0)
-			c.add(wal.KindEffects, p.finish(count, isNew))
+			p.Reset(p.Buf)
+			p.SetMeta(TypeString, keyRow(fmt.Appendf(nil, "key:%012d", k)), value, 0)
+			c.add(wal.KindEffects, p.Finish(count, isNew))
 		}
 		list[i] = c.cut()
 	}
@@ -154,13 +155,13 @@ func BenchmarkTxnSet(b *testing.B) {
 
 // BenchmarkWalkEffects is the price of looking at a payload before it is trusted.
 func BenchmarkWalkEffects(b *testing.B) {
-	var p payload
-	p.reset(nil)
-	p.setMeta(TypeString, keyRow([]byte("key:000000000001")), make([]byte, benchValue), 0)
-	payload := p.finish(1, true)
+	var p layout.Payload
+	p.Reset(nil)
+	p.SetMeta(TypeString, keyRow([]byte("key:000000000001")), make([]byte, benchValue), 0)
+	payload := p.Finish(1, true)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := parseEffects(payload); err != nil {
+		if _, err := layout.ParseEffects(payload); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -19,11 +20,11 @@ func TestEmptyLarge(t *testing.T) {
 	s := openTest(t, Options{FS: fs})
 	q := &seq{t: t, s: s, q: s.NewSequencer(), c: chain{t: t}}
 	q.record(t0, func(x *Txn) { mustSet(t, x, "kept", "0", 0) })
-	for round := range 3 * spaces {
+	for round := range 3 * layout.Spaces {
 		q.record(t0, func(x *Txn) {
 			x.Use(5)
 			id, err := x.NewID()
-			if err = errors.Join(err, x.Put([]byte("set"), TypeSet, body(id, 1), 0), x.SetRow([]byte("set"), id, []byte{NameOwner}, []byte("set")), x.SetRow([]byte("set"), id, []byte{NameMember, 'm'}, nil)); err != nil {
+			if err = errors.Join(err, x.Put([]byte("set"), TypeSet, body(id, 1), 0), x.SetRow([]byte("set"), id, []byte{layout.NameOwner}, []byte("set")), x.SetRow([]byte("set"), id, []byte{layout.NameMember, 'm'}, nil)); err != nil {
 				t.Fatal(err)
 			}
 			for i := range emptiedKeys {
@@ -62,7 +63,7 @@ func TestEmptyLarge(t *testing.T) {
 			q.apply()
 		}
 	}
-	if ids, err := q.q.Garbage(t0, 1000); len(ids) != 3*spaces || err != nil {
+	if ids, err := q.q.Garbage(t0, 1000); len(ids) != 3*layout.Spaces || err != nil {
 		t.Errorf("%d collections are garbage: %v", len(ids), err)
 	}
 	if err := errors.Join(s.Flush(), s.Close()); err != nil {
@@ -171,18 +172,18 @@ func TestBadDatabases(t *testing.T) {
 		"no space":            encode(del("\x10")),
 		"expiry of no space":  encode(set("\x11"+eight, "")),
 		"expiry of space 0":   encode(set("\x11"+eight+"\x00k", "")),
-		"too few places":      encode(set(placesRow, "\x00\x01")),
-		"one place twice":     encode(set(placesRow, "\x00\x00"+string(ownPlaces.encode()[2:]))),
-		"places removed":      encode(del(placesRow)),
+		"too few places":      encode(set(layout.PlacesRow, "\x00\x01")),
+		"one place twice":     encode(set(layout.PlacesRow, "\x00\x00"+string(layout.OwnPlaces.Encode()[2:]))),
+		"places removed":      encode(del(layout.PlacesRow)),
 		"number of space 0":   encode(set("\x00n\x00", eight)),
 		"numbers out of turn": encode(set("\x00n\x02", eight), set("\x00n\x01", eight)),
 		"number before row":   encode(set("\x00n\x02", eight), del("\x10\x02k")),
 	} {
-		if _, err := parse(wal.KindEffects2, p); !errors.Is(err, ErrBadEffects) {
+		if _, err := layout.Parse(wal.KindEffects2, p); !errors.Is(err, ErrBadEffects) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := parse(wal.KindEffects, encode(set("\x10\x01k", "\x01\x00v"))); !errors.Is(err, ErrVersion) {
+	if _, err := layout.Parse(wal.KindEffects, encode(set("\x10\x01k", "\x01\x00v"))); !errors.Is(err, ErrVersion) {
 		t.Errorf("another database in a record of the first kind: %v", err)
 	}
 }

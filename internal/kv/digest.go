@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -170,7 +171,7 @@ func newDigester(ctx context.Context, rate int64, busy func() bool) *digester {
 }
 
 func (d *digester) add(key, value []byte) error {
-	if string(key) == positionRow {
+	if string(key) == layout.PositionRow {
 		return nil
 	}
 	d.write(key)

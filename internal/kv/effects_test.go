@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -36,7 +37,7 @@ var badPayloads = map[string][]byte{
 	"log data":              encode("\x03" + str("x")),
 	"single delete":         encode("\x07" + str("\x01k")),
 	"range key":             encode("\x15" + str("\x01a") + str("\x01b")),
-	"applied position":      encode(set("\x00p", strings.Repeat("\x01", positionLen))),
+	"applied position":      encode(set("\x00p", strings.Repeat("\x01", layout.PositionLen))),
 	"delete of position":    encode(del("\x00p")),
 	"other system row":      encode(set("\x00x", "")),
 	"count not last":        encode(set("\x00n", strings.Repeat("\x00", 8)), del("\x01k")),
@@ -60,7 +61,7 @@ var badPayloads = map[string][]byte{
 func TestBadPayloads(t *testing.T) {
 	for name, p := range badPayloads {
 		called := false
-		err := WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: p}, func(Effect) error { called = true; return nil })
+		err := layout.WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: p}, func(layout.Effect) error { called = true; return nil })
 		if !errors.Is(err, ErrBadEffects) || called {
 			t.Errorf("%s: %v (called %v), want ErrBadEffects", name, err, called)
 		}
@@ -80,7 +81,7 @@ func TestWalkEffects(t *testing.T) {
 		return err
 	})
 	var got []string
-	err := WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: p}, func(e Effect) error {
+	err := layout.WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: p}, func(e layout.Effect) error {
 		got = append(got, fmt.Sprintf("%v %v %q %v %q %d %d", e.Op, e.Row, e.Key, e.Type, e.Value, e.ExpireAt, e.Count))
 		return nil
 	})
@@ -93,7 +94,7 @@ func TestWalkEffects(t *testing.T) {
 		t.Fatalf("%v\n%s\nwant\n%s", err, strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	stop := errors.New("stop")
-	if err := WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: p}, func(Effect) error { return stop }); err != stop {
+	if err := layout.WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: p}, func(layout.Effect) error { return stop }); err != stop {
 		t.Errorf("walk did not stop: %v", err)
 	}
 }
@@ -109,7 +110,7 @@ func FuzzEffects(f *testing.F) {
 	s := openTest(f, Options{})
 	c := &chain{t: f}
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		walked := WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: payload}, func(Effect) error { return nil })
+		walked := layout.WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: payload}, func(layout.Effect) error { return nil })
 		if walked != nil && !errors.Is(walked, ErrBadEffects) {
 			t.Fatalf("walk: %v", walked)
 		}
@@ -144,11 +145,11 @@ func FuzzMeta(f *testing.F) {
 	f.Add([]byte("\x01\x00v"))
 	f.Add([]byte("\x01\x80\x01"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		e, err := decodeMeta(b)
+		e, err := layout.DecodeMeta(b)
 		if err != nil {
 			return
 		}
-		again, err := decodeMeta(appendMeta(nil, e.Type, e.Value, e.ExpireAt))
+		again, err := layout.DecodeMeta(layout.AppendMeta(nil, e.Type, e.Value, e.ExpireAt))
 		if err != nil || string(again.Value) != string(e.Value) || again.ExpireAt != e.ExpireAt {
 			t.Fatalf("%+v became %+v, %v", e, again, err)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"repld/internal/kv/compactions"
 	"repld/wal"
 )
 
@@ -152,7 +153,7 @@ func TestOpenFails(t *testing.T) {
 
 // compactor is a Pebble that wants to run compactions.
 type compactor struct {
-	c         *compactions
+	c         *compactions.Scheduler
 	allowed   atomic.Int32
 	wants     atomic.Int32 // that are waiting for a grant
 	running   atomic.Int32
@@ -160,7 +161,7 @@ type compactor struct {
 }
 
 func newCompactor(failed <-chan struct{}) *compactor {
-	p := &compactor{c: newCompactions(failed)}
+	p := &compactor{c: compactions.New(failed)}
 	p.allowed.Store(1)
 	p.c.Register(2, p)
 	return p
@@ -196,7 +197,7 @@ func (p *compactor) want() {
 // flushed has L0 hold n sublevels.
 func (p *compactor) flushed(n int32) {
 	p.sublevels.Store(n)
-	p.c.flushed()
+	p.c.Flushed()
 	p.c.UpdateGetAllowedWithoutPermission()
 }
 
@@ -251,37 +252,37 @@ func TestCompactionsPutOff(t *testing.T) {
 		then      func(p *compactor)
 		runs      bool
 	}{
-		{"another level", shallow - 1, nil, true},
-		{"few sublevels", shallow, nil, false},
-		{"one less than too many", deepest - 1, nil, false},
-		{"too many", deepest, nil, true},
-		{"flushes go on", shallow, func(p *compactor) {
-			for n := shallow; n < deepest; n++ {
-				time.Sleep(calmAfter - 1)
+		{"another level", compactions.Shallow - 1, nil, true},
+		{"few sublevels", compactions.Shallow, nil, false},
+		{"one less than too many", compactions.Deepest - 1, nil, false},
+		{"too many", compactions.Deepest, nil, true},
+		{"flushes go on", compactions.Shallow, func(p *compactor) {
+			for n := compactions.Shallow; n < compactions.Deepest; n++ {
+				time.Sleep(compactions.CalmAfter - 1)
 				p.flushed(int32(n))
 			}
 		}, false},
-		{"flushes fail", shallow, func(p *compactor) {
+		{"flushes fail", compactions.Shallow, func(p *compactor) {
 			for range 3 {
-				time.Sleep(calmAfter - 1)
+				time.Sleep(compactions.CalmAfter - 1)
 				p.c.UpdateGetAllowedWithoutPermission()
 			}
 		}, true},
-		{"one flush too many", shallow, func(p *compactor) { p.flushed(deepest) }, true},
-		{"calm", shallow, func(*compactor) { time.Sleep(calmAfter) }, true},
-		{"few reads", shallow, func(p *compactor) {
-			for range compactionPrice/shallow - 1 {
-				p.c.read(1)
+		{"one flush too many", compactions.Shallow, func(p *compactor) { p.flushed(compactions.Deepest) }, true},
+		{"calm", compactions.Shallow, func(*compactor) { time.Sleep(compactions.CalmAfter) }, true},
+		{"few reads", compactions.Shallow, func(p *compactor) {
+			for range compactions.CompactionPrice/compactions.Shallow - 1 {
+				p.c.Read(1)
 			}
 		}, false},
-		{"many reads", shallow, func(p *compactor) {
-			for range compactionPrice / shallow {
-				p.c.read(1)
+		{"many reads", compactions.Shallow, func(p *compactor) {
+			for range compactions.CompactionPrice / compactions.Shallow {
+				p.c.Read(1)
 			}
 		}, true},
-		{"range reads", deepest / 2, func(p *compactor) {
-			for range compactionPrice/(deepest/2*rangeReadPrice) + 1 {
-				p.c.read(rangeReadPrice)
+		{"range reads", compactions.Deepest / 2, func(p *compactor) {
+			for range compactions.CompactionPrice/(compactions.Deepest/2*compactions.RangeReadPrice) + 1 {
+				p.c.Read(compactions.RangeReadPrice)
 			}
 		}, true},
 	} {
@@ -311,13 +312,13 @@ func TestReadsBesideACompaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newCompactor(nil)
 		defer p.c.Unregister()
-		p.sublevels.Store(deepest)
+		p.sublevels.Store(compactions.Deepest)
 		p.want()
 		p.expect(t, "too many", 1, 0)
-		for range compactionPrice {
-			p.c.read(1)
+		for range compactions.CompactionPrice {
+			p.c.Read(1)
 		}
-		p.sublevels.Store(shallow)
+		p.sublevels.Store(compactions.Shallow)
 		p.wants.Add(1)
 		p.done()
 		p.expect(t, "few are left", 0, 1)
@@ -359,7 +360,7 @@ func (h heldFile) Write(b []byte) (int, error) {
 func TestCloseBreaksCompactionsOff(t *testing.T) {
 	disk := &heldCompactions{FS: vfs.NewMem(), begun: make(chan struct{}, 1), let: make(chan struct{})}
 	s, c := openTest(t, Options{FS: disk}), &chain{t: t}
-	for range deepest {
+	for range compactions.Deepest {
 		write(t, s, c, setKeys(1000, 100))
 		if err := s.Flush(); err != nil {
 			t.Fatal(err)

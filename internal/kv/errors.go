@@ -6,17 +6,18 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
+// Errors about bytes that cannot be read.
 var (
-	// ErrCorrupt is in every error that tells of damaged files or of rows that contradict each other. The state must be
-	// built anew: from a peer's snapshot, or from the log.
-	ErrCorrupt = errors.New("state is damaged")
-	// ErrVersion is in errors about rows of a format that this version does not know.
-	ErrVersion = errors.New("unknown state format")
-	// ErrBadEffects is in errors about a record whose payload is not an effects payload that this version writes.
-	ErrBadEffects = errors.New("malformed effects")
+	ErrCorrupt    = layout.ErrCorrupt
+	ErrVersion    = layout.ErrVersion
+	ErrBadEffects = layout.ErrBadEffects
+)
+
+var (
 	// ErrGap means that a frame does not follow the applied position; nothing of it was applied.
 	ErrGap = errors.New("frame does not follow the applied position")
 	// ErrDiverged means that a frame's history is not the applied one: equal LSNs, different chain hashes.

@@ -1,6 +1,10 @@
 package kv
 
-import "errors"
+import (
+	"errors"
+
+	"repld/internal/kv/layout"
+)
 
 // Expiring are the keys of a database that have a time to live.
 type Expiring struct {
@@ -13,12 +17,12 @@ func (v *ReadView) Expiring(stop func() error) (all [Databases]Expiring, err err
 	if err := v.Pin(); err != nil {
 		return all, err
 	}
-	for _, class := range []Row{RowExpiry, RowOtherExpiry} {
+	for _, class := range []layout.Row{layout.RowExpiry, layout.RowOtherExpiry} {
 		it := v.s.scan(v.snap, rowRange{from: []byte{byte(class)}, to: []byte{byte(class) + 1}}, 0)
 		for n := 1; err == nil && it.Next(); n++ {
-			in, _ := operation{key: it.Name()}.space()
-			if db := v.at.database(in); db >= 0 {
-				at, _ := splitExpiryRow(it.Name())
+			in, _ := layout.Operation{Key: it.Name()}.Space()
+			if db := v.at.Database(in); db >= 0 {
+				at, _ := layout.SplitExpiryRow(it.Name())
 				all[db].Keys++
 				all[db].Mean += (float64(at) - all[db].Mean) / float64(all[db].Keys)
 			}

@@ -1,11 +1,14 @@
 package kv
 
 import (
-	"crypto/sha1" // as scripts are named
-	"encoding/binary"
+	"crypto/sha1"
 	"fmt"
 	"slices"
+
+	"repld/internal/kv/layout"
 )
+
+// as scripts are named
 
 // Libraries of functions are part of the state, as scripts are:
 //
@@ -17,7 +20,7 @@ import (
 // Libraries are what a View and a Txn know of functions.
 type Libraries interface {
 	// Function says which library has a function, and the SHA-1 of that library's source; ok false if none has. The name is lower-case; library is valid until the next call.
-	Function(name string) (library []byte, sha [shaBytes]byte, ok bool, err error)
+	Function(name string) (library []byte, sha [layout.SHABytes]byte, ok bool, err error)
 	// Library returns the source of a library. It is valid until the next call.
 	Library(name string) (source []byte, ok bool, err error)
 	// EachLibrary calls fn for all libraries by name. What fn is given is valid until it returns.
@@ -29,48 +32,25 @@ var (
 	_ Libraries = (*ReadView)(nil)
 )
 
-func sourceSHA(source []byte) [shaBytes]byte { return sha1.Sum(source) }
-
-func libraryRow(name string) []byte  { return append([]byte{byte(RowScript), 'f'}, name...) }
-func functionRow(name string) []byte { return append([]byte{byte(RowScript), 'c'}, name...) }
-
-// checkLibrary is checkScript for the rows of functions.
-func (op operation) checkLibrary() error {
-	if len(op.key) == 2 {
-		return badEffects("library or function without a name")
-	}
-	if op.kind != kindSet {
-		return nil
-	}
-	number, n := binary.Uvarint(op.value)
-	switch {
-	case n <= 0:
-		return badEffects("library or function without a version")
-	case number != 0:
-		return fmt.Errorf("%w: %w: library or function of version %d", ErrBadEffects, ErrVersion, number)
-	case op.key[1] == 'c' && len(op.value) <= n+shaBytes:
-		return badEffects("function without a library")
-	}
-	return nil
-}
+func sourceSHA(source []byte) [layout.SHABytes]byte { return sha1.Sum(source) }
 
 // rowGetter returns what a row holds, valid until the next call.
 type rowGetter func(row []byte) (value []byte, ok bool, err error)
 
-func (get rowGetter) function(name string) (library []byte, sha [shaBytes]byte, ok bool, err error) {
-	row := functionRow(name)
+func (get rowGetter) function(name string) (library []byte, sha [layout.SHABytes]byte, ok bool, err error) {
+	row := layout.FunctionRow(name)
 	value, ok, err := get(row)
 	if !ok || err != nil {
 		return nil, sha, false, err
 	}
-	if err := (operation{kind: kindSet, key: row, value: value}).checkLibrary(); err != nil {
+	if err := (layout.Operation{Kind: layout.KindSet, Key: row, Value: value}).CheckLibrary(); err != nil {
 		return nil, sha, false, fmt.Errorf("function %s: %w: %w", name, ErrCorrupt, err)
 	}
-	return value[1+shaBytes:], [shaBytes]byte(value[1:]), true, nil
+	return value[1+layout.SHABytes:], [layout.SHABytes]byte(value[1:]), true, nil
 }
 
 func (get rowGetter) loadLibrary(name string) (source []byte, ok bool, err error) {
-	value, ok, err := get(libraryRow(name))
+	value, ok, err := get(layout.LibraryRow(name))
 	if !ok || err != nil {
 		return nil, false, err
 	}
@@ -79,19 +59,19 @@ func (get rowGetter) loadLibrary(name string) (source []byte, ok bool, err error
 }
 
 func librarySource(name string, value []byte) ([]byte, error) {
-	if err := (operation{kind: kindSet, key: libraryRow(name), value: value}).checkLibrary(); err != nil {
+	if err := (layout.Operation{Kind: layout.KindSet, Key: layout.LibraryRow(name), Value: value}).CheckLibrary(); err != nil {
 		return nil, fmt.Errorf("library %s: %w: %w", name, ErrCorrupt, err)
 	}
 	return value[1:], nil
 }
 
 // Function implements Libraries.
-func (v *ReadView) Function(name string) (library []byte, sha [shaBytes]byte, ok bool, err error) {
+func (v *ReadView) Function(name string) (library []byte, sha [layout.SHABytes]byte, ok bool, err error) {
 	return rowGetter(v.raw).function(name)
 }
 
 // Function implements Libraries.
-func (t *Txn) Function(name string) (library []byte, sha [shaBytes]byte, ok bool, err error) {
+func (t *Txn) Function(name string) (library []byte, sha [layout.SHABytes]byte, ok bool, err error) {
 	return rowGetter(t.get).function(name)
 }
 
@@ -144,11 +124,11 @@ func (t *Txn) SetLibrary(name string, source []byte, functions []string) error {
 	}
 	sha := sourceSHA(source)
 	for _, f := range functions {
-		if err := t.setRaw(functionRow(f), append(append([]byte{0}, sha[:]...), name...)); err != nil {
+		if err := t.setRaw(layout.FunctionRow(f), append(append([]byte{0}, sha[:]...), name...)); err != nil {
 			return err
 		}
 	}
-	return t.setRaw(libraryRow(name), append([]byte{0}, source...))
+	return t.setRaw(layout.LibraryRow(name), append([]byte{0}, source...))
 }
 
 // DeleteLibrary removes a library and its functions, if it is there.
@@ -156,10 +136,10 @@ func (t *Txn) DeleteLibrary(name string) error {
 	if _, ok, err := t.Library(name); !ok || err != nil {
 		return err
 	}
-	if err := t.deleteScripts('c', func(value []byte) bool { return string(value[min(1+shaBytes, len(value)):]) == name }); err != nil {
+	if err := t.deleteScripts('c', func(value []byte) bool { return string(value[min(1+layout.SHABytes, len(value)):]) == name }); err != nil {
 		return err
 	}
-	return t.deleteRaw(libraryRow(name))
+	return t.deleteRaw(layout.LibraryRow(name))
 }
 
 // DropLibraries removes all libraries.
@@ -193,5 +173,5 @@ func (t *Txn) deleteScripts(letter byte, which func(value []byte) bool) error {
 
 // scriptRows are the rows of one letter.
 func scriptRows(letter byte) rowRange {
-	return rowRange{from: []byte{byte(RowScript), letter}, to: []byte{byte(RowScript), letter + 1}}
+	return rowRange{from: []byte{byte(layout.RowScript), letter}, to: []byte{byte(layout.RowScript), letter + 1}}
 }

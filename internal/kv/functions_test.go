@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -89,10 +90,10 @@ func TestDamagedLibrary(t *testing.T) {
 		value string
 		want  string
 	}{
-		{libraryRow("lib"), "", "library lib: "},
-		{libraryRow("lib"), "\x01source", "version 1"},
-		{functionRow("f"), "\x00short", "function f: "},
-		{functionRow("f"), "\x05", "version 5"},
+		{layout.LibraryRow("lib"), "", "library lib: "},
+		{layout.LibraryRow("lib"), "\x01source", "version 1"},
+		{layout.FunctionRow("f"), "\x00short", "function f: "},
+		{layout.FunctionRow("f"), "\x05", "version 5"},
 	} {
 		get := rowGetter(func([]byte) ([]byte, bool, error) { return []byte(c.value), true, nil })
 		_, _, _, err := get.function("f")
@@ -102,7 +103,7 @@ func TestDamagedLibrary(t *testing.T) {
 		if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: %v", c.value, err)
 		}
-		if err := (operation{kind: kindSet, key: c.row, value: []byte(c.value)}).check2(); !errors.Is(err, ErrBadEffects) {
+		if err := (layout.Operation{Kind: layout.KindSet, Key: c.row, Value: []byte(c.value)}).Check2(); !errors.Is(err, ErrBadEffects) {
 			t.Errorf("%q in a record: %v", c.value, err)
 		}
 	}

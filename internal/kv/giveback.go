@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync"
+
+	"repld/internal/kv/layout"
 )
 
 // remains are large collections whose rows were removed, and whose room the files may still have.
@@ -47,7 +49,7 @@ func (s *Store) GiveBack(ctx context.Context) error {
 	defer s.gate.leave()
 	flushed := false
 	for _, id := range ids {
-		from, to := appendRow(nil, id, nil), appendRow(nil, id+1, nil)
+		from, to := layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil)
 		size, err := s.db.EstimateDiskUsage(from, to)
 		if err == nil && size < largeRemains {
 			continue

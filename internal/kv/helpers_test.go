@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -16,7 +17,7 @@ import (
 var t0 = time.UnixMilli(1_800_000_000_000)
 
 // keyRow is the meta row of a key in database 0.
-func keyRow(key []byte) []byte { return appendKeyRow(nil, 0, key) }
+func keyRow(key []byte) []byte { return layout.AppendKeyRow(nil, 0, key) }
 
 func ms(d time.Duration) int64 { return t0.Add(d).UnixMilli() }
 
@@ -175,7 +176,7 @@ func (m model) check(t testing.TB, v View, what string) {
 	for db, keys := range m {
 		v.Use(db)
 		want := maps.Clone(keys)
-		maps.DeleteFunc(want, func(_ string, e mval) bool { return expiredAt(e.expireAt, now) })
+		maps.DeleteFunc(want, func(_ string, e mval) bool { return layout.ExpiredAt(e.expireAt, now) })
 		if got := content(t, v); !maps.Equal(got, want) {
 			t.Fatalf("%s, database %d: got %v, want %v", what, db, got, want)
 		}

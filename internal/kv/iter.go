@@ -5,6 +5,9 @@ import (
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"repld/internal/kv/compactions"
+	"repld/internal/kv/layout"
 )
 
 // baseIter walks the meta rows of Pebble.
@@ -21,8 +24,8 @@ type baseIter struct {
 }
 
 // bounds returns the Pebble bounds of a range of user keys in a space; ok is false when it is empty.
-func (o RangeOptions) bounds(s space) (lower, upper []byte, ok bool) {
-	lower, upper = appendKeyRow(nil, s, o.Lower), appendKeyRow(nil, s, o.Upper)
+func (o RangeOptions) bounds(s layout.Space) (lower, upper []byte, ok bool) {
+	lower, upper = layout.AppendKeyRow(nil, s, o.Lower), layout.AppendKeyRow(nil, s, o.Upper)
 	if o.Upper == nil {
 		upper[len(upper)-1]++ // what follows the class, or the space
 	}
@@ -30,8 +33,8 @@ func (o RangeOptions) bounds(s space) (lower, upper []byte, ok bool) {
 }
 
 // newBaseIter holds the store open until the iterator is closed.
-func newBaseIter(s *Store, r pebble.Reader, in space, o RangeOptions, now int64) (*baseIter, error) {
-	b := &baseIter{s: s, head: len(appendKeyRow(nil, in, nil)), reverse: o.Reverse, now: now}
+func newBaseIter(s *Store, r pebble.Reader, in layout.Space, o RangeOptions, now int64) (*baseIter, error) {
+	b := &baseIter{s: s, head: len(layout.AppendKeyRow(nil, in, nil)), reverse: o.Reverse, now: now}
 	lower, upper, ok := o.bounds(in)
 	if !ok {
 		return b, nil
@@ -39,7 +42,7 @@ func newBaseIter(s *Store, r pebble.Reader, in space, o RangeOptions, now int64)
 	if err := s.enter(); err != nil {
 		return nil, err
 	}
-	s.compactions.read(rangeReadPrice)
+	s.compactions.Read(compactions.RangeReadPrice)
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		s.gate.leave()
@@ -61,11 +64,11 @@ func (b *baseIter) Next() bool {
 			b.err = readError("walk keys", err)
 			return false
 		}
-		if b.entry, err = decodeMeta(v); err != nil {
+		if b.entry, err = layout.DecodeMeta(v); err != nil {
 			b.err = fmt.Errorf("walk keys at %q: %w", b.Key(), err)
 			return false
 		}
-		if b.now == 0 || !b.entry.expired(b.now) {
+		if b.now == 0 || !b.entry.Expired(b.now) {
 			b.err = b.longs.resolve(&b.entry)
 			return b.err == nil
 		}
@@ -140,7 +143,7 @@ type mergeIter struct {
 // Next implements Iterator.
 func (m *mergeIter) Next() bool {
 	for m.err == nil && m.advance() {
-		if !m.entry.expired(m.now) {
+		if !m.entry.Expired(m.now) {
 			m.err = m.longs.resolve(&m.entry)
 			return m.err == nil
 		}

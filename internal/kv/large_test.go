@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -56,17 +57,17 @@ func (c *clerk) fill(key []byte, n int) {
 				if id, err = x.NewID(); err != nil {
 					return err
 				}
-				if err := x.SetRow(key, id, []byte{NameOwner}, key); err != nil {
+				if err := x.SetRow(key, id, []byte{layout.NameOwner}, key); err != nil {
 					return err
 				}
 			}
 			for j := range lot {
-				name := binary.BigEndian.AppendUint64([]byte{NameField}, uint64(i+j)*0x9e3779b97f4a7c15)
+				name := binary.BigEndian.AppendUint64([]byte{layout.NameField}, uint64(i+j)*0x9e3779b97f4a7c15)
 				if err := x.SetRow(key, id, name, []byte("\x00a value of 16 B")); err != nil {
 					return err
 				}
 			}
-			body := binary.AppendUvarint(id.Append([]byte{FlagRows}), uint64(i+lot))
+			body := binary.AppendUvarint(id.Append([]byte{layout.FlagRows}), uint64(i+lot))
 			return x.Put(key, TypeHash, body, 0)
 		})
 	}
@@ -153,13 +154,13 @@ func TestGiveBack(t *testing.T) {
 			for i := range sweepRows + 1 {
 				_, _ = rng.Read(noise) // never fails
 				if err == nil {
-					err = x.SetRow([]byte(key), id, binary.BigEndian.AppendUint32([]byte{NameElement}, uint32(i)), noise)
+					err = x.SetRow([]byte(key), id, binary.BigEndian.AppendUint32([]byte{layout.NameElement}, uint32(i)), noise)
 				}
 			}
 			if err != nil {
 				return err
 			}
-			return x.Put([]byte(key), TypeList, binary.AppendUvarint(id.Append([]byte{FlagRows}), sweepRows+1), 0)
+			return x.Put([]byte(key), TypeList, binary.AppendUvarint(id.Append([]byte{layout.FlagRows}), sweepRows+1), 0)
 		})
 	}
 	fill("stays")
@@ -177,7 +178,7 @@ func TestGiveBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	for id, want := range map[ID]int{ids[0] - 1: sweepRows + 1, ids[0]: 0} {
-		bytes, err := s.db.EstimateDiskUsage(appendRow(nil, id, nil), appendRow(nil, id+1, nil))
+		bytes, err := s.db.EstimateDiskUsage(layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil))
 		if err != nil || (bytes > 0) != (want > 0) {
 			t.Errorf("collection %d: %d bytes, %v", id, bytes, err)
 		}

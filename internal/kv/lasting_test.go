@@ -17,9 +17,9 @@ func TestReclaimLeftBehind(t *testing.T) {
 		}
 		write(t, s, &chain{t: t}, setKeys(10, 10))
 		permit := func(running int) {
-			s.compactions.mu.Lock()
-			defer s.compactions.mu.Unlock()
-			s.compactions.mu.running = running
+			s.compactions.Mu.Lock()
+			defer s.compactions.Mu.Unlock()
+			s.compactions.Mu.Running = running
 		}
 		permit(1 << 20)
 		ctx, leave := context.WithCancel(t.Context())
@@ -29,7 +29,7 @@ func TestReclaimLeftBehind(t *testing.T) {
 		leave()
 		synctest.Wait()
 		permit(0)
-		s.compactions.ask()
+		s.compactions.Ask()
 		synctest.Wait()
 		if err := <-ended; err != nil {
 			t.Errorf("Reclaim: %v", err)

@@ -8,6 +8,8 @@ import (
 	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"repld/internal/kv/layout"
 )
 
 // A long string can stand in rows of its own, in chunks, as the elements of a collection do. They come into the state by records of their own, an Upload, before the command that stores the
@@ -91,10 +93,10 @@ func (t *Txn) setUploaded(key []byte, u *Upload, expireAt int64) error {
 	if err := t.put(t.of(key), TypeLong, longBody(u.id, len(u.value)), expireAt); err != nil {
 		return err
 	}
-	if err := t.SetRow(key, u.id, []byte{NameOwner}, key); err != nil {
+	if err := t.SetRow(key, u.id, []byte{layout.NameOwner}, key); err != nil {
 		return err
 	}
-	t.row = appendGarbage(t.row[:0], u.id)
+	t.row = layout.AppendGarbage(t.row[:0], u.id)
 	return t.deleteRaw(t.row)
 }
 
@@ -112,18 +114,20 @@ func (q *Sequencer) loseUploads() {
 	q.uploads = nil
 }
 
-func chunkName(i int) []byte { return binary.BigEndian.AppendUint32([]byte{NameChunk}, uint32(i)) }
+func chunkName(i int) []byte {
+	return binary.BigEndian.AppendUint32([]byte{layout.NameChunk}, uint32(i))
+}
 
 // longBody is the meta row of a long string: what stands in that of a collection with rows, the number of chunks, and the length of the last one.
 func longBody(id ID, length int) []byte {
 	chunks := (length + chunkBytes - 1) / chunkBytes
-	b := binary.AppendUvarint(id.Append([]byte{FlagRows}), uint64(chunks))
+	b := binary.AppendUvarint(id.Append([]byte{layout.FlagRows}), uint64(chunks))
 	return binary.AppendUvarint(b, uint64(length-(chunks-1)*chunkBytes))
 }
 
 // LongLen is the length of a long string, by its meta row.
 func LongLen(body []byte) (int, error) {
-	_, rest, ok := SplitID(body[1:])
+	_, rest, ok := layout.SplitID(body[1:])
 	chunks, n := binary.Uvarint(rest)
 	last, m := binary.Uvarint(rest[max(n, 0):])
 	if !ok || n <= 0 || m != len(rest)-n || chunks == 0 || chunks > MaxValueBytes/chunkBytes || last == 0 || last > chunkBytes {
@@ -145,7 +149,7 @@ func (scan scanRows) whole(e Entry, buf []byte) (_ Entry, ok bool, err error) {
 		buf = make([]byte, 0, n)
 	}
 	buf = buf[:0]
-	it := scan(e.Rows, []byte{NameChunk}, []byte{NameChunk + 1}, false)
+	it := scan(e.Rows, []byte{layout.NameChunk}, []byte{layout.NameChunk + 1}, false)
 	for it.Next() && len(buf)+len(it.Value()) <= n {
 		buf = append(buf, it.Value()...)
 	}
@@ -219,7 +223,7 @@ func (b *baseIter) scan(id ID, from, to []byte, reverse bool) *RowIterator {
 // Look implements View.
 func (t *Txn) Look(key []byte) (Entry, bool, error) {
 	e, present, err := t.read(t.of(key))
-	if err != nil || !present || e.expired(t.nowMs) {
+	if err != nil || !present || e.Expired(t.nowMs) {
 		return Entry{}, false, err
 	}
 	return e, true, nil
@@ -227,7 +231,7 @@ func (t *Txn) Look(key []byte) (Entry, bool, error) {
 
 // Chunks walks the value of a long string that Look has found, a piece at a time.
 func Chunks(v View, e Entry) Iterator {
-	return &chunks{v.ScanRows(e.Rows, []byte{NameChunk}, []byte{NameChunk + 1}, false)}
+	return &chunks{v.ScanRows(e.Rows, []byte{layout.NameChunk}, []byte{layout.NameChunk + 1}, false)}
 }
 
 // chunks are an Iterator over the rows of one key.

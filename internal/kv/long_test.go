@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -137,7 +138,7 @@ func TestLongString(t *testing.T) {
 			t.Fatalf("%d swept of a string that no key holds", n)
 		}
 		l.holds("other", []byte("short"), 0)
-		it := l.s.scan(nil, rowRange{from: []byte{byte(RowCollection)}, to: []byte{byte(RowExpiry)}}, rowHead)
+		it := l.s.scan(nil, rowRange{from: []byte{byte(layout.RowCollection)}, to: []byte{byte(layout.RowExpiry)}}, layout.RowHead)
 		if it.Next() {
 			t.Fatalf("rows are left: %x", it.key)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -84,19 +85,19 @@ func (w *world) evaluate() {
 // checkEffects does what a record says it does to what was there before, which must come to the same as what the record did.
 func (w *world) checkEffects(r wal.Record, want model) {
 	got := w.newest.clone()
-	if err := WalkEffects(r, func(e Effect) error {
+	if err := layout.WalkEffects(r, func(e layout.Effect) error {
 		switch {
-		case e.Op == OpSwap:
+		case e.Op == layout.OpSwap:
 			got[e.Database], got[e.Other] = got[e.Other], got[e.Database]
-		case e.Op == OpClear:
+		case e.Op == layout.OpClear:
 			for db := range got {
 				if e.Database == db || e.Database == NoDatabase {
 					clear(got[db])
 				}
 			}
-		case e.Row == RowKey && e.Op == OpSet:
+		case e.Row == layout.RowKey && e.Op == layout.OpSet:
 			got[e.Database][string(e.Key)] = mval{string(e.Value), e.ExpireAt}
-		case e.Row == RowKey:
+		case e.Row == layout.RowKey:
 			delete(got[e.Database], string(e.Key))
 		}
 		return nil
@@ -154,7 +155,7 @@ func (w *world) operate(x *Txn, all model, db int, now int64) {
 	m := all[db]
 	key := w.key()
 	old, present := m[string(key)]
-	live := present && !expiredAt(old.expireAt, now)
+	live := present && !layout.ExpiredAt(old.expireAt, now)
 	var ok bool
 	var err error
 	switch n := w.rng.IntN(60); {
@@ -229,8 +230,8 @@ func (w *world) expire() {
 		if err != nil || !ok {
 			w.t.Fatalf("expired key %q: %v %v", key, ok, err)
 		}
-		s, user := splitKeyRow(key)
-		if db := x.places.database(s); db >= 0 {
+		s, user := layout.SplitKeyRow(key)
+		if db := x.places.Database(s); db >= 0 {
 			delete(w.newest[db], string(user))
 		}
 	}

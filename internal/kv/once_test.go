@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/kv/layout"
 )
 
 // TestResults follows results by id through a record, the overlay and the applied state, over a FLUSHALL, and out again when their time is over.
@@ -109,16 +111,16 @@ func TestResultLimits(t *testing.T) {
 		}
 		r.Abort()
 	}
-	for _, bad := range []operation{
-		{kind: kindSet, key: []byte("\x04"), value: appendResult(nil, Result{ExpireAt: 1})},
-		{kind: kindSet, key: []byte("\x04id"), value: []byte("\x01short")},
-		{kind: kindSet, key: []byte("\x04id"), value: append([]byte{2}, make([]byte, 16)...)},
-		{kind: kindSet, key: []byte("\x05\x00\x00\x00\x00\x00\x00\x00\x01"), value: nil},
-		{kind: kindSet, key: []byte("\x05\x00\x00\x00\x00\x00\x00\x00\x01id"), value: []byte("x")},
-		{kind: kindDelete, key: []byte("\x06id")},
+	for _, bad := range []layout.Operation{
+		{Kind: layout.KindSet, Key: []byte("\x04"), Value: layout.AppendResult(nil, Result{ExpireAt: 1})},
+		{Kind: layout.KindSet, Key: []byte("\x04id"), Value: []byte("\x01short")},
+		{Kind: layout.KindSet, Key: []byte("\x04id"), Value: append([]byte{2}, make([]byte, 16)...)},
+		{Kind: layout.KindSet, Key: []byte("\x05\x00\x00\x00\x00\x00\x00\x00\x01"), Value: nil},
+		{Kind: layout.KindSet, Key: []byte("\x05\x00\x00\x00\x00\x00\x00\x00\x01id"), Value: []byte("x")},
+		{Kind: layout.KindDelete, Key: []byte("\x06id")},
 	} {
-		if err := bad.check(); !errors.Is(err, ErrBadEffects) {
-			t.Errorf("% x: %v", bad.key, err)
+		if err := bad.Check(); !errors.Is(err, ErrBadEffects) {
+			t.Errorf("% x: %v", bad.Key, err)
 		}
 	}
 }

@@ -12,8 +12,6 @@ import (
 )
 
 const (
-	// MaxKeyBytes is the longest user key.
-	MaxKeyBytes = 64 << 10
 	// MaxValueBytes is the largest string value.
 	MaxValueBytes = 512 << 20
 )

@@ -10,6 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/kv/compactions"
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -23,8 +25,8 @@ func (s *Store) DurablyApplied() (wal.Position, error) {
 	defer s.gate.leave()
 	it, err := s.db.NewIter(&pebble.IterOptions{
 		OnlyReadGuaranteedDurable: true,
-		LowerBound:                []byte(positionRow),
-		UpperBound:                []byte(positionRow + "\x00"),
+		LowerBound:                []byte(layout.PositionRow),
+		UpperBound:                []byte(layout.PositionRow + "\x00"),
 	})
 	if err != nil {
 		return pos, readError("durably applied position", err)
@@ -40,7 +42,7 @@ func (s *Store) DurablyApplied() (wal.Position, error) {
 	if err != nil {
 		return pos, readError("durably applied position", err)
 	}
-	return decodePosition(v)
+	return layout.DecodePosition(v)
 }
 
 // Flush makes everything applied so far durable. It fails, rather than waits, once the state has failed.
@@ -135,7 +137,7 @@ func openReadOnly(fsys vfs.FS, dir string) (*pebble.DB, func() error, error) {
 	o.EnsureDefaults()
 	h := newHealth(o)
 	p := pebbleOptions(o, h)
-	p.Experimental.CompactionScheduler = newCompactions(h.dead)
+	p.Experimental.CompactionScheduler = compactions.New(h.dead)
 	p.ReadOnly = true
 	p.ErrorIfNotExists = true
 	p.DisableAutomaticCompactions = true

@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -215,7 +216,7 @@ func (sn *Snapshot) DigestRanges(ctx context.Context, rate int64) (Digest, Range
 	}
 	d, r := newDigester(ctx, rate, sn.busy), newRanger(nil, nil)
 	err := walkRows(sn.sn, func(key, value []byte) error {
-		if string(key) != positionRow {
+		if string(key) != layout.PositionRow {
 			r.add(key, value)
 		}
 		return d.add(key, value)
@@ -240,7 +241,7 @@ func (sn *Snapshot) Ranges(ctx context.Context, rate int64, from, to []byte) (Ra
 	}
 	d, r := newDigester(ctx, rate, sn.busy), newRanger(from, to)
 	err := walkBounded(sn.sn, &o, func(key, value []byte) error {
-		if string(key) != positionRow {
+		if string(key) != layout.PositionRow {
 			r.add(key, value)
 		}
 		return d.add(key, value)
@@ -256,46 +257,46 @@ func DescribeRow(key []byte) string {
 	if len(key) == 0 {
 		return "the beginning"
 	}
-	switch Row(key[0]) {
-	case RowSystem:
-		switch string(key[:min(len(key), len(countRow))]) {
-		case countRow:
+	switch layout.Row(key[0]) {
+	case layout.RowSystem:
+		switch string(key[:min(len(key), len(layout.CountRow))]) {
+		case layout.CountRow:
 			return "the number of keys"
-		case placesRow:
+		case layout.PlacesRow:
 			return "where databases stand"
-		case nextIDRow:
+		case layout.NextIDRow:
 			return "the number of collections"
 		}
-	case RowKey:
+	case layout.RowKey:
 		return fmt.Sprintf("key %q", key[1:])
-	case RowOtherKey:
+	case layout.RowOtherKey:
 		if len(key) > 1 {
 			return fmt.Sprintf("key %q in space %d", key[2:], key[1])
 		}
-	case RowExpiry:
-		if len(key) >= expiryHead {
-			at, user := splitExpiryRow(key)
+	case layout.RowExpiry:
+		if len(key) >= layout.ExpiryHead {
+			at, user := layout.SplitExpiryRow(key)
 			return fmt.Sprintf("expiry at %d of key %q", at, user)
 		}
-	case RowFieldExpiry:
-		if len(key) > expiryHead {
-			at, name := splitExpiryRow(key)
+	case layout.RowFieldExpiry:
+		if len(key) > layout.ExpiryHead {
+			at, name := layout.SplitExpiryRow(key)
 			return fmt.Sprintf("expiry at %d of a field of key %q in space %d", at, name[1:], name[0])
 		}
-	case RowOtherExpiry:
-		if len(key) > expiryHead {
-			at, name := splitExpiryRow(key)
+	case layout.RowOtherExpiry:
+		if len(key) > layout.ExpiryHead {
+			at, name := layout.SplitExpiryRow(key)
 			return fmt.Sprintf("expiry at %d of key %q in space %d", at, name[1:], name[0])
 		}
-	case RowOnce:
+	case layout.RowOnce:
 		return fmt.Sprintf("result of id %q", key[1:])
-	case RowCollection:
-		if id, _, ok := splitRow(key); ok {
+	case layout.RowCollection:
+		if id, _, ok := layout.SplitRow(key); ok {
 			return fmt.Sprintf("an element of collection %d", id)
 		}
-	case RowOnceExpiry:
-		if len(key) >= expiryHead {
-			at, id := splitExpiryRow(key)
+	case layout.RowOnceExpiry:
+		if len(key) >= layout.ExpiryHead {
+			at, id := layout.SplitExpiryRow(key)
 			return fmt.Sprintf("expiry at %d of the result of id %q", at, id)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"repld/internal/kv/layout"
 )
 
 // rangesOf divides rows as a snapshot would.
@@ -141,7 +143,7 @@ func TestSnapshotRanges(t *testing.T) {
 	if rows != d.Rows || size != d.Bytes || r.Level == 0 {
 		t.Fatalf("ranges hold %d rows of %d bytes at level %d, the digest %d of %d", rows, size, r.Level, d.Rows, d.Bytes)
 	}
-	from := append([]byte{byte(RowKey)}, "key"...)
+	from := append([]byte{byte(layout.RowKey)}, "key"...)
 	part, err := sn.Ranges(t.Context(), 0, from, nil)
 	if err != nil || part.Check(from, nil) != nil {
 		t.Fatalf("%v, %v", err, part.Check(from, nil))
@@ -152,7 +154,7 @@ func TestSnapshotRanges(t *testing.T) {
 	}
 	CompareRanges(r, all, func(d RangeDiff) { t.Errorf("a snapshot differs from itself at %q", d.From) })
 	// One row that is changed behind the store's back.
-	if err := s.db.Set(append([]byte{byte(RowKey)}, "aaa"...), []byte("planted"), pebble.NoSync); err != nil {
+	if err := s.db.Set(append([]byte{byte(layout.RowKey)}, "aaa"...), []byte("planted"), pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	planted, err := s.Snapshot()

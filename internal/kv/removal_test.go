@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -17,7 +18,7 @@ func TestRemovalIsShort(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 3 * sweepRows {
-		if err := x.SetRow([]byte("large"), id, fmt.Appendf(nil, "%c%d", NameElement, i), nil); err != nil {
+		if err := x.SetRow([]byte("large"), id, fmt.Appendf(nil, "%c%d", layout.NameElement, i), nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -32,8 +33,8 @@ func TestRemovalIsShort(t *testing.T) {
 		t.Fatal(existed, err)
 	}
 	ops := 0
-	if err := WalkEffects(wal.Record{Kind: x.Kind(), Payload: x.Effects()}, func(e Effect) error {
-		if ops++; e.Op == OpSweep || e.Row == RowCollection {
+	if err := layout.WalkEffects(wal.Record{Kind: x.Kind(), Payload: x.Effects()}, func(e layout.Effect) error {
+		if ops++; e.Op == layout.OpSweep || e.Row == layout.RowCollection {
 			t.Errorf("the record has %v of a row of class %02x", e.Op, byte(e.Row))
 		}
 		return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -33,7 +34,9 @@ func (m shelves) clone() shelves {
 	return c
 }
 
-func body(id ID, n int) []byte { return binary.AppendUvarint(id.Append([]byte{FlagRows}), uint64(n)) }
+func body(id ID, n int) []byte {
+	return binary.AppendUvarint(id.Append([]byte{layout.FlagRows}), uint64(n))
+}
 
 // check compares every collection, forwards, backwards and row by row.
 func (m shelves) check(t *testing.T, v View, what string) {
@@ -54,7 +57,7 @@ func (m shelves) check(t *testing.T, v View, what string) {
 		id := e.Rows
 		for _, reverse := range []bool{false, true} {
 			got, names := map[string]string{}, []string{}
-			it := v.ScanRows(id, []byte{NameMember}, []byte{NameMember + 1}, reverse)
+			it := v.ScanRows(id, []byte{layout.NameMember}, []byte{layout.NameMember + 1}, reverse)
 			for it.Next() {
 				got[string(it.Name())] = string(it.Value())
 				names = append(names, string(it.Name()))
@@ -69,7 +72,7 @@ func (m shelves) check(t *testing.T, v View, what string) {
 				t.Fatalf("%s: %s (reverse %v): rows %q, want %q", what, key, reverse, got, want.rows)
 			}
 		}
-		name := []byte{NameMember, byte('a' + i)}
+		name := []byte{layout.NameMember, byte('a' + i)}
 		value, ok, err := v.Row(id, name)
 		if w, there := want.rows[string(name)]; err != nil || ok != there || string(value) != w {
 			t.Fatalf("%s: row %q of %s: %q %v %v, want %q %v", what, name, key, value, ok, err, w, there)
@@ -117,10 +120,10 @@ func (m shelves) change(t *testing.T, rng *rand.Rand, x *Txn) {
 			id, err := x.NewID()
 			must(err)
 			s = shelf{rows: map[string]string{}, id: id}
-			must(x.SetRow([]byte(key), id, []byte{NameOwner}, []byte(key)))
+			must(x.SetRow([]byte(key), id, []byte{layout.NameOwner}, []byte(key)))
 		}
 		for range 1 + rng.IntN(5) {
-			name := string([]byte{NameMember, byte('a' + rng.IntN(8))})
+			name := string([]byte{layout.NameMember, byte('a' + rng.IntN(8))})
 			if rng.IntN(3) == 0 {
 				must(x.DeleteRow([]byte(key), s.id, []byte(name)))
 				delete(s.rows, name)
@@ -158,7 +161,7 @@ func testRows(t *testing.T, seed uint64) {
 	applied := 0
 	record := func(x *Txn) {
 		if p := x.Effects(); p != nil {
-			if err := WalkEffects(wal.Record{Kind: x.Kind(), Payload: p}, func(Effect) error { return nil }); err != nil {
+			if err := layout.WalkEffects(wal.Record{Kind: x.Kind(), Payload: p}, func(layout.Effect) error { return nil }); err != nil {
 				t.Fatal(err)
 			}
 			x.Commit(log.add(x.Kind(), p))

@@ -6,6 +6,9 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"repld/internal/kv/compactions"
+	"repld/internal/kv/layout"
 )
 
 // Rows are the rows of one collection, named by what stands behind their id. A View and a Txn have them.
@@ -145,7 +148,7 @@ func (s *Store) scan(r pebble.Reader, rows rowRange, head int, over ...*rowTree)
 			it.sources = append(it.sources, newTreeSource(tree, rows))
 		}
 	}
-	s.compactions.read(rangeReadPrice)
+	s.compactions.Read(compactions.RangeReadPrice)
 	base, err := r.NewIter(&pebble.IterOptions{LowerBound: rows.from, UpperBound: rows.to})
 	if err != nil {
 		it.err = readError("walk rows", err)
@@ -158,8 +161,8 @@ func (s *Store) scan(r pebble.Reader, rows rowRange, head int, over ...*rowTree)
 
 // rangeOf is the range of a collection's rows between two names.
 func rangeOf(id ID, from, to []byte, reverse bool) (rowRange, int) {
-	lower := appendRow(nil, id, from)
-	return rowRange{from: lower, to: appendRow(nil, id, to), reverse: reverse}, len(lower) - len(from)
+	lower := layout.AppendRow(nil, id, from)
+	return rowRange{from: lower, to: layout.AppendRow(nil, id, to), reverse: reverse}, len(lower) - len(from)
 }
 
 // row appends what a row of the newest applied state holds to buf.
@@ -168,7 +171,7 @@ func (s *Store) row(key, buf []byte) (value []byte, ok bool, err error) {
 	if known {
 		return value, present, nil
 	}
-	s.compactions.read(1)
+	s.compactions.Read(1)
 	return pebbleRow(s.db, key, buf)
 }
 
@@ -189,7 +192,7 @@ func (v *ReadView) Row(id ID, name []byte) (value []byte, ok bool, err error) {
 	if v.err != nil {
 		return nil, false, v.err
 	}
-	v.key = appendRow(v.key[:0], id, name)
+	v.key = layout.AppendRow(v.key[:0], id, name)
 	if v.snap != nil {
 		v.row, ok, err = pebbleRow(v.snap, v.key, v.row[:0])
 	} else {

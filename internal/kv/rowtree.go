@@ -5,6 +5,7 @@ import (
 
 	"github.com/RaduBerinde/btreemap"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -22,7 +23,7 @@ func newRowTree() *rowTree { return btreemap.New[[]byte, rowValue](16, bytes.Com
 // clearUsers removes all rows but scripts, which a Clear leaves.
 func clearUsers(t *rowTree) {
 	var scripts []treeRow
-	t.AscendFunc(btreemap.GE([]byte{byte(RowScript)}), btreemap.LT([]byte{byte(RowScript) + 1}), func(key []byte, v rowValue) bool {
+	t.AscendFunc(btreemap.GE([]byte{byte(layout.RowScript)}), btreemap.LT([]byte{byte(layout.RowScript) + 1}), func(key []byte, v rowValue) bool {
 		scripts = append(scripts, treeRow{key, v})
 		return true
 	})

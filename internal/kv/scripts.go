@@ -4,48 +4,17 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+
+	"repld/internal/kv/layout"
 )
 
-// Scripts that clients have run are part of the state, so that whoever becomes the active knows them as well:
-//
-//	07 's' sha1(20 bytes) -> uvarint number · source
-//
-// The number orders them by age; 0 is kept until all are dropped.
-
-const (
-	shaBytes = 20
-	// KeptScripts is how many scripts are kept of those that came with a number; then the oldest one goes.
-	KeptScripts = 500
-)
-
-func scriptRow(sha [shaBytes]byte) []byte { return append([]byte{byte(RowScript), 's'}, sha[:]...) }
-
-func (op operation) checkScript() error {
-	switch {
-	case len(op.key) > 1 && (op.key[1] == 'f' || op.key[1] == 'c'):
-		return op.checkLibrary()
-	case len(op.key) > 1 && op.key[1] == 'o':
-		return op.checkSetting()
-	case len(op.key) > 1 && op.key[1] != 's':
-		return fmt.Errorf("%w: %w: script row %02x", ErrBadEffects, ErrVersion, op.key[1])
-	case len(op.key) != 2+shaBytes:
-		return badEffects("bad row of a script")
-	}
-	if _, n := binary.Uvarint(op.value); op.kind == kindSet && n <= 0 {
-		return badEffects("script without a number")
-	}
-	return nil
-}
-
-func scriptSource(value []byte) []byte {
-	_, n := binary.Uvarint(value)
-	return value[max(n, 0):]
-}
+// KeptScripts is how many scripts are kept of those that came with a number; then the oldest one goes.
+const KeptScripts = 500
 
 // Script returns the source of a script, ok false if it is not known. It is valid until the next call.
-func (v *ReadView) Script(sha [shaBytes]byte) (source []byte, ok bool, err error) {
-	value, ok, err := v.raw(scriptRow(sha))
-	return scriptSource(value), ok, err
+func (v *ReadView) Script(sha [layout.SHABytes]byte) (source []byte, ok bool, err error) {
+	value, ok, err := v.raw(layout.ScriptRow(sha))
+	return layout.ScriptSource(value), ok, err
 }
 
 // raw returns what a row holds, valid until the next call.
@@ -62,9 +31,9 @@ func (v *ReadView) raw(row []byte) (value []byte, ok bool, err error) {
 }
 
 // Script is that of a View.
-func (t *Txn) Script(sha [shaBytes]byte) (source []byte, ok bool, err error) {
-	value, ok, err := t.get(scriptRow(sha))
-	return scriptSource(value), ok, err
+func (t *Txn) Script(sha [layout.SHABytes]byte) (source []byte, ok bool, err error) {
+	value, ok, err := t.get(layout.ScriptRow(sha))
+	return layout.ScriptSource(value), ok, err
 }
 
 // MayKeepScripts reports whether KeepScript would be taken: not while a node could not read it.
@@ -73,7 +42,7 @@ func (t *Txn) MayKeepScripts() bool {
 }
 
 // KeepScript makes a script part of the state: for good, or as one of the newest KeptScripts.
-func (t *Txn) KeepScript(sha [shaBytes]byte, source []byte, forGood bool) error {
+func (t *Txn) KeepScript(sha [layout.SHABytes]byte, source []byte, forGood bool) error {
 	number := ID(0)
 	if !forGood {
 		var err error
@@ -84,7 +53,7 @@ func (t *Txn) KeepScript(sha [shaBytes]byte, source []byte, forGood bool) error 
 			return err
 		}
 	}
-	return t.setRaw(scriptRow(sha), append(binary.AppendUvarint(nil, uint64(number)), source...))
+	return t.setRaw(layout.ScriptRow(sha), append(binary.AppendUvarint(nil, uint64(number)), source...))
 }
 
 // eachScript calls fn for each script.

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -22,13 +23,13 @@ func TestScriptsStayInAFlush(t *testing.T) {
 		x.Commit(log.add(x.Kind(), x.Effects()))
 		x.Abort()
 	}
-	one, two := [shaBytes]byte{1}, [shaBytes]byte{2}
+	one, two := [layout.SHABytes]byte{1}, [layout.SHABytes]byte{2}
 	known := func(want int) {
 		t.Helper()
 		x := q.Begin(time.UnixMilli(1))
 		defer x.Abort()
 		n := 0
-		for _, sha := range [][shaBytes]byte{one, two} {
+		for _, sha := range [][layout.SHABytes]byte{one, two} {
 			if _, ok, err := x.Script(sha); err != nil {
 				t.Fatal(err)
 			} else if ok {

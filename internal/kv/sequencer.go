@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"repld/internal/kv/cache"
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -16,11 +18,11 @@ import (
 type Sequencer struct {
 	s       *Store
 	over    overlay
-	recent  *recent
-	keys    [spaces]int64 // numbers of keys after the newest record in flight
-	places  places        // of the databases after it
-	next    ID            // that the next collection gets, after it
-	two     bool          // there was a record of KindEffects2
+	recent  *cache.Recent
+	keys    [layout.Spaces]int64 // numbers of keys after the newest record in flight
+	places  layout.Places        // of the databases after it
+	next    ID                   // that the next collection gets, after it
+	two     bool                 // there was a record of KindEffects2
 	allow   func() error
 	wasted  bool      // there may be collections that no key holds any more
 	uploads []*Upload // whose rows no key has yet
@@ -41,8 +43,8 @@ const (
 // NewSequencer starts evaluating writes. The whole log must have been applied, and from now on nothing may be applied
 // that did not pass through the Sequencer (epoch starts and marks excepted, which change no keys).
 func (s *Store) NewSequencer() *Sequencer {
-	q := &Sequencer{s: s, over: newOverlay(), recent: newRecent(min(s.o.CacheBytes/recentShare, maxRecentBytes)), keys: s.counts(), places: *s.places.Load(), next: ID(s.next.Load()), two: s.two.Load(), wasted: s.two.Load(), few: emptiedKeys,
-		expiring: expiryIndex{index: RowExpiry}, expiringOthers: expiryIndex{index: RowOtherExpiry}, expiringFields: expiryIndex{index: RowFieldExpiry}, expiringResults: expiryIndex{index: RowOnceExpiry}}
+	q := &Sequencer{s: s, over: newOverlay(), recent: cache.NewRecent(min(s.o.CacheBytes/recentShare, maxRecentBytes)), keys: s.counts(), places: *s.places.Load(), next: ID(s.next.Load()), two: s.two.Load(), wasted: s.two.Load(), few: emptiedKeys,
+		expiring: expiryIndex{index: layout.RowExpiry}, expiringOthers: expiryIndex{index: layout.RowOtherExpiry}, expiringFields: expiryIndex{index: layout.RowFieldExpiry}, expiringResults: expiryIndex{index: layout.RowOnceExpiry}}
 	q.txn.q = q
 	return q
 }
@@ -76,24 +78,24 @@ func (q *Sequencer) Expired(now time.Time, limit int) (rows [][]byte, err error)
 		return nil, nil
 	}
 	for _, x := range []*expiryIndex{&q.expiring, &q.expiringOthers} {
-		names, failed := q.due(x, now, limit-len(rows), func(name []byte) bool { return q.over.keys[string(expiringRow(x.index, name))] != nil })
+		names, failed := q.due(x, now, limit-len(rows), func(name []byte) bool { return q.over.keys[string(layout.ExpiringRow(x.index, name))] != nil })
 		err = errors.Join(err, failed)
 		for _, name := range names {
-			rows = append(rows, expiringRow(x.index, name))
+			rows = append(rows, layout.ExpiringRow(x.index, name))
 		}
 	}
 	for row, p := range q.over.keys {
 		if p.entry.ExpireAt != 0 && !p.deleted {
-			q.expires(Row(row[0]), p.entry.ExpireAt)
+			q.expires(layout.Row(row[0]), p.entry.ExpireAt)
 		}
 	}
 	return rows, err
 }
 
 // expires notes that a key expires whose meta row is of that class.
-func (q *Sequencer) expires(class Row, at int64) {
+func (q *Sequencer) expires(class layout.Row, at int64) {
 	x := &q.expiring
-	if class == RowOtherKey {
+	if class == layout.RowOtherKey {
 		x = &q.expiringOthers
 	}
 	x.soonest = min(x.soonest, at)
@@ -106,7 +108,7 @@ func (q *Sequencer) MayExpire(keys, results time.Time) bool {
 
 // expiryIndex is an index of what expires: rows with the time behind their class, and then a name.
 type expiryIndex struct {
-	index   Row
+	index   layout.Row
 	soonest int64 // no row is before it, unix milliseconds
 }
 
@@ -135,7 +137,7 @@ func (q *Sequencer) due(x *expiryIndex, now time.Time, limit int, flying func([]
 	var names [][]byte
 	x.soonest = nowMs + dueAhead
 	for ok := it.First(); ok && len(names) < limit; ok = it.Next() {
-		at, name := splitExpiryRow(it.Key())
+		at, name := layout.SplitExpiryRow(it.Key())
 		x.soonest = min(x.soonest, at) // the rows before the first are gone: the next scan need not pass over their tombstones
 		if at > nowMs {
 			break

@@ -4,6 +4,8 @@ import (
 	"hash/maphash"
 	"sync"
 	"sync/atomic"
+
+	"repld/internal/kv/layout"
 )
 
 // staging holds the newest effects: they are visible, and not in Pebble yet. An operation costs Pebble a search through a memtable of some hundred thousand rows, several microseconds when other work has
@@ -58,7 +60,7 @@ func newStage(operations int) *stage {
 	for slots < 2*operations {
 		slots *= 2
 	}
-	return &stage{buf: make([]byte, batchHeader), index: make([]uint64, slots)}
+	return &stage{buf: make([]byte, layout.BatchHeader), index: make([]uint64, slots)}
 }
 
 // takes reports whether a stage is the place for ops: not if they are so many that they are a good batch by themselves, or what only Pebble understands.
@@ -69,7 +71,7 @@ func (g *staging) takes(ops []byte, after *gathered) bool {
 // full reports whether ops do not fit into the stage that fills any more.
 func (g *staging) full(ops []byte, n uint32) bool {
 	st := g.mu.fills
-	return len(st.buf)+len(ops) > batchHeader+g.bytes || int(st.after.n+n) > g.operations
+	return len(st.buf)+len(ops) > layout.BatchHeader+g.bytes || int(st.after.n+n) > g.operations
 }
 
 // add makes ops visible.
@@ -81,14 +83,14 @@ func (g *staging) add(ops []byte, after *gathered) {
 	at := len(st.buf)
 	st.buf = append(st.buf, ops...)
 	for rest := st.buf[at:]; len(rest) > 0; {
-		op, next, _ := nextOperation(rest) // checked by gather
-		if op.kind == kindRangeDelete {    // of a collection: nobody can name its rows
+		op, next, _ := layout.NextOperation(rest) // checked by gather
+		if op.Kind == layout.KindRangeDelete {    // of a collection: nobody can name its rows
 			rest = next
 			continue
 		}
-		hash := maphash.Bytes(g.seed, op.key)
-		*st.slot(hash, op.key) = hash>>32<<32 | uint64(len(st.buf)-len(rest))
-		if c := Row(op.key[0]); c == RowCollection || c == RowGarbage || c == RowScript {
+		hash := maphash.Bytes(g.seed, op.Key)
+		*st.slot(hash, op.Key) = hash>>32<<32 | uint64(len(st.buf)-len(rest))
+		if c := layout.Row(op.Key[0]); c == layout.RowCollection || c == layout.RowGarbage || c == layout.RowScript {
 			st.order(op)
 		}
 		rest = next
@@ -100,13 +102,13 @@ func (g *staging) add(ops []byte, after *gathered) {
 }
 
 // order notes a row of a collection for scans. They outlive the stage, so it is copied.
-func (st *stage) order(op operation) {
+func (st *stage) order(op layout.Operation) {
 	if st.rows == nil {
 		st.rows = newRowTree()
 	}
-	b := append(append(make([]byte, 0, len(op.key)+len(op.value)), op.key...), op.value...)
-	n := len(op.key)
-	st.rows.ReplaceOrInsert(b[:n:n], rowValue{value: b[n:], deleted: op.kind == kindDelete})
+	b := append(append(make([]byte, 0, len(op.Key)+len(op.Value)), op.Key...), op.Value...)
+	n := len(op.Key)
+	st.rows.ReplaceOrInsert(b[:n:n], rowValue{value: b[n:], deleted: op.Kind == layout.KindDelete})
 }
 
 // trees are the rows of collections that may not be in Pebble yet, the newest first. They stay as they are.
@@ -130,14 +132,14 @@ func (st *stage) slot(hash uint64, row []byte) *uint64 {
 	mask := uint64(len(st.index) - 1)
 	for i := hash & mask; ; i = (i + 1) & mask {
 		w := &st.index[i]
-		if *w == 0 || *w>>32 == hash>>32 && string(st.at(*w).key) == string(row) {
+		if *w == 0 || *w>>32 == hash>>32 && string(st.at(*w).Key) == string(row) {
 			return w
 		}
 	}
 }
 
-func (st *stage) at(slot uint64) operation {
-	op, _, _ := nextOperation(st.buf[uint32(slot):])
+func (st *stage) at(slot uint64) layout.Operation {
+	op, _, _ := layout.NextOperation(st.buf[uint32(slot):])
 	return op
 }
 
@@ -155,7 +157,7 @@ func (g *staging) get(row, buf []byte) (value []byte, present, known bool) {
 		}
 		if slot := *st.slot(hash, row); slot != 0 {
 			op := st.at(slot)
-			return append(buf, op.value...), op.kind == kindSet, true
+			return append(buf, op.Value...), op.Kind == layout.KindSet, true
 		}
 	}
 	return buf, false, false
@@ -191,9 +193,9 @@ func (g *staging) empty(buf []byte) {
 	defer g.mu.Unlock()
 	st := g.mu.drains
 	g.mu.drains = nil
-	st.buf = append(buf[:0], make([]byte, batchHeader)...)
+	st.buf = append(buf[:0], make([]byte, layout.BatchHeader)...)
 	clear(st.index)
 	st.after, st.rows = gathered{}, nil
-	g.some.Store(len(g.mu.fills.buf) > batchHeader)
+	g.some.Store(len(g.mu.fills.buf) > layout.BatchHeader)
 	close(g.drained)
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"repld/internal/kv/layout"
 )
 
 // What is staged is read as it was put last, while the stage fills and while it drains; what was never put, or has left for Pebble, is not known.
@@ -17,31 +19,31 @@ func TestStaging(t *testing.T) {
 	fills, drains := map[string]value{}, map[string]value{}
 	turns := 0
 	for range 50_000 {
-		var p payload
-		p.reset(nil)
+		var p layout.Payload
+		p.Reset(nil)
 		next := map[string]value{}
 		for range 1 + rng.IntN(5) {
 			key := fmt.Appendf(nil, "%d", rng.IntN(300))
 			if v := fmt.Sprint(rng.Uint64()); rng.IntN(4) == 0 {
-				p.deleteRow(keyRow(key))
+				p.DeleteRow(keyRow(key))
 				next[string(key)] = value{}
 			} else {
-				p.setMeta(TypeString, keyRow(key), []byte(v), 0)
+				p.SetMeta(TypeString, keyRow(key), []byte(v), 0)
 				next[string(key)] = value{v, true}
 			}
 		}
-		ops := p.buf[payloadHead:]
-		if g.full(ops, p.n) {
+		ops := p.Buf[layout.PayloadHead:]
+		if g.full(ops, p.N) {
 			if len(drains) > 0 {
 				g.empty(g.mu.drains.buf)
 			}
-			if st := g.turnOver(); int(st.after.n) > g.operations || len(st.buf) > g.bytes+batchHeader {
+			if st := g.turnOver(); int(st.after.n) > g.operations || len(st.buf) > g.bytes+layout.BatchHeader {
 				t.Fatalf("a stage of %d operations, %d bytes", st.after.n, len(st.buf))
 			}
 			fills, drains = map[string]value{}, fills
 			turns++
 		}
-		g.add(ops, &gathered{n: p.n})
+		g.add(ops, &gathered{n: p.N})
 		for k, v := range next {
 			fills[k] = v
 		}
@@ -56,7 +58,7 @@ func TestStaging(t *testing.T) {
 				t.Fatalf("%s: known %t, present %t, want %t, %+v", key, ok, present, known, want)
 			}
 			if present {
-				if e, err := decodeMeta(got); err != nil || string(e.Value) != want.text {
+				if e, err := layout.DecodeMeta(got); err != nil || string(e.Value) != want.text {
 					t.Fatalf("%s: %q, %v, want %q", key, e.Value, err, want.text)
 				}
 			}

@@ -12,6 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/turn"
+	"repld/internal/kv/cache"
+	"repld/internal/kv/compactions"
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -22,18 +25,18 @@ type Store struct {
 	gate   *gate
 	health *health
 
-	compactions *compactions
+	compactions *compactions.Scheduler
 	watch       io.Closer // of the disk
 
 	applied atomic.Pointer[wal.Position]
-	keys    [spaces]atomic.Int64   // the rows 00 'n' at applied
-	places  atomic.Pointer[places] // the row 00 'd' at applied; nil while that changes
-	next    atomic.Uint64          // the row 00 'i' at applied
-	two     atomic.Bool            // a record of KindEffects2 was applied
+	keys    [layout.Spaces]atomic.Int64   // the rows 00 'n' at applied
+	places  atomic.Pointer[layout.Places] // the row 00 'd' at applied; nil while that changes
+	next    atomic.Uint64                 // the row 00 'i' at applied
+	two     atomic.Bool                   // a record of KindEffects2 was applied
 	records atomic.Uint64
 	commits atomic.Uint64
 	changes atomic.Uint64 // see ReadView.Changes
-	reads   *readCache
+	reads   *cache.Reads
 	views   sync.Pool // of *ReadView
 
 	staged  *staging
@@ -41,9 +44,9 @@ type Store struct {
 
 	apply struct { // held by who writes to Pebble, or has it written to
 		turn.Mutex
-		raw   []byte // of the frame that is
-		buf   []byte // the batch being gathered
-		order sorter // of who writes
+		raw   []byte        // of the frame that is
+		buf   []byte        // the batch being gathered
+		order layout.Sorter // of who writes
 	}
 	closing struct {
 		sync.Mutex
@@ -60,7 +63,7 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	h := newHealth(o)
-	c := newCompactions(h.dead)
+	c := compactions.New(h.dead)
 	disk, watch := h.watched(o.FS)
 	db, err := openPebble(o, disk, h, c)
 	if err != nil {
@@ -68,7 +71,7 @@ func Open(o Options) (*Store, error) {
 		h.close()
 		return nil, openError(o.FS, o.Dir, err)
 	}
-	s := &Store{o: o, db: db, watch: watch, compactions: c, gate: newGate(), health: h, reads: newReadCache(o.readBytes()), staged: newStaging(int(o.MemTableBytes / splitDivisor))}
+	s := &Store{o: o, db: db, watch: watch, compactions: c, gate: newGate(), health: h, reads: cache.NewReads(o.readBytes()), staged: newStaging(int(o.MemTableBytes / splitDivisor))}
 	s.views.New = func() any { return &ReadView{s: s} }
 	s.apply.Mutex = turn.New()
 	if err := s.load(); err != nil {
@@ -102,8 +105,8 @@ func (s *Store) load() error {
 // system is what the system rows say; all is zero in an empty state, but for the first id, which is 1, and the places of databases.
 type system struct {
 	pos    wal.Position
-	keys   [spaces]int64
-	places places
+	keys   [layout.Spaces]int64
+	places layout.Places
 	next   ID
 	two    bool
 }
@@ -118,31 +121,31 @@ func (sys *system) total() (n int64) {
 
 func readSystem(r pebble.Reader) (sys system, err error) {
 	sys.next = 1
-	err = readRow(r, positionRow, func(b []byte) (err error) {
-		sys.pos, err = decodePosition(b)
-		sys.two = err == nil && b[0] == positionVersion2
+	err = readRow(r, layout.PositionRow, func(b []byte) (err error) {
+		sys.pos, err = layout.DecodePosition(b)
+		sys.two = err == nil && b[0] == layout.PositionVersion2
 		return err
 	})
 	if err == nil {
 		sys.places, err = readPlaces(r)
 	}
-	for s := space(0); s < spaces && err == nil && (s == 0 || sys.two); s++ {
+	for s := layout.Space(0); s < layout.Spaces && err == nil && (s == 0 || sys.two); s++ {
 		sys.keys[s], err = readCount(r, s)
 	}
 	if err == nil {
-		err = readRow(r, nextIDRow, func(b []byte) (err error) { sys.next, err = decodeNextID(b); return err })
+		err = readRow(r, layout.NextIDRow, func(b []byte) (err error) { sys.next, err = layout.DecodeNextID(b); return err })
 	}
 	return sys, err
 }
 
-func readPlaces(r pebble.Reader) (p places, err error) {
-	p = ownPlaces
-	err = readRow(r, placesRow, func(b []byte) (err error) { p, err = decodePlaces(b); return err })
+func readPlaces(r pebble.Reader) (p layout.Places, err error) {
+	p = layout.OwnPlaces
+	err = readRow(r, layout.PlacesRow, func(b []byte) (err error) { p, err = layout.DecodePlaces(b); return err })
 	return p, err
 }
 
-func readCount(r pebble.Reader, s space) (n int64, err error) {
-	err = readRow(r, countRowOf(s), func(b []byte) (err error) { n, err = decodeCount(b); return err })
+func readCount(r pebble.Reader, s layout.Space) (n int64, err error) {
+	err = readRow(r, layout.CountRowOf(s), func(b []byte) (err error) { n, err = layout.DecodeCount(b); return err })
 	return n, err
 }
 
@@ -159,7 +162,7 @@ func readRow(r pebble.Reader, row string, decode func([]byte) error) error {
 
 // openPebble opens Pebble. When it is stopped on its way by a failed MANIFEST or directory, the call returns with the reason and Pebble stays as it is: the
 // process should end.
-func openPebble(o Options, disk vfs.FS, h *health, c *compactions) (*pebble.DB, error) {
+func openPebble(o Options, disk vfs.FS, h *health, c *compactions.Scheduler) (*pebble.DB, error) {
 	type opened struct {
 		db  *pebble.DB
 		err error
@@ -171,7 +174,7 @@ func openPebble(o Options, disk vfs.FS, h *health, c *compactions) (*pebble.DB, 
 	p.EventListener.FlushEnd = func(i pebble.FlushInfo) {
 		ended(i)
 		if i.Err == nil {
-			c.flushed()
+			c.Flushed()
 		}
 	}
 	p.FS = dirFS{disk, o.FS, h}
@@ -204,7 +207,7 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 		// Memtables that wait for their flush hold writers back before memory runs out.
 		MemTableStopWritesThreshold: o.MemTables,
 		// Compaction that lags costs reads; stopping writes for it would look like a dead disk (StallLimit).
-		L0CompactionThreshold: 2 * shallow,
+		L0CompactionThreshold: 2 * compactions.Shallow,
 		L0StopWritesThreshold: 1000,
 		LBaseMaxBytes:         1 << 30,
 		MaxOpenFiles:          o.OpenFiles,

@@ -1,6 +1,9 @@
 package kv
 
-import "repld/wal"
+import (
+	"repld/internal/kv/layout"
+	"repld/wal"
+)
 
 // Then has fn called when the record is in the log, with its LSN; with 0 if it has turned out to change nothing. If the record is given up fn is not called.
 func (t *Txn) Then(fn func(wal.LSN)) { t.then = append(t.then, fn) }
@@ -13,7 +16,7 @@ func (t *Txn) tell(lsn wal.LSN) {
 }
 
 // Written is how many bytes of effects the record has so far: whoever looks twice sees whether anything was changed in between.
-func (t *Txn) Written() int { return len(t.payload.buf) }
+func (t *Txn) Written() int { return len(t.payload.Buf) }
 
 // DropDue removes key if its time is over, and reports whether it did.
 func (t *Txn) DropDue(key []byte) (bool, error) { return t.DeleteExpired(t.of(key)) }
@@ -23,6 +26,6 @@ func (t *Txn) Database() int { return t.db }
 
 // KeyOf is what a meta row, as Expired returns it, is about: NoDatabase if no key is.
 func (t *Txn) KeyOf(row []byte) (database int, key []byte) {
-	s, key := splitKeyRow(row)
-	return t.places.database(s), key
+	s, key := layout.SplitKeyRow(row)
+	return t.places.Database(s), key
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/internal/base/bulk"
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -20,25 +21,25 @@ type Txn struct {
 	open  bool
 	err   error
 
-	db     int    // the database that keys are looked for in
-	space  space  // which it has
-	places places // of all databases after the record
-	meta   []byte // meta row of the key in question
+	db     int           // the database that keys are looked for in
+	space  layout.Space  // which it has
+	places layout.Places // of all databases after the record
+	meta   []byte        // meta row of the key in question
 
-	payload payload
-	counts  []counted      // the numbers of keys after the record, of the spaces where that has changed
-	cleared bool           // by this record
-	changes []change       // by this record, one for a key, since its Clear
-	index   map[string]int // into changes, once they are many
-	once    []ownOnce      // results by id, put or removed by this record
+	payload layout.Payload
+	counts  []layout.Counted // the numbers of keys after the record, of the spaces where that has changed
+	cleared bool             // by this record
+	changes []change         // by this record, one for a key, since its Clear
+	index   map[string]int   // into changes, once they are many
+	once    []ownOnce        // results by id, put or removed by this record
 
-	two    bool        // the record is one of KindEffects2
-	next   ID          // that the next collection gets
-	rows   *rowTree    // of collections and garbage, as this record leaves them; nil until there were any
-	owners []owner     // of these collections
-	moves  []move      // of whole databases
-	second []byte      // the payload, if it is one of KindEffects2
-	order  []orderedOp // scratch
+	two    bool               // the record is one of KindEffects2
+	next   ID                 // that the next collection gets
+	rows   *rowTree           // of collections and garbage, as this record leaves them; nil until there were any
+	owners []owner            // of these collections
+	moves  []move             // of whole databases
+	second []byte             // the payload, if it is one of KindEffects2
+	order  []layout.OrderedOp // scratch
 
 	row   []byte // of a collection, that is read
 	value []byte // what Get has returned last
@@ -63,7 +64,7 @@ const indexFrom = 8
 
 func (t *Txn) begin(now time.Time) {
 	t.now, t.nowMs, t.open, t.err = now, now.UnixMilli(), true, nil
-	t.payload.reset(t.q.over.buffer())
+	t.payload.Reset(t.q.over.buffer())
 	t.counts, t.cleared = t.counts[:0], false
 	t.places, t.db, t.space = t.q.places, 0, t.q.places[0]
 	t.changes = t.changes[:0]
@@ -88,29 +89,29 @@ func (t *Txn) Use(db int) (was int) {
 func (t *Txn) Len() (int64, error) { return t.keys(t.space), t.err }
 
 // keys is the number of keys in a space, as the record leaves it.
-func (t *Txn) keys(s space) int64 {
+func (t *Txn) keys(s layout.Space) int64 {
 	for i := range t.counts {
-		if t.counts[i].space == s {
-			return t.counts[i].keys
+		if t.counts[i].Space == s {
+			return t.counts[i].Keys
 		}
 	}
 	return t.q.keys[s]
 }
 
 // count notes that a space has more keys, or fewer.
-func (t *Txn) count(s space, more int64) {
+func (t *Txn) count(s layout.Space, more int64) {
 	for i := range t.counts {
-		if t.counts[i].space == s {
-			t.counts[i].keys += more
+		if t.counts[i].Space == s {
+			t.counts[i].Keys += more
 			return
 		}
 	}
-	t.counts = append(t.counts, counted{s, t.q.keys[s] + more})
+	t.counts = append(t.counts, layout.Counted{Space: s, Keys: t.q.keys[s] + more})
 }
 
 // of is the meta row of a key in the database that is used, valid until the next call.
 func (t *Txn) of(key []byte) []byte {
-	t.meta = appendKeyRow(t.meta[:0], t.space, key)
+	t.meta = layout.AppendKeyRow(t.meta[:0], t.space, key)
 	return t.meta
 }
 
@@ -126,7 +127,7 @@ func (t *Txn) Get(key []byte) (Entry, bool, error) {
 // Exists implements View.
 func (t *Txn) Exists(key []byte) (bool, error) {
 	e, present, err := t.peek(t.of(key))
-	return present && !e.expired(t.nowMs), err
+	return present && !e.Expired(t.nowMs), err
 }
 
 // find looks a meta row up in the record's own effects and in the overlay. known means that Pebble need not be asked.
@@ -178,7 +179,7 @@ func (t *Txn) peek(row []byte) (e Entry, present bool, err error) {
 	if known {
 		return e, present, nil
 	}
-	if present, e.ExpireAt, known = t.q.recent.get(row); known {
+	if present, e.ExpireAt, known = t.q.recent.Get(row); known {
 		return e, present, nil
 	}
 	return t.base(row, false)
@@ -190,27 +191,27 @@ func (t *Txn) base(row []byte, value bool) (Entry, bool, error) {
 		return Entry{}, false, t.fail(err)
 	}
 	defer t.q.s.gate.leave()
-	in, key := splitKeyRow(row)
+	in, key := layout.SplitKeyRow(row)
 	if value {
-		if e, known := t.q.s.reads.get(in, key, t.value[:0]); known {
+		if e, known := t.q.s.reads.Get(in, key, t.value[:0]); known {
 			t.value = e.Value
 			e.Value = slices.Clip(e.Value)
 			return e, true, nil
 		}
 	}
-	version := t.q.s.reads.now()
+	version := t.q.s.reads.Now()
 	e, closer, err := t.q.s.newest(row, &t.fresh)
 	if err != nil {
 		return Entry{}, false, t.fail(err)
 	}
-	t.q.recent.note(row, closer != nil, e)
+	t.q.recent.Note(row, closer != nil, e)
 	if closer == nil {
 		return Entry{}, false, nil
 	}
 	if value {
 		t.value = bulk.Append(t.value[:0], e.Value)
 		e.Value = slices.Clip(t.value)
-		t.q.s.reads.put(in, key, e, version)
+		t.q.s.reads.Put(in, key, e, version)
 	} else {
 		e.Value = nil
 	}
@@ -232,14 +233,14 @@ func (t *Txn) Effects() []byte {
 	if t.err != nil {
 		return nil
 	}
-	if t.two && t.payload.n > 0 {
+	if t.two && t.payload.N > 0 {
 		var effects []byte
-		effects, t.order = t.payload.ordered(t.second[:0], t.order, t.notes(), t.system)
+		effects, t.order = t.payload.Ordered(t.second[:0], t.order, t.notes(), t.system)
 		t.second = effects[:0]
 		return effects
 	}
 	keys := t.keys(0) // there were no others before the first record of KindEffects2
-	return t.payload.finish(keys, keys != t.q.keys[0])
+	return t.payload.Finish(keys, keys != t.q.keys[0])
 }
 
 // unnamed are the collections whose rows the record changes without a meta row that names them.
@@ -254,12 +255,12 @@ func (t *Txn) unnamed() []owner {
 func (t *Txn) system(b []byte) ([]byte, int) {
 	n := 0
 	if t.next != t.q.next {
-		b, n = appendSystem(b, nextIDRow, uint64(t.next)), n+1
+		b, n = layout.AppendSystem(b, layout.NextIDRow, uint64(t.next)), n+1
 	}
-	slices.SortFunc(t.counts, func(a, b counted) int { return cmp.Compare(a.space, b.space) })
+	slices.SortFunc(t.counts, func(a, b layout.Counted) int { return cmp.Compare(a.Space, b.Space) })
 	for _, c := range t.counts {
-		if c.keys != t.q.keys[c.space] {
-			b, n = appendSystem(b, countRowOf(c.space), uint64(c.keys)), n+1
+		if c.Keys != t.q.keys[c.Space] {
+			b, n = layout.AppendSystem(b, layout.CountRowOf(c.Space), uint64(c.Keys)), n+1
 		}
 	}
 	return b, n
@@ -268,19 +269,19 @@ func (t *Txn) system(b []byte) ([]byte, int) {
 // Commit tells that Effects are in the log as record lsn, and ends the Txn. LSNs must rise.
 func (t *Txn) Commit(lsn wal.LSN) {
 	q := t.q
-	if t.err != nil || t.payload.n == 0 {
+	if t.err != nil || t.payload.N == 0 {
 		t.Abort()
 		return
 	}
 	t.tell(lsn)
-	q.over.add(lsn, t.payload.buf, t.cleared, t.changes, t.rows)
+	q.over.add(lsn, t.payload.Buf, t.cleared, t.changes, t.rows)
 	q.over.once.add(lsn, t.once)
 	q.next, q.two, q.places = t.next, q.two || t.two, t.places
 	for _, c := range t.counts {
-		q.keys[c.space] = c.keys
+		q.keys[c.Space] = c.Keys
 	}
 	t.touch()
-	t.payload.buf = nil
+	t.payload.Buf = nil
 	t.end()
 }
 
@@ -288,7 +289,7 @@ func (t *Txn) touch() {
 	q := t.q
 	if t.cleared {
 		q.loseUploads()
-		q.recent.forget()
+		q.recent.Forget()
 	}
 	if q.touched != nil {
 		t.touchAll()
@@ -307,9 +308,9 @@ func (t *Txn) touch() {
 	}
 	for i := range t.changes {
 		c := &t.changes[i]
-		q.recent.note(c.row, !c.deleted, c.entry)
+		q.recent.Note(c.row, !c.deleted, c.entry)
 		if c.entry.ExpireAt != 0 {
-			q.expires(Row(c.row[0]), c.entry.ExpireAt)
+			q.expires(layout.Row(c.row[0]), c.entry.ExpireAt)
 		}
 		q.fieldExpires(c.entry)
 		if q.touched != nil {
@@ -324,8 +325,8 @@ func (t *Txn) touch() {
 
 // touchRow tells of a key, if a database still has it.
 func (t *Txn) touchRow(row []byte, how Touch) {
-	s, key := splitKeyRow(row)
-	if db := t.places.database(s); db >= 0 {
+	s, key := layout.SplitKeyRow(row)
+	if db := t.places.Database(s); db >= 0 {
 		t.q.touched(db, key, how)
 	}
 }
@@ -335,17 +336,17 @@ func (t *Txn) Abort() {
 	if !t.open {
 		return
 	}
-	if t.err == nil && t.payload.n == 0 {
+	if t.err == nil && t.payload.N == 0 {
 		t.tell(0)
 	}
-	t.q.over.recycle(t.payload.buf)
-	t.payload.buf = nil
+	t.q.over.recycle(t.payload.Buf)
+	t.payload.Buf = nil
 	t.end()
 }
 
 func (t *Txn) end() {
 	t.open, t.then = false, nil
-	t.payload.n = 0
+	t.payload.N = 0
 	t.err = errTxnEnded
 	if cap(t.value) > keepValue {
 		t.value = nil

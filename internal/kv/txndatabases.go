@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"repld/internal/kv/layout"
 )
 
 // Touch says how a record has touched keys.
@@ -31,14 +33,14 @@ type move struct {
 }
 
 // plain reports whether a program that knows one database could have written what changes keys of a space.
-func (t *Txn) plain(s space) bool { return s == 0 && t.places[0] == 0 }
+func (t *Txn) plain(s layout.Space) bool { return s == 0 && t.places[0] == 0 }
 
 // place gives the databases other spaces.
-func (t *Txn) place(p places) {
+func (t *Txn) place(p layout.Places) {
 	if p == t.places {
 		return
 	}
-	t.payload.setRow([]byte(placesRow), p.encode())
+	t.payload.SetRow([]byte(layout.PlacesRow), p.Encode())
 	t.places = p
 	t.space = p[t.db]
 }
@@ -102,16 +104,16 @@ func (t *Txn) Empty() error {
 
 // total is the number of keys in all spaces.
 func (t *Txn) total() (n int64) {
-	for s := range space(spaces) {
+	for s := range layout.Space(layout.Spaces) {
 		n += t.keys(s)
 	}
 	return n
 }
 
 // unused returns a space that no database has, and no key is left in.
-func (t *Txn) unused() (space, bool) {
-	for s := range space(spaces) {
-		if t.places.database(s) < 0 && t.keys(s) == 0 {
+func (t *Txn) unused() (layout.Space, bool) {
+	for s := range layout.Space(layout.Spaces) {
+		if t.places.Database(s) < 0 && t.keys(s) == 0 {
 			return s, true
 		}
 	}
@@ -125,7 +127,7 @@ func (t *Txn) Move(key []byte, db int) error {
 	if err != nil || !present {
 		return err
 	}
-	if err := t.put(appendKeyRow(nil, t.places[db], key), e.Type, e.Value, e.ExpireAt); err != nil {
+	if err := t.put(layout.AppendKeyRow(nil, t.places[db], key), e.Type, e.Value, e.ExpireAt); err != nil {
 		return err
 	}
 	return t.remove(from, e)
@@ -134,8 +136,8 @@ func (t *Txn) Move(key []byte, db int) error {
 // Exists reports whether a database has a key after the record that is being committed: for who is told by Touched.
 func (q *Sequencer) Exists(db int, key []byte) bool {
 	t := &q.txn
-	e, present, err := t.peek(appendKeyRow(nil, t.places[db], key))
-	return err != nil || present && !e.expired(t.nowMs)
+	e, present, err := t.peek(layout.AppendKeyRow(nil, t.places[db], key))
+	return err != nil || present && !e.Expired(t.nowMs)
 }
 
 // touchAll tells of whole databases.
@@ -153,35 +155,35 @@ func (t *Txn) touchAll() {
 // are of where the space does not tell.
 func (t *Txn) notes() (notes [][]byte) {
 	for _, o := range t.unnamed() {
-		s, key := splitKeyRow(o.row)
-		notes = append(notes, append(o.id.Append([]byte{noteKey, byte(t.places.database(s))}), key...))
+		s, key := layout.SplitKeyRow(o.row)
+		notes = append(notes, append(o.id.Append([]byte{layout.NoteKey, byte(t.places.Database(s))}), key...))
 	}
 	for _, m := range t.moves {
-		letter := byte(noteEmptied)
+		letter := byte(layout.NoteEmptied)
 		if m.what == TouchedSwapped {
-			letter = noteSwapped
+			letter = layout.NoteSwapped
 		}
 		notes = append(notes, []byte{letter, byte(m.a), byte(m.b)})
 	}
-	if t.places == ownPlaces {
+	if t.places == layout.OwnPlaces {
 		return notes
 	}
-	var told [spaces]bool
+	var told [layout.Spaces]bool
 	for _, c := range t.changes {
-		s, _ := splitKeyRow(c.row)
-		if db := t.places.database(s); db != int(s) && !told[s] {
+		s, _ := layout.SplitKeyRow(c.row)
+		if db := t.places.Database(s); db != int(s) && !told[s] {
 			told[s] = true
-			notes = append(notes, []byte{noteSpace, byte(s), byte(db)})
+			notes = append(notes, []byte{layout.NoteSpace, byte(s), byte(db)})
 		}
 	}
 	return notes
 }
 
 // abandoned returns a space with keys that no database has.
-func (q *Sequencer) abandoned() (space, bool) {
+func (q *Sequencer) abandoned() (layout.Space, bool) {
 	for s, n := range q.keys {
-		if n > 0 && q.places.database(space(s)) < 0 {
-			return space(s), true
+		if n > 0 && q.places.Database(layout.Space(s)) < 0 {
+			return layout.Space(s), true
 		}
 	}
 	return 0, false
@@ -230,8 +232,8 @@ func (q *Sequencer) Abandoned(_ time.Time, limit int) (rows [][]byte, err error)
 
 // DropAbandoned removes a row that Abandoned has returned, and reports whether it was still there.
 func (t *Txn) DropAbandoned(row []byte) (bool, error) {
-	s, _ := splitKeyRow(row)
-	if t.places.database(s) >= 0 {
+	s, _ := layout.SplitKeyRow(row)
+	if t.places.Database(s) >= 0 {
 		return false, nil
 	}
 	e, present, err := t.peek(row)

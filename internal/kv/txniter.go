@@ -3,6 +3,8 @@ package kv
 import (
 	"bytes"
 	"slices"
+
+	"repld/internal/kv/layout"
 )
 
 // Iter implements View. It costs time in proportion to the effects in flight. What the Txn writes after the call is not
@@ -40,7 +42,7 @@ func (t *Txn) shadows(o RangeOptions) []shadow {
 	var list []shadow
 	for i := range t.changes {
 		c := &t.changes[i]
-		if s, key := splitKeyRow(c.row); s == t.space && o.contains(key) {
+		if s, key := layout.SplitKeyRow(c.row); s == t.space && o.contains(key) {
 			list = append(list, shadow{key: key, entry: c.entry, deleted: c.deleted})
 		}
 	}
@@ -49,7 +51,7 @@ func (t *Txn) shadows(o RangeOptions) []shadow {
 	}
 	for name, p := range t.q.over.keys {
 		row := []byte(name)
-		s, key := splitKeyRow(row)
+		s, key := layout.SplitKeyRow(row)
 		if _, ok := t.own(row); !ok && s == t.space && o.contains(key) {
 			list = append(list, shadow{key: key, entry: p.entry, deleted: p.deleted})
 		}

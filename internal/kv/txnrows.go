@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -45,7 +46,7 @@ func (t *Txn) NewID() (ID, error) {
 
 // Row implements Rows.
 func (t *Txn) Row(id ID, name []byte) (value []byte, ok bool, err error) {
-	t.row = appendRow(t.row[:0], id, name)
+	t.row = layout.AppendRow(t.row[:0], id, name)
 	return t.get(t.row)
 }
 
@@ -59,7 +60,7 @@ func (t *Txn) get(row []byte) (value []byte, ok bool, err error) {
 			return v.value, !v.deleted, nil
 		}
 	}
-	scripts := Row(row[0]) == RowScript // they outlive a Clear
+	scripts := layout.Row(row[0]) == layout.RowScript // they outlive a Clear
 	if t.cleared && !scripts {
 		return nil, false, nil
 	}
@@ -118,7 +119,7 @@ func (t *Txn) setRaw(row, value []byte) error {
 	if t.rows == nil {
 		t.rows = newRowTree()
 	}
-	k, v := t.payload.setRow(row, value)
+	k, v := t.payload.SetRow(row, value)
 	t.rows.ReplaceOrInsert(k, rowValue{value: v})
 	return nil
 }
@@ -130,7 +131,7 @@ func (t *Txn) deleteRaw(row []byte) error {
 	if t.rows == nil {
 		t.rows = newRowTree()
 	}
-	t.rows.ReplaceOrInsert(t.payload.deleteRow(row), rowValue{deleted: true})
+	t.rows.ReplaceOrInsert(t.payload.DeleteRow(row), rowValue{deleted: true})
 	return nil
 }
 
@@ -150,11 +151,11 @@ func (t *Txn) SetRow(key []byte, id ID, name, value []byte) error {
 	if err := t.changeRow(key, id); err != nil {
 		return err
 	}
-	if len(t.payload.buf)+len(name)+len(value) > t.q.s.o.MaxRecordBytes {
-		return t.fail(fmt.Errorf("record of %d bytes and more: %w: limit %d", len(t.payload.buf)+len(name)+len(value), ErrTooLarge, t.q.s.o.MaxRecordBytes))
+	if len(t.payload.Buf)+len(name)+len(value) > t.q.s.o.MaxRecordBytes {
+		return t.fail(fmt.Errorf("record of %d bytes and more: %w: limit %d", len(t.payload.Buf)+len(name)+len(value), ErrTooLarge, t.q.s.o.MaxRecordBytes))
 	}
-	t.row = appendRow(t.row[:0], id, name)
-	k, v := t.payload.setRow(t.row, value)
+	t.row = layout.AppendRow(t.row[:0], id, name)
+	k, v := t.payload.SetRow(t.row, value)
 	t.rows.ReplaceOrInsert(k, rowValue{value: v})
 	return nil
 }
@@ -164,8 +165,8 @@ func (t *Txn) DeleteRow(key []byte, id ID, name []byte) error {
 	if err := t.changeRow(key, id); err != nil {
 		return err
 	}
-	t.row = appendRow(t.row[:0], id, name)
-	t.rows.ReplaceOrInsert(t.payload.deleteRow(t.row), rowValue{deleted: true})
+	t.row = layout.AppendRow(t.row[:0], id, name)
+	t.rows.ReplaceOrInsert(t.payload.DeleteRow(t.row), rowValue{deleted: true})
 	return nil
 }
 
@@ -192,7 +193,7 @@ func (t *Txn) Rename(from, to []byte) error {
 		return err
 	}
 	if e.Rows != 0 {
-		if err := t.SetRow(to, e.Rows, []byte{NameOwner}, to); err != nil {
+		if err := t.SetRow(to, e.Rows, []byte{layout.NameOwner}, to); err != nil {
 			return err
 		}
 	}
@@ -205,7 +206,7 @@ func (t *Txn) Discard(id ID) error {
 		return nil
 	}
 	t.q.wasted = true
-	t.row = appendGarbage(t.row[:0], id)
+	t.row = layout.AppendGarbage(t.row[:0], id)
 	return t.setRaw(t.row, nil)
 }
 
@@ -218,9 +219,9 @@ func (q *Sequencer) Garbage(_ time.Time, limit int) ([]ID, error) {
 		return nil, nil
 	}
 	var ids []ID
-	it := q.s.scan(nil, rowRange{from: []byte{byte(RowGarbage)}, to: []byte{byte(RowGarbage) + 1}}, rowHead)
+	it := q.s.scan(nil, rowRange{from: []byte{byte(layout.RowGarbage)}, to: []byte{byte(layout.RowGarbage) + 1}}, layout.RowHead)
 	for len(ids) < limit && it.Next() {
-		if id, _, ok := SplitID(it.Name()); ok && !q.over.rows.Has(it.key) && !q.uploading(id) {
+		if id, _, ok := layout.SplitID(it.Name()); ok && !q.over.rows.Has(it.key) && !q.uploading(id) {
 			ids = append(ids, id)
 		}
 	}
@@ -248,9 +249,9 @@ func (t *Txn) Sweep(id ID) (bool, error) {
 	if err := it.Close(); err != nil {
 		return false, t.fail(err)
 	}
-	it = t.ScanRows(id, []byte{NameGroup}, []byte{NameGroup + 1}, false)
+	it = t.ScanRows(id, []byte{layout.NameGroup}, []byte{layout.NameGroup + 1}, false)
 	for it.Next() {
-		if group, _, ok := SplitID(it.Value()); ok {
+		if group, _, ok := layout.SplitID(it.Value()); ok {
 			groups = append(groups, group)
 		}
 	}
@@ -263,14 +264,14 @@ func (t *Txn) Sweep(id ID) (bool, error) {
 		}
 	}
 	if len(names) > sweepRows {
-		t.payload.deleteRows(id)
+		t.payload.DeleteRows(id)
 	} else {
 		for _, name := range names {
-			t.row = appendRow(t.row[:0], id, name)
-			t.payload.deleteRow(t.row)
+			t.row = layout.AppendRow(t.row[:0], id, name)
+			t.payload.DeleteRow(t.row)
 		}
 	}
-	t.row = appendGarbage(t.row[:0], id)
+	t.row = layout.AppendGarbage(t.row[:0], id)
 	return true, t.deleteRaw(t.row)
 }
 

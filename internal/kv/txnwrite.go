@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"repld/internal/base/bulk"
+	"repld/internal/kv/layout"
 )
 
 // Set makes key hold a string, to expire at expireAt (unix milliseconds, 0 = never). ErrTooLarge above the limits.
@@ -25,14 +26,14 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 		return err
 	}
 	e := Entry{Type: typ, ExpireAt: expireAt}
-	s, _ := splitKeyRow(row)
+	s, _ := layout.SplitKeyRow(row)
 	if typ != TypeString || !t.plain(s) || was.Fields != 0 {
 		if err := t.newer(); err != nil {
 			return err
 		}
 	}
 	if typ != TypeString {
-		if err := e.readBody(value); err != nil {
+		if err := e.ReadBody(value); err != nil {
 			return t.fail(err)
 		}
 	}
@@ -42,17 +43,17 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 		}
 	}
 	if present && was.ExpireAt != 0 && was.ExpireAt != expireAt {
-		t.payload.deleteExpiry(was.ExpireAt, row)
+		t.payload.DeleteExpiry(was.ExpireAt, row)
 	}
 	if len(value) >= bulk.Large {
 		defer bulk.Begin(len(value))()
 	}
-	k, v := t.payload.setMeta(typ, row, value, expireAt)
+	k, v := t.payload.SetMeta(typ, row, value, expireAt)
 	e.Value = v
 	if expireAt != 0 && (!present || was.ExpireAt != expireAt) {
-		t.payload.setExpiry(expireAt, k)
+		t.payload.SetExpiry(expireAt, k)
 	}
-	t.payload.moveFieldExpiry(k, was.Fields, e.Fields)
+	t.payload.MoveFieldExpiry(k, was.Fields, e.Fields)
 	if !present {
 		t.count(s, 1)
 	}
@@ -61,7 +62,7 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 }
 
 func (t *Txn) checkSizes(row, value []byte, expireAt int64) error {
-	_, key := splitKeyRow(row)
+	_, key := layout.SplitKeyRow(row)
 	switch {
 	case t.err != nil:
 		return t.err
@@ -69,8 +70,8 @@ func (t *Txn) checkSizes(row, value []byte, expireAt int64) error {
 		return t.fail(fmt.Errorf("key of %d bytes: %w: limit %d", len(key), ErrTooLarge, MaxKeyBytes))
 	case len(value) > MaxValueBytes:
 		return t.fail(fmt.Errorf("value of %d bytes: %w: limit %d", len(value), ErrTooLarge, MaxValueBytes))
-	case len(t.payload.buf)+len(key)+len(value) > t.q.s.o.MaxRecordBytes:
-		return t.fail(fmt.Errorf("record of %d bytes and more: %w: limit %d", len(t.payload.buf)+len(key)+len(value), ErrTooLarge, t.q.s.o.MaxRecordBytes))
+	case len(t.payload.Buf)+len(key)+len(value) > t.q.s.o.MaxRecordBytes:
+		return t.fail(fmt.Errorf("record of %d bytes and more: %w: limit %d", len(t.payload.Buf)+len(key)+len(value), ErrTooLarge, t.q.s.o.MaxRecordBytes))
 	case expireAt < 0:
 		return t.fail(errors.New("expiry is before 1970"))
 	}
@@ -84,13 +85,13 @@ func (t *Txn) Delete(key []byte) (existed bool, err error) {
 	if err != nil || !present {
 		return false, err
 	}
-	return !e.expired(t.nowMs), t.drop(row, e)
+	return !e.Expired(t.nowMs), t.drop(row, e)
 }
 
 // DeleteExpired removes the key of a meta row, as Expired returns it, if it has expired at Now and has not been removed yet, and reports whether it did.
 func (t *Txn) DeleteExpired(row []byte) (bool, error) {
 	e, present, err := t.peek(row)
-	if err != nil || !present || !e.expired(t.nowMs) {
+	if err != nil || !present || !e.Expired(t.nowMs) {
 		return false, err
 	}
 	return true, t.drop(row, e)
@@ -116,26 +117,26 @@ func (t *Txn) Forget(key []byte) error {
 
 // remove removes a meta row, which holds e. The rows of a collection, if it named any, are another key's now.
 func (t *Txn) remove(row []byte, e Entry) error {
-	s, _ := splitKeyRow(row)
+	s, _ := layout.SplitKeyRow(row)
 	if !t.plain(s) || e.Fields != 0 {
 		if err := t.newer(); err != nil {
 			return err
 		}
 	}
-	k := t.payload.deleteRow(row)
+	k := t.payload.DeleteRow(row)
 	if e.ExpireAt != 0 {
-		t.payload.deleteExpiry(e.ExpireAt, k)
+		t.payload.DeleteExpiry(e.ExpireAt, k)
 	}
-	t.payload.moveFieldExpiry(k, e.Fields, 0)
+	t.payload.MoveFieldExpiry(k, e.Fields, 0)
 	t.count(s, -1)
-	t.change(change{row: k, deleted: true, stale: e.expired(t.nowMs)})
+	t.change(change{row: k, deleted: true, stale: e.Expired(t.nowMs)})
 	return nil
 }
 
 // SetExpire changes when key expires (0 = never) and reports whether there is such a key.
 func (t *Txn) SetExpire(key []byte, expireAt int64) (bool, error) {
 	e, present, err := t.read(t.of(key))
-	if err != nil || !present || e.expired(t.nowMs) {
+	if err != nil || !present || e.Expired(t.nowMs) {
 		return false, err
 	}
 	if e.ExpireAt == expireAt {
@@ -149,14 +150,14 @@ func (t *Txn) Clear() error {
 	if t.err != nil {
 		return t.err
 	}
-	if t.total() == 0 && t.payload.n == 0 {
+	if t.total() == 0 && t.payload.N == 0 {
 		return nil
 	}
 	if t.q.two {
 		t.two = true
 	}
-	t.payload.clear()
-	for s := range space(spaces) {
+	t.payload.Clear()
+	for s := range layout.Space(layout.Spaces) {
 		if n := t.keys(s); n > 0 {
 			t.count(s, -n)
 		}
@@ -165,7 +166,7 @@ func (t *Txn) Clear() error {
 	t.changes = t.changes[:0]
 	clear(t.index)
 	t.owners, t.moves = t.owners[:0], t.moves[:0]
-	t.place(ownPlaces)
+	t.place(layout.OwnPlaces)
 	if t.rows != nil {
 		clearUsers(t.rows)
 	}

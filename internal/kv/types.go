@@ -2,56 +2,34 @@ package kv
 
 import (
 	"time"
+
+	"repld/internal/kv/layout"
 )
 
-// Type says what a user key holds.
-type Type uint8
+// What views and transactions speak of is defined with its bytes.
+type (
+	Entry  = layout.Entry
+	ID     = layout.ID
+	Result = layout.Result
+	Type   = layout.Type
+)
 
+// Types of values, and limits.
 const (
-	// TypeString is a value of bytes, stored inline in the key's meta row.
-	TypeString Type = 1
-	// The others are collections: the meta row says how they are kept (package collection).
-	TypeList   Type = 2
-	TypeSet    Type = 3
-	TypeZSet   Type = 4
-	TypeHash   Type = 5
-	TypeStream Type = 6
-	// TypeLong is a string in chunks, which are rows: see Upload. Views answer it as TypeString.
-	TypeLong Type = 7
+	TypeString = layout.TypeString
+	TypeList   = layout.TypeList
+	TypeSet    = layout.TypeSet
+	TypeZSet   = layout.TypeZSet
+	TypeHash   = layout.TypeHash
+	TypeStream = layout.TypeStream
+	TypeLong   = layout.TypeLong
+
+	Databases     = layout.Databases
+	NoDatabase    = layout.NoDatabase
+	MaxKeyBytes   = layout.MaxKeyBytes
+	MaxIDBytes    = layout.MaxIDBytes
+	MaxReplyBytes = layout.MaxReplyBytes
 )
-
-// String returns the name that the Redis command TYPE answers.
-func (t Type) String() string {
-	switch t {
-	case TypeString, TypeLong:
-		return "string"
-	case TypeList:
-		return "list"
-	case TypeSet:
-		return "set"
-	case TypeZSet:
-		return "zset"
-	case TypeHash:
-		return "hash"
-	case TypeStream:
-		return "stream"
-	}
-	return "none"
-}
-
-// Entry is what a user key holds.
-type Entry struct {
-	Type     Type
-	Value    []byte // the string, or a collection's meta row; its capacity equals its length, so append copies
-	ExpireAt int64  // unix milliseconds, 0 = never
-	Rows     ID     // of a collection that has rows of its own
-	Fields   int64  // a time before which no field of a hash expires, unix milliseconds, 0 = none does
-}
-
-// expired reports whether the entry is hidden at now (unix milliseconds).
-func (e Entry) expired(now int64) bool { return expiredAt(e.ExpireAt, now) }
-
-func expiredAt(expireAt, now int64) bool { return expireAt != 0 && expireAt <= now }
 
 // View is state to read, as of one fixed time: keys whose ExpireAt is not after Now are hidden. It is used by one
 // goroutine at a time.

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -67,7 +68,7 @@ type verifier struct {
 	checked  func(file string) bool // may be nil
 	progress func(done, total int64)
 	report   VerifyReport
-	keys     [spaces]int64
+	keys     [layout.Spaces]int64
 	done     int64
 	total    int64
 	keysSum  uint64 // of the hashes of (expiry, key), by the keys …
@@ -211,7 +212,7 @@ func (v *verifier) rows() error {
 	v.report.Digest = d.sum(sys.pos)
 	for s, n := range v.keys {
 		if sys.keys[s] != n {
-			v.problem("number of keys: row %q says %d, counted %d", countRowOf(space(s)), sys.keys[s], n)
+			v.problem("number of keys: row %q says %d, counted %d", layout.CountRowOf(layout.Space(s)), sys.keys[s], n)
 		}
 	}
 	if v.indexed != v.report.Expiring || v.indexSum != v.keysSum {
@@ -230,18 +231,18 @@ func (v *verifier) rows() error {
 }
 
 func (v *verifier) row(key, value []byte) {
-	switch Row(key[0]) {
-	case RowSystem:
-		if s := string(key); s != positionRow && s != placesRow && s != nextIDRow && (!strings.HasPrefix(s, countRow) || len(s) > len(countRow)+1) {
+	switch layout.Row(key[0]) {
+	case layout.RowSystem:
+		if s := string(key); s != layout.PositionRow && s != layout.PlacesRow && s != layout.NextIDRow && (!strings.HasPrefix(s, layout.CountRow) || len(s) > len(layout.CountRow)+1) {
 			v.problem("unknown system row %q", key)
 		}
-	case RowKey, RowOtherKey:
-		if err := (operation{kind: kindSet, key: key, value: value}).check2(); err != nil {
+	case layout.RowKey, layout.RowOtherKey:
+		if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).Check2(); err != nil {
 			v.problem("row %q: %v", key, err)
 			return
 		}
-		e, _ := decodeMeta(value) // checked
-		s, user := splitKeyRow(key)
+		e, _ := layout.DecodeMeta(value) // checked
+		s, user := layout.SplitKeyRow(key)
 		v.keys[s]++
 		v.report.Keys++
 		if e.ExpireAt != 0 {
@@ -252,23 +253,23 @@ func (v *verifier) row(key, value []byte) {
 			v.collections.meta(user, e)
 		}
 		v.fields.meta(key, e)
-	case RowExpiry, RowOtherExpiry:
-		if err := (operation{kind: kindSet, key: key, value: value}).check2(); err != nil {
+	case layout.RowExpiry, layout.RowOtherExpiry:
+		if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).Check2(); err != nil {
 			v.problem("row %q: %v", key, err)
 			return
 		}
-		at, name := splitExpiryRow(key)
+		at, name := layout.SplitExpiryRow(key)
 		v.indexed++
-		v.indexSum += expiryHash(at, expiringRow(Row(key[0]), name))
-	case RowOnce, RowOnceExpiry:
+		v.indexSum += expiryHash(at, layout.ExpiringRow(layout.Row(key[0]), name))
+	case layout.RowOnce, layout.RowOnceExpiry:
 		v.once(key, value)
-	case RowCollection, RowGarbage, RowScript, RowFieldExpiry:
-		op := operation{kind: kindSet, key: key, value: value}
-		if err := op.check2(); err != nil {
+	case layout.RowCollection, layout.RowGarbage, layout.RowScript, layout.RowFieldExpiry:
+		op := layout.Operation{Kind: layout.KindSet, Key: key, Value: value}
+		if err := op.Check2(); err != nil {
 			v.problem("row %q: %v", key, err)
-		} else if Row(key[0]) == RowCollection {
+		} else if layout.Row(key[0]) == layout.RowCollection {
 			v.collections.row(key, value)
-		} else if Row(key[0]) == RowFieldExpiry {
+		} else if layout.Row(key[0]) == layout.RowFieldExpiry {
 			v.fields.row(key)
 		}
 	default:

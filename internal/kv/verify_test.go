@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/kv/layout"
 )
 
 // closedState writes a small state and closes it.
@@ -42,20 +44,20 @@ func meddle(t *testing.T, fs vfs.FS, fn func(db *pebble.DB) error) {
 }
 
 func TestVerifyFindsContradictions(t *testing.T) {
-	expiry := appendExpiryRow(nil, ms(time.Hour), keyRow([]byte("b")))
+	expiry := layout.AppendExpiryRow(nil, ms(time.Hour), keyRow([]byte("b")))
 	for _, tc := range []struct {
 		name, want string
 		fn         func(db *pebble.DB) error
 	}{
 		{"nothing", "", func(*pebble.DB) error { return nil }},
 		{"count", "number of keys", func(db *pebble.DB) error {
-			return db.Set([]byte(countRow), []byte{0, 0, 0, 0, 0, 0, 0, 3}, pebble.NoSync)
+			return db.Set([]byte(layout.CountRow), []byte{0, 0, 0, 0, 0, 0, 0, 3}, pebble.NoSync)
 		}},
 		{"lost key", "number of keys", func(db *pebble.DB) error { return db.Delete([]byte("\x01a"), pebble.NoSync) }},
 		{"lost index row", "expiry index", func(db *pebble.DB) error { return db.Delete(expiry, pebble.NoSync) }},
 		{"wrong index row", "expiry index", func(db *pebble.DB) error {
 			return errors.Join(db.Delete(expiry, pebble.NoSync),
-				db.Set(appendExpiryRow(nil, ms(time.Minute), keyRow([]byte("b"))), nil, pebble.NoSync))
+				db.Set(layout.AppendExpiryRow(nil, ms(time.Minute), keyRow([]byte("b"))), nil, pebble.NoSync))
 		}},
 		{"bad row", "meta row", func(db *pebble.DB) error { return db.Set([]byte("\x01a"), []byte{9, 9}, pebble.NoSync) }},
 		{"unknown class", "unknown class", func(db *pebble.DB) error { return db.Set([]byte("\x09a"), nil, pebble.NoSync) }},

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"repld/internal/kv/layout"
 )
 
 // collections checks that each collection with rows of its own has exactly one key, and as many elements as that says. Keys stand before rows, so what both say is summed up and compared at
@@ -28,8 +30,8 @@ type collections struct {
 
 func (c *collections) begin(r pebble.Reader) error {
 	c.garbage = map[ID]bool{}
-	return walkBounded(r, &pebble.IterOptions{LowerBound: []byte{byte(RowGarbage)}, UpperBound: []byte{byte(RowGarbage) + 1}}, func(key, _ []byte) error {
-		id, _, ok := SplitID(key[min(rowHead, len(key)):])
+	return walkBounded(r, &pebble.IterOptions{LowerBound: []byte{byte(layout.RowGarbage)}, UpperBound: []byte{byte(layout.RowGarbage) + 1}}, func(key, _ []byte) error {
+		id, _, ok := layout.SplitID(key[min(layout.RowHead, len(key)):])
 		if !ok {
 			return fmt.Errorf("garbage row %q: %w", key, ErrCorrupt)
 		}
@@ -40,35 +42,35 @@ func (c *collections) begin(r pebble.Reader) error {
 
 // meta takes the meta row of a collection with rows: flags · id · number of elements · …
 func (c *collections) meta(key []byte, e Entry) {
-	_, rest, _ := SplitID(e.Value[1:])
+	_, rest, _ := layout.SplitID(e.Value[1:])
 	n, _ := binary.Uvarint(rest)
 	c.keys++
 	c.byKeys += collectionHash(e.Rows, key, n)
 }
 
 func (c *collections) row(key, value []byte) {
-	id, name, _ := splitRow(key)
+	id, name, _ := layout.SplitRow(key)
 	if id != c.id {
 		c.finish()
 		c.id, c.owner, c.group, c.elements, c.ranks, c.times = id, nil, false, 0, 0, 0
 	}
 	switch name[0] {
-	case NameOwner:
+	case layout.NameOwner:
 		c.owner = append([]byte{}, value...)
-	case NameStream:
+	case layout.NameStream:
 		c.group = true
-	case NameField:
+	case layout.NameField:
 		c.elements++
-		if at, _ := binary.Uvarint(value); at != 0 && len(name) >= fieldHead {
-			c.times += expiryHash(int64(at), name[fieldHead:])
+		if at, _ := binary.Uvarint(value); at != 0 && len(name) >= layout.FieldHead {
+			c.times += expiryHash(int64(at), name[layout.FieldHead:])
 		}
-	case NameExpiry:
-		if len(name) >= expiryHead {
-			c.times -= expiryHash(splitExpiryRow(name))
+	case layout.NameExpiry:
+		if len(name) >= layout.ExpiryHead {
+			c.times -= expiryHash(layout.SplitExpiryRow(name))
 		}
-	case NameMember, NameScore, NameElement, NameEntry, NameChunk:
+	case layout.NameMember, layout.NameScore, layout.NameElement, layout.NameEntry, layout.NameChunk:
 		c.elements++
-	case NameRank:
+	case layout.NameRank:
 		c.ranks++
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"repld/internal/base/bulk"
+	"repld/internal/kv/layout"
 )
 
 // ReadView reads committed, applied state. Each read sees the newest state unless the view is pinned. It is for one
@@ -20,11 +21,11 @@ type ReadView struct {
 	nowMs int64
 	snap  *pebble.Snapshot
 	open  bool
-	db    int     // the database that keys are looked for in
-	at    *places // of databases, for the current read; for all once the view is pinned
-	key   []byte  // the row key of the current read
-	value []byte  // what Get has returned last
-	row   []byte  // what Row has returned last
+	db    int            // the database that keys are looked for in
+	at    *layout.Places // of databases, for the current read; for all once the view is pinned
+	key   []byte         // the row key of the current read
+	value []byte         // what Get has returned last
+	row   []byte         // what Row has returned last
 }
 
 // View returns a view at time now. It costs no snapshot. On a closed or failed store its methods return the reason.
@@ -43,7 +44,7 @@ func (v *ReadView) Use(db int) (was int) {
 }
 
 // locate begins a read: it finds the space of the database. What is read may be another database's if moved says so afterwards.
-func (v *ReadView) locate() (space, error) {
+func (v *ReadView) locate() (layout.Space, error) {
 	if v.err != nil {
 		return 0, v.err
 	}
@@ -108,7 +109,7 @@ func (v *ReadView) Get(key []byte) (Entry, bool, error) {
 // Look implements View.
 func (v *ReadView) Look(key []byte) (Entry, bool, error) {
 	if at := v.s.places.Load(); at != nil && v.err == nil && v.snap == nil {
-		if e, known := v.s.reads.get(at[v.db], key, v.value[:0]); known && v.s.places.Load() == at {
+		if e, known := v.s.reads.Get(at[v.db], key, v.value[:0]); known && v.s.places.Load() == at {
 			return v.found(e)
 		}
 	}
@@ -124,19 +125,19 @@ func (v *ReadView) search(key []byte) (Entry, bool, error) {
 	case v.snap != nil:
 		return v.get(in, key)
 	}
-	version := v.s.reads.now()
+	version := v.s.reads.Now()
 	e, ok, err := v.get(in, key)
 	if v.moved() {
 		return v.search(key)
 	}
 	if ok && err == nil {
-		v.s.reads.put(in, key, e, version)
+		v.s.reads.Put(in, key, e, version)
 	}
 	return e, ok, err
 }
 
 // get is Look from Pebble.
-func (v *ReadView) get(in space, key []byte) (Entry, bool, error) {
+func (v *ReadView) get(in layout.Space, key []byte) (Entry, bool, error) {
 	e, closer, err := v.lookup(in, key)
 	if closer == nil {
 		return Entry{}, false, err
@@ -151,7 +152,7 @@ func (v *ReadView) get(in space, key []byte) (Entry, bool, error) {
 // found returns e, whose value lies in the view's buffer, unless it has expired.
 func (v *ReadView) found(e Entry) (Entry, bool, error) {
 	v.value = e.Value
-	if e.expired(v.nowMs) {
+	if e.Expired(v.nowMs) {
 		return Entry{}, false, nil
 	}
 	e.Value = e.Value[:len(e.Value):len(e.Value)]
@@ -171,12 +172,12 @@ func (v *ReadView) Exists(key []byte) (bool, error) {
 	if err == nil && v.moved() {
 		return v.Exists(key)
 	}
-	return closer != nil && !e.expired(v.nowMs), err
+	return closer != nil && !e.Expired(v.nowMs), err
 }
 
 // lookup returns a nil closer when there is nothing to return; otherwise the entry is valid until it is closed.
-func (v *ReadView) lookup(in space, key []byte) (Entry, io.Closer, error) {
-	v.key = appendKeyRow(v.key[:0], in, key)
+func (v *ReadView) lookup(in layout.Space, key []byte) (Entry, io.Closer, error) {
+	v.key = layout.AppendKeyRow(v.key[:0], in, key)
 	if v.snap == nil {
 		return v.s.newest(v.key, &v.value)
 	}
@@ -187,13 +188,13 @@ func (v *ReadView) lookup(in space, key []byte) (Entry, io.Closer, error) {
 func (s *Store) newest(row []byte, fresh *[]byte) (Entry, io.Closer, error) {
 	value, present, known := s.staged.get(row, (*fresh)[:0])
 	if *fresh = value; !known {
-		s.compactions.read(1)
+		s.compactions.Read(1)
 		return getMeta(s.db, row)
 	}
 	if !present {
 		return Entry{}, nil, nil
 	}
-	e, err := decodeMeta(value)
+	e, err := layout.DecodeMeta(value)
 	if err != nil {
 		return Entry{}, nil, fmt.Errorf("read key %q: %w", row[1:], err)
 	}
@@ -215,7 +216,7 @@ func getMeta(r pebble.Reader, row []byte) (Entry, io.Closer, error) {
 		}
 		return Entry{}, nil, readError("read key", err)
 	}
-	e, err := decodeMeta(b)
+	e, err := layout.DecodeMeta(b)
 	if err != nil {
 		return Entry{}, nil, errors.Join(fmt.Errorf("read key %q: %w", row[1:], err), closer.Close())
 	}

@@ -1,6 +1,9 @@
 package kv
 
-import "repld/wal"
+import (
+	"repld/internal/kv/layout"
+	"repld/wal"
+)
 
 // Position is that of the state that the view reads. A view that is not pinned reads at least that one.
 func (v *ReadView) Position() (p wal.Position, err error) {
@@ -10,7 +13,7 @@ func (v *ReadView) Position() (p wal.Position, err error) {
 	case v.snap == nil:
 		return v.s.Applied(), nil
 	}
-	err = readRow(v.snap, positionRow, func(b []byte) (err error) { p, err = decodePosition(b); return err })
+	err = readRow(v.snap, layout.PositionRow, func(b []byte) (err error) { p, err = layout.DecodePosition(b); return err })
 	return p, err
 }
 

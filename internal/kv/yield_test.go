@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"repld/internal/kv/layout"
 )
 
 // While others are busy a digest works for a twentieth of the time, but reads its floor, so that it ends (R12); with a rate of its own it keeps to that.
@@ -64,7 +66,7 @@ func TestWalkLetsMemtablesGo(t *testing.T) {
 			t.Errorf("%q after %q", key, last)
 		}
 		last = string(key)
-		if Row(key[0]) != RowKey {
+		if layout.Row(key[0]) != layout.RowKey {
 			return nil
 		}
 		if rows++; rows == 1 {

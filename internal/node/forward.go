@@ -12,6 +12,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/group/peers"
+	"repld/internal/redis/link"
 	"repld/internal/redis/server"
 	"repld/replicate"
 )
@@ -26,7 +27,7 @@ type forwarder struct {
 	links      forwardLinks
 }
 
-var _ server.Forwarder = (*forwarder)(nil)
+var _ link.Forwarder = (*forwarder)(nil)
 
 // forwardLinks are the open links, and the nodes that they lead to.
 type forwardLinks struct {
@@ -79,10 +80,10 @@ func (f *forwardLinks) closeBut(active string, keep func(node string) bool) (lef
 	return left
 }
 
-// Active implements server.Forwarder.
+// Active implements link.Forwarder.
 func (f *forwarder) Active() bool { return f.Group.Active() }
 
-// Open implements server.Forwarder.
+// Open implements link.Forwarder.
 func (f *forwarder) Open(ctx context.Context) (conn net.Conn, epochs bool, err error) {
 	m, ok := f.Roster.Active()
 	switch {
@@ -110,7 +111,7 @@ func (f *forwarder) Open(ctx context.Context) (conn net.Conn, epochs bool, err e
 	return l, ok && s.Peer().Version >= epochsSince, nil
 }
 
-// Changed implements server.Forwarder.
+// Changed implements link.Forwarder.
 func (f *forwarder) Changed() <-chan struct{} { return f.Roster.Changed() }
 
 // lastWords is how long a former active that is not suspected to be gone may take to say what became of commands that it was sent: in a switchover it refuses those

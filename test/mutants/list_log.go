@@ -7,7 +7,7 @@ var logMutants = []Mutant{
 	{Name: "wal-forgets-unsynced", Rule: "R1", Critical: true, File: "wal/append.go",
 		Find:    "		l.mu.tail.push(f)\n",
 		Replace: "		l.mu.tail.push(f)\n		l.mu.tail.trim()\n", Layers: layers(logTests.only("TestReadersAheadOfTheDisk"))},
-	{Name: "aiofs-old-block", Rule: "R1", Critical: true, File: "internal/base/aiofs/direct.go",
+	{Name: "aiofs-old-block", Rule: "R1", Critical: true, File: "internal/base/aiofs/direct_linux.go",
 		Find:    "func (d *direct) forget() { d.image = d.image[:0] }",
 		Replace: "func (d *direct) forget() {}", Layers: layers(fileTests)},
 	{Name: "wal-failed-fsync-goes-on", Hangs: true, Rule: "R10", Critical: true, File: "wal/append.go",

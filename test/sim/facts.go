@@ -9,7 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/torture/history"
 	"repld/internal/torture/invariant"
 	"repld/wal"
@@ -214,8 +214,8 @@ func (f *facts) take(x *wal.Frame) {
 		f.swept += f.left.see(history.RareIn(r), x.Epoch)
 		s := set{epoch: x.Epoch, record: number(r)}
 		if r.Kind.Effects() {
-			if err := kv.WalkEffects(r, func(e kv.Effect) error {
-				if e.Row == kv.RowKey && e.Op == kv.OpSet {
+			if err := layout.WalkEffects(r, func(e layout.Effect) error {
+				if e.Row == layout.RowKey && e.Op == layout.OpSet {
 					s.key, s.value = string(e.Key), string(e.Value)
 				}
 				return nil

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"repld/internal/collection"
-	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -44,20 +44,20 @@ func (h *History) Frames(from, to wal.LSN) ([]admin.LogFrame, error) {
 }
 
 // effectText is an effect in one line, without its value.
-func effectText(e kv.Effect) (text string) {
-	if e.Op == kv.OpSwap {
+func effectText(e layout.Effect) (text string) {
+	if e.Op == layout.OpSwap {
 		return fmt.Sprintf("swap databases %d and %d", e.Database, e.Other)
 	}
-	if e.Database > 0 && e.Row != kv.RowSystem {
+	if e.Database > 0 && e.Row != layout.RowSystem {
 		defer func(db int) { text = fmt.Sprintf("database %d: %s", db, text) }(e.Database)
 	}
 	switch e.Row {
-	case kv.RowOnce:
+	case layout.RowOnce:
 		return fmt.Sprintf("%s result of id %q", e.Op, e.Key)
-	case kv.RowOnceExpiry:
+	case layout.RowOnceExpiry:
 		return fmt.Sprintf("%s expiry of the result of id %q", e.Op, e.Key)
 	}
-	if e.Row == kv.RowCollection {
+	if e.Row == layout.RowCollection {
 		element, ok := collection.ElementOf(e.Name, e.Value)
 		if !ok {
 			return fmt.Sprintf("%s a row of %q", e.Op, e.Key)
@@ -65,9 +65,9 @@ func effectText(e kv.Effect) (text string) {
 		return fmt.Sprintf("%s %q of %s %q (%d bytes)", e.Op, element.Name, element.Type, e.Key, len(element.Value))
 	}
 	switch e.Op {
-	case kv.OpSet:
+	case layout.OpSet:
 		return fmt.Sprintf("set %q (%d bytes)", e.Key, len(e.Value))
-	case kv.OpDelete:
+	case layout.OpDelete:
 		return fmt.Sprintf("del %q", e.Key)
 	}
 	return e.Op.String()
@@ -81,7 +81,7 @@ func describeFrame(f *wal.Frame) (admin.LogFrame, error) {
 		out := admin.LogRecord{LSN: r.LSN, Kind: r.Kind.String()}
 		switch r.Kind {
 		case wal.KindEffects, wal.KindEffects2:
-			err := kv.WalkEffects(r, func(e kv.Effect) error {
+			err := layout.WalkEffects(r, func(e layout.Effect) error {
 				out.Effects = append(out.Effects, effectText(e))
 				return nil
 			})

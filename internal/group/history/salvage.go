@@ -14,6 +14,7 @@ import (
 
 	"repld/internal/group/history/predicate"
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/glob"
@@ -185,16 +186,16 @@ func (s *salvage) record(keys map[string]*netEffect, part uint64, r wal.Record) 
 	if !r.Kind.Effects() {
 		return nil
 	}
-	return kv.WalkEffects(r, func(e kv.Effect) error {
+	return layout.WalkEffects(r, func(e layout.Effect) error {
 		switch {
-		case e.Row != kv.RowKey && (e.Row != kv.RowCollection || e.Key == nil):
+		case e.Row != layout.RowKey && (e.Row != layout.RowCollection || e.Key == nil):
 		case s.except != nil && s.except.Has(e):
 			if part == 0 {
 				s.result.Excepted++
 			}
-		case e.Op == kv.OpSwap:
+		case e.Op == layout.OpSwap:
 			s.swapped[e.Database], s.swapped[e.Other] = true, true
-		case e.Op == kv.OpClear:
+		case e.Op == layout.OpClear:
 			if part == 0 {
 				s.result.Clears++
 			}
@@ -209,8 +210,8 @@ func (s *salvage) record(keys map[string]*netEffect, part uint64, r wal.Record) 
 }
 
 // within reports whether a database is among those that an effect clears or swaps.
-func within(e kv.Effect, db int) bool {
-	return e.Database == kv.NoDatabase || e.Database == db || e.Op == kv.OpSwap && e.Other == db
+func within(e layout.Effect, db int) bool {
+	return e.Database == kv.NoDatabase || e.Database == db || e.Op == layout.OpSwap && e.Other == db
 }
 
 // nameOf tells keys of all databases apart.
@@ -364,11 +365,11 @@ func (h *touches) record(r wal.Record) error {
 		h.carried--
 		return nil
 	}
-	return kv.WalkEffects(r, func(e kv.Effect) error {
-		if e.Row != kv.RowKey && e.Row != kv.RowCollection {
+	return layout.WalkEffects(r, func(e layout.Effect) error {
+		if e.Row != layout.RowKey && e.Row != layout.RowCollection {
 			return nil
 		}
-		if e.Op == kv.OpClear || e.Op == kv.OpSwap {
+		if e.Op == layout.OpClear || e.Op == layout.OpSwap {
 			for _, k := range h.keys {
 				k.touched = k.touched || within(e, k.db)
 			}

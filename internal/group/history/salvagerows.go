@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -20,21 +21,21 @@ type rowEffect struct {
 }
 
 // take notes an effect on a key or on one of its rows.
-func (s *salvage) take(keys map[string]*netEffect, e kv.Effect, lsn wal.LSN) {
+func (s *salvage) take(keys map[string]*netEffect, e layout.Effect, lsn wal.LSN) {
 	name := nameOf(e.Database, e.Key)
 	k := keys[name]
-	if e.Type == kv.TypeStream || e.Row == kv.RowCollection && kv.OfStream(e.Name) {
+	if e.Type == kv.TypeStream || e.Row == layout.RowCollection && layout.OfStream(e.Name) {
 		keys[name] = &netEffect{db: e.Database, key: string(e.Key), typ: kv.TypeStream, stream: true, lsn: lsn}
 		return
 	}
-	if e.Row == kv.RowCollection && e.Name[0] == kv.NameChunk { // its key may never take it, or be written meanwhile
+	if e.Row == layout.RowCollection && e.Name[0] == layout.NameChunk { // its key may never take it, or be written meanwhile
 		if s.chunks[e.ID] == nil {
 			s.chunks[e.ID] = map[string]rowEffect{}
 		}
-		s.chunks[e.ID][string(e.Name)] = rowEffect{bytes.Clone(e.Value), e.Op == kv.OpDelete}
+		s.chunks[e.ID][string(e.Name)] = rowEffect{bytes.Clone(e.Value), e.Op == layout.OpDelete}
 		return
 	}
-	if e.Row == kv.RowCollection {
+	if e.Row == layout.RowCollection {
 		if k == nil || k.id != e.ID {
 			k = &netEffect{db: e.Database, key: string(e.Key), id: e.ID, old: k == nil}
 			keys[name] = k
@@ -42,11 +43,11 @@ func (s *salvage) take(keys map[string]*netEffect, e kv.Effect, lsn wal.LSN) {
 		if k.rows == nil {
 			k.rows = map[string]rowEffect{}
 		}
-		k.rows[string(e.Name)] = rowEffect{bytes.Clone(e.Value), e.Op == kv.OpDelete}
+		k.rows[string(e.Name)] = rowEffect{bytes.Clone(e.Value), e.Op == layout.OpDelete}
 		k.lsn = lsn
 		return
 	}
-	next := &netEffect{db: e.Database, key: string(e.Key), typ: e.Type, value: bytes.Clone(e.Value), expireAt: e.ExpireAt, id: e.ID, del: e.Op == kv.OpDelete, meta: true, lsn: lsn}
+	next := &netEffect{db: e.Database, key: string(e.Key), typ: e.Type, value: bytes.Clone(e.Value), expireAt: e.ExpireAt, id: e.ID, del: e.Op == layout.OpDelete, meta: true, lsn: lsn}
 	if k != nil && k.id == e.ID && e.ID != 0 {
 		next.rows, next.old = k.rows, k.old
 	} else if k == nil {
@@ -84,7 +85,7 @@ func (k *netEffect) same(t *kv.Txn, e kv.Entry, ok bool) (bool, error) {
 		return false, nil
 	}
 	for name, r := range k.rows {
-		if name[0] == kv.NameOwner {
+		if name[0] == layout.NameOwner {
 			continue
 		}
 		value, there, err := t.Row(e.Rows, []byte(name))
@@ -128,7 +129,7 @@ func (k *netEffect) write(t *kv.Txn, e kv.Entry) error {
 	if !k.meta {
 		return nil
 	}
-	return t.Put(key, k.typ, kv.WithID(k.value, id), k.expireAt)
+	return t.Put(key, k.typ, layout.WithID(k.value, id), k.expireAt)
 }
 
 // fits reports whether rows of an older collection still have it to go to.
@@ -138,7 +139,7 @@ func (k *netEffect) fits(e kv.Entry, ok bool) bool {
 
 // complete reports whether the suffix has made the collection: then its owner's row is there.
 func (k *netEffect) complete() bool {
-	r, ok := k.rows[string([]byte{kv.NameOwner})]
+	r, ok := k.rows[string([]byte{layout.NameOwner})]
 	return ok && !r.del && k.meta
 }
 

@@ -63,12 +63,12 @@ type Host interface {
 }
 
 const (
-	SyntaxError  = "ERR syntax error"
-	errNotInt    = "ERR value is not an integer or out of range"
-	NotFloat     = "ERR value is not a valid float"
-	errWrongType = "WRONGTYPE Operation against a key holding the wrong kind of value"
-	errTooLong   = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
-	ErrNoKey     = "ERR no such key"
+	SyntaxError = "ERR syntax error"
+	errNotInt   = "ERR value is not an integer or out of range"
+	NotFloat    = "ERR value is not a valid float"
+	WrongType   = "WRONGTYPE Operation against a key holding the wrong kind of value"
+	errTooLong  = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
+	ErrNoKey    = "ERR no such key"
 )
 
 // ErrReplied is a handler's way to stop after it has answered.
@@ -129,7 +129,7 @@ func (c *Call) Str(key []byte) (e kv.Entry, ok bool, err error) {
 		return e, false, err
 	}
 	if ok && e.Type != kv.TypeString {
-		return e, false, c.Fail(errWrongType)
+		return e, false, c.Fail(WrongType)
 	}
 	return e, ok, nil
 }
@@ -198,4 +198,9 @@ func NameOK(b []byte) bool {
 		}
 	}
 	return true
+}
+
+// SingleLine makes a text fit into an error reply.
+func SingleLine(s string) string {
+	return strings.NewReplacer("\r", " ", "\n", " ").Replace(s)
 }

@@ -5,6 +5,7 @@ import (
 
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/redis/resp"
 )
 
@@ -25,7 +26,7 @@ func (c *Call) typed(key []byte, typ kv.Type) (e kv.Entry, ok bool, err error) {
 		return e, false, err
 	}
 	if ok && e.Type != typ {
-		return e, false, c.Fail(errWrongType)
+		return e, false, c.Fail(WrongType)
 	}
 	c.Scattered = c.Scattered || e.Rows != 0
 	return e, ok, nil
@@ -79,6 +80,11 @@ func (c *Call) OpenZSet(key []byte) (*collection.ZSet, error) {
 	return &c.zset, c.open(&c.zset, kv.TypeZSet, key)
 }
 
+// OpenZSetSource opens a sorted set that the command may wait for.
+func (c *Call) OpenZSetSource(key []byte) (*collection.ZSet, error) {
+	return &c.zset, c.openSource(&c.zset, kv.TypeZSet, key)
+}
+
 // Changed turns the error of a change into an answer, where the command is to blame. Not by Fail: what the command has changed before must not stay.
 func (c *Call) Changed(err error) error {
 	if errors.Is(err, collection.ErrTooLong) {
@@ -87,17 +93,17 @@ func (c *Call) Changed(err error) error {
 	return err
 }
 
-// scanOptions are what HSCAN, SSCAN and ZSCAN take.
-type scanOptions struct {
-	cursor  uint64
-	pattern []byte
-	count   int
+// ScanOptions are what HSCAN, SSCAN and ZSCAN take.
+type ScanOptions struct {
+	Cursor  uint64
+	Pattern []byte
+	Count   int
 	names   bool // without values
 }
 
 // scanArgs reads the cursor, argument 2, and what stands behind it.
-func (c *Call) scanArgs() (o scanOptions, err error) {
-	o.count = 10
+func (c *Call) scanArgs() (o ScanOptions, err error) {
+	o.Count = 10
 	for i := 3; i < len(c.Args); i += 2 {
 		more := i+1 < len(c.Args)
 		switch {
@@ -109,9 +115,9 @@ func (c *Call) scanArgs() (o scanOptions, err error) {
 			if v < 1 {
 				return o, c.Fail(SyntaxError)
 			}
-			o.count = int(min(v, maxScanCount))
+			o.Count = int(min(v, maxScanCount))
 		case c.Is(i, "match") && more:
-			o.pattern = c.Args[i+1]
+			o.Pattern = c.Args[i+1]
 		case c.Is(i, "novalues") && c.Cmd.Name == "hscan":
 			o.names = true
 			i--
@@ -122,8 +128,8 @@ func (c *Call) scanArgs() (o scanOptions, err error) {
 	return o, nil
 }
 
-// scanCollection answers HSCAN, SSCAN or ZSCAN: each writes what belongs to an element, and returns of how many parts that is.
-func (c *Call) scanCollection(o Opener, typ kv.Type, scan func(scanOptions) (next uint64, parts int, err error)) error {
+// ScanCollection answers HSCAN, SSCAN or ZSCAN: each writes what belongs to an element, and returns of how many parts that is.
+func (c *Call) ScanCollection(o Opener, typ kv.Type, scan func(ScanOptions) (next uint64, parts int, err error)) error {
 	cursor, ok := parseCursor(c.Args[2])
 	if !ok {
 		return c.Fail("ERR invalid cursor")
@@ -139,7 +145,7 @@ func (c *Call) scanCollection(o Opener, typ kv.Type, scan func(scanOptions) (nex
 	if err != nil {
 		return err
 	}
-	options.cursor = cursor
+	options.Cursor = cursor
 	at := c.W.Len()
 	next, parts, err := scan(options)
 	if err != nil {
@@ -169,7 +175,7 @@ func (c *Call) copyTo(key []byte, e kv.Entry) error {
 			return err
 		}
 	}
-	return c.Txn.Put(key, e.Type, kv.WithID(e.Value, id), e.ExpireAt)
+	return c.Txn.Put(key, e.Type, layout.WithID(e.Value, id), e.ExpireAt)
 }
 
 // encodingOf is what OBJECT ENCODING answers.

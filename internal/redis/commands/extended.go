@@ -2,7 +2,9 @@ package commands
 
 import (
 	"bytes"
+	"math"
 	"math/big"
+	"strconv"
 	"strings"
 )
 
@@ -116,4 +118,39 @@ func HumanFloat(v float64) []byte {
 	var x extended
 	x.f.SetPrec(mantissa).SetFloat64(v)
 	return x.format()
+}
+
+// ParseDouble reads a number as strtod does, with nothing left over.
+func ParseDouble(b []byte) (v float64, inRange, ok bool) {
+	digits := strings.TrimLeft(string(b), "+-")
+	if len(b)-len(digits) > 1 || len(b) == 0 {
+		return 0, false, false
+	}
+	if EqualFold([]byte(digits), "inf") || EqualFold([]byte(digits), "infinity") {
+		sign := 1
+		if b[0] == '-' {
+			sign = -1
+		}
+		return math.Inf(sign), true, true
+	}
+	if !isNumber([]byte(digits)) {
+		return 0, false, false
+	}
+	text := string(b)
+	if strings.HasPrefix(strings.ToLower(digits), "0x") && !strings.ContainsAny(digits, "pP") {
+		text += "p0" // Go wants the exponent
+	}
+	v, err := strconv.ParseFloat(text, 64)
+	return v, err == nil && (v != 0 || strings.Trim(mantissaOf(digits), "0.") == ""), true
+}
+
+// mantissaOf is a number without its sign and exponent.
+func mantissaOf(digits string) string {
+	lower := strings.ToLower(digits)
+	if hex, ok := strings.CutPrefix(lower, "0x"); ok {
+		m, _, _ := strings.Cut(hex, "p")
+		return m
+	}
+	m, _, _ := strings.Cut(lower, "e")
+	return m
 }

@@ -269,10 +269,10 @@ func cmdHGetAll(c *Call) error {
 }
 
 func cmdHScan(c *Call) error {
-	return c.scanCollection(&c.hash, kv.TypeHash, func(o scanOptions) (uint64, int, error) {
+	return c.ScanCollection(&c.hash, kv.TypeHash, func(o ScanOptions) (uint64, int, error) {
 		n := 0
-		next, err := c.hash.Scan(o.cursor, o.count, func(field, value []byte) {
-			if o.pattern == nil || glob.Match(o.pattern, field, false) {
+		next, err := c.hash.Scan(o.Cursor, o.Count, func(field, value []byte) {
+			if o.Pattern == nil || glob.Match(o.Pattern, field, false) {
 				c.W.Bulk(field)
 				if n++; !o.names {
 					c.W.Bulk(value)
@@ -284,8 +284,8 @@ func cmdHScan(c *Call) error {
 	})
 }
 
-// randomCount is the count of HRANDFIELD, SRANDMEMBER and ZRANDMEMBER: different elements, or with a negative number each may come again.
-func (c *Call) randomCount(i int) (n int, again bool, err error) {
+// RandomCount is the count of HRANDFIELD, SRANDMEMBER and ZRANDMEMBER: different elements, or with a negative number each may come again.
+func (c *Call) RandomCount(i int) (n int, again bool, err error) {
 	v, err := c.RangeArg(i, -math.MaxInt64, math.MaxInt64)
 	if err != nil {
 		return 0, false, err
@@ -296,8 +296,8 @@ func (c *Call) randomCount(i int) (n int, again bool, err error) {
 	return int(v), false, nil
 }
 
-// draw calls take with the index of each element that was drawn out of n, in any order, and how often it was. It stops when the reply is too long.
-func (c *Call) draw(n, count int, again bool) map[int]int {
+// Draw calls take with the index of each element that was drawn out of n, in any order, and how often it was. It stops when the reply is too long.
+func (c *Call) Draw(n, count int, again bool) map[int]int {
 	drawn := map[int]int{}
 	if again {
 		for range min(count, maxDraw) {
@@ -338,7 +338,7 @@ func cmdHRandField(c *Call) error {
 		}
 		return err
 	}
-	n, again, err := c.randomCount(2)
+	n, again, err := c.RandomCount(2)
 	if err != nil {
 		return err
 	}
@@ -361,7 +361,7 @@ func cmdHRandField(c *Call) error {
 		c.W.Array(0)
 		return nil
 	}
-	return c.answerDrawn(c.draw(living, n, again), values, func(fn func(member []byte, value func()) bool) error {
+	return c.AnswerDrawn(c.Draw(living, n, again), values, func(fn func(member []byte, value func()) bool) error {
 		return h.Each(func(field, value []byte) bool { return fn(field, func() { c.W.Bulk(value) }) })
 	})
 }
@@ -380,8 +380,8 @@ func randomField(h *collection.Hash, n int) (field []byte, err error) {
 	return field, err
 }
 
-// answerDrawn answers the elements that were drawn, with their values if they are wanted: in RESP3 as pairs.
-func (c *Call) answerDrawn(drawn map[int]int, values bool, each func(fn func(member []byte, value func()) bool) error) error {
+// AnswerDrawn answers the elements that were drawn, with their values if they are wanted: in RESP3 as pairs.
+func (c *Call) AnswerDrawn(drawn map[int]int, values bool, each func(fn func(member []byte, value func()) bool) error) error {
 	total := 0
 	for _, times := range drawn {
 		total += times

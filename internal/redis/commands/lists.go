@@ -64,7 +64,7 @@ func cmdPop(c *Call) error {
 	count := int64(-1)
 	if len(c.Args) == 3 {
 		var err error
-		if count, err = c.positiveArg(2); err != nil {
+		if count, err = c.PositiveArg(2); err != nil {
 			return err
 		}
 	}
@@ -109,13 +109,13 @@ func (c *Call) end(i int) (left bool, err error) {
 	return false, c.Fail(SyntaxError)
 }
 
-// mpopArgs are the arguments of LMPOP and ZMPOP, and of their blocking forms, from the number of keys on.
-func (c *Call) mpopArgs(from int, end func(i int) (bool, error)) (keys [][]byte, first bool, count int64, err error) {
-	if keys, err = c.numKeys(from, 1, errNumKeys, SyntaxError); err != nil {
+// MPopArgs are the arguments of LMPOP and ZMPOP, and of their blocking forms, from the number of keys on.
+func (c *Call) MPopArgs(from int, end func(c *Call, i int) (bool, error)) (keys [][]byte, first bool, count int64, err error) {
+	if keys, err = c.NumKeys(from, 1, errNumKeys, SyntaxError); err != nil {
 		return nil, false, 0, err
 	}
 	i := from + 1 + len(keys)
-	if first, err = end(i); err != nil {
+	if first, err = end(c, i); err != nil {
 		return nil, false, 0, err
 	}
 	count = -1
@@ -135,7 +135,7 @@ func (c *Call) mpopArgs(from int, end func(i int) (bool, error)) (keys [][]byte,
 }
 
 func cmdLMPop(c *Call) error {
-	keys, left, count, err := c.mpopArgs(1, c.end)
+	keys, left, count, err := c.MPopArgs(1, (*Call).end)
 	if err != nil {
 		return err
 	}
@@ -249,11 +249,11 @@ func (c *Call) between(i, n int) (from, to int, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	from, to = clampIndexes(a, b, n)
+	from, to = ClampIndexes(a, b, n)
 	return from, to, nil
 }
 
-func clampIndexes(a, b int64, n int) (from, to int) {
+func ClampIndexes(a, b int64, n int) (from, to int) {
 	if a < 0 {
 		a = max(a+int64(n), 0)
 	}

@@ -51,7 +51,7 @@ func (c *Call) replyFound(e kv.Entry, ok bool, err error) error {
 	case !ok:
 		c.W.Null()
 	case e.Type != kv.TypeString:
-		return c.Fail(errWrongType)
+		return c.Fail(WrongType)
 	default:
 		c.W.Bulk(e.Value)
 	}

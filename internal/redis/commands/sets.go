@@ -39,8 +39,8 @@ func Sets() []*Command {
 	})
 }
 
-// countChanges applies change to each argument from 2 on and answers how often it did something.
-func (c *Call) countChanges(change func([]byte) (bool, error)) error {
+// CountChanges applies change to each argument from 2 on and answers how often it did something.
+func (c *Call) CountChanges(change func([]byte) (bool, error)) error {
 	n := int64(0)
 	for _, m := range c.Args[2:] {
 		did, err := change(m)
@@ -60,7 +60,7 @@ func cmdSAdd(c *Call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.countChanges(s.Add); err != nil {
+	if err := c.CountChanges(s.Add); err != nil {
 		return err
 	}
 	return s.Save()
@@ -71,7 +71,7 @@ func cmdSRem(c *Call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.countChanges(s.Remove); err != nil {
+	if err := c.CountChanges(s.Remove); err != nil {
 		return err
 	}
 	return s.Save()
@@ -160,8 +160,8 @@ func cmdSCard(c *Call) error {
 	return nil
 }
 
-// positiveArg is argument i, which counts something.
-func (c *Call) positiveArg(i int) (int64, error) {
+// PositiveArg is argument i, which counts something.
+func (c *Call) PositiveArg(i int) (int64, error) {
 	v, err := c.IntOr(i, "ERR value is out of range, must be positive")
 	if err == nil && v < 0 {
 		return 0, c.Fail("ERR value is out of range, must be positive")
@@ -176,7 +176,7 @@ func cmdSPop(c *Call) error {
 	count := int64(-1)
 	if len(c.Args) == 3 {
 		var err error
-		if count, err = c.positiveArg(2); err != nil {
+		if count, err = c.PositiveArg(2); err != nil {
 			return err
 		}
 	}
@@ -227,7 +227,7 @@ func cmdSRandMember(c *Call) error {
 		}
 		return err
 	}
-	n, again, err := c.randomCount(2)
+	n, again, err := c.RandomCount(2)
 	if err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func cmdSRandMember(c *Call) error {
 		c.W.Array(0)
 		return nil
 	}
-	return c.answerDrawn(c.draw(s.Len(), n, again), false, func(fn func([]byte, func()) bool) error {
+	return c.AnswerDrawn(c.Draw(s.Len(), n, again), false, func(fn func([]byte, func()) bool) error {
 		return s.Each(func(m []byte) bool { return fn(m, nil) })
 	})
 }
@@ -258,10 +258,10 @@ func cmdSMembers(c *Call) error {
 }
 
 func cmdSScan(c *Call) error {
-	return c.scanCollection(&c.set, kv.TypeSet, func(o scanOptions) (uint64, int, error) {
+	return c.ScanCollection(&c.set, kv.TypeSet, func(o ScanOptions) (uint64, int, error) {
 		n := 0
-		next, err := c.set.Scan(o.cursor, o.count, func(m []byte) {
-			if o.pattern == nil || glob.Match(o.pattern, m, false) {
+		next, err := c.set.Scan(o.Cursor, o.Count, func(m []byte) {
+			if o.Pattern == nil || glob.Match(o.Pattern, m, false) {
 				c.W.Bulk(m)
 				n++
 			}
@@ -352,8 +352,8 @@ func intersect(sets []*collection.Set, add func([]byte) bool) error {
 
 const errNumKeys = "ERR numkeys should be greater than 0"
 
-// numKeys are the keys whose number argument i tells. least and most are the errors for too few and too many; behind them there are at least so many arguments more.
-func (c *Call) numKeys(i, behind int, least, most string) (keys [][]byte, err error) {
+// NumKeys are the keys whose number argument i tells. least and most are the errors for too few and too many; behind them there are at least so many arguments more.
+func (c *Call) NumKeys(i, behind int, least, most string) (keys [][]byte, err error) {
 	notInt := least
 	if least != errNumKeys {
 		notInt = errNotInt
@@ -371,8 +371,8 @@ func (c *Call) numKeys(i, behind int, least, most string) (keys [][]byte, err er
 	return c.Args[i+1 : i+1+int(n)], nil
 }
 
-// limitArg is the option LIMIT, the last one there may be, of SINTERCARD and ZINTERCARD; 0 is none.
-func (c *Call) limitArg(from int) (limit int64, err error) {
+// LimitArg is the option LIMIT, the last one there may be, of SINTERCARD and ZINTERCARD; 0 is none.
+func (c *Call) LimitArg(from int) (limit int64, err error) {
 	for i := from; i < len(c.Args); i++ {
 		if !c.Is(i, "limit") || i+1 == len(c.Args) {
 			return 0, c.Fail(SyntaxError)
@@ -390,11 +390,11 @@ func (c *Call) limitArg(from int) (limit int64, err error) {
 }
 
 func cmdSInterCard(c *Call) error {
-	keys, err := c.numKeys(1, 0, errNumKeys, "ERR Number of keys can't be greater than number of args")
+	keys, err := c.NumKeys(1, 0, errNumKeys, "ERR Number of keys can't be greater than number of args")
 	if err != nil {
 		return err
 	}
-	limit, err := c.limitArg(2 + len(keys))
+	limit, err := c.LimitArg(2 + len(keys))
 	if err != nil {
 		return err
 	}

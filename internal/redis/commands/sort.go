@@ -114,7 +114,7 @@ func (c *Call) sortElements(o *sorting) (list []sorted, err error) {
 			err = c.zset.Each(collection.Start, collection.End, o.native && o.desc, func(e collection.Scored) bool { return add(e.Member) })
 		}
 	default:
-		err = c.Fail(errWrongType)
+		err = c.Fail(WrongType)
 	}
 	return list, err
 }
@@ -165,7 +165,7 @@ func (c *Call) weigh(o *sorting, list []sorted) error {
 		}
 		if !o.alpha && s.text != nil {
 			text, _, _ := bytes.Cut(s.text, []byte{0}) // as strtod has it
-			v, inRange, ok := parseDouble(bytes.TrimLeft(text, " \t\n\v\f\r"))
+			v, inRange, ok := ParseDouble(bytes.TrimLeft(text, " \t\n\v\f\r"))
 			wrong = wrong || len(text) > 0 && (!ok || !inRange) || math.IsNaN(v)
 			s.weight = v
 		}

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"time"
 
-	"repld/internal/collection"
 	"repld/internal/kv"
 )
 
@@ -25,8 +24,8 @@ func (c *Call) Wait(w Waiting) error {
 	return ErrReplied
 }
 
-// timeoutArg is argument i, seconds to wait for.
-func (c *Call) timeoutArg(i int) (time.Duration, error) {
+// SecondsArg is argument i, seconds to wait for.
+func (c *Call) SecondsArg(i int) (time.Duration, error) {
 	x, ok := parseExtended(c.Args[i])
 	if !ok {
 		return 0, c.Fail("ERR timeout is not a float or out of range")
@@ -40,11 +39,11 @@ func (c *Call) timeoutArg(i int) (time.Duration, error) {
 	case seconds == 0:
 		return 0, nil
 	}
-	return time.Duration(min(math.Ceil(seconds*1000), longestWait)) * time.Millisecond, nil
+	return time.Duration(min(math.Ceil(seconds*1000), float64(LongestWait))) * time.Millisecond, nil
 }
 
-// longestWait is as many milliseconds as a Duration takes.
-const longestWait = float64(math.MaxInt64 / 2 / int64(time.Millisecond))
+// LongestWait is as many milliseconds as a Duration takes.
+const LongestWait = math.MaxInt64 / 2 / int64(time.Millisecond)
 
 // TimeoutAt returns where the arguments of a command that waits say how long, 0 if it is not to wait.
 func (c *Command) TimeoutAt(args [][]byte) int {
@@ -90,32 +89,25 @@ func (c *Command) Shorten(args [][]byte, waited time.Duration) (shorter [][]byte
 	return shorter, left < 1
 }
 
-// Blockers are the commands that wait until a list or a sorted set has something.
+// Blockers are the commands that wait until a list has something.
 func Blockers() []*Command {
 	const list = Write | NoScript | Waits
 	many := KeyRange{1, -2, 1}
-	return append(InGroup("list", []*Command{
+	return InGroup("list", []*Command{
 		{Name: "blpop", Arity: -3, Flags: list, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the first element of a list, and waits for one.", Do: cmdBPop},
 		{Name: "brpop", Arity: -3, Flags: list, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the last element of a list, and waits for one.", Do: cmdBPop},
 		{Name: "blmpop", Arity: -5, Flags: Write | Waits | Movable, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first of several lists that has elements, and waits for one.", Do: cmdBLMPop},
 		{Name: "brpoplpush", Arity: 4, Flags: list | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Timeout: -1, Since: "2.2.0", Doc: "Moves the last element of a list before the first one of another, and waits for one.", Do: cmdBLMove},
 		{Name: "blmove", Arity: 6, Flags: list | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Timeout: -1, Since: "6.2.0", Doc: "Moves an element from one end of a list to one of another, and waits for one.", Do: cmdBLMove},
-	}), InGroup("sorted-set", []*Command{
-		{Name: "bzpopmin", Arity: -3, Flags: list | Fast, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the lowest score, and waits for one.", Do: cmdBZPop},
-		{Name: "bzpopmax", Arity: -3, Flags: list | Fast, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the highest score, and waits for one.", Do: cmdBZPop},
-		{Name: "bzmpop", Arity: -5, Flags: Write | Waits | Movable, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first of several sorted sets that has members, and waits for one.", Do: cmdBZMPop},
-	})...)
+	})
 }
 
-// Kinds of Waiting.
-const (
-	forList = 'l'
-	forZSet = 'z'
-)
+// forList is a Waiting.Kind.
+const forList = 'l'
 
 // cmdBPop is BLPOP and BRPOP.
 func cmdBPop(c *Call) error {
-	timeout, err := c.timeoutArg(len(c.Args) - 1)
+	timeout, err := c.SecondsArg(len(c.Args) - 1)
 	if err != nil {
 		return err
 	}
@@ -135,11 +127,11 @@ func cmdBPop(c *Call) error {
 }
 
 func cmdBLMPop(c *Call) error {
-	timeout, err := c.timeoutArg(1)
+	timeout, err := c.SecondsArg(1)
 	if err != nil {
 		return err
 	}
-	keys, left, count, err := c.mpopArgs(2, c.end)
+	keys, left, count, err := c.MPopArgs(2, (*Call).end)
 	if err != nil {
 		return err
 	}
@@ -167,7 +159,7 @@ func cmdBLMove(c *Call) error {
 			return err
 		}
 	}
-	timeout, err := c.timeoutArg(len(c.Args) - 1)
+	timeout, err := c.SecondsArg(len(c.Args) - 1)
 	if err != nil {
 		return err
 	}
@@ -178,47 +170,14 @@ func cmdBLMove(c *Call) error {
 	return c.Wait(Waiting{c.Args[1:2], timeout, forList, c.W.Null})
 }
 
-// cmdBZPop is BZPOPMIN and BZPOPMAX.
-func cmdBZPop(c *Call) error {
-	timeout, err := c.timeoutArg(len(c.Args) - 1)
+// MillisArg is a number of milliseconds, 0 for no end.
+func (c *Call) MillisArg(i int) (time.Duration, error) {
+	ms, err := c.IntOr(i, "ERR timeout is not an integer or out of range")
 	if err != nil {
-		return err
+		return 0, err
 	}
-	keys := c.Args[1 : len(c.Args)-1]
-	for _, key := range keys {
-		z := &c.zset
-		if err := c.openSource(z, kv.TypeZSet, key); err != nil {
-			return err
-		}
-		if z.Len() > 0 {
-			c.W.Array(3)
-			c.W.Bulk(key)
-			return popScored(z, 1, c.Cmd.Name == "bzpopmax", func(e collection.Scored) {
-				c.W.Bulk(e.Member)
-				c.W.Double(e.Score)
-			})
-		}
+	if ms < 0 {
+		return 0, c.Fail("ERR timeout is negative")
 	}
-	return c.Wait(Waiting{keys, timeout, forZSet, c.W.NullArray})
-}
-
-func cmdBZMPop(c *Call) error {
-	timeout, err := c.timeoutArg(1)
-	if err != nil {
-		return err
-	}
-	keys, low, count, err := c.mpopArgs(2, c.lowest)
-	if err != nil {
-		return err
-	}
-	for _, key := range keys {
-		z := &c.zset
-		if err := c.openSource(z, kv.TypeZSet, key); err != nil {
-			return err
-		}
-		if z.Len() > 0 {
-			return c.zpopFrom(z, key, count, !low)
-		}
-	}
-	return c.Wait(Waiting{keys, timeout, forZSet, c.W.NullArray})
+	return time.Duration(min(ms, LongestWait)) * time.Millisecond, nil
 }

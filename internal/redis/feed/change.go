@@ -6,6 +6,7 @@ import (
 
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -80,18 +81,18 @@ func changesOf(f *wal.Frame) (list []Change, err error) {
 // recordChanges appends what a record does: first to whole databases, then to keys, in the order in which the record names them.
 func recordChanges(list []Change, r wal.Record) ([]Change, error) {
 	var d drafts
-	err := kv.WalkEffects(r, func(e kv.Effect) error {
+	err := layout.WalkEffects(r, func(e layout.Effect) error {
 		switch {
-		case e.Op == kv.OpSwap:
+		case e.Op == layout.OpSwap:
 			list = append(list, Change{Op: OpSwap, Database: e.Database, With: e.Other})
-		case e.Op == kv.OpClear && e.Database == kv.NoDatabase:
+		case e.Op == layout.OpClear && e.Database == kv.NoDatabase:
 			d = drafts{} // what was written before has no effect
 			for db := range kv.Databases {
 				list = append(list, Change{Op: OpFlush, Database: db})
 			}
-		case e.Op == kv.OpClear:
+		case e.Op == layout.OpClear:
 			list = append(list, Change{Op: OpFlush, Database: e.Database})
-		case e.Key != nil && (e.Row == kv.RowKey || e.Row == kv.RowCollection || e.Row == kv.RowExpiry):
+		case e.Key != nil && (e.Row == layout.RowKey || e.Row == layout.RowCollection || e.Row == layout.RowExpiry):
 			d.add(e)
 		}
 		return nil
@@ -119,13 +120,13 @@ type place struct {
 type draft struct {
 	place
 	name    []byte
-	meta    *kv.Effect  // its meta row, as the record leaves it
-	rows    []kv.Effect // elements
-	named   kv.ID       // the collection that has got this key
-	expired int64       // when it was to expire
+	meta    *layout.Effect  // its meta row, as the record leaves it
+	rows    []layout.Effect // elements
+	named   kv.ID           // the collection that has got this key
+	expired int64           // when it was to expire
 }
 
-func (d *drafts) add(e kv.Effect) {
+func (d *drafts) add(e layout.Effect) {
 	if d.by == nil {
 		d.by = map[place]*draft{}
 	}
@@ -137,13 +138,13 @@ func (d *drafts) add(e kv.Effect) {
 		d.list = append(d.list, k)
 	}
 	switch {
-	case e.Row == kv.RowKey:
+	case e.Row == layout.RowKey:
 		k.meta = &e
-	case e.Row == kv.RowExpiry && e.Op == kv.OpDelete:
+	case e.Row == layout.RowExpiry && e.Op == layout.OpDelete:
 		k.expired = e.ExpireAt
-	case e.Row == kv.RowCollection && e.Name[0] == kv.NameOwner:
+	case e.Row == layout.RowCollection && e.Name[0] == layout.NameOwner:
 		k.named = e.ID
-	case e.Row == kv.RowCollection:
+	case e.Row == layout.RowCollection:
 		k.rows = append(k.rows, e)
 	}
 }
@@ -155,7 +156,7 @@ func (k *draft) change(d *drafts) (c Change, ok bool) {
 	case k.meta == nil:
 		c.Op = OpChange
 		return c, c.elements(k.rows, 0)
-	case k.meta.Op == kv.OpDelete:
+	case k.meta.Op == layout.OpDelete:
 		c.Op, c.ExpireAt, c.Expires = OpDel, k.expired, k.expired != 0
 		return c, true
 	}
@@ -189,7 +190,7 @@ func (c *Change) packed(body []byte) {
 func (k *draft) spread(c *Change, d *drafts) {
 	set := 0
 	for _, e := range k.rows {
-		if _, ok := collection.ElementOf(e.Name, e.Value); ok && e.ID == k.meta.ID && e.Op == kv.OpSet {
+		if _, ok := collection.ElementOf(e.Name, e.Value); ok && e.ID == k.meta.ID && e.Op == layout.OpSet {
 			set++
 		}
 	}
@@ -210,7 +211,7 @@ func (k *draft) spread(c *Change, d *drafts) {
 // moved reports whether the same key of another database has gone: it may be this one now.
 func (k *draft) moved(d *drafts) bool {
 	for db := range kv.Databases {
-		if other := d.by[place{db, k.key}]; db != k.db && other != nil && other.meta != nil && other.meta.Op == kv.OpDelete {
+		if other := d.by[place{db, k.key}]; db != k.db && other != nil && other.meta != nil && other.meta.Op == layout.OpDelete {
 			return true
 		}
 	}
@@ -218,7 +219,7 @@ func (k *draft) moved(d *drafts) bool {
 }
 
 // elements tells rows, of one collection if id is not 0, and reports whether any is an element. Where one stands in a list the log does not say, unless all are there.
-func (c *Change) elements(rows []kv.Effect, id kv.ID) (any bool) {
+func (c *Change) elements(rows []layout.Effect, id kv.ID) (any bool) {
 	size := 0
 	for _, r := range rows {
 		e, ok := collection.ElementOf(r.Name, r.Value)
@@ -233,7 +234,7 @@ func (c *Change) elements(rows []kv.Effect, id kv.ID) (any bool) {
 		case kv.TypeStream:
 			e.Value = nil
 		}
-		c.Elements = append(c.Elements, Element{Gone: r.Op == kv.OpDelete, Name: e.Name, Value: e.Value, Until: e.Until})
+		c.Elements = append(c.Elements, Element{Gone: r.Op == layout.OpDelete, Name: e.Name, Value: e.Value, Until: e.Until})
 	}
 	if c.Type == kv.TypeList && c.Op == OpChange || size >= longest {
 		c.Elements, c.Omitted = nil, omittedElements

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
-	"repld/internal/redis/commands"
-
 	"repld/internal/collection"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/zsets"
 )
 
 // Commands are those on places: members of a sorted set whose scores say where they are.
@@ -37,8 +37,8 @@ func Commands() []*commands.Command {
 
 // pointArg are arguments i and i+1, longitude and latitude.
 func pointArg(c *commands.Call, i int) (p Point, err error) {
-	if p.Lon, err = c.ScoreArg(i); err == nil {
-		p.Lat, err = c.ScoreArg(i + 1)
+	if p.Lon, err = zsets.ScoreArg(c, i); err == nil {
+		p.Lat, err = zsets.ScoreArg(c, i+1)
 	}
 	if err == nil && !p.Valid() {
 		text := strings.ToLower(fmt.Sprintf("invalid longitude,latitude pair %f,%f", p.Lon, p.Lat))
@@ -64,7 +64,7 @@ func unitArg(c *commands.Call, i int) (float64, error) {
 
 // lengthArg is argument i, a number that is not negative.
 func lengthArg(c *commands.Call, i int, wrong, negative string) (float64, error) {
-	v, ok := commands.ParseScore(c.Args[i])
+	v, ok := zsets.ParseScore(c.Args[i])
 	switch {
 	case !ok:
 		return 0, c.Fail(wrong)
@@ -91,7 +91,7 @@ func cmdGeoAdd(c *commands.Call) error {
 		args = append(args, strconv.AppendUint(nil, p.Encode(), 10), c.Args[i+2])
 	}
 	c.Args = args
-	return commands.ZAdd(c)
+	return zsets.Add(c)
 }
 
 // pointOf is where a member is.
@@ -220,8 +220,8 @@ func geoRadius(c *commands.Call, o *geoSearch, i int) (err error) {
 func geoBox(c *commands.Call, o *geoSearch, i int) (err error) {
 	const negative = "ERR height or width cannot be negative"
 	o.by = 'b'
-	width, ok1 := commands.ParseScore(c.Args[i])
-	height, ok2 := commands.ParseScore(c.Args[i+1])
+	width, ok1 := zsets.ParseScore(c.Args[i])
+	height, ok2 := zsets.ParseScore(c.Args[i+1])
 	switch {
 	case !ok1:
 		return c.Fail("ERR need numeric width")
@@ -419,5 +419,5 @@ func storePlaces(c *commands.Call, o *geoSearch, list []found) error {
 			scored[i].Score = f.distance / o.unit
 		}
 	}
-	return c.StoreScoredAt(o.store, scored)
+	return zsets.StoreScoredAt(c, o.store, scored)
 }

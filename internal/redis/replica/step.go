@@ -7,6 +7,7 @@ import (
 
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 // step leads a replica from one state to a later one, in one transaction.
@@ -66,9 +67,9 @@ func (s *step) send(words ...[]byte) bool {
 	return s.out.command(words...)
 }
 
-func (s *step) move(m kv.Effect) {
+func (s *step) move(m layout.Effect) {
 	switch {
-	case m.Op == kv.OpSwap:
+	case m.Op == layout.OpSwap:
 		s.send([]byte("SWAPDB"), number(m.Database), number(m.Other))
 	case m.Database == kv.NoDatabase:
 		s.send([]byte("FLUSHALL"))

@@ -6,13 +6,14 @@ import (
 
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
 // touched is what the records between two states have written to.
 type touched struct {
 	databases [kv.Databases]database // by their numbers in the later state
-	moves     []kv.Effect            // of whole databases, in their order
+	moves     []layout.Effect        // of whole databases, in their order
 	rows      collection.Touched
 	libraries bool
 	bytes     int // that all this takes, about
@@ -59,7 +60,7 @@ func (t *touched) read(log *wal.Log, from, to wal.Position) error {
 		if f == nil || f.Prev != from.Hash {
 			return errHistory
 		}
-		if err := f.Each(func(r wal.Record) error { return kv.WalkEffects(r, t.add) }); err != nil {
+		if err := f.Each(func(r wal.Record) error { return layout.WalkEffects(r, t.add) }); err != nil {
 			return err
 		}
 		from = f.End()
@@ -70,23 +71,23 @@ func (t *touched) read(log *wal.Log, from, to wal.Position) error {
 	return nil
 }
 
-func (t *touched) add(e kv.Effect) error {
+func (t *touched) add(e layout.Effect) error {
 	switch {
-	case e.Op == kv.OpSwap:
+	case e.Op == layout.OpSwap:
 		t.databases[e.Database], t.databases[e.Other] = t.databases[e.Other], t.databases[e.Database]
 		t.move(e)
-	case e.Op == kv.OpClear:
+	case e.Op == layout.OpClear:
 		for db := range t.databases {
 			if e.Database == db || e.Database == kv.NoDatabase {
 				t.databases[db] = database{was: kv.NoDatabase}
 			}
 		}
 		t.move(e)
-	case e.Row == kv.RowScript:
+	case e.Row == layout.RowScript:
 		t.libraries = true
-	case e.Row == kv.RowKey:
+	case e.Row == layout.RowKey:
 		t.key(e)
-	case e.Row == kv.RowCollection:
+	case e.Row == layout.RowCollection:
 		if t.rows.Add(e.ID, e.Name) {
 			t.bytes += nameBytes + len(e.Name)
 		}
@@ -103,15 +104,15 @@ func (t *touched) add(e kv.Effect) error {
 // lacks notes a key that the replica has nothing of.
 func (t *touched) lacks(db int, key []byte) {
 	t.databases[db].was = kv.NoDatabase
-	t.key(kv.Effect{Database: db, Key: key})
+	t.key(layout.Effect{Database: db, Key: key})
 }
 
-func (t *touched) move(e kv.Effect) {
+func (t *touched) move(e layout.Effect) {
 	t.moves = append(t.moves, e)
 	t.bytes += 2 * nameBytes
 }
 
-func (t *touched) key(e kv.Effect) {
+func (t *touched) key(e layout.Effect) {
 	d := &t.databases[e.Database]
 	if _, known := d.keys[string(e.Key)]; known {
 		return

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"repld/internal/redis/commands"
+	"repld/internal/redis/feed"
 	"repld/internal/redis/resp"
 )
 
@@ -98,7 +99,7 @@ func (s *Session) nextEntry() (entry, bool) {
 		s.protoErr = errHTTP
 		return entry{}, false
 	}
-	if cmd == s.srv.xread && cmd != nil && readsFeed(args) {
+	if cmd == s.srv.xread && cmd != nil && feed.Named(args) {
 		cmd = &s.srv.follow
 	}
 	e := entry{cmd: cmd, container: container, args: args, id: id}
@@ -126,7 +127,7 @@ var errHTTP = errors.New("an HTTP request")
 
 // spoilt ends a connection whose requests cannot be read on.
 func (s *Session) spoilt() State {
-	s.srv.stats.protocolErrors.Add(1)
+	s.srv.stats.ProtocolErrors.Add(1)
 	if s.protoErr == errHTTP {
 		s.srv.opts.Notes.Say(s.host(), "client closed: it sends HTTP requests, a web page may be behind it", slog.String("from", s.host()))
 	} else {

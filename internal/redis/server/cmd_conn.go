@@ -42,7 +42,7 @@ func cmdReset(c *call) error {
 	s.unlistenAll()
 	s.replyOff, s.skipOne, s.receipts = false, false, false
 	c.Use(0)
-	s.info.setName("")
+	s.info.SetName("")
 	s.setProto(2)
 	s.setUser(nil)
 	s.setAuthed(!s.mustLogin())
@@ -52,7 +52,7 @@ func cmdReset(c *call) error {
 
 func (s *Session) setProto(v int) {
 	s.out.SetProto(v)
-	s.info.proto.Store(int64(v))
+	s.info.Proto.Store(int64(v))
 }
 
 func cmdAuth(c *call) error {
@@ -108,7 +108,7 @@ func cmdHello(c *call) error {
 		return c.Fail("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 	}
 	if name != nil {
-		s.info.setName(string(name))
+		s.info.SetName(string(name))
 	}
 	s.setProto(int(proto))
 	c.hello()
@@ -133,7 +133,7 @@ func (c *call) hello() {
 	w.BulkString("proto")
 	w.Int(int64(w.Proto()))
 	w.BulkString("id")
-	w.Int(c.s.info.id)
+	w.Int(c.s.info.ID)
 	w.BulkString("mode")
 	w.BulkString("standalone")
 	w.BulkString("role")

@@ -16,21 +16,21 @@ const maxSleep = time.Minute
 type debugging struct {
 	usage    string
 	min, max int
-	do       func(*call) error
+	do       func(*commands.Call) error
 }
 
 // debugCommands are harmless to others. Those that answer OK ask Redis for what a node does anyway, or has not: test suites of clients send them.
 func debugCommands() map[string]debugging {
 	return map[string]debugging{
-		"sleep":                      {"SLEEP <seconds>", 1, 1, debugSleep},
-		"log":                        {"LOG <message>", 1, 1, debugLog},
-		"lastlsn":                    {"LASTLSN", 0, 0, debugLastLSN},
-		"object":                     {"OBJECT <key>", 1, 2, debugObject},
-		"protocol":                   {"PROTOCOL <type>", 1, 1, debugProtocol},
-		"reload":                     {"RELOAD [option ...]", 0, 3, cmdOK},
-		"loadaof":                    {"LOADAOF", 0, 0, cmdOK},
-		"set-active-expire":          {"SET-ACTIVE-EXPIRE <0|1>", 1, 1, cmdOK},
-		"quicklist-packed-threshold": {"QUICKLIST-PACKED-THRESHOLD <size>", 1, 1, cmdOK},
+		"sleep":                      {"SLEEP <seconds>", 1, 1, own(debugSleep)},
+		"log":                        {"LOG <message>", 1, 1, own(debugLog)},
+		"lastlsn":                    {"LASTLSN", 0, 0, own(debugLastLSN)},
+		"object":                     {"OBJECT <key>", 1, 2, own(debugObject)},
+		"protocol":                   {"PROTOCOL <type>", 1, 1, commands.DebugProtocol},
+		"reload":                     {"RELOAD [option ...]", 0, 3, commands.OK},
+		"loadaof":                    {"LOADAOF", 0, 0, commands.OK},
+		"set-active-expire":          {"SET-ACTIVE-EXPIRE <0|1>", 1, 1, commands.OK},
+		"quicklist-packed-threshold": {"QUICKLIST-PACKED-THRESHOLD <size>", 1, 1, commands.OK},
 	}
 }
 
@@ -48,7 +48,7 @@ func cmdDebug(c *call) error {
 	if !ok || n < d.min || n > d.max {
 		return c.Fail("ERR DEBUG command not allowed. DEBUG HELP tells which subcommands are known here.")
 	}
-	return d.do(c)
+	return d.do(&c.Call)
 }
 
 // debugSleep delays this connection only.
@@ -61,14 +61,14 @@ func debugSleep(c *call) error {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-c.s.info.kicked.Done():
+	case <-c.s.info.Kicked.Done():
 	}
 	c.W.OK()
 	return nil
 }
 
 func debugLog(c *call) error {
-	c.s.srv.opts.Logger.Info("debug log", "client", c.s.info.id, "message", commands.Short(c.Args[2]))
+	c.s.srv.opts.Logger.Info("debug log", "client", c.s.info.ID, "message", commands.Short(c.Args[2]))
 	c.W.OK()
 	return nil
 }
@@ -92,63 +92,4 @@ func debugObject(c *call) error {
 	}
 	defer func() { c.View = nil }()
 	return c.DescribeObject(c.Args[2])
-}
-
-// debugProtocol answers a reply of a type, for those who test how a client reads it.
-func debugProtocol(c *call) error {
-	w := c.W
-	switch c.LowerArg(2) {
-	case "string":
-		w.BulkString("Hello World")
-	case "integer":
-		w.Int(12345)
-	case "double":
-		w.Double(3.141)
-	case "null":
-		w.Null()
-	case "array":
-		w.Array(3)
-		for i := range 3 {
-			w.Int(int64(i))
-		}
-	case "set":
-		w.Set(3)
-		for i := range 3 {
-			w.Int(int64(i))
-		}
-	case "map":
-		w.Map(3)
-		for i := range 3 {
-			w.Int(int64(i))
-			w.Bool(i == 1)
-		}
-	case "true":
-		w.Bool(true)
-	case "false":
-		w.Bool(false)
-	case "verbatim":
-		w.Verbatim("txt", "This is a verbatim\nstring")
-	case "bignum":
-		w.BigNumber("1234567999999999999999999999999999999")
-	case "attrib":
-		if w.Proto() == 3 {
-			w.Attributes(1)
-			w.BulkString("key-popularity")
-			w.Array(2)
-			w.BulkString("key:123")
-			w.Int(90)
-		}
-		w.BulkString("Some real reply following the attribute")
-	case "push":
-		if w.Proto() != 3 {
-			return c.Fail("ERR RESP2 is not supported by this command")
-		}
-		w.Push(2)
-		w.BulkString("server-cpu-usage")
-		w.Int(42)
-		w.BulkString("Some real reply following the push reply")
-	default:
-		return c.Fail("ERR Wrong protocol type name. Please use one of the following: string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false")
-	}
-	return nil
 }

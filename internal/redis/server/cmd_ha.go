@@ -6,57 +6,11 @@ import (
 	"time"
 
 	"repld/internal/redis/backend"
-	"repld/internal/redis/commands"
-	"repld/internal/redis/resp"
+	"repld/internal/redis/control"
 	"repld/wal"
 )
 
-// cmdRole is ROLE: the active as "master" with its committed LSN and its standbys, a standby as "slave". Redis' offsets
-// are LSNs here.
-func cmdRole(c *call) error {
-	st, w := c.status(), c.W
-	if st.Role == backend.RoleActive {
-		w.Array(3)
-		w.BulkString("master")
-		w.Int(int64(st.Committed))
-		w.Array(len(st.Standbys))
-		for _, b := range st.Standbys {
-			w.Array(3)
-			w.BulkString(b.Host)
-			w.BulkInt(int64(b.Port))
-			w.BulkInt(int64(b.Durable))
-		}
-		return nil
-	}
-	w.Array(5)
-	w.BulkString("slave")
-	w.BulkString(st.ActiveHost)
-	w.Int(int64(st.ActivePort))
-	if st.Link == "" {
-		w.BulkString(string(backend.LinkConnect))
-	} else {
-		w.BulkString(string(st.Link))
-	}
-	w.Int(int64(st.Durable))
-	return nil
-}
-
 const errWaitOnStandby = "cannot be used with replica instances. Please also note that since Redis 4.0 if a replica is configured to be writable (which is not the default) writes to replicas are just local and are not propagated."
-
-// longestWait is as many milliseconds as a Duration takes.
-const longestWait = int64(1<<62) / int64(time.Millisecond)
-
-// timeoutArg is a number of milliseconds, 0 for no end.
-func (c *call) timeoutArg(i int) (time.Duration, error) {
-	ms, err := c.IntOr(i, "ERR timeout is not an integer or out of range")
-	if err != nil {
-		return 0, err
-	}
-	if ms < 0 {
-		return 0, c.Fail("ERR timeout is negative")
-	}
-	return time.Duration(min(ms, longestWait)) * time.Millisecond, nil
-}
 
 // cmdWait is WAIT standbys timeout: how many standbys hold this connection's writes durably, once there are so many or
 // the time is over.
@@ -68,7 +22,7 @@ func cmdWait(c *call) error {
 	if err != nil {
 		return err
 	}
-	timeout, err := c.timeoutArg(2)
+	timeout, err := c.MillisArg(2)
 	if err != nil {
 		return err
 	}
@@ -88,7 +42,7 @@ func cmdWaitAOF(c *call) error {
 	if err != nil {
 		return err
 	}
-	timeout, err := c.timeoutArg(3)
+	timeout, err := c.MillisArg(3)
 	if err != nil {
 		return err
 	}
@@ -116,7 +70,7 @@ func (c *call) waitAcked(want int, timeout time.Duration) int {
 	if timeout == 0 {
 		timeout = maxWait
 	}
-	ctx, cancel := context.WithTimeout(c.s.info.kicked, min(timeout, maxWait))
+	ctx, cancel := context.WithTimeout(c.s.info.Kicked, min(timeout, maxWait))
 	defer cancel()
 	return c.s.srv.opts.Backend.WaitAcked(ctx, last.Epoch, last.LSN, want)
 }
@@ -133,83 +87,4 @@ func ackedAt(st *backend.Status, lsn wal.LSN) int {
 	return n
 }
 
-// failoverOptions is FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT ms].
-type failoverOptions struct {
-	host, port   string
-	force, abort bool
-	timeout      time.Duration
-}
-
-func (c *call) parseFailover() (o failoverOptions, err error) {
-	for i := 1; i < len(c.Args); i++ {
-		switch {
-		case c.Is(i, "timeout") && i+1 < len(c.Args) && o.timeout == 0:
-			i++
-			ms, err := c.IntArg(i)
-			if err != nil {
-				return o, err
-			}
-			if ms <= 0 || ms > longestWait {
-				return o, c.Fail("ERR FAILOVER timeout must be greater than 0")
-			}
-			o.timeout = time.Duration(ms) * time.Millisecond
-		case c.Is(i, "abort") && len(c.Args) == 2:
-			o.abort = true
-		case c.Is(i, "to") && i+2 < len(c.Args) && o.host == "":
-			o.host, o.port = string(c.Args[i+1]), string(c.Args[i+2])
-			i += 2
-		case c.Is(i, "force") && !o.force:
-			o.force = true
-		default:
-			return o, c.Fail(commands.SyntaxError)
-		}
-	}
-	return o, nil
-}
-
-// cmdFailover hands the group over and answers when that is done, unlike Redis, which answers when it has begun.
-func cmdFailover(c *call) error {
-	o, err := c.parseFailover()
-	if err != nil {
-		return err
-	}
-	st := c.status()
-	switch {
-	case o.abort:
-		return c.Fail("ERR No failover in progress.")
-	case o.force:
-		return c.Fail("ERR FAILOVER FORCE could lose writes and is not done here: see replctl promote")
-	case st.Role != backend.RoleActive:
-		return c.Fail("ERR FAILOVER is not valid when server is a replica.")
-	case len(st.Standbys) == 0:
-		return c.Fail("ERR FAILOVER requires connected replicas.")
-	}
-	name, ok := standbyAt(st, o.host, o.port)
-	if !ok {
-		return c.Fail("ERR FAILOVER target HOST and PORT is not a replica.")
-	}
-	ctx := c.ctx
-	if o.timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, o.timeout)
-		defer cancel()
-	}
-	if err := c.s.srv.opts.Backend.Switchover(ctx, name); err != nil {
-		return err
-	}
-	c.W.OK()
-	return nil
-}
-
-// standbyAt finds the standby with the address, or with the name if it is given as the host; "" is any.
-func standbyAt(st *backend.Status, host, port string) (name string, ok bool) {
-	if host == "" {
-		return "", true
-	}
-	for _, b := range st.Standbys {
-		if b.Name == host || b.Host == host && resp.FormatInt(int64(b.Port)) == port {
-			return b.Name, true
-		}
-	}
-	return "", false
-}
+func cmdFailover(c *call) error { return control.Failover(c.ctx, &c.Call, c.s.srv.opts.Backend) }

@@ -85,8 +85,8 @@ func cmdSubscribe(c *call) error {
 		return c.Fail("ERR " + strings.ToUpper(c.Cmd.Name) + " is not allowed inside a transaction")
 	}
 	if c.ctx != nil {
-		ctx, cancel := context.WithTimeout(c.s.info.kicked, listenWait)
-		c.s.srv.relay.wait(ctx)
+		ctx, cancel := context.WithTimeout(c.s.info.Kicked, listenWait)
+		c.s.srv.relay.Wait(ctx)
 		cancel()
 	}
 	kind := kindOf(c.Cmd.Name)

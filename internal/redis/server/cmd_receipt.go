@@ -63,7 +63,7 @@ func cmdHistory(c *call) error {
 	}
 	p, err := wal.ParsePosition(string(c.Args[1]))
 	if err != nil {
-		return c.Fail("ERR " + singleLine(err.Error()))
+		return c.Fail("ERR " + commands.SingleLine(err.Error()))
 	}
 	verdict, why := h.InHistory(p)
 	c.W.Array(2)
@@ -88,7 +88,7 @@ func (s *Session) addReceipts() {
 	}
 	at, err := h.Receipt(lsn)
 	if err != nil {
-		s.srv.opts.Logger.Warn("no receipt", "client", s.info.id, "lsn", lsn, "error", err)
+		s.srv.opts.Logger.Warn("no receipt", "client", s.info.ID, "lsn", lsn, "error", err)
 	}
 	replies := append([]byte(nil), s.out.Bytes()[s.base:]...)
 	s.out.Truncate(s.base)

@@ -41,10 +41,10 @@ func cmdSync(c *call) error {
 	case len(c.Args) > 3:
 		return c.Fail("ERR PSYNC FAILOVER is not done here: see replctl import --cut-over")
 	}
-	s.wish.Addr, s.wish.Offsets = s.info.addr, c.Cmd.Name == "psync"
-	s.info.replica.Store(true)
-	defer s.info.replica.Store(false)
-	err := s.srv.replicas.Serve(s.info.kicked, s.surrender(), s.wish)
+	s.wish.Addr, s.wish.Offsets = s.info.Addr, c.Cmd.Name == "psync"
+	s.info.Replica.Store(true)
+	defer s.info.Replica.Store(false)
+	err := s.srv.replicas.Serve(s.info.Kicked, s.surrender(), s.wish)
 	s.closing = err == nil
 	return err
 }

@@ -97,7 +97,7 @@ func cmdClientTracking(c *call) error {
 		return c.Fail("ERR CLIENT TRACKING is not allowed inside a transaction")
 	default:
 		if problem := w.check(t); problem != "" {
-			return c.Fail(singleLine("ERR " + problem))
+			return c.Fail(commands.SingleLine("ERR " + problem))
 		}
 		if w.mode.Broadcast && len(w.mode.Prefixes)+len(t.mode.Prefixes) == 0 {
 			w.mode.Prefixes = []string{""}

@@ -38,7 +38,7 @@ func (d *doors) of(c net.Conn) *admit.Gate {
 
 // turnedOut says who was not let in, or had to leave without a login.
 func (s *Server) turnedOut(c net.Conn, why error) {
-	s.stats.rejected.Add(1)
+	s.stats.Rejected.Add(1)
 	s.opts.Notes.Say(admit.Host(c), "client turned away", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 }
 
@@ -55,7 +55,7 @@ func (s *Server) refuse(conn net.Conn, why error) {
 func (s *Server) enter(ctx context.Context, d *driver) error {
 	door, session := s.doors.of(d.conn), d.session
 	err := door.Enter(ctx, d.conn, func() {
-		session.info.close()
+		session.info.Close()
 		go d.cut() // it may be held up by a client that does not take its replies
 	})
 	if err != nil {

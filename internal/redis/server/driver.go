@@ -59,7 +59,7 @@ func (d *driver) end() {
 	d.session.Close()
 	_ = d.conn.Close()
 	if d.loop != nil {
-		d.loop.forget(d.session.info.id)
+		d.loop.forget(d.session.info.ID)
 	}
 	d.left()
 }
@@ -137,14 +137,14 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 // block has a command executed that may wait. One that follows the log may do so for ever, so it ends with its client.
 func (d *driver) block(ctx context.Context) {
 	if d.session.follows() {
-		defer outbox.WatchHangup(d.conn, func() { d.session.info.close() })()
+		defer outbox.WatchHangup(d.conn, func() { d.session.info.Close() })()
 	}
 	d.session.Block(ctx)
 }
 
 // await waits for the Backend's answer and takes it; false if ctx ends before.
 func (d *driver) await(ctx context.Context) bool {
-	kicked := d.session.info.kicked.Done()
+	kicked := d.session.info.Kicked.Done()
 	if !d.session.parked.waits.Load() {
 		kicked = nil
 	} else if d.loop == nil { // a loop hears of hang-ups by itself
@@ -165,8 +165,8 @@ func (d *driver) await(ctx context.Context) bool {
 }
 
 func (d *driver) panicked(v any) {
-	d.srv.stats.panics.Add(1)
-	d.srv.opts.Logger.Error("session panicked", "client", d.session.info.id, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
+	d.srv.stats.Panics.Add(1)
+	d.srv.opts.Logger.Error("session panicked", "client", d.session.info.ID, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
 	if f := d.srv.opts.OnPanic; f != nil {
 		f(v)
 	}
@@ -201,9 +201,9 @@ func (d *driver) surrender() net.Conn {
 
 func (d *driver) makeKept() {
 	if d.kept == nil {
-		d.kept = outbox.New(d.conn, d.srv.opts.MaxOutputBytes, d.srv.opts.WriteTimeout, func(n int) { d.srv.stats.netOutput.Add(uint64(n)) }, func(left int) {
-			d.srv.stats.writeTimeouts.Add(1)
-			d.srv.opts.Logger.Warn("client closed: it does not take its replies", "client", d.session.info.id, "unsent", left, "limit", d.srv.opts.MaxOutputBytes)
+		d.kept = outbox.New(d.conn, d.srv.opts.MaxOutputBytes, d.srv.opts.WriteTimeout, func(n int) { d.srv.stats.NetOutput.Add(uint64(n)) }, func(left int) {
+			d.srv.stats.WriteTimeouts.Add(1)
+			d.srv.opts.Logger.Warn("client closed: it does not take its replies", "client", d.session.info.ID, "unsent", left, "limit", d.srv.opts.MaxOutputBytes)
 		})
 	}
 }
@@ -235,7 +235,7 @@ func (d *driver) read() bool {
 		return false
 	}
 	// Asked after the deadline was set: whoever sets kick wakes us by a deadline of its own.
-	if d.session.info.kick.Load() {
+	if d.session.info.Kick.Load() {
 		return false
 	}
 	if d.session.summonedNow() {
@@ -248,12 +248,12 @@ func (d *driver) read() bool {
 		}
 		in.Advance(n)
 		d.received += n
-		d.srv.stats.netInput.Add(uint64(n))
+		d.srv.stats.NetInput.Add(uint64(n))
 	}
-	if err == nil || n > 0 && !d.session.info.kick.Load() {
+	if err == nil || n > 0 && !d.session.info.Kick.Load() {
 		return true
 	}
-	if errors.Is(err, os.ErrDeadlineExceeded) && !d.session.info.kick.Load() {
+	if errors.Is(err, os.ErrDeadlineExceeded) && !d.session.info.Kick.Load() {
 		if d.session.summonedNow() {
 			return d.undisturbed()
 		}
@@ -315,10 +315,10 @@ func (d *driver) partialDue() time.Time {
 
 func (d *driver) timedOut() {
 	if d.begun.IsZero() {
-		d.srv.stats.idle.Add(1)
-		d.srv.opts.Logger.Debug("client closed: idle", "client", d.session.info.id)
+		d.srv.stats.Idle.Add(1)
+		d.srv.opts.Logger.Debug("client closed: idle", "client", d.session.info.ID)
 		return
 	}
-	d.srv.stats.partial.Add(1)
-	d.srv.opts.Notes.Say(admit.Host(d.conn), "client closed: its request does not come to an end", slog.Int64("client", d.session.info.id), slog.Int("received", d.received))
+	d.srv.stats.Partial.Add(1)
+	d.srv.opts.Notes.Say(admit.Host(d.conn), "client closed: its request does not come to an end", slog.Int64("client", d.session.info.ID), slog.Int("received", d.received))
 }

@@ -21,7 +21,7 @@ func (s *Session) run(e *entry) {
 	from := s.out.Begin()
 	e.quiet = s.replyOff || s.skipOne
 	s.skipOne, s.muted = false, false
-	s.info.command(e.cmd)
+	s.info.Command(e.cmd)
 	executed := s.process(e)
 	failed := s.countError(from)
 	if e.size+s.out.Len()-from > largeValue && e.cmd != nil {
@@ -34,7 +34,7 @@ func (s *Session) run(e *entry) {
 		s.endListing()
 	}
 	e.from, e.to, e.db = from, s.out.Len(), s.call.DB
-	s.info.use(e.db)
+	s.info.Use(e.db)
 	s.account(e, executed, failed)
 }
 
@@ -49,9 +49,9 @@ func (s *Session) account(e *entry, executed, failed bool) {
 	took := end - s.clock
 	s.clock = end
 	s.tracked(e)
-	s.srv.stats.commands.Add(1)
+	s.srv.stats.Commands.Add(1)
 	if failed {
-		s.srv.stats.errors.Add(1)
+		s.srv.stats.Errors.Add(1)
 		s.bar(e)
 	}
 	if !executed || s.parked.goesOn() {
@@ -63,8 +63,8 @@ func (s *Session) account(e *entry, executed, failed bool) {
 	}
 	e.cmd.Stats.Calls.Add(1)
 	e.cmd.Stats.Nanos.Add(uint64(took))
-	if s.srv.slowlog.slow(took) && !e.cmd.Has(commands.SkipSlowlog) {
-		s.srv.slowlog.add(s, e.args, time.Now(), took)
+	if s.srv.slowlog.Slow(took) && !e.cmd.Has(commands.SkipSlowlog) {
+		s.srv.slowlog.Add(&s.info, e.args, time.Now(), took)
 	}
 }
 
@@ -100,7 +100,7 @@ func (s *Session) process(e *entry) (executed bool) {
 func (s *Session) reject(e *entry) string {
 	switch {
 	case e.cmd == nil && e.container != nil:
-		return singleLine("ERR unknown subcommand '" + commands.Short(e.args[1]) + "'. Try " + strings.ToUpper(commands.Text(e.args[0])) + " HELP.")
+		return commands.SingleLine("ERR unknown subcommand '" + commands.Short(e.args[1]) + "'. Try " + strings.ToUpper(commands.Text(e.args[0])) + " HELP.")
 	case e.cmd == nil:
 		return unknownCommand(e.args)
 	case !e.cmd.ArityOK(len(e.args)):
@@ -129,11 +129,7 @@ func unknownCommand(args [][]byte) string {
 		text := commands.Text(a)
 		fmt.Fprintf(&b, "'%s' ", text[:min(len(text), commands.MaxShown-b.Len())])
 	}
-	return singleLine("ERR unknown command '" + commands.Short(args[0]) + "', with args beginning with: " + b.String())
-}
-
-func singleLine(s string) string {
-	return strings.NewReplacer("\r", " ", "\n", " ").Replace(s)
+	return commands.SingleLine("ERR unknown command '" + commands.Short(args[0]) + "', with args beginning with: " + b.String())
 }
 
 // execute calls the command's handler with what it needs of the state.

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -13,17 +12,6 @@ import (
 	"repld/internal/redis/link"
 	"repld/internal/redis/resp"
 )
-
-// Forwarder reaches the active from a standby. internal/node implements it.
-type Forwarder interface {
-	// Active reports whether this node is the active: then commands are executed here.
-	Active() bool
-	// Open opens a link to the active, which serves it with Server.ServeForwarded. It fails at once if no active is known. The link's Write returns ErrNotSent if
-	// it is sure that the active will not get all of what was written. With epochs the active is no older than this program.
-	Open(ctx context.Context) (conn net.Conn, epochs bool, err error)
-	// Changed is closed when it may be worth to call Open again.
-	Changed() <-chan struct{}
-}
 
 // ErrNotSent is returned by the Write of a link for a request that the active will never have whole, and so does not execute. It is an error of its own because
 // others, net.ErrClosed too, may come from below, for bytes that arrive.
@@ -44,7 +32,7 @@ type forwarding struct {
 const parkRetry = 5 * time.Millisecond
 
 // forwards reports whether the session's commands go to the active while this node is a standby, so that the connection may stay.
-func (s *Session) forwards() bool { return s.srv.opts.Forward != nil && s.info.unix }
+func (s *Session) forwards() bool { return s.srv.opts.Forward != nil && s.info.Unix }
 
 // mustForward reports whether the batch in progress has to be executed by another node.
 func (s *Session) mustForward() bool {
@@ -100,7 +88,7 @@ func (s *Session) park(refusal *resp.Error) bool {
 func (s *Session) runRemote(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.info.kicked, cancel)()
+	defer context.AfterFunc(s.info.Kicked, cancel)()
 	s.mode = modeView
 	s.begin()
 	for s.next < len(s.batch) && !s.closing {
@@ -186,8 +174,8 @@ func (s *Session) forwardRun(ctx context.Context, end int) (here bool) {
 			default:
 				s.breakLink(l)
 				s.last = link.Place{LSN: unknownPlace}
-				s.srv.stats.unknown.Add(1)
-				s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", s.info.id, "error", err)
+				s.srv.stats.Unknown.Add(1)
+				s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", s.info.ID, "error", err)
 				s.failRest(end, unknownWrite, unknownRead)
 				return false
 			}
@@ -315,7 +303,7 @@ func (s *Session) answer(e *entry, reply []byte, write func()) {
 	from := s.out.Begin()
 	e.quiet = s.replyOff || s.skipOne
 	s.skipOne = false
-	s.info.command(e.cmd)
+	s.info.Command(e.cmd)
 	if write != nil {
 		write()
 	} else {

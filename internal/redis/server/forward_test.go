@@ -350,7 +350,7 @@ func TestForwardedFarewellIsTrue(t *testing.T) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, session := range s.mu.sessions {
-			session.info.kick.Store(true) // it is noticed after the request
+			session.info.Kick.Store(true) // it is noticed after the request
 		}
 		return len(s.mu.sessions) == 1
 	})

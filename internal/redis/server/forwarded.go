@@ -26,9 +26,9 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string) error {
 	session.setAuthed(true) // the standby has asked for the password, and looked at what the user may do
 	kicked, kick := context.WithCancel(s.ctx)
 	defer kick()
-	session.info.kicked = kicked
+	session.info.Kicked = kicked
 	f := &forwarded{s: session, conn: conn, r: bufio.NewReader(conn)}
-	session.info.wake = func() {
+	session.info.Wake = func() {
 		kick()
 		f.wake()
 	}
@@ -37,8 +37,8 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string) error {
 		s.mu.Unlock()
 		return backend.ErrClosed
 	}
-	s.mu.sessions[session.info.id] = session
-	s.mu.cuts[session.info.id] = func() { _ = conn.Close() }
+	s.mu.sessions[session.info.ID] = session
+	s.mu.cuts[session.info.ID] = func() { _ = conn.Close() }
 	s.wg.Add(1)
 	s.mu.Unlock()
 	defer s.wg.Done()
@@ -51,7 +51,7 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string) error {
 	}()
 	for {
 		if err := f.request(s.ctx); err != nil {
-			if session.info.kick.Load() && !f.begun {
+			if session.info.Kick.Load() && !f.begun {
 				f.farewell()
 				return nil
 			}

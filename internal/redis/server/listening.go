@@ -30,7 +30,7 @@ var _ pubsub.Listener = (*Session)(nil)
 
 // Message implements pubsub.Listener.
 func (s *Session) Message(m *pubsub.Message, pattern string) {
-	s.listening.push(m.Encode(int(s.info.proto.Load()), pattern))
+	s.listening.push(m.Encode(int(s.info.Proto.Load()), pattern))
 }
 
 // push sends b, or has it sent behind the answer that is in the making. It does nothing to a session that has no reason to listen any more.
@@ -50,9 +50,7 @@ func (l *listening) push(b []byte) {
 func (s *Session) listens() bool { return s.listening.count.Load() > 0 }
 
 // subscribed reports whether it listens to channels.
-func (s *Session) subscribed() bool {
-	return s.info.listens[pubsub.Channel].Load()+s.info.listens[pubsub.Pattern].Load()+s.info.listens[pubsub.Shard].Load() > 0
-}
+func (s *Session) subscribed() bool { return s.info.Subscribed() }
 
 // begin is called with a reason to listen, before others know of it; end when it is over.
 func (s *Session) beginListening() {
@@ -67,7 +65,7 @@ func (s *Session) beginListening() {
 // summon has a session listen that is told something for the first time. It may be anybody who calls.
 func (s *Session) summon() {
 	if !s.listens() && !s.listening.summoned.Swap(true) {
-		s.info.nudge()
+		s.info.Nudge()
 	}
 }
 
@@ -125,7 +123,7 @@ func (s *Session) listen(kind pubsub.Kind, name []byte) {
 	}
 	s.beginListening()
 	l.names[kind][string(name)] = struct{}{}
-	s.info.listens[kind].Add(1)
+	s.info.Listens[kind].Add(1)
 	s.srv.messages.Subscribe(s, kind, string(name))
 }
 
@@ -135,7 +133,7 @@ func (s *Session) unlisten(kind pubsub.Kind, name string) {
 		delete(l.names[kind], name)
 		s.srv.messages.Unsubscribe(s, kind, name)
 		l.end()
-		s.info.listens[kind].Add(-1)
+		s.info.Listens[kind].Add(-1)
 	}
 }
 

@@ -81,8 +81,8 @@ func (c *call) failLogin(user []byte) error {
 
 // host is where the client is.
 func (s *Session) host() string {
-	host, _, err := net.SplitHostPort(s.info.addr)
-	if err != nil || s.info.unix {
+	host, _, err := net.SplitHostPort(s.info.Addr)
+	if err != nil || s.info.Unix {
 		return "unix socket"
 	}
 	return host
@@ -95,7 +95,7 @@ func (s *Session) answerLate(ctx context.Context) {
 	select {
 	case <-t.C:
 	case <-ctx.Done():
-	case <-s.info.kicked.Done():
+	case <-s.info.Kicked.Done():
 	}
 	if !s.late.quiet {
 		s.out.Error(errWrongPass)
@@ -112,7 +112,7 @@ func (s *Server) SetPassword(next Secret) (closed int) {
 		return 0
 	}
 	for _, session := range s.sessions() {
-		if session.auth && session.info.user() == "default" && session.info.close() {
+		if session.auth && session.info.User() == "default" && session.info.Close() {
 			closed++
 		}
 	}
@@ -123,8 +123,8 @@ func (s *Server) SetPassword(next Secret) (closed int) {
 func (s *Server) SetACL(next *acl.List) (closed int) {
 	old := s.acl.Swap(next)
 	for _, session := range s.sessions() {
-		name := session.info.user()
-		if !old.Users[name].Same(next.Users[name]) && session.info.close() {
+		name := session.info.User()
+		if !old.Users[name].Same(next.Users[name]) && session.info.Close() {
 			closed++
 		}
 	}
@@ -133,3 +133,14 @@ func (s *Server) SetACL(next *acl.List) (closed int) {
 
 // ParseACL reads an ACL file.
 func ParseACL(text string) (*acl.List, error) { return acl.Parse(allCommands(), text) }
+
+// UserName implements acl.Host.
+func (s *Session) UserName() string {
+	if s.user == nil {
+		return "default"
+	}
+	return s.user.Name
+}
+
+// Users implements acl.Host.
+func (s *Session) Users() (*acl.List, bool) { return s.srv.acl.Load(), s.srv.password() != "" }

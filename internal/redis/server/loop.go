@@ -80,7 +80,7 @@ func (s *Server) intoLoop(d *driver) bool {
 	if len(s.loops) == 0 {
 		return false
 	}
-	return d.join(s.loops[d.session.info.id%int64(len(s.loops))], raw) == nil
+	return d.join(s.loops[d.session.info.ID%int64(len(s.loops))], raw) == nil
 }
 
 // add begins to serve d. It may have ended before.
@@ -90,7 +90,7 @@ func (l *loop) add(d *driver) {
 	if d.phase == ended {
 		return
 	}
-	id := d.session.info.id
+	id := d.session.info.ID
 	l.mu.Lock()
 	l.mu.drivers[id] = d
 	l.mu.Unlock()

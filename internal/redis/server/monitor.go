@@ -1,12 +1,8 @@
 package server
 
 import (
-	"fmt"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"repld/internal/redis/commands"
 )
@@ -17,11 +13,6 @@ type monitors struct {
 	mu    sync.Mutex
 	all   map[*Session]struct{}
 }
-
-const (
-	monitorArgs   = 64  // arguments told of a command
-	monitorArgLen = 256 // bytes told of an argument
-)
 
 func cmdMonitor(c *call) error {
 	if c.InExec || c.s.pusher == nil {
@@ -44,20 +35,20 @@ func (s *Session) monitor() {
 	}
 	s.beginListening()
 	m.all[s] = struct{}{}
-	s.info.monitors.Store(true)
+	s.info.Monitors.Store(true)
 	m.count.Add(1)
 }
 
 func (s *Session) unmonitor() {
 	m := &s.srv.monitors
-	if !s.info.monitors.Load() {
+	if !s.info.Monitors.Load() {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.all, s)
 	m.count.Add(-1)
-	s.info.monitors.Store(false)
+	s.info.Monitors.Store(false)
 	s.listening.end()
 }
 
@@ -67,27 +58,7 @@ func (s *Session) show(cmd *commands.Command, args [][]byte, db int) {
 	if m.count.Load() == 0 || cmd.Has(commands.Admin|commands.SkipMonitor) && cmd.Group != "scripting" {
 		return
 	}
-	from := s.info.addr
-	if s.info.unix {
-		from = "unix:" + strings.TrimSuffix(from, ":0")
-	}
-	now := time.Now()
-	line := fmt.Appendf(nil, "+%d.%06d [%d %s]", now.Unix(), now.Nanosecond()/1000, db, from)
-	for i, a := range args {
-		if i == monitorArgs {
-			line = fmt.Appendf(line, " ... (%d more arguments)", len(args)-i)
-			break
-		}
-		switch {
-		case secret(args, i):
-			line = append(line, ` "(redacted)"`...)
-		case len(a) > monitorArgLen:
-			line = fmt.Appendf(line, " %s... (%d more bytes)", quoted(a[:monitorArgLen]), len(a)-monitorArgLen)
-		default:
-			line = append(append(line, ' '), quoted(a)...)
-		}
-	}
-	line = append(line, "\r\n"...)
+	line := s.info.Monitored(args, db)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for to := range m.all {
@@ -95,28 +66,4 @@ func (s *Session) show(cmd *commands.Command, args [][]byte, db int) {
 			to.listening.push(line)
 		}
 	}
-}
-
-// secret reports whether an argument is, or may be, a password.
-func secret(args [][]byte, i int) bool {
-	return i > 0 && (commands.EqualFold(args[0], "auth") || commands.EqualFold(args[0], "hello"))
-}
-
-// quoted is an argument as Redis shows it.
-func quoted(b []byte) []byte {
-	out := []byte{'"'}
-	for _, c := range b {
-		switch {
-		case c == '\\' || c == '"':
-			out = append(out, '\\', c)
-		case c >= ' ' && c <= '~':
-			out = append(out, c)
-		case strings.IndexByte("\n\r\t\a\b", c) >= 0:
-			out = append(out, '\\', "nrtab"[strings.IndexByte("\n\r\t\a\b", c)])
-		default:
-			out = append(out, '\\', 'x')
-			out = append(out, strconv.FormatUint(uint64(c)+0x100, 16)[1:]...)
-		}
-	}
-	return append(out, '"')
 }

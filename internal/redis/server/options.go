@@ -9,6 +9,7 @@ import (
 	"repld/internal/base/admit"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
+	"repld/internal/redis/link"
 	"repld/internal/redis/resp"
 )
 
@@ -64,9 +65,9 @@ type Options struct {
 	// Correct is what has to be added to this host's wall clock, by which keys expire: the others may know that it is wrong. Default 0.
 	Correct func() time.Duration
 	// Forward reaches the active: then sessions on unix sockets have it execute their commands while this node is a standby. nil: they are refused.
-	Forward Forwarder
+	Forward link.Forwarder
 	// Messages reaches the active for what is published there: clients of a standby hear it too. nil: they hear what is published on this node.
-	Messages Forwarder
+	Messages link.Forwarder
 	// Setting returns what clients have set for the whole group by CONFIG SET, as far as this node has applied it. nil: settings are this node's.
 	Setting func(name string) (value string, ok bool)
 	// Events are the keyspace events that are published while nobody has set others, as notify-keyspace-events names them. Default "": none.

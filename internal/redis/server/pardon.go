@@ -17,7 +17,7 @@ const (
 
 // pardonIn looks in a while whether the client, which is idle now, has read its refusal. The caller holds turn.
 func (d *driver) pardonIn(wait time.Duration) {
-	if d.session.info.unix && d.pardoning == 0 {
+	if d.session.info.Unix && d.pardoning == 0 {
 		d.pardoning = wait
 		time.AfterFunc(wait, func() { d.loop.post(d) })
 	}

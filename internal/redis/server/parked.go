@@ -93,7 +93,7 @@ func (s *Session) leave() {
 		go s.srv.opts.Backend.EndWait(&s.parked.waiter, backend.ErrLeft)
 	}
 	if s.parked.remote.Load() || s.parked.follows.Load() != nil {
-		s.info.close()
+		s.info.Close()
 	}
 }
 
@@ -174,7 +174,7 @@ func cmdClientUnblock(c *call) error {
 		return err
 	}
 	list := c.s.srv.sessions()
-	at := slices.IndexFunc(list, func(s *Session) bool { return s.info.id == id })
+	at := slices.IndexFunc(list, func(s *Session) bool { return s.info.ID == id })
 	if at >= 0 && list[at].unblock(why) {
 		c.W.Int(1)
 	} else {

@@ -16,8 +16,12 @@ import (
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/control"
 	"repld/internal/redis/feed"
+	"repld/internal/redis/info"
 	"repld/internal/redis/keyspace"
+	"repld/internal/redis/link"
+	"repld/internal/redis/params"
 	"repld/internal/redis/pubsub"
 	"repld/internal/redis/replica"
 	"repld/internal/redis/tracking"
@@ -27,12 +31,12 @@ import (
 type Server struct {
 	opts    Options
 	home    commands.Home
-	config  *config
+	config  *params.Table
 	started time.Time
 
 	// Owned by their own locks or atomics.
-	stats       counters
-	slowlog     slowlog
+	stats       info.Counters
+	slowlog     info.Slowlog
 	large       largeKeys
 	acl         atomic.Pointer[acl.List] // nil: there are no named users
 	links       links
@@ -48,14 +52,13 @@ type Server struct {
 	wg   sync.WaitGroup // sessions
 
 	messages pubsub.Hub
-	relay    relay
+	relay    *link.Relay
 	events   keyspace.Events
 	tracking tracking.Table
 	monitors monitors
 	replicas replica.Hub
 	census   keyspace.Census
-	rates    rates
-	paused   paused
+	paused   control.Pause
 	feed     *feed.Feed        // nil: the Backend has no log to tell
 	xread    *commands.Command // by which clients read it, too
 	follow   commands.Command  // takes its place then
@@ -81,7 +84,6 @@ func New(o Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{opts: o, started: time.Now()}
-	s.relay.srv = s
 	s.home.Table, s.home.MaxString = allCommands(), o.Limits.MaxBulk
 	s.watchKeys()
 	s.trackKeys()
@@ -90,20 +92,21 @@ func New(o Options) (*Server, error) {
 	s.replicas.Logger = o.Logger
 	s.census.Count = s.countExpiring
 	s.home.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Log: s.scriptLog}
-	s.config = newConfig(&s.opts)
+	s.config = params.New(s.ownParams(), s.setting)
 	s.setBusyAfter(busyAfter)
-	if err := s.config.begin(s, "notify-keyspace-events", o.Events); err != nil {
+	if err := s.config.Begin("notify-keyspace-events", o.Events); err != nil {
 		return nil, err
 	}
 	s.large.seed = maphash.MakeSeed()
 	s.acl.Store(o.ACL)
-	s.slowlog.threshold.Store(int64(o.SlowlogThreshold))
-	s.slowlog.setLimit(o.SlowlogEntries)
+	s.slowlog.Threshold.Store(int64(o.SlowlogThreshold))
+	s.slowlog.SetLimit(o.SlowlogEntries)
 	s.secret.Store(&s.opts.Password)
 	s.openDoors()
 	s.maxClients.Store(int64(o.MaxClients))
 	s.idleTimeout.Store(int64(o.IdleTimeout))
 	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.relay = link.NewRelay(s.ctx, o.Messages, &s.messages, o.Limits, o.Logger)
 	s.mu.listeners = make(map[net.Listener]struct{})
 	s.mu.sessions = make(map[int64]*Session)
 	s.mu.cuts = make(map[int64]func())
@@ -166,21 +169,21 @@ func temporary(err error) bool {
 
 // start gives conn a session and a loop or a goroutine, or refuses it.
 func (s *Server) start(conn net.Conn, auth bool) {
-	s.stats.connections.Add(1)
+	s.stats.Connections.Add(1)
 	session := newSession(s, s.lastID.Add(1), address(conn.RemoteAddr(), conn.LocalAddr()), address(conn.LocalAddr(), nil), auth)
-	session.info.unix = conn.RemoteAddr().Network() == "unix"
+	session.info.Unix = conn.RemoteAddr().Network() == "unix"
 	kicked, kick := context.WithCancel(s.ctx)
-	session.info.kicked, session.info.blocked, session.info.tracks = kicked, session.blocked, session.listening.tracks.describe
+	session.info.Kicked, session.info.Blocked, session.info.Tracks = kicked, session.blocked, session.listening.tracks.describe
 	d := newDriver(s, session, conn)
 	looped := s.intoLoop(d)
-	session.info.wake = func() {
+	session.info.Wake = func() {
 		kick()
 		_ = conn.SetReadDeadline(longAgo) // an error means that it is closed: awake too
 		if looped {
 			d.loop.post(d)
 		}
 	}
-	session.info.nudge = func() {
+	session.info.Nudge = func() {
 		if looped {
 			d.loop.post(d)
 		} else {
@@ -206,8 +209,8 @@ func (s *Server) start(conn net.Conn, auth bool) {
 		s.doors.of(conn).Leave(conn)
 		return
 	}
-	s.mu.sessions[session.info.id] = session
-	s.mu.cuts[session.info.id] = d.cut
+	s.mu.sessions[session.info.ID] = session
+	s.mu.cuts[session.info.ID] = d.cut
 	s.wg.Add(1)
 	s.mu.Unlock()
 	if looped {
@@ -234,8 +237,8 @@ func address(a, or net.Addr) string {
 func (s *Server) forget(session *Session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.mu.sessions, session.info.id)
-	delete(s.mu.cuts, session.info.id)
+	delete(s.mu.sessions, session.info.ID)
+	delete(s.mu.cuts, session.info.ID)
 }
 
 // DisconnectClients closes the connections that are there now, after their running batch, and returns how many. A node does
@@ -244,7 +247,7 @@ func (s *Server) forget(session *Session) {
 func (s *Server) DisconnectClients(reason string) int {
 	n := 0
 	for _, session := range s.sessions() {
-		if !session.forwards() && session.info.close() {
+		if !session.forwards() && session.info.Close() {
 			n++
 		}
 	}
@@ -268,7 +271,7 @@ func (s *Server) closeListeners() {
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.closeListeners()
 	for _, session := range s.sessions() {
-		session.info.close()
+		session.info.Close()
 	}
 	done := make(chan struct{})
 	go func() {
@@ -278,7 +281,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	select {
 	case <-done:
 		s.stop()
-		s.relay.done.Wait()
+		s.relay.Ended()
 		s.stopLoops()
 		return nil
 	case <-ctx.Done():
@@ -293,7 +296,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 func (s *Server) Close() error {
 	s.closeListeners()
 	for _, session := range s.sessions() {
-		session.info.close()
+		session.info.Close()
 	}
 	s.stop()
 	done := make(chan struct{})
@@ -314,7 +317,7 @@ func (s *Server) Close() error {
 		go cut() // sessions end by the error; one may be held up
 	}
 	<-done
-	s.relay.done.Wait()
+	s.relay.Ended()
 	s.stopLoops()
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/info"
 	"repld/internal/redis/link"
 	"repld/internal/redis/pubsub"
 	"repld/internal/redis/replica"
@@ -67,7 +68,7 @@ type Session struct {
 	srv  *Server
 	in   *resp.Reader
 	out  *resp.Writer
-	info sessionInfo // read by other sessions
+	info info.Client // read by other sessions
 
 	// Connection state.
 	auth, authed      bool   // the listener asks for the password; it was given, or need not be
@@ -159,7 +160,7 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 		known:  func() {},
 		doneCh: make(chan struct{}, 1),
 	}
-	s.info.init(id, addr, laddr)
+	s.info.Init(id, addr, laddr)
 	s.call = call{s: s, Call: commands.Call{W: s.out, Home: &srv.home, Host: s}}
 	s.evaluateFn, s.doneFn, s.recordFn, s.tryFn = s.evaluate, s.done, s.record, s.try
 	s.setAuthed(!s.mustLogin())
@@ -169,7 +170,7 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 func (s *Session) setUser(u *acl.User) {
 	s.endBatch() // it was put together for what the former user may do
 	s.user = u
-	s.info.setUser(s.userName())
+	s.info.SetUser(s.UserName())
 }
 
 func (s *Session) setAuthed(ok bool) {
@@ -402,13 +403,13 @@ func (s *Session) failed(err error) bool {
 	case !s.evaluated: // nothing ran, so nothing is unknown
 		s.rewriteRefused(resp.Errorf("ERR", "%v", err))
 	case s.pops():
-		s.srv.stats.unknown.Add(1)
+		s.srv.stats.Unknown.Add(1)
 		s.out.Truncate(s.base)
 		s.closing = true
 	default:
 		s.last = link.Place{Epoch: s.epoch, LSN: s.result.LSN}
-		s.srv.stats.unknown.Add(1)
-		s.srv.opts.Logger.Warn("write outcome unknown", "client", s.info.id, "error", err)
+		s.srv.stats.Unknown.Add(1)
+		s.srv.opts.Logger.Warn("write outcome unknown", "client", s.info.ID, "error", err)
 		s.rewriteUnknown()
 	}
 	return true
@@ -438,7 +439,7 @@ func (s *Session) Abandon() {
 	case s.pops():
 		s.out.Truncate(s.base)
 	case s.evaluated && s.panicked == nil:
-		s.srv.stats.unknown.Add(1)
+		s.srv.stats.Unknown.Add(1)
 		s.rewriteUnknown()
 	}
 	s.finish()
@@ -460,8 +461,12 @@ func (s *Session) finish() {
 	s.call.statusValid = false
 	s.next = len(s.batch)
 	s.current = nil
-	s.info.use(s.call.DB)
-	s.info.active(s.now, s.in.Buffered(), &s.tx)
+	s.info.Use(s.call.DB)
+	queued := -1
+	if s.tx.open {
+		queued = len(s.tx.queued)
+	}
+	s.info.Active(s.now, s.in.Buffered(), queued)
 }
 
 // closeView has the next command that reads open a view of its own.

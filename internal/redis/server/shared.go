@@ -22,21 +22,7 @@ func (s *Server) setting(name string) (value string, ok bool) {
 }
 
 // Opened is told that this node is about to become the active.
-func (s *Server) Opened() {
-	cfg := s.config
-	cfg.mu.Lock()
-	defer cfg.mu.Unlock()
-	for name, p := range cfg.params {
-		if !p.shared {
-			continue
-		}
-		value, ok := s.setting(name)
-		if value, n, problem := p.parse(value); ok && problem == "" {
-			cfg.mu.values[name] = value
-			p.apply(s, n)
-		}
-	}
-}
+func (s *Server) Opened() { s.config.Adopt() }
 
 // share has the active keep a parameter.
 func (c *call) share(name, value string) error {
@@ -50,7 +36,7 @@ func (c *call) share(name, value string) error {
 	ctx, cancel := context.WithTimeout(c.ctx, s.opts.ForwardWait)
 	defer cancel()
 	if from := s.opts.Messages; from != nil && !from.Active() {
-		return s.relay.open(ctx, func(ctx context.Context, l *link.Link) error {
+		return s.relay.Open(ctx, func(ctx context.Context, l *link.Link) error {
 			_, err := l.Ask(ctx, s.opts.Limits, "config", "set", name, value)
 			return err
 		})

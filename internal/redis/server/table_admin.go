@@ -1,12 +1,14 @@
 package server
 
 import (
+	"repld/internal/redis/acl"
 	"repld/internal/redis/bitmap"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/geo"
 	"repld/internal/redis/hyperloglog"
 	"repld/internal/redis/streams"
 	"repld/internal/redis/transfer"
+	"repld/internal/redis/zsets"
 )
 
 // Commands on the connection, the server and its place in the group.
@@ -14,8 +16,8 @@ import (
 // allCommands is the table of a server.
 func allCommands() *commands.Table {
 	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(), commands.Strings(), commands.Keys(), commands.Expiry(),
-		commands.Hashes(), commands.Lists(), commands.Sets(), commands.ZSets(), streams.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.Sorting(), transfer.Commands(), replicaCommands(), commands.Blockers(), commands.Scripting(), commands.Functions(),
-		serverCommands(), savingCommands(), clusterCommands(), diagnosticCommands(), aclCommands(), messageCommands(), relayCommands(), repldCommands())
+		commands.Hashes(), commands.Lists(), commands.Sets(), zsets.Commands(), streams.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.Sorting(), transfer.Commands(), replicaCommands(), commands.Blockers(), zsets.Blockers(), commands.Scripting(), commands.Functions(),
+		serverCommands(), commands.Saving(), clusterCommands(), diagnosticCommands(), acl.Commands(), messageCommands(), relayCommands(), repldCommands())
 }
 
 func connectionCommands() []*commands.Command {
@@ -68,14 +70,14 @@ func serverCommands() []*commands.Command {
 			{Name: "get", Arity: -3, Flags: admin, Doc: "Returns settings.", Do: own(cmdConfigGet)},
 			{Name: "set", Arity: -4, Flags: admin | commands.Blocking | commands.Alone, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Changes settings until the next start; notify-keyspace-events for good, on all nodes.", Do: own(cmdConfigSet)},
 			{Name: "resetstat", Arity: 2, Flags: admin, Doc: "Sets counters to zero.", Do: own(cmdConfigResetStat)},
-			{Name: "rewrite", Arity: 2, Flags: admin, Doc: "Refused: the configuration file is the operator's.", Do: own(cmdConfigRewrite)},
+			{Name: "rewrite", Arity: 2, Flags: admin, Doc: "Refused: the configuration file is the operator's.", Do: cmdConfigRewrite},
 			commands.Help("server"),
 		}},
-		{Name: "time", Arity: 1, Flags: quiet | commands.Fast, Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns the wall clock.", Do: own(cmdTime)},
+		{Name: "time", Arity: 1, Flags: quiet | commands.Fast, Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns the wall clock.", Do: commands.Time},
 		{Name: "shutdown", Arity: -1, Flags: admin | commands.NoMulti | commands.AllowBusy | commands.Blocking | commands.Alone, Since: "1.0.0", Doc: "Stops the node.", Do: own(cmdShutdown)},
 		{Name: "memory", Arity: -2, Flags: commands.NoCats, Since: "4.0.0", Doc: "Memory use.", Do: commands.Container, Subs: []*commands.Command{
 			{Name: "usage", Arity: -3, Flags: commands.Read, Keys: commands.Key2, Specs: "RO", Doc: "Estimates the bytes of a key.", Do: commands.MemoryUsage},
-			{Name: "purge", Arity: 2, Doc: "Accepted; the runtime gives memory back by itself.", Tips: "request_policy:all_shards response_policy:all_succeeded", Do: own(cmdOK)},
+			{Name: "purge", Arity: 2, Doc: "Accepted; the runtime gives memory back by itself.", Tips: "request_policy:all_shards response_policy:all_succeeded", Do: commands.OK},
 			commands.Help("server"),
 		}},
 	})
@@ -84,7 +86,7 @@ func serverCommands() []*commands.Command {
 func clusterCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
 	refused := func(name string, arity int, tips string) *commands.Command {
-		return &commands.Command{Name: name, Arity: arity, Flags: commands.Stale, Tips: tips, Doc: "Refused: not a Redis Cluster.", Do: own(cmdNoCluster)}
+		return &commands.Command{Name: name, Arity: arity, Flags: commands.Stale, Tips: tips, Doc: "Refused: not a Redis Cluster.", Do: commands.NoCluster}
 	}
 	const tip = "nondeterministic_output"
 	return commands.InGroup("cluster", []*commands.Command{
@@ -92,8 +94,8 @@ func clusterCommands() []*commands.Command {
 		{Name: "wait", Arity: 3, Flags: commands.NoScript | commands.Blocking | commands.Alone, Group: "generic", Cats: "@connection", Tips: "request_policy:all_shards response_policy:agg_min", Since: "3.0.0", Doc: "Waits until standbys hold this connection's writes durably.", Do: own(cmdWait)},
 		{Name: "waitaof", Arity: 4, Flags: commands.NoScript | commands.Blocking | commands.Alone, Group: "generic", Cats: "@connection", Since: "7.2.0", Doc: "Waits until this node and standbys hold this connection's writes durably.", Do: own(cmdWaitAOF)},
 		{Name: "failover", Arity: -1, Flags: commands.Admin | commands.NoScript | commands.Stale | commands.NoMulti | commands.Blocking | commands.Alone, Group: "server", Since: "6.2.0", Doc: "Hands the group over to a standby.", Do: own(cmdFailover)},
-		{Name: "readonly", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, Cats: "@connection", Since: "3.0.0", Doc: "Refused: not a Redis Cluster.", Do: own(cmdNoCluster)},
-		{Name: "readwrite", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, Cats: "@connection", Since: "3.0.0", Doc: "Refused: not a Redis Cluster.", Do: own(cmdNoCluster)},
+		{Name: "readonly", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, Cats: "@connection", Since: "3.0.0", Doc: "Refused: not a Redis Cluster.", Do: commands.NoCluster},
+		{Name: "readwrite", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, Cats: "@connection", Since: "3.0.0", Doc: "Refused: not a Redis Cluster.", Do: commands.NoCluster},
 		{Name: "cluster", Arity: -2, Flags: commands.NoCats, Since: "3.0.0", Doc: "Refused: not a Redis Cluster.", Do: commands.Container, Subs: []*commands.Command{
 			refused("info", 2, tip), refused("nodes", 2, tip), refused("slots", 2, tip), refused("shards", 2, tip),
 			refused("myid", 2, ""), refused("keyslot", 3, ""), refused("links", 2, tip), refused("countkeysinslot", 3, ""),
@@ -110,7 +112,7 @@ func diagnosticCommands() []*commands.Command {
 	return commands.InGroup("server", []*commands.Command{
 		{Name: "monitor", Arity: 1, Flags: admin | commands.Blocking | commands.Alone, Since: "1.0.0", Doc: "Shows the commands that this node executes for clients.", Do: own(cmdMonitor)},
 		{Name: "module", Arity: -2, Flags: commands.NoCats, Since: "4.0.0", Doc: "Modules; there are none.", Do: commands.Container, Subs: []*commands.Command{
-			{Name: "list", Arity: 2, Flags: commands.Admin | commands.NoScript, Tips: "nondeterministic_output_order", Doc: "Returns no modules.", Do: own(cmdEmptyArray)},
+			{Name: "list", Arity: 2, Flags: commands.Admin | commands.NoScript, Tips: "nondeterministic_output_order", Doc: "Returns no modules.", Do: commands.EmptyArray},
 			commands.Help("server"),
 		}},
 		{Name: "debug", Arity: -2, Flags: admin | commands.NoMulti | commands.Blocking | commands.Alone, Since: "1.0.0", Doc: "For tests: HELP tells what is known.", Do: own(cmdDebug)},
@@ -121,9 +123,9 @@ func diagnosticCommands() []*commands.Command {
 			commands.Help("server"),
 		}},
 		{Name: "latency", Arity: -2, Flags: commands.NoCats, Since: "2.8.13", Doc: "Latency events; none are kept.", Do: commands.Container, Subs: []*commands.Command{
-			{Name: "latest", Arity: 2, Flags: admin, Tips: special, Doc: "Returns no events.", Do: own(cmdEmptyArray)},
-			{Name: "history", Arity: 3, Flags: admin, Tips: special, Doc: "Returns no samples.", Do: own(cmdEmptyArray)},
-			{Name: "reset", Arity: -2, Flags: admin, Tips: nodes + " response_policy:all_succeeded", Doc: "Returns 0.", Do: own(cmdZero)},
+			{Name: "latest", Arity: 2, Flags: admin, Tips: special, Doc: "Returns no events.", Do: commands.EmptyArray},
+			{Name: "history", Arity: 3, Flags: admin, Tips: special, Doc: "Returns no samples.", Do: commands.EmptyArray},
+			{Name: "reset", Arity: -2, Flags: admin, Tips: nodes + " response_policy:all_succeeded", Doc: "Returns 0.", Do: commands.Zero},
 			{Name: "histogram", Arity: -2, Flags: admin, Tips: special, Doc: "Tells how long commands took.", Do: commands.LatencyHistogram},
 			commands.Help("server"),
 		}},

@@ -160,12 +160,12 @@ func (s *Session) Invalidate(n *tracking.Notice) {
 		}
 	}
 	// With RESP2 nothing can come between replies, so only who listens to channels can be told, for another connection.
-	if proto := int(told.info.proto.Load()); proto > 2 || id != 0 && told.subscribed() {
+	if proto := int(told.info.Proto.Load()); proto > 2 || id != 0 && told.subscribed() {
 		if id != 0 {
 			told.summon()
 		}
 		if told.listening.push(n.Encode(proto)); told.listening.behind() > longestLate {
-			told.info.close() // it is busy with something else for too long
+			told.info.Close() // it is busy with something else for too long
 		}
 	}
 }
@@ -174,7 +174,7 @@ func (s *Session) Invalidate(n *tracking.Notice) {
 const longestLate = 8 << 20
 
 func (s *Session) redirectBroke(id int64) {
-	if s.info.proto.Load() > 2 {
+	if s.info.Proto.Load() > 2 {
 		w := resp.NewWriter(1 << 10)
 		w.SetProto(3)
 		w.Push(2)

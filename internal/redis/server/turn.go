@@ -87,12 +87,12 @@ func (d *driver) posted(out *crowd) {
 		case <-d.session.Done():
 			d.proceed(true, out)
 		default:
-			if d.session.info.kick.Load() {
+			if d.session.info.Kick.Load() {
 				d.session.leave()
 			}
 		}
 	case idle:
-		if d.session.info.kick.Load() {
+		if d.session.info.Kick.Load() {
 			d.end()
 			return
 		}
@@ -118,7 +118,7 @@ func (d *driver) overdue(now time.Time) {
 		if limit == 0 {
 			return
 		}
-		due = time.Unix(0, d.session.info.lastActive.Load()).Add(limit)
+		due = time.Unix(0, d.session.info.LastActive.Load()).Add(limit)
 	}
 	if now.After(due) {
 		d.timedOut()
@@ -166,7 +166,7 @@ func (d *driver) proceed(settle bool, out *crowd) {
 		}
 		switch st {
 		case Waiting:
-			if d.phase = waiting; d.hangup || d.session.info.kick.Load() {
+			if d.phase = waiting; d.hangup || d.session.info.Kick.Load() {
 				d.session.leave()
 			}
 			return
@@ -248,12 +248,12 @@ func (d *driver) offer() error {
 
 func (d *driver) wrote() {
 	d.sent += d.n
-	d.srv.stats.netOutput.Add(uint64(d.n))
+	d.srv.stats.NetOutput.Add(uint64(d.n))
 }
 
 // expects reports whether there may be something to read; if not, the connection waits for it, or has ended.
 func (d *driver) expects() bool {
-	if d.session.info.kick.Load() {
+	if d.session.info.Kick.Load() {
 		d.end()
 		return false
 	}
@@ -299,7 +299,7 @@ func (d *driver) took() bool {
 	d.ready = d.n == len(d.buf) || d.hangup
 	d.session.Input().Advance(d.n)
 	d.received += d.n
-	d.srv.stats.netInput.Add(uint64(d.n))
+	d.srv.stats.NetInput.Add(uint64(d.n))
 	return true
 }
 

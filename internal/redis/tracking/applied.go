@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -24,7 +24,7 @@ func (t *Table) Applied(frames []*wal.Frame) {
 		err := f.EachIn(&t.mu.buf, func(r wal.Record) error {
 			author := t.mu.authors[r.LSN]
 			delete(t.mu.authors, r.LSN)
-			return kv.WalkEffects(r, func(e kv.Effect) error {
+			return layout.WalkEffects(r, func(e layout.Effect) error {
 				t.changed(e, author, changed)
 				return nil
 			})
@@ -42,12 +42,12 @@ func (t *Table) Applied(frames []*wal.Frame) {
 // keepBuffer is the largest buffer that is kept for the next frames.
 const keepBuffer = 1 << 20
 
-func (t *Table) changed(e kv.Effect, author *Keeper, changed map[string]*Keeper) {
+func (t *Table) changed(e layout.Effect, author *Keeper, changed map[string]*Keeper) {
 	switch {
-	case e.Op == kv.OpClear || e.Op == kv.OpSwap:
+	case e.Op == layout.OpClear || e.Op == layout.OpSwap:
 		clear(changed)
 		t.forget()
-	case e.Key != nil && (e.Row == kv.RowKey || e.Row == kv.RowCollection):
+	case e.Key != nil && (e.Row == layout.RowKey || e.Row == layout.RowCollection):
 		t.old(e.Key, author)
 		if by, again := changed[string(e.Key)]; again && by != author {
 			author = nil

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -17,16 +18,16 @@ type Rare struct {
 
 // RareIn looks into a record. Streams are never packed.
 func RareIn(r wal.Record) (x Rare) {
-	_ = kv.WalkEffects(r, func(e kv.Effect) error { // a record of a sound frame
-		set := e.Op == kv.OpSet
+	_ = layout.WalkEffects(r, func(e layout.Effect) error { // a record of a sound frame
+		set := e.Op == layout.OpSet
 		switch {
-		case e.Row == kv.RowCollection && set && e.Name[0] == kv.NameOwner:
+		case e.Row == layout.RowCollection && set && e.Name[0] == layout.NameOwner:
 			x.Spread = x.Spread || !strings.Contains(string(e.Key), "stream")
-		case e.Row == kv.RowCollection && set && e.Name[0] == kv.NamePending, e.Row == kv.RowKey && set && strings.HasSuffix(string(e.Key), taken):
+		case e.Row == layout.RowCollection && set && e.Name[0] == layout.NamePending, e.Row == layout.RowKey && set && strings.HasSuffix(string(e.Key), taken):
 			x.Served = true
-		case e.Row == kv.RowGarbage && set:
+		case e.Row == layout.RowGarbage && set:
 			x.Left = append(x.Left, e.ID)
-		case e.Row == kv.RowGarbage && e.Op == kv.OpDelete:
+		case e.Row == layout.RowGarbage && e.Op == layout.OpDelete:
 			x.Swept = append(x.Swept, e.ID)
 		}
 		return nil

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
@@ -81,9 +81,9 @@ func (l *Log) add(f *wal.Frame) error {
 			}
 			l.Holders[start.Epoch] = start.Holder
 		case wal.KindEffects, wal.KindEffects2:
-			err := kv.WalkEffects(r, func(e kv.Effect) error {
-				if e.Row == kv.RowKey {
-					rec.Effects = append(rec.Effects, Effect{Key: string(e.Key), Set: e.Op == kv.OpSet, Value: string(e.Value)})
+			err := layout.WalkEffects(r, func(e layout.Effect) error {
+				if e.Row == layout.RowKey {
+					rec.Effects = append(rec.Effects, Effect{Key: string(e.Key), Set: e.Op == layout.OpSet, Value: string(e.Value)})
 				}
 				return nil
 			})

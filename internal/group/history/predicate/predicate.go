@@ -4,7 +4,7 @@ package predicate
 import (
 	"strings"
 
-	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/glob"
 	"repld/wal"
@@ -12,7 +12,7 @@ import (
 
 // Effects selects effects by their kind and key: 'DEL user:*'.
 type Effects struct {
-	op      kv.Op // 0 = any
+	op      layout.Op // 0 = any
 	pattern []byte
 }
 
@@ -22,14 +22,14 @@ func Parse(text string) (Effects, error) {
 	p := Effects{pattern: []byte(strings.TrimSpace(pattern))}
 	switch strings.ToUpper(kind) {
 	case "DEL":
-		p.op = kv.OpDelete
+		p.op = layout.OpDelete
 	case "SET":
-		p.op = kv.OpSet
+		p.op = layout.OpSet
 	case "CLEAR", "FLUSHALL":
 		if len(p.pattern) > 0 {
 			return p, admin.Usage("predicate %q: CLEAR removes every key and takes no pattern", text)
 		}
-		p.op = kv.OpClear
+		p.op = layout.OpClear
 		return p, nil
 	case "ANY":
 	default:
@@ -42,15 +42,15 @@ func Parse(text string) (Effects, error) {
 }
 
 // Has reports whether e is one of those that are meant.
-func (p Effects) Has(e kv.Effect) bool {
+func (p Effects) Has(e layout.Effect) bool {
 	switch {
-	case e.Row == kv.RowCollection: // an element that is removed deletes no key
-		return (p.op == 0 || p.op == kv.OpSet && e.Op == kv.OpSet) && e.Key != nil && glob.Match(p.pattern, e.Key, false)
-	case e.Row != kv.RowKey || e.Op == kv.OpSwap:
+	case e.Row == layout.RowCollection: // an element that is removed deletes no key
+		return (p.op == 0 || p.op == layout.OpSet && e.Op == layout.OpSet) && e.Key != nil && glob.Match(p.pattern, e.Key, false)
+	case e.Row != layout.RowKey || e.Op == layout.OpSwap:
 		return false
-	case e.Op == kv.OpClear:
-		return p.op != kv.OpSet
-	case p.op == kv.OpClear || (p.op != 0 && p.op != e.Op):
+	case e.Op == layout.OpClear:
+		return p.op != layout.OpSet
+	case p.op == layout.OpClear || (p.op != 0 && p.op != e.Op):
 		return false
 	}
 	return glob.Match(p.pattern, e.Key, false)
@@ -61,7 +61,7 @@ func (p Effects) Count(r wal.Record) (n uint64, err error) {
 	if !r.Kind.Effects() {
 		return 0, nil
 	}
-	err = kv.WalkEffects(r, func(e kv.Effect) error {
+	err = layout.WalkEffects(r, func(e layout.Effect) error {
 		if p.Has(e) {
 			n++
 		}

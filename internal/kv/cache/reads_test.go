@@ -1,0 +1,89 @@
+package cache
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"strconv"
+	"testing"
+
+	"repld/internal/kv/layout"
+)
+
+// What the cache answers is what was put last and not forgotten since, whatever it has to throw away, and it keeps what was put lately.
+func TestReadCacheModel(t *testing.T) {
+	c := NewReads(readCacheShards * (64 << 10))
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.head = readCachePlaces - uint64(i+2)*uint64(len(s.ring)) // the count of places ends, in each at another time
+	}
+	rng := rand.New(rand.NewPCG(1, 2))
+	model := map[string]layout.Entry{}
+	var hits, asked int
+	for range 200_000 {
+		key := []byte(strconv.Itoa(rng.IntN(10_000)))
+		switch n := rng.IntN(100); {
+		case n < 15: // keys that were known stay so, with what the commit leaves, from its end on
+			e := layout.Entry{Type: layout.TypeString, Value: bytes.Repeat([]byte{byte(rng.Uint32())}, rng.IntN(3)*300)}
+			_, before := c.Get(0, key, nil)
+			var p layout.Payload
+			p.Reset(nil)
+			p.SetMeta(layout.TypeString, layout.AppendKeyRow(nil, 0, key), []byte("not the last"), 0)
+			if n == 0 {
+				p.DeleteRow(layout.AppendKeyRow(nil, 0, key))
+				delete(model, string(key))
+			} else {
+				p.SetMeta(layout.TypeString, layout.AppendKeyRow(nil, 0, key), e.Value, 0)
+				model[string(key)] = e
+			}
+			c.Begin(p.Buf[layout.PayloadHead:], true)
+			if e, early := c.Get(0, key, nil); early {
+				t.Fatalf("%s: %d bytes before they are visible", key, len(e.Value))
+			}
+			c.End()
+			if _, after := c.Get(0, key, nil); before && n > 0 && !after || n == 0 && after {
+				t.Fatalf("%s: known %t, after a commit %t", key, before, after)
+			}
+		case n < 45:
+			e := layout.Entry{Type: layout.TypeString, Value: bytes.Repeat([]byte{byte(rng.Uint32())}, rng.IntN(1200)), ExpireAt: rng.Int64()}
+			var p layout.Payload
+			p.Reset(nil)
+			p.SetMeta(layout.TypeString, layout.AppendKeyRow(nil, 0, key), e.Value, 0)
+			c.Begin(p.Buf[layout.PayloadHead:], false)
+			delete(model, string(key))
+			c.Put(0, key, e, c.Now()) // a commit goes on: not kept
+			c.End()
+			if v := c.Now(); n%2 == 0 {
+				c.Put(0, key, e, v)
+				if s, _, _ := c.find(0, key); s.fits(key, e) {
+					model[string(key)] = e
+				}
+			} else {
+				c.Begin(nil, false)
+				c.End()
+				c.Put(0, key, e, v) // one has gone on since: not kept
+			}
+		case n == 45 && rng.IntN(200) == 0:
+			var p layout.Payload
+			p.Reset(nil)
+			p.Clear()
+			c.Begin(p.Buf[layout.PayloadHead:], false)
+			c.End()
+			clear(model)
+		default:
+			e, known := c.Get(0, key, nil)
+			want, put := model[string(key)]
+			if known && (!put || !bytes.Equal(e.Value, want.Value) || e.ExpireAt != want.ExpireAt) {
+				t.Fatalf("%s: %d bytes, want %d, put %t", key, len(e.Value), len(want.Value), put)
+			}
+			if put {
+				asked++
+			}
+			if known {
+				hits++
+			}
+		}
+	}
+	if hits < asked/20 || hits > asked-1000 {
+		t.Errorf("%d hits of %d: the test is of no use", hits, asked)
+	}
+}

@@ -1,0 +1,66 @@
+package cache
+
+import (
+	"encoding/binary"
+	"math"
+	"math/rand/v2"
+	"testing"
+)
+
+// What recent knows of a key is what was put last, or nothing.
+func TestRecentNeverLies(t *testing.T) {
+	type meta struct {
+		present  bool
+		expireAt int64
+	}
+	rng := rand.New(rand.NewPCG(1, 2))
+	r := NewRecent(8 << 10) // 1024 words for 2,000 keys
+	model := map[uint64]meta{}
+	known := 0
+	for n := range 200_000 {
+		k := rng.Uint64N(2000)
+		key := binary.BigEndian.AppendUint64(nil, k)
+		switch {
+		case n%50_000 == 49_999:
+			r.Forget()
+			clear(model)
+		case rng.IntN(2) == 0:
+			m := meta{rng.IntN(3) > 0, 0}
+			if m.present && rng.IntN(2) == 0 {
+				m.expireAt = 1 + rng.Int64N(math.MaxInt64)
+			}
+			r.put(key, m.present, m.expireAt)
+			model[k] = m
+		}
+		present, expireAt, ok := r.Get(key)
+		if !ok {
+			continue
+		}
+		known++
+		if want, put := model[k]; !put || want != (meta{present, expireAt}) {
+			t.Fatalf("step %d: key %d: present %v, expires %d; put was %v %+v", n, k, present, expireAt, put, want)
+		}
+	}
+	if known < 50_000 {
+		t.Errorf("known in %d of 200,000 looks: it remembers nothing", known)
+	}
+}
+
+// With a quarter of the room left hardly any key is forgotten, though some buckets would be full: each that is costs a search through all levels of the state.
+func TestRecentRemembers(t *testing.T) {
+	r := NewRecent(1 << 20)
+	n := len(r.buckets) * len(r.buckets[0]) / 4 * 3
+	key := func(i int) []byte { return binary.BigEndian.AppendUint64(nil, uint64(i)) }
+	for i := range n {
+		r.put(key(i), true, 0)
+	}
+	forgotten := 0
+	for i := range n {
+		if _, _, ok := r.Get(key(i)); !ok {
+			forgotten++
+		}
+	}
+	if forgotten > n/100 {
+		t.Errorf("%d of %d keys forgotten", forgotten, n)
+	}
+}

@@ -1,0 +1,177 @@
+package layout
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+const (
+	KindDelete      = byte(pebble.InternalKeyKindDelete)
+	KindSet         = byte(pebble.InternalKeyKindSet)
+	KindRangeDelete = byte(pebble.InternalKeyKindRangeDelete)
+)
+
+// Operation is one decoded operation of a payload; key and value alias it.
+type Operation struct {
+	Kind       byte
+	Key, Value []byte
+}
+
+// NextOperation decodes the first operation of b and returns what follows it. It does not judge the rows.
+func NextOperation(b []byte) (op Operation, rest []byte, err error) {
+	if len(b) == 0 {
+		return op, nil, badEffects("payload ends before its last operation")
+	}
+	op.Kind = b[0]
+	var ok bool
+	if op.Key, rest, ok = nextString(b[1:]); !ok {
+		return op, nil, badEffects("key is cut off")
+	}
+	switch op.Kind {
+	case KindDelete:
+		return op, rest, nil
+	case KindSet, KindRangeDelete:
+		if op.Value, rest, ok = nextString(rest); !ok {
+			return op, nil, badEffects("value is cut off")
+		}
+		return op, rest, nil
+	}
+	return op, nil, badEffects("operation of unknown kind")
+}
+
+// nextString reads a length (at most 32 bits in at most 5 bytes, as Pebble reads it) and that many bytes.
+func nextString(b []byte) (s, rest []byte, ok bool) {
+	var n uint64
+	size := 1
+	if len(b) > 0 && b[0] < 0x80 {
+		n = uint64(b[0])
+	} else if n, size = binary.Uvarint(b); size <= 0 || size > 5 || n > 1<<32-1 {
+		return nil, nil, false
+	}
+	b = b[size:]
+	if n > uint64(len(b)) {
+		return nil, nil, false
+	}
+	return b[:n:n], b[n:], true
+}
+
+// parsed is a payload that may be applied.
+type parsed struct {
+	Ops    []byte // the encoded operations, without the one that sets the number of keys
+	N      uint32 // how many
+	Count  int64  // the number of keys in space 0 after the record, if counts
+	Counts bool
+	Clears bool // everything was removed before the rows
+
+	// Of KindEffects2.
+	Two    bool
+	Others []Counted // numbers of keys in other spaces
+	Places *Places   // nil: as before
+	Next   ID        // that the next collection gets, if nexts
+	Nexts  bool      //
+	notes  []byte    // for readers of the log
+	Swept  []ID      // collections whose rows were removed as a range
+}
+
+// ParseEffects checks a payload in one walk, so that what it lets through can be committed as it is.
+func ParseEffects(payload []byte) (parsed, error) {
+	var p parsed
+	n, size := binary.Uvarint(payload)
+	if size <= 0 || n == 0 || n > uint64(len(payload)) || n > 1<<31 {
+		return p, badEffects("bad number of operations")
+	}
+	rest := payload[size:]
+	for i := uint64(0); i < n; i++ {
+		if p.Counts {
+			return p, badEffects("the number of keys is not set by the last operation")
+		}
+		before := rest
+		var op Operation
+		var err error
+		if op, rest, err = NextOperation(rest); err != nil {
+			return p, err
+		}
+		if len(op.Key) > 0 && Row(op.Key[0]) == RowSystem {
+			if p.Count, err = checkCount(op); err != nil {
+				return p, err
+			}
+			p.Counts = true
+			p.Ops = payload[size : len(payload)-len(before)]
+			continue
+		}
+		if err := op.Check(); err != nil {
+			return p, err
+		}
+		if Row(op.Key[0]) == RowKey && op.Kind == KindSet && Type(op.Value[0]) != TypeString {
+			return p, badEffects("a collection in a record of strings")
+		}
+		p.N++
+		p.Clears = p.Clears || op.Kind == KindRangeDelete
+	}
+	if len(rest) > 0 {
+		return p, badEffects("bytes after the last operation")
+	}
+	if !p.Counts {
+		p.Ops = payload[size:]
+	}
+	return p, nil
+}
+
+// checkCount accepts the only operation that may touch a system row.
+func checkCount(op Operation) (int64, error) {
+	if op.Kind != KindSet || string(op.Key) != CountRow {
+		return 0, badEffects("operation on a system row")
+	}
+	n, err := DecodeCount(op.Value)
+	if err != nil {
+		return 0, badEffects("bad number of keys")
+	}
+	return n, nil
+}
+
+// Check accepts exactly what a Txn writes.
+func (op Operation) Check() error {
+	if op.Kind == KindRangeDelete {
+		if string(op.Key) != clearFrom || string(op.Value) != clearTo {
+			return badEffects("range delete of other than everything")
+		}
+		return nil
+	}
+	if len(op.Key) == 0 {
+		return badEffects("empty row")
+	}
+	switch Row(op.Key[0]) {
+	case RowKey:
+		return op.checkKey(1)
+	case RowExpiry:
+		return op.checkExpiry(ExpiryHead)
+	}
+	if Row(op.Key[0]) == RowOnce || Row(op.Key[0]) == RowOnceExpiry {
+		return op.CheckOnce()
+	}
+	return fmt.Errorf("%w: %w: row of class %02x", ErrBadEffects, ErrVersion, op.Key[0])
+}
+
+// checkKey checks a meta row, of which head bytes stand before the key.
+func (op Operation) checkKey(head int) error {
+	if len(op.Key) > head+MaxKeyBytes {
+		return badEffects("key is too long")
+	}
+	if op.Kind == KindSet {
+		if _, err := DecodeMeta(op.Value); err != nil {
+			return fmt.Errorf("%w: %w", ErrBadEffects, err)
+		}
+	}
+	return nil
+}
+
+func (op Operation) checkExpiry(head int) error {
+	if len(op.Key) < head || len(op.Key) > head+MaxKeyBytes || op.Key[1]&0x80 != 0 || len(op.Value) > 0 {
+		return badEffects("bad expiry row")
+	}
+	return nil
+}
+
+func badEffects(reason string) error { return fmt.Errorf("%w: %s", ErrBadEffects, reason) }

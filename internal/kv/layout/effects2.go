@@ -1,0 +1,226 @@
+package layout
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"repld/wal"
+)
+
+// The payload of a wal.KindEffects2 record: see the package's documentation. Each row stands in it once, as the record leaves it: three commands of a transaction on one small hash log it once.
+
+// kindNote marks what is for readers of the log. The state takes no notice.
+const kindNote = 0x7e
+
+// Notes, by the letter that each begins with. A database is a byte, ff that of keys that none has any more.
+const (
+	// NoteKey names the key of a collection: database · id · key.
+	NoteKey = 'k'
+	// NoteSpace names the database of a space: space · database.
+	NoteSpace = 'd'
+	// NoteSwapped and noteEmptied tell of two databases that were swapped, and of one that was emptied, which is then named twice.
+	NoteSwapped = 's'
+	NoteEmptied = 'f'
+)
+
+// clearRanges are what a FLUSHALL removes: all that users put. Results by id stay, as in KindEffects.
+var clearRanges = [][2]string{{"\x01", "\x04"}, {"\x06", "\x07"}, {"\x10", "\x13"}}
+
+// OrderedOp is an operation in a payload that is being put in order.
+type OrderedOp struct {
+	key []byte // of the row
+	op  []byte // whole
+}
+
+// Ordered appends to b what the operations of p make as a payload of KindEffects2.
+func (p *Payload) Ordered(b []byte, scratch []OrderedOp, notes [][]byte, system func([]byte) ([]byte, int)) ([]byte, []OrderedOp) {
+	ops, ranges := scratch[:0], [][2]string(nil)
+	for rest := p.Buf[PayloadHead:]; len(rest) > 0; {
+		op, after, _ := NextOperation(rest) // our own
+		switch {
+		case op.Kind != KindRangeDelete:
+			ops = append(ops, OrderedOp{op.Key, rest[:len(rest)-len(after)]})
+		case string(op.Key) == clearFrom: // what was written before it has no effect
+			ranges = slices.Clone(clearRanges)
+			ops = slices.DeleteFunc(ops, func(o OrderedOp) bool {
+				c := Row(o.key[0])
+				return c != RowSystem && c != RowOnce && c != RowOnceExpiry && c != RowScript
+			})
+		default:
+			ranges = append(ranges, [2]string{string(op.Key), string(op.Value)})
+		}
+		rest = after
+	}
+	slices.SortStableFunc(ops, func(x, y OrderedOp) int { return bytes.Compare(x.key, y.key) })
+	n := len(notes) + len(ranges)
+	for i := range ops {
+		if i+1 < len(ops) && bytes.Equal(ops[i].key, ops[i+1].key) {
+			ops[i].op = nil // a later one has the row
+			continue
+		}
+		n++
+	}
+	b = append(b, make([]byte, PayloadHead)...)
+	for _, note := range notes {
+		b = append(b, kindNote)
+		b = binary.AppendUvarint(b, uint64(len(note)))
+		b = append(b, note...)
+	}
+	for _, r := range ranges {
+		b = append(b, KindRangeDelete)
+		for _, end := range r {
+			b = binary.AppendUvarint(b, uint64(len(end)))
+			b = append(b, end...)
+		}
+	}
+	for _, o := range ops {
+		b = append(b, o.op...)
+	}
+	b, more := system(b)
+	start := PayloadHead - uvarintLen(uint64(n+more))
+	binary.PutUvarint(b[start:], uint64(n+more))
+	clear(ops)
+	return b[start:], ops
+}
+
+func AppendSystem(b []byte, row string, value uint64) []byte {
+	b = append(b, KindSet, byte(len(row)))
+	b = append(b, row...)
+	b = append(b, 8)
+	return binary.BigEndian.AppendUint64(b, value)
+}
+
+// Parse checks a payload of either kind in one walk, so that what it lets through can be committed as it is.
+func Parse(kind wal.Kind, payload []byte) (parsed, error) {
+	if kind == wal.KindEffects {
+		return ParseEffects(payload)
+	}
+	return parseEffects2(payload)
+}
+
+func parseEffects2(payload []byte) (parsed, error) {
+	p := parsed{Two: true}
+	n, size := binary.Uvarint(payload)
+	if size <= 0 || n == 0 || n > uint64(len(payload)) || n > 1<<31 {
+		return p, badEffects("bad number of operations")
+	}
+	rest := payload[size:]
+	for n > 0 && len(rest) > 0 && rest[0] == kindNote {
+		note, after, ok := nextString(rest[1:])
+		if !ok || len(note) == 0 {
+			return p, badEffects("note is cut off")
+		}
+		rest = after
+		n--
+	}
+	p.notes = payload[size : len(payload)-len(rest)]
+	begin := len(payload) - len(rest)
+	end := begin
+	var last []byte
+	for ; n > 0; n-- {
+		op, after, err := NextOperation(rest)
+		if err != nil {
+			return p, err
+		}
+		rest = after
+		if len(op.Key) > 0 && Row(op.Key[0]) == RowSystem && string(op.Key) != PlacesRow {
+			if err := p.system(op); err != nil {
+				return p, err
+			}
+			continue
+		}
+		switch {
+		case p.Nexts || p.Counts || len(p.Others) > 0:
+			return p, badEffects("a row stands behind the system rows")
+		case op.Kind == KindRangeDelete && last != nil:
+			return p, badEffects("a range stands behind rows")
+		case op.Kind == KindRangeDelete:
+			switch {
+			case isCollection(op.Key, op.Value):
+				id, _, _ := SplitRow(op.Key)
+				p.Swept = append(p.Swept, id)
+			case slices.Contains(clearRanges, [2]string{string(op.Key), string(op.Value)}):
+				p.Clears = true
+			default:
+				return p, badEffects("range delete of neither everything nor one collection")
+			}
+		default:
+			if last != nil && bytes.Compare(last, op.Key) >= 0 {
+				return p, badEffects("rows are not in order")
+			}
+			if err := op.Check2(); err != nil {
+				return p, err
+			}
+			if string(op.Key) == PlacesRow {
+				at, _ := DecodePlaces(op.Value) // checked
+				p.Places = &at
+			}
+			last = op.Key
+		}
+		p.N++
+		end = len(payload) - len(rest)
+	}
+	if len(rest) > 0 {
+		return p, badEffects("bytes after the last operation")
+	}
+	p.Ops = payload[begin:end]
+	return p, nil
+}
+
+// system takes an operation on a system row, of which there is one each: the next id, then the numbers of keys by their spaces.
+func (p *parsed) system(op Operation) (err error) {
+	switch {
+	case op.Kind == KindSet && len(op.Key) == len(CountRow)+1 && string(op.Key[:len(CountRow)]) == CountRow:
+		s := op.Key[len(CountRow)]
+		if s == 0 || s >= Spaces || len(p.Others) > 0 && p.Others[len(p.Others)-1].Space >= Space(s) {
+			return badEffects("numbers of keys are not in order")
+		}
+		keys, err := DecodeCount(op.Value)
+		if err != nil {
+			return badEffects("bad number of keys")
+		}
+		p.Others = append(p.Others, Counted{Space(s), keys})
+		return nil
+	case len(p.Others) > 0:
+		return badEffects("numbers of keys are not in order")
+	case op.Kind == KindSet && string(op.Key) == NextIDRow && !p.Nexts && !p.Counts:
+		p.Nexts = true
+		if p.Next, err = DecodeNextID(op.Value); err != nil {
+			return badEffects("bad next id")
+		}
+		return nil
+	case p.Counts:
+		return badEffects("two numbers of keys")
+	}
+	p.Counts = true
+	p.Count, err = checkCount(op)
+	return err
+}
+
+// Check2 accepts what a Txn writes into a record of KindEffects2, ranges excepted.
+func (op Operation) Check2() error {
+	if len(op.Key) == 0 {
+		return badEffects("empty row")
+	}
+	switch Row(op.Key[0]) {
+	case RowSystem: // where databases stand
+		if _, err := DecodePlaces(op.Value); err != nil || op.Kind != KindSet {
+			return badEffects("bad places of databases")
+		}
+		return nil
+	case RowOtherKey:
+		return op.checkOther(1, Operation.checkKey)
+	case RowOtherExpiry:
+		return op.checkOther(ExpiryHead, Operation.checkExpiry)
+	case RowFieldExpiry:
+		return op.checkFieldExpiry()
+	case RowCollection:
+		return op.checkRow()
+	case RowGarbage:
+		return op.checkGarbage()
+	case RowScript:
+		return op.checkScript()
+	}
+	return op.Check()
+}

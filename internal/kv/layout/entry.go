@@ -1,0 +1,73 @@
+package layout
+
+import "fmt"
+
+// ReadBody checks as much of a collection's meta row as the state has to know, and takes that.
+func (e *Entry) ReadBody(body []byte) (err error) {
+	switch {
+	case len(body) < 2:
+		return fmt.Errorf("meta row of a %s: %w: %d bytes", e.Type, ErrCorrupt, len(body))
+	case body[0]&^knownFlags != 0:
+		return fmt.Errorf("meta row of a %s: %w: flags %02x", e.Type, ErrVersion, body[0])
+	}
+	rest := body[1:]
+	if body[0]&FlagRows != 0 || e.Type == TypeLong {
+		var ok bool
+		if e.Rows, rest, ok = SplitID(rest); !ok {
+			return fmt.Errorf("meta row of a %s: %w: bad id", e.Type, ErrCorrupt)
+		}
+	}
+	if body[0]&FlagTimes != 0 {
+		e.Fields, err = fieldsTime(rest)
+	}
+	return err
+}
+
+// Type says what a user key holds.
+type Type uint8
+
+const (
+	// TypeString is a value of bytes, stored inline in the key's meta row.
+	TypeString Type = 1
+	// The others are collections: the meta row says how they are kept (package collection).
+	TypeList   Type = 2
+	TypeSet    Type = 3
+	TypeZSet   Type = 4
+	TypeHash   Type = 5
+	TypeStream Type = 6
+	// TypeLong is a string in chunks, which are rows: see Upload. Views answer it as TypeString.
+	TypeLong Type = 7
+)
+
+// String returns the name that the Redis command TYPE answers.
+func (t Type) String() string {
+	switch t {
+	case TypeString, TypeLong:
+		return "string"
+	case TypeList:
+		return "list"
+	case TypeSet:
+		return "set"
+	case TypeZSet:
+		return "zset"
+	case TypeHash:
+		return "hash"
+	case TypeStream:
+		return "stream"
+	}
+	return "none"
+}
+
+// Entry is what a user key holds.
+type Entry struct {
+	Type     Type
+	Value    []byte // the string, or a collection's meta row; its capacity equals its length, so append copies
+	ExpireAt int64  // unix milliseconds, 0 = never
+	Rows     ID     // of a collection that has rows of its own
+	Fields   int64  // a time before which no field of a hash expires, unix milliseconds, 0 = none does
+}
+
+// Expired reports whether the entry is hidden at now (unix milliseconds).
+func (e Entry) Expired(now int64) bool { return ExpiredAt(e.ExpireAt, now) }
+
+func ExpiredAt(expireAt, now int64) bool { return expireAt != 0 && expireAt <= now }

@@ -1,0 +1,43 @@
+package layout
+
+import (
+	"encoding/binary"
+	"fmt"
+)
+
+// fieldsTime reads a time before which no field of a hash expires, which stands behind the number of fields.
+func fieldsTime(b []byte) (int64, error) {
+	_, n := binary.Uvarint(b)
+	if n <= 0 || len(b) < n+8 || b[n]&0x80 != 0 {
+		return 0, fmt.Errorf("meta row of a hash: %w: no time of its fields", ErrCorrupt)
+	}
+	return int64(binary.BigEndian.Uint64(b[n:])), nil
+}
+
+// AppendFieldExpiry appends the Pebble key of the row by which a hash is found when a field of it may have expired. All spaces have one index together.
+func AppendFieldExpiry(b []byte, at int64, row []byte) []byte {
+	s, key := SplitKeyRow(row)
+	b = append(b, byte(RowFieldExpiry))
+	b = binary.BigEndian.AppendUint64(b, uint64(at))
+	return append(append(b, byte(s)), key...)
+}
+
+// MoveFieldExpiry keeps the index of fields that expire when a meta row gets another time, 0 = none.
+func (p *Payload) MoveFieldExpiry(row []byte, was, is int64) {
+	if was == is {
+		return
+	}
+	if was != 0 {
+		p.DeleteRow(AppendFieldExpiry(nil, was, row))
+	}
+	if is != 0 {
+		p.SetRow(AppendFieldExpiry(nil, is, row), nil)
+	}
+}
+
+func (op Operation) checkFieldExpiry() error {
+	if n := len(op.Key); n <= ExpiryHead || n > ExpiryHead+1+MaxKeyBytes || op.Key[1]&0x80 != 0 || op.Key[ExpiryHead] >= Spaces || len(op.Value) > 0 {
+		return badEffects("bad row of the index of fields that expire")
+	}
+	return nil
+}

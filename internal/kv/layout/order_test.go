@@ -1,0 +1,70 @@
+package layout
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+// A sorted batch holds the newest operation of each key, in the order of the keys; one that clears stays as it is, and so does a small one.
+func TestSorter(t *testing.T) {
+	rng := rand.New(rand.NewPCG(3, 4))
+	var s Sorter
+	for _, n := range []int{0, sortFrom - 1, sortFrom, 5000, 5001} {
+		var p Payload
+		p.Reset(nil)
+		want := map[string][]string{}
+		for i := range n {
+			key := fmt.Appendf(nil, "%d", rng.IntN(1000))
+			if n%2 == 1 { // what tells keys apart is not in the same few bytes of all
+				key = fmt.Appendf(nil, "%d, with the same for long, %d%s", rng.IntN(10), rng.IntN(30), "\x00\x00"[:rng.IntN(3)])
+			}
+			if rng.IntN(4) == 0 {
+				p.DeleteRow(AppendKeyRow(nil, 0, key))
+				want[string(key)] = append(want[string(key)], "")
+			} else {
+				value := fmt.Appendf(nil, "value %d", i)
+				p.SetMeta(TypeString, AppendKeyRow(nil, 0, key), value, 0)
+				want[string(key)] = append(want[string(key)], string(value))
+			}
+		}
+		batch := append(make([]byte, BatchHeader), p.Buf[PayloadHead:]...)
+		sorted, left := s.Sort(batch, p.N)
+		got := map[string][]string{}
+		var keys []string
+		for rest := sorted[BatchHeader:]; len(rest) > 0; {
+			op, after, err := NextOperation(rest)
+			if err != nil {
+				t.Fatal(err)
+			}
+			rest = after
+			value := ""
+			if op.Kind == KindSet {
+				e, err := DecodeMeta(op.Value)
+				if err != nil {
+					t.Fatal(err)
+				}
+				value = string(e.Value)
+			}
+			keys = append(keys, string(op.Key))
+			got[string(op.Key[1:])] = append(got[string(op.Key[1:])], value)
+		}
+		if n >= sortFrom {
+			for key, values := range want {
+				want[key] = values[len(values)-1:]
+			}
+		}
+		if fmt.Sprint(got) != fmt.Sprint(want) || len(keys) != int(left) {
+			t.Errorf("%d operations: %d are left, not the newest of each key", n, left)
+		}
+		if n >= sortFrom && !slices.IsSorted(keys) {
+			t.Errorf("%d operations: not in order", n)
+		}
+		p.Clear()
+		batch = append(make([]byte, BatchHeader), p.Buf[PayloadHead:]...)
+		if same, left := s.Sort(batch, p.N); left != p.N || len(same) != len(batch) || &same[0] != &batch[0] {
+			t.Errorf("%d operations and a clear were moved", n)
+		}
+	}
+}

@@ -1,0 +1,157 @@
+package layout
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"repld/internal/base/bulk"
+	"repld/wal"
+)
+
+// Row is the class of a row: the first byte of its Pebble key.
+type Row uint8
+
+const (
+	// RowSystem rows describe the state itself.
+	RowSystem Row = 0x00
+	// RowKey rows say what a user key holds.
+	RowKey Row = 0x01
+	// RowCollection rows hold elements of collections.
+	RowCollection Row = 0x02
+	// RowExpiry rows are the expiry index.
+	RowExpiry Row = 0x03
+	// RowOnce rows are the results of writes that clients named by an id.
+	RowOnce Row = 0x04
+	// RowOnceExpiry rows say when a RowOnce row may go.
+	RowOnceExpiry Row = 0x05
+	// RowGarbage rows name collections that no key holds any more.
+	RowGarbage Row = 0x06
+	// RowScript rows are scripts that clients have run.
+	RowScript Row = 0x07
+	// RowOtherKey and RowOtherExpiry rows are RowKey and RowExpiry of spaces other than 0.
+	RowOtherKey    Row = 0x10
+	RowOtherExpiry Row = 0x11
+	// RowFieldExpiry rows are the index of hashes of which a field expires.
+	RowFieldExpiry Row = 0x12
+)
+
+// String returns the name that dumps use.
+func (r Row) String() string {
+	switch r {
+	case RowSystem:
+		return "system"
+	case RowKey, RowOtherKey:
+		return "key"
+	case RowCollection:
+		return "collection"
+	case RowExpiry, RowOtherExpiry:
+		return "expiry"
+	case RowOnce:
+		return "once"
+	case RowOnceExpiry:
+		return "once-expiry"
+	case RowGarbage:
+		return "garbage"
+	case RowScript:
+		return "script"
+	case RowFieldExpiry:
+		return "field-expiry"
+	}
+	return fmt.Sprintf("row-%02x", uint8(r))
+}
+
+const (
+	PositionRow = "\x00p"
+	CountRow    = "\x00n" // and the space, unless it is 0
+	PlacesRow   = "\x00d"
+	clearFrom   = "\x01" // a Clear removes all rows of users …
+	clearTo     = "\x04" // … up to here, exclusively
+
+	PositionVersion = 1
+	// From the first KindEffects2 on: an older program refuses the state by name, instead of serving half of it.
+	PositionVersion2 = 2
+
+	PositionLen = 1 + 3*8
+	countLen    = 8
+	ExpiryHead  = 1 + 8 // class and expireAt
+)
+
+func AppendPosition(b []byte, p wal.Position, version byte) []byte {
+	b = append(b, version)
+	b = binary.BigEndian.AppendUint64(b, uint64(p.Epoch))
+	b = binary.BigEndian.AppendUint64(b, uint64(p.LSN))
+	return binary.BigEndian.AppendUint64(b, uint64(p.Hash))
+}
+
+func DecodePosition(b []byte) (wal.Position, error) {
+	if len(b) > 0 && (b[0] == 0 || b[0] > PositionVersion2) {
+		return wal.Position{}, fmt.Errorf("applied position: %w: version %d, known %d", ErrVersion, b[0], PositionVersion2)
+	}
+	if len(b) != PositionLen {
+		return wal.Position{}, fmt.Errorf("applied position: %w: %d bytes, want %d", ErrCorrupt, len(b), PositionLen)
+	}
+	return wal.Position{
+		Epoch: wal.Epoch(binary.BigEndian.Uint64(b[1:])),
+		LSN:   wal.LSN(binary.BigEndian.Uint64(b[9:])),
+		Hash:  wal.Hash(binary.BigEndian.Uint64(b[17:])),
+	}, nil
+}
+
+func DecodeCount(b []byte) (int64, error) {
+	if len(b) != countLen || b[0]&0x80 != 0 {
+		return 0, fmt.Errorf("number of keys: %w: % x", ErrCorrupt, b)
+	}
+	return int64(binary.BigEndian.Uint64(b)), nil
+}
+
+// SplitExpiryRow splits a row of an expiry index, which has at least expiryHead bytes, into the time and the name of what expires then.
+func SplitExpiryRow(row []byte) (expireAt int64, name []byte) {
+	return int64(binary.BigEndian.Uint64(row[1:])), row[ExpiryHead:]
+}
+
+// metaLen is the encoded length of a meta row's value.
+func metaLen(value []byte, expireAt int64) int {
+	return 1 + uvarintLen(uint64(expireAt)) + len(value)
+}
+
+// AppendMeta appends a meta row's value.
+func AppendMeta(b []byte, typ Type, value []byte, expireAt int64) []byte {
+	b = append(b, byte(typ))
+	b = binary.AppendUvarint(b, uint64(expireAt))
+	return bulk.Append(b, value)
+}
+
+// DecodeMeta splits a meta row's value; Entry.Value aliases b, its capacity clipped so that an append copies.
+func DecodeMeta(b []byte) (Entry, error) {
+	if len(b) < 2 {
+		return Entry{}, fmt.Errorf("meta row: %w: %d bytes", ErrCorrupt, len(b))
+	}
+	typ := Type(b[0])
+	if typ < TypeString || typ > TypeLong {
+		return Entry{}, fmt.Errorf("meta row: %w: head %02x", ErrVersion, b[0])
+	}
+	at, n := binary.Uvarint(b[1:])
+	if n <= 0 || at > 1<<63-1 {
+		return Entry{}, fmt.Errorf("meta row: %w: bad expiry", ErrCorrupt)
+	}
+	v := b[1+n:]
+	e := Entry{Type: typ, Value: v[:len(v):len(v)], ExpireAt: int64(at)}
+	if typ != TypeString {
+		if err := e.ReadBody(v); err != nil {
+			return Entry{}, err
+		}
+	}
+	return e, nil
+}
+
+func uvarintLen(v uint64) int {
+	n := 1
+	for v >= 0x80 {
+		v >>= 7
+		n++
+	}
+	return n
+}
+
+// MaxKeyBytes is the longest user key.
+const MaxKeyBytes = 64 << 10

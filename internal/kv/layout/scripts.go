@@ -1,0 +1,80 @@
+package layout
+
+import (
+	"encoding/binary"
+	"fmt"
+)
+
+func LibraryRow(name string) []byte { return append([]byte{byte(RowScript), 'f'}, name...) }
+
+func FunctionRow(name string) []byte { return append([]byte{byte(RowScript), 'c'}, name...) }
+
+// CheckLibrary is checkScript for the rows of functions.
+func (op Operation) CheckLibrary() error {
+	if len(op.Key) == 2 {
+		return badEffects("library or function without a name")
+	}
+	if op.Kind != KindSet {
+		return nil
+	}
+	number, n := binary.Uvarint(op.Value)
+	switch {
+	case n <= 0:
+		return badEffects("library or function without a version")
+	case number != 0:
+		return fmt.Errorf("%w: %w: library or function of version %d", ErrBadEffects, ErrVersion, number)
+	case op.Key[1] == 'c' && len(op.Value) <= n+SHABytes:
+		return badEffects("function without a library")
+	}
+	return nil
+}
+
+// Scripts that clients have run are part of the state, so that whoever becomes the active knows them as well:
+//
+//	07 's' sha1(20 bytes) -> uvarint number · source
+//
+// The number orders them by age; 0 is kept until all are dropped.
+
+const SHABytes = 20
+
+func ScriptRow(sha [SHABytes]byte) []byte { return append([]byte{byte(RowScript), 's'}, sha[:]...) }
+
+func (op Operation) checkScript() error {
+	switch {
+	case len(op.Key) > 1 && (op.Key[1] == 'f' || op.Key[1] == 'c'):
+		return op.CheckLibrary()
+	case len(op.Key) > 1 && op.Key[1] == 'o':
+		return op.checkSetting()
+	case len(op.Key) > 1 && op.Key[1] != 's':
+		return fmt.Errorf("%w: %w: script row %02x", ErrBadEffects, ErrVersion, op.Key[1])
+	case len(op.Key) != 2+SHABytes:
+		return badEffects("bad row of a script")
+	}
+	if _, n := binary.Uvarint(op.Value); op.Kind == KindSet && n <= 0 {
+		return badEffects("script without a number")
+	}
+	return nil
+}
+
+func ScriptSource(value []byte) []byte {
+	_, n := binary.Uvarint(value)
+	return value[max(n, 0):]
+}
+
+// Settings that clients make for the whole group are part of the state, so that the next active has them as well:
+//
+//	07 'o' name -> uvarint 0 · value
+
+// SettingRow is that of a setting.
+func SettingRow(name string) []byte { return append([]byte{byte(RowScript), 'o'}, name...) }
+
+// checkSetting is checkScript for settings.
+func (op Operation) checkSetting() error {
+	if len(op.Key) == 2 {
+		return badEffects("setting without a name")
+	}
+	if version, n := binary.Uvarint(op.Value); op.Kind == KindSet && (n <= 0 || version != 0) {
+		return fmt.Errorf("%w: %w: setting of version %d", ErrBadEffects, ErrVersion, version)
+	}
+	return nil
+}

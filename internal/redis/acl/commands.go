@@ -1,0 +1,185 @@
+package acl
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"slices"
+	"strings"
+
+	"repld/internal/redis/commands"
+)
+
+// Commands show who may do what. The ACL file is the operator's: nothing is changed by clients.
+func Commands() []*commands.Command {
+	const base = commands.NoScript | commands.Loading | commands.Stale
+	const admin = base | commands.Admin
+	refused := func(name string, arity int) *commands.Command {
+		return &commands.Command{Name: name, Arity: arity, Flags: admin, Doc: "Refused: the ACL file is the operator's.", Do: cmdACLRefused}
+	}
+	return commands.InGroup("server", []*commands.Command{
+		{Name: "acl", Arity: -2, Flags: commands.NoCats, Since: "6.0.0", Doc: "Users and what they may do.", Do: commands.Container, Subs: []*commands.Command{
+			{Name: "whoami", Arity: 2, Flags: base, Doc: "Returns the user of the connection.", Do: cmdACLWhoAmI},
+			{Name: "users", Arity: 2, Flags: admin, Doc: "Names the users.", Do: cmdACLUsers},
+			{Name: "list", Arity: 2, Flags: admin, Doc: "Returns the rules of each user, passwords hidden.", Do: cmdACLList},
+			{Name: "cat", Arity: -2, Flags: base, Doc: "Names the categories, or the commands of one.", Do: cmdACLCat},
+			{Name: "getuser", Arity: 3, Flags: admin, Doc: "Describes a user, passwords hidden.", Do: cmdACLGetUser},
+			{Name: "dryrun", Arity: -4, Flags: admin, Doc: "Says whether a user may execute a command.", Do: cmdACLDryRun},
+			{Name: "genpass", Arity: -2, Flags: base, Doc: "Returns a random password.", Do: cmdACLGenPass},
+			refused("setuser", -3), refused("deluser", -3), refused("load", 2), refused("save", 2),
+			commands.Help("server"),
+		}},
+	})
+}
+
+// Host is a commands.Host that has users.
+type Host interface {
+	// UserName is that of the session's user.
+	UserName() string
+	// Users are those of the file, nil if there is none, and whether "default" has a password without it.
+	Users() (list *List, password bool)
+}
+
+func cmdACLWhoAmI(c *commands.Call) error {
+	c.W.BulkString(c.Host.(Host).UserName())
+	return nil
+}
+
+// allRules are the users in the order of the file, "default" before them if it is not in it.
+func allRules(c *commands.Call) (names, rules []string) {
+	a, _ := c.Host.(Host).Users()
+	if a == nil || a.Users["default"] == nil {
+		names, rules = []string{"default"}, []string{"user default on ~* +@all"}
+	}
+	if a != nil {
+		for _, n := range a.Names {
+			names, rules = append(names, n), append(rules, a.Users[n].Rules)
+		}
+	}
+	return names, rules
+}
+
+func cmdACLUsers(c *commands.Call) error {
+	names, _ := allRules(c)
+	bulks(c, names)
+	return nil
+}
+
+func cmdACLList(c *commands.Call) error {
+	_, rules := allRules(c)
+	bulks(c, rules)
+	return nil
+}
+
+func bulks(c *commands.Call, all []string) {
+	c.W.Array(len(all))
+	for _, s := range all {
+		c.W.BulkString(s)
+	}
+}
+
+func cmdACLCat(c *commands.Call) error {
+	if len(c.Args) > 3 {
+		return c.FailArity()
+	}
+	var out []string
+	c.Home.Table.Each(func(cmd *commands.Command) {
+		for _, cat := range cmd.Categories() {
+			switch {
+			case len(c.Args) == 2 && !slices.Contains(out, cat[1:]):
+				out = append(out, cat[1:])
+			case len(c.Args) == 3 && c.Is(2, cat[1:]):
+				out = append(out, cmd.Full)
+			}
+		}
+	})
+	if len(out) == 0 {
+		return c.Fail("ERR Unknown category '" + commands.Short(c.Args[2]) + "'")
+	}
+	bulks(c, out)
+	return nil
+}
+
+// userOf is a user by its name; all is true for "default" if it is not in the file: then it may do everything.
+func userOf(c *commands.Call, name []byte) (u *User, all bool) {
+	if a, _ := c.Host.(Host).Users(); a != nil {
+		u = a.Users[string(name)]
+	}
+	return u, u == nil && string(name) == "default"
+}
+
+func cmdACLGetUser(c *commands.Call) error {
+	u, all := userOf(c, c.Args[2])
+	d := Description{Flags: []string{"on", "nopass"}, Commands: "+@all", Keys: "~*", Channels: "&*"}
+	switch _, password := c.Host.(Host).Users(); {
+	case u != nil:
+		d = u.Describe()
+	case !all:
+		c.W.Null()
+		return nil
+	case password:
+		d.Flags, d.Passwords = d.Flags[:1], []string{"***"}
+	}
+	c.W.Map(6)
+	c.W.BulkString("flags")
+	c.W.Set(len(d.Flags))
+	for _, f := range d.Flags {
+		c.W.BulkString(f)
+	}
+	c.W.BulkString("passwords")
+	bulks(c, d.Passwords)
+	for _, part := range [][2]string{{"commands", d.Commands}, {"keys", d.Keys}, {"channels", d.Channels}} {
+		c.W.BulkString(part[0])
+		c.W.BulkString(part[1])
+	}
+	c.W.BulkString("selectors")
+	c.W.Array(0)
+	return nil
+}
+
+// cmdACLDryRun is ACL DRYRUN user command …: nothing is executed.
+func cmdACLDryRun(c *commands.Call) error {
+	u, all := userOf(c, c.Args[2])
+	args := c.Args[3:]
+	cmd, _ := c.Home.Table.Lookup(args)
+	switch {
+	case u == nil && !all:
+		return c.Fail("ERR User '" + commands.Short(c.Args[2]) + "' not found")
+	case cmd == nil:
+		return c.Fail("ERR Command '" + commands.Short(args[0]) + "' not found")
+	case !cmd.ArityOK(len(args)):
+		return c.Fail("ERR wrong number of arguments for '" + cmd.Full + "' command")
+	}
+	if u != nil {
+		if text := u.Refuses(c.Home.Table, cmd, args); text != "" {
+			c.W.BulkString("T" + strings.TrimPrefix(text, "NOPERM t"))
+			return nil
+		}
+	}
+	c.W.OK()
+	return nil
+}
+
+// cmdACLGenPass is ACL GENPASS [bits]: hexadecimal digits of so many random bits, 256 if it is not said.
+func cmdACLGenPass(c *commands.Call) error {
+	bits := int64(256)
+	if len(c.Args) > 3 {
+		return c.FailSubArity()
+	}
+	if len(c.Args) == 3 {
+		var err error
+		if bits, err = c.IntArg(2); err != nil {
+			return err
+		}
+		if bits <= 0 || bits > 4096 {
+			return c.Fail("ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096")
+		}
+	}
+	random := make([]byte, (bits+7)/8)
+	_, _ = rand.Read(random) // never fails
+	c.W.BulkString(hex.EncodeToString(random)[:(bits+3)/4])
+	return nil
+}
+
+func cmdACLRefused(c *commands.Call) error {
+	return c.Fail("ERR users are not changed by clients: the operator edits client.acl_file and has the node read it again")
+}

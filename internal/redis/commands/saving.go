@@ -1,0 +1,26 @@
+package commands
+
+import "time"
+
+// Saving are for scripts that have a Redis write its file before they go on: here all that was acknowledged is on disk already.
+func Saving() []*Command {
+	const flags = Admin | NoScript | NoAsync
+	return InGroup("server", []*Command{
+		{Name: "save", Arity: 1, Flags: flags | NoMulti, Since: "1.0.0", Doc: "Answers OK: all that was acknowledged is on disk. Files are made by replctl export and replctl backup.", Do: OK},
+		{Name: "bgsave", Arity: -1, Flags: flags, Since: "1.0.0", Doc: "As SAVE.", Do: cmdBgSave},
+		{Name: "lastsave", Arity: 1, Flags: Loading | Stale | Fast, Cats: "@admin @dangerous", Tips: "nondeterministic_output", Since: "1.0.0", Doc: "Returns the time: all that was acknowledged until now is on disk.", Do: cmdLastSave},
+	})
+}
+
+func cmdBgSave(c *Call) error {
+	if len(c.Args) > 2 || len(c.Args) == 2 && !c.Is(1, "schedule") {
+		return c.Fail(SyntaxError)
+	}
+	c.W.Simple("Background saving started")
+	return nil
+}
+
+func cmdLastSave(c *Call) error {
+	c.W.Int(time.Now().Unix())
+	return nil
+}

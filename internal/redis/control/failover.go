@@ -1,0 +1,90 @@
+package control
+
+import (
+	"context"
+	"time"
+
+	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/resp"
+)
+
+// failoverOptions is FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT ms].
+type failoverOptions struct {
+	host, port   string
+	force, abort bool
+	timeout      time.Duration
+}
+
+func parseFailover(c *commands.Call) (o failoverOptions, err error) {
+	for i := 1; i < len(c.Args); i++ {
+		switch {
+		case c.Is(i, "timeout") && i+1 < len(c.Args) && o.timeout == 0:
+			i++
+			ms, err := c.IntArg(i)
+			if err != nil {
+				return o, err
+			}
+			if ms <= 0 || ms > commands.LongestWait {
+				return o, c.Fail("ERR FAILOVER timeout must be greater than 0")
+			}
+			o.timeout = time.Duration(ms) * time.Millisecond
+		case c.Is(i, "abort") && len(c.Args) == 2:
+			o.abort = true
+		case c.Is(i, "to") && i+2 < len(c.Args) && o.host == "":
+			o.host, o.port = string(c.Args[i+1]), string(c.Args[i+2])
+			i += 2
+		case c.Is(i, "force") && !o.force:
+			o.force = true
+		default:
+			return o, c.Fail(commands.SyntaxError)
+		}
+	}
+	return o, nil
+}
+
+// Failover hands the group over and answers when that is done, unlike Redis, which answers when it has begun.
+func Failover(ctx context.Context, c *commands.Call, b backend.Backend) error {
+	o, err := parseFailover(c)
+	if err != nil {
+		return err
+	}
+	st := b.Status()
+	switch {
+	case o.abort:
+		return c.Fail("ERR No failover in progress.")
+	case o.force:
+		return c.Fail("ERR FAILOVER FORCE could lose writes and is not done here: see replctl promote")
+	case st.Role != backend.RoleActive:
+		return c.Fail("ERR FAILOVER is not valid when server is a replica.")
+	case len(st.Standbys) == 0:
+		return c.Fail("ERR FAILOVER requires connected replicas.")
+	}
+	name, ok := standbyAt(&st, o.host, o.port)
+	if !ok {
+		return c.Fail("ERR FAILOVER target HOST and PORT is not a replica.")
+	}
+	if o.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, o.timeout)
+		defer cancel()
+	}
+	if err := b.Switchover(ctx, name); err != nil {
+		return err
+	}
+	c.W.OK()
+	return nil
+}
+
+// standbyAt finds the standby with the address, or with the name if it is given as the host; "" is any.
+func standbyAt(st *backend.Status, host, port string) (name string, ok bool) {
+	if host == "" {
+		return "", true
+	}
+	for _, b := range st.Standbys {
+		if b.Name == host || b.Host == host && resp.FormatInt(int64(b.Port)) == port {
+			return b.Name, true
+		}
+	}
+	return "", false
+}

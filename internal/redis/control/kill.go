@@ -1,0 +1,88 @@
+package control
+
+import (
+	"strings"
+
+	"repld/internal/redis/acl"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/info"
+	"repld/internal/redis/resp"
+)
+
+// ClientType returns who is of a type that may be asked for, nil if there is no such type.
+func ClientType(name string) func(*info.Client) bool {
+	switch name {
+	case "normal":
+		return func(s *info.Client) bool { return !s.Subscribed() && !s.Replica.Load() }
+	case "pubsub":
+		return (*info.Client).Subscribed
+	case "replica", "slave":
+		return func(s *info.Client) bool { return s.Replica.Load() }
+	case "master":
+		return func(*info.Client) bool { return false }
+	}
+	return nil
+}
+
+// killFilter is which connections CLIENT KILL closes; zero fields do not matter.
+type killFilter struct {
+	id          int64
+	addr, laddr *string
+	user        *string
+	ofType      func(*info.Client) bool
+	keepMe      bool
+}
+
+// Match reports whether a client is meant by me.
+func (f *killFilter) Match(s *info.Client, me *info.Client) bool {
+	return !(f.keepMe && s == me) && (f.id == 0 || f.id == s.ID) && (f.addr == nil || *f.addr == s.Addr) &&
+		(f.laddr == nil || *f.laddr == s.Laddr) && (f.user == nil || *f.user == s.User()) && (f.ofType == nil || f.ofType(s))
+}
+
+// ParseKill reads the arguments of CLIENT KILL; a are the users that there are.
+func ParseKill(c *commands.Call, a *acl.List) (killFilter, error) {
+	if len(c.Args) == 3 { // the old form
+		return killFilter{addr: new(string(c.Args[2]))}, nil
+	}
+	f := killFilter{keepMe: true}
+	for i := 2; i < len(c.Args); i += 2 {
+		if i+1 == len(c.Args) {
+			return f, c.Fail(commands.SyntaxError)
+		}
+		value := string(c.Args[i+1])
+		switch c.LowerArg(i) {
+		case "id":
+			id, ok := resp.ParseInt(c.Args[i+1])
+			if !ok || id < 1 {
+				return f, c.Fail("ERR client-id should be greater than 0")
+			}
+			f.id = id
+		case "type":
+			f.ofType = ClientType(strings.ToLower(value))
+			if f.ofType == nil {
+				return f, c.Fail("ERR Unknown client type '" + commands.Text(c.Args[i+1]) + "'")
+			}
+		case "addr":
+			f.addr = &value
+		case "laddr":
+			f.laddr = &value
+		case "user":
+			if value != "default" && (a == nil || a.Users[value] == nil) {
+				return f, c.Fail("ERR No such user '" + commands.Text(c.Args[i+1]) + "'")
+			}
+			f.user = &value
+		case "skipme":
+			switch strings.ToLower(value) {
+			case "yes":
+				f.keepMe = true
+			case "no":
+				f.keepMe = false
+			default:
+				return f, c.Fail(commands.SyntaxError)
+			}
+		default:
+			return f, c.Fail(commands.SyntaxError)
+		}
+	}
+	return f, nil
+}

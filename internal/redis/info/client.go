@@ -1,0 +1,148 @@
+package info
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/redis/commands"
+)
+
+// Client is what other sessions may see of one, for CLIENT LIST and KILL.
+type Client struct {
+	// Fixed.
+	ID          int64
+	Addr, Laddr string
+	Unix        bool
+	created     time.Time
+	Blocked     func() bool // a command waits for a key
+
+	// Set by the session, read by all.
+	LastActive atomic.Int64 // unix ns
+	lastCmd    atomic.Pointer[commands.Command]
+	multi      atomic.Int64 // queued commands, -1 outside MULTI
+	input      atomic.Int64 // bytes received of an incomplete request
+	Proto      atomic.Int64
+	db         atomic.Int64
+	Listens    [3]atomic.Int64 // names, by pubsub.Kind
+	Monitors   atomic.Bool
+	Replica    atomic.Bool
+	Tracks     func() (flags string, redirect int64) // see tracks.describe
+	Names      struct {
+		sync.Mutex
+		name, LibName, LibVer, user string
+	}
+
+	// Set by others.
+	Kick   atomic.Bool     // close when the running batch is done
+	Nudge  func()          // has the session look around; set before it is listed
+	Wake   func()          // interrupts a read and ends kicked; set before the session is listed
+	Kicked context.Context // ends the waiting of a blocking command
+}
+
+func (c *Client) Init(id int64, addr, laddr string) {
+	c.ID, c.Addr, c.Laddr = id, addr, laddr
+	c.created = time.Now()
+	c.LastActive.Store(c.created.UnixNano())
+	c.multi.Store(-1)
+	c.Proto.Store(2)
+	c.Names.user = "default"
+	c.Blocked = func() bool { return false }
+	c.Tracks = func() (string, int64) { return "", -1 }
+	c.Nudge = func() {}
+	c.Wake, c.Kicked = func() {}, context.Background()
+}
+
+func (c *Client) Command(cmd *commands.Command) { c.lastCmd.Store(cmd) }
+
+// Use is told which database the session has chosen.
+func (c *Client) Use(db int) {
+	if c.db.Load() != int64(db) {
+		c.db.Store(int64(db))
+	}
+}
+
+// Active is told at the end of each batch; queued is -1 outside of a transaction.
+func (c *Client) Active(now time.Time, buffered, queued int) {
+	c.LastActive.Store(now.UnixNano())
+	c.input.Store(int64(buffered))
+	c.multi.Store(int64(queued))
+}
+
+// Close asks the session to end after its running batch, false if that was asked before.
+func (c *Client) Close() bool {
+	first := !c.Kick.Swap(true)
+	c.Wake()
+	return first
+}
+
+func (c *Client) SetName(name string) {
+	c.Names.Lock()
+	defer c.Names.Unlock()
+	c.Names.name = name
+}
+
+func (c *Client) SetUser(name string) {
+	c.Names.Lock()
+	defer c.Names.Unlock()
+	c.Names.user = name
+}
+
+func (c *Client) User() string {
+	c.Names.Lock()
+	defer c.Names.Unlock()
+	return c.Names.user
+}
+
+func (c *Client) Name() string {
+	c.Names.Lock()
+	defer c.Names.Unlock()
+	return c.Names.name
+}
+
+// Line describes the session as CLIENT LIST does.
+func (c *Client) Line(now time.Time) string {
+	c.Names.Lock()
+	name, libName, libVer, user := c.Names.name, c.Names.LibName, c.Names.LibVer, c.Names.user
+	c.Names.Unlock()
+	cmd := "NULL"
+	if last := c.lastCmd.Load(); last != nil {
+		cmd = last.Full
+	}
+	multi := c.multi.Load()
+	tracks, redirect := c.Tracks()
+	idle := now.Sub(time.Unix(0, c.LastActive.Load()))
+	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d qbuf=%d qbuf-free=0"+
+		" argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s\n",
+		c.ID, c.Addr, c.Laddr, -1, name, int64(now.Sub(c.created)/time.Second), int64(max(idle, 0)/time.Second), c.flags(multi >= 0, tracks), c.db.Load(), c.Listens[0].Load(), c.Listens[1].Load(), c.Listens[2].Load(), multi,
+		c.input.Load(), cmd, user, redirect, c.Proto.Load(), libName, libVer)
+}
+
+// flags are letters for the state of the connection, N for none.
+func (c *Client) flags(inMulti bool, more string) string {
+	flags := ""
+	for _, f := range []struct {
+		letter string
+		set    bool
+	}{
+		{"O", c.Monitors.Load()},
+		{"S", c.Replica.Load()},
+		{"P", c.Subscribed()},
+		{"x", inMulti},
+		{"b", c.Blocked()},
+		{"U", c.Unix},
+	} {
+		if f.set {
+			flags += f.letter
+		}
+	}
+	return cmp.Or(flags+more, "N")
+}
+
+// Subscribed reports whether the client listens to any channel.
+func (c *Client) Subscribed() bool {
+	return c.Listens[0].Load()+c.Listens[1].Load()+c.Listens[2].Load() > 0
+}

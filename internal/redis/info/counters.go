@@ -1,0 +1,58 @@
+package info
+
+import (
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"repld/internal/redis/commands"
+)
+
+// Stats are counters since start or CONFIG RESETSTAT, and two gauges.
+type Stats struct {
+	Clients, Blocked               int    // connected now; of them, waiting for a key
+	Connections, Rejected          uint64 // accepted; refused because there were too many
+	Commands, Errors               uint64 // executed; answered with an error
+	NetInput, NetOutput            uint64 // bytes
+	KeyspaceHits, KeyspaceMisses   uint64
+	ProtocolErrors, Panics         uint64
+	UnknownOutcomes                uint64 // batches (R13)
+	IdleTimeouts, PartialTimeouts  uint64
+	OutputOverflows, WriteTimeouts uint64
+}
+
+// Counters are what Stats are read from.
+type Counters struct {
+	Connections, Rejected, Commands, Errors, NetInput, NetOutput             atomic.Uint64
+	ProtocolErrors, Panics, Unknown, Idle, Partial, overflows, WriteTimeouts atomic.Uint64
+	Kinds                                                                    errorKinds
+	rates                                                                    rates
+}
+
+// Reset sets to zero what CONFIG RESETSTAT does; what tells of faults stays.
+func (c *Counters) Reset() {
+	for _, n := range []*atomic.Uint64{&c.Connections, &c.Rejected, &c.Commands, &c.Errors, &c.NetInput, &c.NetOutput} {
+		n.Store(0)
+	}
+	c.Kinds.reset()
+}
+
+// Read returns them as they are now.
+func (c *Counters) Read(home *commands.Home, clients, blocked int) Stats {
+	return Stats{
+		Clients: clients, Blocked: blocked, Connections: c.Connections.Load(), Rejected: c.Rejected.Load(), Commands: c.Commands.Load(),
+		Errors: c.Errors.Load(), NetInput: c.NetInput.Load(), NetOutput: c.NetOutput.Load(), KeyspaceHits: home.Hits.Load(),
+		KeyspaceMisses: home.Misses.Load(), ProtocolErrors: c.ProtocolErrors.Load(), Panics: c.Panics.Load(),
+		UnknownOutcomes: c.Unknown.Load(), IdleTimeouts: c.Idle.Load(), PartialTimeouts: c.Partial.Load(),
+		OutputOverflows: c.overflows.Load(), WriteTimeouts: c.WriteTimeouts.Load(),
+	}
+}
+
+// cpuTimes are what the process used; zero if the system does not tell.
+func cpuTimes() (user, system time.Duration) {
+	var u syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+		return 0, 0
+	}
+	return time.Duration(u.Utime.Nano()), time.Duration(u.Stime.Nano())
+}

@@ -1,0 +1,48 @@
+package info
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"sync"
+)
+
+// errorKinds counts error replies by the code that they begin with.
+type errorKinds struct {
+	mu     sync.Mutex
+	counts map[string]uint64
+}
+
+// maxErrorKinds bounds them: scripts answer codes of their own.
+const maxErrorKinds = 128
+
+// Add counts a reply that is an error.
+func (k *errorKinds) Add(reply []byte) {
+	code, _, ok := bytes.Cut(bytes.TrimPrefix(reply, []byte("-")), []byte(" "))
+	if !ok {
+		code = []byte("ERR")
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.counts == nil {
+		k.counts = make(map[string]uint64)
+	}
+	if _, known := k.counts[string(code)]; known || len(k.counts) < maxErrorKinds {
+		k.counts[string(code)]++
+	}
+}
+
+// each calls fn for each code, in their order.
+func (k *errorKinds) each(fn func(code string, count uint64)) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, code := range slices.Sorted(maps.Keys(k.counts)) {
+		fn(code, k.counts[code])
+	}
+}
+
+func (k *errorKinds) reset() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.counts = nil
+}

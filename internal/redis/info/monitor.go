@@ -1,0 +1,64 @@
+package info
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"repld/internal/redis/commands"
+)
+
+const (
+	monitorArgs   = 64  // arguments told of a command
+	monitorArgLen = 256 // bytes told of an argument
+)
+
+// Monitored is a command of the client as MONITOR shows it.
+func (c *Client) Monitored(args [][]byte, db int) []byte {
+	from := c.Addr
+	if c.Unix {
+		from = "unix:" + strings.TrimSuffix(from, ":0")
+	}
+	now := time.Now()
+	line := fmt.Appendf(nil, "+%d.%06d [%d %s]", now.Unix(), now.Nanosecond()/1000, db, from)
+	for i, a := range args {
+		if i == monitorArgs {
+			line = fmt.Appendf(line, " ... (%d more arguments)", len(args)-i)
+			break
+		}
+		switch {
+		case secret(args, i):
+			line = append(line, ` "(redacted)"`...)
+		case len(a) > monitorArgLen:
+			line = fmt.Appendf(line, " %s... (%d more bytes)", quoted(a[:monitorArgLen]), len(a)-monitorArgLen)
+		default:
+			line = append(append(line, ' '), quoted(a)...)
+		}
+	}
+	return append(line, "\r\n"...)
+}
+
+// secret reports whether an argument is, or may be, a password.
+func secret(args [][]byte, i int) bool {
+	return i > 0 && (commands.EqualFold(args[0], "auth") || commands.EqualFold(args[0], "hello"))
+}
+
+// quoted is an argument as Redis shows it.
+func quoted(b []byte) []byte {
+	out := []byte{'"'}
+	for _, c := range b {
+		switch {
+		case c == '\\' || c == '"':
+			out = append(out, '\\', c)
+		case c >= ' ' && c <= '~':
+			out = append(out, c)
+		case strings.IndexByte("\n\r\t\a\b", c) >= 0:
+			out = append(out, '\\', "nrtab"[strings.IndexByte("\n\r\t\a\b", c)])
+		default:
+			out = append(out, '\\', 'x')
+			out = append(out, strconv.FormatUint(uint64(c)+0x100, 16)[1:]...)
+		}
+	}
+	return append(out, '"')
+}

@@ -1,0 +1,35 @@
+package info
+
+import (
+	"repld/internal/redis/backend"
+	"repld/internal/redis/resp"
+)
+
+// Role is ROLE: the active as "master" with its committed LSN and its standbys, a standby as "slave". Redis' offsets
+// are LSNs here.
+func Role(w *resp.Writer, st *backend.Status) error {
+	if st.Role == backend.RoleActive {
+		w.Array(3)
+		w.BulkString("master")
+		w.Int(int64(st.Committed))
+		w.Array(len(st.Standbys))
+		for _, b := range st.Standbys {
+			w.Array(3)
+			w.BulkString(b.Host)
+			w.BulkInt(int64(b.Port))
+			w.BulkInt(int64(b.Durable))
+		}
+		return nil
+	}
+	w.Array(5)
+	w.BulkString("slave")
+	w.BulkString(st.ActiveHost)
+	w.Int(int64(st.ActivePort))
+	if st.Link == "" {
+		w.BulkString(string(backend.LinkConnect))
+	} else {
+		w.BulkString(string(st.Link))
+	}
+	w.Int(int64(st.Durable))
+	return nil
+}

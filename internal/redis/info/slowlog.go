@@ -1,0 +1,144 @@
+package info
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/redis/commands"
+)
+
+// Slowlog keeps the latest commands that took long to evaluate; waiting for the commit does not count.
+type Slowlog struct {
+	Threshold atomic.Int64 // ns, negative: off
+	mu        struct {
+		sync.Mutex
+		limit   int
+		nextID  int64
+		entries []slowEntry // oldest first
+	}
+}
+
+type slowEntry struct {
+	id         int64
+	at         time.Time
+	took       time.Duration
+	args       []string
+	addr, name string
+}
+
+const (
+	slowArgs   = 32  // arguments kept of a command
+	slowArgLen = 128 // bytes kept of an argument
+)
+
+func (l *Slowlog) Slow(took time.Duration) bool {
+	t := l.Threshold.Load()
+	return t >= 0 && int64(took) >= t
+}
+
+func (l *Slowlog) Add(by *Client, args [][]byte, at time.Time, took time.Duration) {
+	e := slowEntry{at: at, took: took, addr: by.Addr, name: by.Name(), args: slowArguments(args)}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e.id = l.mu.nextID
+	l.mu.nextID++
+	l.mu.entries = append(l.mu.entries, e)
+	l.trimLocked()
+}
+
+func (l *Slowlog) trimLocked() {
+	if n := len(l.mu.entries) - l.mu.limit; n > 0 {
+		l.mu.entries = append(l.mu.entries[:0], l.mu.entries[n:]...)
+	}
+}
+
+// slowArguments shortens a command line; a password is not kept.
+func slowArguments(args [][]byte) []string {
+	var list []string
+	for i, a := range args {
+		if i == slowArgs-1 && len(args) > slowArgs {
+			return append(list, fmt.Sprintf("... (%d more arguments)", len(args)-i))
+		}
+		switch {
+		case secret(args, i):
+			list = append(list, "(redacted)")
+		case len(a) > slowArgLen:
+			list = append(list, fmt.Sprintf("%s... (%d more bytes)", a[:slowArgLen], len(a)-slowArgLen))
+		default:
+			list = append(list, string(a))
+		}
+	}
+	return list
+}
+
+func (l *Slowlog) SetLimit(n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.limit = n
+	l.trimLocked()
+}
+
+func (l *Slowlog) reset() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.entries = nil
+}
+
+// latest returns up to n entries, newest first; negative: all.
+func (l *Slowlog) latest(n int64) []slowEntry {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var list []slowEntry
+	for i := len(l.mu.entries) - 1; i >= 0 && (n < 0 || int64(len(list)) < n); i-- {
+		list = append(list, l.mu.entries[i])
+	}
+	return list
+}
+
+// Get is SLOWLOG GET.
+func (l *Slowlog) Get(c *commands.Call) error {
+	n := int64(10)
+	if len(c.Args) == 3 {
+		const text = "ERR count should be greater than or equal to -1"
+		v, err := c.IntOr(2, text)
+		if err != nil {
+			return err
+		}
+		if v < -1 {
+			return c.Fail(text)
+		}
+		n = v
+	} else if len(c.Args) > 3 {
+		return c.FailSubArity()
+	}
+	list := l.latest(n)
+	c.W.Array(len(list))
+	for _, e := range list {
+		c.W.Array(6)
+		c.W.Int(e.id)
+		c.W.Int(e.at.Unix())
+		c.W.Int(e.took.Microseconds())
+		c.W.Array(len(e.args))
+		for _, a := range e.args {
+			c.W.BulkString(a)
+		}
+		c.W.BulkString(e.addr)
+		c.W.BulkString(e.name)
+	}
+	return nil
+}
+
+// Len is SLOWLOG LEN.
+func (l *Slowlog) Len(c *commands.Call) error {
+	c.W.Int(int64(len(l.latest(-1))))
+	return nil
+}
+
+// Reset is SLOWLOG RESET.
+func (l *Slowlog) Reset(c *commands.Call) error {
+	l.reset()
+	c.W.OK()
+	return nil
+}

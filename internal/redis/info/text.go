@@ -1,0 +1,396 @@
+package info
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/prometheus/procfs"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/keyspace"
+	"repld/internal/redis/pubsub"
+	"repld/internal/redis/replica"
+	"repld/internal/redis/tracking"
+)
+
+// sections in the order in which INFO answers them. The last two come only when asked for, or with all.
+var sections = []struct {
+	name  string
+	extra bool
+	write func(*text)
+}{
+	{"server", false, (*text).server},
+	{"clients", false, (*text).clients},
+	{"memory", false, (*text).memory},
+	{"persistence", false, (*text).persistence},
+	{"stats", false, (*text).stats},
+	{"replication", false, (*text).replication},
+	{"cpu", false, (*text).cpu},
+	{"modules", false, (*text).modules},
+	{"errorstats", false, (*text).errorstats},
+	{"cluster", false, (*text).cluster},
+	{"keyspace", false, (*text).keyspace},
+	{"repld", false, (*text).repld},
+	{"commandstats", true, (*text).commandstats},
+	{"latencystats", true, (*text).latencystats},
+}
+
+// Facts are the parts of a server that INFO tells of.
+type Facts struct {
+	Version    string // of Redis
+	Started    time.Time
+	Port       int
+	MaxClients int64
+	Status     *backend.Status
+	Watched    func() (backend.Upstream, bool)
+	Stats      func() Stats
+	Counters   *Counters
+	Messages   *pubsub.Hub
+	Tracking   *tracking.Table
+	Replicas   *replica.Hub
+	Census     *keyspace.Census
+}
+
+// text is the answer of INFO being written.
+type text struct {
+	strings.Builder
+	Facts
+	c   *commands.Call
+	st  *backend.Status
+	now time.Time
+}
+
+func (t *text) f(format string, args ...any) { fmt.Fprintf(t, format+"\r\n", args...) }
+
+// Answer is INFO [section …]: the fields that clients, redis_exporter and its dashboards read. Fields that Redis has and
+// that mean nothing here are left out rather than invented.
+func Answer(c *commands.Call, f Facts) error {
+	all, def := false, len(c.Args) == 1
+	var names []string
+	for i := 1; i < len(c.Args); i++ {
+		switch name := c.LowerArg(i); name {
+		case "all", "everything":
+			all = true
+		case "default":
+			def = true
+		default:
+			names = append(names, name)
+		}
+	}
+	t := &text{c: c, Facts: f, st: f.Status, now: c.Now}
+	for _, section := range sections {
+		if all || def && !section.extra || slices.Contains(names, section.name) {
+			if t.Len() > 0 {
+				t.WriteString("\r\n")
+			}
+			section.write(t)
+		}
+	}
+	c.W.Verbatim("txt", t.String())
+	return nil
+}
+
+func (t *text) server() {
+	up := int64(t.now.Sub(t.Started) / time.Second)
+	t.f("# Server")
+	t.f("redis_version:%s", t.Version)
+	t.f("redis_git_sha1:00000000")
+	t.f("redis_git_dirty:0")
+	t.f("redis_build_id:repld-%s", t.st.Version)
+	t.f("redis_mode:standalone")
+	t.f("os:%s %s", runtime.GOOS, runtime.GOARCH)
+	t.f("arch_bits:64")
+	t.f("process_id:%d", os.Getpid())
+	t.f("run_id:%s", t.runID())
+	t.f("tcp_port:%d", t.Port)
+	t.f("server_time_usec:%d", t.now.UnixMicro())
+	t.f("uptime_in_seconds:%d", up)
+	t.f("uptime_in_days:%d", up/86400)
+	t.f("hz:10")
+}
+
+// runID has 40 hex digits, as clients expect, and is the same as long as the node keeps its data directory.
+func (t *text) runID() string {
+	return hex40(t.st.Cluster, t.st.Group, t.st.Node, t.st.Incarnation)
+}
+
+// replID names a history: every promotion begins a new one.
+func (t *text) replID() string {
+	return hex40(t.st.Cluster, t.st.Group, fmt.Sprint(t.st.Epoch))
+}
+
+func hex40(parts ...string) string {
+	text := strings.Join(parts, "\x00")
+	h := func(salt string) uint64 { return xxhash.Sum64String(salt + text) }
+	return fmt.Sprintf("%016x%016x%08x", h("a"), h("b"), uint32(h("c")))
+}
+
+func (t *text) clients() {
+	t.f("# Clients")
+	t.f("connected_clients:%d", t.Stats().Clients)
+	t.f("cluster_connections:0")
+	t.f("maxclients:%d", t.MaxClients)
+	t.f("blocked_clients:%d", t.Stats().Blocked)
+	t.f("tracking_clients:%d", t.trackers())
+	t.f("clients_in_timeout_table:0")
+}
+
+// resident is the memory that this process has now, and the most that it ever had, in bytes: Go's heap is the smaller part. 0 where there is no /proc.
+func resident() (now, peak uint64) {
+	p, err := procfs.Self()
+	if err != nil {
+		return 0, 0
+	}
+	s, err := p.NewStatus()
+	if err != nil {
+		return 0, 0
+	}
+	return s.VmRSS, s.VmHWM
+}
+
+func (t *text) memory() {
+	used, peak := resident()
+	t.f("# Memory")
+	t.f("used_memory:%d", used)
+	t.f("used_memory_human:%.2fM", float64(used)/(1<<20))
+	t.f("used_memory_rss:%d", used)
+	t.f("used_memory_rss_human:%.2fM", float64(used)/(1<<20))
+	t.f("used_memory_peak:%d", peak)
+	t.f("used_memory_peak_human:%.2fM", float64(peak)/(1<<20))
+	t.f("used_memory_dataset:%d", t.st.DiskBytes) // it is on disk
+	t.f("total_system_memory:%d", totalMemory())
+	t.f("used_memory_lua:0") // it is in Go's heap, with all else
+	t.f("used_memory_scripts:0")
+	t.f("number_of_cached_scripts:%d", t.c.Home.Scripts.Cached())
+	t.f("maxmemory:0")
+	t.f("maxmemory_human:0B")
+	t.f("maxmemory_policy:noeviction")
+	t.f("mem_fragmentation_ratio:1.00")
+	t.f("mem_allocator:go")
+}
+
+func (t *text) persistence() {
+	loading := 0
+	if t.st.Loading {
+		loading = 1
+	}
+	t.f("# Persistence")
+	t.f("loading:%d", loading)
+	t.f("async_loading:0")
+	t.f("rdb_changes_since_last_save:0")
+	t.f("rdb_bgsave_in_progress:0")
+	t.f("rdb_last_save_time:%d", t.now.Unix()) // nothing is acknowledged before it is on disk
+	t.f("rdb_last_bgsave_time_sec:-1")
+	t.f("rdb_current_bgsave_time_sec:-1")
+	t.f("rdb_last_bgsave_status:ok")
+	t.f("aof_enabled:1")
+	t.f("aof_rewrite_in_progress:0")
+	t.f("aof_last_bgrewrite_status:ok")
+	t.f("aof_last_write_status:ok")
+	t.f("aof_current_size:%d", t.st.LogBytes)
+}
+
+func (t *text) stats() {
+	n := t.Stats()
+	t.f("# Stats")
+	t.f("total_connections_received:%d", n.Connections)
+	t.f("total_commands_processed:%d", n.Commands)
+	now := t.Counters.rates.now(n, t.now)
+	t.f("instantaneous_ops_per_sec:%.0f", now.ops)
+	t.f("total_net_input_bytes:%d", n.NetInput)
+	t.f("total_net_output_bytes:%d", n.NetOutput)
+	t.f("instantaneous_input_kbps:%.2f", now.input/1024)
+	t.f("instantaneous_output_kbps:%.2f", now.output/1024)
+	t.f("rejected_connections:%d", n.Rejected)
+	t.f("sync_full:%d", t.Replicas.Syncs.Load())
+	t.f("sync_partial_ok:0")
+	t.f("sync_partial_err:0")
+	t.f("expired_keys:%d", t.st.ExpiredKeys)
+	t.f("evicted_keys:0")
+	t.f("keyspace_hits:%d", n.KeyspaceHits)
+	t.f("keyspace_misses:%d", n.KeyspaceMisses)
+	t.f("pubsub_channels:%d", len(t.Messages.Names(pubsub.Channel)))
+	t.f("pubsub_patterns:%d", len(t.Messages.Names(pubsub.Pattern)))
+	keys, items, prefixes, _ := t.Tracking.Stats()
+	t.f("tracking_total_keys:%d", keys)
+	t.f("tracking_total_items:%d", items)
+	t.f("tracking_total_prefixes:%d", prefixes)
+	t.f("total_error_replies:%d", n.Errors)
+}
+
+func (t *text) replication() {
+	t.f("# Replication")
+	if up, ok := t.Watched(); ok {
+		t.upstream(up)
+	} else if t.st.Role == backend.RoleActive {
+		t.f("role:master")
+		t.f("connected_slaves:%d", len(t.st.Standbys))
+		for i, b := range t.st.Standbys {
+			state := "online"
+			if b.State != backend.LinkConnected {
+				state = "wait_bgsave"
+			}
+			t.f("slave%d:ip=%s,port=%d,state=%s,offset=%d,lag=%d", i, b.Host, b.Port, state, b.Durable, t.seconds(b.LastAck))
+		}
+	} else {
+		t.standby()
+	}
+	for i, r := range t.Replicas.List() { // not among the slaves: they are no copies that count, and nobody may promote them
+		t.f("redis_replica%d:addr=%s,offset=%d", i, r.Addr, r.LSN)
+	}
+	t.f("master_failover_state:%s", map[bool]string{false: "no-failover", true: "failover-in-progress"}[t.st.SwitchingOver])
+	t.f("master_replid:%s", t.replID())
+	t.f("master_replid2:%s", strings.Repeat("0", 40))
+	t.f("master_repl_offset:%d", t.st.Committed)
+	t.f("second_repl_offset:-1")
+	t.f("repl_backlog_active:1")
+	t.f("repl_backlog_size:%d", t.st.LogBytes)
+	t.f("repl_backlog_first_byte_offset:0")
+	t.f("repl_backlog_histlen:%d", t.st.LogBytes)
+}
+
+func (t *text) standby() {
+	up := t.st.Link == backend.LinkConnected
+	t.f("role:slave")
+	t.f("master_host:%s", t.st.ActiveHost)
+	t.f("master_port:%d", t.st.ActivePort)
+	t.f("master_link_status:%s", map[bool]string{false: "down", true: "up"}[up])
+	t.f("master_last_io_seconds_ago:%d", t.seconds(t.st.LastHeard))
+	t.f("master_sync_in_progress:%d", map[bool]int{true: 1}[t.st.Link == backend.LinkSync])
+	t.f("slave_read_repl_offset:%d", t.st.Durable)
+	t.f("slave_repl_offset:%d", t.st.Applied)
+	if !up {
+		t.f("master_link_down_since_seconds:%d", t.seconds(t.st.LinkSince))
+	}
+	t.f("slave_priority:100")
+	t.f("slave_read_only:1")
+	t.f("replica_announced:1")
+	t.f("connected_slaves:0")
+}
+
+// upstream is what a Sentinel reads of a replica. It promotes the one with the lowest priority above 0.
+func (t *text) upstream(up backend.Upstream) {
+	host, port, _ := net.SplitHostPort(up.Addr) // checked when the import began
+	link, priority := "down", 0                 // a cut-over needs the source
+	if up.Linked {
+		link, priority = "up", 1
+	}
+	t.f("role:slave")
+	t.f("master_host:%s", host)
+	t.f("master_port:%s", port)
+	t.f("master_link_status:%s", link)
+	t.f("slave_repl_offset:%d", up.Offset)
+	t.f("slave_priority:%d", priority)
+	t.f("slave_read_only:1")
+	t.f("connected_slaves:0")
+}
+
+// seconds since at, -1 if it never was.
+func (t *text) seconds(at time.Time) int64 {
+	if at.IsZero() {
+		return -1
+	}
+	return max(int64(t.now.Sub(at)/time.Second), 0)
+}
+
+func (t *text) cpu() {
+	user, system := cpuTimes()
+	t.f("# CPU")
+	t.f("used_cpu_sys:%.6f", system.Seconds())
+	t.f("used_cpu_user:%.6f", user.Seconds())
+	t.f("used_cpu_sys_children:0.000000")
+	t.f("used_cpu_user_children:0.000000")
+}
+
+func (t *text) modules() { t.f("# Modules") }
+
+func (t *text) errorstats() {
+	t.f("# Errorstats")
+	t.Counters.Kinds.each(func(code string, count uint64) { t.f("errorstat_%s:count=%d", code, count) })
+}
+
+func (t *text) cluster() {
+	t.f("# Cluster")
+	t.f("cluster_enabled:0")
+}
+
+// keyspace asks the state for its number of keys; without state the section is empty, as in an empty Redis.
+func (t *text) keyspace() {
+	t.f("# Keyspace")
+	if t.c.View == nil {
+		if t.c.Host.OpenView(false) != nil {
+			return
+		}
+		defer func() { t.c.View = nil }()
+	}
+	defer t.c.View.Use(t.c.DB)
+	expiring := t.Census.Get()
+	for db := range kv.Databases {
+		t.c.View.Use(db)
+		if n, err := t.c.View.Len(); err == nil && n > 0 {
+			t.f("db%d:keys=%d,expires=%d,avg_ttl=%.0f", db, n, min(n, expiring[db].Keys), max(0, expiring[db].Mean-float64(t.c.NowMs)))
+		}
+	}
+}
+
+func (t *text) repld() {
+	t.f("# Repld")
+	t.f("repld_version:%s", t.st.Version)
+	t.f("cluster:%s", t.st.Cluster)
+	t.f("group:%s", t.st.Group)
+	t.f("node:%s", t.st.Node)
+	t.f("repld_role:%s", t.st.Role)
+	t.f("repld_mode:%s", t.st.Mode)
+	t.f("epoch:%d", t.st.Epoch)
+	t.f("active:%s", t.st.Active)
+	t.f("sync_set:%s", t.st.Sync)
+	t.f("durable_lsn:%d", t.st.Durable)
+	t.f("committed_lsn:%d", t.st.Committed)
+	t.f("applied_lsn:%d", t.st.Applied)
+	t.f("state_bytes:%d", t.st.DiskBytes)
+	t.f("log_bytes:%d", t.st.LogBytes)
+	t.f("unknown_outcomes:%d", t.Stats().UnknownOutcomes)
+	t.f("panics:%d", t.Stats().Panics)
+	if t.st.Phases != nil {
+		for _, p := range t.st.Phases() {
+			t.f("write_%s:count=%d,usec=%d,p50_usec=%d,p99_usec=%d", p.Name, p.Count, p.Sum.Microseconds(), p.P50.Microseconds(), p.P99.Microseconds())
+		}
+	}
+}
+
+func (t *text) commandstats() {
+	t.f("# Commandstats")
+	t.c.Home.Table.Each(func(c *commands.Command) {
+		calls, rejected := c.Stats.Calls.Load(), c.Stats.Rejected.Load()
+		if calls+rejected == 0 {
+			return
+		}
+		usec := c.Stats.Nanos.Load() / 1000
+		t.f("cmdstat_%s:calls=%d,usec=%d,usec_per_call=%.2f,rejected_calls=%d,failed_calls=%d", c.Full, calls, usec,
+			float64(usec)/float64(max(calls, 1)), rejected, c.Stats.Failed.Load())
+	})
+}
+
+func (t *text) latencystats() {
+	t.f("# Latencystats")
+	t.c.Home.Table.Each(func(c *commands.Command) {
+		if c.Stats.Calls.Load() > 0 {
+			n := &c.Stats.Nanos
+			t.f("latency_percentiles_usec_%s:p50=%.3f,p99=%.3f,p99.9=%.3f", c.Full, n.Quantile(0.5), n.Quantile(0.99), n.Quantile(0.999))
+		}
+	})
+}
+
+// trackers is how many clients keep values.
+func (t *text) trackers() int {
+	_, _, _, clients := t.Tracking.Stats()
+	return clients
+}

@@ -1,0 +1,196 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"sync"
+	"time"
+
+	"repld/internal/redis/pubsub"
+	"repld/internal/redis/resp"
+)
+
+// Relay brings what is published on the active to the listeners of this node while it is a standby, and tells the active who listens here. Each does so over a link of its own, which an active
+// serves like any other: an older one answers that it does not know the command.
+type Relay struct {
+	ctx    context.Context // ends with the server
+	from   Forwarder       // nil: there is no active to ask
+	to     *pubsub.Hub
+	limits resp.Limits
+	logger *slog.Logger
+
+	begin sync.Once
+	done  sync.WaitGroup
+	place pubsub.Place // of fetch
+
+	mu struct {
+		sync.Mutex
+		live  bool          // messages come in, or this node is the active
+		alive chan struct{} // closed when they do
+	}
+}
+
+const (
+	relayRetry = 100 * time.Millisecond
+	relayOlder = 10 * time.Second // until an active that does not know the command is asked again
+	relayLook  = time.Second      // until an active looks whether it still is one
+)
+
+// NewRelay makes one that does nothing before Wait, and ends with ctx.
+func NewRelay(ctx context.Context, from Forwarder, to *pubsub.Hub, limits resp.Limits, logger *slog.Logger) *Relay {
+	return &Relay{ctx: ctx, from: from, to: to, limits: limits, logger: logger}
+}
+
+// Ended returns when its goroutines have.
+func (r *Relay) Ended() { r.done.Wait() }
+
+// Wait begins to bring messages, and waits until they come in or ctx ends.
+func (r *Relay) Wait(ctx context.Context) {
+	if r.from == nil {
+		return
+	}
+	r.begin.Do(func() {
+		r.done.Go(func() { r.run(r.fetch, r.stands) })
+		r.done.Go(func() { r.run(r.report, func(bool) {}) })
+	})
+	if r.from.Active() {
+		return
+	}
+	r.mu.Lock()
+	if r.mu.live {
+		r.mu.Unlock()
+		return
+	}
+	if r.mu.alive == nil {
+		r.mu.alive = make(chan struct{})
+	}
+	alive := r.mu.alive
+	r.mu.Unlock()
+	select {
+	case <-alive:
+	case <-ctx.Done():
+	}
+}
+
+// stands is told whether this node needs no messages from another one. If it does later, it wants all since then.
+func (r *Relay) stands(alone bool) {
+	if alone {
+		r.place = pubsub.Place{Name: "own"}
+	}
+	r.setLive(alone)
+}
+
+func (r *Relay) setLive(live bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.live = live
+	if live && r.mu.alive != nil {
+		close(r.mu.alive)
+		r.mu.alive = nil
+	}
+}
+
+// run does one of both over links to the active, whoever that is, until the server closes. It tells live whether this node is the active, and needs nothing from another one.
+func (r *Relay) run(over func(ctx context.Context, l *Link) error, live func(bool)) {
+	for r.ctx.Err() == nil {
+		changed := r.from.Changed()
+		pause := relayRetry
+		if live(r.from.Active()); r.from.Active() {
+			pause = relayLook
+		} else {
+			ctx, cancel := context.WithCancel(r.ctx)
+			go func() {
+				select {
+				case <-changed: // another active, maybe
+					cancel()
+				case <-ctx.Done():
+				}
+			}()
+			err := r.Open(ctx, over)
+			cancel()
+			var unknown *resp.Error
+			if errors.As(err, &unknown) {
+				pause = relayOlder
+				live(true) // nobody need wait
+			}
+			r.logger.Debug("messages of the active interrupted", "error", err)
+		}
+		retry := time.NewTimer(pause)
+		select {
+		case <-changed:
+		case <-retry.C:
+		case <-r.ctx.Done():
+		}
+		retry.Stop()
+	}
+}
+
+// Open has a link to the active for the time of over.
+func (r *Relay) Open(ctx context.Context, over func(ctx context.Context, l *Link) error) error {
+	conn, epochs, err := r.from.Open(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return over(ctx, New(conn, epochs))
+}
+
+// fetch takes messages from the active. The place in their row is kept over links: what came in between is not lost if the active is the same.
+func (r *Relay) fetch(ctx context.Context, l *Link) error {
+	for {
+		reply, err := l.Ask(ctx, r.limits, "repld.messages", r.place.Name, strconv.FormatUint(r.place.Next, 10))
+		if err != nil {
+			return err
+		}
+		next, err := strconv.ParseUint(string(reply[1]), 10, 64)
+		if err != nil || len(reply)%3 != 2 {
+			return fmt.Errorf("messages of the active: %d parts: %w", len(reply), err)
+		}
+		var list []*pubsub.Message
+		for part := reply[2:]; len(part) > 0; part = part[3:] {
+			m := &pubsub.Message{Channel: part[1], Payload: part[2]}
+			switch string(part[0]) {
+			case "":
+			case ShardMark:
+				m.Kind = pubsub.Shard
+			default:
+				return fmt.Errorf("messages of the active: unknown kind %q", part[0])
+			}
+			list = append(list, m)
+		}
+		r.place = pubsub.Place{Name: string(reply[0]), Next: next}
+		r.to.Deliver(list)
+		r.setLive(true)
+	}
+}
+
+// ShardMark stands before a message to a shard channel.
+const ShardMark = "s"
+
+// reportPause is the least time between two reports of who listens.
+const reportPause = 10 * time.Millisecond
+
+// report tells the active who listens here, whenever that changes.
+func (r *Relay) report(ctx context.Context, l *Link) error {
+	for {
+		table, changed := r.to.Listening()
+		args := []string{"repld.listeners"}
+		for kind, names := range table {
+			for name, n := range names {
+				args = append(args, strconv.Itoa(kind), name, strconv.Itoa(n))
+			}
+		}
+		if _, err := l.Ask(ctx, r.limits, args...); err != nil {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		time.Sleep(reportPause)
+	}
+}

@@ -1,0 +1,291 @@
+package params
+
+import (
+	"fmt"
+	"maps"
+	"sort"
+	"strconv"
+	"strings"
+	"sync"
+
+	"repld/internal/kv"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/glob"
+	"repld/internal/redis/keyspace"
+	"repld/internal/redis/resp"
+)
+
+// Table is what CONFIG GET and SET see. A few parameters act on the server until it stops; most are only kept, so that
+// clients and test suites that set them go on: repld is configured by its file.
+type Table struct {
+	mu struct {
+		sync.Mutex
+		values map[string]string
+	}
+	params map[string]Param
+	common func(name string) (string, bool)
+}
+
+type paramKind uint8
+
+const (
+	paramText paramKind = iota
+	paramInt
+	paramBool
+	paramBytes // a number with b, k, kb, m, mb, g or gb
+	paramShare // the same, or a percentage of the memory
+	paramEvents
+)
+
+type Param struct {
+	kind   paramKind
+	fixed  bool
+	hidden bool // from patterns
+	shared bool // it is the group's
+	value  string
+	lo, hi int64
+	apply  func(v int64) // not for paramText and paramBool
+}
+
+const many = 1<<63 - 1
+
+// Number is an integer within bounds; apply, which may be nil, is told of each new value.
+func Number(v, lo, hi int64, apply func(int64)) Param {
+	return Param{kind: paramInt, value: resp.FormatInt(v), lo: lo, hi: hi, apply: apply}
+}
+
+// Fixed only tells a value.
+func Fixed(v string) Param { return Param{value: v, fixed: true} }
+
+// Events is notify-keyspace-events, which is the whole group's.
+func Events(want func(keyspace.Class)) Param {
+	return Param{kind: paramEvents, shared: true, apply: func(v int64) { want(keyspace.Class(v)) }}
+}
+
+// New has a server's own parameters, and those that are the same for all. common returns the group's value of a shared one, as far as this node knows it.
+func New(own map[string]Param, common func(name string) (string, bool)) *Table {
+	text := func(v string) Param { return Param{value: v} }
+	delay := Param{kind: paramInt, value: "0", lo: -1 << 31, hi: 1<<31 - 1, hidden: true}
+	yes, no := Param{kind: paramBool, value: "yes"}, Param{kind: paramBool, value: "no"}
+	size := func(v string) Param { return Param{kind: paramBytes, value: v, hi: many} }
+	c := &Table{common: common, params: map[string]Param{
+		// These tell.
+		"databases": Fixed(strconv.Itoa(kv.Databases)), "cluster-enabled": Fixed("no"),
+		"port": Fixed("0"), "bind": Fixed(""), "unixsocket": Fixed(""), "dir": Fixed(""), "daemonize": Fixed("no"),
+		"enable-debug-command": Fixed("no"), "io-threads": Fixed("1"), "dbfilename": Fixed(""), "replicaof": Fixed(""), "slaveof": Fixed(""),
+		// These are kept.
+		"save": text(""), "appendonly": yes, "appendfsync": text("always"), "maxmemory": size("0"), "maxmemory-policy": text("noeviction"),
+		"maxmemory-samples": Number(5, 1, 1<<31-1, nil), "maxmemory-clients": {kind: paramShare, value: "0", hi: many},
+		"client-output-buffer-limit": text("normal 0 0 0 slave 0 0 0 pubsub 0 0 0"), "client-query-buffer-limit": size("1073741824"),
+		"tcp-keepalive": Number(300, 0, 1<<31-1, nil), "loglevel": text("notice"), "hz": Number(10, 0, 1<<31-1, nil), "dynamic-hz": yes,
+		"latency-monitor-threshold": Number(0, 0, many, nil), "latency-tracking": no, "lfu-log-factor": Number(10, 0, 1<<31-1, nil),
+		"lfu-decay-time":            Number(1, 0, 1<<31-1, nil),
+		"hash-max-listpack-entries": size("512"), "hash-max-listpack-value": size("64"), "hash-max-ziplist-entries": size("512"),
+		"hash-max-ziplist-value": size("64"), "list-max-listpack-size": Number(-2, -1<<31, 1<<31-1, nil), "list-max-ziplist-size": Number(-2, -1<<31, 1<<31-1, nil),
+		"list-compress-depth": Number(0, 0, 1<<31-1, nil), "set-max-intset-entries": size("512"), "set-max-listpack-entries": size("128"),
+		"set-max-listpack-value": size("64"), "zset-max-listpack-entries": size("128"), "zset-max-listpack-value": size("64"),
+		"zset-max-ziplist-entries": size("128"), "zset-max-ziplist-value": size("64"), "hll-sparse-max-bytes": size("3000"),
+		"stream-node-max-bytes": size("4096"), "stream-node-max-entries": Number(100, 0, many, nil),
+		"activedefrag": no, "active-expire-effort": Number(1, 1, 10, nil), "lazyfree-lazy-expire": no, "lazyfree-lazy-eviction": no,
+		"lazyfree-lazy-server-del": no, "lazyfree-lazy-user-del": no, "lazyfree-lazy-user-flush": no, "close-on-replica-write": yes,
+		"min-replicas-to-write": Number(0, 0, 1<<31-1, nil), "min-replicas-max-lag": Number(10, 0, 1<<31-1, nil), "min-slaves-to-write": Number(0, 0, 1<<31-1, nil),
+		"repl-diskless-sync": yes, "repl-diskless-sync-delay": Number(5, 0, 1<<31-1, nil), "repl-backlog-size": size("1048576"),
+		"repl-timeout": Number(60, 1, 1<<31-1, nil), "replica-serve-stale-data": yes, "replica-priority": Number(100, 0, 1<<31-1, nil),
+		"replica-read-only": yes, "slave-read-only": yes, "rdbcompression": yes, "rdbchecksum": yes, "stop-writes-on-bgsave-error": yes,
+		"auto-aof-rewrite-percentage": Number(100, 0, 1<<31-1, nil), "aof-use-rdb-preamble": yes, "no-appendfsync-on-rewrite": no,
+		"sanitize-dump-payload": text("no"), "jemalloc-bg-thread": yes, "replica-announced": yes, "crash-log-enabled": yes,
+		"key-load-delay": delay, "rdb-key-save-delay": delay, "propagation-error-behavior": text("ignore"),
+	}}
+	maps.Copy(c.params, own)
+	c.mu.values = make(map[string]string)
+	for name, p := range c.params {
+		c.mu.values[name] = p.value
+	}
+	return c
+}
+
+// Begin gives a parameter the value that it has at first.
+func (cfg *Table) Begin(name, text string) error {
+	p := cfg.params[name]
+	value, n, problem := p.parse(text)
+	if problem != "" {
+		return fmt.Errorf("server options: %s %q: %s", name, text, problem)
+	}
+	cfg.mu.values[name] = value
+	p.apply(n)
+	return nil
+}
+
+// parse checks a value and normalizes it.
+func (p Param) parse(text string) (value string, n int64, problem string) {
+	if share, ok := strings.CutSuffix(text, "%"); ok && p.kind == paramShare {
+		if v, ok := resp.ParseInt([]byte(share)); !ok || v < 0 || v > 100 {
+			return "", 0, "percentage argument must be less or equal to 100"
+		}
+		return text, 0, ""
+	}
+	switch p.kind {
+	case paramBool:
+		v := strings.ToLower(text)
+		if v != "yes" && v != "no" {
+			return "", 0, "argument must be 'yes' or 'no'"
+		}
+		return v, 0, ""
+	case paramInt, paramBytes, paramShare:
+		v, ok := int64(0), false
+		if p.kind == paramInt {
+			v, ok = resp.ParseInt([]byte(text))
+		} else {
+			v, ok = parseBytes(text)
+		}
+		switch {
+		case !ok && p.kind != paramInt:
+			return "", 0, "argument must be a memory value"
+		case !ok:
+			return "", 0, "argument couldn't be parsed into an integer"
+		case v < p.lo || v > p.hi:
+			return "", 0, fmt.Sprintf("argument must be between %d and %d inclusive", p.lo, p.hi)
+		}
+		return resp.FormatInt(v), v, ""
+	case paramEvents:
+		c, ok := keyspace.Parse(text)
+		if !ok {
+			return "", 0, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
+		}
+		return c.String(), int64(c), ""
+	}
+	return text, 0, ""
+}
+
+// parseBytes reads a number with Redis' units: k, m and g are powers of 1000, kb, mb and gb of 1024.
+func parseBytes(text string) (int64, bool) {
+	lower := strings.ToLower(text)
+	number := strings.TrimRight(lower, "bkmg")
+	unit, known := map[string]int64{"": 1, "b": 1, "k": 1000, "kb": 1 << 10, "m": 1000_000, "mb": 1 << 20, "g": 1000_000_000, "gb": 1 << 30}[lower[len(number):]]
+	v, ok := resp.ParseInt([]byte(number))
+	if !ok || !known || v < 0 || v > (1<<63-1)/unit {
+		return 0, false
+	}
+	return v * unit, true
+}
+
+// Get is CONFIG GET.
+func (cfg *Table) Get(c *commands.Call) error {
+	cfg.mu.Lock()
+	defer cfg.mu.Unlock()
+	var names []string
+	for name, p := range cfg.params {
+		for _, pattern := range c.Args[2:] {
+			if !p.hidden && glob.Match(pattern, []byte(name), true) || commands.EqualFold(pattern, name) {
+				names = append(names, name)
+				break
+			}
+		}
+	}
+	sort.Strings(names)
+	c.W.Map(len(names))
+	for _, name := range names {
+		value := cfg.mu.values[name]
+		if cfg.params[name].shared {
+			if common, ok := cfg.common(name); ok {
+				value = common
+			}
+		}
+		c.W.BulkString(name)
+		c.W.BulkString(value)
+	}
+	return nil
+}
+
+// setParam is one that CONFIG SET was given.
+type setParam struct {
+	Param
+	name, value string
+	n           int64
+}
+
+// Set is CONFIG SET: all or none. share has the active keep a parameter that is the group's.
+func (cfg *Table) Set(c *commands.Call, share func(name, value string) error) error {
+	changes, err := cfg.changes(c)
+	if err != nil {
+		return err
+	}
+	for _, ch := range changes {
+		if ch.shared {
+			if err := share(ch.name, ch.value); err != nil {
+				return c.Fail(commands.SingleLine("ERR CONFIG SET failed (possibly related to argument '" + ch.name + "') - " + err.Error()))
+			}
+		}
+	}
+	cfg.mu.Lock()
+	defer cfg.mu.Unlock()
+	for _, ch := range changes {
+		cfg.mu.values[ch.name] = ch.value
+		if ch.apply != nil {
+			ch.apply(ch.n)
+		}
+	}
+	c.W.OK()
+	return nil
+}
+
+func (cfg *Table) changes(c *commands.Call) (changes []setParam, err error) {
+	if len(c.Args)%2 != 0 {
+		return nil, c.Fail(commands.SyntaxError)
+	}
+	failed := func(name, problem string) ([]setParam, error) {
+		return nil, c.Fail("ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + problem)
+	}
+	seen := make(map[string]bool)
+	for i := 2; i < len(c.Args); i += 2 {
+		given, name := commands.Text(c.Args[i]), c.LowerArg(i)
+		p, ok := cfg.params[name]
+		switch {
+		case !ok:
+			return nil, c.Fail("ERR Unknown option or number of arguments for CONFIG SET - '" + given + "'")
+		case p.fixed && string(c.Args[i+1]) != p.value:
+			return failed(given, "can't set immutable config")
+		case seen[name]:
+			return failed(given, "duplicate parameter")
+		}
+		seen[name] = true
+		value, n, problem := p.parse(string(c.Args[i+1]))
+		if problem != "" {
+			return failed(given, problem)
+		}
+		changes = append(changes, setParam{p, name, value, n})
+	}
+	return changes, nil
+}
+
+// Configure gives numeric parameters of CONFIG another value, as the settings of the node have them now. All are set, or none.
+func (cfg *Table) Configure(values map[string]int64) error {
+	cfg.mu.Lock()
+	defer cfg.mu.Unlock()
+	for name, v := range values {
+		if _, _, problem := cfg.params[name].parse(resp.FormatInt(v)); problem != "" {
+			return fmt.Errorf("%s %d: %s", name, v, problem)
+		}
+	}
+	for name, v := range values {
+		cfg.mu.values[name] = resp.FormatInt(v)
+		cfg.params[name].apply(v)
+	}
+	return nil
+}
+
+// Adopt puts the group's values in force.
+func (cfg *Table) Adopt() {
+	cfg.mu.Lock()
+	defer cfg.mu.Unlock()
+	for name, p := range cfg.params {
+		if !p.shared {
+			continue
+		}
+		value, ok := cfg.common(name)
+		if value, n, problem := p.parse(value); ok && problem == "" {
+			cfg.mu.values[name] = value
+			p.apply(n)
+		}
+	}
+}

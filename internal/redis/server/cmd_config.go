@@ -1,0 +1,46 @@
+package server
+
+import (
+	"math"
+	"strconv"
+	"time"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/params"
+	"repld/internal/redis/tracking"
+)
+
+// ownParams are those of CONFIG that act on this server, or tell of it.
+func (s *Server) ownParams() map[string]params.Param {
+	o, busy := &s.opts, params.Number(busyAfter, 0, math.MaxInt64/1000000, s.setBusyAfter)
+	return map[string]params.Param{
+		"maxclients": params.Number(int64(o.MaxClients), 1, 1<<32-1, s.setMaxClients),
+		"timeout":    params.Number(int64(o.IdleTimeout/time.Second), 0, 1<<31-1, func(v int64) { s.idleTimeout.Store(v * int64(time.Second)) }),
+		"slowlog-log-slower-than": params.Number(o.SlowlogThreshold.Microseconds(), -1, math.MaxInt64/1000, func(v int64) {
+			s.slowlog.Threshold.Store(v * int64(time.Microsecond))
+		}),
+		"slowlog-max-len":         params.Number(int64(o.SlowlogEntries), 0, 1<<20, func(v int64) { s.slowlog.SetLimit(int(v)) }),
+		"tracking-table-max-keys": params.Number(tracking.DefaultLimit, 0, math.MaxInt64, func(v int64) { s.tracking.Limit(int(v)) }),
+		"notify-keyspace-events":  params.Events(s.events.Want),
+		"lua-time-limit":          busy,
+		"busy-reply-threshold":    busy,
+		"proto-max-bulk-len":      params.Fixed(strconv.Itoa(o.Limits.MaxBulk)),
+	}
+}
+
+// Configure gives numeric parameters of CONFIG the values that the settings of the node have now: all, or none.
+func (s *Server) Configure(values map[string]int64) error { return s.config.Configure(values) }
+
+func cmdConfigGet(c *call) error { return c.s.srv.config.Get(&c.Call) }
+func cmdConfigSet(c *call) error { return c.s.srv.config.Set(&c.Call, c.share) }
+
+func cmdConfigResetStat(c *call) error {
+	c.s.srv.stats.Reset()
+	c.s.srv.home.Table.Each(func(cmd *commands.Command) { cmd.Stats.Reset() })
+	c.W.OK()
+	return nil
+}
+
+func cmdConfigRewrite(c *commands.Call) error {
+	return c.Fail("ERR The server is running without a config file")
+}

@@ -1,0 +1,2 @@
+// Package zsets executes the commands on sorted sets.
+package zsets

@@ -1,0 +1,121 @@
+package zsets
+
+import (
+	"bytes"
+	"slices"
+
+	"repld/internal/collection"
+	"repld/internal/redis/commands"
+)
+
+// names is a range of members by their names. Its kinds are how the ends were given: - and + for none, [ with the name itself, ( without.
+type names struct {
+	low, high         []byte
+	lowKind, highKind byte
+}
+
+func namesArg(c *commands.Call, i, j int) (n names, err error) {
+	if n.low, n.lowKind, err = lexBound(c, i); err == nil {
+		n.high, n.highKind, err = lexBound(c, j)
+	}
+	return n, err
+}
+
+func lexBound(c *commands.Call, i int) (name []byte, kind byte, err error) {
+	b := c.Args[i]
+	switch {
+	case string(b) == "-" || string(b) == "+":
+		return nil, b[0], nil
+	case len(b) > 0 && (b[0] == '[' || b[0] == '('):
+		return b[1:], b[0], nil
+	}
+	return nil, 0, c.Fail(errLexRange)
+}
+
+func (n *names) below(member []byte) bool {
+	order := bytes.Compare(member, n.low)
+	return n.lowKind != '-' && (order < 0 || order == 0 && n.lowKind == '(')
+}
+
+func (n *names) above(member []byte) bool {
+	order := bytes.Compare(member, n.high)
+	return n.highKind != '+' && (order > 0 || order == 0 && n.highKind == '(')
+}
+
+// lexRange is the range of names between arguments i and j, which a command that goes backwards has the other way round. All members are taken to have the score of the first one.
+func lexRange(c *commands.Call, z *collection.ZSet, i, j int) (r zrange, err error) {
+	n, err := namesArg(c, i, j)
+	if err != nil || z == nil || z.Len() == 0 {
+		return r, err
+	}
+	if n.lowKind == '+' || n.highKind == '-' {
+		r.empty = true
+		return r, nil
+	}
+	score, err := scoreAtEnd(z, false)
+	if err != nil {
+		return r, err
+	}
+	if z.Len() <= fewMembers {
+		if other, err := scoreAtEnd(z, true); err != nil || other != score {
+			few, err := members(z)
+			return n.walk(few, i > j), err
+		}
+	}
+	r.from, r.to = collection.Start, collection.End
+	switch n.lowKind {
+	case '[':
+		r.from = collection.Before(score, n.low)
+	case '(':
+		r.from = collection.Behind(score, n.low)
+	}
+	switch n.highKind {
+	case '[':
+		r.to = collection.Behind(score, n.high)
+	case '(':
+		r.to = collection.Before(score, n.high)
+	}
+	r.atStart, r.atEnd = n.lowKind == '-', n.highKind == '+'
+	return r, nil
+}
+
+// fewMembers is the size up to which Redis keeps a sorted set as a list.
+const fewMembers = 128
+
+func scoreAtEnd(z *collection.ZSet, high bool) (score float64, err error) {
+	err = z.Range(0, high, func(e collection.Scored) bool { score = e.Score; return false })
+	return score, err
+}
+
+func members(z *collection.ZSet) (list []collection.Scored, err error) {
+	err = z.All(func(e collection.Scored) bool {
+		list = append(list, collection.Scored{Member: bytes.Clone(e.Member), Score: e.Score})
+		return true
+	})
+	return list, err
+}
+
+// walk finds the range among members of several scores, of which Redis promises nothing. What it does with a few is relied upon all the same: it goes from one end to the first member that
+// is not before the range, and on until one is behind it.
+func (n *names) walk(list []collection.Scored, reverse bool) (r zrange) {
+	if len(list) == 0 || n.below(list[len(list)-1].Member) || n.above(list[0].Member) {
+		return zrange{empty: true}
+	}
+	before, behind := n.below, n.above
+	if reverse {
+		slices.Reverse(list)
+		before, behind = behind, before
+	}
+	list = list[slices.IndexFunc(list, func(e collection.Scored) bool { return !before(e.Member) }):]
+	if end := slices.IndexFunc(list, func(e collection.Scored) bool { return behind(e.Member) }); end >= 0 {
+		list = list[:end]
+	}
+	if len(list) == 0 {
+		return zrange{empty: true}
+	}
+	first, last := list[0], list[len(list)-1]
+	if reverse {
+		first, last = last, first
+	}
+	return zrange{from: collection.Before(first.Score, first.Member), to: collection.Behind(last.Score, last.Member)}
+}

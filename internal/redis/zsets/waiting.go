@@ -1,0 +1,65 @@
+package zsets
+
+import (
+	"repld/internal/collection"
+	"repld/internal/redis/commands"
+)
+
+// Blockers are the commands that wait until a sorted set has something.
+func Blockers() []*commands.Command {
+	const flags = commands.Write | commands.NoScript | commands.Waits | commands.Fast
+	many := commands.KeyRange{First: 1, Last: -2, Step: 1}
+	return commands.InGroup("sorted-set", []*commands.Command{
+		{Name: "bzpopmin", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the lowest score, and waits for one.", Do: cmdBZPop},
+		{Name: "bzpopmax", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the highest score, and waits for one.", Do: cmdBZPop},
+		{Name: "bzmpop", Arity: -5, Flags: commands.Write | commands.Waits | commands.Movable, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first of several sorted sets that has members, and waits for one.", Do: cmdBZMPop},
+	})
+}
+
+// forZSet is a Waiting.Kind.
+const forZSet = 'z'
+
+// cmdBZPop is BZPOPMIN and BZPOPMAX.
+func cmdBZPop(c *commands.Call) error {
+	timeout, err := c.SecondsArg(len(c.Args) - 1)
+	if err != nil {
+		return err
+	}
+	keys := c.Args[1 : len(c.Args)-1]
+	for _, key := range keys {
+		z, err := c.OpenZSetSource(key)
+		if err != nil {
+			return err
+		}
+		if z.Len() > 0 {
+			c.W.Array(3)
+			c.W.Bulk(key)
+			return popScored(z, 1, c.Cmd.Name == "bzpopmax", func(e collection.Scored) {
+				c.W.Bulk(e.Member)
+				c.W.Double(e.Score)
+			})
+		}
+	}
+	return c.Wait(commands.Waiting{Keys: keys, Timeout: timeout, Kind: forZSet, Null: c.W.NullArray})
+}
+
+func cmdBZMPop(c *commands.Call) error {
+	timeout, err := c.SecondsArg(1)
+	if err != nil {
+		return err
+	}
+	keys, low, count, err := c.MPopArgs(2, lowest)
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		z, err := c.OpenZSetSource(key)
+		if err != nil {
+			return err
+		}
+		if z.Len() > 0 {
+			return zpopFrom(c, z, key, count, !low)
+		}
+	}
+	return c.Wait(commands.Waiting{Keys: keys, Timeout: timeout, Kind: forZSet, Null: c.W.NullArray})
+}
