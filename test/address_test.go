@@ -22,6 +22,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"repld/internal/operate/address"
+	"repld/internal/torture/frozen"
 	"repld/test/cluster"
 	"repld/test/hosts"
 )
@@ -55,13 +56,21 @@ func (s *station) startNode() {
 	run := filepath.Join(s.dir, s.Name)
 	args := []string{"--config", filepath.Join(s.dir, "shop", s.Name, "repld.yml"), "--data", run + ".data", "--admin-socket", run + ".admin", "--admin-http", ""}
 	if s.Name != "w" {
-		args = append(args, "--client-socket", run+".client", "--client-address-from", run+".address")
+		args = append(args, "--client-socket", run+".client", "--client-address-from", run+".address", "--failover-backoff", "0s")
 	}
 	s.node = s.run("repld", args...)
 }
 
 func (s *station) startHolder() {
 	s.holder = s.run("repld-address", "--address", sharedAddress+"/24", "--user", strconv.Itoa(os.Getuid()), "--socket", filepath.Join(s.dir, s.Name+".address"))
+}
+
+// freeze returns when all threads of a program stand still: until then it may answer.
+func (s *station) freeze(cmd *exec.Cmd) {
+	s.t.Helper()
+	if err := errors.Join(cmd.Process.Signal(syscall.SIGSTOP), frozen.Wait(cmd.Process.Pid, waitLong)); err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 func end(cmd *exec.Cmd) {
@@ -159,6 +168,7 @@ func TestSharedAddress(t *testing.T) {
 	}
 	active := holder()
 	both := watchBoth(t, stations["a"], stations["b"])
+	defer both()
 	var silences []time.Duration
 	for round := range rounds {
 		other := stations[map[string]string{"a": "b", "b": "a"}[active.Name]]
@@ -191,11 +201,11 @@ var pains = []struct {
 	hurt, heal func(*station)
 }{
 	{"node killed", func(s *station) { end(s.node) }, (*station).startNode},
-	{"node frozen", func(s *station) { _ = s.node.Process.Signal(syscall.SIGSTOP) }, func(s *station) { _ = s.node.Process.Signal(syscall.SIGCONT) }},
+	{"node frozen", func(s *station) { s.freeze(s.node) }, func(s *station) { _ = s.node.Process.Signal(syscall.SIGCONT) }},
 	{"both killed", func(s *station) { end(s.node); end(s.holder) }, func(s *station) { s.startHolder(); s.startNode() }},
 	{"both frozen", func(s *station) {
-		_ = s.holder.Process.Signal(syscall.SIGSTOP)
-		_ = s.node.Process.Signal(syscall.SIGSTOP)
+		s.freeze(s.holder)
+		s.freeze(s.node)
 	}, func(s *station) {
 		_ = s.node.Process.Signal(syscall.SIGCONT)
 		_ = s.holder.Process.Signal(syscall.SIGCONT)
@@ -243,9 +253,9 @@ func watchBoth(t *testing.T, a, b *station) func() time.Duration {
 			}
 		}
 	})
-	return func() time.Duration {
+	return sync.OnceValue(func() time.Duration {
 		close(stop)
 		watching.Wait()
 		return longest
-	}
+	})
 }
