@@ -122,9 +122,6 @@ func (d *daemon) start(o node.Options, signals <-chan os.Signal) (again bool, er
 	}
 }
 
-// gcPercent has memory collected five times as often as Go would by itself. Most of it are caches that have no pointers, so that a collection costs little, and what it leaves over would be a quarter of all.
-const gcPercent = 20
-
 // run opens and serves the node. It returns nil after a stop that was asked for.
 func (d *daemon) run(signals <-chan os.Signal, reload func()) error {
 	o, err := nodeOptions(d.config, d.logger)
@@ -138,11 +135,12 @@ func (d *daemon) run(signals <-chan os.Signal, reload func()) error {
 	if os.Getenv("GOMAXPROCS") == "" {
 		d.logger.Info("processors", "in_use", procs.Share(d.config.Limits.Processors), "of", runtime.NumCPU())
 	}
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
-	}
 	ctx, fail := context.WithCancelCause(context.Background())
 	stop := func() { fail(nil) }
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(gcPercent)
+		go paceCollections(ctx)
+	}
 	defer stop()
 	if d.config.Client.Shutdown {
 		o.Client.OnShutdown = stop // SHUTDOWN from a client is a clean stop too

@@ -3,6 +3,7 @@ package collection
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
@@ -235,7 +236,7 @@ func (p Place) Keep() Place {
 }
 
 func (l *List) eachPacked(from int, reverse bool, fn func(Place, []byte) bool) error {
-	var places []Place
+	starts := make([]int, 0, packedElements) // on the stack
 	i := 0
 	for b := l.rest; len(b) > 0; i++ {
 		e, next := text(b)
@@ -245,16 +246,16 @@ func (l *List) eachPacked(from int, reverse bool, fn func(Place, []byte) bool) e
 			if i > from {
 				break
 			}
-			places = append(places, p)
+			starts = append(starts, p.from)
 			continue
 		}
 		if i >= from && !fn(p, e) {
 			return nil
 		}
 	}
-	for i := len(places) - 1; i >= 0; i-- {
-		e, _ := text(l.rest[places[i].from:])
-		if !fn(places[i], e) {
+	for _, start := range slices.Backward(starts) {
+		e, next := text(l.rest[start:])
+		if !fn(Place{from: start, to: len(l.rest) - len(next)}, e) {
 			return nil
 		}
 	}

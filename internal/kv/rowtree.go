@@ -52,6 +52,7 @@ type treeSource struct {
 	tree *rowTree
 	rows rowRange
 	lot  []treeRow
+	few  [2]treeRow // the first lot: most walks want the first row or two
 	at   int
 	over bool
 }
@@ -72,9 +73,15 @@ func (s *treeSource) next() bool {
 	if s.over {
 		return false
 	}
+	switch cap(s.lot) {
+	case 0:
+		s.lot = s.few[:]
+	case len(s.few):
+		s.lot = make([]treeRow, treeLot)
+	}
 	take := func(key []byte, v rowValue) bool {
 		s.lot = append(s.lot, treeRow{key, v})
-		return len(s.lot) < treeLot
+		return len(s.lot) < cap(s.lot)
 	}
 	if s.lot = s.lot[:0]; s.rows.reverse {
 		s.tree.DescendFunc(btreemap.LT(s.rows.to), btreemap.GE(s.rows.from), take)
@@ -82,10 +89,10 @@ func (s *treeSource) next() bool {
 		s.tree.AscendFunc(btreemap.GE(s.rows.from), btreemap.LT(s.rows.to), take)
 	}
 	s.at = 0
-	if s.over = len(s.lot) < treeLot; s.over {
+	if s.over = len(s.lot) < cap(s.lot); s.over {
 		return len(s.lot) > 0
 	}
-	last := s.lot[treeLot-1].key
+	last := s.lot[len(s.lot)-1].key
 	if s.rows.reverse {
 		s.rows.to = last
 	} else {

@@ -198,6 +198,9 @@ func (t *Txn) base(row []byte, value bool) (Entry, bool, error) {
 			e.Value = slices.Clip(e.Value)
 			return e, true, nil
 		}
+		if present, _, known := t.q.recent.Get(row); known && !present { // the scripts of queues ask for the same empty keys with each job
+			return Entry{}, false, nil
+		}
 	}
 	version := t.q.s.reads.Now()
 	e, closer, err := t.q.s.newest(row, &t.fresh)

@@ -3,12 +3,14 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"syscall"
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/internal/torture/frozen"
 	"repld/wal"
 )
 
@@ -149,7 +151,7 @@ func (d *demo) freezeActive(ctx context.Context) error {
 	if err := d.loyal.writing(ctx); err != nil {
 		return err
 	}
-	if err := b.proc.signal(syscall.SIGSTOP); err != nil {
+	if err := errors.Join(b.proc.signal(syscall.SIGSTOP), frozen.Wait(b.proc.pid(), time.Minute)); err != nil {
 		return err
 	}
 	d.say("b is frozen; promoting a")

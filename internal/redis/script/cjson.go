@@ -248,7 +248,7 @@ func (c *cjson) read(l *lua.LState, d *json.Decoder, depth int) (lua.LValue, err
 	case bool:
 		return lua.LBool(v), nil
 	case json.Delim:
-		t := l.NewTable()
+		t := l.CreateTable(1, 1) // NewTable makes room for 32 of each
 		for i := 1; d.More(); i++ {
 			key := lua.LValue(lua.LNumber(i))
 			if v == '{' {

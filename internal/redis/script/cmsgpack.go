@@ -191,7 +191,11 @@ func (r *unpacker) next(depth int) lua.LValue {
 }
 
 func (r *unpacker) table(n int, keys bool, depth int) lua.LValue {
-	t := r.l.NewTable()
+	items, fields := min(n, 32), 0 // n is only what the input says
+	if keys {
+		items, fields = 0, items
+	}
+	t := r.l.CreateTable(items, fields)
 	for i := range n {
 		key := lua.LValue(lua.LNumber(i + 1))
 		if keys {
