@@ -42,7 +42,7 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 		return election.LeaseTerms{Majority: g.majorityLease(), Voters: g.Members.Get().Voting(o.PeerNames()), Away: g.away(), Sets: g.syncSets()}
 	})
 	v, err := election.New(election.Options{
-		Peers: Names(o.Peers), Interval: o.Heartbeat, Lease: f.Lease, Clock: clock, Members: g.Members, Detector: o.Detector(append(data, o.Name), witnesses), Logger: g.logger,
+		Peers: Names(o.Peers), Interval: o.Heartbeat, Lease: f.Lease, Clock: clock, Clocks: g.clocks, Members: g.Members, Detector: o.Detector(append(data, o.Name), witnesses), Logger: g.logger,
 		Paths: func(peer string) int { return len(mesh.Paths(peer)) },
 		Dial: func(ctx context.Context, peer string, path int) (net.Conn, error) {
 			if g.Members.Get().IsOut(peer) {

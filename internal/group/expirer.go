@@ -77,7 +77,7 @@ func wayFor(held, sweeping time.Duration) time.Duration {
 
 // settleExpired reports whether anything may be due, and has the state ready to be walked then.
 func (g *Group) settleExpired() bool {
-	return g.Active() && g.Seq.MayExpire(g.Voter.Clocks.Now(), g.results.Load().Now()) && g.settle()
+	return g.Active() && g.Seq.MayExpire(g.Voter.Clocks.Now(), g.results.Load().At(g.Voter.Clocks.Now())) && g.settle()
 }
 
 // settle has the state ready to be walked, so that no write waits for that under the sequencer's lock.
@@ -92,7 +92,7 @@ func (g *Group) settle() bool {
 
 // expireResults drops up to expireKeys results by id whose time is over. It returns what expire does.
 func (g *Group) expireResults(ctx context.Context) (n int, held time.Duration) {
-	return g.dropped(writes.Expire(ctx, g.Seq, g.results.Load().Now(), (*kv.Sequencer).ExpiredResults, (*kv.Txn).DropResult, expireKeys))
+	return g.dropped(writes.Expire(ctx, g.Seq, g.results.Load().At(g.Voter.Clocks.Now()), (*kv.Sequencer).ExpiredResults, (*kv.Txn).DropResult, expireKeys))
 }
 
 // expireSome deletes up to expireKeys due keys. It returns what expire does.

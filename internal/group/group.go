@@ -55,6 +55,7 @@ type Group struct {
 	events    *events.Log
 	hooks     *hooks.Runner
 	Guard     *clocks.PauseGuard
+	clocks    *clocks.Nodes
 	hold      hold
 	Peers     *peers.Others // that hold data
 	witnesses *peers.Others

@@ -75,6 +75,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 		}
 	}
 	g.Guard = clocks.NewPauseGuard(o.PauseLimit)
+	g.clocks = clocks.NewNodes(len(o.Peers)+1, o.Clock, o.Skew)
 	g.digests = verify.NewDigests(o.Name, o.DigestRate, g.logger)
 	g.digests.Busy = writes.NewBusyness(g.operations).Now
 	g.phases = writes.NewPhases()
@@ -142,7 +143,7 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 		FS: o.FS, Dir: g.dir, Cluster: o.Cluster, Group: o.Group, Incarnation: id.Bytes(), Alone: len(o.DataPeers()) == 0,
 		Log:   wal.Options{SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes, MemoryBytes: o.MemoryTail},
 		State: kv.Options{CacheBytes: o.CacheBytes, MemTableBytes: o.MemTableBytes, OpenFiles: o.OpenFiles, StallLimit: o.StallLimit},
-		Drain: o.CommitTimeout, ApplyDelay: o.ApplyDelay, LogBudget: o.LogBudget, Trim: o.Trim, Checkpoints: o.Checkpoints, DigestRate: o.DigestRate,
+		Drain: o.CommitTimeout, ApplyDelay: o.ApplyDelay, Now: g.clocks.Early, LogBudget: o.LogBudget, Trim: o.Trim, Checkpoints: o.Checkpoints, DigestRate: o.DigestRate,
 		Committed: g.Commit, Marks: g.digests, Opener: r, Applies: o.Observer.Applied, Applied: g.advanced, Replaced: g.audience.replaced,
 		Alarms: g.Alarms, Events: g.events, Logger: g.logger, Fatal: g.node.Fail,
 	})

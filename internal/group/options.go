@@ -73,6 +73,7 @@ type Options struct {
 	Failover FailoverOptions
 	Probe    probe.Options
 	Clock    func() failover.Mono // of leases. Default CLOCK_BOOTTIME
+	Skew     time.Duration        // added to the wall clock: a simulation gives each node its own
 
 	Mode         Mode          // default hot
 	ApplyDelay   time.Duration // lagged only

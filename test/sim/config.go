@@ -14,25 +14,26 @@ import (
 type Config struct {
 	Seed      uint64
 	Nodes     int
-	K         int           // acks that a commit needs
-	Shared    bool          // one token store for all nodes
-	Raft      bool          // and that is the raft log of the nodes themselves
-	Witness   bool          // a node without data votes, too
-	Scrub     bool          // log and state are read through every few seconds
-	Auto      bool          // nodes promote themselves; a person only looks on
-	Drift     int           // clocks of leases run by up to so much too fast or too slow, in 1000
-	Shrink    bool          // the sync set is made smaller when members do not ack
-	Local     bool          // the active answers reads without a lease
-	Forward   bool          // standbys have the active execute what clients send them
-	Wait      bool          // writers ask how many standbys have their writes
-	Hook      bool          // a program is asked before a node is promoted
-	MaxLoss   bool          // nodes may promote themselves though something is known to be missing
-	Lagged    int           // node that applies late, -1 none
-	Lag       time.Duration // of that node
-	Segment   int64         // bytes of a log segment
-	Retain    int64         // log budget, bytes
-	MemTable  int64         // of the state, bytes
-	Memory    int64         // of the log in memory, bytes; a standby that is farther behind is served from disk
+	K         int             // acks that a commit needs
+	Shared    bool            // one token store for all nodes
+	Raft      bool            // and that is the raft log of the nodes themselves
+	Witness   bool            // a node without data votes, too
+	Scrub     bool            // log and state are read through every few seconds
+	Auto      bool            // nodes promote themselves; a person only looks on
+	Drift     int             // clocks of leases run by up to so much too fast or too slow, in 1000
+	Skews     []time.Duration // of the wall clocks of the first nodes
+	Shrink    bool            // the sync set is made smaller when members do not ack
+	Local     bool            // the active answers reads without a lease
+	Forward   bool            // standbys have the active execute what clients send them
+	Wait      bool            // writers ask how many standbys have their writes
+	Hook      bool            // a program is asked before a node is promoted
+	MaxLoss   bool            // nodes may promote themselves though something is known to be missing
+	Lagged    int             // node that applies late, -1 none
+	Lag       time.Duration   // of that node
+	Segment   int64           // bytes of a log segment
+	Retain    int64           // log budget, bytes
+	MemTable  int64           // of the state, bytes
+	Memory    int64           // of the log in memory, bytes; a standby that is farther behind is served from disk
 	Codec     wal.Codec
 	Heartbeat time.Duration // on log streams; the exchange of epochs comes every second one
 	Delay     time.Duration // of each link, one way
@@ -48,9 +49,9 @@ type Config struct {
 
 // String is the option set in one line.
 func (c Config) String() string {
-	return fmt.Sprintf("seed %d: %d nodes, k %d, shared token %v, raft %v, witness %v, scrub %v, automatic %v, drift %d/1000, shrink %v, local reads %v, forward %v, wait %v, hook %v, max_loss %v, lagged %d by %v, segments of %d, retain %d, memtable %d, log in memory %d, codec %v, heartbeat %v, delay %v+%v, "+
+	return fmt.Sprintf("seed %d: %d nodes, k %d, shared token %v, raft %v, witness %v, scrub %v, automatic %v, drift %d/1000, skews %v, shrink %v, local reads %v, forward %v, wait %v, hook %v, max_loss %v, lagged %d by %v, segments of %d, retain %d, memtable %d, log in memory %d, codec %v, heartbeat %v, delay %v+%v, "+
 		"sync up to %v, %d writers every %v %d at once, values up to %d bytes, %v with %d events",
-		c.Seed, c.Nodes, c.K, c.Shared, c.Raft, c.Witness, c.Scrub, c.Auto, c.Drift, c.Shrink, c.Local, c.Forward, c.Wait, c.Hook, c.MaxLoss, c.Lagged, c.Lag, c.Segment, c.Retain, c.MemTable, c.Memory, c.Codec, c.Heartbeat, c.Delay, c.Jitter,
+		c.Seed, c.Nodes, c.K, c.Shared, c.Raft, c.Witness, c.Scrub, c.Auto, c.Drift, c.Skews, c.Shrink, c.Local, c.Forward, c.Wait, c.Hook, c.MaxLoss, c.Lagged, c.Lag, c.Segment, c.Retain, c.MemTable, c.Memory, c.Codec, c.Heartbeat, c.Delay, c.Jitter,
 		c.Slow, c.Writers, c.Pace, c.Burst, c.Value, c.Length, len(c.Events))
 }
 
@@ -78,6 +79,7 @@ const (
 	Fill       Kind = "fill"        // for For, node's disk has no room
 	Rot        Kind = "rot"         // a bit of node's log or state goes wrong: while it is down for For, Arg 1 and 2: while it runs
 	Wipe       Kind = "wipe"        // the disk of node is lost (R11), if the others can do without
+	Clone      Kind = "clone"       // a copy of node's machine runs beside it for For, if the cluster is healthy; other events wait for that
 	Promote    Kind = "promote"     // a person promotes node
 	Twice      Kind = "promote-two" // node and peer at once
 	Force      Kind = "force"       // with consent to data loss
@@ -166,6 +168,15 @@ func Draw(seed uint64) Config {
 	}
 	if parts := rand.New(rand.NewPCG(seed, 0x9a2)); c.Shared && c.Nodes > 1 && c.Lagged < 0 && parts.IntN(5) == 0 {
 		c.Events = append(c.Events, partings(parts, c)...)
+	}
+	odd := rand.New(rand.NewPCG(seed, 0xc10c))
+	if odd.IntN(4) == 0 {
+		for range c.Nodes {
+			c.Skews = append(c.Skews, []time.Duration{0, 0, 0, 5 * time.Second, -time.Minute, 24 * time.Hour, -24 * time.Hour}[odd.IntN(7)])
+		}
+	}
+	if c.Nodes > 1 && odd.IntN(4) == 0 {
+		c.Events = append(c.Events, Event{At: time.Duration(odd.Int64N(int64(c.Length))), Kind: Clone, Node: odd.IntN(c.Nodes), For: time.Duration(3+odd.IntN(20)) * time.Second})
 	}
 	slices.SortStableFunc(c.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return c

@@ -23,7 +23,7 @@
 // # What is not the same as in a real cluster
 //
 // A process cannot be killed inside this one: it is cut off from network, clients and probe at one moment, its disk is cloned as the power cut left it, and then it ends by
-// itself, unseen. Time passes only when all goroutines of all nodes wait, and it is one clock: only those of leases drift, and a process that stands still is only frozen
+// itself, unseen. Time passes only when all goroutines of all nodes wait, and it is one clock: those of leases drift, wall clocks are off by a fixed time, and a process that stands still is only frozen
 // outside (its network, its clients, its disk), not inside: coresim has both. Lives are not the same twice: the scheduler and select are random. A seed repeats
 // its cluster and its faults; REPLD_TIMES repeats the seed.
 //

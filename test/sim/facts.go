@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -60,6 +61,11 @@ func (f *facts) fail(rule, format string, args ...any) {
 
 // probe is the node.Observer of one process. What a process does after its death does not count.
 type probe struct {
+	last struct { // frame that was applied
+		hash wal.Hash
+		time time.Time
+	}
+
 	*facts
 	node string
 
@@ -264,6 +270,7 @@ func (p *probe) Applied(from wal.Position, frames []*wal.Frame) {
 	var fresh []invariant.Frame
 	for _, x := range frames {
 		if x.Last() > from.LSN {
+			p.stamped(x)
 			fresh = append(fresh, invariant.Frame{Prev: x.Prev, First: x.First, End: x.End()})
 		}
 	}

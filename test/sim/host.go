@@ -90,6 +90,9 @@ func (h *host) options(p *process) node.Options {
 		o.ScrubEvery = 5 * time.Second
 	}
 	o.Clock = h.l.clock(h.id)
+	if h.id < len(c.Skews) {
+		o.Skew = c.Skews[h.id]
+	}
 	o.Failover.Suspect, o.Failover.Lease = 5*c.Heartbeat, 5*c.Heartbeat
 	if c.Auto {
 		o.Failover.Mode = group.FailoverAutomatic

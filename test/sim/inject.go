@@ -9,7 +9,7 @@ import (
 	"repld/internal/torture/faultfs"
 )
 
-// inject does one event. It runs on the life's own goroutine and does not wait.
+// inject does one event. It runs on the life's own goroutine and, but for a clone, does not wait.
 func (l *life) inject(e Event, r *rand.Rand) {
 	h := l.hosts[e.Node]
 	peer := l.hosts[e.Peer]
@@ -96,6 +96,9 @@ func (l *life) inject(e Event, r *rand.Rand) {
 		l.decay(h, e, r, done)
 	case Wipe:
 		l.lose(h, e.For, done)
+	case Clone:
+		l.clone(h, e.For)
+		done()
 	case Coup:
 		undo, a := func() {}, l.active()
 		if a == h {

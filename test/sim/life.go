@@ -48,6 +48,8 @@ type Stats struct {
 	Committed   int
 	Epochs      int
 	Replaced    int           // disks that a person replaced because the node did not start
+	Clones      int           // that ran beside their originals, and were refused
+	Skewed      int           // lives in which a node told that clocks differ
 	Renewed     int           // nodes that got other settings
 	Consented   int           // epochs that began with consent to loss: a person's, or max_loss
 	Left        int           // nodes that a person removed
@@ -189,6 +191,7 @@ func (l *life) heal(writers *sync.WaitGroup) {
 	writers.Wait()
 	for bad := 0; l.recovers() && !l.compare(bad < 3); bad++ {
 	}
+	l.clocksTold()
 	l.gathered()
 	l.cutAway()
 	l.kept()

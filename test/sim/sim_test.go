@@ -122,8 +122,8 @@ func TestSeeds(t *testing.T) {
 	if all.Lives > 30 && (all.Denied == 0 || all.Waited == 0 || all.Unknown == 0 || all.Promotions == 0) {
 		t.Errorf("what the lives are there for did not happen: %+v", all)
 	}
-	if all.Lives > 300 && (all.Unseen == 0 || all.Served == 0 || all.Spread == 0 || all.Swept == 0) {
-		t.Errorf("what happens to collections and those who wait for them seldom did not happen: %+v", all)
+	if all.Lives > 300 && (all.Unseen == 0 || all.Served == 0 || all.Spread == 0 || all.Swept == 0 || all.Clones == 0 || all.Skewed == 0) {
+		t.Errorf("what happens seldom did not happen: %+v", all)
 	}
 }
 
@@ -156,6 +156,8 @@ func (s *Stats) add(o Stats) {
 	s.Committed += o.Committed
 	s.Epochs += o.Epochs
 	s.Replaced += o.Replaced
+	s.Clones += o.Clones
+	s.Skewed += o.Skewed
 	s.Renewed += o.Renewed
 	s.Consented += o.Consented
 	s.Paused += o.Paused

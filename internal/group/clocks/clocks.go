@@ -19,7 +19,8 @@ import (
 type Nodes struct {
 	lease func() failover.Mono
 	wall  func() time.Time
-	nodes int // this one among them
+	skew  time.Duration // of wall
+	nodes int           // this one among them
 
 	correct atomic.Int64 // nanoseconds that make this node's clock agree with the majority's; 0 while it is not outvoted
 
@@ -37,8 +38,9 @@ const (
 	clockExact = 200 * time.Millisecond
 )
 
-func NewNodes(nodes int, lease func() failover.Mono) *Nodes {
-	c := &Nodes{lease: lease, wall: time.Now, nodes: nodes}
+// NewNodes compares the clocks of so many nodes. This node's is the host's, and skew.
+func NewNodes(nodes int, lease func() failover.Mono, skew time.Duration) *Nodes {
+	c := &Nodes{lease: lease, wall: func() time.Time { return time.Now().Add(skew) }, skew: skew, nodes: nodes}
 	c.mu.zero = map[string]int64{}
 	return c
 }
@@ -89,11 +91,17 @@ func (c *Nodes) outvotedLocked() time.Duration {
 	return 0
 }
 
-// Correction makes this node's wall clock agree with the other nodes' while they outvote it; else it is 0.
-func (c *Nodes) Correction() time.Duration { return time.Duration(c.correct.Load()) }
+// Correction makes the host's wall clock agree with the other nodes' while they outvote it; else it is 0.
+func (c *Nodes) Correction() time.Duration { return c.skew + time.Duration(c.correct.Load()) }
 
 // Now is the wall clock, corrected.
-func (c *Nodes) Now() time.Time { return c.wall().Add(c.Correction()) }
+func (c *Nodes) Now() time.Time { return c.wall().Add(time.Duration(c.correct.Load())) }
+
+// Own is the wall clock as it is, for others to compare.
+func (c *Nodes) Own() time.Time { return c.wall() }
+
+// Early is the wall clock, corrected only if it is ahead: for a delay, which must not be cut short by a wrong clock, nor by its correction.
+func (c *Nodes) Early() time.Time { return c.wall().Add(min(time.Duration(c.correct.Load()), 0)) }
 
 // Apart is the largest difference to a peer's clock, and a sentence that says which clocks differ, "" while all agree.
 func (c *Nodes) Apart(self string) (most time.Duration, text string) {
@@ -175,12 +183,12 @@ type ResultTime struct {
 	Began time.Time // the epoch, with the monotonic clock
 }
 
-func (r *ResultTime) Now() time.Time {
-	now := time.Now()
+// At is its time when the wall clock says now.
+func (r *ResultTime) At(now time.Time) time.Time {
 	if r == nil || r.From.IsZero() {
 		return now
 	}
-	if slow := r.From.Add(now.Sub(r.Began)); slow.Before(now) {
+	if slow := r.From.Add(time.Since(r.Began)); slow.Before(now) {
 		return slow
 	}
 	return now

@@ -38,7 +38,7 @@ func TestClocksDiffer(t *testing.T) {
 			t.Fatal(err)
 		}
 		alarms, now, lease := alarms.New(journal), time.Now(), failover.Mono(time.Hour)
-		clocks := NewNodes(c.nodes, func() failover.Mono { return lease })
+		clocks := NewNodes(c.nodes, func() failover.Mono { return lease }, 0)
 		clocks.wall = func() time.Time { return now }
 		for peer, d := range c.ahead {
 			clocks.Heard(peer, now.Add(d).UnixNano(), lease)
@@ -51,6 +51,9 @@ func TestClocksDiffer(t *testing.T) {
 		}
 		if d := clocks.Now().Sub(now) - c.correct; d.Abs() > time.Second {
 			t.Errorf("%s: corrected by %s, want %s", c.name, clocks.Now().Sub(now), c.correct)
+		}
+		if d := clocks.Early().Sub(now) - min(c.correct, 0); d.Abs() > time.Second {
+			t.Errorf("%s: delays are measured %s off", c.name, d)
 		}
 		for peer := range c.ahead {
 			clocks.Heard(peer, now.UnixNano(), lease)
@@ -90,11 +93,11 @@ func TestResultTime(t *testing.T) {
 		frame := time.Now().Add(-24 * time.Hour) // the former active's clock a moment ago: this node's is a day ahead
 		r := &ResultTime{From: frame, Began: time.Now()}
 		time.Sleep(time.Minute)
-		if got := r.Now(); !got.Equal(frame.Add(time.Minute)) {
+		if got := r.At(time.Now()); !got.Equal(frame.Add(time.Minute)) {
 			t.Errorf("a minute later results are dropped as of %s, not %s", got, frame.Add(time.Minute))
 		}
 		for _, r := range []*ResultTime{nil, {Began: time.Now()}, {From: time.Now().Add(time.Hour), Began: time.Now()}} {
-			if got := r.Now(); !got.Equal(time.Now()) {
+			if got := r.At(time.Now()); !got.Equal(time.Now()) {
 				t.Errorf("%+v: %s", r, got)
 			}
 		}

@@ -12,18 +12,19 @@ import (
 // sayer numbers what this process says of itself, in the order in which it became true, so that others can tell the newest word (failover.Beat.OlderThan).
 type sayer struct {
 	sync.Mutex
-	run string
-	no  uint64
+	wall func() time.Time
+	run  string
+	no   uint64
 }
 
-func newSayer() *sayer { return &sayer{run: rand.Text()} }
+func newSayer(wall func() time.Time) *sayer { return &sayer{wall: wall, run: rand.Text()} }
 
 func (s *sayer) say(self func() failover.Self) failover.Beat {
 	s.Lock()
 	defer s.Unlock()
 	b := self().Beat
 	s.no++
-	b.Run, b.No, b.At = s.run, s.no, time.Now().UnixNano()
+	b.Run, b.No, b.At = s.run, s.no, s.wall().UnixNano()
 	return b
 }
 

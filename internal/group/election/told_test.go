@@ -2,6 +2,7 @@ package election
 
 import (
 	"testing"
+	"time"
 
 	"repld/failover"
 )
@@ -10,7 +11,7 @@ import (
 func TestTold(t *testing.T) {
 	var noted []uint64
 	note := func(b failover.Beat) { noted = append(noted, b.No) }
-	peer := newSayer()
+	peer := newSayer(time.Now)
 	say := func(role failover.Role) failover.Beat {
 		return peer.say(func() failover.Self { return failover.Self{Beat: failover.Beat{Node: "a", Role: role}} })
 	}
@@ -23,7 +24,7 @@ func TestTold(t *testing.T) {
 	if b := here.hear(older, note); b.Role != failover.RoleActive {
 		t.Errorf("an overtaken beat is answered as from a node that is %s", b.Role)
 	}
-	peer = newSayer()
+	peer = newSayer(time.Now)
 	here.hear(say(failover.RoleStandby), note)
 	if b, _ := here.last("a"); b.Role != failover.RoleStandby || len(noted) != 2 {
 		t.Errorf("after a new start: %+v, noted %v", b, noted)

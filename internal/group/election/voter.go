@@ -55,6 +55,7 @@ type Options struct {
 	Dial      func(ctx context.Context, peer string, path int) (net.Conn, error)
 	Paths     func(peer string) int // default: one
 	Clock     func() failover.Mono
+	Clocks    *clocks.Nodes // default: by the host's
 	Members   *Members
 	Node      Node
 	Candidate Candidate // nil: this node is a witness
@@ -90,7 +91,10 @@ type judgement struct {
 }
 
 func New(o Options) (v *Voter, err error) {
-	v = &Voter{o: o, observations: make(chan failover.Observation, 256), judged: make(chan judgement), done: make(chan struct{}), sayer: newSayer(), Clocks: clocks.NewNodes(len(o.Peers)+1, o.Clock)}
+	if o.Clocks == nil {
+		o.Clocks = clocks.NewNodes(len(o.Peers)+1, o.Clock, 0)
+	}
+	v = &Voter{o: o, observations: make(chan failover.Observation, 256), judged: make(chan judgement), done: make(chan struct{}), sayer: newSayer(o.Clocks.Own), Clocks: o.Clocks}
 	v.suspects.Store(new([]string))
 	v.waits.Store(new(string))
 	if o.Candidate == nil {

@@ -52,8 +52,8 @@ const (
 	applyBytes  = 4 << 20
 )
 
-func newApplier(log *wal.Log, st *State, delay time.Duration) *Applier {
-	return &Applier{log: log, state: st, delay: delay, seen: newArrivals(delay), kicked: make(chan struct{}, 1)}
+func newApplier(log *wal.Log, st *State, delay time.Duration, now func() time.Time) *Applier {
+	return &Applier{log: log, state: st, delay: delay, seen: newArrivals(delay, now), kicked: make(chan struct{}, 1)}
 }
 
 func (a *Applier) Kick() {
@@ -176,7 +176,7 @@ func (a *Applier) due(frames []*wal.Frame) ([]*wal.Frame, time.Duration, error) 
 			return frames, 0, err
 		}
 		if late {
-			if d := time.Until(a.seen.written(f).Add(a.delay)); d > 0 {
+			if d := a.seen.written(f).Add(a.delay).Sub(a.seen.now()); d > 0 {
 				return frames, min(d, a.seen.pace), nil
 			}
 		}

@@ -56,7 +56,7 @@ func TestApplierAfterCut(t *testing.T) {
 		}
 	}
 	limit := wal.LSN(0)
-	a := newApplier(log, st, 0)
+	a := newApplier(log, st, 0, time.Now)
 	a.limit, a.applied, a.applies = func() wal.LSN { return limit }, func(wal.Position, []*wal.Frame) {}, func(wal.Position, []*wal.Frame) {}
 	defer a.drop()
 	step := func(to wal.LSN) {
@@ -124,7 +124,7 @@ func TestDue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := newApplier(log, st, 0)
+	a := newApplier(log, st, 0, time.Now)
 	defer a.drop()
 	due := func(limit wal.LSN) int {
 		t.Helper()

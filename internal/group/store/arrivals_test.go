@@ -36,7 +36,7 @@ func TestLaggedBehindAFastClock(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		a := newApplier(log, st, delay)
+		a := newApplier(log, st, delay, time.Now)
 		a.limit, a.applied, a.applies = func() wal.LSN { return log.End().LSN }, func(wal.Position, []*wal.Frame) {}, func(wal.Position, []*wal.Frame) {}
 		defer a.drop()
 		applied := func(want wal.LSN) {

@@ -29,9 +29,10 @@ type Options struct {
 	State kv.Options  // sizes and limits; the same
 	// Drain is how long those who read a state may take to leave when it is replaced or closed.
 	Drain       time.Duration
-	ApplyDelay  time.Duration // of a lagged standby
-	LogBudget   int64         // bytes of log kept on disk
-	Trim        time.Duration // interval of log trimming
+	ApplyDelay  time.Duration    // of a lagged standby
+	Now         func() time.Time // by which that is measured
+	LogBudget   int64            // bytes of log kept on disk
+	Trim        time.Duration    // interval of log trimming
 	Checkpoints CheckpointOptions
 	DigestRate  int64 // bytes/s that digests of checkpoints read; 0: a default
 
@@ -108,7 +109,7 @@ func Open(o Options) (_ *Store, err error) {
 	if err := s.open(); err != nil {
 		return nil, err
 	}
-	s.Applier = newApplier(s.Log, s.State, o.ApplyDelay)
+	s.Applier = newApplier(s.Log, s.State, o.ApplyDelay, o.Now)
 	s.State.replaced = o.Replaced
 	s.Applier.limit, s.Applier.applied, s.Applier.applies = o.Committed.LSN, o.Applied, o.Applies
 	s.retention = &retention{log: s.Log, state: s.State, budget: o.LogBudget, cutting: &s.cutting, needed: s.Needed, measured: s.onDisk.Store, every: o.Trim, logger: o.Logger}

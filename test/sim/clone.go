@@ -1,0 +1,56 @@
+package sim
+
+import (
+	"context"
+	"time"
+
+	"repld/internal/node"
+	"repld/internal/torture/faultfs"
+	"repld/wal"
+)
+
+// clone runs a copy of a machine, with its name, disk and certificates, beside the original. It reaches the others, which go on dialling the original. It must never serve or commit (R2, R11).
+func (l *life) clone(h *host, d time.Duration) {
+	if l.lasting() > 1 || h.isGone() || l.anyRotten() || len(l.others(h)) == 0 || l.unhealthy(false) != "" {
+		return
+	}
+	l.sleep(5 * time.Second) // all have their sessions with the original, by which they know the copy
+	if l.unhealthy(false) != "" {
+		return
+	}
+	h.mu.Lock()
+	disk := h.disk.Crash(h.disk.Clock().Now(), faultfs.Everything())
+	h.mu.Unlock()
+	p := &process{h: h, fs: faultfs.New(disk, 1), net: &endpoint{net: l.net, name: h.name + "'"}}
+	o := h.options(p)
+	o.Observer, o.Logger = twin{h}, o.Logger.With("clone", true)
+	var err error
+	if p.node, err = node.Open(o); err != nil {
+		l.facts.fail("R8", "a copy of %s does not start: %v", h.name, err)
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	l.all.Go(func() { _ = p.node.Run(ctx) })
+	l.sleep(d)
+	for _, other := range l.others(h) {
+		if q := other.running(); q != nil && q.alarmed("two processes are node "+h.name) {
+			l.count(func(s *Stats) { s.Clones++ })
+			break
+		}
+	}
+	p.net.close()
+}
+
+// twin is the observer of a clone.
+type twin struct{ *host }
+
+func (t twin) Committed(epoch wal.Epoch, _ *wal.Log, lsn wal.LSN) {
+	t.l.facts.fail("R2", "a clone of %s commits LSN %d in epoch %d", t.name, lsn, epoch)
+}
+
+func (t twin) Opened(epoch wal.Epoch, _ *wal.Log) {
+	t.l.facts.fail("R2", "a clone of %s serves in epoch %d", t.name, epoch)
+}
+
+func (twin) Applied(wal.Position, []*wal.Frame) {}
