@@ -40,12 +40,15 @@ const (
 type Param struct {
 	kind   paramKind
 	fixed  bool
-	hidden bool // from patterns
-	shared bool // it is the group's
+	never  string // why no other value than the first is taken
+	hidden bool   // from patterns
+	shared bool   // it is the group's
 	value  string
 	lo, hi int64
 	apply  func(v int64) // not for paramText and paramBool
 }
+
+const noEviction = "nothing is evicted here, the disk is the limit: give keys a time to live"
 
 const many = 1<<63 - 1
 
@@ -73,8 +76,10 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 		"databases": Fixed(strconv.Itoa(kv.Databases)), "cluster-enabled": Fixed("no"),
 		"port": Fixed("0"), "bind": Fixed(""), "unixsocket": Fixed(""), "dir": Fixed(""), "daemonize": Fixed("no"),
 		"enable-debug-command": Fixed("no"), "io-threads": Fixed("1"), "dbfilename": Fixed(""), "replicaof": Fixed(""), "slaveof": Fixed(""),
+		// These would promise what is not done.
+		"maxmemory": {kind: paramBytes, value: "0", hi: many, never: noEviction}, "maxmemory-policy": {value: "noeviction", never: noEviction},
 		// These are kept.
-		"save": text(""), "appendonly": yes, "appendfsync": text("always"), "maxmemory": size("0"), "maxmemory-policy": text("noeviction"),
+		"save": text(""), "appendonly": yes, "appendfsync": text("always"),
 		"maxmemory-samples": Number(5, 1, 1<<31-1, nil), "maxmemory-clients": {kind: paramShare, value: "0", hi: many},
 		"client-output-buffer-limit": text("normal 0 0 0 slave 0 0 0 pubsub 0 0 0"), "client-query-buffer-limit": size("1073741824"),
 		"tcp-keepalive": Number(300, 0, 1<<31-1, nil), "loglevel": text("notice"), "hz": Number(10, 0, 1<<31-1, nil), "dynamic-hz": yes,
@@ -250,6 +255,9 @@ func (cfg *Table) changes(c *commands.Call) (changes []setParam, err error) {
 		}
 		seen[name] = true
 		value, n, problem := p.parse(string(c.Args[i+1]))
+		if problem == "" && !strings.EqualFold(value, p.value) {
+			problem = p.never
+		}
 		if problem != "" {
 			return failed(given, problem)
 		}
