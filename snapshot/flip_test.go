@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
+	"repld/test/chance"
 )
 
 // kept makes a directory as Complete leaves it: files, and the manifest beside them.
@@ -47,7 +48,7 @@ func sound(fs vfs.FS) error {
 // A single flipped byte in any file of a checkpoint, the manifest among them, is found: every byte of a small one, a sample of a large one.
 func TestEveryFlippedByteIsFound(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := chance.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	large := parts{}
 	for _, name := range []string{"000001.sst", "000002.sst", "MANIFEST-000003", "OPTIONS-000004"} {

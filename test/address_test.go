@@ -1,12 +1,13 @@
 package test
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,7 +19,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/vishvananda/netlink"
 
 	"repld/internal/operate/address"
@@ -130,30 +130,30 @@ func TestSharedAddress(t *testing.T) {
 	}
 	authority := x509.NewCertPool()
 	authority.AppendCertsFromPEM(ca)
-	client := redis.NewClient(&redis.Options{
-		Addr: sharedAddress + ":6379", Password: strings.TrimSpace(string(password)), MaxRetries: -1, DialerRetries: 1, DialTimeout: 300 * time.Millisecond, ReadTimeout: 300 * time.Millisecond,
-		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := machines.Host("client").Dial(ctx, network, addr)
-			if err != nil {
-				return nil, err
-			}
-			secure := tls.Client(conn, &tls.Config{RootCAs: authority, ServerName: sharedAddress})
-			ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
-			defer cancel()
-			if err := secure.HandshakeContext(ctx); err != nil {
-				_ = conn.Close()
-				return nil, err
-			}
-			return secure, nil
-		},
-	})
-	defer client.Close()
+	// write has a connection of its own each time: a library's pauses after errors would be measured as the address's.
+	write := func() error {
+		until := time.Now().Add(250 * time.Millisecond)
+		ctx, cancel := context.WithDeadline(t.Context(), until)
+		defer cancel()
+		conn, err := machines.Host("client").Dial(ctx, "tcp", sharedAddress+":6379")
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(until)
+		secure := tls.Client(conn, &tls.Config{RootCAs: authority, ServerName: sharedAddress})
+		fmt.Fprintf(secure, "AUTH %s\r\nSET who asks\r\nQUIT\r\n", bytes.TrimSpace(password))
+		if replies, err := io.ReadAll(secure); string(replies) != strings.Repeat("+OK\r\n", 3) {
+			return fmt.Errorf("%q, %v", replies, err)
+		}
+		return nil
+	}
 
 	holder := func() *station {
 		t.Helper()
 		var at *station
 		cluster.Until(t, time.Minute, func() error {
-			if err := client.Set(t.Context(), "who", "asks", 0).Err(); err != nil {
+			if err := write(); err != nil {
 				return err
 			}
 			for _, s := range []*station{stations["a"], stations["b"]} {
@@ -176,7 +176,7 @@ func TestSharedAddress(t *testing.T) {
 		hurt, heal := pains[round%len(pains)].hurt, pains[round%len(pains)].heal
 		began := time.Now()
 		hurt(active)
-		cluster.Until(t, time.Minute, func() error { return client.Set(t.Context(), fmt.Sprint("round", round), "written", 0).Err() })
+		cluster.Until(t, time.Minute, write)
 		silences = append(silences, time.Since(began))
 		t.Logf("%s, %s: answered again after %v", active.Name, pains[round%len(pains)].name, time.Since(began))
 		if has, err := other.has(); err != nil || !has {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/test/chance"
 	"repld/test/cluster"
 	"repld/wal"
 )
@@ -34,15 +35,7 @@ func rounds(t *testing.T, normal int) int {
 
 // seed draws the test's seed, or takes it from the environment, and says how to repeat it.
 func seed(t *testing.T) *rand.Rand {
-	s := uint64(time.Now().UnixNano())
-	if env := os.Getenv("REPLD_SEED"); env != "" {
-		n, err := strconv.ParseUint(env, 10, 64)
-		if err != nil {
-			t.Fatalf("REPLD_SEED=%q: %v", env, err)
-		}
-		s = n
-	}
-	t.Logf("repeat with REPLD_SEED=%d go test ./test -run '^%s$'", s, t.Name())
+	s := chance.Seed(t)
 	return rand.New(rand.NewPCG(s, s))
 }
 

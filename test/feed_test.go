@@ -3,6 +3,7 @@ package test
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -347,4 +348,23 @@ func TestFeedUnblocked(t *testing.T) {
 			t.Errorf("%s: %v", how, err)
 		}
 	}
+}
+
+// BenchmarkFeedDelay is the time from sending a write to reading its change at a standby, beside 16 writers.
+func BenchmarkFeedDelay(b *testing.B) {
+	c := cluster.Processes(b, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
+	active, standby, ctx := c.Node("a"), c.Node("b"), b.Context()
+	active.MustPromote()
+	defer cluster.StartWriters(b, c, 16, active).Stop()
+	id, longest := active.Redis().Do(ctx, "REPLD.POSITION").Val().(string), time.Duration(0)
+	for b.Loop() {
+		began := time.Now()
+		written := active.Redis().Incr(ctx, "seen").Err()
+		got, err := standby.Redis().XRead(ctx, &redis.XReadArgs{Streams: []string{"repld:log:seen", id}}).Result()
+		if err := errors.Join(written, err); err != nil {
+			b.Fatal(err)
+		}
+		id, longest = got[0].Messages[0].ID, max(longest, time.Since(began))
+	}
+	b.ReportMetric(longest.Seconds()*1000, "longest-ms")
 }

@@ -4,16 +4,18 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"github.com/cespare/xxhash/v2"
 	"math/rand/v2"
 	"os"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
+
 	"repld/internal/base/durable"
+	"repld/test/chance"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -167,7 +169,7 @@ func testContext(t testing.TB) context.Context {
 
 // seed returns a seed that a failing test prints; WAL_SEED replays one.
 func seed(t testing.TB) *rand.Rand {
-	s := rand.Uint64()
+	s := chance.Seed(t)
 	if v := os.Getenv("WAL_SEED"); v != "" {
 		if _, err := fmt.Sscan(v, &s); err != nil {
 			t.Fatal(err)

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/test/chance"
 )
 
 // noticed reports whether Verify says that a log is not what it was.
@@ -80,7 +82,7 @@ func TestVerifyFindsFlipsInLargeLog(t *testing.T) {
 	if testing.Short() {
 		rounds = 10
 	}
-	seed := rand.Uint64()
+	seed := chance.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	for range rounds {
 		name := segmentName(uint64(1 + rnd.IntN(len(segments))))

@@ -12,6 +12,7 @@ import (
 
 	"repld/internal/archive"
 	"repld/snapshot"
+	"repld/test/chance"
 	"repld/wal"
 )
 
@@ -77,9 +78,8 @@ func TestVerifyFindsFlips(t *testing.T) {
 	if os.Getenv("NIGHTLY") != "" {
 		step = 1
 	}
-	seed := rand.Uint64()
+	seed := chance.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 3))
-	t.Logf("seed %d", seed)
 	damaged := func(int) bool {
 		r := verifyGroup(t.Context(), g.path, false)
 		return dirCode(dirReport{Groups: []groupReport{r}}) == exitDifference

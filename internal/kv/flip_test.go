@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/test/chance"
 )
 
 func wholeFile(t testing.TB, fs vfs.FS, path string) []byte {
@@ -130,7 +132,7 @@ func TestVerifyFindsFlipsInLargeState(t *testing.T) {
 	if testing.Short() {
 		rounds = 10
 	}
-	seed := rand.Uint64()
+	seed := chance.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 2))
 	for range rounds {
 		n := names[rnd.IntN(len(names))]

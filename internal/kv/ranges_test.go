@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"repld/internal/kv/layout"
+	"repld/test/chance"
 )
 
 // rangesOf divides rows as a snapshot would.
@@ -34,7 +35,7 @@ func sortedKeys(rows map[string]string) []string {
 
 // Whatever two states hold, narrowing down names exactly the rows that differ, within bounds.
 func TestRangesNarrowDown(t *testing.T) {
-	seed := rand.Uint64()
+	seed := chance.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	for round := range 30 {
 		a := map[string]string{}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"repld/internal/redis/server/difftest"
+	"repld/test/chance"
 	"repld/test/cluster"
 )
 
@@ -93,7 +94,7 @@ func churn(r *rand.Rand, clock *int) []string {
 	return words
 }
 
-// TestReplica: whatever clients do, in short steps and long ones, a Redis that follows holds the same, and refuses no command. REPLD_SEED draws other commands.
+// TestReplica: whatever clients do, in short steps and long ones, a Redis that follows holds the same, and refuses no command.
 func TestReplica(t *testing.T) {
 	a, s, ctx := active(t), newServer(t), t.Context()
 	fill(t, a.Redis(), 300)
@@ -111,8 +112,7 @@ func TestReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	seed, _ := strconv.ParseUint(os.Getenv("REPLD_SEED"), 10, 64)
-	r, clock := rand.New(rand.NewPCG(seed, 1)), 0
+	r, clock := rand.New(rand.NewPCG(chance.Seed(t), 1)), 0
 	for round := range 40 * rounds() {
 		var list [][]string
 		for range 1 << r.IntN(9) {

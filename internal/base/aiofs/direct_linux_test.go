@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/test/chance"
 )
 
 // TestWriteSync: a file is what was written to it, however writes lie to its blocks, follow each other and are mixed with ordinary ones, and readers see each as soon as it is done.
@@ -38,8 +40,7 @@ func TestWriteSync(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer reader.Close()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := chance.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	want, off, direct := make([]byte, size), int64(r.IntN(5000)), 0
 	for i := 0; off < size; i++ {

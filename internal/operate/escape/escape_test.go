@@ -9,6 +9,8 @@ import (
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
+
+	"repld/test/chance"
 )
 
 // nasty are texts that something takes for more than text: terminals, readers of YAML 1.1, spreadsheets, tables.
@@ -47,7 +49,7 @@ func quiet(s string) bool {
 
 // Whatever the text is: nothing that comes out is obeyed by a terminal, a line is one line, and documents give the text back.
 func TestTextStaysText(t *testing.T) {
-	seed := rand.Uint64()
+	seed := chance.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	for i := range 3000 {
 		s := some(r)

@@ -8,6 +8,7 @@ import (
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/server/difftest"
+	"repld/test/chance"
 )
 
 // aclRedis asks a redis-server what a user of its own may do.
@@ -27,7 +28,7 @@ func TestACLLikeRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	redis, seed := aclRedis{peerOf(t, conn)}, rand.Uint64()
+	redis, seed := aclRedis{peerOf(t, conn)}, chance.Seed(t)
 	r, table := rand.New(rand.NewPCG(seed, 0)), allCommands()
 
 	var list [][]string

@@ -64,8 +64,9 @@ func TestClientPause(t *testing.T) {
 		}
 	}
 	// It ends by itself, too.
+	began := time.Now()
 	p.do("CLIENT PAUSE 50")
-	if began := time.Now(); q.do("GET k") != `"ALL"` || time.Since(began) < 20*time.Millisecond {
+	if q.do("GET k") != `"ALL"` || time.Since(began) < 45*time.Millisecond {
 		t.Errorf("answered after %v", time.Since(began))
 	}
 }
