@@ -478,10 +478,11 @@ func TestSpeaks(t *testing.T) {
 			o.Version = ProtocolVersion - 1
 		}
 	}
-	a, b, c := n.start("a", "a", "b", "c"), n.start("b", "a", "b", "c"), n.start("c", "a", "b", "c")
+	a := n.start("a", "a", "b", "c")
 	if a.Speaks("b", ProtocolVersion-1) {
 		t.Error("a peer that was never connected speaks something")
 	}
+	b, c := n.start("b", "a", "b", "c"), n.start("c", "a", "b", "c")
 	waitConnected(t, a, "b", "c")
 	waitConnected(t, c, "a", "b")
 	for _, want := range []struct {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 )
 
 // reader reads a log when it is let, and fails when it is told to.
@@ -28,7 +29,9 @@ func (r *reader) Write(b []byte) (int, error) {
 }
 
 // While the reader stands still nobody waits for it; afterwards the oldest lines are there, in order, and it is said how many are missing.
-func TestReaderStandsStill(t *testing.T) {
+func TestReaderStandsStill(t *testing.T) { synctest.Test(t, readerStandsStill) }
+
+func readerStandsStill(t *testing.T) {
 	r := &reader{gate: make(chan struct{})}
 	p := New(r)
 	p.OnLost(func(n uint64) { fmt.Fprintf(p, "lost %d\n", n) })
@@ -36,6 +39,7 @@ func TestReaderStandsStill(t *testing.T) {
 	const lines = 3000
 	for i := range lines { // would never end if it waited
 		fmt.Fprintf(p, "%d %s\n", i, line)
+		synctest.Wait() // the pipe has taken what it can
 	}
 	lost := p.Lost()
 	if lost == 0 || lost > lines*2/3 {

@@ -27,9 +27,10 @@ func (s *Scripts) look(r *scriptRun) {
 	case left <= 0:
 		r.cancel(context.DeadlineExceeded)
 		return
-	case r.heap == 0:
+	case r.heap == 0, held < r.heap:
 		r.heap = held
 	case held > r.heap+cmp.Or(s.Memory, scriptMemory):
+		r.swollen = true
 		r.cancel(script.ErrMemory)
 		return
 	}

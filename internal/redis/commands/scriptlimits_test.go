@@ -15,11 +15,17 @@ func TestScriptMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, r := &Scripts{Limit: time.Minute, Memory: 32 << 20}, &scriptRun{outer: &Call{Host: anyHost{}}}
-	w, e := resp.NewWriter(1<<20), s.engine()
-	e.Run(s.begin(r), p, nil, nil, r, w)
-	s.end(r, e)
-	if got := string(w.Bytes()); !strings.HasPrefix(got, "-ERR the script took too much memory") {
-		t.Error(got)
+	s, before := &Scripts{Limit: time.Minute, Memory: 32 << 20}, heldMemory()
+	for range 3 {
+		r := &scriptRun{outer: &Call{Host: anyHost{}}}
+		w, e := resp.NewWriter(1<<20), s.engine()
+		e.Run(s.begin(r), p, nil, nil, r, w)
+		s.end(r, e)
+		if got := string(w.Bytes()); !strings.HasPrefix(got, "-ERR the script took too much memory") {
+			t.Error(got)
+		}
+		if held := heldMemory(); held > before+s.Memory {
+			t.Fatalf("%d bytes are held after the script, %d before", held, before)
+		}
 	}
 }

@@ -22,6 +22,7 @@ type scriptRun struct {
 	function string // "" for a script
 	begun    time.Time
 	heap     uint64 // what the process held when it was first looked at; 0: not yet
+	swollen  bool   // it was ended for its memory
 	cancel   context.CancelCauseFunc
 	timer    *time.Timer
 }

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -148,10 +149,15 @@ func (s *Scripts) end(r *scriptRun, e *script.Engine) {
 	r.cancel(nil)
 	s.holder.CompareAndSwap(r, nil)
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	delete(s.running, r)
 	r.timer.Stop()
-	s.keep(e)
+	if !r.swollen {
+		s.keep(e)
+	}
+	s.mu.Unlock()
+	if r.swollen {
+		runtime.GC() // or the next script is granted its limit on top of what this one took
+	}
 }
 
 // Busy is the refusal for a write while a script holds up writes for long, nil if none does.
