@@ -68,6 +68,15 @@ demo-timetravel: build ## a bad DEL of 10,000 keys of 1 M in mid-traffic, undone
 	@mkdir -p bin && go build -o bin/demo ./tools/demo
 	@bin/demo -bin bin -timetravel
 
+.PHONY: demo-groups bench-groups
+demo-groups: ## two groups active on two machines; one is killed, returns, and takes its group back
+	@mkdir -p bin && go test -c -o bin/whole.test ./test
+	@cd test && ../bin/whole.test -test.run 'TestActiveActive$$' -test.v >../bin/demo-groups.txt || { cat ../bin/demo-groups.txt; exit 1; }
+	@sed -E '/^(=== |--- |PASS)/d; s/[a-z_]+\.go:[0-9]+: //' bin/demo-groups.txt
+
+bench-groups: ## what 20 groups cost beside one, 50 clusters at one witness, and writes while members change
+	go test ./test -run '^$$' -bench 'Groups|SharedWitness|Members' -benchtime 1x -timeout 30m
+
 .PHONY: demo-move
 demo-move: ## a Redis with 1 M keys moves in and out again while 16 clients write (needs redis-server)
 	@mkdir -p bin && go test -c -o bin/moving.test ./test/moving

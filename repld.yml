@@ -16,6 +16,14 @@ peers:
   - {name: b, addr: "192.0.2.12:7600"}
   - {name: c, addr: "192.0.2.13:7600", mode: lagged}
 
+# Instead of peers, on a node that `replctl node add` takes in: data nodes, one of which tells it the rest.
+# join: ["192.0.2.11:7600", "192.0.2.12:7600"]
+
+# Several groups, each with its own data, socket and active (docs/operating/groups.md). The rest of this file is what each has unless its entry says otherwise.
+# groups:
+#   - {name: default}             # the one group of a file without this list
+#   - {name: orders, nodes: [a, b], client: {tcp: "127.0.0.1:6380"}}
+
 # Nodes show each other who they are: TLS 1.3, certificates of one authority, each naming its node. `replctl certs init` and `issue` make them; changed files
 # are taken while the node runs.
 tls:

@@ -3,18 +3,18 @@ groups:
   - name: repld
     rules:
       - alert: RepldNobodyActive
-        expr: sum by (cluster) (repld_role{role="active"}) != 1
+        expr: sum by (cluster, group) (repld_role{role="active"}) != 1
         for: 5s
         labels: {severity: page}
         annotations:
-          summary: "Cluster {{ $labels.cluster }} has {{ $value }} active nodes"
+          summary: "Cluster {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} has {{ $value }} active nodes"
           action: "Run replctl status on a node: it says who could take over, and what to do. 2 for a moment is a stale active that has not heard yet."
       - alert: RepldNobodyWouldTakeOver
-        expr: max by (cluster) (repld_would_take_over) == 0
+        expr: max by (cluster, group) (repld_would_take_over) == 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "If the active of {{ $labels.cluster }} died now, nobody would take over"
+          summary: "If the active of {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} died now, nobody would take over"
           action: "replctl status says why, and what to do."
       - alert: RepldNodeDown
         expr: up{job="repld"} == 0
@@ -23,12 +23,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           action: "Look at the node's service and its journal: systemctl status repld."
+      - alert: RepldGroupDown
+        expr: repld_group_up == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "Group {{ $labels.group }} does not run on {{ $labels.node }}"
+          action: "replctl status on that node says why."
       - alert: RepldFewerCopies
         expr: repld_degraded == 1
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "Cluster {{ $labels.cluster }} promises fewer copies than configured"
+          summary: "Cluster {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} promises fewer copies than configured"
           action: "Bring the missing standby back. The sync set grows back by itself."
       - alert: RepldAlarm
         expr: repld_alarms > 0
@@ -68,7 +75,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "The log of {{ $labels.cluster }} is not archived"
+          summary: "The log of {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} is not archived"
           action: "replctl status says the error of the archive."
       - alert: RepldCertificate
         expr: repld_certificate_expiry_timestamp_seconds - time() < 14 * 86400

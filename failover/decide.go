@@ -260,7 +260,7 @@ func (q *inquiry) outseen(node string) string {
 }
 
 func (q *inquiry) allAnswered() bool {
-	for _, n := range q.Nodes {
+	for _, n := range holders(q.Nodes, q.Candidate, q.Answers) {
 		if !q.answered(n) {
 			return false
 		}

@@ -3,6 +3,7 @@ package failover
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"repld/wal"
@@ -38,8 +39,7 @@ type Detector struct {
 	clock Mono // of the last Clock
 	self  Self
 	peers map[string]*peerView
-	names DetectorOptions // as given: Nodes and Witnesses before any left
-	left  []string        // nodes that were removed
+	names DetectorOptions // as given
 
 	startup   Mono   // when this node may become a candidate although some have not been heard
 	vacant    Mono   // since when there has been no active, 0 while there is one
@@ -105,11 +105,14 @@ func NewDetector(o DetectorOptions) *Detector {
 
 // meet has the detector look after the nodes that are to be looked after, and no others.
 func (d *Detector) meet() {
-	d.o.Nodes, d.o.Witnesses = without(d.names.Nodes, d.left), without(d.names.Witnesses, d.left)
-	for _, n := range d.left {
-		delete(d.peers, n)
+	m, data, witnesses := d.self.Members, d.names.Nodes, d.names.Witnesses
+	if m != nil && m.Roster != nil {
+		data, witnesses = m.Roster.Roles()
 	}
-	for _, n := range slices.Concat(d.o.Nodes, d.o.Witnesses) {
+	d.o.Nodes, d.o.Witnesses = m.Present(data), m.Present(witnesses)
+	all := slices.Concat(d.o.Nodes, d.o.Witnesses)
+	maps.DeleteFunc(d.peers, func(n string, _ *peerView) bool { return !slices.Contains(all, n) })
+	for _, n := range all {
 		if n != d.o.Node && d.peers[n] == nil {
 			d.peers[n] = &peerView{heard: d.now}
 		}
@@ -203,9 +206,9 @@ func (d *Detector) selfChanged(s Self) {
 		d.rises = append(d.rises, d.now)
 		d.election.fails, d.election.retry = 0, 0
 	}
+	was := d.self.Members
 	d.self = s
-	if s.Members != nil && !slices.Equal(s.Members.Left, d.left) {
-		d.left = s.Members.Left
+	if s.Members != was {
 		d.meet()
 	}
 }

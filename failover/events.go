@@ -33,6 +33,7 @@ type (
 		ID     uint64
 		To     string
 		Reason string
+		Nodes  []string // the data nodes now; nil: those of the options
 	}
 )
 

@@ -7,8 +7,8 @@ import (
 	"repld/wal"
 )
 
-// Nodes leave the cluster while it works, and come back. The configuration of each node names its peers; what Members says besides is taken away from them (Leaving, Left, Joining). The active writes every
-// change, one node at a time, and each only once the one before is spread (Unspread): then any later promotion meets a node that knows it. docs/decisions/promotion.md says why that is enough.
+// Nodes leave the cluster while it works, and join it. The Roster names them, or else each configuration; what Members says besides is taken away from them (Leaving, Left, Joining). The active writes every
+// change, one vote at a time, and each only once the one before is spread (Unspread): then any later promotion meets a node that knows it. docs/decisions/promotion.md says why that is enough.
 //
 //	Leave ─▶ in no sync set ─▶ no vote ─▶ former electorate knows ─▶ no voter of the token log ─▶ left
 //	Join ─▶ let in, and filled ─▶ in the sync set ─▶ vote ─▶ former electorate knows
@@ -22,7 +22,7 @@ type Leaving struct {
 	Asked string `json:"asked,omitempty"` // by whom, for people
 }
 
-// Joining is the node that is coming back. It has no vote. The zero value is none.
+// Joining is the node that is on its way in. It has no vote. The zero value is none.
 type Joining struct {
 	Node   string `json:"node,omitempty"`
 	Filled bool   `json:"filled,omitempty"` // it has a copy, on which writes may count
@@ -48,7 +48,7 @@ func (m *Members) Leaves(node string) bool { return m != nil && node != "" && m.
 // Parts reports whether the active is to go on with a node that leaves (Advance). It cannot while it is that node itself.
 func (m *Members) Parts() bool { return m.Leaving.Node != "" && m.Leaving.Node != m.Holder }
 
-// Joins reports whether a node is coming back and has no vote yet.
+// Joins reports whether a node is on its way in and has no vote yet.
 func (m *Members) Joins(node string) bool { return m != nil && node != "" && m.Joining.Node == node }
 
 // MayCount reports whether a node's copy may be counted on in a sync set to come.
@@ -56,7 +56,7 @@ func (m *Members) MayCount(node string) bool {
 	return !m.IsOut(node) && !m.Leaves(node) && (!m.Joins(node) || m.Joining.Filled)
 }
 
-// Told is the record as a node tells it to a candidate; nil until the first node leaves: then the candidate's own configuration is as good.
+// Told is the record as a node tells it to a candidate; nil until the first node leaves or joins: then the candidate's own configuration is as good.
 func (m *Members) Told() *Members {
 	if m == nil || !m.Moved {
 		return nil
@@ -92,7 +92,9 @@ func (m *Members) Leave(node, asked string) *Members {
 	next := *m
 	next.Change++
 	next.Leaving, next.Moved = Leaving{Node: node, Asked: asked, Mute: m.Joins(node)}, true
-	next.Joining = Joining{}
+	if m.Joins(node) {
+		next.Joining = Joining{}
+	}
 	return &next
 }
 
@@ -144,11 +146,11 @@ func (m *Members) Unspread(s Spread) string {
 	return ""
 }
 
-// Advance returns the next step of the node that leaves or comes back, to be written by the active after a barrier: the token is written once more, so that whoever read it before cannot take it. Until there is one it says what
+// Advance returns the next step of the node that leaves or joins, to be written by the active after a barrier: the token is written once more, so that whoever read it before cannot take it. Until there is one it says what
 // it waits for. Both are empty when there is none.
 func (m *Members) Advance(s Spread) (next *Members, waits string) {
 	node := m.Leaving.Node
-	if m.Joining.Node != "" {
+	if node == "" && m.Joining.Node != "" { // who joins has no vote, and can wait
 		return m.advanceJoining(s)
 	}
 	if node == "" {
@@ -166,6 +168,8 @@ func (m *Members) Advance(s Spread) (next *Members, waits string) {
 	step := *m
 	step.Change++
 	switch {
+	case !m.Leaving.Mute && slices.ContainsFunc(without(m.Voters, s.Token), func(v string) bool { return s.Token != nil && v != node && s.Knows(v) }):
+		return nil, "the token log has not taken in all other voters yet"
 	case !m.Leaving.Mute:
 		step.Leaving.Mute = true
 		step.Former = m.electorates()
@@ -180,7 +184,7 @@ func (m *Members) Advance(s Spread) (next *Members, waits string) {
 	return &step, ""
 }
 
-// advanceJoining is Advance for a node that comes back. Its vote comes last: until then nobody waits for it.
+// advanceJoining is Advance for a node that joins. Its vote comes last: until then nobody waits for it.
 func (m *Members) advanceJoining(s Spread) (next *Members, waits string) {
 	node := m.Joining.Node
 	if why := m.Unspread(s); why != "" {

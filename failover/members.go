@@ -41,9 +41,10 @@ type Members struct {
 	Leased bool          `json:"leased"`           // the active serves by the support of a majority only
 	Lease  time.Duration `json:"lease_ns"`         // for which it counts on a voter's word
 
+	Roster  Roster   `json:"roster,omitempty"` // all nodes, those that have left too
 	Leaving Leaving  `json:"leaving,omitzero"` // at most one node at a time
-	Joining Joining  `json:"joining,omitzero"` // or one that had left and comes back
-	Moved   bool     `json:"moved,omitempty"`  // a node left at some time: the list of a configuration says no longer who votes
+	Joining Joining  `json:"joining,omitzero"` // and one on its way in
+	Moved   bool     `json:"moved,omitempty"`  // a node left or came at some time: the list of a configuration says no longer who votes
 	Left    []string `json:"left,omitempty"`   // nodes that were removed, sorted: they count nowhere, whatever a configuration says
 
 	Incarnations map[string]Lineage `json:"incarnations,omitempty"` // by name
@@ -168,7 +169,7 @@ func (m *Members) Merge(o *Members) *Members {
 	next := *m
 	if o.Newer(m) {
 		next.Epoch, next.Change, next.Holder, next.Voters, next.Former, next.Leased, next.Lease = o.Epoch, o.Change, o.Holder, o.Voters, o.Former, o.Leased, o.Lease
-		next.Leaving, next.Joining, next.Moved, next.Left = o.Leaving, o.Joining, o.Moved, o.Left
+		next.Roster, next.Leaving, next.Joining, next.Moved, next.Left = o.Roster, o.Leaving, o.Joining, o.Moved, o.Left
 	}
 	next.Cluster = m.Cluster.merge(o.Cluster)
 	next.Incarnations = maps.Clone(m.Incarnations)

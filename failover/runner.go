@@ -16,7 +16,7 @@ import (
 type RunnerOptions struct {
 	Node   string             // this node's name
 	Nodes  []string           // all configured data nodes, this one among them
-	Among  func() []string    // those of Nodes that were not removed; default: all
+	Among  func() []string    // the data nodes now; default: Nodes
 	Host   Host               // the node
 	Fence  *Fence             // this node's
 	Store  Store              // where the token lives
@@ -235,7 +235,7 @@ func (r *Runner) Demote(ctx context.Context, reason string) error {
 // error other than ErrFenced this node is still active and writes go on.
 func (r *Runner) Switchover(ctx context.Context, to, reason string, progress func(string)) (wal.Epoch, error) {
 	id := r.lastID.Add(1)
-	rep, err := r.ask(ctx, request{id: id, event: SwitchoverRequested{ID: id, To: to, Reason: reason}}, progress)
+	rep, err := r.ask(ctx, request{id: id, event: SwitchoverRequested{ID: id, To: to, Reason: reason, Nodes: r.o.Among()}}, progress)
 	if err != nil {
 		return 0, err
 	}

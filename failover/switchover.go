@@ -10,11 +10,14 @@ import (
 
 func (m *Machine) beginSwitchover(ev SwitchoverRequested) {
 	s := &m.switchover
+	if ev.Nodes == nil {
+		ev.Nodes = m.o.Nodes
+	}
 	switch {
 	case s.wait.stage != stageNone:
 		m.emit(Report{ID: ev.ID, Err: fmt.Errorf("switchover to %s: %w", s.to, ErrBusy)})
 		return
-	case ev.To == m.o.Node || !slices.Contains(m.o.Nodes, ev.To):
+	case ev.To == m.o.Node || !slices.Contains(ev.Nodes, ev.To):
 		m.emit(Report{ID: ev.ID, Err: fmt.Errorf("switchover to %q: %w: not another data node", ev.To, ErrInvalid)})
 		return
 	}

@@ -171,7 +171,7 @@ func (m *Mesh) inbound(ctx context.Context, g *admit.Gate, c net.Conn) *session 
 	}
 	_ = c.Close()
 	about, every := info.Node, time.Duration(0)
-	if p := m.peers[about]; p != nil {
+	if p := m.peer(about); p != nil {
 		p.failed(err)
 	} else {
 		about, every = m.said.stranger(admit.Host(c)), strangerEvery

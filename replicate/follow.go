@@ -71,7 +71,7 @@ func (f *follow) welcomed(w welcome) error {
 	f.r.note(func(s *ReceiverStatus) {
 		s.Epoch, s.Committed, s.End, s.Heard = w.Epoch, w.Committed, w.End, time.Now()
 	})
-	f.o.Logger.Info("stream accepted", "group", f.o.Group, "source", f.source, "purpose", f.purpose, "epoch", f.epoch, "end", w.End)
+	f.o.Logger.Info("stream accepted", "source", f.source, "purpose", f.purpose, "epoch", f.epoch, "end", w.End)
 	return nil
 }
 
@@ -161,7 +161,7 @@ func (f *follow) vote(durable wal.LSN) error {
 	if err := f.o.SetVoter(true); err != nil {
 		return fmt.Errorf("persist voter: %w", err)
 	}
-	f.o.Logger.Info("this node counts for data from now on", "group", f.o.Group, "durable", durable)
+	f.o.Logger.Info("this node counts for data from now on", "durable", durable)
 	return nil
 }
 

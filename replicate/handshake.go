@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"net"
@@ -11,7 +12,7 @@ import (
 // kind is that of a link, "" for a session.
 func (m *Mesh) dialerHandshake(c net.Conn, to, kind string) (PeerInfo, error) {
 	defer m.deadline(c)()
-	first := m.preface(to)
+	first := m.preface(cmp.Or(to, "?"))
 	first.Link = kind
 	if err := writePreface(c, first); err != nil {
 		return PeerInfo{}, err
@@ -22,6 +23,9 @@ func (m *Mesh) dialerHandshake(c net.Conn, to, kind string) (PeerInfo, error) {
 	}
 	if p.Code != "" {
 		return PeerInfo{}, &HandshakeError{Code: p.Code, Message: p.Refuse, Remote: true}
+	}
+	if kind == LinkJoin {
+		return PeerInfo{Node: p.Node}, m.authenticate(c, p)
 	}
 	info, err := m.judge(p, to, c)
 	if err == nil {
@@ -45,6 +49,9 @@ func (m *Mesh) acceptorHandshake(c net.Conn) (PeerInfo, error) {
 	}
 	if p.Code != "" { // nothing was asked of it yet
 		return PeerInfo{}, &HandshakeError{Code: p.Code, Message: p.Refuse, Remote: true}
+	}
+	if p.Link == LinkJoin {
+		return m.answerKnock(c, p)
 	}
 	info, err := m.judge(p, "", c)
 	if err != nil {
@@ -117,11 +124,9 @@ func (m *Mesh) refuse(c net.Conn, to string, err error) error {
 // judge checks what the other side says of itself. want is the peer that we dialed, "" when it dialed us.
 func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 	info := PeerInfo{Node: p.Node, Incarnation: p.Incarnation, Version: min(p.Version, m.o.Version), Remote: remote(c), Link: p.Link}
-	own := hex.EncodeToString(m.o.Incarnation[:])
-	if m.o.Authenticate != nil {
-		if err := m.o.Authenticate(c, p.Node); err != nil {
-			return info, refusal(RefuseCertificate, "node %s cannot show that it is node %s: %v", p.Node, p.Node, err)
-		}
+	own, known := hex.EncodeToString(m.o.Incarnation[:]), m.peer(p.Node)
+	if err := m.authenticate(c, p); err != nil {
+		return info, err
 	}
 	switch {
 	case info.Version < p.MinVersion || info.Version < m.o.MinVersion:
@@ -129,15 +134,13 @@ func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 			p.Node, p.MinVersion, p.Version, m.o.Node, m.o.MinVersion, m.o.Version)
 	case info.Version < m.requires(p.Node):
 		return info, refusal(RefuseVersion, "node %s speaks protocol version %d, and the cluster holds what needs %d by now: start a newer program there", p.Node, info.Version, m.requires(p.Node))
-	case p.Cluster != m.o.Cluster:
-		return info, refusal(RefuseCluster, "node %s is of cluster %q, node %s of cluster %q", p.Node, p.Cluster, m.o.Node, m.o.Cluster)
 	case p.Node == m.o.Node:
 		return info, refusal(RefuseNode, "both nodes are named %s", p.Node)
 	case want != "" && p.Node != want:
 		return info, refusal(RefuseNode, "node %s answers where node %s was expected", p.Node, want)
 	case p.To != m.o.Node:
 		return info, refusal(RefuseNode, "node %s wanted node %s, this is node %s", p.Node, p.To, m.o.Node)
-	case m.peers[p.Node] == nil:
+	case known == nil:
 		if err := m.o.Admit(p.Node, p.Incarnation); err != nil { // it was one of them
 			return info, err
 		}
@@ -145,7 +148,7 @@ func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 	case p.Incarnation == own:
 		return info, refusal(RefuseIncarnation, "nodes %s and %s have the same incarnation %s: a data directory was copied", p.Node, m.o.Node, own)
 	}
-	if old := m.peers[p.Node].current(); old != nil && old.peer.Incarnation != p.Incarnation {
+	if old := known.current(); old != nil && old.peer.Incarnation != p.Incarnation {
 		if old.alive(m.o.HandshakeTimeout / 3) {
 			return info, refusal(RefuseIncarnation, "node %s is connected with incarnation %s already, this is incarnation %s",
 				p.Node, old.peer.Incarnation, p.Incarnation)
@@ -160,6 +163,19 @@ func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 		return info, refusal(RefuseIncarnation, "%v", err)
 	}
 	return info, nil
+}
+
+// authenticate checks that the other side is the node that it says, and of this cluster.
+func (m *Mesh) authenticate(c net.Conn, p preface) error {
+	if m.o.Authenticate != nil {
+		if err := m.o.Authenticate(c, p.Node); err != nil {
+			return refusal(RefuseCertificate, "node %s cannot show that it is node %s: %v", p.Node, p.Node, err)
+		}
+	}
+	if p.Cluster != m.o.Cluster {
+		return refusal(RefuseCluster, "node %s is of cluster %q, node %s of cluster %q", p.Node, p.Cluster, m.o.Node, m.o.Cluster)
+	}
+	return nil
 }
 
 // judgeLife checks what the other side says only once it knows that we understand it.

@@ -1,7 +1,6 @@
 package replicate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,16 +26,16 @@ func (m *Mesh) HandleLink(kind string, fn func(peer PeerInfo, c net.Conn)) {
 
 // DialLink connects a link of a kind to a peer. The caller closes it.
 func (m *Mesh) DialLink(ctx context.Context, peer, kind string) (net.Conn, error) {
-	return m.DialPath(ctx, peer, kind, 0)
-}
-
-// DialPath is DialLink on one of the peer's Paths.
-func (m *Mesh) DialPath(ctx context.Context, peer, kind string, path int) (net.Conn, error) {
-	p := m.peers[peer]
+	p := m.peer(peer)
 	if p == nil {
 		return nil, fmt.Errorf("%w: %q", ErrUnknownPeer, peer)
 	}
-	c, _, err := m.dialConn(ctx, cmp.Or(p.LinkAddr, p.paths()[path]), p.Name, kind)
+	return m.DialAt(ctx, peer, kind, p.at.Load().Links()[0])
+}
+
+// DialAt is DialLink at an address.
+func (m *Mesh) DialAt(ctx context.Context, peer, kind, addr string) (net.Conn, error) {
+	c, _, err := m.dialConn(ctx, addr, peer, kind)
 	return c, err
 }
 

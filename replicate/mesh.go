@@ -8,14 +8,17 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"repld/internal/base/crew"
 )
 
 // Mesh keeps one session with each peer and gives and takes streams on them. The node whose name sorts lower dials.
 type Mesh struct {
 	o     MeshOptions
 	log   *slog.Logger
-	peers map[string]*peerState // fixed after NewMesh
+	peers atomic.Pointer[peerList] // replaced under order
 
 	// order serializes changes of sessions with the calls of OnPeer that tell them. Taken before any peerState.mu.
 	order sync.Mutex
@@ -35,7 +38,8 @@ type Mesh struct {
 
 // peerState is what the mesh knows of one peer.
 type peerState struct {
-	Peer
+	Name        string
+	at          atomic.Pointer[Peer]
 	mu          sync.Mutex
 	session     *session
 	since       time.Time // of the session, or of its loss
@@ -74,10 +78,9 @@ func NewMesh(o MeshOptions) (*Mesh, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	m := &Mesh{o: o, log: o.Logger, peers: map[string]*peerState{}, handlers: map[string]func(*Stream){}}
-	for _, p := range o.Peers {
-		m.peers[p.Name] = &peerState{Peer: p}
-	}
+	m := &Mesh{o: o, log: o.Logger, handlers: map[string]func(*Stream){}}
+	m.peers.Store(&peerList{changed: make(chan struct{})})
+	m.SetPeers(o.Peers)
 	m.HandleLink(linkReach, func(PeerInfo, net.Conn) {})
 	return m, nil
 }
@@ -109,7 +112,7 @@ func (m *Mesh) handler(kind string) func(*Stream) {
 
 // Open opens a stream to a peer. It fails with ErrNotConnected at once if there is no session.
 func (m *Mesh) Open(ctx context.Context, peer, kind, group string) (net.Conn, error) {
-	p := m.peers[peer]
+	p := m.peer(peer)
 	if p == nil {
 		return nil, fmt.Errorf("%w: %q", ErrUnknownPeer, peer)
 	}
@@ -129,7 +132,7 @@ func (m *Mesh) Open(ctx context.Context, peer, kind, group string) (net.Conn, er
 
 // Speaks reports whether there is a session with peer in which both ends speak a version of the protocol, or a later one.
 func (m *Mesh) Speaks(peer string, version int) bool {
-	p := m.peers[peer]
+	p := m.peer(peer)
 	if p == nil {
 		return false
 	}
@@ -139,7 +142,7 @@ func (m *Mesh) Speaks(peer string, version int) bool {
 
 // Spoke is the version of the protocol that was last spoken with a peer, 0 if there was no session yet.
 func (m *Mesh) Spoke(peer string) int {
-	p := m.peers[peer]
+	p := m.peer(peer)
 	if p == nil {
 		return 0
 	}
@@ -164,18 +167,19 @@ func (m *Mesh) requires(peer string) int {
 	return m.required[peer]
 }
 
-// Peers returns the status of all peers, in the order of the options.
+// Peers returns the status of all peers, in the order in which they were named.
 func (m *Mesh) Peers() []PeerStatus {
-	out := make([]PeerStatus, 0, len(m.o.Peers))
-	for _, p := range m.o.Peers {
-		out = append(out, m.peers[p.Name].status())
+	all := m.peers.Load().all
+	out := make([]PeerStatus, 0, len(all))
+	for _, p := range all {
+		out = append(out, p.status())
 	}
 	return out
 }
 
 // Drop ends the session with a peer, if there is one.
 func (m *Mesh) Drop(peer string, why error) {
-	if p := m.peers[peer]; p != nil {
+	if p := m.peer(peer); p != nil {
 		if s := p.current(); s != nil {
 			s.close(why)
 		}
@@ -209,11 +213,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 		defer context.AfterFunc(ctx, func() { _ = l.Close() })()
 		m.running.Go(func() { m.accept(ctx, l) })
 	}
-	for _, p := range m.peers {
-		if m.o.Node < p.Name {
-			m.running.Go(func() { m.keepConnected(ctx, p) })
-		}
-	}
+	m.running.Go(func() { crew.Keep(ctx, m.dialed, m.keepConnected) })
 	<-ctx.Done()
 	m.closeSessions()
 	m.running.Wait()
@@ -236,7 +236,7 @@ func (m *Mesh) Close() error {
 func (m *Mesh) closeSessions() {
 	var open []*session
 	m.order.Lock() // adopt has set its session, or sees that all ends
-	for _, p := range m.peers {
+	for _, p := range m.peers.Load().all {
 		if s := p.current(); s != nil {
 			open = append(open, s)
 		}
@@ -249,9 +249,9 @@ func (m *Mesh) closeSessions() {
 
 // adopt makes s the session with its peer, newest first (W9), and runs it to its end.
 func (m *Mesh) adopt(ctx context.Context, s *session) error {
-	p := m.peers[s.peer.Node]
 	m.order.Lock()
-	if ctx.Err() != nil {
+	p := m.peer(s.peer.Node)
+	if ctx.Err() != nil || p == nil {
 		m.order.Unlock()
 		s.close(ErrClosed)
 		return ErrClosed
@@ -321,7 +321,7 @@ func (p *peerState) status() PeerStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	st := PeerStatus{
-		Name: p.Name, Addr: p.Addr, Connected: p.session != nil, Since: p.since, Incarnation: p.incarnation, LastError: p.lastError,
+		Name: p.Name, Addr: p.at.Load().Addr, Connected: p.session != nil, Since: p.since, Incarnation: p.incarnation, LastError: p.lastError,
 		Refusal: p.refusal,
 	}
 	if p.session != nil {

@@ -428,7 +428,7 @@ func dialAs(t testing.TB, n *testNet, to string, incarnation byte, run string) (
 	o.Incarnation, o.Run = [16]byte{incarnation}, run
 	o.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return n.dial(ctx, "a", to) }
 	m := newMesh(t, o)
-	s, err := m.dial(context.Background(), m.peers[to], m.peers[to].Addr)
+	s, err := m.dial(context.Background(), m.peer(to), m.peer(to).paths()[0])
 	if err == nil {
 		done := make(chan struct{})
 		go func() {

@@ -27,6 +27,8 @@ type Peer struct {
 	Addr string // host:port, as Dial understands it
 	// More are its addresses on further paths, the better ones first: see Mesh.Prefer.
 	More []string
+	// Spare are tried after them, and may well be out of date.
+	Spare []string
 	// LinkAddr is where the peer takes links; "" means Addr.
 	LinkAddr string
 }
@@ -59,7 +61,7 @@ type MeshOptions struct {
 	Version int
 	// MinVersion is the oldest version that we still speak (default oldestVersion).
 	MinVersion int
-	// Peers are all other nodes. We dial those whose name sorts after ours.
+	// Peers are all other nodes, until SetPeers. We dial those whose name sorts after ours.
 	Peers []Peer
 	// Listen opens the listener; it is called once, by Run. nil: inbound sessions are not accepted.
 	Listen func() (net.Listener, error)
@@ -68,7 +70,7 @@ type MeshOptions struct {
 	// Dial connects to a peer's address (default: TCP).
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// WrapServer and WrapClient may put TLS around a connection before the preface. peer is the name that we want to
-	// reach. They must honour ctx.
+	// reach, "" for any. They must honour ctx.
 	WrapServer func(ctx context.Context, c net.Conn) (net.Conn, error)
 	WrapClient func(ctx context.Context, c net.Conn, peer string) (net.Conn, error)
 	// Authenticate reports whether the other end of a connection that was wrapped may call itself node, on both sides,

@@ -29,25 +29,30 @@ func (r Reached) Silent() bool {
 // Reach connects to each address of a peer, that of sessions first, and closes again. Sessions come about in one direction only, so that a way that is blocked in the other is noticed by nobody before
 // the roles change. Each attempt may take so long.
 func (m *Mesh) Reach(ctx context.Context, peer string, each time.Duration) ([]Reached, error) {
-	p := m.peers[peer]
+	p := m.peer(peer)
 	if p == nil {
 		return nil, fmt.Errorf("%w: %q", ErrUnknownPeer, peer)
 	}
-	addrs := p.paths()
-	if p.LinkAddr != "" {
-		addrs = append(addrs, p.LinkAddr)
+	at := p.at.Load()
+	addrs := append([]string{at.Addr}, at.More...)
+	if at.LinkAddr != "" {
+		addrs = append(addrs, at.LinkAddr)
 	}
-	var all []Reached
+	return m.ReachAt(ctx, peer, addrs, each), nil
+}
+
+// ReachAt is Reach at other addresses.
+func (m *Mesh) ReachAt(ctx context.Context, peer string, addrs []string, each time.Duration) (all []Reached) {
 	for _, addr := range addrs {
 		dctx, cancel := context.WithTimeout(ctx, each)
-		c, _, err := m.dialConn(dctx, addr, p.Name, linkReach)
+		c, _, err := m.dialConn(dctx, addr, peer, linkReach)
 		if err == nil {
 			_ = c.Close()
 		}
 		cancel()
 		all = append(all, Reached{Addr: addr, Err: err})
 	}
-	return all, nil
+	return all
 }
 
 // Wire is what the kernel has measured on the connection of a session. The zero value: nothing.
@@ -58,7 +63,7 @@ type Wire struct {
 
 // Wire tells how the way to a peer is, as long as there is a session.
 func (m *Mesh) Wire(peer string) Wire {
-	if p := m.peers[peer]; p != nil {
+	if p := m.peer(peer); p != nil {
 		if s := p.current(); s != nil {
 			return wireOf(s.conn)
 		}

@@ -57,7 +57,7 @@ func (f *follow) begin(b []byte) error {
 	if f.o.Install != nil && f.purpose == Follow {
 		// A seeding that was broken off is not gone on with: the log reaches back to here.
 		if err := snapshot.Discard(f.o.FS, f.o.IncomingDir); err != nil {
-			f.o.Logger.Warn("remains of a snapshot stay", "group", f.o.Group, "error", err)
+			f.o.Logger.Warn("remains of a snapshot stay", "error", err)
 		}
 	}
 	return f.progress(0, f.at)
@@ -74,7 +74,7 @@ func (f *follow) cut(to wal.Position) (rebuilding bool, err error) {
 	}
 	if applied.LSN > to.LSN {
 		reason := fmt.Sprintf("the logs part after %d, the state has applied %d", to.LSN, applied.LSN)
-		f.o.Logger.Warn("state holds effects outside the new history", "group", f.o.Group, "common", to.String(), "applied", applied.String())
+		f.o.Logger.Warn("state holds effects outside the new history", "common", to.String(), "applied", applied.String())
 		return true, f.out.send(msgRebuild, rebuild{Reason: reason})
 	}
 	end := f.o.Log.End()
@@ -83,7 +83,7 @@ func (f *follow) cut(to wal.Position) (rebuilding bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("cut the log from %v to %v: %w", end, to, err)
 	}
-	f.o.Logger.Warn("log suffix was saved aside and cut", "group", f.o.Group, "from", to.String(), "to", end.String(), "saved", d.Path)
+	f.o.Logger.Warn("log suffix was saved aside and cut", "from", to.String(), "to", end.String(), "saved", d.Path)
 	f.o.OnDiverged(d)
 	return false, nil
 }
@@ -97,7 +97,7 @@ func (f *follow) revoke(target wal.LSN, reason string) error {
 	if err := f.o.SetVoter(false); err != nil {
 		return fmt.Errorf("persist voter: %w", err)
 	}
-	f.o.Logger.Warn("this node does not count for data until it has caught up", "group", f.o.Group, "target", target, "reason", reason)
+	f.o.Logger.Warn("this node does not count for data until it has caught up", "target", target, "reason", reason)
 	return nil
 }
 
@@ -140,7 +140,7 @@ func (f *follow) seed(ctx context.Context, b []byte) error {
 		}
 	}
 	f.r.note(func(s *ReceiverStatus) { s.Seeding = &SeedStatus{ID: m.ID, Total: total} })
-	f.o.Logger.Info("receiving a snapshot", "group", f.o.Group, "snapshot", m.ID, "position", m.Position.String(),
+	f.o.Logger.Info("receiving a snapshot", "snapshot", m.ID, "position", m.Position.String(),
 		"files", len(w.Files), "of", len(m.Files), "bytes", total)
 	if err := f.out.send(msgWant, w); err != nil {
 		return err
@@ -222,7 +222,7 @@ func (f *follow) install(ctx context.Context) error {
 		return fmt.Errorf("snapshot %s is at %v, after its installation the log ends at %v", m.ID, m.Position, end)
 	}
 	if err := f.o.Log.Inherit(f.epochs); err != nil {
-		f.o.Logger.Warn("history of epochs not kept", "group", f.o.Group, "error", err)
+		f.o.Logger.Warn("history of epochs not kept", "error", err)
 	}
 	f.known = end.LSN
 	return f.resume()
@@ -242,12 +242,12 @@ func (f *follow) keep(ctx context.Context, m snapshot.Manifest) error {
 	}
 	var err error
 	if f.epochs, err = f.o.Epochs(ctx, f.source); err != nil { // a node of an earlier version, say
-		f.o.Logger.Info("history of epochs not told", "group", f.o.Group, "source", f.source, "error", err)
+		f.o.Logger.Info("history of epochs not told", "source", f.source, "error", err)
 	}
 	if f.shared = f.known; f.shared == 0 {
 		own, err := f.o.Log.Epochs()
 		if err != nil {
-			f.o.Logger.Warn("history of epochs not read", "group", f.o.Group, "error", err)
+			f.o.Logger.Warn("history of epochs not read", "error", err)
 		}
 		f.shared = min(own.Common(f.epochs), m.Position.LSN)
 	}
@@ -280,7 +280,7 @@ func (f *follow) replaceState() error {
 // resume has the sender look for the common position again, after a snapshot was installed.
 func (f *follow) resume() error {
 	f.calm()
-	f.o.Logger.Info("snapshot is installed", "group", f.o.Group, "snapshot", f.manifest.ID, "position", f.manifest.Position.String(), "log_end", f.o.Log.End().String())
+	f.o.Logger.Info("snapshot is installed", "snapshot", f.manifest.ID, "position", f.manifest.Position.String(), "log_end", f.o.Log.End().String())
 	f.r.note(func(s *ReceiverStatus) { s.Seeding = nil })
 	f.setState(StateProbe)
 	return f.out.send(msgResumed, resumed{Start: f.o.Log.Start(), End: f.o.Log.End(), Applied: f.o.Applied()})

@@ -67,7 +67,7 @@ func newServed(s *Sender, peer PeerInfo, group string, conn net.Conn) *served {
 	l := &link{Conn: conn, idle: s.o.AnswerTimeout, write: s.o.WriteTimeout}
 	return &served{
 		s: s, o: &s.o, peer: peer, group: group, conn: conn, l: l, w: newMsgWriter(l, s.o.BatchBytes), began: time.Now(),
-		log:     s.o.Logger.With("group", s.o.Group, "standby", peer.Node),
+		log:     s.o.Logger.With("standby", peer.Node),
 		answers: make(chan answer, 1), commitCh: make(chan struct{}, 1), syncCh: make(chan struct{}, 1),
 		done: make(chan struct{}), progress: NewProgress(s.o.Log),
 	}

@@ -18,10 +18,10 @@ const (
 // judgeRun refuses a process that is not the one whose session lives: which of the two has the records that were acked is not known any more when one of them ends. A process that was started again is
 // another run, too, but then the one before it does not answer.
 func (m *Mesh) judgeRun(info PeerInfo) error {
-	if info.Run == "" {
+	p := m.peer(info.Node)
+	if info.Run == "" || p == nil {
 		return nil
 	}
-	p := m.peers[info.Node]
 	twin := p.isTwin(info.Run)
 	if old := p.current(); old != nil && old.peer.Incarnation == info.Incarnation && old.peer.Run != "" && old.peer.Run != info.Run {
 		if old.alive(m.o.HandshakeTimeout * 2 / 3) { // the other side waits for as long as that, and a little longer

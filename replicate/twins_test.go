@@ -18,7 +18,7 @@ func TestTwinIsRefused(t *testing.T) {
 	if first.mux.IsClosed() || !connected(b, "a") {
 		t.Fatal("the twin did harm")
 	}
-	twin.peers["b"].failed(err)
+	twin.peer("b").failed(err)
 	eventually(t, "the word of both that there is a twin", func() bool {
 		here, there := b.Peers()[0].Refusal, twin.Peers()[0].Refusal
 		return here.Code == RefuseTwin && !here.Remote && there.Code == RefuseTwin && there.Remote

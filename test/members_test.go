@@ -15,7 +15,7 @@ import (
 )
 
 // replctl runs the tool at a node's socket.
-func replctl(t *testing.T, n *cluster.Node, args ...string) (string, error) {
+func replctl(t testing.TB, n *cluster.Node, args ...string) (string, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,18 +24,22 @@ func (f *archiveFlags) add(cmd *cobra.Command) {
 	p := cmd.Flags()
 	p.StringVar(&f.url, "from", "", "archive `URL`: file:///path or s3://bucket/prefix?endpoint=host:port (default: archive.url of --config)")
 	p.StringVar(&f.cluster, "of", "", "`cluster` that the archive is of (default: that of --config)")
-	p.StringVar(&f.group, "group", "default", "`group` that the archive is of")
 	p.StringVar(&f.keyFile, "key-file", "", "key `file` of an encrypted archive (default: archive.key_file of --config)")
 }
 
 // fill takes from --config what the flags leave open.
 func (a *app) fill(f *archiveFlags) (*config.Config, error) {
 	var c *config.Config
+	f.group = cmp.Or(a.group, config.DefaultGroup)
 	if a.config != "" {
 		var err error
-		if c, err = a.settings(); err != nil {
+		if c, err = a.file(); err == nil && len(c.Groups) > 0 {
+			c, err = a.settings()
+		}
+		if err != nil {
 			return nil, err
 		}
+		f.group = cmp.Or(a.group, c.Group)
 		if f.url == "" {
 			f.url = c.Archive.URL
 			if f.keyFile == "" {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -14,13 +15,13 @@ import (
 func (a *app) nodeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node",
-		Short: "Show who belongs to the cluster, and take nodes out and back in while it works",
-		Long: `Show who belongs to the cluster, and take nodes out and back in while it works.
+		Short: "Show who belongs to the cluster, and change that while it works",
+		Long: `Show who belongs to the cluster, and change that while it works.
 
-Nodes that were never in it are added by the peers in the configuration of each node.`,
-		Example: "  replctl node list\n  replctl node remove c --plan\n  replctl node remove c",
+Each command is for all groups of the node, one after the other, unless --group names one.`,
+		Example: "  replctl node list\n  replctl node add d --addr 192.0.2.14:7600\n  replctl node remove c",
 	}
-	cmd.AddCommand(a.nodeListCmd(), a.nodeRemoveCmd(), a.nodeAddCmd())
+	cmd.AddCommand(a.nodeListCmd(), a.nodeRemoveCmd(), a.nodeAddCmd(), a.nodeReplaceCmd(), a.nodeAddressCmd())
 	return cmd
 }
 
@@ -48,7 +49,7 @@ func (a *app) nodeListCmd() *cobra.Command {
 		Example: "  replctl node list\n  replctl node list -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.askEach(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				st, err := c.Status(ctx, false)
 				if err != nil {
 					return err
@@ -72,7 +73,7 @@ func nodeRows(st admin.ClusterStatus) []nodeRow {
 	rows := make([]nodeRow, 0, len(members))
 	for _, m := range members {
 		n := status[m.Node]
-		rows = append(rows, nodeRow{Node: m.Node, Role: n.Role, Vote: m.Vote, Address: n.Address, Incarnation: n.Incarnation, State: m.Stage, Error: n.Error})
+		rows = append(rows, nodeRow{Node: m.Node, Role: n.Role, Vote: m.Vote, Address: cmp.Or(m.Addr, n.Address), Incarnation: n.Incarnation, State: m.Stage, Error: n.Error})
 	}
 	return rows
 }
@@ -109,18 +110,12 @@ Refused (exit code 5) for the active, while another node leaves or too few answe
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node = args[0]
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.askEach(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				out, err := c.Remove(ctx, req, a.progress)
 				if err != nil {
 					return err
 				}
-				if err := a.emit(out, func(w io.Writer) { removeText(w, out) }); err != nil {
-					return err
-				}
-				if !out.Allowed {
-					return silent(exitRefused)
-				}
-				return nil
+				return a.changed(out, out.Node+" would not be removed", out.Reasons, func(w io.Writer) { removeText(w, out) })
 			})
 		},
 	}
@@ -129,44 +124,23 @@ Refused (exit code 5) for the active, while another node leaves or too few answe
 	return cmd
 }
 
-func (a *app) nodeAddCmd() *cobra.Command {
-	return &cobra.Command{
-		Use:   "add NODE",
-		Short: "Have a node come back that was removed, while clients write",
-		Long: `Have NODE come back that was removed. Start it with an empty data directory, before or after this command: it is filled, then writes count on its copy, then it gets
-its vote. The command ends when it has.
-
-A node that was never in the cluster is written into the peers of every node, and the nodes are restarted one by one.`,
-		Example: "  replctl node add c",
-		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Add(ctx, admin.AddRequest{Node: args[0]}, a.progress)
-				if err != nil {
-					return err
-				}
-				return a.emit(out, func(w io.Writer) {
-					if out.Already {
-						fmt.Fprintf(w, "%s is a member already\n", out.Node)
-						return
-					}
-					fmt.Fprintf(w, "%s is a member again, and votes\n", out.Node)
-				})
-			})
-		},
+// changed shows the result of a change, or of its plan: text, unless there are reasons against it.
+func (a *app) changed(result any, refusal string, reasons []string, text func(io.Writer)) error {
+	if len(reasons) == 0 {
+		return a.emit(result, text)
 	}
+	return cmp.Or(a.emit(result, func(w io.Writer) {
+		fmt.Fprintf(w, "%s:\n", refusal)
+		for _, why := range reasons {
+			fmt.Fprintf(w, "  %s\n", escape.Line(why))
+		}
+	}), silent(exitRefused))
 }
 
 func removeText(w io.Writer, out admin.RemoveResult) {
 	switch {
 	case out.Already:
 		fmt.Fprintf(w, "%s has left already\n", out.Node)
-		return
-	case !out.Allowed:
-		fmt.Fprintf(w, "%s would not be removed:\n", out.Node)
-		for _, why := range out.Reasons {
-			fmt.Fprintf(w, "  %s\n", escape.Line(why))
-		}
 		return
 	case out.Plan:
 		fmt.Fprintf(w, "%s would be removed\n", out.Node)

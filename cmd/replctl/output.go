@@ -18,6 +18,10 @@ const (
 
 // emit writes v as JSON or YAML, or calls table.
 func (a *app) emit(v any, table func(w io.Writer)) error {
+	if a.byGroup != nil && a.format != formatTable {
+		a.byGroup[a.group] = v
+		return nil
+	}
 	a.endBar()
 	if a.format == formatTable {
 		table(a.out)

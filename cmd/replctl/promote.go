@@ -73,7 +73,8 @@ configured. --before looks at the effects of records: DEL (which a removal of al
 
 func (a *app) switchoverCmd() *cobra.Command {
 	var req admin.SwitchoverRequest
-	var at string
+	var at, off string
+	var all bool
 	cmd := &cobra.Command{
 		Use:   "switchover [TO]",
 		Short: "Hand the activity over to a standby, with the old active's help",
@@ -83,7 +84,7 @@ epoch, and writes resume there. No acknowledged write is lost; if TO does not ca
 --at schedules it: a time of day (15:04), or a moment (2006-01-02T15:04:05Z), within a week. The active keeps it on disk, over restarts, shows it in status, and checks
 again then; what is not possible yet it tries for another minute. It is off when another node became the active before. Said twice it is scheduled once; another
 time is refused until --cancel.`,
-		Example: "  replctl switchover\n  replctl switchover c --plan\n  replctl switchover c --at 03:30\n  replctl switchover --cancel",
+		Example: "  replctl switchover\n  replctl switchover c --plan\n  replctl switchover c --at 03:30\n  replctl switchover --cancel\n  replctl switchover --all --off a     # before maintenance of a",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
@@ -99,7 +100,17 @@ time is refused until --cancel.`,
 				}
 				req.At = t
 			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			if all && a.group != "" || off != "" && off == req.To {
+				return usageError("--all goes without --group, and --off names another node than TO")
+			}
+			ask := a.ask
+			if all {
+				ask = a.askEach
+			}
+			return ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				if done, err := a.isOff(ctx, c, off); done || err != nil {
+					return err
+				}
 				out, err := c.Switchover(ctx, req, a.progress)
 				if req.Cancel && err == nil {
 					return a.emit(map[string]bool{"cancelled": out.Scheduled != nil}, func(w io.Writer) { cancelText(w, out.Scheduled) })
@@ -113,6 +124,8 @@ time is refused until --cancel.`,
 	}
 	cmd.Flags().BoolVar(&req.Plan, "plan", false, "say what would happen, change nothing")
 	cmd.Flags().StringVar(&req.Reason, "reason", "", "why, for the log of all nodes")
+	cmd.Flags().BoolVar(&all, "all", false, "each group, one after the other")
+	cmd.Flags().StringVar(&off, "off", "", "only where this `node` is the active")
 	cmd.Flags().StringVar(&at, "at", "", "begin at this `time`, not now")
 	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "forget a scheduled switchover")
 	return cmd

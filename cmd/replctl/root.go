@@ -31,11 +31,13 @@ type app struct {
 	terminal io.Writer // standard error, for progress bars
 	config   string
 	socket   string
+	group    string
 	format   string
 	timeout  time.Duration
 	now      func() time.Time
-	began    bool // the command line was understood
-	bar      bool // the cursor stands behind a progress bar
+	byGroup  map[string]any // results for programs, while askEach gathers them
+	began    bool           // the command line was understood
+	bar      bool           // the cursor stands behind a progress bar
 }
 
 // execute runs one command line and returns the exit code.
@@ -47,6 +49,11 @@ func execute(ctx context.Context, s streams, args []string) int {
 	if err != nil && !a.began {
 		err = usageError("%v", err) // cobra found fault with the command line
 	}
+	return a.complain(err)
+}
+
+// complain says what went wrong, if anything did, and returns the exit code for it.
+func (a *app) complain(err error) int {
 	a.endBar()
 	var coded *codeError
 	if err != nil && (!errors.As(err, &coded) || coded.err != nil) {
@@ -85,6 +92,7 @@ The socket is found by --socket, else REPLD_ADMIN_SOCKET, else in the node's con
 	f := root.PersistentFlags()
 	f.StringVar(&a.config, "config", os.Getenv("REPLD_CONFIG"), "configuration `file` of a node, to find its socket or data")
 	f.StringVar(&a.socket, "socket", os.Getenv("REPLD_ADMIN_SOCKET"), "admin socket `path` of a node")
+	f.StringVar(&a.group, "group", "", "`name` of the group, where a node has several (default: the group default, or the only one)")
 	f.StringVarP(&a.format, "output", "o", formatTable, "table, json or yaml")
 	f.DurationVar(&a.timeout, "timeout", 0, "give up after so long; what a node has begun goes on (default: as long as the node works)")
 	root.AddCommand(a.statusCmd(), a.promoteCmd(), a.demoteCmd(), a.switchoverCmd(), a.verifyCmd(), a.logCmd(), a.divergedCmd(), a.holdCmd(), a.releaseCmd(), a.salvageCmd(), a.versionCmd())
@@ -129,7 +137,7 @@ func (a *app) checkGlobals() error {
 func (a *app) client() (*admin.Client, error) {
 	path := a.socket
 	if path == "" && a.config != "" {
-		c, err := a.settings()
+		c, err := a.file()
 		if err != nil {
 			return nil, err
 		}
@@ -156,8 +164,20 @@ func (a *app) dataDir(args []string) (string, error) {
 	return c.Data, nil
 }
 
-// settings are those of --config without the passwords: whoever may use the admin socket need not be allowed to read them.
+// settings are those of the group that is meant.
 func (a *app) settings() (*config.Config, error) {
+	c, err := a.file()
+	if err != nil {
+		return c, err
+	}
+	if c, err = c.Of(a.group); err != nil {
+		return nil, usageError("%v: give --group NAME", err)
+	}
+	return c, nil
+}
+
+// file has the settings of --config without the passwords: whoever may use the admin socket need not be allowed to read them.
+func (a *app) file() (*config.Config, error) {
 	return config.Load(config.LoadOptions{File: a.config, WithoutSecrets: true})
 }
 
@@ -178,6 +198,9 @@ func (a *app) ask(ctx context.Context, fn func(ctx context.Context, c *admin.Cli
 	defer c.Close()
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
+	if c, err = a.ofGroup(ctx, c); err != nil {
+		return err
+	}
 	return fn(ctx, c)
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -18,9 +19,9 @@ func (a *app) statusCmd() *cobra.Command {
 	var every int
 	var local bool
 	cmd := &cobra.Command{
-		Use:   "status",
+		Use:   "status [GROUP]",
 		Short: "Show every node, the sync set, and what would be lost if the active died now",
-		Long: `Show every node of the cluster as the asked node sees it.
+		Long: `Show every node of the cluster as the asked node sees it. Where it has several groups: a line for each, or all of GROUP.
 
   EPOCH      epoch that the node follows or holds
   DURABLE    last LSN on its disk
@@ -32,20 +33,15 @@ func (a *app) statusCmd() *cobra.Command {
 
 The exit code is 0, 3 (degraded: also when nobody would take over by itself although somebody is to) or 4 (no active).`,
 		Example: "  replctl status\n  replctl status --watch 2\n  replctl status -o json | jq .at_risk",
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			a.group = cmp.Or(append(args, a.group)...)
 			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				if every > 0 {
 					return a.watch(ctx, c, local, time.Duration(every)*time.Second)
 				}
-				st, err := c.Status(ctx, local)
-				if err != nil {
-					return err
-				}
-				if err := a.emit(st, func(w io.Writer) { statusTable(w, st) }); err != nil {
-					return err
-				}
-				return silent(statusCode(st))
+				code, err := a.status(ctx, c, local)
+				return cmp.Or(err, silent(code))
 			})
 		},
 	}
@@ -54,19 +50,32 @@ The exit code is 0, 3 (degraded: also when nobody would take over by itself alth
 	return cmd
 }
 
+// status shows it once, and returns the exit code for it.
+func (a *app) status(ctx context.Context, c *admin.Client, local bool) (int, error) {
+	names, err := a.several(ctx, c)
+	if err != nil {
+		return 0, err
+	}
+	if names != nil {
+		return a.overview(ctx, c, names, local)
+	}
+	st, err := c.Status(ctx, local)
+	if err != nil {
+		return 0, err
+	}
+	return statusCode(st), a.emit(st, func(w io.Writer) { statusTable(w, st) })
+}
+
 // watch repeats the table; a node that does not answer is said and asked again.
 func (a *app) watch(ctx context.Context, c *admin.Client, local bool, every time.Duration) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
-		st, err := c.Status(ctx, local)
 		if a.format == formatTable {
 			fmt.Fprintf(a.out, "\n%s\n", a.now().Format(time.TimeOnly))
 		}
-		if err != nil {
+		if _, err := a.status(ctx, c, local); err != nil {
 			fmt.Fprintln(a.err, "replctl:", err)
-		} else if err := a.emit(st, func(w io.Writer) { statusTable(w, st) }); err != nil {
-			return err
 		}
 		select {
 		case <-ctx.Done():
@@ -80,6 +89,9 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	active := dash(st.Active)
 	if st.Active == "" {
 		active = "none: nobody may write"
+	}
+	if st.Group != "" {
+		fmt.Fprintf(w, "group %s of ", st.Group)
 	}
 	fmt.Fprintf(w, "cluster %s, epoch %d, active %s (asked %s)\n\n", st.Cluster, st.Epoch, active, st.Asked)
 	rows := make([][]string, 0, len(st.Nodes))

@@ -66,7 +66,6 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 	cmd.Flags().IntVar(&req.Keys, "keys", 0, "name so many `rows` that differ, at most 10000 (a key has a row, and one more when it expires)")
 	cmd.Flags().StringVar(&req.RepairFrom, "repair-from", "", "give standbys that differ from this `node` the active's state, which has to be equal to its own")
 	cmd.Flags().StringVar(&f.cluster, "of", "", "with an archive: only that of this `cluster`")
-	cmd.Flags().StringVar(&f.group, "group", "default", "with --of: the `group`")
 	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "with an encrypted archive: its key `file`")
 	cmd.Flags().BoolVar(&noReplay, "no-replay", false, "with DIR: do not rebuild the state from the log")
 	return cmd

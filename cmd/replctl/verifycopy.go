@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"repld/internal/archive"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
 	"repld/snapshot"
 )
 
@@ -111,7 +113,7 @@ func (a *app) verifyArchives(ctx context.Context, f archiveFlags) error {
 			return err // opening a store would make its folder
 		}
 	}
-	all := []archive.Place{{Cluster: f.cluster, Group: f.group}}
+	all := []archive.Place{{Cluster: f.cluster, Group: cmp.Or(a.group, config.DefaultGroup)}}
 	if f.cluster == "" {
 		var err error
 		if all, err = archive.Find(ctx, f.url); err != nil {

@@ -61,8 +61,7 @@ func (d *daemon) restrict(l net.Listener, socket, text string, users, groups []s
 
 // shareFiles divides the descriptors of the process between connections and what the node itself needs.
 func (d *daemon) shareFiles(o *node.Options) {
-	connections, reserved := admit.Share()
-	d.files = admit.NewFiles(connections)
+	_, reserved := admit.Share()
 	o.Files, o.OpenFiles = d.files, min(reserved/2, mostStateFiles)
 	o.Client.MaxClients = d.clients(d.config)
 }

@@ -25,7 +25,7 @@ func etcdStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
 	}
 	grpcLogged.Do(func() { grpclog.SetLoggerV2(grpcLog{logger}) })
 	store, err := etcdstore.Open(etcdstore.Options{
-		Endpoints: e.Endpoints, Key: fmt.Sprintf("%s/%s/default/token", e.Prefix, c.Cluster), Username: e.User, Password: e.Password, TLS: secured, Logger: logger,
+		Endpoints: e.Endpoints, Key: fmt.Sprintf("%s/%s/%s/token", e.Prefix, c.Cluster, c.Group), Username: e.User, Password: e.Password, TLS: secured, Logger: logger,
 	})
 	if err != nil {
 		return fmt.Errorf("token store etcd: %w", err)

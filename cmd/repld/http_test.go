@@ -13,7 +13,7 @@ import (
 
 // TestWebClientThatDoesNotRead: whoever asks for metrics and does not take the answer holds his connection, and what it costs, for a bounded time.
 func TestWebClientThatDoesNotRead(t *testing.T) {
-	d := &daemon{logger: slog.New(slog.DiscardHandler), files: admit.NewFiles(100)}
+	d := &daemon{logger: slog.New(slog.DiscardHandler), program: &program{files: admit.NewFiles(100)}}
 	gone := make(chan struct{})
 	endless := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		defer close(gone)

@@ -27,7 +27,7 @@ import (
 func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 	o := node.Options{
 		Options: group.Options{
-			Cluster: c.Cluster, Name: c.Node, Dir: c.Data, Version: buildVersion(),
+			Cluster: c.Cluster, Name: c.Node, Group: c.Group, Own: peerOf(c.Self()), Joined: len(c.Join) > 0, Dir: c.Data, Version: buildVersion(),
 			Mode: group.Mode(c.Mode), ApplyDelay: c.ApplyDelay, StandbyReads: c.Client.StandbyReads,
 			Sync:         group.SyncOptions{K: c.Sync.K, Members: c.Sync.Members, Policy: group.SyncPolicy(c.Sync.Policy), ShrinkAfter: c.Sync.ShrinkAfter},
 			Hooks:        hookOptions(c),
@@ -47,11 +47,12 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 			Ship:        copies.ShipOptions{URL: c.Ship.URL, KeyFile: c.Ship.KeyFile, Of: c.Ship.Of, Every: c.Ship.Every, Rate: int64(c.Ship.Rate)},
 			Logger:      logger,
 		},
-		Client:   clientOptions(c),
-		Hosts:    hostNames(c),
-		Forward:  c.Client.Forward == "on",
-		Sentinel: node.SentinelOptions{Name: c.Sentinel.Name, Announce: c.SentinelAddr(), Password: server.Secret(c.Sentinel.Password), Failover: c.Sentinel.Failover},
-		Dangers:  c.Dangers,
+		Client:     clientOptions(c),
+		Hosts:      hostNames(c),
+		Forward:    c.Client.Forward == "on",
+		Sentinel:   node.SentinelOptions{Name: c.SentinelName(), Announce: c.SentinelAddr(), Password: server.Secret(c.Sentinel.Password), Failover: c.Sentinel.Failover},
+		Invitation: invitation(c),
+		Dangers:    c.Dangers,
 	}
 	failoverOptions(c, &o)
 	if c.Client.AddressFrom != "" {
@@ -63,7 +64,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 	}
 	o.Client.ACL = acl
 	for _, p := range c.Others() {
-		o.Peers = append(o.Peers, group.Peer{Name: p.Name, Addr: p.Addr, More: p.More, Client: p.Client, Heartbeat: p.Heartbeat, Witness: p.Role == config.RoleWitness})
+		o.Peers = append(o.Peers, peerOf(p))
 	}
 	if len(o.Peers) > 0 {
 		o.Listen = func() (net.Listener, error) {

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"log/slog"
+	"slices"
 	"strings"
 
 	"repld/failover/etcdstore"
@@ -11,7 +11,19 @@ import (
 )
 
 // reload puts in force what a running node can take of settings that were read again, and names the rest. What does not fit stays as it was; the others are taken all the same.
-func (d *daemon) reload(next *config.Config, level *slog.LevelVar) {
+func (d *daemon) reload() {
+	next, err := d.load()
+	if err != nil {
+		d.logger.Error("configuration not reloaded", "error", err)
+		return
+	}
+	if !slices.Equal(next.GroupNames(), d.config.GroupNames()) || len(next.Groups) != len(d.config.Groups) {
+		d.logger.Warn("the list of groups was changed, and waits for a restart")
+		return
+	}
+	if d.one == nil {
+		return // each group reads for itself
+	}
 	before := d.inForce.Load()
 	users, err := accessList(next)
 	if err != nil {
@@ -23,7 +35,7 @@ func (d *daemon) reload(next *config.Config, level *slog.LevelVar) {
 	d.inForce.Store(now)
 	d.waiting.Set(waiting)
 
-	if n := d.node.SetPasswords(server.Secret(now.Client.Password), server.Secret(now.Sentinel.Password)); n > 0 {
+	if n := d.one.SetPasswords(server.Secret(now.Client.Password), server.Secret(now.Sentinel.Password)); n > 0 {
 		d.logger.Info("client password reloaded", "connections_closed", n)
 	}
 	if d.data != nil {
@@ -34,14 +46,14 @@ func (d *daemon) reload(next *config.Config, level *slog.LevelVar) {
 			d.logger.Error("limits of clients not reloaded", "error", err)
 		}
 	}
-	d.node.SetHooks(hookOptions(now))
+	d.one.SetHooks(hookOptions(now))
 	if s, ok := d.token.(*etcdstore.Store); ok {
 		if err := s.SetPassword(now.Token.Etcd.Password); err != nil {
 			d.logger.Warn("connection to etcd with the old password not closed cleanly", "error", err)
 		}
 	}
-	level.Set(levelOf(now.Log.Level))
-	_ = d.node.ReloadCertificates() // said by it
+	d.level.Set(levelOf(now.Log.Level))
+	_ = d.one.ReloadCertificates() // said by it
 	d.logger.Info("configuration reloaded", "log_level", now.Log.Level)
 	if len(waiting) > 0 {
 		d.logger.Warn("settings that were changed wait for a restart", "settings", strings.Join(waiting, ", "))

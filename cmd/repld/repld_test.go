@@ -179,9 +179,14 @@ func TestDaemon(t *testing.T) {
 	}
 	for round := range 2 {
 		logger := slog.New(slog.NewTextHandler(io.Discard, nil))
-		d := &daemon{config: c, logger: logger, notify: newNotifier(logger)}
 		signals, reloads, ended := make(chan os.Signal, 1), make(chan bool, 1), make(chan error, 1)
-		go func() { ended <- d.run(signals, func() { reloads <- true }) }()
+		load := func() (*config.Config, error) {
+			reloads <- true
+			return c, nil
+		}
+		go func() {
+			ended <- obeying(&daemon{config: c, load: load, logger: logger, notify: newNotifier(logger)}, signals)
+		}()
 		for receive(t, l) != "READY=1" {
 		}
 		client := redis.NewClient(&redis.Options{Network: "unix", Addr: c.Client.Socket, MaxRetries: -1})
@@ -235,7 +240,9 @@ func TestStopWhileStarting(t *testing.T) {
 	signals, ended := make(chan os.Signal, 2), make(chan error, 1)
 	signals <- syscall.SIGHUP
 	signals <- syscall.SIGTERM
-	go func() { ended <- d.run(signals, nil) }()
+	go func() {
+		ended <- obeying(d, signals)
+	}()
 	select {
 	case err := <-ended:
 		if !errors.Is(err, errUnclean) {
@@ -265,7 +272,7 @@ func TestListenerFails(t *testing.T) {
 	}
 	d := &daemon{config: c, logger: slog.New(slog.DiscardHandler)}
 	ended := make(chan error, 1)
-	go func() { ended <- d.run(nil, nil) }()
+	go func() { ended <- obeying(d, nil) }()
 	active(t, func(context.Context) error { return breakListener(addr.Port) })
 	select {
 	case err := <-ended:
@@ -303,4 +310,12 @@ func active(t *testing.T, do func(ctx context.Context) error) {
 			t.Fatalf("the node does not take over: %v", err)
 		}
 	}
+}
+
+// obeying runs d as the whole of a process.
+func obeying(d *daemon, signals <-chan os.Signal) error {
+	return (&app{err: io.Discard}).obey(signals, d.config, func(ctx context.Context, p *program) error {
+		d.program = p
+		return d.run(ctx)
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -97,6 +98,7 @@ before a start (ExecStartPre), it warns of that, too, so that no node stays down
 			_, err := fmt.Fprintln(a.out, "repld", buildVersion())
 			return err
 		}},
+		a.witnessCmd(),
 		manpage.Command(root),
 	)
 	return root
@@ -109,19 +111,24 @@ func (a *app) check(cmd *cobra.Command, strict bool) error {
 		return err
 	}
 	warnings := c.Warnings
-	warning, bad := checkFiles(c)
-	if warning != "" {
-		warnings = append(warnings, warning)
-	}
-	if late := checkArchives(c); strict {
-		bad = errors.Join(bad, late)
-	} else if late != nil {
-		warnings = append(warnings, late.Error())
+	for _, g := range c.Each() {
+		warning, bad := checkFiles(g)
+		if warning != "" && !slices.Contains(warnings, warning) {
+			warnings = append(warnings, warning)
+		}
+		if late := checkArchives(g); strict {
+			bad = errors.Join(bad, late)
+		} else if late != nil {
+			warnings = append(warnings, late.Error())
+		}
+		if err = errors.Join(err, bad); bad != nil {
+			break // the next group would say the same
+		}
 	}
 	for _, w := range warnings {
 		fmt.Fprintln(a.err, "warning:", w)
 	}
-	if err := errors.Join(err, bad); err != nil {
+	if err != nil {
 		return err
 	}
 	fmt.Fprintf(a.out, "ok: node %s of cluster %s, %d peers\n", c.Node, c.Cluster, len(c.Others()))

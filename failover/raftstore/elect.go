@@ -90,7 +90,7 @@ func (s *Store) order(r *raft.Raft, without string) (names []string) {
 	st, _, _ := s.token.now()
 	rank := func(n string) int {
 		switch {
-		case slices.Contains(s.o.Prefer, n):
+		case s.o.Prefer(n):
 			return 0
 		case n != st.Record.Holder:
 			return 1

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -72,7 +71,7 @@ func TestCandidateStandsAlone(t *testing.T) {
 	var asked atomic.Int64
 	c.tune = func(o *Options) {
 		o.Election = 10 * time.Second
-		o.Prefer = slices.DeleteFunc(slices.Clone(c.names), func(n string) bool { return n == o.Node }) // anybody but itself
+		o.Prefer = func(n string) bool { return n != o.Node } // anybody but itself
 		o.Connected = func(string) bool { return true }
 		dial := o.Dial
 		o.Dial = func(ctx context.Context, voter, kind string) (net.Conn, error) {

@@ -25,10 +25,12 @@ type Options struct {
 	Dir    string   // existing and itself durable; nothing else lies there. Required
 	Node   string   // name of this voter, required
 	Voters []string // names of all voters, this one too, the same list everywhere; required
-	// Voting are those of Voters that still have a vote: nodes leave. Default all.
-	Voting func(voters []string) []string
-	// Prefer are voters that should lead if they can: those without data of their own (witnesses). Default none.
-	Prefer []string
+	// Voting are those that have a vote now: nodes leave and join. Default Voters.
+	Voting func() []string
+	// Knows reports whether a node is answered, with a vote or without. Default: if it is one of Voters.
+	Knows func(node string) bool
+	// Prefer reports whether a voter should lead if it can: those without data of their own (witnesses). Default none.
+	Prefer func(voter string) bool
 	// Dial opens a stream of a kind to another voter, and fails at once when there is no connection to it. Required with other voters.
 	Dial func(ctx context.Context, voter, kind string) (net.Conn, error)
 	// Connected reports whether there is a connection to a voter, and no sign that it is gone: leadership is handed to such a one. Default: always.
@@ -63,7 +65,13 @@ func (o *Options) EnsureDefaults() {
 		o.Keep = 64
 	}
 	if o.Voting == nil {
-		o.Voting = func(voters []string) []string { return voters }
+		o.Voting = func() []string { return o.Voters }
+	}
+	if o.Knows == nil {
+		o.Knows = func(node string) bool { return slices.Contains(o.Voters, node) }
+	}
+	if o.Prefer == nil {
+		o.Prefer = func(string) bool { return false }
 	}
 	if o.Connected == nil {
 		o.Connected = func(string) bool { return true }

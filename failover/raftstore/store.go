@@ -348,7 +348,7 @@ func (s *Store) enter(n *sync.WaitGroup) bool {
 // Handle serves an inbound stream of a kind from another voter; it returns when the stream is done with.
 func (s *Store) Handle(from, kind string, c net.Conn) {
 	defer c.Close()
-	if !slices.Contains(s.o.Voters, from) || !s.enter(&s.life.streams) {
+	if !s.o.Knows(from) || !s.enter(&s.life.streams) {
 		return
 	}
 	defer s.life.streams.Done()

@@ -74,7 +74,7 @@ func TestPartition(t *testing.T) {
 func TestLeadershipLeavesTheActive(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
-	c.tune = func(o *Options) { o.Prefer = []string{"b"} }
+	c.tune = func(o *Options) { o.Prefer = func(n string) bool { return n == "b" } }
 	c.start("a", "b", "c")
 	leader := c.leader()
 	c.set(leader, leader)

@@ -46,7 +46,7 @@ func (s *Store) keepVoters(ctx context.Context) {
 }
 
 // voters are the names of those that are to vote now.
-func (s *Store) voters() []string { return s.o.Voting(s.o.Voters) }
+func (s *Store) voters() []string { return s.o.Voting() }
 
 // surplus returns the address of a voter that can go: no voter that answers has its name in its configuration, and those who answer are a majority without it. Nodes get a new configuration one after the
 // other, so an older one may still name it; a program that does not say whom it names does.

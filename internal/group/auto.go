@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"time"
 
 	"repld/failover"
@@ -25,7 +24,6 @@ func leaseMargin(lease time.Duration) failover.Mono { return failover.Mono(lease
 func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	o, f := g.o, &g.o.Failover
 	clock := o.Clock
-	data, witnesses := o.Configured()
 	g.probe = probe.New(o.Probe, g.logger)
 	if err := g.maintenance.Open(o.FS, g.dir); err != nil {
 		return err
@@ -42,21 +40,14 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 		return election.LeaseTerms{Majority: g.majorityLease(), Voters: g.Members.Get().Voting(o.PeerNames()), Away: g.away(), Sets: g.syncSets()}
 	})
 	v, err := election.New(election.Options{
-		Peers: Names(o.Peers), Interval: o.Heartbeat, Lease: f.Lease, Clock: clock, Clocks: g.clocks, Members: g.Members, Detector: o.Detector(append(data, o.Name), witnesses), Logger: g.logger,
-		Paths: func(peer string) int { return len(mesh.Paths(peer)) },
-		Dial: func(ctx context.Context, peer string, path int) (net.Conn, error) {
-			if g.Members.Get().IsOut(peer) {
-				return nil, errLeft
-			}
-			return mesh.DialPath(ctx, peer, election.LinkHeartbeat, path)
-		},
+		Mesh: mesh, Interval: o.Heartbeat, Lease: f.Lease, Clock: clock, Clocks: g.clocks, Members: g.Members, Detector: o.Detector(), Logger: g.logger,
 		Node: ballot{g}, Candidate: ballot{g},
 	})
 	if err != nil {
 		return err
 	}
 	g.Voter = v
-	v.Listen(mesh)
+	g.membership = g.newChanges()
 	g.Runner.Subscribe(func(failover.RoleChange) { v.Kick() })
 	return nil
 }

@@ -2,12 +2,16 @@ package group
 
 import (
 	"context"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"repld/internal/group/clocks"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/doctor"
 	"repld/replicate"
 )
 
@@ -35,12 +39,13 @@ func (a API) Checkups(ctx context.Context, local bool) ([]admin.Checkup, error) 
 func GatherCheckups(ctx context.Context, o *Options, own func(context.Context) admin.Checkup, others *peers.Others, local bool) []admin.Checkup {
 	ctx, cancel := context.WithTimeout(ctx, admin.CheckupTimeout+peers.StatusTimeout)
 	defer cancel()
-	all := make([]admin.Checkup, 1, len(o.Peers)+1)
+	named := o.Others()
+	all := make([]admin.Checkup, 1, len(named)+1)
 	var wg sync.WaitGroup
 	wg.Go(func() { all[0] = own(ctx) })
 	if !local {
 		all = all[:cap(all)]
-		for i, p := range o.Peers {
+		for i, p := range named {
 			wg.Go(func() { all[i+1] = askCheckup(ctx, others, p.Name) })
 		}
 	}
@@ -72,9 +77,10 @@ func Examine(ctx context.Context, o *Options, mesh *replicate.Mesh, clock *clock
 	if o.Examine != nil {
 		wg.Go(func() { c = o.Examine(ctx) })
 	}
-	ways := make([]admin.Way, len(o.Peers))
+	present := slices.DeleteFunc(mesh.Peers(), func(p replicate.PeerStatus) bool { return o.record().IsOut(p.Name) })
+	ways := make([]admin.Way, len(present))
 	ahead := clock.Ahead()
-	for i, p := range mesh.Peers() {
+	for i, p := range present {
 		w := &ways[i]
 		wire := mesh.Wire(p.Name)
 		*w = admin.Way{To: p.Name, Connected: p.Connected, RTTMillis: wire.RTT.Seconds() * 1000, Sent: wire.Sent, Resent: wire.Resent}
@@ -89,6 +95,9 @@ func Examine(ctx context.Context, o *Options, mesh *replicate.Mesh, clock *clock
 		}
 	}
 	wg.Wait()
+	if o.record().Told() != nil { // files say no more who belongs to the cluster
+		maps.DeleteFunc(c.Settings, func(key, _ string) bool { return strings.HasPrefix(key, doctor.PeerSetting) || key == "sync.members" })
+	}
 	c.Node, c.Ways = o.Name, ways
 	return c
 }

@@ -15,6 +15,7 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/group/history"
 	"repld/internal/group/intake"
+	"repld/internal/group/membership"
 	"repld/internal/group/peers"
 	"repld/internal/group/probe"
 	"repld/internal/group/repair"
@@ -36,49 +37,50 @@ type Group struct {
 	dir    string
 	logger *slog.Logger
 
-	Fence     *failover.Fence
-	Members   *election.Members
-	Token     failover.Store
-	closeTok  func() error
-	Raft      *raftstore.Store // the token store, when it is raft
-	Store     *store.Store
-	Log       *wal.Log // the store's, as are recovery, state, applier and ring
-	Recovery  wal.Recovery
-	State     *store.State
-	Commit    *writes.Commit
-	Seq       *writes.Sequencer
-	applier   *store.Applier
-	Repairs   *repair.Ledger
-	phases    *writes.Phases
-	digests   *verify.Digests
-	Alarms    *alarms.Board
-	events    *events.Log
-	hooks     *hooks.Runner
-	Guard     *clocks.PauseGuard
-	clocks    *clocks.Nodes
-	hold      hold
-	Peers     *peers.Others // that hold data
-	witnesses *peers.Others
-	Roster    *peers.Roster
-	Sender    *replicate.Sender
-	Receiver  *replicate.Receiver
-	Follower  *follower
-	Archiver  *copies.Archiver
-	Ring      *snapshot.Ring
-	ship      *copies.Shipper // nil unless this node lives from an archive
-	seeder    *copies.Seeder
-	Runner    *failover.Runner
-	Lease     *election.Lease
-	Voter     *election.Voter
-	probe     *probe.Probe
-	exposure  election.Exposure
-	verifier  *verify.Verifier
-	History   *history.History
-	Intake    *intake.Intake
-	Driller   *drill.Driller
-	handover  handover
-	urged     atomic.Int32 // persons whose promotion of this node is under way: it begins none of its own accord meanwhile
-	obstacles obstacles
+	Fence      *failover.Fence
+	Members    *election.Members
+	membership *membership.Changes
+	Token      failover.Store
+	closeTok   func() error
+	Raft       *raftstore.Store // the token store, when it is raft
+	Store      *store.Store
+	Log        *wal.Log // the store's, as are recovery, state, applier and ring
+	Recovery   wal.Recovery
+	State      *store.State
+	Commit     *writes.Commit
+	Seq        *writes.Sequencer
+	applier    *store.Applier
+	Repairs    *repair.Ledger
+	phases     *writes.Phases
+	digests    *verify.Digests
+	Alarms     *alarms.Board
+	events     *events.Log
+	hooks      *hooks.Runner
+	Guard      *clocks.PauseGuard
+	clocks     *clocks.Nodes
+	hold       hold
+	Peers      *peers.Others // that hold data
+	witnesses  *peers.Others
+	Roster     *peers.Roster
+	Sender     *replicate.Sender
+	Receiver   *replicate.Receiver
+	Follower   *follower
+	Archiver   *copies.Archiver
+	Ring       *snapshot.Ring
+	ship       *copies.Shipper // nil unless this node lives from an archive
+	seeder     *copies.Seeder
+	Runner     *failover.Runner
+	Lease      *election.Lease
+	Voter      *election.Voter
+	probe      *probe.Probe
+	exposure   election.Exposure
+	verifier   *verify.Verifier
+	History    *history.History
+	Intake     *intake.Intake
+	Driller    *drill.Driller
+	handover   handover
+	urged      atomic.Int32 // persons whose promotion of this node is under way: it begins none of its own accord meanwhile
+	obstacles  obstacles
 
 	maintenance election.Maintenance
 	Sightings   election.Sightings
@@ -99,8 +101,6 @@ type Group struct {
 	setAside atomic.Pointer[wal.Position]    // failover.Answer.SetAside
 	expired  atomic.Uint64                   // keys deleted by expiry
 	results  atomic.Pointer[clocks.ResultTime]
-
-	leavingWaits atomic.Pointer[string] // for what a node that leaves waits
 
 	replayTook atomic.Int64 // nanoseconds, of the newest promotion
 	started    time.Time

@@ -3,6 +3,7 @@ package group
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"time"
 
@@ -36,6 +37,7 @@ type Node struct {
 	Mesh       *replicate.Mesh
 	RepairMesh func() (*replicate.Mesh, error) // for a log that has to be repaired before Mesh runs
 	Members    *election.Members
+	Logger     *slog.Logger // names the group
 	Events     *events.Log
 	Alarms     *alarms.Board
 	Fail       func(error)                                       // stops the node; the first reason counts (R10)
@@ -49,9 +51,12 @@ type Node struct {
 func Open(o *Options, node Node) (_ *Group, err error) {
 	g := &Group{
 		o: o, node: node, dir: o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), Members: node.Members,
-		logger: o.Logger.With("group", o.Group), Alarms: node.Alarms, events: node.Events, met: make(chan struct{}, 1), holding: holding{shut: make(chan struct{}, 1)}, started: time.Now(),
+		logger: node.Logger, Alarms: node.Alarms, events: node.Events, met: make(chan struct{}, 1), holding: holding{shut: make(chan struct{}, 1)}, started: time.Now(),
 	}
 	g.hooks = hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, node.Events, g.logger)
+	if len(o.Peers) == 0 && len(o.Others()) > 0 {
+		return nil, fmt.Errorf("this node has no peers in its configuration, and its cluster has the nodes %v: write peers or join, or remove them first", o.PeerNames())
+	}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, g.Close())
@@ -75,7 +80,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 		}
 	}
 	g.Guard = clocks.NewPauseGuard(o.PauseLimit)
-	g.clocks = clocks.NewNodes(len(o.Peers)+1, o.Clock, o.Skew)
+	g.clocks = clocks.NewNodes(func() int { return len(o.Others()) + 1 }, o.Clock, o.Skew)
 	g.digests = verify.NewDigests(o.Name, o.DigestRate, g.logger)
 	g.digests.Busy = writes.NewBusyness(g.operations).Now
 	g.phases = writes.NewPhases()
@@ -109,7 +114,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 		Node: o.Name, Others: o.PeerNames, FS: o.FS, Aside: g.Path(store.DivergedDir), Log: g.Log, Applied: g.State.Applied, Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
 		Events: g.events, Peers: g.Peers, Group: g, Logger: g.logger,
 	})
-	g.Roster = peers.NewRoster(g.profile, g.Peers, Names(g.o.Peers), g.o.Gossip)
+	g.Roster = peers.NewRoster(g.profile, g.Peers, g.o.Gossip)
 	if err := g.tie(node.Mesh); err != nil {
 		return nil, err
 	}
@@ -178,7 +183,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 	g.Sender, err = replicate.NewSender(replicate.SenderOptions{
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Snapshots: g.Store, Committed: g.Commit.LSN,
 		MayServe: g.mayServe, OnAck: g.acked, OnRegress: g.regressed, OnStale: g.stale,
-		Heartbeat: g.o.Heartbeat, BulkRate: g.o.BulkRate, Logger: g.o.Logger,
+		Heartbeat: g.o.Heartbeat, BulkRate: g.o.BulkRate, Logger: g.logger,
 	})
 	if err != nil {
 		return err
@@ -190,7 +195,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.Learned(lsn) },
 		OnDiverged:  g.diverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
 		ReplaceState: g.replaceByActive, StateDir: g.Path(store.SeedPart), Rewind: g.Store.Rewind, Epochs: g.epochsOf,
-		Logger: g.o.Logger,
+		Logger: g.logger,
 	})
 	if err != nil {
 		return err

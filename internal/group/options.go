@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -18,9 +17,11 @@ import (
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/hooks"
-	"repld/replicate"
 	"repld/wal"
 )
+
+// Default is the name of the group of a node that has no others.
+const Default = "default"
 
 // Mode says how a standby applies the log.
 type Mode string
@@ -48,18 +49,6 @@ type SyncOptions struct {
 	ShrinkAfter time.Duration // how long to wait before shrinking. Default 10 s
 }
 
-// Peer is another node of the cluster.
-type Peer struct {
-	Name   string
-	Addr   string   // host:port of its peer listener
-	More   []string // the same on further networks
-	Client string   // host:port where its clients reach it, for ROLE, INFO and the Sentinel API; may be empty: then it is what the peer says
-	// Heartbeat is where it takes heartbeats, "" for Addr.
-	Heartbeat string
-	// Witness: it votes and holds no data.
-	Witness bool
-}
-
 // Options configure one group on a node. The zero value of a field means its default.
 type Options struct {
 	Cluster string // required; the same on all nodes
@@ -69,7 +58,9 @@ type Options struct {
 	FS      vfs.FS // default vfs.Default
 	Version string // of the program, for status
 
-	Peers    []Peer // all other nodes
+	Peers    failover.Roster // all other nodes, until the cluster has a roster
+	Own      Peer            // this node, as the others reach it
+	Joined   bool            // Peers are what the cluster told this node, whose number is no mistake of a person
 	Failover FailoverOptions
 	Probe    probe.Options
 	Clock    func() failover.Mono // of leases. Default CLOCK_BOOTTIME
@@ -134,7 +125,8 @@ type Options struct {
 
 // EnsureDefaults fills in the fields that are zero.
 func (o *Options) EnsureDefaults() {
-	def(&o.Group, "default")
+	def(&o.Group, Default)
+	o.Own.Name = o.Name
 	def(&o.Mode, ModeHot)
 	def(&o.Sync.Policy, PolicyBlock)
 	def(&o.Sync.ShrinkAfter, 10*time.Second)
@@ -195,7 +187,7 @@ func (o *Options) Validate() error {
 			bad("node options: sync member %q is not a node with data", m)
 		}
 	}
-	if n := len(o.syncMembers()); o.Sync.K < 0 || o.Sync.K > n {
+	if n := len(o.syncMembers()); o.Sync.K < 0 || o.Sync.K > n && !o.Joined {
 		bad("node options: sync k=%d of %d members besides this node", o.Sync.K, n)
 	}
 	if o.Ship.On() && (len(o.Peers) > 0 || o.Ship.Of == "" || o.Ship.Of == o.Cluster) {
@@ -206,79 +198,6 @@ func (o *Options) Validate() error {
 		bad("node options: mode %q with apply delay %s", o.Mode, o.ApplyDelay)
 	}
 	return errors.Join(errs...)
-}
-
-// Know has the peers follow the record of members from now on.
-func (o *Options) Know(m *election.Members) { o.members = m }
-
-// record is the record of members, nil before Know.
-func (o *Options) record() *failover.Members {
-	if o.members == nil {
-		return nil
-	}
-	return o.members.Get()
-}
-
-// Others are the Peers that were not removed from the cluster.
-func (o *Options) Others() []Peer {
-	m := o.record()
-	return slices.DeleteFunc(slices.Clone(o.Peers), func(p Peer) bool { return m.IsOut(p.Name) })
-}
-
-// Configured lists the other nodes, those that have left too: they may come back.
-func (o *Options) Configured() (data, witnesses []string) {
-	for _, p := range o.Peers {
-		if p.Witness {
-			witnesses = append(witnesses, p.Name)
-		} else {
-			data = append(data, p.Name)
-		}
-	}
-	return data, witnesses
-}
-
-// syncMembers are the members of the sync set while this node is active: the list may be the same on all nodes, and the active itself never counts.
-func (o *Options) syncMembers() []string {
-	r := o.record()
-	return slices.DeleteFunc(slices.Clone(o.Sync.Members), func(m string) bool { return m == o.Name || !r.MayCount(m) })
-}
-
-func (o *Options) MeshPeers() []replicate.Peer {
-	var ps []replicate.Peer
-	for _, p := range o.Peers { // one that has left is refused, and may come back
-		ps = append(ps, replicate.Peer{Name: p.Name, Addr: p.Addr, More: p.More, LinkAddr: p.Heartbeat})
-	}
-	return ps
-}
-
-// PeerNames lists all other nodes.
-func (o *Options) PeerNames() []string {
-	names := []string{}
-	for _, p := range o.Others() {
-		names = append(names, p.Name)
-	}
-	return names
-}
-
-// DataPeers lists the other nodes that hold data.
-func (o *Options) DataPeers() []string {
-	names := []string{}
-	for _, p := range o.Others() {
-		if !p.Witness {
-			names = append(names, p.Name)
-		}
-	}
-	return names
-}
-
-// ClientAddr returns where clients reach a node, "" if it is not configured.
-func (o *Options) ClientAddr(node string) string {
-	for _, p := range o.Peers {
-		if p.Name == node {
-			return p.Client
-		}
-	}
-	return ""
 }
 
 func def[T comparable](p *T, v T) {
@@ -307,9 +226,4 @@ type DrillOptions struct {
 	RTO     time.Duration // objective: longest time from the loss of the active to the first answer. 0: none
 	RPO     time.Duration // objective: longest time of writes that may be missing; negative: none
 	Stage   func(string)  // for tests: is told how far a drill has come
-}
-
-// IsWitness reports whether a peer is one.
-func (o *Options) IsWitness(peer string) bool {
-	return slices.ContainsFunc(o.Peers, func(p Peer) bool { return p.Name == peer && p.Witness })
 }

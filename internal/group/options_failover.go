@@ -1,6 +1,7 @@
 package group
 
 import (
+	"slices"
 	"time"
 
 	"repld/failover"
@@ -56,12 +57,6 @@ func (o *FailoverOptions) ensureDefaults() {
 // validate reports what cannot work, with the reason.
 func (o *Options) validateFailover(bad func(string, ...any)) {
 	f := &o.Failover
-	witnesses := 0
-	for _, p := range o.Peers {
-		if p.Witness {
-			witnesses++
-		}
-	}
 	switch {
 	case f.Mode != FailoverManual && f.Mode != FailoverAutomatic:
 		bad("node options: failover mode %q", f.Mode)
@@ -75,7 +70,7 @@ func (o *Options) validateFailover(bad func(string, ...any)) {
 	if f.Mode != FailoverAutomatic {
 		return
 	}
-	if len(o.Peers) > 0 && len(o.Peers)+1 < 3 {
+	if len(o.Peers) > 0 && len(o.Peers)+1 < 3 && !o.Joined {
 		bad("node options: automatic failover with two voters: the one that is left is no majority; add a witness or a third node")
 	}
 	if len(o.Peers) > 0 && !o.TokenShared() {
@@ -85,13 +80,14 @@ func (o *Options) validateFailover(bad func(string, ...any)) {
 	for _, p := range o.Peers {
 		known = known || p.Name == f.Preferred && !p.Witness
 	}
-	if !known {
+	if !known && !o.Joined {
 		bad("node options: preferred active %q is not a data node", f.Preferred)
 	}
 }
 
 // Detector is how this node finds failure and stands in elections, the same on data nodes and witnesses.
-func (o *Options) Detector(nodes, witnesses []string) failover.DetectorOptions {
+func (o *Options) Detector() failover.DetectorOptions {
+	nodes, witnesses := append(slices.Clone(o.Peers), o.Own).Roles()
 	f := &o.Failover
 	mono := func(d time.Duration) failover.Mono { return failover.Mono(max(0, d)) }
 	return failover.DetectorOptions{

@@ -118,9 +118,10 @@ func (g *Group) refollow() {
 func (g *Group) AskEpochs(ctx context.Context, limit time.Duration, enough func(answered []string) bool) (answered []string) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	results := make(chan string, len(g.o.Peers)) // names, "" for one that does not answer
+	all := g.Peers.Mesh.Peers()
+	results := make(chan string, len(all)) // names, "" for one that does not answer
 	asked := 0
-	for _, p := range g.Peers.Mesh.Peers() {
+	for _, p := range all {
 		if !p.Connected {
 			continue
 		}

@@ -62,7 +62,8 @@ func (g *Group) Parts() (role, services []Part) {
 		{Name: "chain heads", Run: g.verifier.CompareHeads},
 		{Name: "self-verification", Run: g.verifier.Run},
 		{Name: "sync set", Run: (&syncSet{Group: g}).run},
-		{Name: "nodes that leave", Run: g.partings},
+		{Name: "peers", Run: func(ctx context.Context) error { return g.o.FollowRoster(ctx, g.Peers.Mesh) }},
+		{Name: "nodes that leave or join", Run: g.membership.Run},
 		{Name: "scheduled switchover", Run: g.keepSchedule},
 		{Name: "application probe", Run: g.probe.Run},
 		{Name: "sightings", Run: g.Sightings.Run},
@@ -70,7 +71,7 @@ func (g *Group) Parts() (role, services []Part) {
 		{Name: "obstacles", Run: g.lookAhead},
 		{Name: "failure detector", Run: g.Voter.Run},
 		{Name: "heartbeats", Run: g.Voter.Beating},
-		{Name: "paths", Run: func(ctx context.Context) error { return g.Voter.Route(ctx, g.Peers.Mesh, g.Alarms) }},
+		{Name: "paths", Run: func(ctx context.Context) error { return g.Voter.Route(ctx, g.Alarms) }},
 		{Name: "watchman", Run: watchman.Run},
 	}...)
 }

@@ -11,6 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/alarms"
+	"repld/internal/group/membership"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/replicate"
@@ -150,7 +151,10 @@ func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *pe
 		c.Nodes = append(c.Nodes, rows...)
 		slices.SortFunc(c.Nodes, func(a, b admin.NodeStatus) int { return strings.Compare(a.Node, b.Node) })
 	}
-	c.Members = o.listMembers()
+	if o.Group != Default {
+		c.Group = o.Group
+	}
+	c.Members = membership.List(o.record(), o.Named())
 	summarize(&c)
 	return c
 }

@@ -68,7 +68,7 @@ func (g *Group) termsKnown(yes bool) {
 	if !yes || len(now.Former) == 0 || now.Holder != g.o.Name || now.Epoch != g.Fence.Epoch() {
 		return
 	}
-	if !g.maintenance.Get().On && (now.Parts() || now.Unspread(g.spread()) != "") {
+	if !g.maintenance.Get().On && (now.Parts() || now.Unspread(g.membership.Spread()) != "") {
 		return // the lease may still rest on words that were given before these terms were written
 	}
 	err := g.Members.Change(func(m *failover.Members) *failover.Members {

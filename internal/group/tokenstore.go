@@ -59,22 +59,16 @@ func OpenRaft(o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog
 		}
 	}
 	ro := raftstore.Options{
-		FS: o.FS, Dir: dir, Node: o.Name, Voters: []string{o.Name}, Election: o.Raft.Election,
+		FS: o.FS, Dir: dir, Node: o.Name, Voters: append(o.PeerNames(), o.Name), Election: o.Raft.Election,
+		Voting: func() []string { return o.record().Voting(o.Named().Names()) },
+		Knows:  func(string) bool { return true }, // the mesh has let it in
+		Prefer: func(voter string) bool { return voter != o.Name && o.IsWitness(voter) },
 		Dial: func(ctx context.Context, voter, kind string) (net.Conn, error) {
 			return mesh.Open(ctx, voter, kind, o.Group)
 		},
 		Connected: func(voter string) bool { return peers.Connected(mesh, voter) && !gone(voter) }, // a session outlives a silent host for long
 		OnFatal:   func(err error) { fatal(err) },
 		Logger:    logger,
-	}
-	if o.members != nil {
-		ro.Voting = func(voters []string) []string { return o.record().Voting(voters) }
-	}
-	for _, p := range o.Peers {
-		ro.Voters = append(ro.Voters, p.Name)
-		if p.Witness {
-			ro.Prefer = append(ro.Prefer, p.Name)
-		}
 	}
 	store, err := raftstore.Open(ro)
 	if err != nil {

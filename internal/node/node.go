@@ -26,7 +26,6 @@ import (
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/resp"
-	"repld/internal/redis/sentinel"
 	"repld/internal/redis/server"
 	"repld/replicate"
 )
@@ -46,7 +45,7 @@ type Node struct {
 	alarms  *alarms.Board
 	notes   *admit.Notes
 
-	sentinel *sentinel.Server
+	guide
 
 	certificate certificate
 
@@ -101,9 +100,13 @@ func Open(o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
+	logger := n.logger
+	if o.Among == nil { // or it names the group already
+		logger = logger.With("group", o.Group)
+	}
 	n.group, err = group.Open(&n.o.Options, group.Node{
 		Identity: n.id, Fresh: fresh, Mesh: n.mesh, RepairMesh: func() (*replicate.Mesh, error) { return replicate.NewMesh(n.meshOptions(nil)) },
-		Members: n.members, Events: n.events, Alarms: n.alarms, Fail: n.fail, Fork: openFork, Load: n.load, CertificateEnd: n.o.certificateEnd,
+		Logger: logger, Members: n.members, Events: n.events, Alarms: n.alarms, Fail: n.fail, Fork: openFork, Load: n.load, CertificateEnd: n.o.certificateEnd,
 	})
 	if err != nil {
 		return nil, err
@@ -125,6 +128,7 @@ func (n *Node) meshOptions(onPeer func(string, bool)) replicate.MeshOptions {
 	}
 	secure(&m, o.TLS, n.events)
 	holdToRole(&m, o, n.notes)
+	o.ofGroup(&m)
 	n.members.Identify(&m)
 	return m
 }
@@ -146,7 +150,8 @@ func (n *Node) newServers() (err error) {
 	n.group.Serves(n.server)
 	n.mesh.Handle(peers.StreamForward, n.serveForwarded)
 	n.admin = admin.NewHandler(n.group.API(), n.logger)
-	return n.newSentinel()
+	n.mesh.HandleLink(replicate.LinkJoin, n.invite)
+	return n.guide.open(&n.o, n.group.Roster, n.group.API(), n.notes, n.logger)
 }
 
 // load is groupNode.Load.
@@ -226,7 +231,7 @@ func (n *Node) parts() []group.Part {
 		group.Part{Name: "sessions", Run: n.mesh.Run},
 		group.Part{Name: "links to the active", Run: n.forwarder.run},
 		group.Part{Name: "client moves", Run: func(ctx context.Context) error { return n.group.MoveClients(ctx, n.server) }},
-		group.Part{Name: "sentinel", Run: n.sentinel.Run},
+		n.guiding,
 	)
 	if n.o.TLS != nil {
 		parts = append(parts, group.Part{Name: "certificates", Run: n.certificate.run})
@@ -285,7 +290,7 @@ func (n *Node) Run(ctx context.Context) error {
 	case err := <-ended:
 		return err
 	case <-late.C:
-		return fmt.Errorf("%w (and the node could not be closed cleanly)", n.failure)
+		return fmt.Errorf("%w (and %w)", n.failure, ErrStuck)
 	}
 }
 
@@ -296,7 +301,14 @@ const failedStop = 3 * time.Second
 func (n *Node) stop(all []running) error {
 	n.closes()
 	n.stopClients()
-	var errs []error
+	return n.close(end(all))
+}
+
+// ErrStuck says that something of a node is still at work, and may write: only the end of the process makes its directory safe to open again.
+var ErrStuck = errors.New("the node could not be closed cleanly")
+
+// end stops parts in reverse.
+func end(all []running) (errs []error) {
 	for i := len(all) - 1; i >= 0; i-- {
 		all[i].cancel()
 		if all[i].End != nil {
@@ -305,10 +317,10 @@ func (n *Node) stop(all []running) error {
 		select {
 		case <-all[i].done:
 		case <-time.After(stopTimeout):
-			errs = append(errs, fmt.Errorf("%s does not stop", all[i].Name))
+			errs = append(errs, fmt.Errorf("%w: %s does not stop", ErrStuck, all[i].Name))
 		}
 	}
-	return n.close(errs)
+	return errs
 }
 
 // stopTimeout bounds the wait for each part at the end.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 
+	"repld/failover"
 	"repld/internal/base/admit"
 	"repld/internal/group"
 	"repld/internal/operate/certs"
@@ -28,6 +29,10 @@ type Options struct {
 	Forward         bool // as a standby, have the active execute what clients on unix sockets send
 	// Files bound the connections of all listeners of the process, but for those of peers. Default nil: no bound but each listener's own.
 	Files *admit.Files
+	// Invitation is what a node is told that joins; all are the nodes now. Default nil: nothing, it asks another one.
+	Invitation func(node string, all failover.Roster) ([]byte, error)
+	// Among are the groups of a process that has several. Default nil: this is the only one.
+	Among *Groups
 	// Dangers are settings that let strangers in: an alarm as long as the node runs.
 	Dangers []string
 }

@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"net"
+	"slices"
 	"time"
 
+	"repld/internal/base/admit"
 	"repld/internal/group"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
@@ -48,6 +51,8 @@ func (v sentinelView) Changed() <-chan struct{} { return v.roster.Changed() }
 func (v sentinelView) Picture() sentinel.Picture {
 	me, others := v.roster.Me(), v.roster.All()
 	p := sentinel.Picture{Voters: len(v.o.Others()) + 1, Heard: 1, Epoch: uint64(me.Epoch), Self: endpoint(me, 0, false)}
+	present := v.o.PeerNames()
+	others = slices.DeleteFunc(slices.Clone(others), func(h peers.Heard) bool { return !slices.Contains(present, h.Node) })
 	fresh := []peers.Profile{me}
 	for _, h := range others {
 		silent := time.Since(h.Asked)
@@ -140,18 +145,31 @@ func (o *SentinelOptions) failover(node string, api admin.Handler) func(context.
 	}
 }
 
-func (n *Node) newSentinel() (err error) {
-	o := n.o.Sentinel
-	o.Name = cmp.Or(o.Name, n.o.Cluster)
-	n.sentinel, err = sentinel.New(sentinel.Options{
-		Name: o.Name, Tick: o.Tick, View: sentinelView{n.group.Roster, &n.o}, Failover: o.failover(n.o.Name, n.group.API()), Password: o.Password, RedisVersion: n.o.Client.RedisVersion, DownAfter: n.group.Roster.Window(), Files: n.o.Files, Notes: n.notes, Logger: n.logger,
-	})
-	return err
+// guide is the Sentinel API of a node, a witness, or all groups of a process.
+type guide struct {
+	sentinel *sentinel.Server
+	guiding  group.Part
+}
+
+// open has a group told of, by a server of its own unless it is one of several.
+func (g *guide) open(o *Options, roster *peers.Roster, api admin.Handler, notes *admit.Notes, logger *slog.Logger) (err error) {
+	s := o.Sentinel
+	if o.Among != nil {
+		g.sentinel = o.Among.sentinel
+	} else {
+		g.sentinel, err = sentinel.New(sentinel.Options{Tick: s.Tick, Password: s.Password, RedisVersion: o.Client.RedisVersion, DownAfter: roster.Window(), Files: o.Files, Notes: notes, Logger: logger})
+		if err != nil {
+			return err
+		}
+		g.guiding.End = g.sentinel.Close
+	}
+	g.guiding.Name, g.guiding.Run = "sentinel", g.sentinel.Watch(&sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roster, o}, Failover: s.failover(o.Name, api)})
+	return nil
 }
 
 // ServeSentinel serves the Sentinel API on l until the node stops.
-func (n *Node) ServeSentinel(l net.Listener) error {
-	err := n.sentinel.Serve(l)
+func (g *guide) ServeSentinel(l net.Listener) error {
+	err := g.sentinel.Serve(l)
 	if errors.Is(err, sentinel.ErrClosed) {
 		return nil
 	}

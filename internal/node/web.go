@@ -45,8 +45,10 @@ func (m processMetrics) Collect(out chan<- prometheus.Metric) {
 // it serves clients or is a copy that counts, /active and /standby by role.
 func (n *Node) Web() http.Handler {
 	reg := prometheus.NewRegistry()
-	prometheus.WrapRegistererWith(prometheus.Labels{"cluster": n.o.Cluster, "node": n.o.Name}, reg).MustRegister(
-		n.group.Metrics(), processMetrics{n.server, n.o.LogLost}, collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
+	n.register(reg)
+	if n.o.Among == nil {
+		registerProcess(n.o.labelled(reg))
+	}
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
 	mux.Handle("/", statusPage(n.group.API(), n.o.Hosts))
@@ -58,8 +60,58 @@ func (n *Node) Web() http.Handler {
 		})
 	}
 	health("/livez", func() bool { return true })
-	health("/readyz", func() bool { return n.group.Ready() == nil })
+	health("/readyz", n.serves)
 	health("/active", n.group.Active)
 	health("/standby", func() bool { return n.group.Follows() })
+	return mux
+}
+
+func (n *Node) register(to prometheus.Registerer) {
+	n.o.labelled(to).MustRegister(n.group.Metrics(), processMetrics{n.server, n.o.LogLost})
+}
+
+func (n *Node) serves() bool { return n.group.Ready() == nil }
+
+func registerProcess(to prometheus.Registerer) {
+	to.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
+}
+
+// labelled says whose metrics they are.
+func (o *Options) labelled(r prometheus.Registerer) prometheus.Registerer {
+	labels := prometheus.Labels{"cluster": o.Cluster, "node": o.Name}
+	if o.Among != nil {
+		labels["group"] = o.Group
+	}
+	return prometheus.WrapRegistererWith(labels, r)
+}
+
+// Web is Node.Web for each group, with the metrics of all at /metrics. The process is ready when all are.
+func (g *Groups) Web() http.Handler {
+	own := prometheus.NewRegistry()
+	labelled := prometheus.WrapRegistererWith(prometheus.Labels{"cluster": g.o.Cluster, "node": g.o.Node}, own)
+	up := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "repld_group_up", Help: "1 while the group runs on this node"}, []string{"group"})
+	labelled.MustRegister(up)
+	registerProcess(labelled)
+	mux := g.route(func(p *place) http.Handler { return p.web })
+	mux.HandleFunc("/metrics", func(w http.ResponseWriter, r *http.Request) {
+		all := prometheus.Gatherers{own}
+		for name, at := range g.places {
+			runs := 0.0
+			if p := at.Load(); p.down == nil {
+				all, runs = append(all, p.metrics), 1
+			}
+			up.WithLabelValues(name).Set(runs)
+		}
+		promhttp.HandlerFor(all, promhttp.HandlerOpts{}).ServeHTTP(w, r)
+	})
+	mux.HandleFunc("/livez", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) {
+		for _, at := range g.places {
+			if p := at.Load(); p.down != nil || !p.serves() {
+				w.WriteHeader(http.StatusServiceUnavailable)
+				return
+			}
+		}
+	})
 	return mux
 }

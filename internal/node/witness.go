@@ -1,13 +1,11 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"sync"
@@ -26,7 +24,6 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
-	"repld/internal/redis/sentinel"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -34,25 +31,25 @@ import (
 // Witness is a node without data: it votes on the token and on who is alive, remembers the highest epoch (R3), and tells clients and people what it sees.
 // It is never promoted and never counts for R5.
 type Witness struct {
-	o        Options
-	dir      string
-	logger   *slog.Logger
-	lock     io.Closer
-	id       datadir.Identity
-	started  time.Time
-	mesh     *replicate.Mesh
-	members  *election.Members
-	fence    *failover.Fence
-	raft     *raftstore.Store // nil when the token is elsewhere
-	voter    *election.Voter
-	peers    *peers.Others
-	roster   *peers.Roster
-	alarms   *alarms.Board
-	events   *events.Log
-	hooks    *hooks.Runner
-	notes    *admit.Notes
-	sentinel *sentinel.Server
-	admin    http.Handler
+	o       Options
+	dir     string
+	logger  *slog.Logger
+	lock    io.Closer
+	id      datadir.Identity
+	started time.Time
+	mesh    *replicate.Mesh
+	members *election.Members
+	fence   *failover.Fence
+	raft    *raftstore.Store // nil when the token is elsewhere
+	voter   *election.Voter
+	peers   *peers.Others
+	roster  *peers.Roster
+	alarms  *alarms.Board
+	events  *events.Log
+	hooks   *hooks.Runner
+	notes   *admit.Notes
+	guide
+	admin http.Handler
 
 	sightings   election.Sightings
 	maintenance election.Maintenance
@@ -67,6 +64,7 @@ type Witness struct {
 // OpenWitness locks the data directory and recovers epoch and token log. The caller calls Run next, or Close.
 func OpenWitness(o Options) (_ *Witness, err error) {
 	o.EnsureDefaults()
+	o.Own.Witness = true
 	if err := o.validateWitness(); err != nil {
 		return nil, err
 	}
@@ -178,6 +176,7 @@ func (w *Witness) openParts() (err error) {
 		Logger: w.logger,
 	}
 	secure(&mesh, o.TLS, w.events)
+	o.ofGroup(&mesh)
 	w.members.Identify(&mesh)
 	w.certificate.id, w.certificate.events, w.certificate.alarms = o.TLS, w.events, w.alarms
 	if w.mesh, err = replicate.NewMesh(mesh); err != nil {
@@ -194,33 +193,20 @@ func (w *Witness) openParts() (err error) {
 		w.roster.Bump()
 	})
 	w.peers = peers.New(w.mesh, o.DataPeers)
-	w.roster = peers.NewRoster(w.profile, w.peers, group.Names(o.Peers), o.Gossip)
+	w.roster = peers.NewRoster(w.profile, w.peers, o.Gossip)
 	if err := w.newVoter(); err != nil {
 		return err
 	}
 	w.admin = admin.NewHandler(witnessAPI{w}, w.logger)
-	s := o.Sentinel
-	s.Name = cmp.Or(s.Name, o.Cluster)
-	w.sentinel, err = sentinel.New(sentinel.Options{
-		Name: s.Name, View: sentinelView{w.roster, o}, Failover: s.failover(o.Name, witnessAPI{w}), Password: s.Password, RedisVersion: o.Client.RedisVersion, DownAfter: w.roster.Window(), Files: o.Files, Notes: w.notes, Logger: w.logger,
-	})
-	return err
+	return w.guide.open(o, w.roster, witnessAPI{w}, w.notes, w.logger)
 }
 
 func (w *Witness) newVoter() (err error) {
 	o := &w.o
-	data, witnesses := o.Configured()
 	w.voter, err = election.New(election.Options{
-		Peers: group.Names(o.Peers), Interval: o.Heartbeat, Lease: o.Failover.Lease, Clock: o.Clock, Members: w.members, Detector: o.Detector(data, append(witnesses, o.Name)), Logger: w.logger,
-		Paths: func(peer string) int { return len(w.mesh.Paths(peer)) },
-		Dial: func(ctx context.Context, peer string, path int) (net.Conn, error) {
-			return w.mesh.DialPath(ctx, peer, election.LinkHeartbeat, path)
-		},
+		Mesh: w.mesh, Interval: o.Heartbeat, Lease: o.Failover.Lease, Clock: o.Clock, Members: w.members, Detector: o.Detector(), Logger: w.logger,
 		Node: witnessBallot{w},
 	})
-	if err == nil {
-		w.voter.Listen(w.mesh)
-	}
 	return err
 }
 
@@ -346,12 +332,13 @@ func (w *Witness) parts() []group.Part {
 		{Name: "data directory", Run: func(ctx context.Context) error { return datadir.Stay(ctx, w.o.FS, w.o.Dir) }},
 		{Name: "peer calls", Run: func(ctx context.Context) error { return peers.Serve(ctx, peerHTTP, w.mesh.Listener(peers.StreamHTTP)) }},
 		{Name: "sessions", Run: w.mesh.Run},
+		{Name: "peers", Run: func(ctx context.Context) error { return w.o.FollowRoster(ctx, w.mesh) }},
 		{Name: "roster", Run: w.roster.Run},
-		{Name: "sentinel", Run: w.sentinel.Run},
+		w.guiding,
 		{Name: "sightings", Run: w.sightings.Run},
 		{Name: "failure detector", Run: w.voter.Run},
 		{Name: "heartbeats", Run: w.voter.Beating},
-		{Name: "paths", Run: func(ctx context.Context) error { return w.voter.Route(ctx, w.mesh, w.alarms) }},
+		{Name: "paths", Run: func(ctx context.Context) error { return w.voter.Route(ctx, w.alarms) }},
 		{Name: "hooks", Run: w.hooks.Run},
 		{Name: "watchman", Run: alarms.NewWatchman(w.o.Name, w.alarms, func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }, w.voter.Silent).Run},
 		{Name: "strangers", Run: func(ctx context.Context) error {
@@ -378,16 +365,7 @@ func (w *Witness) Run(ctx context.Context) error {
 	case <-w.failed:
 		w.events.Record(events.Stop, "witness stops because it failed", slog.Any("error", w.failure))
 	}
-	var errs []error
-	for i := len(all) - 1; i >= 0; i-- {
-		all[i].cancel()
-		select {
-		case <-all[i].done:
-		case <-time.After(stopTimeout):
-			errs = append(errs, fmt.Errorf("%s does not stop", all[i].Name))
-		}
-	}
-	return w.close(errs)
+	return w.close(end(all))
 }
 
 // fail stops the witness with the reason (R10).
@@ -437,12 +415,3 @@ func (w *Witness) Ready() <-chan struct{} { return w.ready }
 
 // Handler is what the admin socket serves.
 func (w *Witness) Handler() http.Handler { return adminMux(w.passOn(w.admin)) }
-
-// ServeSentinel serves the Sentinel API on l until the witness stops.
-func (w *Witness) ServeSentinel(l net.Listener) error {
-	err := w.sentinel.Serve(l)
-	if errors.Is(err, sentinel.ErrClosed) {
-		return nil
-	}
-	return err
-}

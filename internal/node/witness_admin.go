@@ -111,7 +111,7 @@ func (a witnessAPI) Ready(context.Context) error {
 // Web is what monitoring may see over TCP.
 func (w *Witness) Web() http.Handler {
 	reg := prometheus.NewRegistry()
-	prometheus.WrapRegistererWith(prometheus.Labels{"cluster": w.o.Cluster, "node": w.o.Name}, reg).MustRegister(witnessMetrics{w})
+	w.register(reg)
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
 	mux.Handle("/", statusPage(witnessAPI{w}, w.o.Hosts))
@@ -123,11 +123,17 @@ func (w *Witness) Web() http.Handler {
 		})
 	}
 	health("/livez", func() bool { return true })
-	health("/readyz", func() bool { return witnessAPI{w}.Ready(context.Background()) == nil })
+	health("/readyz", w.serves)
 	health("/active", func() bool { return false })
 	health("/standby", func() bool { return false })
 	return mux
 }
+
+func (w *Witness) register(to prometheus.Registerer) {
+	w.o.labelled(to).MustRegister(witnessMetrics{w})
+}
+
+func (w *Witness) serves() bool { return witnessAPI{w}.Ready(context.Background()) == nil }
 
 // witnessMetrics collects what a witness says of itself at each scrape.
 type witnessMetrics struct{ w *Witness }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -21,6 +22,8 @@ import (
 type layout struct {
 	nodes []string
 	k     int
+	// spare are not started, and in no file but their own: they join.
+	spare []string
 	// data gives a node another data directory than the usual one.
 	data map[string]string
 	// addr gives nodes their addresses; default: free ports of loopback.
@@ -35,6 +38,7 @@ type layout struct {
 	stall     time.Duration // limits.stall, default as repld's
 	cluster   string        // default torture
 	segment   string        // bytes of a log segment, default 1MiB
+	side      bool          // there is a second group
 	more      string        // lines of every configuration
 }
 
@@ -76,7 +80,7 @@ func newFleet(dir string, o Options, l layout) (*fleet, error) {
 		return nil, err
 	}
 	f := &fleet{dir: dir, socks: socks, order: l.nodes, nodes: map[string]*node{}}
-	for _, name := range l.nodes {
+	for _, name := range slices.Concat(l.nodes, l.spare) {
 		n := &node{name: name, config: filepath.Join(dir, name+".yml"), data: filepath.Join(dir, name), log: filepath.Join(dir, name+".log")}
 		if d := l.data[name]; d != "" {
 			n.data = d
@@ -112,7 +116,12 @@ func (f *fleet) configOf(n *node, o Options, l layout) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("cluster: %s\nnode: %s\ndata: %s", cmp.Or(l.cluster, "torture"), n.name, n.data)
-	if len(l.nodes) > 1 {
+	if slices.Contains(l.spare, n.name) {
+		line("join:")
+		for _, o := range f.others(n.name) {
+			line("  - %q", o.addr)
+		}
+	} else if len(l.nodes) > 1 {
 		line("listen: %q", n.addr)
 		line("peers:")
 		for _, name := range f.order {
@@ -134,6 +143,9 @@ func (f *fleet) configOf(n *node, o Options, l layout) string {
 	}
 	if l.automatic {
 		line("failover: {mode: automatic, backoff: 0s}")
+	}
+	if l.side {
+		line("groups: [{name: default, wal: {retain: 512MiB}}, {name: %s, client: {socket: %s}}]", sideGroup, n.client+sideGroup)
 	}
 	b.WriteString(l.more)
 	text := b.String()

@@ -32,7 +32,7 @@ func (p *play) judge() error {
 		return err
 	}
 	dirs := map[string]string{}
-	for _, n := range p.fleet.nodes {
+	for _, n := range p.fleet.others("") {
 		dirs[n.name] = n.data
 	}
 	whole, err := history.Stitch(dirs)

@@ -29,6 +29,7 @@ func scenarios() []scenario {
 		lossyScenario(),
 		wireScenario(),
 		partitionScenario(),
+		membersScenario(),
 		saturationScenario(),
 		straceScenario(),
 		fullScenario(),

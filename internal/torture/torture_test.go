@@ -145,6 +145,10 @@ func TestWire(t *testing.T) { runShort(t, "wire", false) }
 // Faults: W1, W2 (nftables, both ways and one way); W5 (1 to 20 % of packets dropped); H8 (promotion on both sides)
 func TestPartition(t *testing.T) { runShort(t, "partition", false) }
 
+// TestMembers holds R1, R2 and R16 while nodes are exchanged.
+// Faults: M1, M2 (SIGKILL and nftables during a replacement in two groups)
+func TestMembers(t *testing.T) { runShort(t, "members", false) }
+
 // TestStrace holds R10 and R12 with system calls that fail or hang.
 // Faults: D4 (EIO of fdatasync); D5 (ENOSPC of pwrite64); D17 (fdatasync that does not return)
 func TestStrace(t *testing.T) { runShort(t, "strace", false) }

@@ -21,22 +21,24 @@ import (
 // Spec declares a cluster.
 type Spec struct {
 	Nodes        []NodeSpec
-	K            int           // sync k of every node
-	Automatic    bool          // failover.mode automatic, with a token store that the nodes share
-	Token        string        // section token in YAML's flow style, like {store: raft}; default: as Automatic says. Only for processes
-	Shrink       time.Duration // sync.policy shrink after so long, 0 = the default; needs a token store that the nodes share. Only for processes
-	Failover     string        // more settings of the section failover, as YAML lines with two spaces before them; only for processes
-	Client       string        // more settings of the section client, as YAML lines with two spaces before them; only for processes
-	StandbyReads bool          // standbys serve reads
-	SentinelTLS  string        // certificate of the Sentinel API, its key beside it: FILE.crt, FILE.key
-	Sentinel     bool          // clients reach each node over TCP too, and each node serves the Sentinel API for the group "test"
-	Web          bool          // each node serves health and metrics over HTTP; only for processes
-	Forward      bool          // standbys forward the commands of clients on their sockets to the active
-	Segment      int64         // bytes of a log segment, 0 = default
-	Retain       int64         // log budget in bytes, 0 = default
-	Commit       time.Duration // commit timeout, 0 = default
-	Stall        time.Duration // stall limit, 0 = default
-	Plain        bool          // nodes talk in plain text, for proxies that look into it; else TLS with certificates of the cluster's own
+	K            int                // sync k of every node
+	Automatic    bool               // failover.mode automatic, with a token store that the nodes share
+	Token        string             // section token in YAML's flow style, like {store: raft}; default: as Automatic says. Only for processes
+	Shrink       time.Duration      // sync.policy shrink after so long, 0 = the default; needs a token store that the nodes share. Only for processes
+	Failover     string             // more settings of the section failover, as YAML lines with two spaces before them; only for processes
+	Client       string             // more settings of the section client, as YAML lines with two spaces before them; only for processes
+	StandbyReads bool               // standbys serve reads
+	SentinelTLS  string             // certificate of the Sentinel API, its key beside it: FILE.crt, FILE.key
+	Sentinel     bool               // clients reach each node over TCP too, and each node serves the Sentinel API for the group "test"
+	Web          bool               // each node serves health and metrics over HTTP; only for processes
+	Forward      bool               // standbys forward the commands of clients on their sockets to the active
+	Segment      int64              // bytes of a log segment, 0 = default
+	Retain       int64              // log budget in bytes, 0 = default
+	Commit       time.Duration      // commit timeout, 0 = default
+	Stall        time.Duration      // stall limit, 0 = default
+	More         func(*Node) string // further lines of a node's file; only for processes
+	Group        string             // that the nodes stand for, where More lists no default one
+	Plain        bool               // nodes talk in plain text, for proxies that look into it; else TLS with certificates of the cluster's own
 }
 
 // NodeSpec declares a node.
@@ -81,12 +83,15 @@ type Cluster struct {
 // Node is one node of a Cluster.
 type Node struct {
 	Name   string
-	Dir    string // its data directory
-	Addr   string // peers
-	Socket string // clients
-	TCP    string // clients, with Spec.Sentinel
-	Guide  string // its Sentinel API, with Spec.Sentinel
-	Web    string // health and metrics, with Spec.Web
+	Dir    string   // its data directory
+	Addr   string   // peers
+	Socket string   // clients
+	TCP    string   // clients, with Spec.Sentinel
+	Guide  string   // its Sentinel API, with Spec.Sentinel
+	Web    string   // health and metrics, with Spec.Web
+	Listen string   // instead of Addr from its next start on, of which no other file knows
+	join   []string // it is in no file but its own
+	group  string   // see Cluster.Group
 	admin  string
 	c      *Cluster
 	spec   NodeSpec
@@ -115,17 +120,7 @@ func start(t testing.TB, spec Spec, make func(*Node) runner) *Cluster {
 	c := &Cluster{t: t, Spec: spec, Dir: dir, nodes: map[string]*Node{}}
 	t.Cleanup(c.close)
 	for _, s := range spec.Nodes {
-		n := &Node{Name: s.Name, Dir: filepath.Join(dir, s.Name), Addr: FreeAddr(t), c: c, spec: s}
-		n.Socket, n.admin = filepath.Join(dir, s.Name+".sock"), filepath.Join(dir, s.Name+".adm")
-		n.client = redis.NewClient(&redis.Options{Network: "unix", Addr: n.Socket, MaxRetries: -1, ReadTimeout: 30 * time.Second, DisableIdentity: true})
-		if spec.Sentinel {
-			n.TCP, n.Guide = FreeAddr(t), FreeAddr(t)
-		}
-		if spec.Web {
-			n.Web = FreeAddr(t)
-		}
-		c.nodes[s.Name] = n
-		c.order = append(c.order, s.Name)
+		c.declare(s)
 	}
 	if c.secure() {
 		if err := c.issue(); err != nil {
@@ -144,6 +139,26 @@ func start(t testing.TB, spec Spec, make func(*Node) runner) *Cluster {
 	}
 	c.WaitMeshed()
 	return c
+}
+
+func (c *Cluster) declare(s NodeSpec) *Node {
+	dir, t, spec := c.Dir, c.t, c.Spec
+	n := &Node{Name: s.Name, Dir: filepath.Join(dir, s.Name), Addr: FreeAddr(t), c: c, spec: s, group: spec.Group}
+	n.Socket, n.admin = filepath.Join(dir, s.Name+".sock"), filepath.Join(dir, s.Name+".adm")
+	n.client = n.dial()
+	if spec.Sentinel {
+		n.TCP, n.Guide = FreeAddr(t), FreeAddr(t)
+	}
+	if spec.Web {
+		n.Web = FreeAddr(t)
+	}
+	c.nodes[s.Name] = n
+	c.order = append(c.order, s.Name)
+	return n
+}
+
+func (n *Node) dial() *redis.Client {
+	return redis.NewClient(&redis.Options{Network: "unix", Addr: n.Socket, MaxRetries: -1, ReadTimeout: 30 * time.Second, DisableIdentity: true})
 }
 
 // tokenDir is where a cluster with Automatic has its token.
@@ -297,7 +312,12 @@ func (n *Node) must(what string, err error) {
 func (n *Node) Redis() *redis.Client { return n.client }
 
 // Admin is a client of the node's admin API.
-func (n *Node) Admin() *admin.Client { return admin.NewClient(n.admin) }
+func (n *Node) Admin() *admin.Client {
+	if n.group != "" {
+		return admin.NewClient(n.admin).Of(n.group)
+	}
+	return admin.NewClient(n.admin)
+}
 
 // Config is the path of the node's configuration file.
 func (n *Node) Config() string { return filepath.Join(n.c.Dir, n.Name+".yml") }

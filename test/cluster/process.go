@@ -112,6 +112,15 @@ func (n *Node) config() string {
 	line("cluster: test")
 	line("node: %s", n.Name)
 	line("data: %s", n.Dir)
+	if s.More != nil {
+		line("%s", s.More(n))
+	}
+	if n.Listen != "" {
+		line("listen: %q", n.Listen)
+	}
+	if n.join != nil {
+		return b.String() + n.joining()
+	}
 	if len(s.Nodes) > 1 {
 		if f := n.tls(); n.c.secure() {
 			line("tls: {ca: %s, cert: %s, key: %s}", f.CA, f.Cert, f.Key)
@@ -119,7 +128,7 @@ func (n *Node) config() string {
 			line("insecure: true")
 		}
 		line("peers:")
-		for _, o := range n.c.Nodes() {
+		for _, o := range n.c.Nodes()[:len(s.Nodes)] {
 			role := "data"
 			if o.spec.Witness {
 				role = "witness"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,7 @@ type Writers struct {
 	target  atomic.Pointer[Node]
 	moved   sync.Cond // the target changed, or stop
 	movedMu sync.Mutex
+	tookMu  sync.Mutex
 	stopped atomic.Bool
 	all     []*writer
 	wg      sync.WaitGroup
@@ -32,7 +34,8 @@ type writer struct {
 	next    int
 	unknown int
 	refused int
-	last    atomic.Int64 // acked in all
+	took    []time.Duration // since Percentile was asked; under Writers.tookMu
+	last    atomic.Int64    // acked in all
 }
 
 // StartWriters starts n writers on node target.
@@ -83,6 +86,18 @@ func (w *Writers) Troubles() (refused, unknown int) {
 	return refused, unknown
 }
 
+// Percentile is of the times of the writes that were acked since it was called last.
+func (w *Writers) Percentile(p int) time.Duration {
+	all := []time.Duration{0}
+	w.tookMu.Lock()
+	for _, x := range w.all {
+		all, x.took = append(all, x.took...), nil
+	}
+	w.tookMu.Unlock()
+	slices.Sort(all)
+	return all[(len(all)-1)*p/100]
+}
+
 // WaitAcked waits until more writes have been acked than before.
 func (w *Writers) WaitAcked(more int, limit time.Duration) {
 	w.t.Helper()
@@ -111,11 +126,15 @@ func (w *Writers) writeTo(x *writer, node *Node, client *redis.Client) {
 	for !w.stopped.Load() && w.target.Load() == node {
 		n := x.next
 		x.next++
+		began := time.Now()
 		err := client.Set(context.Background(), key(x.id, n), n, 0).Err()
 		switch {
 		case err == nil:
 			x.acked = append(x.acked, n)
 			x.last.Add(1)
+			w.tookMu.Lock()
+			x.took = append(x.took, time.Since(began))
+			w.tookMu.Unlock()
 		case Refused(err):
 			x.refused++
 			return

@@ -2,6 +2,15 @@ package mutants
 
 // Finding failure, electing, reading, and what clients are told.
 var electionMutants = []Mutant{
+	{Name: "roster-not-merged", Rule: "R16", File: "failover/members.go",
+		Find:    "= o.Roster, o.Leaving",
+		Replace: "= m.Roster, o.Leaving", Layers: layers(failoverTests.only("TestRoster"))},
+	{Name: "roster-of-the-candidate-alone", Rule: "R8", File: "failover/decide.go",
+		Find:    "range holders(q.Nodes, q.Candidate, q.Answers)",
+		Replace: "range q.Nodes", Layers: layers(failoverTests.only("TestRoster"))},
+	{Name: "roster-address-proves-death", Rule: "R14", File: "internal/group/heartbeat/paths.go",
+		Find:    "return l.heard.Load() == 0",
+		Replace: "return false", Layers: layers(room("heartbeat").only("TestNewAddress"))},
 	{Name: "lease-without-margin", Rule: "C2", Critical: true, File: "failover/lease.go",
 		Find:    "min(length, l.o.Length) - l.o.Margin}",
 		Replace: "min(length, l.o.Length)}", Layers: layers(failoverTests.only("TestLease"))},

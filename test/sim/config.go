@@ -12,6 +12,8 @@ import (
 
 // Config is everything that a life is told beforehand.
 type Config struct {
+	Late int // so many of the Nodes, the last ones, are in no other node's configuration: they Join
+
 	Seed      uint64
 	Nodes     int
 	K         int             // acks that a commit needs
@@ -89,6 +91,7 @@ const (
 	NoWitness  Kind = "no-witness"  // the witness loses power, and is started again after For
 	CutWitness Kind = "cut-witness" // nothing arrives at the witness for For; Arg 1: nor from it
 	Renew      Kind = "renew"       // a clean stop of node, and a start after For with other settings
+	Join       Kind = "join"        // a person adds node, with Arg 1 in the place of peer
 	Remove     Kind = "remove"      // a person takes node out of the cluster, for good
 	Pause      Kind = "pause"       // a person at node pauses automatic failover, for For
 )
@@ -96,7 +99,7 @@ const (
 // fault reports whether the kind is a fault and not a person's word.
 func (k Kind) fault() bool {
 	switch k {
-	case Promote, Twice, Force, Switchover, Demote, Pause, Renew, Remove:
+	case Promote, Twice, Force, Switchover, Demote, Pause, Renew, Remove, Join:
 		return false
 	}
 	return true

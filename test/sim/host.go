@@ -33,6 +33,7 @@ type host struct {
 	disk        *faultfs.Disk
 	incarnation uint64      // counts disks
 	renewed     atomic.Bool // it has new settings from its next start on
+	invited     atomic.Bool // a late one: some node knew its name
 	proc        *process
 	starting    bool
 	stays       int // faults that keep it down
@@ -114,7 +115,8 @@ func (h *host) options(p *process) node.Options {
 	if c.Witness {
 		o.Peers = append(o.Peers, group.Peer{Name: witnessName, Addr: witnessName, Witness: true})
 	}
-	for i := range c.Nodes {
+	o.Own.Addr = h.name
+	for i := range max(c.Nodes-c.Late, h.id) {
 		if i != h.id {
 			o.Peers = append(o.Peers, group.Peer{Name: name(i), Addr: name(i)})
 		}
@@ -147,6 +149,9 @@ func (h *host) running() *process {
 
 // start starts a process, unless one runs or something keeps it down.
 func (h *host) start() {
+	if h.id >= h.l.c.Nodes-h.l.c.Late && !h.invited.Load() {
+		return
+	}
 	h.mu.Lock()
 	if h.proc != nil || h.starting || h.gone || h.stays > 0 || h.l.over() {
 		h.mu.Unlock()

@@ -138,6 +138,9 @@ func (l *life) inject(e Event, r *rand.Rand) {
 		l.post(h, admin.PathPause, admin.PauseRequest{Reason: "for a test"})
 		l.after(e.For, func() { l.post(h, admin.PathPause, admin.PauseRequest{Resume: true}) })
 		done()
+	case Join:
+		l.all.Go(func() { l.join(h, peer, e.Arg == 1) })
+		done()
 	case Remove:
 		l.remove(h)
 		done()

@@ -90,11 +90,12 @@ type life struct {
 	workers  []*history.Worker
 	loyal    sync.WaitGroup // clients that stay with an active that was cut off
 
-	mu    sync.Mutex
-	calm  bool
-	stats Stats
-	now   map[Kind]int // faults that last now
-	since time.Time    // of the last change of now
+	mu      sync.Mutex
+	calm    bool
+	joining int // persons who add a node
+	stats   Stats
+	now     map[Kind]int // faults that last now
+	since   time.Time    // of the last change of now
 }
 
 // Run lives one life. It must be called in a synctest bubble.

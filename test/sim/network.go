@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
+	"strings"
 	"sync"
 	"time"
 )
@@ -167,6 +168,7 @@ func (e *endpoint) listen() (net.Listener, error) {
 
 // dial is node.Options.Dial. While a direction is cut it waits until ctx ends, as TCP would.
 func (e *endpoint) dial(ctx context.Context, to string) (net.Conn, error) {
+	to, _, _ = strings.Cut(to, ":") // a host has one port
 	n := e.net
 	pause := time.NewTimer(2 * n.late(e.name, to))
 	defer pause.Stop()

@@ -53,13 +53,13 @@ func (h *host) isGone() bool {
 	return h.gone
 }
 
-// left lists the nodes that have left as a process knows it, and the one that is leaving.
+// left lists the nodes that have left as a process knows it, and the one that is leaving or joining.
 func (l *life) left(p *process) (left []string, leaving string) {
 	for _, m := range p.node.Status(context.Background(), true).Members {
 		switch m.Stage {
 		case admin.StageLeft:
 			left = append(left, m.Node)
-		case admin.StageLeaving:
+		case admin.StageLeaving, admin.StageJoining:
 			leaving = m.Node
 		}
 	}

@@ -26,3 +26,17 @@ func TestNodesLeave(t *testing.T) {
 		t.Error("no node has left")
 	}
 }
+
+// TestNodesJoin lives those of DrawJoins (R1, R2, R5, R6, R16). None is healthy before its node is a member.
+// Faults: M1 (simulated kills, power cuts and partitions)
+func TestNodesJoin(t *testing.T) {
+	all, from := Stats{Kinds: map[Kind]int{}}, setting(t, "REPLD_FROM", 1)
+	for n := range setting(t, "REPLD_SEEDS", 4) {
+		r := live(t, DrawJoins(from+n), nil)
+		all.add(r.Stats)
+		if r.Err != nil {
+			t.Errorf("REPLD_FROM=%d REPLD_SEEDS=1 repeats it with this test:\n%s", from+n, r.Report())
+		}
+	}
+	t.Logf("%+v", all)
+}

@@ -147,9 +147,15 @@ func (l *life) unhealthy(level bool) string {
 		return "the active is down"
 	}
 	s := p.status()
+	l.mu.Lock()
+	joining := l.joining
+	l.mu.Unlock()
+	if joining > 0 {
+		return "a node is not added yet"
+	}
 	left, leaving := l.left(p)
 	if leaving != "" {
-		return leaving + " has not left yet"
+		return leaving + " has not left or joined yet"
 	}
 	if n := l.c.Nodes - 1 - len(left); s.Sync.K != min(l.c.K, n) || len(s.Sync.Members) != n || s.Degraded != "" {
 		return fmt.Sprintf("the sync set of %s is %v, %s", a.name, s.Sync, s.Degraded)

@@ -54,7 +54,7 @@ func (w *witness) options(p *watching, fs *faultfs.FS) node.Options {
 		o.Failover.Mode = group.FailoverAutomatic
 	}
 	w.l.token(&o)
-	for i := range c.Nodes {
+	for i := range c.Nodes - c.Late {
 		o.Peers = append(o.Peers, group.Peer{Name: name(i), Addr: name(i)})
 	}
 	return o

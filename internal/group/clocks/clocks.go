@@ -20,7 +20,7 @@ type Nodes struct {
 	lease func() failover.Mono
 	wall  func() time.Time
 	skew  time.Duration // of wall
-	nodes int           // this one among them
+	nodes func() int    // this one among them
 
 	correct atomic.Int64 // nanoseconds that make this node's clock agree with the majority's; 0 while it is not outvoted
 
@@ -39,7 +39,7 @@ const (
 )
 
 // NewNodes compares the clocks of so many nodes. This node's is the host's, and skew.
-func NewNodes(nodes int, lease func() failover.Mono, skew time.Duration) *Nodes {
+func NewNodes(nodes func() int, lease func() failover.Mono, skew time.Duration) *Nodes {
 	c := &Nodes{lease: lease, wall: func() time.Time { return time.Now().Add(skew) }, skew: skew, nodes: nodes}
 	c.mu.zero = map[string]int64{}
 	return c
@@ -83,7 +83,7 @@ func (c *Nodes) outvotedLocked() time.Duration {
 		}
 	}
 	slices.Sort(all)
-	for i, need := 0, c.nodes/2+1; i+need <= len(all); i++ {
+	for i, need := 0, c.nodes()/2+1; i+need <= len(all); i++ {
 		if some := all[i : i+need]; some[need-1]-some[0] <= clockSlack {
 			return some[need/2]
 		}

@@ -38,7 +38,7 @@ func TestClocksDiffer(t *testing.T) {
 			t.Fatal(err)
 		}
 		alarms, now, lease := alarms.New(journal), time.Now(), failover.Mono(time.Hour)
-		clocks := NewNodes(c.nodes, func() failover.Mono { return lease }, 0)
+		clocks := NewNodes(func() int { return c.nodes }, func() failover.Mono { return lease }, 0)
 		clocks.wall = func() time.Time { return now }
 		for peer, d := range c.ahead {
 			clocks.Heard(peer, now.Add(d).UnixNano(), lease)

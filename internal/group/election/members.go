@@ -28,8 +28,9 @@ type Members struct {
 	logger      *slog.Logger
 	fail        func(error) // the record cannot be written: this node must not promise anything more (R10)
 
-	record atomic.Pointer[failover.Members] // on disk; replaced, never changed in place
-	write  sync.Mutex
+	record  atomic.Pointer[failover.Members] // on disk; replaced, never changed in place
+	write   sync.Mutex
+	changed atomic.Pointer[chan struct{}]
 }
 
 // OpenMembers reads the record that lies in dir; node and incarnation are this node's own.
@@ -40,6 +41,7 @@ func OpenMembers(files vfs.FS, dir, node, incarnation string, logger *slog.Logge
 		return nil, fmt.Errorf("record of members: %w", err)
 	}
 	m.record.Store(record)
+	m.changed.Store(new(make(chan struct{})))
 	if record.IsOut(node) {
 		return nil, m.errRemoved()
 	}
@@ -60,6 +62,9 @@ func (m *Members) Dismiss() {
 
 func (m *Members) Get() *failover.Members { return m.record.Load() }
 
+// Changed is closed when the record is replaced after the call.
+func (m *Members) Changed() <-chan struct{} { return *m.changed.Load() }
+
 // Change replaces the record by what next makes of it: durable on return. next returns its argument if there is nothing to change.
 func (m *Members) Change(next func(*failover.Members) *failover.Members) error {
 	m.write.Lock()
@@ -75,6 +80,7 @@ func (m *Members) Change(next func(*failover.Members) *failover.Members) error {
 		return err
 	}
 	m.record.Store(now)
+	close(*m.changed.Swap(new(make(chan struct{}))))
 	if now.IsOut(m.node) {
 		m.fail(m.errRemoved())
 	}

@@ -2,12 +2,16 @@ package election
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/crew"
 	"repld/internal/group/alarms"
+	"repld/internal/group/heartbeat"
 	"repld/replicate"
 )
 
@@ -46,35 +50,58 @@ func (r *route) look(heard []failover.Mono, silence failover.Mono) failover.Mono
 	return newest
 }
 
-// Route keeps each session on the best path that works, and raises an alarm for each that does not.
-func (v *Voter) Route(ctx context.Context, mesh *replicate.Mesh, board *alarms.Board) error {
-	routes := map[string]*route{}
-	for _, peer := range v.o.Peers {
-		if n := len(mesh.Paths(peer)); n > 1 {
-			routes[peer] = &route{paths: make([]path, n)}
+// paths are those on which heartbeats are sent.
+func (v *Voter) paths() (all []heartbeat.Path, changed <-chan struct{}) {
+	named, changed := v.o.Mesh.Named()
+	for _, p := range named {
+		for _, addr := range p.Links() {
+			all = append(all, heartbeat.Path{Peer: p.Name, Addr: addr})
 		}
 	}
-	if len(routes) == 0 {
-		return nil
+	return all, changed
+}
+
+func (v *Voter) dial(ctx context.Context, to heartbeat.Path) (net.Conn, error) {
+	if v.o.Members.Get().IsOut(to.Peer) {
+		return nil, errors.New("it was removed from the cluster")
 	}
+	return v.o.Mesh.DialAt(ctx, to.Peer, LinkHeartbeat, to.Addr)
+}
+
+// Route keeps each session on the best path that works, and raises an alarm for each that does not.
+func (v *Voter) Route(ctx context.Context, board *alarms.Board) error {
+	crew.Keep(ctx, func() (several []*replicate.Peer, changed <-chan struct{}) {
+		named, changed := v.o.Mesh.Named()
+		for _, p := range named {
+			if len(p.Paths()) > 1 {
+				several = append(several, &p)
+			}
+		}
+		return several, changed
+	}, func(ctx context.Context, p *replicate.Peer) { v.route(ctx, p, board) })
+	return nil
+}
+
+func (v *Voter) route(ctx context.Context, peer *replicate.Peer, board *alarms.Board) {
+	addrs := peer.Paths()
+	r := route{paths: make([]path, len(addrs))}
 	t := time.NewTicker(v.o.Interval)
 	defer t.Stop()
-	for {
+	for now := failover.Mono(0); ctx.Err() == nil; {
 		select {
 		case <-t.C:
 		case <-ctx.Done():
-			return nil
 		}
-		for peer, r := range routes {
-			now := r.look(v.agent.Heard(peer), failover.Mono(3*v.o.Interval))
-			mesh.Prefer(peer, r.now)
-			addrs := mesh.Paths(peer)
-			for i, p := range r.paths {
-				if name := fmt.Sprint(alarmPath, peer, " ", i+1); p.down && now-p.since >= pathAlarmAfter && !v.o.Members.Get().IsOut(peer) {
-					board.Raise(name, fmt.Sprintf("node %s does not answer at %s, but at %s: look at that network", peer, addrs[i], addrs[r.now]))
-				} else {
-					board.Clear(name)
-				}
+		if heard := v.agent.Heard(peer.Name); len(heard) == len(addrs) {
+			now = r.look(heard, failover.Mono(3*v.o.Interval))
+			v.o.Mesh.Prefer(peer.Name, r.now)
+		}
+		watched := ctx.Err() == nil && !v.o.Members.Get().IsOut(peer.Name)
+		for i, p := range r.paths[:len(addrs)-len(peer.Spare)] {
+			if name := fmt.Sprint(alarmPath, peer.Name, " ", i+1); watched && p.down && now-p.since >= pathAlarmAfter {
+				board.Raise(name, fmt.Sprintf("node %s does not answer at %s, but at %s: look at that network", peer.Name, addrs[i], addrs[r.now]))
+			} else {
+				board.Clear(name)
 			}
 		}
 	}

@@ -48,12 +48,10 @@ type Candidate interface {
 
 // Options configure a voter.
 type Options struct {
-	Peers     []string
+	Mesh      *replicate.Mesh
 	Interval  time.Duration
 	Lease     time.Duration
 	Detector  failover.DetectorOptions
-	Dial      func(ctx context.Context, peer string, path int) (net.Conn, error)
-	Paths     func(peer string) int // default: one
 	Clock     func() failover.Mono
 	Clocks    *clocks.Nodes // default: by the host's
 	Members   *Members
@@ -91,8 +89,9 @@ type judgement struct {
 }
 
 func New(o Options) (v *Voter, err error) {
+	named, _ := o.Mesh.Named()
 	if o.Clocks == nil {
-		o.Clocks = clocks.NewNodes(len(o.Peers)+1, o.Clock, 0)
+		o.Clocks = clocks.NewNodes(func() int { return len(v.peers()) + 1 }, o.Clock, 0)
 	}
 	v = &Voter{o: o, observations: make(chan failover.Observation, 256), judged: make(chan judgement), done: make(chan struct{}), sayer: newSayer(o.Clocks.Own), Clocks: o.Clocks}
 	v.suspects.Store(new([]string))
@@ -100,25 +99,21 @@ func New(o Options) (v *Voter, err error) {
 	if o.Candidate == nil {
 		v.o.Candidate = noCandidate{}
 	}
-	if epoch, holder := o.Node.Obeys(); epoch > 0 && len(o.Peers) > 0 {
+	if epoch, holder := o.Node.Obeys(); epoch > 0 && len(named) > 0 {
 		v.promise.Length = failover.Mono(max(o.Lease, o.Members.Get().Lease)) // the lease may have been longer before the start
 		v.promise.Start(holder, epoch, o.Clock())
 	}
 	v.promise.Length = failover.Mono(o.Lease)
 	v.agent, err = heartbeat.NewAgent(heartbeat.Options{
-		Peers: o.Peers, Interval: o.Interval, Dial: o.Dial, Paths: o.Paths, Clock: o.Clock, Logger: o.Logger,
+		Peers: v.paths, Interval: o.Interval, Dial: v.dial, Clock: o.Clock, Logger: o.Logger,
 		Beat:     v.beat,
 		Answer:   v.answer,
 		Answered: v.answered,
 		Lost:     func(peer string) { v.Post(failover.LinkLost{Node: peer}) },
 		Refused:  func(peer string) { v.Post(failover.LinkRefused{Node: peer}) },
 	})
+	o.Mesh.HandleLink(LinkHeartbeat, func(peer replicate.PeerInfo, c net.Conn) { v.agent.Serve(peer.Node, c) })
 	return v, err
-}
-
-// Listen takes the peers' links.
-func (v *Voter) Listen(mesh *replicate.Mesh) {
-	mesh.HandleLink(LinkHeartbeat, func(peer replicate.PeerInfo, c net.Conn) { v.agent.Serve(peer.Node, c) })
 }
 
 // Post tells the detector something.
@@ -322,8 +317,11 @@ func (v *Voter) answered(peer string, r heartbeat.Response, sent failover.Mono, 
 	v.o.Node.Acked(peer, r.Ack, sent)
 }
 
-// peers are those of the Peers that were not removed.
-func (v *Voter) peers() []string { return v.o.Members.Get().Present(v.o.Peers) }
+// peers are those that were not removed.
+func (v *Voter) peers() []string {
+	names, _ := v.o.Mesh.Names()
+	return v.o.Members.Get().Present(names)
+}
 
 // Beats yields the newest word of each peer.
 func (v *Voter) Beats(yield func(failover.Beat)) {

@@ -1,15 +1,13 @@
 package election
 
 import (
-	"context"
-	"errors"
 	"log/slog"
-	"net"
 	"testing"
 	"time"
 
 	"repld/failover"
 	"repld/internal/group/heartbeat"
+	"repld/replicate"
 	"repld/wal"
 )
 
@@ -19,11 +17,14 @@ func TestNoPromiseToTheDead(t *testing.T) {
 	now := failover.Mono(time.Hour)
 	known := new(Members)
 	known.record.Store(new(failover.Members))
+	mesh, err := replicate.NewMesh(replicate.MeshOptions{Cluster: "test", Node: "b", Peers: []replicate.Peer{{Name: "a"}, {Name: "c"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
 	v, err := New(Options{
 		Members: known,
-		Peers:   []string{"a", "c"}, Interval: 100 * time.Millisecond, Lease: 500 * time.Millisecond, Clock: func() failover.Mono { return now },
+		Mesh:    mesh, Interval: 100 * time.Millisecond, Lease: 500 * time.Millisecond, Clock: func() failover.Mono { return now },
 		Node: obeysA{}, Logger: slog.New(slog.DiscardHandler),
-		Dial: func(context.Context, string, int) (net.Conn, error) { return nil, errors.New("nobody") },
 	})
 	if err != nil {
 		t.Fatal(err)

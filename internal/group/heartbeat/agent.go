@@ -13,31 +13,28 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/crew"
 )
 
-// Options configure an Agent. All but Paths, Interval, Timeout and Logger are required.
+// Options configure an Agent. All but Interval, Timeout and Logger are required.
 type Options struct {
-	Peers    []string
-	Paths    func(peer string) int                                              // how many lead to a peer, default one
-	Interval time.Duration                                                      // between heartbeats to a peer, default 100 ms
-	Timeout  time.Duration                                                      // of a dial, a write, and of waiting for answers; default ten intervals
-	Dial     func(ctx context.Context, peer string, path int) (net.Conn, error) // the node handshake included
-	Beat     func() failover.Beat                                               // what this node says of itself now
-	Clock    func() failover.Mono                                               // the clock of the lease
-	Answer   func(peer string, r Request) Response                              // to a peer's request; Seq is filled in. Must not block for long
-	Answered func(peer string, r Response, sent failover.Mono, poll bool)       // a peer's answer to what was sent at sent
-	Lost     func(peer string)                                                  // a connection was closed or reset by the peer's end
-	Refused  func(peer string)                                                  // the peer's host says that nobody listens
-	Logger   *slog.Logger                                                       // default: discard
+	Peers    func() ([]Path, <-chan struct{})                             // the channel is closed when they are others
+	Interval time.Duration                                                // between heartbeats to a peer, default 100 ms
+	Timeout  time.Duration                                                // of a dial, a write, and of waiting for answers; default ten intervals
+	Dial     func(ctx context.Context, to Path) (net.Conn, error)         // the node handshake included
+	Beat     func() failover.Beat                                         // what this node says of itself now
+	Clock    func() failover.Mono                                         // the clock of the lease
+	Answer   func(peer string, r Request) Response                        // to a peer's request; Seq is filled in. Must not block for long
+	Answered func(peer string, r Response, sent failover.Mono, poll bool) // a peer's answer to what was sent at sent
+	Lost     func(peer string)                                            // a connection was closed or reset by the peer's end
+	Refused  func(peer string)                                            // the peer's host says that nobody listens
+	Logger   *slog.Logger                                                 // default: discard
 }
 
 // EnsureDefaults fills in what was left out.
 func (o *Options) EnsureDefaults() {
 	if o.Interval == 0 {
 		o.Interval = 100 * time.Millisecond
-	}
-	if o.Paths == nil {
-		o.Paths = func(string) int { return 1 }
 	}
 	if o.Timeout == 0 {
 		o.Timeout = 10 * o.Interval
@@ -49,7 +46,7 @@ func (o *Options) EnsureDefaults() {
 
 // Validate reports what cannot work.
 func (o *Options) Validate() error {
-	if o.Dial == nil || o.Beat == nil || o.Clock == nil || o.Answer == nil || o.Answered == nil || o.Lost == nil || o.Refused == nil || o.Interval < 0 {
+	if o.Peers == nil || o.Dial == nil || o.Beat == nil || o.Clock == nil || o.Answer == nil || o.Answered == nil || o.Lost == nil || o.Refused == nil || o.Interval < 0 {
 		return errors.New("heartbeat: all callbacks are required")
 	}
 	return nil
@@ -58,14 +55,14 @@ func (o *Options) Validate() error {
 // Agent sends heartbeats to all peers and answers theirs.
 type Agent struct {
 	o     Options
-	links map[string]paths
+	links atomic.Pointer[map[string]paths] // replaced by Run
 }
 
 // link is this node's own connection to a peer, on one path.
 type link struct {
 	agent   *Agent
 	peer    string
-	path    int
+	to      Path
 	heard   atomic.Int64  // when the last answer came, by Clock; 0: none yet
 	refused atomic.Bool   // the last dial was
 	kick    chan struct{} // capacity 1: send a heartbeat now
@@ -84,22 +81,15 @@ func NewAgent(o Options) (*Agent, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	a := &Agent{o: o, links: map[string]paths{}}
-	for _, p := range o.Peers {
-		for path := range o.Paths(p) {
-			a.links[p] = append(a.links[p], &link{agent: a, peer: p, path: path, kick: make(chan struct{}, 1), polls: make(chan *ask, 1)})
-		}
-	}
+	a := &Agent{o: o}
+	a.links.Store(&map[string]paths{})
+	a.relink()
 	return a, nil
 }
 
 // Run sends until ctx ends.
 func (a *Agent) Run(ctx context.Context) error {
-	var all sync.WaitGroup
-	for l := range a.each {
-		all.Go(func() { l.run(ctx) })
-	}
-	all.Wait()
+	crew.Keep(ctx, a.relink, func(ctx context.Context, l *link) { l.run(ctx) })
 	return nil
 }
 
@@ -115,7 +105,7 @@ func (a *Agent) Kick() {
 
 // Poll asks all peers and calls done for each, once, on some goroutine; with nil for one that is not connected or does not answer.
 func (a *Agent) Poll(p failover.Poll, done func(peer string, v *failover.Vote)) {
-	for _, all := range a.links {
+	for _, all := range *a.links.Load() {
 		l := all.freshest()
 		q := &ask{poll: p, done: func(v *failover.Vote) { done(l.peer, v) }}
 		select {
@@ -174,7 +164,7 @@ func (l *link) run(ctx context.Context) {
 				pause = o.Interval / 100
 				continue // dial at once
 			}
-		} else if l.agent.links[l.peer].refused() {
+		} else if l.agent.paths(l.peer).refused() {
 			o.Refused(l.peer)
 		}
 		if err != nil && err.Error() != last && ctx.Err() == nil {
@@ -189,7 +179,7 @@ func (l *link) run(ctx context.Context) {
 func (l *link) dial(ctx context.Context) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.agent.o.Timeout)
 	defer cancel()
-	return l.agent.o.Dial(ctx, l.peer, l.path)
+	return l.agent.o.Dial(ctx, l.to)
 }
 
 // rest waits, and answers polls meanwhile: the peer cannot be asked.

@@ -70,16 +70,16 @@ func newFabric(t *testing.T, ctx context.Context, names ...string) *fabric {
 	began := time.Now()
 	for _, n := range names {
 		s := &site{name: n, answered: make(chan Response, 1000), vote: failover.Vote{Support: true}}
-		var peers []string
+		var peers []Path
 		for _, p := range names {
 			if p != n {
-				peers = append(peers, p)
+				peers = append(peers, Path{Peer: p})
 			}
 		}
 		var err error
 		s.agent, err = NewAgent(Options{
-			Peers: peers,
-			Dial:  func(ctx context.Context, p string, _ int) (net.Conn, error) { return f.dial(ctx, n, p) },
+			Peers: func() ([]Path, <-chan struct{}) { return peers, nil },
+			Dial:  func(ctx context.Context, p Path) (net.Conn, error) { return f.dial(ctx, n, p.Peer) },
 			Beat:  func() failover.Beat { return failover.Beat{Node: n} },
 			Clock: func() failover.Mono { return failover.Mono(time.Since(began)) },
 			Answer: func(_ string, r Request) Response {

@@ -3,6 +3,7 @@ package heartbeat
 import (
 	"context"
 	"net"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -17,12 +18,12 @@ func TestOnePathProvesNoDeath(t *testing.T) {
 		f := newFabric(t, t.Context(), "a", "b")
 		a := f.sites["a"]
 		o := a.agent.o
-		o.Paths = func(string) int { return 2 }
-		o.Dial = func(ctx context.Context, peer string, path int) (net.Conn, error) {
-			if path == 0 {
+		o.Peers = func() ([]Path, <-chan struct{}) { return []Path{{"b", "closed"}, {"b", "open"}}, nil }
+		o.Dial = func(ctx context.Context, to Path) (net.Conn, error) {
+			if to.Addr == "closed" {
 				return nil, syscall.ECONNREFUSED
 			}
-			return f.dial(ctx, "a", peer)
+			return f.dial(ctx, "a", to.Peer)
 		}
 		agent, err := NewAgent(o)
 		if err != nil {
@@ -39,6 +40,42 @@ func TestOnePathProvesNoDeath(t *testing.T) {
 		time.Sleep(o.Interval)
 		if a.lost.Load() == 0 || a.refused.Load() == 0 {
 			t.Error("a death on both paths is not proven")
+		}
+	})
+}
+
+// TestNewAddressProvesNoDeath: a peer that is refused where it never answered may well be alive where it was (R14).
+// Faults: M5 (dials refused)
+func TestNewAddressProvesNoDeath(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newFabric(t, t.Context(), "a", "b").sites["a"]
+		o, moved := a.agent.o, make(chan struct{})
+		o.Peers = func() ([]Path, <-chan struct{}) {
+			select {
+			case <-moved:
+				return []Path{{"b", "new"}}, nil
+			default:
+				return []Path{{"b", "old"}}, moved
+			}
+		}
+		var tried atomic.Bool
+		o.Dial = func(ctx context.Context, to Path) (net.Conn, error) {
+			if to.Addr == "old" {
+				return a.agent.o.Dial(ctx, to)
+			}
+			tried.Store(true)
+			return nil, syscall.ECONNREFUSED
+		}
+		agent, err := NewAgent(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() { _ = agent.Run(t.Context()) }()
+		time.Sleep(time.Second)
+		close(moved)
+		time.Sleep(time.Second)
+		if !tried.Load() || a.refused.Load() > 0 {
+			t.Errorf("new address tried: %t, refusals told: %d", tried.Load(), a.refused.Load())
 		}
 	})
 }

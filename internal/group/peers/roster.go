@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"repld/internal/base/crew"
 	"repld/wal"
 )
 
@@ -46,7 +47,7 @@ type Heard struct {
 type Roster struct {
 	self     func() Profile // without Version
 	ask      func(ctx context.Context, peer string, in rosterRequest, out *Profile) error
-	names    []string // of the peers
+	names    func() ([]string, <-chan struct{}) // of the peers
 	interval time.Duration
 
 	mu struct {
@@ -58,8 +59,8 @@ type Roster struct {
 	}
 }
 
-func NewRoster(self func() Profile, p *Others, names []string, interval time.Duration) *Roster {
-	r := &Roster{self: self, names: names, interval: interval}
+func NewRoster(self func() Profile, p *Others, interval time.Duration) *Roster {
+	r := &Roster{self: self, names: p.Mesh.Names, interval: interval}
 	r.ask = func(ctx context.Context, peer string, in rosterRequest, out *Profile) error {
 		return p.Call(ctx, peer, PathRoster, in, out)
 	}
@@ -124,11 +125,7 @@ func (r *Roster) Me() Profile {
 
 // Run keeps asking all peers until ctx ends.
 func (r *Roster) Run(ctx context.Context) error {
-	var all sync.WaitGroup
-	for _, name := range r.names {
-		all.Go(func() { r.listen(ctx, name) })
-	}
-	all.Wait()
+	crew.Keep(ctx, r.names, r.listen)
 	return nil
 }
 

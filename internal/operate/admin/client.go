@@ -25,8 +25,9 @@ const (
 // Client asks one node. It is safe for concurrent use. Requests last as long as their context: long work has no bound of its own here,
 // the node bounds each of its steps (R12).
 type Client struct {
-	http *http.Client
-	name string // of what is asked, for errors
+	http   *http.Client
+	name   string // of what is asked, for errors
+	prefix string // of all paths
 }
 
 // NewClient returns a client for the admin socket at path.
@@ -155,7 +156,7 @@ func (c *Client) get(ctx context.Context, path string, into any) error {
 
 // open asks and returns the answer, which the caller closes.
 func (c *Client) open(ctx context.Context, path string) (io.ReadCloser, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://repld"+path, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://repld"+c.prefix+path, nil)
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", c.name, err)
 	}
@@ -173,7 +174,7 @@ func (c *Client) stream(ctx context.Context, path string, body any, on func(Even
 	if err != nil {
 		return Event{}, fmt.Errorf("encode request: %w", err)
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://repld"+path, bytes.NewReader(text))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://repld"+c.prefix+path, bytes.NewReader(text))
 	if err != nil {
 		return Event{}, fmt.Errorf("ask %s: %w", c.name, err)
 	}

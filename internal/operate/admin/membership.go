@@ -32,18 +32,51 @@ type RemoveResult struct {
 	Told    bool        `json:"told"`            // the node was there to learn of it
 }
 
-// PathAdd has a node come back that was removed: POST AddRequest → Events; Result is an AddResult.
+// PathAdd takes a node in: POST AddRequest → Events; Result is an AddResult.
 const PathAdd = "/v1/nodes/add"
 
-// AddRequest has Node come back, with an empty data directory.
+// AddRequest takes Node in, with an empty data directory.
 type AddRequest struct {
-	Node string `json:"node"`
+	Node     string   `json:"node"`
+	Addrs    []string `json:"addrs,omitempty"` // where the others reach it; none: where it was before it left
+	Witness  bool     `json:"witness,omitempty"`
+	Replaces string   `json:"replaces,omitempty"` // is removed for it; a witness is replaced by one
+	Plan     bool     `json:"plan,omitempty"`
 }
 
-// AddResult says that it is a member.
+// AddResult is what was done, or with Plan would be.
 type AddResult struct {
-	Node    string `json:"node"`
-	Already bool   `json:"already,omitempty"` // it was one before
+	Node     string      `json:"node"`
+	Plan     bool        `json:"plan,omitempty"`
+	Allowed  bool        `json:"allowed"`
+	Already  bool        `json:"already,omitempty"` // it was a member before
+	Reasons  []string    `json:"reasons,omitempty"` // why it is refused
+	Witness  bool        `json:"witness,omitempty"`
+	Replaces string      `json:"replaces,omitempty"`
+	Nodes    []string    `json:"nodes"` // afterwards
+	Sync     wal.SyncSet `json:"sync"`  // afterwards
+	Join     []string    `json:"join"`  // for its configuration
+}
+
+// PathAddress gives a node other addresses: POST AddressRequest → Events; Result is an AddressResult.
+const PathAddress = "/v1/nodes/address"
+
+// AddressRequest says where the others reach Node from now on.
+type AddressRequest struct {
+	Node  string   `json:"node"`
+	Addrs []string `json:"addrs"`
+	Plan  bool     `json:"plan,omitempty"`
+}
+
+// AddressResult is what was done, or with Plan would be.
+type AddressResult struct {
+	Node    string   `json:"node"`
+	Plan    bool     `json:"plan,omitempty"`
+	Allowed bool     `json:"allowed"`
+	Already bool     `json:"already,omitempty"`
+	Reasons []string `json:"reasons,omitempty"` // why it is refused
+	Was     []string `json:"was"`
+	Addrs   []string `json:"addrs"`
 }
 
 // Stages of a Member.
@@ -57,6 +90,7 @@ const (
 // Member is what the cluster has decided about a node.
 type Member struct {
 	Node  string `json:"node"`
+	Addr  string `json:"addr,omitempty"`
 	Stage string `json:"stage"`           // member, leaving or left
 	Vote  bool   `json:"vote"`            // it counts when the nodes decide who is active
 	Waits string `json:"waits,omitempty"` // of one that leaves: for what
@@ -66,6 +100,7 @@ type Member struct {
 type Membership interface {
 	Remove(ctx context.Context, req RemoveRequest, emit func(Event)) (RemoveResult, error)
 	Add(ctx context.Context, req AddRequest, emit func(Event)) (AddResult, error)
+	SetAddress(ctx context.Context, req AddressRequest, emit func(Event)) (AddressResult, error)
 }
 
 func serveMembership(mux *http.ServeMux, s *service, handler Handler) {
@@ -77,6 +112,10 @@ func serveMembership(mux *http.ServeMux, s *service, handler Handler) {
 		mux.HandleFunc(PathAdd, work(s, true, func(ctx context.Context, r AddRequest, emit func(Event)) (Event, error) {
 			out, err := h.Add(ctx, r, emit)
 			return Event{Add: &out}, err
+		}))
+		mux.HandleFunc(PathAddress, work(s, true, func(ctx context.Context, r AddressRequest, emit func(Event)) (Event, error) {
+			out, err := h.SetAddress(ctx, r, emit)
+			return Event{Address: &out}, err
 		}))
 	}
 }
@@ -90,11 +129,20 @@ func (c *Client) Remove(ctx context.Context, req RemoveRequest, on func(Event)) 
 	return *end.Remove, err
 }
 
-// Add has a node come back that was removed.
+// Add takes a node in.
 func (c *Client) Add(ctx context.Context, req AddRequest, on func(Event)) (AddResult, error) {
 	end, err := c.stream(ctx, PathAdd, req, on)
 	if end.Add == nil {
 		return AddResult{}, noResult(c.name, err)
 	}
 	return *end.Add, err
+}
+
+// SetAddress gives a node other addresses.
+func (c *Client) SetAddress(ctx context.Context, req AddressRequest, on func(Event)) (AddressResult, error) {
+	end, err := c.stream(ctx, PathAddress, req, on)
+	if end.Address == nil {
+		return AddressResult{}, noResult(c.name, err)
+	}
+	return *end.Address, err
 }

@@ -189,7 +189,7 @@ func importOf(q url.Values) (r ImportRequest, err error) {
 
 // Import has the active take in a file.
 func (c *Client) Import(ctx context.Context, req ImportRequest, file io.Reader) (ImportResult, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://repld"+req.Path(), io.NopCloser(file))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://repld"+c.prefix+req.Path(), io.NopCloser(file))
 	if err != nil {
 		return ImportResult{}, fmt.Errorf("ask %s: %w", c.name, err)
 	}
@@ -220,7 +220,7 @@ func (c *Client) Export(ctx context.Context, req ExportRequest, file io.Writer) 
 	if req.Times {
 		path += "?times=1"
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://repld"+path, nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://repld"+c.prefix+path, nil)
 	if err != nil {
 		return out, fmt.Errorf("ask %s: %w", c.name, err)
 	}

@@ -31,7 +31,8 @@ const (
 // ClusterStatus is what one node knows of the whole cluster at Time.
 type ClusterStatus struct {
 	Cluster string       `json:"cluster"`
-	Asked   string       `json:"asked"` // the node that answered
+	Group   string       `json:"group,omitempty"` // unless it is the default one
+	Asked   string       `json:"asked"`           // the node that answered
 	Time    time.Time    `json:"time"`
 	Epoch   wal.Epoch    `json:"epoch"`            // the highest epoch among the nodes that answered
 	Active  string       `json:"active,omitempty"` // its active, empty if no node that answered is active at it
@@ -285,6 +286,7 @@ type Event struct {
 
 	Remove  *RemoveResult  `json:"remove,omitempty"`
 	Add     *AddResult     `json:"add,omitempty"`
+	Address *AddressResult `json:"address,omitempty"`
 	Promote *PromoteResult `json:"promote,omitempty"`
 	Verify  *VerifyResult  `json:"verify,omitempty"`
 	Hold    *HoldResult    `json:"hold,omitempty"`

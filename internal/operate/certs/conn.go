@@ -43,13 +43,13 @@ func (i *Identity) WrapServer(ctx context.Context, c net.Conn) (net.Conn, error)
 	return i.shake(ctx, tls.Server(c, i.config()))
 }
 
-// WrapClient runs the dialer's handshake with the node that it wants to reach.
+// WrapClient runs the dialer's handshake with the node that it wants to reach; with "" the caller has to Verify who is there.
 func (i *Identity) WrapClient(ctx context.Context, c net.Conn, peer string) (net.Conn, error) {
 	cfg := i.config()
 	cfg.ServerName = peer
 	inner := cfg.VerifyConnection
 	cfg.VerifyConnection = func(s tls.ConnectionState) error {
-		if err := inner(s); err != nil {
+		if err := inner(s); err != nil || peer == "" {
 			return err
 		}
 		return checkName(s.PeerCertificates[0], i.o.Cluster, peer)

@@ -82,11 +82,14 @@ func (c *Config) check(p *problems) {
 	c.checkTLS(p)
 	c.checkAccess(p)
 	c.checkMode(p)
+	c.checkSockets(p)
+	c.checkClient(p)
+	if c.HasToJoin() {
+		return // the rest hangs on what it will be told
+	}
 	c.checkSync(p)
 	c.checkToken(p)
 	c.checkRole(p)
-	c.checkSockets(p)
-	c.checkClient(p)
 	c.checkSentinel(p)
 	c.checkFailover(p)
 	c.checkShip(p)
@@ -126,7 +129,7 @@ func (c *Config) checkShip(p *problems) {
 
 // wrong reports a contradiction, unless the value could not even be read, which says enough.
 func (c *Config) wrong(p *problems, key, format string, args ...any) {
-	if p.unread[key] {
+	if p.unread[key] || c.told(key) {
 		return
 	}
 	p.add(key, c.sources[key], format, args...)
@@ -134,7 +137,7 @@ func (c *Config) wrong(p *problems, key, format string, args ...any) {
 
 // unwise reports what has no effect, or cannot do what it is there for. A start accepts it with a warning, because it always did; whoever checks the settings is refused.
 func (c *Config) unwise(p *problems, key, format string, args ...any) {
-	if !p.unread[key] {
+	if !p.unread[key] && !c.told(key) {
 		from := c.sources[key]
 		p.unwise = append(p.unwise, Problem{Key: key, Place: from.String(), Message: fmt.Sprintf(format, args...), line: from.line})
 	}
@@ -242,7 +245,7 @@ func (c *Config) checkTLS(p *problems) {
 	switch {
 	case c.TLS.Set() && c.Insecure:
 		c.wrong(p, "insecure", "contradicts tls: traffic between nodes is either encrypted or in plain text")
-	case len(c.Peers) > 0 && !c.TLS.Set() && !c.Insecure && !p.unread["insecure"]:
+	case len(c.Peers)+len(c.Join) > 0 && !c.TLS.Set() && !c.Insecure && !p.unread["insecure"]:
 		c.wrong(p, "tls", "has to be set: nodes show each other certificates, see replctl certs; or write `insecure: true` to have their traffic in plain text on a trusted network")
 	}
 }

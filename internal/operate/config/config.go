@@ -3,6 +3,8 @@ package config
 import (
 	"io/fs"
 	"time"
+
+	"gopkg.in/yaml.v3"
 )
 
 // Mode says when a standby applies what it has received.
@@ -38,13 +40,14 @@ const (
 
 // Config is everything that one repld process is told. Sizes are bytes; paths are absolute after Load.
 type Config struct {
-	Cluster  string `key:"cluster" doc:"name of the cluster, the same on every node (a-z, 0-9, -, at most 32)"`
-	Node     string `key:"node" doc:"name of this node, unique in the cluster, like a, db_1 or db1.example.com (a-z, 0-9, -, _ and ., at most 63)"`
-	Data     string `key:"data" kind:"path" doc:"folder of this node's log and state; one node a folder"`
-	Listen   string `key:"listen" doc:"address that the other nodes connect to (default: this node's own address in peers, else 127.0.0.1:7600)"`
-	Announce string `key:"announce" doc:"address shown to people when it differs from listen"`
-	Peers    []Peer `key:"peers" doc:"every node of the cluster, this one too, so that the list is the same on all of them; as a flag: a=host:port,b=host:port"`
-	Insecure bool   `key:"insecure" default:"false" doc:"consent to traffic between nodes in plain text; has to be written out when peers are set without tls"`
+	Cluster  string   `key:"cluster" doc:"name of the cluster, the same on every node (a-z, 0-9, -, at most 32)"`
+	Node     string   `key:"node" doc:"name of this node, unique in the cluster, like a, db_1 or db1.example.com (a-z, 0-9, -, _ and ., at most 63)"`
+	Data     string   `key:"data" kind:"path" doc:"folder of this node's log and state; one node a folder"`
+	Listen   string   `key:"listen" doc:"address that the other nodes connect to (default: this node's own address in peers, else 127.0.0.1:7600)"`
+	Announce string   `key:"announce" doc:"address shown to people when it differs from listen"`
+	Peers    []Peer   `key:"peers" doc:"every node of the cluster, this one too, so that the list is the same on all of them; as a flag: a=host:port,b=host:port"`
+	Join     []string `key:"join" doc:"instead of peers: addresses of data nodes, one of which tells this node its peers and the settings that must agree, after replctl node add"`
+	Insecure bool     `key:"insecure" default:"false" doc:"consent to traffic between nodes in plain text; has to be written out when peers are set without tls"`
 
 	Role Role `key:"role" default:"data" oneof:"data witness" doc:"witness: votes on the token and answers heartbeats, holds no data, serves no clients"`
 
@@ -78,11 +81,17 @@ type Config struct {
 	Checkpoints Checkpoints `key:"checkpoints"`
 	Ship        Ship        `key:"ship"`
 
+	// Group is the one that these settings are for.
+	Group string `key:"-"`
+	// Groups are the settings of each entry of groups; none without that list.
+	Groups []*Config `key:"-"`
+
 	// Warnings are oddities that are not errors, for the log.
 	Warnings []string `key:"-"`
 	// Dangers are those of them that let strangers in, for an alarm.
 	Dangers []string `key:"-"`
 
+	listed  *yaml.Node        // groups, as in the file
 	sources map[string]source // key → where its value came from
 }
 
@@ -131,7 +140,7 @@ type Token struct {
 // Etcd is where the etcd cluster is that keeps the token.
 type Etcd struct {
 	Endpoints    []string `key:"endpoints" doc:"addresses of the etcd cluster, like https://192.0.2.21:2379"`
-	Prefix       string   `key:"prefix" default:"/repld" doc:"the token is the key PREFIX/CLUSTER/default/token"`
+	Prefix       string   `key:"prefix" default:"/repld" doc:"the token is the key PREFIX/CLUSTER/GROUP/token"`
 	User         string   `key:"user" doc:"name to authenticate with (default: none)"`
 	PasswordFile string   `key:"password_file" kind:"path" doc:"file with the user's password, mode 0600"`
 	CA           string   `key:"ca" kind:"path" doc:"certificate authority of the etcd servers (default: that of the system)"`
@@ -178,7 +187,7 @@ type Client struct {
 // Sentinel is the Sentinel API, by which Redis clients find the active.
 type Sentinel struct {
 	Listen       string `key:"listen" doc:"host:port of the Sentinel API (default: none; clients expect port 26379)"`
-	Name         string `key:"name" doc:"what clients call the group (default: the cluster's name)"`
+	Name         string `key:"name" doc:"what clients call the group (default: its name; for the group default the cluster's)"`
 	Announce     string `key:"announce" doc:"host:port of this node's Sentinel API as clients reach it (default: listen)"`
 	PasswordFile string `key:"password_file" kind:"path" doc:"file with the password that Sentinel clients must send, mode 0600 (default: none is asked for)"`
 

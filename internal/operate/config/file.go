@@ -24,7 +24,13 @@ type file struct {
 	nodes map[string]*yaml.Node // leaf settings by key
 	keys  map[string]int        // line of each key, mappings too
 
+	groups *yaml.Node // nil if it has none
+
 	broken bool // it is no YAML: nothing is known of its settings
+}
+
+func newFile(name string) *file {
+	return &file{name: name, nodes: map[string]*yaml.Node{}, keys: map[string]int{}}
 }
 
 // readFile parses the file at path and reports unknown and repeated keys to p. An unreadable file is an error of its own.
@@ -42,7 +48,7 @@ func readFile(path string, known []field, p *problems) (*file, error) {
 }
 
 func parseFile(name string, text []byte, known []field, p *problems) *file {
-	f := &file{name: name, nodes: map[string]*yaml.Node{}, keys: map[string]int{}}
+	f := newFile(name)
 	if len(text) > maxFileBytes {
 		p.add("", source{kind: "file", name: name}, "larger than %d bytes", maxFileBytes)
 		return f
@@ -117,7 +123,9 @@ func (f *file) walk(n *yaml.Node, prefix string, known []field, p *problems) {
 		}
 		f.keys[key] = k.Line
 		switch {
-		case unset(v) && hasField(known, key):
+		case unset(v) && (hasField(known, key) || key == "groups"):
+		case key == "groups":
+			f.groups = v
 		case hasField(known, key):
 			f.nodes[key] = v
 		case slices.ContainsFunc(known, func(x field) bool { return strings.HasPrefix(x.key, key+".") }):

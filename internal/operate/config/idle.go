@@ -4,7 +4,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 )
 
 // ineffective lists settings that nothing reads, and when: who writes one believes that it has an effect. A key that ends with a dot or a low line stands for all that begin so. What was refused at a start
@@ -14,10 +13,7 @@ var ineffective = []struct {
 	why  string
 	keys []string
 }{
-	{func(c *Config) bool { return c.Role == RoleWitness }, "a witness holds no data and serves no clients", []string{
-		"client.", "sync.", "hooks.on_role_change", "hooks.pre_promote", "wal.", "state.", "limits.bulk_rate", "limits.digest_rate", "limits.commit_timeout", "limits.script", "limits.queue_bytes", "disk.", "scrub.", "verify.",
-		"objectives.", "drill.", "archive.", "checkpoints.", "ship.", "probe.", "failover.priority", "failover.max_loss_",
-	}},
+	{func(c *Config) bool { return c.Role == RoleWitness }, "a witness holds no data and serves no clients", ofData},
 	{func(c *Config) bool { return len(c.Peers) == 0 }, "this node stands alone, without peers", []string{
 		"tls.", "sync.policy", "sync.members", "failover.", "heartbeat.listen", "heartbeat.suspect", "client.forward",
 	}},
@@ -38,6 +34,12 @@ var ineffective = []struct {
 	{func(c *Config) bool { return len(c.Drill.Command) == 0 }, "drill.command is not set", []string{"drill.timeout"}},
 }
 
+// ofData are the settings of nodes that hold data.
+var ofData = []string{
+	"client.", "sync.", "hooks.on_role_change", "hooks.pre_promote", "wal.", "state.", "limits.bulk_rate", "limits.digest_rate", "limits.commit_timeout", "limits.script", "limits.queue_bytes", "disk.", "scrub.", "verify.",
+	"objectives.", "drill.", "archive.", "checkpoints.", "ship.", "probe.", "failover.priority", "failover.max_loss_",
+}
+
 // idle says which settings nothing reads, and why. One that is as declared is harmless: print-config writes them all.
 func (c *Config) idle() map[string]string {
 	out, declared := map[string]string{}, fields(&Config{})
@@ -55,11 +57,8 @@ func (c *Config) idle() map[string]string {
 
 func (c *Config) whyIdle(key string) string {
 	for _, x := range ineffective {
-		for _, k := range x.keys {
-			begins := strings.HasSuffix(k, ".") || strings.HasSuffix(k, "_")
-			if (k == key || begins && strings.HasPrefix(key, k)) && x.when(c) {
-				return x.why
-			}
+		if among(key, x.keys) && x.when(c) {
+			return x.why
 		}
 	}
 	return ""

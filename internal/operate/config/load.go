@@ -44,7 +44,7 @@ func Flags(set *pflag.FlagSet) {
 // Load reads, merges and checks the settings. Its error is an *Error when the settings are at fault; then they are returned as far as they could be read, for whoever looks for more that is wrong. Paths of the file are relative to the file's
 // folder, all others to the working directory.
 func Load(o LoadOptions) (*Config, error) {
-	c := &Config{sources: map[string]source{}}
+	c := &Config{Group: DefaultGroup, sources: map[string]source{}}
 	all := fields(c)
 	p := &problems{unread: map[string]bool{}}
 	var in *file
@@ -64,14 +64,13 @@ func Load(o LoadOptions) (*Config, error) {
 	for _, f := range all {
 		from := origin(f, in, o.Flags)
 		c.sources[f.key] = from
-		c.set(f, v, from, in, p)
+		c.set(f, v.GetString(f.key), from, in, p)
 	}
-	c.complete()
-	c.check(p)
-	if !o.WithoutSecrets {
-		c.readSecrets(p)
-		c.checkPrograms(p)
-		c.checkKeys(p)
+	if in != nil && in.groups != nil {
+		c.loadGroups(in, o, p)
+	} else {
+		c.readJoined(o, p)
+		c.finish(o, p)
 	}
 	if o.Strict {
 		p.list = append(p.list, p.unwise...)
@@ -82,6 +81,17 @@ func Load(o LoadOptions) (*Config, error) {
 	}
 	c.Warnings = append(unknownEnv(all), c.Warnings...)
 	return c, p.err()
+}
+
+// finish completes and checks what was read.
+func (c *Config) finish(o LoadOptions, p *problems) {
+	c.complete()
+	c.check(p)
+	if !o.WithoutSecrets {
+		c.readSecrets(p)
+		c.checkPrograms(p)
+		c.checkKeys(p)
+	}
 }
 
 // merged lets viper put flag, environment, file and default in their order.
@@ -127,7 +137,7 @@ func origin(f field, in *file, flags *pflag.FlagSet) source {
 }
 
 // set decodes f. A value of the file is decoded from its node, because viper has lost its place and exact text by then.
-func (c *Config) set(f field, v *viper.Viper, from source, in *file, p *problems) {
+func (c *Config) set(f field, text string, from source, in *file, p *problems) {
 	before := len(p.list)
 	defer func() { p.unread[f.key] = len(p.list) > before }()
 	switch from.kind {
@@ -139,19 +149,29 @@ func (c *Config) set(f field, v *viper.Viper, from source, in *file, p *problems
 		}
 		fallthrough
 	default:
-		if err := f.setText(v.GetString(f.key)); err != nil {
+		if err := f.setText(text); err != nil {
 			p.add(f.key, from, "%v", err)
 			return
 		}
 	}
 	if f.value.Type() == typeSize {
-		c.checkUnit(f, v.GetString(f.key), from, p)
+		c.checkUnit(f, text, from, p)
 	}
 	if f.path && f.value.String() != "" {
 		if s := f.value.String(); strings.HasPrefix(s, "~") || strings.Contains(s, "$") {
 			c.unwise(p, f.key, "%s is taken as it stands: neither ~ nor $ means anything here; write the whole path", s)
 		}
 		f.value.SetString(c.absolute(f.value.String(), from))
+	}
+}
+
+// take sets what a further file says, of the keys that are wanted.
+func (c *Config) take(in *file, wanted func(key string) bool, p *problems) {
+	for _, f := range fields(c) {
+		if n := in.nodes[f.key]; n != nil && wanted(f.key) {
+			c.sources[f.key] = in.at(n)
+			c.set(f, n.Value, in.at(n), in, p)
+		}
 	}
 }
 

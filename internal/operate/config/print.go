@@ -34,6 +34,9 @@ func (c *Config) Print() ([]byte, error) {
 	root, idle := &yaml.Node{Kind: yaml.MappingNode}, c.idle()
 	for _, f := range fields(c) {
 		n := f.node()
+		if c.told(f.key) || (c.listed != nil || len(c.Join) > 0) && c.sources[f.key].kind == "default" {
+			continue // written out, it would go before what follows from the cluster or for a group
+		}
 		if n == nil || (f.key == "sync.shrink_after" && c.Sync.Policy == PolicyBlock) || (idle[f.key] != "" && c.sources[f.key].kind == "default") {
 			continue // it would be refused when it is written
 		}
@@ -57,11 +60,23 @@ func (c *Config) Print() ([]byte, error) {
 		}
 		into.Content = append(into.Content, key, n)
 	}
+	if c.listed != nil {
+		root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: "groups"}, withoutSecrets(c.listed))
+	}
 	text, err := yaml.Marshal(root)
 	if err != nil {
 		return nil, fmt.Errorf("print configuration: %w", err)
 	}
 	return text, nil
+}
+
+// withoutSecrets copies a part of the file, but for comments and for passwords in addresses.
+func withoutSecrets(n *yaml.Node) *yaml.Node {
+	out := &yaml.Node{Kind: n.Kind, Style: n.Style, Tag: n.Tag, Value: secret.URL(n.Value)}
+	for _, inner := range n.Content {
+		out.Content = append(out.Content, withoutSecrets(inner))
+	}
+	return out
 }
 
 // child returns the mapping called name in n, appended when it is not there yet.

@@ -3,7 +3,6 @@ package config
 import (
 	"maps"
 	"reflect"
-	"slices"
 	"strings"
 )
 
@@ -28,7 +27,7 @@ func (c *Config) Reload(next *Config) (now *Config, waiting []string) {
 		if reflect.DeepEqual(f.value.Interface(), n.value.Interface()) || !chosen {
 			continue
 		}
-		if isLive(f.key) && (!strings.HasSuffix(f.key, "_file") || (f.value.String() == "") == (n.value.String() == "")) {
+		if among(f.key, live) && (!strings.HasSuffix(f.key, "_file") || (f.value.String() == "") == (n.value.String() == "")) {
 			f.value.Set(n.value)
 			now.sources[f.key] = next.sources[f.key]
 			continue
@@ -36,10 +35,6 @@ func (c *Config) Reload(next *Config) (now *Config, waiting []string) {
 		waiting = append(waiting, f.key)
 	}
 	return now, waiting
-}
-
-func isLive(key string) bool {
-	return slices.ContainsFunc(live, func(l string) bool { return l == key || strings.HasSuffix(l, ".") && strings.HasPrefix(key, l) })
 }
 
 // secrets are the contents of the files that hold some, always in the same order.

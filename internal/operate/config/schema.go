@@ -3,6 +3,7 @@ package config
 import (
 	"io/fs"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 )
@@ -77,4 +78,11 @@ func (f field) flagName() string {
 
 func (f field) envName() string {
 	return envPrefix + "_" + strings.ToUpper(strings.ReplaceAll(f.key, ".", "_"))
+}
+
+// among reports whether keys has key. One that ends with a dot or a low line stands for all that begin so.
+func among(key string, keys []string) bool {
+	return slices.ContainsFunc(keys, func(k string) bool {
+		return k == key || (strings.HasSuffix(k, ".") || strings.HasSuffix(k, "_")) && strings.HasPrefix(key, k)
+	})
 }

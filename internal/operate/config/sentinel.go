@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"net"
 	"strings"
 )
@@ -23,7 +24,7 @@ func (c *Config) checkSentinel(p *problems) {
 	if anyHost(s.Listen) && s.Announce == "" {
 		c.wrong(p, "sentinel.announce", "has to be set, because sentinel.listen %s names no host", s.Listen)
 	}
-	if c.Role != RoleWitness && c.Reach() == "" {
+	if c.Role != RoleWitness && c.Reach() == "" && (c.Group == DefaultGroup || c.Client.TCP != "") {
 		c.wrong(p, "sentinel.listen", "needs an address that clients can be sent to: set client.tcp, and client: host:port in this node's entry of peers if client.tcp names no host")
 	}
 }
@@ -52,4 +53,12 @@ func anyHost(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	ip := net.ParseIP(host)
 	return err == nil && (host == "" || ip != nil && ip.IsUnspecified())
+}
+
+// SentinelName is what Sentinel clients call the group.
+func (c *Config) SentinelName() string {
+	if c.Group == DefaultGroup {
+		return cmp.Or(c.Sentinel.Name, c.Cluster)
+	}
+	return cmp.Or(c.Sentinel.Name, c.Group)
 }

@@ -17,14 +17,8 @@ import (
 
 // Options configure a Server. The zero value of a field means its default.
 type Options struct {
-	// Name is what clients call the group ("mymaster" in many examples). Required.
-	Name string
-	// View tells who is who. Required.
-	View View
 	// Password is asked for by AUTH or HELLO before anything else; "" asks nobody.
 	Password server.Secret
-	// Failover hands the group over to a standby and returns when that is done, for SENTINEL FAILOVER. Default: nobody may ask for it here.
-	Failover func(context.Context) error
 	// RedisVersion is what HELLO and INFO say. Default "7.0.15".
 	RedisVersion string
 	// DownAfter is how long a node may be silent, as told to clients; for display.
@@ -81,9 +75,6 @@ func (o *Options) EnsureDefaults() {
 
 // Validate reports what cannot be worked with.
 func (o *Options) Validate() error {
-	if o.Name == "" || o.View == nil {
-		return fmt.Errorf("sentinel options: name and view are required")
-	}
 	if o.MaxClients < 0 || o.MaxOutputBytes < 0 {
 		return fmt.Errorf("sentinel options: max clients %d, max output bytes %d: must be positive", o.MaxClients, o.MaxOutputBytes)
 	}
@@ -93,7 +84,7 @@ func (o *Options) Validate() error {
 // ErrClosed is returned by Serve after Close.
 var ErrClosed = errors.New("sentinel server closed")
 
-// Server serves the Sentinel API. Run publishes changes; Serve accepts connections.
+// Server serves the Sentinel API. Watch tells of a group; Serve accepts connections.
 type Server struct {
 	opts    Options
 	limits  resp.Limits
@@ -102,13 +93,14 @@ type Server struct {
 	door    *admit.Gate
 	guesses admit.Guesses
 	secret  atomic.Pointer[server.Secret]
-	named   atomic.Pointer[Instance] // the master that a client was told last
-	ctx     context.Context          // ends with Close
+	ctx     context.Context // ends with Close
 	stop    context.CancelFunc
+	serving chan struct{} // closed by the first Serve: until then nobody can be told anything
 
 	mu struct {
 		sync.Mutex
 		closed    bool
+		groups    []*Group // by name; replaced, never changed in place
 		lastID    int64
 		conns     map[*conn]struct{}
 		listeners map[net.Listener]struct{}
@@ -121,7 +113,7 @@ func New(o Options) (*Server, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{opts: o, started: time.Now()}
+	s := &Server{opts: o, started: time.Now(), serving: make(chan struct{})}
 	s.limits = resp.Limits{MaxBulk: 16 << 10, MaxArgs: 1024, MaxInline: 16 << 10, MaxRequest: 64 << 10}
 	s.limits.EnsureDefaults()
 	s.ctx, s.stop = context.WithCancel(context.Background())
@@ -131,29 +123,6 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// Run publishes what changes, until ctx ends; then it closes listeners and connections.
-func (s *Server) Run(ctx context.Context) error {
-	p := newPublisher(s.opts.Name)
-	t := time.NewTicker(s.opts.Tick)
-	defer t.Stop()
-	defer s.Close()
-	for {
-		changed := s.opts.View.Changed()
-		now := s.opts.View.Picture()
-		p.begin(s.named.Load())
-		for _, m := range p.next(now) {
-			s.opts.Logger.Info("sentinel event", "channel", m.channel, "event", m.payload)
-			s.publish(m)
-		}
-		select {
-		case <-changed:
-		case <-t.C:
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
 // Serve accepts connections from l until Close, then returns ErrClosed. It closes l in any case.
 func (s *Server) Serve(l net.Listener) error {
 	defer l.Close()
@@ -161,6 +130,9 @@ func (s *Server) Serve(l net.Listener) error {
 	if s.mu.closed {
 		s.mu.Unlock()
 		return ErrClosed
+	}
+	if len(s.mu.listeners) == 0 {
+		close(s.serving)
 	}
 	s.mu.listeners[l] = struct{}{}
 	s.mu.Unlock()

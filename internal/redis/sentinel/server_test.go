@@ -56,10 +56,11 @@ func healthy() Picture {
 }
 
 // serve starts a server on a loopback port; it ends with the test.
-func serve(t *testing.T, o Options) (*fakeView, string) {
+func serve(t *testing.T, o Options) (*fakeView, string) { return serveWith(t, o, nil) }
+
+func serveWith(t *testing.T, o Options, failover func(context.Context) error) (*fakeView, string) {
 	t.Helper()
 	v := &fakeView{p: healthy(), changed: make(chan struct{})}
-	o.Name, o.View = "shop", v
 	s, err := New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +71,8 @@ func serve(t *testing.T, o Options) (*fakeView, string) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 2)
-	go func() { done <- s.Run(ctx) }()
+	publish := s.Watch(&Group{Name: "shop", View: v, Failover: failover})
+	go func() { done <- errors.Join(publish(ctx), s.Close()) }()
 	go func() { done <- s.Serve(l) }()
 	t.Cleanup(func() {
 		cancel()
@@ -150,7 +152,7 @@ func (k *talker) items(kind string, n int) string {
 func TestFailover(t *testing.T) {
 	refused := errors.New("no standby follows the log and counts: see replctl status")
 	asked, why := 0, refused
-	v, addr := serve(t, Options{Failover: func(context.Context) error { asked++; return why }})
+	v, addr := serveWith(t, Options{}, func(context.Context) error { asked++; return why })
 	k := dial(t, addr)
 	for i, step := range []struct {
 		picture func(*Picture)

@@ -37,16 +37,17 @@ func cmdSentinel(c *conn, args [][]byte) {
 		c.fail("ERR wrong number of arguments for 'sentinel|" + sub + "' command")
 		return
 	}
-	p := c.s.opts.View.Picture()
+	p := c.s.picture(string(args[len(args)-1]))
 	switch sub {
 	case "masters":
-		c.masters(&p)
+		c.masters()
 		return
 	case "myid":
-		c.reply(func(w *resp.Writer) { w.BulkString(runID(p.Self)) })
+		_, self := c.s.listed()
+		c.reply(func(w *resp.Writer) { w.BulkString(runID(self)) })
 		return
 	case "get-master-addr-by-name":
-		c.addr(&p, string(args[2]))
+		c.addr(&p)
 		return
 	case "set", "remove", "monitor", "reset", "config", "flushconfig", "simulate-failure", "is-master-down-by-addr", "pending-scripts", "info-cache", "debug":
 		c.fail("NOPERM nothing is changed through the Sentinel port: see replctl on the node's admin socket")
@@ -55,7 +56,7 @@ func cmdSentinel(c *conn, args [][]byte) {
 	switch {
 	case want == 0:
 		c.fail("ERR Unknown sentinel subcommand '" + printable(args[1]) + "'")
-	case string(args[2]) != c.s.opts.Name:
+	case p.group == nil:
 		c.fail(errNoSuchMaster)
 	case sub == "sentinels":
 		c.list(&p, p.Peers, c.s.sentinelFields)
@@ -78,14 +79,14 @@ func cmdSentinel(c *conn, args [][]byte) {
 	}
 }
 
-func (c *conn) addr(p *Picture, name string) {
+func (c *conn) addr(p *Picture) {
 	m, ok := p.master()
 	c.reply(func(w *resp.Writer) {
-		if !ok || name != c.s.opts.Name {
+		if !ok {
 			w.NullArray()
 			return
 		}
-		c.s.named.Store(&m)
+		p.group.named.Store(&m)
 		host, port := m.split()
 		w.Array(2)
 		w.BulkString(host)
@@ -93,16 +94,15 @@ func (c *conn) addr(p *Picture, name string) {
 	})
 }
 
-// masters lists the group. Without an active that may be named it is flagged as down, which clients pass over and monitoring shows; a node that is cut off
+// masters lists the groups. Without an active that may be named one is flagged as down, which clients pass over and monitoring shows; a node that is cut off
 // lists nothing.
-func (c *conn) masters(p *Picture) {
+func (c *conn) masters() {
+	all, _ := c.s.listed()
 	c.reply(func(w *resp.Writer) {
-		if !p.Live || !p.Active.known() {
-			w.Array(0)
-			return
+		w.Array(len(all))
+		for _, p := range all {
+			writeFields(w, c.s.masterFields(&p))
 		}
-		w.Array(1)
-		writeFields(w, c.s.masterFields(p))
 	})
 }
 
@@ -136,7 +136,7 @@ const failoverTime = time.Minute
 // failover hands the group over and answers when that is done, unlike Redis, which answers when it has begun.
 func (c *conn) failover(p *Picture) {
 	_, open := p.master()
-	switch do := c.s.opts.Failover; {
+	switch do := p.group.Failover; {
 	case !p.Live:
 		c.fail(errCutOff)
 	case !open:
@@ -180,7 +180,7 @@ func (s *Server) masterFields(p *Picture) []field {
 	if _, ok := p.master(); !ok {
 		flags = "master,s_down,o_down"
 	}
-	return append(base(s.opts.Name, p.Active, flags), []field{
+	return append(base(p.group.Name, p.Active, flags), []field{
 		{"down-after-milliseconds", s.downAfter()},
 		{"info-refresh", "0"},
 		{"role-reported", "master"},
@@ -230,43 +230,43 @@ func (s *Server) sentinelFields(p *Picture, i Instance) []field {
 }
 
 func cmdRole(c *conn, _ [][]byte) {
+	all := c.s.groups()
 	c.reply(func(w *resp.Writer) {
 		w.Array(2)
 		w.BulkString("sentinel")
-		w.Array(1)
-		w.BulkString(c.s.opts.Name)
+		w.Array(len(all))
+		for _, g := range all {
+			w.BulkString(g.Name)
+		}
 	})
 }
 
 func cmdInfo(c *conn, _ [][]byte) {
-	p := c.s.opts.View.Picture()
-	status, masters := "ok", 1
-	if _, ok := p.master(); !ok {
-		status = "odown"
-	}
-	if !p.Live || !p.Active.known() {
-		masters = 0
-	}
+	all, self := c.s.listed()
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\r\n", args...) }
 	line("# Server")
 	line("redis_version:%s", c.s.opts.RedisVersion)
 	line("redis_mode:sentinel")
 	line("process_id:%d", os.Getpid())
-	line("run_id:%s", runID(p.Self))
+	line("run_id:%s", runID(self))
 	line("uptime_in_seconds:%d", int64(time.Since(c.s.started)/time.Second))
 	line("")
 	line("# Clients")
 	line("connected_clients:%d", len(c.s.all()))
 	line("")
 	line("# Sentinel")
-	line("sentinel_masters:%d", masters)
+	line("sentinel_masters:%d", len(all))
 	line("sentinel_tilt:0")
 	line("sentinel_running_scripts:0")
 	line("sentinel_scripts_queue_length:0")
 	line("sentinel_simulate_failure_flags:0")
-	if masters == 1 {
-		line("master0:name=%s,status=%s,address=%s,slaves=%d,sentinels=%d", c.s.opts.Name, status, p.Active.Addr, len(p.Reads), len(p.Peers)+1)
+	for i, p := range all {
+		status := "ok"
+		if !p.Open {
+			status = "odown"
+		}
+		line("master%d:name=%s,status=%s,address=%s,slaves=%d,sentinels=%d", i, p.group.Name, status, p.Active.Addr, len(p.Reads), len(p.Peers)+1)
 	}
 	c.reply(func(w *resp.Writer) { w.Verbatim("txt", b.String()) })
 }

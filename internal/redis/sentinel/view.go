@@ -26,6 +26,8 @@ type Picture struct {
 	Reads  []Instance // standbys that clients may read from
 	Peers  []Instance // Sentinel endpoints of the other nodes
 	Self   Instance   // this node's own endpoint
+
+	group *Group
 }
 
 // Instance is a node as clients reach it.

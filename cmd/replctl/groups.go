@@ -1,0 +1,148 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/internal/operate/escape"
+	"repld/wal"
+)
+
+// ofGroup narrows c to the group of --group.
+func (a *app) ofGroup(ctx context.Context, c *admin.Client) (*admin.Client, error) {
+	if a.group == "" {
+		return c, nil
+	}
+	names, err := c.Groups(ctx)
+	switch {
+	case err != nil, names == nil && a.group == config.DefaultGroup:
+		return c, err
+	case !slices.Contains(names, a.group):
+		return nil, usageError("there is no group %s: the node has %s", a.group, cmp.Or(strings.Join(names, ", "), config.DefaultGroup))
+	}
+	return c.Of(a.group), nil
+}
+
+// several returns the groups of a node that has more than one, unless one is meant.
+func (a *app) several(ctx context.Context, c *admin.Client) ([]string, error) {
+	if a.group != "" {
+		return nil, nil
+	}
+	names, err := c.Groups(ctx)
+	if len(names) < 2 {
+		return nil, err
+	}
+	return names, nil
+}
+
+// askEach is ask for what concerns a machine: each group in turn, unless one is meant. One that fails does not hold up the others; the exit code is that of the first.
+func (a *app) askEach(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {
+	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
+		names, err := a.several(ctx, c)
+		if err != nil {
+			return err
+		}
+		if names == nil {
+			return fn(ctx, c)
+		}
+		code := exitOK
+		a.byGroup = map[string]any{}
+		for _, a.group = range names {
+			if a.format == formatTable {
+				fmt.Fprintf(a.out, "group %s:\n", a.group)
+			}
+			code = cmp.Or(code, a.complain(fn(ctx, c.Of(a.group))))
+		}
+		results := a.byGroup
+		a.byGroup = nil
+		return cmp.Or(a.emit(results, func(io.Writer) {}), silent(code))
+	})
+}
+
+// groupStatus is that of one group among several.
+type groupStatus struct {
+	admin.ClusterStatus
+	Error string `json:"error,omitempty"` // why the node cannot tell
+}
+
+// overview shows a line for each group, and returns the exit code of the worst. For programs the default group stays where it is when it is alone.
+func (a *app) overview(ctx context.Context, c *admin.Client, names []string, local bool) (code int, err error) {
+	var out struct {
+		*admin.ClusterStatus
+		Groups []groupStatus `json:"groups"`
+	}
+	out.Groups = make([]groupStatus, len(names))
+	var asked sync.WaitGroup
+	for i, name := range names {
+		asked.Go(func() {
+			st, err := c.Of(name).Status(ctx, local)
+			st.Group = name
+			out.Groups[i].ClusterStatus = st
+			if err != nil {
+				out.Groups[i].Error = err.Error()
+			}
+		})
+	}
+	asked.Wait()
+	for _, g := range out.Groups {
+		if g.Error != "" {
+			code = max(code, exitDegraded)
+			continue
+		}
+		if code = max(code, statusCode(g.ClusterStatus)); g.Group == config.DefaultGroup {
+			out.ClusterStatus = &g.ClusterStatus
+		}
+	}
+	return code, a.emit(out, func(w io.Writer) { overviewTable(w, out.Groups) })
+}
+
+func overviewTable(w io.Writer, groups []groupStatus) {
+	var rows [][]string
+	var trouble []string
+	for _, g := range groups {
+		if g.Error != "" {
+			rows, trouble = append(rows, []string{g.Group, "?", "?", "?", "?", "?"}), append(trouble, g.Error)
+			continue
+		}
+		var committed wal.LSN
+		for _, n := range g.Nodes {
+			committed = max(committed, n.Committed)
+		}
+		var standbys []string
+		for _, n := range g.Nodes {
+			if n.Role == admin.RoleStandby {
+				standbys = append(standbys, fmt.Sprintf("%s (lag %d)", n.Node, committed-min(committed, n.Durable.LSN)))
+			}
+		}
+		rows = append(rows, []string{g.Group, cmp.Or(g.Active, "none"), fmt.Sprint(g.Epoch), fmt.Sprint(committed), dash(strings.Join(standbys, ", ")), dash(strings.Join(admin.Value(g.TakeOver).Heirs, ", "))})
+		for _, text := range alarms(g.ClusterStatus) {
+			trouble = append(trouble, g.Group+": "+text)
+		}
+	}
+	table(w, []string{"GROUP", "ACTIVE", ">EPOCH", ">COMMITTED", "STANDBYS", "WOULD TAKE OVER"}, rows)
+	for _, text := range trouble {
+		fmt.Fprintf(w, "ALARM %s\n", escape.Line(text))
+	}
+}
+
+// isOff reports, and says, that another node than this one is the active; false for "".
+func (a *app) isOff(ctx context.Context, c *admin.Client, node string) (bool, error) {
+	if node == "" {
+		return false, nil
+	}
+	st, err := c.Status(ctx, false)
+	switch {
+	case err != nil, st.Active == node, st.Active == "":
+		return false, err
+	case !slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Node == node }):
+		return false, usageError("node %q is none of this cluster: replctl node list", node)
+	}
+	return true, a.emit(admin.PromoteResult{Node: st.Active, Epoch: st.Epoch, Already: true}, func(w io.Writer) { fmt.Fprintf(w, "%s is the active, and stays it\n", st.Active) })
+}

@@ -1,0 +1,91 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/admit"
+	"repld/internal/base/durable"
+	"repld/internal/node"
+	"repld/internal/operate/config"
+	"repld/internal/redis/sentinel"
+	"repld/internal/redis/server"
+)
+
+// groups runs a daemon for each group of a node.
+type groups struct {
+	*node.Groups
+	of    *daemon
+	notes *admit.Notes
+	ready chan struct{}
+}
+
+func newGroups(d *daemon) (g *groups, err error) {
+	c := d.config
+	g = &groups{of: d, notes: admit.NewNotes(d.logger, nil), ready: make(chan struct{})}
+	g.Groups, err = node.NewGroups(node.GroupsOptions{
+		Cluster: c.Cluster, Node: c.Node, Names: c.GroupNames(),
+		Sentinel: sentinel.Options{Password: server.Secret(c.Sentinel.Password), Files: d.files, Notes: g.notes, Logger: d.logger},
+	})
+	return g, errors.Join(err, durable.MakeDir(vfs.Default, c.Data))
+}
+
+func (g *groups) Notes() *admit.Notes { return g.notes }
+
+// Ready is closed once each group runs, or has failed to.
+func (g *groups) Ready() <-chan struct{} { return g.ready }
+
+// Run returns when ctx ends, or no group is left that could run.
+func (g *groups) Run(ctx context.Context) error {
+	defer g.notes.Close()
+	names := g.of.config.GroupNames()
+	errs := make([]error, len(names))
+	var all, tried sync.WaitGroup
+	for i, name := range names {
+		tried.Add(1)
+		all.Go(func() { errs[i] = g.keep(ctx, name, sync.OnceFunc(tried.Done)) })
+	}
+	tried.Wait()
+	close(g.ready)
+	all.Wait()
+	if removed := func(err error) bool { return errors.Is(err, node.ErrRemoved) }; slices.ContainsFunc(errs, func(err error) bool { return !removed(err) }) {
+		errs = slices.DeleteFunc(errs, removed) // the node was not: it starts again for the others
+	}
+	return errors.Join(errors.Join(errs...), g.Close())
+}
+
+// keep keeps one group running.
+func (g *groups) keep(ctx context.Context, name string, tried func()) error {
+	defer tried()
+	logger := g.of.logger.With("group", name)
+	load := func() (*config.Config, error) {
+		c, err := g.of.load()
+		if err != nil {
+			return nil, err
+		}
+		return c.Of(name)
+	}
+	c, _ := g.of.config.Of(name) // which has named it
+	return keep(ctx, func() (err error) {
+		if c == nil { // as any restart, it goes by the files as they are now
+			if c, err = load(); err != nil {
+				return err
+			}
+		}
+		d := &daemon{program: g.of.program, config: c, load: load, logger: logger, among: g}
+		d.runs = func() {
+			g.Up(name, d.one)
+			tried()
+		}
+		c = nil
+		return d.run(ctx)
+	}, func(why error) {
+		logger.Error("group does not run", "error", why)
+		g.Down(name, why)
+		tried()
+	})
+}

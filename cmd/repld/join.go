@@ -1,0 +1,69 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/base/durable"
+	"repld/internal/group"
+	"repld/internal/node"
+	"repld/internal/operate/config"
+)
+
+// join has a node that knows no peers yet ask for them, until it is told or ctx ends.
+func (d *daemon) join(ctx context.Context) (err error) {
+	c := d.config
+	if !c.HasToJoin() {
+		return nil
+	}
+	o := node.Options{Options: group.Options{Cluster: c.Cluster, Name: c.Node, Group: c.Group, Logger: d.logger}}
+	if c.TLS.Set() {
+		if o.TLS, err = identity(c, d.logger); err != nil {
+			return err
+		}
+	}
+	if err := durable.MakeDir(vfs.Default, c.Data); err != nil {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	d.notify.send("STATUS=waiting to join: replctl node add " + c.Node)
+	text, err := node.Join(ctx, o, c.Join)
+	if ctx.Err() != nil {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := durable.WriteFile(vfs.Default, c.JoinedFile()+".new", text); err != nil {
+		return err
+	}
+	if err := os.Rename(c.JoinedFile()+".new", c.JoinedFile()); err != nil {
+		return err
+	}
+	if err := durable.SyncDir(vfs.Default, c.Data); err != nil {
+		return err
+	}
+	d.config, err = d.load()
+	return err
+}
+
+func peerOf(p config.Peer) group.Peer {
+	return group.Peer{Name: p.Name, Addr: p.Addr, More: p.More, Client: p.Client, Heartbeat: p.Heartbeat, Witness: p.Role == config.RoleWitness}
+}
+
+// invitation is node.Options.Invitation.
+func invitation(c *config.Config) func(string, failover.Roster) ([]byte, error) {
+	return func(node string, all failover.Roster) ([]byte, error) {
+		peers := make([]config.Peer, len(all))
+		for i, p := range all {
+			peers[i] = config.Peer{Name: p.Name, Addr: p.Addr, More: p.More, Client: p.Client, Heartbeat: p.Heartbeat}
+			if p.Witness {
+				peers[i].Role = config.RoleWitness
+			}
+		}
+		return c.Invitation(node, peers)
+	}
+}

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"fmt"
+	"net"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/certs"
+)
+
+// service is one listener at work.
+type service struct {
+	name  string
+	serve func() error
+	stop  func()
+}
+
+// listen opens all sockets; when one fails those before it are closed.
+func (d *daemon) listen() (out []service, err error) {
+	defer func() {
+		if err != nil {
+			for _, s := range out {
+				s.stop()
+			}
+		}
+	}()
+	if d.among == nil {
+		if out, err = d.listenForAll(); err != nil {
+			return out, err
+		}
+	}
+	if d.data == nil {
+		return out, nil
+	}
+	listeners, err := d.clientListeners()
+	if err != nil {
+		return out, err
+	}
+	for _, l := range listeners {
+		out = append(out, service{
+			name:  "clients at " + l.Addr().String(),
+			serve: func() error { return d.data.ServeClients(l.Listener, l.auth) },
+			stop:  func() { _ = l.Close() }, // the node has closed it already unless it failed early
+		})
+	}
+	return out, nil
+}
+
+// listenForAll opens the sockets that a process has once, however many groups it has.
+func (d *daemon) listenForAll() (out []service, err error) {
+	l, err := admin.Listen(d.config.Admin.Socket, d.config.Admin.Mode)
+	if err != nil {
+		return out, err
+	}
+	if l, err = d.restrict(l, "admin", "", d.config.Admin.Users, d.config.Admin.Groups); err != nil {
+		return out, err
+	}
+	out = append(out, d.httpService("admin", l, d.node.Handler(), 1024, 0))
+	if d.config.Admin.HTTP != "" {
+		l, err := net.Listen("tcp", d.config.Admin.HTTP)
+		if err != nil {
+			return out, fmt.Errorf("listen for health checks: %w", err)
+		}
+		out = append(out, d.httpService("health", l, d.node.Web(), 256, webTimeout))
+	}
+	if s := d.config.Sentinel; s.Listen != "" {
+		l, err := net.Listen("tcp", s.Listen)
+		if err != nil {
+			return out, fmt.Errorf("listen for sentinel clients: %w", err)
+		}
+		if l, err = secure("sentinel", l, certs.ServerOptions{Cert: s.TLSCert, Key: s.TLSKey, ClientCA: s.TLSCA, Logger: d.logger, Files: d.files, Notes: d.node.Notes()}); err != nil {
+			return out, err
+		}
+		out = append(out, service{name: "sentinel", serve: func() error { return d.node.ServeSentinel(l) }, stop: func() { _ = l.Close() }})
+	}
+	return out, nil
+}

@@ -1,0 +1,60 @@
+package group
+
+import (
+	"context"
+
+	"repld/failover"
+	"repld/internal/group/membership"
+	"repld/internal/operate/admin"
+)
+
+func (g *Group) newChanges() *membership.Changes {
+	return &membership.Changes{Options: membership.Options{
+		Node: g.o.Name, Named: g.o.Named, Members: g.Members, Lease: g.Lease, Voter: g.Voter, Fence: g.Fence, Token: g.Token, Raft: g.Raft, Mesh: g.Peers.Mesh, Sender: g.Sender,
+		K: g.o.Sync.K, Timeout: g.o.CommitTimeout, Logger: g.logger, Active: g.Active, SyncSets: g.syncSets, NextSync: g.nextSync,
+		Prospect: func(ctx context.Context) failover.Prospect {
+			return Prospect(ctx, g.o, g.surveyed(), g.Peers, g.Token, g.Members, g.o.Name)
+		},
+		HandOver: func(ctx context.Context, reason string) error {
+			_, err := g.SwitchOver(ctx, "", reason, nil)
+			return err
+		},
+	}}
+}
+
+var _ admin.Membership = API{}
+
+// Remove implements admin.Membership.
+func (a API) Remove(ctx context.Context, req admin.RemoveRequest, emit func(admin.Event)) (admin.RemoveResult, error) {
+	if a.Active() {
+		return a.membership.Remove(ctx, req, emit)
+	}
+	end, err := a.changeAtActive(ctx, admin.PathRemove, req, emit)
+	return admin.Value(end.Remove), err
+}
+
+// Add implements admin.Membership.
+func (a API) Add(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) (admin.AddResult, error) {
+	if a.Active() {
+		return a.membership.Add(ctx, req, emit)
+	}
+	end, err := a.changeAtActive(ctx, admin.PathAdd, req, emit)
+	return admin.Value(end.Add), err
+}
+
+// SetAddress implements admin.Membership.
+func (a API) SetAddress(ctx context.Context, req admin.AddressRequest, emit func(admin.Event)) (admin.AddressResult, error) {
+	if a.Active() {
+		return a.membership.SetAddress(ctx, req, emit)
+	}
+	end, err := a.changeAtActive(ctx, admin.PathAddress, req, emit)
+	return admin.Value(end.Address), err
+}
+
+func (a API) changeAtActive(ctx context.Context, path string, req any, emit func(admin.Event)) (admin.Event, error) {
+	active := a.OtherHolder()
+	if active == "" {
+		return admin.Event{}, &admin.Error{Code: admin.CodeNoActive, Message: "there is no active, and only the active changes who belongs to the cluster: promote one first"}
+	}
+	return a.forward(ctx, active, path, req, emit)
+}

@@ -1,0 +1,123 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"repld/failover"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/certs"
+)
+
+// Add takes a node in that is new or had left, in the place of another one if that is asked for.
+func (c *Changes) Add(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) (admin.AddResult, error) {
+	m := c.settled(ctx)
+	r, next, err := c.planAdd(m, req)
+	switch {
+	case err != nil || r.Already || req.Plan:
+		return r, err
+	case !r.Allowed:
+		return r, refused(r.Reasons)
+	case next != m:
+		if err := c.write(m, next); err != nil {
+			return r, err
+		}
+	}
+	if next.Joins(req.Node) {
+		emit(admin.Event{Message: fmt.Sprintf(`%s may join: start it with an empty data directory and join: ["%s"]`, req.Node, strings.Join(r.Join, `", "`))})
+	}
+	if req.Replaces != "" {
+		if err := c.makeRoom(ctx, req, emit); err != nil {
+			return r, err
+		}
+	}
+	return r, c.await(ctx, req.Node, emit, func(*failover.Members) bool { return false })
+}
+
+// await watches a node that joins until it votes everywhere, or has come far enough.
+func (c *Changes) await(ctx context.Context, node string, emit func(admin.Event), enough func(*failover.Members) bool) error {
+	return c.watch(ctx, node, emit, func(m *failover.Members) (done, on bool) {
+		s := c.Spread()
+		votes := slices.Contains(m.Voters, node) && (s.Token == nil || slices.Contains(s.Token, node) && c.Prospect(ctx).Stands[node].Voteless == "")
+		return (votes || enough(m)) && m.Unspread(s) == "", m.Joins(node) || slices.Contains(m.Voters, node)
+	})
+}
+
+// makeRoom removes the node that is replaced, once the new one has a copy: so no write has fewer than before. One that is dead goes before the new one votes, which would be needed at once beside it.
+func (c *Changes) makeRoom(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) error {
+	err := c.await(ctx, req.Node, emit, func(m *failover.Members) bool { return m.Joining.Filled && !c.answers(req.Replaces) })
+	if err == nil {
+		_, err = c.Remove(ctx, admin.RemoveRequest{Node: req.Replaces, WithoutFailover: !c.answers(req.Replaces)}, emit)
+	}
+	return err
+}
+
+// planAdd says what would follow, or why it is refused, and returns the first step; m if that was taken before.
+func (c *Changes) planAdd(m *failover.Members, req admin.AddRequest) (r admin.AddResult, next *failover.Members, err error) {
+	all := c.Named()
+	was, known := all.Find(req.Node)
+	p, err := newcomer(all, req)
+	if err != nil {
+		return r, nil, err
+	}
+	r = admin.AddResult{Node: p.Name, Plan: req.Plan, Witness: p.Witness, Replaces: req.Replaces}
+	stay := all.Without(m.Left...).Without(p.Name, req.Replaces)
+	c.describe(&r, stay)
+	no, next := c.object(m, req.Replaces), m
+	addressTaken(&no, stay, p)
+	inside, same := known && !m.IsOut(p.Name), slices.Equal(was.Addrs(), p.Addrs()) && was.Witness == p.Witness
+	switch {
+	case req.Replaces == c.Node:
+		no.add("%s is the active: replctl switchover first", c.Node)
+	case inside && !same:
+		no.add("%s is there already, at %s: replctl node set-address, or remove it first", p.Name, was.Addr)
+	case m.Leaving.Node != "" && !m.Leaves(req.Replaces), m.Joining.Node != "" && !m.Joins(p.Name):
+		no.add("%s is leaving or joining: one node at a time", moving(m))
+	case inside:
+		r.Already, no = !m.Joins(p.Name) && (req.Replaces == "" || m.IsOut(req.Replaces)), nil
+	case same: // the peers of the files are still good for it
+		next = m.Join(p.Name, "a person at "+c.Node)
+	default:
+		if next, err = m.Enroll(all, p, "a person at "+c.Node); err != nil {
+			no.add("%v", err)
+		}
+	}
+	r.Allowed, r.Reasons = len(no) == 0, no
+	return r, next, nil
+}
+
+// newcomer is the node that a request means.
+func newcomer(all failover.Roster, req admin.AddRequest) (failover.Peer, error) {
+	was, known := all.Find(req.Node)
+	old, replaces := all.Find(req.Replaces)
+	switch {
+	case !certs.NodeName(req.Node):
+		return was, admin.Usage("%q is not a name (%s)", req.Node, certs.NodeNames)
+	case req.Replaces == req.Node:
+		return was, admin.Usage("a node keeps its name on another disk by itself: start %s with an empty data directory", req.Node)
+	case req.Replaces != "" && !replaces:
+		return was, admin.Usage("node %q is none of this cluster: replctl node list", req.Replaces)
+	case known && len(req.Addrs) == 0:
+		was.Witness = was.Witness || req.Witness
+		return was, nil
+	}
+	return placed(failover.Peer{Name: req.Node, Witness: req.Witness || old.Witness}, req.Addrs)
+}
+
+// describe says what the cluster is once the node has joined those that stay.
+func (c *Changes) describe(r *admin.AddResult, stay failover.Roster) {
+	r.Nodes = slices.Sorted(slices.Values(append(stay.Names(), r.Node)))
+	for _, p := range stay {
+		if !p.Witness {
+			r.Join = append(r.Join, p.Addr)
+		}
+	}
+	r.Sync = c.NextSync()
+	r.Sync.Members = slices.DeleteFunc(r.Sync.Members, func(n string) bool { return n == r.Node || n == r.Replaces })
+	if !r.Witness {
+		r.Sync.Members = append(r.Sync.Members, r.Node)
+	}
+	r.Sync.K = min(c.K, len(r.Sync.Members))
+}

@@ -1,0 +1,92 @@
+package membership
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"repld/failover"
+	"repld/internal/operate/admin"
+)
+
+// reachWithin bounds the look at each new address of a node.
+const reachWithin = 2 * time.Second
+
+// SetAddress has all nodes look for one of them elsewhere. When it returns, every later active knows.
+func (c *Changes) SetAddress(ctx context.Context, req admin.AddressRequest, emit func(admin.Event)) (r admin.AddressResult, err error) {
+	m, all := c.settled(ctx), c.Named()
+	was, known := all.Without(m.Left...).Find(req.Node)
+	if !known {
+		return r, admin.Usage("node %q is none of this cluster: replctl node list", req.Node)
+	}
+	p, err := placed(failover.Peer{Name: was.Name, Witness: was.Witness}, req.Addrs)
+	if err != nil {
+		return r, err
+	}
+	r = admin.AddressResult{Node: p.Name, Plan: req.Plan, Was: was.Addrs(), Addrs: p.Addrs()}
+	no := c.object(m, "")
+	addressTaken(&no, all.Without(m.Left...).Without(p.Name), p)
+	switch {
+	case slices.Equal(r.Was, r.Addrs):
+		r.Already, p = true, was // written all the same: it may be this node's file alone that says so
+	case p.Name == c.Node:
+		no.add("%s is the active: replctl switchover first", p.Name)
+	case c.answers(p.Name):
+		for _, at := range c.Mesh.ReachAt(ctx, p.Name, p.Addrs(), reachWithin) {
+			if at.Err != nil {
+				no.add("%s runs, and does not answer at %s (%v): stop it first, or have it listen there", p.Name, at.Addr, at.Err)
+			}
+		}
+	}
+	next, err := m.Enroll(all, p, "")
+	if err != nil {
+		no.add("%v", err)
+	}
+	switch r.Allowed, r.Reasons = len(no) == 0, no; {
+	case req.Plan:
+		return r, nil
+	case !r.Allowed:
+		return r, refused(no)
+	}
+	if err := c.write(m, next); err != nil {
+		return r, err
+	}
+	err = c.watch(ctx, p.Name, emit, func(now *failover.Members) (done, on bool) {
+		on = now.Epoch == next.Epoch
+		return on && now.Unspread(c.Spread()) == "", on
+	})
+	if err != nil {
+		return r, err
+	}
+	return r, c.barrier(ctx, "node "+p.Name+" has another address")
+}
+
+// placed returns p at addresses that a person gave.
+func placed(p failover.Peer, addrs []string) (failover.Peer, error) {
+	if len(addrs) == 0 {
+		return p, admin.Usage("where do the others reach %s? give --addr HOST:PORT", p.Name)
+	}
+	for i, addr := range addrs {
+		host, port, _ := net.SplitHostPort(addr) // which leaves both empty
+		n, err := strconv.ParseUint(port, 10, 16)
+		if err != nil || n == 0 || host == "" || net.ParseIP(host).IsUnspecified() || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' }) {
+			return p, admin.Usage("%q is not host:port as another machine would dial it", addr)
+		}
+		if slices.Contains(addrs[:i], addr) {
+			return p, admin.Usage("%s is given twice", addr)
+		}
+	}
+	p.Addr, p.More = addrs[0], addrs[1:]
+	return p, nil
+}
+
+func addressTaken(no *objections, others failover.Roster, p failover.Peer) {
+	for _, addr := range p.Addrs() {
+		if other, taken := others.At(addr); taken {
+			no.add("%s is the address of %s", addr, other.Name)
+		}
+	}
+}

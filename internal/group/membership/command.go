@@ -1,0 +1,119 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/failover"
+	"repld/internal/operate/admin"
+)
+
+// objections are the reasons for which a command is refused.
+type objections []string
+
+func (o *objections) add(format string, args ...any) { *o = append(*o, fmt.Sprintf(format, args...)) }
+
+func refused(why []string) error {
+	return &admin.Error{Code: admin.CodeRefused, Message: strings.Join(why, "; ")}
+}
+
+// object says what is in the way of any change. leaving is a node whose program does not matter.
+func (c *Changes) object(m *failover.Members, leaving string) (no objections) {
+	switch {
+	case len(c.Named()) == 1:
+		no.add("this node has no peers, and listens for none: write peers into its file, and restart it")
+	case !c.Token.Shared():
+		no.add("each node keeps the token in a file of its own, and so would not know who may be promoted; change peers in the files, node by node (docs/operating/members.md)")
+	case !c.writesTerms(m):
+		no.add("this active has not begun its terms yet; try again in a moment")
+	}
+	for _, n := range c.others() {
+		if b, ok := c.Voter.Last(n); n != leaving && ok && b.Members == nil {
+			no.add("%s runs a program that knows no changes of members: start the new one there", n)
+		}
+	}
+	if why := m.Unspread(c.Spread()); why != "" && len(no) == 0 && !m.Leaves(leaving) {
+		no.add("too few nodes would learn of it: %s; start them", why)
+	}
+	return no
+}
+
+// settled returns the record, once what was written a moment ago is spread and done with: one command may follow another at once.
+func (c *Changes) settled(ctx context.Context) *failover.Members {
+	ctx, cancel := context.WithTimeout(ctx, 10*lookEvery)
+	defer cancel()
+	_ = c.watch(ctx, "", func(admin.Event) {}, func(m *failover.Members) (done, on bool) {
+		return len(m.Former) == 0 && m.Unspread(c.Spread()) == "", true
+	}) // object says why not
+	return c.Members.Get()
+}
+
+// changeWithin bounds how long a command watches without news: the steps go on without it.
+const changeWithin = 5 * time.Minute
+
+// watch tells how a change goes on until it is done.
+func (c *Changes) watch(ctx context.Context, node string, emit func(admin.Event), look func(*failover.Members) (done, on bool)) error {
+	quiet := time.NewTimer(changeWithin)
+	defer quiet.Stop()
+	t := time.NewTicker(lookEvery)
+	defer t.Stop()
+	for said, last, looks := "", "", 0; ; looks++ {
+		done, on := look(c.Members.Get())
+		if done {
+			return nil
+		}
+		if !on || !c.Active() {
+			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("%s is not the active any more, and the next one goes on; say it again to see how", c.Node)}
+		}
+		if why := cmp.Or(c.seeding(node), admin.Value(c.waits.Load())); why != last {
+			last, looks = why, 0
+		} else if why != "" && why != said && looks >= 3 { // most waits are over before anybody has read of them
+			said = why
+			quiet.Reset(changeWithin)
+			emit(admin.Event{Message: "waits: " + why})
+		}
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-quiet.C:
+			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("%s is not done yet, and that goes on; waits: %s", node, said)}
+		}
+	}
+}
+
+// seeding says how far a node is filled, "" if it is not just now.
+func (c *Changes) seeding(node string) string {
+	for _, p := range c.Sender.Standbys() {
+		if s := p.Seeding; p.Name == node && s != nil && s.Total > 0 {
+			return fmt.Sprintf("it has %d %% of %d MiB", 20*s.Done/s.Total*5, s.Total>>20)
+		}
+	}
+	return ""
+}
+
+// List tells people what the record says of each node.
+func List(m *failover.Members, named failover.Roster) (all []admin.Member) {
+	if m == nil {
+		return nil
+	}
+	for _, p := range named {
+		n := p.Name
+		r := admin.Member{Node: n, Addr: p.Addr, Stage: admin.StageMember, Vote: slices.Contains(m.Voting([]string{n}), n)}
+		switch {
+		case m.IsOut(n):
+			r.Stage = admin.StageLeft
+		case m.Leaves(n):
+			r.Stage = admin.StageLeaving
+		case m.Joins(n):
+			r.Stage = admin.StageJoining
+		}
+		all = append(all, r)
+	}
+	slices.SortFunc(all, func(a, b admin.Member) int { return strings.Compare(a.Node, b.Node) })
+	return all
+}

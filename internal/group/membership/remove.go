@@ -1,0 +1,102 @@
+package membership
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"repld/failover"
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// Remove takes a node out.
+func (c *Changes) Remove(ctx context.Context, req admin.RemoveRequest, emit func(admin.Event)) (admin.RemoveResult, error) {
+	m := c.settled(ctx)
+	r, err := c.planRemoval(ctx, m, req)
+	if err != nil || r.Already || req.Plan {
+		return r, err
+	}
+	if !r.Allowed {
+		return r, refused(r.Reasons)
+	}
+	if b, heard := c.Voter.Last(req.Node); heard && b.Inc != "" {
+		if err := c.Members.Bind(req.Node, b.Inc); err != nil {
+			return r, err
+		}
+	}
+	if !m.Leaves(req.Node) {
+		if err := c.write(m, m.Leave(req.Node, "a person at "+c.Node)); err != nil {
+			return r, err
+		}
+	}
+	emit(admin.Event{Message: req.Node + " is leaving; this goes on by itself, also if this command ends"})
+	return r, c.watch(ctx, req.Node, emit, func(m *failover.Members) (done, on bool) { return m.IsOut(req.Node), m.Leaves(req.Node) })
+}
+
+// planRemoval says what a removal would leave behind, and why it is refused.
+func (c *Changes) planRemoval(ctx context.Context, m *failover.Members, req admin.RemoveRequest) (r admin.RemoveResult, err error) {
+	node := req.Node
+	r = admin.RemoveResult{Node: node, Plan: req.Plan, Told: c.answers(node)}
+	if !slices.Contains(c.Named().Names(), node) {
+		return r, admin.Usage("node %q is none of this cluster: replctl node list", node)
+	}
+	if m.IsOut(node) {
+		r.Allowed, r.Already = true, true
+		return r, nil
+	}
+	for _, n := range append(c.others(), c.Node) {
+		if n != node {
+			r.Stay = append(r.Stay, n)
+		}
+	}
+	slices.Sort(r.Stay)
+	r.SyncWas = c.Fence.State().Sync()
+	r.Sync = without(c.NextSync(), node)
+	r.Sync.Version = r.SyncWas.Version + 1
+	no := c.object(m, node)
+	switch {
+	case node == c.Node:
+		no.add("%s is the active: replctl switchover first", node)
+	case m.Leaving.Node != "" && !m.Leaves(node):
+		no.add("%s is leaving: one node at a time", m.Leaving.Node)
+	case len(no) == 0 && !m.Leaves(node):
+		c.outlookWithout(ctx, req, &r, no.add)
+	}
+	r.Allowed, r.Reasons = len(no) == 0, no
+	return r, nil
+}
+
+// outlookWithout asks who would take over from this active once the node has left (R18): a person has to say so if nobody would, though somebody does now.
+func (c *Changes) outlookWithout(ctx context.Context, req admin.RemoveRequest, r *admin.RemoveResult, no func(string, ...any)) {
+	p := c.Prospect(ctx)
+	heirs := func(p failover.Prospect) ([]string, []string) {
+		o := failover.TakeOver(p)
+		if o.Meant {
+			return o.Heirs, o.Why
+		}
+		return o.Able, o.Why
+	}
+	before, _ := heirs(p)
+	gone := func(n string) bool { return n == req.Node }
+	p.Nodes, p.Witnesses = slices.DeleteFunc(slices.Clone(p.Nodes), gone), slices.DeleteFunc(slices.Clone(p.Witnesses), gone)
+	p.Answers = slices.DeleteFunc(slices.Clone(p.Answers), func(x failover.Answer) bool { return gone(x.Node) })
+	p.Token.Sync = r.Sync
+	for n, s := range p.Stands {
+		s.Next = without(s.Next, req.Node)
+		p.Stands[n] = s
+	}
+	delete(p.Stands, req.Node)
+	after, why := heirs(p)
+	r.Heirs = after
+	if len(after) == 0 && len(before) > 0 && !req.WithoutFailover {
+		no("if %s died afterwards, nobody could take over, and now %s could: %s; to go on all the same: --without-failover", c.Node, strings.Join(before, " or "), strings.Join(why, "; "))
+	}
+}
+
+// without is a sync set without a member.
+func without(s wal.SyncSet, node string) wal.SyncSet {
+	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(n string) bool { return n == node })
+	s.K = min(s.K, len(s.Members))
+	return s
+}

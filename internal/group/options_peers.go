@@ -1,0 +1,110 @@
+package group
+
+import (
+	"context"
+	"slices"
+
+	"repld/failover"
+	"repld/internal/group/election"
+	"repld/replicate"
+)
+
+// Peer is another node of the cluster.
+type Peer = failover.Peer
+
+// Know has the peers follow the record of members from now on.
+func (o *Options) Know(m *election.Members) { o.members = m }
+
+// record is the record of members, nil before Know.
+func (o *Options) record() *failover.Members {
+	if o.members == nil {
+		return nil
+	}
+	return o.members.Get()
+}
+
+// Named are all nodes, this one too and those that have left: they may come back.
+func (o *Options) Named() failover.Roster {
+	if m := o.record(); m != nil && m.Roster != nil {
+		return m.Roster
+	}
+	return append(slices.Clone(o.Peers), o.Own)
+}
+
+// Others are the other nodes that were not removed from the cluster.
+func (o *Options) Others() failover.Roster {
+	return slices.DeleteFunc(o.Named().Without(o.Name), func(p Peer) bool { return o.record().IsOut(p.Name) })
+}
+
+// PeerNames lists all other nodes.
+func (o *Options) PeerNames() []string { return o.Others().Names() }
+
+// DataPeers lists the other nodes that hold data.
+func (o *Options) DataPeers() []string {
+	data, _ := o.Others().Roles()
+	return data
+}
+
+// IsWitness reports whether a node is one.
+func (o *Options) IsWitness(node string) bool {
+	p, _ := o.Named().Find(node)
+	return p.Witness
+}
+
+// ClientAddr returns where clients reach another node, "" if it is not configured.
+func (o *Options) ClientAddr(node string) string {
+	p, _ := o.Others().Find(node)
+	return p.Client
+}
+
+// syncMembers are the members of the sync set while this node is active: those that are configured, and data nodes that were added since. The active itself never counts.
+func (o *Options) syncMembers() []string {
+	members, data := slices.Clone(o.Sync.Members), o.DataPeers()
+	for _, n := range data {
+		if p, configured := o.Peers.Find(n); !configured || p.Witness {
+			members = append(members, n)
+		}
+	}
+	return slices.DeleteFunc(members, func(m string) bool { return !slices.Contains(data, m) || !o.record().MayCount(m) })
+}
+
+// MeshPeers are those with whom this node connects. One that has left learns of it by being refused. Addresses of the configuration are tried beside those of the roster: a cluster whose machines all
+// have new ones could not be told otherwise.
+func (o *Options) MeshPeers() (all []replicate.Peer) {
+	present := append(o.Others(), o.Own)
+	taken := func(addr string) bool {
+		_, is := present.At(addr)
+		return is
+	}
+	for _, p := range o.Named().Without(o.Name) {
+		to := replicate.Peer{Name: p.Name, Addr: p.Addr, More: p.More, LinkAddr: p.Heartbeat}
+		switch own, configured := o.Peers.Find(p.Name); {
+		case o.record().IsOut(p.Name):
+			if taken(p.Addr) {
+				continue
+			}
+		case configured:
+			to.Spare = slices.DeleteFunc(own.Addrs(), taken)
+		}
+		all = append(all, to)
+	}
+	return all
+}
+
+// FollowRoster has mesh connect with the nodes that the record of members names, until ctx ends.
+func (o *Options) FollowRoster(ctx context.Context, mesh *replicate.Mesh) error {
+	if m := o.record(); m.Roster != nil && !o.Joined {
+		if idle := o.Peers.Without(m.Roster.Names()...); len(idle) > 0 {
+			o.Logger.Warn("peers names nodes that the cluster's roster does not, and so they take no part: replctl node add", "nodes", idle.Names())
+		}
+	}
+	for {
+		changed := o.members.Changed()
+		mesh.SetPeers(o.MeshPeers())
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"repld/internal/operate/certs"
+	"repld/replicate"
+)
+
+const (
+	maxInvitation = 64 << 10
+	// knockEvery is how often a node asks that nobody has added yet.
+	knockEvery   = 500 * time.Millisecond
+	knockTimeout = 5 * time.Second
+)
+
+// invite answers a node that joins. The text travels as one JSON value, so that a part of it is never taken for the whole.
+func (n *Node) invite(peer replicate.PeerInfo, c net.Conn) {
+	if n.o.Invitation == nil {
+		return
+	}
+	text, err := n.o.Invitation(peer.Node, n.o.Named().Without(n.members.Get().Left...))
+	if err == nil {
+		_ = c.SetDeadline(time.Now().Add(knockTimeout))
+		err = json.NewEncoder(c).Encode(string(text))
+	}
+	n.logger.Info("a node that joins asked for its peers", "peer", peer.Node, "error", err)
+}
+
+// Join asks the nodes at addrs until one of them tells its Options.Invitation, or ctx ends. Of o it needs the names and TLS.
+func Join(ctx context.Context, o Options, addrs []string) ([]byte, error) {
+	o.EnsureDefaults()
+	m := replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Dial: o.Dial}
+	if o.TLS != nil {
+		m.WrapServer, m.WrapClient, m.Authenticate = o.TLS.WrapServer, o.TLS.WrapClient, certs.Verify
+	}
+	o.ofGroup(&m)
+	mesh, err := replicate.NewMesh(m)
+	if err != nil {
+		return nil, err
+	}
+	for round := 0; ; round++ {
+		for _, addr := range addrs {
+			text, err := knock(ctx, mesh, addr)
+			if err == nil {
+				return []byte(text), nil
+			}
+			if round%60 == 0 {
+				o.Logger.Warn("this node waits to join its cluster", "asked", addr, "answer", err)
+			}
+		}
+		select {
+		case <-time.After(knockEvery):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+func knock(ctx context.Context, mesh *replicate.Mesh, addr string) (text string, err error) {
+	c, err := mesh.Knock(ctx, addr)
+	if err != nil {
+		return "", err
+	}
+	defer c.Close()
+	_ = c.SetDeadline(time.Now().Add(knockTimeout))
+	if err := json.NewDecoder(io.LimitReader(c, maxInvitation)).Decode(&text); err != nil {
+		return "", fmt.Errorf("it tells nothing, as a witness does: %w", err)
+	}
+	return text, nil
+}

@@ -1,0 +1,160 @@
+// Package port lets the groups of a process take their peers' connections at one address.
+//
+// A connection for a named group begins, before TLS, with
+//
+//	"GRP1" | length u8 | name
+//
+// Any other one is for the group "", as it was before there were groups. The name only finds the group: whether it is the right one is for the handshake to say.
+package port
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"syscall"
+	"time"
+
+	"repld/internal/base/admit"
+)
+
+const (
+	magic = "GRP1"
+	// maxUnsorted bounds the connections that have not said their group, each to sortTimeout.
+	maxUnsorted = 256
+	sortTimeout = 3 * time.Second
+	acceptRetry = 50 * time.Millisecond
+)
+
+// Say begins a connection for a group.
+func Say(c net.Conn, group string) error {
+	_, err := c.Write(append(append([]byte(magic), byte(len(group))), group...))
+	return err
+}
+
+// Port is open while any group listens: peers take a refused connection for the death of all (R14). The zero value is ready.
+type Port struct {
+	mu     sync.Mutex
+	shared net.Listener
+	groups map[string]*listener
+}
+
+// Listen returns the listener of a group. The first one opens the port, which has to be one of TCP.
+func (p *Port) Listen(group string, open func() (net.Listener, error)) (_ net.Listener, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.groups) == 0 {
+		if p.shared, err = open(); err != nil {
+			return nil, err
+		}
+		p.groups = map[string]*listener{}
+		go p.accept(p.shared)
+	}
+	l := &listener{Listener: p.shared, port: p, group: group, conns: make(chan net.Conn), closed: make(chan struct{})}
+	p.groups[group] = l
+	return l, nil
+}
+
+func (p *Port) accept(l net.Listener) {
+	gate := admit.New(admit.Options{Max: maxUnsorted, Brief: true})
+	for {
+		c, err := l.Accept()
+		switch {
+		case errors.Is(err, net.ErrClosed):
+			return
+		case err != nil: // out of files, for one
+			time.Sleep(acceptRetry)
+		case gate.Enter(context.Background(), c, nil) != nil:
+			_ = c.Close()
+		default:
+			go func() {
+				defer gate.Leave(c)
+				if !p.sort(c) {
+					_ = c.Close()
+				}
+			}()
+		}
+	}
+}
+
+// sort hands c to its group, and reports whether that took it.
+func (p *Port) sort(c net.Conn) bool {
+	_ = c.SetReadDeadline(time.Now().Add(sortTimeout))
+	group, err := readGroup(c)
+	_ = c.SetReadDeadline(time.Time{})
+	p.mu.Lock()
+	l := p.groups[group]
+	p.mu.Unlock()
+	if err != nil || l == nil {
+		return false
+	}
+	select {
+	case l.conns <- c:
+		return true
+	case <-l.closed:
+	case <-time.After(sortTimeout):
+	}
+	return false
+}
+
+func readGroup(c net.Conn) (string, error) {
+	if first, err := peek(c); err != nil || first != magic[0] {
+		return "", err
+	}
+	var head [len(magic) + 1]byte
+	if _, err := io.ReadFull(c, head[:]); err != nil || string(head[:len(magic)]) != magic {
+		return "", errors.New("not a repld peer")
+	}
+	name := make([]byte, head[len(magic)])
+	_, err := io.ReadFull(c, name)
+	return string(name), err
+}
+
+// peek leaves the byte with the kernel, so that c needs no wrapper that would hide its fast paths.
+func peek(c net.Conn) (byte, error) {
+	raw, err := c.(syscall.Conn).SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	var b [1]byte
+	err = raw.Read(func(fd uintptr) bool {
+		_, _, err := syscall.Recvfrom(int(fd), b[:], syscall.MSG_PEEK)
+		return err != syscall.EAGAIN // whoever reads next meets any other error, too
+	})
+	return b[0], err
+}
+
+type listener struct {
+	net.Listener // for its address
+	port         *Port
+	group        string
+	conns        chan net.Conn
+	closed       chan struct{}
+	once         sync.Once
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *listener) Close() (err error) {
+	l.once.Do(func() {
+		p := l.port
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		close(l.closed)
+		if p.groups[l.group] != l {
+			return
+		}
+		if delete(p.groups, l.group); len(p.groups) == 0 {
+			err = p.shared.Close()
+		}
+	})
+	return err
+}

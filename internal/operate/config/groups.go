@@ -1,0 +1,227 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+)
+
+// DefaultGroup is the group of a file without the list groups.
+const DefaultGroup = "default"
+
+// maxGroups bounds that list.
+const maxGroups = 64
+
+var (
+	// ofProcess are the settings that all groups have in common.
+	ofProcess = []string{
+		"cluster", "node", "listen", "announce", "peers", "join", "insecure", "role", "tls.", "admin.", "log.", "stop.", "heartbeat.listen", "limits.processors",
+		"sentinel.listen", "sentinel.announce", "sentinel.password_file", "sentinel.tls_",
+	}
+	// ofOneGroup are those that no two groups can have alike. Outside of groups they are those of the default one.
+	ofOneGroup = []string{"data", "client.socket", "client.tcp", "client.address_from", "sentinel.name", "token.path"}
+	// divided are the sizes and rates that the groups share in equal parts, with the least that a part is.
+	divided = map[string]Size{
+		"state.cache": 1 << 20, "state.memtable": 4 << 20, "wal.segment_size": 4 << 20, "wal.retain": 32 << 20, "wal.memory_tail": 1 << 20, "disk.reserve": 16 << 20, "limits.queue_bytes": 8 << 20,
+		"limits.bulk_rate": 1, "limits.digest_rate": 1, "scrub.rate": 1, "verify.rate": 1, "archive.rate": 1, "ship.rate": 1, "checkpoints.bytes": 1,
+	}
+)
+
+// entry is one of groups.
+type entry struct {
+	Name  string   `key:"name"`
+	Nodes []string `key:"nodes"` // that hold its data; the others are its witnesses
+	file  *file
+}
+
+// Each returns the settings of each group that the process has.
+func (c *Config) Each() []*Config {
+	if c.listed == nil {
+		return []*Config{c}
+	}
+	return c.Groups
+}
+
+// GroupNames lists them.
+func (c *Config) GroupNames() (names []string) {
+	for _, g := range c.Each() {
+		names = append(names, g.Group)
+	}
+	return names
+}
+
+// Of returns the settings of a group; "" means the only one, or the default one.
+func (c *Config) Of(group string) (*Config, error) {
+	all := c.Each()
+	for _, g := range all {
+		if g.Group == cmp.Or(group, DefaultGroup) || group == "" && len(all) == 1 {
+			return g, nil
+		}
+	}
+	return nil, fmt.Errorf("which group? the configuration has %s", strings.Join(c.GroupNames(), ", "))
+}
+
+// loadGroups makes the settings of each group: c as it was read, with those of its entry on top.
+func (c *Config) loadGroups(in *file, o LoadOptions, p *problems) {
+	c.listed = in.groups
+	entries := readEntries(in, p)
+	for _, e := range entries {
+		own := &problems{unread: maps.Clone(p.unread)}
+		g := c.group(e, len(entries), o, own)
+		g.finish(o, own)
+		c.Groups = append(c.Groups, g)
+		p.list, p.unwise, c.Warnings = union(p.list, own.list), union(p.unwise, own.unwise), union(c.Warnings, g.Warnings)
+		c.Sentinel.Password = g.Sentinel.Password
+	}
+	c.complete()
+	c.checkGroups(in.at(in.groups), p)
+}
+
+// union says once what is wrong with many groups.
+func union[T comparable](all, more []T) []T {
+	for _, x := range more {
+		if !slices.Contains(all, x) {
+			all = append(all, x)
+		}
+	}
+	return all
+}
+
+func readEntries(in *file, p *problems) (all []entry) {
+	list := in.groups
+	if list.Kind != yaml.SequenceNode || len(list.Content) == 0 || len(list.Content) > maxGroups {
+		p.add("groups", in.at(list), "has to be a list of 1 to %d entries like {name: orders}", maxGroups)
+		return nil
+	}
+	for _, item := range list.Content {
+		e := entry{file: newFile(in.name)}
+		own := appendFields(nil, "", reflect.ValueOf(&e).Elem())
+		e.file.walk(item, "", append(fields(&Config{}), own...), p)
+		for _, f := range own {
+			if n := e.file.nodes[f.key]; n != nil {
+				f.setNode(n, e.file, p)
+			}
+		}
+		for key, n := range e.file.nodes {
+			if among(key, ofProcess) {
+				p.add(key, in.at(n), "is the same for all groups: write it outside of groups")
+			}
+		}
+		switch {
+		case e.file.groups != nil:
+			p.add("groups", in.at(item), "a group has no groups")
+		case !clusterPattern.MatchString(e.Name):
+			p.add("groups", in.at(item), "name %q is not a name (a-z, 0-9 and -, at most 32 characters)", e.Name)
+		case slices.ContainsFunc(all, func(x entry) bool { return x.Name == e.Name }):
+			p.add("groups", in.at(item), "%s is listed twice", e.Name)
+		default:
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// group returns the settings of one of so many.
+func (c *Config) group(e entry, groups int, o LoadOptions, p *problems) *Config {
+	g := new(*c)
+	g.Group, g.Groups, g.listed, g.Warnings, g.sources, g.Peers = e.Name, nil, nil, nil, maps.Clone(c.sources), slices.Clone(c.Peers)
+	g.Admin.Socket = orPath(c.Admin.Socket, c.Data, "admin.sock")
+	for _, f := range fields(g) {
+		if least, is := divided[f.key]; is {
+			all := f.value.Int()
+			f.value.SetInt(min(all, max(all/int64(groups), int64(least))))
+		}
+	}
+	if e.Name != DefaultGroup && c.Data != "" {
+		g.forget(ofOneGroup)
+		g.Data = filepath.Join(c.Data, "group-"+e.Name)
+		g.Client.Socket = filepath.Join(filepath.Dir(orPath(c.Client.Socket, c.Data, "client.sock")), e.Name+".sock")
+	}
+	g.take(e.file, func(string) bool { return true }, p)
+	g.place(e, p)
+	g.readJoined(o, p)
+	if g.Role == RoleWitness { // so that one list does for all nodes
+		g.forget(append([]string{"mode", "apply_delay"}, ofData...))
+	} else if g.Client.TCP == "" { // what is said for the ports of other groups
+		g.forget([]string{"client.tls_", "client.insecure"})
+	}
+	return g
+}
+
+// forget gives settings their defaults back.
+func (c *Config) forget(keys []string) {
+	for _, f := range fields(c) {
+		if among(f.key, keys) {
+			f.value.SetZero()
+			c.sources[f.key] = source{kind: "default"}
+			c.set(f, f.def, c.sources[f.key], nil, &problems{unread: map[string]bool{}})
+		}
+	}
+}
+
+// place says what each peer is to a group.
+func (c *Config) place(e entry, p *problems) {
+	for _, name := range e.Nodes {
+		if !hasPeer(c.DataNodes(), name) && len(c.Join) == 0 {
+			p.add("nodes", e.file.at(e.file.nodes["nodes"]), "%q is not among the peers that hold data", name)
+		}
+	}
+	for i := range c.Peers {
+		peer := &c.Peers[i]
+		if e.Nodes != nil && !slices.Contains(e.Nodes, peer.Name) {
+			peer.Role, peer.Mode = RoleWitness, ""
+			if peer.Name == c.Node {
+				c.Role = RoleWitness
+			}
+		}
+		if e.Name != DefaultGroup {
+			peer.Client = atPortOf(peer.Client, c.Client.TCP)
+		}
+	}
+}
+
+// atPortOf is the host of one address with the port of another; "" unless both are addresses.
+func atPortOf(addr, other string) string {
+	host, _, _ := net.SplitHostPort(addr)
+	_, port, _ := net.SplitHostPort(other)
+	if host == "" || port == "" {
+		return ""
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// checkGroups refuses groups that would be in each other's way, and a list that would hide data.
+func (c *Config) checkGroups(at source, p *problems) {
+	owners := map[[2]string]string{}
+	for _, g := range c.Groups {
+		for _, f := range fields(g) {
+			what := [2]string{f.key, f.value.String()}
+			if f.key == "sentinel.name" && g.Sentinel.Listen != "" {
+				what[1] = g.SentinelName()
+			}
+			if other, taken := owners[what]; taken && what[1] != "" && among(f.key, ofOneGroup) {
+				p.add(f.key, at, "groups %s and %s both have %s", other, g.Group, what[1])
+			}
+			owners[what] = g.Group
+		}
+	}
+	if len(c.Groups) == 0 || slices.Contains(c.GroupNames(), DefaultGroup) {
+		return
+	}
+	if _, err := os.Stat(filepath.Join(c.Data, "groups", DefaultGroup)); err == nil {
+		p.add("groups", at, "%s holds the group default, which nobody would serve: list it too, as {name: default}", c.Data)
+	}
+	for _, key := range []string{"client.tcp", "client.address_from", "sentinel.name", "token.path"} {
+		if c.sources[key].kind != "default" {
+			c.wrong(p, key, "is for one group: write it into its entry")
+		}
+	}
+}

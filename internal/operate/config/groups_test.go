@@ -1,0 +1,91 @@
+package config_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"repld/internal/operate/config"
+)
+
+const threeNodes = `cluster: shop
+node: a
+data: d
+insecure: true
+failover: {mode: automatic}
+peers: [{name: a, addr: "ha:1", client: "ha:6379"}, {name: b, addr: "hb:1"}, {name: s, addr: "hs:1"}]
+`
+
+func strictly(t *testing.T, file string) *config.Config {
+	t.Helper()
+	c, err := config.Load(config.LoadOptions{File: file, Strict: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func TestGroups(t *testing.T) {
+	c := strictly(t, write(t, threeNodes+`state: {cache: 90MiB}
+groups:
+- name: default
+- {name: orders, nodes: [a, s], state: {cache: 1GiB}, client: {tcp: "127.0.0.1:6380"}}
+- {name: carts, nodes: [b, s], client: {tcp: "127.0.0.1:6381"}}
+`))
+	printed, err := c.Print()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []*config.Config{c, strictly(t, write(t, string(printed)))} {
+		for i, want := range []string{"data d client.sock 30MiB block shop ha:6379", "data group-orders orders.sock 1GiB shrink orders ha:6380", "witness group-carts"} {
+			g := c.Groups[i]
+			if got := fmt.Sprintln(g.Role, filepath.Base(g.Data), filepath.Base(g.Client.Socket), g.State.Cache, g.Sync.Policy, g.SentinelName(), g.Reach()); !strings.HasPrefix(got, want) {
+				t.Errorf("%s has %s, want %s", g.Group, got, want)
+			}
+		}
+	}
+}
+
+func TestGroupsRefused(t *testing.T) {
+	for text, want := range map[string]string{
+		"[]":                            "list of 1 to 64",
+		"[orders]":                      "has to be a mapping",
+		"[{name: ../x}]":                "is not a name",
+		"[{name: x}, {name: x}]":        "listed twice",
+		"[{name: x, nodes: [q, a, b]}]": `"q" is not among`,
+		"[{name: x, listen: 'h:1'}]":    "same for all groups",
+		"[{name: x, sink: {k: 1}}]":     "did you mean sync?",
+		"[{name: x, data: e}, {name: z, data: e}]":  "groups x and z both have",
+		"[{name: x}, {name: z}]\nsync: {k: 7}":      "can never answer",
+		"[{name: x}]\nclient: {tcp: '127.0.0.1:1'}": "write it into its entry",
+		"[{name: x}]": "holds the group default",
+	} {
+		file := write(t, threeNodes+"groups: "+text)
+		if err := os.MkdirAll(filepath.Join(filepath.Dir(file), "d/groups/default"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := config.Load(config.LoadOptions{File: file}); strings.Count(fmt.Sprint(err), want) != 1 {
+			t.Errorf("%s: want %q once, got %v", text, want, err)
+		}
+	}
+}
+
+// A node that joins takes how the cluster works, below its own settings, and nothing that would run a program.
+func TestInvitation(t *testing.T) {
+	host := strictly(t, write(t, threeNodes+"heartbeat: {suspect: 2s}"))
+	file := write(t, "{cluster: shop, node: d, data: ., insecure: true, join: ['ha:1'], failover: {lease: 1s}}")
+	c := strictly(t, file)
+	text, err := host.Invitation("d", []config.Peer{host.Self(), {Name: "d", Addr: "hd:1"}}) // two voters, which no file may say
+	if err != nil || !c.HasToJoin() {
+		t.Fatal(err, c.HasToJoin())
+	}
+	if err := os.WriteFile(c.JoinedFile(), append(text, "hooks.on_alarm: [/bin/true]\nof_a_later_program: 1\n"...), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c = strictly(t, file)
+	if got, want := fmt.Sprintln(c.Listen, c.Token.Store, c.Failover.Mode, c.Heartbeat.Suspect, c.Failover.Lease, c.Sync.Members, c.Sync.Policy, c.Hooks.OnAlarm), "hd:1 raft automatic 2s 1s [a d] block []\n"; got != want {
+		t.Errorf("%swant %s", got, want)
+	}
+}

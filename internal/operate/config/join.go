@@ -1,0 +1,80 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"gopkg.in/yaml.v3"
+)
+
+// invited are the settings that a node takes from the cluster that it joins, where its own say nothing. None is a secret, names a program, or lets anybody in.
+var invited = []string{
+	"peers", "role", "sync.k", "sync.members", "sync.policy", "token.store", "token.path", "token.shared", "token.election", "token.etcd.endpoints", "token.etcd.prefix",
+	"client.max_bulk", "client.reads", "client.events", "limits.commit_timeout", "heartbeat.interval", "heartbeat.suspect", "heartbeat.epochs",
+	"failover.mode", "failover.lease", "failover.step_down", "failover.startup", "failover.backoff", "failover.prefer_zone", "failover.preferred", "failover.take_back", "failover.max_loss_",
+}
+
+// JoinedFile is where a node keeps its Invitation.
+func (c *Config) JoinedFile() string { return filepath.Join(c.Data, "joined.yml") }
+
+// HasToJoin reports whether this node has to ask for its Invitation before it can start.
+func (c *Config) HasToJoin() bool { return len(c.Join) > 0 && len(c.Peers) == 0 && c.listed == nil }
+
+// told reports whether a setting is from the Invitation. The cluster works with it, however odd it is after nodes have left, and no person could mend it here.
+func (c *Config) told(key string) bool { return c.sources[key].name == c.JoinedFile() }
+
+// Invitation is what this node tells one that joins, as YAML. peers are all nodes now, that one too.
+func (c *Config) Invitation(node string, peers []Peer) ([]byte, error) {
+	theirs := *c
+	theirs.Node, theirs.Peers, theirs.Sync.Members = node, peers, nil
+	theirs.Role = cmp.Or(theirs.Self().Role, RoleData)
+	for _, p := range theirs.DataNodes() {
+		if slices.Contains(c.Sync.Members, p.Name) || !hasPeer(c.DataNodes(), p.Name) {
+			theirs.Sync.Members = append(theirs.Sync.Members, p.Name)
+		}
+	}
+	root := &yaml.Node{Kind: yaml.MappingNode, HeadComment: "As node " + c.Node + " told it. The configuration of this node goes before it; remove this file to have it asked for anew."}
+	for _, f := range fields(&theirs) {
+		if n := f.node(); n != nil && among(f.key, invited) {
+			root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: f.key}, n)
+		}
+	}
+	return yaml.Marshal(root)
+}
+
+func hasPeer(peers []Peer, name string) bool {
+	return slices.ContainsFunc(peers, func(p Peer) bool { return p.Name == name })
+}
+
+// readJoined takes the Invitation, if there is one.
+func (c *Config) readJoined(o LoadOptions, p *problems) {
+	if len(c.Join) == 0 {
+		return
+	}
+	for _, addr := range c.Join {
+		if err := checkAddr(addr); err != nil {
+			c.wrong(p, "join", "%v", err)
+		}
+	}
+	if len(c.Peers) > 0 {
+		c.wrong(p, "join", "is instead of peers: leave one of them out")
+		return
+	}
+	in, err := readFile(c.JoinedFile(), fields(c), &problems{}) // a later program may tell more than this one knows
+	switch {
+	case errors.Is(err, fs.ErrNotExist), err != nil && o.WithoutSecrets:
+		return
+	case err != nil:
+		c.wrong(p, "join", "%v", err)
+		return
+	}
+	c.take(in, func(key string) bool { return among(key, invited) && c.sources[key].kind == "default" }, p)
+	if role := cmp.Or(c.Self().Role, RoleData); len(c.Others()) == 0 || !hasPeer(c.Peers, c.Node) {
+		c.wrong(p, "join", "%s is damaged, or another node's: remove it", c.JoinedFile())
+	} else if role != c.Role {
+		c.wrong(p, "role", "is %s, and the cluster has added this node as %s", c.Role, role)
+	}
+}

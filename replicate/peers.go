@@ -1,0 +1,72 @@
+package replicate
+
+import (
+	"errors"
+	"reflect"
+	"slices"
+)
+
+// peerList is never changed in place.
+type peerList struct {
+	all     []*peerState
+	named   []Peer
+	changed chan struct{} // closed when it is replaced
+}
+
+func (m *Mesh) peer(name string) *peerState {
+	for _, p := range m.peers.Load().all {
+		if p.Name == name {
+			return p
+		}
+	}
+	return nil
+}
+
+// Named returns the peers, which the caller must not change, and a channel that is closed when they are others.
+func (m *Mesh) Named() ([]Peer, <-chan struct{}) {
+	l := m.peers.Load()
+	return l.named, l.changed
+}
+
+// dialed is Named for those that this node dials.
+func (m *Mesh) dialed() ([]*peerState, <-chan struct{}) {
+	l := m.peers.Load()
+	return slices.DeleteFunc(slices.Clone(l.all), func(p *peerState) bool { return p.Name < m.o.Node }), l.changed
+}
+
+// SetPeers replaces the peers. Sessions with those that stay go on, at whatever address they began.
+func (m *Mesh) SetPeers(peers []Peer) {
+	m.order.Lock()
+	defer m.order.Unlock()
+	was, next := m.peers.Load(), &peerList{named: peers, changed: make(chan struct{})}
+	if reflect.DeepEqual(was.named, peers) {
+		return
+	}
+	for _, at := range peers {
+		p := m.peer(at.Name)
+		if p == nil {
+			p = &peerState{Name: at.Name}
+		}
+		p.mu.Lock()
+		p.at.Store(&at)
+		p.path %= len(at.Paths())
+		p.mu.Unlock()
+		next.all = append(next.all, p)
+	}
+	m.peers.Store(next)
+	close(was.changed)
+	for _, p := range was.all {
+		if s := p.current(); s != nil && !slices.Contains(next.all, p) {
+			s.close(errors.New("it is no peer any more"))
+		}
+	}
+}
+
+// Names is Named for who needs no addresses.
+func (m *Mesh) Names() (names []string, changed <-chan struct{}) {
+	all, changed := m.Named()
+	for _, p := range all {
+		names = append(names, p.Name)
+	}
+	return names, changed
+}

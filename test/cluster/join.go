@@ -1,0 +1,48 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"repld/internal/operate/certs"
+)
+
+// Newcomer declares a process whose file has its name, its certificate, its sockets and the addresses of the nodes so far. It is not started.
+func (c *Cluster) Newcomer(name string) *Node {
+	n := c.declare(NodeSpec{Name: name})
+	for _, o := range c.Others(name) {
+		n.join = append(n.join, strconv.Quote(cmp.Or(o.Listen, o.Addr)))
+	}
+	_, err := certs.Issue(certs.Request{Dir: c.TLSDir(), Node: name})
+	n.must("certificate of", err)
+	n.runner = &process{t: c.t, node: n, bin: Binary(c.t, "repld")}
+	n.Socket = filepath.Join(n.Dir, "client.sock")
+	_ = n.client.Close()
+	n.client = n.dial()
+	return n
+}
+
+// joining is the rest of such a file.
+func (n *Node) joining() string {
+	f := n.tls()
+	return fmt.Sprintf("join: [%s]\ntls: {ca: %s, cert: %s, key: %s}\nadmin: {socket: %s}\n", strings.Join(n.join, ", "), f.CA, f.Cert, f.Key, n.admin)
+}
+
+// GroupSocket is where Cluster.Group expects the clients of a group.
+func (n *Node) GroupSocket(group string) string { return filepath.Join(n.c.Dir, n.Name+"."+group) }
+
+// Group is the same processes, as the nodes of a group that Spec.More lists beside the default one.
+func (c *Cluster) Group(name string) *Cluster {
+	g := &Cluster{t: c.t, Spec: c.Spec, Dir: c.Dir, nodes: map[string]*Node{}, order: c.order}
+	for _, whole := range c.Nodes() {
+		n := *whole
+		n.c, n.group, n.Socket, n.Dir = g, name, n.GroupSocket(name), filepath.Join(n.Dir, "group-"+name)
+		n.client = n.dial()
+		c.t.Cleanup(func() { _ = n.client.Close() })
+		g.nodes[n.Name] = &n
+	}
+	return g
+}

@@ -1,0 +1,143 @@
+package test
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/internal/operate/admin"
+	"repld/test/cluster"
+)
+
+// TestGroups: of three machines, a and b each have a group and s stands by for both; all have the default one. Each group has its own data, Sentinel name and metrics, and fails over by itself.
+// Faults: M3 (moved away under writes)
+func TestGroups(t *testing.T) {
+	spec, ports := pairAndWitness(), map[string]string{}
+	spec.Nodes, spec.Sentinel, spec.Web = cluster.Hot("a", "b", "s"), true, true
+	archive := t.TempDir()
+	spec.More = func(n *cluster.Node) string {
+		text := "archive: {url: file://" + archive + "}\ngroups:\n- name: default\n"
+		for _, g := range [][2]string{{"orders", "a"}, {"carts", "b"}} {
+			ports[n.Name+g[0]] = cmp.Or(ports[n.Name+g[0]], cluster.FreeAddr(t))
+			text += fmt.Sprintf("- {name: %s, nodes: [%s, s], client: {socket: %s, tcp: %q}}\n", g[0], g[1], n.GroupSocket(g[0]), ports[n.Name+g[0]])
+		}
+		return text
+	}
+	c := cluster.Processes(t, spec)
+	orders, carts, s := c.Group("orders"), c.Group("carts"), c.Node("s")
+	healthy(t, s)
+	says(t, s, "group carts", "switchover", "--all", "--off", "s")
+	healthy(t, s)
+	says(t, s, "WOULD TAKE OVER", "status")
+	says(t, c.Node("b"), "group orders of cluster test", "status", "orders")
+	says(t, s, "!has default, orders, carts", "verify", "--group", "order")
+	says(t, s, `"carts": [`, "node", "list", "-o", "json")
+
+	for _, name := range []string{"test", "orders", "carts"} {
+		client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: name, SentinelAddrs: []string{s.Guide}})
+		defer client.Close()
+		cluster.Until(t, time.Minute, func() error { return client.Ping(t.Context()).Err() })
+		if fresh, err := client.SetNX(t.Context(), "whose", name, 0).Result(); !fresh {
+			t.Fatalf("%s has another group's key, or: %v", name, err)
+		}
+	}
+	for path, want := range map[string]int{"/groups/orders/active": 200, "/groups/carts/active": 503, "/groups/orders/": 200, "/groups/none/active": 404, "/readyz": 200} {
+		if got, _ := webOf(t, c.Node("a"), path); got != want {
+			t.Errorf("%s: %d, want %d", path, got, want)
+		}
+	}
+	if _, text := webOf(t, c.Node("a"), "/metrics"); strings.Count(text, "\nrepld_epoch{") != 3 || !strings.Contains(text, `repld_group_up{cluster="test",group="carts",node="a"} 1`) {
+		t.Errorf("metrics:\n%.2000s", text)
+	}
+	says(t, s, "", "backup", "create", "--group", "orders")
+	says(t, s, "", "restore", filepath.Join(c.Dir, "restored"), "--config", s.Config(), "--group", "orders", "--latest", "--as", "copy")
+	if out, _ := replctl(t, s, "drill", "--group", "carts", "-o", "json"); !strings.Contains(out, `"node": "s"`) { // whether it was in time is the machine's matter
+		t.Error("no drill")
+	}
+
+	// A group that loses its directory fails over, and is filled anew; the process and its other groups go on.
+	writers := cluster.StartWriters(t, orders, 4, orders.Node("s"))
+	defer writers.Stop()
+	writers.WaitAcked(100, time.Minute)
+	before, _ := c.Node("a").Status()
+	_, was := orders.WaitActive(0, time.Minute)
+	if err := os.Rename(orders.Node("a").Dir, filepath.Join(c.Dir, "lost")); err != nil {
+		t.Fatal(err)
+	}
+	next, _ := orders.WaitActive(was.Epoch, time.Minute, "a")
+	writers.WaitAcked(100, time.Minute)
+	writers.Stop()
+	writers.Check(next)
+	orders.Node("a").WaitCaughtUp(next, time.Minute)
+	if after, err := c.Node("a").Status(); err != nil || !after.Started.Equal(before.Started) {
+		t.Errorf("the default group was disturbed: %v", err)
+	}
+
+	healthy(t, s)
+	c.Node("b").Kill()
+	next, _ = carts.WaitActive(0, time.Minute)
+	if got, err := next.Redis().Get(t.Context(), "whose").Result(); got != "carts" {
+		t.Errorf("carts has %q, %v", got, err)
+	}
+
+	// Its successor holds what it held, and is a witness where it was one.
+	d := newcomer(t, c, "d")
+	for _, g := range []*cluster.Cluster{c, orders, carts} {
+		cluster.Until(t, time.Minute, func() error { return g.Node("s").Redis().Set(t.Context(), "k", 1, 0).Err() })
+	}
+	says(t, s, "in the place of b", "node", "replace", "b", "d", "--addr", d.Addr)
+	healthy(t, d)
+	for group, want := range map[string]string{"orders": admin.RoleWitness, "carts": admin.RoleStandby} {
+		if got, err := c.Group(group).Node("d").Status(); got.Role != want {
+			t.Errorf("d is %q in %s: %v", got.Role, group, err)
+		}
+	}
+}
+
+func webOf(t testing.TB, n *cluster.Node, path string) (int, string) {
+	t.Helper()
+	resp, err := http.Get("http://" + n.Web + path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(resp.Body)
+	return resp.StatusCode, string(text)
+}
+
+// listing has files list so many groups, the default one among them.
+func listing(groups int) func(*cluster.Node) string {
+	return func(n *cluster.Node) string {
+		text := "groups:\n- name: default\n"
+		for i := 1; i < groups; i++ {
+			text += fmt.Sprintf("- {name: g%d, client: {socket: %s}}\n", i, n.GroupSocket(fmt.Sprint("g", i)))
+		}
+		return text
+	}
+}
+
+// TestGroupIsAdded: a cluster of one group gets a second by restarts one after the other, and keeps its data.
+func TestGroupIsAdded(t *testing.T) {
+	c := cluster.Processes(t, pairAndWitness())
+	active, _ := activeAndStandby(c)
+	c.Spec.More = listing(2)
+	for i, n := range c.Nodes() {
+		n.Stop()
+		n.Start()
+		active, _ = activeAndStandby(c)
+		write(t, active, fmt.Sprint("key", i))
+	}
+	healthy(t, active)
+	if n, err := active.Redis().DBSize(t.Context()).Result(); n != 3 {
+		t.Errorf("%d keys, %v", n, err)
+	}
+	write(t, c.Group("g1").Node("a"), "key")
+}

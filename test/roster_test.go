@@ -1,0 +1,175 @@
+package test
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/test/cluster"
+)
+
+// says runs replctl, which has to say want; a refusal is wanted where that begins with "!".
+func says(t testing.TB, n *cluster.Node, want string, args ...string) {
+	t.Helper()
+	want, refusal := strings.CutPrefix(want, "!")
+	if out, err := replctl(t, n, args...); (err != nil) != refusal || !strings.Contains(out, want) {
+		t.Fatalf("want %q; ended with %v", want, err)
+	}
+}
+
+// pairAndWitness is the set-up that is recommended most.
+func pairAndWitness() cluster.Spec {
+	return cluster.Spec{Nodes: append(cluster.Hot("a", "b"), cluster.Witness("w")), K: 1, Automatic: true, Forward: true, Token: "{store: raft}", Shrink: 2 * time.Second, Failover: "  backoff: 0s"}
+}
+
+// activeAndStandby waits until a and b are that, in any order.
+func activeAndStandby(c *cluster.Cluster) (active, standby *cluster.Node) {
+	active, _ = c.WaitActive(0, time.Minute)
+	standby = c.Others(active.Name)[0]
+	standby.WaitCaughtUp(active, time.Minute)
+	return active, standby
+}
+
+func newcomer(t testing.TB, c *cluster.Cluster, name string) *cluster.Node {
+	n := c.Newcomer(name)
+	if err := n.TryStart(); err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+func ended(t testing.TB, n *cluster.Node) {
+	t.Helper()
+	cluster.Until(t, time.Minute, func() error {
+		if n.Alive() {
+			return fmt.Errorf("%s still runs", n.Name)
+		}
+		return nil
+	})
+}
+
+// healthy waits until status has nothing to complain of.
+func healthy(t testing.TB, n *cluster.Node) {
+	t.Helper()
+	cluster.Until(t, time.Minute, func() error {
+		if out, err := exec.Command(cluster.Binary(t, "replctl"), "--socket", n.AdminSocket(), "status").CombinedOutput(); err != nil {
+			time.Sleep(100 * time.Millisecond)
+			return fmt.Errorf("%w\n%s", err, out)
+		}
+		return nil
+	})
+}
+
+// TestNodesJoinUnderWrites: a node that no file knows is added, replaced and removed while 16 clients write at a forwarding socket. None sees an error, and nothing is lost (R1, R6, R16).
+func TestNodesJoinUnderWrites(t *testing.T) { joinUnderWrites(t, 500, func(string, time.Duration) {}) }
+
+// BenchmarkMembers reports the 99th percentile of writes during each change, as a multiple of that before the first.
+func BenchmarkMembers(b *testing.B) {
+	var before time.Duration
+	joinUnderWrites(b, 30_000, func(change string, p99 time.Duration) {
+		before = cmp.Or(before, p99)
+		b.ReportMetric(float64(p99)/float64(before), change)
+	})
+}
+
+func joinUnderWrites(t testing.TB, writes int, report func(change string, p99 time.Duration)) {
+	c := cluster.Processes(t, pairAndWitness())
+	_, home := activeAndStandby(c)
+	writers := cluster.StartWriters(t, c, 16, home)
+	defer writers.Stop()
+	writers.WaitAcked(writes, time.Minute)
+	report("before", writers.Percentile(99))
+	third, fourth := newcomer(t, c, "c"), newcomer(t, c, "d")
+	says(t, home, "would be added", "node", "add", "c", "--addr", third.Addr, "--plan")
+	says(t, home, "!is the address of", "node", "add", "c", "--addr", home.Addr)
+	says(t, home, "!give --addr", "node", "add", "c")
+	says(t, home, "!not host:port", "node", "add", "c", "--addr", ":7600")
+	for _, change := range [][]string{{"node", "add", "c", "--addr", third.Addr}, {"node", "replace", "c", "d", "--addr", fourth.Addr}, {"node", "remove", "d"}} {
+		writers.Percentile(99)
+		says(t, home, "nodes afterwards", change...)
+		report(change[1], writers.Percentile(99))
+		says(t, home, "already", change...)
+		writers.WaitAcked(100, time.Minute)
+	}
+	writers.Stop()
+	if refused, unknown := writers.Troubles(); refused+unknown > 0 {
+		t.Errorf("clients saw %d refusals and %d writes of unknown outcome", refused, unknown)
+	}
+	writers.Check(home)
+	ended(t, third)
+	ended(t, fourth)
+}
+
+// TestClusterMoves: every machine is exchanged, one of them dead, and one gets another address. In the end no file names a node that runs; the cluster starts, fails over, and has its data.
+// Faults: M5 (set-address of a running node)
+func TestClusterMoves(t *testing.T) {
+	c := cluster.Processes(t, pairAndWitness())
+	first, second := activeAndStandby(c)
+	writers := cluster.StartWriters(t, c, 2, first)
+	writers.WaitAcked(200, time.Minute)
+	writers.Stop()
+
+	second.Kill()
+	cluster.Until(t, time.Minute, func() error { return first.Redis().Set(t.Context(), "alone", 1, 0).Err() })
+	d := newcomer(t, c, "d")
+	d.Addr = second.Addr // as when a node is renamed
+	says(t, first, "in the place of", "node", "replace", second.Name, "d", "--addr", d.Addr)
+
+	v := newcomer(t, c, "v")
+	says(t, first, "in the place of w", "node", "replace", "w", "v", "--addr", v.Addr)
+	ended(t, c.Node("w"))
+
+	e := newcomer(t, c, "e")
+	says(t, first, "!switchover first", "node", "replace", first.Name, "e", "--addr", e.Addr)
+	says(t, first, "", "switchover", "d")
+	says(t, d, "in the place of", "node", "replace", first.Name, "e", "--addr", e.Addr)
+	ended(t, first)
+
+	e.Listen = cluster.FreeAddr(t)
+	says(t, d, "!does not answer at", "node", "set-address", "e", e.Listen)
+	e.Stop()
+	e.Start()
+	says(t, d, "e is at", "node", "set-address", "e", e.Listen)
+	healthy(t, d)
+	says(t, v, e.Listen, "node", "list")
+
+	for _, do := range []func(*cluster.Node){(*cluster.Node).Kill, (*cluster.Node).Start} {
+		for _, n := range []*cluster.Node{d, e, v} {
+			do(n)
+		}
+	}
+	healthy(t, v)
+	active, status := c.WaitActive(0, time.Minute)
+	active.Kill()
+	next, _ := c.WaitActive(status.Epoch, time.Minute)
+	writers.Check(next)
+}
+
+// TestOldCopyLearnsRoster: a node that is put back to a copy from before another one was added learns of that one, and follows it (R11, R16).
+// Faults: M4 (a copy of the directory put back)
+func TestOldCopyLearnsRoster(t *testing.T) {
+	c := cluster.Processes(t, pairAndWitness())
+	active, old := activeAndStandby(c)
+	old.Stop()
+	if out, err := exec.Command("cp", "-a", old.Dir, old.Dir+".copy").CombinedOutput(); err != nil {
+		t.Fatal(err, string(out))
+	}
+	old.Start()
+	healthy(t, active)
+	d := newcomer(t, c, "d")
+	says(t, active, "is a member", "node", "add", "d", "--addr", d.Addr)
+	says(t, active, "", "switchover", "d")
+	write(t, d, "afterwards")
+	old.Stop()
+	old.Wipe()
+	if err := os.Rename(old.Dir+".copy", old.Dir); err != nil {
+		t.Fatal(err)
+	}
+	old.Start()
+	old.WaitCaughtUp(d, time.Minute)
+	d.Verify()
+}

@@ -1,0 +1,75 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"repld/internal/operate/admin"
+)
+
+// DrawJoins makes a short life in which a node that no configuration names is added, or put in another one's place, while nodes are killed and cut off.
+func DrawJoins(seed uint64) Config {
+	r := rand.New(rand.NewPCG(seed, 0x101))
+	c := Draw(seed)
+	c.Witness, c.Shared, c.Raft, c.Auto, c.MaxLoss, c.Hook = r.IntN(2) == 0, true, r.IntN(3) > 0, r.IntN(4) > 0, false, false
+	c.Nodes, c.Late, c.K, c.Shrink, c.Lagged, c.Skews = 4, 1, 1, c.Witness || r.IntN(2) == 0, -1, nil
+	if c.Witness {
+		c.Nodes = 3
+	}
+	c.Heartbeat, c.Length, c.Pace = 400*time.Millisecond, 15*time.Second, 3*c.Pace
+	c.Events = []Event{{At: 6 * time.Second, Kind: Join, Node: c.Nodes - 1, Peer: r.IntN(c.Nodes - 1), Arg: r.IntN(2)}}
+	kinds := []Kind{Crash, Kill, Kill, Isolate, Isolate, Cut, Switchover, Blackout}
+	for range 2 + r.IntN(4) {
+		e := Event{At: time.Duration(5500+r.IntN(7000)) * time.Millisecond, Kind: kinds[r.IntN(len(kinds))], Node: r.IntN(c.Nodes), For: time.Duration(100+r.IntN(6000)) * time.Millisecond}
+		e.Peer = (e.Node + 1 + r.IntN(c.Nodes-1)) % c.Nodes
+		c.Events = append(c.Events, e)
+	}
+	slices.SortStableFunc(c.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
+	return c
+}
+
+// join has a person repeat the command, at whoever is active, until it succeeds.
+func (l *life) join(h, old *host, replace bool) {
+	l.count(func(*Stats) { l.joining++ })
+	defer l.count(func(*Stats) { l.joining-- })
+	l.all.Go(func() { l.knock(h) })
+	req := admin.AddRequest{Node: h.name, Addrs: []string{h.name + ":7600"}}
+	if replace {
+		req.Replaces = old.name
+	}
+	for ; !l.over(); l.sleep(500 * time.Millisecond) {
+		a := l.active()
+		if a == nil {
+			continue
+		}
+		p := a.running()
+		if p == nil {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		if a.name == req.Replaces {
+			_, _ = p.post(ctx, admin.PathSwitchover, admin.SwitchoverRequest{}) // or the next command is refused
+		}
+		_, err := p.post(ctx, admin.PathAdd, req)
+		cancel()
+		if l.log.note("%+v at %s: %v", req, a.name, err); err == nil {
+			return
+		}
+	}
+}
+
+// knock starts a late node as soon as any other one knows its name, which may be forgotten again.
+func (l *life) knock(h *host) {
+	for ; !l.over(); l.sleep(200 * time.Millisecond) {
+		for _, p := range l.up() {
+			if slices.ContainsFunc(p.node.Status(context.Background(), true).Members, func(m admin.Member) bool { return m.Node == h.name }) {
+				h.invited.Store(true)
+				h.start()
+				return
+			}
+		}
+	}
+}
