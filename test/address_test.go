@@ -176,9 +176,8 @@ func TestSharedAddress(t *testing.T) {
 		hurt, heal := pains[round%len(pains)].hurt, pains[round%len(pains)].heal
 		began := time.Now()
 		hurt(active)
-		cluster.Until(t, time.Minute, write)
-		silences = append(silences, time.Since(began))
-		t.Logf("%s, %s: answered again after %v", active.Name, pains[round%len(pains)].name, time.Since(began))
+		silences = append(silences, firstSuccess(t, write).Sub(began))
+		t.Logf("%s, %s: answered again after %v", active.Name, pains[round%len(pains)].name, silences[round])
 		if has, err := other.has(); err != nil || !has {
 			t.Fatalf("round %d, %s: a write was answered, and %s does not have the address (%v)", round, pains[round%len(pains)].name, other.Name, err)
 		}
@@ -258,4 +257,28 @@ func watchBoth(t *testing.T, a, b *station) func() time.Duration {
 		watching.Wait()
 		return longest
 	})
+}
+
+// firstSuccess begins an attempt every 25 ms, for one that hangs must not hide the moment from which they succeed.
+func firstSuccess(t *testing.T, try func() error) time.Time {
+	var all sync.WaitGroup
+	defer all.Wait()
+	succeeded := make(chan time.Time, 1)
+	for again, late := time.Tick(25*time.Millisecond), time.After(time.Minute); ; {
+		select {
+		case at := <-succeeded:
+			return at
+		case <-late:
+			t.Fatalf("not within a minute: %v", try())
+		case <-again:
+			all.Go(func() {
+				if try() == nil {
+					select {
+					case succeeded <- time.Now():
+					default:
+					}
+				}
+			})
+		}
+	}
 }

@@ -108,8 +108,10 @@ func (d *daemon) start(ctx context.Context) error {
 // run opens and serves the node until ctx ends. It returns nil after a stop that was asked for.
 func (d *daemon) run(ctx context.Context) error {
 	reread := d.reread()
-	if err := d.join(ctx); err != nil || ctx.Err() != nil {
-		return err
+	if d.config.HasToJoin() {
+		if err := d.join(ctx); err != nil || ctx.Err() != nil {
+			return err
+		}
 	}
 	if err := d.start(ctx); err != nil {
 		return err

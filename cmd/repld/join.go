@@ -17,9 +17,6 @@ import (
 // join has a node that knows no peers yet ask for them, until it is told or ctx ends.
 func (d *daemon) join(ctx context.Context) (err error) {
 	c := d.config
-	if !c.HasToJoin() {
-		return nil
-	}
 	o := node.Options{Options: group.Options{Cluster: c.Cluster, Name: c.Node, Group: c.Group, Logger: d.logger}}
 	if c.TLS.Set() {
 		if o.TLS, err = identity(c, d.logger); err != nil {

@@ -64,6 +64,7 @@ func (s *Store) config() *raft.Config {
 	c.HeartbeatTimeout, c.ElectionTimeout = s.o.Election, s.o.Election
 	c.LeaderLeaseTimeout = s.o.Election // no lease of ours hangs on it: a leader that gives up early for a hiccup would cost an election
 	c.SnapshotThreshold, c.TrailingLogs = 2*s.o.Keep, s.o.Keep
+	c.CommitTimeout = s.o.Election / 3 // how often an idle leader repeats what is committed; the token is read at the leader
 	c.SnapshotInterval = 30 * time.Second
 	c.Logger = newLogger(s.o.Logger)
 	c.NoLegacyTelemetry = true

@@ -94,10 +94,12 @@ func (g *Group) Mark(ctx context.Context, id string) (at wal.LSN, err error) {
 func (g *Group) gossip(ctx context.Context) error {
 	t := time.NewTicker(g.o.Gossip)
 	defer t.Stop()
-	for {
+	for n := 0; ; n++ {
 		select {
 		case <-t.C:
-			g.AskEpochs(ctx, g.o.Gossip*5, nil)
+			if n%calmGossip == 0 || !g.calm() {
+				g.AskEpochs(ctx, g.o.Gossip*5, nil)
+			}
 			g.refollow()
 		case <-g.met:
 			g.AskEpochs(ctx, g.o.Gossip*5, nil)
@@ -105,6 +107,20 @@ func (g *Group) gossip(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// calmGossip is of how many exchanges one takes place while all is calm.
+const calmGossip = 10
+
+// calm reports whether the log flows, and heartbeats tell what an exchange would: that all obey this node's epoch.
+func (g *Group) calm() bool {
+	own := g.epochState()
+	for _, peer := range g.o.PeerNames() {
+		if b, _ := g.Voter.Last(peer); g.Voter.Suspected(peer) || b.Epoch != own.Epoch || b.Holder != own.Holder || b.Sync.Version != own.Sync.Version {
+			return false
+		}
+	}
+	return g.Receiver.Status().Running || g.Active() && len(g.Sender.Standbys()) >= len(g.o.DataPeers())
 }
 
 // refollow makes a standby follow the holder of the epoch, should it follow nobody: a step of a promotion that was given up may have ended that late (R15).

@@ -35,7 +35,7 @@ func still(t *testing.T, k int, tune func(*Options)) *Group {
 	check(t, err)
 	mesh, err := replicate.NewMesh(replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Incarnation: id.Bytes(), Peers: o.MeshPeers(), Listen: freeport.Listen, Logger: o.Logger})
 	check(t, err)
-	g, err := Open(&o, Node{
+	g, err := Open(&o, Node{Logger: o.Logger,
 		Identity: id, Fresh: true, Mesh: mesh, Members: members, Events: journal, Alarms: alarms.New(journal), Fail: fail,
 		Load: func() (int, uint64) { return 0, 0 }, CertificateEnd: func() time.Time { return time.Time{} },
 	})

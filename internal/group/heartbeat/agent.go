@@ -119,6 +119,7 @@ func (a *Agent) Poll(p failover.Poll, done func(peer string, v *failover.Vote)) 
 // Serve answers a peer's requests on a connection that it dialed, until that ends.
 func (a *Agent) Serve(peer string, c net.Conn) {
 	lowDelay(c)
+	var in, out brief
 	for {
 		_ = c.SetReadDeadline(time.Now().Add(2 * a.o.Timeout))
 		var q Request
@@ -129,8 +130,9 @@ func (a *Agent) Serve(peer string, c net.Conn) {
 			}
 			return
 		}
+		in.fill(&q.Beat, q.Same)
 		r := a.o.Answer(peer, q)
-		r.Seq = q.Seq
+		r.Seq, r.Same = q.Seq, out.cut(&r.Beat)
 		_ = c.SetWriteDeadline(time.Now().Add(a.o.Timeout))
 		if err := write(c, r); err != nil {
 			if gone(err) {
@@ -233,10 +235,12 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 	t := time.NewTicker(o.Interval)
 	defer t.Stop()
 	var seq uint64
+	var out brief
 	var poll *ask // taken, to be sent next
 	for {
 		seq++
 		q := Request{Seq: seq, Beat: o.Beat()}
+		q.Same = out.cut(&q.Beat)
 		if poll != nil {
 			q.Poll = &poll.poll
 		}
@@ -264,12 +268,14 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 // listen reads the answers on a link.
 func (l *link) listen(c net.Conn, p *pending) error {
 	o := l.agent.o
+	var in brief
 	for {
 		_ = c.SetReadDeadline(time.Now().Add(o.Timeout))
 		var r Response
 		if err := read(c, &r); err != nil {
 			return err
 		}
+		in.fill(&r.Beat, r.Same)
 		p.Lock()
 		s, ok := p.sent[r.Seq]
 		delete(p.sent, r.Seq)

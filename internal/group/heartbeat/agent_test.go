@@ -174,3 +174,23 @@ func (n *nonsense) Read(p []byte) (int, error) {
 	n.b = n.b[k:]
 	return k, nil
 }
+
+// Each beat arrives with the record that it was said with (R16), and a record travels once.
+func TestBrief(t *testing.T) {
+	first, second := &failover.Members{Change: 1}, &failover.Members{Change: 2}
+	var out, in brief
+	travelled := 0
+	for i, m := range []*failover.Members{nil, first, first, first, second, second} {
+		b := failover.Beat{Members: m}
+		same := out.cut(&b)
+		if b.Members != nil {
+			travelled++
+		}
+		if in.fill(&b, same); b.Members != m {
+			t.Errorf("beat %d has %v, want %v", i, b.Members, m)
+		}
+	}
+	if travelled != 2 {
+		t.Errorf("%d records travelled", travelled)
+	}
+}

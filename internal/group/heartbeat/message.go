@@ -18,6 +18,7 @@ const maxMessage = 64 << 10
 type Request struct {
 	Seq  uint64         `json:"seq"`
 	Beat failover.Beat  `json:"beat"`
+	Same bool           `json:"same,omitempty"` // see brief
 	Poll *failover.Poll `json:"poll,omitempty"`
 }
 
@@ -25,6 +26,7 @@ type Request struct {
 type Response struct {
 	Seq  uint64         `json:"seq"`
 	Beat failover.Beat  `json:"beat"`           // of the one who answers
+	Same bool           `json:"same,omitempty"` // see brief
 	Ack  Ack            `json:"ack"`            // to an active's heartbeat
 	Vote *failover.Vote `json:"vote,omitempty"` // to a poll
 }
@@ -41,6 +43,25 @@ type Ack struct {
 	// Left is how much longer an active of an older epoch may answer reads by this voter's word, and that active's name.
 	Left time.Duration `json:"left_ns,omitempty"`
 	Of   string        `json:"of,omitempty"`
+}
+
+// brief is one end of one direction of a connection. The record of members is most of a beat and seldom changes, so it travels only when it is another one than in the message before.
+type brief struct{ last *failover.Members }
+
+// cut takes the record out of b if the other end has it.
+func (f *brief) cut(b *failover.Beat) (same bool) {
+	if same, f.last = b.Members != nil && b.Members == f.last, b.Members; same {
+		b.Members = nil
+	}
+	return same
+}
+
+// fill puts it back.
+func (f *brief) fill(b *failover.Beat, same bool) {
+	if same {
+		b.Members = f.last
+	}
+	f.last = b.Members
 }
 
 func write(w io.Writer, v any) error {

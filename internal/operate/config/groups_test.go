@@ -56,7 +56,7 @@ func TestGroupsRefused(t *testing.T) {
 		"[{name: x}, {name: x}]":        "listed twice",
 		"[{name: x, nodes: [q, a, b]}]": `"q" is not among`,
 		"[{name: x, listen: 'h:1'}]":    "same for all groups",
-		"[{name: x, sink: {k: 1}}]":     "did you mean sync?",
+		"[{name: x, synk: {k: 1}}]":     "did you mean sync?",
 		"[{name: x, data: e}, {name: z, data: e}]":  "groups x and z both have",
 		"[{name: x}, {name: z}]\nsync: {k: 7}":      "can never answer",
 		"[{name: x}]\nclient: {tcp: '127.0.0.1:1'}": "write it into its entry",
