@@ -58,10 +58,21 @@ func TestGroups(t *testing.T) {
 		t.Errorf("metrics:\n%.2000s", text)
 	}
 	says(t, s, "", "backup", "create", "--group", "orders")
-	says(t, s, "", "restore", filepath.Join(c.Dir, "restored"), "--config", s.Config(), "--group", "orders", "--latest", "--as", "copy")
+	other := filepath.Join(c.Dir, "restored", "group-other") // is in no restore's way
+	if err := os.MkdirAll(other, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	says(t, s, "", "restore", filepath.Dir(other), "--config", s.Config(), "--group", "orders", "--latest", "--as", "copy")
 	if out, _ := replctl(t, s, "drill", "--group", "carts", "-o", "json"); !strings.Contains(out, `"node": "s"`) { // whether it was in time is the machine's matter
 		t.Error("no drill")
 	}
+
+	says(t, s, "group carts:", "pause")
+	says(t, s, "group carts:", "resume")
+	says(t, s, `orders`, "log", "grep", "whose", s.Dir, "--group", "orders")
+	says(t, s, "as a witness", "node", "add", "x", "--addr", "127.0.0.1:1", "--plan")
+	says(t, c.Node("a"), "!repeat the command on b or s", "node", "remove", "b", "--group", "carts")
+	healthy(t, s)
 
 	// A group that loses its directory fails over, and is filled anew; the process and its other groups go on.
 	writers := cluster.StartWriters(t, orders, 4, orders.Node("s"))
@@ -100,6 +111,8 @@ func TestGroups(t *testing.T) {
 			t.Errorf("d is %q in %s: %v", got.Role, group, err)
 		}
 	}
+	d.Stop()
+	says(t, s, "group carts", "verify", d.Dir)
 }
 
 func webOf(t testing.TB, n *cluster.Node, path string) (int, string) {

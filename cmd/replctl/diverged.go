@@ -95,7 +95,7 @@ func (a *app) findDiverged(ctx context.Context, args []string) ([]admin.Diverged
 		})
 		return out, err
 	}
-	groups, err := groupDirs(args[0])
+	groups, err := groupDirs(args[0], a.group)
 	if err != nil {
 		return nil, err
 	}

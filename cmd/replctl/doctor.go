@@ -42,21 +42,20 @@ The exit code is 0, or 3 when there is something to mend.`,
 		Example: "  replctl doctor\n  replctl doctor -o json | jq -r '.findings[].cure'",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var d diagnosis
-			err := a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) (err error) {
-				d, err = examined(ctx, c)
-				return err
-			})
+			show := func(d diagnosis, err error) error {
+				if err != nil {
+					return err
+				}
+				if err := a.emit(d, func(w io.Writer) { diagnosisText(w, d) }); err != nil || len(d.Findings) == 0 {
+					return err
+				}
+				return silent(exitDegraded)
+			}
+			err := a.askEach(cmd.Context(), func(ctx context.Context, c *admin.Client) error { return show(examined(ctx, c)) })
 			if notRunning(err) && a.config != "" {
-				d, err = a.beforeStart(cmd.Context())
+				return show(a.beforeStart(cmd.Context()))
 			}
-			if err != nil {
-				return err
-			}
-			if err := a.emit(d, func(w io.Writer) { diagnosisText(w, d) }); err != nil || len(d.Findings) == 0 {
-				return err
-			}
-			return silent(exitDegraded)
+			return err
 		},
 	}
 }

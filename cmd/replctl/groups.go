@@ -30,13 +30,13 @@ func (a *app) ofGroup(ctx context.Context, c *admin.Client) (*admin.Client, erro
 	return c.Of(a.group), nil
 }
 
-// several returns the groups of a node that has more than one, unless one is meant.
+// several returns the groups of a node whose configuration lists them, unless one is meant.
 func (a *app) several(ctx context.Context, c *admin.Client) ([]string, error) {
 	if a.group != "" {
 		return nil, nil
 	}
 	names, err := c.Groups(ctx)
-	if len(names) < 2 {
+	if len(names) == 0 {
 		return nil, err
 	}
 	return names, nil

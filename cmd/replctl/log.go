@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/kv/layout"
+	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
 	"repld/wal"
 )
@@ -119,7 +120,7 @@ func (q *query) record(lsn wal.LSN) bool {
 	return uint64(lsn) >= q.from && (q.to == 0 || uint64(lsn) <= q.to)
 }
 
-// readLog prints the matching records of all groups in the directory.
+// readLog prints the matching records of a group in the directory.
 func (a *app) readLog(args []string, q *query) error {
 	if err := q.times(a.now()); err != nil {
 		return err
@@ -128,7 +129,12 @@ func (a *app) readLog(args []string, q *query) error {
 	if err != nil {
 		return err
 	}
-	groups, err := groupDirs(dir)
+	groups, err := groupDirs(dir, a.group)
+	if len(groups) > 1 { // their records would be taken for one log
+		if groups, err = groupDirs(dir, config.DefaultGroup); err != nil {
+			return usageError("%s holds several groups: give --group NAME", dir)
+		}
+	}
 	if err != nil {
 		return err
 	}

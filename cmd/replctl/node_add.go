@@ -44,6 +44,7 @@ func (a *app) adding(cmd *cobra.Command) *cobra.Command {
 		if req.Node = args[len(args)-1]; len(args) > 1 {
 			req.Replaces = args[0]
 		}
+		req.Everywhere = a.group == ""
 		return a.askEach(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 			out, err := c.Add(ctx, req, a.progress)
 			if err != nil {
@@ -60,8 +61,11 @@ func (a *app) adding(cmd *cobra.Command) *cobra.Command {
 
 func addText(w io.Writer, out admin.AddResult) {
 	place := ""
+	if out.Witness {
+		place = " as a witness"
+	}
 	if out.Replaces != "" {
-		place = " in the place of " + out.Replaces
+		place += " in the place of " + out.Replaces
 	}
 	switch {
 	case out.Already:

@@ -43,7 +43,7 @@ func (a *app) resumeCmd() *cobra.Command {
 }
 
 func (a *app) pause(ctx context.Context, req admin.PauseRequest) error {
-	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
+	return a.askEach(ctx, func(ctx context.Context, c *admin.Client) error {
 		out, err := c.Pause(ctx, req)
 		if err != nil {
 			return err

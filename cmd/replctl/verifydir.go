@@ -7,7 +7,10 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -67,7 +70,7 @@ func (g *groupReport) fault(what string, err error) {
 func (a *app) verifyDir(ctx context.Context, dir string, replay bool) error {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
-	groups, err := groupDirs(dir)
+	groups, err := groupDirs(dir, a.group)
 	if err != nil {
 		return err
 	}
@@ -75,7 +78,7 @@ func (a *app) verifyDir(ctx context.Context, dir string, replay bool) error {
 	for _, path := range groups {
 		g := verifyGroup(ctx, path, replay)
 		if path != dir {
-			verifyIdentity(&g, dir)
+			verifyIdentity(&g, filepath.Join(path, "..", ".."))
 		}
 		report.Groups = append(report.Groups, g)
 	}
@@ -98,25 +101,36 @@ func dirCode(r dirReport) int {
 	return code
 }
 
-// groupDirs finds the groups of a data directory; a directory with a log of its own is a group.
-func groupDirs(dir string) ([]string, error) {
+// groupDirs finds the groups of a data directory, or only one; a directory with a log of its own is a group.
+func groupDirs(dir, only string) ([]string, error) {
 	if _, err := os.Stat(filepath.Join(dir, "wal")); err == nil {
 		return []string{dir}, nil
 	}
-	entries, err := os.ReadDir(filepath.Join(dir, "groups"))
-	if err != nil {
-		return nil, fmt.Errorf("%s is no data directory of repld: %w", dir, err)
-	}
 	var out []string
-	for _, e := range entries {
-		if e.IsDir() {
-			out = append(out, filepath.Join(dir, "groups", e.Name()))
+	for _, below := range []string{".", datadir.Other + "*"} {
+		found, _ := fs.Glob(os.DirFS(dir), path.Join(below, datadir.Groups, "*")) // the pattern is sound
+		for _, g := range found {
+			g = filepath.Join(dir, g)
+			if info, err := os.Stat(g); err == nil && info.IsDir() && (only == "" || info.Name() == only) {
+				out = append(out, g)
+			}
 		}
 	}
-	if len(out) == 0 {
-		return nil, fmt.Errorf("%s holds no group", dir)
+	logless := func(g string) bool { // as the node is its witness
+		_, log := os.Stat(filepath.Join(g, "wal"))
+		_, state := os.Stat(filepath.Join(g, "state"))
+		return errors.Is(log, fs.ErrNotExist) && errors.Is(state, fs.ErrNotExist)
 	}
-	return out, nil
+	if len(out) > 1 {
+		out = slices.DeleteFunc(out, logless)
+	}
+	if len(out) > 0 {
+		return out, nil
+	}
+	if _, err := os.ReadDir(filepath.Join(dir, datadir.Groups)); err != nil && only == "" {
+		return nil, fmt.Errorf("%s is no data directory of repld: %w", dir, err)
+	}
+	return nil, errors.New(strings.TrimSpace(dir + " holds no group " + only))
 }
 
 func verifyGroup(ctx context.Context, dir string, replay bool) groupReport {

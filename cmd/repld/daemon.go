@@ -75,6 +75,14 @@ func (d *daemon) open() (err error) {
 	}
 	o.LogLost, o.Waiting, d.token = d.pipe.Lost, &d.waiting, o.Token
 	o.Examine = func(ctx context.Context) admin.Checkup { return examine(ctx, d.inForce.Load()) }
+	if o.CloseToken != nil {
+		o.CloseToken = sync.OnceValue(o.CloseToken)
+		defer func() {
+			if err != nil { // perhaps before the node took it over
+				_ = o.CloseToken()
+			}
+		}()
+	}
 	d.shareFiles(&o)
 	if d.among != nil {
 		o.Among, o.OpenFiles = d.among.Groups, o.OpenFiles/len(d.among.of.config.Groups)
@@ -101,6 +109,11 @@ func (d *daemon) start(ctx context.Context) error {
 	case err := <-opened:
 		return err
 	case <-ctx.Done():
+		go func() { // should the process go on, for other clusters
+			if <-opened == nil {
+				_ = d.node.Close()
+			}
+		}()
 		return fmt.Errorf("%w: told to stop during the start", errUnclean)
 	}
 }

@@ -81,6 +81,10 @@ func (g *groups) keep(ctx context.Context, name string, tried func()) error {
 			g.Up(name, d.one)
 			tried()
 		}
+		if c.HasToJoin() {
+			g.Down(name, errors.New("it waits to join: replctl node add"))
+			tried()
+		}
 		c = nil
 		return d.run(ctx)
 	}, func(why error) {

@@ -27,7 +27,7 @@ import (
 func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 	o := node.Options{
 		Options: group.Options{
-			Cluster: c.Cluster, Name: c.Node, Group: c.Group, Own: peerOf(c.Self()), Joined: len(c.Join) > 0, Dir: c.Data, Version: buildVersion(),
+			Cluster: c.Cluster, Name: c.Node, Group: c.Group, Own: peerOf(c.Self()), Placed: c.Placed, Joined: len(c.Join) > 0, Dir: c.Data, Version: buildVersion(),
 			Mode: group.Mode(c.Mode), ApplyDelay: c.ApplyDelay, StandbyReads: c.Client.StandbyReads,
 			Sync:         group.SyncOptions{K: c.Sync.K, Members: c.Sync.Members, Policy: group.SyncPolicy(c.Sync.Policy), ShrinkAfter: c.Sync.ShrinkAfter},
 			Hooks:        hookOptions(c),

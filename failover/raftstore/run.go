@@ -76,9 +76,7 @@ func (s *Store) config() *raft.Config {
 func (s *Store) start(servers []raft.Server) error {
 	c := s.config()
 	log, snaps := raftLog{s.journal}, snapshots{s.journal}
-	trans := transport{leads: s.leads, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: s.layer.Load(), MaxPool: maxPool, Timeout: max(time.Second, 2*s.o.Election), Logger: c.Logger, MsgpackUseNewTimeFormat: true,
-	})}
+	trans := &transport{layer: s.layer.Load(), timeout: max(time.Second, 2*s.o.Election), leads: s.leads}
 	if servers != nil {
 		term := &termLast{raftLog: log}
 		err := raft.BootstrapCluster(c, log, term, snaps, trans, raft.Configuration{Servers: servers})
@@ -98,7 +96,7 @@ func (s *Store) start(servers []raft.Server) error {
 		_, ok := o.Data.(raft.LeaderObservation)
 		return ok
 	}))
-	s.trans.Store(&trans)
+	s.trans.Store(trans)
 	s.raft.Store(r)
 	go s.watchLeader(seen, s.layer.Load().closed)
 	s.leaderMoved()

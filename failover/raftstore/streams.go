@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,23 +28,22 @@ func voterName(addr string) string {
 	return name
 }
 
-// layer gives raft's transport streams of the sessions between nodes (raft.StreamLayer).
+// layer opens streams to other voters, and has raft answer theirs.
 type layer struct {
 	self string // our address
 	dial func(ctx context.Context, voter, kind string) (net.Conn, error)
 
-	inbound chan net.Conn
-	closed  chan struct{}
-	once    sync.Once
+	heartbeat atomic.Pointer[func(raft.RPC)]
+	inbound   chan raft.RPC
+	closed    chan struct{}
+	once      sync.Once
 }
-
-var _ raft.StreamLayer = (*layer)(nil)
 
 func newLayer(self string, dial func(context.Context, string, string) (net.Conn, error)) *layer {
-	return &layer{self: self, dial: dial, inbound: make(chan net.Conn), closed: make(chan struct{})}
+	return &layer{self: self, dial: dial, inbound: make(chan raft.RPC), closed: make(chan struct{})}
 }
 
-// Dial implements raft.StreamLayer. The stream begins with the address it is meant for.
+// Dial opens a stream, which begins with the address it is meant for.
 func (l *layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	select {
 	case <-l.closed:
@@ -61,10 +62,10 @@ func (l *layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, er
 	if _, err := c.Write(append([]byte{byte(len(to))}, to...)); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	return &readDeadlines{Conn: c}, nil
+	return c, nil
 }
 
-// handle takes an inbound stream; it returns when raft is done with it.
+// handle takes an inbound stream; it returns when that ends.
 func (l *layer) handle(c net.Conn, limit time.Duration) {
 	_ = c.SetReadDeadline(time.Now().Add(limit))
 	var n [1]byte
@@ -76,58 +77,74 @@ func (l *layer) handle(c net.Conn, limit time.Duration) {
 		return // meant for a voter that this one has replaced
 	}
 	_ = c.SetReadDeadline(time.Time{})
-	done := &tracked{Conn: &readDeadlines{Conn: c}, gone: make(chan struct{})}
+	for w := newWire(c); l.answer(w) == nil; {
+	}
+}
+
+// answer has raft answer the next request.
+func (l *layer) answer(w *wire) error {
+	kind, err := w.in.ReadByte()
+	if err != nil {
+		return err
+	}
+	answered := make(chan raft.RPCResponse, 1)
+	rpc := raft.RPC{RespChan: answered}
+	switch kind {
+	case kindAppend:
+		rpc.Command = new(raft.AppendEntriesRequest)
+	case kindVote:
+		rpc.Command = new(raft.RequestVoteRequest)
+	case kindPreVote:
+		rpc.Command = new(raft.RequestPreVoteRequest)
+	case kindTimeoutNow:
+		rpc.Command = new(raft.TimeoutNowRequest)
+	case kindSnapshot:
+		rpc.Command = new(raft.InstallSnapshotRequest)
+	default:
+		return fmt.Errorf("request of kind %d", kind)
+	}
+	if err := w.dec.Decode(rpc.Command); err != nil {
+		return err
+	}
+	if s, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok {
+		rpc.Reader = io.LimitReader(w.in, s.Size)
+	}
+	l.deliver(rpc)
 	select {
-	case l.inbound <- done:
 	case <-l.closed:
+		return net.ErrClosed
+	case a := <-answered:
+		refusal := ""
+		if a.Error != nil {
+			refusal = a.Error.Error()
+		}
+		return cmp.Or(w.enc.Encode(refusal), w.enc.Encode(a.Response), w.out.Flush())
+	}
+}
+
+// deliver hands a request to raft; a mere heartbeat past those that wait for the disk.
+func (l *layer) deliver(rpc raft.RPC) {
+	a, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if quick := l.heartbeat.Load(); quick != nil && ok && len(a.Entries) == 0 && a.PrevLogEntry == 0 && a.LeaderCommitIndex == 0 {
+		(*quick)(rpc)
 		return
 	}
 	select {
-	case <-done.gone:
+	case l.inbound <- rpc:
 	case <-l.closed:
 	}
 }
 
-// Accept implements net.Listener.
-func (l *layer) Accept() (net.Conn, error) {
-	select {
-	case c := <-l.inbound:
-		return c, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-// Close implements net.Listener.
+// Close ends the wait for raft's answers.
 func (l *layer) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return nil
 }
 
-// Addr implements net.Listener.
-func (l *layer) Addr() net.Addr { return streamAddr(l.self) }
+// These implement raft.Transport.
 
-type streamAddr string
-
-func (streamAddr) Network() string  { return "repld" }
-func (a streamAddr) String() string { return string(a) }
-
-// readDeadlines keeps raft's deadlines to reads: a write that fails ends the whole session between two nodes, which has its own, longer, bound on
-// writes, and must not end because a snapshot of the state fills the link for a second.
-type readDeadlines struct{ net.Conn }
-
-func (c *readDeadlines) SetDeadline(t time.Time) error { return c.SetReadDeadline(t) }
-
-func (c *readDeadlines) SetWriteDeadline(time.Time) error { return nil }
-
-// tracked says when it was closed.
-type tracked struct {
-	net.Conn
-	once sync.Once
-	gone chan struct{}
-}
-
-func (t *tracked) Close() error {
-	t.once.Do(func() { close(t.gone) })
-	return t.Conn.Close()
-}
+func (l *layer) Consumer() <-chan raft.RPC                               { return l.inbound }
+func (l *layer) SetHeartbeatHandler(fn func(raft.RPC))                   { l.heartbeat.Store(&fn) }
+func (l *layer) LocalAddr() raft.ServerAddress                           { return raft.ServerAddress(l.self) }
+func (l *layer) EncodePeer(_ raft.ServerID, a raft.ServerAddress) []byte { return []byte(a) }
+func (l *layer) DecodePeer(b []byte) raft.ServerAddress                  { return raft.ServerAddress(b) }

@@ -36,6 +36,9 @@ func (a API) Remove(ctx context.Context, req admin.RemoveRequest, emit func(admi
 // Add implements admin.Membership.
 func (a API) Add(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) (admin.AddResult, error) {
 	if a.Active() {
+		if was, known := a.o.Named().Find(req.Node); req.Everywhere && a.o.Placed && req.Replaces == "" && (!known || was.Witness) {
+			req.Witness = true
+		}
 		return a.membership.Add(ctx, req, emit)
 	}
 	end, err := a.changeAtActive(ctx, admin.PathAdd, req, emit)

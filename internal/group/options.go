@@ -60,6 +60,7 @@ type Options struct {
 
 	Peers    failover.Roster // all other nodes, until the cluster has a roster
 	Own      Peer            // this node, as the others reach it
+	Placed   bool            // a person chose which nodes hold this group's data
 	Joined   bool            // Peers are what the cluster told this node, whose number is no mistake of a person
 	Failover FailoverOptions
 	Probe    probe.Options

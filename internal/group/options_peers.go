@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -53,8 +54,9 @@ func (o *Options) IsWitness(node string) bool {
 
 // ClientAddr returns where clients reach another node, "" if it is not configured.
 func (o *Options) ClientAddr(node string) string {
+	own, _ := o.Peers.Find(node)
 	p, _ := o.Others().Find(node)
-	return p.Client
+	return cmp.Or(own.Client, p.Client)
 }
 
 // syncMembers are the members of the sync set while this node is active: those that are configured, and data nodes that were added since. The active itself never counts.

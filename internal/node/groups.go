@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -49,6 +50,7 @@ type place struct {
 	admin, web http.Handler
 	metrics    *prometheus.Registry
 	down       error
+	left       bool // the node was removed from it: that is no fault
 }
 
 // NewGroups returns them with none running.
@@ -73,10 +75,15 @@ func (g *Groups) Up(name string, h Hosted) {
 func (g *Groups) Down(name string, why error) {
 	down := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("group %s does not run on node %s: %v", name, g.o.Node, why)}
 	g.places[name].Store(&place{
-		down:  down,
+		down: down, left: errors.Is(why, ErrRemoved),
 		admin: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { peers.Fail(w, http.StatusServiceUnavailable, down) }),
 		web:   http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }),
 	})
+}
+
+// present are the groups from which the node was not removed.
+func (g *Groups) present() []string {
+	return slices.DeleteFunc(slices.Clone(g.o.Names), func(name string) bool { return g.places[name].Load().left })
 }
 
 // Close ends the Sentinel API.
@@ -85,7 +92,7 @@ func (g *Groups) Close() error { return g.sentinel.Close() }
 // Handler is what the admin socket serves: the list of groups, and the API of each.
 func (g *Groups) Handler() http.Handler {
 	mux := g.route(func(p *place) http.Handler { return p.admin })
-	mux.HandleFunc("GET "+admin.PathGroups, peers.Answer(func(context.Context, struct{}) ([]string, error) { return g.o.Names, nil }))
+	mux.HandleFunc("GET "+admin.PathGroups, peers.Answer(func(context.Context, struct{}) ([]string, error) { return g.present(), nil }))
 	return adminMux(mux)
 }
 

@@ -163,7 +163,11 @@ func (g *guide) open(o *Options, roster *peers.Roster, api admin.Handler, notes 
 		}
 		g.guiding.End = g.sentinel.Close
 	}
-	g.guiding.Name, g.guiding.Run = "sentinel", g.sentinel.Watch(&sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roster, o}, Failover: s.failover(o.Name, api)})
+	told := &sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roster, o}, Failover: s.failover(o.Name, api)}
+	if o.Among == nil {
+		g.sentinel.Watch(told) // for clients that come before the node runs
+	}
+	g.guiding.Name, g.guiding.Run = "sentinel", func(ctx context.Context) error { return g.sentinel.Watch(told)(ctx) }
 	return nil
 }
 

@@ -96,18 +96,22 @@ func (g *Groups) Web() http.Handler {
 	mux.HandleFunc("/metrics", func(w http.ResponseWriter, r *http.Request) {
 		all := prometheus.Gatherers{own}
 		for name, at := range g.places {
-			runs := 0.0
-			if p := at.Load(); p.down == nil {
-				all, runs = append(all, p.metrics), 1
+			switch p := at.Load(); {
+			case p.left:
+				up.DeleteLabelValues(name)
+			case p.down != nil:
+				up.WithLabelValues(name).Set(0)
+			default:
+				up.WithLabelValues(name).Set(1)
+				all = append(all, p.metrics)
 			}
-			up.WithLabelValues(name).Set(runs)
 		}
 		promhttp.HandlerFor(all, promhttp.HandlerOpts{}).ServeHTTP(w, r)
 	})
 	mux.HandleFunc("/livez", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) {
 		for _, at := range g.places {
-			if p := at.Load(); p.down != nil || !p.serves() {
+			if p := at.Load(); !p.left && (p.down != nil || !p.serves()) {
 				w.WriteHeader(http.StatusServiceUnavailable)
 				return
 			}

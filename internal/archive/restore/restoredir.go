@@ -52,6 +52,9 @@ func (r *restoring) clear() error {
 	}
 	var there []string
 	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), datadir.Other) || e.Type() == os.ModeSocket {
+			continue // of other groups, which may be at work
+		}
 		if name := e.Name(); name != "LOCK" && name != datadir.Restoring && name != "lost+found" && !strings.HasPrefix(name, asidePrefix) {
 			there = append(there, name)
 		}

@@ -37,11 +37,12 @@ const PathAdd = "/v1/nodes/add"
 
 // AddRequest takes Node in, with an empty data directory.
 type AddRequest struct {
-	Node     string   `json:"node"`
-	Addrs    []string `json:"addrs,omitempty"` // where the others reach it; none: where it was before it left
-	Witness  bool     `json:"witness,omitempty"`
-	Replaces string   `json:"replaces,omitempty"` // is removed for it; a witness is replaced by one
-	Plan     bool     `json:"plan,omitempty"`
+	Node       string   `json:"node"`
+	Addrs      []string `json:"addrs,omitempty"` // where the others reach it; none: where it was before it left
+	Witness    bool     `json:"witness,omitempty"`
+	Everywhere bool     `json:"everywhere,omitempty"` // it is added to all groups: of one that names its data nodes it is a witness
+	Replaces   string   `json:"replaces,omitempty"`   // is removed for it; a witness is replaced by one
+	Plan       bool     `json:"plan,omitempty"`
 }
 
 // AddResult is what was done, or with Plan would be.

@@ -83,6 +83,8 @@ type Config struct {
 
 	// Group is the one that these settings are for.
 	Group string `key:"-"`
+	// Placed: its entry says which nodes hold its data.
+	Placed bool `key:"-"`
 	// Groups are the settings of each entry of groups; none without that list.
 	Groups []*Config `key:"-"`
 

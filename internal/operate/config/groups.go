@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"repld/internal/base/datadir"
+
 	"gopkg.in/yaml.v3"
 )
 
@@ -23,7 +25,7 @@ const maxGroups = 64
 var (
 	// ofProcess are the settings that all groups have in common.
 	ofProcess = []string{
-		"cluster", "node", "listen", "announce", "peers", "join", "insecure", "role", "tls.", "admin.", "log.", "stop.", "heartbeat.listen", "limits.processors",
+		"cluster", "node", "listen", "announce", "peers", "join", "insecure", "role", "tls.", "admin.", "log.", "stop.", "heartbeat.listen", "limits.processors", "client.allow_shutdown",
 		"sentinel.listen", "sentinel.announce", "sentinel.password_file", "sentinel.tls_",
 	}
 	// ofOneGroup are those that no two groups can have alike. Outside of groups they are those of the default one.
@@ -142,11 +144,12 @@ func (c *Config) group(e entry, groups int, o LoadOptions, p *problems) *Config 
 	}
 	if e.Name != DefaultGroup && c.Data != "" {
 		g.forget(ofOneGroup)
-		g.Data = filepath.Join(c.Data, "group-"+e.Name)
+		g.Data = filepath.Join(c.Data, datadir.Other+e.Name)
 		g.Client.Socket = filepath.Join(filepath.Dir(orPath(c.Client.Socket, c.Data, "client.sock")), e.Name+".sock")
 	}
 	g.take(e.file, func(string) bool { return true }, p)
 	g.place(e, p)
+	g.Placed = e.Nodes != nil
 	g.readJoined(o, p)
 	if g.Role == RoleWitness { // so that one list does for all nodes
 		g.forget(append([]string{"mode", "apply_delay"}, ofData...))

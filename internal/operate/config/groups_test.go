@@ -88,4 +88,11 @@ func TestInvitation(t *testing.T) {
 	if got, want := fmt.Sprintln(c.Listen, c.Token.Store, c.Failover.Mode, c.Heartbeat.Suspect, c.Failover.Lease, c.Sync.Members, c.Sync.Policy, c.Hooks.OnAlarm), "hd:1 raft automatic 2s 1s [a d] block []\n"; got != want {
 		t.Errorf("%swant %s", got, want)
 	}
+	later := strictly(t, write(t, "{cluster: shop, node: d, data: "+c.Data+", insecure: true, peers: [{name: d, addr: 'hd:2'}, {name: e, addr: 'he:2'}, {name: f, addr: 'hf:2'}]}"))
+	if later.Token.Store != config.StoreRaft || later.Listen != "hd:2" || len(later.Sync.Members) != 3 {
+		t.Errorf("with peers in the place of join: token in %s, at %s, members %v", later.Token.Store, later.Listen, later.Sync.Members)
+	}
+	if err := os.WriteFile(c.JoinedFile(), text[:len(text)/8], 0o600); err != nil || !strictly(t, file).HasToJoin() {
+		t.Errorf("a damaged file is not asked for anew: %v", err)
+	}
 }

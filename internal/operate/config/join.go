@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -49,32 +50,36 @@ func hasPeer(peers []Peer, name string) bool {
 	return slices.ContainsFunc(peers, func(p Peer) bool { return p.Name == name })
 }
 
-// readJoined takes the Invitation, if there is one.
+// readJoined takes the Invitation, if there is one, also when a person has written peers since.
 func (c *Config) readJoined(o LoadOptions, p *problems) {
-	if len(c.Join) == 0 {
-		return
-	}
 	for _, addr := range c.Join {
 		if err := checkAddr(addr); err != nil {
 			c.wrong(p, "join", "%v", err)
 		}
 	}
-	if len(c.Peers) > 0 {
+	if len(c.Peers) > 0 && len(c.Join) > 0 {
 		c.wrong(p, "join", "is instead of peers: leave one of them out")
 		return
 	}
 	in, err := readFile(c.JoinedFile(), fields(c), &problems{}) // a later program may tell more than this one knows
 	switch {
-	case errors.Is(err, fs.ErrNotExist), err != nil && o.WithoutSecrets:
+	case errors.Is(err, fs.ErrNotExist), err != nil && (o.WithoutSecrets || len(c.Join) == 0):
 		return
 	case err != nil:
 		c.wrong(p, "join", "%v", err)
 		return
 	}
-	c.take(in, func(key string) bool { return among(key, invited) && c.sources[key].kind == "default" }, p)
-	if role := cmp.Or(c.Self().Role, RoleData); len(c.Others()) == 0 || !hasPeer(c.Peers, c.Node) {
-		c.wrong(p, "join", "%s is damaged, or another node's: remove it", c.JoinedFile())
-	} else if role != c.Role {
-		c.wrong(p, "role", "is %s, and the cluster has added this node as %s", c.Role, role)
+	wanted := func(key string) bool {
+		return among(key, invited) && c.sources[key].kind == "default" && (key != "sync.members" || len(c.Join) > 0) // which goes with the peers
+	}
+	try, damage := *c, &problems{unread: map[string]bool{}}
+	try.sources = maps.Clone(c.sources)
+	if try.take(in, wanted, damage); len(damage.list) > 0 || len(try.Others()) == 0 || !hasPeer(try.Peers, c.Node) {
+		c.Warnings = append(c.Warnings, c.JoinedFile()+" is damaged, or another node's: with join it is asked for anew")
+		return
+	}
+	*c = try
+	if role := cmp.Or(c.Self().Role, RoleData); role != c.Role {
+		p.add("role", c.sources["role"], "is %s, and the cluster has this node as %s", c.Role, role)
 	}
 }
