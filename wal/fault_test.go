@@ -411,3 +411,33 @@ func TestOpenFailsWithIO(t *testing.T) {
 		}
 	}
 }
+
+// TestLittleSpace: the log goes on in smaller segments where a whole one does not fit, and opens with all of them.
+// Faults: D5 (no room for a whole segment)
+func TestLittleSpace(t *testing.T) {
+	var short atomic.Bool
+	var tries atomic.Int32
+	o := testOptions(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if short.Load() && op.Kind == errorfs.OpFileSync && strings.HasSuffix(op.Path, ".seg"+tmpSuffix) && tries.Add(1)%3 != 0 {
+			return syscall.ENOSPC // all but the smallest
+		}
+		return nil
+	})))
+	o.SegmentBytes = 64 * minSegmentBytes
+	l, _ := testOpen(t, o)
+	short.Store(true)
+	for i := 0; tries.Load() < 15; i++ {
+		if _, err := l.AppendFrames(chain(t, l.End(), 1, 1, 1000+i%2*2*minSegmentBytes, FrameOptions{})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	end := l.End()
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	l, _ = testOpen(t, o)
+	defer l.Close()
+	if l.End() != end {
+		t.Errorf("it ends at %v, and did at %v", l.End(), end)
+	}
+}

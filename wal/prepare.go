@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -62,6 +63,10 @@ func (p *preparer) make() {
 	p.mu.busy = true
 	p.mu.Unlock()
 	err := prepareFile(p.dir, seq, spare, p.size)
+	// A disk without room for a whole segment may be far from full. A smaller one lets the node live until it refuses writes, and those that delete go on.
+	for size := p.size / 8; errors.Is(err, syscall.ENOSPC) && size >= max(p.size/64, minSegmentBytes); size /= 8 {
+		err = prepareFile(p.dir, seq, 0, size)
+	}
 	p.mu.Lock()
 	p.mu.busy, p.mu.want, p.mu.err = false, 0, err
 	if err == nil {

@@ -410,3 +410,33 @@ func TestCompactionsOfFailedState(t *testing.T) {
 		p.c.Unregister()
 	})
 }
+
+// A compaction that finds no room costs the state nothing, and is tried seldom: the node has to be there when somebody deletes keys.
+// Faults: D5 (ENOSPC in compactions only)
+func TestCompactionWithoutRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var full atomic.Bool
+		s, err := Open(Options{FS: fillable(&full), Dir: "state", OnFatal: func(err error) { t.Error(err) }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		c := &chain{t: t}
+		for range 3 * compactions.Shallow {
+			write(t, s, c, setKeys(10, 10))
+			if err := s.Flush(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		full.Store(true)
+		time.Sleep(time.Minute)
+		if tries := s.health.errors(); tries == 0 || tries > 60 {
+			t.Errorf("%d compactions have failed in a minute", tries)
+		}
+		full.Store(false)
+		time.Sleep(time.Minute)
+		if n := s.db.Metrics().Levels[0].Sublevels; n >= compactions.Shallow {
+			t.Errorf("%d sublevels are left when there is room again", n)
+		}
+	})
+}

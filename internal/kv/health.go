@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -31,6 +32,9 @@ type health struct {
 	parked  chan struct{} // closed when one of Pebble's goroutines was stopped for good, perhaps holding Pebble's locks
 	parking sync.Once
 
+	unflushed atomic.Bool // the last flush had no room
+	noRoom    func()      // is told that a compaction had none
+
 	copied    atomic.Uint64 // bytes that checkpoints wrote instead of linking a file
 	elsewhere sync.Once     // said that they do
 
@@ -46,7 +50,7 @@ type health struct {
 }
 
 func newHealth(o Options) *health {
-	return &health{limit: o.StallLimit, logger: o.Logger, onFatal: o.OnFatal, dead: make(chan struct{}), parked: make(chan struct{})}
+	return &health{limit: o.StallLimit, logger: o.Logger, onFatal: o.OnFatal, noRoom: func() {}, dead: make(chan struct{}), parked: make(chan struct{})}
 }
 
 // err returns the reason of the failure, nil while all is well.
@@ -151,7 +155,7 @@ func (g *guard) Stop() {
 
 // backgroundError is called by Pebble, with its locks held, for each failed flush or compaction; it retries at once, so
 // this comes thousands of times a second while a disk is full. One that passes is only logged; when they still come after
-// the limit it is fatal.
+// the limit it is fatal. But nothing waits for a compaction that has no room: the node has to live, so that keys can be deleted.
 func (h *health) backgroundError(err error) {
 	if errors.Is(err, errClosing) {
 		return
@@ -163,6 +167,10 @@ func (h *health) backgroundError(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.errors++
+	if errors.Is(err, syscall.ENOSPC) && !h.unflushed.Load() {
+		h.noRoom()
+		return
+	}
 	h.mu.last = time.Now()
 	h.mu.err = err
 	if h.mu.window != nil || h.mu.closed {
@@ -234,7 +242,8 @@ func (h *health) listener() *pebble.EventListener {
 			flushed = procs.Busy()
 			failpoint.Hit(failpoint.FlushBegin)
 		},
-		FlushEnd: func(pebble.FlushInfo) {
+		FlushEnd: func(i pebble.FlushInfo) {
+			h.unflushed.Store(errors.Is(i.Err, syscall.ENOSPC))
 			flushed()
 			failpoint.Hit(failpoint.FlushEnd)
 		},

@@ -169,7 +169,7 @@ func openPebble(o Options, disk vfs.FS, h *health, c *compactions.Scheduler) (*p
 	}
 	done := make(chan opened, 1)
 	p := pebbleOptions(o, h)
-	p.Experimental.CompactionScheduler = c
+	p.Experimental.CompactionScheduler, h.noRoom = c, c.Rest
 	ended := p.EventListener.FlushEnd
 	p.EventListener.FlushEnd = func(i pebble.FlushInfo) {
 		ended(i)

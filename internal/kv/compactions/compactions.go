@@ -30,6 +30,7 @@ type Scheduler struct {
 	timer  *time.Timer     // runs since the last flush
 
 	calm      atomic.Bool  // that was a while ago
+	resting   atomic.Bool  // see Rest
 	sublevels atomic.Int64 // of L0, when Pebble last wanted a compaction
 	lost      atomic.Int64 // what reads have lost to them since the last compaction began, in sublevels looked into
 
@@ -76,6 +77,7 @@ func (c *Scheduler) Register(_ int, db pebble.DBForCompaction) {
 	c.db = db.(compacted)
 	c.timer = time.AfterFunc(CalmAfter, func() {
 		c.calm.Store(true)
+		c.resting.Store(false)
 		c.Ask()
 	})
 }
@@ -98,7 +100,7 @@ func (c *Scheduler) freeLocked() int {
 		return 0
 	default:
 	}
-	if c.Mu.over {
+	if c.Mu.over || c.resting.Load() {
 		return 0
 	}
 	return c.db.GetAllowedWithoutPermission() - c.Mu.Running // one atomic load
@@ -116,6 +118,13 @@ func (c *Scheduler) UpdateGetAllowedWithoutPermission() { c.Ask() }
 // Flushed notes that something was. A flush that failed does not count: Pebble repeats it at once, and when the disk is full a compaction is what makes room.
 func (c *Scheduler) Flushed() {
 	c.calm.Store(false)
+	c.resting.Store(false)
+	c.timer.Reset(CalmAfter)
+}
+
+// Rest permits none until the next flush, or for CalmAfter: one has found no room, and would fill the disk again at once.
+func (c *Scheduler) Rest() {
+	c.resting.Store(true)
 	c.timer.Reset(CalmAfter)
 }
 
