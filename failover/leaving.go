@@ -150,7 +150,7 @@ func (m *Members) Unspread(s Spread) string {
 // it waits for. Both are empty when there is none.
 func (m *Members) Advance(s Spread) (next *Members, waits string) {
 	node := m.Leaving.Node
-	if node == "" && m.Joining.Node != "" { // who joins has no vote, and can wait
+	if m.Joining.Node != "" && (node == "" || slices.Equal(m.Voters, []string{node})) { // it waits for one that leaves, unless that is the last voter
 		return m.advanceJoining(s)
 	}
 	if node == "" {

@@ -91,7 +91,7 @@ func (m *Members) Begin(epoch wal.Epoch, holder string, voters []string, leased 
 	next.Former = nil
 	for _, e := range m.electorates() {
 		asked := leased && slices.Equal(e, next.Voters) // all the time, for the lease
-		if !asked && !slices.ContainsFunc(next.Former, func(f []string) bool { return slices.Equal(f, e) }) {
+		if !asked && !slices.Equal(e, []string{holder}) && !slices.ContainsFunc(next.Former, func(f []string) bool { return slices.Equal(f, e) }) {
 			next.Former = append(next.Former, e)
 		}
 	}

@@ -265,13 +265,17 @@ var writeGolden = flag.Bool("write", false, "make the golden record anew; only f
 
 // TestGoldenMembers: the record of version 1.1 is read, and holds what was written then.
 func TestGoldenMembers(t *testing.T) {
-	const golden = "../test/golden/1.1/members"
-	if *writeGolden {
-		if err := errors.Join(os.Mkdir(golden, 0o755), WriteMembers(vfs.Default, golden, someMembers())); err != nil {
-			t.Fatal(err)
+	listed := someMembers()
+	listed.Roster = Roster{{Name: "a", Addr: "a:1", More: []string{"a2:1"}, Client: "a:2"}, {Name: "w", Addr: "w:1", Heartbeat: "w:3", Witness: true}}
+	for name, want := range map[string]*Members{"members": someMembers(), "roster": listed} {
+		golden := "../test/golden/1.1/" + name
+		if *writeGolden && os.Mkdir(golden, 0o755) == nil {
+			if err := WriteMembers(vfs.Default, golden, want); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if got, err := ReadMembers(vfs.Default, golden); err != nil || !reflect.DeepEqual(got, someMembers()) {
-		t.Fatalf("the record holds %+v, %v", got, err)
+		if got, err := ReadMembers(vfs.Default, golden); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s holds %+v, %v", name, got, err)
+		}
 	}
 }

@@ -64,7 +64,7 @@ func TestDashboard(t *testing.T) {
 				if strings.Contains(target.Expr, "archive") {
 					continue // there is none here
 				}
-				n, err := ask(addr, strings.ReplaceAll(target.Expr, "$cluster", "test"))
+				n, err := ask(addr, strings.NewReplacer("$cluster", "test", "$group", "").Replace(target.Expr))
 				if err == nil && n == 0 {
 					err = fmt.Errorf("no answer to %s", target.Expr)
 				}

@@ -17,7 +17,7 @@ import (
 	"repld/test/cluster"
 )
 
-// idleCost is what a process takes while nothing is asked of it: percent of a processor, and megabytes.
+// idleCost is what a process takes while nothing is asked of it: percent of a processor, and megabytes without the pages of its program file.
 func idleCost(b *testing.B, pid int) (percent, mb float64) {
 	read := func(file string, field int) float64 {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
@@ -32,7 +32,7 @@ func idleCost(b *testing.B, pid int) (percent, mb float64) {
 	time.Sleep(settle)
 	before := hundredths()
 	time.Sleep(length)
-	return (hundredths() - before) / length.Seconds(), read("statm", 1) * float64(os.Getpagesize()) / 1e6
+	return (hundredths() - before) / length.Seconds(), (read("statm", 1) - read("statm", 2)) * float64(os.Getpagesize()) / 1e6
 }
 
 // BenchmarkGroups compares 20 groups on two nodes and a witness with one: what the active costs while idle, and SETs a second of 320 clients in all, one at a time and 16.

@@ -65,7 +65,7 @@ func (p *proc) peers() (all []*node) {
 func (s *Sim) remove(n *node) {
 	for _, a := range s.open() {
 		p, m := a.proc, a.disk.members
-		if a == n || a.paused > s.now || !p.writesTerms() || m.Leaving.Node+m.Joining.Node != "" || m.IsOut(n.name) {
+		if a == n || a.paused > s.now || !p.writesTerms() || m.Leaving.Node != "" || m.IsOut(n.name) {
 			continue
 		}
 		rest := slices.DeleteFunc(slices.Clone(p.names()[1:]), func(o string) bool { return o == n.name })
@@ -105,7 +105,7 @@ func (p *proc) writesTerms() bool {
 // spread is group.spread.
 func (p *proc) spread() failover.Spread {
 	m := p.n.disk.members
-	return failover.Spread{Sets: p.syncSets(), Filled: p.streams, Witness: func(string) bool { return false }, Knows: func(node string) bool {
+	return failover.Spread{Sets: p.syncSets(), Filled: func(n string) bool { return n == p.n.name || p.streams(n) }, Witness: func(string) bool { return false }, Knows: func(node string) bool {
 		b := p.voter.words[node].beat
 		return b.Members != nil && b.Epoch == m.Epoch && b.Members.Epoch == m.Epoch && b.Members.Holder == m.Holder && b.Members.Change >= m.Change
 	}}

@@ -11,6 +11,7 @@
 //
 //	raft/      the journals of a voter whose token log was begun anew
 //	members/   a node's record of members and terms
+//	roster/    the same with a roster
 //	collections/  the data directory of a node with a value of each type, and a script
 //
 // A later version must open all of it and find what expected.json says. A directory is never changed; a version that writes a new format adds a directory of its own.
