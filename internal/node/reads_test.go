@@ -26,7 +26,7 @@ func seen(others map[string]peers.Profile, ago map[string]time.Duration) (sv sen
 		p.Node = n
 		r = append(r, peers.Heard{Profile: p, Asked: time.Now().Add(-ago[n])})
 	}
-	return sentinelView{r, &Options{Options: group.Options{Name: "a", Peers: []group.Peer{{Name: "b"}, {Name: "c"}}}}}
+	return sentinelView{r, &Options{Options: group.Options{Name: "a", Own: group.Peer{Name: "a"}, Peers: []group.Peer{{Name: "b"}, {Name: "c"}}}}}
 }
 
 // Sentinel clients are told who is active only by a node that hears a majority, by words that are fresh, and by the highest epoch among them.
