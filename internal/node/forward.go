@@ -29,15 +29,16 @@ type forwarder struct {
 
 var _ link.Forwarder = (*forwarder)(nil)
 
-// forwardLinks are the open links, and the nodes that they lead to.
+// forwardLinks are the open links.
 type forwardLinks struct {
 	sync.Mutex
-	to map[*forwardLink]string
+	open map[*forwardLink]bool
 }
 
 // forwardLink is one of them.
 type forwardLink struct {
 	net.Conn
+	to  string // node
 	all *forwardLinks
 }
 
@@ -54,7 +55,7 @@ func (l *forwardLink) Write(b []byte) (int, error) {
 // Close implements net.Conn.
 func (l *forwardLink) Close() error {
 	l.all.Lock()
-	delete(l.all.to, l)
+	delete(l.all.open, l)
 	l.all.Unlock()
 	return l.Conn.Close()
 }
@@ -63,10 +64,10 @@ func (l *forwardLink) Close() error {
 func (f *forwardLinks) closeBut(active string, keep func(node string) bool) (left int) {
 	f.Lock()
 	var old []*forwardLink
-	for l, to := range f.to {
+	for l := range f.open {
 		switch {
-		case to == active:
-		case keep(to):
+		case l.to == active:
+		case keep(l.to):
 			left++
 		default:
 			old = append(old, l)
@@ -96,12 +97,12 @@ func (f *forwarder) Open(ctx context.Context) (conn net.Conn, epochs bool, err e
 	if err != nil {
 		return nil, false, err
 	}
-	l := &forwardLink{Conn: c, all: &f.links}
+	l := &forwardLink{Conn: c, to: m.Node, all: &f.links}
 	f.links.Lock()
-	if f.links.to == nil {
-		f.links.to = map[*forwardLink]string{}
+	if f.links.open == nil {
+		f.links.open = map[*forwardLink]bool{}
 	}
-	f.links.to[l] = m.Node
+	f.links.open[l] = true
 	f.links.Unlock()
 	if now, ok := f.Roster.Active(); ok && now.Node != m.Node { // run may have looked before this link was among them
 		_ = l.Close()
@@ -109,6 +110,12 @@ func (f *forwarder) Open(ctx context.Context) (conn net.Conn, epochs bool, err e
 	}
 	s, ok := c.(*replicate.Stream)
 	return l, ok && s.Peer().Version >= epochsSince, nil
+}
+
+// Former implements link.Forwarder.
+func (f *forwarder) Former(l net.Conn) bool {
+	m, ok := f.Roster.Active()
+	return ok && m.Node != l.(*forwardLink).to
 }
 
 // Changed implements link.Forwarder.

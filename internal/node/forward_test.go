@@ -74,7 +74,7 @@ func TestForwardAfterAQuietChange(t *testing.T) {
 	until(t, func() error {
 		from.forwarder.links.Lock()
 		defer from.forwarder.links.Unlock()
-		if n := len(from.forwarder.links.to); n > 0 {
+		if n := len(from.forwarder.links.open); n > 0 {
 			return fmt.Errorf("%d links to the former active are open", n)
 		}
 		return nil
@@ -86,12 +86,12 @@ func TestForwardAfterAQuietChange(t *testing.T) {
 // Links to a former active that may still answer are kept for its last words; those to the active always.
 func TestForwardLinksKept(t *testing.T) {
 	t.Parallel()
-	links := &forwardLinks{to: map[*forwardLink]string{}}
+	links := &forwardLinks{open: map[*forwardLink]bool{}}
 	open := func(to string) *forwardLink {
 		a, b := net.Pipe()
 		t.Cleanup(func() { _ = b.Close() })
-		l := &forwardLink{Conn: a, all: links}
-		links.to[l] = to
+		l := &forwardLink{Conn: a, to: to, all: links}
+		links.open[l] = true
 		return l
 	}
 	gone, slow, active := open("a"), open("b"), open("c")

@@ -82,4 +82,10 @@ func TestMessagesOnAllNodes(t *testing.T) {
 			l.hear(message(name))
 		}
 	}
+	// News that leave the active in its place take no listener off its count.
+	for range 200 {
+		c.nodes["c"].group.Roster.Bump()
+		writers["b"].say("PUBLISH n x\r\n")
+		writers["b"].hear(":3\r\n")
+	}
 }

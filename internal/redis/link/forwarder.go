@@ -12,6 +12,8 @@ type Forwarder interface {
 	// Open opens a link to the active, which serves it with Server.ServeForwarded. It fails at once if no active is known. The link's Write returns ErrNotSent if
 	// it is sure that the active will not get all of what was written. With epochs the active is no older than this program.
 	Open(ctx context.Context) (conn net.Conn, epochs bool, err error)
+	// Former reports whether another node than the one that a link leads to is known as the active.
+	Former(link net.Conn) bool
 	// Changed is closed when it may be worth to call Open again.
 	Changed() <-chan struct{}
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"repld/internal/redis/pubsub"
 	"repld/internal/redis/resp"
 )
@@ -52,10 +54,7 @@ func (r *Relay) Wait(ctx context.Context) {
 	if r.from == nil {
 		return
 	}
-	r.begin.Do(func() {
-		r.done.Go(func() { r.run(r.fetch, r.stands) })
-		r.done.Go(func() { r.run(r.report, func(bool) {}) })
-	})
+	r.begin.Do(func() { r.done.Go(r.run) })
 	if r.from.Active() {
 		return
 	}
@@ -75,14 +74,6 @@ func (r *Relay) Wait(ctx context.Context) {
 	}
 }
 
-// stands is told whether this node needs no messages from another one. If it does later, it wants all since then.
-func (r *Relay) stands(alone bool) {
-	if alone {
-		r.place = pubsub.Place{Name: "own"}
-	}
-	r.setLive(alone)
-}
-
 func (r *Relay) setLive(live bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -93,28 +84,21 @@ func (r *Relay) setLive(live bool) {
 	}
 }
 
-// run does one of both over links to the active, whoever that is, until the server closes. It tells live whether this node is the active, and needs nothing from another one.
-func (r *Relay) run(over func(ctx context.Context, l *Link) error, live func(bool)) {
+// run follows the active, whoever that is, until the server closes.
+func (r *Relay) run() {
 	for r.ctx.Err() == nil {
 		changed := r.from.Changed()
 		pause := relayRetry
-		if live(r.from.Active()); r.from.Active() {
+		if r.from.Active() {
+			r.place = pubsub.Place{Name: "own"} // of the next active it wants all messages
+			r.setLive(true)
 			pause = relayLook
 		} else {
-			ctx, cancel := context.WithCancel(r.ctx)
-			go func() {
-				select {
-				case <-changed: // another active, maybe
-					cancel()
-				case <-ctx.Done():
-				}
-			}()
-			err := r.Open(ctx, over)
-			cancel()
+			err := r.follow()
 			var unknown *resp.Error
-			if errors.As(err, &unknown) {
+			older := errors.As(err, &unknown)
+			if r.setLive(older); older { // nobody need wait for it
 				pause = relayOlder
-				live(true) // nobody need wait
 			}
 			r.logger.Debug("messages of the active interrupted", "error", err)
 		}
@@ -125,6 +109,35 @@ func (r *Relay) run(over func(ctx context.Context, l *Link) error, live func(boo
 		case <-r.ctx.Done():
 		}
 		retry.Stop()
+	}
+}
+
+// follow fetches and reports until either fails or another node is the active. Not for less: the active counts this node's listeners only while it has the link that told of them.
+func (r *Relay) follow() error {
+	all, ctx := errgroup.WithContext(r.ctx)
+	for _, over := range []func(context.Context, *Link) error{r.fetch, r.report} {
+		all.Go(func() error {
+			return r.Open(ctx, func(ctx context.Context, l *Link) error {
+				all.Go(func() error { return r.outdated(ctx, l) })
+				return over(ctx, l)
+			})
+		})
+	}
+	return all.Wait()
+}
+
+// outdated returns when a link leads to the active no more.
+func (r *Relay) outdated(ctx context.Context, l *Link) error {
+	for {
+		changed := r.from.Changed()
+		if r.from.Former(l.Conn) {
+			return errors.New("another node is the active")
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 }
 
@@ -140,6 +153,7 @@ func (r *Relay) Open(ctx context.Context, over func(ctx context.Context, l *Link
 
 // fetch takes messages from the active. The place in their row is kept over links: what came in between is not lost if the active is the same.
 func (r *Relay) fetch(ctx context.Context, l *Link) error {
+	r.setLive(r.place.Name != "") // with a place nothing is missed, however late the first answer comes
 	for {
 		reply, err := l.Ask(ctx, r.limits, "repld.messages", r.place.Name, strconv.FormatUint(r.place.Next, 10))
 		if err != nil {

@@ -40,6 +40,8 @@ func (f *fakeForwarder) Open(context.Context) (net.Conn, bool, error) {
 	return conn, !f.old, err
 }
 
+func (f *fakeForwarder) Former(net.Conn) bool { return f.Active() }
+
 func (f *fakeForwarder) Changed() <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
