@@ -9,11 +9,11 @@ var (
 
 var typeMutants = []Mutant{
 	{Name: "waiter-outlives-the-role", Rule: "R2", Critical: true, File: "internal/group/writes/sequencer.go",
-		Find:    "s.mu.waiting, s.mu.waits.Clear()",
-		Replace: "s.mu.waiting, []*backend.Waiter(nil)", Layers: layers(room("writes").only("TestWaitersKeepTheirTurn"))},
+		Find:    "s.answers.forget(), s.turn.waits.Clear()",
+		Replace: "s.answers.forget(), []*backend.Waiter(nil)", Layers: layers(room("writes").only("TestWaitersKeepTheirTurn"))},
 	{Name: "waits-from-the-next-turn-on", Rule: "R12", Critical: false, File: "internal/group/writes/sequence.go",
-		Find:    "	b.s.mu.waits.Add(w, db, keys)\n",
-		Replace: "	go func() { b.s.mu.Lock(); defer b.s.mu.Unlock(); b.s.mu.waits.Add(w, db, keys) }()\n", Layers: layers(room("writes").only("TestWaitersKeepTheirTurn"))},
+		Find:    "	b.s.turn.waits.Add(w, db, keys)\n",
+		Replace: "	go func() { b.s.turn.Lock(); defer b.s.turn.Unlock(); b.s.turn.waits.Add(w, db, keys) }()\n", Layers: layers(room("writes").only("TestWaitersKeepTheirTurn"))},
 	{Name: "what-a-waiter-moves-wakes-nobody", Rule: "R12", Critical: false, File: "internal/redis/backend/waits.go",
 		Find:    "	for len(t.ready) > 0 {\n",
 		Replace: "	for range len(t.ready) {\n", Layers: layers(trapTests.only("TestWaitOfChain"))},

@@ -8,7 +8,7 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// admit returns with s.mu locked and the gate open, or with an error and s.mu unlocked.
+// admit returns with s.turn locked and the gate open, or with an error and s.turn unlocked.
 func (s *Sequencer) admit(ctx context.Context) error {
 	for {
 		if w := s.writer.Load(); w != nil {
@@ -16,18 +16,19 @@ func (s *Sequencer) admit(ctx context.Context) error {
 				return notAdmitted(ctx, err)
 			}
 		}
-		s.mu.Lock()
-		if s.mu.gate == gateOpen && s.mu.bytes <= s.limit {
+		s.turn.Lock()
+		if s.turn.gate == gateOpen && s.answers.hasRoom() {
 			return nil
 		}
-		if s.mu.gate == gateOpen {
-			if err := s.awaitRoomLocked(ctx); err != nil {
+		if s.turn.gate == gateOpen {
+			s.turn.Unlock()
+			if err := s.awaitRoom(ctx); err != nil {
 				return err
 			}
 			continue
 		}
-		refusal, resumed, paused := s.mu.refusal, s.mu.resumed, s.mu.gate == gatePaused
-		s.mu.Unlock()
+		refusal, resumed, paused := s.turn.refusal, s.turn.resumed, s.turn.gate == gatePaused
+		s.turn.Unlock()
 		if !paused {
 			return refusal
 		}
@@ -44,17 +45,17 @@ func (s *Sequencer) Ready() bool {
 	if w := s.writer.Load(); w != nil && w.Full() {
 		return false
 	}
-	if !s.mu.TryLock() && !s.lockSoon() {
+	if !s.turn.TryLock() && !s.lockSoon() {
 		return false // a script, perhaps
 	}
-	defer s.mu.Unlock()
-	return s.mu.gate == gateClosed || s.mu.gate == gateOpen && s.mu.bytes <= s.limit
+	defer s.turn.Unlock()
+	return s.turn.gate == gateClosed || s.turn.gate == gateOpen && s.answers.hasRoom()
 }
 
-// lockSoon locks s.mu unless another evaluation keeps it for longer than most take: whoever serves many connections must not stand still for that.
+// lockSoon locks s.turn unless another evaluation keeps it for longer than most take: whoever serves many connections must not stand still for that.
 func (s *Sequencer) lockSoon() bool {
 	began := time.Now()
-	for !s.mu.TryLock() {
+	for !s.turn.TryLock() {
 		if time.Since(began) > longTurn {
 			return false
 		}
@@ -66,14 +67,10 @@ func (s *Sequencer) lockSoon() bool {
 // longTurn is longer than evaluations take but for scripts and very large commands.
 const longTurn = time.Millisecond
 
-// awaitRoomLocked waits until less is in flight: records that are in the log and not committed cannot be trimmed from it nor dropped from the overlay, so they must
-// not pile up while no standby acks (R12). It is called with s.mu locked and returns with it unlocked; an error refuses the submission, of which nothing is written.
-func (s *Sequencer) awaitRoomLocked(ctx context.Context) error {
-	if s.mu.room == nil {
-		s.mu.room = make(chan struct{})
-	}
-	room, bytes := s.mu.room, s.mu.bytes
-	s.mu.Unlock()
+// awaitRoom waits until less is in flight: records that are in the log and not committed cannot be trimmed from it nor dropped from the overlay, so they must
+// not pile up while no standby acks (R12). An error refuses the submission, of which nothing is written.
+func (s *Sequencer) awaitRoom(ctx context.Context) error {
+	room, bytes := s.answers.room(), s.Uncommitted()
 	late := time.NewTimer(s.wait)
 	defer late.Stop()
 	select {
@@ -83,14 +80,6 @@ func (s *Sequencer) awaitRoomLocked(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	return resp.Errorf("NOREPLICAS", "Not enough good replicas to write. (%d bytes of earlier writes are not committed yet; nothing was written)", bytes)
-}
-
-// roomLocked tells those who wait that there is room again.
-func (s *Sequencer) roomLocked() {
-	if s.mu.room != nil && s.mu.bytes <= s.limit {
-		close(s.mu.room)
-		s.mu.room = nil
-	}
 }
 
 func notAdmitted(ctx context.Context, err error) error {

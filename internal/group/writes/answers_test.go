@@ -15,7 +15,7 @@ import (
 // gated is a sequencer whose log holds records up to last, of which none is applied. What submissions write is marked by hand: there is no log.
 func gated(last wal.LSN) *Sequencer {
 	s := NewSequencer(func() wal.LSN { return 0 }, 1<<20, time.Hour, nil)
-	s.mu.gate, s.mu.last = gateOpen, last
+	s.turn.gate, s.turn.last = gateOpen, last
 	return s
 }
 
@@ -34,7 +34,7 @@ func TestAnswerWaitsForItsRecord(t *testing.T) {
 	s := gated(5)
 	var o, later outcome
 	s.Submit(t.Context(), nothing, o.done)
-	s.mu.last = 6
+	s.turn.last = 6
 	s.Submit(t.Context(), nothing, later.done)
 	for lsn := wal.LSN(1); lsn <= 7; lsn++ {
 		s.Finish(lsn)
@@ -52,7 +52,7 @@ func TestAnswersKeepTheirOrder(t *testing.T) {
 	s := gated(5)
 	var first, second outcome
 	s.Submit(t.Context(), nothing, first.done)
-	s.applied = func() wal.LSN { return 5 } // applied, and the applier is about to answer
+	s.answers.applied = func() wal.LSN { return 5 } // applied, and the applier is about to answer
 	s.Submit(t.Context(), nothing, second.done)
 	if second.told > 0 {
 		t.Fatal("the second was answered before the first")
@@ -60,6 +60,25 @@ func TestAnswersKeepTheirOrder(t *testing.T) {
 	s.Finish(5)
 	if first.told != 1 || second.told != 1 {
 		t.Fatalf("told %+v and %+v", first, second)
+	}
+}
+
+// A script that keeps the turn holds up no answer to what was written before it. The applier passes its records meanwhile, and will not come again for them.
+func TestAnswersPassALongTurn(t *testing.T) {
+	s := gated(5)
+	var before, long outcome
+	s.Submit(t.Context(), nothing, before.done)
+	s.Submit(t.Context(), func(q backend.Sequence) error {
+		s.turn.last, q.(*sequence).wrote, q.(*sequence).bytes = 6, true, 100
+		s.answers.applied = func() wal.LSN { return 6 }
+		s.Finish(6)
+		if before.told != 1 {
+			t.Errorf("during the turn the write before it was told %+v", before)
+		}
+		return nil
+	}, long.done)
+	if long.told != 1 || long.err != nil || s.Uncommitted() != 0 {
+		t.Errorf("told %+v, and %d bytes count as in flight", long, s.Uncommitted())
 	}
 }
 
@@ -128,11 +147,11 @@ func TestOutcomeOfABatchInPart(t *testing.T) {
 // R1: a node is idle, and may hand over, when all that was appended is applied here, whether or not a client waits for it.
 func TestIdle(t *testing.T) {
 	s := gated(5)
-	s.applied = func() wal.LSN { return 4 }
+	s.answers.applied = func() wal.LSN { return 4 }
 	if s.Idle() {
 		t.Error("idle with a record in flight for which nobody waits any more")
 	}
-	s.applied = func() wal.LSN { return 5 }
+	s.answers.applied = func() wal.LSN { return 5 }
 	if !s.Idle() {
 		t.Error("not idle with everything applied")
 	}
@@ -142,7 +161,8 @@ func TestIdle(t *testing.T) {
 func TestRoomIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewSequencer(func() wal.LSN { return 0 }, 10, time.Hour, nil)
-		s.mu.gate, s.mu.bytes = gateOpen, 11
+		s.turn.gate = gateOpen
+		s.answers.bytes.Store(11)
 		ctx, cancel := context.WithCancel(t.Context())
 		refused := make(chan error, 1)
 		go s.Submit(ctx, func(backend.Sequence) error { return errors.New("evaluated") }, func(_ wal.LSN, err error) { refused <- err })

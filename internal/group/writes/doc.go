@@ -1,6 +1,6 @@
 // Package writes is the way of a write on the active, but for the log itself:
 //
-//	session ── Submit ──▶ Sequencer (one lock: evaluate, append) ──▶ wal.Writer (one frame, one pwrite, one fsync)
+//	session ── Submit ──▶ Sequencer (one turn: evaluate, append) ──▶ wal.Writer (one frame, one pwrite, one fsync)
 //	                          │                                        │ published before the fsync
 //	                          │                                        ├──▶ replicate.Sender ──▶ standbys: append, fsync, ack
 //	                          │                                        ▼                              │

@@ -21,7 +21,7 @@ func Expire[K any](ctx context.Context, s *Sequencer, now time.Time, find func(*
 	s.Submit(ctx, func(seq backend.Sequence) error {
 		began := time.Now()
 		defer func() { out.held = time.Since(began) }()
-		due, err := find(s.mu.overlay, now, most)
+		due, err := find(s.turn.overlay, now, most)
 		if err != nil || len(due) == 0 {
 			return err
 		}

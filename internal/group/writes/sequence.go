@@ -11,14 +11,15 @@ import (
 	"repld/wal"
 )
 
-// sequence is the backend.Sequence of the evaluation that holds the sequencer lock.
+// sequence is the backend.Sequence of the evaluation that has the turn.
 type sequence struct {
 	s     *Sequencer
-	wrote bool  // a record of this submission is in the log
-	bytes int64 // of its records
-	err   error // first failure to append; nothing more is written after it
-	waits bool  // the submission is answered when its waiter is
-	serve bool  // commands that waited are being served
+	wrote bool     // a record of this submission is in the log
+	bytes int64    // of its records
+	err   error    // first failure to append; nothing more is written after it
+	waits bool     // the submission is answered when its waiter is
+	serve bool     // commands that waited are being served
+	due   []waiter // those that were, and at last the submission itself
 }
 
 // Record implements backend.Sequence: one atomic record.
@@ -26,7 +27,7 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 	if b.err != nil {
 		return b.err
 	}
-	t := b.s.mu.overlay.Begin(now)
+	t := b.s.turn.overlay.Begin(now)
 	if err := fn(t); err != nil {
 		t.Abort()
 		return err
@@ -52,12 +53,12 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 
 // serveWaiters has those try that wait for what was just written. Each writes a record of its own, before anybody else does.
 func (b *sequence) serveWaiters() {
-	if b.serve || !b.s.mu.waits.Ready() {
+	if b.serve || !b.s.turn.waits.Ready() {
 		return
 	}
 	b.serve = true
-	b.s.mu.waits.Serve(b, func(w *backend.Waiter) {
-		b.s.mu.waiting = append(b.s.mu.waiting, waiter{lsn: b.s.mu.last, since: b.s.mu.sweeps, done: w.Done})
+	b.s.turn.waits.Serve(b, func(w *backend.Waiter) {
+		b.due = append(b.due, waiter{lsn: b.s.turn.last, done: w.Done})
 	})
 	b.serve = false
 }
@@ -70,22 +71,22 @@ func (b *sequence) append(kind wal.Kind, payload []byte) (wal.LSN, error) {
 	case err != nil:
 		b.err = resp.Errorf("MASTERDOWN", "the log takes no records: %v", err)
 		return 0, b.err
-	case lsn != b.s.mu.last+1:
-		panic(fmt.Sprintf("node: record got lsn %d after %d", lsn, b.s.mu.last))
+	case lsn != b.s.turn.last+1:
+		panic(fmt.Sprintf("node: record got lsn %d after %d", lsn, b.s.turn.last))
 	}
-	b.s.mu.last, b.wrote = lsn, true
+	b.s.turn.last, b.wrote = lsn, true
 	b.bytes += int64(len(payload))
 	return lsn, nil
 }
 
 // Epoch implements backend.Sequence.
-func (b *sequence) Epoch() wal.Epoch { return b.s.mu.epoch }
+func (b *sequence) Epoch() wal.Epoch { return b.s.turn.epoch }
 
 // Watch implements backend.Sequence.
 func (b *sequence) Watch(db int, keys [][]byte, w *backend.Watcher) { b.s.watches.Add(db, keys, w) }
 
 // Wait implements backend.Sequence.
 func (b *sequence) Wait(db int, keys [][]byte, w *backend.Waiter) {
-	b.s.mu.waits.Add(w, db, keys)
+	b.s.turn.waits.Add(w, db, keys)
 	b.waits = !b.serve || b.waits
 }

@@ -14,7 +14,7 @@ func TestWaitersKeepTheirTurn(t *testing.T) {
 	w := &backend.Waiter{Done: o.done}
 	s.Submit(t.Context(), func(seq backend.Sequence) error {
 		seq.Wait(0, [][]byte{[]byte("jobs")}, w)
-		if n := s.mu.waits.Count(); n != 1 {
+		if n := s.turn.waits.Count(); n != 1 {
 			t.Errorf("%d wait at the end of the turn", n)
 		}
 		return nil

@@ -64,11 +64,11 @@ func (t *Waits) Remove(w *Waiter) bool {
 	}
 	for _, name := range w.keys {
 		list := t.keys[name]
-		for i, other := range list {
-			if other == w {
-				list = append(list[:i:i], list[i+1:]...) // a copy: Serve may be walking the old one
-				break
-			}
+		switch i := slices.Index(list, w); {
+		case i == 0: // as a rule the first is served
+			list = list[1:]
+		case i > 0:
+			list = append(list[:i:i], list[i+1:]...) // a copy: Serve may be walking the old one
 		}
 		if len(list) == 0 {
 			delete(t.keys, name)
