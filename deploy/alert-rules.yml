@@ -3,7 +3,7 @@ groups:
   - name: repld
     rules:
       - alert: RepldNobodyActive
-        expr: sum by (cluster, group) (repld_role{role="active"}) != 1
+        expr: sum by (cluster, group) (repld_role{role="active"}) != 1 unless on (cluster, group) repld_log_shipping
         for: 5s
         labels: {severity: page}
         annotations:

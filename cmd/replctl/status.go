@@ -31,7 +31,8 @@ func (a *app) statusCmd() *cobra.Command {
   LINK       how it gets the log: connecting, probe, stream, snapshot
   SYNC       yes: its acknowledgements count now; no: they should, but do not; -: not in the sync set
 
-The exit code is 0, 3 (degraded: also when nobody would take over by itself although somebody is to) or 4 (no active).`,
+The exit code is 0, 3 (degraded: also when nobody would take over by itself although somebody is to) or 4 (no active).
+A log-shipping standby needs no active: it ends with 0 while it follows its archive.`,
 		Example: "  replctl status\n  replctl status --watch 2\n  replctl status -o json | jq .at_risk",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -87,8 +88,11 @@ func (a *app) watch(ctx context.Context, c *admin.Client, local bool, every time
 
 func statusTable(w io.Writer, st admin.ClusterStatus) {
 	active := dash(st.Active)
-	if st.Active == "" {
+	switch {
+	case st.LacksActive():
 		active = "none: nobody may write"
+	case st.Active == "":
+		active = "none: it follows the archive of " + st.Ships()
 	}
 	if st.Group != "" {
 		fmt.Fprintf(w, "group %s of ", st.Group)
@@ -212,7 +216,7 @@ func notes(st admin.ClusterStatus) []string {
 }
 
 func statusCode(st admin.ClusterStatus) int {
-	if st.Active == "" {
+	if st.LacksActive() {
 		return exitNoActive
 	}
 	degraded := len(st.Alarms) > 0

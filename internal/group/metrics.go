@@ -39,6 +39,9 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	for _, role := range []string{admin.RoleActive, admin.RoleStandby, admin.RoleCandidate, admin.RoleFenced} {
 		out <- prometheus.MustNewConstMetric(Desc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, flag(s.Role == role), role)
 	}
+	if s.Ships != "" {
+		gauge("log_shipping", "1 on a log-shipping standby, whose cluster needs no active; absent elsewhere", 1)
+	}
 	gauge("voter", "1 while this node's log counts in promotions", flag(s.Voter))
 	gauge("epoch", "highest epoch that this node has promised to obey", float64(s.Epoch))
 	gauge("durable_lsn", "last LSN that is fsynced in this node's log", float64(s.Durable.LSN))

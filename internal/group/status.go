@@ -122,7 +122,7 @@ func (g *Group) standbyRows(s admin.NodeStatus) []admin.Standby {
 // ClusterStatus asks all nodes and adds up what they say.
 func (g *Group) ClusterStatus(ctx context.Context, local bool) admin.ClusterStatus {
 	c := GatherStatus(ctx, g.o, g.NodeStatus(), g.Peers, local)
-	if !local {
+	if !local && c.Ships() == "" { // nobody takes over from another cluster
 		o := AddOutlook(&c, Prospect(ctx, g.o, g.surveyed(), g.Peers, g.Token, g.Members, c.Active))
 		g.obstacles.outlook.Store(&o) // the watchman asks every few seconds
 	}
@@ -180,7 +180,7 @@ func summarize(c *admin.ClusterStatus) {
 			c.Raise("no-answer "+n.Node, n.Node+": does not answer")
 		}
 	}
-	if c.Active == "" {
+	if c.LacksActive() {
 		c.Raise("no-active", "no node that answers is active: writes are refused")
 	}
 	c.AtRisk = atRisk(*c)
@@ -189,6 +189,10 @@ func summarize(c *admin.ClusterStatus) {
 // atRisk says what would be lost if the active died now with its disk (R5 applied to what is known).
 func atRisk(c admin.ClusterStatus) admin.AtRisk {
 	var r admin.AtRisk
+	if of := c.Ships(); of != "" {
+		r.Statement = fmt.Sprintf("whatever %s acknowledged behind LSN %d, the end of what this node has from the archive", of, c.Nodes[0].Durable.LSN)
+		return r
+	}
 	var promised wal.LSN // committed as far as anybody knows
 	var best wal.LSN
 	voters, members := 0, 0

@@ -55,6 +55,9 @@ func TestLogShipping(t *testing.T) {
 	if s.Role != admin.RoleStandby || s.Link != "archive" || z.logStart().LSN == 0 {
 		t.Errorf("status %+v", s)
 	}
+	if st := z.group.ClusterStatus(t.Context(), false); st.LacksActive() || st.Ships() != "shop" || len(st.Alarms) > 0 || st.TakeOver != nil {
+		t.Errorf("a log-shipping standby that is well needs no active: %+v", st)
+	}
 	if err := z.set("x", "x"); err == nil {
 		t.Error("a log-shipping standby takes writes")
 	}
@@ -107,6 +110,9 @@ func TestLogShipping(t *testing.T) {
 		}
 		return nil
 	})
+	if of := z.nodeStatus().Ships; of != "" {
+		t.Errorf("it is promoted, and says that it lives from the archive of %s", of)
+	}
 	for key, want := range map[string]string{"k08": "its own", "k09": "k09", "k07": "changed"} {
 		if got := z.get(key); got != want {
 			t.Errorf("%s is %q, want %q", key, got, want)

@@ -172,7 +172,7 @@ func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive) error {
 func (s *Shipper) Status(out *admin.NodeStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out.Source, out.Link = secret.URL(s.from.URL), "archive"
+	out.Source, out.Link, out.Ships = secret.URL(s.from.URL), "archive", s.from.Of
 	if s.mu.failed != nil {
 		out.Link = "archive: not followed"
 	}

@@ -46,6 +46,17 @@ type ClusterStatus struct {
 	Named    []Alarm   `json:"-"` // the same: see Raise
 }
 
+// Ships names the cluster from whose archive this one lives, "" if it is no log-shipping standby. Such a one is a single node.
+func (c *ClusterStatus) Ships() string {
+	if len(c.Nodes) != 1 {
+		return ""
+	}
+	return c.Nodes[0].Ships
+}
+
+// LacksActive reports whether nobody is active although somebody is to be. A log-shipping standby is well without.
+func (c *ClusterStatus) LacksActive() bool { return c.Active == "" && c.Ships() == "" }
+
 // Alarm is one of the whole cluster.
 type Alarm struct {
 	Name string // stays the same while the text changes
@@ -104,6 +115,7 @@ type NodeStatus struct {
 	Applied     wal.Position  `json:"applied"`
 	Source      string        `json:"source,omitempty"` // whom it follows
 	Link        string        `json:"link,omitempty"`   // connecting, probe, stream, snapshot
+	Ships       string        `json:"ships,omitempty"`  // the cluster from whose archive it lives, until it is promoted
 	Lag         Lag           `json:"lag"`
 	Hold        *Hold         `json:"hold,omitempty"`     // it applies nothing, at a person's word
 	Standbys    []Standby     `json:"standbys,omitempty"` // on the active: what it knows of each standby

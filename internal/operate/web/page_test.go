@@ -136,6 +136,7 @@ func TestVerdict(t *testing.T) {
 		"no heir by itself": {func(s *admin.ClusterStatus) { s.TakeOver = &admin.TakeOver{Meant: true} }, Bad, "nobody would take over"},
 		"one silent":        {func(s *admin.ClusterStatus) { s.Nodes[2].Error = secret }, Warn, "1 node does not answer"},
 		"an alarm":          {func(s *admin.ClusterStatus) { s.Nodes[1].AlarmNames = []string{"disk-full"} }, Warn, "1 alarm needs a look"},
+		"log shipping":      {func(s *admin.ClusterStatus) { s.Active, s.Nodes = "", []admin.NodeStatus{{Ships: "shop"}} }, OK, "follows the archive"},
 		"a node only":       {func(s *admin.ClusterStatus) { s.Nodes, s.AtRisk.Promotable = s.Nodes[:1], nil }, OK, "nobody else has a copy"},
 	} {
 		s := three().status

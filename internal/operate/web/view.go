@@ -129,8 +129,12 @@ func verdict(s admin.ClusterStatus, v View) (Level, string, string) {
 	}
 	others := len(v.Nodes) > 1
 	switch who := s.AtRisk.Promotable; {
-	case s.Active == "":
+	case s.LacksActive():
 		return Bad, "Nobody is active: writes are refused.", "Run replctl status on a node: it says who could take over, and what to do."
+	case s.Active == "" && len(v.Alarms) > 0:
+		return Warn, "A log-shipping standby. " + count(len(v.Alarms), "alarm needs", "alarms need") + " a look.", "The cures stand below."
+	case s.Active == "":
+		return OK, "All is well.", "This node follows the archive of another cluster, and takes no writes."
 	case others && (len(who) == 0 || s.TakeOver.Stuck()):
 		return Bad, "Writes work. If " + s.Active + " died now, nobody would take over.", "Run replctl status on a node: it says why, and what to do."
 	case silent > 0:
@@ -172,7 +176,9 @@ func row(s admin.ClusterStatus, n admin.NodeStatus) Node {
 		r.Level, r.Copy = Warn, "changes its role"
 	case n.Hold != nil:
 		r.Level, r.Copy = Warn, "held: applies nothing"
-	case n.Link != "stream" && n.Link != "archive":
+	case n.Link == "archive":
+		r.Copy = "follows the archive"
+	case n.Link != "stream":
 		r.Level, r.Copy = Warn, "has no log stream yet"
 	case !n.Voter:
 		r.Level, r.Copy = Warn, "catches up, and does not count yet"

@@ -1,0 +1,25 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"repld/internal/operate/admin"
+)
+
+// A log-shipping standby is well without an active, as long as it follows its archive.
+func TestStatusOfLogShipping(t *testing.T) {
+	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "z", Role: admin.RoleStandby, Ships: "shop"}}}
+	var out strings.Builder
+	if statusTable(&out, st); statusCode(st) != exitOK || !strings.Contains(out.String(), "follows the archive of shop") {
+		t.Errorf("exit code %d:\n%s", statusCode(st), &out)
+	}
+	st.Nodes[0].Alarms = []string{"the archive of shop is not followed"}
+	if code := statusCode(st); code != exitDegraded {
+		t.Errorf("exit code %d with an alarm", code)
+	}
+	st.Nodes[0].Ships = ""
+	if code := statusCode(st); code != exitNoActive {
+		t.Errorf("exit code %d of a single node that is to be active", code)
+	}
+}
