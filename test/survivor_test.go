@@ -13,6 +13,7 @@ import (
 
 // TestLastSurvivor: of two data nodes and a witness one data node is left, as a real process. Without consent it says who is missing and what to do. With consent it serves alone, also after a
 // restart, and by itself. The others rejoin when they are back, whatever they had decided without it, and the cluster is whole again (R2, R5, R15).
+// Faults: M6 (of two data nodes and a witness one data node is left)
 func TestLastSurvivor(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{
 		Nodes: append(cluster.Hot("a", "b"), cluster.Witness("w")), K: 1, Automatic: true, Token: "{store: raft}", Shrink: time.Second, Failover: "  startup: 1s",

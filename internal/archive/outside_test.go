@@ -65,6 +65,7 @@ func expired(t *testing.T, s Store, days int) (gone []string) {
 }
 
 // A rule of the store that removes every object after some days takes nothing that a younger backup needs, and the archive goes on without its about.json.
+// Faults: D27 (a store that removes each object after some days)
 func TestStoreWithExpiryRule(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, kind := range []string{"folder", "bucket"} {
@@ -134,6 +135,7 @@ func TestStoreWithExpiryRule(t *testing.T) {
 }
 
 // A store that tells its rule has the objects of a backup renewed each day, and check tells until when they are there.
+// Faults: D27 (a store that tells its rule)
 func TestExpiryIsTold(t *testing.T) {
 	c := &clock{}
 	goes := time.Now().Add(30 * 24 * time.Hour).UTC().Truncate(time.Second)

@@ -6,6 +6,7 @@ import (
 )
 
 // A data directory that is removed under the active ends it with the reason, so that another node can take over what was acked.
+// Faults: D26 (the directory's lock file is removed under the active)
 func TestDirectoryRemoved(t *testing.T) {
 	t.Parallel()
 	c := three(t, nil)

@@ -18,6 +18,7 @@ var catalogue = []row{
 	{"P6", "Crash loop under supervisor", "backoff; no epoch burn per restart; no file growth"},
 	{"P7", "File descriptor or thread limit reached", "refuse connections, keep replication"},
 	{"P8", "Panic in one connection handler", "that connection dies only"},
+	{"P9", "Reader of the process's log stands still or dies", "nobody waits for it; missing lines are counted"},
 	{"D1", "Torn write at each byte of last frame", "CUT exactly there"},
 	{"D2", "All or some unsynced writes lost, any order", "acked present"},
 	{"D3", "Short write", "retry at offset or FAIL; never a hole"},
@@ -43,6 +44,8 @@ var catalogue = []row{
 	{"D23", "Data directory emptied", "join as new incarnation; never promotable unsynced"},
 	{"D24", "Preallocated zero tail", "not a frame, no error"},
 	{"D25", "Bad disk only while scrubbing", "alarm and REP before needed"},
+	{"D26", "Data directory removed under a running node", "FAIL with the reason; acked present on the next active"},
+	{"D27", "A bucket's expiry rule removes objects by their age", "younger backups stay whole; archiving goes on; the rule is told"},
 	{"W1", "Symmetric partition", "only token holder acks; sync mode blocks"},
 	{"W2", "One-way partition, each direction", "as W1; half-dead session closed"},
 	{"W3", "Node sees token store but not peers, and reverse", "no takeover by a lagging node without force"},
@@ -77,12 +80,15 @@ var catalogue = []row{
 	{"M3", "One of several groups loses its directory", "it fails over and is seeded anew; the others go on"},
 	{"M4", "Node restored from before a change of members", "learns the roster"},
 	{"M5", "New address at which nobody listens", "REF while the node runs; no proof of its death"},
+	{"M6", "Majority of the voters lost for good", "REF, naming who is missing; with consent the survivor serves; the others rejoin"},
 	{"R1", "Malformed RESP", "protocol error, close"},
 	{"R2", "`*4294967295`, giant bulk, deep nesting", "no allocation beyond bytes received"},
 	{"R3", "Slowloris", "idle and partial-request deadline"},
 	{"R4", "Pipelining flood without reading", "output limit, close"},
 	{"R5", "Connection flood", "cap; admin socket stays usable"},
 	{"R6", "Retry after timeout", "same result by request id"},
+	{"R7", "Very large value", "holds up no other client; refused if no record can hold it"},
+	{"R8", "Client repeats a pipeline whose beginning was refused", "nothing behind the refusal was written"},
 }
 
 // notApplicable says of rows why they do not apply. It is empty as long as all of them do.

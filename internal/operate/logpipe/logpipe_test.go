@@ -29,6 +29,7 @@ func (r *reader) Write(b []byte) (int, error) {
 }
 
 // While the reader stands still nobody waits for it; afterwards the oldest lines are there, in order, and it is said how many are missing.
+// Faults: P9 (a reader that takes nothing)
 func TestReaderStandsStill(t *testing.T) { synctest.Test(t, readerStandsStill) }
 
 func readerStandsStill(t *testing.T) {
@@ -59,6 +60,7 @@ func readerStandsStill(t *testing.T) {
 }
 
 // A reader that died is no reason to stop, and its lines are counted.
+// Faults: P9 (every write to the reader fails)
 func TestReaderIsGone(t *testing.T) {
 	r := &reader{gate: make(chan struct{}), err: errors.New("broken pipe")}
 	close(r.gate)

@@ -6,6 +6,7 @@ import (
 )
 
 // Whoever sends or asks for a large value is served apart from the loop, and comes back to it.
+// Faults: R7 (a large value is sent and asked for)
 func TestLargeValuesLeaveTheLoop(t *testing.T) {
 	b := newFake(t)
 	s, path := startServer(t, Options{Backend: b})
@@ -42,6 +43,7 @@ func TestLargeValuesLeaveTheLoop(t *testing.T) {
 }
 
 // A write that no record can hold is refused before it is evaluated.
+// Faults: R7 (a write above the limit of a record)
 func TestWriteLargerThanARecord(t *testing.T) {
 	b := newFake(t)
 	s, err := New(Options{Backend: b})

@@ -15,6 +15,7 @@ import (
 )
 
 // What was sent behind a refusal after which clients repeat it is refused too, however late it arrives (R17): the first write that would be executed ends the connection.
+// Faults: R8 (the refusal ends in the middle of a pipeline)
 func TestNothingIsWrittenBehindARefusal(t *testing.T) {
 	lease := func(b *fakeBackend, refusal *resp.Error) {
 		b.set(func(f *fakeBackend) {
