@@ -35,6 +35,9 @@
 // what to trim, the pause guard, WAIT; clients that retry; the wiring of internal/node itself, whose order of steps is copied here by hand: tests with real nodes
 // have to show that it is the same.
 //
+// Nor is a machine that is set back together with its memory: a process that has forgotten what it wrote and promised, and does not start anew, breaks what R2 and R3 rest on.
+// docs/operating/automatic-failover.md forbids it. A disk that is set back is (OldCopy).
+//
 // # What a person has to know
 //
 // Some lives are outside of what the rules promise, and are taken for what they are: a promotion that counted a disk which was set back to an older copy (Excused), a

@@ -167,6 +167,7 @@ func (n *node) setBackTo() {
 	had := n.disk.log.Durable()
 	n.crash(1)
 	n.disk = n.backup.clone()
+	n.s.stats.SetBack++
 	n.s.note(n, "set back", uint64(had.LSN), uint64(n.disk.log.End().LSN))
 	n.s.check.Replaced(n.name)
 	n.lacks(had.LSN)

@@ -66,6 +66,7 @@ type Stats struct {
 	Leaving    int       // nodes that a person removed
 	Left       int       // and that were, in the end
 	Back       int       // nodes that came back
+	SetBack    int       // disks that were set back to an older copy
 	Outseen    int       // answers to a fence that did not count, because others remembered more
 	Epoch      wal.Epoch // highest
 	Healed     Time      // from the last fault to health
@@ -93,6 +94,7 @@ func (s *Stats) add(o Stats) {
 	s.Overtaken += o.Overtaken
 	s.Frozen += o.Frozen
 	s.Rejected += o.Rejected
+	s.SetBack += o.SetBack
 	s.Outseen += o.Outseen
 	s.Retuned += o.Retuned
 	s.Leaving += o.Leaving

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -89,6 +90,34 @@ func TestSeeds(t *testing.T) {
 	if runs >= 300 && (all.Promotions < runs || all.Switchover == 0 || all.Seeded == 0 || all.Cut == 0 || all.SetChanges == 0 || all.Acked == 0 || all.Elections == 0 || all.GivenUp == 0 || all.Read == 0 ||
 		all.Overtaken == 0 || all.Frozen == 0 || all.Rejected == 0 || all.Retuned == 0) {
 		t.Errorf("the lives are idle: %+v", all)
+	}
+}
+
+// These lives once broke R14: a heartbeat that came after a newer one took its place.
+func TestOvertakenHeartbeats(t *testing.T) {
+	for _, seed := range []uint64{7000003075, 7000000507} {
+		if r := Run(life(seed), 0); r.Err != nil {
+			t.Error(Shrink(r, 200, 60).Report())
+		} else if r.Stats.Overtaken == 0 {
+			t.Errorf("seed %d: no heartbeat is overtaken any more", seed)
+		}
+	}
+}
+
+// R11: few lives set a disk back to an older copy, so these are picked. In some a promotion meets such a disk, and others remember that it held more.
+func TestOldCopies(t *testing.T) {
+	var seeds []uint64
+	for seed := uint64(0); len(seeds) < 40; seed++ {
+		if slices.ContainsFunc(life(seed).Events, func(e Event) bool { return e.Kind == OldCopy }) {
+			seeds = append(seeds, seed)
+		}
+	}
+	all, _, failed := sweep(func(n uint64) (uint64, bool) { return seeds[n%uint64(len(seeds))], n < uint64(len(seeds)) })
+	for _, r := range failed {
+		t.Error(Shrink(r, 200, 60).Report())
+	}
+	if t.Logf("%+v", all); all.SetBack == 0 || all.Outseen == 0 {
+		t.Errorf("%d disks were set back, and %d times one was found out", all.SetBack, all.Outseen)
 	}
 }
 

@@ -27,6 +27,8 @@
 // outside (its network, its clients, its disk), not inside: coresim has both. Lives are not the same twice: the scheduler and select are random. A seed repeats
 // its cluster and its faults; REPLD_TIMES repeats the seed.
 //
+// No machine is set back together with its memory: the rules do not hold under that (see coresim).
+//
 // # Traps
 //
 //   - sync.Pools of libraries hand channels from one bubble to the next, which is fatal: two collections before and after each bubble empty them.

@@ -122,7 +122,7 @@ func TestSeeds(t *testing.T) {
 	if all.Lives > 30 && (all.Denied == 0 || all.Waited == 0 || all.Unknown == 0 || all.Promotions == 0) {
 		t.Errorf("what the lives are there for did not happen: %+v", all)
 	}
-	if all.Lives > 300 && (all.Unseen == 0 || all.Served == 0 || all.Spread == 0 || all.Swept == 0 || all.Clones == 0 || all.Skewed == 0) {
+	if all.Lives > 300 && (all.Unseen == 0 || all.Served == 0 || all.Spread == 0 || all.Swept == 0 || all.Clones == 0 || all.Skewed == 0 || all.Renewed == 0) {
 		t.Errorf("what happens seldom did not happen: %+v", all)
 	}
 }
