@@ -1,0 +1,164 @@
+package clients
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/internal/operate/admin"
+	"repld/test/cluster"
+)
+
+// TestRepeatedPipelines: go-redis with its defaults sends a whole pipeline again when its first reply is a refusal. Each node has a client that sends GET and INCR, and whose INCR
+// arrives at the worst moment. Over switchovers and a kill no increment is lost, and none is done twice unless its answer was lost (R1, R13, R17).
+//
+// Faults: R8 (the rest of a refused pipeline arrives when the node has become active); P1 (SIGKILL of the active under go-redis with its defaults)
+func TestRepeatedPipelines(t *testing.T) {
+	c := group(t, cluster.Spec{})
+	a, b, x := c.Node("a"), c.Node("b"), c.Node("c")
+	ctx, cancel := context.WithCancel(t.Context())
+	var all sync.WaitGroup
+	defer all.Wait()
+	defer cancel()
+	counters := map[*cluster.Node]*repeater{}
+	for _, n := range c.Nodes() {
+		r := &repeater{ctx: ctx, node: n}
+		counters[n] = r
+		all.Go(func() { r.run(t) })
+	}
+	move := func(to *cluster.Node, how func()) {
+		t.Helper()
+		r := counters[to]
+		wait := func(what string, ok func() bool) {
+			t.Helper()
+			cluster.Until(t, limit, func() error {
+				if !ok() && !t.Failed() {
+					return fmt.Errorf("the client of %s %s", to.Name, what)
+				}
+				return nil
+			})
+		}
+		wait("holds no INCR behind a refused GET", r.holds.Load)
+		before := r.done.Load()
+		how()
+		wait("does not go on", func() bool { return r.done.Load() > before+20 })
+	}
+	move(b, func() { switchover(t, a, b) })
+	move(x, func() {
+		b.Kill()
+		x.MustPromote()
+		b.Start()
+	})
+	move(a, func() { switchover(t, x, a) })
+	cancel()
+	all.Wait()
+	for n, r := range counters {
+		if got, err := a.Redis().Get(t.Context(), n.Name).Int64(); err != nil || got < r.least || got > r.most {
+			t.Errorf("the counter of %s ends at %d, %v; want %d to %d", n.Name, got, err, r.least, r.most)
+		}
+	}
+}
+
+// repeater increments a key of its own at one node, whatever role that has.
+type repeater struct {
+	ctx   context.Context
+	node  *cluster.Node
+	holds atomic.Bool  // an INCR waits behind a GET that was refused
+	done  atomic.Int64 // pipelines that succeeded
+	lost  atomic.Int64 // INCRs that were sent, and whose connection ended without the answer
+
+	least, most int64 // what the key may be; owned by run
+}
+
+func (r *repeater) run(t *testing.T) {
+	rdb := redis.NewClient(&redis.Options{Addr: r.node.TCP, Dialer: r.dial})
+	defer rdb.Close()
+	for r.ctx.Err() == nil {
+		p := rdb.Pipeline()
+		get, incr := p.Get(r.ctx, r.node.Name), p.Incr(r.ctx, r.node.Name)
+		_, _ = p.Exec(r.ctx) // each command has its own error
+		r.most += r.lost.Swap(0)
+		now, err := incr.Result()
+		if err != nil {
+			if redis.HasErrorPrefix(err, "UNKNOWN") {
+				r.most++
+			}
+			continue
+		}
+		if was, err := get.Int64(); now <= r.least || now > r.most+1 || err == nil && was != now-1 {
+			t.Errorf("at %s GET says %d (%v) and INCR %d; before them the key was %d to %d", r.node.Name, was, err, now, r.least, r.most)
+			return
+		}
+		r.least, r.most = now, now
+		r.done.Add(1)
+	}
+}
+
+func (r *repeater) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	return &lateConn{Conn: conn, in: bufio.NewReader(conn), r: r}, nil
+}
+
+// awaitActive returns when the node takes writes, or the test ends.
+func (r *repeater) awaitActive() {
+	r.holds.Store(true)
+	defer r.holds.Store(false)
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for r.ctx.Err() == nil {
+		if s, err := r.node.Status(); err == nil && s.Role == admin.RoleActive {
+			return
+		}
+		<-tick.C
+	}
+}
+
+// lateConn is a network that delivers the INCR of a pipeline after the GET is answered; if that was refused, only when the node is active.
+type lateConn struct {
+	net.Conn
+	in   *bufio.Reader
+	r    *repeater
+	sent bool // the INCR of the present pipeline
+}
+
+func (c *lateConn) Write(p []byte) (int, error) {
+	c.sent = false
+	at := bytes.Index(p, []byte("*2\r\n$4\r\nincr"))
+	if at < 0 {
+		return c.Conn.Write(p)
+	}
+	if n, err := c.Conn.Write(p[:at]); err != nil {
+		return n, err
+	}
+	_ = c.SetDeadline(time.Time{}) // the delay is not the client's to notice
+	first, err := c.in.Peek(1)
+	if err != nil {
+		return at, err
+	}
+	if first[0] == '-' {
+		c.r.awaitActive()
+	}
+	c.sent = true
+	n, err := c.Conn.Write(p[at:])
+	return at + n, err
+}
+
+func (c *lateConn) Read(p []byte) (int, error) {
+	n, err := c.in.Read(p)
+	if err != nil && c.sent {
+		c.sent = false
+		c.r.lost.Add(1)
+	}
+	return n, err
+}
