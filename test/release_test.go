@@ -97,7 +97,10 @@ func TestUpgradeFromRelease(t *testing.T) {
 func released(t *testing.T) string {
 	t.Helper()
 	if err := exec.Command("git", "rev-parse", "--verify", "--quiet", lastRelease+"^{commit}").Run(); err != nil {
-		t.Skipf("the history of this clone does not reach back to the release, commit %s: %v", lastRelease, err)
+		if shallow, _ := exec.Command("git", "rev-parse", "--is-shallow-repository").Output(); string(shallow) == "false\n" {
+			t.Fatalf("the history is whole, and has no commit %s: %v", lastRelease, err)
+		}
+		t.Skipf("this copy has no history back to the release, commit %s: git fetch --unshallow", lastRelease)
 	}
 	dir := t.TempDir()
 	bin := filepath.Join(dir, "released-repld")
