@@ -53,7 +53,7 @@ func (m *Members) Joins(node string) bool { return m != nil && node != "" && m.J
 
 // MayCount reports whether a node's copy may be counted on in a sync set to come.
 func (m *Members) MayCount(node string) bool {
-	return !m.IsOut(node) && !m.Leaves(node) && (!m.Joins(node) || m.Joining.Filled)
+	return !m.IsOut(node) && !m.Leaves(node) && (!m.Joins(node) || m.Joining.Filled) && (m == nil || !slices.Contains(m.Hearsay, node))
 }
 
 // Told is the record as a node tells it to a candidate; nil until the first node leaves or joins: then the candidate's own configuration is as good.

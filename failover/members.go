@@ -47,6 +47,8 @@ type Members struct {
 	Moved   bool     `json:"moved,omitempty"`  // a node left or came at some time: the list of a configuration says no longer who votes
 	Left    []string `json:"left,omitempty"`   // nodes that were removed, sorted: they count nowhere, whatever a configuration says
 
+	Hearsay []string `json:"hearsay,omitempty"` // no part of the terms, each node has its own: those of whom only a witness says that they hold data (Hear)
+
 	Incarnations map[string]Lineage `json:"incarnations,omitempty"` // by name
 	Cluster      ClusterID          `json:"cluster,omitzero"`
 }

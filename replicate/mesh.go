@@ -123,6 +123,9 @@ func (m *Mesh) Open(ctx context.Context, peer, kind, group string) (net.Conn, er
 	if s == nil {
 		return nil, fmt.Errorf("%w: %s", ErrNotConnected, peer)
 	}
+	if err := m.o.MayAsk(peer, kind); err != nil {
+		return nil, err
+	}
 	st, err := s.open(ctx, kind, group)
 	if err != nil {
 		return nil, err

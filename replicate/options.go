@@ -84,6 +84,8 @@ type MeshOptions struct {
 
 	// MayOpen reports why a peer may not open a stream of a kind, nil if it may. nil: all may.
 	MayOpen func(peer PeerInfo, kind string) error
+	// MayAsk is the same for a stream that this node opens to a peer.
+	MayAsk func(peer, kind string) error
 
 	// HandshakeTimeout bounds dialing, wrapping and the preface, each (default 3 s).
 	HandshakeTimeout time.Duration
@@ -134,6 +136,9 @@ func (o *MeshOptions) EnsureDefaults() {
 	}
 	if o.OnRefused == nil {
 		o.OnRefused = func(string, string, error) {}
+	}
+	if o.MayAsk == nil {
+		o.MayAsk = func(string, string) error { return nil }
 	}
 	if o.MayOpen == nil {
 		o.MayOpen = func(PeerInfo, string) error { return nil }

@@ -115,9 +115,10 @@ type Group struct {
 	}
 }
 
-// nodes lists all data nodes, this one first.
+// nodes lists all that may hold data, by hearsay too, this one first.
 func (g *Group) nodes() []string {
-	return append([]string{g.o.Name}, g.o.DataPeers()...)
+	data, _ := g.o.Others().Roles()
+	return append([]string{g.o.Name}, data...)
 }
 
 // nextSync is the sync set as configured: what an epoch of this node starts with.

@@ -35,6 +35,11 @@ func (a API) Remove(ctx context.Context, req admin.RemoveRequest, emit func(admi
 
 // Add implements admin.Membership.
 func (a API) Add(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) (admin.AddResult, error) {
+	if !req.Plan && !req.Witness {
+		if err := a.Members.Vouch(req.Node); err != nil {
+			return admin.AddResult{}, err
+		}
+	}
 	if a.Active() {
 		if was, known := a.o.Named().Find(req.Node); req.Everywhere && a.o.Placed && req.Replaces == "" && (!known || was.Witness) {
 			req.Witness = true

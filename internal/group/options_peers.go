@@ -29,8 +29,11 @@ func (o *Options) Named() failover.Roster {
 	if m := o.record(); m != nil && m.Roster != nil {
 		return m.Roster
 	}
-	return append(slices.Clone(o.Peers), o.Own)
+	return o.Configured()
 }
+
+// Configured are the nodes of the configuration.
+func (o *Options) Configured() failover.Roster { return append(slices.Clone(o.Peers), o.Own) }
 
 // Others are the other nodes that were not removed from the cluster.
 func (o *Options) Others() failover.Roster {
@@ -40,10 +43,9 @@ func (o *Options) Others() failover.Roster {
 // PeerNames lists all other nodes.
 func (o *Options) PeerNames() []string { return o.Others().Names() }
 
-// DataPeers lists the other nodes that hold data.
+// DataPeers lists the other nodes that are known to hold data.
 func (o *Options) DataPeers() []string {
-	data, _ := o.Others().Roles()
-	return data
+	return slices.DeleteFunc(o.record().KnownData(o.Configured()), func(n string) bool { return n == o.Name })
 }
 
 // IsWitness reports whether a node is one.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"repld/internal/operate/certs"
@@ -21,10 +22,11 @@ const (
 
 // invite answers a node that joins. The text travels as one JSON value, so that a part of it is never taken for the whole.
 func (n *Node) invite(peer replicate.PeerInfo, c net.Conn) {
-	if n.o.Invitation == nil {
+	m := n.members.Get()
+	if n.o.Invitation == nil || slices.Contains(m.Hearsay, peer.Node) {
 		return
 	}
-	text, err := n.o.Invitation(peer.Node, n.o.Named().Without(n.members.Get().Left...))
+	text, err := n.o.Invitation(peer.Node, n.o.Named().Without(m.Left...).Without(m.Hearsay...)) // it would believe them
 	if err == nil {
 		_ = c.SetDeadline(time.Now().Add(knockTimeout))
 		err = json.NewEncoder(c).Encode(string(text))

@@ -96,6 +96,7 @@ func Open(o Options) (_ *Node, err error) {
 		return nil, err
 	}
 	n.o.Know(n.members)
+	n.members.Mistrust(n.o.Configured())
 	n.mesh, err = replicate.NewMesh(n.meshOptions(n.peerChanged))
 	if err != nil {
 		return nil, err

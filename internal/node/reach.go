@@ -26,14 +26,24 @@ var (
 	}
 )
 
-// holdToRole has a mesh refuse the streams that a peer's role has no part in.
+// holdsData reports whether a peer is a known data node. Any other one counts as a witness.
+func (o *Options) holdsData(peer string) bool { return slices.Contains(o.DataPeers(), peer) }
+
+// holdToRole has a mesh refuse the streams that a peer's role has no part in, whoever opens them: a witness that claims an epoch is not followed.
 func holdToRole(m *replicate.MeshOptions, o *Options, notes *admit.Notes) {
-	m.MayOpen = func(peer replicate.PeerInfo, kind string) error {
-		if !o.IsWitness(peer.Node) || slices.Contains(witnessStreams, kind) {
+	may := func(peer, kind string) error {
+		if slices.Contains(witnessStreams, kind) || o.holdsData(peer) {
 			return nil
 		}
-		notes.Say(peer.Node+" "+kind, "stream of a witness refused", slog.String("peer", peer.Node), slog.String("addr", peer.Remote), slog.String("kind", kind))
-		return fmt.Errorf("node %s is a witness: a stream of kind %s is for nodes that hold data", peer.Node, kind)
+		return fmt.Errorf("node %s is a witness: a stream of kind %s is for nodes that hold data", peer, kind)
+	}
+	m.MayAsk = may
+	m.MayOpen = func(peer replicate.PeerInfo, kind string) error {
+		err := may(peer.Node, kind)
+		if err != nil {
+			notes.Say(peer.Node+" "+kind, "stream of a witness refused", slog.String("peer", peer.Node), slog.String("addr", peer.Remote), slog.String("kind", kind))
+		}
+		return err
 	}
 }
 
@@ -41,7 +51,7 @@ func holdToRole(m *replicate.MeshOptions, o *Options, notes *admit.Notes) {
 func onlyFor(o *Options, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from := admin.CallerOf(r.Context()).Node
-		if o.IsWitness(from) && !slices.Contains(witnessCalls, r.URL.Path) {
+		if !slices.Contains(witnessCalls, r.URL.Path) && !o.holdsData(from) {
 			peers.Fail(w, http.StatusForbidden, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is a witness: %s is for nodes that hold data", from, strings.TrimPrefix(r.URL.Path, peers.PathAdmin))})
 			return
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/failover"
 	"repld/internal/group/history"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
@@ -26,6 +27,25 @@ func TestWitnessReachesNoData(t *testing.T) {
 	c.start("a", "b")
 	c.promote("a")
 	c.nodes["a"].mustSet("secret")
+	reachesNoData(t, w)
+	if got := fmt.Sprint(w.Status(context.Background(), false).Active); got != "a" {
+		t.Errorf("the witness names %q as the active", got)
+	}
+	all, _ := c.nodes["a"].events.Since(0, 0)
+	said := 0
+	for _, e := range all {
+		if e.Msg == "stream of a witness refused" {
+			said++
+		}
+	}
+	if said != 3 {
+		t.Errorf("%d events on refused streams", said)
+	}
+}
+
+// reachesNoData has the witness ask node a for data in every way.
+func reachesNoData(t *testing.T, w *Witness) {
+	t.Helper()
 	until(t, func() error {
 		if !peers.Connected(w.mesh, "a") {
 			return errors.New("the witness has no session with a")
@@ -53,19 +73,49 @@ func TestWitnessReachesNoData(t *testing.T) {
 			_ = r.Body.Close()
 		}
 	}
-	if got := fmt.Sprint(w.Status(context.Background(), false).Active); got != "a" {
-		t.Errorf("the witness names %q as the active", got)
+}
+
+// A witness whose record has itself and a new name as data nodes gives neither that role, also not by way of another node or over a restart; a person does.
+func TestWitnessGivesNoDataRole(t *testing.T) {
+	t.Parallel()
+	c := witnessed(t, 1, nil, "a", "b")
+	w, _ := c.witness(vfs.NewMem())
+	c.start("a", "b")
+	c.promote("a")
+	until(t, func() error {
+		if w.members.Get().Holder != "a" {
+			return errors.New("the witness has no terms")
+		}
+		return nil
+	})
+	errorless(t, w.members.Change(func(now *failover.Members) *failover.Members {
+		wrong := *now
+		wrong.Change, wrong.Moved = now.Change+10, true
+		wrong.Roster = failover.Roster{{Name: "a", Addr: "a"}, {Name: "b", Addr: "b"}, {Name: "w", Addr: "w"}, {Name: "x", Addr: "x"}}
+		return &wrong
+	}))
+	c.nodes["a"].says("only a witness says that node w holds data")
+	reachesNoData(t, w)
+	if s, err := c.nodes["a"].mesh.Open(t.Context(), "w", peers.StreamLog, "default"); err == nil {
+		t.Errorf("a would take a log from the witness: %v", s.Close())
 	}
-	all, _ := c.nodes["a"].events.Since(0, 0)
-	said := 0
-	for _, e := range all {
-		if e.Msg == "stream of a witness refused" {
-			said++
+	c.stop("b")
+	c.start("b")
+	for _, n := range []string{"a", "b"} {
+		c.nodes[n].says("only a witness says that node x holds data")
+		if data := c.nodes[n].o.DataPeers(); len(data) != 1 {
+			t.Errorf("%s has the data peers %v", n, data)
 		}
 	}
-	if said != 3 {
-		t.Errorf("%d events on refused streams", said)
+	if _, err := c.nodes["b"].add("x"); err != nil {
+		t.Fatal(err)
 	}
+	until(t, func() error {
+		if data := fmt.Sprint(c.nodes["a"].o.DataPeers()); data != "[b x]" {
+			return fmt.Errorf("a has the data peers %s", data)
+		}
+		return nil
+	})
 }
 
 // TestWitnessPassesOn: what people ask a witness and only a node with data can do, such a node does; its journal is its own.

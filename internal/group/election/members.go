@@ -27,6 +27,7 @@ type Members struct {
 	run         string // tells this life of the process from any other one
 	logger      *slog.Logger
 	fail        func(error) // the record cannot be written: this node must not promise anything more (R10)
+	configured  failover.Roster // see Mistrust; nil on a witness
 
 	record  atomic.Pointer[failover.Members] // on disk; replaced, never changed in place
 	write   sync.Mutex
@@ -90,17 +91,33 @@ func (m *Members) Change(next func(*failover.Members) *failover.Members) error {
 	return nil
 }
 
+// Mistrust has this node, which holds data, believe no witness that another one does. configured are the nodes of its configuration. Call it before any peer is heard.
+func (m *Members) Mistrust(configured failover.Roster) { m.configured = configured }
+
+// merge returns now with what a peer tells.
+func (m *Members) merge(now *failover.Members, peer string, told *failover.Members) *failover.Members {
+	if m.configured == nil {
+		return now.Merge(told)
+	}
+	return now.Hear(told, peer, m.node, m.configured)
+}
+
+// Vouch notes a person's word that a node holds data.
+func (m *Members) Vouch(node string) error {
+	return m.Change(func(now *failover.Members) *failover.Members { return now.Vouch(node) })
+}
+
 // Hear takes over what a peer knows, before the peer is answered. A new incarnation takes the name from the former one when its log counts: until then that one may come back, as one does that was started
 // once without its disk.
 func (m *Members) Hear(b failover.Beat) {
 	was := m.Get()
 	known := was.Incarnations[b.Node]
 	binds := b.Inc != "" && (b.Voter || b.Role == failover.RoleWitness) && b.Inc != known.Present && !slices.Contains(known.Replaced, b.Inc)
-	if was.Merge(b.Members) == was && !binds {
+	if m.merge(was, b.Node, b.Members) == was && !binds {
 		return
 	}
 	_ = m.Change(func(now *failover.Members) *failover.Members { // told to fail
-		if now = now.Merge(b.Members); binds {
+		if now = m.merge(now, b.Node, b.Members); binds {
 			now = bind(now, b.Node, b.Inc)
 		}
 		return now
@@ -124,7 +141,7 @@ func (m *Members) Bind(node, incarnation string) error {
 // Learn takes over what those who granted an epoch know, before it begins: they may have heard of a node that left when this one had not.
 func (m *Members) Learn(answers []failover.Answer) {
 	for _, a := range answers {
-		_ = m.Change(func(now *failover.Members) *failover.Members { return now.Merge(a.Members) }) // told to fail
+		_ = m.Change(func(now *failover.Members) *failover.Members { return m.merge(now, a.Node, a.Members) }) // told to fail
 	}
 }
 
@@ -203,7 +220,9 @@ const alarmStranger = "stranger "
 func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Board, doubt, look func()) error {
 	t := time.NewTicker(strangersEvery)
 	defer t.Stop()
+	var before []string // hearsay at the last look: a witness may be a heartbeat ahead of the active
 	for {
+		hearsay := m.Get().Hearsay
 		for _, p := range mesh.Peers() {
 			if m.Get().Told() != nil {
 				mesh.Require(p.Name, knowsMembers)
@@ -225,6 +244,10 @@ func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *a
 			}
 			identity := r.Code == replicate.RefuseTwin || r.Code == replicate.RefuseIncarnation || r.Code == replicate.RefuseCluster
 			switch {
+			case slices.Contains(hearsay, p.Name) && slices.Contains(before, p.Name):
+				alarms.Raise(name, fmt.Sprintf("only a witness says that node %[1]s holds data, so this node exchanges none with it. If you added it as a data node, say so on this node: replctl node add %[1]s; "+
+					"if nobody did, the key of a witness is in other hands (docs/operating/security.md)", p.Name))
+				continue
 			case !identity || time.Since(r.At) > refusalLasts:
 				alarms.Clear(name)
 				continue
@@ -237,6 +260,7 @@ func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *a
 				doubt()
 			}
 		}
+		before = hearsay
 		look()
 		select {
 		case <-t.C:
