@@ -35,8 +35,8 @@ type Spread struct {
 	Sets  []wal.SyncSet          // in force: the recorded one and, while it is being changed, the one to come
 	Token []string               // voters of the token log; nil when the token is elsewhere
 
-	Filled  func(node string) bool // it follows the active and its copy counts; a witness: it is there
-	Witness func(node string) bool // it has no copy
+	Filled func(node string) bool // it follows the active and its copy counts; a witness: it is there
+	Apart  func(node string) bool // it is meant for no sync set: a witness, or one that the configuration leaves out
 }
 
 // IsOut reports whether a node was removed.
@@ -199,7 +199,7 @@ func (m *Members) advanceJoining(s Spread) (next *Members, waits string) {
 		step.Joining.Filled = true
 		return &step, ""
 	}
-	if !s.Witness(node) && node != m.Holder && slices.ContainsFunc(s.Sets, func(v wal.SyncSet) bool { return !slices.Contains(v.Members, node) }) {
+	if !s.Apart(node) && node != m.Holder && slices.ContainsFunc(s.Sets, func(v wal.SyncSet) bool { return !slices.Contains(v.Members, node) }) {
 		return nil, "writes do not count on its copy yet"
 	}
 	here := 0

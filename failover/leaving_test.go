@@ -14,7 +14,7 @@ func TestLeaveAndJoin(t *testing.T) {
 	token := []string{"a", "b", "c"}
 	filled := false
 	s := func() Spread {
-		return Spread{Sets: sets, Token: token, Knows: func(n string) bool { return knows[n] }, Filled: func(string) bool { return filled }, Witness: func(string) bool { return false }}
+		return Spread{Sets: sets, Token: token, Knows: func(n string) bool { return knows[n] }, Filled: func(string) bool { return filled }, Apart: func(string) bool { return false }}
 	}
 	m := new(Members).Begin(1, "a", []string{"a", "b", "c"}, true, 1)
 	waits := func(what string) {

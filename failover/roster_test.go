@@ -35,7 +35,7 @@ func TestRosterOfTheAnswers(t *testing.T) {
 // A dead node leaves while its successor waits, one vote a step (R16).
 func TestRosterReplacesTheDead(t *testing.T) {
 	alive := func(n string) bool { return n != "b" }
-	s := Spread{Knows: alive, Filled: alive, Witness: func(string) bool { return false }, Sets: []wal.SyncSet{{Members: []string{"d"}, K: 1}}}
+	s := Spread{Knows: alive, Filled: alive, Apart: func(string) bool { return false }, Sets: []wal.SyncSet{{Members: []string{"d"}, K: 1}}}
 	var voters []string
 	for m := withNewcomer(t).Leave("b", ""); m != nil; m, _ = m.Advance(s) {
 		voters = append(voters, strings.Join(m.Voters, ""))

@@ -29,7 +29,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 		Options: group.Options{
 			Cluster: c.Cluster, Name: c.Node, Group: c.Group, Own: peerOf(c.Self()), Placed: c.Placed, Joined: len(c.Join) > 0, Dir: c.Data, Version: buildVersion(),
 			Mode: group.Mode(c.Mode), ApplyDelay: c.ApplyDelay, StandbyReads: c.Client.StandbyReads,
-			Sync:         group.SyncOptions{K: c.Sync.K, Members: c.Sync.Members, Policy: group.SyncPolicy(c.Sync.Policy), ShrinkAfter: c.Sync.ShrinkAfter},
+			Sync:         group.SyncOptions{K: c.Sync.K, Members: c.Sync.Members, Policy: group.SyncPolicy(c.SyncPolicy()), ShrinkAfter: c.Sync.ShrinkAfter},
 			Hooks:        hookOptions(c),
 			Reach:        c.Reach(),
 			Codec:        codecOf(c.WAL.Codec),

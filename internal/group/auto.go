@@ -216,7 +216,7 @@ func (g *Group) promoteBySelf(ctx context.Context, m failover.Promote) error {
 }
 
 // mayShrink reports whether an epoch may begin with fewer copies than configured.
-func (g *Group) mayShrink() bool { return g.o.Sync.Policy == PolicyShrink && g.Token.Shared() }
+func (g *Group) mayShrink() bool { return g.o.shrinks("") && g.Token.Shared() }
 
 // consents weighs what a promotion as planned may lose against max_loss.
 func (g *Group) consents(p failover.Plan) (said string, ok bool) {

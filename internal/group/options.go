@@ -39,6 +39,7 @@ type SyncPolicy string
 const (
 	PolicyBlock  SyncPolicy = "block"  // writes wait: nothing is acked that was not promised
 	PolicyShrink SyncPolicy = "shrink" // after ShrinkAfter the sync set is made smaller, recorded in the token store first
+	PolicyAuto   SyncPolicy = "auto"   // shrink while the roster has a single standby, else block
 )
 
 // SyncOptions are what a commit needs besides the active.

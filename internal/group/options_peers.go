@@ -63,13 +63,24 @@ func (o *Options) ClientAddr(node string) string {
 
 // syncMembers are the members of the sync set while this node is active: those that are configured, and data nodes that were added since. The active itself never counts.
 func (o *Options) syncMembers() []string {
-	members, data := slices.Clone(o.Sync.Members), o.DataPeers()
-	for _, n := range data {
-		if p, configured := o.Peers.Find(n); !configured || p.Witness {
-			members = append(members, n)
-		}
-	}
-	return slices.DeleteFunc(members, func(m string) bool { return !slices.Contains(data, m) || !o.record().MayCount(m) })
+	return slices.DeleteFunc(o.copies(), o.leftOut)
+}
+
+// copies are the other nodes on whose copy a write may count.
+func (o *Options) copies() []string {
+	return slices.DeleteFunc(o.DataPeers(), func(n string) bool { return !o.record().MayCount(n) })
+}
+
+// leftOut reports whether a node is configured with data, and not as a member of the sync set.
+func (o *Options) leftOut(node string) bool {
+	p, configured := o.Peers.Find(node)
+	return configured && !p.Witness && !slices.Contains(o.Sync.Members, node)
+}
+
+// shrinks reports whether the policy is shrink, with the standbys of today but one that may be named. It may change at any time, and differ between nodes: whoever shrinks records it first (R6).
+func (o *Options) shrinks(without string) bool {
+	standbys := slices.DeleteFunc(o.copies(), func(n string) bool { return n == without })
+	return o.Sync.Policy == PolicyShrink || o.Sync.Policy == PolicyAuto && len(standbys) <= 1
 }
 
 // MeshPeers are those with whom this node connects. One that has left learns of it by being refused. Addresses of the configuration are tried beside those of the roster: a cluster whose machines all

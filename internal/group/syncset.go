@@ -78,7 +78,7 @@ func (s *syncSet) look(ctx context.Context) error {
 	}
 	// k falls only as far as there is nobody left to ack.
 	here := slices.DeleteFunc(s.present(current.Members, 0), s.Voter.Suspected)
-	if s.o.Sync.Policy != PolicyShrink || !s.Token.Shared() || !s.stuck(len(here) < current.K) {
+	if !s.mayShrink() || !s.stuck(len(here) < current.K) {
 		return nil
 	}
 	next := wal.SyncSet{Version: current.Version + 1, Members: here, K: min(current.K, len(here))}

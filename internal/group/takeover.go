@@ -149,7 +149,7 @@ func Prospect(ctx context.Context, o *Options, own Surveyed, all *peers.Others, 
 		var a Surveyed
 		err := all.Call(ctx, peer, peers.PathSurvey, nil, &a)
 		if a.Stand == nil { // it does not say: the file is the same on all nodes
-			a.Stand = &failover.Stand{Automatic: o.Failover.Mode == FailoverAutomatic, Shrink: o.Sync.Policy == PolicyShrink && token.Shared(),
+			a.Stand = &failover.Stand{Automatic: o.Failover.Mode == FailoverAutomatic, Shrink: o.shrinks("") && token.Shared(),
 				Next: wal.SyncSet{Members: o.Sync.Members, K: o.Sync.K}}
 		}
 		mu.Lock()

@@ -105,7 +105,7 @@ func (p *proc) writesTerms() bool {
 // spread is group.spread.
 func (p *proc) spread() failover.Spread {
 	m := p.n.disk.members
-	return failover.Spread{Sets: p.syncSets(), Filled: func(n string) bool { return n == p.n.name || p.streams(n) }, Witness: func(string) bool { return false }, Knows: func(node string) bool {
+	return failover.Spread{Sets: p.syncSets(), Filled: func(n string) bool { return n == p.n.name || p.streams(n) }, Apart: func(string) bool { return false }, Knows: func(node string) bool {
 		b := p.voter.words[node].beat
 		return b.Members != nil && b.Epoch == m.Epoch && b.Members.Epoch == m.Epoch && b.Members.Holder == m.Holder && b.Members.Change >= m.Change
 	}}

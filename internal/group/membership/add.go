@@ -69,6 +69,8 @@ func (c *Changes) planAdd(m *failover.Members, req admin.AddRequest) (r admin.Ad
 	addressTaken(&no, stay, p)
 	inside, same := known && !m.IsOut(p.Name), slices.Equal(was.Addrs(), p.Addrs()) && was.Witness == p.Witness
 	switch {
+	case req.Replaces != "" && p.Witness && !c.isWitness(req.Replaces):
+		no.add("%[1]s holds data and %[2]s would hold none, so a copy would be lost: replace %[1]s by a data node, or for fewer copies add the witness and then replctl node remove %[1]s", req.Replaces, p.Name)
 	case req.Replaces == c.Node:
 		no.add("%s is the active: replctl switchover first", c.Node)
 	case inside && !same:
@@ -116,7 +118,7 @@ func (c *Changes) describe(r *admin.AddResult, stay failover.Roster) {
 	}
 	r.Sync = c.NextSync()
 	r.Sync.Members = slices.DeleteFunc(r.Sync.Members, func(n string) bool { return n == r.Node || n == r.Replaces })
-	if !r.Witness {
+	if !r.Witness && !c.LeftOut(r.Node) {
 		r.Sync.Members = append(r.Sync.Members, r.Node)
 	}
 	r.Sync.K = min(c.K, len(r.Sync.Members))

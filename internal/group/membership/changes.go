@@ -39,6 +39,8 @@ type Options struct {
 	Active   func() bool
 	SyncSets func() []wal.SyncSet                    // in force
 	NextSync func() wal.SyncSet                      // as configured
+	LeftOut  func(node string) bool // a data node that the configuration has in no sync set
+	Shrinks func(without string) bool // the policy is shrink once that node has left; "": now
 	Prospect func(context.Context) failover.Prospect // of this node's death
 	HandOver func(ctx context.Context, reason string) error
 }
@@ -149,7 +151,7 @@ func (c *Changes) barrier(ctx context.Context, reason string) error {
 
 // Spread is how far this active's terms have come, by the newest heartbeats.
 func (c *Changes) Spread() failover.Spread {
-	s := failover.Spread{Sets: c.SyncSets(), Filled: c.filled, Witness: c.isWitness, Knows: c.knows}
+	s := failover.Spread{Sets: c.SyncSets(), Filled: c.filled, Apart: c.apart, Knows: c.knows}
 	if c.Raft != nil {
 		s.Token = c.Raft.Status().Voters
 	}
@@ -186,6 +188,9 @@ func (c *Changes) isWitness(node string) bool {
 	p, _ := c.Named().Find(node)
 	return p.Witness
 }
+
+// apart is failover.Spread.Apart.
+func (c *Changes) apart(node string) bool { return c.isWitness(node) || c.LeftOut(node) }
 
 // others are the other nodes that have not left.
 func (c *Changes) others() []string {

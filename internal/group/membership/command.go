@@ -37,9 +37,19 @@ func (c *Changes) object(m *failover.Members, leaving string) (no objections) {
 		}
 	}
 	if why := m.Unspread(c.Spread()); why != "" && len(no) == 0 && !m.Leaves(leaving) {
-		no.add("too few nodes would learn of it: %s; start them", why)
+		no.add("too few nodes would learn of it: %s; start them%s", why, c.fewerCopies(m))
 	}
 	return no
+}
+
+// fewerCopies names the way out where only the sync set lacks nodes, "" elsewhere. Writes wait for those nodes as well, and going on without them is a person's decision.
+func (c *Changes) fewerCopies(m *failover.Members) string {
+	s := c.Spread()
+	k := len(slices.DeleteFunc(c.NextSync().Members, func(n string) bool { return !s.Knows(n) }))
+	if s.Sets = nil; m.Unspread(s) != "" {
+		return ""
+	}
+	return fmt.Sprintf(", or have writes go on with fewer copies first: replctl promote %s --sync %d", c.Node, k)
 }
 
 // settled returns the record, once what was written a moment ago is spread and done with: one command may follow another at once.

@@ -82,8 +82,9 @@ func (c *Changes) outlookWithout(ctx context.Context, req admin.RemoveRequest, r
 	p.Nodes, p.Witnesses = slices.DeleteFunc(slices.Clone(p.Nodes), gone), slices.DeleteFunc(slices.Clone(p.Witnesses), gone)
 	p.Answers = slices.DeleteFunc(slices.Clone(p.Answers), func(x failover.Answer) bool { return gone(x.Node) })
 	p.Token.Sync = r.Sync
+	loosens := c.Shrinks(req.Node) && !c.Shrinks("")
 	for n, s := range p.Stands {
-		s.Next = without(s.Next, req.Node)
+		s.Next, s.Shrink = without(s.Next, req.Node), s.Shrink || loosens
 		p.Stands[n] = s
 	}
 	delete(p.Stands, req.Node)

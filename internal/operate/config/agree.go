@@ -36,6 +36,9 @@ func (c *Config) ToAgree() map[string]string {
 			out[f.key] = strings.TrimPrefix(out[f.key]+","+item.Value, ",")
 		}
 	}
+	if _, read := out["sync.policy"]; read {
+		out["sync.policy"] = c.SyncPolicy() // files that name other peers may both leave it to the roster
+	}
 	for _, p := range c.Peers {
 		text := strings.Join(p.addrs(), ", ")
 		for _, x := range [][2]string{{"clients", p.Client}, {"heartbeats", p.Heartbeat}, {"role", string(p.Role)}} {

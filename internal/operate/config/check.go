@@ -288,7 +288,7 @@ func (c *Config) checkSync(p *problems) {
 	if c.Sync.Policy == PolicyShrink && !c.Token.EveryNodeSees() {
 		c.wrong(p, "sync.policy", "shrink needs token.store raft or etcd, or token.shared: true: without a token that all nodes see, a reduced sync set cannot be made known to those who promote (R6)")
 	}
-	if c.Sync.Policy == PolicyBlock && c.sources["sync.shrink_after"].kind != "default" {
+	if c.SyncPolicy() == PolicyBlock && c.sources["sync.shrink_after"].kind != "default" {
 		c.wrong(p, "sync.shrink_after", "has no effect with sync.policy block")
 	}
 }

@@ -36,6 +36,7 @@ const (
 const (
 	PolicyBlock  = "block"  // writes wait, then are answered with an unknown outcome
 	PolicyShrink = "shrink" // after shrink_after the set is reduced, said loudly
+	PolicyAuto   = "auto"   // not written: see Config.SyncPolicy
 )
 
 // Config is everything that one repld process is told. Sizes are bytes; paths are absolute after Load.
@@ -128,6 +129,14 @@ type Sync struct {
 	Members     []string      `key:"members" doc:"nodes whose acknowledgements count; the active itself never does (default: all peers)"`
 	Policy      string        `key:"policy" default:"auto" oneof:"block shrink" doc:"when too few standbys answer: block writes, or shrink the set after shrink_after (default: shrink with one standby and a token that all nodes see, else block)"`
 	ShrinkAfter time.Duration `key:"shrink_after" default:"auto" doc:"how long writes wait for a silent standby before policy shrink drops it (default: half of limits.commit_timeout, so that those writes are still answered)"`
+}
+
+// SyncPolicy is Sync.Policy, or PolicyAuto where nobody chose one and both could work: then Sync.Policy is right for the peers of the file, and the node goes by the roster.
+func (c *Config) SyncPolicy() string {
+	if c.sources["sync.policy"].kind == "default" && c.Token.EveryNodeSees() {
+		return PolicyAuto
+	}
+	return c.Sync.Policy
 }
 
 // Token is where the epoch token lives.

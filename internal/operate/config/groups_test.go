@@ -85,7 +85,7 @@ func TestInvitation(t *testing.T) {
 		t.Fatal(err)
 	}
 	c = strictly(t, file)
-	if got, want := fmt.Sprintln(c.Listen, c.Token.Store, c.Failover.Mode, c.Heartbeat.Suspect, c.Failover.Lease, c.Sync.Members, c.Sync.Policy, c.Hooks.OnAlarm), "hd:1 raft automatic 2s 1s [a d] block []\n"; got != want {
+	if got, want := fmt.Sprintln(c.Listen, c.Token.Store, c.Failover.Mode, c.Heartbeat.Suspect, c.Failover.Lease, c.Sync.Members, c.SyncPolicy(), c.Hooks.OnAlarm), "hd:1 raft automatic 2s 1s [a d] auto []\n"; got != want {
 		t.Errorf("%swant %s", got, want)
 	}
 	later := strictly(t, write(t, "{cluster: shop, node: d, data: "+c.Data+", insecure: true, peers: [{name: d, addr: 'hd:2'}, {name: e, addr: 'he:2'}, {name: f, addr: 'hf:2'}]}"))

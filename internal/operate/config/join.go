@@ -39,6 +39,9 @@ func (c *Config) Invitation(node string, peers []Peer) ([]byte, error) {
 	}
 	root := &yaml.Node{Kind: yaml.MappingNode, HeadComment: "As node " + c.Node + " told it. The configuration of this node goes before it; remove this file to have it asked for anew."}
 	for _, f := range fields(&theirs) {
+		if f.key == "sync.policy" && c.SyncPolicy() == PolicyAuto {
+			continue // it follows the roster there, too
+		}
 		if n := f.node(); n != nil && among(f.key, invited) {
 			root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: f.key}, n)
 		}

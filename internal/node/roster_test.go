@@ -1,0 +1,102 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/group"
+	"repld/internal/operate/admin"
+)
+
+// withWitness runs data nodes and the witness w, with a as the active.
+func withWitness(t *testing.T, tune func(name string, o *Options), data ...string) (*cluster, *member) {
+	t.Helper()
+	c := witnessed(t, 1, tune, data...)
+	c.witness(vfs.NewMem())
+	c.start(data...)
+	c.promote("a")
+	c.settled("a")
+	return c, c.nodes["a"]
+}
+
+// removed has the active remove a node that runs.
+func (c *cluster) removed(active *member, node string) {
+	c.t.Helper()
+	out := c.forget(node)
+	until(c.t, func() error {
+		_, err := active.remove(node, false)
+		return err
+	})
+	_ = soon(c.t, out.ended, "the end of a removed node")
+}
+
+// refuses waits until a command is refused with the words.
+func refuses(t *testing.T, words string, command func() error) {
+	t.Helper()
+	until(t, func() error {
+		if err := command(); !strings.Contains(fmt.Sprint(err), words) {
+			return fmt.Errorf("want %q, got %w", words, err)
+		}
+		return nil
+	})
+}
+
+// R6, R18: where nobody chose a policy, it is that of the nodes that there are, not of those in the files.
+func TestPolicyFollowsRoster(t *testing.T) {
+	t.Parallel()
+	c, a := withWitness(t, func(_ string, o *Options) {
+		o.Sync.Policy = group.PolicyAuto
+		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: patience, Suspect: patience / 15, Lease: patience / 15, Priority: map[string]int{"a": 1}[o.Name]}
+	}, "a", "b", "c")
+	c.removed(a, "c") // b could take over only by shrink
+	c.stop("b")
+	a.mustSet("alone")
+	if k := a.token().Sync.K; k != 0 {
+		t.Errorf("a write was answered alone, and the token says k = %d", k)
+	}
+}
+
+// R6: a standby that is dead while writes wait for it goes once a person has said that they need not. No witness takes its place.
+func TestDeadStandbyBlocks(t *testing.T) {
+	t.Parallel()
+	c, a := withWitness(t, nil, "a", "b")
+	for _, req := range []admin.AddRequest{{Node: "w"}, {Node: "x", Addrs: []string{"x:1"}, Witness: true}} {
+		req.Replaces, req.Plan = "b", true
+		if r, err := a.group.API().Add(context.Background(), req, nil); err != nil || r.Allowed || !strings.Contains(fmt.Sprint(r.Reasons), "a copy would be lost") {
+			t.Errorf("%s in the place of b: %+v, %v", req.Node, r, err)
+		}
+	}
+	c.stop("b")
+	remove := func() error {
+		_, err := a.remove("b", false)
+		return err
+	}
+	until(t, func() error {
+		if !a.group.Voter.Suspected("b") {
+			return fmt.Errorf("a does not miss b: %s", c)
+		}
+		return nil
+	})
+	refuses(t, "replctl promote a --sync 0", remove)
+	if _, err := a.promote(admin.PromoteRequest{Sync: new(0)}); err != nil {
+		t.Fatal(err)
+	}
+	until(t, remove)
+	a.mustSet("alone")
+}
+
+// A data node that sync.members leaves out gets its vote without a place in the sync set.
+func TestJoinBesideSyncSet(t *testing.T) {
+	t.Parallel()
+	c, a := withWitness(t, func(_ string, o *Options) { o.Sync.Members = []string{"a", "b"} }, "a", "b", "c")
+	c.removed(a, "c")
+	c.disks["c"] = vfs.NewMem()
+	c.start("c")
+	if r, err := a.add("c"); err != nil || fmt.Sprint(r.Sync.Members, a.rule().Members) != "[b] [b]" {
+		t.Fatalf("added: %+v, %v; in force is %s", r, err, a.rule())
+	}
+}
