@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -153,4 +154,24 @@ func TestGroupIsAdded(t *testing.T) {
 		t.Errorf("%d keys, %v", n, err)
 	}
 	write(t, c.Group("g1").Node("a"), "key")
+}
+
+// TestGroupComesBack: a group from which a node was removed is opened again at SIGHUP. The process ends when it is removed from all.
+func TestGroupComesBack(t *testing.T) {
+	spec := pairAndWitness()
+	spec.More = listing(2)
+	c := cluster.Processes(t, spec)
+	a, b := c.Node("a"), c.Node("b")
+	healthy(t, a)
+	says(t, a, "", "switchover", "--all", "--off", "b")
+	healthy(t, a)
+	was, err := b.Status()
+	if err != nil {
+		t.Fatal(err)
+	}
+	says(t, a, "has left", "node", "remove", "b", "--group", "g1", "--without-failover")
+	comesBack(t, c.Group("g1").Node("b"), func() error { return syscall.Kill(was.PID, syscall.SIGHUP) })
+	says(t, a, "is a member", "node", "add", "b", "--group", "g1")
+	says(t, a, "has left", "node", "remove", "b", "--without-failover")
+	ended(t, b)
 }

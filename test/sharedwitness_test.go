@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/datadir"
 	"repld/test/cluster"
 )
 
@@ -71,4 +74,31 @@ func TestSharedWitness(t *testing.T) {
 			return nil
 		})
 	}
+}
+
+// TestSharedWitnessComesBack: a witness that was removed from its cluster is opened again at SIGHUP.
+func TestSharedWitnessComesBack(t *testing.T) {
+	w := newSharedWitness(t)
+	c := w.takeOver(pairAndWitness())
+	active, _ := activeAndStandby(c)
+	healthy(t, active)
+	says(t, active, "has left", "node", "remove", "w", "--without-failover")
+	comesBack(t, c.Node("w"), func() error { return w.cmd.Process.Signal(syscall.SIGHUP) })
+	says(t, active, "is a member", "node", "add", "w")
+}
+
+// comesBack empties the directory of a removed node whose process goes on, and has that opened again.
+func comesBack(t *testing.T, n *cluster.Node, hangUp func() error) {
+	t.Helper()
+	cluster.Until(t, time.Minute, func() error {
+		lock, err := datadir.Lock(vfs.Default, n.Dir)
+		if err != nil {
+			return err
+		}
+		return errors.Join(lock.Close(), os.RemoveAll(n.Dir))
+	})
+	cluster.Until(t, time.Minute, func() error {
+		_, err := n.Status()
+		return errors.Join(err, hangUp())
+	})
 }

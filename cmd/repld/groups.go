@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -44,10 +45,18 @@ func (g *groups) Run(ctx context.Context) error {
 	defer g.notes.Close()
 	names := g.of.config.GroupNames()
 	errs := make([]error, len(names))
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	var resting atomic.Int64
+	rests := func(n int64) {
+		if resting.Add(n) == int64(len(names)) {
+			end()
+		}
+	}
 	var all, tried sync.WaitGroup
 	for i, name := range names {
 		tried.Add(1)
-		all.Go(func() { errs[i] = g.keep(ctx, name, sync.OnceFunc(tried.Done)) })
+		all.Go(func() { errs[i] = g.keep(ctx, name, sync.OnceFunc(tried.Done), rests) })
 	}
 	tried.Wait()
 	close(g.ready)
@@ -58,8 +67,8 @@ func (g *groups) Run(ctx context.Context) error {
 	return errors.Join(errors.Join(errs...), g.Close())
 }
 
-// keep keeps one group running.
-func (g *groups) keep(ctx context.Context, name string, tried func()) error {
+// keep keeps one group running. rests is told 1 when it will not be tried again by itself, and -1 when a person has it tried.
+func (g *groups) keep(ctx context.Context, name string, tried func(), rests func(int64)) error {
 	defer tried()
 	logger := g.of.logger.With("group", name)
 	load := func() (*config.Config, error) {
@@ -70,7 +79,11 @@ func (g *groups) keep(ctx context.Context, name string, tried func()) error {
 		return c.Of(name)
 	}
 	c, _ := g.of.config.Of(name) // which has named it
-	return keep(ctx, func() (err error) {
+	resting := false
+	return g.of.keep(ctx, func() (err error) {
+		if resting {
+			rests(-1)
+		}
 		if c == nil { // as any restart, it goes by the files as they are now
 			if c, err = load(); err != nil {
 				return err
@@ -91,5 +104,8 @@ func (g *groups) keep(ctx context.Context, name string, tried func()) error {
 		logger.Error("group does not run", "error", why)
 		g.Down(name, why)
 		tried()
+		if resting = errors.Is(why, node.ErrRemoved) || mayStillWrite(why); resting {
+			rests(1)
+		}
 	})
 }

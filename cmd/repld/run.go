@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -11,13 +10,11 @@ import (
 	"runtime/debug"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/admit"
 	"repld/internal/base/procs"
-	"repld/internal/node"
 	"repld/internal/operate/config"
 	"repld/internal/operate/logpipe"
 )
@@ -99,33 +96,6 @@ func (a *app) obey(signals <-chan os.Signal, c *config.Config, work func(context
 				p.log.Info("stopping", "signal", s.String())
 				stop()
 			}
-		}
-	}
-}
-
-// keep does for a part of the process what a service manager does for the whole: it has run tried again when that fails, ever less often, and tells down why. It gives up on a node that was removed,
-// and on one that may still write.
-func keep(ctx context.Context, run func() error, down func(error)) error {
-	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
-		began := time.Now()
-		err := run()
-		if ctx.Err() != nil {
-			return err
-		}
-		if errors.Is(err, node.ErrStuck) || errors.Is(err, errUnclean) {
-			down(fmt.Errorf("%w; it is not opened again before repld is restarted", err))
-			return err
-		}
-		if down(err); errors.Is(err, node.ErrRemoved) {
-			return err
-		}
-		if time.Since(began) > time.Minute {
-			pause = time.Second
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil
 		}
 	}
 }

@@ -19,7 +19,7 @@ func (a *app) witnessCmd() *cobra.Command {
 		Use: "witness DIR", Short: "Be the witness of many clusters in one process", Args: cobra.ExactArgs(1),
 		Long: `Run a witness for each file DIR/*.yml. Each is the configuration that the witness would have by itself, with its own data directory, port and certificates.
 
-One that is wrong or fails is logged and tried again; the others go on. SIGHUP starts those of new files, stops those whose files are gone, and has the others read theirs again.`,
+One that is wrong or fails is logged and tried again; the others go on. SIGHUP starts those of new files, stops those whose files are gone, and has the others read theirs again; one that was removed from its cluster is tried again.`,
 		Example: "  repld witness /etc/repld/clusters\n  replctl --config /etc/repld/clusters/shop.yml status",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files, err := witnessFiles(args[0])
@@ -66,7 +66,7 @@ func witnessFiles(dir string) (files []string, err error) {
 func (p *program) witness(ctx context.Context, from config.LoadOptions) {
 	logger := p.log.With("file", filepath.Base(from.File))
 	load := func() (*config.Config, error) { return config.Load(from) }
-	err := keep(ctx, func() error {
+	err := p.keep(ctx, func() error {
 		c, err := load()
 		if err != nil {
 			return err

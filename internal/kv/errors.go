@@ -30,6 +30,8 @@ var (
 	ErrStalled = errors.New("state is stalled")
 	// ErrBusy means that Close gave up waiting for readers.
 	ErrBusy = errors.New("state is still in use")
+	// ErrParked is in errors of Open and Close that leave Pebble where it failed: it holds the directory until the process ends.
+	ErrParked = errors.New("state stays open")
 	// ErrInUse means that another process, or another Store, has the directory open.
 	ErrInUse = errors.New("state directory is in use")
 	// ErrNotExist means that the directory holds no state.

@@ -186,7 +186,7 @@ func openPebble(o Options, disk vfs.FS, h *health, c *compactions.Scheduler) (*p
 	case r := <-done:
 		return r.db, r.err
 	case <-h.parked:
-		return nil, h.err()
+		return nil, fmt.Errorf("%w: %w", ErrParked, h.err())
 	}
 }
 
@@ -257,7 +257,7 @@ func (s *Store) Close() error {
 	}
 	s.closing.done = true
 	if s.health.isParked() {
-		s.closing.err = fmt.Errorf("close state: %w", s.health.err())
+		s.closing.err = fmt.Errorf("%w: %w", ErrParked, s.health.err())
 	} else {
 		s.closing.err = s.closePebble()
 	}

@@ -69,7 +69,7 @@ func Open(o Options) (_ *Node, err error) {
 		if err != nil && n.lock != nil {
 			err = errors.Join(err, n.lock.Close())
 		}
-		err = datadir.ExplainOwner(err, o.Dir)
+		err = stuck(datadir.ExplainOwner(err, o.Dir))
 	}()
 	if err := durable.MakeDir(o.FS, o.Dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
@@ -305,9 +305,6 @@ func (n *Node) stop(all []running) error {
 	return n.close(end(all))
 }
 
-// ErrStuck says that something of a node is still at work, and may write: only the end of the process makes its directory safe to open again.
-var ErrStuck = errors.New("the node could not be closed cleanly")
-
 // end stops parts in reverse.
 func end(all []running) (errs []error) {
 	for i := len(all) - 1; i >= 0; i-- {
@@ -347,7 +344,7 @@ func (n *Node) close(errs []error) error {
 	default:
 	}
 	errs = append(errs, n.group.Close(), n.lock.Close())
-	err := errors.Join(errs...)
+	err := stuck(errors.Join(errs...))
 	n.logger.Info("node closed", "error", err)
 	return err
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/kv"
+	"repld/internal/node"
 	"repld/internal/torture/faultfs"
 )
 
@@ -123,6 +125,9 @@ func TestDirSyncAtStart(t *testing.T) {
 		}
 		if err == nil || !errors.Is(err, syscall.EIO) {
 			t.Errorf("sync %d failed, and the node said: %v", nth, err)
+		}
+		if errors.Is(err, kv.ErrFailed) && !errors.Is(err, node.ErrStuck) {
+			t.Errorf("sync %d left Pebble open, and the node would be opened again: %v", nth, err)
 		}
 		if err := s.recovered(now, image.Crash(image.Clock().Now(), faultfs.Nothing())); err != nil {
 			t.Errorf("after the failure of sync %d: %v", nth, err)

@@ -26,7 +26,7 @@ type Members struct {
 	incarnation string
 	run         string // tells this life of the process from any other one
 	logger      *slog.Logger
-	fail        func(error) // the record cannot be written: this node must not promise anything more (R10)
+	fail        func(error)     // the record cannot be written: this node must not promise anything more (R10)
 	configured  failover.Roster // see Mistrust; nil on a witness
 
 	record  atomic.Pointer[failover.Members] // on disk; replaced, never changed in place

@@ -39,8 +39,8 @@ type Options struct {
 	Active   func() bool
 	SyncSets func() []wal.SyncSet                    // in force
 	NextSync func() wal.SyncSet                      // as configured
-	LeftOut  func(node string) bool // a data node that the configuration has in no sync set
-	Shrinks func(without string) bool // the policy is shrink once that node has left; "": now
+	LeftOut  func(node string) bool                  // a data node that the configuration has in no sync set
+	Shrinks  func(without string) bool               // the policy is shrink once that node has left; "": now
 	Prospect func(context.Context) failover.Prospect // of this node's death
 	HandOver func(ctx context.Context, reason string) error
 }
