@@ -76,6 +76,7 @@ func reachesNoData(t *testing.T, w *Witness) {
 }
 
 // A witness whose record has itself and a new name as data nodes gives neither that role, also not by way of another node or over a restart; a person does.
+// Faults: M7 (a wrong record at a witness that runs)
 func TestWitnessGivesNoDataRole(t *testing.T) {
 	t.Parallel()
 	c := witnessed(t, 1, nil, "a", "b")

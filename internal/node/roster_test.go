@@ -61,6 +61,7 @@ func TestPolicyFollowsRoster(t *testing.T) {
 }
 
 // R6: a standby that is dead while writes wait for it goes once a person has said that they need not. No witness takes its place.
+// Faults: M8 (policy block, a pair with a witness)
 func TestDeadStandbyBlocks(t *testing.T) {
 	t.Parallel()
 	c, a := withWitness(t, nil, "a", "b")

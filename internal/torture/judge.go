@@ -85,13 +85,16 @@ func (p *play) readBack() error {
 func few(list []string) string { return strings.Join(list[:min(5, len(list))], "; ") }
 
 // verify has the cluster compare its digests, as replctl verify does.
-func (p *play) verify() error {
+func (p *play) verify() error { return p.verifyAt(p.active.admin) }
+
+// verifyAt is that for the group of a client.
+func (p *play) verifyAt(at *admin.Client) error {
 	if len(p.fleet.order) == 1 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, 2*time.Minute)
 	defer cancel()
-	v, err := p.active.admin.Verify(ctx, admin.VerifyRequest{WaitSeconds: 60}, nil)
+	v, err := at.Verify(ctx, admin.VerifyRequest{WaitSeconds: 60}, nil)
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}

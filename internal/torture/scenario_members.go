@@ -55,7 +55,12 @@ func runMembers(_ context.Context, p *play) error {
 			return err
 		}
 	}
-	return cmp.Or(counted(), p.followed(), p.judge())
+	return cmp.Or(counted(), p.followed(), p.verifyAside(), p.judge())
+}
+
+// verifyAside has the second group compare its copies, once all of them follow.
+func (p *play) verifyAside() error {
+	return p.until(time.Minute, "equal copies of group "+sideGroup, func() error { return p.verifyAt(p.active.admin.Of(sideGroup)) })
 }
 
 // replaceInTrouble has both groups replace old, and the faults come at any step of that.

@@ -81,6 +81,8 @@ var catalogue = []row{
 	{"M4", "Node restored from before a change of members", "learns the roster"},
 	{"M5", "New address at which nobody listens", "REF while the node runs; no proof of its death"},
 	{"M6", "Majority of the voters lost for good", "REF, naming who is missing; with consent the survivor serves; the others rejoin"},
+	{"M7", "Witness tells a roster with data nodes that nobody added", "they get no data; alarm"},
+	{"M8", "Standby that writes wait for is dead, and is to be removed", "REF, with the way out"},
 	{"R1", "Malformed RESP", "protocol error, close"},
 	{"R2", "`*4294967295`, giant bulk, deep nesting", "no allocation beyond bytes received"},
 	{"R3", "Slowloris", "idle and partial-request deadline"},
