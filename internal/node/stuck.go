@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"repld/internal/group/store"
-	"repld/internal/kv"
 )
 
 // ErrStuck says that something of a node is still at work, and may write: only the end of the process makes its directory safe to open again.
@@ -13,7 +12,7 @@ var ErrStuck = errors.New("the node could not be closed cleanly")
 
 // stuck adds ErrStuck to an error which says that the state was left open.
 func stuck(err error) error {
-	if errors.Is(err, kv.ErrParked) || errors.Is(err, kv.ErrBusy) || errors.Is(err, store.ErrBusy) {
+	if store.LeftOpen(err) {
 		return fmt.Errorf("%w (and %w)", err, ErrStuck)
 	}
 	return err

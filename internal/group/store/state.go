@@ -18,6 +18,11 @@ var errStateGone = errors.New("state is closed")
 // ErrBusy says that readers did not leave in time for the state to be replaced.
 var ErrBusy = errors.New("state is still being read")
 
+// LeftOpen reports whether an error of opening or closing says that the state still holds its directory.
+func LeftOpen(err error) bool {
+	return errors.Is(err, kv.ErrParked) || errors.Is(err, kv.ErrBusy) || errors.Is(err, ErrBusy)
+}
+
 // State holds the group's Pebble store, which a snapshot install replaces. Users hold it by acquire and release, so that it is
 // never closed under them. While it is being replaced, new users are refused at once and those inside are waited for, within a bound (R12).
 type State struct {
