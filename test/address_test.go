@@ -169,26 +169,27 @@ func TestSharedAddress(t *testing.T) {
 	active := holder()
 	both := watchBoth(t, stations["a"], stations["b"])
 	defer both()
-	var silences []time.Duration
+	silences := make([][]time.Duration, len(pains))
 	for round := range rounds {
 		other := stations[map[string]string{"a": "b", "b": "a"}[active.Name]]
 		caughtUp(t, filepath.Join(dir, active.Name+".admin"))
-		hurt, heal := pains[round%len(pains)].hurt, pains[round%len(pains)].heal
-		began := time.Now()
-		hurt(active)
-		silences = append(silences, firstSuccess(t, write).Sub(began))
-		t.Logf("%s, %s: answered again after %v", active.Name, pains[round%len(pains)].name, silences[round])
+		kind := round % len(pains)
+		pain, began := pains[kind], time.Now()
+		pain.hurt(active)
+		silences[kind] = append(silences[kind], firstSuccess(t, write).Sub(began))
 		if has, err := other.has(); err != nil || !has {
-			t.Fatalf("round %d, %s: a write was answered, and %s does not have the address (%v)", round, pains[round%len(pains)].name, other.Name, err)
+			t.Fatalf("round %d, %s: a write was answered, and %s does not have the address (%v)", round, pain.name, other.Name, err)
 		}
-		heal(active)
+		pain.heal(active)
 		active = other
 	}
 	longest := both()
-	slices.Sort(silences)
-	t.Logf("%d failovers: the address answered again after %v (median), %v (longest); two machines had it for %v at most", rounds, silences[len(silences)/2], silences[len(silences)-1], longest)
-	quick, _ := slices.BinarySearch(silences, time.Second)
-	t.Logf("%d of them within a second", quick)
+	for kind, all := range silences[:min(rounds, len(pains))] {
+		slices.Sort(all)
+		quick, _ := slices.BinarySearch(all, time.Second)
+		t.Logf("%s: answered again after %v (median), %v (longest); %d of %d within a second", pains[kind].name, all[len(all)/2], all[len(all)-1], quick, len(all))
+	}
+	t.Logf("two machines had the address for %v at most", longest)
 	if longest > address.Life+time.Second { // the kernel counts in seconds
 		t.Errorf("two machines had the address for %v, it lives for %v", longest, address.Life)
 	}
