@@ -13,7 +13,7 @@ import (
 // scriptRun executes the commands of one run.
 type scriptRun struct {
 	outer    *Call
-	inner    Call
+	inner    *Call
 	readOnly bool
 	failure  error // of the state: nothing of the script may be kept
 	log      func(level int, line string)
@@ -40,7 +40,7 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 	}
 	r.inner.Cmd, r.inner.Args = cmd, args
 	cmd.Stats.Calls.Add(1)
-	if err := cmd.Do(&r.inner); err != nil && !errors.Is(err, ErrReplied) {
+	if err := cmd.Do(r.inner); err != nil && !errors.Is(err, ErrReplied) {
 		var coded *resp.Error
 		if !errors.As(err, &coded) {
 			coded = resp.Errorf("ERR", "%v", err)
@@ -107,6 +107,22 @@ func (c *Call) keysAndArgs(notInt string) (keys, args [][]byte, err error) {
 // ErrOverrun ends a script that takes longer than the caller may be held up. Nothing of it was done: it is to be executed again where it may take its time.
 var ErrOverrun = errors.New("the script takes longer than may be waited for")
 
+// within makes c the call of the commands of a script that outer runs.
+func (c *Call) within(outer *Call) {
+	if c.W == nil || c.W.Limit() != outer.W.Limit() {
+		c.W = resp.NewWriter(outer.W.Limit())
+	}
+	c.W.SetProto(2)
+	c.Now, c.NowMs, c.View, c.Txn, c.DB, c.Home, c.Host = outer.Now, outer.NowMs, outer.View, outer.Txn, outer.DB, outer.Home, outer.Host
+	c.InExec, c.Script, c.Scattered = true, true, false
+}
+
+// leave lets go of what the script has used.
+func (c *Call) leave() {
+	c.W.Reset(keepReply)
+	c.Args, c.View, c.Txn, c.Host, c.Scratch = nil, nil, nil, nil, nil
+}
+
 // run has a script or a function of these flags run by start. function is the latter's name.
 func (c *Call) run(function string, flags script.Flags, start func(context.Context, *script.Engine, script.Host)) error {
 	reads := !c.Cmd.Has(Write)
@@ -114,17 +130,17 @@ func (c *Call) run(function string, flags script.Flags, start func(context.Conte
 		return c.Fail("ERR Can not execute a script with write flag using *_ro command.")
 	}
 	s := c.Home.Scripts
-	r := &scriptRun{outer: c, function: function, readOnly: reads || flags&script.NoWrites != 0, log: s.Log, inner: Call{
-		W: resp.NewWriter(c.W.Limit()), Now: c.Now, NowMs: c.NowMs, View: c.View, Txn: c.Txn, DB: c.DB, InExec: true, Script: true, Home: c.Home, Host: c.Host,
-	}}
 	e := s.engine()
+	e.call.within(c)
+	r := &scriptRun{outer: c, function: function, readOnly: reads || flags&script.NoWrites != 0, log: s.Log, inner: &e.call}
 	ctx := s.begin(r)
 	from := c.W.Len()
-	start(ctx, e, r)
+	start(ctx, e.Engine, r)
 	c.View.Use(c.DB) // what a script selects is its own
 	ended := context.Cause(ctx)
-	s.end(r, e)
 	c.Scattered = c.Scattered || r.inner.Scattered || c.Txn == nil
+	e.call.leave()
+	s.end(r, e)
 	if ended == ErrOverrun {
 		return ErrOverrun
 	}

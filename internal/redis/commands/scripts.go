@@ -29,7 +29,7 @@ type Scripts struct {
 	kept      map[string]bool            // those that the state was seen to have
 	libraries map[[20]byte]*script.Library
 	running   map[*scriptRun]bool
-	engines   []*script.Engine // that do nothing
+	engines   []*engine // that do nothing
 }
 
 const (
@@ -102,7 +102,13 @@ func (s *Scripts) Cached() int {
 	return len(s.known)
 }
 
-func (s *Scripts) engine() *script.Engine {
+// engine is an interpreter, and the call by which its scripts execute commands: both keep their memory from run to run.
+type engine struct {
+	*script.Engine
+	call Call
+}
+
+func (s *Scripts) engine() *engine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if n := len(s.engines); n > 0 {
@@ -110,16 +116,16 @@ func (s *Scripts) engine() *script.Engine {
 		s.engines = s.engines[:n-1]
 		return e
 	}
-	return script.NewEngine()
+	return &engine{Engine: script.NewEngine()}
 }
 
-func (s *Scripts) release(e *script.Engine) {
+func (s *Scripts) release(e *engine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.keep(e)
 }
 
-func (s *Scripts) keep(e *script.Engine) {
+func (s *Scripts) keep(e *engine) {
 	if len(s.engines) < keptEngines {
 		s.engines = append(s.engines, e)
 	}
@@ -145,7 +151,7 @@ func (s *Scripts) begin(r *scriptRun) context.Context {
 	return ctx
 }
 
-func (s *Scripts) end(r *scriptRun, e *script.Engine) {
+func (s *Scripts) end(r *scriptRun, e *engine) {
 	r.cancel(nil)
 	s.holder.CompareAndSwap(r, nil)
 	s.mu.Lock()

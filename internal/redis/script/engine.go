@@ -14,7 +14,7 @@ import (
 
 // Host executes what a script asks for.
 type Host interface {
-	// Call executes a command and returns its reply. It is valid until the next call.
+	// Call executes a command and returns its reply. Both are valid until the next call.
 	Call(args [][]byte) []byte
 	// Speak has replies written in a version of the protocol; it is 2 when a script begins.
 	Speak(version int)
@@ -32,6 +32,8 @@ type Engine struct {
 	loads *lua.LTable // … and of those that a library sees while it registers its functions
 
 	loaded map[*Library][]Function
+	args   [][]byte // scratch of words, in text
+	text   []byte
 
 	// Of the run in progress.
 	host       Host
@@ -49,10 +51,13 @@ const (
 	registryMost = 1 << 20
 )
 
+// keptText is the longest command whose memory is used again.
+const keptText = 64 << 10
+
 // NewEngine makes an interpreter with its libraries.
 func NewEngine() *Engine {
 	l := lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: callDepth, RegistrySize: registrySize, RegistryMaxSize: registryMost, RegistryGrowStep: mostResults})
-	e := &Engine{l: l}
+	e := &Engine{l: l, text: []byte{}}
 	e.open()
 	return e
 }

@@ -124,7 +124,7 @@ func (e *Engine) setResp(l *lua.LState) int {
 
 // checkCommand is redis.acl_check_cmd.
 func (e *Engine) checkCommand(l *lua.LState) int {
-	args, problem := words(l)
+	args, problem := e.words(l)
 	if problem != "" {
 		raise(l, problem)
 	}
@@ -136,29 +136,33 @@ func (e *Engine) checkCommand(l *lua.LState) int {
 	return 1
 }
 
-// words are those of a command that a script calls.
-func words(l *lua.LState) (args [][]byte, problem string) {
-	n := l.GetTop()
-	if n == 0 {
+// words are those of a command that a script calls. They are valid until the next one.
+func (e *Engine) words(l *lua.LState) (args [][]byte, problem string) {
+	if l.GetTop() == 0 {
 		return nil, "Please specify at least one argument for this redis lib call"
 	}
-	args = make([][]byte, n)
-	for i := range n {
+	args, text := e.args[:0], e.text[:0]
+	for i := range l.GetTop() {
+		from := len(text)
 		switch v := l.Get(i + 1).(type) {
 		case lua.LString:
-			args[i] = []byte(v)
+			text = append(text, v...)
 		case lua.LNumber:
-			args[i] = []byte(number(float64(v), 17))
+			text = append(text, number(float64(v), 17)...)
 		default:
 			return nil, "Lua redis lib command arguments must be strings or integers"
 		}
+		args = append(args, text[from:len(text):len(text)])
+	}
+	if e.args, e.text = args, text; cap(text) > keptText {
+		e.args, e.text = nil, []byte{} // not nil: an empty word is there
 	}
 	return args, ""
 }
 
 // call is redis.call, which raises errors, and redis.pcall, which returns them.
 func (e *Engine) call(l *lua.LState, raises bool) int {
-	args, problem := words(l)
+	args, problem := e.words(l)
 	if problem != "" {
 		return e.failed(l, "ERR "+problem, raises)
 	}

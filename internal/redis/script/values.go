@@ -152,26 +152,26 @@ func value(l *lua.LState, reply []byte) (v lua.LValue, rest []byte) {
 	if len(line) == 0 {
 		return lua.LNil, nil
 	}
-	body := string(line[1:])
+	body := line[1:]
 	switch line[0] {
 	case '+':
-		return field(l, "ok", body), rest
+		return field(l, "ok", string(body)), rest
 	case '-':
-		return field(l, "err", body), rest
+		return field(l, "err", string(body)), rest
 	case '(':
-		return field(l, "big_number", body), rest
+		return field(l, "big_number", string(body)), rest
 	case '_':
 		return lua.LNil, rest
 	case '#':
-		return lua.LBool(body == "t"), rest
+		return lua.LBool(string(body) == "t"), rest
 	case ',':
-		n, _ := strconv.ParseFloat(body, 64) // written by us, as are the others
+		n, _ := strconv.ParseFloat(string(body), 64) // written by us, as are the others
 		return table(l, "double", lua.LNumber(n)), rest
 	case ':':
-		n, _ := strconv.ParseInt(body, 10, 64)
+		n, _ := resp.ParseInt(body)
 		return lua.LNumber(n), rest
 	}
-	n, _ := strconv.Atoi(body)
+	n, _ := strconv.Atoi(string(body))
 	switch {
 	case n < 0:
 		return lua.LFalse, rest

@@ -118,6 +118,9 @@ type trimming struct {
 // trimAbout is how many entries go at most where about so many may stay, and the caller sets no limit.
 const trimAbout = 10000
 
+// Where about so many entries may stay, a tenth more do, a hundred at most, as in Redis: finding the first entry costs more than adding one, and is done once for all of them.
+const slackShare, slackMost = 10, 100
+
 // addition is what XADD is told.
 type addition struct {
 	trimming
@@ -197,6 +200,9 @@ func checkTrimming(c *commands.Call, t *trimming, limited bool) error {
 }
 
 func (t *trimming) cut(s *collection.Stream) (int, error) {
+	if t.about && t.by == 'l' && int64(s.Len())-t.length < min(t.length/slackShare, slackMost) {
+		return 0, nil
+	}
 	n := int64(0)
 	return s.Cut(func(id collection.StreamID) bool {
 		if t.limit > 0 && n >= t.limit {
