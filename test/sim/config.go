@@ -12,7 +12,7 @@ import (
 
 // Config is everything that a life is told beforehand.
 type Config struct {
-	Late int // so many of the Nodes, the last ones, are in no other node's configuration: they Join
+	Late int // so many of the Nodes, the last ones, are in no other node's configuration: they Join, or are written into it by a Renew
 
 	Seed      uint64
 	Nodes     int
@@ -197,8 +197,9 @@ func renewals(r *rand.Rand, c Config) (all []Event) {
 	return all
 }
 
-// renewed are the settings that a node has after a renewal: all that nodes need not agree on are others.
+// renewed are the settings that a node has after a renewal: all that nodes need not agree on are others, and peers names the late nodes.
 func (c Config) renewed() Config {
+	c.Late = 0
 	c.Segment, c.Retain, c.MemTable, c.Memory = 2*c.Segment, 2*c.Retain, 2*c.MemTable, 32<<10
 	c.Forward, c.Scrub = !c.Forward, !c.Scrub
 	if c.Codec = wal.CodecZstd; c.Seed%2 == 0 {

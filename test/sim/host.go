@@ -33,7 +33,7 @@ type host struct {
 	disk        *faultfs.Disk
 	incarnation uint64      // counts disks
 	renewed     atomic.Bool // it has new settings from its next start on
-	invited     atomic.Bool // a late one: some node knew its name
+	invited     atomic.Bool // a late one: some node knew its name, or a person started it
 	proc        *process
 	starting    bool
 	stays       int // faults that keep it down

@@ -37,6 +37,7 @@ func (l *life) inject(e Event, r *rand.Rand) {
 	case Stop, Renew:
 		if e.Kind == Renew {
 			h.renewed.Store(true)
+			h.invited.Store(true)
 			l.count(func(s *Stats) { s.Renewed++ })
 		}
 		h.keepDown(true)

@@ -21,6 +21,26 @@ func DrawJoins(seed uint64) Config {
 	}
 	c.Heartbeat, c.Length, c.Pace = 400*time.Millisecond, 15*time.Second, 3*c.Pace
 	c.Events = []Event{{At: 6 * time.Second, Kind: Join, Node: c.Nodes - 1, Peer: r.IntN(c.Nodes - 1), Arg: r.IntN(2)}}
+	return c.troubled(r)
+}
+
+// DrawGrowth makes a short life in which three nodes become four or five by their files alone: the new ones are started, and the old ones are given the longer list of peers, in any order. Meanwhile
+// nodes count different majorities (R16), and are killed and cut off.
+func DrawGrowth(seed uint64) Config {
+	r := rand.New(rand.NewPCG(seed, 0x6707))
+	c := Draw(seed)
+	c.Witness, c.Shared, c.Raft, c.Auto, c.MaxLoss, c.Hook = false, true, r.IntN(2) == 0, r.IntN(4) > 0, false, false
+	c.Late = 1 + r.IntN(2)
+	c.Nodes, c.K, c.Shrink, c.Lagged, c.Skews = 3+c.Late, 1, r.IntN(2) == 0, -1, nil
+	c.Heartbeat, c.Length, c.Pace, c.Events = 400*time.Millisecond, 20*time.Second, 3*c.Pace, nil
+	for i, node := range r.Perm(c.Nodes) {
+		c.Events = append(c.Events, Event{At: time.Duration(6+2*i) * time.Second, Kind: Renew, Node: node, For: time.Duration(50+r.IntN(1000)) * time.Millisecond})
+	}
+	return c.troubled(r)
+}
+
+// troubled adds a few faults to the seconds in which the members change.
+func (c Config) troubled(r *rand.Rand) Config {
 	kinds := []Kind{Crash, Kill, Kill, Isolate, Isolate, Cut, Switchover, Blackout}
 	for range 2 + r.IntN(4) {
 		e := Event{At: time.Duration(5500+r.IntN(7000)) * time.Millisecond, Kind: kinds[r.IntN(len(kinds))], Node: r.IntN(c.Nodes), For: time.Duration(100+r.IntN(6000)) * time.Millisecond}

@@ -40,3 +40,17 @@ func TestNodesJoin(t *testing.T) {
 	}
 	t.Logf("%+v", all)
 }
+
+// TestPeersGrow lives those of DrawGrowth (R1, R2, R5, R16). None is healthy before the sync set has all nodes.
+// Faults: H11 (longer lists of peers, among simulated kills, power cuts and partitions)
+func TestPeersGrow(t *testing.T) {
+	from := setting(t, "REPLD_FROM", 1)
+	for n := range setting(t, "REPLD_SEEDS", 2) {
+		c := DrawGrowth(from + n)
+		if r := live(t, c, nil); r.Err != nil {
+			t.Errorf("REPLD_FROM=%d REPLD_SEEDS=1 repeats it with this test:\n%s", from+n, r.Report())
+		} else if r.Stats.Renewed != c.Nodes {
+			t.Errorf("%v: %d nodes got the new list", c, r.Stats.Renewed)
+		}
+	}
+}
