@@ -21,6 +21,7 @@ type Part struct {
 
 // Parts lists the goroutines of the group, in the order in which they start; they stop in reverse. Those of the role run before any session with a peer does.
 func (g *Group) Parts() (role, services []Part) {
+	disk := g.newSpace()
 	role = []Part{
 		{Name: "digests", Run: g.digests.Run},
 		{Name: "pause guard", Run: g.Guard.Run},
@@ -34,10 +35,10 @@ func (g *Group) Parts() (role, services []Part) {
 		{Name: "roster", Run: g.Roster.Run},
 		{Name: "expiry", Run: g.expire},
 		{Name: "intake", Run: g.Intake.Run},
-		{Name: "room of what is gone", Run: g.giveBack},
+		{Name: "room of what is gone", Run: disk.GiveBack},
 		{Name: "log trimming", Run: g.Store.Trim},
 		{Name: "scrub", Run: g.Scrub.Run},
-		{Name: "disk space", Run: (&space{g: g, fs: g.o.FS, reserve: g.o.DiskReserve}).run},
+		{Name: "disk space", Run: disk.Run},
 		{Name: "archiver", Run: g.Archiver.Run},
 		{Name: "checkpoints", Run: g.Store.KeepCheckpoints},
 		{Name: "drills", Run: g.Driller.Run},

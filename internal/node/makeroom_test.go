@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/group"
+	"repld/internal/group/space"
 	"repld/internal/kv"
 	"repld/internal/torture/faultfs"
 )
@@ -35,7 +35,7 @@ func TestDeleteOnFullDisk(t *testing.T) {
 	}
 	until(t, func() error {
 		for _, m := range c.nodes {
-			if m.alarm(group.AlarmSpace) == "" {
+			if m.alarm(space.Alarm) == "" {
 				return errors.New("no alarm")
 			}
 		}
@@ -45,8 +45,8 @@ func TestDeleteOnFullDisk(t *testing.T) {
 		t.Fatalf("a write on a full disk: %v", err)
 	}
 	var free, wanted int
-	if _, err := fmt.Sscanf(a.alarm(group.AlarmSpace), "the disk is nearly full (%d MiB free of %d MiB", &free, &wanted); err != nil || free >= wanted {
-		t.Errorf("%d MiB are too little and %d are wanted, %v: %s", free, wanted, err, a.alarm(group.AlarmSpace))
+	if _, err := fmt.Sscanf(a.alarm(space.Alarm), "the disk is nearly full (%d MiB free of %d MiB", &free, &wanted); err != nil || free >= wanted {
+		t.Errorf("%d MiB are too little and %d are wanted, %v: %s", free, wanted, err, a.alarm(space.Alarm))
 	}
 	full := disks["a"].Used()
 	until(t, func() error { // the standby goes on once it knows that the active is full, too

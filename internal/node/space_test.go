@@ -14,7 +14,7 @@ import (
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
-	"repld/internal/group"
+	"repld/internal/group/space"
 	"repld/internal/redis/resp"
 	"repld/internal/torture/faultfs"
 )
@@ -84,7 +84,7 @@ func TestDiskFull(t *testing.T) {
 	if got := a.get("before"); got != "before" {
 		t.Fatalf("read %q", got)
 	}
-	if a.alarm(group.AlarmSpace) == "" {
+	if a.alarm(space.Alarm) == "" {
 		t.Error("no alarm")
 	}
 	c.stop("a") // cleanly: the reserve was given back
@@ -99,7 +99,7 @@ func TestDiskFull(t *testing.T) {
 	r.release(t)
 	a.mustSet("after")
 	until(t, func() error {
-		if text := a.alarm(group.AlarmSpace); text != "" {
+		if text := a.alarm(space.Alarm); text != "" {
 			return fmt.Errorf("the alarm stays: %s", text) // it goes a moment after writes are taken again
 		}
 		return nil
@@ -130,7 +130,7 @@ func TestDiskFullStandby(t *testing.T) {
 	disk.SetCapacity(disk.Used() + 100<<10)
 	b := c.nodes["b"].group
 	until(t, func() error {
-		if b.Alarms.Get(group.AlarmSpace) == "" || b.Receiver.Status().Running {
+		if b.Alarms.Get(space.Alarm) == "" || b.Receiver.Status().Running {
 			return errors.New("b takes the log")
 		}
 		return nil

@@ -1,4 +1,4 @@
-package group
+package space
 
 import (
 	"context"
@@ -8,8 +8,8 @@ import (
 // giveBackEvery is how often the room of large collections that are gone is given back.
 const giveBackEvery = 5 * time.Second
 
-// giveBack has the state's files shrink by what was deleted, on each node.
-func (g *Group) giveBack(ctx context.Context) error {
+// GiveBack has the state's files shrink by what was deleted, on each node.
+func (w *Watcher) GiveBack(ctx context.Context) error {
 	t := time.NewTicker(giveBackEvery)
 	defer t.Stop()
 	for {
@@ -18,13 +18,13 @@ func (g *Group) giveBack(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		st, err := g.State.Acquire()
+		st, err := w.o.Store.State.Acquire()
 		if err != nil {
 			continue // it is being replaced
 		}
 		if err := st.GiveBack(ctx); err != nil && ctx.Err() == nil {
-			g.logger.Warn("removed collections do not give their room back", "error", err)
+			w.o.Logger.Warn("removed collections do not give their room back", "error", err)
 		}
-		g.State.Release()
+		w.o.Store.State.Release()
 	}
 }

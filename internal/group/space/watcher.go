@@ -1,0 +1,244 @@
+package space
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sys/unix"
+
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/group/alarms"
+	"repld/internal/group/store"
+	"repld/internal/group/writes"
+	"repld/internal/redis/resp"
+	"repld/wal"
+)
+
+// Options are what a Watcher looks at, and what it stops.
+type Options struct {
+	FS      vfs.FS
+	Dir     string // the data directory
+	Reserve int64  // bytes of the file that is held back; 0: nothing is watched
+	Store   *store.Store
+	Seq     *writes.Sequencer
+	// HoldStream has a standby take no log, or take it again.
+	HoldStream func(on bool)
+	// ActiveFull reports whether another node is the active and says that its disk is full: it writes only what removes.
+	ActiveFull func() bool
+	Alarms     *alarms.Board
+	Logger     *slog.Logger
+}
+
+// Watcher watches one disk.
+type Watcher struct {
+	o     Options
+	short bool // owned by the goroutine of Run, as is reclaimed
+
+	reclaimed wal.LSN       // up to there, removals gave their room back
+	work      chan struct{} // capacity 1: held while they do
+}
+
+// New makes a Watcher. Nothing runs yet.
+func New(o Options) *Watcher { return &Watcher{o: o} }
+
+// Alarm is raised while writes are refused for want of room.
+const Alarm = "disk-full"
+
+const (
+	lookEvery = 100 * time.Millisecond
+	fewInodes = 64 // files that have to be possible: a node makes some in each minute
+)
+
+// floor is what has to be free besides the reserve.
+func (w *Watcher) floor() int64 { return w.o.Reserve / 4 }
+
+// wanted is what has to be free for the reserve to be taken, and writes with it; more than that after a shortage, so that it does not go by turns.
+func (w *Watcher) wanted() int64 {
+	if w.short {
+		return w.o.Reserve + w.floor() + w.floor()/2
+	}
+	return w.o.Reserve + w.floor()
+}
+
+func (w *Watcher) path() string { return w.o.FS.PathJoin(w.o.Dir, datadir.Reserve) }
+
+// Run watches until ctx ends.
+func (w *Watcher) Run(ctx context.Context) error {
+	if w.o.Reserve <= 0 {
+		return nil
+	}
+	w.work = make(chan struct{}, 1)
+	defer func() { w.work <- struct{}{} }() // once it is over
+	t := time.NewTicker(lookEvery)
+	defer t.Stop()
+	said := "" // not ten times a second
+	for first := true; ; first = false {
+		err := w.look(ctx, first)
+		if errors.Is(err, vfs.ErrUnsupported) {
+			return nil
+		}
+		if err != nil && err.Error() != said {
+			said = err.Error()
+			w.o.Logger.Warn("space of the disk not looked after", "error", err)
+		}
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// look compares what is free with what has to be.
+func (w *Watcher) look(ctx context.Context, first bool) error {
+	u, err := w.o.FS.GetDiskUsage(w.o.Dir)
+	if err != nil {
+		return err
+	}
+	free := int64(u.AvailBytes)
+	if w.o.Store.Short(free < w.o.Reserve); free < w.o.Reserve {
+		if n := w.o.Store.Ring.Clear(); n > 0 { // before anything that somebody needs
+			w.o.Logger.Warn("checkpoints dropped, because the disk is short", "checkpoints", n, "free", free)
+			return nil // look again
+		}
+	}
+	held, inodes := durable.Exists(w.o.FS, w.path()), w.inodes()
+	enough := inodes >= fewInodes
+	switch {
+	case held && (free < w.floor() || !enough):
+		return w.refuse(free+w.o.Reserve, inodes)
+	case held && !w.short:
+		return nil
+	case enough && (held || free >= w.wanted()):
+		return w.accept()
+	case first || !w.short:
+		return w.refuse(free, inodes)
+	}
+	w.say(free, inodes)
+	w.makeRoom(ctx, free)
+	return nil
+}
+
+// inodes is how many files can still be made, as far as the file system has a limit.
+func (w *Watcher) inodes() uint64 {
+	var st unix.Statfs_t
+	if unix.Statfs(w.o.Dir, &st) != nil || st.Files == 0 {
+		return fewInodes
+	}
+	return st.Ffree
+}
+
+// refuse gives the reserve back and stops what needs more space.
+func (w *Watcher) refuse(free int64, inodes uint64) error {
+	w.short = true
+	w.o.Logger.Error("disk nearly full", "free", free, "wanted", w.wanted(), "inodes_free", inodes)
+	w.say(free, inodes)
+	w.o.Seq.LetFree(true)
+	w.o.HoldStream(true)
+	if err := w.o.FS.Remove(w.path()); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// say tells clients and people what is short.
+func (w *Watcher) say(free int64, inodes uint64) {
+	what := fmt.Sprintf("%d MiB free of %d MiB that have to be", free>>20, w.wanted()>>20)
+	if inodes < fewInodes {
+		what = fmt.Sprintf("%d inodes free of %d that have to be", inodes, fewInodes)
+	}
+	text := fmt.Sprintf("the disk is nearly full (%s): writes are refused but for DEL, FLUSHALL and the like, reads go on; make room, writes are taken again by themselves", what)
+	if w.o.Alarms.Get(Alarm) != text {
+		w.o.Alarms.Raise(Alarm, text)
+		w.o.Seq.Short(resp.Errorf("OOM", "command not allowed: %s", text))
+	}
+}
+
+// makeRoom lets what removes go on while there is room for that, here or, on a standby, on an active whose disk is full too, and has the state's files shrink by it.
+func (w *Watcher) makeRoom(ctx context.Context, free int64) {
+	room := free >= w.floor()/2
+	w.o.Seq.LetFree(room)
+	w.o.HoldStream(!room || !w.o.ActiveFull())
+	applied := w.o.Store.State.Applied().LSN
+	if applied == w.reclaimed {
+		return
+	}
+	select {
+	case w.work <- struct{}{}:
+	default:
+		return
+	}
+	w.reclaimed = applied
+	go func() {
+		defer func() { <-w.work }()
+		st, err := w.o.Store.State.Acquire()
+		if err != nil {
+			return // it is being replaced
+		}
+		defer w.o.Store.State.Release()
+		if err := st.Reclaim(ctx, free/2); err != nil && ctx.Err() == nil {
+			w.o.Logger.Warn("removed keys do not give their room back", "error", err)
+		}
+	}()
+}
+
+// accept takes the reserve and lets everything go on.
+func (w *Watcher) accept() error {
+	if err := w.take(); err != nil {
+		return errors.Join(err, w.o.FS.Remove(w.path()))
+	}
+	w.o.Seq.Short(nil)
+	w.o.HoldStream(false)
+	if w.short {
+		w.o.Logger.Info("disk has room again")
+	}
+	w.short = false
+	w.o.Alarms.Clear(Alarm)
+	return nil
+}
+
+// take makes the reserve's file. Its blocks are allocated, not written, where that holds them.
+func (w *Watcher) take() error {
+	if durable.Exists(w.o.FS, w.path()) {
+		return nil
+	}
+	f, err := w.o.FS.Create(w.path(), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	err = f.Preallocate(0, w.o.Reserve)
+	if errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.ENOSYS) {
+		err = nil
+	}
+	if err = errors.Join(err, f.Sync()); err == nil && !w.holds() {
+		err = w.write(f)
+	}
+	return errors.Join(err, f.Close())
+}
+
+// holds reports whether the reserve's file has its blocks. A file system that copies on write may only have looked whether there is room (ZFS).
+func (w *Watcher) holds() bool {
+	var st unix.Stat_t
+	return unix.Stat(w.path(), &st) != nil || st.Blocks*512 >= w.o.Reserve/2
+}
+
+// write fills the reserve with what no file system can compress.
+func (w *Watcher) write(f vfs.File) error {
+	w.o.Logger.Info("this file system holds no blocks that were not written: the disk's reserve is written", "bytes", w.o.Reserve)
+	noise, buf := rand.NewChaCha8([32]byte{1}), make([]byte, 1<<20)
+	for left := w.o.Reserve; left > 0; left -= int64(len(buf)) {
+		_, _ = noise.Read(buf) // never fails
+		if _, err := f.Write(buf[:min(left, int64(len(buf)))]); err != nil {
+			return err
+		}
+	}
+	return f.Sync()
+}
