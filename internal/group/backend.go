@@ -170,7 +170,7 @@ func (b *forClients) Status() backend.Status {
 		Cluster: b.o.Cluster, Group: b.o.Group, Node: b.o.Name, Incarnation: b.node.Identity.Incarnation, Version: b.o.Version,
 		Role: backend.RoleStandby, Mode: string(b.o.Mode), Epoch: st.Epoch(), Active: b.Holder(),
 		Durable: b.Log.Durable().LSN, Committed: b.Commit.LSN(), Applied: b.State.Applied().LSN, Sync: st.Sync(),
-		ReadsAllowed: b.o.StandbyReads, LogBytes: b.Log.Bytes(), DiskBytes: b.Store.Bytes(), ExpiredKeys: b.expired.Load(), Phases: b.phases.List,
+		ReadsAllowed: b.o.StandbyReads, LogBytes: b.Log.Bytes(), DiskBytes: b.Store.Bytes(), ExpiredKeys: b.expirer.Expired(), Phases: b.phases.List,
 	}
 	if b.Active() {
 		s.Role = backend.RoleActive

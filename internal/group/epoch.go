@@ -190,7 +190,7 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	if err != nil {
 		newest = time.Time{} // the log begins here
 	}
-	g.results.Store(&clocks.ResultTime{From: newest, Began: time.Now()})
+	g.expirer.Begin(newest)
 	w, err := g.Log.NewWriter(wal.WriterOptions{
 		Now:   clocks.NewFrameTime(newest, g.Voter.Clocks.Now).Now,
 		Epoch: start.Epoch, Codec: g.o.Codec, Committed: g.Commit.LSN, OnDurable: g.durable, OnFrame: g.phases.Frame, QueueBytes: g.o.QueueBytes, Pace: framePace, Gather: frameGather,

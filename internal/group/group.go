@@ -13,6 +13,7 @@ import (
 	"repld/internal/group/copies"
 	"repld/internal/group/drill"
 	"repld/internal/group/election"
+	"repld/internal/group/expiry"
 	"repld/internal/group/history"
 	"repld/internal/group/intake"
 	"repld/internal/group/membership"
@@ -77,6 +78,7 @@ type Group struct {
 	verifier   *verify.Verifier
 	History    *history.History
 	Intake     *intake.Intake
+	expirer    *expiry.Expirer
 	Driller    *drill.Driller
 	handover   handover
 	urged      atomic.Int32 // persons whose promotion of this node is under way: it begins none of its own accord meanwhile
@@ -99,8 +101,6 @@ type Group struct {
 	left     atomic.Uint64                   // epoch in which this node was open, until its clients were sent to the next active; 0 = none
 	gaveUp   atomic.Pointer[peers.NodeState] // an epoch that was granted here, and its holder, who has given it up since
 	setAside atomic.Pointer[wal.Position]    // failover.Answer.SetAside
-	expired  atomic.Uint64                   // keys deleted by expiry
-	results  atomic.Pointer[clocks.ResultTime]
 
 	replayTook atomic.Int64 // nanoseconds, of the newest promotion
 	started    time.Time

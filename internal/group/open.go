@@ -203,6 +203,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 	g.Follower = newFollower(g.o.Name, g.o.Group, mesh, g.Receiver, g.StreamEnded, g.logger)
 	g.Follower.before = g.seeder.Before
 	g.Intake = intake.New(g.intakeOptions())
+	g.expirer = g.newExpirer()
 	g.Fence.OnRise(g.epochRose)
 	g.Runner, err = failover.NewRunner(failover.RunnerOptions{
 		Node: g.o.Name, Nodes: g.nodes(), Among: g.nodes, Host: host{g}, Fence: g.Fence, Store: g.Token, Next: g.nextSync, Logger: g.logger,

@@ -1,6 +1,9 @@
 package group
 
-import "repld/internal/group/space"
+import (
+	"repld/internal/group/expiry"
+	"repld/internal/group/space"
+)
 
 // Each of these hands one part what it needs of the others, and no more. Nothing runs yet.
 
@@ -11,5 +14,11 @@ func (g *Group) newSpace() *space.Watcher {
 			active, heard := g.Voter.Last(g.OtherHolder())
 			return heard && active.Full
 		},
+	})
+}
+
+func (g *Group) newExpirer() *expiry.Expirer {
+	return expiry.New(expiry.Options{
+		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Active: g.Active, Timeless: g.Intake.Timeless, Remove: g.audience.expire, FieldsRemoved: g.audience.fieldsExpired, Logger: g.logger,
 	})
 }

@@ -33,7 +33,7 @@ func (g *Group) Parts() (role, services []Part) {
 		{Name: "follower", Run: g.Follower.run},
 		{Name: "gossip", Run: g.gossip},
 		{Name: "roster", Run: g.Roster.Run},
-		{Name: "expiry", Run: g.expire},
+		{Name: "expiry", Run: g.expirer.Run},
 		{Name: "intake", Run: g.Intake.Run},
 		{Name: "room of what is gone", Run: disk.GiveBack},
 		{Name: "log trimming", Run: g.Store.Trim},

@@ -1,4 +1,4 @@
-package group
+package expiry
 
 import (
 	"testing"
