@@ -59,7 +59,8 @@ func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(ad
 		}
 	}
 	if a.Active() && req.Sync != nil {
-		return a.promise(ctx, *req.Sync, req)
+		r, err := a.syncSet.Promise(ctx, *req.Sync, req)
+		return r, asAdmin(err)
 	}
 	r, err := a.promoteOrPlan(ctx, req.Plan, opts, emit)
 	if failed := (*admin.Error)(nil); errors.As(err, &failed) && failed.Code == admin.CodeFailed {

@@ -42,7 +42,7 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 	m.Held = a.HeldSince() != nil
 	opts.Cut = &m.Cut
 	if opts.K == nil {
-		opts.K = new(int) // the others have to be rebuilt before they can ack: see syncSet, which raises it again
+		opts.K = new(int) // the others have to be rebuilt before they can ack: see package syncset, which raises it again
 	}
 	plan, err := a.Runner.Plan(ctx, opts)
 	r := a.promoteResult(plan)

@@ -21,6 +21,7 @@ import (
 	"repld/internal/group/probe"
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
+	"repld/internal/group/syncset"
 	"repld/internal/group/verify"
 	"repld/internal/group/writes"
 	"repld/internal/operate/events"
@@ -79,6 +80,7 @@ type Group struct {
 	History    *history.History
 	Intake     *intake.Intake
 	expirer    *expiry.Expirer
+	syncSet    *syncset.Keeper
 	Driller    *drill.Driller
 	handover   handover
 	urged      atomic.Int32 // persons whose promotion of this node is under way: it begins none of its own accord meanwhile
@@ -107,7 +109,6 @@ type Group struct {
 	met        chan struct{} // capacity 1: a session with a peer came up
 
 	confirming sync.Mutex // one confirm at a time
-	syncing    sync.Mutex // one change of the sync set at a time
 
 	writer struct {
 		sync.Mutex

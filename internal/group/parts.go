@@ -3,6 +3,7 @@ package group
 import (
 	"repld/internal/group/expiry"
 	"repld/internal/group/space"
+	"repld/internal/group/syncset"
 )
 
 // Each of these hands one part what it needs of the others, and no more. Nothing runs yet.
@@ -20,5 +21,13 @@ func (g *Group) newSpace() *space.Watcher {
 func (g *Group) newExpirer() *expiry.Expirer {
 	return expiry.New(expiry.Options{
 		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Active: g.Active, Timeless: g.Intake.Timeless, Remove: g.audience.expire, FieldsRemoved: g.audience.fieldsExpired, Logger: g.logger,
+	})
+}
+
+func (g *Group) newSyncSet() *syncset.Keeper {
+	return syncset.New(syncset.Options{
+		Node: g.o.Name, Shrinks: g.mayShrink, ShrinkAfter: g.o.Sync.ShrinkAfter, StepDown: g.o.Failover.StepDown, Timeout: g.o.CommitTimeout,
+		Log: g.Log, Commit: g.Commit, Sender: g.Sender, Fence: g.Fence, Token: g.Token, Lease: g.Lease, Members: g.Members,
+		Active: g.Active, Elected: g.majorityLease, Suspected: g.Voter.Suspected, Full: g.nextSync, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 	})
 }

@@ -62,7 +62,7 @@ func (g *Group) Parts() (role, services []Part) {
 	return role, append(services, []Part{
 		{Name: "chain heads", Run: g.verifier.CompareHeads},
 		{Name: "self-verification", Run: g.verifier.Run},
-		{Name: "sync set", Run: (&syncSet{Group: g}).run},
+		{Name: "sync set", Run: g.syncSet.Run},
 		{Name: "peers", Run: func(ctx context.Context) error { return g.o.FollowRoster(ctx, g.Peers.Mesh) }},
 		{Name: "nodes that leave or join", Run: g.membership.Run},
 		{Name: "scheduled switchover", Run: g.keepSchedule},

@@ -13,6 +13,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/membership"
 	"repld/internal/group/peers"
+	"repld/internal/group/syncset"
 	"repld/internal/operate/admin"
 	"repld/replicate"
 	"repld/wal"
@@ -25,7 +26,7 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 		Node: g.o.Name, Role: g.RoleUnder(st), Mode: string(g.o.Mode), ApplyDelay: g.o.ApplyDelay, Incarnation: g.node.Identity.Incarnation,
 		Version: g.o.Version, PID: os.Getpid(), Started: g.started, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Voter: st.Voter,
 		Blank: g.Answer().Blank, Start: g.Log.Start(), Durable: g.Log.Durable(), End: g.Log.End(), Committed: g.Commit.LSN(),
-		LogBytes: g.Log.Bytes(), Degraded: g.Alarms.Get(AlarmDegraded), Alarms: g.Alarms.List(), AlarmNames: g.Alarms.Names(), CertificateEnd: g.node.CertificateEnd(), Token: TokenStatus(g.Raft),
+		LogBytes: g.Log.Bytes(), Degraded: g.Alarms.Get(syncset.AlarmDegraded), Alarms: g.Alarms.List(), AlarmNames: g.Alarms.Names(), CertificateEnd: g.node.CertificateEnd(), Token: TokenStatus(g.Raft),
 		Failover: g.failoverStatus(),
 	}
 	s.Clients, _ = g.node.Load()

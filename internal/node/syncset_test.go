@@ -11,6 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group"
+	"repld/internal/group/syncset"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
 	"repld/replicate"
@@ -28,7 +29,7 @@ func (c *cluster) grown(active string, k int) {
 	c.t.Helper()
 	m := c.nodes[active]
 	until(c.t, func() error {
-		if set, kept, alarm := m.rule(), m.group.Fence.State().Sync(), m.alarm(group.AlarmDegraded); set.K != k || kept.K != k || alarm != "" {
+		if set, kept, alarm := m.rule(), m.group.Fence.State().Sync(), m.alarm(syncset.AlarmDegraded); set.K != k || kept.K != k || alarm != "" {
 			return fmt.Errorf("sync in force %s, recorded %s, alarm %q", set, kept, alarm)
 		}
 		return nil
@@ -51,7 +52,7 @@ func TestGrowBack(t *testing.T) {
 	}
 	b.mustSet("alone")
 	until(t, func() error {
-		if b.alarm(group.AlarmDegraded) == "" {
+		if b.alarm(syncset.AlarmDegraded) == "" {
 			return errors.New("nobody is told that fewer copies are promised than configured")
 		}
 		return nil
@@ -143,7 +144,7 @@ func TestShrink(t *testing.T) {
 	}
 	c.start("a")
 	until(t, func() error {
-		if b.alarm(group.AlarmToken) == "" {
+		if b.alarm(syncset.AlarmToken) == "" {
 			return errors.New("no alarm")
 		}
 		return nil
@@ -151,7 +152,7 @@ func TestShrink(t *testing.T) {
 	errorless(t, b.api().Demote(t.Context(), admin.DemoteRequest{}, ignore))
 	c.promote("b")
 	c.grown("b", 1)
-	if alarm := b.alarm(group.AlarmToken); alarm != "" {
+	if alarm := b.alarm(syncset.AlarmToken); alarm != "" {
 		t.Error(alarm)
 	}
 }

@@ -1,4 +1,4 @@
-package group
+package syncset
 
 import (
 	"context"
@@ -11,29 +11,28 @@ import (
 	"repld/wal"
 )
 
-// promise changes how many copies a commit needs while this node is active: by the word of a person who wants writes to go on without the standbys that are gone. The set grows back by
-// itself when they are here again (syncSet).
+// Promise changes how many copies a commit needs while this node is active: by the word of a person who wants writes to go on without the standbys that are gone. The set grows back by
+// itself when they are here again.
 //
 // R6: whoever is promoted later has to learn of it. A shared token store tells; where each node keeps the token, k members of the old set must have heard. If they cannot, one of them could be
 // promoted alone and believe that it has every acked write: that is data loss, for which a person has to consent.
-func (a API) promise(ctx context.Context, k int, req admin.PromoteRequest) (admin.PromoteResult, error) {
-	a.syncing.Lock()
-	defer a.syncing.Unlock()
-	s := &syncSet{Group: a.Group}
-	was := a.Fence.State().Sync()
-	next := a.nextSync()
+func (s *Keeper) Promise(ctx context.Context, k int, req admin.PromoteRequest) (admin.PromoteResult, error) {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	was := s.o.Fence.State().Sync()
+	next := s.o.Full()
 	next.K, next.Version = k, was.Version+1
-	r := admin.PromoteResult{Node: a.o.Name, Allowed: true, Plan: req.Plan, Already: true, Epoch: a.Fence.Epoch(), Previous: a.Fence.Epoch(), From: a.Group.Log.Durable(), Sync: was}
+	r := admin.PromoteResult{Node: s.o.Node, Allowed: true, Plan: req.Plan, Already: true, Epoch: s.o.Fence.Epoch(), Previous: s.o.Fence.Epoch(), From: s.o.Log.Durable(), Sync: was}
 	if k == was.K {
 		return r, nil
 	}
 	recorded := (*replicate.CommitRule).Recorded
-	if here := s.present(was.Members, 0); !a.Token.Shared() && len(here) < was.K {
+	if here := s.present(was.Members, 0); !s.o.Token.Shared() && len(here) < was.K {
 		if !req.AllowDataLoss {
 			gone := slices.DeleteFunc(slices.Clone(was.Members), func(m string) bool { return slices.Contains(here, m) })
-			r.Allowed, r.Have, r.Missing = false, append([]string{a.o.Name}, here...), gone
+			r.Allowed, r.Have, r.Missing = false, append([]string{s.o.Node}, here...), gone
 			r.Reasons = []string{fmt.Sprintf("%[1]s cannot be told that a write needs fewer copies now: promoted while %[2]s is away, it would lack what %[2]s acknowledged alone and not know it. To accept that: replctl promote %[2]s --sync %[3]d --allow-data-loss",
-				strings.Join(gone, ", "), a.o.Name, k)}
+				strings.Join(gone, ", "), s.o.Node, k)}
 			if req.Plan {
 				return r, nil
 			}
@@ -42,16 +41,16 @@ func (a API) promise(ctx context.Context, k int, req admin.PromoteRequest) (admi
 		recorded = func(*replicate.CommitRule) bool { return true }
 	}
 	var pending *wal.SyncSet
-	a.Commit.Inspect(func(r *replicate.CommitRule) { _, pending = r.Rule() })
+	s.o.Commit.Inspect(func(r *replicate.CommitRule) { _, pending = r.Rule() })
 	r.Sync, r.SyncWas = next, &was
 	if req.Plan {
 		return r, nil
 	}
 	if pending != nil { // the standbys were gone in the middle of a change
 		if err := s.settle(ctx, *pending, recorded); err != nil {
-			return r, asAdmin(err)
+			return r, err
 		}
 		next.Version = pending.Version + 1
 	}
-	return r, asAdmin(s.change(ctx, next, recorded))
+	return r, s.change(ctx, next, recorded)
 }
