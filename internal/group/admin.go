@@ -171,7 +171,7 @@ func (a API) Demote(ctx context.Context, req admin.DemoteRequest, emit func(admi
 // Switchover implements admin.Handler. Whoever is asked passes it on to the active.
 func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
 	if req.Cancel && a.OtherHolder() == "" {
-		return a.unschedule()
+		return a.Schedule.Cancel()
 	}
 	if !a.Active() {
 		active := a.OtherHolder()
@@ -182,12 +182,12 @@ func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit f
 		return admin.Value(end.Promote), err
 	}
 	if req.Plan {
-		return a.switchoverPlan(req.To)
+		return a.Handover.Plan(req.To)
 	}
 	if !req.At.IsZero() {
-		return a.later(req)
+		return a.Schedule.Set(req)
 	}
-	r, err := a.SwitchOver(ctx, req.To, req.Reason, emit)
+	r, err := a.Handover.Run(ctx, req.To, req.Reason, emit)
 	return r, asAdmin(err)
 }
 

@@ -29,11 +29,6 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 		return err
 	}
 	g.Sightings.Open(o.FS, g.dir, g.logger)
-	if bad, err := g.Schedule.open(o.FS, g.Path(ScheduleFile)); err != nil {
-		return err
-	} else if bad != nil {
-		g.logger.Warn("nothing is scheduled", "error", bad)
-	}
 	g.Lease = election.NewLease(failover.LeaseOptions{
 		Voters: o.PeerNames(), Majority: g.majorityLease(), Length: failover.Mono(f.Lease), Margin: leaseMargin(f.Lease),
 	}, clock, func() election.LeaseTerms {
@@ -169,7 +164,7 @@ func (g ballot) CarryOut(ctx context.Context, m failover.Measure, v *election.Vo
 		})
 	case failover.HandOverTo:
 		v.Aside(func() {
-			_, err := g.SwitchOver(ctx, m.Node, m.Reason, nil)
+			_, err := g.Handover.Run(ctx, m.Node, m.Reason, nil)
 			if err != nil {
 				g.logger.Warn("automatic switchover failed", "to", m.Node, "error", err)
 			}
@@ -242,7 +237,7 @@ func (g *Group) HandOverAtStop(limit time.Duration) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	r, err := g.SwitchOver(ctx, "", "node "+g.o.Name+" is stopping", nil)
+	r, err := g.Handover.Run(ctx, "", "node "+g.o.Name+" is stopping", nil)
 	if err != nil {
 		g.logger.Warn("not handed over before the stop", "error", err)
 		return

@@ -158,7 +158,7 @@ func (b *forClients) ackedBy(lsn wal.LSN) int {
 // Switchover implements backend.Backend. It leaves an audit line, as a switchover that a person asks for does.
 func (b *forClients) Switchover(ctx context.Context, to string) error {
 	done := API{b.Group}.Audit(admin.Caller{Node: b.o.Name, For: "a client"}, "switchover", "FAILOVER command, to "+cmp.Or(to, "any standby"))
-	_, err := b.SwitchOver(ctx, to, "FAILOVER command", nil)
+	_, err := b.Handover.Run(ctx, to, "FAILOVER command", nil)
 	done(err)
 	return err
 }

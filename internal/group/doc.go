@@ -2,13 +2,13 @@
 //
 // The way of a promotion, whoever asks for it:
 //
-//	API.Promote, ballot.CarryOut (the nodes' own accord), Group.takeOver (a switchover)
+//	API.Promote, ballot.CarryOut (the nodes' own accord), switchover.Target (a switchover)
 //	    │ the operator's hook is asked: Group.askPrePromote
 //	    ▼
 //	failover.Runner.Promote ── host ──▶ Survey, StopFollowing, the token, FencePeers, FastForward, StartEpoch, Replay, OpenClients
 //
 // The way of a write is in package writes, for which the group is the Backend of the clients' sessions.
-//
+
 // Guarantees: no client is answered before its write is committed and applied (R1, R7); when the fence persists a higher epoch, nothing of the older one is committed or answered any more before anybody
 // is told of the promise (R3); writes in flight are then answered as unknown (R13); the node stops with the reason when log or state can no longer be trusted (R10).
 package group

@@ -21,6 +21,7 @@ import (
 	"repld/internal/group/probe"
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
+	"repld/internal/group/switchover"
 	"repld/internal/group/syncset"
 	"repld/internal/group/verify"
 	"repld/internal/group/writes"
@@ -82,7 +83,9 @@ type Group struct {
 	expirer    *expiry.Expirer
 	syncSet    *syncset.Keeper
 	Driller    *drill.Driller
-	handover   handover
+	Handover   *switchover.Source
+	Schedule   *switchover.Schedule
+	successor  *switchover.Target
 	urged      atomic.Int32 // persons whose promotion of this node is under way: it begins none of its own accord meanwhile
 	obstacles  obstacles
 
@@ -91,8 +94,7 @@ type Group struct {
 	consented   atomic.Bool // max_loss consented to the promotion under way
 	hookWord    hookWord    // for promoteBySelf
 	stopping    atomic.Bool // this node is on its way out
-	Schedule    schedule
-	trafficSeen time.Time // owned by the voter's goroutine
+	trafficSeen time.Time   // owned by the voter's goroutine
 	Scrub       *repair.Scrubber
 
 	audience audience

@@ -189,7 +189,7 @@ func (h host) ResumeWrites() { h.Seq.Open() }
 
 // Drain implements failover.Host.
 func (h host) Drain(ctx context.Context, to string) (wal.Position, error) {
-	ctx, cancel := h.whileWell(ctx, to)
+	ctx, cancel := h.Handover.WhileWell(ctx, to)
 	defer cancel()
 	for {
 		changed := h.Commit.Wait()
@@ -222,7 +222,7 @@ func (g *Group) durableAt(standby string) wal.LSN {
 
 // HandOver implements failover.Host.
 func (h host) HandOver(ctx context.Context, to string, at wal.Position, reason string) (wal.Epoch, error) {
-	ctx, cancel := h.whileWell(ctx, to)
+	ctx, cancel := h.Handover.WhileWell(ctx, to)
 	defer cancel()
 	var r peers.TakeOverAnswer
 	err := h.Peers.Call(ctx, to, peers.PathTakeOver, peers.TakeOverRequest{Position: at, Reason: reason}, &r)

@@ -2,12 +2,10 @@ package group
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"time"
 
 	"repld/failover"
-	"repld/internal/group/election"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 )
@@ -114,25 +112,4 @@ func (g ballot) Found(m failover.Measure) {
 // Voted implements election.Candidate: the journal has how this node answered.
 func (g ballot) Voted(p failover.Poll, v failover.Vote) {
 	g.events.Record(events.Vote, "candidate answered", slog.String("candidate", p.Candidate), slog.Uint64("epoch", uint64(p.Epoch)), slog.Bool("support", v.Support), slog.String("reason", v.Reason))
-}
-
-// whileWell returns a context that ends when a node is suspected to be gone: a switchover to it must not hold writes any longer.
-func (g *Group) whileWell(ctx context.Context, node string) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	go func() {
-		t := time.NewTicker(election.TickEvery)
-		defer t.Stop()
-		for {
-			select {
-			case <-t.C:
-				if g.Voter.Suspected(node) {
-					cancel(fmt.Errorf("node %s does not answer any more", node))
-					return
-				}
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	return ctx, func() { cancel(nil) }
 }

@@ -16,7 +16,7 @@ func (g *Group) newChanges() *membership.Changes {
 			return Prospect(ctx, g.o, g.surveyed(), g.Peers, g.Token, g.Members, g.o.Name)
 		},
 		HandOver: func(ctx context.Context, reason string) error {
-			_, err := g.SwitchOver(ctx, "", reason, nil)
+			_, err := g.Handover.Run(ctx, "", reason, nil)
 			return err
 		},
 	}}

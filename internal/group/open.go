@@ -215,6 +215,9 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 	if err := g.newFailover(mesh); err != nil {
 		return err
 	}
+	if err := g.openSwitchover(); err != nil {
+		return err
+	}
 	g.syncSet = g.newSyncSet()
 	mesh.Handle(peers.StreamLog, func(peer replicate.PeerInfo, name string, s net.Conn) { g.Sender.Serve(peer, name, s) })
 	return nil

@@ -3,6 +3,7 @@ package group
 import (
 	"repld/internal/group/expiry"
 	"repld/internal/group/space"
+	"repld/internal/group/switchover"
 	"repld/internal/group/syncset"
 )
 
@@ -30,4 +31,17 @@ func (g *Group) newSyncSet() *syncset.Keeper {
 		Log: g.Log, Commit: g.Commit, Sender: g.Sender, Fence: g.Fence, Token: g.Token, Lease: g.Lease, Members: g.Members,
 		Active: g.Active, Elected: g.majorityLease, Suspected: g.Voter.Suspected, Full: g.nextSync, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 	})
+}
+
+// openSwitchover makes both sides of a switchover, and reads what is scheduled.
+func (g *Group) openSwitchover() (err error) {
+	g.successor = switchover.NewTarget(switchover.TargetOptions{
+		Node: g.o.Name, Log: g.Log, Fence: g.Fence, Runner: g.Runner, Ask: g.askPrePromote, CheckTail: g.Scrub.CheckTail, Logger: g.logger,
+	})
+	g.Handover = switchover.NewSource(switchover.SourceOptions{
+		Node: g.o.Name, Nodes: g.nodes, K: g.o.Sync.K, Store: g.Store, Fence: g.Fence, Runner: g.Runner, Sender: g.Sender, Peers: g.Peers, Hooks: g.hooks,
+		Active: g.Active, Suspected: g.Voter.Suspected, Logger: g.logger,
+	})
+	g.Schedule, err = g.Handover.OpenSchedule(switchover.ScheduleOptions{FS: g.o.FS, Dir: g.dir, Alone: len(g.o.Peers) == 0, Events: g.events})
+	return err
 }

@@ -20,14 +20,13 @@ func (g *Group) PeerHandler(forwarded http.Handler) http.Handler {
 	mux.HandleFunc("POST "+peers.PathState, peers.Answer(g.exchange))
 	mux.HandleFunc("GET "+peers.PathSurvey, peers.Answer(func(context.Context, struct{}) (Surveyed, error) { return g.surveyed(), nil }))
 	mux.HandleFunc("POST "+peers.PathFence, peers.Answer(g.grant))
-	mux.HandleFunc("POST "+peers.PathPrepare, peers.Answer(g.prepareTakeOver))
-	mux.HandleFunc("POST "+peers.PathTakeOver, peers.Answer(g.takeOver))
 	mux.HandleFunc("GET "+peers.PathStatus, peers.Answer(func(context.Context, struct{}) (admin.NodeStatus, error) { return g.NodeStatus(), nil }))
 	mux.HandleFunc("POST "+peers.PathRoster, peers.Answer(g.Roster.Answer))
 	mux.HandleFunc("POST "+peers.PathMark, peers.Answer(func(ctx context.Context, r peers.MarkRequest) (a peers.MarkAnswer, err error) {
 		a.LSN, err = g.Mark(ctx, r.ID)
 		return a, err
 	}))
+	g.successor.Answer(mux)
 	g.verifier.Answer(mux)
 	g.History.Answer(mux)
 	mux.HandleFunc("POST "+peers.PathReplace, peers.Answer(func(ctx context.Context, r peers.ReplaceRequest) (none struct{}, err error) {

@@ -65,7 +65,7 @@ func (g *Group) Parts() (role, services []Part) {
 		{Name: "sync set", Run: g.syncSet.Run},
 		{Name: "peers", Run: func(ctx context.Context) error { return g.o.FollowRoster(ctx, g.Peers.Mesh) }},
 		{Name: "nodes that leave or join", Run: g.membership.Run},
-		{Name: "scheduled switchover", Run: g.keepSchedule},
+		{Name: "scheduled switchover", Run: g.Schedule.Run},
 		{Name: "application probe", Run: g.probe.Run},
 		{Name: "sightings", Run: g.Sightings.Run},
 		{Name: "strangers", Run: g.strangers},

@@ -415,7 +415,7 @@ func TestSwitchoverRollsBack(t *testing.T) {
 		t.Fatal("a switchover to a node that is cut off succeeded")
 	}
 	c.nodes[active].mustSet("goes on")
-	if _, err := c.nodes[active].group.SwitchOver(ctx, to, "test", nil); err == nil {
+	if _, err := c.nodes[active].group.Handover.Run(ctx, to, "test", nil); err == nil {
 		t.Fatal("a node that is cut off has prepared to take over")
 	}
 	c.nodes[active].mustSet("was not paused")

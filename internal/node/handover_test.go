@@ -34,7 +34,7 @@ func TestSwitchoverPreparesFirst(t *testing.T) {
 		_ = os.Remove(reply)
 		done := make(chan error, 1)
 		begin := func() {
-			_, err := c.nodes["a"].group.SwitchOver(t.Context(), "b", "test", nil)
+			_, err := c.nodes["a"].group.Handover.Run(t.Context(), "b", "test", nil)
 			done <- err
 		}
 		go begin()

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
-	"repld/internal/group"
+	"repld/internal/group/switchover"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
@@ -48,7 +48,7 @@ func TestScheduledSwitchover(t *testing.T) {
 	planned.At = at
 	text, err := json.Marshal(planned)
 	if err == nil {
-		err = durable.ReplaceFile(old.o.FS, old.file(group.ScheduleFile), text)
+		err = durable.ReplaceFile(old.o.FS, old.file(switchover.ScheduleFile), text)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestScheduledSwitchover(t *testing.T) {
 		t.Fatal(why)
 	}
 	c.settled("c")
-	if s := a.group.Schedule.Get(); s != nil || durable.Exists(a.o.FS, a.file(group.ScheduleFile)) {
+	if s := a.group.Schedule.Get(); s != nil || durable.Exists(a.o.FS, a.file(switchover.ScheduleFile)) {
 		t.Fatalf("it is still planned: %+v", s)
 	}
 	rec, err := c.nodes["c"].group.Token.Load(t.Context())
@@ -92,7 +92,7 @@ func TestScheduleIsOne(t *testing.T) {
 	var fault *admin.Error
 	for code, req := range map[string]admin.SwitchoverRequest{
 		admin.CodeRefused + "1": {To: "c", At: at}, admin.CodeRefused + "2": {To: "b", At: at.Add(time.Minute)},
-		admin.CodeUsage + "1": {To: "x", At: at}, admin.CodeUsage + "2": {To: "a", At: at}, admin.CodeUsage + "3": {At: at.Add(-2 * time.Hour)}, admin.CodeUsage + "4": {At: at.Add(group.MaxSchedule)},
+		admin.CodeUsage + "1": {To: "x", At: at}, admin.CodeUsage + "2": {To: "a", At: at}, admin.CodeUsage + "3": {At: at.Add(-2 * time.Hour)}, admin.CodeUsage + "4": {At: at.Add(switchover.MaxSchedule)},
 	} {
 		if r, err := a.switchover(req); !errors.As(err, &fault) || fault.Code != code[:len(code)-1] {
 			t.Errorf("%+v: %+v, %v; want %s", req, r, err, code[:len(code)-1])
@@ -131,9 +131,9 @@ func TestScheduleIsOff(t *testing.T) {
 	c.settled("b")
 	b := c.nodes["b"]
 	c.stop("b")
-	text, err := json.Marshal(admin.Scheduled{At: time.Now().Add(-2 * group.ScheduleGrace), To: "c"})
+	text, err := json.Marshal(admin.Scheduled{At: time.Now().Add(-2 * switchover.ScheduleGrace), To: "c"})
 	if err == nil {
-		err = durable.ReplaceFile(b.o.FS, b.file(group.ScheduleFile), text)
+		err = durable.ReplaceFile(b.o.FS, b.file(switchover.ScheduleFile), text)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -143,7 +143,7 @@ func TestScheduleIsOff(t *testing.T) {
 	if why := b.outcome(0); !strings.Contains(why, "late") {
 		t.Fatal(why)
 	}
-	if durable.Exists(b.o.FS, b.file(group.ScheduleFile)) {
+	if durable.Exists(b.o.FS, b.file(switchover.ScheduleFile)) {
 		t.Fatal("a plan that is off is still on disk")
 	}
 }

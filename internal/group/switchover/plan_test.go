@@ -1,4 +1,4 @@
-package group
+package switchover
 
 import (
 	"testing"
@@ -13,20 +13,20 @@ import (
 // What cannot be made durable is not planned; what cannot be understood plans nothing and stops nobody.
 func TestScheduleFile(t *testing.T) {
 	files := vfs.NewMem()
-	var s schedule
+	var s plan
 	if bad, err := s.open(files, "missing/switchover"); bad != nil || err != nil {
 		t.Fatal(bad, err)
 	}
-	if _, err := s.set(admin.Scheduled{At: time.Unix(1, 0)}); err == nil || s.Get() != nil {
+	if _, err := s.set(admin.Scheduled{At: time.Unix(1, 0)}); err == nil || s.get() != nil {
 		t.Fatalf("planned without a file: %v", err)
 	}
 	for _, text := range []string{"", "{", "{}", "null", `{"at":"now"}`} {
 		if err := durable.ReplaceFile(files, "switchover", []byte(text)); err != nil {
 			t.Fatal(err)
 		}
-		var s schedule
-		if bad, err := s.open(files, "switchover"); bad == nil || err != nil || s.Get() != nil {
-			t.Errorf("%q: %v, %v, planned %+v", text, bad, err, s.Get())
+		var s plan
+		if bad, err := s.open(files, "switchover"); bad == nil || err != nil || s.get() != nil {
+			t.Errorf("%q: %v, %v, planned %+v", text, bad, err, s.get())
 		}
 		if already, err := s.set(admin.Scheduled{At: time.Unix(1, 0)}); already || err != nil {
 			t.Errorf("over %q: %v", text, err)

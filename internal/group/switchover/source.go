@@ -1,0 +1,206 @@
+package switchover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/election"
+	"repld/internal/group/peers"
+	"repld/internal/group/store"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/hooks"
+	"repld/replicate"
+	"repld/wal"
+)
+
+// SourceOptions are what the active needs of its group to hand it over.
+type SourceOptions struct {
+	Node  string
+	Nodes func() []string // all data nodes
+	K     int             // as configured
+
+	Store  *store.Store
+	Fence  *failover.Fence
+	Runner *failover.Runner
+	Sender *replicate.Sender
+	Peers  *peers.Others
+	Hooks  *hooks.Runner // the target's are taken to have the same time
+
+	Active    func() bool
+	Suspected func(node string) bool
+	Logger    *slog.Logger
+}
+
+// Source is the active's side of a switchover.
+type Source struct{ o SourceOptions }
+
+// NewSource makes one.
+func NewSource(o SourceOptions) *Source { return &Source{o: o} }
+
+// Run hands the group over to another node with this node's help: the target prepares, then new writes wait, what is in flight is committed and reaches the target, the target
+// promotes itself, and the waiting writes are told where the active is now. If the target fails in between, this node goes on as the active.
+func (h *Source) Run(ctx context.Context, to, reason string, emit func(admin.Event)) (admin.PromoteResult, error) {
+	began := time.Now()
+	r, err := h.readyOther(ctx, to, reason)
+	if err != nil || r.Already {
+		return r, err
+	}
+	r, err = h.handOver(ctx, r, reason, emit)
+	r.Millis = float64(time.Since(began).Microseconds()) / 1000
+	return r, err
+}
+
+// readyOther chooses the target of a switchover and has it prepare. Nothing is changed and clients write as ever: what fails here may be tried again.
+func (h *Source) readyOther(ctx context.Context, to, reason string) (admin.PromoteResult, error) {
+	r, err := h.Plan(to)
+	if err != nil {
+		return r, err
+	}
+	r.Plan = false
+	if r.Already {
+		return r, nil
+	}
+	return r, h.prepareOther(ctx, r.Node, h.reason(reason))
+}
+
+// handOver has writes wait until the target, which is ready, has taken over or has failed to.
+func (h *Source) handOver(ctx context.Context, r admin.PromoteResult, reason string, emit func(admin.Event)) (admin.PromoteResult, error) {
+	say := func(format string, args ...any) {
+		h.o.Logger.Info("switchover", "progress", fmt.Sprintf(format, args...))
+		if emit != nil {
+			emit(admin.Event{Message: fmt.Sprintf(format, args...)})
+		}
+	}
+	say("writes pause; %s catches up and takes over", r.Node)
+	epoch, err := h.o.Runner.Switchover(ctx, r.Node, h.reason(reason), func(line string) { say("%s", line) })
+	if err != nil {
+		return r, fmt.Errorf("switchover to %s: %w (node %s is %s)", r.Node, err, h.o.Node, h.o.Runner.Role())
+	}
+	r.Sync, r.Epoch = h.o.Fence.State().Sync(), epoch
+	say("%s is active in epoch %d", r.Node, epoch)
+	return r, nil
+}
+
+func (h *Source) reason(reason string) string {
+	return strings.TrimSuffix("switchover from "+h.o.Node+": "+reason, ": ")
+}
+
+// Plan chooses the target and checks that it can take over now.
+func (h *Source) Plan(to string) (admin.PromoteResult, error) {
+	refuse := func(format string, args ...any) (admin.PromoteResult, error) {
+		e := &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(format, args...)}
+		return admin.PromoteResult{Node: to, Plan: true, Reasons: []string{e.Message}}, e
+	}
+	if !h.o.Active() {
+		return refuse("node %s is not active", h.o.Node)
+	}
+	if to == h.o.Node { // asked twice
+		e := h.o.Fence.Epoch()
+		return admin.PromoteResult{Node: to, Allowed: true, Plan: true, Already: true, Epoch: e, Previous: e, From: h.o.Store.Log.End(), Source: to, Sync: h.o.Fence.State().Sync()}, nil
+	}
+	streams := map[string]replicate.StandbyStatus{}
+	for _, s := range h.o.Sender.Standbys() {
+		if s.Purpose != replicate.Follow {
+			continue
+		}
+		streams[s.Name] = s
+	}
+	if to == "" {
+		to = bestStandby(streams)
+		if to == "" {
+			return refuse("no standby follows the log and counts: see replctl status")
+		}
+	}
+	s, ok := streams[to]
+	switch {
+	case !ok:
+		return refuse("node %s does not follow this node: see replctl status", to)
+	case s.State != replicate.StateStream || !s.Counts:
+		return refuse("node %s is not ready: %s, counts=%t: wait until it has caught up", to, s.State, s.Counts)
+	}
+	end := h.o.Store.Log.End()
+	r := admin.PromoteResult{
+		Node: to, Allowed: true, Plan: true, Epoch: h.o.Fence.Epoch() + 1, Previous: h.o.Fence.Epoch(), From: end, Source: h.o.Node, Sync: h.syncWithout(to),
+	}
+	for name, s := range streams {
+		if s.Counts {
+			r.Have = append(r.Have, name)
+		}
+	}
+	slices.Sort(r.Have)
+	if s.Applied < end.LSN {
+		r.Replay = uint64(end.LSN - s.Applied)
+		r.ReplaySec = h.o.Store.ReplayTime(s.Applied, end.LSN).Seconds()
+	}
+	return r, nil
+}
+
+// syncWithout is the sync set that an epoch of node will start with, as far as it is configured like this one.
+func (h *Source) syncWithout(node string) wal.SyncSet {
+	members := slices.DeleteFunc(h.o.Nodes(), func(n string) bool { return n == node })
+	slices.Sort(members)
+	return wal.SyncSet{Members: members, K: h.o.K}
+}
+
+// bestStandby is the one that counts and has applied most, so that a hot standby goes before a lagged one.
+func bestStandby(streams map[string]replicate.StandbyStatus) (best string) {
+	for name, s := range streams {
+		if s.State != replicate.StateStream || !s.Counts {
+			continue
+		}
+		b, ok := streams[best]
+		if !ok || s.Applied > b.Applied || s.Applied == b.Applied && name < best {
+			best = name
+		}
+	}
+	return best
+}
+
+// prepareLimit bounds the preparation, the operator's hook apart, which has a limit of its own.
+const prepareLimit = 10 * time.Second
+
+// prepareOther asks the target of a switchover to prepare. Clients still write, so a refusal costs them nothing.
+func (h *Source) prepareOther(ctx context.Context, to, reason string) error {
+	ctx, cancel := h.WhileWell(ctx, to)
+	defer cancel()
+	ctx, late := context.WithTimeoutCause(ctx, prepareLimit+h.o.Hooks.Options().Timeout, errors.New("it does not answer in time"))
+	defer late()
+	err := h.o.Peers.Call(ctx, to, peers.PathPrepare, prepareRequest{Epoch: h.o.Fence.Epoch(), Reason: reason}, new(struct{}))
+	var fault *peers.Error
+	if err == nil || errors.As(err, &fault) && fault.Status == http.StatusNotFound {
+		return nil // or an older version: it does everything when it takes over
+	}
+	said := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("switchover to %s: nothing was changed: %v", to, err)}
+	if fault != nil {
+		said.Code = fault.Code
+	}
+	return said
+}
+
+// WhileWell returns a context that ends when a node is suspected to be gone: a switchover to it must not hold writes any longer.
+func (h *Source) WhileWell(ctx context.Context, node string) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	go func() {
+		t := time.NewTicker(election.TickEvery)
+		defer t.Stop()
+		for {
+			select {
+			case <-t.C:
+				if h.o.Suspected(node) {
+					cancel(fmt.Errorf("node %s does not answer any more", node))
+					return
+				}
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return ctx, func() { cancel(nil) }
+}

@@ -1,0 +1,35 @@
+package switchover
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"repld/failover"
+)
+
+// A preparation counts once, in the epoch in which it was made, and not for long.
+func TestPreparationExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var h preparation
+		prepare := func() {
+			h.seen, h.epoch, h.before = new(failover.SurveyDone), 7, time.Now().Add(prepareKeeps)
+		}
+		prepare()
+		if h.take(7) == nil || h.take(7) != nil {
+			t.Error("a preparation does not count once")
+		}
+		prepare()
+		if h.take(8) != nil || h.take(7) != nil {
+			t.Error("a preparation counts in another epoch")
+		}
+		prepare()
+		ctx, cancel := context.WithTimeout(t.Context(), prepareKeeps)
+		defer cancel()
+		<-ctx.Done()
+		if h.take(7) != nil {
+			t.Error("a preparation counts too long")
+		}
+	})
+}
