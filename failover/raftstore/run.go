@@ -317,7 +317,9 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 	if voterName(addr) != name || !slices.Contains(s.voters(), name) || len(addr) > maxName {
 		return fmt.Errorf("voter %q cannot join as %q: %w", name, addr, failover.ErrInvalid)
 	}
-	s.admitting.Lock()
+	if !s.admitting.TryLock() { // raft changes one voter at a time, and a wait for the lock would have no bound (R12)
+		return fmt.Errorf("%w: another voter is being taken in", errRetry)
+	}
 	defer s.admitting.Unlock()
 	for _, v := range s.servers(r) {
 		if string(v.ID) == addr {
