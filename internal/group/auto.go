@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"repld/internal/group/peers"
 	"repld/internal/group/probe"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -25,7 +27,8 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	o, f := g.o, &g.o.Failover
 	clock := o.Clock
 	g.probe = probe.New(o.Probe, g.logger)
-	if err := g.maintenance.Open(o.FS, g.dir); err != nil {
+	g.Maintenance = &maintenance{node: o.Name, changed: g.maintenanceChanged, logger: g.logger}
+	if err := g.Maintenance.Open(o.FS, g.dir); err != nil {
 		return err
 	}
 	g.Sightings.Open(o.FS, g.dir, g.logger)
@@ -47,9 +50,16 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	return nil
 }
 
+// maintenanceChanged puts a new word into the lease's terms and into the heartbeats.
+func (g *Group) maintenanceChanged(on bool) {
+	g.termsKnown(on) // a person sees to it that nobody else serves
+	g.Lease.Changed()
+	g.Voter.Kick()
+}
+
 // majorityLease reports whether the lease needs a majority of the voters: whenever they may elect.
 func (g *Group) majorityLease() bool {
-	return g.o.elects() && !g.maintenance.Get().On
+	return g.o.elects() && !g.Maintenance.Get().On
 }
 
 // ballot is the group as its voter knows it.
@@ -86,8 +96,8 @@ func (g *Group) self() failover.Self {
 	return failover.Self{
 		Beat: failover.Beat{
 			Node: g.o.Name, Inc: g.node.Identity.Incarnation, Role: role, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Position: durable, End: max(durable.LSN, g.Commit.LSN()),
-			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.HeldSince() != nil, Unfit: admin.Value(g.obstacles.unfit.Load()),
-			Priority: g.o.Failover.Priority, Zone: g.o.Failover.Zone, Sick: g.probe.Sick(), Full: g.Seq.IsShort(), Paused: g.maintenance.Get(), Linked: peers.Linked(g.Peers.Mesh), Members: g.Members.Get(),
+			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.Hold.Since() != nil, Unfit: admin.Value(g.obstacles.unfit.Load()),
+			Priority: g.o.Failover.Priority, Zone: g.o.Failover.Zone, Sick: g.probe.Sick(), Full: g.Seq.IsShort(), Paused: g.Maintenance.Get(), Linked: peers.Linked(g.Peers.Mesh), Members: g.Members.Get(),
 		},
 		Seen: g.exposure.Seen(),
 		Away: g.away(),
@@ -101,7 +111,7 @@ func (g ballot) Heard(b failover.Beat) {
 	}
 	g.Members.Hear(b)
 	g.Sightings.Heard(b)
-	g.adoptMaintenance(b.Paused)
+	g.Maintenance.adopt(b.Paused)
 	if b.Role == failover.RoleActive && b.Epoch == g.Fence.Epoch() {
 		g.exposure.Heard(b.End, g.Log.Durable().LSN, g.o.Clock())
 	}
@@ -232,7 +242,7 @@ func (g *Group) consents(p failover.Plan) (said string, ok bool) {
 
 // HandOverAtStop hands the activity over before this node stops (SIGTERM in automatic mode). What is in its way is only logged: the others elect.
 func (g *Group) HandOverAtStop(limit time.Duration) {
-	if g.o.Failover.Mode != FailoverAutomatic || len(g.o.Peers) == 0 || !g.Active() || g.maintenance.Get().On {
+	if g.o.Failover.Mode != FailoverAutomatic || len(g.o.Peers) == 0 || !g.Active() || g.Maintenance.Get().On {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
@@ -243,4 +253,29 @@ func (g *Group) HandOverAtStop(limit time.Duration) {
 		return
 	}
 	g.logger.Info("handed over before the stop", "to", r.Node, "epoch", r.Epoch)
+}
+
+// Found implements election.Candidate: the journal has what the voter found out and decided.
+func (g ballot) Found(m failover.Measure) {
+	switch m := m.(type) {
+	case failover.Suspected:
+		g.events.Record(events.Suspicion, "node suspected", slog.String("peer", m.Node), slog.String("evidence", m.Evidence), slog.Bool("proof", m.Proof))
+	case failover.Recovered:
+		g.events.Record(events.Suspicion, "node heard again", slog.String("peer", m.Node))
+	case failover.AskVotes:
+		g.events.Record(events.Vote, "asking for support", slog.Uint64("round", m.Round), slog.Uint64("epoch", uint64(m.Poll.Epoch)))
+	case failover.Promote:
+		g.events.Record(events.Promotion, "taking over", slog.String("reason", m.Reason))
+	case failover.GiveUp:
+		g.events.Record(events.Promotion, "stepping down", slog.String("reason", m.Reason))
+	case failover.HandOverTo:
+		g.events.Record(events.Promotion, "handing over", slog.String("to", m.Node), slog.String("reason", m.Reason))
+	case failover.Waits:
+		g.events.Record(events.Vote, "no failover yet", slog.String("reason", m.Reason))
+	}
+}
+
+// Voted implements election.Candidate: the journal has how this node answered.
+func (g ballot) Voted(p failover.Poll, v failover.Vote) {
+	g.events.Record(events.Vote, "candidate answered", slog.String("candidate", p.Candidate), slog.Uint64("epoch", uint64(p.Epoch)), slog.Bool("support", v.Support), slog.String("reason", v.Reason))
 }

@@ -30,7 +30,7 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 		}
 	}
 	if !req.Plan {
-		if err := a.HoldNow("promotion to a moment"); err != nil {
+		if err := a.Group.Hold.Begin("promotion to a moment"); err != nil {
 			return admin.PromoteResult{}, err
 		}
 		emit(admin.Event{Message: fmt.Sprintf("%s is held at LSN %d", a.o.Name, a.State.Applied().LSN)})
@@ -39,7 +39,7 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 	if err != nil {
 		return admin.PromoteResult{}, err
 	}
-	m.Held = a.HeldSince() != nil
+	m.Held = a.Group.Hold.Since() != nil
 	opts.Cut = &m.Cut
 	if opts.K == nil {
 		opts.K = new(int) // the others have to be rebuilt before they can ack: see package syncset, which raises it again
@@ -60,7 +60,7 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 	if err != nil {
 		return r, err
 	}
-	if err := a.Release(); err != nil {
+	if err := a.Group.Hold.Release(); err != nil {
 		return r, err
 	}
 	r.Replay = uint64(m.LSN - min(m.Applied.LSN, m.LSN))

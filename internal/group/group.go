@@ -61,7 +61,7 @@ type Group struct {
 	hooks      *hooks.Runner
 	Guard      *clocks.PauseGuard
 	clocks     *clocks.Nodes
-	hold       hold
+	Hold       *hold
 	Peers      *peers.Others // that hold data
 	witnesses  *peers.Others
 	Roster     *peers.Roster
@@ -89,7 +89,7 @@ type Group struct {
 	urged      atomic.Int32 // persons whose promotion of this node is under way: it begins none of its own accord meanwhile
 	obstacles  obstacles
 
-	maintenance election.Maintenance
+	Maintenance *maintenance
 	Sightings   election.Sightings
 	consented   atomic.Bool // max_loss consented to the promotion under way
 	hookWord    hookWord    // for promoteBySelf

@@ -28,7 +28,7 @@ func (g *Group) Answer() failover.Answer {
 	a.SetAside = *g.setAside.Load()
 	a.Committed = g.Commit.LSN()
 	a.Applied = g.State.Applied().LSN
-	a.Held = g.HeldSince() != nil
+	a.Held = g.Hold.Since() != nil
 	a.LeaseOf, a.LeaseLeft = g.Voter.Left(a.Epoch)
 	a.Stateless = g.State.Lacking()
 	a.Seen = g.Sightings.All()
@@ -266,7 +266,7 @@ func (g *Group) OtherHolder() string {
 func (g *Group) Role() failover.Role { return g.Runner.Role() }
 
 // Held reports whether a person keeps the state where it is.
-func (g *Group) Held() bool { return g.HeldSince() != nil }
+func (g *Group) Held() bool { return g.Hold.Since() != nil }
 
 // Follows reports whether this node is a standby that receives the log.
 func (g *Group) Follows() bool { return !g.Active() && g.Receiver.Status().Running }

@@ -45,3 +45,8 @@ func (g *Group) openSwitchover() (err error) {
 	g.Schedule, err = g.Handover.OpenSchedule(switchover.ScheduleOptions{FS: g.o.FS, Dir: g.dir, Alone: len(g.o.Peers) == 0, Events: g.events})
 	return err
 }
+
+func (g *Group) openHold() error {
+	g.Hold = &hold{node: g.o.Name, fs: g.o.FS, dir: g.dir, store: g.Store, active: g.Active, alarms: g.Alarms, logger: g.logger}
+	return g.Hold.open()
+}

@@ -50,7 +50,7 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 	if g.ship.Shipping() {
 		g.ship.Status(&s)
 	}
-	s.Hold, s.Archive, s.Checkpoints, s.Verified = g.HeldSince(), g.Archiver.Status(), g.checkpointStatus(), g.verifier.Last()
+	s.Hold, s.Archive, s.Checkpoints, s.Verified = g.Hold.Since(), g.Archiver.Status(), g.checkpointStatus(), g.verifier.Last()
 	s.Drill = g.Driller.Last()
 	g.seeder.Status(&s)
 	s.Lag.ApplyRecords = uint64(s.Durable.LSN - min(s.Applied.LSN, s.Durable.LSN))
@@ -254,4 +254,23 @@ func (g *Group) promoteResult(p failover.Plan) admin.PromoteResult {
 		r.ReplaySec = g.Store.ReplayTime(at, p.Target.LSN).Seconds()
 	}
 	return r
+}
+
+// failoverStatus is what this node knows about failure.
+func (g *Group) failoverStatus() *admin.FailoverStatus {
+	f := &admin.FailoverStatus{Mode: string(g.o.Failover.Mode), Paused: g.Maintenance.Paused(), Suspects: g.Voter.Silent(), Sick: g.probe.Sick(), Scheduled: g.Schedule.Get()}
+	if len(g.o.Peers) == 0 {
+		return nil
+	}
+	switch {
+	case !g.Active():
+		f.Waiting = g.Voter.Why()
+	case g.mayWriteWithout():
+		f.Lease = "not asked for"
+	case g.Lease.Live():
+		f.Lease = "live"
+	default:
+		f.Lease = "lost"
+	}
+	return f
 }

@@ -98,7 +98,7 @@ func (a API) promotePlan(ctx context.Context, opts failover.PromoteOptions) (adm
 // stand is what this node says of its part in a failover.
 func (g *Group) stand() failover.Stand {
 	s := failover.Stand{
-		Automatic: g.o.Failover.Mode == FailoverAutomatic, Paused: g.maintenance.Get().On, Lagged: g.o.Mode == ModeLagged, Next: g.nextSync(), Shrink: g.mayShrink(),
+		Automatic: g.o.Failover.Mode == FailoverAutomatic, Paused: g.Maintenance.Get().On, Lagged: g.o.Mode == ModeLagged, Next: g.nextSync(), Shrink: g.mayShrink(),
 		Unfit: admin.Value(g.obstacles.unfit.Load()), Unwritten: admin.Value(g.obstacles.unwritten.Load()), Full: g.Seq.IsShort(), Voteless: Voteless(TokenStatus(g.Raft)),
 	}
 	if g.o.Failover.MaxLoss.set() && g.OtherHolder() != "" {

@@ -27,7 +27,7 @@ func (g *Group) beginTerms(epoch wal.Epoch, blank bool) error {
 	})
 	if err == nil {
 		g.Lease.Ask(g.Members.Get().Asked(g.o.Name))
-		g.termsKnown(g.maintenance.Get().On)
+		g.termsKnown(g.Maintenance.Get().On)
 	}
 	return err
 }
@@ -68,7 +68,7 @@ func (g *Group) termsKnown(yes bool) {
 	if !yes || len(now.Former) == 0 || now.Holder != g.o.Name || now.Epoch != g.Fence.Epoch() {
 		return
 	}
-	if !g.maintenance.Get().On && (now.Parts() || now.Unspread(g.membership.Spread()) != "") {
+	if !g.Maintenance.Get().On && (now.Parts() || now.Unspread(g.membership.Spread()) != "") {
 		return // the lease may still rest on words that were given before these terms were written
 	}
 	err := g.Members.Change(func(m *failover.Members) *failover.Members {

@@ -228,7 +228,7 @@ func TestPauseAndResume(t *testing.T) {
 	epoch := c.nodes[active].epoch()
 	c.start(away)
 	until(t, func() error {
-		if c.nodes[away].group.Paused() == nil {
+		if c.nodes[away].group.Maintenance.Paused() == nil {
 			return errors.New("the node that was away does not know of the pause")
 		}
 		return nil
@@ -239,7 +239,7 @@ func TestPauseAndResume(t *testing.T) {
 	c.start(other)
 	until(t, func() error {
 		g := c.nodes[other].group
-		if g.Paused() == nil {
+		if g.Maintenance.Paused() == nil {
 			t.Fatal("a restart forgot the pause")
 		}
 		if !contains(g.Voter.Silent(), active) {
@@ -287,7 +287,7 @@ func TestConsentDuringMaintenance(t *testing.T) {
 			switch g := c.nodes[n].group; {
 			case g.Runner.Role() != failover.RoleStandby && g.Runner.Role() != failover.RoleActive:
 				return fmt.Errorf("%s is %s", n, g.Runner.Role())
-			case g.Paused() != nil:
+			case g.Maintenance.Paused() != nil:
 				return fmt.Errorf("%s does not learn that maintenance is over", n)
 			case g.Voter.PausedStill() != "": // cut off before it said so, it would keep max_loss from consenting
 				return fmt.Errorf("%s has not heard from the active that maintenance is over", n)

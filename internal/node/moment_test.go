@@ -90,7 +90,7 @@ func TestPromoteToMoment(t *testing.T) {
 	if _, err := c.nodes["c"].promote(admin.PromoteRequest{Before: "DEL user:*"}); !refused(err) {
 		t.Fatalf("a cut without consent: %v", err)
 	}
-	if c.nodes["c"].group.HeldSince() == nil {
+	if c.nodes["c"].group.Hold.Since() == nil {
 		t.Fatal("a promotion to a moment does not hold the state")
 	}
 	r, err := c.nodes["c"].promote(admin.PromoteRequest{Before: "DEL user:*", AcceptCut: true})

@@ -19,7 +19,7 @@ func TestMisspeltMoment(t *testing.T) {
 			t.Errorf("%q: %v", before, err)
 		}
 	}
-	if h := b.group.HeldSince(); h != nil {
+	if h := b.group.Hold.Since(); h != nil {
 		t.Errorf("b is held: %+v", h)
 	}
 	c.nodes["a"].mustSet("on")

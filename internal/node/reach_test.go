@@ -136,7 +136,7 @@ func TestWitnessPassesOn(t *testing.T) {
 		_, err := person.Pause(t.Context(), admin.PauseRequest{Reason: "new switch"})
 		return err
 	})
-	if m := c.nodes["a"].group.Paused(); m == nil || m.Reason != "new switch" {
+	if m := c.nodes["a"].group.Maintenance.Paused(); m == nil || m.Reason != "new switch" {
 		t.Errorf("the active is not paused: %+v", m)
 	}
 	if out, err := person.Checkpoints(t.Context(), admin.CheckpointsRequest{Node: "b"}, nil); err != nil || out.Node != "b" {

@@ -425,13 +425,13 @@ func TestReseedRefusedOrFromActive(t *testing.T) {
 	if err := try(c.nodes["c"], admin.ReseedRequest{Archive: true}); !errors.As(err, &usage) || usage.Code != admin.CodeUsage {
 		t.Errorf("without an archive: %v", err)
 	}
-	if err := b.group.HoldNow("test"); err != nil {
+	if err := b.group.Hold.Begin("test"); err != nil {
 		t.Fatal(err)
 	}
 	if err := try(b, admin.ReseedRequest{Archive: true}); !refused(err) {
 		t.Errorf("reseed of a held node: %v", err)
 	}
-	if err := b.group.Release(); err != nil {
+	if err := b.group.Hold.Release(); err != nil {
 		t.Fatal(err)
 	}
 	r := b.reseed(t, admin.ReseedRequest{Archive: true})

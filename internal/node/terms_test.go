@@ -162,14 +162,14 @@ func TestFormerVotersAreAsked(t *testing.T) {
 	if _, err := a.view("x"); err == nil {
 		t.Error("R2: it serves, and the others may elect")
 	}
-	if err := a.group.PauseFailover(true, "b and c are gone"); err != nil {
+	if err := a.group.Maintenance.Say(true, "b and c are gone"); err != nil {
 		t.Fatal(err)
 	}
 	until(t, func() error {
 		_, err := a.view("x")
 		return err
 	})
-	if err := a.group.PauseFailover(false, ""); err != nil {
+	if err := a.group.Maintenance.Say(false, ""); err != nil {
 		t.Fatal(err)
 	}
 	a.mustSet("served")
