@@ -86,7 +86,7 @@ func (g *Group) epochRose(e wal.Epoch, holder string) {
 		return
 	}
 	g.serving.set(0)
-	g.closeGate() // before the broadcast of stop, for those who wait for acks
+	g.Gate.shut() // before the broadcast of stop, for those who wait for acks
 	g.Commit.Stop()
 	g.Shut(backend.ReadOnly(e, holder))
 	g.Sender.DropAll(fmt.Sprintf("epoch %d is held by %s", e, holder))
@@ -95,7 +95,7 @@ func (g *Group) epochRose(e wal.Epoch, holder string) {
 
 // Shut refuses writes from now on and answers those in flight as unknown (R13).
 func (g *Group) Shut(refusal error) {
-	g.closeGate()
+	g.Gate.shut()
 	g.Seq.Stop(refusal)
 }
 
@@ -199,9 +199,7 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	if err != nil {
 		return 0, err
 	}
-	g.writer.Lock()
-	g.writer.w = w
-	g.writer.Unlock()
+	g.writer.Store(w)
 	rule := replicate.NewCommitRule(g.o.Name, start.Sync, g.Commit.LSN(), end.LSN+1)
 	rule.Durable(g.Log.Durable().LSN)
 	ours := func() bool { return g.Fence.Epoch() == start.Epoch && g.Holder() == g.o.Name }
@@ -246,10 +244,7 @@ func (g *Group) stopWriter() error {
 	g.serving.set(0)
 	g.Commit.Stop()
 	g.phases.Forget()
-	g.writer.Lock()
-	w := g.writer.w
-	g.writer.w = nil
-	g.writer.Unlock()
+	w := g.writer.Swap(nil)
 	if w == nil {
 		return nil
 	}

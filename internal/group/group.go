@@ -82,6 +82,7 @@ type Group struct {
 	Intake     *intake.Intake
 	expirer    *expiry.Expirer
 	syncSet    *syncset.Keeper
+	Gate       *gate
 	Driller    *drill.Driller
 	Handover   *switchover.Source
 	Schedule   *switchover.Schedule
@@ -99,10 +100,6 @@ type Group struct {
 
 	audience audience
 	serving  serving
-	holding  holding
-	open     atomic.Bool                     // clients may write
-	opened   atomic.Uint64                   // epoch in which open was set last
-	left     atomic.Uint64                   // epoch in which this node was open, until its clients were sent to the next active; 0 = none
 	gaveUp   atomic.Pointer[peers.NodeState] // an epoch that was granted here, and its holder, who has given it up since
 	setAside atomic.Pointer[wal.Position]    // failover.Answer.SetAside
 
@@ -112,10 +109,7 @@ type Group struct {
 
 	confirming sync.Mutex // one confirm at a time
 
-	writer struct {
-		sync.Mutex
-		w *wal.Writer
-	}
+	writer atomic.Pointer[wal.Writer] // of the epoch that this node holds
 }
 
 // nodes lists all that may hold data, by hearsay too, this one first.
@@ -135,7 +129,7 @@ func (g *Group) nextSync() wal.SyncSet {
 }
 
 // Active reports whether clients may write here.
-func (g *Group) Active() bool { return g.open.Load() }
+func (g *Group) Active() bool { return g.Gate.open.Load() }
 
 // Holder returns who holds the epoch as far as this node knows.
 func (g *Group) Holder() string { return g.Fence.Holder() }

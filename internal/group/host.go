@@ -132,7 +132,7 @@ func (h host) Replay(ctx context.Context, progress func(string)) error {
 			if err := h.outlastOlder(ctx); err != nil {
 				return err
 			}
-			h.takeResource(ctx)
+			h.Gate.holding.take(ctx)
 			return nil
 		case <-ctx.Done():
 			return fmt.Errorf("replayed to lsn %d of %d: %w", h.State.Applied().LSN, target, context.Cause(ctx))
@@ -157,18 +157,16 @@ func (h host) OpenClients(epoch wal.Epoch) {
 	}
 	overlay := h.evaluator(st)
 	h.State.Release()
-	h.writer.Lock()
-	w := h.writer.w
-	h.writer.Unlock()
+	w := h.writer.Load()
 	if w == nil || h.Fence.Epoch() != epoch || h.Holder() != h.o.Name {
 		return // a higher epoch came in between; the runner learns of it next
 	}
 	h.Seq.Start(w, epoch, overlay, h.Log.End().LSN)
-	h.opened.Store(uint64(epoch))
+	h.Gate.opened.Store(uint64(epoch))
 	h.audience.opened()
 	h.Intake.Opened()
 	h.o.Observer.Opened(epoch, h.Log)
-	h.open.Store(true)
+	h.Gate.open.Store(true)
 	h.Seq.Open()
 	h.Roster.Bump()
 	if h.Fence.Epoch() != epoch { // it rose since the check above, and epochRose may have found the gate still closed

@@ -51,7 +51,7 @@ type Node struct {
 func Open(o *Options, node Node) (_ *Group, err error) {
 	g := &Group{
 		o: o, node: node, dir: o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), Members: node.Members,
-		logger: node.Logger, Alarms: node.Alarms, events: node.Events, met: make(chan struct{}, 1), holding: holding{shut: make(chan struct{}, 1)}, started: time.Now(),
+		logger: node.Logger, Alarms: node.Alarms, events: node.Events, met: make(chan struct{}, 1), started: time.Now(),
 	}
 	g.hooks = hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, node.Events, g.logger)
 	if len(o.Peers) == 0 && len(o.Others()) > 0 {
@@ -115,6 +115,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 		Events: g.events, Peers: g.Peers, Group: g, Logger: g.logger,
 	})
 	g.Roster = peers.NewRoster(g.profile, g.Peers, g.o.Gossip)
+	g.Gate = g.newGate()
 	if err := g.tie(node.Mesh); err != nil {
 		return nil, err
 	}

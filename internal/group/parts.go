@@ -50,3 +50,11 @@ func (g *Group) openHold() error {
 	g.Hold = &hold{node: g.o.Name, fs: g.o.FS, dir: g.dir, store: g.Store, active: g.Active, alarms: g.Alarms, logger: g.logger}
 	return g.Hold.open()
 }
+
+func (g *Group) newGate() *gate {
+	serves := func() bool { return g.Active() && (g.mayWriteWithout() || g.Lease.Live()) }
+	return &gate{
+		node: g.o.Name, audience: &g.audience, roster: g.Roster,
+		holding: &holding{resource: g.o.Resource, serves: serves, alarms: g.Alarms, logger: g.logger, shut: make(chan struct{}, 1)},
+	}
+}

@@ -3,8 +3,11 @@ package group
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"repld/internal/group/alarms"
 )
 
 // Resource is what only the active's machine may have: a network address, say. It is taken before clients are let in, and given up before anything else when they are shut out. Two machines that have it for a
@@ -23,72 +26,77 @@ const (
 
 // holding is what the group knows of its Resource.
 type holding struct {
+	resource Resource    // nil: there is none
+	serves   func() bool // this node is the active, and has its lease if it needs one
+	alarms   *alarms.Board
+	logger   *slog.Logger
+
 	held  atomic.Bool
 	until atomic.Int64  // UnixNano: a candidate that is about to let clients in has it until then
 	shut  chan struct{} // capacity 1: clients were shut out
 }
 
-// takeResource is the last step before clients are let in.
-func (g *Group) takeResource(ctx context.Context) {
-	if g.o.Resource != nil {
-		g.holding.until.Store(time.Now().Add(2 * resourceEvery).UnixNano())
-		g.renewResource(ctx)
+// take is the last step before clients are let in.
+func (h *holding) take(ctx context.Context) {
+	if h.resource != nil {
+		h.until.Store(time.Now().Add(2 * resourceEvery).UnixNano())
+		h.renew(ctx)
 	}
 }
 
-func (g *Group) renewResource(ctx context.Context) {
+func (h *holding) renew(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, resourceWithin)
 	defer cancel()
-	if err := g.o.Resource.Take(ctx); err != nil {
-		g.Alarms.Raise(alarmResource, fmt.Sprintf("this node is the active, and its machine does not have the address for clients: %v: is repld-address running?", err))
+	if err := h.resource.Take(ctx); err != nil {
+		h.alarms.Raise(alarmResource, fmt.Sprintf("this node is the active, and its machine does not have the address for clients: %v: is repld-address running?", err))
 		return
 	}
-	g.holding.held.Store(true)
-	g.Alarms.Clear(alarmResource)
+	h.held.Store(true)
+	h.alarms.Clear(alarmResource)
 }
 
-// giveResource has the Resource given up. It does not wait.
-func (g *Group) giveResource() {
-	g.holding.until.Store(0)
+// give has the Resource given up. It does not wait.
+func (h *holding) give() {
+	h.until.Store(0)
 	select {
-	case g.holding.shut <- struct{}{}:
+	case h.shut <- struct{}{}:
 	default:
 	}
 }
 
 // mayHold reports whether this node is the active, as far as it can know: one that was cut off is none any more when its lease has ended.
-func (g *Group) mayHold() bool {
-	return g.Active() && (g.mayWriteWithout() || g.Lease.Live()) || time.Now().UnixNano() < g.holding.until.Load()
+func (h *holding) mayHold() bool {
+	return h.serves() || time.Now().UnixNano() < h.until.Load()
 }
 
-// keepResource renews the Resource while this node may hold it.
-func (g *Group) keepResource(ctx context.Context) error {
+// keep renews the Resource while this node may hold it.
+func (h *holding) keep(ctx context.Context) error {
 	tick := time.NewTicker(resourceEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-		case <-g.holding.shut:
+		case <-h.shut:
 		case <-ctx.Done():
-			g.dropResource()
+			h.drop()
 			return nil
 		}
-		if g.mayHold() {
-			g.renewResource(ctx)
+		if h.mayHold() {
+			h.renew(ctx)
 		} else {
-			g.dropResource()
+			h.drop()
 		}
 	}
 }
 
-func (g *Group) dropResource() {
-	g.Alarms.Clear(alarmResource)
-	if !g.holding.held.Swap(false) {
+func (h *holding) drop() {
+	h.alarms.Clear(alarmResource)
+	if !h.held.Swap(false) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), resourceWithin)
 	defer cancel()
-	if err := g.o.Resource.Give(ctx); err != nil {
-		g.logger.Warn("the address for clients is not given up: it ends by itself", "error", err)
+	if err := h.resource.Give(ctx); err != nil {
+		h.logger.Warn("the address for clients is not given up: it ends by itself", "error", err)
 	}
 }

@@ -53,7 +53,7 @@ func (g *Group) Parts() (role, services []Part) {
 		services = append(services, Part{Name: "serving alone", Run: g.serveAlone})
 	}
 	if g.o.Resource != nil {
-		services = append(services, Part{Name: "resource", Run: g.keepResource})
+		services = append(services, Part{Name: "resource", Run: g.Gate.holding.keep})
 	}
 	if len(g.o.Peers) == 0 {
 		return role, services

@@ -231,7 +231,7 @@ func (n *Node) parts() []group.Part {
 		group.Part{Name: "peer calls", Run: func(ctx context.Context) error { return peers.Serve(ctx, peerHTTP, n.mesh.Listener(peers.StreamHTTP)) }},
 		group.Part{Name: "sessions", Run: n.mesh.Run},
 		group.Part{Name: "links to the active", Run: n.forwarder.run},
-		group.Part{Name: "client moves", Run: func(ctx context.Context) error { return n.group.MoveClients(ctx, n.server) }},
+		group.Part{Name: "client moves", Run: func(ctx context.Context) error { return n.group.Gate.MoveClients(ctx, n.server) }},
 		n.guiding,
 	)
 	if n.o.TLS != nil {
