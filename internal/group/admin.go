@@ -79,7 +79,7 @@ func (a API) promoteOrPlan(ctx context.Context, plan bool, opts failover.Promote
 }
 
 func (a API) promote(ctx context.Context, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
-	if err := a.askPrePromote(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil {
+	if err := a.prePromote.ask(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil {
 		return a.promoteResult(failover.Plan{}), err
 	}
 	return a.promoteAllowed(ctx, opts, emit)
@@ -87,8 +87,8 @@ func (a API) promote(ctx context.Context, opts failover.PromoteOptions, emit fun
 
 // promoteAllowed is promote for whoever has asked the operator's hook.
 func (a API) promoteAllowed(ctx context.Context, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
-	a.urged.Add(1)
-	defer a.urged.Add(-1)
+	a.accord.urged.Add(1)
+	defer a.accord.urged.Add(-1)
 	began := time.Now()
 	lines := make(chan string, 16)
 	said := make(chan struct{})
@@ -102,7 +102,7 @@ func (a API) promoteAllowed(ctx context.Context, opts failover.PromoteOptions, e
 	if end := a.Group.Log.Durable().LSN; end > applied {
 		lines <- fmt.Sprintf("%d records of this node's log are to be replayed, about %.1f s", end-applied, a.Store.ReplayTime(applied, end).Seconds())
 	}
-	res, err := a.tryPromote(ctx, opts, func(line string) {
+	res, err := tryPromote(ctx, a.Runner, opts, func(line string) {
 		select {
 		case lines <- line:
 		default: // a slow reader of progress does not hold up a promotion
@@ -131,13 +131,13 @@ const (
 
 // tryPromote promotes this node, again when it was refused by the answers to its fence: another node was promoted at the same time (FAULTS H7), or one that had answered
 // the survey was gone. The next survey sees what is left. It also tries again while this node is busy with a promotion of its own accord, which may be refused where this one is not.
-func (a API) tryPromote(ctx context.Context, opts failover.PromoteOptions, progress func(string)) (failover.Result, error) {
+func tryPromote(ctx context.Context, runner *failover.Runner, opts failover.PromoteOptions, progress func(string)) (failover.Result, error) {
 	began := time.Now()
 	for attempt := 1; ; attempt++ {
-		res, err := a.Runner.Promote(ctx, opts, progress)
+		res, err := runner.Promote(ctx, opts, progress)
 		for errors.Is(err, failover.ErrBusy) && time.Since(began) < busyWithin && ctx.Err() == nil {
 			time.Sleep(20 * time.Millisecond)
-			res, err = a.Runner.Promote(ctx, opts, progress)
+			res, err = runner.Promote(ctx, opts, progress)
 		}
 		var refused *failover.RefusedError
 		if !errors.As(err, &refused) || refused.Phase != "fence" || attempt == promoteAttempts {

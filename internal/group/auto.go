@@ -2,10 +2,7 @@ package group
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
-	"math"
 	"time"
 
 	"repld/failover"
@@ -37,14 +34,17 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	}, clock, func() election.LeaseTerms {
 		return election.LeaseTerms{Majority: g.majorityLease(), Voters: g.Members.Get().Voting(o.PeerNames()), Away: g.away(), Sets: g.syncSets()}
 	})
+	b := &ballot{Group: g}
 	v, err := election.New(election.Options{
 		Mesh: mesh, Interval: o.Heartbeat, Lease: f.Lease, Clock: clock, Clocks: g.clocks, Members: g.Members, Detector: o.Detector(), Logger: g.logger,
-		Node: ballot{g}, Candidate: ballot{g},
+		Node: b, Candidate: b,
 	})
 	if err != nil {
 		return err
 	}
 	g.Voter = v
+	g.prePromote = &prePromote{hooks: g.hooks, fence: g.Fence, log: g.Log, active: g.Active}
+	g.accord = &accord{o: o, shrinks: g.mayShrink(), hook: g.prePromote, runner: g.Runner, voter: v, log: g.Log, logger: g.logger}
 	g.membership = g.newChanges()
 	g.Runner.Subscribe(func(failover.RoleChange) { v.Kick() })
 	return nil
@@ -63,27 +63,30 @@ func (g *Group) majorityLease() bool {
 }
 
 // ballot is the group as its voter knows it.
-type ballot struct{ *Group }
+type ballot struct {
+	*Group
+	trafficSeen time.Time // owned by the voter's goroutine
+}
 
 var (
-	_ election.Node      = ballot{}
-	_ election.Candidate = ballot{}
+	_ election.Node      = (*ballot)(nil)
+	_ election.Candidate = (*ballot)(nil)
 )
 
 // Obeys implements election.Node.
-func (b ballot) Obeys() (wal.Epoch, string) {
+func (b *ballot) Obeys() (wal.Epoch, string) {
 	st := b.Fence.State()
 	return st.Epoch(), st.Holder()
 }
 
 // Gone implements election.Node.
-func (b ballot) Gone(peer string, proof bool) { LeaderGone(b.Raft)(peer, proof) }
+func (b *ballot) Gone(peer string, proof bool) { LeaderGone(b.Raft)(peer, proof) }
 
 // Leased implements election.Candidate.
-func (b ballot) Leased() bool { return b.Lease.Live() }
+func (b *ballot) Leased() bool { return b.Lease.Live() }
 
 // Self implements election.Node.
-func (b ballot) Self() failover.Self { return b.self() }
+func (b *ballot) Self() failover.Self { return b.self() }
 
 // self is what this node says of itself with each heartbeat.
 func (g *Group) self() failover.Self {
@@ -99,13 +102,13 @@ func (g *Group) self() failover.Self {
 			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.Hold.Since() != nil, Unfit: admin.Value(g.obstacles.unfit.Load()),
 			Priority: g.o.Failover.Priority, Zone: g.o.Failover.Zone, Sick: g.probe.Sick(), Full: g.Seq.IsShort(), Paused: g.Maintenance.Get(), Linked: peers.Linked(g.Peers.Mesh), Members: g.Members.Get(),
 		},
-		Seen: g.exposure.Seen(),
+		Seen: g.accord.exposure.Seen(),
 		Away: g.away(),
 	}
 }
 
 // Heard implements election.Node: a newer epoch is persisted before it is answered (R3), maintenance is adopted, and what the active has is remembered.
-func (g ballot) Heard(b failover.Beat) {
+func (g *ballot) Heard(b failover.Beat) {
 	if b.Epoch > g.Fence.Epoch() {
 		g.observe("", peers.NodeState{Epoch: b.Epoch, Holder: b.Holder, Sync: b.Sync})
 	}
@@ -113,12 +116,12 @@ func (g ballot) Heard(b failover.Beat) {
 	g.Sightings.Heard(b)
 	g.Maintenance.adopt(b.Paused)
 	if b.Role == failover.RoleActive && b.Epoch == g.Fence.Epoch() {
-		g.exposure.Heard(b.End, g.Log.Durable().LSN, g.o.Clock())
+		g.accord.exposure.Heard(b.End, g.Log.Durable().LSN, g.o.Clock())
 	}
 }
 
 // Acked implements election.Node.
-func (g ballot) Acked(peer string, a heartbeat.Ack, sent failover.Mono) {
+func (g *ballot) Acked(peer string, a heartbeat.Ack, sent failover.Mono) {
 	g.Voter.Clocks.Tell(g.Alarms, g.o.Name)
 	if a.Epoch > g.Fence.Epoch() {
 		g.observe("", peers.NodeState{Epoch: a.Epoch, Holder: a.Holder})
@@ -143,7 +146,7 @@ func (g *Group) syncSets() (sets []wal.SyncSet) {
 }
 
 // Traffic implements election.Candidate: the log stream is a sign of the active's life.
-func (g ballot) Traffic() (node string, epoch wal.Epoch, heard bool) {
+func (g *ballot) Traffic() (node string, epoch wal.Epoch, heard bool) {
 	r := g.Receiver.Status()
 	if !r.Running || !r.Heard.After(g.trafficSeen) {
 		return "", 0, false
@@ -153,13 +156,13 @@ func (g ballot) Traffic() (node string, epoch wal.Epoch, heard bool) {
 }
 
 // CarryOut implements election.Candidate.
-func (g ballot) CarryOut(ctx context.Context, m failover.Measure, v *election.Voter) {
+func (g *ballot) CarryOut(ctx context.Context, m failover.Measure, v *election.Voter) {
 	switch m := m.(type) {
 	case failover.AskVotes:
 		v.Poll(m)
 	case failover.Promote:
 		v.Aside(func() {
-			err := g.promoteBySelf(ctx, m)
+			err := g.accord.promote(ctx, m)
 			if err != nil {
 				g.logger.Warn("automatic promotion failed", "error", err)
 			}
@@ -184,61 +187,8 @@ func (g ballot) CarryOut(ctx context.Context, m failover.Measure, v *election.Vo
 	}
 }
 
-// promoteBySelf promotes this node by the rule R5, and with the consent of max_loss when that is not met.
-func (g *Group) promoteBySelf(ctx context.Context, m failover.Promote) error {
-	if g.urged.Load() > 0 {
-		return errors.New("a person promotes this node")
-	}
-	say := func(text string) { g.logger.Info("promotion", "progress", text) }
-	opts := failover.PromoteOptions{Reason: m.Reason, Vacant: true, Shrink: g.mayShrink()}
-	if err := g.askForVotes(ctx, m.Vacant, opts, say); err != nil {
-		return err
-	}
-	_, err := API{g}.tryPromote(ctx, opts, say)
-	var refused *failover.RefusedError
-	if !errors.As(err, &refused) {
-		return err
-	}
-	if !g.o.Failover.MaxLoss.set() {
-		return err
-	}
-	if old := g.Voter.PausedStill(); old != "" {
-		return fmt.Errorf("%w; max_loss does not consent: node %s is cut off since before maintenance ended, so it may serve without an end: promote by hand if it is stopped", err, old)
-	}
-	said, ok := g.consents(refused.Plan)
-	if !ok {
-		return fmt.Errorf("%w; max_loss does not consent: %s", err, said)
-	}
-	g.logger.Warn("promotion with the consent of max_loss", "loss", said)
-	g.consented.Store(true)
-	defer g.consented.Store(false)
-	opts.Reason, opts.AllowDataLoss = m.Reason+"; max_loss consents: "+said, true
-	if err := g.askForVotes(ctx, m.Vacant, opts, say); err != nil {
-		return err
-	}
-	_, err = API{g}.tryPromote(ctx, opts, say)
-	return err
-}
-
 // mayShrink reports whether an epoch may begin with fewer copies than configured.
 func (g *Group) mayShrink() bool { return g.o.shrinks("") && g.Token.Shared() }
-
-// consents weighs what a promotion as planned may lose against max_loss.
-func (g *Group) consents(p failover.Plan) (said string, ok bool) {
-	m, now := g.o.Failover.MaxLoss, g.o.Clock()
-	if g.exposure.Seen() == 0 {
-		return "this node has not heard the old active since it started, so nobody knows how much is missing", false
-	}
-	records, age := g.exposure.Beyond(p.Target.LSN, now)
-	perRecord := 0.0
-	if n := g.Log.Durable().LSN - g.Log.Start().LSN; n > 0 {
-		perRecord = float64(g.Log.Bytes()) / float64(n)
-	}
-	bytes := int64(min(float64(records)*perRecord, math.MaxInt64/2))
-	said = fmt.Sprintf("%d records known to be missing, about %d bytes; everything was here %s ago", records, bytes, age.Round(time.Millisecond))
-	ok = (m.Records == 0 || records <= m.Records) && (m.Bytes == 0 || bytes <= m.Bytes) && (m.Time == 0 || age <= m.Time)
-	return said, ok
-}
 
 // HandOverAtStop hands the activity over before this node stops (SIGTERM in automatic mode). What is in its way is only logged: the others elect.
 func (g *Group) HandOverAtStop(limit time.Duration) {
@@ -256,7 +206,7 @@ func (g *Group) HandOverAtStop(limit time.Duration) {
 }
 
 // Found implements election.Candidate: the journal has what the voter found out and decided.
-func (g ballot) Found(m failover.Measure) {
+func (g *ballot) Found(m failover.Measure) {
 	switch m := m.(type) {
 	case failover.Suspected:
 		g.events.Record(events.Suspicion, "node suspected", slog.String("peer", m.Node), slog.String("evidence", m.Evidence), slog.Bool("proof", m.Proof))
@@ -276,6 +226,6 @@ func (g ballot) Found(m failover.Measure) {
 }
 
 // Voted implements election.Candidate: the journal has how this node answered.
-func (g ballot) Voted(p failover.Poll, v failover.Vote) {
+func (g *ballot) Voted(p failover.Poll, v failover.Vote) {
 	g.events.Record(events.Vote, "candidate answered", slog.String("candidate", p.Candidate), slog.Uint64("epoch", uint64(p.Epoch)), slog.Bool("support", v.Support), slog.String("reason", v.Reason))
 }

@@ -31,21 +31,21 @@ func TestConsents(t *testing.T) {
 		{"recent, but too many", MaxLoss{Records: 10, Time: time.Minute}, 200, 0, false},
 	} {
 		g.o.Failover.MaxLoss = x.limit
-		g.exposure = election.Exposure{}
-		g.exposure.Heard(100, 100, now-failover.Mono(x.ago)) // everything was here
-		g.exposure.Heard(x.end, 100, now)
+		g.accord.exposure = election.Exposure{}
+		g.accord.exposure.Heard(100, 100, now-failover.Mono(x.ago)) // everything was here
+		g.accord.exposure.Heard(x.end, 100, now)
 		if x.end == 100 && x.ago > 0 { // and then nothing was heard
-			g.exposure = election.Exposure{}
-			g.exposure.Heard(100, 100, now-failover.Mono(x.ago))
+			g.accord.exposure = election.Exposure{}
+			g.accord.exposure.Heard(100, 100, now-failover.Mono(x.ago))
 		}
-		if said, ok := g.consents(p); ok != x.ok || said == "" {
+		if said, ok := g.accord.consents(p); ok != x.ok || said == "" {
 			t.Errorf("%s: %t, %s", x.name, ok, said)
 		}
 	}
-	g.exposure = election.Exposure{}
+	g.accord.exposure = election.Exposure{}
 	for _, m := range []MaxLoss{{Time: 365 * 24 * time.Hour}, {Records: 1 << 40}, {Bytes: 1 << 40}} {
 		g.o.Failover.MaxLoss = m
-		if said, ok := g.consents(p); ok {
+		if said, ok := g.accord.consents(p); ok {
 			t.Errorf("an active that was never heard, %+v: %s", m, said)
 		}
 	}

@@ -3,7 +3,7 @@
 // The way of a promotion, whoever asks for it:
 //
 //	API.Promote, ballot.CarryOut (the nodes' own accord), switchover.Target (a switchover)
-//	    │ the operator's hook is asked: Group.askPrePromote
+//	    │ the operator's hook is asked: prePromote.ask
 //	    ▼
 //	failover.Runner.Promote ── host ──▶ Survey, StopFollowing, the token, FencePeers, FastForward, StartEpoch, Replay, OpenClients
 //

@@ -76,26 +76,23 @@ type Group struct {
 	Lease      *election.Lease
 	Voter      *election.Voter
 	probe      *probe.Probe
-	exposure   election.Exposure
 	verifier   *verify.Verifier
 	History    *history.History
 	Intake     *intake.Intake
 	expirer    *expiry.Expirer
 	syncSet    *syncset.Keeper
 	Gate       *gate
+	prePromote *prePromote
+	accord     *accord
 	Driller    *drill.Driller
 	Handover   *switchover.Source
 	Schedule   *switchover.Schedule
 	successor  *switchover.Target
-	urged      atomic.Int32 // persons whose promotion of this node is under way: it begins none of its own accord meanwhile
 	obstacles  obstacles
 
 	Maintenance *maintenance
 	Sightings   election.Sightings
-	consented   atomic.Bool // max_loss consented to the promotion under way
-	hookWord    hookWord    // for promoteBySelf
 	stopping    atomic.Bool // this node is on its way out
-	trafficSeen time.Time   // owned by the voter's goroutine
 	Scrub       *repair.Scrubber
 
 	audience audience

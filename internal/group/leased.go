@@ -24,7 +24,7 @@ func (g *Group) outlastOlder(ctx context.Context) error {
 	}
 	limit := readWait*g.o.Failover.Lease - time.Since(began)
 	if g.majorityLease() && !g.Lease.Wait(ctx, limit, func() bool { return g.Runner.Role() == failover.RoleCandidate }) {
-		if g.consented.Load() {
+		if g.accord.consented.Load() {
 			return errors.New("no majority of the voters supports this node any more")
 		}
 		g.logger.Warn("promoted without a lease: too few voters support this node")

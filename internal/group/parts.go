@@ -36,7 +36,7 @@ func (g *Group) newSyncSet() *syncset.Keeper {
 // openSwitchover makes both sides of a switchover, and reads what is scheduled.
 func (g *Group) openSwitchover() (err error) {
 	g.successor = switchover.NewTarget(switchover.TargetOptions{
-		Node: g.o.Name, Log: g.Log, Fence: g.Fence, Runner: g.Runner, Ask: g.askPrePromote, CheckTail: g.Scrub.CheckTail, Logger: g.logger,
+		Node: g.o.Name, Log: g.Log, Fence: g.Fence, Runner: g.Runner, Ask: g.prePromote.ask, CheckTail: g.Scrub.CheckTail, Logger: g.logger,
 	})
 	g.Handover = switchover.NewSource(switchover.SourceOptions{
 		Node: g.o.Name, Nodes: g.nodes, K: g.o.Sync.K, Store: g.Store, Fence: g.Fence, Runner: g.Runner, Sender: g.Sender, Peers: g.Peers, Hooks: g.hooks,

@@ -33,7 +33,7 @@ func (a API) promoteShipped(ctx context.Context, req admin.PromoteRequest, opts 
 		return r, &admin.Error{Code: admin.CodeRefused, Message: warning + "; then say --allow-data-loss"}
 	}
 	emit(admin.Event{Message: warning})
-	if err := a.askPrePromote(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil { // while nothing is changed
+	if err := a.prePromote.ask(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil { // while nothing is changed
 		r.Allowed = false
 		return r, err
 	}

@@ -102,7 +102,7 @@ func (g *Group) stand() failover.Stand {
 		Unfit: admin.Value(g.obstacles.unfit.Load()), Unwritten: admin.Value(g.obstacles.unwritten.Load()), Full: g.Seq.IsShort(), Voteless: Voteless(TokenStatus(g.Raft)),
 	}
 	if g.o.Failover.MaxLoss.set() && g.OtherHolder() != "" {
-		if said, ok := g.consents(failover.Plan{Target: g.Log.Durable()}); ok {
+		if said, ok := g.accord.consents(failover.Plan{Target: g.Log.Durable()}); ok {
 			s.Consents = said
 		}
 	}
