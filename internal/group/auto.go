@@ -45,14 +45,18 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	g.Voter = v
 	g.prePromote = &prePromote{hooks: g.hooks, fence: g.Fence, log: g.Log, active: g.Active}
 	g.accord = &accord{o: o, shrinks: g.mayShrink(), hook: g.prePromote, runner: g.Runner, voter: v, log: g.Log, logger: g.logger}
+	g.leases = &leases{o: o, lease: g.Lease, voter: v, fence: g.Fence, runner: g.Runner, active: g.Active, elected: g.majorityLease, consented: &g.accord.consented, logger: g.logger}
 	g.membership = g.newChanges()
+	g.terms = &terms{
+		o: o, members: g.Members, lease: g.Lease, voter: v, maintenance: g.Maintenance, fence: g.Fence, mesh: mesh, active: g.Active, spread: g.membership.Spread, alarms: g.Alarms,
+	}
 	g.Runner.Subscribe(func(failover.RoleChange) { v.Kick() })
 	return nil
 }
 
 // maintenanceChanged puts a new word into the lease's terms and into the heartbeats.
 func (g *Group) maintenanceChanged(on bool) {
-	g.termsKnown(on) // a person sees to it that nobody else serves
+	g.terms.known(on) // a person sees to it that nobody else serves
 	g.Lease.Changed()
 	g.Voter.Kick()
 }
@@ -128,8 +132,8 @@ func (g *ballot) Acked(peer string, a heartbeat.Ack, sent failover.Mono) {
 	}
 	if a.Supports {
 		g.Lease.Acked(peer, a, sent)
-		g.termsKnown(g.Lease.Live())
-		g.clusterNamed()
+		g.terms.known(g.Lease.Live())
+		g.terms.clusterNamed()
 	}
 }
 

@@ -68,8 +68,8 @@ func (b *forClients) readable() error {
 		if b.Guard.Paused() && !b.Confirm() {
 			return backend.MasterDown()
 		}
-		if !b.mayRead(readWait * b.o.Failover.Lease) {
-			return b.errNoLease()
+		if !b.leases.mayRead(readWait * b.o.Failover.Lease) {
+			return b.leases.errNoLease()
 		}
 		if b.Intake.Loading() {
 			return backend.Loading()
@@ -91,7 +91,7 @@ func (g *Group) Submit(ctx context.Context, fn func(backend.Sequence) error, don
 //
 // It waits for the lease as long as a write waits for its acks.
 func (b *forClients) Release() bool {
-	return (!b.Guard.Paused() || b.Confirm()) && b.mayAnswerWrites(b.o.CommitTimeout)
+	return (!b.Guard.Paused() || b.Confirm()) && b.leases.mayAnswerWrites(b.o.CommitTimeout)
 }
 
 // Ready implements backend.Backend.
@@ -99,7 +99,7 @@ func (b *forClients) Ready() bool {
 	if !b.Active() {
 		return true // refused or answered at once
 	}
-	return !b.Guard.Paused() && !b.o.Failover.ConfirmedReads && (b.Lease.Live() || b.mayWriteWithout()) && b.Seq.Ready()
+	return !b.Guard.Paused() && !b.o.Failover.ConfirmedReads && (b.Lease.Live() || b.leases.mayWriteWithout()) && b.Seq.Ready()
 }
 
 // EndWait implements backend.Backend.

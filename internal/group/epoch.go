@@ -212,7 +212,7 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 			return 0, err
 		}
 	}
-	if err := g.beginTerms(start.Epoch, end == (wal.Position{})); err != nil {
+	if err := g.terms.begin(start.Epoch, end == (wal.Position{})); err != nil {
 		return 0, err
 	}
 	g.Lease.Begin(start.Epoch, start.Sync)

@@ -84,6 +84,8 @@ type Group struct {
 	Gate       *gate
 	prePromote *prePromote
 	accord     *accord
+	leases     *leases
+	terms      *terms
 	Driller    *drill.Driller
 	Handover   *switchover.Source
 	Schedule   *switchover.Schedule

@@ -45,15 +45,15 @@ func (h host) Survey(ctx context.Context) []failover.Answer {
 		next.K = 0 // an epoch may begin with fewer copies: then the one that is gone is no reason to wait either
 	}
 	witnessed := h.askWitnesses(ctx)
-	all := h.Peers.Survey(ctx, false, h.terms(0, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
+	all := h.Peers.Survey(ctx, false, h.surveyTerms(0, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
 		err = h.Peers.Call(ctx, peer, peers.PathSurvey, nil, &a)
 		return a, err
 	})
 	return append(append(all, h.Answer()), witnessed()...)
 }
 
-// terms let a survey end without the nodes that are suspected when the rule R5 is met without them.
-func (h host) terms(fenced wal.Epoch, next wal.SyncSet) peers.Terms {
+// surveyTerms let a survey end without the nodes that are suspected when the rule R5 is met without them.
+func (h host) surveyTerms(fenced wal.Epoch, next wal.SyncSet) peers.Terms {
 	return peers.Terms{Suspected: h.Voter.Suspected, Enough: func(answers []failover.Answer) bool {
 		return failover.Decide(failover.Situation{
 			Candidate: h.o.Name, Nodes: h.nodes(), Answers: append(answers, h.Answer()), Shared: h.Token.Shared(), Next: next, Fenced: fenced,
@@ -73,7 +73,7 @@ func (h host) StopFollowing(ctx context.Context) error {
 func (h host) FencePeers(ctx context.Context, epoch wal.Epoch, candidate string, next wal.SyncSet) []failover.Answer {
 	h.Guard.Cleared() // whoever was promoted while this process stood still in the past does not grant this epoch
 	witnessed := h.askWitnesses(ctx)
-	all := h.Peers.Survey(ctx, true, h.terms(epoch, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
+	all := h.Peers.Survey(ctx, true, h.surveyTerms(epoch, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
 		err = h.Peers.Call(ctx, peer, peers.PathFence, peers.FenceRequest{Epoch: epoch, Candidate: candidate, Sync: next}, &a)
 		return a, err
 	})
@@ -129,7 +129,7 @@ func (h host) Replay(ctx context.Context, progress func(string)) error {
 		select {
 		case <-done:
 			h.replayTook.Store(int64(time.Since(began)))
-			if err := h.outlastOlder(ctx); err != nil {
+			if err := h.leases.outlastOlder(ctx); err != nil {
 				return err
 			}
 			h.Gate.holding.take(ctx)

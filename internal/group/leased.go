@@ -4,33 +4,49 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"repld/failover"
+	"repld/internal/group/election"
 	"repld/internal/redis/resp"
 )
 
+// leases says what the active may answer, by its own lease and those of the actives before it (R14).
+type leases struct {
+	o         *Options
+	lease     *election.Lease
+	voter     *election.Voter
+	fence     *failover.Fence
+	runner    *failover.Runner
+	active    func() bool
+	elected   func() bool  // the lease needs a majority of the voters
+	consented *atomic.Bool // max_loss consented to the promotion under way
+	logger    *slog.Logger
+}
+
 // outlastOlder is the last step of a promotion before clients are let in: no older active may answer reads any more (R14). When the voters elect, this node must have its own
 // lease too: whoever supports it supports no other one. A promotion that a person ordered goes on without, after as long as any lease lasts.
-func (g *Group) outlastOlder(ctx context.Context) error {
+func (l *leases) outlastOlder(ctx context.Context) error {
 	began := time.Now()
 	ask := func() {
-		of, left := g.Voter.Left(g.Fence.Epoch())
-		g.Lease.Owes(g.o.Name, of, left)
-		g.Voter.Kick()
+		of, left := l.voter.Left(l.fence.Epoch())
+		l.lease.Owes(l.o.Name, of, left)
+		l.voter.Kick()
 	}
-	if err := g.Lease.Older(ctx, ask); err != nil {
+	if err := l.lease.Older(ctx, ask); err != nil {
 		return fmt.Errorf("wait for the end of an older lease: %w", err)
 	}
-	limit := readWait*g.o.Failover.Lease - time.Since(began)
-	if g.majorityLease() && !g.Lease.Wait(ctx, limit, func() bool { return g.Runner.Role() == failover.RoleCandidate }) {
-		if g.accord.consented.Load() {
+	limit := readWait*l.o.Failover.Lease - time.Since(began)
+	if l.elected() && !l.lease.Wait(ctx, limit, func() bool { return l.runner.Role() == failover.RoleCandidate }) {
+		if l.consented.Load() {
 			return errors.New("no majority of the voters supports this node any more")
 		}
-		g.logger.Warn("promoted without a lease: too few voters support this node")
+		l.logger.Warn("promoted without a lease: too few voters support this node")
 	}
 	if took := time.Since(began); took > 10*time.Millisecond {
-		g.logger.Info("waited for the end of an older lease, or for ours", "took", took)
+		l.logger.Info("waited for the end of an older lease, or for ours", "took", took)
 	}
 	return nil
 }
@@ -39,27 +55,27 @@ func (g *Group) outlastOlder(ctx context.Context) error {
 const readWait = 3
 
 // mayRead reports whether the active may answer reads: it has its lease, or gets it back within limit.
-func (g *Group) mayRead(limit time.Duration) bool { return g.o.Failover.LocalReads || g.leased(limit) }
+func (l *leases) mayRead(limit time.Duration) bool { return l.o.Failover.LocalReads || l.leased(limit) }
 
 // mayAnswerWrites reports whether the active may answer writes, and reads among them. Where the voters elect it needs its lease for that, whatever `reads` says: with fewer copies than a commit asks of
 // others (k = 0) nothing else keeps two nodes from acknowledging writes at the same time (R2).
-func (g *Group) mayAnswerWrites(limit time.Duration) bool {
-	return g.mayWriteWithout() || g.leased(limit)
+func (l *leases) mayAnswerWrites(limit time.Duration) bool {
+	return l.mayWriteWithout() || l.leased(limit)
 }
 
 // mayWriteWithout reports whether writes are answered without a lease: a person, who promotes, stops the old active first, and reads ask for none.
-func (g *Group) mayWriteWithout() bool { return g.o.Failover.LocalReads && !g.majorityLease() }
+func (l *leases) mayWriteWithout() bool { return l.o.Failover.LocalReads && !l.elected() }
 
 // leased reports whether the active has its lease, or gets it back within limit. With `reads: confirmed` a majority has to say so each time: a lease is as good as the clock that it is measured by, and a hypervisor
 // can stop all clocks of a machine.
-func (g *Group) leased(limit time.Duration) bool {
-	if g.o.Failover.ConfirmedReads {
-		return g.Lease.Confirm(context.Background(), limit, g.Active, g.Voter.Kick)
+func (l *leases) leased(limit time.Duration) bool {
+	if l.o.Failover.ConfirmedReads {
+		return l.lease.Confirm(context.Background(), limit, l.active, l.voter.Kick)
 	}
-	return g.Lease.Live() || g.Lease.Wait(context.Background(), limit, g.Active)
+	return l.lease.Live() || l.lease.Wait(context.Background(), limit, l.active)
 }
 
 // errNoLease refuses a read on an active that may not be the active any more.
-func (g *Group) errNoLease() error {
-	return resp.Errorf("MASTERDOWN", "This node is active in epoch %d, but too few voters have confirmed that lately, so another one may be by now. (reads: linearizable)", g.Fence.Epoch())
+func (l *leases) errNoLease() error {
+	return resp.Errorf("MASTERDOWN", "This node is active in epoch %d, but too few voters have confirmed that lately, so another one may be by now. (reads: linearizable)", l.fence.Epoch())
 }

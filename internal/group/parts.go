@@ -52,7 +52,7 @@ func (g *Group) openHold() error {
 }
 
 func (g *Group) newGate() *gate {
-	serves := func() bool { return g.Active() && (g.mayWriteWithout() || g.Lease.Live()) }
+	serves := func() bool { return g.Active() && (g.leases.mayWriteWithout() || g.Lease.Live()) }
 	return &gate{
 		node: g.o.Name, audience: &g.audience, roster: g.Roster,
 		holding: &holding{resource: g.o.Resource, serves: serves, alarms: g.Alarms, logger: g.logger, shut: make(chan struct{}, 1)},

@@ -265,7 +265,7 @@ func (g *Group) failoverStatus() *admin.FailoverStatus {
 	switch {
 	case !g.Active():
 		f.Waiting = g.Voter.Why()
-	case g.mayWriteWithout():
+	case g.leases.mayWriteWithout():
 		f.Lease = "not asked for"
 	case g.Lease.Live():
 		f.Lease = "live"

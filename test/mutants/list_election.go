@@ -51,7 +51,7 @@ var electionMutants = []Mutant{
 		Find:    "err = r.Settle() })\n	s.o.Lease.Changed()",
 		Replace: "err = r.Settle() })", Layers: layers(nodeTests.only("TestShrink"))},
 	{Name: "promotion-outlasts-nobody", Rule: "R14", Critical: true, File: "internal/group/host.go",
-		Find:    "err := h.outlastOlder(ctx); err != nil",
+		Find:    "err := h.leases.outlastOlder(ctx); err != nil",
 		Replace: "err := error(nil); err != nil", Layers: layers(nodeTests.only("TestPromotionOutlasts"))},
 	{Name: "consent-during-maintenance", Rule: "R2", Critical: true, File: "internal/group/accord.go",
 		Find:    "if old := a.voter.PausedStill(); old != \"\" {",
