@@ -65,7 +65,7 @@ func (b *forClients) View(now time.Time) (backend.View, error) {
 // readable says why reads are not served here now.
 func (b *forClients) readable() error {
 	if b.Active() {
-		if b.Guard.Paused() && !b.Confirm() {
+		if b.Guard.Paused() && !b.Gossip.Confirm() {
 			return backend.MasterDown()
 		}
 		if !b.leases.mayRead(readWait * b.o.Failover.Lease) {
@@ -91,7 +91,7 @@ func (g *Group) Submit(ctx context.Context, fn func(backend.Sequence) error, don
 //
 // It waits for the lease as long as a write waits for its acks.
 func (b *forClients) Release() bool {
-	return (!b.Guard.Paused() || b.Confirm()) && b.leases.mayAnswerWrites(b.o.CommitTimeout)
+	return (!b.Guard.Paused() || b.Gossip.Confirm()) && b.leases.mayAnswerWrites(b.o.CommitTimeout)
 }
 
 // Ready implements backend.Backend.

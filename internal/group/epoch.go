@@ -219,7 +219,7 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	g.serving.set(start.Epoch)
 	g.Voter.Kick()
 	g.Sender.SetSync(start.Sync)
-	go g.AskEpochs(ctx, peers.AskTimeout, nil) // those who granted the epoch may follow now
+	go g.Gossip.AskEpochs(ctx, peers.AskTimeout, nil) // those who granted the epoch may follow now
 	failpoint.Hit(failpoint.EpochStart)
 	lsn, err := w.AppendAll(append([]wal.Record{{Kind: wal.KindEpochStart, Payload: payload}}, carried...))
 	if err != nil {

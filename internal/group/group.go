@@ -2,7 +2,6 @@ package group
 
 import (
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -86,6 +85,7 @@ type Group struct {
 	accord     *accord
 	leases     *leases
 	terms      *terms
+	Gossip     *gossip
 	Driller    *drill.Driller
 	Handover   *switchover.Source
 	Schedule   *switchover.Schedule
@@ -104,9 +104,6 @@ type Group struct {
 
 	replayTook atomic.Int64 // nanoseconds, of the newest promotion
 	started    time.Time
-	met        chan struct{} // capacity 1: a session with a peer came up
-
-	confirming sync.Mutex // one confirm at a time
 
 	writer atomic.Pointer[wal.Writer] // of the epoch that this node holds
 }
@@ -147,7 +144,7 @@ func (g *Group) committedMoved() {
 // is still the active.
 func (g *Group) advanced(at wal.Position, frames []*wal.Frame) {
 	if g.Active() && g.Guard.Paused() {
-		g.Confirm()
+		g.Gossip.Confirm()
 	}
 	g.audience.applied(frames)
 	g.phases.Applied(at.LSN)

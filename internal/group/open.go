@@ -51,7 +51,7 @@ type Node struct {
 func Open(o *Options, node Node) (_ *Group, err error) {
 	g := &Group{
 		o: o, node: node, dir: o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), Members: node.Members,
-		logger: node.Logger, Alarms: node.Alarms, events: node.Events, met: make(chan struct{}, 1), started: time.Now(),
+		logger: node.Logger, Alarms: node.Alarms, events: node.Events, started: time.Now(),
 	}
 	g.hooks = hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, node.Events, g.logger)
 	if len(o.Peers) == 0 && len(o.Others()) > 0 {
@@ -219,6 +219,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 	if err := g.openSwitchover(); err != nil {
 		return err
 	}
+	g.Gossip = g.newGossip()
 	g.syncSet = g.newSyncSet()
 	mesh.Handle(peers.StreamLog, func(peer replicate.PeerInfo, name string, s net.Conn) { g.Sender.Serve(peer, name, s) })
 	return nil

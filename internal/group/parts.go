@@ -58,3 +58,10 @@ func (g *Group) newGate() *gate {
 		holding: &holding{resource: g.o.Resource, serves: serves, alarms: g.Alarms, logger: g.logger, shut: make(chan struct{}, 1)},
 	}
 }
+
+func (g *Group) newGossip() *gossip {
+	return &gossip{
+		o: g.o, peers: g.Peers, fence: g.Fence, runner: g.Runner, voter: g.Voter, guard: g.Guard, sender: g.Sender, receiver: g.Receiver, follower: g.Follower,
+		active: g.Active, elected: g.majorityLease, observe: g.observe, met: make(chan struct{}, 1),
+	}
+}

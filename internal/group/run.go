@@ -31,7 +31,7 @@ func (g *Group) Parts() (role, services []Part) {
 	services = []Part{
 		{Name: "token store", Run: g.runToken},
 		{Name: "follower", Run: g.Follower.run},
-		{Name: "gossip", Run: g.gossip},
+		{Name: "gossip", Run: g.Gossip.run},
 		{Name: "roster", Run: g.Roster.Run},
 		{Name: "expiry", Run: g.expirer.Run},
 		{Name: "intake", Run: g.Intake.Run},
@@ -78,13 +78,7 @@ func (g *Group) Parts() (role, services []Part) {
 }
 
 // Met tells that a session with a peer came up.
-func (g *Group) Met() {
-	g.Follower.kick()
-	select {
-	case g.met <- struct{}{}:
-	default:
-	}
-}
+func (g *Group) Met() { g.Gossip.meet() }
 
 // Clients gives the server of the clients what it needs of the group.
 func (g *Group) Clients(o *server.Options) {

@@ -139,5 +139,5 @@ func (a API) answers(ctx context.Context, voter string) bool {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
 	defer cancel()
 	var s peers.NodeState
-	return a.Peers.Call(ctx, voter, peers.PathState, a.epochState(), &s) == nil || !a.Voter.Suspected(voter)
+	return a.Peers.Call(ctx, voter, peers.PathState, a.Gossip.epochState(), &s) == nil || !a.Voter.Suspected(voter)
 }

@@ -33,7 +33,7 @@ func TestConfirmDoesNotWaitForTheSilent(t *testing.T) {
 	c.settled(active)
 	g := c.nodes[active].group
 	gone, here := c.others(active)[0], c.others(active)[1]
-	if g.SaysEnough([]string{here}) {
+	if g.Gossip.SaysEnough([]string{here}) {
 		t.Fatal("a peer that is well need not answer")
 	}
 	f.isolate(gone, active, here)
@@ -43,11 +43,11 @@ func TestConfirmDoesNotWaitForTheSilent(t *testing.T) {
 		}
 		return nil
 	})
-	if g.SaysEnough(nil) {
+	if g.Gossip.SaysEnough(nil) {
 		t.Fatal("nobody need answer")
 	}
 	done := make(chan []string, 1)
-	go func() { done <- g.AskEpochs(t.Context(), 10*patience, g.SaysEnough) }()
+	go func() { done <- g.Gossip.AskEpochs(t.Context(), 10*patience, g.Gossip.SaysEnough) }()
 	select {
 	case answered := <-done:
 		if !contains(answered, here) {
@@ -57,7 +57,7 @@ func TestConfirmDoesNotWaitForTheSilent(t *testing.T) {
 		t.Fatal("waits for a peer that is silent")
 	}
 	g.Guard.Suspect()
-	if !g.Confirm() || g.Guard.Paused() {
+	if !g.Gossip.Confirm() || g.Guard.Paused() {
 		t.Fatalf("%s is not sure to be the active: %s", active, c)
 	}
 	f.heal()
