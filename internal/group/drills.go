@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"repld/failover"
 	"repld/internal/group/drill"
 	"repld/internal/operate/admin"
 	"repld/wal"
@@ -28,14 +27,6 @@ func (a API) Drill(ctx context.Context, req admin.DrillRequest, emit func(admin.
 		return admin.Value(end.Drill), err
 	}
 	return a.Driller.Drill(ctx, false, func(line string) { emit(admin.Event{Message: line}) })
-}
-
-// Stuck says why nobody would take over from holder by itself, "" if somebody would (R18).
-func (g *Group) Stuck(ctx context.Context, holder string) string {
-	if o := failover.TakeOver(Prospect(ctx, g.o, g.surveyed(), g.Peers, g.Token, g.Members, holder)); o.Stuck() {
-		return noHeirs(holder, o)
-	}
-	return ""
 }
 
 // newDriller makes what drills on this node.

@@ -90,7 +90,8 @@ type Group struct {
 	Handover   *switchover.Source
 	Schedule   *switchover.Schedule
 	successor  *switchover.Target
-	obstacles  obstacles
+	obstacles  *obstacles
+	outlook    atomic.Pointer[failover.Outlook] // what would follow the active, as of the last status
 
 	Maintenance *maintenance
 	Sightings   election.Sightings

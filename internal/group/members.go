@@ -13,7 +13,7 @@ func (g *Group) newChanges() *membership.Changes {
 		Node: g.o.Name, Named: g.o.Named, Members: g.Members, Lease: g.Lease, Voter: g.Voter, Fence: g.Fence, Token: g.Token, Raft: g.Raft, Mesh: g.Peers.Mesh, Sender: g.Sender,
 		K: g.o.Sync.K, Timeout: g.o.CommitTimeout, Logger: g.logger, Active: g.Active, SyncSets: g.syncSets, NextSync: g.nextSync, LeftOut: g.o.leftOut, Shrinks: g.o.shrinks,
 		Prospect: func(ctx context.Context) failover.Prospect {
-			return Prospect(ctx, g.o, g.surveyed(), g.Peers, g.Token, g.Members, g.o.Name)
+			return g.prospect(ctx, g.o.Name)
 		},
 		HandOver: func(ctx context.Context, reason string) error {
 			_, err := g.Handover.Run(ctx, "", reason, nil)

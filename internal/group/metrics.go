@@ -1,16 +1,33 @@
 package group
 
 import (
+	"sync/atomic"
+
 	"github.com/prometheus/client_golang/prometheus"
 
+	"repld/failover"
+	"repld/internal/group/alarms"
+	"repld/internal/group/clocks"
+	"repld/internal/group/repair"
+	"repld/internal/group/writes"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/wal"
 )
 
 // metrics are what a group says of itself at each scrape. Names are in base units; roles are 0/1 gauges, as Patroni's are; every metric carries cluster and node.
-type metrics struct{ g *Group }
-
-// Metrics yields the metrics of the group.
-func (g *Group) Metrics() prometheus.Collector { return metrics{g} }
+type metrics struct {
+	status  func() admin.NodeStatus
+	outlook *atomic.Pointer[failover.Outlook]
+	active  func() bool
+	log     *wal.Log
+	phases  *writes.Phases
+	scrub   *repair.Scrubber
+	repairs *repair.Ledger
+	clocks  *clocks.Nodes
+	alarms  *alarms.Board
+	events  *events.Log
+}
 
 // Desc describes one metric of the group; standby-labelled ones are per standby.
 func Desc(name, help string, labels ...string) *prometheus.Desc {
@@ -22,7 +39,7 @@ func (m metrics) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (m metrics) Collect(out chan<- prometheus.Metric) {
-	s := m.g.NodeStatus()
+	s := m.status()
 	gauge := func(name, help string, v float64, labels ...string) {
 		names := []string{"standby"}[:len(labels)]
 		out <- prometheus.MustNewConstMetric(Desc(name, help, names...), prometheus.GaugeValue, v, labels...)
@@ -52,11 +69,11 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	gauge("apply_lag_records", "records that are durable here and not applied", float64(s.Lag.ApplyRecords))
 	gauge("apply_lag_seconds", "age of the oldest record that is not applied", s.Lag.ApplySeconds)
 	gauge("sync_k", "acks that a commit needs besides the active", float64(s.Sync.K))
-	if o := m.g.obstacles.outlook.Load(); o != nil && o.Meant && m.g.Active() {
+	if o := m.outlook.Load(); o != nil && o.Meant && m.active() {
 		gauge("would_take_over", "on the active: 1 while a standby would take over by itself if it died now; absent when a person is to", flag(!o.Stuck()))
 	}
 	gauge("degraded", "1 while fewer copies are promised than configured", flag(s.Degraded != ""))
-	scrub := m.g.Scrub.Status()
+	scrub := m.scrub.Status()
 	count("scrub_rounds_total", "scrubs of log and state that came to their end", float64(scrub.Rounds))
 	count("scrub_found_total", "damaged places that the scrub found", float64(scrub.Found))
 	count("scrub_repaired_total", "of these, places repaired from a peer", float64(scrub.Repaired))
@@ -66,14 +83,14 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	}
 	verifiedMetrics(s.Verified, func(name, help string, v float64) { gauge(name, help, v) })
 	drillMetrics(s.Drill, func(name, help string, v float64) { gauge(name, help, v) })
-	count("log_repairs_total", "damaged places of the log that were repaired, at start or by the scrub", float64(m.g.Repairs.Count()))
-	gauge("alarms", "alarms raised", float64(m.g.Alarms.Count()))
-	apart, _ := m.g.Voter.Clocks.Apart(m.g.o.Name)
+	count("log_repairs_total", "damaged places of the log that were repaired, at start or by the scrub", float64(m.repairs.Count()))
+	gauge("alarms", "alarms raised", float64(m.alarms.Count()))
+	apart, _ := m.clocks.Apart(s.Node)
 	gauge("clock_difference_seconds", "by how much the wall clock of another node is ahead of this node's: the largest difference, negative if it is behind", apart.Seconds())
 	if end := s.CertificateEnd; !end.IsZero() {
 		gauge("certificate_expiry_timestamp_seconds", "when the certificate that peers see, or its authority, ends", float64(end.Unix()))
 	}
-	count("events_lost_total", "events that the journal could not write", float64(m.g.events.Lost()))
+	count("events_lost_total", "events that the journal could not write", float64(m.events.Lost()))
 	gauge("diverged", "suffixes saved aside", float64(s.Diverged))
 	gauge("log_bytes", "size of the log on disk", float64(s.LogBytes))
 	gauge("state_bytes", "size of the state on disk", float64(s.StateBytes))
@@ -95,13 +112,13 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 		gauge("standby_durable_lsn", "last LSN durable on a standby", float64(p.Durable), p.Node)
 		gauge("standby_in_sync", "1 while a standby's acks count", flag(p.InSync), p.Node)
 	}
-	l := m.g.Log.Stats()
+	l := m.log.Stats()
 	count("log_frames_total", "frames written to the log", float64(l.Frames))
 	count("log_records_total", "records written to the log", float64(l.Records))
 	count("log_written_bytes_total", "bytes written to the log", float64(l.Bytes))
 	count("log_syncs_total", "fsyncs of the log", float64(l.Syncs))
 	count("log_sync_seconds_total", "time spent in fsyncs of the log", l.SyncTime.Seconds())
-	m.g.phases.Collect(out)
+	m.phases.Collect(out)
 }
 
 // verifiedMetrics are those of the last comparison.

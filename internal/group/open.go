@@ -79,6 +79,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 			return nil, err
 		}
 	}
+	g.obstacles = &obstacles{hooks: g.hooks, token: g.Token}
 	g.Guard = clocks.NewPauseGuard(o.PauseLimit)
 	g.clocks = clocks.NewNodes(func() int { return len(o.Others()) + 1 }, o.Clock, o.Skew)
 	g.digests = verify.NewDigests(o.Name, o.DigestRate, g.logger)

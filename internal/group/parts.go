@@ -1,6 +1,8 @@
 package group
 
 import (
+	"github.com/prometheus/client_golang/prometheus"
+
 	"repld/internal/group/expiry"
 	"repld/internal/group/space"
 	"repld/internal/group/switchover"
@@ -63,5 +65,12 @@ func (g *Group) newGossip() *gossip {
 	return &gossip{
 		o: g.o, peers: g.Peers, fence: g.Fence, runner: g.Runner, voter: g.Voter, guard: g.Guard, sender: g.Sender, receiver: g.Receiver, follower: g.Follower,
 		active: g.Active, elected: g.majorityLease, observe: g.observe, met: make(chan struct{}, 1),
+	}
+}
+
+// Metrics yields the metrics of the group.
+func (g *Group) Metrics() prometheus.Collector {
+	return metrics{
+		status: g.NodeStatus, outlook: &g.outlook, active: g.Active, log: g.Log, phases: g.phases, scrub: g.Scrub, repairs: g.Repairs, clocks: g.clocks, alarms: g.Alarms, events: g.events,
 	}
 }

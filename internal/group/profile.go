@@ -17,7 +17,7 @@ func (g *Group) profile() peers.Profile {
 	}
 	m.Open = g.Active() && wal.Epoch(g.Gate.opened.Load()) == m.Epoch
 	m.Lapsed = m.Open && !g.Lease.Live()
-	if o := g.obstacles.outlook.Load(); m.Open && o.Stuck() {
+	if o := g.outlook.Load(); m.Open && o.Stuck() {
 		m.Stuck = strings.Join(o.Why, "; ")
 	}
 	if r := g.Receiver.Status(); !m.Open && r.Running && r.State == replicate.StateStream && g.Follower.Target() == m.Holder {

@@ -69,7 +69,7 @@ func (g *Group) Parts() (role, services []Part) {
 		{Name: "application probe", Run: g.probe.Run},
 		{Name: "sightings", Run: g.Sightings.Run},
 		{Name: "strangers", Run: g.strangers},
-		{Name: "obstacles", Run: g.lookAhead},
+		{Name: "obstacles", Run: g.obstacles.run},
 		{Name: "failure detector", Run: g.Voter.Run},
 		{Name: "heartbeats", Run: g.Voter.Beating},
 		{Name: "paths", Run: func(ctx context.Context) error { return g.Voter.Route(ctx, g.Alarms) }},

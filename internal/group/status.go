@@ -2,17 +2,10 @@ package group
 
 import (
 	"context"
-	"fmt"
 	"os"
-	"slices"
-	"strings"
-	"sync"
-	"time"
 
 	"repld/failover"
 	"repld/internal/group/alarms"
-	"repld/internal/group/membership"
-	"repld/internal/group/peers"
 	"repld/internal/group/syncset"
 	"repld/internal/operate/admin"
 	"repld/replicate"
@@ -124,119 +117,10 @@ func (g *Group) standbyRows(s admin.NodeStatus) []admin.Standby {
 func (g *Group) ClusterStatus(ctx context.Context, local bool) admin.ClusterStatus {
 	c := GatherStatus(ctx, g.o, g.NodeStatus(), g.Peers, local)
 	if !local && c.Ships() == "" { // nobody takes over from another cluster
-		o := AddOutlook(&c, Prospect(ctx, g.o, g.surveyed(), g.Peers, g.Token, g.Members, c.Active))
-		g.obstacles.outlook.Store(&o) // the watchman asks every few seconds
+		o := AddOutlook(&c, g.prospect(ctx, c.Active))
+		g.outlook.Store(&o) // the watchman asks every few seconds
 	}
 	return c
-}
-
-// GatherStatus adds the rows of all other nodes to own, unless only that is asked for.
-func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *peers.Others, local bool) admin.ClusterStatus {
-	c := admin.ClusterStatus{Cluster: o.Cluster, Asked: o.Name, Time: time.Now(), Nodes: []admin.NodeStatus{own}}
-	if !local {
-		others := o.Others()
-		rows := make([]admin.NodeStatus, len(others))
-		ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
-		defer cancel()
-		var asked sync.WaitGroup
-		for i, p := range others {
-			asked.Go(func() {
-				rows[i] = all.Status(ctx, p.Name)
-				rows[i].Address = p.Addr
-				if p.Witness {
-					rows[i].Role = admin.RoleWitness // also when it does not answer
-				}
-			})
-		}
-		asked.Wait()
-		c.Nodes = append(c.Nodes, rows...)
-		slices.SortFunc(c.Nodes, func(a, b admin.NodeStatus) int { return strings.Compare(a.Node, b.Node) })
-	}
-	if o.Group != Default {
-		c.Group = o.Group
-	}
-	c.Members = membership.List(o.record(), o.Named())
-	summarize(&c)
-	return c
-}
-
-// summarize fills in what follows from the rows.
-func summarize(c *admin.ClusterStatus) {
-	for _, n := range c.Nodes {
-		c.Epoch = max(c.Epoch, n.Epoch)
-	}
-	for _, n := range c.Nodes {
-		if n.Epoch != c.Epoch {
-			continue
-		}
-		if n.Role == admin.RoleActive {
-			c.Active = n.Node
-		}
-		if n.Sync.Version > c.Sync.Version {
-			c.Sync = n.Sync
-		}
-	}
-	for _, n := range c.Nodes {
-		if n.Error != "" {
-			c.Raise("no-answer "+n.Node, n.Node+": does not answer")
-		}
-	}
-	if c.LacksActive() {
-		c.Raise("no-active", "no node that answers is active: writes are refused")
-	}
-	c.AtRisk = atRisk(*c)
-}
-
-// atRisk says what would be lost if the active died now with its disk (R5 applied to what is known).
-func atRisk(c admin.ClusterStatus) admin.AtRisk {
-	var r admin.AtRisk
-	if of := c.Ships(); of != "" {
-		r.Statement = fmt.Sprintf("whatever %s acknowledged behind LSN %d, the end of what this node has from the archive", of, c.Nodes[0].Durable.LSN)
-		return r
-	}
-	var promised wal.LSN // committed as far as anybody knows
-	var best wal.LSN
-	voters, members := 0, 0
-	for _, n := range c.Nodes {
-		promised = max(promised, n.Committed)
-		r.Known = r.Known || n.Node == c.Active
-	}
-	for _, n := range c.Nodes {
-		if n.Node == c.Active || n.Error != "" || !n.Voter || n.Epoch != c.Epoch {
-			continue
-		}
-		voters++
-		best = max(best, n.Durable.LSN)
-		if c.Sync.Has(n.Node) {
-			members++
-		}
-		if n.Durable.LSN >= promised {
-			r.Lossless = append(r.Lossless, n.Node)
-		}
-	}
-	if promised > best {
-		r.Records = uint64(promised - best)
-	}
-	enough := c.Sync.K > 0 && members >= len(c.Sync.Members)-c.Sync.K+1
-	switch {
-	case c.Active == "" && len(r.Lossless) == 0:
-		r.Statement = "there is no active, and no standby that answers is known to have every acked write"
-	case c.Active == "":
-		r.Statement = "there is no active; as far as the answering nodes know, " + strings.Join(r.Lossless, ", ") + " has every acked write"
-	case voters == 0:
-		r.Statement = "that cannot be told: no standby that answers has a log that counts"
-	case c.Sync.K == 0:
-		r.Statement = fmt.Sprintf("acked writes that no standby has yet (now %d): sync is 0, so an ack promises one disk only", r.Records)
-	case !enough:
-		r.Statement = fmt.Sprintf("no acked write, but too few standbys answer (%d of the %d that rule R5 needs) to prove it: a promotion would be refused without --allow-data-loss",
-			members, len(c.Sync.Members)-c.Sync.K+1)
-	default:
-		r.Statement = "nothing that was acked"
-		if len(r.Lossless) == 0 {
-			r.Statement = "nothing that was acked: the standbys that answer hold it together"
-		}
-	}
-	return r
 }
 
 // promoteResult turns a plan of the promotion rule into the words of the admin API.

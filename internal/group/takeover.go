@@ -3,11 +3,9 @@ package group
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"repld/failover"
@@ -17,78 +15,24 @@ import (
 	"repld/wal"
 )
 
-const (
-	// obstaclesEvery is how often a node looks whether it could be promoted, besides its log.
-	obstaclesEvery = 2 * time.Second
-	// tokenRounds is in how many of these looks the token's store is asked once whether it takes writes.
-	tokenRounds = 3
-)
-
 // Surveyed is what a node answers to a survey. Nodes of the first release answer without a stand, and ignore it.
 type Surveyed struct {
 	failover.Answer
 	Stand *failover.Stand `json:"stand,omitempty"`
 }
 
-// obstacles are what would keep this node from being promoted, besides its log, as of the last look: answers to a survey wait for no disk and no store.
-type obstacles struct {
-	unfit     atomic.Pointer[string]
-	unwritten atomic.Pointer[string]
-	outlook   atomic.Pointer[failover.Outlook] // what would follow, as of the last status; of use on the active
-}
-
-// writable is a token store that can tell whether a record could be written.
-type writable interface {
-	Writable(ctx context.Context) error
-}
-
-// seeHook looks for the program that has to allow promotions.
-func (o *obstacles) seeHook(command []string) {
-	unfit := ""
-	if len(command) > 0 {
-		if _, err := exec.LookPath(command[0]); err != nil {
-			unfit = fmt.Sprintf("its hook pre_promote cannot be run (%v); mend hooks.pre_promote there", err)
-		}
-	}
-	o.unfit.Store(&unfit)
-}
-
-// seeToken asks the token's store, if that is one which can tell.
-func (o *obstacles) seeToken(ctx context.Context, token failover.Store) {
-	unwritten := ""
-	if s, ok := token.(writable); ok {
-		ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
-		defer cancel()
-		if err := s.Writable(ctx); err != nil {
-			unwritten = err.Error()
-		}
-	}
-	o.unwritten.Store(&unwritten)
-}
-
-// obstacle says why a promotion of this node would be refused now whatever its log has, "" if it would not. The active needs none.
-func (g *Group) obstacle(ctx context.Context) string {
-	if g.Active() {
-		return ""
-	}
-	g.obstacles.seeHook(g.hooks.Options().PrePromote)
-	g.obstacles.seeToken(ctx, g.Token)
-	if why := admin.Value(g.obstacles.unwritten.Load()); why != "" {
-		return "the token cannot be written: " + why
-	}
-	return admin.Value(g.obstacles.unfit.Load())
-}
-
 // promotePlan tells how a promotion of this node would go now and, while the active still answers, how it would go without it.
 func (a API) promotePlan(ctx context.Context, opts failover.PromoteOptions) (admin.PromoteResult, error) {
 	p, err := a.Runner.Plan(ctx, opts)
-	if why := a.obstacle(ctx); why != "" && err == nil {
-		p.Allowed, p.Reasons = false, append(p.Reasons, why)
+	if !a.Active() { // the active needs no promotion
+		if why := a.obstacles.now(ctx); why != "" && err == nil {
+			p.Allowed, p.Reasons = false, append(p.Reasons, why)
+		}
 	}
 	r := a.promoteResult(p)
 	r.Plan, r.Already = true, a.Active()
 	if holder := a.OtherHolder(); holder != "" && r.Allowed && !opts.AllowDataLoss {
-		if why := failover.Unable(Prospect(ctx, a.o, a.surveyed(), a.Peers, a.Token, a.Members, holder), a.o.Name); why != "" {
+		if why := failover.Unable(a.prospect(ctx, holder), a.o.Name); why != "" {
 			r.WithoutActive = fmt.Sprintf("it would be refused if %s did not answer: %s", holder, why)
 		}
 	}
@@ -192,19 +136,15 @@ func noHeirs(active string, o failover.Outlook) string {
 	return fmt.Sprintf("if %s died now, nobody would take over: %s", active, strings.Join(o.Why, "; "))
 }
 
-// lookAhead keeps what this node says of its part in a failover true.
-func (g *Group) lookAhead(ctx context.Context) error {
-	t := time.NewTicker(obstaclesEvery)
-	defer t.Stop()
-	for round := 0; ; round++ {
-		g.obstacles.seeHook(g.hooks.Options().PrePromote)
-		if round%tokenRounds == 0 {
-			g.obstacles.seeToken(ctx, g.Token)
-		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return nil
-		}
+// prospect gathers the facts of a take-over from the node that is taken to be gone.
+func (g *Group) prospect(ctx context.Context, without string) failover.Prospect {
+	return Prospect(ctx, g.o, g.surveyed(), g.Peers, g.Token, g.Members, without)
+}
+
+// Stuck says why nobody would take over from holder by itself, "" if somebody would (R18).
+func (g *Group) Stuck(ctx context.Context, holder string) string {
+	if o := failover.TakeOver(g.prospect(ctx, holder)); o.Stuck() {
+		return noHeirs(holder, o)
 	}
+	return ""
 }
