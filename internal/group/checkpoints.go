@@ -2,8 +2,10 @@ package group
 
 import (
 	"context"
+	"time"
 
 	"repld/internal/operate/admin"
+	"repld/snapshot"
 )
 
 // Checkpoints implements admin.Copies: it lists the checkpoints of this node, after making one if that is asked for.
@@ -29,15 +31,15 @@ func (a API) Checkpoints(ctx context.Context, req admin.CheckpointsRequest, emit
 }
 
 // checkpointStatus is what status says of the ring.
-func (g *Group) checkpointStatus() *admin.CheckpointStatus {
-	all := g.Ring.List()
-	if len(all) == 0 && g.o.Checkpoints.Every <= 0 {
+func checkpointStatus(ring *snapshot.Ring, every time.Duration) *admin.CheckpointStatus {
+	all := ring.List()
+	if len(all) == 0 && every <= 0 {
 		return nil
 	}
-	s := &admin.CheckpointStatus{Count: len(all), Every: g.o.Checkpoints.Every}
+	s := &admin.CheckpointStatus{Count: len(all), Every: every}
 	if len(all) > 0 {
 		s.Newest, s.Created = all[0].Position, all[0].Created
 	}
-	s.Extra, _ = g.Ring.Extra() // what cannot be counted is 0: status goes on
+	s.Extra, _ = ring.Extra() // what cannot be counted is 0: status goes on
 	return s
 }

@@ -71,7 +71,7 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 // cutLog ends the log at start.Previous, having saved what comes after (R9), and returns the records up to CutAt, which have to be written again. A crash
 // before the epoch-start record leaves a log that is only shorter: the next promotion continues from a longer one, and the cut never was.
 func (g *Group) cutLog(start wal.EpochStart) ([]wal.Record, error) {
-	carried, err := g.carried(start)
+	carried, err := carriedBy(g.Log, start)
 	if err != nil {
 		return nil, err
 	}
@@ -83,12 +83,12 @@ func (g *Group) cutLog(start wal.EpochStart) ([]wal.Record, error) {
 	return carried, nil
 }
 
-// carried copies the records between start.Previous and CutAt: they share a frame with what is cut.
-func (g *Group) carried(start wal.EpochStart) (out []wal.Record, err error) {
+// carriedBy copies the records between start.Previous and CutAt: they share a frame with what is cut.
+func carriedBy(log *wal.Log, start wal.EpochStart) (out []wal.Record, err error) {
 	if start.CutAt == start.Previous.LSN {
 		return nil, nil
 	}
-	f, err := g.Log.FrameAt(start.CutAt)
+	f, err := log.FrameAt(start.CutAt)
 	if err != nil {
 		return nil, err
 	}

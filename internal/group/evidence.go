@@ -13,13 +13,13 @@ import (
 // askWitnesses asks the witnesses how far they saw the logs, while the data nodes are asked, too; the function that it returns waits for their answers. In a cluster of two data nodes nobody else
 // knows that the only one left was put back from an older copy (R11). Nothing else in the answers takes part in the promotion rule: epochs and sync sets are in the token that the witnesses
 // vote on. They are asked for a survey in the fence phase as well, which every version answers; an older one has seen nothing.
-func (g *Group) askWitnesses(ctx context.Context) (answers func() []failover.Answer) {
+func askWitnesses(ctx context.Context, witnesses *peers.Others, suspected func(string) bool) (answers func() []failover.Answer) {
 	done := make(chan []failover.Answer, 1)
 	go func() {
 		enough := func([]failover.Answer) bool { return true }
-		all := g.witnesses.Survey(ctx, false, peers.Terms{Suspected: g.Voter.Suspected, Enough: enough}, func(ctx context.Context, peer string) (a failover.Answer, err error) {
+		all := witnesses.Survey(ctx, false, peers.Terms{Suspected: suspected, Enough: enough}, func(ctx context.Context, peer string) (a failover.Answer, err error) {
 			for {
-				if err = g.witnesses.Call(ctx, peer, peers.PathSurvey, nil, &a); !errors.Is(err, peers.ErrUnreached) {
+				if err = witnesses.Call(ctx, peer, peers.PathSurvey, nil, &a); !errors.Is(err, peers.ErrUnreached) {
 					return failover.Answer{Role: failover.RoleWitness, Seen: a.Seen}, err
 				}
 				select { // a node that just started may be a moment from its session with the witness

@@ -86,6 +86,7 @@ type Group struct {
 	leases     *leases
 	terms      *terms
 	Gossip     *gossip
+	aside      *aside
 	Driller    *drill.Driller
 	Handover   *switchover.Source
 	Schedule   *switchover.Schedule
@@ -101,7 +102,6 @@ type Group struct {
 	audience audience
 	serving  serving
 	gaveUp   atomic.Pointer[peers.NodeState] // an epoch that was granted here, and its holder, who has given it up since
-	setAside atomic.Pointer[wal.Position]    // failover.Answer.SetAside
 
 	replayTook atomic.Int64 // nanoseconds, of the newest promotion
 	started    time.Time
@@ -165,7 +165,8 @@ func (g *Group) acked(standby string, a replicate.Ack) {
 
 func (g *Group) regressed(standby string, r replicate.Regress) {
 	g.logger.Warn("standby lost records that it had acked", "standby", standby, "had", r.Had, "has", r.Has, "reason", r.Reason)
-	g.regressEvent(standby, r)
+	g.events.Record(events.Repair, "standby lost records that it had acked", slog.String("standby", standby), slog.Uint64("had", uint64(r.Had)),
+		slog.Uint64("has", uint64(r.Has)), slog.String("reason", r.Reason))
 	g.Commit.Update(func(c *replicate.CommitRule) { c.Forget(standby) })
 }
 

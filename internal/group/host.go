@@ -25,7 +25,7 @@ func (g *Group) Answer() failover.Answer {
 	a.Doubt = g.Recovery.Doubt && !a.Voter
 	a.Role = g.Runner.Role()
 	a.Position = g.Log.Durable()
-	a.SetAside = *g.setAside.Load()
+	a.SetAside = *g.aside.end.Load()
 	a.Committed = g.Commit.LSN()
 	a.Applied = g.State.Applied().LSN
 	a.Held = g.Hold.Since() != nil
@@ -44,7 +44,7 @@ func (h host) Survey(ctx context.Context) []failover.Answer {
 	if h.mayShrink() {
 		next.K = 0 // an epoch may begin with fewer copies: then the one that is gone is no reason to wait either
 	}
-	witnessed := h.askWitnesses(ctx)
+	witnessed := askWitnesses(ctx, h.witnesses, h.Voter.Suspected)
 	all := h.Peers.Survey(ctx, false, h.surveyTerms(0, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
 		err = h.Peers.Call(ctx, peer, peers.PathSurvey, nil, &a)
 		return a, err
@@ -72,7 +72,7 @@ func (h host) StopFollowing(ctx context.Context) error {
 // FencePeers implements failover.Host.
 func (h host) FencePeers(ctx context.Context, epoch wal.Epoch, candidate string, next wal.SyncSet) []failover.Answer {
 	h.Guard.Cleared() // whoever was promoted while this process stood still in the past does not grant this epoch
-	witnessed := h.askWitnesses(ctx)
+	witnessed := askWitnesses(ctx, h.witnesses, h.Voter.Suspected)
 	all := h.Peers.Survey(ctx, true, h.surveyTerms(epoch, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
 		err = h.Peers.Call(ctx, peer, peers.PathFence, peers.FenceRequest{Epoch: epoch, Candidate: candidate, Sync: next}, &a)
 		return a, err
@@ -155,7 +155,7 @@ func (h host) OpenClients(epoch wal.Epoch) {
 		h.node.Fail(err)
 		return
 	}
-	overlay := h.evaluator(st)
+	overlay := readers{h.Peers}.evaluator(st)
 	h.State.Release()
 	w := h.writer.Load()
 	if w == nil || h.Fence.Epoch() != epoch || h.Holder() != h.o.Name {

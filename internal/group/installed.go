@@ -47,26 +47,3 @@ func (g *Group) installed(m snapshot.Manifest) {
 	g.events.Record(events.Snapshot, "snapshot installed", slog.String("from", from), slog.Any("position", m.Position), slog.Int64("bytes", m.Bytes()))
 	g.applier.Kick()
 }
-
-// alarmAside is raised while there is no room for a copy of records that the new history does not have.
-const alarmAside = "diverged-no-room"
-
-// diverged is called when a piece of the log was saved.
-func (g *Group) diverged(d wal.Diverged) {
-	g.Alarms.Clear(alarmAside)
-	g.noteAside(d)
-	g.logger.Warn("records that the new history does not have are set aside", "path", d.Path, "from", d.From, "to", d.To, "records", d.Records)
-	g.divergedEvent(d)
-}
-
-// noteAside remembers the most advanced end that was set aside. The pieces in diverged/ say it after a restart; without them this node may look like an older copy of itself, and does not count until
-// it has followed an active.
-func (g *Group) noteAside(pieces ...wal.Diverged) {
-	end := admin.Value(g.setAside.Load())
-	for _, d := range pieces {
-		if d.To.Ahead(end) {
-			end = d.To
-		}
-	}
-	g.setAside.Store(&end)
-}

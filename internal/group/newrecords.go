@@ -1,6 +1,7 @@
 package group
 
 import (
+	"repld/internal/group/peers"
 	"repld/internal/kv"
 	"repld/internal/redis/resp"
 )
@@ -11,10 +12,13 @@ import (
 // newRecords is the version of the protocol between nodes whose programs know them.
 const newRecords = 3
 
+// readers are the other data nodes, as those who have to read what is written here.
+type readers struct{ *peers.Others }
+
 // allowNewRecords is asked before the first of them is written.
-func (g *Group) allowNewRecords() error {
-	for _, peer := range g.Peers.Data() {
-		spoke := g.Peers.Mesh.Spoke(peer)
+func (r readers) allowNewRecords() error {
+	for _, peer := range r.Data() {
+		spoke := r.Mesh.Spoke(peer)
 		if spoke >= newRecords {
 			continue
 		}
@@ -24,22 +28,22 @@ func (g *Group) allowNewRecords() error {
 		}
 		return resp.Errorf("ERR", "lists, hashes, sets, sorted sets and databases other than 0 can be written once all data nodes know them, and node %s %s. Nothing was done", peer, why)
 	}
-	g.requireNewRecords()
+	r.requireNewRecords()
 	return nil
 }
 
-func (g *Group) requireNewRecords() {
-	for _, peer := range g.Peers.Data() {
-		g.Peers.Mesh.Require(peer, newRecords)
+func (r readers) requireNewRecords() {
+	for _, peer := range r.Data() {
+		r.Mesh.Require(peer, newRecords)
 	}
 }
 
 // evaluator makes what evaluates writes on the state that is open.
-func (g *Group) evaluator(st *kv.Store) *kv.Sequencer {
+func (r readers) evaluator(st *kv.Store) *kv.Sequencer {
 	if st.NewRecords() {
-		g.requireNewRecords()
+		r.requireNewRecords()
 	}
 	q := st.NewSequencer()
-	q.Allow(g.allowNewRecords)
+	q.Allow(r.allowNewRecords)
 	return q
 }

@@ -93,7 +93,8 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 	if err != nil {
 		g.logger.Warn("what was set aside is not all known", "error", err)
 	}
-	g.noteAside(pieces...)
+	g.aside = &aside{alarms: g.Alarms, events: g.events, logger: g.logger}
+	g.aside.note(pieces...)
 	g.Commit.Reset(g.Store.KnownCommitted())
 	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.QueueBytes), o.CommitTimeout, backend.ReadOnly(g.Fence.Epoch(), g.Holder()))
 	if err := g.openHold(); err != nil {
@@ -195,7 +196,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Applied: g.State.Applied,
 		Voter: g.Fence.Voter, SetVoter: g.SetVoter, Rebuild: g.State.Lacking,
 		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.Learned(lsn) },
-		OnDiverged:  g.diverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
+		OnDiverged:  g.aside.diverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
 		ReplaceState: g.replaceByActive, StateDir: g.Path(store.SeedPart), Rewind: g.Store.Rewind, Epochs: g.epochsOf,
 		Logger: g.logger,
 	})
@@ -213,7 +214,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 	if err != nil {
 		return err
 	}
-	g.witness()
+	g.keepJournal()
 	if err := g.newFailover(mesh); err != nil {
 		return err
 	}
@@ -239,4 +240,23 @@ func (g *Group) Close() error {
 		errs = append(errs, g.Fence.Close())
 	}
 	return errors.Join(errs...)
+}
+
+// keepJournal notes what the parts of the group tell of themselves.
+func (g *Group) keepJournal() {
+	g.Runner.Subscribe((&roleWatch{events: g.events}).changed)
+	g.Fence.OnRise(func(e wal.Epoch, holder string) {
+		g.events.Record(events.Epoch, "epoch promised", slog.Uint64("epoch", uint64(e)), slog.String("holder", holder))
+	})
+}
+
+// began notes how this life begins.
+func (g *Group) began() {
+	g.logger.Info("node opened", "incarnation", g.node.Identity.Incarnation, "epoch", g.Fence.Epoch(), "log", g.Log.End(), "applied", g.State.Applied(), "clean", g.Recovery.Clean)
+	g.events.Record(events.Start, "node opened", slog.String("node", g.o.Name), slog.String("version", g.o.Version), slog.String("incarnation", g.node.Identity.Incarnation),
+		slog.Uint64("epoch", uint64(g.Fence.Epoch())), slog.String("holder", g.Holder()), slog.Any("log_end", g.Log.End()),
+		slog.Uint64("applied", uint64(g.State.Applied().LSN)), slog.Bool("clean", g.Recovery.Clean))
+	if g.Recovery.Doubt {
+		g.events.Record(events.Repair, "damaged tail of the log was cut", slog.Any("log_end", g.Log.End()))
+	}
 }

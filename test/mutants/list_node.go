@@ -47,7 +47,7 @@ var nodeMutants = []Mutant{
 		Find:    "	a.Seen = g.Sightings.All()\n",
 		Replace: "", Layers: layers(nodeTests.only("TestOlderCopy"))},
 	{Name: "aside-not-told", Rule: "R11", Critical: false, File: "internal/group/host.go",
-		Find:    "	a.SetAside = *g.setAside.Load()\n",
+		Find:    "	a.SetAside = *g.aside.end.Load()\n",
 		Replace: "", Layers: layers(nodeTests.only("TestGivenUpRecordsAreKept"))},
 	{Name: "sightings-not-kept", Rule: "R11", Critical: true, File: "internal/group/election/sightings.go",
 		Find:    "Position: b.Position}\n	s.mu.changed = true",
