@@ -15,14 +15,14 @@ func (a API) Checkpoints(ctx context.Context, req admin.CheckpointsRequest, emit
 		return admin.Value(end.Checkpoints), err
 	}
 	if req.Create {
-		if _, err := a.Ring.Take(ctx); err != nil {
+		if _, err := a.Store.Ring.Take(ctx); err != nil {
 			return admin.CheckpointsResult{}, err
 		}
 	}
-	extra, err := a.Ring.Extra()
+	extra, err := a.Store.Ring.Extra()
 	out := admin.CheckpointsResult{Node: a.o.Name, Extra: extra, Checkpoints: []admin.Checkpoint{}}
 	start := a.Group.Log.Start().LSN
-	for _, c := range a.Ring.List() {
+	for _, c := range a.Store.Ring.List() {
 		out.Checkpoints = append(out.Checkpoints, admin.Checkpoint{
 			ID: c.ID, Position: c.Position, Created: c.Created, Files: len(c.Files), Bytes: c.Bytes(), Digest: c.Digest, Keys: c.Keys, Dir: c.Dir, Rewind: c.Position.LSN >= start && a.Store.Ours(c.Position),
 		})

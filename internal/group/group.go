@@ -27,86 +27,91 @@ import (
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
 	"repld/replicate"
-	"repld/snapshot"
 	"repld/wal"
 )
 
-// Group is one replicated log with its state and its epoch: the parts, and how they are tied together. Who may write is the runner's business,
-// for whom the group is the failover.Host (host.go); what clients see is in backend.go.
+// Group is one replicated log with its state and its epoch: a list of parts, and the calls between them that no part can make alone. Parts do not know the Group: each is handed what it needs
+// (open.go, parts.go, auto.go). Four types show the whole to somebody else: host to the role machine, ballot to the voter, forClients to sessions, API to people.
 type Group struct {
-	o      *Options
-	node   Node
-	dir    string
-	logger *slog.Logger
+	o       *Options
+	node    Node
+	dir     string
+	started time.Time
 
-	Fence      *failover.Fence
-	Members    *election.Members
-	membership *membership.Changes
-	Token      failover.Store
-	closeTok   func() error
-	Raft       *raftstore.Store // the token store, when it is raft
-	Store      *store.Store
-	Log        *wal.Log // the store's, as are recovery, state, applier and ring
-	Recovery   wal.Recovery
-	State      *store.State
-	Commit     *writes.Commit
-	Seq        *writes.Sequencer
-	applier    *store.Applier
-	Repairs    *repair.Ledger
-	phases     *writes.Phases
-	digests    *verify.Digests
+	// What people are told, and asked.
+	logger     *slog.Logger
 	Alarms     *alarms.Board
 	events     *events.Log
 	hooks      *hooks.Runner
-	Guard      *clocks.PauseGuard
-	clocks     *clocks.Nodes
-	Hold       *hold
-	Peers      *peers.Others // that hold data
-	witnesses  *peers.Others
-	Roster     *peers.Roster
-	Sender     *replicate.Sender
-	Receiver   *replicate.Receiver
-	Follower   *follower
-	Archiver   *copies.Archiver
-	Ring       *snapshot.Ring
-	ship       *copies.Shipper // nil unless this node lives from an archive
-	seeder     *copies.Seeder
-	Runner     *failover.Runner
-	Lease      *election.Lease
-	Voter      *election.Voter
-	probe      *probe.Probe
-	verifier   *verify.Verifier
-	History    *history.History
-	Intake     *intake.Intake
-	expirer    *expiry.Expirer
-	syncSet    *syncset.Keeper
-	Gate       *gate
 	prePromote *prePromote
-	accord     *accord
-	leases     *leases
-	terms      *terms
+
+	// The disk.
+	Store   *store.Store
+	Log     *wal.Log // the store's, as is State
+	State   *store.State
+	Hold    *hold
+	aside   *aside
+	Scrub   *repair.Scrubber
+	Repairs *repair.Ledger
+
+	// The way of a write.
+	Gate     *gate
+	Seq      *writes.Sequencer
+	writer   atomic.Pointer[wal.Writer] // of the epoch that this node holds
+	Commit   *writes.Commit
+	phases   *writes.Phases
+	audience audience
+	expirer  *expiry.Expirer
+	Intake   *intake.Intake
+
+	// Other nodes, and the log between them.
+	Peers     *peers.Others // that hold data
+	witnesses *peers.Others
+	Roster    *peers.Roster
+	Sender    *replicate.Sender
+	serving   serving
+	syncSet   *syncset.Keeper
+	Receiver  *replicate.Receiver
+	Follower  *follower
+
+	// The epoch and the role.
+	Fence      *failover.Fence
+	Token      failover.Store
+	closeTok   func() error
+	Raft       *raftstore.Store // the token store, when it is raft
+	Runner     *failover.Runner
 	Gossip     *gossip
-	aside      *aside
-	Driller    *drill.Driller
+	gaveUp     atomic.Pointer[peers.NodeState] // an epoch that was granted here, and its holder, who has given it up since
+	replayTook atomic.Int64                    // nanoseconds, of the newest promotion
 	Handover   *switchover.Source
 	Schedule   *switchover.Schedule
 	successor  *switchover.Target
-	obstacles  *obstacles
-	outlook    atomic.Pointer[failover.Outlook] // what would follow the active, as of the last status
 
-	Maintenance *maintenance
+	// Who votes, who is alive, and until when the active may answer.
+	Members     *election.Members
+	membership  *membership.Changes
+	terms       *terms
+	Voter       *election.Voter
 	Sightings   election.Sightings
-	stopping    atomic.Bool // this node is on its way out
-	Scrub       *repair.Scrubber
+	Maintenance *maintenance
+	Lease       *election.Lease
+	leases      *leases
+	Guard       *clocks.PauseGuard
+	clocks      *clocks.Nodes
+	probe       *probe.Probe
+	accord      *accord
+	obstacles   *obstacles
+	outlook     atomic.Pointer[failover.Outlook] // what would follow the active, as of the last status
+	stopping    atomic.Bool                      // this node is on its way out
 
-	audience audience
-	serving  serving
-	gaveUp   atomic.Pointer[peers.NodeState] // an epoch that was granted here, and its holder, who has given it up since
-
-	replayTook atomic.Int64 // nanoseconds, of the newest promotion
-	started    time.Time
-
-	writer atomic.Pointer[wal.Writer] // of the epoch that this node holds
+	// Copies, and proof that they agree.
+	Archiver *copies.Archiver
+	seeder   *copies.Seeder
+	ship     *copies.Shipper // nil unless this node lives from an archive
+	digests  *verify.Digests
+	verifier *verify.Verifier
+	History  *history.History
+	Driller  *drill.Driller
 }
 
 // nodes lists all that may hold data, by hearsay too, this one first.
@@ -134,7 +139,7 @@ func (g *Group) Holder() string { return g.Fence.Holder() }
 // committedMoved is called with the commit lock held whenever the committed LSN rose: the applier applies, the standbys are told.
 func (g *Group) committedMoved() {
 	g.phases.Committed(g.Commit.LSN())
-	g.applier.Kick()
+	g.Store.Applier.Kick()
 	if g.serving.epoch() != 0 {
 		g.Sender.CommittedChanged()
 	}

@@ -22,7 +22,7 @@ var _ failover.Host = host{}
 func (g *Group) Answer() failover.Answer {
 	a := g.Fence.State().Answer(g.o.Name)
 	a.Incarnation = g.node.Identity.Incarnation
-	a.Doubt = g.Recovery.Doubt && !a.Voter
+	a.Doubt = g.Store.Recovery.Doubt && !a.Voter
 	a.Role = g.Runner.Role()
 	a.Position = g.Log.Durable()
 	a.SetAside = *g.aside.end.Load()
@@ -117,14 +117,14 @@ func (h host) StartEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, er
 
 // Replay implements failover.Host: it applies all that the log holds, ignoring the delay of a lagged standby.
 func (h host) Replay(ctx context.Context, progress func(string)) error {
-	h.applier.Hurry(true)
+	h.Store.Applier.Hurry(true)
 	target := h.Commit.LSN()
 	from, began := h.State.Applied().LSN, time.Now()
 	last := from
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	done := make(chan struct{})
-	h.applier.Notify(target, done)
+	h.Store.Applier.Notify(target, done)
 	for {
 		select {
 		case <-done:
@@ -244,7 +244,7 @@ func (h host) Follow(holder string, epoch wal.Epoch) {
 	if holder == "" {
 		holder = h.OtherHolder() // an attempt that changed nothing: go on as before
 	}
-	h.applier.Hurry(false)
+	h.Store.Applier.Hurry(false)
 	h.Seq.Refuse(backend.ReadOnly(epoch, holder))
 	h.Follower.follow(holder)
 }

@@ -45,5 +45,5 @@ func (g *Group) installed(m snapshot.Manifest) {
 	}
 	g.seeder.Installed(admin.SeedStatus{From: from, Snapshot: m.ID, Position: m.Position, At: time.Now()})
 	g.events.Record(events.Snapshot, "snapshot installed", slog.String("from", from), slog.Any("position", m.Position), slog.Int64("bytes", m.Bytes()))
-	g.applier.Kick()
+	g.Store.Applier.Kick()
 }

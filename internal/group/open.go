@@ -158,8 +158,8 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 	if err != nil {
 		return err
 	}
-	g.Log, g.State, g.applier, g.Ring, g.Recovery = g.Store.Log, g.Store.State, g.Store.Applier, g.Store.Ring, g.Store.Recovery
-	if g.Recovery.Doubt && len(o.Peers) > 0 && g.Fence.Voter() {
+	g.Log, g.State = g.Store.Log, g.Store.State
+	if g.Store.Recovery.Doubt && len(o.Peers) > 0 && g.Fence.Voter() {
 		g.logger.Warn("log tail was damaged and cut: this node does not vote for data until a peer has shown it that nothing is missing", "end", g.Log.End())
 		return g.Fence.SetVoter(false)
 	}
@@ -252,11 +252,11 @@ func (g *Group) keepJournal() {
 
 // began notes how this life begins.
 func (g *Group) began() {
-	g.logger.Info("node opened", "incarnation", g.node.Identity.Incarnation, "epoch", g.Fence.Epoch(), "log", g.Log.End(), "applied", g.State.Applied(), "clean", g.Recovery.Clean)
+	g.logger.Info("node opened", "incarnation", g.node.Identity.Incarnation, "epoch", g.Fence.Epoch(), "log", g.Log.End(), "applied", g.State.Applied(), "clean", g.Store.Recovery.Clean)
 	g.events.Record(events.Start, "node opened", slog.String("node", g.o.Name), slog.String("version", g.o.Version), slog.String("incarnation", g.node.Identity.Incarnation),
 		slog.Uint64("epoch", uint64(g.Fence.Epoch())), slog.String("holder", g.Holder()), slog.Any("log_end", g.Log.End()),
-		slog.Uint64("applied", uint64(g.State.Applied().LSN)), slog.Bool("clean", g.Recovery.Clean))
-	if g.Recovery.Doubt {
+		slog.Uint64("applied", uint64(g.State.Applied().LSN)), slog.Bool("clean", g.Store.Recovery.Clean))
+	if g.Store.Recovery.Doubt {
 		g.events.Record(events.Repair, "damaged tail of the log was cut", slog.Any("log_end", g.Log.End()))
 	}
 }

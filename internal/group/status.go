@@ -43,7 +43,7 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 	if g.ship.Shipping() {
 		g.ship.Status(&s)
 	}
-	s.Hold, s.Archive, s.Checkpoints, s.Verified = g.Hold.Since(), g.Archiver.Status(), checkpointStatus(g.Ring, g.o.Checkpoints.Every), g.verifier.Last()
+	s.Hold, s.Archive, s.Checkpoints, s.Verified = g.Hold.Since(), g.Archiver.Status(), checkpointStatus(g.Store.Ring, g.o.Checkpoints.Every), g.verifier.Last()
 	s.Drill = g.Driller.Last()
 	g.seeder.Status(&s)
 	s.Lag.ApplyRecords = uint64(s.Durable.LSN - min(s.Applied.LSN, s.Durable.LSN))

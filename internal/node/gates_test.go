@@ -98,7 +98,7 @@ func TestDoubtfulLogDoesNotVote(t *testing.T) {
 	c.disks["b"] = left
 	for range 2 {
 		n := c.open("b")
-		doubt, votes := n.group.Recovery.Doubt, n.votes()
+		doubt, votes := n.group.Store.Recovery.Doubt, n.votes()
 		errorless(t, n.Close())
 		if !doubt || votes {
 			t.Fatalf("doubt %t, votes %t", doubt, votes)

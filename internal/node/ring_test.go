@@ -110,7 +110,7 @@ func TestRewindToCheckpoint(t *testing.T) {
 	if n := a.NodeStatus().Diverged; n != 1 {
 		t.Errorf("%d suffixes set aside", n)
 	}
-	for _, cp := range a.Ring.List() {
+	for _, cp := range a.Store.Ring.List() {
 		if !a.Store.Ours(cp.Position) {
 			t.Errorf("a checkpoint of the history that was given up is kept: %s", cp.Position)
 		}
@@ -133,7 +133,7 @@ func TestRewindBehindTrim(t *testing.T) {
 	a := c.nodes["a"]
 	a.mustSet("one")
 	at := a.checkpoint(t).Position
-	held, ok := a.group.Ring.Acquire(func(m snapshot.Manifest) bool { return m.Position == at })
+	held, ok := a.group.Store.Ring.Acquire(func(m snapshot.Manifest) bool { return m.Position == at })
 	if !ok {
 		t.Fatal("no checkpoint")
 	}
@@ -156,7 +156,7 @@ func TestRewindImpossible(t *testing.T) {
 	t.Parallel()
 	c := parted(t, nil)
 	a := c.nodes["a"].group
-	for _, cp := range a.Ring.List() {
+	for _, cp := range a.Store.Ring.List() {
 		table := slices.MaxFunc(cp.Files, func(x, y snapshot.File) int { return cmp.Compare(x.Size, y.Size) })
 		f, err := c.disks["a"].Create(c.disks["a"].PathJoin(cp.Dir, table.Name), vfs.WriteCategoryUnspecified)
 		if err != nil {
@@ -230,7 +230,7 @@ func TestCheckpointsGoFirst(t *testing.T) {
 	})
 	until(t, func() error { // short, but not so short that writes are refused; the node itself takes space, too
 		disk.SetCapacity(disk.Used() + 3<<20)
-		if n := len(a.group.Ring.List()); n > 0 {
+		if n := len(a.group.Store.Ring.List()); n > 0 {
 			return fmt.Errorf("%d checkpoints are kept on a disk that is short", n)
 		}
 		if !a.group.Store.IsShort() {
@@ -241,7 +241,7 @@ func TestCheckpointsGoFirst(t *testing.T) {
 	disk.SetCapacity(1 << 30)
 	a.mustSet("goes on")
 	until(t, func() error {
-		if len(a.group.Ring.List()) == 0 {
+		if len(a.group.Store.Ring.List()) == 0 {
 			return errors.New("no checkpoint after there was room again")
 		}
 		return nil
@@ -273,7 +273,7 @@ func TestRingOfAnotherHistory(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.start()
-	if all := c.nodes["a"].group.Ring.List(); len(all) != 1 || all[0].ID != good.ID {
+	if all := c.nodes["a"].group.Store.Ring.List(); len(all) != 1 || all[0].ID != good.ID {
 		t.Fatalf("kept %+v", all)
 	}
 }

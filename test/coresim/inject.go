@@ -197,7 +197,7 @@ func (s *Sim) command(n, peer *node, e Event) {
 	}
 }
 
-// switchover is group.switchover: from an active to a standby that is ready.
+// switchover is switchover.Source.Run: from an active to a standby that is ready.
 func (s *Sim) switchover(to *node) {
 	for _, a := range s.open() {
 		p := a.proc

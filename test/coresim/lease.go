@@ -31,7 +31,7 @@ func (p *proc) leaseTerms() {
 	p.voter.lease.Terms(p.majority(), p.syncSets(), p.n.clock())
 }
 
-// outlastOlder is group.outlastOlder: done is called when no older active can answer reads any more.
+// outlastOlder is leases.outlastOlder of package group: done is called when no older active can answer reads any more.
 func (p *proc) outlastOlder(j *job, done func(bool)) {
 	v := p.voter
 	if v == nil || p.s.mutant(NoOutlast) {

@@ -42,7 +42,7 @@ func (n *node) promised() failover.Mono {
 	return max(mono(n.lease), failover.Mono(n.disk.members.Lease))
 }
 
-// beginTerms is group.beginTerms.
+// beginTerms is terms.begin of package group.
 func (p *proc) beginTerms(epoch wal.Epoch) {
 	d, firm := p.n.disk, p.s.firm
 	if firm != nil && firm.Newer(d.members) && p.s.stats.Consented+p.s.stats.Excused == 0 && !p.s.copies {
@@ -52,7 +52,7 @@ func (p *proc) beginTerms(epoch wal.Epoch) {
 	p.voter.lease.Ask(d.members.Asked(p.n.name), p.n.clock())
 }
 
-// termsKnown is group.termsKnown.
+// termsKnown is terms.known of package group.
 func (p *proc) termsKnown() {
 	m := p.n.disk.members
 	if p.mayRead() && len(m.Former) > 0 && !m.Parts() && m.Unspread(p.spread()) == "" && m.Holder == p.n.name && m.Epoch == p.fence.Epoch() {
