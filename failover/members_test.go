@@ -279,3 +279,23 @@ func TestGoldenMembers(t *testing.T) {
 		}
 	}
 }
+
+// R16: until the voters of before know the new terms, a candidate needs a majority of them, too.
+func TestTermsElect(t *testing.T) {
+	m := new(Members).Begin(3, "a", []string{"a", "b", "c"}, true, 5e8).Begin(4, "c", []string{"a", "b", "c", "d", "e"}, true, 5e8)
+	for _, x := range []struct {
+		terms         *Members
+		away, support []string
+		want          bool
+	}{
+		{m, nil, []string{"b", "c", "d"}, true},
+		{m, nil, []string{"c", "d", "e"}, false}, // a and b may elect another one
+		{m, nil, []string{"a", "b"}, false},
+		{m, []string{"a", "b"}, []string{"c", "d"}, true},
+		{m.Known(), nil, []string{"c", "d", "e"}, true},
+	} {
+		if got := x.terms.Elects(x.away, func(n string) bool { return slices.Contains(x.support, n) }); got != x.want {
+			t.Errorf("%v elect without %v, former voters %v: %t", x.support, x.away, x.terms.Former, got)
+		}
+	}
+}
