@@ -17,7 +17,7 @@ import (
 // accord promotes this node when the voters support it and no person has asked.
 type accord struct {
 	o       *Options
-	shrinks bool // an epoch may begin with fewer copies than configured
+	shrinks func() bool // an epoch may begin with fewer copies than configured
 	hook    *prePromote
 	runner  *failover.Runner
 	voter   *election.Voter
@@ -36,7 +36,7 @@ func (a *accord) promote(ctx context.Context, m failover.Promote) error {
 		return errors.New("a person promotes this node")
 	}
 	say := func(text string) { a.logger.Info("promotion", "progress", text) }
-	opts := failover.PromoteOptions{Reason: m.Reason, Vacant: true, Shrink: a.shrinks}
+	opts := failover.PromoteOptions{Reason: m.Reason, Vacant: true, Shrink: a.shrinks()}
 	if err := a.askForVotes(ctx, m.Vacant, opts, say); err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	}
 	g.Voter = v
 	g.prePromote = &prePromote{hooks: g.hooks, fence: g.Fence, log: g.Log, active: g.Active}
-	g.accord = &accord{o: o, shrinks: g.mayShrink(), hook: g.prePromote, runner: g.Runner, voter: v, log: g.Log, logger: g.logger}
+	g.accord = &accord{o: o, shrinks: g.mayShrink, hook: g.prePromote, runner: g.Runner, voter: v, log: g.Log, logger: g.logger}
 	g.leases = &leases{o: o, lease: g.Lease, voter: v, fence: g.Fence, runner: g.Runner, active: g.Active, elected: g.majorityLease, consented: &g.accord.consented, logger: g.logger}
 	g.membership = g.newChanges()
 	g.terms = &terms{
