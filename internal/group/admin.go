@@ -54,7 +54,7 @@ func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(ad
 		return a.promoteToMoment(ctx, req, opts, emit)
 	}
 	if !a.Active() || req.Sync != nil {
-		if lost := a.noMajority(ctx); lost != nil {
+		if lost := a.quorum.noMajority(ctx); lost != nil {
 			return a.promoteSurvivor(ctx, lost, req, opts, emit)
 		}
 	}
@@ -64,7 +64,7 @@ func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(ad
 	}
 	r, err := a.promoteOrPlan(ctx, req.Plan, opts, emit)
 	if failed := (*admin.Error)(nil); errors.As(err, &failed) && failed.Code == admin.CodeFailed {
-		if lost := a.noMajority(ctx); lost != nil { // it was lost so lately that nobody knew before
+		if lost := a.quorum.noMajority(ctx); lost != nil { // it was lost so lately that nobody knew before
 			return a.promoteSurvivor(ctx, lost, req, opts, emit)
 		}
 	}

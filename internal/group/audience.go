@@ -2,9 +2,7 @@ package group
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
-	"time"
 
 	"repld/internal/kv"
 	"repld/internal/redis/replica"
@@ -15,9 +13,6 @@ import (
 
 // audience is the server that the clients have, if there is one yet. It hears what becomes of their keys.
 type audience struct{ atomic.Pointer[server.Server] }
-
-// Serves tells which server that is.
-func (g *Group) Serves(clients *server.Server) { g.audience.Store(clients) }
 
 // applied is told of frames that have become visible.
 func (a *audience) applied(frames []*wal.Frame) {
@@ -62,21 +57,6 @@ func (a *audience) opened() {
 	if s := a.Load(); s != nil {
 		s.Opened()
 	}
-}
-
-// setting is server.Options.Setting.
-func (g *Group) setting(name string) (value string, ok bool) {
-	st, err := g.State.Acquire()
-	if err != nil {
-		return "", false
-	}
-	defer g.State.Release()
-	v := st.View(time.Now())
-	value, ok, err = v.Setting(name)
-	if err = errors.Join(err, v.Close()); err != nil {
-		g.logger.Warn("setting not read", "name", name, "error", err)
-	}
-	return value, ok && err == nil
 }
 
 // resigned is told that this node is not the active any more.

@@ -32,7 +32,7 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	g.Lease = election.NewLease(failover.LeaseOptions{
 		Voters: o.PeerNames(), Majority: g.majorityLease(), Length: failover.Mono(f.Lease), Margin: leaseMargin(f.Lease),
 	}, clock, func() election.LeaseTerms {
-		return election.LeaseTerms{Majority: g.majorityLease(), Voters: g.Members.Get().Voting(o.PeerNames()), Away: g.away(), Sets: g.syncSets()}
+		return election.LeaseTerms{Majority: g.majorityLease(), Voters: g.Members.Get().Voting(o.PeerNames()), Away: g.quorum.away(), Sets: g.syncSets()}
 	})
 	b := &ballot{Group: g}
 	v, err := election.New(election.Options{
@@ -107,7 +107,7 @@ func (g *Group) self() failover.Self {
 			Priority: g.o.Failover.Priority, Zone: g.o.Failover.Zone, Sick: g.probe.Sick(), Full: g.Seq.IsShort(), Paused: g.Maintenance.Get(), Linked: peers.Linked(g.Peers.Mesh), Members: g.Members.Get(),
 		},
 		Seen: g.accord.exposure.Seen(),
-		Away: g.away(),
+		Away: g.quorum.away(),
 	}
 }
 

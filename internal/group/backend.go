@@ -3,6 +3,7 @@ package group
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"strconv"
 	"sync"
@@ -230,4 +231,19 @@ func (b *forClients) Receipt(lsn wal.LSN) (wal.Position, error) { return b.Histo
 // InHistory implements backend.Historian.
 func (b *forClients) InHistory(p wal.Position) (backend.Verdict, string) {
 	return b.History.InHistory(p)
+}
+
+// setting is server.Options.Setting.
+func (g *Group) setting(name string) (value string, ok bool) {
+	st, err := g.State.Acquire()
+	if err != nil {
+		return "", false
+	}
+	defer g.State.Release()
+	v := st.View(time.Now())
+	value, ok, err = v.Setting(name)
+	if err = errors.Join(err, v.Close()); err != nil {
+		g.logger.Warn("setting not read", "name", name, "error", err)
+	}
+	return value, ok && err == nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"repld/internal/group/drill"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -27,20 +26,6 @@ func (a API) Drill(ctx context.Context, req admin.DrillRequest, emit func(admin.
 		return admin.Value(end.Drill), err
 	}
 	return a.Driller.Drill(ctx, false, func(line string) { emit(admin.Event{Message: line}) })
-}
-
-// newDriller makes what drills on this node.
-func (g *Group) newDriller() *drill.Driller {
-	o := drill.Options{
-		Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, Others: len(g.o.Peers), FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve,
-		Every: g.o.Drill.Every, Command: g.o.Drill.Command, Timeout: g.o.Drill.Timeout, RTO: g.o.Drill.RTO, RPO: g.o.Drill.RPO, Stage: g.o.Drill.Stage,
-		Store: g.Store, Log: wal.Options{SegmentBytes: g.o.SegmentBytes, MaxFrameBytes: g.o.MaxFrameBytes}, Peers: g.Peers, Host: g, Open: func(s drill.Sandbox) (drill.Fork, error) { return g.node.Fork(g.o, s) },
-		Alarms: g.Alarms, Events: g.events, Logger: g.logger,
-	}
-	if g.o.elects() {
-		o.Detect = g.o.Failover.Suspect
-	}
-	return drill.New(o)
 }
 
 // Served is the epoch that this node serves in, how many keys it has, and how long its log took to replay.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"repld/internal/group/peers"
 	"repld/wal"
 )
 
@@ -14,10 +15,10 @@ const peerEpochs = "/peer/v1/epochs"
 const epochsWait = 5 * time.Second
 
 // epochsOf asks a peer for the history of epochs of its log.
-func (g *Group) epochsOf(ctx context.Context, peer string) (wal.Epochs, error) {
+func epochsOf(ctx context.Context, others *peers.Others, peer string) (wal.Epochs, error) {
 	ctx, cancel := context.WithTimeout(ctx, epochsWait)
 	defer cancel()
 	var e wal.Epochs
-	err := g.Peers.Call(ctx, peer, peerEpochs, nil, &e)
+	err := others.Call(ctx, peer, peerEpochs, nil, &e)
 	return e, err
 }

@@ -79,6 +79,7 @@ type Group struct {
 	Token      failover.Store
 	closeTok   func() error
 	Raft       *raftstore.Store // the token store, when it is raft
+	quorum     quorum
 	Runner     *failover.Runner
 	Gossip     *gossip
 	gaveUp     atomic.Pointer[peers.NodeState] // an epoch that was granted here, and its holder, who has given it up since

@@ -35,6 +35,3 @@ func (p *prePromote) ask(ctx context.Context, opts failover.PromoteOptions, prog
 	}
 	return err
 }
-
-// SetHooks puts other programs in force.
-func (g *Group) SetHooks(o hooks.Options) { g.hooks.Set(o) }

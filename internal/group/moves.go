@@ -57,23 +57,6 @@ func (a API) Export(_ context.Context, req admin.ExportRequest, file io.Writer) 
 // alarmIntake says why a Redis is not followed that should be.
 const alarmIntake = "import"
 
-func (g *Group) intakeOptions() intake.Options {
-	return intake.Options{
-		Submit: g.Seq.Submit, Keep: g.Seq.Keep, Active: g.Active, Setting: g.setting, Loader: g.audience.loader, Keys: g.keys, Dir: g.o.Dir, Room: g.roomFor, Cluster: g.o.Cluster, Logger: g.logger,
-		Drain: g.audience.drain,
-		Audit: func(what string) func(error) {
-			return API{g}.Audit(admin.Caller{Node: g.o.Name, For: "a client"}, "import", what)
-		},
-		Alarm: func(text string) {
-			if text == "" {
-				g.Alarms.Clear(alarmIntake)
-			} else {
-				g.Alarms.Raise(alarmIntake, text)
-			}
-		},
-	}
-}
-
 // keys are the numbers of keys in the databases that have any.
 func (g *Group) keys() (map[int]int64, error) {
 	st, err := g.State.Acquire()

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -79,6 +80,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 			return nil, err
 		}
 	}
+	g.quorum = quorum{o: o, raft: g.Raft, mesh: node.Mesh, suspected: func(peer string) bool { return g.Voter.Suspected(peer) }}
 	g.obstacles = &obstacles{hooks: g.hooks, token: g.Token}
 	g.Guard = clocks.NewPauseGuard(o.PauseLimit)
 	g.clocks = clocks.NewNodes(func() int { return len(o.Others()) + 1 }, o.Clock, o.Skew)
@@ -197,7 +199,8 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 		Voter: g.Fence.Voter, SetVoter: g.SetVoter, Rebuild: g.State.Lacking,
 		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.Learned(lsn) },
 		OnDiverged:  g.aside.diverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
-		ReplaceState: g.replaceByActive, StateDir: g.Path(store.SeedPart), Rewind: g.Store.Rewind, Epochs: g.epochsOf,
+		ReplaceState: g.replaceByActive, StateDir: g.Path(store.SeedPart), Rewind: g.Store.Rewind,
+		Epochs: func(ctx context.Context, peer string) (wal.Epochs, error) { return epochsOf(ctx, g.Peers, peer) },
 		Logger: g.logger,
 	})
 	if err != nil {
@@ -259,4 +262,26 @@ func (g *Group) began() {
 	if g.Store.Recovery.Doubt {
 		g.events.Record(events.Repair, "damaged tail of the log was cut", slog.Any("log_end", g.Log.End()))
 	}
+}
+
+// openToken opens the store that the options name.
+func (g *Group) openToken(mesh *replicate.Mesh) error {
+	o := g.o
+	switch {
+	case o.Token != nil:
+		g.Token, g.closeTok = o.Token, o.CloseToken
+	case o.Raft != nil && len(o.Peers) > 0:
+		store, err := OpenRaft(o, g.Path("token"), g.Path("token/raft"), mesh, g.logger, g.node.Fail, func(peer string) bool { return g.Voter.Suspected(peer) })
+		if err != nil {
+			return err
+		}
+		g.Token, g.Raft, g.closeTok = store, store, store.Close
+	default:
+		store, err := failover.OpenFileStore(failover.FileStoreOptions{FS: o.FS, Dir: g.Path("token")})
+		if err != nil {
+			return fmt.Errorf("open token store: %w", err)
+		}
+		g.Token, g.closeTok = store, store.Close
+	}
+	return nil
 }

@@ -3,10 +3,14 @@ package group
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"repld/internal/group/drill"
 	"repld/internal/group/expiry"
+	"repld/internal/group/intake"
 	"repld/internal/group/space"
 	"repld/internal/group/switchover"
 	"repld/internal/group/syncset"
+	"repld/internal/operate/admin"
+	"repld/wal"
 )
 
 // Each of these hands one part what it needs of the others, and no more. Nothing runs yet.
@@ -72,5 +76,36 @@ func (g *Group) newGossip() *gossip {
 func (g *Group) Metrics() prometheus.Collector {
 	return metrics{
 		status: g.NodeStatus, outlook: &g.outlook, active: g.Active, log: g.Log, phases: g.phases, scrub: g.Scrub, repairs: g.Repairs, clocks: g.clocks, alarms: g.Alarms, events: g.events,
+	}
+}
+
+// newDriller makes what drills on this node.
+func (g *Group) newDriller() *drill.Driller {
+	o := drill.Options{
+		Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, Others: len(g.o.Peers), FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve,
+		Every: g.o.Drill.Every, Command: g.o.Drill.Command, Timeout: g.o.Drill.Timeout, RTO: g.o.Drill.RTO, RPO: g.o.Drill.RPO, Stage: g.o.Drill.Stage,
+		Store: g.Store, Log: wal.Options{SegmentBytes: g.o.SegmentBytes, MaxFrameBytes: g.o.MaxFrameBytes}, Peers: g.Peers, Host: g, Open: func(s drill.Sandbox) (drill.Fork, error) { return g.node.Fork(g.o, s) },
+		Alarms: g.Alarms, Events: g.events, Logger: g.logger,
+	}
+	if g.o.elects() {
+		o.Detect = g.o.Failover.Suspect
+	}
+	return drill.New(o)
+}
+
+func (g *Group) intakeOptions() intake.Options {
+	return intake.Options{
+		Submit: g.Seq.Submit, Keep: g.Seq.Keep, Active: g.Active, Setting: g.setting, Loader: g.audience.loader, Keys: g.keys, Dir: g.o.Dir, Room: g.roomFor, Cluster: g.o.Cluster, Logger: g.logger,
+		Drain: g.audience.drain,
+		Audit: func(what string) func(error) {
+			return API{g}.Audit(admin.Caller{Node: g.o.Name, For: "a client"}, "import", what)
+		},
+		Alarm: func(text string) {
+			if text == "" {
+				g.Alarms.Clear(alarmIntake)
+			} else {
+				g.Alarms.Raise(alarmIntake, text)
+			}
+		},
 	}
 }

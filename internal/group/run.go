@@ -9,6 +9,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/hooks"
 	"repld/internal/redis/server"
 )
 
@@ -126,4 +127,32 @@ func (g *Group) serveAlone(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// runToken takes part in the token's raft log, if there is one.
+func (g *Group) runToken(ctx context.Context) error {
+	if g.Raft == nil {
+		<-ctx.Done()
+		return nil
+	}
+	return g.Raft.Run(ctx)
+}
+
+// SetHooks puts other programs in force.
+func (g *Group) SetHooks(o hooks.Options) { g.hooks.Set(o) }
+
+// Serves tells which server that is.
+func (g *Group) Serves(clients *server.Server) { g.audience.Store(clients) }
+
+// strangers looks after the peers that are not who they say. A standby that is refused as the copy of another node does not know what that one acked in its name: it does not count before it has
+// followed an active again (R11).
+func (g *Group) strangers(ctx context.Context) error {
+	return g.Members.Strangers(ctx, g.Peers.Mesh, g.Alarms, func() {
+		if g.Runner.Role() != failover.RoleStandby || !g.Fence.Voter() || g.Receiver.Status().Running {
+			return
+		}
+		if err := g.SetVoter(false); err != nil {
+			g.node.Fail(fmt.Errorf("epoch file: %w", err))
+		}
+	}, g.terms.tellFormer)
 }

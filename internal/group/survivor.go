@@ -3,7 +3,6 @@ package group
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,63 +14,6 @@ import (
 // A raft token store whose majority is gone decides nothing, so nobody can be promoted. While a majority may come back that is right: the nodes that are missing could have an active among
 // them. When a person says that they are gone for good (promote --allow-data-loss), the token log begins anew with the node that is to be promoted: see
 // docs/operating/emergency.md.
-
-// away are the voters that a person gave up and that are not back yet.
-func (g *Group) away() []string {
-	if g.Raft == nil {
-		return nil
-	}
-	return g.Raft.Away()
-}
-
-// minority is the token log without a majority.
-type minority struct {
-	voters  int
-	here    []string // that answer, this node among them
-	missing []string
-}
-
-func (m minority) String() string {
-	return fmt.Sprintf("%d of %d voters of the token answer (%s), a majority is needed; missing: %s", len(m.here), m.voters, strings.Join(m.here, ", "), strings.Join(m.missing, ", "))
-}
-
-// lostMajority looks whether the token log has lost its majority, by what is heard of the voters.
-func (g *Group) lostMajority() (m minority, lost bool) {
-	if g.Raft == nil {
-		return m, false
-	}
-	away := g.away()
-	for _, v := range append([]string{g.o.Name}, g.o.PeerNames()...) {
-		switch {
-		case slices.Contains(away, v):
-		case v == g.o.Name || peers.Connected(g.Peers.Mesh, v) && !g.Voter.Suspected(v):
-			m.here = append(m.here, v)
-		default:
-			m.missing = append(m.missing, v)
-		}
-	}
-	m.voters = len(m.here) + len(m.missing)
-	return m, len(m.here) <= m.voters/2
-}
-
-// tokenWithin is how long a token log that seems to have lost its majority is asked all the same: what is heard of a voter may be wrong, and one that was just started is heard soon.
-const tokenWithin = 2 * time.Second
-
-// noMajority returns the minority that is left if the token does not answer for that reason, nil otherwise.
-func (g *Group) noMajority(ctx context.Context) *minority {
-	if _, lost := g.lostMajority(); !lost {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, tokenWithin)
-	defer cancel()
-	if _, err := g.Token.Load(ctx); err == nil {
-		return nil
-	}
-	if m, lost := g.lostMajority(); lost {
-		return &m
-	}
-	return nil
-}
 
 // errMinority says what to do about a lost majority.
 func (a API) errMinority(m *minority) error {

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"context"
 	"crypto/rand"
 	"fmt"
 	"slices"
@@ -97,17 +96,4 @@ func (t *terms) known(yes bool) {
 	if err == nil {
 		t.lease.Ask(nil)
 	}
-}
-
-// strangers looks after the peers that are not who they say. A standby that is refused as the copy of another node does not know what that one acked in its name: it does not count before it has
-// followed an active again (R11).
-func (g *Group) strangers(ctx context.Context) error {
-	return g.Members.Strangers(ctx, g.Peers.Mesh, g.Alarms, func() {
-		if g.Runner.Role() != failover.RoleStandby || !g.Fence.Voter() || g.Receiver.Status().Running {
-			return
-		}
-		if err := g.SetVoter(false); err != nil {
-			g.node.Fail(fmt.Errorf("epoch file: %w", err))
-		}
-	}, g.terms.tellFormer)
 }

@@ -7,7 +7,6 @@ import (
 	"net"
 	"time"
 
-	"repld/failover"
 	"repld/failover/raftstore"
 	"repld/internal/base/durable"
 	"repld/internal/group/peers"
@@ -18,37 +17,6 @@ import (
 // RaftOptions tune the token store that is embedded in the nodes.
 type RaftOptions struct {
 	Election time.Duration // silence of its leader before another voter asks to be elected; default: raftstore's
-}
-
-// openToken opens the store that the options name.
-func (g *Group) openToken(mesh *replicate.Mesh) error {
-	o := g.o
-	switch {
-	case o.Token != nil:
-		g.Token, g.closeTok = o.Token, o.CloseToken
-	case o.Raft != nil && len(o.Peers) > 0:
-		store, err := OpenRaft(o, g.Path("token"), g.Path("token/raft"), mesh, g.logger, g.node.Fail, func(peer string) bool { return g.Voter.Suspected(peer) })
-		if err != nil {
-			return err
-		}
-		g.Token, g.Raft, g.closeTok = store, store, store.Close
-	default:
-		store, err := failover.OpenFileStore(failover.FileStoreOptions{FS: o.FS, Dir: g.Path("token")})
-		if err != nil {
-			return fmt.Errorf("open token store: %w", err)
-		}
-		g.Token, g.closeTok = store, store.Close
-	}
-	return nil
-}
-
-// runToken takes part in the token's raft log, if there is one.
-func (g *Group) runToken(ctx context.Context) error {
-	if g.Raft == nil {
-		<-ctx.Done()
-		return nil
-	}
-	return g.Raft.Run(ctx)
 }
 
 // OpenRaft opens this node's voter of the token log and ties it to the sessions between nodes. gone is asked only once the voter runs.
