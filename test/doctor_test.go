@@ -136,7 +136,7 @@ func TestDoctorFindsMistakes(t *testing.T) {
 func (s *shop) renew(node, valid string) {
 	s.t.Helper()
 	ca := filepath.Join(s.dir, "ca")
-	for _, args := range [][]string{{"cp", s.file(node, node+".key"), s.file(node, node+".crt"), ca}, {cluster.Binary(s.t, "replctl"), "certs", "renew", node, "--dir", ca, "--valid", valid}, {"cp", filepath.Join(ca, node+".crt"), filepath.Join(s.dir, node)}} {
+	for _, args := range [][]string{{cluster.Binary(s.t, "replctl"), "certs", "renew", node, "--dir", ca, "--valid", valid}, {"cp", filepath.Join(ca, node+".crt"), filepath.Join(s.dir, node)}} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			s.t.Fatalf("%v: %v\n%s", args, err, out)
 		}

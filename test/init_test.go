@@ -1,6 +1,7 @@
 package test
 
 import (
+	"crypto/tls"
 	"fmt"
 	"strings"
 	"testing"
@@ -11,7 +12,7 @@ import (
 	"repld/test/cluster"
 )
 
-// TestFirstContact: what `replctl init` writes starts as it is, on three machines (here: addresses), and goes on when the active is killed; clients find it with TLS and the password.
+// TestFirstContact: what `replctl init` writes starts as it is, on three machines (here: addresses), and goes on when the active is killed; clients find it as its first users.
 func TestFirstContact(t *testing.T) {
 	s := newShop(t, "a", "b", "w:witness")
 	var guides []string
@@ -19,22 +20,49 @@ func TestFirstContact(t *testing.T) {
 		s.start(name)
 		guides = append(guides, host+":"+s.ports["sentinel-port"])
 	}
-	client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "shop", SentinelAddrs: guides, Password: s.password(), TLSConfig: s.tls()})
+	client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "shop", SentinelAddrs: guides, Username: "app", Password: s.password("app"), TLSConfig: s.tls("app")})
 	defer client.Close()
 	write := func(key string) {
 		t.Helper()
 		cluster.Until(t, time.Minute, func() error { return client.Set(t.Context(), key, key, 0).Err() })
 	}
 	write("before")
-	role := func(name string) string {
-		c := redis.NewClient(&redis.Options{Addr: s.hosts[name] + ":" + s.ports["client-port"], Password: s.password(), TLSConfig: s.tls()})
+	ask := func(node, user string, secure *tls.Config, command ...any) string {
+		c := redis.NewClient(&redis.Options{Addr: s.hosts[node] + ":" + s.ports["client-port"], Username: user, Password: s.password(user), TLSConfig: secure, MaxRetries: -1})
 		defer c.Close()
-		reply, _ := c.Do(t.Context(), "ROLE").Slice()
+		reply, err := c.Do(t.Context(), command...).Result()
+		if err != nil {
+			return err.Error()
+		}
 		return fmt.Sprint(reply)
 	}
 	active := "a"
-	if strings.HasPrefix(role("b"), "[master") {
+	if strings.HasPrefix(ask("b", "report", s.tls("report"), "ROLE"), "[master") {
 		active = "b"
+	}
+	for _, x := range []struct {
+		user    string
+		command []any
+		want    string
+	}{
+		{"app", []any{"EVAL", "return redis.call('get', KEYS[1])", 1, "before"}, "before"},
+		{"app", []any{"FLUSHALL"}, "NOPERM"},
+		{"app", []any{"FAILOVER"}, "NOPERM"},
+		{"report", []any{"GET", "before"}, "before"},
+		{"report", []any{"DEL", "before"}, "NOPERM"},
+		{"report", []any{"CLIENT", "PAUSE", 1}, "NOPERM"},
+	} {
+		cluster.Until(t, time.Minute, func() error {
+			if got := ask(active, x.user, s.tls(x.user), x.command...); !strings.HasPrefix(got, x.want) {
+				return fmt.Errorf("%s: %v: %s, want %s", x.user, x.command, got, x.want)
+			}
+			return nil
+		})
+	}
+	nameless := s.tls("app")
+	nameless.Certificates = nil
+	if got := ask(active, "app", nameless, "PING"); strings.Contains(got, "PONG") {
+		t.Error("a client without a certificate is let in")
 	}
 	if err := s.nodes[active].Process.Kill(); err != nil {
 		t.Fatal(err)

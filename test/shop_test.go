@@ -89,24 +89,21 @@ func (s *shop) start(node string, below ...string) {
 	})
 }
 
-// password is that of the services.
-func (s *shop) password() string {
+// password is that of a first user.
+func (s *shop) password(user string) string {
 	s.t.Helper()
-	text, err := os.ReadFile(s.file("a", "password"))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return strings.TrimSpace(string(text))
+	return strings.TrimSpace(read(s.t, s.file("users/"+user, "password")))
 }
 
-// tls believes the cluster's authority.
-func (s *shop) tls() *tls.Config {
+// tls is how a first user connects, with nothing but its own folder.
+func (s *shop) tls(user string) *tls.Config {
 	s.t.Helper()
-	ca, err := os.ReadFile(s.file("a", "ca.crt"))
+	dir := "users/" + user
+	own, err := tls.LoadX509KeyPair(s.file(dir, user+".crt"), s.file(dir, user+".key"))
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(ca)
-	return &tls.Config{RootCAs: pool}
+	pool.AppendCertsFromPEM([]byte(read(s.t, s.file(dir, "ca.crt"))))
+	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{own}}
 }

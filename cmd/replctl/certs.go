@@ -62,6 +62,7 @@ func (a *app) certsInitCmd(dir *string) *cobra.Command {
 		},
 	}
 	certsFlags(cmd, &r, certs.CAValid, true)
+	cmd.Flags().BoolVar(&r.Clients, "clients", false, "make the authority of the cluster's clients (client.tls_ca): what issue makes with it is for a client")
 	return cmd
 }
 
@@ -149,7 +150,7 @@ has ended; 1: a file cannot be read.`,
 // certRow is one certificate as it is shown.
 type certRow struct {
 	File     string        `json:"file"`
-	Kind     string        `json:"kind"` // authority or node
+	Kind     string        `json:"kind"` // authority, node or client
 	Names    []string      `json:"names"`
 	Key      string        `json:"key"`
 	Serial   string        `json:"serial"`
@@ -159,8 +160,11 @@ type certRow struct {
 
 func (a *app) rowOf(path string, c *x509.Certificate) certRow {
 	kind, names := "node", certs.Names(c)
-	if c.IsCA {
+	switch {
+	case c.IsCA:
 		kind, names = "authority", []string{c.Subject.CommonName}
+	case slices.Equal(c.ExtKeyUsage, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}):
+		kind, names = "client", []string{c.Subject.CommonName}
 	}
 	return certRow{File: path, Kind: kind, Names: slices.Compact(names), Key: keyName(c), Serial: fmt.Sprintf("%x", c.SerialNumber), NotAfter: c.NotAfter.UTC(), Left: c.NotAfter.Sub(a.now())}
 }

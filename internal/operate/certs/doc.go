@@ -4,6 +4,8 @@
 //	CA ──signs──▶ certificate of node a   SAN URI repld://CLUSTER/node/a, SAN DNS a
 //	   ──signs──▶ certificate of node b   …
 //
+// Clients have an authority of their own (Request.Clients). Its certificates name no node, and no server can show them.
+//
 // Guarantees:
 //
 //   - Both ends show a certificate of the CA and speak TLS 1.3; nothing older, nothing without a certificate, no resumed session that would skip the look

@@ -36,6 +36,12 @@ const (
 	NodeValid = 365 * 24 * time.Hour
 )
 
+// Paths in the URI of an authority.
+const (
+	ofNodes   = "/ca"
+	ofClients = "/client-ca"
+)
+
 // backdate is how long before now a certificate begins, for clocks that are behind.
 const backdate = 5 * time.Minute
 
@@ -43,7 +49,8 @@ const backdate = 5 * time.Minute
 type Request struct {
 	Dir       string        // where the authority's files are, and the new ones will be
 	Cluster   string        // required for the authority; a node's is the authority's
-	Node      string        // for a node
+	Clients   bool          // of the authority: it signs for clients, and what it signs is good for nothing else
+	Node      string        // for a node, or a client
 	Hosts     []string      // names and addresses under which clients reach it, beside its own name; Renew keeps them
 	Algorithm string        // of the key; default ed25519
 	Valid     time.Duration // default CAValid or NodeValid
@@ -93,8 +100,12 @@ func InitCA(r Request) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.Subject = pkix.Name{CommonName: "repld CA of " + r.Cluster}
-	t.URIs = []*url.URL{{Scheme: scheme, Host: r.Cluster, Path: "/ca"}}
+	name, path := "repld CA of ", ofNodes
+	if r.Clients {
+		name, path = "repld CA of the clients of ", ofClients
+	}
+	t.Subject = pkix.Name{CommonName: name + r.Cluster}
+	t.URIs = []*url.URL{{Scheme: scheme, Host: r.Cluster, Path: path}}
 	t.IsCA, t.MaxPathLenZero = true, true
 	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	der, err := x509.CreateCertificate(r.Rand, t, t, key.Public(), key)
@@ -107,7 +118,7 @@ func InitCA(r Request) (*x509.Certificate, error) {
 	return x509.ParseCertificate(der)
 }
 
-// Issue makes key and certificate of a node, NAME.key and NAME.crt in r.Dir, signed by the authority there. It refuses to replace files.
+// Issue makes key and certificate of a node, NAME.key and NAME.crt in r.Dir, signed by the authority there; of a client, if it is one for clients. It refuses to replace files.
 func Issue(r Request) (*x509.Certificate, error) {
 	r.defaults(NodeValid)
 	ca, caKey, err := r.authority()
@@ -184,7 +195,7 @@ func (r *Request) authority() (*x509.Certificate, crypto.Signer, error) {
 	}
 	for _, u := range ca.URIs {
 		if u.Scheme == scheme {
-			r.Cluster = u.Host
+			r.Cluster, r.Clients = u.Host, u.Path == ofClients
 		}
 	}
 	if r.Cluster == "" {
@@ -205,6 +216,20 @@ func (r Request) sign(ca *x509.Certificate, caKey crypto.Signer, pub crypto.Publ
 		return nil, err
 	}
 	t.Subject = pkix.Name{CommonName: r.Node}
+	t.KeyUsage = x509.KeyUsageDigitalSignature
+	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	if !r.Clients {
+		r.nameNode(t)
+	}
+	der, err := x509.CreateCertificate(r.Rand, t, ca, pub, caKey)
+	if err != nil {
+		return nil, fmt.Errorf("sign certificate: %w", err)
+	}
+	return der, nil
+}
+
+// nameNode makes t the certificate of a node, which others dial, too.
+func (r Request) nameNode(t *x509.Certificate) {
 	t.URIs, t.DNSNames = []*url.URL{nodeURI(r.Cluster, r.Node)}, []string{r.Node}
 	for _, host := range r.Hosts {
 		if ip := net.ParseIP(host); ip != nil {
@@ -213,13 +238,7 @@ func (r Request) sign(ca *x509.Certificate, caKey crypto.Signer, pub crypto.Publ
 			t.DNSNames = append(t.DNSNames, host)
 		}
 	}
-	t.KeyUsage = x509.KeyUsageDigitalSignature
 	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
-	der, err := x509.CreateCertificate(r.Rand, t, ca, pub, caKey)
-	if err != nil {
-		return nil, fmt.Errorf("sign certificate: %w", err)
-	}
-	return der, nil
 }
 
 func template(r Request) (*x509.Certificate, error) {

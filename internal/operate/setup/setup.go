@@ -1,18 +1,20 @@
-// Package setup writes what the nodes of a new cluster need to start: a folder for each, with its configuration, its certificate, and the password of the services.
+// Package setup writes what the nodes of a new cluster need to start: a folder for each, and one for each of its first users.
+//
+//	ca/, client-ca/   the authorities of nodes and of clients, with all that they have issued: for a safe place
+//	NODE/             configuration and certificate; with data also the operator's password and the users
+//	users/NAME/       what a service connects with: certificate and password
 package setup
 
 import (
-	"bytes"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"text/template"
 
 	"repld/internal/operate/certs"
 )
@@ -27,7 +29,8 @@ type Node struct {
 type Cluster struct {
 	Name                           string
 	Nodes                          []Node
-	Dir                            string // gets a folder for each node, and one for the authority
+	Users                          []User
+	Dir                            string // gets all folders
 	Port, ClientPort, SentinelPort int
 	Address                        string    // with its prefix length: moves with the active; "" for none
 	Archive                        string    // URL that backups and the log go to; "" for none
@@ -40,7 +43,15 @@ const (
 	ConfigFile   = "repld.yml"
 	PasswordFile = "password"
 	AddressFile  = "address.env" // for repld-address
-	AuthorityDir = "ca"
+	UsersFile    = "users.acl"
+	ClientCAFile = "client-ca.crt"
+)
+
+// Names of the folders beside those of the nodes.
+const (
+	AuthorityDir       = "ca"
+	ClientAuthorityDir = "client-ca"
+	UsersDir           = "users"
 )
 
 // ParseNode reads NAME=HOST or NAME=HOST:witness. An IPv6 address stands in brackets before a role.
@@ -61,6 +72,10 @@ func (c *Cluster) Check() error {
 	data, names, hosts := 0, map[string]bool{}, map[string]string{}
 	for _, n := range c.Nodes {
 		switch other := hosts[n.Host]; {
+		case !certs.NodeName(n.Name):
+			return fmt.Errorf("%q is not the name of a node (%s)", n.Name, certs.NodeNames)
+		case n.Name == AuthorityDir || n.Name == ClientAuthorityDir || n.Name == UsersDir:
+			return fmt.Errorf("no node can be named %s: that is the name of another folder", n.Name)
 		case names[n.Name]:
 			return fmt.Errorf("two nodes are named %s", n.Name)
 		case other != "":
@@ -84,7 +99,7 @@ func (c *Cluster) Check() error {
 	case data == 1 && len(c.Nodes) > 1:
 		return errors.New("a single node with data has nobody to take over: add one, or leave the witnesses out")
 	}
-	return nil
+	return checkUsers(c.Users)
 }
 
 // Write makes all files. Nothing that exists is replaced.
@@ -95,125 +110,68 @@ func (c *Cluster) Write() error {
 	if c.Rand == nil {
 		c.Rand = rand.Reader
 	}
-	password := make([]byte, 16)
-	if _, err := io.ReadFull(c.Rand, password); err != nil {
-		return fmt.Errorf("draw a password: %w", err)
+	if _, err := certs.InitCA(c.request(AuthorityDir, "")); err != nil {
+		return err
 	}
-	request := certs.Request{Dir: filepath.Join(c.Dir, AuthorityDir), Cluster: c.Name, Algorithm: certs.P256, Rand: c.Rand} // known to the clients of all languages
-	if _, err := certs.InitCA(request); err != nil {
+	access, err := c.writeUsers()
+	if err != nil {
 		return err
 	}
 	for _, n := range c.Nodes {
-		request.Node, request.Hosts = n.Name, append([]string{n.Host}, c.Also...)
-		if shared, _, err := net.ParseCIDR(c.Address); err == nil {
-			request.Hosts = append(request.Hosts, shared.String())
-		}
-		if _, err := certs.Issue(request); err != nil {
-			return err
-		}
-		if err := c.writeNode(n, fmt.Sprintf("%x\n", password)); err != nil {
-			return err
+		if err := c.writeNode(n, access); err != nil {
+			return fmt.Errorf("node %s: %w", n.Name, err)
 		}
 	}
 	return nil
 }
 
-// writeNode makes a node's folder. What the authority has made for it moves there.
-func (c *Cluster) writeNode(n Node, password string) error {
-	dir, from := filepath.Join(c.Dir, n.Name), filepath.Join(c.Dir, AuthorityDir)
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return fmt.Errorf("folder of node %s: %w", n.Name, err)
-	}
+// files are contents by name.
+type files map[string][]byte
+
+// writeNode makes a node's folder. access is what all nodes with data let clients in by.
+func (c *Cluster) writeNode(n Node, access files) error {
 	config, err := c.Config(n)
 	if err != nil {
 		return err
 	}
-	ca, err := os.ReadFile(filepath.Join(from, certs.CACert))
-	if err != nil {
-		return fmt.Errorf("certificate of the authority: %w", err)
-	}
-	files := map[string][]byte{ConfigFile: config, certs.CACert: ca}
+	own := files{ConfigFile: config}
 	if !n.Witness {
-		files[PasswordFile] = []byte(password)
-		if c.Address != "" {
-			files[AddressFile] = []byte("ADDRESS=" + c.Address + "\n")
+		maps.Copy(own, access)
+	}
+	r := c.request(AuthorityDir, n.Name)
+	r.Hosts = append([]string{n.Host}, c.Also...)
+	if shared, _, err := net.ParseCIDR(c.Address); err == nil {
+		r.Hosts = append(r.Hosts, shared.String())
+		if !n.Witness {
+			own[AddressFile] = []byte("ADDRESS=" + c.Address + "\n")
 		}
 	}
-	for name, content := range files {
+	return c.writeFolder(n.Name, r, own)
+}
+
+// request asks the authority in a folder for a certificate, with a kind of key that the clients of all languages know.
+func (c *Cluster) request(authority, name string) certs.Request {
+	return certs.Request{Dir: filepath.Join(c.Dir, authority), Cluster: c.Name, Clients: authority == ClientAuthorityDir, Node: name, Algorithm: certs.P256, Rand: c.Rand}
+}
+
+// writeFolder makes a folder with own, with key and certificate as r asks, and with the certificate that nodes are checked by. The authority keeps what it has issued: it renews by that.
+func (c *Cluster) writeFolder(name string, r certs.Request, own files) (err error) {
+	if _, err := certs.Issue(r); err != nil {
+		return err
+	}
+	for _, path := range []string{filepath.Join(r.Dir, r.Node+".key"), filepath.Join(r.Dir, r.Node+".crt"), filepath.Join(c.Dir, AuthorityDir, certs.CACert)} {
+		if own[filepath.Base(path)], err = os.ReadFile(path); err != nil {
+			return err
+		}
+	}
+	dir := filepath.Join(c.Dir, name)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o700), os.Mkdir(dir, 0o700)); err != nil {
+		return err
+	}
+	for name, content := range own {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
-			return fmt.Errorf("file of node %s: %w", n.Name, err)
-		}
-	}
-	for _, name := range []string{n.Name + ".key", n.Name + ".crt"} {
-		if err := os.Rename(filepath.Join(from, name), filepath.Join(dir, name)); err != nil {
-			return fmt.Errorf("certificate of node %s: %w", n.Name, err)
+			return err
 		}
 	}
 	return nil
 }
-
-// Config is the configuration of a node. Relative paths in it start at its folder.
-func (c *Cluster) Config(n Node) ([]byte, error) {
-	var b bytes.Buffer
-	err := configText.Execute(&b, struct {
-		*Cluster
-		Node
-		Alone bool
-	}{c, n, len(c.Nodes) == 1})
-	return b.Bytes(), err
-}
-
-func at(host string, port int) string {
-	return strconv.Quote(net.JoinHostPort(host, strconv.Itoa(port)))
-}
-
-func named(host string) bool { return net.ParseIP(host) == nil }
-
-var configText = template.Must(template.New("config").Funcs(template.FuncMap{
-	"at": at,
-	// A machine often knows its own name as a loopback address: then only the port is given.
-	"here": func(host string, port int) string {
-		if named(host) {
-			host = ""
-		}
-		return at(host, port)
-	},
-	"named": named,
-}).Parse(`# Node {{.Node.Name}} of the cluster {{.Cluster.Name}}. ` + "`repld print-config` shows every setting that is in force." + `
-cluster: {{.Cluster.Name}}
-node: {{.Node.Name}}
-{{- if .Witness}}
-role: witness
-{{- end}}
-data: /var/lib/repld
-{{- if not .Alone}}
-peers: # the same on every node
-{{- range .Nodes}}
-  - {name: {{.Name}}, addr: {{at .Host $.Port}}, {{if .Witness}}role: witness{{else}}client: {{at .Host $.ClientPort}}{{end}}}
-{{- end}}
-{{- if named .Host}}
-listen: {{here .Host .Port}}
-announce: {{at .Host .Port}}
-{{- end}}
-tls: {ca: ca.crt, cert: {{.Node.Name}}.crt, key: {{.Node.Name}}.key}
-failover: {mode: automatic}
-{{- end}}
-{{- if not .Witness}}
-client:
-  socket: /run/repld/client.sock
-  tcp: {{if .Address}}{{at "" .ClientPort}}{{else}}{{here .Host .ClientPort}}{{end}}
-{{- if .Address}}
-  address_from: /run/repld-address/socket # {{.Address}} moves with the active
-{{- end}}
-  tls_cert: {{.Node.Name}}.crt
-  tls_key: {{.Node.Name}}.key
-  password_file: password
-{{- if .Archive}}
-archive: {url: {{printf "%q" .Archive}}}
-{{- end}}
-{{- end}}
-{{- if not .Alone}}
-sentinel: {listen: {{here .Host .SentinelPort}},{{if named .Host}} announce: {{at .Host .SentinelPort}},{{end}} tls_cert: {{.Node.Name}}.crt, tls_key: {{.Node.Name}}.key}
-{{- end}}
-admin: {socket: /run/repld/admin.sock, http: "127.0.0.1:7680"}
-`))

@@ -1,6 +1,8 @@
 package setup
 
 import (
+	"bytes"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,7 +13,7 @@ import (
 
 func cluster(t *testing.T, nodes ...string) *Cluster {
 	t.Helper()
-	c := &Cluster{Name: "shop", Dir: filepath.Join(t.TempDir(), "shop"), Port: 7600, ClientPort: 6379, SentinelPort: 26379}
+	c := &Cluster{Name: "shop", Dir: filepath.Join(t.TempDir(), "shop"), Port: 7600, ClientPort: 6379, SentinelPort: 26379, Users: []User{{Name: "app"}}}
 	for _, s := range nodes {
 		n, err := ParseNode(s)
 		if err != nil {
@@ -61,11 +63,49 @@ func TestWrite(t *testing.T) {
 	}
 }
 
+// TestSecretsStayApart: a node gets no key but its own and no user's password, and a user's certificate is not a node's.
+func TestSecretsStayApart(t *testing.T) {
+	c := cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness")
+	if err := c.Write(); err != nil {
+		t.Fatal(err)
+	}
+	password, err := os.ReadFile(filepath.Join(c.Dir, "users/app/password"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for dir, want := range map[string]string{"a": "a.crt a.key ca.crt client-ca.crt password repld.yml users.acl", "w": "ca.crt repld.yml w.crt w.key", "users/app": "app.crt app.key ca.crt password"} {
+		paths, _ := filepath.Glob(filepath.Join(c.Dir, dir, "*"))
+		var names []string
+		for _, path := range paths {
+			names = append(names, filepath.Base(path))
+			if info, err := os.Stat(path); err != nil || info.Mode() != 0o600 {
+				t.Errorf("%s: %v, %v", path, info, err)
+			}
+			if text, _ := os.ReadFile(path); dir != "users/app" && bytes.Contains(text, bytes.TrimSpace(password)) {
+				t.Errorf("%s has the password of a user", path)
+			}
+		}
+		if got := strings.Join(names, " "); got != want {
+			t.Errorf("%s has %s, want %s", dir, got, want)
+		}
+	}
+	user, err := certs.ReadCerts(filepath.Join(c.Dir, "users/app/app.crt"))
+	nodes, err2 := certs.ReadCerts(filepath.Join(c.Dir, "a/ca.crt"))
+	if err != nil || err2 != nil {
+		t.Fatal(err, err2)
+	}
+	if user[0].CheckSignatureFrom(nodes[0]) == nil || len(certs.Names(user[0])) > 0 {
+		t.Errorf("a user's certificate is of %s, and names %v", user[0].Issuer, certs.Names(user[0]))
+	}
+}
+
 func TestCheck(t *testing.T) {
 	for want, nodes := range map[string][]string{
 		"a small third machine":     {"a=192.0.2.11", "b=192.0.2.12"},
 		"two nodes are named a":     {"a=192.0.2.11", "a=192.0.2.12", "b=192.0.2.13"},
 		"both at 192.0.2.11":        {"a=192.0.2.11", "b=192.0.2.11", "c=192.0.2.13"},
+		"another folder":            {"users=192.0.2.11"},
+		"not the name of a node":    {"../a=192.0.2.11"},
 		"no node holds data":        {"a=192.0.2.11:witness"},
 		"nobody to take over":       {"a=192.0.2.11", "v=192.0.2.12:witness", "w=192.0.2.13:witness"},
 		"what breaks that machine ": {"a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.12:witness"},
@@ -77,6 +117,16 @@ func TestCheck(t *testing.T) {
 	c := cluster(t, "a=192.0.2.11")
 	if c.Address = "192.0.2.50"; c.Check() == nil {
 		t.Error("an address without its network is taken")
+	}
+	for _, names := range []string{"app,app:read", "default", "ca", "app:write", "a b", ""} {
+		c := cluster(t, "a=192.0.2.11")
+		c.Users = nil
+		for name := range strings.SplitSeq(names, ",") {
+			c.Users = append(c.Users, ParseUser(name))
+		}
+		if c.Check() == nil {
+			t.Errorf("the users %q are taken", names)
+		}
 	}
 	for _, s := range []string{"a", "a=", "=h", "a=h:7600", "a=h h", "a=x/y"} {
 		if n, err := ParseNode(s); err == nil {

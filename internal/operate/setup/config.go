@@ -1,0 +1,76 @@
+package setup
+
+import (
+	"bytes"
+	"net"
+	"strconv"
+	"text/template"
+)
+
+// Config is the configuration of a node. Relative paths in it start at its folder.
+func (c *Cluster) Config(n Node) ([]byte, error) {
+	var b bytes.Buffer
+	err := configText.Execute(&b, struct {
+		*Cluster
+		Node
+		Alone bool
+	}{c, n, len(c.Nodes) == 1})
+	return b.Bytes(), err
+}
+
+func at(host string, port int) string {
+	return strconv.Quote(net.JoinHostPort(host, strconv.Itoa(port)))
+}
+
+func named(host string) bool { return net.ParseIP(host) == nil }
+
+var configText = template.Must(template.New("config").Funcs(template.FuncMap{
+	"at": at,
+	// A machine often knows its own name as a loopback address: then only the port is given.
+	"here": func(host string, port int) string {
+		if named(host) {
+			host = ""
+		}
+		return at(host, port)
+	},
+	"named": named,
+}).Parse(`# Node {{.Node.Name}} of the cluster {{.Cluster.Name}}. ` + "`repld print-config` shows every setting that is in force." + `
+cluster: {{.Cluster.Name}}
+node: {{.Node.Name}}
+{{- if .Witness}}
+role: witness
+{{- end}}
+data: /var/lib/repld
+{{- if not .Alone}}
+peers: # the same on every node
+{{- range .Nodes}}
+  - {name: {{.Name}}, addr: {{at .Host $.Port}}, {{if .Witness}}role: witness{{else}}client: {{at .Host $.ClientPort}}{{end}}}
+{{- end}}
+{{- if named .Host}}
+listen: {{here .Host .Port}}
+announce: {{at .Host .Port}}
+{{- end}}
+tls: {ca: ca.crt, cert: {{.Node.Name}}.crt, key: {{.Node.Name}}.key}
+failover: {mode: automatic}
+{{- end}}
+{{- if not .Witness}}
+client:
+  socket: /run/repld/client.sock
+  tcp: {{if .Address}}{{at "" .ClientPort}}{{else}}{{here .Host .ClientPort}}{{end}}
+{{- if .Address}}
+  address_from: /run/repld-address/socket # {{.Address}} moves with the active
+{{- end}}
+  tls_cert: {{.Node.Name}}.crt
+  tls_key: {{.Node.Name}}.key
+  tls_ca: client-ca.crt # clients over TCP show a certificate of this authority
+  password_file: password
+  acl_file: users.acl
+{{- if .Archive}}
+archive: {url: {{printf "%q" .Archive}}}
+{{- end}}
+{{- end}}
+{{- if not .Alone}}
+sentinel: {listen: {{here .Host .SentinelPort}},{{if named .Host}} announce: {{at .Host .SentinelPort}},{{end}} tls_cert: {{.Node.Name}}.crt, tls_key: {{.Node.Name}}.key}
+{{- end}}
+admin: {socket: /run/repld/admin.sock, http: "127.0.0.1:7680"}
+`))

@@ -1,0 +1,81 @@
+package setup
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"repld/internal/operate/certs"
+)
+
+// User is a service that logs in under a name of its own.
+type User struct {
+	Name     string
+	ReadOnly bool
+}
+
+// ParseUser reads NAME or NAME:read.
+func ParseUser(s string) (u User) {
+	u.Name, u.ReadOnly = strings.CutSuffix(s, ":read")
+	return u
+}
+
+// rules say what u may do, in the words of an ACL file. ROLE is among the commands of administrators, but clients that ask a Sentinel check its answer by it.
+func (u User) rules() string {
+	if u.ReadOnly {
+		return "%R~* &* +@read +@connection +@transaction +@pubsub -publish -spublish -@admin +info +role"
+	}
+	return "~* &* +@all -@admin -flushall -flushdb -swapdb +role"
+}
+
+func checkUsers(users []User) error {
+	names := map[string]bool{}
+	for _, u := range users {
+		switch {
+		case !certs.NodeName(u.Name) || u.Name == "ca" || u.Name == "default":
+			return fmt.Errorf("user %q: want NAME or NAME:read (%s; not ca or default)", u.Name, certs.NodeNames)
+		case names[u.Name]:
+			return fmt.Errorf("two users are named %s", u.Name)
+		}
+		names[u.Name] = true
+	}
+	return nil
+}
+
+// writeUsers makes the authority of clients and a folder for each user. It returns the files by which a node knows them, and the operator.
+func (c *Cluster) writeUsers() (files, error) {
+	authority := c.request(ClientAuthorityDir, "")
+	if _, err := certs.InitCA(authority); err != nil {
+		return nil, err
+	}
+	ca, err := os.ReadFile(filepath.Join(authority.Dir, certs.CACert))
+	if err != nil {
+		return nil, err
+	}
+	list := []byte("# Who may do what, the same on every node; after a change: systemctl reload repld. Behind # stands the SHA-256 of a password.\n")
+	for _, u := range c.Users {
+		password, err := c.drawPassword()
+		if err != nil {
+			return nil, err
+		}
+		list = fmt.Appendf(list, "user %s on #%x %s\n", u.Name, sha256.Sum256([]byte(password)), u.rules())
+		r := c.request(ClientAuthorityDir, u.Name)
+		r.Valid = certs.CAValid // no node could warn of an earlier end, and the list shuts a user out
+		if err := c.writeFolder(filepath.Join(UsersDir, u.Name), r, files{PasswordFile: []byte(password + "\n")}); err != nil {
+			return nil, fmt.Errorf("user %s: %w", u.Name, err)
+		}
+	}
+	password, err := c.drawPassword()
+	return files{ClientCAFile: ca, UsersFile: list, PasswordFile: []byte(password + "\n")}, err
+}
+
+func (c *Cluster) drawPassword() (string, error) {
+	b := make([]byte, 16)
+	if _, err := io.ReadFull(c.Rand, b); err != nil {
+		return "", fmt.Errorf("draw a password: %w", err)
+	}
+	return fmt.Sprintf("%x", b), nil
+}
