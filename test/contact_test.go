@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,128 +17,154 @@ import (
 	"repld/test/hosts"
 )
 
-// machine is a host with a root of its own, into which the package was installed.
+// machine is a host with a root of its own, and a folder /backup/repld that it shares with the others.
 type machine struct {
 	*hosts.Host
 	t    *testing.T
 	root string
-	node *exec.Cmd
-	log  bytes.Buffer
+	node *exec.Cmd // the service
 }
 
-// do runs a command there and returns what it prints.
+func newMachine(t *testing.T, h *hosts.Host, backup string) *machine {
+	m := &machine{Host: h, t: t, root: t.TempDir()}
+	bare(t, m.root, "sh", "getent", "groupadd", "useradd", "install", "cat", "chown", "redis-cli")
+	shared := m.in("backup/repld")
+	if err := errors.Join(os.MkdirAll(shared, 0o755), syscall.Mount(backup, shared, "", syscall.MS_BIND, "")); err != nil {
+		t.Skip("nothing can be mounted here: ", err)
+	}
+	t.Cleanup(func() {
+		if err := syscall.Unmount(shared, syscall.MNT_DETACH); err != nil {
+			t.Error(err)
+		}
+	})
+	return m
+}
+
+func (m *machine) in(path string) string { return filepath.Join(m.root, path) }
+
+// do has root's shell run a line there, and returns what it prints.
 func (m *machine) do(line string) (string, error) {
-	out, err := m.Command("chroot", append([]string{m.root}, strings.Fields(line)...)...).CombinedOutput()
+	out, err := m.Command("chroot", m.root, "sh", "-c", line).CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%s: %s: %w\n%s", m.Name, line, err, out)
 	}
-	return string(out), err
+	return strings.TrimSpace(string(out)), err
 }
 
-// start is what systemctl does.
-func (m *machine) start() {
-	m.node = m.Command("chroot", m.root, "/usr/bin/repld", "--config", "/etc/repld/repld.yml")
-	m.node.Stderr = &m.log
-	if err := m.node.Start(); err != nil {
+func (m *machine) must(line string) {
+	m.t.Helper()
+	if _, err := m.do(line); err != nil {
 		m.t.Fatal(err)
 	}
 }
 
-// TestFirstHour is what the page "install and configure" tells somebody with three new machines to type: from the package to a cluster that has survived a dead machine and gives back a backup.
-func TestFirstHour(t *testing.T) {
-	debs, _ := filepath.Glob("../bin/repld_*.deb")
-	if len(debs) != 1 {
-		t.Skip("there is no bin/repld_*.deb: make packages")
+// until repeats a line as long as it prints something else than want: a person types more slowly than a cluster acts.
+func (m *machine) until(line, want string) (found []string) {
+	m.t.Helper()
+	cluster.Until(m.t, time.Minute, func() error {
+		out, _ := m.do(line)
+		if found = regexp.MustCompile(want).FindStringSubmatch(out); found == nil {
+			return fmt.Errorf("%s: %s prints\n%s\nwant %s", m.Name, line, out, want)
+		}
+		return nil
+	})
+	return found
+}
+
+// start runs a program as user, "UID:GID", until the test ends.
+func (m *machine) start(user, line string) *exec.Cmd {
+	cmd := m.Command("chroot", append([]string{"--userspec", user, m.root}, strings.Fields(line)...)...)
+	var log bytes.Buffer
+	cmd.Stderr = &log
+	if err := cmd.Start(); err != nil {
+		m.t.Fatal(err)
 	}
+	m.t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+		if m.t.Failed() {
+			m.t.Logf("machine %s: %s:\n%s", m.Name, line, &log)
+		}
+	})
+	return cmd
+}
+
+// startUnit does what systemd does by the unit that was installed.
+func (m *machine) startUnit() {
+	unit := settingsOf(read(m.t, m.in("usr/lib/systemd/system/repld.service")))
+	m.must(fmt.Sprintf("install -d -o %s -g %s -m %s /run/%s", unit["User"], unit["Group"], unit["RuntimeDirectoryMode"], unit["RuntimeDirectory"]))
+	entry, err := m.do("getent passwd " + unit["User"])
+	ids := strings.Split(entry, ":")
+	if err != nil || ids[2] == "0" {
+		m.t.Fatalf("the unit's user is %s: %v", entry, err)
+	}
+	m.node = m.start(ids[2]+":"+ids[3], unit["ExecStart"])
+}
+
+// firstHour returns the lines that the manual's first page has somebody type, each with where.
+func firstHour(t *testing.T) (lines [][2]string) {
+	_, block, _ := strings.Cut(read(t, "../docs/operating/install-and-configure.md"), "```sh\n")
+	block, _, _ = strings.Cut(block, "```")
+	for line := range strings.Lines(block) {
+		command, where, _ := strings.Cut(line, " # ")
+		lines = append(lines, [2]string{strings.TrimSpace(command), strings.TrimSpace(where)})
+	}
+	if len(lines) > 12 {
+		t.Errorf("the page has %d lines to type, want at most 12", len(lines))
+	}
+	return lines
+}
+
+// TestFirstHour types what the page "install and configure" says on three new machines: from the package to a cluster that has survived a dead active and gives back a backup.
+func TestFirstHour(t *testing.T) {
+	deb := built(t, "repld_*.deb")
 	if _, err := exec.LookPath("dpkg"); err != nil {
 		t.Skip(err)
 	}
-	network := hosts.New(t, "a", "b", "w")
-	backup := t.TempDir()
-	machines := map[string]*machine{}
-	began := time.Now()
-	for _, name := range []string{"a", "b", "w"} {
-		m := &machine{Host: network.Host(name), t: t, root: t.TempDir()}
-		machines[name] = m
-		bare(t, m.root, "sh", "getent", "groupadd", "useradd", "install", "redis-cli")
-		shared := filepath.Join(m.root, "backup")
-		if err := errors.Join(os.Mkdir(shared, 0o755), syscall.Mount(backup, shared, "", syscall.MS_BIND, "")); err != nil {
-			t.Skip("nothing can be mounted here: ", err)
+	network, backup := hosts.New(t, "a", "b", "w"), t.TempDir()
+	a, b, w := newMachine(t, network.Host("a"), backup), newMachine(t, network.Host("b"), backup), newMachine(t, network.Host("w"), backup)
+	named := map[string]*machine{"a": a, "b": b}
+	places := map[string][]*machine{"a": {a}, "each machine": {a, b, w}, "a, for each node": {a, b, w}}
+	here := strings.NewReplacer("192.0.2.11", a.IP, "192.0.2.12", b.IP, "192.0.2.13", w.IP)
+	began, lines, restored := time.Now(), firstHour(t), false
+	for _, x := range lines {
+		line, where := here.Replace(x[0]), x[1]
+		if places[where] == nil {
+			t.Fatalf("%s: where is %q?", line, where)
 		}
-		t.Cleanup(func() {
-			if m.node != nil {
-				_ = m.node.Process.Kill()
-				_ = m.node.Wait()
+		for _, m := range places[where] {
+			switch {
+			case line == "apt install ./repld_*.deb redis-tools":
+				run(t, "dpkg", "--root="+m.root, "--force-depends", "--install", deb)
+				m.must("chown repld: /backup/repld") // as the page asks beforehand
+			case line == "scp shop/NODE/* root@HOST:/etc/repld/":
+				run(t, "sh", "-c", fmt.Sprintf("cp %s/* %s", a.in("shop/"+m.Name), m.in("etc/repld")))
+			case strings.HasSuffix(line, " && systemctl enable --now repld"):
+				m.must(line[:strings.Index(line, " &&")])
+				m.startUnit()
+			case line == "systemctl kill --signal KILL repld":
+				if err := m.node.Process.Kill(); err != nil {
+					t.Fatal(err)
+				}
+			case line == "replctl doctor": // what it finds about this machine's disk is true, and no matter here
+				who := m.until(line, `if ([ab]) died now, ([ab]) would take over`)
+				places["the active"], places["the other"] = []*machine{named[who[1]]}, []*machine{named[who[2]]}
+			case strings.Contains(line, " SET "):
+				m.until(line, "^OK$")
+			case strings.Contains(line, " MGET "):
+				restored = m.until(line, "^hello\nagain$") != nil
+			case strings.HasSuffix(line, " &"):
+				m.start("0:0", strings.TrimSuffix(line, " &"))
+			default:
+				m.must(line)
 			}
-			if err := syscall.Unmount(shared, syscall.MNT_DETACH); err != nil {
-				t.Error(err)
-			}
-			if t.Failed() {
-				t.Logf("machine %s:\n%s", m.Name, &m.log)
-			}
-		})
-	}
-	a, typed := machines["a"], 0
-	step := func(m *machine, line string) string {
-		t.Helper()
-		typed++
-		out, err := m.do(line)
-		if err != nil {
-			t.Fatal(err)
 		}
-		return out
 	}
-	typed++ // on each machine: apt install ./repld_*.deb
-	for _, m := range machines {
-		run(t, "dpkg", "--root="+m.root, "--force-depends", "--install", debs[0])
+	t.Logf("%d lines, %v", len(lines), time.Since(began))
+	if !restored {
+		t.Fatal("the page does not come to reading the restored copy")
 	}
-	step(a, fmt.Sprintf("replctl init shop a=%s b=%s w=%s:witness --archive file:///backup --dir /tmp/shop", a.IP, machines["b"].IP, machines["w"].IP))
-	for name, m := range machines {
-		typed++ // scp
-		run(t, "sh", "-c", fmt.Sprintf("cp %s/* %s/etc/repld/", filepath.Join(a.root, "tmp/shop", name), m.root))
-	}
-	typed++ // systemctl enable --now repld
-	for _, m := range machines {
-		m.start()
-	}
-	typed++
-	cluster.Until(t, time.Minute, func() error { // the first active is there in a moment
-		out, err := a.do("replctl doctor")
-		if err != nil && strings.Contains(out, "would take over") && !strings.Contains(out, "nobody") {
-			return nil // what it finds about this machine's disk is true, and no matter here
-		}
-		return err
-	})
-	password := strings.TrimSpace(read(t, filepath.Join(a.root, "etc/repld/password")))
-	redis := func(m *machine, command string) error {
-		out, err := m.do("redis-cli --no-auth-warning -a " + password + " -s /run/repld/client.sock " + command)
-		if err == nil && strings.TrimSpace(out) != "OK" {
-			err = errors.New(out)
-		}
-		return err
-	}
-	active, other := a, machines["b"]
-	typed++
-	cluster.Until(t, time.Minute, func() error {
-		if redis(active, "SET greeting hello") == nil {
-			return nil
-		}
-		active, other = other, active
-		return errors.New("nobody takes a write")
-	})
-	typed++
-	if err := active.node.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	typed++
-	cluster.Until(t, time.Minute, func() error { return redis(other, "SET greeting again") })
-	step(other, "replctl backup create")
-	step(other, "replctl restore /tmp/look --config /etc/repld/repld.yml --as look --latest")
-	t.Logf("%d commands, %v", typed, time.Since(began))
-	if typed > 12 {
-		t.Errorf("%d commands are typed, want at most 12", typed)
-	}
-	if info, err := os.Stat(filepath.Join(other.root, "tmp/look/groups")); err != nil || !info.IsDir() {
-		t.Errorf("restored: %v", err)
-	}
+	killed := places["the active"][0]
+	killed.startUnit() // Restart=on-failure
+	killed.until("replctl doctor", "died now, "+killed.Name+" would take over")
 }

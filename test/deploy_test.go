@@ -1,7 +1,6 @@
 package test
 
 import (
-	"os"
 	"strings"
 	"testing"
 )
@@ -9,16 +8,7 @@ import (
 // The unit's restrictions hold for hooks, which may be any program, and what check-config finds does not keep a node from starting that would.
 func TestUnit(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../deploy/repld.service")
-	if err != nil {
-		t.Fatal(err)
-	}
-	has := map[string]string{}
-	for line := range strings.Lines(string(text)) {
-		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(key, "#") {
-			has[key] = value
-		}
-	}
+	has := settingsOf(read(t, "../deploy/repld.service"))
 	if has["MemoryDenyWriteExecute"] != "" {
 		t.Error("a hook that compiles while it runs (Node.js, Java) fails, and with it each promotion")
 	}
@@ -28,4 +18,15 @@ func TestUnit(t *testing.T) {
 	if has["ExecStart"] == "" || has["User"] == "" {
 		t.Errorf("that is no unit: %v", has)
 	}
+}
+
+// settingsOf a systemd unit, each with its last value.
+func settingsOf(unit string) map[string]string {
+	has := map[string]string{}
+	for line := range strings.Lines(unit) {
+		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(key, "#") {
+			has[key] = value
+		}
+	}
+	return has
 }

@@ -19,17 +19,14 @@ import (
 
 // TestPackage installs the deb into a root of its own, in which there is nothing but what its scripts need, and runs a node from there.
 func TestPackage(t *testing.T) {
-	debs, _ := filepath.Glob("../bin/repld_*.deb")
-	if len(debs) != 1 {
-		t.Skip("there is no bin/repld_*.deb: make packages")
-	}
+	deb := built(t, "repld_*.deb")
 	if _, err := exec.LookPath("dpkg"); err != nil || os.Geteuid() != 0 {
 		t.Skip("needs dpkg, and root for a root of its own")
 	}
 	root := t.TempDir()
 	in := func(path string) string { return filepath.Join(root, path) }
 	bare(t, root, "sh", "getent", "groupadd", "useradd", "install")
-	run(t, "dpkg", "--root="+root, "--force-depends", "--install", debs[0])
+	run(t, "dpkg", "--root="+root, "--force-depends", "--install", deb)
 
 	if text := read(t, in("etc/passwd")); !strings.Contains(text, "repld:") || !strings.Contains(text, "/var/lib/repld:/usr/sbin/nologin") {
 		t.Errorf("users: %s", text)
@@ -76,6 +73,39 @@ func TestPackage(t *testing.T) {
 	if err != nil || !strings.Contains(string(out), "active a") {
 		t.Errorf("replctl finds the configuration by itself: %v\n%s", err, out)
 	}
+}
+
+// TestRPM: rpm itself finds the package sound, with the files of the deb, the same script, and what that needs.
+func TestRPM(t *testing.T) {
+	t.Parallel()
+	rpm, deb := built(t, "repld-*.rpm"), built(t, "repld_*.deb")
+	need(t, "rpm", "rpm")
+	ask := func(args ...string) string {
+		return run(t, "rpm", append(append([]string{"--dbpath", t.TempDir()}, args...), rpm)...)
+	}
+	ask("--checksig", "--nosignature")
+	files := ask("-qp", "--queryformat", "[%{FILEMODES:perms} %{FILEUSERNAME} %{FILENAMES}\n]")
+	for line := range strings.Lines(run(t, "dpkg-deb", "--contents", deb)) {
+		if f := strings.Fields(line); f[0][0] == '-' && !strings.Contains(files, f[0]+" root "+f[5][1:]+"\n") {
+			t.Errorf("the rpm lacks %s", line)
+		}
+	}
+	if got := ask("-qp", "--scripts"); !strings.Contains(got, strings.TrimSpace(read(t, "../deploy/package/postinstall.sh"))) {
+		t.Errorf("its scripts do not make the user:\n%s", got)
+	}
+	if got := ask("-qp", "--requires"); !strings.Contains(got, "shadow-utils") {
+		t.Errorf("it requires\n%s", got)
+	}
+}
+
+// built is a package of make packages.
+func built(t *testing.T, pattern string) string {
+	t.Helper()
+	found, _ := filepath.Glob("../bin/" + pattern)
+	if len(found) != 1 {
+		t.Skipf("there is no bin/%s: make packages", pattern)
+	}
+	return found[0]
 }
 
 // bare makes a root with a few programs of this machine and the libraries that they need.

@@ -2,6 +2,7 @@ package test
 
 import (
 	"os"
+	"os/exec"
 	"testing"
 	"time"
 )
@@ -16,4 +17,12 @@ func needTool(t *testing.T, tool, install string) {
 		t.Fatalf("%s is not installed: %s", tool, install)
 	}
 	t.Skipf("%s is not installed: %s", tool, install)
+}
+
+// need is needTool for a program of a Debian package, unless it is there.
+func need(t *testing.T, tool, debian string) {
+	t.Helper()
+	if _, err := exec.LookPath(tool); err != nil {
+		needTool(t, tool, "apt-get install "+debian)
+	}
 }

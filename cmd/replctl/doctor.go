@@ -126,12 +126,15 @@ func diagnosisText(w io.Writer, d diagnosis) {
 		}
 		fmt.Fprintf(w, "%d. %s%s\n   → %s\n", i+1, where, escape.Line(f.Says), escape.Line(f.Cure))
 	}
-	switch {
-	case len(d.Findings) > 0:
-	case len(d.Heirs) > 0:
-		fmt.Fprintf(w, "nothing to mend; if %s died now, %s would take over\n", d.Active, strings.Join(d.Heirs, " or "))
-	default:
-		fmt.Fprintln(w, "nothing to mend")
+	var end []string
+	if len(d.Findings) == 0 {
+		end = append(end, "nothing to mend")
+	}
+	if len(d.Heirs) > 0 {
+		end = append(end, fmt.Sprintf("if %s died now, %s would take over", d.Active, strings.Join(d.Heirs, " or ")))
+	}
+	if len(end) > 0 {
+		fmt.Fprintln(w, strings.Join(end, "; "))
 	}
 }
 

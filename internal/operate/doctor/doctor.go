@@ -271,7 +271,7 @@ func (e *exam) clocks() {
 		if d < 0 {
 			way = "behind"
 		}
-		e.add(node, "clock", "timedatectl set-ntp true", "its clock is %v %s that of the others: keys with a time to live expire by the active's clock", d.Abs().Round(100*time.Millisecond), way)
+		e.add(node, "clock", "timedatectl set-ntp true", "its clock is %v %s that of the others: keys expire by the clock that most nodes agree on, as long as there is one", d.Abs().Round(100*time.Millisecond), way)
 	}
 }
 
