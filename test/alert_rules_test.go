@@ -1,6 +1,8 @@
 package test
 
 import (
+	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -40,6 +42,53 @@ func TestAlertRules(t *testing.T) {
 			if !strings.Contains(code.String(), `"`+base+`"`) && !strings.Contains(code.String(), `"repld_`+base+`"`) {
 				t.Errorf("%s: nodes have no metric %s", file, name[0])
 			}
+		}
+	}
+}
+
+// TestAlertsFire: by Prometheus' own evaluation no alert fires for a cluster that is well, and each one for its trouble alone.
+func TestAlertsFire(t *testing.T) {
+	t.Parallel()
+	need(t, "promtool", "prometheus")
+	const lastsFor = "x15" // minutes
+	troubles := []struct{ alert, metric, labels, well, ill string }{
+		{"RepldNobodyActive", "repld_role", `role="active"`, "1", "0"},
+		{"RepldNobodyWouldTakeOver", "repld_would_take_over", "", "1", "0"},
+		{"RepldNodeDown", "up", "", "1", "0"},
+		{"RepldGroupDown", "repld_group_up", "", "1", "0"},
+		{"RepldFewerCopies", "repld_degraded", "", "0", "1"},
+		{"RepldAlarm", "repld_alarms", "", "0", "2"},
+		{"RepldWritesUnknown", "repld_unknown_outcomes_total", "", "7", "7+1"},
+		{"RepldLag", "repld_lag_seconds", "", "0.1", "30"},
+		{"RepldDoesNotCount", "repld_voter", "", "1", "0"},
+		{"RepldSetAside", "repld_diverged", "", "0", "1"},
+		{"RepldBackup", "repld_archive_failed", "", "0", "1"},
+		{"RepldBackup", "repld_archive_lag_seconds", "", "10", "900"},
+		{"RepldCertificate", "repld_certificate_expiry_timestamp_seconds", "", "31536000", "86400"},
+	}
+	type object = map[string]any
+	var cases []object
+	for ill := -1; ill < len(troubles); ill++ {
+		var series, firing []object
+		for i, x := range troubles {
+			values := x.well
+			if i == ill {
+				values, firing = x.ill, []object{{"labels": fmt.Sprintf("{alertname=%q}", x.alert), "value": 1}}
+			}
+			series = append(series, object{"series": x.metric + `{job="repld",cluster="shop",node="a",` + x.labels + "}", "values": values + lastsFor})
+		}
+		question := object{"expr": `count by (alertname) (ALERTS{alertstate="firing"})`, "eval_time": "12m", "exp_samples": firing}
+		cases = append(cases, object{"interval": "1m", "input_series": series, "promql_expr_test": []object{question}})
+	}
+	rules, file := adapted(t, "alert-rules.yml"), filepath.Join(t.TempDir(), "cases.yml")
+	text, err := json.Marshal(object{"rule_files": []string{rules}, "tests": cases})
+	if err != nil || os.WriteFile(file, text, 0o600) != nil {
+		t.Fatal("the cases are not written: ", err)
+	}
+	run(t, "promtool", "test", "rules", file)
+	for _, name := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(read(t, rules), -1) {
+		if !strings.Contains(string(text), name[1]) {
+			t.Errorf("no trouble is tried for %s", name[1])
 		}
 	}
 }

@@ -17,9 +17,8 @@ import (
 
 // TestDashboard: a real Prometheus that scrapes a cluster takes the alerts, and answers each question of the dashboard.
 func TestDashboard(t *testing.T) {
-	if _, err := exec.LookPath("prometheus"); err != nil {
-		t.Skip(err)
-	}
+	t.Parallel()
+	need(t, "prometheus", "prometheus")
 	text, err := os.ReadFile("../deploy/grafana.json")
 	if err != nil {
 		t.Fatal(err)

@@ -1,8 +1,22 @@
 package test
 
 import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/test/cluster"
 )
 
 // The unit's restrictions hold for hooks, which may be any program, and what check-config finds does not keep a node from starting that would.
@@ -29,4 +43,139 @@ func settingsOf(unit string) map[string]string {
 		}
 	}
 	return has
+}
+
+// adapted copies a file of deploy, with each old text replaced by the new one behind it.
+func adapted(t *testing.T, name string, oldNew ...string) string {
+	t.Helper()
+	text := read(t, filepath.Join("../deploy", name))
+	for i := 0; i < len(oldNew); i += 2 {
+		if !strings.Contains(text, oldNew[i]) {
+			t.Fatalf("%s has no %q", name, oldNew[i])
+		}
+	}
+	path := filepath.Join(t.TempDir(), name)
+	if err := os.WriteFile(path, []byte(strings.NewReplacer(oldNew...).Replace(text)), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// TestUnitsVerified: systemd has nothing to say about the units. What it does not understand is only a warning to it.
+func TestUnitsVerified(t *testing.T) {
+	t.Parallel()
+	need(t, "systemd-analyze", "systemd")
+	for _, name := range []string{"repld", "repld-address"} {
+		unit := adapted(t, name+".service", "/usr/local/bin/"+name, "/bin/true") // it has to be there
+		for line := range strings.Lines(run(t, "systemd-analyze", "verify", unit)) {
+			if strings.Contains(line, "repld") { // it speaks of this machine's units, too
+				t.Error(line)
+			}
+		}
+	}
+}
+
+// TestHAProxy: with deploy/haproxy.cfg writes reach the active, and connections to a node that is it no more are closed.
+func TestHAProxy(t *testing.T) {
+	t.Parallel()
+	need(t, "haproxy", "haproxy")
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, Sentinel: true, Web: true})
+	a, b, addr := c.Node("a"), c.Node("b"), cluster.FreeAddr(t)
+	a.MustPromote()
+	server := func(n *cluster.Node) string {
+		_, port, _ := net.SplitHostPort(n.Web)
+		return n.TCP + " port " + port
+	}
+	proxy := exec.Command("haproxy", "-db", "-f", adapted(t, "haproxy.cfg", "bind :6379", "bind "+addr, "192.0.2.11:6379", server(a), "192.0.2.12:6379", server(b)))
+	var log strings.Builder
+	proxy.Stdout, proxy.Stderr = &log, &log
+	if err := proxy.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		_ = proxy.Process.Kill()
+		_ = proxy.Wait()
+		if t.Failed() {
+			t.Log(log.String())
+		}
+	}()
+	client := redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1})
+	defer client.Close()
+	cluster.Until(t, time.Minute, func() error { return client.Set(t.Context(), "before", 1, 0).Err() })
+	var idle net.Conn
+	cluster.Until(t, time.Minute, func() (err error) { // until its first check the proxy believes in both
+		if idle, err = net.Dial("tcp", addr); err != nil {
+			return err
+		}
+		reply := make([]byte, 3)
+		_, _ = io.WriteString(idle, "SET idle 1\r\n")
+		if _, err := io.ReadFull(idle, reply); err != nil || string(reply) != "+OK" {
+			_ = idle.Close()
+			return fmt.Errorf("%q, %v", reply, err)
+		}
+		return nil
+	})
+	defer idle.Close()
+
+	switchTo(t, a, b)
+	_ = idle.SetReadDeadline(time.Now().Add(time.Minute))
+	if _, err := io.ReadAll(idle); os.IsTimeout(err) {
+		t.Error("a connection to the former active stays open")
+	}
+	cluster.Until(t, time.Minute, func() error { return client.Set(t.Context(), "after", 1, 0).Err() })
+	if n, err := b.Redis().Exists(t.Context(), "before", "after").Result(); n != 2 {
+		t.Errorf("b has %d of the keys: %v", n, err)
+	}
+}
+
+func switchTo(t *testing.T, from, to *cluster.Node) {
+	t.Helper()
+	to.WaitCaughtUp(from, time.Minute)
+	run(t, cluster.Binary(t, "replctl"), "--socket", from.AdminSocket(), "switchover", to.Name)
+}
+
+// TestPointHere: with the example of a hook a provider's record follows the active, although the provider fails at first, and a hook that runs late leaves it alone.
+func TestPointHere(t *testing.T) {
+	t.Parallel()
+	need(t, "curl", "curl")
+	var record atomic.Value
+	var calls atomic.Int32
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if calls.Add(1) == 1 || r.Method != http.MethodPut || r.Header.Get("Authorization") != "Bearer test" {
+			http.Error(w, "not now", http.StatusServiceUnavailable)
+			return
+		}
+		body, _ := io.ReadAll(r.Body)
+		record.Store(string(body))
+	}))
+	defer provider.Close()
+	header := filepath.Join(t.TempDir(), "header")
+	script, err := filepath.Abs("../deploy/hooks/point-here")
+	if err != nil || os.WriteFile(header, []byte("Authorization: Bearer test\n"), 0o600) != nil {
+		t.Fatal("no files for the hook: ", err)
+	}
+	path := "PATH=" + filepath.Dir(cluster.Binary(t, "replctl")) + ":" + os.Getenv("PATH")
+	hook := func(n *cluster.Node) []string { // env stands for an installation, in which replctl finds its node by itself
+		return []string{"/usr/bin/env", path, "REPLD_ADMIN_SOCKET=" + n.AdminSocket(), script, provider.URL, "of-" + n.Name, header}
+	}
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, More: func(n *cluster.Node) string {
+		return fmt.Sprintf("hooks: {timeout: 1m, on_role_change: ['%s']}\n", strings.Join(hook(n), "', '"))
+	}})
+	points := func(n *cluster.Node) error {
+		if got := record.Load(); got != `{"address": "of-`+n.Name+`"}` {
+			return fmt.Errorf("the record is %v, and %s is the active", got, n.Name)
+		}
+		return nil
+	}
+	a, b := c.Node("a"), c.Node("b")
+	a.MustPromote()
+	cluster.Until(t, time.Minute, func() error { return points(a) })
+	switchTo(t, a, b)
+	cluster.Until(t, time.Minute, func() error { return points(b) })
+
+	late := exec.CommandContext(t.Context(), hook(a)[0], hook(a)[1:]...)
+	late.Stdin = strings.NewReader(`{"event":{"attrs":{"new":"active"}}}`)
+	if out, err := late.CombinedOutput(); err != nil || points(b) != nil {
+		t.Errorf("after a late hook of a: %v, %v\n%s", points(b), err, out)
+	}
 }

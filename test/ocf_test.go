@@ -50,16 +50,22 @@ func newAgent(t *testing.T, name, config string, promotable bool) *agent {
 
 func (a *agent) file(name string) string { return filepath.Join(a.dir, name) }
 
-func (a *agent) expect(action string, want int) {
+// environment is how Pacemaker tells the agent about the resource.
+func (a *agent) environment() []string {
 	a.t.Helper()
 	me, err := user.Current()
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	cmd := exec.Command("../deploy/ocf/repld", action)
-	cmd.Env = append(os.Environ(), "OCF_ROOT=/usr/lib/ocf", "OCF_RESOURCE_INSTANCE="+a.name, "OCF_RESOURCE_TYPE=repld", "HA_RSCTMP="+a.dir, "HA_LOGFILE="+a.file("agent"),
+	return append(os.Environ(), "OCF_ROOT=/usr/lib/ocf", "OCF_RESOURCE_INSTANCE="+a.name, "OCF_RESOURCE_TYPE=repld", "HA_RSCTMP="+a.dir, "HA_LOGFILE="+a.file("agent"),
 		"OCF_RESKEY_CRM_meta_promotable="+fmt.Sprint(a.promotable), "OCF_RESKEY_CRM_meta_timeout=60000",
 		"OCF_RESKEY_config="+a.file("repld.yml"), "OCF_RESKEY_user="+me.Username, "OCF_RESKEY_log="+a.file("log"), "OCF_RESKEY_path="+filepath.Dir(cluster.Binary(a.t, "repld")))
+}
+
+func (a *agent) expect(action string, want int) {
+	a.t.Helper()
+	cmd := exec.Command("../deploy/ocf/repld", action)
+	cmd.Env = a.environment()
 	out, err := cmd.CombinedOutput()
 	var ended *exec.ExitError
 	if err != nil && !errors.As(err, &ended) {
@@ -91,13 +97,18 @@ func TestPacemakerMovesANode(t *testing.T) {
 	}
 }
 
-// TestPacemakerChoosesTheActive: a node on each host, and Pacemaker says who is the active.
-func TestPacemakerChoosesTheActive(t *testing.T) {
+// newPair are the agents of a promotable resource.
+func newPair(t *testing.T) (a, b *agent) {
 	addrs := fmt.Sprintf("peers:\n  - {name: a, addr: %q}\n  - {name: b, addr: %q}\n", cluster.FreeAddr(t), cluster.FreeAddr(t))
 	config := func(name string) string {
 		return "cluster: shop\nnode: " + name + "\ndata: DIR/data\nclient: {socket: DIR/client}\nadmin: {socket: DIR/admin}\nfailover: {mode: manual}\ninsecure: true\n" + addrs
 	}
-	a, b := newAgent(t, "a", config("a"), true), newAgent(t, "b", config("b"), true)
+	return newAgent(t, "a", config("a"), true), newAgent(t, "b", config("b"), true)
+}
+
+// TestPacemakerChoosesTheActive: a node on each host, and Pacemaker says who is the active.
+func TestPacemakerChoosesTheActive(t *testing.T) {
+	a, b := newPair(t)
 	a.expect("start", ocfSuccess)
 	b.expect("start", ocfSuccess)
 	a.expect("monitor", ocfSuccess)
@@ -120,4 +131,25 @@ func TestPacemakerChoosesTheActive(t *testing.T) {
 	b.expect("promote", ocfSuccess)
 	b.expect("monitor", ocfRunningPromoted)
 	write(b, "after")
+}
+
+// TestPacemakerTester: the agent passes the test that comes with the standard, as a promotable resource.
+func TestPacemakerTester(t *testing.T) {
+	t.Parallel()
+	need(t, "ocf-tester", "resource-agents")
+	need(t, "xmllint", "libxml2-utils")
+	a, b := newPair(t)
+	b.expect("start", ocfSuccess)
+	public, err := os.MkdirTemp("", "ocf") // the tester has the user nobody ask the agent, too
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(public)
+	run(t, "chmod", "755", public)
+	run(t, "install", "../deploy/ocf/repld", public)
+	cmd := exec.Command("ocf-tester", "-n", a.name, filepath.Join(public, "repld"))
+	cmd.Env = a.environment()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
 }

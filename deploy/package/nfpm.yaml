@@ -29,6 +29,7 @@ contents:
   - {src: repld.yml, dst: /usr/share/doc/repld/repld.yml}
   - {src: docs/operating/*.md, dst: /usr/share/doc/repld/operating/}
   - {src: deploy/alert-rules.yml, dst: /usr/share/doc/repld/alert-rules.yml}
+  - {src: deploy/hooks/point-here, dst: /usr/share/doc/repld/point-here}
 scripts:
   postinstall: deploy/package/postinstall.sh
   preremove: deploy/package/preremove.sh
