@@ -3,6 +3,7 @@ package params
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"sort"
 	"strconv"
 	"strings"
@@ -15,8 +16,8 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Table is what CONFIG GET and SET see. A few parameters act on the server until it stops; most are only kept, so that
-// clients and test suites that set them go on: repld is configured by its file.
+// Table is what CONFIG GET and SET see. A few parameters act on the server until it stops: repld is configured by its file. Of the others a value
+// is refused if somebody would rely on what it promises. The rest is taken, so that scripts and test suites that set it go on.
 type Table struct {
 	mu struct {
 		sync.Mutex
@@ -35,12 +36,14 @@ const (
 	paramBytes // a number with b, k, kb, m, mb, g or gb
 	paramShare // the same, or a percentage of the memory
 	paramEvents
+	paramLimits // classes of clients, each with three numbers
 )
 
 type Param struct {
 	kind   paramKind
 	fixed  bool
 	never  string // why no other value than the first is taken
+	stays  bool   // others are taken, since they ask for less than is done; CONFIG GET goes on to tell what is done
 	hidden bool   // from patterns
 	shared bool   // it is the group's
 	value  string
@@ -48,7 +51,23 @@ type Param struct {
 	apply  func(v int64) // not for paramText and paramBool
 }
 
-const noEviction = "nothing is evicted here, the disk is the limit: give keys a time to live"
+// Why values are refused, and what to do instead.
+const (
+	noEviction = "nothing is evicted here, the disk is the limit: give keys a time to live"
+	noDumps    = "no RDB file is written here, and each write is on disk before its answer: for files there are replctl backup and replctl export"
+	noMonitor  = "no latency events are recorded here: there are LATENCY HISTOGRAM, SLOWLOG and the metrics"
+	bySync     = "how many standbys a write needs is sync.k in the node's file"
+	byOutput   = "what a client may leave unread is client.output_limit in the node's file"
+	byPriority = "who takes over is failover.priority in the node's file"
+	byReads    = "whether standbys answer reads is client.standby_reads in the node's file"
+	readOnly   = "a standby takes no writes: client.forward in the node's file passes them on"
+)
+
+// only is p with no other value than its first.
+func (p Param) only(why string) Param {
+	p.never = why
+	return p
+}
 
 const many = 1<<63 - 1
 
@@ -70,6 +89,7 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 	text := func(v string) Param { return Param{value: v} }
 	delay := Param{kind: paramInt, value: "0", lo: -1 << 31, hi: 1<<31 - 1, hidden: true}
 	yes, no := Param{kind: paramBool, value: "yes"}, Param{kind: paramBool, value: "no"}
+	none := Number(0, 0, 1<<31-1, nil)
 	size := func(v string) Param { return Param{kind: paramBytes, value: v, hi: many} }
 	c := &Table{common: common, params: map[string]Param{
 		// These tell.
@@ -77,13 +97,17 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 		"port": Fixed("0"), "bind": Fixed(""), "unixsocket": Fixed(""), "dir": Fixed(""), "daemonize": Fixed("no"),
 		"enable-debug-command": Fixed("no"), "io-threads": Fixed("1"), "dbfilename": Fixed(""), "replicaof": Fixed(""), "slaveof": Fixed(""),
 		// These would promise what is not done.
-		"maxmemory": {kind: paramBytes, value: "0", hi: many, never: noEviction}, "maxmemory-policy": {value: "noeviction", never: noEviction},
-		// These are kept.
-		"save": text(""), "appendonly": yes, "appendfsync": text("always"),
-		"maxmemory-samples": Number(5, 1, 1<<31-1, nil), "maxmemory-clients": {kind: paramShare, value: "0", hi: many},
-		"client-output-buffer-limit": text("normal 0 0 0 slave 0 0 0 pubsub 0 0 0"), "client-query-buffer-limit": size("1073741824"),
+		"maxmemory": size("0").only(noEviction), "maxmemory-policy": text("noeviction").only(noEviction), "save": text("").only(noDumps),
+		"min-replicas-to-write": none.only(bySync), "min-slaves-to-write": none.only(bySync), "latency-monitor-threshold": Number(0, 0, many, nil).only(noMonitor),
+		"client-output-buffer-limit": {kind: paramLimits, value: noLimits, never: byOutput}, "maxmemory-clients": {kind: paramShare, value: "0", hi: many, never: byOutput},
+		"replica-priority": Number(100, 0, 1<<31-1, nil).only(byPriority), "replica-serve-stale-data": yes.only(byReads),
+		"replica-read-only": yes.only(readOnly), "slave-read-only": yes.only(readOnly),
+		// These can only ask for less than is done.
+		"appendonly": {kind: paramBool, value: "yes", stays: true}, "appendfsync": {value: "always", stays: true},
+		// These are kept: they tune what only Redis has.
+		"maxmemory-samples": Number(5, 1, 1<<31-1, nil), "client-query-buffer-limit": size("1073741824"),
 		"tcp-keepalive": Number(300, 0, 1<<31-1, nil), "loglevel": text("notice"), "hz": Number(10, 0, 1<<31-1, nil), "dynamic-hz": yes,
-		"latency-monitor-threshold": Number(0, 0, many, nil), "latency-tracking": no, "lfu-log-factor": Number(10, 0, 1<<31-1, nil),
+		"latency-tracking": no, "lfu-log-factor": Number(10, 0, 1<<31-1, nil),
 		"lfu-decay-time":            Number(1, 0, 1<<31-1, nil),
 		"hash-max-listpack-entries": size("512"), "hash-max-listpack-value": size("64"), "hash-max-ziplist-entries": size("512"),
 		"hash-max-ziplist-value": size("64"), "list-max-listpack-size": Number(-2, -1<<31, 1<<31-1, nil), "list-max-ziplist-size": Number(-2, -1<<31, 1<<31-1, nil),
@@ -93,10 +117,9 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 		"stream-node-max-bytes": size("4096"), "stream-node-max-entries": Number(100, 0, many, nil),
 		"activedefrag": no, "active-expire-effort": Number(1, 1, 10, nil), "lazyfree-lazy-expire": no, "lazyfree-lazy-eviction": no,
 		"lazyfree-lazy-server-del": no, "lazyfree-lazy-user-del": no, "lazyfree-lazy-user-flush": no, "close-on-replica-write": yes,
-		"min-replicas-to-write": Number(0, 0, 1<<31-1, nil), "min-replicas-max-lag": Number(10, 0, 1<<31-1, nil), "min-slaves-to-write": Number(0, 0, 1<<31-1, nil),
-		"repl-diskless-sync": yes, "repl-diskless-sync-delay": Number(5, 0, 1<<31-1, nil), "repl-backlog-size": size("1048576"),
-		"repl-timeout": Number(60, 1, 1<<31-1, nil), "replica-serve-stale-data": yes, "replica-priority": Number(100, 0, 1<<31-1, nil),
-		"replica-read-only": yes, "slave-read-only": yes, "rdbcompression": yes, "rdbchecksum": yes, "stop-writes-on-bgsave-error": yes,
+		"min-replicas-max-lag": Number(10, 0, 1<<31-1, nil),
+		"repl-diskless-sync":   yes, "repl-diskless-sync-delay": Number(5, 0, 1<<31-1, nil), "repl-backlog-size": size("1048576"),
+		"repl-timeout": Number(60, 1, 1<<31-1, nil), "rdbcompression": yes, "rdbchecksum": yes, "stop-writes-on-bgsave-error": yes,
 		"auto-aof-rewrite-percentage": Number(100, 0, 1<<31-1, nil), "aof-use-rdb-preamble": yes, "no-appendfsync-on-rewrite": no,
 		"sanitize-dump-payload": text("no"), "jemalloc-bg-thread": yes, "replica-announced": yes, "crash-log-enabled": yes,
 		"key-load-delay": delay, "rdb-key-save-delay": delay, "propagation-error-behavior": text("ignore"),
@@ -119,6 +142,14 @@ func (cfg *Table) Begin(name, text string) error {
 	cfg.mu.values[name] = value
 	p.apply(n)
 	return nil
+}
+
+// take is parse for what a client asks for.
+func (p Param) take(text string) (value string, n int64, problem string) {
+	if value, n, problem = p.parse(text); problem == "" && !strings.EqualFold(value, p.value) {
+		problem = p.never
+	}
+	return value, n, problem
 }
 
 // parse checks a value and normalizes it.
@@ -158,9 +189,18 @@ func (p Param) parse(text string) (value string, n int64, problem string) {
 			return "", 0, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
 		}
 		return c.String(), int64(c), ""
+	case paramLimits:
+		if zeros.MatchString(text) {
+			return noLimits, 0, ""
+		}
 	}
 	return text, 0, ""
 }
+
+// noLimits are the limits of Redis' classes of clients here; zeros are the ways to ask for some of that.
+const noLimits = "normal 0 0 0 slave 0 0 0 pubsub 0 0 0"
+
+var zeros = regexp.MustCompile(`(?i)^( *(normal|slave|replica|pubsub)( +0[kmgb]*){3})+ *$`)
 
 // parseBytes reads a number with Redis' units: k, m and g are powers of 1000, kb, mb and gb of 1024.
 func parseBytes(text string) (int64, bool) {
@@ -225,7 +265,9 @@ func (cfg *Table) Set(c *commands.Call, share func(name, value string) error) er
 	cfg.mu.Lock()
 	defer cfg.mu.Unlock()
 	for _, ch := range changes {
-		cfg.mu.values[ch.name] = ch.value
+		if !ch.stays {
+			cfg.mu.values[ch.name] = ch.value
+		}
 		if ch.apply != nil {
 			ch.apply(ch.n)
 		}
@@ -254,10 +296,7 @@ func (cfg *Table) changes(c *commands.Call) (changes []setParam, err error) {
 			return failed(given, "duplicate parameter")
 		}
 		seen[name] = true
-		value, n, problem := p.parse(string(c.Args[i+1]))
-		if problem == "" && !strings.EqualFold(value, p.value) {
-			problem = p.never
-		}
+		value, n, problem := p.take(string(c.Args[i+1]))
 		if problem != "" {
 			return failed(given, problem)
 		}

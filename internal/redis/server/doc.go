@@ -37,7 +37,7 @@
 //   - FAILOVER answers when the group is handed over, and is refused inside MULTI; FORCE is refused. WAIT without a timeout
 //     ends after an hour. WAITAOF always counts this node, because nothing is acknowledged before it is durable here.
 //   - Where commands may be forwarded, those that change the connection are refused inside MULTI.
-//   - WATCH is refused where writes are. CONFIG SET acts for maxclients, timeout and slowlog-*, refuses eviction, and keeps the rest.
+//   - WATCH is refused where writes are. CONFIG SET acts for maxclients, timeout and slowlog-*, refuses what would be an empty promise, and keeps the rest.
 //   - ROLE and INFO tell LSNs where Redis tells offsets.
 //
 // # Assumptions
