@@ -167,4 +167,5 @@ func TestFirstHour(t *testing.T) {
 	killed := places["the active"][0]
 	killed.startUnit() // Restart=on-failure
 	killed.until("replctl doctor", "died now, "+killed.Name+" would take over")
+	killed.until("replctl status", "backup: the newest .* made by "+places["the other"][0].Name)
 }

@@ -21,6 +21,9 @@ func copiesText(w io.Writer, st admin.ClusterStatus) {
 			fmt.Fprintf(w, "archive: %s\n", archiveText(n.Node, *n.Archive))
 		}
 	}
+	if b := st.LastBackup(); !b.Created.IsZero() {
+		fmt.Fprintf(w, "backup: the newest is at LSN %d, made by %s %s\n", b.LSN, escape.Line(b.Node), b.Created.UTC().Format(time.RFC3339))
+	}
 	for _, n := range st.Nodes {
 		if s := n.Seed; s != nil {
 			fmt.Fprintf(w, "seed: %s\n", seedText(n.Node, *s))

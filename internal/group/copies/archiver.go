@@ -59,7 +59,8 @@ type Archiver struct {
 		gap    wal.LSN      // records up to here are missing in the archive, 0 = none
 		failed error
 		since  time.Time // of failed
-		looked time.Time // for a backup that closes the gap
+		looked time.Time // for backups
+		last   admin.LastBackup
 	}
 }
 
@@ -259,6 +260,7 @@ func (a *Archiver) locate(ctx context.Context, ar *archive.Archive) (wal.Positio
 	if err != nil && !errors.Is(err, archive.ErrDamaged) && !errors.Is(err, archive.ErrVersion) {
 		return wal.Position{}, fmt.Errorf("list the backups: %w", err)
 	}
+	a.saw(all...)
 	start, backup := a.o.Store.Log.Start(), a.newestBackup(all).LSN
 	at, gap := start, start.LSN // if nothing that is archived is in this log
 	for limit := a.o.Store.Log.End().LSN; ; {
@@ -365,7 +367,7 @@ func (a *Archiver) Status() *admin.ArchiveStatus {
 		return nil
 	}
 	a.mu.Lock()
-	s := &admin.ArchiveStatus{URL: secret.URL(a.o.Archive.URL), Archived: a.mu.at, Archives: a.mine(), Gap: a.mu.gap}
+	s := &admin.ArchiveStatus{URL: secret.URL(a.o.Archive.URL), Archived: a.mu.at, Archives: a.mine(), Gap: a.mu.gap, Backup: a.mu.last}
 	if a.mu.failed != nil {
 		s.Error, s.Since = a.mu.failed.Error(), a.mu.since
 	}
@@ -378,25 +380,41 @@ func (a *Archiver) Status() *admin.ArchiveStatus {
 	return s
 }
 
-// gapLook is how often a node that knows of a gap looks whether another one has closed it with a backup.
-const gapLook = 5 * time.Second
+// How often the node that archives looks for backups that others have made: while it knows of a gap that one would close, and otherwise.
+const (
+	gapLook    = 5 * time.Second
+	backupLook = time.Hour
+)
 
-// lookForBackup forgets a gap that a backup of any node has closed: they are best made by standbys.
+// lookForBackup learns of backups of any node, and forgets a gap that one has closed: they are best made by standbys.
 func (a *Archiver) lookForBackup(ctx context.Context) {
 	a.mu.Lock()
-	gap, ar, due := a.mu.gap, a.mu.open, time.Since(a.mu.looked) >= min(gapLook, a.o.Archive.Interval)
-	if gap != 0 && due {
-		a.mu.looked = time.Now()
-	}
+	ar, ago := a.mu.open, time.Since(a.mu.looked)
+	due := ago >= backupLook || a.mu.gap != 0 && ago >= min(gapLook, a.o.Archive.Interval)
 	a.mu.Unlock()
-	if gap == 0 || ar == nil || !due {
+	if ar == nil || !due {
 		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, archiveTry)
+	defer cancel()
 	all, err := ar.Backups(ctx)
 	if err != nil {
 		a.o.Logger.Info("backups not listed", "error", err)
 	}
+	a.saw(all...)
 	a.backedUp(a.newestBackup(all))
+}
+
+// saw notes a look at backups, and the newest of them for status.
+func (a *Archiver) saw(all ...archive.Backup) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.mu.looked = time.Now()
+	for _, b := range all {
+		if b.Created.After(a.mu.last.Created) {
+			a.mu.last = admin.LastBackup{Node: b.Node, LSN: b.Position.LSN, Created: b.Created}
+		}
+	}
 }
 
 // backedUp forgets a gap that a backup has closed.

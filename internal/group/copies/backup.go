@@ -59,6 +59,7 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	if err != nil {
 		return admin.BackupResult{}, err
 	}
+	a.saw(b)
 	a.backedUp(b.Position)
 	a.o.Logger.Info("backup made", "id", b.ID, "position", b.Position, "files", len(b.Files), "bytes", b.Bytes(), "sent", b.Sent, "duration", time.Since(began))
 	return admin.BackupResult{ID: b.ID, Node: a.o.Node, URL: secret.URL(a.o.Archive.URL), Position: b.Position, Digest: b.Digest, Keys: b.Keys, Files: len(b.Files), Bytes: b.Bytes(), Sent: b.Sent,

@@ -40,6 +40,24 @@ type ArchiveStatus struct {
 	Gap        wal.LSN      `json:"gap,omitempty"`
 	Error      string       `json:"error,omitempty"`
 	Since      time.Time    `json:"since,omitzero"` // of the error
+	Backup     LastBackup   `json:"backup,omitzero"`
+}
+
+// LastBackup is the newest backup that a node has made, or has seen in the archive.
+type LastBackup struct {
+	Node    string    `json:"node"` // that made it
+	LSN     wal.LSN   `json:"lsn"`
+	Created time.Time `json:"created"`
+}
+
+// LastBackup is the newest that any node knows of; zero if there is none.
+func (s ClusterStatus) LastBackup() (last LastBackup) {
+	for _, n := range s.Nodes {
+		if n.Archive != nil && n.Archive.Backup.Created.After(last.Created) {
+			last = n.Archive.Backup
+		}
+	}
+	return last
 }
 
 // Backup has a node copy its state into its archive.

@@ -26,7 +26,7 @@ func living() alive {
 	a, b, c := node("a", admin.RoleActive), node("b", admin.RoleStandby), node("c", admin.RoleStandby)
 	a.Clients = 64
 	a.Verified = &admin.Verification{OK: true, At: began.Add(-3 * time.Hour)}
-	a.Archive = &admin.ArchiveStatus{Archives: true, LagSeconds: 2}
+	a.Archive = &admin.ArchiveStatus{Archives: true, LagSeconds: 2, Backup: admin.LastBackup{Node: "b", Created: began.Add(-7 * time.Hour)}}
 	b.Drill = &admin.DrillResult{Node: "b", OK: true, RTO: 0.61, At: began.Add(-9 * time.Hour)}
 	c.AlarmNames = []string{"certificate"}
 	return alive{&fixed{
@@ -52,8 +52,9 @@ func (a alive) Status(ctx context.Context) admin.ClusterStatus {
 	return s
 }
 
-// TestBrowser opens the page in Chromium: its script runs under its own policy, draws the curves and complains about nothing. REPLD_PICTURES=DIR has it take the pictures of the manual.
-func TestBrowser(t *testing.T) {
+// chromium is a browser without a window, which ends with the test at the latest.
+func chromium(t *testing.T, args ...string) *exec.Cmd {
+	t.Helper()
 	browser, err := exec.LookPath("chromium")
 	if err != nil {
 		if os.Getenv("CI") != "" {
@@ -61,20 +62,26 @@ func TestBrowser(t *testing.T) {
 		}
 		t.Skip("there is no chromium")
 	}
+	all := []string{
+		"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--enable-logging=stderr",
+		"--user-data-dir=" + t.TempDir(),
+	}
+	if os.Geteuid() == 0 {
+		all = append(all, "--no-sandbox") // it does not start as root otherwise
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	t.Cleanup(cancel)
+	return exec.CommandContext(ctx, browser, append(all, args...)...)
+}
+
+// TestBrowser opens the page in Chromium: its script runs under its own policy, draws the curves and complains about nothing. REPLD_PICTURES=DIR has it take the pictures of the manual.
+func TestBrowser(t *testing.T) {
+	t.Parallel()
 	srv := httptest.NewServer(Handler(Options{Source: living(), Every: time.Nanosecond}))
 	defer srv.Close()
 	open := func(args ...string) (page, said string) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
-		defer cancel()
-		all := []string{
-			"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--enable-logging=stderr",
-			"--user-data-dir=" + t.TempDir(), "--virtual-time-budget=300000",
-		}
-		if os.Geteuid() == 0 {
-			all = append(all, "--no-sandbox") // it does not start as root otherwise
-		}
-		cmd := exec.CommandContext(ctx, browser, append(append(all, args...), srv.URL)...)
+		cmd := chromium(t, append(args, "--virtual-time-budget=300000", srv.URL)...)
 		var out, log bytes.Buffer
 		cmd.Stdout, cmd.Stderr = &out, &log
 		if err := cmd.Run(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -147,6 +148,30 @@ func TestVerdict(t *testing.T) {
 		if v := look(s, nil, nil); v.Level != c.level || !strings.Contains(v.Title+" "+v.Text, c.says) {
 			t.Errorf("%s: %s, %s %s", name, v.Level, v.Title, v.Text)
 		}
+	}
+}
+
+// TestNewestBackup: whichever node knows of it; and where the log is archived, that there is none.
+func TestNewestBackup(t *testing.T) {
+	s := three().status
+	shown := func() Check {
+		all := look(s, nil, nil).Checks
+		if i := slices.IndexFunc(all, func(c Check) bool { return c.Name == "Backup" }); i >= 0 {
+			return all[i]
+		}
+		return Check{}
+	}
+	if c := shown(); c != (Check{}) {
+		t.Errorf("before the archive was reached: %+v", c)
+	}
+	s.Nodes[0].Archive.Archived.LSN = 900
+	if c := shown(); c.Level != Warn {
+		t.Errorf("without a backup: %+v", c)
+	}
+	s.Nodes[0].Archive.Backup = admin.LastBackup{Node: "a", Created: time.Unix(100, 0)}
+	s.Nodes[1].Archive.Backup = admin.LastBackup{Node: "b", Created: time.Unix(200, 0)}
+	if c := shown(); c.Level != OK || c.At.Unix() != 200 || !strings.HasSuffix(c.Text, " b") {
+		t.Errorf("with two: %+v", c)
 	}
 }
 

@@ -103,6 +103,7 @@ func look(s admin.ClusterStatus, epochs []admin.Epoch, happened []events.Event) 
 		}
 		v.Checks = append(v.Checks, checks(n)...)
 	}
+	v.Checks = append(v.Checks, backup(s)...)
 	slices.SortStableFunc(v.Checks, func(a, b Check) int { return cmp.Compare(a.Name, b.Name) })
 	v.Checks = slices.CompactFunc(v.Checks, func(a, b Check) bool { return a.Name == b.Name }) // nodes tell each other
 	for _, e := range slices.Backward(epochs) {
@@ -217,6 +218,17 @@ func checks(n admin.NodeStatus) (all []Check) {
 		all = append(all, c)
 	}
 	return all
+}
+
+// backup tells of the newest backup. That there is none is said once a node has reached the archive.
+func backup(s admin.ClusterStatus) []Check {
+	if b := s.LastBackup(); !b.Created.IsZero() {
+		return []Check{{Name: "Backup", Level: OK, Text: "the newest was made by " + b.Node, At: b.Created}}
+	}
+	if slices.ContainsFunc(s.Nodes, func(n admin.NodeStatus) bool { return n.Archive != nil && n.Archive.Archived.LSN > 0 }) {
+		return []Check{{Name: "Backup", Level: Warn, Text: "none is known: replctl backup create"}}
+	}
+	return nil
 }
 
 // said is an event in words that hold nothing of what persons or programs wrote: its constant message, and names of nodes. "" for those that only fill the page.

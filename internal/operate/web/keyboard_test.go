@@ -1,0 +1,127 @@
+package web
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http/httptest"
+	"os"
+	"testing"
+	"time"
+)
+
+type object = map[string]any
+
+// tab is a page in Chromium, which is told what to do over a pair of pipes, by its DevTools protocol.
+type tab struct {
+	t       *testing.T
+	to      io.Writer
+	from    *bufio.Reader
+	calls   int
+	session string
+}
+
+// answer has what the calls here are answered with.
+type answer struct {
+	TargetID, SessionID string
+	Result              struct{ Value any }
+}
+
+func newTab(t *testing.T, url string) *tab {
+	cmd := chromium(t, "--remote-debugging-pipe")
+	reads, to, err1 := os.Pipe()
+	from, writes, err2 := os.Pipe()
+	cmd.ExtraFiles, cmd.Stderr = []*os.File{reads, writes}, io.Discard // so Wait waits for its children, too
+	if err := errors.Join(err1, err2, cmd.Start(), reads.Close(), writes.Close()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_, _ = io.WriteString(to, `{"id": 0, "method": "Browser.close"}`+"\x00")
+		_ = errors.Join(cmd.Wait(), to.Close(), from.Close())
+	})
+	p := &tab{t: t, to: to, from: bufio.NewReader(from)}
+	target := p.call("Target.createTarget", object{"url": url}).TargetID
+	p.session = p.call("Target.attachToTarget", object{"targetId": target, "flatten": true}).SessionID
+	return p
+}
+
+// try makes a call and waits for its answer.
+func (p *tab) try(method string, params object) (answer, error) {
+	p.calls++
+	request := object{"id": p.calls, "method": method, "params": params}
+	if p.session != "" {
+		request["sessionId"] = p.session
+	}
+	text, _ := json.Marshal(request)
+	_, _ = p.to.Write(append(text, 0)) // if the browser is gone, reading tells it
+	for {
+		var reply struct {
+			ID     int
+			Result answer
+			Error  *struct{ Message string }
+		}
+		text, err := p.from.ReadBytes(0)
+		if err != nil || json.Unmarshal(text[:len(text)-1], &reply) != nil {
+			p.t.Fatalf("%s %v: %q, %v", method, params, text, err)
+		}
+		switch {
+		case reply.ID != p.calls:
+		case reply.Error != nil:
+			return answer{}, errors.New(reply.Error.Message)
+		default:
+			return reply.Result, nil
+		}
+	}
+}
+
+func (p *tab) call(method string, params object) answer {
+	p.t.Helper()
+	a, err := p.try(method, params)
+	if err != nil {
+		p.t.Fatalf("%s: %v", method, err)
+	}
+	return a
+}
+
+// until waits for an expression to be true in the page, which may be loading.
+func (p *tab) until(expression string) {
+	p.t.Helper()
+	for end, tick := time.Now().Add(time.Minute), time.Tick(20*time.Millisecond); ; <-tick {
+		a, err := p.try("Runtime.evaluate", object{"expression": expression, "awaitPromise": true})
+		if a.Result.Value == true {
+			return
+		}
+		if time.Now().After(end) {
+			p.t.Fatalf("%s: %v, %v", expression, a.Result.Value, err)
+		}
+	}
+}
+
+func (p *tab) press(key string, code int, text string) {
+	p.t.Helper()
+	p.call("Input.dispatchKeyEvent", object{"type": "keyDown", "key": key, "windowsVirtualKeyCode": code, "text": text})
+	p.call("Input.dispatchKeyEvent", object{"type": "keyUp", "key": key, "windowsVirtualKeyCode": code})
+}
+
+// TestKeyboard: all that can be done on the page is done with Tab and Enter, one sees where one is, and news take nothing of it away.
+func TestKeyboard(t *testing.T) {
+	t.Parallel()
+	srv := httptest.NewServer(Handler(Options{Source: living(), Every: time.Nanosecond}))
+	t.Cleanup(srv.Close)
+	p := newTab(t, srv.URL)
+	at := func(selector string) {
+		t.Helper()
+		p.until(`(e => e.matches("` + selector + `:focus-visible") && getComputedStyle(e).outlineStyle !== "none" && e.getBoundingClientRect().left >= 0)(document.activeElement)`)
+	}
+	p.until(`typeof look === "function" && document.readyState === "complete"`)
+	p.press("Tab", 9, "")
+	at(".skip")
+	p.press("Enter", 13, "\r")
+	p.until(`document.querySelector("#nodes:target") !== null`)
+	p.press("Tab", 9, "")
+	at("summary")
+	p.press("Enter", 13, "\r")
+	p.until(`look().then(() => document.querySelector("details").open)`)
+	at("summary")
+}
