@@ -1,9 +1,15 @@
 package test
 
 import (
+	"bufio"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -33,6 +39,10 @@ func TestToolsOfRedis(t *testing.T) {
 		}
 		return string(out)
 	}
+	script := filepath.Join(t.TempDir(), "field.lua")
+	if err := os.WriteFile(script, []byte("return ARGV[1] .. ' is ' .. redis.call('hget', KEYS[1], ARGV[1])"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	var pipe strings.Builder
 	for i := range 2000 {
 		fmt.Fprintf(&pipe, "*3\r\n$3\r\nSET\r\n$%d\r\nk:%d\r\n$1\r\nv\r\n", len(fmt.Sprint("k:", i)), i)
@@ -48,6 +58,7 @@ func TestToolsOfRedis(t *testing.T) {
 		{"", "--csv HGETALL h", `"a","1","b","2"`},
 		{"", "--json HGETALL h", `{"a":"1","b":"2"}`},
 		{"", "-n 3 DBSIZE", "0"},
+		{"", "--eval " + script + " h , b", "b is 2"},
 		{"HELP SET\nHELP @string\n", "", "key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]"},
 	} {
 		if got := run(x.stdin, time.Minute, "redis-cli", strings.Fields(x.args)...); !strings.Contains(got, x.want) {
@@ -56,6 +67,13 @@ func TestToolsOfRedis(t *testing.T) {
 	}
 	if got := run("", time.Minute, "redis-cli", "--latency", "-i", "1"); len(strings.Fields(got)) != 4 { // for programs: least, most, average, number
 		t.Errorf("redis-cli --latency prints %q", got)
+	}
+	for args, want := range map[string]string{
+		"--stat -i 0.05":                     `(?m)^200\d +[\d.]+[KMG] +\d+ +0 +\d+ \(\+\d+\) +\d+`, // keys, memory, clients, blocked, requests, connections
+		"--latency-history -i 0.05 --no-raw": `samples\) -- [\d.]+ seconds range`,
+		"--hotkeys":                          "An LFU maxmemory policy is not selected", // as of a Redis that evicts nothing
+	} {
+		printsSoon(t, want, "redis-cli", append([]string{"-s", a.Socket}, strings.Fields(args)...)...)
 	}
 	got := run("", 5*time.Minute, "redis-benchmark", "-n", "200", "-c", "10", "-q")
 	for _, name := range []string{"PING_INLINE", "SET", "LPUSH", "SPOP", "ZADD", "LRANGE_600", "MSET"} {
@@ -66,6 +84,25 @@ func TestToolsOfRedis(t *testing.T) {
 	if strings.Contains(got, "rror") {
 		t.Errorf("redis-benchmark: %s", got)
 	}
+}
+
+// printsSoon runs a program, which may have no end, until it has printed what the expression want matches.
+func printsSoon(t *testing.T, want, tool string, args ...string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "stdbuf", append([]string{"-oL", tool}, args...)...)
+	out, err := cmd.StdoutPipe()
+	cmd.Stderr = cmd.Stdout
+	if err := errors.Join(err, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	var said strings.Builder
+	if !regexp.MustCompile(want).MatchReader(bufio.NewReader(io.TeeReader(out, &said))) {
+		t.Errorf("%s %v prints\n%.2000s\nwant %s", tool, args, &said, want)
+	}
+	cancel()
+	_ = cmd.Wait()
 }
 
 // What redis_exporter asks is answered.

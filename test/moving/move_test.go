@@ -118,7 +118,15 @@ func TestMove(t *testing.T) {
 			return nil
 		})
 	}, url, "--hand-back")
-	if os.Getenv("KEYS") != "" {
+	back, left := content(t, old.Client), content(t, here)
+	for _, all := range []map[string]string{back, left} { // these went on at the old server, where stage has found each write
+		maps.DeleteFunc(all, func(key, _ string) bool { return strings.HasPrefix(key, "0 client:3:") })
+	}
+	same(t, "handed back", back, left)
+	if os.Getenv("KEYS") != "" { // times count in a run that has the machine for itself
+		if longest > time.Second {
+			t.Fatalf("a client has waited %v between two writes, want at most a second", longest)
+		}
 		figures = fmt.Sprintf("demo-move: keys=%d equal=ok acked=%d lost=0 import_s=%.1f longest_wait_ms=%d way_back=ok\n", len(before), acked, imported.Seconds(), longest.Milliseconds())
 	}
 }
