@@ -113,6 +113,15 @@ func TestSeedResumes(t *testing.T) {
 	sameLog(t, a.log, b.log)
 }
 
+// A rate that is lifted holds up no seeding, which would take days by it.
+func TestSeedRateLifted(t *testing.T) {
+	_, a, b := seeded(t, 2, 400_000, func(s *SenderOptions) { s.BulkRate = 1 })
+	trim(t, a)
+	a.sender.SetBulkRate(0)
+	b.keepFollowing("a", nil)
+	b.waitDurable(a.log.Durable().LSN)
+}
+
 // What came of a seeding goes when the log turns out to be enough, as that of another active may be.
 func TestSeedNotGoneOnWith(t *testing.T) {
 	_, a, b := pair(t, nil)

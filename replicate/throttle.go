@@ -8,24 +8,40 @@ import (
 // throttle is a token bucket that may run into debt: take first, wait after, so that pieces larger than the bucket pass.
 // A rate of 0 is unlimited. Safe for concurrent use.
 type throttle struct {
+	mu          sync.Mutex
 	rate, burst float64 // bytes/s, bytes
-
-	mu   sync.Mutex
-	have float64
-	last time.Time
+	have        float64
+	last        time.Time
 }
 
 func newThrottle(rate int64) *throttle {
-	return &throttle{rate: float64(rate), burst: max(float64(rate)/10, chunk)}
+	t := &throttle{}
+	t.set(rate)
+	return t
 }
+
+func (t *throttle) set(rate int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.rate, t.burst = float64(rate), max(float64(rate)/10, chunk)
+}
+
+func (t *throttle) limited() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.rate > 0
+}
+
+// SetBulkRate puts another SenderOptions.BulkRate in force, from the next piece on of what is being sent.
+func (s *Sender) SetBulkRate(rate int64) { s.bulk.set(rate) }
 
 // take takes n bytes at the time now and returns how long to wait before the next.
 func (t *throttle) take(n int, now time.Time) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if t.rate <= 0 {
 		return 0
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	if t.last.IsZero() {
 		t.have = t.burst
 	} else if d := now.Sub(t.last); d > 0 {
@@ -47,7 +63,7 @@ const (
 
 // makeWay is called after n bytes of bulk: it lets clients have the disk and the processors, as BulkRate says or, without one, in proportion to what they write.
 func (st *served) makeWay(n int) error {
-	if st.o.BulkRate > 0 {
+	if st.s.bulk.limited() {
 		return st.pause(st.s.bulk.take(n, time.Now()))
 	}
 	return st.pause(st.rest(n, time.Now()))
@@ -55,7 +71,7 @@ func (st *served) makeWay(n int) error {
 
 // letAck waits, while clients write, until the standby has acked the frames that were sent: its work on them counts as work.
 func (st *served) letAck() error {
-	if st.o.BulkRate > 0 || st.o.Committed() == st.seen {
+	if st.s.bulk.limited() || st.o.Committed() == st.seen {
 		return nil
 	}
 	for until := time.Now().Add(maxRest); st.underway() && time.Now().Before(until); {

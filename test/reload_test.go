@@ -31,7 +31,7 @@ func TestReload(t *testing.T) {
 	settings := "cluster: shop\nnode: a\ndata: data\nadmin: {socket: admin}\n"
 	write("old", "one\n", 0o600)
 	write("new", "two", 0o600)
-	file := write("repld.yml", settings+"client: {socket: client, password_file: old}\n", 0o600)
+	file := write("repld.yml", settings+"limits: {script: 1h}\nclient: {socket: client, password_file: old}\n", 0o600)
 	node := exec.Command(cluster.Binary(t, "repld"), "--config", file)
 	node.Stderr = &strings.Builder{}
 	if err := node.Start(); err != nil {
@@ -54,7 +54,7 @@ func TestReload(t *testing.T) {
 
 	ran := filepath.Join(dir, "ran")
 	hook := write("hook", "#!/bin/sh\ntouch "+ran+"\n", 0o700)
-	write("repld.yml", settings+"client: {socket: client, password_file: new, max_clients: 77}\nhooks: {on_role_change: ["+hook+"]}\nwal: {retain: 2G}\nlog: {format: json, level: debug}\n", 0o600)
+	write("repld.yml", settings+"client: {socket: client, password_file: new, max_clients: 77}\nhooks: {on_role_change: ["+hook+"]}\nlimits: {script: 10ms, bulk_rate: 1M, processors: 2, stall: 6s}\nwal: {retain: 2G}\nlog: {format: json, level: debug}\n", 0o600)
 	if err := node.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
@@ -72,13 +72,16 @@ func TestReload(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if got := st.Nodes[0].Waiting; !slices.Equal(got, []string{"log.format", "wal.retain"}) {
+		if got := st.Nodes[0].Waiting; !slices.Equal(got, []string{"log.format", "wal.retain", "limits.stall"}) {
 			return fmt.Errorf("waiting: %v", got)
 		}
 		return nil
 	})
 	if got := after.ConfigGet(t.Context(), "maxclients").Val()["maxclients"]; got != "77" {
 		t.Errorf("maxclients is %s", got)
+	}
+	if err := after.WithTimeout(time.Minute).Eval(t.Context(), "while true do end", nil).Err(); err == nil || !strings.HasPrefix(err.Error(), "ERR") {
+		t.Errorf("a script without an end: %v", err)
 	}
 	if err := a.Demote(t.Context(), admin.DemoteRequest{Reason: "test"}, nil); err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"repld/failover/etcdstore"
+	"repld/internal/node"
 	"repld/internal/operate/config"
 	"repld/internal/operate/hooks"
 	"repld/internal/redis/server"
@@ -33,7 +34,6 @@ func (d *daemon) reload() {
 	}
 	now, waiting := before.Reload(next)
 	d.inForce.Store(now)
-	d.waiting.Set(waiting)
 
 	if n := d.one.SetPasswords(server.Secret(now.Client.Password), server.Secret(now.Sentinel.Password)); n > 0 {
 		d.logger.Info("client password reloaded", "connections_closed", n)
@@ -42,9 +42,13 @@ func (d *daemon) reload() {
 		if users != nil && before.Client.ACL != "" {
 			d.logger.Info("users reloaded", "file", now.Client.ACLFile, "connections_closed", d.data.SetACL(users))
 		}
-		if err := d.data.SetLimits(d.clients(now), now.Client.IdleTimeout); err != nil {
+		limits := node.Limits{Clients: d.clients(now), Idle: now.Client.IdleTimeout, Script: now.Limits.Script, BulkRate: int64(now.Limits.BulkRate)}
+		if err := d.data.SetLimits(limits); err != nil {
 			d.logger.Error("limits of clients not reloaded", "error", err)
 		}
+	}
+	if now.Limits.Processors != before.Limits.Processors {
+		d.shareProcessors(now)
 	}
 	d.one.SetHooks(hookOptions(now))
 	if s, ok := d.token.(*etcdstore.Store); ok {
@@ -54,6 +58,7 @@ func (d *daemon) reload() {
 	}
 	d.level.Set(levelOf(now.Log.Level))
 	_ = d.one.ReloadCertificates() // said by it
+	d.waiting.Set(waiting)         // last: who sees it finds the rest in force
 	d.logger.Info("configuration reloaded", "log_level", now.Log.Level)
 	if len(waiting) > 0 {
 		d.logger.Warn("settings that were changed wait for a restart", "settings", strings.Join(waiting, ", "))

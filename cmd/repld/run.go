@@ -51,6 +51,13 @@ type program struct {
 // reread is closed by the next SIGHUP.
 func (p *program) reread() <-chan struct{} { return *p.hangUp.Load() }
 
+// shareProcessors obeys limits.processors, unless the environment has decided.
+func (p *program) shareProcessors(c *config.Config) {
+	if os.Getenv("GOMAXPROCS") == "" {
+		p.log.Info("processors", "in_use", procs.Share(c.Limits.Processors), "of", runtime.NumCPU())
+	}
+}
+
 // live sets the process up by c, and has it work.
 func (a *app) live(c *config.Config, work func(context.Context, *program) error) error {
 	syscall.Umask(0o077) // data is nobody else's; sockets get their modes by themselves
@@ -70,9 +77,7 @@ func (a *app) obey(signals <-chan os.Signal, c *config.Config, work func(context
 	p.hangUp.Store(new(make(chan struct{})))
 	p.log, p.pipe = newLogger(a.err, c.Log, &p.level)
 	defer p.pipe.Close()
-	if os.Getenv("GOMAXPROCS") == "" {
-		p.log.Info("processors", "in_use", procs.Share(c.Limits.Processors), "of", runtime.NumCPU())
-	}
+	p.shareProcessors(c)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 		go paceCollections(ctx)

@@ -7,7 +7,7 @@ import (
 )
 
 // live are the settings that a running node takes. A key that ends with a dot stands for all that begin so.
-var live = []string{"log.level", "hooks.", "client.max_clients", "client.idle_timeout", "client.password_file", "client.acl_file", "sentinel.password_file", "token.etcd.password_file"}
+var live = []string{"log.level", "hooks.", "client.max_clients", "client.idle_timeout", "limits.bulk_rate", "limits.script", "limits.processors", "client.password_file", "client.acl_file", "sentinel.password_file", "token.etcd.password_file"}
 
 // Reload returns the settings that are in force once a running node has taken what it can of next, and the keys of those that wait for a restart.
 func (c *Config) Reload(next *Config) (now *Config, waiting []string) {

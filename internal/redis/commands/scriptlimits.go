@@ -16,6 +16,13 @@ const (
 	scriptMemory = 512 << 20
 )
 
+// SetLimit puts another Limit in force, for scripts that run, too.
+func (s *Scripts) SetLimit(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.Limit = d
+}
+
 // look ends a run whose time is over, or that takes too much memory. The interpreter does not count that, so whatever the process holds more is taken for the script's.
 func (s *Scripts) look(r *scriptRun) {
 	s.mu.Lock()

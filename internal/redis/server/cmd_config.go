@@ -31,6 +31,9 @@ func (s *Server) ownParams() map[string]params.Param {
 // Configure gives numeric parameters of CONFIG the values that the settings of the node have now: all, or none.
 func (s *Server) Configure(values map[string]int64) error { return s.config.Configure(values) }
 
+// SetScriptLimit puts another Options.ScriptLimit in force.
+func (s *Server) SetScriptLimit(d time.Duration) { s.home.Scripts.SetLimit(d) }
+
 func cmdConfigGet(c *call) error { return c.s.srv.config.Get(&c.Call) }
 func cmdConfigSet(c *call) error { return c.s.srv.config.Set(&c.Call, c.share) }
 
