@@ -149,12 +149,15 @@ func (b *forClients) holds(epoch wal.Epoch, lsn wal.LSN) bool {
 func (b *forClients) ackedBy(lsn wal.LSN) int {
 	n := 0
 	for _, s := range b.Sender.Standbys() {
-		if s.Purpose == replicate.Follow && s.Counts && s.Durable >= lsn {
+		if isCopy(s) && s.Durable >= lsn {
 			n++
 		}
 	}
 	return n
 }
+
+// isCopy reports whether WAIT may count a standby. Clients are told of no other: some wait for as many as INFO names.
+func isCopy(s replicate.StandbyStatus) bool { return s.Purpose == replicate.Follow && s.Counts }
 
 // Switchover implements backend.Backend. It leaves an audit line, as a switchover that a person asks for does.
 func (b *forClients) Switchover(ctx context.Context, to string) error {
@@ -175,7 +178,7 @@ func (b *forClients) Status() backend.Status {
 	}
 	if b.Active() {
 		s.Role = backend.RoleActive
-		s.Standbys = b.redisStandbys()
+		s.Standbys = redisStandbys(b.Sender.Standbys(), b.o.ClientAddr)
 		return s
 	}
 	s.ActiveHost, s.ActivePort = HostPort(b.o.ClientAddr(s.Active))
@@ -194,14 +197,14 @@ func (b *forClients) Status() backend.Status {
 	return s
 }
 
-func (b *forClients) redisStandbys() []backend.StandbyStatus {
+func redisStandbys(served []replicate.StandbyStatus, clientAddr func(node string) string) []backend.StandbyStatus {
 	var all []backend.StandbyStatus
-	for _, p := range b.Sender.Standbys() {
-		if p.Purpose != replicate.Follow {
+	for _, p := range served {
+		if !isCopy(p) {
 			continue
 		}
 		s := backend.StandbyStatus{Name: p.Name, State: backend.LinkConnecting, Durable: p.Durable, Applied: p.Applied, LastAck: p.LastAck}
-		s.Host, s.Port = HostPort(b.o.ClientAddr(p.Name))
+		s.Host, s.Port = HostPort(clientAddr(p.Name))
 		switch p.State {
 		case replicate.StateStream:
 			s.State = backend.LinkConnected

@@ -140,7 +140,7 @@ type Phase struct {
 	P50, P99 time.Duration
 }
 
-// StandbyStatus is one standby as the active sees it.
+// StandbyStatus is one standby as the active sees it. Only those are listed whose acks count.
 type StandbyStatus struct {
 	Name    string
 	Host    string // where clients reach it
