@@ -20,7 +20,7 @@ const (
 
 // Listener is who gets messages. Message must not wait, and must not call the Hub.
 type Listener interface {
-	Message(m *Message, pattern string)
+	Message(m *Message, pattern *string)
 }
 
 // Hub knows the listeners of one node.
@@ -109,7 +109,7 @@ func (h *Hub) Deliver(list []*Message) {
 func (h *Hub) deliver(m *Message) int {
 	n := 0
 	for l := range h.mu.listeners[m.Kind][string(m.Channel)] {
-		l.Message(m, "")
+		l.Message(m, nil)
 		n++
 	}
 	if m.Kind == Shard {
@@ -117,8 +117,9 @@ func (h *Hub) deliver(m *Message) int {
 	}
 	for pattern, all := range h.mu.listeners[Pattern] {
 		if glob.Match([]byte(pattern), m.Channel, false) {
+			matched := pattern // only this one escapes
 			for l := range all {
-				l.Message(m, pattern)
+				l.Message(m, &matched)
 				n++
 			}
 		}

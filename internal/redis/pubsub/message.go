@@ -16,25 +16,25 @@ type Message struct {
 	encoded [2][]byte
 }
 
-// Encode is the message as a client gets it; pattern is the one that it matched, "" for a listener to the channel.
-func (m *Message) Encode(proto int, pattern string) []byte {
-	if pattern != "" {
+// Encode is the message as a client gets it; pattern is the one that it matched, nil for a listener to the channel.
+func (m *Message) Encode(proto int, pattern *string) []byte {
+	if pattern != nil {
 		return m.encode(proto, pattern)
 	}
 	i := proto - 2
-	m.once[i].Do(func() { m.encoded[i] = m.encode(proto, "") })
+	m.once[i].Do(func() { m.encoded[i] = m.encode(proto, nil) })
 	return m.encoded[i]
 }
 
-func (m *Message) encode(proto int, pattern string) []byte {
+func (m *Message) encode(proto int, pattern *string) []byte {
 	w := resp.NewWriter(1 << 40)
 	w.SetProto(proto)
-	w.Grow(len(m.Channel) + len(m.Payload) + len(pattern) + 64)
+	w.Grow(len(m.Channel) + len(m.Payload) + 128)
 	switch {
-	case pattern != "":
+	case pattern != nil:
 		w.Push(4)
 		w.BulkString("pmessage")
-		w.BulkString(pattern)
+		w.BulkString(*pattern)
 	case m.Kind == Shard:
 		w.Push(3)
 		w.BulkString("smessage")

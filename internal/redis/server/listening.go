@@ -29,7 +29,7 @@ type listening struct {
 var _ pubsub.Listener = (*Session)(nil)
 
 // Message implements pubsub.Listener.
-func (s *Session) Message(m *pubsub.Message, pattern string) {
+func (s *Session) Message(m *pubsub.Message, pattern *string) {
 	s.listening.push(m.Encode(int(s.info.Proto.Load()), pattern))
 }
 
