@@ -17,6 +17,8 @@ type Waiter struct {
 	Done func(lsn wal.LSN, err error)
 	// Kind is what it waits for. When one of a kind gets nothing from a key, the others would not either; 0 is a kind that each looks for itself.
 	Kind byte
+	// Woken is the key at which it is its turn, during Try.
+	Woken string
 
 	keys []string // nil: it does not wait
 }
@@ -115,6 +117,7 @@ func (t *Waits) Serve(seq Sequence, served func(w *Waiter)) {
 			if w.keys == nil || w.Kind != 0 && nothing[w.Kind] {
 				continue
 			}
+			w.Woken = name[1:]
 			if w.Try(seq) {
 				t.Remove(w)
 				served(w)

@@ -25,7 +25,8 @@ type Call struct {
 	DB      int     // that its keys are looked for in; see Use
 	InExec  bool
 	Script  bool   // a script asks
-	Again   bool   // the command waits already: one of its keys has changed
+	Again   bool   // the command waits already: one of its keys has changed …
+	Woken   string // … this one
 	Scratch []byte // for a value that is put together
 	// Scattered is set by a command that has read a collection with rows of its own: they must be of one state.
 	Scattered bool

@@ -11,6 +11,9 @@ import (
 
 // openSource opens a key that the command may wait for. Once it waits, a value of another type is as good as none: it goes on waiting.
 func (c *Call) openSource(o Opener, typ kv.Type, key []byte) error {
+	if !c.MayTake(key) {
+		return o.Open(c.View, key, kv.Entry{}, false)
+	}
 	if c.Again {
 		if e, ok, err := c.View.Get(key); err != nil || ok && e.Type != typ {
 			return errors.Join(err, o.Open(c.View, key, kv.Entry{}, false))

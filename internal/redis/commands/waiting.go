@@ -24,6 +24,9 @@ func (c *Call) Wait(w Waiting) error {
 	return ErrReplied
 }
 
+// MayTake reports whether it is the command's turn at a key. One that waits gets its turn at each key by itself: others may have waited longer for another one.
+func (c *Call) MayTake(key []byte) bool { return !c.Again || c.Woken == string(key) }
+
 // SecondsArg is argument i, seconds to wait for.
 func (c *Call) SecondsArg(i int) (time.Duration, error) {
 	x, ok := parseExtended(c.Args[i])
@@ -167,7 +170,11 @@ func cmdBLMove(c *Call) error {
 	if moved || err != nil {
 		return err
 	}
-	return c.Wait(Waiting{c.Args[1:2], timeout, forList, c.W.Null})
+	null := c.W.NullArray
+	if c.InExec {
+		null = c.W.Null // as LMOVE answers
+	}
+	return c.Wait(Waiting{c.Args[1:2], timeout, forList, null})
 }
 
 // MillisArg is a number of milliseconds, 0 for no end.

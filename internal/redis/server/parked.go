@@ -56,7 +56,7 @@ func (s *Session) Wait(w commands.Waiting) bool {
 
 // try executes the command again. The sequencer calls it when a key may have something.
 func (s *Session) try(seq backend.Sequence) (served bool) {
-	s.seq, s.epoch, s.call.Again = seq, seq.Epoch(), true
+	s.seq, s.epoch, s.call.Again, s.call.Woken = seq, seq.Epoch(), true, s.parked.waiter.Woken
 	defer func() {
 		s.seq, s.call.Again = nil, false
 		if v := recover(); v != nil {

@@ -236,3 +236,19 @@ func TestWaitForType(t *testing.T) {
 		}
 	}
 }
+
+// Who waits for two keys has its place in the row of each: being woken by one does not put it before those who have waited longer for the other.
+func TestWaitForTwoKeys(t *testing.T) {
+	f := newFake(t)
+	_, path := startServer(t, Options{Backend: f})
+	first, both, writer := dial(t, path), dial(t, path), dial(t, path)
+	first.send(encode("BLPOP", "a", "0"))
+	f.waiting(1)
+	both.send(encode("BLPOP", "a", "b", "0"))
+	f.waiting(2)
+	writer.pipeline("MULTI", "RPUSH b 1", "RPUSH a 2", "EXEC")
+	if got := both.reply(); got != `["b" "1"]` {
+		t.Fatalf("who waits for both got %s", got)
+	}
+	expect(t, []string{first.reply()}, `["a" "2"]`)
+}
