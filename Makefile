@@ -100,6 +100,8 @@ test-others: $(OTHER_SERVERS) ## Redis 6.2 to 8.8, Valkey 9.1 and redis-commande
 	npm install --prefix bin/others --ignore-scripts --no-audit --no-fund redis-commander@0.9.0
 	PATH="$(CURDIR)/bin/others/node_modules/.bin:$$PATH" go test -count 1 ./test/moving -run TestCommander
 	OTHERS='$(addsuffix /bin,$^)' go test -count 1 -timeout 20m ./test/moving -run TestOtherServers
+	NEWER=$(CURDIR)/bin/others/redis-server@7.4/bin/redis-server go test -count 1 ./internal/redis/server -run TestNewer/7.4
+	NEWER=$(CURDIR)/bin/others/redis-server@8.8/bin/redis-server go test -count 1 ./internal/redis/server -run TestNewer
 
 .PHONY: redis-suite
 redis-suite: build ## the tests that Redis has for itself, against a node (UNITS='unit/type/list')

@@ -2,6 +2,7 @@ package control
 
 import (
 	"strings"
+	"time"
 
 	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
@@ -30,13 +31,16 @@ type killFilter struct {
 	addr, laddr *string
 	user        *string
 	ofType      func(*info.Client) bool
+	age         int64     // seconds that a connection has lived at least …
+	now         time.Time // … by then
 	keepMe      bool
 }
 
 // Match reports whether a client is meant by me.
 func (f *killFilter) Match(s *info.Client, me *info.Client) bool {
 	return !(f.keepMe && s == me) && (f.id == 0 || f.id == s.ID) && (f.addr == nil || *f.addr == s.Addr) &&
-		(f.laddr == nil || *f.laddr == s.Laddr) && (f.user == nil || *f.user == s.User()) && (f.ofType == nil || f.ofType(s))
+		(f.laddr == nil || *f.laddr == s.Laddr) && (f.user == nil || *f.user == s.User()) && (f.ofType == nil || f.ofType(s)) &&
+		(f.age == 0 || s.Age(f.now) >= f.age)
 }
 
 // ParseKill reads the arguments of CLIENT KILL; a are the users that there are.
@@ -44,7 +48,7 @@ func ParseKill(c *commands.Call, a *acl.List) (killFilter, error) {
 	if len(c.Args) == 3 { // the old form
 		return killFilter{addr: new(string(c.Args[2]))}, nil
 	}
-	f := killFilter{keepMe: true}
+	f := killFilter{keepMe: true, now: c.Now}
 	for i := 2; i < len(c.Args); i += 2 {
 		if i+1 == len(c.Args) {
 			return f, c.Fail(commands.SyntaxError)
@@ -57,6 +61,14 @@ func ParseKill(c *commands.Call, a *acl.List) (killFilter, error) {
 				return f, c.Fail("ERR client-id should be greater than 0")
 			}
 			f.id = id
+		case "maxage":
+			var err error
+			if f.age, err = c.IntOr(i+1, "ERR maxage is not an integer or out of range"); err != nil {
+				return f, err
+			}
+			if f.age < 1 {
+				return f, c.Fail("ERR maxage should be greater than 0")
+			}
 		case "type":
 			f.ofType = ClientType(strings.ToLower(value))
 			if f.ofType == nil {

@@ -103,6 +103,9 @@ func (c *Client) Name() string {
 	return c.Names.name
 }
 
+// Age is how many whole seconds the connection has lived.
+func (c *Client) Age(now time.Time) int64 { return int64(now.Sub(c.created) / time.Second) }
+
 // Line describes the session as CLIENT LIST does.
 func (c *Client) Line(now time.Time) string {
 	c.Names.Lock()
@@ -117,7 +120,7 @@ func (c *Client) Line(now time.Time) string {
 	idle := now.Sub(time.Unix(0, c.LastActive.Load()))
 	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d qbuf=%d qbuf-free=0"+
 		" argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s\n",
-		c.ID, c.Addr, c.Laddr, -1, name, int64(now.Sub(c.created)/time.Second), int64(max(idle, 0)/time.Second), c.flags(multi >= 0, tracks), c.db.Load(), c.Listens[0].Load(), c.Listens[1].Load(), c.Listens[2].Load(), multi,
+		c.ID, c.Addr, c.Laddr, -1, name, c.Age(now), int64(max(idle, 0)/time.Second), c.flags(multi >= 0, tracks), c.db.Load(), c.Listens[0].Load(), c.Listens[1].Load(), c.Listens[2].Load(), multi,
 		c.input.Load(), cmd, user, redirect, c.Proto.Load(), libName, libVer)
 }
 

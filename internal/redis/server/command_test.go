@@ -56,6 +56,9 @@ func TestCommandTableEqualsRedis(t *testing.T) {
 			got, _, _ = strings.Cut(got, `[["`+c.Name+"|")
 			want, _, _ = strings.Cut(want, `[["`+c.Name+"|")
 		}
+		if c.Full == "zrank" || c.Full == "zrevrank" { // WITHSCORE came with 7.2
+			want = strings.Replace(want, " :3 ", " :-3 ", 1)
+		}
 		g, w := words(got), words(notes.ReplaceAllString(want, ""))
 		if mustNotWait[c.Full] {
 			g = slices.DeleteFunc(g, func(s string) bool { return s == "+no_multi" })

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"net"
 	"testing"
 	"time"
 
@@ -12,5 +11,19 @@ import (
 func TestDifferential(t *testing.T) {
 	redis := difftest.Redis(t)
 	_, path := startServer(t, Options{Backend: newFake(t)})
-	difftest.Run(t, func() (net.Conn, error) { return net.Dial("unix", path) }, redis, difftest.Options{Seed: 1, Commands: 30_000, Time: time.Minute})
+	difftest.Run(t, dialer(path), redis, difftest.Options{Seed: 1, Commands: 30_000, Time: time.Minute})
+}
+
+// TestBlockingAsRedis compares who of several that wait gets what, while another connection writes.
+func TestBlockingAsRedis(t *testing.T) {
+	redis := difftest.Redis(t)
+	_, path := startServer(t, Options{Backend: newFake(t)})
+	difftest.RunWaits(t, dialer(path), redis, difftest.Options{Seed: 1, Commands: 5000, Time: time.Minute})
+}
+
+// TestListeningAsRedis compares what those are sent who listen to channels and patterns.
+func TestListeningAsRedis(t *testing.T) {
+	redis := difftest.Redis(t)
+	_, path := startServer(t, Options{Backend: newFake(t)})
+	difftest.RunMessages(t, dialer(path), redis, difftest.Options{Seed: 1, Commands: 2000, Time: time.Minute})
 }

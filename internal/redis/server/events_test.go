@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -26,7 +25,7 @@ func watchedServer(t testing.TB, o Options) (f *fakeBackend, path string) {
 func TestEventsAsRedis(t *testing.T) {
 	redis := difftest.Redis(t)
 	_, path := watchedServer(t, Options{})
-	difftest.RunEvents(t, func() (net.Conn, error) { return net.Dial("unix", path) }, redis, difftest.Options{Seed: 1, Commands: 10_000, Time: 20 * time.Second})
+	difftest.RunEvents(t, dialer(path), redis, difftest.Options{Seed: 1, Commands: 10_000, Time: 20 * time.Second})
 }
 
 // hears returns what a listener with RESP2 has been sent so far.

@@ -44,6 +44,11 @@ func startServer(t testing.TB, o Options) (*Server, string) {
 	return s, path
 }
 
+// dialer opens connections to a server, for difftest.
+func dialer(path string) func() (net.Conn, error) {
+	return func() (net.Conn, error) { return net.Dial("unix", path) }
+}
+
 // peer is a connection that a test speaks on by hand.
 type peer struct {
 	t    testing.TB

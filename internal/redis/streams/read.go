@@ -70,6 +70,9 @@ func readingArgs(c *commands.Call) (r reading, err error) {
 func answerStreams(c *commands.Call, r *reading, read func(i int) (bool, error)) error {
 	at, n := c.W.Len(), 0
 	for i := range r.streams {
+		if !c.MayTake(c.Args[r.keys+i]) {
+			continue
+		}
 		from := c.W.Len()
 		if c.W.Proto() == 2 {
 			c.W.Array(2)
@@ -112,6 +115,10 @@ func cmdXRead(c *commands.Call) error {
 		case "$":
 			after[i] = s.Last
 			c.Args[arg] = s.Last.AppendText(nil) // it stays this one while the command waits
+		case "+": // it stays + while the command waits: the last entry of then is meant
+			if after[i], err = beforeLast(s); err != nil {
+				return err
+			}
 		case ">":
 			return c.Fail("ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.")
 		default:
@@ -134,6 +141,15 @@ func cmdXRead(c *commands.Call) error {
 	})
 }
 
+// beforeLast is the id behind which a stream has only its last entry, if it has any.
+func beforeLast(s *collection.Stream) (before collection.StreamID, err error) {
+	err = s.Range(collection.StreamID{}, collection.LastStreamID, true, func(id collection.StreamID, _ []byte) bool {
+		before, _ = id.Previous() // no entry has the id 0-0
+		return false
+	})
+	return before, err
+}
+
 // groupReading is what an id asks for: > for new entries, another one for those behind it that were given to the consumer and are pending.
 type groupReading struct {
 	after   collection.StreamID
@@ -149,6 +165,9 @@ func cmdXReadGroup(c *commands.Call) error {
 	for i := range reads { // nothing is changed before all is known to be right
 		arg := r.keys + r.streams + i
 		key := c.Args[arg-r.streams]
+		if !c.MayTake(key) {
+			continue
+		}
 		s, err := c.OpenStreamSource(key)
 		if err != nil {
 			return err
@@ -160,9 +179,9 @@ func cmdXReadGroup(c *commands.Call) error {
 		if g == nil {
 			return c.Fail(noGroup(c, s, key, r.group))
 		}
-		switch string(c.Args[arg]) {
-		case "$":
-			return c.Fail("ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.")
+		switch id := string(c.Args[arg]); id {
+		case "$", "+":
+			return c.Fail("ERR The " + id + " ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The " + id + " ID would just return an empty result set.")
 		case ">":
 		default:
 			reads[i].history = true

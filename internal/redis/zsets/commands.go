@@ -65,8 +65,8 @@ func Commands() []*commands.Command {
 		card,
 		fast("zscore", 3, "1.2.0", "Returns the score of a member.", cmdZScore),
 		fast("zmscore", -3, "6.2.0", "Returns the scores of several members.", cmdZMScore),
-		fast("zrank", 3, "2.0.0", "Returns the rank of a member.", cmdZRank),
-		fast("zrevrank", 3, "2.0.0", "Returns the rank of a member, counted from the last one.", cmdZRank),
+		fast("zrank", -3, "2.0.0", "Returns the rank of a member; WITHSCORE its score, too.", cmdZRank),
+		fast("zrevrank", -3, "2.0.0", "Returns the rank of a member, counted from the last one.", cmdZRank),
 		pop("zpopmin", "Removes the members with the lowest scores and returns them."),
 		pop("zpopmax", "Removes the members with the highest scores and returns them."),
 		{Name: "zmpop", Arity: -4, Flags: commands.Write | commands.Movable, Specs: "RW access delete @1#", Since: "7.0.0", Doc: "Pops from the first of several sorted sets that has members.", Do: cmdZMPop},
@@ -262,6 +262,13 @@ func cmdZMScore(c *commands.Call) error {
 
 // cmdZRank is ZRANK and ZREVRANK.
 func cmdZRank(c *commands.Call) error {
+	withScore := len(c.Args) == 4
+	switch {
+	case len(c.Args) > 4:
+		return c.FailArity()
+	case withScore && !c.Is(3, "withscore"):
+		return c.Fail(commands.SyntaxError)
+	}
 	z, err := c.OpenZSet(c.Args[1])
 	if err != nil {
 		return err
@@ -271,12 +278,22 @@ func cmdZRank(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	if !ok {
+	switch {
+	case !ok && withScore:
+		c.W.NullArray()
+		return nil
+	case !ok:
 		c.W.Null()
 		return nil
 	}
 	rank, err := z.Rank(collection.Scored{Member: c.Args[2], Score: score}, c.Cmd.Name == "zrevrank")
+	if !withScore {
+		c.W.Int(int64(rank))
+		return err
+	}
+	c.W.Array(2)
 	c.W.Int(int64(rank))
+	c.W.Double(score)
 	return err
 }
 

@@ -129,6 +129,8 @@ func (g generator) mangle(args []string) []string {
 		switch name {
 		case "set", "getex", "setex", "psetex", "expire", "pexpire": // could make keys expire during the comparison
 			return args
+		case "zrank", "zrevrank": // they take one more since 7.2
+			return args
 		}
 		if g.IntN(2) == 0 {
 			return append(args, g.value())

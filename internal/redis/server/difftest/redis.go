@@ -25,6 +25,12 @@ func Redis(t testing.TB) Dial {
 		}
 		t.Skip(how)
 	}
+	return Start(t, program)
+}
+
+// Start is Redis with the program of any version.
+func Start(t testing.TB, program string) Dial {
+	t.Helper()
 	dir, err := os.MkdirTemp("", "difftest") // t.TempDir may be too long for a socket's path
 	if err != nil {
 		t.Fatal(err)

@@ -57,6 +57,17 @@ func (o *Options) fromEnvironment(t testing.TB) {
 // their keys.
 func Run(t testing.TB, subject, redis Dial, o Options) {
 	t.Helper()
+	rounds(t, o, generator.step, func(protos [connections]int, steps []step) (*difference, error) {
+		return compare(subject, redis, protos, steps)
+	})
+}
+
+// trial runs steps on both servers, which begin empty, and returns the first difference.
+type trial func(protos [connections]int, steps []step) (*difference, error)
+
+// rounds draws steps and tries them until the options end it.
+func rounds(t testing.TB, o Options, draw func(generator) step, try trial) {
+	t.Helper()
 	o.fromEnvironment(t)
 	end := time.Now().Add(o.Time)
 	sent := 0
@@ -65,18 +76,18 @@ func Run(t testing.TB, subject, redis Dial, o Options) {
 		protos := [connections]int{2 + g.IntN(2), 2 + g.IntN(2)}
 		var steps []step
 		for range roundSteps {
-			s := g.step()
+			s := draw(g)
 			steps = append(steps, s)
 			sent += len(s.commands)
 		}
-		d, err := compare(subject, redis, protos, steps)
+		d, err := try(protos, steps)
 		if err != nil {
 			t.Fatalf("REPLD_DIFF_SEED=%d round %d: %v", o.Seed, round, err)
 		}
 		if d == nil {
 			continue
 		}
-		steps, d = shrink(subject, redis, protos, steps[:d.step+1], d)
+		steps, d = shrink(try, protos, steps[:d.step+1], d)
 		t.Fatalf("replies differ; REPLD_DIFF_SEED=%d round %d, protocols %v\n%s%s", o.Seed, round, protos, transcript(steps), d)
 	}
 	t.Logf("%d commands compared, seed %d", sent, o.Seed)
@@ -108,12 +119,12 @@ func transcript(steps []step) string {
 }
 
 // shrink drops steps that the difference does not need, in ever smaller pieces, for a limited time.
-func shrink(subject, redis Dial, protos [connections]int, steps []step, d *difference) ([]step, *difference) {
+func shrink(try trial, protos [connections]int, steps []step, d *difference) ([]step, *difference) {
 	end := time.Now().Add(shrinkLimit)
 	for size := len(steps) / 2; size > 0; size /= 2 {
 		for from := 0; from+size < len(steps) && time.Now().Before(end); {
 			fewer := append(append([]step(nil), steps[:from]...), steps[from+size:]...)
-			if again, err := compare(subject, redis, protos, fewer); err == nil && again != nil {
+			if again, err := try(protos, fewer); err == nil && again != nil {
 				steps, d = fewer[:again.step+1], again
 				continue
 			}
@@ -139,6 +150,39 @@ func open(dial Dial) (*client, error) {
 
 // send sends the commands at once and reads their replies.
 func (c *client) send(s step) ([]reply, error) {
+	if err := c.write(s); err != nil {
+		return nil, err
+	}
+	var replies []reply
+	for range s.commands {
+		r, err := c.read()
+		if err != nil {
+			return replies, err
+		}
+		replies = append(replies, r)
+	}
+	return replies, nil
+}
+
+// ask sends one command and reads its reply.
+func (c *client) ask(args ...string) (reply, error) {
+	if err := c.write(only(args...)); err != nil {
+		return reply{}, err
+	}
+	return c.read()
+}
+
+// only is a step of one command.
+func only(args ...string) step { return step{commands: [][]string{args}} }
+
+func (c *client) read() (reply, error) {
+	if err := c.conn.SetReadDeadline(time.Now().Add(replyLimit)); err != nil {
+		return reply{}, err
+	}
+	return readReply(c.r)
+}
+
+func (c *client) write(s step) error {
 	var b strings.Builder
 	for _, args := range s.commands {
 		if s.inline {
@@ -150,21 +194,11 @@ func (c *client) send(s step) ([]reply, error) {
 			fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
 		}
 	}
-	if err := c.conn.SetDeadline(time.Now().Add(replyLimit)); err != nil {
-		return nil, err
+	if err := c.conn.SetWriteDeadline(time.Now().Add(replyLimit)); err != nil {
+		return err
 	}
-	if _, err := io.WriteString(c.conn, b.String()); err != nil {
-		return nil, err
-	}
-	var replies []reply
-	for range s.commands {
-		r, err := readReply(c.r)
-		if err != nil {
-			return replies, err
-		}
-		replies = append(replies, r)
-	}
-	return replies, nil
+	_, err := io.WriteString(c.conn, b.String())
+	return err
 }
 
 // inline writes a command as a quoted line.
@@ -186,30 +220,51 @@ type pair struct {
 	queued         []string // between MULTI and EXEC
 }
 
-// compare runs the steps on empty servers over new connections and returns the first difference.
-func compare(subject, redis Dial, protos [connections]int, steps []step) (*difference, error) {
-	var pairs [connections]pair
-	for i := range pairs {
+// party are all connections of a trial.
+type party []pair
+
+// connect opens n connections to both servers and empties these. The protocols take turns. What it returns has to be closed, with an error too.
+func connect(subject, redis Dial, protos [connections]int, n int) (all party, err error) {
+	for i := range n {
+		var p pair
 		var err1, err2 error
-		pairs[i].subject, err1 = open(subject)
-		pairs[i].redis, err2 = open(redis)
-		for _, c := range []*client{pairs[i].subject, pairs[i].redis} {
+		p.subject, err1 = open(subject)
+		p.redis, err2 = open(redis)
+		all = append(all, p)
+		if err := errors.Join(err1, err2); err != nil {
+			return all, err
+		}
+		d, err := p.run(step{commands: [][]string{{"flushall"}, {"hello", strconv.Itoa(protos[i%connections])}}})
+		if err != nil || d != nil {
+			return all, fmt.Errorf("at the start: %w, %v", err, d)
+		}
+	}
+	return all, nil
+}
+
+func (all party) close() {
+	for _, p := range all {
+		for _, c := range []*client{p.subject, p.redis} {
 			if c != nil {
-				defer c.conn.Close()
+				_ = c.conn.Close() // nothing more is expected of it
 			}
 		}
-		if err := errors.Join(err1, err2); err != nil {
-			return nil, err
-		}
 	}
-	for i := range pairs {
-		hello := step{commands: [][]string{{"flushall"}, {"hello", strconv.Itoa(protos[i])}}}
-		if d, err := pairs[i].run(hello); err != nil || d != nil {
-			return d, err
-		}
+}
+
+// compare runs the steps on empty servers over new connections and returns the first difference.
+func compare(subject, redis Dial, protos [connections]int, steps []step) (*difference, error) {
+	all, err := connect(subject, redis, protos, connections)
+	defer all.close()
+	if err != nil {
+		return nil, err
 	}
+	return firstDifference(steps, func(s step) (*difference, error) { return all[s.conn].run(s) })
+}
+
+func firstDifference(steps []step, run func(step) (*difference, error)) (*difference, error) {
 	for i, s := range steps {
-		d, err := pairs[s.conn].run(s)
+		d, err := run(s)
 		if err != nil {
 			return nil, fmt.Errorf("%w, at step %d:\n%s", err, i, transcript(steps[max(0, i-3):i+1]))
 		}
@@ -255,3 +310,14 @@ func (p *pair) same(name string, got, want reply) bool {
 
 // Commands are random commands of all kinds for one connection, wrong ones among them.
 func Commands(r *rand.Rand) [][]string { return generator{r}.step().commands }
+
+// Drawn returns the commands that Run, RunWaits and RunMessages send in so many steps each.
+func Drawn(steps int) (all [][]string) {
+	g := generator{rand.New(rand.NewPCG(1, 0))}
+	for range steps {
+		for _, s := range []step{g.step(), g.waitStep(), g.messageStep()} {
+			all = append(all, s.commands...)
+		}
+	}
+	return all
+}

@@ -1,0 +1,71 @@
+package server
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/server/difftest"
+)
+
+// elsewhere are the commands that neither random commands nor written lines compare with Redis, by the test that does, or the reason why none can.
+var elsewhere = map[string]string{
+	"TestFunctionsEqualRedis, TestLibrariesMove":                             "fcall fcall_ro function|load function|delete function|dump function|restore function|stats function|kill",
+	"TestTrackingAsRedis":                                                    "client|tracking",
+	"TestDumpsLikeRedis":                                                     "dump restore",
+	"TestCommandTableEqualsRedis":                                            "command|info",
+	"real replicas and Sentinels send them in test/moving":                   "replconf psync sync replicaof slaveof",
+	"each server tells of itself":                                            "client|id client|info command|count command|docs command|list info time lastsave monitor slowlog|len acl|users acl|list acl|cat acl|getuser acl|genpass",
+	"not answered, or the last answer: a comparison of replies cannot go on": "client|reply quit",
+	"different by design: docs/commands.md":                                  "save bgsave waitaof failover debug config|rewrite acl|setuser acl|deluser acl|load acl|save",
+	"Redis does not have it":                                                 "kv.range",
+}
+
+// TestAllAreCompared: each command of the table is compared with Redis, or it is said why not.
+func TestAllAreCompared(t *testing.T) {
+	table, compared := allCommands(), map[string]bool{}
+	note := func(args [][]byte) {
+		if c, _ := table.Lookup(args); c != nil && c.ArityOK(len(args)) {
+			compared[c.Full] = true
+		}
+	}
+	for _, words := range difftest.Drawn(30_000) {
+		var args [][]byte
+		for _, w := range words {
+			args = append(args, []byte(w))
+		}
+		note(args)
+	}
+	written := ""
+	for _, x := range seldom {
+		written += x.lines
+	}
+	for _, x := range newer {
+		written += x.rows
+	}
+	for row := range strings.Lines(written) {
+		if line, _, _ := strings.Cut(strings.TrimSpace(row), " => "); line != "" {
+			note(bytes.Fields([]byte(line)))
+		}
+	}
+	excused := map[string]bool{}
+	for _, names := range elsewhere {
+		for _, name := range strings.Fields(names) {
+			excused[name] = true
+		}
+	}
+	table.Each(func(c *commands.Command) {
+		switch {
+		case len(c.Subs) > 0 || c.Name == "help" || c.Group == "repld": // seen in its subcommands; in words of our own; ours
+		case compared[c.Full] && excused[c.Full]:
+			t.Errorf("%s is compared: take it off the list", c.Full)
+		case !compared[c.Full] && !excused[c.Full]:
+			t.Errorf("%s is not compared with Redis, and no reason is given", c.Full)
+		}
+		delete(excused, c.Full)
+	})
+	for name := range excused {
+		t.Errorf("there is no command %s", name)
+	}
+}

@@ -1,0 +1,119 @@
+package difftest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// listeners is how many connections subscribe. Connection 0 publishes.
+const listeners = 2
+
+// RunMessages has some connections subscribe and unsubscribe while another one publishes, and compares all that each of them is sent.
+func RunMessages(t testing.TB, subject, redis Dial, o Options) {
+	t.Helper()
+	rounds(t, o, generator.messageStep, func(protos [connections]int, steps []step) (*difference, error) {
+		all, err := connect(subject, redis, protos, 1+listeners)
+		defer all.close()
+		if err != nil {
+			return nil, err
+		}
+		defer all.reset()
+		return firstDifference(steps, all.hear)
+	})
+}
+
+// reset ends all listening now: a server learns only later that a connection is closed.
+func (all party) reset() {
+	for _, p := range all {
+		for _, c := range []*client{p.subject, p.redis} {
+			_, _ = c.heard([]string{"reset"}) // one that fails is closed next
+		}
+	}
+}
+
+// hear compares what each connection is sent for a step: first the one that takes it, so that the others have theirs by then.
+func (all party) hear(s step) (*difference, error) {
+	for i := range all {
+		p, commands := all[(s.conn+i)%len(all)], s.commands
+		if i > 0 {
+			commands = nil
+		}
+		got, err1 := p.subject.heard(commands...)
+		want, err2 := p.redis.heard(commands...)
+		if err := errors.Join(err1, err2); err != nil {
+			return nil, err
+		}
+		if here, there := heardText(s.commands[0], got), heardText(s.commands[0], want); here != there {
+			return &difference{command: s.commands[0], subject: here, redis: there}, nil
+		}
+	}
+	return nil, nil
+}
+
+// heard sends commands, and returns all that comes until a PING behind them is answered.
+func (c *client) heard(commands ...[]string) (list []reply, err error) {
+	const mark = "that is all"
+	if err := c.write(step{commands: append(slices.Clip(commands), []string{"ping", mark})}); err != nil {
+		return nil, err
+	}
+	for {
+		r, err := c.read()
+		if err != nil {
+			return nil, err
+		}
+		if list = append(list, r); bytes.Contains(r.raw, []byte(mark)) {
+			return list, nil
+		}
+	}
+}
+
+// heardText is what was heard for a command, sorted where Redis has the order of a hash table: the patterns that match, the channels that are listed, and those that are all left at once.
+func heardText(command []string, list []reply) string {
+	var lines, loose []string
+	for _, r := range list {
+		switch {
+		case len(r.items) == 4 && text(r.items[0]) == "pmessage\r\n":
+			loose = append(loose, string(r.raw))
+		case len(r.items) == 3 && len(command) == 1:
+			lines, loose = append(lines, fmt.Sprintf("%c%s%s", r.kind, r.items[0].raw, r.items[2].raw)), append(loose, string(r.items[1].raw))
+		case len(r.items) > 0 && command[0] == "pubsub" && strings.HasSuffix(command[1], "channels"):
+			for _, item := range r.items {
+				loose = append(loose, string(item.raw))
+			}
+		default:
+			lines = append(lines, string(r.raw))
+		}
+	}
+	slices.Sort(loose)
+	return strings.Join(append(lines, loose...), "")
+}
+
+func (g generator) messageStep() step {
+	channel := func() string { return pick(g, "k0", "k1", "k2", "", "k*") }
+	pattern := func() string { return pick(g, "k*", "k?", "k[0-1]", "k\\*", "x*", "") } // not *: in Redis that does not match the empty name
+	some := func(name func() string) (list []string) {
+		for range g.IntN(4) {
+			list = append(list, name())
+		}
+		return list
+	}
+	var args []string
+	switch g.IntN(12) {
+	case 0, 1, 2:
+		args = join([]string{pick(g, "subscribe", "subscribe", "unsubscribe", "ssubscribe", "sunsubscribe")}, some(channel))
+	case 3, 4:
+		args = join([]string{pick(g, "psubscribe", "punsubscribe")}, some(pattern))
+	case 5: // what a listener may send depends on its protocol
+		args = pick(g, []string{"ping"}, []string{"get", "k0"}, []string{"reset"}, []string{"publish", channel(), "own"})
+	case 6, 7:
+		return only(pick(g, join([]string{"pubsub", pick(g, "numsub", "shardnumsub")}, some(channel)), []string{"pubsub", "numpat"},
+			join([]string{"pubsub", pick(g, "channels", "shardchannels")}, pick(g, nil, []string{pattern()})))...)
+	default:
+		return only(pick(g, "publish", "publish", "spublish"), channel(), g.value())
+	}
+	return step{conn: 1 + g.IntN(listeners), commands: [][]string{args}}
+}

@@ -1,0 +1,235 @@
+package difftest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"testing"
+	"time"
+)
+
+// waiters is how many connections may wait. Connection 0 writes.
+const waiters = 4
+
+// RunWaits has some connections send commands that wait while another one writes, and compares all replies. Redis says who waits after each step: the others must have been answered the same here. Who
+// still waits at its next turn, or in the end, is unblocked, which shows that it got nothing here either.
+func RunWaits(t testing.TB, subject, redis Dial, o Options) {
+	t.Helper()
+	rounds(t, o, generator.waitStep, func(protos [connections]int, steps []step) (*difference, error) {
+		all, err := connect(subject, redis, protos, 1+waiters)
+		defer all.close()
+		if err != nil {
+			return nil, err
+		}
+		room, err := newWaitingRoom(all)
+		if err != nil {
+			return nil, err
+		}
+		if d, err := firstDifference(steps, room.step); d != nil || err != nil {
+			return d, err
+		}
+		for i := range room.waiters {
+			d, err := room.unblock(&room.waiters[i])
+			if err != nil {
+				return nil, err
+			}
+			if d != nil {
+				d.step = len(steps) - 1
+				return d, nil
+			}
+		}
+		return nil, nil
+	})
+}
+
+// waitingRoom is who writes, and who may wait.
+type waitingRoom struct {
+	writer  *pair
+	waiters []waiter
+}
+
+type waiter struct {
+	*pair
+	subjectID, redisID string
+	command            []string // that is not answered; nil: none
+}
+
+func newWaitingRoom(all party) (*waitingRoom, error) {
+	r := &waitingRoom{writer: &all[0]}
+	for i := 1; i < len(all); i++ {
+		here, err1 := all[i].subject.ask("client", "id")
+		there, err2 := all[i].redis.ask("client", "id")
+		if err := errors.Join(err1, err2); err != nil {
+			return nil, err
+		}
+		r.waiters = append(r.waiters, waiter{pair: &all[i], subjectID: here.line, redisID: there.line})
+	}
+	return r, nil
+}
+
+func (r *waitingRoom) step(s step) (d *difference, err error) {
+	if s.conn == 0 {
+		d, err = r.writer.run(s)
+	} else {
+		d, err = r.begin(&r.waiters[s.conn-1], s.commands[0])
+	}
+	for i := 0; i < len(r.waiters) && d == nil && err == nil; i++ {
+		d, err = r.settle(&r.waiters[i])
+	}
+	return d, err
+}
+
+// begin sends a command that may wait. When it returns, Redis has executed it, and so has the subject if it waits in Redis.
+func (r *waitingRoom) begin(w *waiter, command []string) (*difference, error) {
+	if d, err := r.unblock(w); d != nil || err != nil {
+		return d, err
+	}
+	w.command = command
+	if err := errors.Join(w.subject.write(only(command...)), w.redis.write(step{commands: [][]string{{"ping"}, command}})); err != nil {
+		return nil, err
+	}
+	if _, err := w.redis.read(); err != nil { // Redis executes all that it has read before it answers any of it
+		return nil, err
+	}
+	if waits, err := blocked(r.writer.redis, w.redisID); !waits || err != nil {
+		return w.answered()
+	}
+	for end := time.Now().Add(replyLimit); time.Now().Before(end); {
+		if waits, err := blocked(r.writer.subject, w.subjectID); waits || err != nil {
+			return nil, err
+		}
+	}
+	got, err := w.subject.read()
+	return &difference{command: command, subject: string(got.raw), redis: "it waits"}, err
+}
+
+// settle compares the answer of a command that waits no more in Redis.
+func (r *waitingRoom) settle(w *waiter) (*difference, error) {
+	if w.command == nil {
+		return nil, nil
+	}
+	if waits, err := blocked(r.writer.redis, w.redisID); waits || err != nil {
+		return nil, err
+	}
+	return w.answered()
+}
+
+// unblock ends the waiting as its timeout would, and compares the answer.
+func (r *waitingRoom) unblock(w *waiter) (*difference, error) {
+	if w.command == nil {
+		return nil, nil
+	}
+	_, err1 := r.writer.subject.ask("client", "unblock", w.subjectID)
+	_, err2 := r.writer.redis.ask("client", "unblock", w.redisID)
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	return w.answered()
+}
+
+// answered compares the replies to the waiter's command.
+func (w *waiter) answered() (*difference, error) {
+	command := w.command
+	w.command = nil
+	want, err := w.redis.read()
+	if err != nil {
+		return nil, fmt.Errorf("redis: %w", err)
+	}
+	got, err := w.subject.read()
+	if err != nil {
+		got.raw = []byte(err.Error())
+	}
+	if bytes.Equal(got.raw, want.raw) {
+		return nil, nil
+	}
+	return &difference{command: command, subject: string(got.raw), redis: string(want.raw)}, nil
+}
+
+var blockedFlag = regexp.MustCompile(` flags=\w*b`)
+
+// blocked asks a server whether one of its connections waits.
+func blocked(c *client, id string) (bool, error) {
+	line, err := c.ask("client", "list", "id", id)
+	return blockedFlag.Match(line.raw), err
+}
+
+// waitStep is a command that may wait, or what may end that, over so few keys that they meet.
+func (g generator) waitStep() step {
+	if g.IntN(5) < 2 {
+		return step{conn: 1 + g.IntN(waiters), commands: [][]string{g.waitCommand()}}
+	}
+	if g.IntN(6) == 0 {
+		return step{commands: [][]string{{"multi"}, g.wakeCommand(), pick(g, g.wakeCommand(), g.wakeCommand(), g.waitCommand()), {"exec"}}}
+	}
+	if g.IntN(20) == 0 { // Redis wakes nobody if a result takes the place of another type
+		z, l := g.waitKey("z"), g.waitKey("l")
+		return step{commands: [][]string{{"del", z, l}, pick(g, []string{"zunionstore", z, "1", g.waitKey("z")}, []string{"sort", g.waitKey("l"), "alpha", "store", l})}}
+	}
+	return only(g.wakeCommand()...)
+}
+
+// waitKey is one of two for a type, rarely one of another.
+func (g generator) waitKey(kind string) string {
+	if g.IntN(20) == 0 {
+		kind = pick(g, "l", "z", "x")
+	}
+	return kind + strconv.Itoa(g.IntN(2))
+}
+
+func (g generator) waitCommand() []string {
+	timeout := "0"
+	if g.IntN(10) == 0 {
+		timeout = pick(g, "1000000", "1000000.5", "-1", "x", "")
+	}
+	end := func() string { return pick(g, "left", "right") }
+	count := pick(g, nil, []string{"count", pick(g, "1", "2", "10")})
+	switch g.IntN(10) {
+	case 0, 1:
+		return join([]string{pick(g, "blpop", "brpop"), g.waitKey("l")}, pick(g, nil, []string{g.waitKey("l")}), []string{timeout})
+	case 2:
+		return []string{"brpoplpush", g.waitKey("l"), g.waitKey("l"), timeout}
+	case 3:
+		return []string{"blmove", g.waitKey("l"), g.waitKey("l"), end(), end(), timeout}
+	case 4:
+		return join([]string{"blmpop", timeout, "2", g.waitKey("l"), g.waitKey("l"), end()}, count)
+	case 5:
+		return join([]string{pick(g, "bzpopmin", "bzpopmax"), g.waitKey("z")}, pick(g, nil, []string{g.waitKey("z")}), []string{timeout})
+	case 6:
+		return join([]string{"bzmpop", timeout, "2", g.waitKey("z"), g.waitKey("z"), pick(g, "min", "max")}, count)
+	case 7:
+		return join([]string{"xread", "block", timeout}, count, pick(g, []string{"streams", g.waitKey("x"), pick(g, "$", "$", "0", "1-3")}, []string{"streams", "x0", "x1", "$", "$"}))
+	}
+	return join([]string{"xreadgroup", "group", pick(g, "g", "g", "h"), pick(g, "ann", "bob"), "block", timeout}, count, pick(g, nil, nil, []string{"noack"}),
+		pick(g, []string{"streams", g.waitKey("x"), pick(g, ">", ">", ">", "0")}, []string{"streams", "x0", "x1", ">", ">"}))
+}
+
+// wakeCommand gives a key something, takes it away, or shows what was left. Not SWAPDB: Redis serves its keys in the order of a hash table.
+func (g generator) wakeCommand() []string {
+	it := func() string { return "e" + strconv.Itoa(g.IntN(100)) }
+	kind, group := pick(g, "l", "z", "x"), pick(g, "g", "g", "h")
+	switch g.IntN(20) {
+	case 0, 1, 2:
+		return join([]string{pick(g, "lpush", "rpush"), g.waitKey("l"), it()}, pick(g, nil, nil, []string{it(), it()}))
+	case 3:
+		return join([]string{"zadd", g.waitKey("z"), g.index(), it()}, pick(g, nil, []string{"1", it(), "2", it()}))
+	case 4, 5, 6:
+		return []string{"xadd", g.waitKey("x"), "1-*", "job", it()}
+	case 7, 8, 9:
+		return []string{"xgroup", "create", g.waitKey("x"), group, "$", "mkstream"}
+	case 10:
+		return pick(g, []string{"xgroup", "destroy", g.waitKey("x"), group}, []string{"xgroup", "delconsumer", g.waitKey("x"), group, "ann"})
+	case 11:
+		return []string{"rename", g.waitKey(kind), g.waitKey(kind)}
+	case 12:
+		return []string{"copy", g.waitKey(kind), g.waitKey(kind), "replace"}
+	case 13:
+		return pick(g, []string{"rpoplpush", g.waitKey("l"), g.waitKey("l")}, []string{"eval", "return redis.call('rpush', KEYS[1], ARGV[1])", "1", g.waitKey("l"), it()})
+	case 14, 15, 16:
+		return []string{"del", g.waitKey(kind), g.waitKey(kind)}
+	case 17:
+		return pick(g, []string{"flushall"}, []string{"set", g.waitKey(kind), "text"})
+	}
+	return pick(g, []string{"lrange", g.waitKey("l"), "0", "-1"}, []string{"zrange", g.waitKey("z"), "0", "-1"}, []string{"xpending", g.waitKey("x"), group})
+}
