@@ -94,6 +94,14 @@ func (s *state) finish() {
 			return nil
 		})
 	}
+	if rep, err := s.verify(); err != nil {
+		s.Fatalf("verify: %+v %v", rep, err)
+	}
+}
+
+// verify closes the state, and checks its files.
+func (s *state) verify() (kv.VerifyReport, error) {
+	s.Helper()
 	s.apply()
 	if err := s.store.Flush(); err != nil {
 		s.Fatal(err)
@@ -101,9 +109,7 @@ func (s *state) finish() {
 	if err := s.store.Close(); err != nil {
 		s.Fatal(err)
 	}
-	if rep, err := kv.VerifyDir(context.Background(), s.fs, "state", nil); err != nil {
-		s.Fatalf("verify: %+v %v", rep, err)
-	}
+	return kv.VerifyDir(context.Background(), s.fs, "state", nil)
 }
 
 // word is short mostly; some make a collection leave its meta row.

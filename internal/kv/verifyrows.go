@@ -17,11 +17,12 @@ type collections struct {
 	byRows  uint64      // … and by the rows
 	keys    int64
 	ids     int64
+	groups  uint64 // sum of the hashes of (stream, consumer group, entries pending) by the streams, less that by the groups
 
 	// Of the id whose rows are being read.
 	id       ID
 	owner    []byte
-	group    bool // of a stream's consumers: it belongs to that
+	group    groupRecount // of a stream's consumers: it belongs to that
 	elements uint64
 	ranks    uint64
 	times    uint64 // sum of the hashes of (time, field) by the fields, less that by the rows that find them
@@ -52,13 +53,17 @@ func (c *collections) row(key, value []byte) {
 	id, name, _ := layout.SplitRow(key)
 	if id != c.id {
 		c.finish()
-		c.id, c.owner, c.group, c.elements, c.ranks, c.times = id, nil, false, 0, 0, 0
+		c.id, c.owner, c.group, c.elements, c.ranks, c.times = id, nil, groupRecount{}, 0, 0, 0
 	}
 	switch name[0] {
 	case layout.NameOwner:
 		c.owner = append([]byte{}, value...)
-	case layout.NameStream:
-		c.group = true
+	case layout.NameStream, layout.NamePending, layout.NameDelivered:
+		c.group.row(name, value)
+	case layout.NameGroup:
+		if !c.garbage[id] {
+			c.groups += groupSays(id, value)
+		}
 	case layout.NameField:
 		c.elements++
 		if at, _ := binary.Uvarint(value); at != 0 && len(name) >= layout.FieldHead {
@@ -77,7 +82,11 @@ func (c *collections) row(key, value []byte) {
 
 func (c *collections) finish() {
 	switch {
-	case c.id == 0 || c.garbage[c.id] || c.group:
+	case c.id == 0 || c.garbage[c.id] || c.garbage[c.group.stream]:
+	case c.group.counters != 0 || c.group.given != 0:
+		c.problem = fmt.Sprintf("consumer group %d: its pending entries are not those that its consumers have, or count", c.id)
+	case c.group.stream != 0:
+		c.groups -= groupHash(c.group.stream, c.id, c.group.entries)
 	case c.owner == nil:
 		c.problem = fmt.Sprintf("collection %d has rows, and no key", c.id)
 	case c.ranks != 0 && c.ranks != c.elements:
@@ -95,6 +104,9 @@ func (c *collections) end() string {
 	c.finish()
 	if c.problem == "" && (c.keys != c.ids || c.byKeys != c.byRows) {
 		return fmt.Sprintf("%d keys hold collections with rows, and there are rows of %d, or of others, or not as many as the keys say", c.keys, c.ids)
+	}
+	if c.problem == "" && c.groups != 0 {
+		return "streams name other consumer groups than there are, or other numbers of pending entries"
 	}
 	return c.problem
 }

@@ -1,0 +1,88 @@
+package collection
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"repld/internal/kv"
+)
+
+// withGroups makes a stream with a group of each name, in which ann has as many entries pending as the name is long. spoil may change the last one before it is saved.
+func withGroups(x *kv.Txn, names []string, spoil func(*Group, *Consumer) error) error {
+	var s Stream
+	if err := errors.Join(s.Open(x, key, kv.Entry{}, false), s.Make()); err != nil {
+		return err
+	}
+	for i, name := range names {
+		g, err := s.NewGroup([]byte(name))
+		if err != nil {
+			return err
+		}
+		c, err := g.NewConsumer([]byte("ann"), 0)
+		for n := range len(name) {
+			err = errors.Join(err, g.Give(c, Pending{ID: StreamID{1, uint64(n)}}))
+		}
+		if spoil != nil && i == len(names)-1 {
+			err = errors.Join(err, spoil(g, c))
+		}
+		if err := errors.Join(err, g.Save()); err != nil {
+			return err
+		}
+	}
+	return s.Save()
+}
+
+// Groups whose names begin alike have nothing of each other.
+func TestGroupsAreApart(t *testing.T) {
+	s, names := newState(t, 1), []string{"g", "g\x00", "g\x00\x00", "group"}
+	s.write(func(x *kv.Txn) error { return withGroups(x, names, nil) })
+	s.write(func(x *kv.Txn) error {
+		var stream Stream
+		e, ok := entry(t, x)
+		if err := stream.Open(x, key, e, ok); err != nil {
+			return err
+		}
+		var found []string
+		err := stream.Groups(func(g *Group) error {
+			found = append(found, string(g.Name))
+			n := 0
+			err := g.Each(nil, StreamID{}, LastStreamID, func(Pending) bool { n++; return true })
+			if n != len(g.Name) {
+				t.Errorf("%q has %d entries pending", g.Name, n)
+			}
+			return err
+		})
+		if fmt.Sprint(found) != fmt.Sprint(names) {
+			t.Errorf("the groups are %q", found)
+		}
+		return err
+	})
+	s.finish()
+}
+
+// verify recounts what is pending, for each group and each consumer.
+func TestVerifyRecountsPending(t *testing.T) {
+	first := StreamID{1, 0}
+	for _, c := range []struct {
+		name, want string
+		deleted    bool
+		spoil      func(*Group, *Consumer) error
+	}{
+		{"sound", "", false, nil},
+		{"sound, deleted and not swept", "", true, nil},
+		{"the group's counter", "other numbers of pending", false, func(g *Group, _ *Consumer) error { g.Pending++; return nil }},
+		{"a consumer's counter", "its consumers", false, func(_ *Group, c *Consumer) error { c.Pending--; return nil }},
+		{"an entry that its consumer lacks", "its consumers", false, func(g *Group, c *Consumer) error { return g.delete(g.deliveredRow(c.number, first)) }},
+	} {
+		s := newState(t, 1)
+		s.write(func(x *kv.Txn) error { return withGroups(x, []string{"g", "other"}, c.spoil) })
+		if c.deleted {
+			s.write(func(x *kv.Txn) error { _, err := x.Delete(key); return err })
+		}
+		if rep, err := s.verify(); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(rep, err), c.want) {
+			t.Errorf("%s: %+v, %v", c.name, rep, err)
+		}
+	}
+}
