@@ -2,9 +2,12 @@ package kv
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
+	"os"
+	"strconv"
 	"testing"
 	"time"
 
@@ -24,8 +27,14 @@ type clerk struct {
 // do returns for how long the evaluation held up other writes, and the application all answers.
 func (c *clerk) do(fn func(x *Txn) error) (held, applied time.Duration) {
 	c.t.Helper()
+	return c.at(t0, fn)
+}
+
+// at is do at another time.
+func (c *clerk) at(now time.Time, fn func(x *Txn) error) (held, applied time.Duration) {
+	c.t.Helper()
 	began := time.Now()
-	x := c.q.Begin(t0)
+	x := c.q.Begin(now)
 	defer x.Abort()
 	if err := fn(x); err != nil {
 		c.t.Fatal(err)
@@ -73,14 +82,40 @@ func (c *clerk) fill(key []byte, n int) {
 	}
 }
 
-// BenchmarkLargeGoes measures for how long a collection of a million members holds up others when it is renamed, deleted and swept, and how long its space takes to be back.
+// BenchmarkLargeGoes measures for how long a collection of a million members (MEMBERS says how many) holds up others when it is renamed, is deleted or expires, and is swept, and how long its space takes
+// to be back.
 func BenchmarkLargeGoes(b *testing.B) {
+	members, err := strconv.Atoi(cmp.Or(os.Getenv("MEMBERS"), "1000000"))
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Run("delete", func(b *testing.B) {
+		largeGoes(b, members, func(c *clerk, key []byte) (held, applied time.Duration) {
+			return c.do(func(x *Txn) error { _, err := x.Delete(key); return err })
+		})
+	})
+	b.Run("expiry", func(b *testing.B) {
+		largeGoes(b, members, func(c *clerk, key []byte) (held, applied time.Duration) {
+			c.do(func(x *Txn) error { _, err := x.SetExpire(key, ms(time.Second)); return err })
+			later, began := t0.Add(time.Minute), time.Now()
+			rows, err := c.q.Expired(later, 1)
+			if err != nil || len(rows) != 1 {
+				b.Fatal(rows, err)
+			}
+			found := time.Since(began)
+			held, applied = c.at(later, func(x *Txn) error { _, err := x.DeleteExpired(rows[0]); return err })
+			return found + held, applied
+		})
+	})
+}
+
+func largeGoes(b *testing.B, members int, remove func(c *clerk, key []byte) (held, applied time.Duration)) {
 	report := func(name string, d time.Duration) { b.ReportMetric(float64(d.Microseconds())/1000, name+"-ms") }
 	large, other := []byte("large"), []byte("other")
 	for b.Loop() {
 		s := openTest(b, Options{FS: vfs.Default, Dir: b.TempDir(), MemTableBytes: 32 << 20, CacheBytes: 64 << 20})
 		c := &clerk{chain{t: b}, s, s.NewSequencer()}
-		c.fill(large, 1_000_000)
+		c.fill(large, members)
 		if err := s.Flush(); err != nil {
 			b.Fatal(err)
 		}
@@ -88,8 +123,8 @@ func BenchmarkLargeGoes(b *testing.B) {
 		c.do(func(x *Txn) error { return x.Set(other, nil, 0) })
 		held, applied := c.do(func(x *Txn) error { return x.Rename(large, other) })
 		report("rename", held+applied)
-		held, applied = c.do(func(x *Txn) error { _, err := x.Delete(other); return err })
-		report("delete", held+applied)
+		held, applied = remove(c, other)
+		report("remove", held+applied)
 		for range 10_000 { // the sweep comes among the writes of others
 			c.do(func(x *Txn) error { return x.Set(other, nil, 0) })
 		}
@@ -102,6 +137,9 @@ func BenchmarkLargeGoes(b *testing.B) {
 		began := time.Now()
 		if err := s.GiveBack(b.Context()); err != nil {
 			b.Fatal(err)
+		}
+		for s.Metrics().DiskBytes > full/2 && full > 2*largeRemains && time.Since(began) < time.Minute {
+			time.Sleep(time.Millisecond) // files are removed in the background
 		}
 		report("space", time.Since(began))
 		b.ReportMetric(float64(full)/1e6, "MB-before")
