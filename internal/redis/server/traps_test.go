@@ -88,3 +88,19 @@ func TestMovedWithoutAWord(t *testing.T) {
 	}
 	worker.ended()
 }
+
+// A key that is given a time in the past is gone, and who listens is told.
+func TestExpiryInThePastIsTold(t *testing.T) {
+	_, path := watchedServer(t, Options{})
+	listener, writer := dial(t, path), dial(t, path)
+	listener.do("PSUBSCRIBE __keyevent@0__:*")
+	writer.do("CONFIG SET notify-keyspace-events EA")
+	for line, want := range map[string]string{"EXPIRE k -1": "del k", "PEXPIREAT k 1": "del k", "GETEX k EXAT 1": "del k", "SET k v PXAT 1": "set k, expire k, expired k"} {
+		writer.do("SET k v")
+		listener.hears()
+		writer.do(line)
+		if got := strings.Join(listener.hears(), ", "); got != want {
+			t.Errorf("%s: told %q, want %q", line, got, want)
+		}
+	}
+}

@@ -1,0 +1,27 @@
+package mutants
+
+// Mistakes that other servers made with what they tell their clients: names of groups, events, scripts on standbys, copies, turns.
+
+var trapMutants = []Mutant{
+	{Name: "groups-share-a-prefix", Rule: "R7", Critical: false, File: "internal/collection/group.go",
+		Find:    "	g := &Group{Name: bytes.Clone(name), s: s, id: id, changed: true}\n",
+		Replace: "	if other, _ := s.Group(name[:min(1, len(name))]); other != nil {\n		id = other.id\n	}\n	g := &Group{Name: bytes.Clone(name), s: s, id: id, changed: true}\n", Layers: layers(collectionTests.only("TestGroupsAreApart"))},
+	{Name: "pending-not-recounted", Rule: "R7", Critical: false, File: "internal/kv/verifyrows.go",
+		Find:    "c.group.counters != 0 || ",
+		Replace: "", Layers: layers(collectionTests.only("TestVerifyRecountsPending"))},
+	{Name: "only-expired-is-told", Rule: "R12", Critical: false, File: "internal/redis/keyspace/watch.go",
+		Find:    "	if x.e.wants(class) {",
+		Replace: "	if x.e.wants(class & Expired) {", Layers: layers(trapTests.only("TestEvents$"))},
+	{Name: "expiry-in-the-past-is-not-told", Rule: "R12", Critical: false, File: "internal/redis/keyspace/rules.go",
+		Find:    "	if number(x.reply) == 1 {\n		x.result(Generic, \"expire\"",
+		Replace: "	if number(x.reply) == 1 && x.exists(x.keys[0]) {\n		x.result(Generic, \"expire\"", Layers: layers(trapTests.only("TestExpiryInThePastIsTold"))},
+	{Name: "script-refused-by-its-name", Rule: "R17", Critical: false, File: "internal/redis/server/batch.go",
+		Find:    "	return s.call.Reading()",
+		Replace: "	return nil", Layers: layers(trapTests.only("TestReadingScriptsOnStandby"))},
+	{Name: "standby-named-that-does-not-count", Rule: "R11", Critical: false, File: "internal/group/backend.go",
+		Find:    "		if !isCopy(p) {",
+		Replace: "		if p.Purpose != replicate.Follow {", Layers: layers(groupTests.only("TestClientsSeeOnlyCopies"))},
+	{Name: "woken-takes-from-any-key", Rule: "R12", Critical: false, File: "internal/redis/commands/waiting.go",
+		Find:    "!c.Again || c.Woken == string(key)",
+		Replace: "true", Layers: layers(trapTests.only("TestWaitForTwoKeys"))},
+}
