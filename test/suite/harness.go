@@ -14,12 +14,6 @@ import (
 	"time"
 )
 
-// tags of the tests that are left out: those that need what a node has not. What else is not for us stands in skips.txt, test by test.
-const tags = "-needs:repl -needs:save -needs:config-maxmemory -needs:pfdebug -slow"
-
-// unitTags are left out of one unit besides: there a script calls DEBUG.
-var unitTags = map[string]string{"unit/scripting": " -needs:debug"}
-
 // result is what the suite says about a test. Some names stand for several.
 type result struct {
 	name    string
@@ -27,7 +21,7 @@ type result struct {
 }
 
 // runUnit runs the tests of a unit on a node of its own.
-func runUnit(ctx context.Context, o options, sources, unit string, s skips) ([]result, error) {
+func runUnit(ctx context.Context, o options, sources, unit string, l skipList) ([]result, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	port, stop, err := startNode(ctx, o)
@@ -39,11 +33,11 @@ func runUnit(ctx context.Context, o options, sources, unit string, s skips) ([]r
 		return nil, errors.Join(err, errors.New(stop()))
 	}
 	args := []string{"tests/test_helper.tcl", "--host", "127.0.0.1", "--port", fmt.Sprint(port), "--baseport", fmt.Sprint(base + 32), // its processes talk at the port 32 below
-		"--ignore-encoding", "--ignore-digest", "--clients", "1", "--durable", "--dont-clean", "--tags", tags + unitTags[unit], "--single", unit}
+		"--ignore-encoding", "--ignore-digest", "--clients", "1", "--durable", "--dont-clean", "--tags", l.denied(unit), "--single", unit}
 	if o.only != "" {
 		args = append(args, "--only", o.only)
 	}
-	for name, out := range s {
+	for name, out := range l.tests[unit] {
 		if out {
 			args = append(args, "--skiptest", name)
 		}

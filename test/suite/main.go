@@ -2,9 +2,9 @@
 //
 //	sources    Debian's source package of Redis, fetched once into a cache folder; nothing of it is in this repository
 //	node       one for each unit that runs at a time, alone in its group, with its data in memory
-//	skips.txt  the tests that are not for us, each with its reason
+//	skips.txt  the tests and the tags that are not for us, each with its reason
 //
-// It fails for a test that fails and is not in skips.txt, and for one that is there and passes by now. Exit code 3: there are no sources, so nothing was tested.
+// It fails for a test that fails and is not in skips.txt, for one that is there and passes by now, and if too few pass. Exit code 3: there are no sources, so nothing was tested.
 package main
 
 import (
@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -27,6 +28,9 @@ var units = []string{
 	"unit/hyperloglog", "unit/geo", "unit/sort", "unit/scan", "unit/scripting", "unit/functions", "unit/multi", "unit/bitops", "unit/bitfield", "unit/expire", "unit/keyspace", "unit/dump",
 	"unit/protocol", "unit/quit", "unit/pubsub", "unit/tracking", "unit/introspection", "unit/introspection-2", "unit/slowlog", "unit/info-command", "unit/other",
 }
+
+// least is how many tests pass in a whole run at least: those that no longer run would fail nowhere else. docs/commands.md names it.
+const least = 957
 
 // limit bounds the run of one unit (R12).
 const limit = 10 * time.Minute
@@ -91,9 +95,9 @@ func run(ctx context.Context, o options, parallel int) error {
 		all.Go(func() {
 			for unit := range next {
 				began := time.Now()
-				r, err := judged(ctx, o, sources, unit, skips[unit])
+				r, err := judged(ctx, o, sources, unit, skips)
 				if ctx.Err() == nil && (err != nil || r.failed > 0) { // many of these tests wait for so many milliseconds: only what fails twice has failed
-					r, err = judged(ctx, o, sources, unit, skips[unit])
+					r, err = judged(ctx, o, sources, unit, skips)
 				}
 				mu.Lock()
 				fmt.Printf("%-26s %4d passed %3d skipped %3d failed  %3.0f s\n%s", unit, r.passed, r.skipped, r.failed, time.Since(began).Seconds(), strings.Join(r.lines, ""))
@@ -108,14 +112,17 @@ func run(ctx context.Context, o options, parallel int) error {
 	if total.failed > 0 {
 		failures = append(failures, fmt.Errorf("%d tests are not as test/suite/skips.txt says", total.failed))
 	}
+	if o.only == "" && slices.Equal(o.units, units) && total.passed < least {
+		failures = append(failures, fmt.Errorf("only %d tests passed, want %d at least", total.passed, least))
+	}
 	return errors.Join(failures...)
 }
 
 // judged runs a unit on a node of its own, and says how it did.
-func judged(ctx context.Context, o options, sources, unit string, s skips) (report, error) {
-	results, err := runUnit(ctx, o, sources, unit, s)
+func judged(ctx context.Context, o options, sources, unit string, l skipList) (report, error) {
+	results, err := runUnit(ctx, o, sources, unit, l)
 	if err != nil {
 		err = fmt.Errorf("%s: %w", unit, err)
 	}
-	return judge(results, s, o.only == ""), err
+	return judge(results, l.tests[unit], o.only == ""), err
 }

@@ -8,6 +8,7 @@ import (
 )
 
 // skipsText has a line for each test that is not for us: unit | name | reason, sorted. A reason that begins with notRun is one to leave the test out; the others run, and must fail.
+// The name "tag TAG" leaves out all tests that Redis has tagged so; with * as the unit, in all units.
 //
 //go:embed skips.txt
 var skipsText string
@@ -17,22 +18,37 @@ const notRun = "not run: "
 // skips are the tests of a unit that are not for us: true for those that are left out.
 type skips map[string]bool
 
-func readSkips() (map[string]skips, error) {
-	all := make(map[string]skips)
+// skipList is all of skips.txt, by unit.
+type skipList struct {
+	tests map[string]skips
+	tags  map[string][]string
+}
+
+// denied are the tags that are left out of a unit, as the suite takes them.
+func (l skipList) denied(unit string) string {
+	return "-" + strings.Join(slices.Concat(l.tags["*"], l.tags[unit]), " -")
+}
+
+func readSkips() (skipList, error) {
+	all := skipList{map[string]skips{}, map[string][]string{}}
 	before := ""
 	for line := range strings.Lines(skipsText) {
 		parts := strings.Split(strings.TrimSpace(line), " | ")
 		if len(parts) != 3 || slices.Contains(parts, "") {
-			return nil, fmt.Errorf("skips.txt: not unit | name | reason: %s", line)
+			return all, fmt.Errorf("skips.txt: not unit | name | reason: %s", line)
 		}
 		if line <= before {
-			return nil, fmt.Errorf("skips.txt: not sorted: %s", line)
+			return all, fmt.Errorf("skips.txt: not sorted: %s", line)
 		}
 		before = line
-		if all[parts[0]] == nil {
-			all[parts[0]] = make(skips)
+		if tag, ok := strings.CutPrefix(parts[1], "tag "); ok {
+			all.tags[parts[0]] = append(all.tags[parts[0]], tag)
+			continue
 		}
-		all[parts[0]][parts[1]] = strings.HasPrefix(parts[2], notRun)
+		if all.tests[parts[0]] == nil {
+			all.tests[parts[0]] = make(skips)
+		}
+		all.tests[parts[0]][parts[1]] = strings.HasPrefix(parts[2], notRun)
 	}
 	return all, nil
 }

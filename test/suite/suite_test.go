@@ -13,10 +13,13 @@ func TestSkips(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for unit := range all {
+	for unit := range all.tests {
 		if !slices.Contains(units, unit) {
 			t.Errorf("%s does not run", unit)
 		}
+	}
+	if one, other := all.denied("unit/scripting"), all.denied("unit/geo"); one != other+" -needs:debug" || !strings.Contains(other, " -slow") {
+		t.Errorf("tags that are left out: %q and %q", one, other)
 	}
 }
 
