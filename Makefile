@@ -63,6 +63,10 @@ torture: build ## kill, freeze, cut the power of, cut off and starve real nodes:
 	@go build -tags failpoints -ldflags '$(LDFLAGS)' -o bin/repld-failpoints ./cmd/repld && go build -o bin/ ./tools/torture ./tools/s3store
 	@bin/torture -bin bin -failpoints bin/repld-failpoints $(or $(TORTURE),-budget $(TORTURE_BUDGET) $(TORTURE_LEAST))
 
+.PHONY: torture-jobs
+torture-jobs: ## asynq, BullMQ, Celery and Sidekiq over kill -9 and switchovers: no acknowledged job is lost (ROUNDS=5)
+	CI=true go test -count $(or $(ROUNDS),5) -timeout 1h -v ./test/clients -run 'TestJobQueues$$'
+
 .PHONY: demo-timetravel
 demo-timetravel: build ## a bad DEL of 10,000 keys of 1 M in mid-traffic, undone: under 90 s
 	@mkdir -p bin && go build -o bin/demo ./tools/demo

@@ -61,8 +61,8 @@ func (c *caller) close() {
 type gatherer struct {
 	caller
 	n    int
-	last [5]string // the element of each shape that was put in last
-	size [5]int    // how many there may be
+	last [len(history.Shapes)]string // the element of each shape that was put in last
+	size [len(history.Shapes)]int    // how many there may be
 }
 
 // largeSize is when a collection has surely outgrown its packed form.

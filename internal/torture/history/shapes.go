@@ -13,13 +13,15 @@ type Shape struct {
 	Ordered        bool // All shows them in the order in which they were put in
 }
 
-// Shapes are all of them. An entry of a stream has its element as the name of its one field; what takes it out has to know its id.
-var Shapes = []Shape{
+// Shapes are all of them. An entry of a stream has its element as the name of its one field; what takes it out has to know its id. Bitmaps and HyperLogLogs are strings, and
+// cannot show their elements.
+var Shapes = [...]Shape{
 	{Name: "hash", Put: "HSET KEY IT 1", Take: "HDEL KEY IT", All: "HKEYS KEY"},
 	{Name: "set", Put: "SADD KEY IT", Take: "SREM KEY IT", All: "SMEMBERS KEY"},
 	{Name: "zset", Put: "ZADD KEY 1 IT", Take: "ZREM KEY IT", All: "ZRANGE KEY 0 -1"},
 	{Name: "list", Put: "RPUSH KEY IT", Take: "LREM KEY 1 IT", All: "LRANGE KEY 0 -1", Ordered: true},
 	{Name: "stream", Put: "XADD KEY * IT 1", All: "XRANGE KEY - +", Ordered: true},
+	{Name: "geo", Put: "GEOADD KEY 13.4 52.5 IT", Take: "ZREM KEY IT", All: "GEOSEARCH KEY FROMLONLAT 13.4 52.5 BYRADIUS 1 km"},
 }
 
 // ShapeOf is the one with that name.
