@@ -71,7 +71,7 @@ func (c *Command) TimeoutAt(args [][]byte) int {
 	return 0
 }
 
-// Shorten takes the time that a command has waited elsewhere off what it may wait. over says that nothing is left.
+// Shorten takes the time that a command has waited elsewhere off what it may wait. over says that nothing is left: then it may wait for a millisecond.
 func (c *Command) Shorten(args [][]byte, waited time.Duration) (shorter [][]byte, over bool) {
 	i, unit := c.TimeoutAt(args), time.Second
 	if c.TimeoutWord != "" {
@@ -85,10 +85,10 @@ func (c *Command) Shorten(args [][]byte, waited time.Duration) (shorter [][]byte
 	left := timeout - float64(waited)/float64(unit)
 	shorter = append([][]byte(nil), args...)
 	if unit == time.Second {
-		shorter[i] = strconv.AppendFloat(nil, left, 'f', 3, 64)
+		shorter[i] = strconv.AppendFloat(nil, max(left, 0.001), 'f', 3, 64)
 		return shorter, left < 0.001
 	}
-	shorter[i] = strconv.AppendInt(nil, int64(left), 10)
+	shorter[i] = strconv.AppendInt(nil, int64(max(left, 1)), 10)
 	return shorter, left < 1
 }
 

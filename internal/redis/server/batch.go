@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/feed"
@@ -161,6 +162,10 @@ func (s *Session) trim() {
 // rewriteRefused replaces the replies of a batch of which nothing reached the log: writes are answered with the refusal,
 // reads from committed state, and what was said about the connection alone stays.
 func (s *Session) rewriteRefused(refusal *resp.Error) {
+	if doubted(s.batch) {
+		code, text, _ := strings.Cut(unknownWrite, " ")
+		refusal = &resp.Error{Code: code, Message: text}
+	}
 	s.mode, s.refusal = modeRefused, refusal
 	s.rewrite(func(e *entry) {
 		if e.cmd.Has(commands.Read) && !e.waits || s.reading(e) != nil { // not by process, which would queue it if the batch went on to begin a transaction

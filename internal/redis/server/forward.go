@@ -105,7 +105,7 @@ func (s *Session) runRemote(ctx context.Context) {
 			}
 			end++
 		}
-		if s.forwardRun(ctx, end) {
+		if s.forwardRun(ctx, end, s.pops()) {
 			s.handBack()
 			return
 		}
@@ -134,11 +134,11 @@ func (s *Session) handBack() {
 }
 
 // forwardRun has the active execute the commands up to end, which are all remote, and answers each. It reports true, with next at the first that is not
-// answered, if this node has become the active. It returns early when there is much to send to the client.
-func (s *Session) forwardRun(ctx context.Context, end int) (here bool) {
+// answered, if this node has become the active. It returns early when there is much to send to the client. pops says that it is one command that waits.
+func (s *Session) forwardRun(ctx context.Context, end int, pops bool) (here bool) {
 	wait, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
 	defer cancel()
-	pops, began := s.pops(), time.Now()
+	began := time.Now()
 	s.parked.remote.Store(pops)
 	defer s.parked.remote.Store(false)
 	var last *resp.Error
@@ -169,22 +169,21 @@ func (s *Session) forwardRun(ctx context.Context, end int) (here bool) {
 			case err == nil:
 				last = refusal
 				s.breakLink(l)
-			case errors.Is(err, ErrNotSent), s.repeatable(end), pops:
+			case errors.Is(err, ErrNotSent):
 				s.breakLink(l) // sent again
+			case s.repeatable(end), pops:
+				s.breakLink(l)
+				s.doubt(end)
 			default:
 				s.breakLink(l)
-				s.last = link.Place{LSN: unknownPlace}
-				s.srv.stats.Unknown.Add(1)
-				s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", s.info.ID, "error", err)
-				s.failRest(end, unknownWrite, unknownRead)
+				s.unknownRest(end, err)
 				return false
 			}
 			if s.lostWatch(end) {
 				return false
 			}
 			if pops {
-				s.popAgain(ctx, began, changed)
-				return false
+				return s.popAgain(ctx, began, changed) && s.forwardRun(ctx, end, false)
 			}
 		}
 		retry := time.NewTimer(parkRetry)
@@ -200,14 +199,17 @@ func (s *Session) forwardRun(ctx context.Context, end int) (here bool) {
 	return false
 }
 
-// popAgain prepares a command that waited on an active, which is none any more, to wait for the rest of its time on the next one.
-func (s *Session) popAgain(ctx context.Context, began time.Time, changed <-chan struct{}) {
+// popAgain prepares a command that waited on an active, which is none any more, to wait for the rest of its time on the next one. ask says that its time is over, but
+// it may have popped something: "nothing" would lose that.
+func (s *Session) popAgain(ctx context.Context, began time.Time, changed <-chan struct{}) (ask bool) {
 	e := &s.batch[s.next]
 	var over bool
 	if e.args, over = e.cmd.Shorten(e.args, time.Since(began)); over {
-		s.answer(e, nil, s.out.NullArray)
-		s.next++
-		return
+		if !e.doubted {
+			s.answer(e, nil, s.out.NullArray)
+			s.next++
+		}
+		return e.doubted
 	}
 	retry := time.NewTimer(parkRetry)
 	defer retry.Stop()
@@ -216,6 +218,7 @@ func (s *Session) popAgain(ctx context.Context, began time.Time, changed <-chan 
 	case <-retry.C:
 	case <-ctx.Done():
 	}
+	return false
 }
 
 // lostWatch answers an EXEC whose watched keys were on a link that is gone: nothing of it was executed.
@@ -278,7 +281,28 @@ func (s *Session) giveUp(end int, last *resp.Error) {
 	s.failRest(end, last.Error(), backend.MasterDown().Error())
 }
 
+// unknownRest answers the commands up to end, whose outcome nobody can tell (R13). A command that pops loses its connection instead: see unpark.
+func (s *Session) unknownRest(end int, why error) {
+	s.last = link.Place{LSN: unknownPlace}
+	s.srv.stats.Unknown.Add(1)
+	s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", s.info.ID, "error", why)
+	if s.pops() {
+		s.next, s.closing = end, true
+		return
+	}
+	s.answerRest(end, unknownWrite, unknownRead)
+}
+
+// failRest refuses the commands up to end, unless an earlier attempt may have executed them.
 func (s *Session) failRest(end int, write, read string) {
+	if doubted(s.batch[s.next:end]) {
+		s.unknownRest(end, errors.New(write))
+		return
+	}
+	s.answerRest(end, write, read)
+}
+
+func (s *Session) answerRest(end int, write, read string) {
 	for ; s.next < end; s.next++ {
 		e := &s.batch[s.next]
 		text := read

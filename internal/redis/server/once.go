@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"errors"
+	"slices"
 	"strings"
 
 	"repld/internal/kv"
@@ -39,6 +40,18 @@ func (s *Session) sendable(l *link.Link, e *entry) [][]byte {
 		e.id = []byte(forwardedID + rand.Text())
 	}
 	return append([][]byte{[]byte("REPLD.ONCE"), e.id, []byte(resp.FormatInt(forwardedKept))}, e.args...)
+}
+
+// doubt notes that the commands up to end were sent and not answered.
+func (s *Session) doubt(end int) {
+	for i := s.next; i < end; i++ {
+		s.batch[i].doubted = s.batch[i].id != nil
+	}
+}
+
+// doubted reports whether one of the commands may have been executed: only its id can tell.
+func doubted(list []entry) bool {
+	return slices.ContainsFunc(list, func(e entry) bool { return e.doubted })
 }
 
 // cutID takes off what sendable has put before a command.

@@ -59,6 +59,7 @@ type entry struct {
 	receipt   bool   // is answered with a receipt
 	waits     bool   // for a key to have something
 	long      bool   // has a script that is known to run for long
+	doubted   bool   // it was forwarded, and the answer was lost: no refusal is true of it any more (R13)
 	id        []byte // by which it is executed once, if it is asked again: see once
 }
 

@@ -1,0 +1,64 @@
+package server
+
+import (
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+)
+
+// deaf is a link that breaks when the answer to its first request comes, after a while.
+type deaf struct {
+	net.Conn
+	after time.Duration
+}
+
+func (l deaf) Read(b []byte) (int, error) {
+	_, _ = l.Conn.Read(b)
+	<-time.After(l.after)
+	return 0, io.ErrUnexpectedEOF
+}
+
+// firstDeaf opens one deaf link, and the further ones by then.
+func firstDeaf(open, then func() (net.Conn, error), after time.Duration) func() (net.Conn, error) {
+	first := true
+	return func() (net.Conn, error) {
+		if !first {
+			return then()
+		}
+		first = false
+		conn, err := open()
+		return deaf{conn, after}, err
+	}
+}
+
+// R1: a job that was popped is asked for again, although the command's time is over when the link breaks.
+func TestLostPopIsAskedFor(t *testing.T) {
+	f, _, path := standby(t, 30*time.Second)
+	b := newFake(t)
+	_, theirs := startServer(t, Options{Backend: b})
+	dial(t, theirs).do("RPUSH jobs one")
+	open := activeNodeOf(t, Options{Backend: b})
+	f.set(false, firstDeaf(open, open, 2*time.Millisecond))
+	if got := dial(t, path).do("BLPOP jobs 0.001"); got != `["jobs" "one"]` {
+		t.Errorf("got %s", got)
+	}
+}
+
+// R13: what may have been executed is never refused, whoever could not be asked again: another node, or this one as the next active.
+func TestLostAnswerIsNoRefusal(t *testing.T) {
+	for _, here := range []bool{false, true} {
+		f, _, path := standby(t, 300*time.Millisecond)
+		_, open := activeNode(t)
+		f.set(false, firstDeaf(open, func() (net.Conn, error) {
+			f.set(here, nobody)
+			return nobody()
+		}, 0))
+		p := dial(t, path)
+		p.send(encode("EVAL", "return redis.call('incr', 'n')", "0"))
+		if got := p.reply(); !strings.HasPrefix(got, "-UNKNOWN") {
+			t.Errorf("this node is the active: %t; got %s", here, got)
+		}
+	}
+}
