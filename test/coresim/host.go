@@ -22,6 +22,7 @@ func (p *proc) answer() failover.Answer {
 	a.Doubt = p.doubt && !a.Voter
 	a.Role = p.machine.Role()
 	a.Position = p.log().Durable()
+	a.SetAside = p.n.disk.aside
 	a.Committed = p.commit.lsn
 	a.Applied = p.applied.LSN
 	if p.voter != nil {

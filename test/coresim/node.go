@@ -16,8 +16,9 @@ type disk struct {
 	paused      failover.Maintenance
 	seen        map[string]failover.Sighting
 	members     *failover.Members
-	doubt       bool // a tail was cut that may have been durable (R8)
-	saved       int  // frames saved aside (R9)
+	doubt       bool         // a tail was cut that may have been durable (R8)
+	saved       int          // frames saved aside (R9)
+	aside       wal.Position // the most advanced end of them
 }
 
 func newDisk() *disk {

@@ -81,7 +81,7 @@ func (v *voter) saveSeen() { v.p.n.disk.seen = maps.Clone(v.seen) }
 // outseen reports whether an answer is of a disk that others remember to have held more.
 func outseen(a failover.Answer, all []failover.Answer) bool {
 	for _, o := range all {
-		if s, ok := o.Seen[a.Node]; ok && o.Node != a.Node && s.Incarnation == a.Incarnation && s.Position.Ahead(a.Position) {
+		if s, ok := o.Seen[a.Node]; ok && o.Node != a.Node && s.Incarnation == a.Incarnation && s.Position.Ahead(a.Position) && s.Position.Ahead(a.SetAside) {
 			return true
 		}
 	}

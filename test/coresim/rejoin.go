@@ -46,6 +46,9 @@ func (p *proc) removed(gone []*frame, saved int, by wal.Position) {
 	if p.s.mutant(CutUnsaved) {
 		saved = 0
 	}
+	if saved > 0 && gone[len(gone)-1].end.Ahead(p.n.disk.aside) {
+		p.n.disk.aside = gone[len(gone)-1].end
+	}
 	p.n.disk.saved += saved
 	p.s.stats.Cut += saved
 	p.s.check.Removed(p.n.name, facts(gone), saved, by)

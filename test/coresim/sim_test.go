@@ -93,13 +93,19 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// These lives once broke R14: a heartbeat that came after a newer one took its place.
-func TestOvertakenHeartbeats(t *testing.T) {
-	for _, seed := range []uint64{7000003075, 7000000507} {
+// Lives that once failed, each with a count of the rare state that it went through. A change of the model or of Draw makes other lives of these seeds: then the count says so.
+func TestPinnedSeeds(t *testing.T) {
+	overtaken := func(s Stats) int { return s.Overtaken }
+	for seed, reached := range map[uint64]func(Stats) int{
+		7000003075: overtaken, // a heartbeat comes after a newer one
+		7000000507: overtaken,
+		7000012444: func(s Stats) int { return s.Cut },     // a node that set its tail aside looks like an older copy
+		7000017027: func(s Stats) int { return s.Leaving }, // a node takes the token while it is being removed
+	} {
 		if r := Run(life(seed), 0); r.Err != nil {
 			t.Error(Shrink(r, 200, 60).Report())
-		} else if r.Stats.Overtaken == 0 {
-			t.Errorf("seed %d: no heartbeat is overtaken any more", seed)
+		} else if reached(r.Stats) == 0 {
+			t.Errorf("seed %d does not reach its rare state any more: %+v", seed, r.Stats)
 		}
 	}
 }

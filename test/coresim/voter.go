@@ -160,7 +160,7 @@ func (v *voter) do(m failover.Measure) {
 	}
 }
 
-// promote is group.promoteBySelf, without the consent of max_loss.
+// promote is accord.promote of package group, without the consent of max_loss.
 func (v *voter) promote(reason string) {
 	p := v.p
 	p.s.after(0, p, func() {
@@ -194,12 +194,14 @@ func (v *voter) poll(to *node, m failover.AskVotes) {
 }
 
 // judge is a vote. Who has heard the active within the lease, and has no proof that it is dead and no word of itself that it serves no more, supports nobody else (R14).
+// A node that was removed is no active to anybody: what it was promised is waited out by the next one, which the reads show.
 func (v *voter) judge(poll failover.Poll) failover.Vote {
 	vote := v.detector.Judge(poll)
 	if v.p.s.mutant(VoteForAll) {
 		vote = failover.Vote{Support: true}
 	}
 	a, now := v.acked, v.p.n.clock()
+	a.over = a.over || v.p.n.disk.members.IsOut(a.node)
 	if vote.Support && a.node != "" && a.node != poll.Candidate && !a.over && a.epoch == v.p.fence.Epoch() && now-a.at < mono(v.p.n.lease)-mono(detectEvery)*2 {
 		v.p.s.check.Fail("R14", "%s supports %s %d ms after it heard the active %s of epoch %d", v.p.n.name, poll.Candidate, (now-a.at)/1e6, a.node, a.epoch)
 	}
@@ -275,7 +277,7 @@ func (v *voter) heard(b failover.Beat) {
 	v.step(failover.BeatHeard{Beat: b})
 }
 
-// adopt is group.adoptMaintenance.
+// adopt is maintenance.adopt of package group.
 func (v *voter) adopt(m failover.Maintenance) {
 	if m.Version > 0 && m.Newer(v.p.n.disk.paused) {
 		v.p.n.disk.paused = m
@@ -283,7 +285,7 @@ func (v *voter) adopt(m failover.Maintenance) {
 	}
 }
 
-// maintain is group.pauseFailover.
+// maintain is maintenance.Say of package group.
 func (v *voter) maintain(on bool) {
 	v.adopt(failover.Maintenance{Version: v.p.n.disk.paused.Version + 1, On: on, Reason: "asked for", Node: v.p.n.name})
 }
