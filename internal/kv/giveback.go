@@ -37,32 +37,24 @@ func (r *remains) take() []ID {
 // largeRemains is the least room that is worth writing files anew, with all that they hold besides.
 const largeRemains = 4 << 20
 
-// GiveBack has the files give back the room of large collections that were swept since the last call: without it that takes Pebble until it has a reason to write them anew. Others read and write meanwhile.
+// GiveBack has the files give back the room of large collections that were swept since the last call, and of removed rows that are in the way of readers: without it that takes Pebble
+// until it has a reason to write them anew. Others read and write meanwhile.
 func (s *Store) GiveBack(ctx context.Context) error {
-	ids := s.remains.take()
-	if len(ids) == 0 {
-		return nil
-	}
-	if err := s.enter(); err != nil {
-		return fmt.Errorf("give back: %w", err)
+	if s.enter() != nil {
+		return nil // whoever has closed it, or was told of its failure, says so
 	}
 	defer s.gate.leave()
-	flushed := false
-	for _, id := range ids {
-		from, to := layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil)
-		size, err := s.db.EstimateDiskUsage(from, to)
-		if err == nil && size < largeRemains {
-			continue
+	for _, id := range s.remains.take() {
+		if ctx.Err() != nil {
+			return nil
 		}
-		if err == nil && !flushed {
-			err, flushed = s.flush(), true
-		}
-		if err == nil { // no memtable has these rows any more, so none is ended: see flush
-			err = s.db.Compact(ctx, from, to, false)
+		size, err := s.db.EstimateDiskUsage(layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil))
+		if err == nil && size >= largeRemains {
+			err = s.compactRows(ctx, id)
 		}
 		if err != nil {
 			return fmt.Errorf("give back the room of collection %d: %w", id, err)
 		}
 	}
-	return nil
+	return s.clearLitter(ctx)
 }

@@ -231,3 +231,55 @@ func TestGiveBack(t *testing.T) {
 		}
 	}
 }
+
+// Rows that were removed from a living collection are in the way of walks only until these have lost enough time to them.
+func TestLitterIsCleared(t *testing.T) {
+	const rows = 20_000
+	s := openTest(t, Options{MemTableBytes: 16 << 20})
+	c := &clerk{chain{t: t}, s, s.NewSequencer()}
+	key := []byte("set")
+	c.fill(key, rows)
+	if err := s.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	var id ID
+	c.do(func(x *Txn) error {
+		e, _, err := x.Get(key)
+		id = e.Rows
+		for i := uint64(10); i < rows && err == nil; i++ {
+			err = x.DeleteRow(key, id, binary.BigEndian.AppendUint64([]byte{layout.NameField}, i*0x9e3779b97f4a7c15))
+		}
+		return err
+	})
+	if err := s.settle(); err != nil {
+		t.Fatal(err)
+	}
+	walk := func() (lost int64) {
+		v, before := s.View(t0), s.litter.steps[id]
+		it, n := v.ScanRows(id, []byte{layout.NameField}, []byte{layout.NameField + 1}, false), 0
+		for it.Next() {
+			n++
+		}
+		if err := errors.Join(it.Close(), v.Close()); err != nil || n != 10 {
+			t.Fatalf("%d rows, %v", n, err)
+		}
+		return s.litter.steps[id] - before
+	}
+	giveBack := func() {
+		if err := s.GiveBack(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	walk()
+	giveBack()
+	if lost := walk(); lost < rows {
+		t.Errorf("%d steps are lost: one walk was enough for a compaction", lost)
+	}
+	for range 10 {
+		walk()
+	}
+	giveBack()
+	if lost := walk(); lost > 0 {
+		t.Errorf("%d steps are lost after the compaction", lost)
+	}
+}

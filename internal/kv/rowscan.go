@@ -105,12 +105,14 @@ func (it *RowIterator) Close() error {
 type pebbleSource struct {
 	it      *pebble.Iterator
 	reverse bool
-	begun   bool
+	calls   int // of next
+	from    []byte
+	litter  *litter
 }
 
 func (s *pebbleSource) next() bool {
-	first := !s.begun
-	s.begun = true
+	s.calls++
+	first := s.calls == 1
 	switch {
 	case first && s.reverse:
 		return s.it.Last()
@@ -127,6 +129,8 @@ func (s *pebbleSource) row() (key, value []byte, deleted bool) {
 }
 
 func (s *pebbleSource) close() error {
+	stats := s.it.Stats()
+	s.litter.add(s.from, stats.ForwardStepCount[pebble.InternalIterCall]+stats.ReverseStepCount[pebble.InternalIterCall]-s.calls)
 	if err := s.it.Close(); err != nil {
 		return readError("walk rows", err)
 	}
@@ -154,7 +158,7 @@ func (s *Store) scan(r pebble.Reader, rows rowRange, head int, over ...*rowTree)
 		it.err = readError("walk rows", err)
 		return it
 	}
-	it.sources = append(it.sources, &pebbleSource{it: base, reverse: rows.reverse})
+	it.sources = append(it.sources, &pebbleSource{it: base, reverse: rows.reverse, from: rows.from, litter: &s.litter})
 	it.on, it.over = make([]bool, len(it.sources)), make([]bool, len(it.sources))
 	return it
 }

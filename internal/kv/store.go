@@ -41,6 +41,7 @@ type Store struct {
 
 	staged  *staging
 	remains remains
+	litter  litter
 
 	apply struct { // held by who writes to Pebble, or has it written to
 		turn.Mutex

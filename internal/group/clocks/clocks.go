@@ -141,7 +141,7 @@ func (c *Nodes) Apart(self string) (most time.Duration, text string) {
 		}
 		which = strings.Join(off, ", ")
 	}
-	return most, which + ": set it right, because keys with a time to live and the delay of lagged standbys go by the active's clock"
+	return most, which + ": set it right, because keys with a time to live and the delay of lagged standbys go by the clocks"
 }
 
 const alarmClocks = "clocks-differ"

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"repld/wal"
 )
@@ -48,6 +49,7 @@ func TestPushToLargeListIsShort(t *testing.T) {
 }
 
 // BenchmarkUsed measures the next operations on a collection that a million elements have gone through (ELEMENTS says how many), beside those on a fresh one. Both hold a thousand, and keep that size.
+// The first thousand operations come before the state gives back room, which a node has it do every few seconds.
 func BenchmarkUsed(b *testing.B) {
 	const left, lot = 1000, 1000
 	gone, err := strconv.Atoi(cmp.Or(os.Getenv("ELEMENTS"), "1000000"))
@@ -72,13 +74,23 @@ func BenchmarkUsed(b *testing.B) {
 	} {
 		for _, n := range []int{0, gone} {
 			b.Run(x.name+"/after-"+strconv.Itoa(n), func(b *testing.B) {
-				_, path := startServer(b, Options{Backend: newFake(b)})
+				f := newFake(b)
+				_, path := startServer(b, Options{Backend: f})
 				p := dial(b, path)
 				p.each(n+left, lot, x.put, "k")
 				x.take(p, n)
+				began := time.Now()
+				for range lot {
+					p.pipeline(x.next...)
+				}
+				first := time.Since(began) / lot
+				if err := f.store.GiveBack(b.Context()); err != nil {
+					b.Fatal(err)
+				}
 				for b.Loop() {
 					p.pipeline(x.next...)
 				}
+				b.ReportMetric(float64(first), "first-ns/op")
 			})
 		}
 	}

@@ -1,0 +1,107 @@
+package kv
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"repld/internal/kv/layout"
+)
+
+// litter counts the removed and replaced rows that walks over a collection had to step over. Lists, sorted sets and streams begin behind theirs; those of a set or hash lie between the living
+// ones until the files are written anew. That is done once walks have lost as much time as it took last time, so it never costs much more than it saves.
+type litter struct {
+	sync.Mutex
+	steps map[ID]int64
+	took  time.Duration // the last compaction
+}
+
+const (
+	littleLitter = 32                    // steps of one walk that are not counted
+	litterStep   = 100 * time.Nanosecond // about what one takes
+	litterLeast  = 20 * time.Millisecond // that is lost before anything is done
+)
+
+// add notes the steps of a walk that began at a row.
+func (l *litter) add(row []byte, steps int) {
+	if steps <= littleLitter || layout.Row(row[0]) != layout.RowCollection {
+		return
+	}
+	id, _, ok := layout.SplitRow(row)
+	if !ok {
+		return
+	}
+	l.Lock()
+	defer l.Unlock()
+	if l.steps == nil || len(l.steps) > manyRemains {
+		l.steps = map[ID]int64{}
+	}
+	l.steps[id] += int64(steps)
+}
+
+// due returns a collection that is worth a compaction, 0 if there is none.
+func (l *litter) due() ID {
+	l.Lock()
+	defer l.Unlock()
+	for id, steps := range l.steps {
+		if time.Duration(steps)*litterStep >= max(l.took, litterLeast) {
+			return id
+		}
+	}
+	return 0
+}
+
+// cleared notes a compaction.
+func (l *litter) cleared(id ID, took time.Duration) {
+	l.Lock()
+	defer l.Unlock()
+	delete(l.steps, id)
+	l.took = took
+}
+
+// clearLitter compacts one collection, if one is worth it.
+func (s *Store) clearLitter(ctx context.Context) error {
+	id := s.litter.due()
+	if id == 0 {
+		return nil
+	}
+	began := time.Now()
+	defer func() { s.litter.cleared(id, time.Since(began)) }()
+	if err := s.compactRows(ctx, id); err != nil {
+		return fmt.Errorf("clear what was removed from collection %d: %w", id, err)
+	}
+	return nil
+}
+
+// compactRows writes the files anew that hold rows of a collection, while writes go on.
+//
+// Pebble ends the memtable if that has one of them, which must not happen within a commit: see flush. So commits wait until it has looked, which is before it asks whether ctx has ended.
+func (s *Store) compactRows(ctx context.Context, id ID) error {
+	if err := s.flush(); err != nil { // most of it, while nobody waits
+		return err
+	}
+	if err := s.lockApply(); err != nil {
+		return err
+	}
+	looked := sync.OnceFunc(s.apply.Unlock)
+	defer looked()
+	if err := s.settleLocked(); err != nil {
+		return err
+	}
+	ctx, done := s.lasting(ctx)
+	defer done()
+	return s.db.Compact(telling{ctx, looked}, layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil), false)
+}
+
+// telling is a context that tells when it is asked.
+type telling struct {
+	context.Context
+	asked func()
+}
+
+// Done implements context.Context.
+func (c telling) Done() <-chan struct{} {
+	c.asked()
+	return c.Context.Done()
+}
