@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-
-	"repld/internal/kv/layout"
 )
 
 // remains are large collections whose rows were removed, and whose room the files may still have.
@@ -48,7 +46,7 @@ func (s *Store) GiveBack(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		size, err := s.db.EstimateDiskUsage(layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil))
+		size, err := s.sizeOf(id)
 		if err == nil && size >= largeRemains {
 			err = s.compactRows(ctx, id)
 		}

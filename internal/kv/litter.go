@@ -21,6 +21,7 @@ const (
 	littleLitter = 32                    // steps of one walk that are not counted
 	litterStep   = 100 * time.Nanosecond // about what one takes
 	litterLeast  = 20 * time.Millisecond // that is lost before anything is done
+	litterMost   = 128 << 20             // bytes of a collection; larger ones are left to Pebble, for closing the state waits for a compaction
 )
 
 // add notes the steps of a walk that began at a row.
@@ -68,10 +69,18 @@ func (s *Store) clearLitter(ctx context.Context) error {
 	}
 	began := time.Now()
 	defer func() { s.litter.cleared(id, time.Since(began)) }()
+	if size, err := s.sizeOf(id); err != nil || size > litterMost {
+		return err
+	}
 	if err := s.compactRows(ctx, id); err != nil {
 		return fmt.Errorf("clear what was removed from collection %d: %w", id, err)
 	}
 	return nil
+}
+
+// sizeOf is about what the files have of a collection.
+func (s *Store) sizeOf(id ID) (uint64, error) {
+	return s.db.EstimateDiskUsage(layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil))
 }
 
 // compactRows writes the files anew that hold rows of a collection, while writes go on.

@@ -119,6 +119,7 @@ func (c *Call) within(outer *Call) {
 
 // leave lets go of what the script has used.
 func (c *Call) leave() {
+	c.W.Truncate(0) // forgets a reply that was too long
 	c.W.Reset(keepReply)
 	c.Args, c.View, c.Txn, c.Host, c.Scratch = nil, nil, nil, nil, nil
 }

@@ -62,3 +62,14 @@ func TestLostAnswerIsNoRefusal(t *testing.T) {
 		}
 	}
 }
+
+// R13: a transaction that may have been executed is not sent to an active of the last release, which knows no id for it.
+func TestLostAnswerAndAnOldActive(t *testing.T) {
+	f, _, path := standby(t, 30*time.Second)
+	_, open := activeNode(t)
+	f.set(false, firstDeaf(open, func() (net.Conn, error) {
+		f.old = true
+		return open()
+	}, 0))
+	expect(t, dial(t, path).pipeline("MULTI", "INCR n", "EXEC", "GET n"), "+OK", "+QUEUED", "-"+unknownWrite, `"1"`)
+}

@@ -154,7 +154,7 @@ func (s *Session) forwardRun(ctx context.Context, end int, pops bool) (here bool
 			s.closing = true
 			return false
 		}
-		if err == nil && !l.Databases() && s.elsewhere(end) {
+		if err == nil && !l.Databases() && (s.elsewhere(end) || s.cannotAsk(l, end)) {
 			s.keepOrReturn(l)
 			s.failRest(end, errOldActive, errOldActive)
 			return false

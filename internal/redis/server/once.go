@@ -34,6 +34,7 @@ func (s *Session) needsID(l *link.Link, e *entry) bool {
 // sendable is how a command is sent over l.
 func (s *Session) sendable(l *link.Link, e *entry) [][]byte {
 	if !s.needsID(l, e) {
+		e.id = nil // of an attempt that was refused: without it the command is not sent again
 		return e.args
 	}
 	if e.id == nil {
@@ -52,6 +53,11 @@ func (s *Session) doubt(end int) {
 // doubted reports whether one of the commands may have been executed: only its id can tell.
 func doubted(list []entry) bool {
 	return slices.ContainsFunc(list, func(e entry) bool { return e.doubted })
+}
+
+// cannotAsk reports whether a command up to end may have been executed, and the active at l would not know its id.
+func (s *Session) cannotAsk(l *link.Link, end int) bool {
+	return slices.ContainsFunc(s.batch[s.next:end], func(e entry) bool { return e.doubted && !s.needsID(l, &e) })
 }
 
 // cutID takes off what sendable has put before a command.

@@ -1,0 +1,19 @@
+package server
+
+import (
+	"strings"
+	"testing"
+)
+
+// Scripts use the same buffers one after the other: a reply that was too long for one is nothing to the next.
+func TestScriptAfterATooLongReply(t *testing.T) {
+	_, path := startServer(t, Options{Backend: newFake(t), MaxOutputBytes: 1 << 20})
+	p := dial(t, path)
+	p.do("SETRANGE k 600000 x")
+	if got := p.do("EVAL return#redis.call('mget','k','k') 0"); !strings.Contains(got, "output_limit") {
+		t.Fatalf("got %.100s", got)
+	}
+	if got := p.do("EVAL return(redis.call('strlen','k')) 0"); got != ":600001" {
+		t.Errorf("the next one got %s", got)
+	}
+}
