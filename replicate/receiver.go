@@ -18,7 +18,6 @@ import (
 type Receiver struct {
 	o       ReceiverOptions
 	running sync.Mutex
-	buf     *bufio.Reader // under running
 
 	mu     sync.Mutex
 	status ReceiverStatus
@@ -60,6 +59,7 @@ func (r *Receiver) Run(ctx context.Context, stream net.Conn, source string, purp
 	}
 	defer r.running.Unlock()
 	f := newFollow(r, stream, source, purpose, until)
+	defer receiveBuffers.Put(f.in.br)
 	stop := context.AfterFunc(ctx, f.l.cancel)
 	defer stop()
 	r.begin(f)
@@ -128,19 +128,16 @@ type follow struct {
 	calm     func()
 }
 
-// receiveBuffer is made once for all streams of a Receiver, which come one after the other.
-const receiveBuffer = 1 << 20
+// receiveBuffers serve stream after stream, and go when there is none: a group that is active here keeps none.
+var receiveBuffers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 1<<20) }}
 
 func newFollow(r *Receiver, stream net.Conn, source string, purpose Purpose, until wal.Position) *follow {
 	l := &link{Conn: stream, idle: r.o.IdleTimeout, write: r.o.WriteTimeout}
-	if r.buf == nil {
-		r.buf = bufio.NewReaderSize(l, receiveBuffer)
-	} else {
-		r.buf.Reset(l)
-	}
+	buf := receiveBuffers.Get().(*bufio.Reader)
+	buf.Reset(l)
 	return &follow{
 		r: r, o: &r.o, source: source, purpose: purpose, until: until, conn: stream, l: l,
-		in: &msgReader{l: l, br: r.buf, maxFrame: r.o.MaxFrameBytes}, out: newMsgWriter(l, 4<<10), state: StateProbe,
+		in: &msgReader{l: l, br: buf, maxFrame: r.o.MaxFrameBytes}, out: newMsgWriter(l, 4<<10), state: StateProbe,
 	}
 }
 

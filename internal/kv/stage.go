@@ -30,7 +30,7 @@ type staging struct {
 	// Of who holds Store.apply.
 	drained chan struct{} // closed when the stage that drains last is in Pebble; nil: there was none
 	turns   uint64        // stages that have begun to drain
-	spare   *stage
+	spare   *stage        // nil until the first one drains
 }
 
 const (
@@ -51,7 +51,7 @@ type stage struct {
 func newStaging(bytes int) *staging {
 	g := &staging{seed: maphash.MakeSeed(), bytes: min(bytes, stageBytes)}
 	g.operations = min(g.bytes/stageLeast, stageOperations)
-	g.mu.fills, g.spare = newStage(g.operations), newStage(g.operations)
+	g.mu.fills = newStage(g.operations)
 	return g
 }
 
@@ -167,6 +167,9 @@ func (g *staging) get(row, buf []byte) (value []byte, present, known bool) {
 func (g *staging) turnOver() *stage {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.spare == nil {
+		g.spare = newStage(g.operations)
+	}
 	g.mu.drains, g.mu.fills = g.mu.fills, g.spare
 	g.spare = g.mu.drains
 	g.drained = make(chan struct{})
