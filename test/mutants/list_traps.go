@@ -3,6 +3,9 @@ package mutants
 // Mistakes that other servers made with what they tell their clients: names of groups, events, scripts on standbys, copies, turns.
 
 var trapMutants = []Mutant{
+	{Name: "lost-answer-is-forgotten", Rule: "R13", Critical: true, File: "internal/redis/server/forward.go",
+		Find:    "				s.doubt(end)\n",
+		Replace: "", Layers: layers(trapTests.only("TestLost"))},
 	{Name: "groups-share-a-prefix", Rule: "R7", Critical: false, File: "internal/collection/group.go",
 		Find:    "	g := &Group{Name: bytes.Clone(name), s: s, id: id, changed: true}\n",
 		Replace: "	if other, _ := s.Group(name[:min(1, len(name))]); other != nil {\n		id = other.id\n	}\n	g := &Group{Name: bytes.Clone(name), s: s, id: id, changed: true}\n", Layers: layers(collectionTests.only("TestGroupsAreApart"))},
