@@ -120,11 +120,16 @@ func TestSharedAddress(t *testing.T) {
 	for _, s := range stations {
 		s.startNode()
 	}
-	password, err := os.ReadFile(filepath.Join(dir, "shop", "a", "password"))
+	user := filepath.Join(dir, "shop", "users", "app")
+	identity, err := tls.LoadX509KeyPair(filepath.Join(user, "app.crt"), filepath.Join(user, "app.key"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	ca, err := os.ReadFile(filepath.Join(dir, "shop", "a", "ca.crt"))
+	password, err := os.ReadFile(filepath.Join(user, "password"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca, err := os.ReadFile(filepath.Join(user, "ca.crt"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,8 +146,8 @@ func TestSharedAddress(t *testing.T) {
 		}
 		defer conn.Close()
 		_ = conn.SetDeadline(until)
-		secure := tls.Client(conn, &tls.Config{RootCAs: authority, ServerName: sharedAddress})
-		fmt.Fprintf(secure, "AUTH %s\r\nSET who asks\r\nQUIT\r\n", bytes.TrimSpace(password))
+		secure := tls.Client(conn, &tls.Config{RootCAs: authority, ServerName: sharedAddress, Certificates: []tls.Certificate{identity}})
+		fmt.Fprintf(secure, "AUTH app %s\r\nSET who asks\r\nQUIT\r\n", bytes.TrimSpace(password))
 		if replies, err := io.ReadAll(secure); string(replies) != strings.Repeat("+OK\r\n", 3) {
 			return fmt.Errorf("%q, %v", replies, err)
 		}
