@@ -21,7 +21,7 @@ const (
 	littleLitter = 32                    // steps of one walk that are not counted
 	litterStep   = 100 * time.Nanosecond // about what one takes
 	litterLeast  = 20 * time.Millisecond // that is lost before anything is done
-	litterMost   = 128 << 20             // bytes of a collection; larger ones are left to Pebble, for closing the state waits for a compaction
+	litterMost   = 128 << 20             // bytes of a collection; larger ones are left to Pebble, for closing the state waits for a compaction that runs
 )
 
 // add notes the steps of a walk that began at a row.
@@ -83,34 +83,10 @@ func (s *Store) sizeOf(id ID) (uint64, error) {
 	return s.db.EstimateDiskUsage(layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil))
 }
 
-// compactRows writes the files anew that hold rows of a collection, while writes go on.
-//
-// Pebble ends the memtable if that has one of them, which must not happen within a commit: see flush. So commits wait until it has looked, which is before it asks whether ctx has ended.
+// compactRows has the files written anew that hold rows of a collection.
 func (s *Store) compactRows(ctx context.Context, id ID) error {
-	if err := s.flush(); err != nil { // most of it, while nobody waits
+	if err := s.flush(); err != nil {
 		return err
 	}
-	if err := s.lockApply(); err != nil {
-		return err
-	}
-	looked := sync.OnceFunc(s.apply.Unlock)
-	defer looked()
-	if err := s.settleLocked(); err != nil {
-		return err
-	}
-	ctx, done := s.lasting(ctx)
-	defer done()
-	return s.db.Compact(telling{ctx, looked}, layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil), false)
-}
-
-// telling is a context that tells when it is asked.
-type telling struct {
-	context.Context
-	asked func()
-}
-
-// Done implements context.Context.
-func (c telling) Done() <-chan struct{} {
-	c.asked()
-	return c.Context.Done()
+	return s.compact(ctx, layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil))
 }

@@ -41,17 +41,3 @@ func (s *Store) Reclaim(ctx context.Context, room int64) error {
 	}
 	return nil
 }
-
-// compact writes the files of a span anew. It may end the memtable, which must not happen within a commit (flush): nothing is applied meanwhile.
-func (s *Store) compact(ctx context.Context, from, to []byte) error {
-	if err := s.lockApply(); err != nil {
-		return err
-	}
-	defer s.apply.Unlock()
-	if err := s.settleLocked(); err != nil {
-		return err
-	}
-	ctx, done := s.lasting(ctx)
-	defer done()
-	return s.db.Compact(ctx, from, to, false)
-}

@@ -26,6 +26,7 @@ type Store struct {
 	health *health
 
 	compactions *compactions.Scheduler
+	orders      *orders
 	watch       io.Closer // of the disk
 
 	applied atomic.Pointer[wal.Position]
@@ -64,7 +65,8 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	h := newHealth(o)
-	c := compactions.New(h.dead)
+	c, orders := compactions.New(h.dead), newOrders()
+	h.noRoom = func() { c.Rest(); orders.cramped() }
 	disk, watch := h.watched(o.FS)
 	db, err := openPebble(o, disk, h, c)
 	if err != nil {
@@ -72,7 +74,7 @@ func Open(o Options) (*Store, error) {
 		h.close()
 		return nil, openError(o.FS, o.Dir, err)
 	}
-	s := &Store{o: o, db: db, watch: watch, compactions: c, gate: newGate(), health: h, reads: cache.NewReads(o.readBytes()), staged: newStaging(int(o.MemTableBytes / splitDivisor))}
+	s := &Store{o: o, db: db, watch: watch, compactions: c, orders: orders, gate: newGate(), health: h, reads: cache.NewReads(o.readBytes()), staged: newStaging(int(o.MemTableBytes / splitDivisor))}
 	s.views.New = func() any { return &ReadView{s: s} }
 	s.apply.Mutex = turn.New()
 	if err := s.load(); err != nil {
@@ -170,7 +172,7 @@ func openPebble(o Options, disk vfs.FS, h *health, c *compactions.Scheduler) (*p
 	}
 	done := make(chan opened, 1)
 	p := pebbleOptions(o, h)
-	p.Experimental.CompactionScheduler, h.noRoom = c, c.Rest
+	p.Experimental.CompactionScheduler = c
 	ended := p.EventListener.FlushEnd
 	p.EventListener.FlushEnd = func(i pebble.FlushInfo) {
 		ended(i)
@@ -272,6 +274,7 @@ func (s *Store) closePebble() error {
 	defer t.Stop()
 	s.compactions.Unregister()
 	s.health.closing.Store(true)
+	s.orders.end()
 	if err := s.db.Close(); err != nil {
 		return fmt.Errorf("close state: %w", err)
 	}

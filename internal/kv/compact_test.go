@@ -2,6 +2,7 @@ package kv
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 
@@ -33,6 +34,35 @@ func TestReclaimLeftBehind(t *testing.T) {
 		synctest.Wait()
 		if err := <-ended; err != nil {
 			t.Errorf("Reclaim: %v", err)
+		}
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// R12: a compaction that is asked for and never permitted, as behind one for which the disk has no room, holds up neither the removal that would make room nor the state's end.
+// Faults: D5 (files are to be written anew while compactions find no room)
+func TestReclaimWithoutRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, err := Open(Options{FS: vfs.NewMem(), Dir: "state", OnFatal: func(err error) { t.Error(err) }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := &chain{t: t}
+		write(t, s, c, setKeys(10, 10))
+		s.compactions.Mu.Lock()
+		s.compactions.Mu.Running = 1 << 20
+		s.compactions.Mu.Unlock()
+		for range 2 { // the second finds the order of the first
+			ended := make(chan error, 1)
+			go func() { ended <- s.Reclaim(t.Context(), 1<<20) }()
+			synctest.Wait()
+			write(t, s, c, setKeys(10, 10))
+			s.health.noRoom()
+			if err := <-ended; !errors.Is(err, errNoRoom) {
+				t.Errorf("Reclaim: %v", err)
+			}
 		}
 		if err := s.Close(); err != nil {
 			t.Error(err)
