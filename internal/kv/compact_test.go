@@ -3,8 +3,10 @@ package kv
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -66,6 +68,29 @@ func TestReclaimWithoutRoom(t *testing.T) {
 		}
 		if err := s.Close(); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// Compactions fill the disk for moments. Flushes that meet two such moments, and succeed in between, have not failed all the time.
+// Faults: D5 (ENOSPC in flushes, for moments)
+func TestFlushesFindRoomInTheEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var full atomic.Bool
+		s, err := Open(Options{FS: fillable(&full), Dir: "state", StallLimit: 5 * time.Second, OnFatal: func(err error) { t.Error(err) }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		c := &chain{t: t}
+		for range 3 {
+			write(t, s, c, setKeys(10, 10))
+			full.Store(true)
+			time.AfterFunc(100*time.Millisecond, func() { full.Store(false) })
+			if err := s.Flush(); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(4 * time.Second)
 		}
 	})
 }

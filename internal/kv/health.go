@@ -180,6 +180,17 @@ func (h *health) backgroundError(err error) {
 	h.mu.window = time.AfterFunc(h.limit, h.judge)
 }
 
+// flushEnded notes how. One that succeeds ends a series of failures for want of room: a compaction fills the disk for moments.
+func (h *health) flushEnded(err error) {
+	h.unflushed.Store(errors.Is(err, syscall.ENOSPC))
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if err == nil && h.mu.window != nil && errors.Is(h.mu.err, syscall.ENOSPC) && h.mu.window.Stop() {
+		h.mu.window = nil
+		h.logger.Info("state background work goes on")
+	}
+}
+
 // judge runs one limit after the first of a series of background errors.
 func (h *health) judge() {
 	h.mu.Lock()
@@ -243,7 +254,7 @@ func (h *health) listener() *pebble.EventListener {
 			failpoint.Hit(failpoint.FlushBegin)
 		},
 		FlushEnd: func(i pebble.FlushInfo) {
-			h.unflushed.Store(errors.Is(i.Err, syscall.ENOSPC))
+			h.flushEnded(i.Err)
 			flushed()
 			failpoint.Hit(failpoint.FlushEnd)
 		},
