@@ -30,7 +30,7 @@ var units = []string{
 }
 
 // least is how many tests pass in a whole run at least: those that no longer run would fail nowhere else. docs/commands.md names it.
-const least = 957
+const least = 1650
 
 // limit bounds the run of one unit (R12).
 const limit = 10 * time.Minute
