@@ -53,11 +53,20 @@ func (p *Patch) stream(before, now kv.Entry) error {
 		}
 	}
 	p.dropEntries(&is, append(gone, ghosts...))
-	p.send("XSETID", is.Last.AppendText(nil), []byte("ENTRIESADDED"), number(is.Added), []byte("MAXDELETEDID"), is.Deleted.AppendText(nil))
+	p.setIDs(&is)
 	for _, g := range groups { // now: Redis takes no more entries as read than were added
 		p.xgroup("SETID", g.Name, g.Last.AppendText(nil), []byte("ENTRIESREAD"), number(g.Read))
 	}
 	return nil
+}
+
+// setIDs sends what a stream remembers of its past. XSETID may have put its last id before the highest deleted one, which no single command can say.
+func (p *Patch) setIDs(is *Stream) {
+	highest := slices.MaxFunc([]StreamID{is.Last, is.Deleted}, StreamID.Compare)
+	p.send("XSETID", highest.AppendText(nil), []byte("ENTRIESADDED"), number(is.Added), []byte("MAXDELETEDID"), is.Deleted.AppendText(nil))
+	if highest != is.Last {
+		p.send("XSETID", is.Last.AppendText(nil))
+	}
 }
 
 // groupChanges returns the groups that are new or changed, and the names of those that are gone.

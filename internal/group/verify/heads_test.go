@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,7 +19,7 @@ import (
 )
 
 // onlyLog is a verifier of an active that knows its log, which holds a record, and what heads tells of the other nodes.
-func onlyLog(t *testing.T, heads map[string]wal.Position) *Verifier {
+func onlyLog(t *testing.T, heads *sync.Map) *Verifier {
 	t.Helper()
 	disk, logger := vfs.NewMem(), slog.New(slog.DiscardHandler)
 	log, _, err := wal.Open(wal.Options{FS: disk, Dir: "wal", Identity: wal.Identity{Cluster: "shop", Group: "default", Incarnation: [16]byte{1}}})
@@ -45,7 +46,8 @@ func onlyLog(t *testing.T, heads map[string]wal.Position) *Verifier {
 	return New(Options{
 		Node: "a", Others: func() []string { return []string{"b"} }, Store: &store.Store{Log: log}, Group: activeGroup{}, Alarms: alarms.New(journal), Events: journal, Logger: logger,
 		Head: func(peer string) (wal.Position, bool) {
-			at, heard := heads[peer]
+			said, _ := heads.Load(peer)
+			at, heard := said.(wal.Position)
 			return at, heard
 		},
 	})
@@ -62,14 +64,14 @@ func (activeGroup) ReplaceState(context.Context, string, string) error { return 
 // Chain heads that differ at one LSN of one epoch are an alarm on whoever hears of it; equal ones, and suffixes of other epochs, are none.
 func TestChainHeads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		heads := map[string]wal.Position{}
+		heads := new(sync.Map)
 		v := onlyLog(t, heads)
 		end := v.o.Store.Log.End()
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- v.CompareHeads(ctx) }()
 		says := func(at wal.Position) string {
-			heads["b"] = at // between two looks
+			heads.Store("b", at) // between two looks
 			time.Sleep(compareHeads)
 			synctest.Wait()
 			return v.o.Alarms.Get(alarmChain + "b")

@@ -109,17 +109,17 @@ func TestOutcomeOfALongWait(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go func() { _ = s.Sweep(ctx, time.Second) }()
-		var o outcome
-		s.Submit(ctx, nothing, o.done)
+		told := make(chan error, 2)
+		s.Submit(ctx, nothing, func(_ wal.LSN, err error) { told <- err })
 		time.Sleep(900 * time.Millisecond)
 		synctest.Wait()
-		if o.told != 0 {
-			t.Fatalf("told %+v before the limit", o)
+		if len(told) != 0 {
+			t.Fatalf("told %v before the limit", <-told)
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
-		if o.told != 1 || !errors.Is(o.err, backend.ErrUnknown) {
-			t.Fatalf("told %+v, want unknown", o)
+		if n := len(told); n != 1 || !errors.Is(<-told, backend.ErrUnknown) {
+			t.Fatalf("told %d times, want once and unknown", n)
 		}
 	})
 }
