@@ -30,7 +30,7 @@ func newMachine(t *testing.T, h *hosts.Host, backup string) *machine {
 	bare(t, m.root, "sh", "getent", "groupadd", "useradd", "install", "cat", "chown", "redis-cli")
 	shared := m.in("backup/repld")
 	if err := errors.Join(os.MkdirAll(shared, 0o755), syscall.Mount(backup, shared, "", syscall.MS_BIND, "")); err != nil {
-		t.Skip("nothing can be mounted here: ", err)
+		t.Skip("the shared backup folder is a bind mount, which needs CAP_SYS_ADMIN: ", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(shared, syscall.MNT_DETACH); err != nil {
@@ -119,7 +119,7 @@ func firstHour(t *testing.T) (lines [][2]string) {
 func TestFirstHour(t *testing.T) {
 	deb := built(t, "repld_*.deb")
 	if _, err := exec.LookPath("dpkg"); err != nil {
-		t.Skip(err)
+		t.Skip("the deb is installed by dpkg, which only Debian and its kin have: ", err)
 	}
 	network, backup := hosts.New(t, "a", "b", "w"), t.TempDir()
 	a, b, w := newMachine(t, network.Host("a"), backup), newMachine(t, network.Host("b"), backup), newMachine(t, network.Host("w"), backup)

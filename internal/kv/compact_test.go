@@ -90,7 +90,7 @@ func TestFlushesFindRoomInTheEnd(t *testing.T) {
 			if err := s.Flush(); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(4 * time.Second)
+			time.Sleep(4 * time.Second) // simulated: the next moment falls within the same StallLimit
 		}
 	})
 }

@@ -139,7 +139,7 @@ func largeGoes(b *testing.B, members int, remove func(c *clerk, key []byte) (hel
 			b.Fatal(err)
 		}
 		for s.Metrics().DiskBytes > full/2 && full > 2*largeRemains && time.Since(began) < time.Minute {
-			time.Sleep(time.Millisecond) // files are removed in the background
+			time.Sleep(time.Millisecond) // Pebble removes files in the background, and tells nobody
 		}
 		report("space", time.Since(began))
 		b.ReportMetric(float64(full)/1e6, "MB-before")
