@@ -11,6 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
+	"repld/test/crashmem"
 )
 
 // fileWorld is a directory on shared storage. Cut, a store's file operations stand still, as those of a network file system do whose server is not reached.
@@ -19,7 +20,7 @@ type fileWorld struct {
 	rng *rand.Rand
 
 	mu     sync.Mutex
-	disk   *vfs.MemFS // another one after each Crash
+	disk   *crashmem.FS // another one after each Crash
 	stores []*failover.FileStore
 	cut    []chan struct{} // closed by Heal; nil while it is not cut off
 }

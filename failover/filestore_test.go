@@ -12,6 +12,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
+	"repld/test/crashmem"
 	"repld/wal"
 )
 
@@ -53,9 +54,9 @@ func memStore(t *testing.T, fs vfs.FS) (*failover.FileStore, error) {
 	return failover.OpenFileStore(failover.FileStoreOptions{FS: fs, Dir: "tok", Keep: 4})
 }
 
-func newTokenFS(t *testing.T) *vfs.MemFS {
+func newTokenFS(t *testing.T) *crashmem.FS {
 	t.Helper()
-	fs := vfs.NewCrashableMem()
+	fs := crashmem.New()
 	if err := fs.MkdirAll("tok", 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"repld/internal/base/durable"
 	"repld/internal/torture/faultfs"
+	"repld/test/crashmem"
 	"repld/wal"
 )
 
@@ -32,9 +33,9 @@ func openMem(t *testing.T, fs vfs.FS) (*Slots, SlotsRecovery) {
 	return s, rec
 }
 
-func newGroupFS(t *testing.T) *vfs.MemFS {
+func newGroupFS(t *testing.T) *crashmem.FS {
 	t.Helper()
-	fs := vfs.NewCrashableMem()
+	fs := crashmem.New()
 	if err := fs.MkdirAll("g", 0o755); err != nil {
 		t.Fatal(err)
 	}

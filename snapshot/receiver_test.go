@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
+	"repld/test/crashmem"
 	"repld/wal"
 )
 
@@ -288,7 +289,7 @@ func TestCheck(t *testing.T) {
 func TestInstallCrash(t *testing.T) {
 	old := parts{"a": "old", "z": "gone in the new one"}
 	for seed := range uint64(40) {
-		fs := vfs.NewCrashableMem()
+		fs := crashmem.New()
 		rng := rand.New(rand.NewPCG(seed, 1))
 		if err := fs.MkdirAll("g", 0o755); err != nil {
 			t.Fatal(err)
@@ -341,10 +342,10 @@ func TestInstallCrash(t *testing.T) {
 type crashingFS struct {
 	mu sync.Mutex // files are synced beside each other
 	vfs.FS
-	mem    *vfs.MemFS
+	mem    *crashmem.FS
 	rng    *rand.Rand
 	at     int
-	clones []*vfs.MemFS
+	clones []*crashmem.FS
 }
 
 func (c *crashingFS) clone() {

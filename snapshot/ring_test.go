@@ -13,6 +13,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/snapshot"
+	"repld/test/crashmem"
 	"repld/wal"
 )
 
@@ -218,8 +219,8 @@ func writeAll(t *testing.T, fs vfs.FS, path string, b []byte) {
 
 // TestRingCrash cuts the power before every operation of making one checkpoint and dropping another: what the ring has afterwards is whole, and nothing else is left.
 func TestRingCrash(t *testing.T) {
-	mem := vfs.NewCrashableMem()
-	var clones []*vfs.MemFS
+	mem := crashmem.New()
+	var clones []*crashmem.FS
 	on := false
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if on && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && (strings.HasPrefix(op.Path, "ring") || op.Path == "") {

@@ -5,6 +5,7 @@ import (
 	"go/token"
 	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -91,6 +92,19 @@ func TestPureCore(t *testing.T) {
 	if seen < 4 {
 		t.Errorf("found %d files of the pure core, want at least 4: were they renamed?", seen)
 	}
+}
+
+// TestCrashableDisks holds tests to the disk that can be cloned while it is in use.
+func TestCrashableDisks(t *testing.T) {
+	walk(t, func(path string) {
+		text, err := os.ReadFile(filepath.Join("..", path))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(string(text), "vfs."+"NewCrashableMem(") && filepath.Dir(path) != "test/crashmem" {
+			t.Errorf("%s: take crashmem.New, or the test hangs now and then", path)
+		}
+	})
 }
 
 // TestOnePackageComment holds one package comment a package, in doc.go (or the only file of a command).

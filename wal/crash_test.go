@@ -9,13 +9,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"repld/test/crashmem"
 )
 
 // crasher cuts the power before every operation that changes the disk, in several ways each: nothing unsynced survives, all
 // of it, or a random part. It checks what recovery makes of each remains.
 type crasher struct {
 	t   *testing.T
-	fs  *vfs.MemFS
+	fs  *crashmem.FS
 	o   Options
 	rng *rand.Rand
 
@@ -29,7 +31,7 @@ type crasher struct {
 }
 
 func newCrasher(t *testing.T) *crasher {
-	c := &crasher{t: t, fs: vfs.NewCrashableMem(), rng: seed(t), history: map[LSN]*Frame{}}
+	c := &crasher{t: t, fs: crashmem.New(), rng: seed(t), history: map[LSN]*Frame{}}
 	c.o = testOptions(errorfs.Wrap(c.fs, errorfs.InjectorFunc(c.before)))
 	if c.rng.IntN(2) == 0 {
 		c.o.FS = blockFS{c.o.FS}
@@ -60,7 +62,7 @@ func (c *crasher) before(op errorfs.Op) error {
 
 // apart checks on a goroutine of its own, because a failure ends the goroutine, and the one that does the operation may be the
 // log's.
-func (c *crasher) apart(fs *vfs.MemFS, when string) {
+func (c *crasher) apart(fs *crashmem.FS, when string) {
 	if c.t.Failed() {
 		return
 	}
@@ -74,7 +76,7 @@ func (c *crasher) apart(fs *vfs.MemFS, when string) {
 
 // check opens what a crash left: never refused, nothing acked missing, nothing else than history; then it goes on writing,
 // and finds that again.
-func (c *crasher) check(fs *vfs.MemFS, when string) {
+func (c *crasher) check(fs *crashmem.FS, when string) {
 	o := c.o
 	o.FS = fs
 	l, rec, err := Open(o)
@@ -109,7 +111,7 @@ func (c *crasher) check(fs *vfs.MemFS, when string) {
 }
 
 // checkChange checks the remains of an interrupted cut or reset: it happened or it did not, and what is gone was saved (R9).
-func (c *crasher) checkChange(fs *vfs.MemFS, rec Recovery, when string) {
+func (c *crasher) checkChange(fs *crashmem.FS, rec Recovery, when string) {
 	if !slices.Contains(c.ends, rec.End) {
 		c.t.Fatalf("%s (point %d): log ends at %v, not at one of %v", when, c.points, rec.End, c.ends)
 	}
@@ -208,7 +210,7 @@ func (c *crasher) cutAndReset(l *Log) {
 // TestCrashUnderWriter cuts the power while callers write through a Writer (group commit, background preparation and trimming
 // included): whatever OnDurable had reported is there (R1).
 func TestCrashUnderWriter(t *testing.T) {
-	fs := vfs.NewCrashableMem()
+	fs := crashmem.New()
 	o := testOptions(fs)
 	o.SegmentBytes = 32 << 10
 	rng := seed(t)

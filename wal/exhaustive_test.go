@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/test/crashmem"
 )
 
 // small is a log of a few frames that was not stopped in order, one of its writes holding several frames.
-func small(t *testing.T) (fs *vfs.MemFS, o Options, frames []*Frame, end int) {
-	fs = vfs.NewCrashableMem()
+func small(t *testing.T) (fs *crashmem.FS, o Options, frames []*Frame, end int) {
+	fs = crashmem.New()
 	o = testOptions(fs)
 	o.SegmentBytes = 4 << 10
 	l, _ := testOpen(t, o)

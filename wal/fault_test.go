@@ -9,12 +9,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"repld/test/crashmem"
 )
 
 // faultyFS fails the operations of one kind while on.
 type faultyFS struct {
 	*errorfs.FS
-	mem  *vfs.MemFS
+	mem  *crashmem.FS
 	kind atomic.Int32
 	err  error
 	on   atomic.Bool
@@ -22,7 +24,7 @@ type faultyFS struct {
 }
 
 func newFaultyFS(err error) *faultyFS {
-	f := &faultyFS{mem: vfs.NewCrashableMem(), err: err}
+	f := &faultyFS{mem: crashmem.New(), err: err}
 	f.FS = errorfs.Wrap(f.mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if f.on.Load() && int32(op.Kind) == f.kind.Load() {
 			f.hits.Add(1)
@@ -216,7 +218,7 @@ func TestTruncateHeadFails(t *testing.T) {
 
 // TestSavedNameIsDurable: a copy that an earlier attempt left, its name not yet durable, is durable when the next attempt returns (R9).
 func TestSavedNameIsDurable(t *testing.T) {
-	mem := vfs.NewCrashableMem()
+	mem := crashmem.New()
 	var renamed atomic.Bool // in diverged: the sync that follows fails
 	o := testOptions(errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpRename && strings.HasPrefix(op.Path, "diverged") {

@@ -13,12 +13,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"repld/internal/base/durable"
+	"repld/test/crashmem"
 )
 
 // whole is a closed log of several segments; some of its writes hold several frames, one segment was recycled.
-func whole(t *testing.T) (fs *vfs.MemFS, o Options, frames []*Frame, segments []SegmentInfo) {
+func whole(t *testing.T) (fs *crashmem.FS, o Options, frames []*Frame, segments []SegmentInfo) {
 	t.Helper()
-	fs = vfs.NewCrashableMem()
+	fs = crashmem.New()
 	o = testOptions(fs)
 	o.SegmentBytes = 8 << 10
 	l, _ := testOpen(t, o)
@@ -235,7 +236,7 @@ func TestFillCrash(t *testing.T) {
 // fillCrasher is a repair with a power cut before each of its operations.
 type fillCrasher struct {
 	t      *testing.T
-	fs     *vfs.MemFS
+	fs     *crashmem.FS
 	o      Options
 	rng    *rand.Rand
 	frames []*Frame
@@ -274,7 +275,7 @@ func (c *fillCrasher) before(op errorfs.Op) error {
 	return nil
 }
 
-func (c *fillCrasher) check(fs *vfs.MemFS, when string) {
+func (c *fillCrasher) check(fs *crashmem.FS, when string) {
 	o := c.o
 	o.FS = fs
 	l, rec, _ := repaired(c.t, o, c.known, c.frames)

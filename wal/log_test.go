@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/test/crashmem"
 )
 
 func TestAppendReopenRead(t *testing.T) {
@@ -154,7 +156,7 @@ func TestTruncateHeadKeepsTheNeeded(t *testing.T) {
 
 // TestTruncateHeadRecycles: files go round, a recycled file never yields an old frame, and the start survives a restart.
 func TestTruncateHeadRecycles(t *testing.T) {
-	fs := vfs.NewCrashableMem()
+	fs := crashmem.New()
 	o := testOptions(fs)
 	o.MemoryBytes = 1
 	l, _ := testOpen(t, o)
@@ -278,7 +280,7 @@ func checkSaved(t *testing.T, fs vfs.FS, dir string, d Diverged, want []*Frame) 
 
 // R9: when a cut has returned, the suffix that it saved survives a power cut that loses everything which was not synced: content and name.
 func TestSavedSuffixIsDurable(t *testing.T) {
-	fs := vfs.NewCrashableMem()
+	fs := crashmem.New()
 	o := testOptions(fs)
 	l, _ := testOpen(t, o)
 	frames := chain(t, Position{}, 20, 2, 400, FrameOptions{})

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/test/crashmem"
 )
 
 // TestRealFiles: the whole life of a log on the operating system's files.
@@ -116,7 +118,7 @@ func TestZerosInsideAValue(t *testing.T) {
 
 // TestFrameInsideARecycledValue: nor is such a value one when it lies, its frame's beginning overwritten, behind the end of a segment that was recycled.
 func TestFrameInsideARecycledValue(t *testing.T) {
-	fs := vfs.NewCrashableMem()
+	fs := crashmem.New()
 	o := testOptions(fs)
 	l, _ := testOpen(t, o)
 	forged := chain(t, Position{Epoch: 1, LSN: 1 << 40, Hash: 5}, 1, 1, 30, FrameOptions{})[0].Bytes

@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/test/crashmem"
 )
 
 // TestRecover plays transcripts of a log's life, damage included, in testdata/recover (R8, R10; D1, D8, D9, D12–D15, D19, D20,
@@ -36,7 +38,7 @@ func TestRecover(t *testing.T) {
 
 type player struct {
 	t  *testing.T
-	fs *vfs.MemFS
+	fs *crashmem.FS
 	o  Options
 	l  *Log
 }
@@ -69,7 +71,7 @@ func (p *player) play(d *datadriven.TestData) string {
 	switch d.Cmd {
 	case "new":
 		p.stop()
-		p.fs = vfs.NewCrashableMem()
+		p.fs = crashmem.New()
 		p.o = testOptions(p.fs)
 		p.o.SegmentBytes = int64(intArg(d, "segment", 16<<10))
 		return p.open()

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/test/crashmem"
 )
 
 func TestVerify(t *testing.T) {
@@ -81,7 +83,7 @@ func TestVerifyFinds(t *testing.T) {
 		"foreign":           {func(*testing.T, vfs.FS, []SegmentInfo) {}, &other, ErrForeign, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			mem := vfs.NewCrashableMem()
+			mem := crashmem.New()
 			l, _ := testOpen(t, testOptions(mem))
 			appendChain(t, l, 40, 900)
 			fs := mem.CrashClone(vfs.CrashCloneCfg{})

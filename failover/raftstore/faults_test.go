@@ -9,6 +9,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
+	"repld/test/crashmem"
 )
 
 // world is a cluster of voters.
@@ -38,8 +39,8 @@ func TestFaults(t *testing.T) {
 	})
 }
 
-func newCrashDisk(t *testing.T) *vfs.MemFS {
-	fs := vfs.NewCrashableMem()
+func newCrashDisk(t *testing.T) *crashmem.FS {
+	fs := crashmem.New()
 	if err := fs.MkdirAll("raft", 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +93,7 @@ func (w *world) Crash() {
 		w.c.kill(name)
 	}
 	for _, name := range w.c.names {
-		w.c.disks[name] = w.c.disks[name].(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: w.rng})
+		w.c.disks[name] = w.c.disks[name].(*crashmem.FS).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: w.rng})
 	}
 	w.c.start(w.c.names...)
 }

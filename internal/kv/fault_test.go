@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"repld/test/crashmem"
 	"repld/wal"
 )
 
@@ -32,7 +33,7 @@ func newFaulty(t *testing.T, match func(op errorfs.Op) bool, fail error) *faulty
 		return nil
 	})
 	s, err := Open(Options{
-		FS: errorfs.Wrap(vfs.NewCrashableMem(), inject), Dir: "state", MemTableBytes: 256 << 10,
+		FS: errorfs.Wrap(crashmem.New(), inject), Dir: "state", MemTableBytes: 256 << 10,
 		StallLimit: 300 * time.Millisecond, OnFatal: func(err error) { f.fatal <- err },
 	})
 	if err != nil {

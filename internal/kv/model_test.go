@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv/layout"
+	"repld/test/crashmem"
 	"repld/wal"
 )
 
@@ -18,7 +19,7 @@ import (
 type world struct {
 	t       *testing.T
 	rng     *rand.Rand
-	fs      *vfs.MemFS
+	fs      *crashmem.FS
 	s       *Store
 	q       *Sequencer
 	log     chain
@@ -30,7 +31,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T, seed uint64, databases int) *world {
-	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 7)), fs: vfs.NewCrashableMem(), newest: newModel(databases), now: t0}
+	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 7)), fs: crashmem.New(), newest: newModel(databases), now: t0}
 	w.log.t = t
 	w.history = map[wal.Position]model{{}: newModel(databases)}
 	w.s = w.open(w.fs)

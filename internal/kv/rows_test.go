@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv/layout"
+	"repld/test/crashmem"
 	"repld/wal"
 )
 
@@ -152,7 +153,7 @@ func TestRows(t *testing.T) {
 
 func testRows(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 11))
-	fs := vfs.NewCrashableMem()
+	fs := crashmem.New()
 	s := openTest(t, Options{FS: fs, MemTableBytes: 64 << 10})
 	q := s.NewSequencer()
 	log := chain{t: t}

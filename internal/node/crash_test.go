@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"sync"
 	"testing"
@@ -11,13 +10,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"repld/test/crashmem"
 	"repld/wal"
 )
 
 // cuts takes what a power cut before each operation that makes something durable would leave of a disk.
 type cuts struct {
 	vfs.FS
-	mem *vfs.MemFS
+	mem *crashmem.FS
 
 	mu  sync.Mutex
 	on  bool
@@ -26,11 +26,11 @@ type cuts struct {
 
 type cut struct {
 	before string
-	left   *vfs.MemFS
+	left   *crashmem.FS
 }
 
 func newCuts() *cuts {
-	c := &cuts{mem: vfs.NewCrashableMem()}
+	c := &cuts{mem: crashmem.New()}
 	c.FS = errorfs.Wrap(c.mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		switch op.Kind {
 		case errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpRename, errorfs.OpRemove, errorfs.OpRemoveAll:
@@ -43,14 +43,6 @@ func newCuts() *cuts {
 		return nil
 	}))
 	return c
-}
-
-// Lock implements vfs.FS. Not while a copy is taken: vfs.MemFS.Lock holds for reading a lock that it takes for reading once more, and a copy that asks for it in between
-// leaves both waiting (Pebble v2.1.7).
-func (c *cuts) Lock(name string) (io.Closer, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.FS.Lock(name)
 }
 
 func (c *cuts) takeLocked(before string) {

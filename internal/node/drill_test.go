@@ -17,6 +17,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/torture/freeport"
+	"repld/test/crashmem"
 )
 
 func (m *member) drilled(t *testing.T) (admin.DrillResult, error) {
@@ -176,7 +177,7 @@ func TestDrillCommand(t *testing.T) {
 // Killed at any stage of a drill (a clone of the disk as kill -9 leaves it), the node opens as if there had been none: the fork is gone, the live state and log are what they were.
 func TestDrillKilled(t *testing.T) {
 	t.Parallel()
-	mem, clones := vfs.NewCrashableMem(), map[string]*vfs.MemFS{}
+	mem, clones := crashmem.New(), map[string]*crashmem.FS{}
 	c := newCluster(t, 1, func(name string, o *Options) {
 		laggedC(name, o)
 		o.Drill = group.DrillOptions{RTO: time.Minute}

@@ -8,6 +8,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/test/crashmem"
 	"repld/wal"
 )
 
@@ -57,9 +58,9 @@ func TestFencedIsNotActive(t *testing.T) {
 // TestStateOfAnotherCopy: a state whose position is not on the log's history is no state, though the log reaches as far; it is built anew from the log.
 func TestStateOfAnotherCopy(t *testing.T) {
 	t.Parallel()
-	life := func(value string) (*cluster, *vfs.MemFS) {
+	life := func(value string) (*cluster, *crashmem.FS) {
 		c := newCluster(t, 0, nil, "a")
-		disk := c.disks["a"].(*vfs.MemFS)
+		disk := c.disks["a"].(*crashmem.FS)
 		c.start()
 		until(t, func() error { return c.nodes["a"].set("key", value) })
 		c.stop("a")
@@ -84,7 +85,7 @@ func TestStateOfAnotherCopy(t *testing.T) {
 func TestDoubtfulLogDoesNotVote(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1, nil, "a", "b")
-	disk := vfs.NewCrashableMem()
+	disk := crashmem.New()
 	c.disks["b"] = disk
 	c.start()
 	c.promote("a")

@@ -13,6 +13,7 @@ import (
 	"repld/failover"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
+	"repld/test/crashmem"
 	"repld/wal"
 )
 
@@ -250,9 +251,9 @@ func TestFailedTokenStep(t *testing.T) {
 func TestAllKilled(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1, nil, "a", "b", "c")
-	disks := map[string]*vfs.MemFS{}
+	disks := map[string]*crashmem.FS{}
 	for _, n := range c.names {
-		disks[n] = vfs.NewCrashableMem()
+		disks[n] = crashmem.New()
 		c.disks[n] = disks[n]
 	}
 	c.start()
@@ -263,9 +264,9 @@ func TestAllKilled(t *testing.T) {
 		keys = append(keys, fmt.Sprint("key ", i))
 	}
 	c.nodes["a"].mustSet(keys...)
-	left := map[string]map[string]*vfs.MemFS{}
+	left := map[string]map[string]*crashmem.FS{}
 	for how, percent := range map[string]int{"power cut": 0, "torn": 50, "killed": 100} {
-		left[how] = map[string]*vfs.MemFS{}
+		left[how] = map[string]*crashmem.FS{}
 		for i, n := range c.names {
 			left[how][n] = disks[n].CrashClone(crash(percent, uint64(i)))
 		}

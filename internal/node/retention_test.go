@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/replicate"
+	"repld/test/crashmem"
 	"repld/wal"
 )
 
@@ -39,12 +40,12 @@ func TestTrimmedLogStartsAgain(t *testing.T) {
 	t.Parallel()
 	const budget = 256 << 10
 	c := newCluster(t, 0, small(budget), "a")
-	disk := vfs.NewCrashableMem()
+	disk := crashmem.New()
 	c.disks["a"] = disk
 	c.start()
 	a := c.nodes["a"]
 	a.mustSet("oldest")
-	var cuts []*vfs.MemFS
+	var cuts []*crashmem.FS
 	for i := range uint64(6) {
 		a.fill(256 << 10)
 		a.mustSet(fmt.Sprint("after ", i))

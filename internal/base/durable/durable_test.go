@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/test/crashmem"
 )
 
 // A file is there after a power cut once its directories are synced, and not before.
 func TestCrash(t *testing.T) {
-	fs := vfs.NewCrashableMem()
+	fs := crashmem.New()
 	if err := MakeDir(fs, "a/b"); err != nil {
 		t.Fatal(err)
 	}
