@@ -31,9 +31,11 @@ type Engine struct {
 	env   *lua.LTable // metatable of the globals that scripts and functions see …
 	loads *lua.LTable // … and of those that a library sees while it registers its functions
 
-	loaded map[*Library][]Function
-	args   [][]byte // scratch of words, in text
-	text   []byte
+	scripts *lua.LTable // the globals of all scripts
+	bodies  map[*Program]*lua.LFunction
+	loaded  map[*Library][]Function
+	args    [][]byte // scratch of words, in text
+	text    []byte
 
 	// Of the run in progress.
 	host       Host
@@ -77,15 +79,21 @@ func (e *Engine) end() {
 func (e *Engine) Run(ctx context.Context, p *Program, keys, args [][]byte, host Host, w *resp.Writer) {
 	e.begin(ctx, host)
 	defer e.end()
-	l := e.l
-	e.globals = l.CreateTable(0, 2) // NewTable makes room for 32
-	e.globals.RawSetString("KEYS", strings2(l, keys))
-	e.globals.RawSetString("ARGV", strings2(l, args))
-	l.SetMetatable(e.globals, e.env)
-	fn := l.NewFunctionFromProto(p.proto)
-	fn.Env = e.globals
-	l.Push(fn)
-	e.reply(ctx, p.SHA, scriptChunk, l.PCall(0, 1, nil), w)
+	e.globals = e.scripts
+	e.give(strings2(e.l, keys), strings2(e.l, args))
+	defer e.give(lua.LNil, lua.LNil)
+	fn, err := e.body(p)
+	if err == nil {
+		e.l.Push(fn)
+		err = e.l.PCall(0, 1, nil)
+	}
+	e.reply(ctx, p.SHA, scriptChunk, err, w)
+}
+
+// give sets the only globals that differ from run to run.
+func (e *Engine) give(keys, args lua.LValue) {
+	e.scripts.RawSetString("KEYS", keys)
+	e.scripts.RawSetString("ARGV", args)
 }
 
 // reply writes what a run has returned, or why it has failed.
@@ -103,9 +111,16 @@ func (e *Engine) reply(ctx context.Context, name, chunk string, err error, w *re
 
 // strings2 makes a table of strings.
 func strings2(l *lua.LState, list [][]byte) *lua.LTable {
+	size := 0
+	for _, s := range list {
+		size += len(s)
+	}
+	var all strings.Builder // one allocation for all
+	all.Grow(size)
 	t := l.CreateTable(len(list), 0)
 	for _, s := range list {
-		t.Append(lua.LString(s))
+		all.Write(s)
+		t.Append(lua.LString(all.String()[all.Len()-len(s):]))
 	}
 	return t
 }

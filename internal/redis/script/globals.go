@@ -29,13 +29,14 @@ func (e *Engine) open() {
 			seen.RawSetString(n, all.RawGetString(n))
 		}
 	}
-	keep("assert", "error", "getmetatable", "ipairs", "next", "pairs", "rawequal", "rawget", "select", "type", "xpcall", "_VERSION")
+	keep("assert", "error", "ipairs", "next", "pairs", "rawequal", "rawget", "select", "type", "xpcall", "_VERSION")
 	seen.RawSetString("pcall", l.NewFunction(protected(all.RawGetString("pcall").(*lua.LFunction).GFunction)))
 	seen.RawSetString("unpack", l.NewFunction(unpack))
 	seen.RawSetString("tostring", l.NewFunction(toString))
 	seen.RawSetString("tonumber", l.NewFunction(toNumber))
-	seen.RawSetString("setmetatable", l.NewFunction(e.setMetatable))
-	seen.RawSetString("rawset", l.NewFunction(e.rawSet))
+	seen.RawSetString("getmetatable", l.NewFunction(getMetatable))
+	seen.RawSetString("setmetatable", l.NewFunction(e.unlessShut(setMetatable)))
+	seen.RawSetString("rawset", l.NewFunction(e.unlessShut(rawSet)))
 	seen.RawSetString("loadstring", l.NewFunction(e.loadString))
 	seen.RawSetString("load", l.NewFunction(e.loadString))
 	for _, name := range []string{"collectgarbage", "gcinfo"} { // they answer only
@@ -50,6 +51,7 @@ func (e *Engine) open() {
 	library("string", text)
 	tables := all.RawGetString(lua.TabLibName).(*lua.LTable)
 	tables.RawSetString("concat", l.NewFunction(concat))
+	tables.RawSetString("insert", l.NewFunction(e.unlessShut(tables.RawGetString("insert").(*lua.LFunction).GFunction)))
 	library("table", tables)
 	numbers := all.RawGetString(lua.MathLibName).(*lua.LTable)
 	numbers.RawSetString("huge", lua.LNumber(math.Inf(1)))
@@ -69,6 +71,8 @@ func (e *Engine) open() {
 	strict.RawSetString("__index", l.NewFunction(e.missing))
 	l.SetMetatable(seen, strict)
 	e.env = e.guard(seen)
+	e.scripts = l.NewTable()
+	e.scripts.Metatable = e.env
 	registers := e.registers()
 	l.SetMetatable(registers, strict)
 	loads := l.NewTable()
@@ -140,12 +144,30 @@ func protected(call lua.LGFunction) lua.LGFunction {
 	}
 }
 
-func (e *Engine) setMetatable(l *lua.LState) int {
+// unlessShut is a function that changes its first argument past any guard, for tables that have none.
+func (e *Engine) unlessShut(change lua.LGFunction) lua.LGFunction {
+	return func(l *lua.LState) int {
+		if e.isShut(l.CheckTable(1)) {
+			l.Error(lua.LString(errReadOnly), 0)
+		}
+		return change(l)
+	}
+}
+
+// getMetatable keeps to itself those of uncallable, which all scripts share.
+func getMetatable(l *lua.LState) int {
+	switch v := l.CheckAny(1).(type) {
+	case *lua.LTable, lua.LString:
+		l.Push(l.GetMetatable(v))
+	default:
+		l.Push(lua.LNil)
+	}
+	return 1
+}
+
+func setMetatable(l *lua.LState) int {
 	t := l.CheckTable(1)
 	l.CheckTypes(2, lua.LTNil, lua.LTTable)
-	if e.isShut(t) {
-		l.Error(lua.LString(errReadOnly), 0)
-	}
 	if m, ok := t.Metatable.(*lua.LTable); ok && m.RawGetString("__metatable") != lua.LNil {
 		l.RaiseError("cannot change a protected metatable")
 	}
@@ -154,11 +176,8 @@ func (e *Engine) setMetatable(l *lua.LState) int {
 	return 1
 }
 
-func (e *Engine) rawSet(l *lua.LState) int {
+func rawSet(l *lua.LState) int {
 	t := l.CheckTable(1)
-	if e.isShut(t) {
-		l.Error(lua.LString(errReadOnly), 0)
-	}
 	l.RawSet(t, l.CheckAny(2), l.CheckAny(3))
 	l.SetTop(1)
 	return 1
@@ -166,7 +185,7 @@ func (e *Engine) rawSet(l *lua.LState) int {
 
 // loadString compiles text with the globals of the script.
 func (e *Engine) loadString(l *lua.LState) int {
-	proto, err := compile(l.CheckString(1), l.OptString(2, "string"))
+	proto, _, err := compile(l.CheckString(1), l.OptString(2, "string"))
 	if err != nil {
 		l.Push(lua.LNil)
 		l.Push(lua.LString(err.Error()))

@@ -88,7 +88,7 @@ func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, 
 	}
 	b := &Library{Name: name, SHA: sha1.Sum(source)}
 	_, text, _ := strings.Cut(string(source), "\n")
-	if b.proto, err = compile("\n"+text, libraryChunk); err != nil {
+	if b.proto, _, err = compile("\n"+text, libraryChunk); err != nil {
 		return nil, problemf("Error compiling function: %v", err)
 	}
 	e.begin(ctx, host)

@@ -58,9 +58,8 @@ func (e *Engine) constant(f *lua.LFunction, seen map[*lua.LFunction]bool) bool {
 
 // assigns reports whether code sets variables of a function around it.
 func assigns(p *lua.FunctionProto) bool {
-	const operation = 26 // the bits above say what an instruction does
 	for _, instruction := range p.Code {
-		if int(instruction>>operation) == lua.OP_SETUPVAL {
+		if operation(instruction) == lua.OP_SETUPVAL {
 			return true
 		}
 	}
@@ -71,3 +70,6 @@ func assigns(p *lua.FunctionProto) bool {
 	}
 	return false
 }
+
+// operation is what an instruction does.
+func operation(instruction uint32) int { return int(instruction >> 26) }

@@ -1,12 +1,14 @@
 package script
 
 import (
+	"cmp"
 	"crypto/sha1" // how clients name scripts
 	"encoding/hex"
 	"fmt"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
+	"github.com/yuin/gopher-lua/ast"
 	"github.com/yuin/gopher-lua/parse"
 
 	"repld/internal/redis/resp"
@@ -14,9 +16,10 @@ import (
 
 // Program is a script that can be run.
 type Program struct {
-	SHA   string // 40 hex digits
-	Flags Flags
-	proto *lua.FunctionProto
+	SHA      string // 40 hex digits
+	Flags    Flags
+	proto    *lua.FunctionProto
+	preamble bool // proto is one, and returns the body
 }
 
 // SHA names a script as EVALSHA does.
@@ -55,10 +58,12 @@ func Compile(source []byte) (*Program, error) {
 		}
 		text = text[len(line):] // with its end, so that lines keep their numbers
 	}
-	var err error
-	if p.proto, err = compile(text, scriptChunk); err != nil {
+	proto, tree, err := compile(text, scriptChunk)
+	if err != nil {
 		return nil, problemf("Error compiling script (new function): %v", err)
 	}
+	split := withPreamble(tree)
+	p.proto, p.preamble = cmp.Or(split, proto), split != nil
 	return p, nil
 }
 
@@ -90,15 +95,15 @@ func headFlags(line string) (flags Flags, err error) {
 	return flags, nil
 }
 
-func compile(text, chunk string) (*lua.FunctionProto, error) {
+func compile(text, chunk string) (*lua.FunctionProto, []ast.Stmt, error) {
 	tree, err := parse.Parse(strings.NewReader(text), chunk)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	proto, err := lua.Compile(tree, chunk)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	proto.IsVarArg &^= lua.VarArgNeedsArg // spares each run a table of arguments that it has not
-	return proto, nil
+	return proto, tree, nil
 }

@@ -114,11 +114,12 @@ func TestNothingStays(t *testing.T) {
 		e.Run(t.Context(), must(Compile([]byte(text)))(t), nil, nil, &pingHost{}, w)
 		return reply(w)
 	}
-	const look = "return {tostring(x), cjson.encode({{1}}), ('a'):upper(), redis.call('ping').ok, type(redis.sha1hex)}"
+	const look = "return {tostring(x), cjson.encode({{1}}), ('a'):upper(), redis.call('ping').ok, type(redis.sha1hex), #_G, #redis, #KEYS, tostring((getmetatable(0) or {}).x)}"
 	before := run("local x = nil " + look)
 	for _, text := range []string{
 		"x = 1", "rawset(_G, 'x', 1)", "rawset(redis, 'call', 1)", "setmetatable(redis, {})", "setmetatable(_G, {__index={x=1}})", "getmetatable(_G).__index = {}", "getmetatable('').__index = {}",
 		"getmetatable(redis).__index.call = 1", "string.upper = nil", "cjson.encode_max_depth(1)", "redis.setresp(3)", "string.byte = 1", "table.concat = nil",
+		"table.insert(_G, 1)", "table.insert(redis, 1)", "getmetatable(0).x = 1", "KEYS = nil", "KEYS[1] = 1",
 	} {
 		run(text)
 		if after := run("local x = nil " + look); after != before {
