@@ -19,14 +19,14 @@ func (q *Sequencer) DueFields(now time.Time, limit int) (hashes []DueHash, err e
 		return nil, nil
 	}
 	names, err := q.due(&q.expiringFields, now, limit, func(name []byte) bool {
-		return q.over.keys[string(layout.AppendKeyRow(nil, layout.Space(name[0]), name[1:]))] != nil
+		return q.flying(layout.AppendKeyRow(nil, layout.Space(name[0]), name[1:]))
 	})
 	for _, name := range names {
 		if db := q.places.Database(layout.Space(name[0])); db >= 0 {
 			hashes = append(hashes, DueHash{db, name[1:]})
 		}
 	}
-	for _, p := range q.over.keys {
+	for p := range q.over.keys.all {
 		if !p.deleted {
 			q.fieldExpires(p.entry)
 		}

@@ -326,8 +326,8 @@ func TestModel(t *testing.T) {
 			}
 			w.applied = len(w.frames)
 			w.q.Applied(w.s.Applied().LSN)
-			if n := w.q.InFlight(); n != 0 || len(w.q.over.keys) != 0 {
-				t.Fatalf("overlay holds %d records, %d keys after all was applied", n, len(w.q.over.keys))
+			if n := w.q.InFlight(); n != 0 || w.q.over.keys.n != 0 {
+				t.Fatalf("overlay holds %d records, %d keys after all was applied", n, w.q.over.keys.n)
 			}
 			w.crash()
 			if err := w.s.Flush(); err != nil {

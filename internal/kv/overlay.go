@@ -6,14 +6,6 @@ import (
 	"repld/wal"
 )
 
-// pending is what a key holds after the newest record in flight that touches it.
-type pending struct {
-	row     string  // meta row
-	lsn     wal.LSN // of that record; 0 once a Clear made it void
-	entry   Entry   // Value lies in the payload of that record
-	deleted bool
-}
-
 // flight is one record in flight.
 type flight struct {
 	lsn     wal.LSN
@@ -25,9 +17,9 @@ type flight struct {
 // overlay is the effects of the records that are in the log but perhaps not yet in Pebble. Keys that it does not hold are
 // as in Pebble, unless cleared is set: then they are gone.
 type overlay struct {
-	keys    map[string]*pending // by their meta rows
-	rows    *rowTree            // of collections
-	flights []flight            // in LSN order, from head
+	keys    pendings
+	rows    *rowTree // of collections
+	flights []flight // in LSN order, from head
 	head    int
 	cleared wal.LSN // the newest Clear in flight, 0 = none
 	last    wal.LSN
@@ -46,7 +38,7 @@ const (
 )
 
 func newOverlay() overlay {
-	return overlay{keys: make(map[string]*pending), rows: newRowTree(), once: onceOverlay{by: make(map[string]pendingOnce)}}
+	return overlay{keys: newPendings(), rows: newRowTree(), once: onceOverlay{by: make(map[string]pendingOnce)}}
 }
 
 func (o *overlay) buffer() []byte {
@@ -82,13 +74,13 @@ func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, r
 	}
 	for i := range changes {
 		c := &changes[i]
-		p := o.keys[string(c.row)]
+		p := o.keys.get(c.row, c.hash)
 		if p == nil {
 			p = o.pend()
-			p.row = string(c.row)
-			o.keys[p.row] = p
+			p.hash = c.hash
+			o.keys.add(p)
 		}
-		p.lsn, p.entry, p.deleted = lsn, c.entry, c.deleted
+		p.lsn, p.change = lsn, *c
 		f.touched = append(f.touched, p)
 	}
 	if rows != nil && rows.Len() > 0 {
@@ -113,10 +105,10 @@ func (o *overlay) pend() *pending {
 
 // void forgets every key. The entries are not used again: flights still point to them.
 func (o *overlay) void() {
-	for _, p := range o.keys {
+	for p := range o.keys.all {
 		p.lsn = 0
 	}
-	clear(o.keys)
+	o.keys = newPendings()
 	clearUsers(o.rows)
 }
 
@@ -128,7 +120,7 @@ func (o *overlay) drop(lsn wal.LSN) {
 			if p.lsn != f.lsn {
 				continue // a later record, or a Clear, has taken the key over
 			}
-			delete(o.keys, p.row)
+			o.keys.remove(p)
 			if len(o.pends) < keepPends {
 				*p = pending{}
 				o.pends = append(o.pends, p)

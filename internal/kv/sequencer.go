@@ -71,6 +71,9 @@ func (q *Sequencer) Applied(lsn wal.LSN) { q.over.drop(lsn) }
 // InFlight is the number of records that were committed to the overlay and are not applied yet.
 func (q *Sequencer) InFlight() int { return len(q.over.flights) - q.over.head }
 
+// flying reports whether a record in flight touches the key of a meta row.
+func (q *Sequencer) flying(row []byte) bool { return q.over.keys.get(row, q.recent.Hash(row)) != nil }
+
 // Expired returns the meta rows of up to limit keys, of all databases, that are due at now by the expiry indexes of the applied state, and that no record in flight has
 // touched. They are candidates: Txn.DeleteExpired decides again when it deletes them.
 func (q *Sequencer) Expired(now time.Time, limit int) (rows [][]byte, err error) {
@@ -78,15 +81,15 @@ func (q *Sequencer) Expired(now time.Time, limit int) (rows [][]byte, err error)
 		return nil, nil
 	}
 	for _, x := range []*expiryIndex{&q.expiring, &q.expiringOthers} {
-		names, failed := q.due(x, now, limit-len(rows), func(name []byte) bool { return q.over.keys[string(layout.ExpiringRow(x.index, name))] != nil })
+		names, failed := q.due(x, now, limit-len(rows), func(name []byte) bool { return q.flying(layout.ExpiringRow(x.index, name)) })
 		err = errors.Join(err, failed)
 		for _, name := range names {
 			rows = append(rows, layout.ExpiringRow(x.index, name))
 		}
 	}
-	for row, p := range q.over.keys {
+	for p := range q.over.keys.all {
 		if p.entry.ExpireAt != 0 && !p.deleted {
-			q.expires(layout.Row(row[0]), p.entry.ExpireAt)
+			q.expires(layout.Row(p.row[0]), p.entry.ExpireAt)
 		}
 	}
 	return rows, err

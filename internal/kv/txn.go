@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/internal/base/bulk"
+	"repld/internal/kv/cache"
 	"repld/internal/kv/layout"
 	"repld/wal"
 )
@@ -27,11 +28,11 @@ type Txn struct {
 	meta   []byte        // meta row of the key in question
 
 	payload layout.Payload
-	counts  []layout.Counted // the numbers of keys after the record, of the spaces where that has changed
-	cleared bool             // by this record
-	changes []change         // by this record, one for a key, since its Clear
-	index   map[string]int   // into changes, once they are many
-	once    []ownOnce        // results by id, put or removed by this record
+	counts  []layout.Counted   // the numbers of keys after the record, of the spaces where that has changed
+	cleared bool               // by this record
+	changes []change           // by this record, one for a key, since its Clear
+	index   map[cache.Hash]int // into changes, once they are many
+	once    []ownOnce          // results by id, put or removed by this record
 
 	two    bool               // the record is one of KindEffects2
 	next   ID                 // that the next collection gets
@@ -54,13 +55,18 @@ type Txn struct {
 // change is what a key holds after the record; its meta row and value lie in the payload.
 type change struct {
 	row     []byte
+	hash    cache.Hash
 	entry   Entry
 	deleted bool
 	stale   bool // it had expired
 }
 
+func (c *change) is(row []byte, h cache.Hash) bool {
+	return c.hash == h && string(c.row) == string(row)
+}
+
 // indexFrom is the number of changes from which a map finds a key sooner than a loop.
-const indexFrom = 8
+const indexFrom = 32
 
 func (t *Txn) begin(now time.Time) {
 	t.now, t.nowMs, t.open, t.err = now, now.UnixMilli(), true, nil
@@ -131,27 +137,28 @@ func (t *Txn) Exists(key []byte) (bool, error) {
 }
 
 // find looks a meta row up in the record's own effects and in the overlay. known means that Pebble need not be asked.
-func (t *Txn) find(row []byte) (e Entry, present, known bool) {
-	if i, ok := t.own(row); ok {
+func (t *Txn) find(row []byte, h cache.Hash) (e Entry, present, known bool) {
+	if i, ok := t.own(row, h); ok {
 		c := &t.changes[i]
 		return c.entry, !c.deleted, true
 	}
 	if t.cleared {
 		return Entry{}, false, true
 	}
-	if p := t.q.over.keys[string(row)]; p != nil {
+	if p := t.q.over.keys.get(row, h); p != nil {
 		return p.entry, !p.deleted, true
 	}
 	return Entry{}, false, t.q.over.cleared != 0
 }
 
-func (t *Txn) own(row []byte) (int, bool) {
+func (t *Txn) own(row []byte, h cache.Hash) (int, bool) {
 	if len(t.changes) >= indexFrom {
-		i, ok := t.index[string(row)]
-		return i, ok
+		if i, ok := t.index[h]; !ok || t.changes[i].is(row, h) {
+			return i, ok
+		}
 	}
 	for i := range t.changes {
-		if string(t.changes[i].row) == string(row) {
+		if t.changes[i].is(row, h) {
 			return i, true
 		}
 	}
@@ -163,30 +170,32 @@ func (t *Txn) read(row []byte) (Entry, bool, error) {
 	if t.err != nil {
 		return Entry{}, false, t.err
 	}
-	if e, present, known := t.find(row); known {
+	h := t.q.recent.Hash(row)
+	if e, present, known := t.find(row, h); known {
 		return e, present, nil
 	}
-	e, present, err := t.base(row, true)
-	return e, present, err
+	return t.base(row, h, true)
 }
 
 // peek is read without the value.
-func (t *Txn) peek(row []byte) (e Entry, present bool, err error) {
+func (t *Txn) peek(row []byte) (Entry, bool, error) { return t.peekAt(row, t.q.recent.Hash(row)) }
+
+func (t *Txn) peekAt(row []byte, h cache.Hash) (e Entry, present bool, err error) {
 	if t.err != nil {
 		return Entry{}, false, t.err
 	}
-	e, present, known := t.find(row)
+	e, present, known := t.find(row, h)
 	if known {
 		return e, present, nil
 	}
-	if present, e.ExpireAt, known = t.q.recent.Get(row); known {
+	if present, e.ExpireAt, known = t.q.recent.Get(h); known {
 		return e, present, nil
 	}
-	return t.base(row, false)
+	return t.base(row, h, false)
 }
 
 // base reads the applied state. The value is copied, if wanted, into a buffer that only the next read of a value overwrites.
-func (t *Txn) base(row []byte, value bool) (Entry, bool, error) {
+func (t *Txn) base(row []byte, h cache.Hash, value bool) (Entry, bool, error) {
 	if err := t.q.s.enter(); err != nil {
 		return Entry{}, false, t.fail(err)
 	}
@@ -198,7 +207,7 @@ func (t *Txn) base(row []byte, value bool) (Entry, bool, error) {
 			e.Value = slices.Clip(e.Value)
 			return e, true, nil
 		}
-		if present, _, known := t.q.recent.Get(row); known && !present { // the scripts of queues ask for the same empty keys with each job
+		if present, _, known := t.q.recent.Get(h); known && !present { // the scripts of queues ask for the same empty keys with each job
 			return Entry{}, false, nil
 		}
 	}
@@ -207,7 +216,7 @@ func (t *Txn) base(row []byte, value bool) (Entry, bool, error) {
 	if err != nil {
 		return Entry{}, false, t.fail(err)
 	}
-	t.q.recent.Note(row, closer != nil, e)
+	t.q.recent.Note(h, closer != nil, e)
 	if closer == nil {
 		return Entry{}, false, nil
 	}
@@ -249,7 +258,7 @@ func (t *Txn) Effects() []byte {
 // unnamed are the collections whose rows the record changes without a meta row that names them.
 func (t *Txn) unnamed() []owner {
 	return slices.DeleteFunc(slices.Clone(t.owners), func(o owner) bool {
-		i, ok := t.own(o.row)
+		i, ok := t.own(o.row, t.q.recent.Hash(o.row))
 		return ok && t.changes[i].entry.Rows == o.id
 	})
 }
@@ -311,7 +320,7 @@ func (t *Txn) touch() {
 	}
 	for i := range t.changes {
 		c := &t.changes[i]
-		q.recent.Note(c.row, !c.deleted, c.entry)
+		q.recent.Note(c.hash, !c.deleted, c.entry)
 		if c.entry.ExpireAt != 0 {
 			q.expires(layout.Row(c.row[0]), c.entry.ExpireAt)
 		}

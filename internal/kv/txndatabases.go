@@ -217,7 +217,7 @@ func (q *Sequencer) Abandoned(_ time.Time, limit int) (rows [][]byte, err error)
 		return nil, readError("abandoned keys", err)
 	}
 	for ok := it.First(); ok && len(rows) < limit; ok = it.Next() {
-		if q.over.keys[string(it.Key())] == nil {
+		if !q.flying(it.Key()) {
 			rows = append(rows, slices.Clone(it.Key()))
 		}
 	}

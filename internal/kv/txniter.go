@@ -49,10 +49,9 @@ func (t *Txn) shadows(o RangeOptions) []shadow {
 	if t.cleared {
 		return list
 	}
-	for name, p := range t.q.over.keys {
-		row := []byte(name)
-		s, key := layout.SplitKeyRow(row)
-		if _, ok := t.own(row); !ok && s == t.space && o.contains(key) {
+	for p := range t.q.over.keys.all {
+		s, key := layout.SplitKeyRow(p.row)
+		if _, ok := t.own(p.row, p.hash); !ok && s == t.space && o.contains(key) {
 			list = append(list, shadow{key: key, entry: p.entry, deleted: p.deleted})
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"repld/internal/base/bulk"
+	"repld/internal/kv/cache"
 	"repld/internal/kv/layout"
 )
 
@@ -21,7 +22,8 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 	if err := t.checkSizes(row, value, expireAt); err != nil {
 		return err
 	}
-	was, present, err := t.peek(row)
+	h := t.q.recent.Hash(row)
+	was, present, err := t.peekAt(row, h)
 	if err != nil {
 		return err
 	}
@@ -57,7 +59,7 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 	if !present {
 		t.count(s, 1)
 	}
-	t.change(change{row: k, entry: e})
+	t.change(change{row: k, hash: h, entry: e})
 	return nil
 }
 
@@ -129,7 +131,7 @@ func (t *Txn) remove(row []byte, e Entry) error {
 	}
 	t.payload.MoveFieldExpiry(k, e.Fields, 0)
 	t.count(s, -1)
-	t.change(change{row: k, deleted: true, stale: e.Expired(t.nowMs)})
+	t.change(change{row: k, hash: t.q.recent.Hash(k), deleted: true, stale: e.Expired(t.nowMs)})
 	return nil
 }
 
@@ -175,7 +177,7 @@ func (t *Txn) Clear() error {
 
 // change notes the newest of a key's changes.
 func (t *Txn) change(c change) {
-	if i, ok := t.own(c.row); ok {
+	if i, ok := t.own(c.row, c.hash); ok {
 		t.changes[i] = c
 		return
 	}
@@ -183,12 +185,12 @@ func (t *Txn) change(c change) {
 	switch n := len(t.changes); {
 	case n == indexFrom:
 		if t.index == nil {
-			t.index = make(map[string]int)
+			t.index = make(map[cache.Hash]int)
 		}
 		for i := range t.changes {
-			t.index[string(t.changes[i].row)] = i
+			t.index[t.changes[i].hash] = i
 		}
 	case n > indexFrom:
-		t.index[string(c.row)] = n - 1
+		t.index[c.hash] = n - 1
 	}
 }

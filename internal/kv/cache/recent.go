@@ -39,11 +39,24 @@ func NewRecent(limit int64) *Recent {
 	return r
 }
 
-// bucket returns the bucket of a key, and its tag.
-func (r *Recent) bucket(row []byte) (*recentBucket, uint64) {
+// Hash is how one Recent knows a key.
+type Hash struct{ place, tag uint64 }
+
+// Index is one of n places for the key.
+func (h Hash) Index(n int) int {
+	at, _ := bits.Mul64(h.place, uint64(n))
+	return int(at)
+}
+
+// Hash is that of a meta row.
+func (r *Recent) Hash(row []byte) Hash {
 	s, key := layout.SplitKeyRow(row)
-	at, _ := bits.Mul64(s.Salt(maphash.Bytes(r.place, key)), uint64(len(r.buckets)))
-	return &r.buckets[at], s.Salt(maphash.Bytes(r.tag, key)) &^ recentKinds
+	return Hash{s.Salt(maphash.Bytes(r.place, key)), s.Salt(maphash.Bytes(r.tag, key)) &^ recentKinds}
+}
+
+// bucket returns the bucket of a key, and its tag.
+func (r *Recent) bucket(h Hash) (*recentBucket, uint64) {
+	return &r.buckets[h.Index(len(r.buckets))], h.tag
 }
 
 // recentSize is how many words an entry takes that begins so.
@@ -71,8 +84,8 @@ func (b *recentBucket) find(tag uint64) int {
 }
 
 // Get returns what is known of a key. known is false for a key that was not used recently.
-func (r *Recent) Get(row []byte) (present bool, expireAt int64, known bool) {
-	b, tag := r.bucket(row)
+func (r *Recent) Get(h Hash) (present bool, expireAt int64, known bool) {
+	b, tag := r.bucket(h)
 	i := b.find(tag)
 	if i < 0 {
 		b = r.other(tag)
@@ -88,29 +101,36 @@ func (r *Recent) Get(row []byte) (present bool, expireAt int64, known bool) {
 }
 
 // Note is put for what is known of an entry. One with rows of its own, or fields that expire, is forgotten: whoever replaces it has to know which.
-func (r *Recent) Note(row []byte, present bool, e layout.Entry) {
+func (r *Recent) Note(h Hash, present bool, e layout.Entry) {
 	if e.Rows == 0 && e.Fields == 0 {
-		r.put(row, present, e.ExpireAt)
+		r.put(h, present, e.ExpireAt)
 		return
 	}
-	b, tag := r.bucket(row)
+	b, tag := r.bucket(h)
 	b.remove(tag)
 	r.other(tag).remove(tag)
 }
 
 // put notes what a key holds from now on. The oldest entries make room.
-func (r *Recent) put(row []byte, present bool, expireAt int64) {
-	b, tag := r.bucket(row)
-	if b.find(tag) < 0 {
-		r.other(tag).remove(tag)
-	}
-	next, n := recentBucket{tag | recentAbsent}, 1
+func (r *Recent) put(h Hash, present bool, expireAt int64) {
+	b, tag := r.bucket(h)
+	word, when := tag|recentAbsent, uint64(0)
 	switch {
 	case present && expireAt != 0:
-		next[0], next[1], n = tag|recentExpires, uint64(expireAt), 2
+		word, when = tag|recentExpires, uint64(expireAt)
 	case present:
-		next[0] = tag | recentPresent
+		word = tag | recentPresent
 	}
+	switch i := b.find(tag); {
+	case i < 0:
+		r.other(tag).remove(tag)
+	case i < len(b)/2 && b[i] == word: // among the newest anyway
+		if when != 0 {
+			b[i+1] = when
+		}
+		return
+	}
+	next, n := recentBucket{word, when}, recentSize(word)
 	for i := 0; i < len(b) && b[i] != 0; {
 		size := recentSize(b[i])
 		switch {

@@ -19,7 +19,7 @@ func TestRecentNeverLies(t *testing.T) {
 	known := 0
 	for n := range 200_000 {
 		k := rng.Uint64N(2000)
-		key := binary.BigEndian.AppendUint64(nil, k)
+		key := r.Hash(binary.BigEndian.AppendUint64(nil, k))
 		switch {
 		case n%50_000 == 49_999:
 			r.Forget()
@@ -50,7 +50,7 @@ func TestRecentNeverLies(t *testing.T) {
 func TestRecentRemembers(t *testing.T) {
 	r := NewRecent(1 << 20)
 	n := len(r.buckets) * len(r.buckets[0]) / 4 * 3
-	key := func(i int) []byte { return binary.BigEndian.AppendUint64(nil, uint64(i)) }
+	key := func(i int) Hash { return r.Hash(binary.BigEndian.AppendUint64(nil, uint64(i))) }
 	for i := range n {
 		r.put(key(i), true, 0)
 	}
