@@ -34,6 +34,8 @@ type Writer struct {
 	began    time.Time // likewise
 	gathering
 
+	tight atomic.Bool // mu.err is set or the queue is over its limit; changes with mu held, and spares most writes two turns at it
+
 	mu struct {
 		sync.Mutex
 		queue  []*chunk // frames to be; the last one still fills
@@ -162,7 +164,9 @@ func (w *Writer) appendLocked(kind Kind, payload []byte, size int) (lsn LSN, fre
 	c.count++
 	room := bulk.Room(len(c.buf)-before, w.o.QueueBytes)
 	c.room += room
-	w.mu.queued += room
+	if w.mu.queued += room; w.mu.queued > w.o.QueueBytes {
+		w.tight.Store(true)
+	}
 	lsn = w.mu.next
 	w.mu.next++
 	full = fresh && len(w.mu.queue) > 1 || w.mu.want > 0 && c.count >= w.mu.want
@@ -214,7 +218,7 @@ func (w *Writer) Progress(lsn LSN) {
 
 // Admit waits while more than QueueBytes wait to become durable. Errors: ErrClosed, ErrFailed, the context's.
 func (w *Writer) Admit(ctx context.Context) error {
-	for {
+	for w.tight.Load() {
 		w.mu.Lock()
 		err, full := w.mu.err, w.mu.queued > w.o.QueueBytes
 		if full && w.mu.room == nil {
@@ -231,10 +235,14 @@ func (w *Writer) Admit(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+	return nil
 }
 
 // Full reports whether Admit would wait now.
 func (w *Writer) Full() bool {
+	if !w.tight.Load() {
+		return false
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.mu.err == nil && w.mu.queued > w.o.QueueBytes
@@ -246,6 +254,7 @@ func (w *Writer) stop(err error) {
 	w.once.Do(func() {
 		w.mu.Lock()
 		w.mu.err, w.mu.queue = err, nil
+		w.tight.Store(true)
 		if w.mu.room != nil {
 			close(w.mu.room)
 			w.mu.room = nil
@@ -263,6 +272,7 @@ func (w *Writer) Close() error {
 	w.mu.Lock()
 	if w.mu.err == nil {
 		w.mu.err = ErrClosed
+		w.tight.Store(true)
 		if w.mu.room != nil {
 			close(w.mu.room)
 			w.mu.room = nil

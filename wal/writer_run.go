@@ -123,6 +123,7 @@ func (w *Writer) recycle(c *chunk, kept bool) {
 		close(w.mu.room)
 		w.mu.room = nil
 	}
+	w.tight.Store(w.mu.err != nil || w.mu.queued > w.o.QueueBytes)
 	if !kept && len(w.mu.free) < 4 && cap(c.buf) <= 2*w.o.FrameBytes {
 		c.buf = c.buf[:HeaderSize]
 		w.mu.free = append(w.mu.free, c)

@@ -95,6 +95,11 @@ func (b *forClients) Release() bool {
 	return (!b.Guard.Paused() || b.Gossip.Confirm()) && b.leases.mayAnswerWrites(b.o.CommitTimeout)
 }
 
+// Released implements backend.Backend.
+func (b *forClients) Released() bool {
+	return !b.Guard.Paused() && (!b.o.Failover.ConfirmedReads && b.Lease.Live() || b.leases.mayWriteWithout())
+}
+
 // Ready implements backend.Backend.
 func (b *forClients) Ready() bool {
 	if !b.Active() {

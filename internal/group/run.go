@@ -83,7 +83,7 @@ func (g *Group) Met() { g.Gossip.meet() }
 
 // Clients gives the server of the clients what it needs of the group.
 func (g *Group) Clients(o *server.Options) {
-	o.Backend, o.OnReply, o.Correct, o.Setting = NewBackend(g), g.phases.ErrReplied, g.Voter.Clocks.Correction, g.setting
+	o.Backend, o.OnReply, o.Correct, o.Setting = NewBackend(g), g.phases.Replied, g.Voter.Clocks.Correction, g.setting
 }
 
 // Leave says that this node is on its way out: it takes no writes any more, and does not come back.

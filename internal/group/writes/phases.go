@@ -105,8 +105,8 @@ func (p *Phases) Forget() {
 	p.mu.flight = nil
 }
 
-// ErrReplied is server.Options.OnReply.
-func (p *Phases) ErrReplied(d time.Duration) { p.observe(phaseReply, d) }
+// Replied is server.Options.OnReply.
+func (p *Phases) Replied(d time.Duration) { p.observe(phaseReply, d) }
 
 // Collect gives the histograms to a scrape.
 func (p *Phases) Collect(out chan<- prometheus.Metric) {

@@ -30,6 +30,9 @@ type Backend interface {
 	// It returns false when this process stood still since, and another node was promoted meanwhile: then the outcome is unknown to the client as well (R2, R13).
 	Release() bool
 
+	// Released is a Release that does not wait: false where that one would have to ask somebody.
+	Released() bool
+
 	// Ready is a guess, and cheap: whether View, Submit and Release would answer now without waiting, for a lease or for room, say.
 	Ready() bool
 

@@ -171,6 +171,9 @@ func (f *fakeBackend) applyLocked() error {
 // Release implements Backend.
 func (f *fakeBackend) Release() bool { return !f.stale.Load() }
 
+// Released implements backend.Backend.
+func (f *fakeBackend) Released() bool { return f.Release() }
+
 // Ready implements Backend.
 func (f *fakeBackend) Ready() bool { return true }
 

@@ -131,11 +131,11 @@ type Session struct {
 	result    struct { // written by done, read after doneCh
 		LSN wal.LSN
 		err error
-		at  time.Time
+		at  time.Duration // since the server's start
 	}
-	settled    time.Time // when the Backend answered what is not sent yet; zero if nothing waits or nobody asks
-	answered   func()    // in a loop: a submission has its result
-	inLoop     bool      // whoever calls Step must not wait
+	settled    time.Duration // when the Backend answered what is not sent yet; zero if nothing waits or nobody asks
+	answered   func()        // in a loop: a submission has its result
+	inLoop     bool          // whoever calls Step must not wait
 	evaluateFn func(backend.Sequence) error
 	doneFn     func(wal.LSN, error)
 	recordFn   func(*kv.Txn) error
@@ -207,9 +207,9 @@ func (s *Session) takeOutput() []byte { return s.out.Take() }
 // Sent drops the output.
 func (s *Session) Sent() {
 	s.out.Reset(keepOutput)
-	if !s.settled.IsZero() {
-		s.srv.opts.OnReply(time.Since(s.settled))
-		s.settled = time.Time{}
+	if s.settled != 0 {
+		s.srv.opts.OnReply(time.Since(s.srv.started) - s.settled)
+		s.settled = 0
 	}
 }
 
@@ -352,7 +352,7 @@ func (s *Session) evaluate(seq backend.Sequence) error {
 func (s *Session) done(lsn wal.LSN, err error) {
 	s.result.LSN, s.result.err = lsn, err
 	if s.srv.opts.OnReply != nil {
-		s.result.at = time.Now()
+		s.result.at = time.Since(s.srv.started)
 	}
 	s.doneCh <- struct{}{}
 	if s.answered != nil {
@@ -361,7 +361,19 @@ func (s *Session) done(lsn wal.LSN, err error) {
 }
 
 // Settle takes the result of a submission: the replies stand, or are rewritten.
-func (s *Session) Settle() {
+func (s *Session) Settle() { s.settle(false) }
+
+// settleNow is Settle, unless that might wait.
+func (s *Session) settleNow() bool {
+	released := s.result.err == nil && len(s.uploading.list) == 0 && !s.uploading.part && s.srv.opts.Backend.Released()
+	if !released && !s.srv.opts.Backend.Ready() {
+		return false
+	}
+	s.settle(released)
+	return true
+}
+
+func (s *Session) settle(released bool) {
 	s.waiting = false
 	if s.uploading.part {
 		s.uploaded(s.result.err)
@@ -376,7 +388,7 @@ func (s *Session) Settle() {
 	if s.unpark(err) {
 		return
 	}
-	if err == nil && !s.srv.opts.Backend.Release() {
+	if err == nil && !released && !s.srv.opts.Backend.Release() {
 		err = backend.ErrUnknown
 	}
 	if err != nil {

@@ -152,12 +152,9 @@ func (d *driver) stop() {
 // the Backend has answered. Replies are sent with out, or at once if that is nil. A panic ends this connection only.
 func (d *driver) proceed(settle bool, out *crowd) {
 	defer d.contain()
-	if settle {
-		if !d.srv.opts.Backend.Ready() {
-			d.leave(true)
-			return
-		}
-		d.session.Settle()
+	if settle && !d.session.settleNow() {
+		d.leave(true)
+		return
 	}
 	for reads := 0; ; {
 		st := d.session.Step(d.srv.ctx)
