@@ -58,9 +58,9 @@ func TestFencedIsNotActive(t *testing.T) {
 // TestStateOfAnotherCopy: a state whose position is not on the log's history is no state, though the log reaches as far; it is built anew from the log.
 func TestStateOfAnotherCopy(t *testing.T) {
 	t.Parallel()
-	life := func(value string) (*cluster, *crashmem.FS) {
+	life := func(value string) (*cluster, vfs.FS) {
 		c := newCluster(t, 0, nil, "a")
-		disk := c.disks["a"].(*crashmem.FS)
+		disk := c.disks["a"]
 		c.start()
 		until(t, func() error { return c.nodes["a"].set("key", value) })
 		c.stop("a")
