@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -151,7 +150,7 @@ func (d *Detector) Step(ob Observation) []Measure {
 		d.handing, d.well, d.again = false, 0, d.now+handOverPause
 	}
 	d.suspect()
-	if d.o.Automatic && !d.self.Paused.On {
+	if d.standing().idle() == unbarred {
 		d.act()
 	} else {
 		d.election.polling, d.vacant, d.lost, d.well = false, 0, 0, 0
@@ -252,6 +251,12 @@ func (d *Detector) act() {
 	}
 }
 
+func (d *Detector) standing() standing {
+	s := standingOf(d.self.Beat)
+	s.automatic, s.witness = d.o.Automatic, d.isWitness()
+	return s
+}
+
 func (d *Detector) isWitness() bool { return !slices.Contains(d.o.Nodes, d.o.Node) }
 
 // active says whether there is an active as far as this node can tell, and if not, why not.
@@ -331,27 +336,33 @@ const sayEvery Mono = 1e9
 
 // unfit says why this node cannot be a candidate, "" if it can.
 func (d *Detector) unfit() string {
-	all := d.heardAll()
-	switch {
-	case !all && d.now < d.startup:
+	if !d.heardAll() && d.now < d.startup {
 		return "waiting for the other nodes after the start"
-	case d.self.Blank && !d.freshCluster():
+	}
+	own := d.standing()
+	if d.freshCluster() {
+		own = own.founder()
+	}
+	switch own.stands() {
+	case barBlank:
 		return "this node is blank"
-	case d.self.Held:
+	case barHeld:
 		return "this node is held: a person told it to apply nothing"
-	case !d.self.Blank && !d.self.Voter:
+	case barUnfit:
+		return d.self.Unfit
+	case barIncomplete:
 		return "this node's log is not known to be complete"
 	}
 	if other := d.relief(); other != "" {
 		return "this node has no sessions with enough others, and " + other + " has"
 	}
-	return cmp.Or(d.unleased(d.o.Node), d.self.Unfit)
+	return d.unleased(d.o.Node)
 }
 
 // unleased says that the last active may serve on without a majority, as its terms allow, so that nobody can be elected beside it; "" if it cannot, or is seen not to (R16).
 func (d *Detector) unleased(candidate string) string {
 	m := d.self.Members
-	if m == nil || m.Epoch == 0 || m.Leased || m.Holder == candidate || m.Holder == d.o.Node {
+	if !m.unleased() || m.Holder == candidate || m.Holder == d.o.Node {
 		return ""
 	}
 	if p := d.peers[m.Holder]; p != nil && p.ever && p.beat.Role == RoleStandby {
@@ -393,7 +404,11 @@ func (d *Detector) delay() Mono {
 		if p == nil || !p.ever || p.beat.Role != RoleStandby {
 			continue
 		}
-		if quiet, _ := d.silent(p); quiet || (!p.beat.Voter && !d.self.Blank) || p.beat.Blank != d.self.Blank || p.beat.Held || p.beat.Unfit != "" {
+		other := standingOf(p.beat)
+		if d.self.Blank { // all are, or this node would not stand
+			other = other.founder()
+		}
+		if quiet, _ := d.silent(p); quiet || other.stands() != unbarred {
 			continue
 		}
 		if d.better(claimOf(p.beat), own) {
@@ -442,7 +457,7 @@ func (d *Detector) handOver() (node, reason string, after Mono) {
 	best := Poll{}
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
-		if p == nil || !p.ever || p.dead || p.beat.Role != RoleStandby || !p.beat.Voter || p.beat.Blank || p.beat.Lagged || p.beat.Held || p.beat.Unfit != "" || p.beat.Sick != "" ||
+		if p == nil || !p.ever || p.dead || p.beat.Role != RoleStandby || standingOf(p.beat).stands() != unbarred || p.beat.Lagged || p.beat.Sick != "" ||
 			p.beat.Epoch != d.self.Epoch || p.beat.Position.LSN+farBehind < d.self.Position.LSN {
 			continue
 		}

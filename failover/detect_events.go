@@ -57,6 +57,7 @@ type Poll struct {
 	Candidate string    `json:"candidate"`
 	Epoch     wal.Epoch `json:"epoch"` // the highest that the candidate knows: it would begin a later one
 	Lagged    bool      `json:"lagged,omitempty"`
+	Full      bool      `json:"full,omitempty"`
 	Sick      string    `json:"sick,omitempty"`
 	Priority  int       `json:"priority,omitempty"`
 	Zone      string    `json:"zone,omitempty"`

@@ -3,6 +3,7 @@ package failover
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -84,14 +85,14 @@ func TakeOver(p Prospect) Outlook {
 }
 
 // Meant reports whether nodes are to take over by themselves, and no person paused that.
-func (p *Prospect) Meant() (yes bool) {
-	for _, s := range p.Stands {
-		if s.Paused {
-			return false
-		}
-		yes = yes || s.Automatic
-	}
-	return yes
+func (p *Prospect) Meant() bool {
+	return !p.paused() && p.anyStand(func(s Stand) bool { return s.Automatic })
+}
+
+func (p *Prospect) paused() bool { return p.anyStand(func(s Stand) bool { return s.Paused }) }
+
+func (p *Prospect) anyStand(is func(Stand) bool) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(p.Stands)), is)
 }
 
 // Unable says why node could not be promoted by a person without consent to loss if the active died now, "" if it could.
@@ -155,14 +156,16 @@ func (q *prospect) fit(node string) string {
 		return fmt.Sprintf("%s has no state: %s", node, a.Stateless)
 	case s.Unwritten != "":
 		return fmt.Sprintf("%s could not write the token: %s", node, s.Unwritten)
-	case s.Unfit != "":
+	}
+	switch q.standing(node).stands() {
+	case barUnfit:
 		return fmt.Sprintf("%s would refuse: %s", node, s.Unfit)
-	case a.Blank:
+	case barBlank:
 		return node + " is blank: it counts once it has been filled"
-	case a.Held:
+	case barHeld:
 		return node + " is held: a person told it to apply nothing; replctl release"
 	}
-	return ""
+	return "" // a person may promote an incomplete log: it is filled first
 }
 
 // unable says why a promotion of node would be refused without consent to loss, "" if it would not. How many copies the next epoch promises is no matter: a person may ask for fewer.
@@ -170,15 +173,15 @@ func (q *prospect) unable(node string) string {
 	if why := q.fit(node); why != "" {
 		return why
 	}
-	if p := q.plan(node, wal.SyncSet{Members: q.Nodes}, false); !p.Allowed || p.Bootstrap {
+	if p := Decide(q.situation(node, wal.SyncSet{Members: q.Nodes})); !p.Allowed || p.Bootstrap {
 		return fmt.Sprintf("%s could not show that no acknowledged write is lost: %s", node, p.why())
 	}
 	return ""
 }
 
-// plan asks the promotion rule (R5).
-func (q *prospect) plan(node string, next wal.SyncSet, shrink bool) Plan {
-	s := Situation{Candidate: node, Nodes: q.Nodes, Token: q.Token, Shared: q.Shared, Next: next, Shrink: shrink}
+// situation is what the promotion rule (R5) would be asked.
+func (q *prospect) situation(node string, next wal.SyncSet) Situation {
+	s := Situation{Candidate: node, Nodes: q.Nodes, Token: q.Token, Shared: q.Shared, Next: next}
 	for _, n := range q.Nodes {
 		a, here := q.answers[n]
 		if !here {
@@ -191,44 +194,65 @@ func (q *prospect) plan(node string, next wal.SyncSet, shrink bool) Plan {
 			s.Answers = append(s.Answers, Answer{Node: w, Reachable: true, Role: RoleWitness, Seen: a.Seen})
 		}
 	}
-	return Decide(s)
+	return s
 }
 
-// unwilling says why node, which could be promoted, would not be without a person, or could commit nothing then; "" if it would serve.
+// standing is what the rules of an election ask of a node that answers. Maintenance spreads, so one node that knows of it stands for all.
+func (q *prospect) standing(node string) standing {
+	a, s := q.answers[node], q.Stands[node]
+	return standing{
+		automatic: s.Automatic, paused: q.paused(), witness: slices.Contains(q.Witnesses, node), lagged: s.Lagged,
+		blank: a.Blank, held: a.Held, voter: a.Voter, unfit: s.Unfit != "" || a.Stateless != "",
+	}
+}
+
+// unwilling says why node, which is fit, would not be promoted without a person, or could commit nothing then; "" if it would serve.
 func (q *prospect) unwilling(node string) string {
-	s := q.Stands[node]
+	s, own := q.Stands[node], q.standing(node)
 	switch {
-	case !s.Automatic:
+	case own.idle() == barPaused:
+		return fmt.Sprintf("%s waits for a person: failover is paused; replctl resume", node)
+	case own.idle() != unbarred:
 		return fmt.Sprintf("%s waits for a person: its failover.mode is manual; write automatic there, as on the others", node)
-	case q.Members != nil && q.Members.Epoch > 0 && !q.Members.Leased && q.Members.Holder == q.Without:
+	case q.Members.unleased() && q.Members.Holder == q.Without:
 		return fmt.Sprintf("%s may serve without a majority, so that nobody is elected beside it: it began epoch %d with failover.mode manual; write automatic there, then: replctl switchover", q.Without, q.Members.Epoch)
-	case !q.answers[node].Voter:
+	case own.stands() != unbarred:
 		return node + " does not count yet: its log is not known to be complete"
 	case s.Full:
 		return fmt.Sprintf("%s would take no writes: its disk is full; make room there", node)
 	}
-	support := 1
-	var against []string
-	for _, v := range q.voters() {
-		if _, here := q.answers[v]; !here || v == node {
-			continue
-		}
-		switch o := q.Stands[v]; {
-		case !o.Automatic:
-			against = append(against, v+" (its failover.mode is manual)")
-		case s.Lagged && !o.Lagged && slices.Contains(q.Nodes, v) && q.fit(v) == "":
-			against = append(against, v+" (a hot standby)")
-		default:
-			support++
-		}
+	if why := q.unsupported(node); why != "" {
+		return why
 	}
-	if need := len(q.voters())/2 + 1; support < need {
-		return fmt.Sprintf("%s would be supported by %d of %d voters, and it takes %d%s; start the others", node, support, len(q.voters()), need, besides(against))
-	}
-	if p := q.plan(node, s.Next, s.Shrink); !p.Allowed && s.Next.K > 0 && q.plan(node, wal.SyncSet{Members: s.Next.Members}, false).Allowed {
+	next := q.situation(node, s.Next)
+	next.Shrink, next.AllowDataLoss = s.Shrink, s.Consents != ""
+	if !Decide(next).Allowed {
 		return fmt.Sprintf("%s could commit nothing: its writes would wait for %d standbys, and too few are left; write sync.policy: shrink, or start the others", node, s.Next.K)
 	}
 	return ""
+}
+
+// unsupported says why the other voters would not elect node, "" if they would.
+func (q *prospect) unsupported(node string) string {
+	objects := func(v string) bar { return q.standing(v).supports(q.Stands[node].Lagged) }
+	t := q.Members.tally(node, q.voters(), q.Away, func(v string) bool { return q.answers[v].Reachable && objects(v) == unbarred })
+	if t.won {
+		return ""
+	}
+	if t.support >= t.need() {
+		return fmt.Sprintf("%s would not be supported by a majority of those who voted before the last change of members; start the others", node)
+	}
+	var against []string
+	for _, v := range t.voters {
+		switch b := objects(v); {
+		case !q.answers[v].Reachable:
+		case b == barManual:
+			against = append(against, v+" (its failover.mode is manual)")
+		case b == barHot:
+			against = append(against, v+" (a hot standby)")
+		}
+	}
+	return fmt.Sprintf("%s would be supported by %d of %d voters, and it takes %d%s; start the others", node, t.support, len(t.voters)+1, t.need(), besides(against))
 }
 
 func besides(against []string) string {

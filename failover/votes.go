@@ -10,7 +10,7 @@ import (
 
 // claimOf is what a node would say in a poll of its own.
 func claimOf(b Beat) Poll {
-	return Poll{Candidate: b.Node, Epoch: b.Epoch, Lagged: b.Lagged, Sick: b.Sick, Priority: b.Priority, Zone: b.Zone, LSN: b.Position.LSN, Blank: b.Blank}
+	return Poll{Candidate: b.Node, Epoch: b.Epoch, Lagged: b.Lagged, Full: b.Full, Sick: b.Sick, Priority: b.Priority, Zone: b.Zone, LSN: b.Position.LSN, Blank: b.Blank}
 }
 
 func (d *Detector) claim() Poll {
@@ -19,7 +19,7 @@ func (d *Detector) claim() Poll {
 	return c
 }
 
-// better reports whether x should rather be active than y: a hot one before a lagged one, one whose application answers, one that is not far behind, the preferred zone, the
+// better reports whether x should rather be active than y: a hot one before a lagged one, one with room on its disk, one whose application answers, one that is not far behind, the preferred zone, the
 // higher priority; then the name decides.
 func (d *Detector) better(x, y Poll) bool {
 	no := func(b bool) int {
@@ -31,6 +31,7 @@ func (d *Detector) better(x, y Poll) bool {
 	far := func(a, b Poll) int { return no(a.LSN+farBehind < b.LSN) }
 	return cmp.Or(
 		cmp.Compare(no(x.Lagged), no(y.Lagged)),
+		cmp.Compare(no(x.Full), no(y.Full)),
 		cmp.Compare(no(x.Sick != ""), no(y.Sick != "")),
 		cmp.Compare(far(x, y), far(y, x)),
 		cmp.Compare(no(x.Zone != d.o.PreferZone), no(y.Zone != d.o.PreferZone)),
@@ -59,21 +60,14 @@ func (d *Detector) voted(v Voted) {
 // count ends the poll when its outcome is clear. Nobody waits for the answer of a voter that is suspected itself, as the old active is.
 func (d *Detector) count() {
 	e := &d.election
-	support, open, reason, wait := 1, 0, "", Mono(0)
-	voters := 1
-	for n, p := range d.peers {
-		if slices.Contains(d.self.Away, n) || len(d.self.Members.Voting([]string{n})) == 0 {
-			continue
-		}
-		voters++
+	t := d.self.Members.tally(d.o.Node, slices.Concat(d.o.Nodes, d.o.Witnesses), d.self.Away, func(n string) bool { return e.votes[n].Support })
+	open, reason, wait := 0, "", Mono(0)
+	for _, n := range t.voters {
 		v, voted := e.votes[n]
 		switch {
-		case !voted && !p.suspected:
+		case !voted && !d.peers[n].suspected:
 			open++
-		case !voted:
-		case v.Support:
-			support++
-		default:
+		case voted && !v.Support:
 			if text := n + ": " + v.Reason; reason == "" || text < reason {
 				reason = text
 			}
@@ -83,11 +77,11 @@ func (d *Detector) count() {
 		}
 	}
 	switch {
-	case support > voters/2 && d.self.Members.Elects(d.self.Away, func(n string) bool { return n == d.o.Node || e.votes[n].Support }):
+	case t.won:
 		e.polling, e.trying = false, true
 		d.said = ""
-		d.emit(Promote{Vacant: d.vacant, Reason: fmt.Sprintf("automatic, supported by %d of %d voters: %s", support, voters, d.why)})
-	case support+open <= voters/2, open == 0:
+		d.emit(Promote{Vacant: d.vacant, Reason: fmt.Sprintf("automatic, supported by %d of %d voters: %s", t.support, len(t.voters)+1, d.why)})
+	case t.support+open < t.need(), open == 0:
 		d.pollFailed(cmp.Or(reason, noMajority), wait)
 	}
 }
@@ -122,10 +116,11 @@ func (d *Detector) tried(err error) {
 // Judge answers the poll of another node: would this voter have it take over? It grants nothing.
 func (d *Detector) Judge(p Poll) Vote {
 	no := func(format string, args ...any) Vote { return Vote{Reason: fmt.Sprintf(format, args...)} }
+	against := d.standing().supports(p.Lagged)
 	switch {
-	case d.self.Paused.On:
+	case against == barPaused:
 		return no("paused for maintenance: %s", d.self.Paused.Reason)
-	case !d.o.Automatic:
+	case against == barManual:
 		return no("failover.mode is manual here")
 	case d.peers[p.Candidate] == nil || !slices.Contains(d.o.Nodes, p.Candidate):
 		return no("%s is not a data node of this cluster", p.Candidate)
@@ -144,7 +139,7 @@ func (d *Detector) Judge(p Poll) Vote {
 		v.Wait = max(d.o.Lease, d.o.Suspect) - age
 		return v
 	}
-	if !d.isWitness() && p.Lagged && !d.self.Lagged && !d.self.Held && d.self.Voter && !d.self.Blank && d.self.Unfit == "" {
+	if against == barHot {
 		return no("it is a hot standby, the candidate a lagged one")
 	}
 	if e := d.election; (e.polling || e.trying) && d.better(d.claim(), p) {

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -103,7 +104,7 @@ func (g *Group) self() failover.Self {
 	return failover.Self{
 		Beat: failover.Beat{
 			Node: g.o.Name, Inc: g.node.Identity.Incarnation, Role: role, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Position: durable, End: max(durable.LSN, g.Commit.LSN()),
-			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.Hold.Since() != nil, Unfit: admin.Value(g.obstacles.unfit.Load()),
+			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.Hold.Since() != nil, Unfit: cmp.Or(admin.Value(g.obstacles.unfit.Load()), g.State.Lacking()),
 			Priority: g.o.Failover.Priority, Zone: g.o.Failover.Zone, Sick: g.probe.Sick(), Full: g.Seq.IsShort(), Paused: g.Maintenance.Get(), Linked: peers.Linked(g.Peers.Mesh), Members: g.Members.Get(),
 		},
 		Seen: g.accord.exposure.Seen(),

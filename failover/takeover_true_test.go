@@ -1,0 +1,161 @@
+package failover
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"repld/wal"
+)
+
+// R18: what TakeOver foretells comes true. Each seed draws a cluster with some things amiss. Then its active dies, and real detectors elect among themselves.
+func TestTakeOverComesTrue(t *testing.T) {
+	reached := map[string]int{}
+	for seed := range uint64(2000) {
+		p := drawProspect(seed)
+		o, next := TakeOver(p), successor(p)
+		hot := slices.ContainsFunc(o.Heirs, func(n string) bool { return !p.Stands[n].Lagged })
+		switch {
+		case next == "" && len(o.Heirs) == 0:
+			reached["nobody"]++
+		case slices.Contains(o.Heirs, next):
+			reached["an heir"]++
+		case p.Stands[next].Full && !hot: // better than none: it answers reads, and takes what makes room
+			reached["a full node"]++
+		default:
+			t.Fatalf("seed %d: %q takes over, foretold was %+v\n%+v\nterms %+v", seed, next, o, p, p.Members)
+		}
+		for _, why := range []string{"paused", "mode is manual", "without a majority", "is blank", "is held", "would refuse", "has no state", "could not write", "could not be written", "could not show",
+			"a hot standby", "change of members", "could commit nothing"} {
+			reached[why] += strings.Count(strings.Join(o.Why, ";"), why)
+		}
+	}
+	t.Log(reached)
+	for what, n := range reached {
+		if n == 0 {
+			t.Errorf("no seed came to %q", what)
+		}
+	}
+}
+
+// drawProspect draws a cluster whose active is a, in epoch 3.
+func drawProspect(seed uint64) Prospect {
+	r := rand.New(rand.NewPCG(seed, 18))
+	rare := func() bool { return r.IntN(16) == 0 }
+	text := func() string {
+		if rare() {
+			return "for a reason"
+		}
+		return ""
+	}
+	p := Prospect{Without: "a", Nodes: []string{"a", "b", "c", "d"}[:2+r.IntN(3)], Shared: true, Voted: r.IntN(2) == 0, Stands: map[string]Stand{}}
+	if len(p.Nodes) == 2 || r.IntN(2) == 0 {
+		p.Witnesses = []string{"w"}
+	}
+	all := slices.Concat(p.Nodes, p.Witnesses)
+	k, paused, shrink := r.IntN(len(p.Nodes)), rare(), r.IntN(3) > 0
+	set := func(active string) wal.SyncSet {
+		return wal.SyncSet{Version: 1, Members: without(p.Nodes, []string{active}), K: k}
+	}
+	p.Token = Record{Epoch: 3, Holder: "a", Sync: set("a"), Rev: 4}
+	p.Members = &Members{Epoch: 3, Change: 1, Holder: "a", Voters: all, Leased: !rare()}
+	switch last := all[len(all)-1]; r.IntN(10) {
+	case 0:
+		p.Members.Joining, p.Members.Voters = Joining{Node: last}, all[:len(all)-1]
+	case 1:
+		p.Members.Former = [][]string{all[:len(all)-1]}
+	case 2:
+		p.Members.Leaving, p.Members.Voters = Leaving{Node: last, Mute: true}, all[:len(all)-1]
+	}
+	for _, n := range all[1:] {
+		if rare() {
+			if r.IntN(2) == 0 {
+				p.Away = append(p.Away, n)
+			}
+			continue
+		}
+		a := Answer{Node: n, Reachable: true, Role: RoleWitness, Epoch: 3, Holder: "a", Sync: set("a"), Blank: true}
+		s := Stand{Automatic: !rare(), Paused: paused, Voteless: text()}
+		if n != "w" {
+			a.Role, a.Blank, a.Held, a.Stateless = RoleStandby, rare(), rare(), text()
+			if !a.Blank {
+				a.Voter, a.Position = r.IntN(7) > 0, wal.Position{Epoch: 3, LSN: wal.LSN(8 + r.IntN(2)), Hash: 7}
+			}
+			s.Lagged, s.Next, s.Shrink, s.Unfit, s.Unwritten, s.Full = r.IntN(4) == 0, set(n), shrink, text(), text(), rare()
+			if !a.Blank && r.IntN(4) == 0 {
+				s.Consents = "2 records"
+			}
+		}
+		p.Answers, p.Stands[n] = append(p.Answers, a), s
+	}
+	return p
+}
+
+// successor has the nodes of p hear their active for a second and then no more. It returns who is promoted within 5 s, "" if nobody is.
+func successor(p Prospect) (active string) {
+	const interval Mono = 100e6
+	beats := []Beat{{Node: "a", Role: RoleActive, Epoch: 3, Holder: "a", Voter: true}}
+	detectors := map[string]*Detector{}
+	for _, a := range p.Answers {
+		s := p.Stands[a.Node]
+		b := Beat{Node: a.Node, Role: a.Role, Epoch: 3, Holder: "a", Position: a.Position, Voter: a.Voter, Blank: a.Blank, Held: a.Held, Lagged: s.Lagged, Full: s.Full,
+			Unfit: cmp.Or(s.Unfit, a.Stateless), Paused: Maintenance{On: s.Paused}, Members: p.Members}
+		d := NewDetector(DetectorOptions{Node: a.Node, Nodes: p.Nodes, Witnesses: p.Witnesses, Automatic: s.Automatic, Interval: interval, Suspect: 5 * interval, Lease: 5 * interval,
+			Startup: 10 * interval, Stagger: 3 * interval})
+		d.Step(SelfChanged{Self: Self{Beat: b, Away: p.Away}})
+		beats, detectors[a.Node] = append(beats, b), d
+	}
+	var step func(node string, ob Observation)
+	step = func(node string, ob Observation) {
+		for _, m := range detectors[node].Step(ob) {
+			switch m := m.(type) {
+			case AskVotes:
+				for _, a := range p.Answers {
+					if a.Node != node {
+						step(node, Voted{Round: m.Round, Node: a.Node, Vote: detectors[a.Node].Judge(m.Poll)})
+					}
+				}
+			case Promote:
+				if err := afterElection(p, node); err != nil {
+					step(node, TriedPromotion{Err: err})
+				} else if active == "" {
+					active = node
+				}
+			}
+		}
+	}
+	for tick := Mono(1); tick < 60 && active == ""; tick++ {
+		if tick == 10 {
+			beats = beats[1:]
+		}
+		for _, a := range p.Answers {
+			for _, b := range beats {
+				step(a.Node, BeatHeard{Beat: b})
+			}
+			step(a.Node, Clock{Now: tick * interval})
+		}
+	}
+	return active
+}
+
+// afterElection is what follows: the token is written, and the promotion rule is asked.
+func afterElection(p Prospect, node string) error {
+	s, votes := p.Stands[node], 0
+	for _, o := range p.Stands {
+		if o.Voteless == "" {
+			votes++
+		}
+	}
+	if s.Unwritten != "" || p.Voted && 2*votes <= len(p.Nodes)+len(p.Witnesses)-len(p.Away) {
+		return errors.New("the token is not written")
+	}
+	plan := Decide(Situation{Candidate: node, Nodes: p.Nodes, Answers: p.Answers, Token: p.Token, Shared: true, Next: s.Next, Vacant: true, Shrink: s.Shrink, AllowDataLoss: s.Consents != ""})
+	if !plan.Allowed {
+		return fmt.Errorf("%v", plan.Reasons)
+	}
+	return nil
+}
