@@ -145,7 +145,7 @@ func (f *fleet) configOf(n *node, o Options, l layout) string {
 		line("failover: {mode: automatic, backoff: 0s}")
 	}
 	if l.side {
-		line("groups: [{name: default, wal: {retain: 512MiB}}, {name: %s, client: {socket: %s}}]", sideGroup, n.client+sideGroup)
+		line("groups: [{name: default, wal: {retain: 512MiB}}, {name: %s, wal: {retain: 512MiB}, client: {socket: %s}}]", sideGroup, n.client+sideGroup)
 	}
 	b.WriteString(l.more)
 	text := b.String()

@@ -1,13 +1,16 @@
 package torture
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"path/filepath"
 	"strings"
 	"time"
 
+	"repld/internal/base/datadir"
 	"repld/internal/operate/admin"
 	"repld/internal/torture/history"
 	"repld/internal/torture/invariant"
@@ -19,21 +22,31 @@ const porcupineLimit = 10 * time.Second
 
 // judge ends the load and holds everything that every scenario has to hold (see the package comment). The nodes must run, unhurt, and one of them be the active.
 func (p *play) judge() error {
+	if err := p.judgeNodes(); err != nil {
+		return err
+	}
+	if err := p.fleet.stop(); err != nil {
+		return err
+	}
+	return p.judgeLogs()
+}
+
+// judgeNodes is the part for which the nodes run.
+func (p *play) judgeNodes() error {
 	for _, l := range p.loads {
 		l.stop()
 	}
 	if err := p.caughtUp(); err != nil {
 		return err
 	}
-	if err := errors.Join(p.readBack(), p.verify()); err != nil {
-		return err
-	}
-	if err := p.fleet.stop(); err != nil {
-		return err
-	}
+	return errors.Join(p.readBack(), p.verify())
+}
+
+// judgeLogs is the part for which they have ended.
+func (p *play) judgeLogs() error {
 	dirs := map[string]string{}
 	for _, n := range p.fleet.others("") {
-		dirs[n.name] = n.data
+		dirs[n.name] = filepath.Join(n.data, datadir.Groups, cmp.Or(p.group, "default"))
 	}
 	whole, err := history.Stitch(dirs)
 	if err != nil {
@@ -85,16 +98,13 @@ func (p *play) readBack() error {
 func few(list []string) string { return strings.Join(list[:min(5, len(list))], "; ") }
 
 // verify has the cluster compare its digests, as replctl verify does.
-func (p *play) verify() error { return p.verifyAt(p.active.admin) }
-
-// verifyAt is that for the group of a client.
-func (p *play) verifyAt(at *admin.Client) error {
+func (p *play) verify() error {
 	if len(p.fleet.order) == 1 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, 2*time.Minute)
 	defer cancel()
-	v, err := at.Verify(ctx, admin.VerifyRequest{WaitSeconds: 60}, nil)
+	v, err := p.active.admin.Verify(ctx, admin.VerifyRequest{WaitSeconds: 60}, nil)
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}

@@ -31,6 +31,7 @@ type play struct {
 
 	wantKills, wantCuts int
 
+	group   string // that is looked at; default: the first
 	fleet   *fleet
 	bin     string // of the nodes; default: Options.Repld
 	env     map[string][]string

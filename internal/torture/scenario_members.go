@@ -1,23 +1,15 @@
 package torture
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
 )
-
-// sideGroup runs in the same processes as the group that is judged in full.
-const sideGroup = "side"
 
 func membersScenario() scenario {
 	return scenario{
@@ -37,16 +29,20 @@ func runMembers(_ context.Context, p *play) error {
 	if err := p.build(l); err != nil {
 		return err
 	}
-	p.begin(true)
-	counted := p.countAside()
-	defer counted()
+	side := p.aside()
+	if err := side.followed(); err != nil {
+		return inSide(err)
+	}
+	for _, g := range []*play{p, side} { // together as many clients as other scenarios have
+		g.load = g.startLoad("0", clients/2, true, g.active)
+	}
 	for p.more() {
 		old, spare := p.any(p.active), p.fleet.nodes[l.spare[0]]
 		if err := errors.Join(os.RemoveAll(spare.data), os.WriteFile(spare.config, []byte(p.fleet.configOf(spare, p.o, l)), 0o644), p.up(spare)); err != nil {
 			return err
 		}
 		p.fleet.order = append(slices.Clone(p.fleet.order), spare.name)
-		if err := p.replaceInTrouble(x, old, spare); err != nil {
+		if err := p.replaceInTrouble(side, x, old, spare); err != nil {
 			return err
 		}
 		old.proc.kill() // if it has not ended by itself yet
@@ -55,18 +51,36 @@ func runMembers(_ context.Context, p *play) error {
 			return err
 		}
 	}
-	return cmp.Or(counted(), p.followed(), p.verifyAside(), p.judge())
+	side.keepUp(p)
+	if err := side.followed(); err != nil {
+		return inSide(err)
+	}
+	if err := side.judgeNodes(); err != nil {
+		return inSide(err)
+	}
+	if err := p.followed(); err != nil {
+		return err
+	}
+	if err := p.judge(); err != nil {
+		return err
+	}
+	return inSide(side.judgeLogs())
 }
 
-// verifyAside has the second group compare its copies, once all of them follow.
-func (p *play) verifyAside() error {
-	return p.until(time.Minute, "equal copies of group "+sideGroup, func() error { return p.verifyAt(p.active.admin.Of(sideGroup)) })
+// inSide says of an error that it is the second group's.
+func inSide(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("group %s: %w", sideGroup, err)
 }
 
 // replaceInTrouble has both groups replace old, and the faults come at any step of that.
-func (p *play) replaceInTrouble(x *nets, old, spare *node) error {
+func (p *play) replaceInTrouble(side *play, x *nets, old, spare *node) error {
 	defer p.chase()()
-	if err := p.acks(50); err != nil {
+	side.keepUp(p)
+	defer side.chase()()
+	if err := errors.Join(p.acks(50), inSide(side.acks(50))); err != nil {
 		return err
 	}
 	done := make(chan error, 2)
@@ -93,43 +107,5 @@ func (p *play) insist(group string, old, spare *node) error {
 		}
 		_, err := at.Add(ctx, admin.AddRequest{Node: spare.name, Addrs: []string{spare.addr}, Replaces: old.name}, nil)
 		return err
-	})
-}
-
-// countAside has a client count in the second group, wherever that is active. stop has it count once more, and says if a number came twice: then an acknowledged one was lost (R1).
-func (p *play) countAside() (stop func() error) {
-	var last atomic.Bool
-	ended := make(chan error, 1)
-	go func() {
-		var acked int64
-		var lost error
-		once := func() (err error) {
-			for _, n := range p.fleet.nodes {
-				o := clientOptions(n.client+sideGroup, time.Second)
-				o.DialerRetries = 1
-				c := redis.NewClient(o)
-				var now int64
-				now, err = c.Incr(p.ctx, "count").Result()
-				if _ = c.Close(); err == nil {
-					if now <= acked {
-						lost = fmt.Errorf("group %s counts %d after %d (R1)", sideGroup, now, acked)
-					}
-					acked = now
-					break
-				}
-			}
-			return err
-		}
-		for !last.Load() && p.ctx.Err() == nil {
-			_ = once() // it may have no active just now
-			p.pause(5 * time.Millisecond)
-		}
-		err := p.until(time.Minute, "a write to group "+sideGroup, once)
-		p.log.Info("second group", "counted", acked)
-		ended <- errors.Join(err, lost)
-	}()
-	return sync.OnceValue(func() error {
-		last.Store(true)
-		return <-ended
 	})
 }

@@ -27,7 +27,10 @@
 // outside (its network, its clients, its disk), not inside: coresim has both. Lives are not the same twice: the scheduler and select are random. A seed repeats
 // its cluster and its faults; REPLD_TIMES repeats the seed.
 //
-// No machine is set back together with its memory: the rules do not hold under that (see coresim).
+// No machine is set back together with its memory: goroutines cannot be copied. coresim does that.
+//
+// A node has one group. What the groups of a process share needs real sockets: the port between nodes peeks at the kernel's buffer, and cmd/repld opens and supervises them. All the rest
+// each has for itself, so two groups here would be two lives that never meet. TestGroups of package test and the torture scenario "members" have them, in real processes.
 //
 // # Traps
 //

@@ -52,11 +52,11 @@ func (l *Log) End() wal.Position {
 	return l.Start
 }
 
-// ReadLog reads the log below a node's data directory. The node may run; then the end is that of some moment.
-func ReadLog(data string) (*Log, error) {
+// ReadLog reads the log below a node's directory of a group. The node may run; then the end is that of some moment.
+func ReadLog(dir string) (*Log, error) {
 	l := &Log{}
 	var shape []Frame
-	rep, err := wal.Verify(vfs.Default, filepath.Join(data, "groups", "default", "wal"), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
+	rep, err := wal.Verify(vfs.Default, filepath.Join(dir, "wal"), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
 		shape = append(shape, Frame{Prev: f.Prev, First: f.First, End: f.End()})
 		return l.add(f)
 	}})
@@ -96,7 +96,7 @@ func (l *Log) add(f *wal.Frame) error {
 	})
 }
 
-// Stitch reads the logs of all nodes and holds that they are one history (R2): wherever two of them know the end of a frame at the same LSN it has the same hash. Logs
+// Stitch reads the logs of all nodes, from their directories of one group, and holds that they are one history (R2): wherever two of them know the end of a frame at the same LSN it has the same hash. Logs
 // that begin later (their node was seeded, or the log was trimmed) are used as far as they go. The result is the longest history that they give together, from
 // the first LSN on that is known without a gap.
 func Stitch(dirs map[string]string) (*Log, error) {
