@@ -235,7 +235,7 @@ func (m *Machine) stepActive(ev Event) {
 }
 
 func (m *Machine) higherWhileActive(ev HigherEpochSeen) {
-	if ev.Holder == m.o.Node || ev.Epoch <= m.epoch {
+	if ev.Epoch <= m.epoch { // a later one may be ours, too: this machine was set back with its memory
 		m.ignore(ev, fmt.Sprintf("epoch %d is ours", m.epoch))
 		return
 	}

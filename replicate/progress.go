@@ -27,6 +27,16 @@ type History interface {
 	PositionAt(lsn wal.LSN) (wal.Position, error)
 }
 
+// Forgot reports whether a standby's log ends in a record of epoch that h, the log of that epoch's active, does not have. Only the active writes in its epoch, and a process that starts
+// begins a new one: so the active was set back together with its memory, and the standby may hold the only copy of what was acked since.
+func Forgot(h History, epoch wal.Epoch, standby wal.Position) bool {
+	if standby.Epoch != epoch {
+		return false
+	}
+	at, err := h.PositionAt(standby.LSN)
+	return err == nil && at != standby
+}
+
 // Op is what Progress wants done next.
 type Op string
 

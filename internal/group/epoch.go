@@ -23,6 +23,9 @@ func (g *Group) stale(e wal.Epoch, holder string) {
 	go g.observe("", peers.NodeState{Epoch: e, Holder: holder})
 }
 
+// setBack ends an active that has lost records of its own epoch. What it wrote since may reach further than they do, so its log counts no more (R11).
+func (g *Group) setBack(why error) { g.node.Fail(errors.Join(why, g.SetVoter(false))) }
+
 // StreamEnded looks at why following ended: it may carry a newer epoch.
 func (g *Group) StreamEnded(err error) {
 	var stale *replicate.StaleEpochError

@@ -187,7 +187,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 	fence := replicateFence{g.Fence, g.hasGivenUp}
 	g.Sender, err = replicate.NewSender(replicate.SenderOptions{
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Snapshots: g.Store, Committed: g.Commit.LSN,
-		MayServe: g.mayServe, OnAck: g.acked, OnRegress: g.regressed, OnStale: g.stale,
+		MayServe: g.mayServe, OnAck: g.acked, OnRegress: g.regressed, OnStale: g.stale, OnSetBack: g.setBack,
 		Heartbeat: g.o.Heartbeat, BulkRate: g.o.BulkRate, Logger: g.logger,
 	})
 	if err != nil {

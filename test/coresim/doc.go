@@ -27,16 +27,14 @@
 //
 // The network delays, reorders, loses and doubles calls; streams keep their order and break, each direction by itself, and each end finds out by itself; links are cut one
 // way or both. Processes crash at any step, stand still, fail a sync; disks are lost, rot at the end of the log, or are set back to an older copy, one at a time.
-// In some lives machines stand still with all their clocks, or a firewall has a living node look dead (rare.go). The wall clock is no part of any decision here (R19), so there is none.
+// In some lives machines stand still with all their clocks, or a firewall has a living node look dead (rare.go). In lives of their own one is set back together with its memory (revert.go).
+// The wall clock is no part of any decision here (R19), so there is none.
 //
 // # What is not
 //
 // Bytes on disk and wire, and so damage other than at the end of a log (package wal's own tests); the state's content; witnesses, the agent that carries heartbeats, expiry, digests, retention's choice of
 // what to trim, the pause guard, WAIT; clients that retry; the wiring of internal/node itself, whose order of steps is copied here by hand: tests with real nodes
 // have to show that it is the same.
-//
-// Nor is a machine that is set back together with its memory: a process that has forgotten what it wrote and promised, and does not start anew, breaks what R2 and R3 rest on.
-// docs/operating/automatic-failover.md forbids it. A disk that is set back is (OldCopy).
 //
 // # What a person has to know
 //

@@ -357,6 +357,7 @@ func (f *follow) progress(committed wal.LSN) error {
 func (f *follow) ack(durable wal.LSN) {
 	p := f.p
 	p.answered()
+	p.n.acks(f.epoch, durable)
 	log := p.log()
 	p.s.check.Vouched(p.n.name, f.epoch, durable, log.endOf(log.durable).LSN)
 	f.send(ack{epoch: f.epoch, durable: durable, sync: f.syncSeen, voter: p.fence.Voter()})

@@ -18,6 +18,10 @@ func (s *Sim) inject(e Event) {
 	switch e.Kind {
 	case Freeze:
 		n.freeze(e.For)
+	case Snapshot:
+		n.takeSnapshot()
+	case Revert:
+		n.revert(e.For)
 	case Retune:
 		n.retune(e)
 	case Reject:

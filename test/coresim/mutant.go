@@ -28,6 +28,7 @@ const (
 	ForgetLease       Mutant = "a longer lease is forgotten at the start" // R14, R16
 	ResetIsProof      Mutant = "a reset connection is proof of a death"   // R14
 	EarlyParting      Mutant = "a step before the last one is known"      // R16
+	ServeSetBack      Mutant = "an active that was set back serves on"    // R1, R9
 	VoteForAll        Mutant = "voters support whoever asks"              // R14
 )
 
@@ -35,5 +36,5 @@ const (
 func Mutants() []Mutant {
 	return []Mutant{AckBeforeSync, DurableBeforeSync, AnswerOnLocalSync, UnsavedGrant, LyingSync, IgnoreEpoch, CommitOn, CountNonVoter, EarlyVoter,
 		ForgetTenures, NoFastForward, SettleUnrecorded, ApplyUncommitted, CutUnsaved, AckAfterFailure, KeepWipedAcks,
-		CountAllAcks, NoLease, NoOutlast, ForgetPromise, ForgetLease, ResetIsProof, VoteForAll, EarlyParting}
+		CountAllAcks, NoLease, NoOutlast, ForgetPromise, ForgetLease, ResetIsProof, VoteForAll, EarlyParting, ServeSetBack}
 }

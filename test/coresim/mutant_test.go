@@ -78,6 +78,9 @@ func mutated(m Mutant, seed uint64) Result {
 	if m == ResetIsProof {
 		c = mistaken(seed)
 	}
+	if m == ServeSetBack {
+		c = setBack(seed)
+	}
 	if m == EarlyParting {
 		c = DrawPartings(seed)
 	}

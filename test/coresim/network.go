@@ -46,9 +46,9 @@ type reply func(answer any, err error)
 
 // call asks node `to` something, as a call over HTTP does: one request, one answer or an error, never both. The request may arrive twice, or late.
 func (p *proc) call(to int, what string, limit Time, ask func(q *proc, r reply), done func(answer any, err error)) {
-	s, over := p.s, false
+	s, over, connected := p.s, false, p.n.connected()
 	end := func(answer any, err error) {
-		if !over {
+		if !over && connected() {
 			over = true
 			done(answer, err)
 		}

@@ -48,12 +48,17 @@ type node struct {
 	missed     Time              // what they have missed
 	failSync   bool              // the next sync of the log fails
 	backup     *disk             // a copy made earlier
+	snapshot   *snapshot         // or one with its memory
 	gone       bool              // it was told that it was removed
 	since      *failover.Members // the terms with which it came back
 
 	// What a god knows: the disk was set back, and lacks what it had up to owes.
 	setBack bool
 	owes    wal.LSN
+	reverts int       // how often with its memory
+	amnesic bool      // it was the active, and had written since
+	forgot  wal.Epoch // which it had promised by then
+	obeyed  wal.Epoch // when its last process ended
 }
 
 func (s *Sim) addNode(id int) {
@@ -74,7 +79,7 @@ func (n *node) crash(loss int) {
 		return
 	}
 	n.s.note(n, "crash", uint64(loss), uint64(d.log.End().LSN), uint64(d.log.Durable().LSN))
-	p.dead, n.proc, n.failSync = true, nil, false
+	p.dead, n.proc, n.failSync, n.obeyed = true, nil, false, p.fence.Epoch()
 	n.thaw()
 	n.s.peerDied(p)
 	if n.s.c.Leases {

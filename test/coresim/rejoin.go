@@ -18,6 +18,9 @@ func (f *follow) begin(m begin) error {
 	if !p.log().has(m.from) {
 		return fmt.Errorf("%w: told to begin after %v", errProtocol, m.from)
 	}
+	if end := p.log().End(); end != m.from && end.Epoch == f.epoch && p.s.stats.Reverted > 0 {
+		p.s.check.Fail("R9", "%s is to give up %v for %s, which wrote that itself", p.n.name, end, f.source)
+	}
 	f.known = m.from.LSN
 	if p.log().End() != m.from && f.cut(m.from) {
 		return nil
@@ -51,6 +54,10 @@ func (p *proc) removed(gone []*frame, saved int, by wal.Position) {
 	}
 	p.n.disk.saved += saved
 	p.s.stats.Cut += saved
+	if by != (wal.Position{}) && p.s.writtenTwice(gone[:len(gone)-saved]) {
+		p.s.stats.Unsaved++
+		saved = len(gone)
+	}
 	p.s.check.Removed(p.n.name, facts(gone), saved, by)
 }
 

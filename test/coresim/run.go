@@ -42,7 +42,9 @@ func Run(c Config, lines int) Result {
 		s.at(e.At, nil, func() { s.inject(e) })
 	}
 	s.run(c.Length, nil)
-	s.heal()
+	if s.stopped == nil {
+		s.heal()
+	}
 	s.stats.Time = s.now
 	return Result{Config: c, Err: s.check.Err(), Hash: s.trace.hash, Trace: s.trace.last(), Stats: s.stats}
 }
@@ -69,7 +71,7 @@ func (s *Sim) heal() {
 	s.attend()
 	s.finalWrite()
 	s.run(began+healthyWithin, func() bool { return s.clients.last && s.unhealthy() == "" })
-	if why := s.unhealthy(); s.check.Err() == nil && (why != "" || !s.clients.last) {
+	if why := s.unhealthy(); s.check.Err() == nil && s.stopped == nil && (why != "" || !s.clients.last) {
 		s.check.Fail("R12", "%d s after the last fault the cluster is not healthy: %s (last write acked: %v)", healthyWithin/sc, why, s.clients.last)
 	}
 	s.stats.Healed = s.now - began

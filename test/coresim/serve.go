@@ -46,6 +46,10 @@ func (p *proc) acceptStream(t *stream, h hello) {
 		sv.refuse("not serving")
 		return
 	}
+	if p.findsItselfSetBack(h) {
+		sv.end()
+		return
+	}
 	sv.syncTold = p.sync.Version
 	end := p.log().End().LSN
 	if h.purpose == replicate.Follow {
@@ -230,7 +234,7 @@ func (sv *served) stream() {
 		if f == nil {
 			break
 		}
-		if sv.fenced() {
+		if sv.fenced() || p.forks(f.end.LSN, sending) {
 			return
 		}
 		if err := sv.progress.SentFrame(f.prev, f.end, f.first); err != nil {

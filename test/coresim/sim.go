@@ -68,6 +68,13 @@ type Stats struct {
 	Back       int       // nodes that came back
 	SetBack    int       // disks that were set back to an older copy
 	Outseen    int       // answers to a fence that did not count, because others remembered more
+	Disowned   int       // votes against an active that was heard within the lease, and removed
+	Reverted   int       // machines that were set back with their memory
+	Amnesic    int       // of them actives that had written since
+	FoundOut   int       // actives that learnt of that from a standby
+	Unsaved    int       // nodes that were seeded over what such an active may have written since
+	Forked     int       // lives that ended beyond what is promised (revert.go)
+	Perjured   int       // the same
 	Epoch      wal.Epoch // highest
 	Healed     Time      // from the last fault to health
 }
@@ -96,6 +103,13 @@ func (s *Stats) add(o Stats) {
 	s.Rejected += o.Rejected
 	s.SetBack += o.SetBack
 	s.Outseen += o.Outseen
+	s.Disowned += o.Disowned
+	s.Reverted += o.Reverted
+	s.Amnesic += o.Amnesic
+	s.FoundOut += o.FoundOut
+	s.Unsaved += o.Unsaved
+	s.Forked += o.Forked
+	s.Perjured += o.Perjured
 	s.Retuned += o.Retuned
 	s.Leaving += o.Leaving
 	s.Left += o.Left

@@ -31,8 +31,14 @@ func TestSeed(t *testing.T) {
 // partings is where the lives begin in which nodes leave.
 const partings = 8_000_000_000
 
+// reverts is where those begin in which a machine is set back with its memory.
+const reverts = 9_000_000_000
+
 // life is the configuration of a seed in the sweeps: every fourth is hard on leases.
 func life(seed uint64) Config {
+	if seed >= reverts {
+		return DrawReverts(seed)
+	}
 	if seed >= partings {
 		return DrawPartings(seed)
 	}
@@ -99,8 +105,8 @@ func TestPinnedSeeds(t *testing.T) {
 	for seed, reached := range map[uint64]func(Stats) int{
 		7000003075: overtaken, // a heartbeat comes after a newer one
 		7000000507: overtaken,
-		7000012444: func(s Stats) int { return s.Cut },     // a node that set its tail aside looks like an older copy
-		7000017027: func(s Stats) int { return s.Leaving }, // a node takes the token while it is being removed
+		7000012444: func(s Stats) int { return s.Cut },      // a node that set its tail aside looks like an older copy
+		7000017027: func(s Stats) int { return s.Disowned }, // a node takes the token while it is being removed
 	} {
 		if r := Run(life(seed), 0); r.Err != nil {
 			t.Error(Shrink(r, 200, 60).Report())

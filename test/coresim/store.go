@@ -41,9 +41,9 @@ func (p *proc) withToken(what string, rev uint64, next *failover.Record, done fu
 		s.after(s.syncTime(), p, func() { done(act(&p.n.disk.token)) })
 		return
 	}
-	over := false
+	over, connected := false, p.n.connected()
 	end := func(r failover.Record, err error) {
-		if !over {
+		if !over && connected() {
 			over = true
 			done(r, err)
 		}

@@ -194,15 +194,19 @@ func (v *voter) poll(to *node, m failover.AskVotes) {
 }
 
 // judge is a vote. Who has heard the active within the lease, and has no proof that it is dead and no word of itself that it serves no more, supports nobody else (R14).
-// A node that was removed is no active to anybody: what it was promised is waited out by the next one, which the reads show.
+// The exception is an active that was removed. The promise to it has to stand all the same: the next one waits that out.
 func (v *voter) judge(poll failover.Poll) failover.Vote {
 	vote := v.detector.Judge(poll)
 	if v.p.s.mutant(VoteForAll) {
 		vote = failover.Vote{Support: true}
 	}
 	a, now := v.acked, v.p.n.clock()
-	a.over = a.over || v.p.n.disk.members.IsOut(a.node)
-	if vote.Support && a.node != "" && a.node != poll.Candidate && !a.over && a.epoch == v.p.fence.Epoch() && now-a.at < mono(v.p.n.lease)-mono(detectEvery)*2 {
+	early := vote.Support && a.node != "" && a.node != poll.Candidate && !a.over && a.epoch == v.p.fence.Epoch() && now-a.at < mono(v.p.n.lease)-mono(detectEvery)*2
+	switch _, left := v.promise.Left(a.epoch+1, now); {
+	case !early:
+	case v.p.n.disk.members.IsOut(a.node) && now+left >= a.at+mono(v.p.n.lease):
+		v.p.s.stats.Disowned++
+	default:
 		v.p.s.check.Fail("R14", "%s supports %s %d ms after it heard the active %s of epoch %d", v.p.n.name, poll.Candidate, (now-a.at)/1e6, a.node, a.epoch)
 	}
 	return vote
@@ -215,7 +219,7 @@ func (v *voter) beat() {
 		if s.lost(p.n.id, o.id) {
 			continue
 		}
-		b, sent := v.say(), p.n.clock()
+		b, sent, connected := v.say(), p.n.clock(), p.n.connected()
 		s.after(s.delay(), nil, func() {
 			q := o.proc
 			if q == nil || q.voter == nil {
@@ -223,7 +227,7 @@ func (v *voter) beat() {
 			}
 			s.after(0, q, func() {
 				if !q.refuses(p) {
-					q.voter.answer(v, b, sent)
+					q.voter.answer(v, b, sent, connected)
 				}
 			})
 		})
@@ -231,7 +235,7 @@ func (v *voter) beat() {
 }
 
 // answer is voter.answer, and the way back.
-func (v *voter) answer(from *voter, b failover.Beat, sent failover.Mono) {
+func (v *voter) answer(from *voter, b failover.Beat, sent failover.Mono, connected func() bool) {
 	p, s := v.p, v.p.s
 	v.heard(b)
 	if p.dead {
@@ -243,6 +247,9 @@ func (v *voter) answer(from *voter, b failover.Beat, sent failover.Mono) {
 		return
 	}
 	s.after(s.delay(), from.p, func() {
+		if !connected() {
+			return
+		}
 		from.heard(mine)
 		if !from.p.dead {
 			from.answered(p.n.name, a, sent)

@@ -103,7 +103,7 @@ func (p *proc) updateRule(feed func()) {
 
 func (p *proc) advance() {
 	old, now := p.commit.lsn, p.commit.rule.Committed()
-	if now <= old {
+	if now <= old || p.forks(now, committing) {
 		return
 	}
 	p.s.note(p.n, "commit", uint64(p.serving), uint64(now))

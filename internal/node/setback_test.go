@@ -1,0 +1,62 @@
+package node
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"repld/wal"
+)
+
+// R1, R11: an active whose machine was set back with its memory lacks records of its own epoch. It ends at the first standby that has one, and that standby's log goes on. Modelled by giving
+// the standby a record that the active has not.
+//
+// Faults: H2 (an active that is set back with its memory)
+func TestActiveSetBack(t *testing.T) {
+	t.Parallel()
+	c := three(t, nil)
+	c.nodes["a"].mustSet("k")
+	c.settled("a")
+	c.stop("b")
+	b := c.open("b")
+	forgotten := repeatLast(t, b.group.Log)
+	if err := b.Close(); err != nil {
+		t.Fatal(err)
+	}
+	a := c.forget("a")
+	defer a.cancel()
+	c.start("b")
+	if err := soon(t, a.ended, "the end of a"); err == nil || !strings.Contains(err.Error(), "set back") {
+		t.Fatalf("a ends with %v", err)
+	}
+	c.start("a")
+	if c.nodes["a"].group.Fence.Voter() {
+		t.Error("the log of a counts still")
+	}
+	c.promote("c")
+	c.settled("c")
+	if at, err := c.nodes["a"].group.Log.PositionAt(forgotten.LSN); at != forgotten {
+		t.Errorf("the history has %v (%v), b had %v", at, err, forgotten)
+	}
+}
+
+// repeatLast appends the records of a log's last frame once more, in the same epoch, and returns the new end.
+func repeatLast(t *testing.T, l *wal.Log) wal.Position {
+	t.Helper()
+	last, err := l.FrameAt(l.End().LSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, err := l.NewWriter(wal.WriterOptions{Epoch: l.End().Epoch})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = last.Each(func(r wal.Record) error {
+		_, err := w.Append(r.Kind, r.Payload)
+		return err
+	})
+	if err := errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return l.Durable()
+}

@@ -1,0 +1,66 @@
+package coresim
+
+import "testing"
+
+// R1, R2, R5, R9, R11, R12: lives in which a machine is set back with its memory, 100 or REPLD_SEEDS of them.
+func TestReverts(t *testing.T) {
+	seeds := number(t, "REPLD_SEEDS", 100)
+	all, runs, failed := sweep(func(n uint64) (uint64, bool) { return reverts + n, n < seeds })
+	for _, r := range failed {
+		t.Error(Shrink(r, 200, 60).Report())
+	}
+	if t.Logf("%d lives: %+v", runs, all); all.Amnesic == 0 || all.FoundOut == 0 || all.Forked == 0 || 4*(all.Forked+all.Perjured) > all.Reverted {
+		t.Errorf("a rare state was not reached, or too many lives ended early: %+v", all)
+	}
+}
+
+// setBack is a life in which the active a is set back by half a second, and nothing else happens.
+func setBack(seed uint64) Config {
+	c := Config{Seed: seed, Nodes: 2 + int(seed%2), K: 1, Lagged: -1, Shared: seed/2%2 == 0, Leases: true, Pace: 5 * ms, Patience: 4, Length: 3 * sc}
+	c.Elections = c.Shared && c.Nodes > 2
+	c.Events = []Event{{At: sc, Kind: Snapshot}, {At: 1500 * ms, Kind: Revert, For: Time(seed) * 20 * ms}}
+	return c
+}
+
+// R1: an active that is set back while its standbys follow costs no acknowledged write, and needs no consent.
+func TestRevertedActive(t *testing.T) {
+	var all Stats
+	for seed := range uint64(24) {
+		r := Run(setBack(seed), 100)
+		if s := r.Stats; r.Err != nil || s.Amnesic != 1 || s.Forked+s.Perjured+s.Excused+s.Consented > 0 {
+			t.Fatalf("%+v\n%s", s, r.Report())
+		}
+		all.add(r.Stats)
+	}
+	if all.FoundOut == 0 {
+		t.Errorf("no active found out: %+v", all)
+	}
+}
+
+// R3, the limit: a standby that is set back to before it granted an epoch acks the old active again, if it meets nobody who knows better.
+func TestRevertedPromise(t *testing.T) {
+	r := Run(Config{Seed: 1, Nodes: 3, K: 1, Lagged: -1, Pace: 20 * ms, Patience: 4, Length: 8 * sc, Events: []Event{
+		{At: 900 * ms, Kind: Snapshot, Node: 2},
+		{At: 1000 * ms, Kind: Isolate, Node: 0, For: 1500 * ms},
+		{At: 1050 * ms, Kind: Promote, Node: 1},
+		{At: 2400 * ms, Kind: Isolate, Node: 1, For: 3 * sc},
+		{At: 2410 * ms, Kind: Revert, Node: 2, For: 100 * ms},
+	}}, 100)
+	if r.Err != nil || r.Stats.Perjured == 0 {
+		t.Errorf("%+v\n%s", r.Stats, r.Report())
+	}
+}
+
+// R9, R12: lives that once failed.
+func TestPinnedReverts(t *testing.T) {
+	for seed, reached := range map[uint64]func(Stats) int{
+		9000000295: func(s Stats) int { return s.Amnesic }, // the active hears of a later epoch of its own
+		9000000275: func(s Stats) int { return s.Unsaved }, // it is seeded, after it wrote in its epoch a second time
+	} {
+		if r := Run(life(seed), 0); r.Err != nil {
+			t.Error(Shrink(r, 200, 60).Report())
+		} else if reached(r.Stats) == 0 {
+			t.Errorf("seed %d does not reach its rare state any more: %+v", seed, r.Stats)
+		}
+	}
+}
