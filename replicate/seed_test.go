@@ -204,6 +204,8 @@ func TestRebuildOfAppliedSuffix(t *testing.T) {
 	common := b.log.End().LSN
 	b.extend(1, 10, "applied, but of no history now")
 	b.applied = b.log.End()
+	must(t, a.writer.Close())
+	a.activate(2, set(2, 1, "b")) // one epoch has one history
 	b.keepFollowing("a", nil)
 	eventually(t, "installation", func() bool { return len(b.snapshotInstalls())+len(b.stateInstalls()) == 1 }) // the latter if the snapshot is no newer than what is common
 	last := a.write(5)
