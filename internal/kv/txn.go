@@ -255,6 +255,14 @@ func (t *Txn) Effects() []byte {
 	return t.payload.Finish(keys, keys != t.q.keys[0])
 }
 
+// Size is about how long Effects is, without the work of ordering them; 0 if and only if that is nil.
+func (t *Txn) Size() int {
+	if t.err != nil || t.payload.N == 0 {
+		return 0
+	}
+	return len(t.payload.Buf)
+}
+
 // unnamed are the collections whose rows the record changes without a meta row that names them.
 func (t *Txn) unnamed() []owner {
 	return slices.DeleteFunc(slices.Clone(t.owners), func(o owner) bool {

@@ -272,7 +272,7 @@ func (s *Session) record(t *kv.Txn) (err error) {
 		return c.TooLong() // its client would not learn what it did: nothing is done
 	}
 	if err == nil || errors.Is(err, commands.ErrReplied) {
-		n := len(t.Effects())
+		n := t.Size()
 		s.current.effects = n > 0
 		s.recorded += n
 		return nil
