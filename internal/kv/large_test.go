@@ -138,7 +138,7 @@ func largeGoes(b *testing.B, members int, remove func(c *clerk, key []byte) (hel
 		if err := s.GiveBack(b.Context()); err != nil {
 			b.Fatal(err)
 		}
-		for s.Metrics().DiskBytes > full/2 && full > 2*largeRemains && time.Since(began) < time.Minute {
+		for s.Metrics().DiskBytes > full/100 && full > 2*largeRemains && time.Since(began) < time.Minute {
 			time.Sleep(time.Millisecond) // Pebble removes files in the background, and tells nobody
 		}
 		report("space", time.Since(began))
