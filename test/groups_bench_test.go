@@ -35,7 +35,8 @@ func idleCost(b *testing.B, pid int) (percent, mb float64) {
 	return (hundredths() - before) / length.Seconds(), (read("statm", 1) - read("statm", 2)) * float64(os.Getpagesize()) / 1e6
 }
 
-// BenchmarkGroups compares 20 groups on two nodes and a witness with one: what the active costs while idle, and SETs a second of 320 clients in all, one at a time and 16.
+// BenchmarkGroups compares 20 groups on two nodes and a witness with one: what the active costs while idle, and SETs a second, one at a time and 16: of 320 clients in all, and of
+// 64 clients for each group.
 func BenchmarkGroups(b *testing.B) {
 	for _, groups := range []int{1, 20} {
 		b.Run(fmt.Sprint(groups), func(b *testing.B) {
@@ -55,14 +56,16 @@ func BenchmarkGroups(b *testing.B) {
 			for i := 1; i < groups; i++ {
 				sockets = append(sockets, a.GroupSocket(fmt.Sprint("g", i)))
 			}
-			b.ReportMetric(setRate(b, sockets, 1), "SET/s")
-			b.ReportMetric(setRate(b, sockets, 16), "piped-SET/s")
+			for name, clients := range map[string]int{"320-in-all": 320, "64-each": 64 * groups} {
+				b.ReportMetric(setRate(b, sockets, clients, 1), name+"-SET/s")
+				b.ReportMetric(setRate(b, sockets, clients, 16), name+"-piped-SET/s")
+			}
 		})
 	}
 }
 
-func setRate(b *testing.B, sockets []string, depth int) float64 {
-	const clients, length = 320, 5 * time.Second
+func setRate(b *testing.B, sockets []string, clients, depth int) float64 {
+	const length = 5 * time.Second
 	var done atomic.Int64
 	var all sync.WaitGroup
 	began := time.Now()
