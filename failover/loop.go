@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
+
+	"repld/internal/base/grid"
 )
 
 // Run owns the machine until ctx ends. It begins by following whom the fence remembers. At its end clients are closed
 // and the writer is stopped; nothing of it is left running. Call it once.
 func (r *Runner) Run(ctx context.Context) error {
-	ticker := time.NewTicker(r.o.Tick)
+	ticker := grid.NewTicker(r.o.Tick)
 	defer ticker.Stop()
 	r.step(Started{Epoch: r.o.Fence.Epoch(), Holder: r.o.Fence.Holder()})
 	for ctx.Err() == nil {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"repld/internal/base/grid"
 	"repld/wal"
 )
 
@@ -34,7 +35,7 @@ type served struct {
 	told     wal.LSN // committed LSN that the standby was told, by frame or heartbeat
 	syncTold uint64
 	average  float64 // bytes of a record in a frame
-	beat     *time.Ticker
+	beat     grid.Ticker
 	scratch  [heartbeatSize]byte
 	asked    time.Time // when the last rest between pieces of bulk began …
 	rested   time.Time // … when it ended …
@@ -99,7 +100,7 @@ func (st *served) run() error {
 	}
 	st.l.idle = 0 // the session's keepalive finds a dead peer; a standby may be silent while it installs a snapshot
 	st.reading.Go(func() { st.readAll(r) })
-	st.beat = time.NewTicker(st.o.Heartbeat)
+	st.beat = grid.NewTicker(st.o.Heartbeat)
 	defer st.beat.Stop()
 	err := st.serve()
 	if why := st.reason(); why != nil {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/yamux"
+
+	"repld/internal/base/grid"
 )
 
 // session is one yamux session with a peer.
@@ -125,7 +127,7 @@ func (s *session) open(ctx context.Context, kind, group string) (*Stream, error)
 
 // keepalive sends pings without waiting for answers: what counts for the other side is that something arrives.
 func (s *session) keepalive() {
-	t := time.NewTicker(s.mesh.o.PingInterval)
+	t := grid.NewTicker(s.mesh.o.PingInterval)
 	defer t.Stop()
 	for {
 		select {

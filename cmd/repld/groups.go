@@ -11,6 +11,7 @@ import (
 
 	"repld/internal/base/admit"
 	"repld/internal/base/durable"
+	"repld/internal/base/grid"
 	"repld/internal/node"
 	"repld/internal/operate/config"
 	"repld/internal/redis/sentinel"
@@ -27,6 +28,9 @@ type groups struct {
 
 func newGroups(d *daemon) (g *groups, err error) {
 	c := d.config
+	if len(c.Groups) > 1 {
+		grid.Align()
+	}
 	g = &groups{of: d, notes: admit.NewNotes(d.logger, nil), ready: make(chan struct{})}
 	g.Groups, err = node.NewGroups(node.GroupsOptions{
 		Cluster: c.Cluster, Node: c.Node, Names: c.GroupNames(),

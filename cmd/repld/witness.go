@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/crew"
+	"repld/internal/base/grid"
 	"repld/internal/operate/config"
 )
 
@@ -34,6 +35,7 @@ One that is wrong or fails is logged and tried again; the others go on. SIGHUP s
 				return err
 			}
 			return a.live(own, func(ctx context.Context, p *program) error {
+				grid.Align()
 				newNotifier(p.log).send("READY=1")
 				crew.Keep(ctx, func() ([]string, <-chan struct{}) {
 					again := p.reread()

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/failover"
+	"repld/internal/base/grid"
 )
 
 // A token log whose majority is lost for good can decide nothing any more, not even who its voters are. A person then has one that is left begin a new log, a
@@ -151,7 +152,7 @@ const fetchEvery = 500 * time.Millisecond
 
 // fetch tells voters that are away and can be reached of the branch, until ctx ends.
 func (s *Store) fetch(ctx context.Context) {
-	t := time.NewTicker(fetchEvery)
+	t := grid.NewTicker(fetchEvery)
 	defer t.Stop()
 	said := map[string]string{}
 	for {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"repld/internal/base/grid"
 )
 
 // votersEvery is how often the leader compares the log's voters with the names that it was given.
@@ -14,7 +16,7 @@ const votersEvery = time.Second
 // keepVoters has the log's voters follow the names that all nodes are given, one at a time, while this voter leads: a node that was taken out of the configuration would be one more that has to
 // be alive, for a majority, and never is.
 func (s *Store) keepVoters(ctx context.Context) {
-	t := time.NewTicker(max(votersEvery, s.o.Election))
+	t := grid.NewTicker(max(votersEvery, s.o.Election))
 	defer t.Stop()
 	for {
 		select {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"repld/internal/base/grid"
 )
 
 // PauseGuard notices that this process stood still (SIGSTOP, a frozen VM, a starved host) by a goroutine that should tick often. After a
@@ -22,7 +24,7 @@ func NewPauseGuard(limit time.Duration) *PauseGuard {
 
 // Run ticks until ctx ends.
 func (g *PauseGuard) Run(ctx context.Context) error {
-	t := time.NewTicker(g.limit / 8)
+	t := grid.NewTicker(g.limit / 8)
 	defer t.Stop()
 	g.tick.Store(int64(time.Since(g.start)))
 	for {

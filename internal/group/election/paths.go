@@ -10,6 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/crew"
+	"repld/internal/base/grid"
 	"repld/internal/group/alarms"
 	"repld/internal/group/heartbeat"
 	"repld/replicate"
@@ -85,7 +86,7 @@ func (v *Voter) Route(ctx context.Context, board *alarms.Board) error {
 func (v *Voter) route(ctx context.Context, peer *replicate.Peer, board *alarms.Board) {
 	addrs := peer.Paths()
 	r := route{paths: make([]path, len(addrs))}
-	t := time.NewTicker(v.o.Interval)
+	t := grid.NewTicker(v.o.Interval)
 	defer t.Stop()
 	for now := failover.Mono(0); ctx.Err() == nil; {
 		select {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/grid"
 	"repld/internal/collection"
 	"repld/internal/group/clocks"
 	"repld/internal/group/store"
@@ -59,7 +60,7 @@ func (e *Expirer) Expired() uint64 { return e.expired.Load() }
 
 // Run deletes due keys while this node is active.
 func (e *Expirer) Run(ctx context.Context) error {
-	t := time.NewTicker(expireEvery)
+	t := grid.NewTicker(expireEvery)
 	defer t.Stop()
 	for n := 1; ; n++ {
 		select {

@@ -15,6 +15,7 @@ import (
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/base/grid"
 	"repld/internal/group/alarms"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
@@ -77,7 +78,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	}
 	w.work = make(chan struct{}, 1)
 	defer func() { w.work <- struct{}{} }() // once it is over
-	t := time.NewTicker(lookEvery)
+	t := grid.NewTicker(lookEvery)
 	defer t.Stop()
 	said := "" // not ten times a second
 	for first := true; ; first = false {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"repld/internal/base/grid"
 	"repld/wal"
 )
 
@@ -12,7 +13,7 @@ import (
 // is acked (R10).
 func Watchdog(ctx context.Context, log *wal.Log, limit time.Duration) error {
 	every := limit / 10
-	t := time.NewTicker(every)
+	t := grid.NewTicker(every)
 	defer t.Stop()
 	var seen time.Duration // how long the present write was seen to run; a process that stood still saw one tick of it
 	for {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/grid"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/group/writes"
@@ -65,7 +66,7 @@ func New(o Options) *Keeper { return &Keeper{o: o} }
 
 // Run looks after the sync set while this node is active.
 func (s *Keeper) Run(ctx context.Context) error {
-	t := time.NewTicker(min(s.o.ShrinkAfter/10, time.Second))
+	t := grid.NewTicker(min(s.o.ShrinkAfter/10, time.Second))
 	defer t.Stop()
 	for {
 		select {

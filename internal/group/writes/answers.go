@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/grid"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
@@ -111,7 +112,7 @@ const sweepEvery = 100 * time.Millisecond
 
 // sweep is Sequencer.Sweep.
 func (a *answers) sweep(ctx context.Context, limit time.Duration) {
-	t := time.NewTicker(sweepEvery)
+	t := grid.NewTicker(sweepEvery)
 	defer t.Stop()
 	bound := uint64(limit/sweepEvery) + 1
 	var late []waiter

@@ -5,7 +5,8 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
+
+	"repld/internal/base/grid"
 )
 
 // Group is one of which a Server tells.
@@ -49,7 +50,7 @@ func (s *Server) follow(ctx context.Context, g *Group) {
 		return
 	}
 	p := newPublisher(g.Name)
-	t := time.NewTicker(s.opts.Tick)
+	t := grid.NewTicker(s.opts.Tick)
 	defer t.Stop()
 	for {
 		changed := g.View.Changed()

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"repld/internal/base/grid"
 	"repld/internal/base/sockio"
 )
 
@@ -145,7 +146,7 @@ func (l *loop) read() {
 // answer is the goroutine that hears of the Backend, of who closes connections, and of time.
 func (l *loop) answer() {
 	closing := l.srv.ctx.Done()
-	tick := time.NewTicker(l.srv.tickEvery())
+	tick := grid.NewTicker(l.srv.tickEvery())
 	defer tick.Stop()
 	calls := sockio.NewBatch()
 	defer calls.Close()

@@ -1,0 +1,45 @@
+package grid
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// Tickers that were made at different times tick at multiples of their periods; one that is not read holds up no other, and nothing is left running.
+func TestTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var g grid
+		began := time.Now()
+		ticksAt := func(k Ticker, want time.Duration) {
+			t.Helper()
+			if at := (<-k.C).Sub(began); at != want {
+				t.Errorf("tick at %s, want %s", at, want)
+			}
+		}
+		g.align()
+		unread := g.newTicker(100)
+		time.Sleep(30 * time.Nanosecond)
+		a := g.newTicker(100)
+		time.Sleep(30 * time.Nanosecond)
+		b := g.newTicker(200)
+		ticksAt(a, 100)
+		ticksAt(a, 200)
+		ticksAt(b, 200)
+		unread.Stop()
+		unread.Stop()
+		ticksAt(a, 300)
+		a.Stop()
+		b.Stop()
+		time.Sleep(250 * time.Nanosecond)
+
+		a = g.newTicker(100) // of a period that nobody had any more
+		ticksAt(a, 600)
+		a.Stop()
+		time.Sleep(100 * time.Nanosecond)
+
+		a = new(grid).newTicker(300) // not aligned
+		ticksAt(a, 1000)
+		a.Stop()
+	})
+}
