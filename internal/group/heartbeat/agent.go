@@ -14,6 +14,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/crew"
+	"repld/internal/base/grid"
 )
 
 // Options configure an Agent. All but Interval, Timeout and Logger are required.
@@ -120,10 +121,11 @@ func (a *Agent) Poll(p failover.Poll, done func(peer string, v *failover.Vote)) 
 func (a *Agent) Serve(peer string, c net.Conn) {
 	lowDelay(c)
 	var in, out brief
+	var from requests
+	var to responses
 	for {
 		_ = c.SetReadDeadline(time.Now().Add(2 * a.o.Timeout))
-		var q Request
-		err := read(c, &q)
+		q, err := from.read(c)
 		if err != nil {
 			if gone(err) {
 				a.o.Lost(peer)
@@ -134,7 +136,7 @@ func (a *Agent) Serve(peer string, c net.Conn) {
 		r := a.o.Answer(peer, q)
 		r.Seq, r.Same = q.Seq, out.cut(&r.Beat)
 		_ = c.SetWriteDeadline(time.Now().Add(a.o.Timeout))
-		if err := write(c, r); err != nil {
+		if err := to.write(c, r); err != nil {
 			if gone(err) {
 				a.o.Lost(peer)
 			}
@@ -232,10 +234,11 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 		}
 		return err
 	}
-	t := time.NewTicker(o.Interval)
+	t := grid.NewTicker(o.Interval)
 	defer t.Stop()
 	var seq uint64
 	var out brief
+	var to requests
 	var poll *ask // taken, to be sent next
 	for {
 		seq++
@@ -248,7 +251,7 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 		p.sent[seq] = sentRequest{at: o.Clock(), poll: poll} // before it is sent: the lease counts from here
 		p.Unlock()
 		_ = c.SetWriteDeadline(time.Now().Add(o.Timeout))
-		if err := write(c, q); err != nil {
+		if err := to.write(c, q); err != nil {
 			return fail(fmt.Errorf("send heartbeat: %w", err))
 		}
 		poll = nil
@@ -269,10 +272,11 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 func (l *link) listen(c net.Conn, p *pending) error {
 	o := l.agent.o
 	var in brief
+	var from responses
 	for {
 		_ = c.SetReadDeadline(time.Now().Add(o.Timeout))
-		var r Response
-		if err := read(c, &r); err != nil {
+		r, err := from.read(c)
+		if err != nil {
 			return err
 		}
 		in.fill(&r.Beat, r.Same)

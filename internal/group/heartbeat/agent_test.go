@@ -157,8 +157,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte("\x02\x00\x00\x00{}"))
 	f.Add([]byte("\xff\xff\xff\xff{}"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var q Request
-		if err := read(&nonsense{b}, &q); err == nil && len(b) < 6 {
+		if _, err := new(requests).read(&nonsense{b}); err == nil && len(b) < 6 {
 			t.Errorf("%q was read", b)
 		}
 	})

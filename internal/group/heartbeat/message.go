@@ -1,18 +1,11 @@
 package heartbeat
 
 import (
-	"encoding/binary"
-	"encoding/json"
-	"fmt"
-	"io"
 	"time"
 
 	"repld/failover"
 	"repld/wal"
 )
-
-// maxMessage bounds one message in bytes.
-const maxMessage = 64 << 10
 
 // Request is a heartbeat, or with Poll a candidate's question.
 type Request struct {
@@ -64,30 +57,16 @@ func (f *brief) fill(b *failover.Beat, same bool) {
 	f.last = b.Members
 }
 
-func write(w io.Writer, v any) error {
-	body, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	if len(body) > maxMessage {
-		return fmt.Errorf("heartbeat of %d bytes is above the limit of %d", len(body), maxMessage)
-	}
-	_, err = w.Write(append(binary.LittleEndian.AppendUint32(nil, uint32(len(body))), body...))
-	return err
-}
+type (
+	requests  = codec[Request, *Request]
+	responses = codec[Response, *Response]
+)
 
-func read(r io.Reader, into any) error {
-	var h [4]byte
-	if _, err := io.ReadFull(r, h[:]); err != nil {
-		return err
-	}
-	n := binary.LittleEndian.Uint32(h[:])
-	if n > maxMessage {
-		return fmt.Errorf("heartbeat of %d bytes is above the limit of %d", n, maxMessage)
-	}
-	b := make([]byte, n)
-	if _, err := io.ReadFull(r, b); err != nil {
-		return err
-	}
-	return json.Unmarshal(b, into)
+func (q *Request) swap(c counters) counters  { return swap(&q.Seq, &q.Beat, c) }
+func (r *Response) swap(c counters) counters { return swap(&r.Seq, &r.Beat, c) }
+
+func swap(seq *uint64, b *failover.Beat, c counters) counters {
+	was := counters{*seq, b.No, uint64(b.At)}
+	*seq, b.No, b.At = c[0], c[1], int64(c[2])
+	return was
 }

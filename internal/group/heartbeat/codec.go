@@ -1,0 +1,156 @@
+package heartbeat
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+	"strconv"
+)
+
+// maxMessage bounds one message in bytes.
+const maxMessage = 64 << 10
+
+// counters are all that tells a message from the one before it while nothing happens: Seq, Beat.No and Beat.At.
+type counters [3]uint64
+
+// plain reports whether JSON has all of them, as digits alone: 0 is left out, and a time may be negative.
+func (c counters) plain() bool { return int64(c[0]) > 0 && int64(c[1]) > 0 && int64(c[2]) > 0 }
+
+// counterKeys stand before them. No text of JSON can hold one: it would have its quotes escaped.
+var counterKeys = [len(counters{})][]byte{[]byte(`{"seq":`), []byte(`,"no":`), []byte(`,"at":`)}
+
+// message is a *Request or a *Response.
+type message[M any] interface {
+	*M
+	// swap sets the counters, and returns what they were.
+	swap(counters) counters
+}
+
+// stencil is the JSON of a message around its counters; nil fits none.
+type stencil [][]byte
+
+// newStencil cuts the counters c out of body, which it keeps. An older program sends only some of them.
+func newStencil(body []byte, c counters) (s stencil) {
+	for i, key := range counterKeys {
+		at := bytes.Index(body, key)
+		if at < 0 {
+			return nil
+		}
+		at += len(key)
+		n, rest, ok := cutNumber(body[at:])
+		if !ok || n != c[i] {
+			return nil
+		}
+		s, body = append(s, body[:at]), rest
+	}
+	return append(s, body)
+}
+
+// fill appends the message with the counters c.
+func (s stencil) fill(to []byte, c counters) []byte {
+	for i, n := range c {
+		to = strconv.AppendUint(append(to, s[i]...), n, 10)
+	}
+	return append(to, s[len(c)]...)
+}
+
+// match returns the counters of body, if nothing else is different in it.
+func (s stencil) match(body []byte) (c counters, ok bool) {
+	if s == nil {
+		return c, false
+	}
+	for i := range c {
+		if body, ok = bytes.CutPrefix(body, s[i]); ok {
+			c[i], body, ok = cutNumber(body)
+		}
+		if !ok {
+			return c, false
+		}
+	}
+	return c, bytes.Equal(body, s[len(c)])
+}
+
+// cutNumber takes a number above 0 from the beginning of b.
+func cutNumber(b []byte) (n uint64, rest []byte, ok bool) {
+	end := 0
+	for end < len(b) && '0' <= b[end] && b[end] <= '9' {
+		end++
+	}
+	n, err := strconv.ParseUint(string(b[:end]), 10, 63)
+	return n, b[end:], err == nil && b[0] != '0'
+}
+
+// codec is one end of one direction of a connection. Most messages are the one before with other counters: those are copied, not encoded or decoded. So messages share their lists, which nobody
+// may change.
+type codec[M any, P message[M]] struct {
+	last, next M // last: without counters; next: here so that it need not be allocated
+	stencil    stencil
+	buf        []byte
+}
+
+func (c *codec[M, P]) write(w io.Writer, m M) error {
+	c.next, c.buf = m, append(c.buf[:0], 0, 0, 0, 0)
+	if n := P(&c.next).swap(counters{}); c.stencil != nil && n.plain() && reflect.DeepEqual(&c.next, &c.last) {
+		c.buf = c.stencil.fill(c.buf, n)
+	} else {
+		P(&c.next).swap(n)
+		body, err := json.Marshal(&c.next)
+		if err != nil {
+			return err
+		}
+		c.remember(body)
+		c.buf = append(c.buf, body...)
+	}
+	size := len(c.buf) - 4
+	if size > maxMessage {
+		return errTooLong(size)
+	}
+	binary.LittleEndian.PutUint32(c.buf, uint32(size))
+	_, err := w.Write(c.buf)
+	return err
+}
+
+func (c *codec[M, P]) read(r io.Reader) (m M, err error) {
+	if err := c.take(r, 4); err != nil {
+		return m, err
+	}
+	size := binary.LittleEndian.Uint32(c.buf)
+	if size > maxMessage {
+		return m, errTooLong(int(size))
+	}
+	if err := c.take(r, int(size)); err != nil {
+		return m, err
+	}
+	if n, ok := c.stencil.match(c.buf); ok {
+		c.next = c.last
+		P(&c.next).swap(n)
+		return c.next, nil
+	}
+	c.next = m // empty
+	if err := json.Unmarshal(c.buf, &c.next); err != nil {
+		return m, err
+	}
+	c.remember(bytes.Clone(c.buf))
+	return c.next, nil
+}
+
+// take reads n bytes into buf.
+func (c *codec[M, P]) take(r io.Reader, n int) error {
+	c.buf = slices.Grow(c.buf[:0], n)[:n]
+	_, err := io.ReadFull(r, c.buf)
+	return err
+}
+
+// remember makes next, whose JSON is body, the message before.
+func (c *codec[M, P]) remember(body []byte) {
+	c.last = c.next
+	c.stencil = newStencil(body, P(&c.last).swap(counters{}))
+}
+
+func errTooLong(size int) error {
+	return fmt.Errorf("heartbeat of %d bytes is above the limit of %d", size, maxMessage)
+}
