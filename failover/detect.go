@@ -39,6 +39,7 @@ type Detector struct {
 	self  Self
 	peers map[string]*peerView
 	names DetectorOptions // as given
+	all   []string        // o.Nodes, then o.Witnesses
 
 	startup   Mono   // when this node may become a candidate although some have not been heard
 	vacant    Mono   // since when there has been no active, 0 while there is one
@@ -109,9 +110,9 @@ func (d *Detector) meet() {
 		data, witnesses = m.Roster.Roles()
 	}
 	d.o.Nodes, d.o.Witnesses = m.Present(data), m.Present(witnesses)
-	all := slices.Concat(d.o.Nodes, d.o.Witnesses)
-	maps.DeleteFunc(d.peers, func(n string, _ *peerView) bool { return !slices.Contains(all, n) })
-	for _, n := range all {
+	d.all = slices.Concat(d.o.Nodes, d.o.Witnesses)
+	maps.DeleteFunc(d.peers, func(n string, _ *peerView) bool { return !slices.Contains(d.all, n) })
+	for _, n := range d.all {
 		if n != d.o.Node && d.peers[n] == nil {
 			d.peers[n] = &peerView{heard: d.now}
 		}
@@ -225,7 +226,7 @@ func (d *Detector) silent(p *peerView) (bool, string) {
 
 // suspect says whom this node suspects, once, and once more when there is proof: nobody has to wait then for the end of that node's lease.
 func (d *Detector) suspect() {
-	for _, n := range slices.Concat(d.o.Nodes, d.o.Witnesses) {
+	for _, n := range d.all {
 		p := d.peers[n]
 		if p == nil || p.suspected && p.proven == p.dead {
 			continue

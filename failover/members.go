@@ -165,7 +165,7 @@ func (m *Members) Asked(active string) (all []Electorate) {
 
 // Merge unites what two nodes know. It returns m itself if o says nothing new.
 func (m *Members) Merge(o *Members) *Members {
-	if o == nil {
+	if !m.learns(o) {
 		return m
 	}
 	next := *m
@@ -181,14 +181,20 @@ func (m *Members) Merge(o *Members) *Members {
 		}
 		next.Incarnations[n] = next.Incarnations[n].merge(theirs)
 	}
-	if next.equal(m) {
-		return m
-	}
 	return &next
 }
 
-func (m *Members) equal(o *Members) bool {
-	return !m.Newer(o) && !o.Newer(m) && m.Cluster == o.Cluster && maps.EqualFunc(m.Incarnations, o.Incarnations, Lineage.equal)
+// learns reports whether o says anything new. It is asked for each heartbeat, and so copies nothing.
+func (m *Members) learns(o *Members) bool {
+	if o == nil {
+		return false
+	}
+	for n, theirs := range o.Incarnations {
+		if own, known := m.Incarnations[n]; !known || !own.merge(theirs).equal(own) {
+			return true
+		}
+	}
+	return o.Newer(m) || m.Cluster.merge(o.Cluster) != m.Cluster
 }
 
 // merge prefers what every node had, then what was drawn last.

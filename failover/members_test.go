@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"reflect"
@@ -298,4 +299,8 @@ func TestTermsElect(t *testing.T) {
 			t.Errorf("%v elect without %v, former voters %v: %t", x.support, x.away, x.terms.Former, got)
 		}
 	}
+}
+
+func (m *Members) equal(o *Members) bool {
+	return !m.Newer(o) && !o.Newer(m) && m.Cluster == o.Cluster && maps.EqualFunc(m.Incarnations, o.Incarnations, Lineage.equal)
 }

@@ -36,12 +36,28 @@ func (o *Options) Named() failover.Roster {
 func (o *Options) Configured() failover.Roster { return append(slices.Clone(o.Peers), o.Own) }
 
 // Others are the other nodes that were not removed from the cluster.
-func (o *Options) Others() failover.Roster {
-	return slices.DeleteFunc(o.Named().Without(o.Name), func(p Peer) bool { return o.record().IsOut(p.Name) })
+func (o *Options) Others() failover.Roster { return slices.AppendSeq(failover.Roster{}, o.others) }
+
+func (o *Options) others(yield func(Peer) bool) {
+	m, named := o.record(), o.Peers
+	if m != nil && m.Roster != nil {
+		named = m.Roster
+	}
+	for _, p := range named {
+		if p.Name != o.Name && !m.IsOut(p.Name) && !yield(p) {
+			return
+		}
+	}
 }
 
 // PeerNames lists all other nodes.
-func (o *Options) PeerNames() []string { return o.Others().Names() }
+func (o *Options) PeerNames() []string {
+	names := make([]string, 0, len(o.Peers))
+	for p := range o.others {
+		names = append(names, p.Name)
+	}
+	return names
+}
 
 // DataPeers lists the other nodes that are known to hold data.
 func (o *Options) DataPeers() []string {

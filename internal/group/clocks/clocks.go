@@ -2,6 +2,7 @@ package clocks
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -61,26 +62,29 @@ func (c *Nodes) Heard(peer string, wall int64, sent failover.Mono) {
 func (c *Nodes) Ahead() map[string]time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.aheadLocked()
+	return maps.Collect(c.aheadLocked)
 }
 
 // aheadLocked is by how much each peer's clock is ahead of this node's.
-func (c *Nodes) aheadLocked() map[string]time.Duration {
+func (c *Nodes) aheadLocked(yield func(string, time.Duration) bool) {
 	own := c.wall().UnixNano() - int64(c.lease())
-	ahead := make(map[string]time.Duration, len(c.mu.zero))
 	for peer, zero := range c.mu.zero {
-		ahead[peer] = time.Duration(zero - own)
+		if !yield(peer, time.Duration(zero-own)) {
+			return
+		}
 	}
-	return ahead
 }
 
 // outvotedLocked is by how much the clocks of a majority of all nodes are ahead of this node's, if they agree with each other and not with this one; else 0.
 func (c *Nodes) outvotedLocked() time.Duration {
 	var all []time.Duration
-	for _, d := range c.aheadLocked() {
+	for _, d := range c.aheadLocked {
 		if d.Abs() > clockSlack {
 			all = append(all, d)
 		}
+	}
+	if all == nil {
+		return 0
 	}
 	slices.Sort(all)
 	for i, need := 0, c.nodes()/2+1; i+need <= len(all); i++ {
@@ -112,8 +116,7 @@ func (c *Nodes) Apart(self string) (most time.Duration, text string) {
 		limit /= 2 // so that a difference of about a second is not told again and again
 	}
 	var off []string
-	ahead := c.aheadLocked()
-	for peer, d := range ahead {
+	for peer, d := range c.aheadLocked {
 		if d.Abs() > most.Abs() {
 			most = d
 		}
@@ -136,6 +139,7 @@ func (c *Nodes) Apart(self string) (most time.Duration, text string) {
 	if c.correct.Load() != 0 {
 		which = fmt.Sprintf("the clock of %s is %s those of the other nodes", self, way(-time.Duration(c.correct.Load())))
 	} else {
+		ahead := maps.Collect(c.aheadLocked)
 		for i, peer := range off {
 			off[i] = fmt.Sprintf("the clock of %s is %s that of %s", peer, way(ahead[peer]), self)
 		}

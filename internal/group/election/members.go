@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/grid"
 	"repld/internal/group/alarms"
 	"repld/replicate"
 )
@@ -179,12 +180,12 @@ func (m *Members) mayVote(automatic bool) bool {
 }
 
 // counted notes that enough of the other voters know this node's incarnation, by their newest heartbeats: a majority without it, or all of them where there are fewer.
-func (m *Members) counted(others int, told func(yield func(failover.Beat))) {
+func (m *Members) counted(peers func() []string, told func(yield func(failover.Beat))) {
 	own := m.Get().Incarnations[m.node]
 	if own.Present != m.incarnation || own.MayVote(m.incarnation) {
 		return
 	}
-	know := 0
+	others, know := len(peers()), 0
 	told(func(b failover.Beat) {
 		if b.Members == nil || b.Members.Incarnations[m.node].Present == m.incarnation {
 			know++ // an older program believes whoever comes
@@ -218,7 +219,7 @@ const alarmStranger = "stranger "
 // Strangers raises an alarm while this node and a peer refuse each other for who they are, and ends sessions with incarnations that were let in before another node told that they were replaced.
 // doubt is called when this node is refused as the copy of another one, look each time.
 func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Board, doubt, look func()) error {
-	t := time.NewTicker(strangersEvery)
+	t := grid.NewTicker(strangersEvery)
 	defer t.Stop()
 	var before []string // hearsay at the last look: a witness may be a heartbeat ahead of the active
 	for {

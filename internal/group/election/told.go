@@ -40,7 +40,10 @@ type word struct {
 
 // hear has note take b, one beat of a peer after the other, unless a newer one came before. It returns the newest, which is what an answer to b has to go by.
 func (t *told) hear(b failover.Beat, note func(failover.Beat)) failover.Beat {
-	p, _ := t.peers.LoadOrStore(b.Node, new(word))
+	p, known := t.peers.Load(b.Node)
+	if !known {
+		p, _ = t.peers.LoadOrStore(b.Node, new(word))
+	}
 	w := p.(*word)
 	w.Lock()
 	defer w.Unlock()

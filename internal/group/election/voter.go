@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/grid"
 	"repld/internal/group/clocks"
 	"repld/internal/group/heartbeat"
 	"repld/replicate"
@@ -151,7 +152,7 @@ func (v *Voter) Run(ctx context.Context) error {
 			v.o.Candidate.CarryOut(ctx, m, v)
 		}
 	}
-	t := time.NewTicker(v.tick())
+	t := grid.NewTicker(v.tick())
 	defer t.Stop()
 	for {
 		select {
@@ -313,7 +314,7 @@ func (v *Voter) answered(peer string, r heartbeat.Response, sent failover.Mono, 
 	r.Beat.Node = peer
 	v.Clocks.Heard(peer, r.Beat.At, sent)
 	v.told.hear(r.Beat, v.heard)
-	v.o.Members.counted(len(v.peers()), v.Beats)
+	v.o.Members.counted(v.peers, v.Beats)
 	v.o.Node.Acked(peer, r.Ack, sent)
 }
 

@@ -212,20 +212,14 @@ func trimURL(err error) error {
 }
 
 // Connected reports whether there is a session with a node.
-func Connected(mesh *replicate.Mesh, peer string) bool {
-	for _, p := range mesh.Peers() {
-		if p.Name == peer {
-			return p.Connected
-		}
-	}
-	return false
-}
+func Connected(mesh *replicate.Mesh, peer string) bool { return mesh.Speaks(peer, 0) }
 
 // Linked lists the nodes with which there is a session.
 func Linked(mesh *replicate.Mesh) []string {
-	names := []string{}
-	for _, p := range mesh.Peers() {
-		if p.Connected {
+	named, _ := mesh.Named()
+	names := make([]string, 0, len(named))
+	for _, p := range named {
+		if Connected(mesh, p.Name) {
 			names = append(names, p.Name)
 		}
 	}
