@@ -118,7 +118,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 		Node: o.Name, Others: o.PeerNames, FS: o.FS, Aside: g.Path(store.DivergedDir), Log: g.Log, Applied: g.State.Applied, Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
 		Events: g.events, Peers: g.Peers, Group: g, Logger: g.logger,
 	})
-	g.Roster = peers.NewRoster(g.profile, g.Peers, g.o.Gossip)
+	g.Roster = peers.NewRoster(g.profile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) }, g.o.Gossip)
 	g.Gate = g.newGate()
 	if err := g.tie(node.Mesh); err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ import (
 func TestSentinelFollowsTheLease(t *testing.T) {
 	t.Parallel()
 	c, f := automatic(t, func(name string, o *Options) {
-		o.Reach = name + ":6379"
+		o.Reach, o.Sentinel.Announce = name+":6379", name+":26379"
 		o.Gossip = time.Second // so that its view of a majority is fresh for longer than the lease
 	})
 	c.start()

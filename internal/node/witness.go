@@ -193,7 +193,7 @@ func (w *Witness) openParts() (err error) {
 		w.roster.Bump()
 	})
 	w.peers = peers.New(w.mesh, o.DataPeers)
-	w.roster = peers.NewRoster(w.profile, w.peers, o.Gossip)
+	w.roster = peers.NewRoster(w.profile, w.peers, func(string) bool { return false }, o.Gossip)
 	if err := w.newVoter(); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/internal/base/crew"
+	"repld/internal/base/grid"
 	"repld/wal"
 )
 
@@ -43,11 +44,12 @@ type Heard struct {
 }
 
 // Roster is what this node knows of the roles of all nodes. It keeps one call open to each peer, which the peer answers as soon as its role changes:
-// news travel in half a round trip, and silence is noticed. Nothing here decides who may write: it is what clients are told.
+// news travel in half a round trip, and silence is noticed. Nothing here decides who may write: it is what clients are told. A node without a Sentinel API asks only those that it needs.
 type Roster struct {
 	self     func() Profile // without Version
 	ask      func(ctx context.Context, peer string, in rosterRequest, out *Profile) error
 	names    func() ([]string, <-chan struct{}) // of the peers
+	sendsTo  func(peer string) bool
 	interval time.Duration
 
 	mu struct {
@@ -59,8 +61,9 @@ type Roster struct {
 	}
 }
 
-func NewRoster(self func() Profile, p *Others, interval time.Duration) *Roster {
-	r := &Roster{self: self, names: p.Mesh.Names, interval: interval}
+// NewRoster makes one. sendsTo reports whether clients of this node would be sent to a peer, were that the active.
+func NewRoster(self func() Profile, p *Others, sendsTo func(peer string) bool, interval time.Duration) *Roster {
+	r := &Roster{self: self, names: p.Mesh.Names, sendsTo: sendsTo, interval: interval}
 	r.ask = func(ctx context.Context, peer string, in rosterRequest, out *Profile) error {
 		return p.Call(ctx, peer, PathRoster, in, out)
 	}
@@ -101,7 +104,7 @@ func (r *Roster) Answer(ctx context.Context, req rosterRequest) (Profile, error)
 	own, same := r.mu.own, r.mu.version == req.Seen
 	r.mu.Unlock()
 	if same {
-		late := time.NewTimer(r.interval)
+		late := grid.NewTicker(r.interval)
 		defer late.Stop()
 		select {
 		case <-own:
@@ -132,6 +135,11 @@ func (r *Roster) Run(ctx context.Context) error {
 func (r *Roster) listen(ctx context.Context, name string) {
 	var seen uint64
 	for ctx.Err() == nil {
+		if !r.needs(name) {
+			r.rest(ctx, name)
+			seen = 0 // to be answered at once
+			continue
+		}
 		asked := time.Now()
 		call, cancel := context.WithTimeout(ctx, r.interval+AskTimeout)
 		var m Profile
@@ -148,6 +156,32 @@ func (r *Roster) listen(ctx context.Context, name string) {
 		case <-ctx.Done():
 		}
 		wait.Stop()
+	}
+}
+
+// needs reports whether anybody here would look at what a peer says. Sentinel clients are told of all nodes; the others only have to find the active while this node is not it.
+func (r *Roster) needs(peer string) bool {
+	me := r.self()
+	return me.Sentinel != "" || !me.Open && r.sendsTo(peer)
+}
+
+// rest waits until a peer is needed. An active knows that before the next one opens, which fences it first.
+func (r *Roster) rest(ctx context.Context, peer string) {
+	t := grid.NewTicker(r.interval) // nobody tells when a name goes from a witness to a data node
+	defer t.Stop()
+	for {
+		r.mu.Lock()
+		own := r.mu.own // taken first: no change is missed
+		r.mu.Unlock()
+		if r.needs(peer) {
+			return
+		}
+		select {
+		case <-own:
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
