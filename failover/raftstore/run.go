@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/failover"
+	"repld/internal/base/grid"
 )
 
 // Run takes part in the token log until ctx ends: at once when this voter has done so before, otherwise when the others have told it how. It hands
@@ -76,7 +77,7 @@ func (s *Store) config() *raft.Config {
 func (s *Store) start(servers []raft.Server) error {
 	c := s.config()
 	log, snaps := raftLog{s.journal}, snapshots{s.journal}
-	trans := &transport{layer: s.layer.Load(), timeout: max(time.Second, 2*s.o.Election), leads: s.leads}
+	trans := &transport{layer: s.layer.Load(), timeout: max(time.Second, 2*s.o.Election), leads: s.leads, pace: &s.pace}
 	if servers != nil {
 		term := &termLast{raftLog: log}
 		err := raft.BootstrapCluster(c, log, term, snaps, trans, raft.Configuration{Servers: servers})
@@ -344,7 +345,7 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 // lead does the duties of the leader, while this voter is it, until ctx ends: leadership is kept off the active, so that losing the active costs no
 // election, and with voters that have no data of their own.
 func (s *Store) lead(ctx context.Context) {
-	t := time.NewTicker(max(s.o.Election/4, 10*time.Millisecond))
+	t := grid.NewTicker(max(s.o.Election/4, 10*time.Millisecond))
 	defer t.Stop()
 	var rest time.Time // after an attempt that failed
 	was := ""          // whom the tick before would have handed on to

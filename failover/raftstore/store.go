@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/failover"
+	"repld/internal/base/grid"
 )
 
 // errRetry: this voter could not answer, another one or the same one soon may. What was asked for may have happened all the same.
@@ -24,6 +25,7 @@ type Store struct {
 	o       Options
 	journal *journal
 	token   *token
+	pace    pace
 	layer   atomic.Pointer[layer]
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -62,6 +64,7 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{o: o, journal: j, token: newToken(o.OnFatal), turns: make(chan turn)}
+	s.pace.until = func() time.Duration { return grid.Until(o.Election / 12) }
 	s.layer.Store(newLayer(s.address(), s.open))
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	changed := make(chan struct{})
@@ -309,6 +312,7 @@ func (s *Store) verify(ctx context.Context, r *raft.Raft) error {
 	done := make(chan error, 1)
 	go func() {
 		defer s.life.asking.Done()
+		defer s.pace.urge()()
 		done <- r.VerifyLeader().Error()
 	}()
 	select {

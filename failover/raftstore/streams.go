@@ -125,7 +125,7 @@ func (l *layer) answer(w *wire) error {
 // deliver hands a request to raft; a mere heartbeat past those that wait for the disk.
 func (l *layer) deliver(rpc raft.RPC) {
 	a, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	if quick := l.heartbeat.Load(); quick != nil && ok && len(a.Entries) == 0 && a.PrevLogEntry == 0 && a.LeaderCommitIndex == 0 {
+	if quick := l.heartbeat.Load(); quick != nil && ok && isHeartbeat(a) {
 		(*quick)(rpc)
 		return
 	}

@@ -28,6 +28,7 @@ type transport struct {
 	*layer
 	timeout time.Duration          // of an answer
 	leads   func(term uint64) bool // whether this voter is the leader of the term, and not closing
+	pace    *pace                  // nil: none
 	kept    sync.Map               // address → chan *wire, of capacity maxPool
 }
 
@@ -159,6 +160,9 @@ const deliverAgain = 25 * time.Millisecond
 
 // AppendEntries implements raft.Transport. It goes on until it has an answer, or this voter leads no more.
 func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if t.pace != nil && isHeartbeat(args) {
+		t.pace.hold()
+	}
 	for {
 		err := t.ask(to, kindAppend, args, nil, resp)
 		if err == nil || !t.leads(args.Term) {
