@@ -47,7 +47,8 @@ func (e *Engine) open() {
 	e.patterns(text)
 	text.RawSetString("byte", l.NewFunction(stringByte))
 	text.RawSetString("dump", lua.LNil)
-	text.RawSetString("__metatable", e.shut) // it is the metatable of strings, too
+	text.RawSetString("__index", lua.LNil) // the interpreter has made it the metatable of strings, which would show it unguarded
+	l.SetMetatable(lua.LString(""), e.guard(text))
 	library("string", text)
 	tables := all.RawGetString(lua.TabLibName).(*lua.LTable)
 	tables.RawSetString("concat", l.NewFunction(concat))

@@ -119,7 +119,7 @@ func TestNothingStays(t *testing.T) {
 	for _, text := range []string{
 		"x = 1", "rawset(_G, 'x', 1)", "rawset(redis, 'call', 1)", "setmetatable(redis, {})", "setmetatable(_G, {__index={x=1}})", "getmetatable(_G).__index = {}", "getmetatable('').__index = {}",
 		"getmetatable(redis).__index.call = 1", "string.upper = nil", "cjson.encode_max_depth(1)", "redis.setresp(3)", "string.byte = 1", "table.concat = nil",
-		"table.insert(_G, 1)", "table.insert(redis, 1)", "getmetatable(0).x = 1", "KEYS = nil", "KEYS[1] = 1",
+		"table.insert(_G, 1)", "table.insert(redis, 1)", "getmetatable(0).x = 1", "string.__index.upper = nil", "('').__index.upper = nil", "KEYS = nil", "KEYS[1] = 1",
 	} {
 		run(text)
 		if after := run("local x = nil " + look); after != before {
