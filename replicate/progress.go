@@ -27,16 +27,6 @@ type History interface {
 	PositionAt(lsn wal.LSN) (wal.Position, error)
 }
 
-// Forgot reports whether a standby's log ends in a record of epoch that h, the log of that epoch's active, does not have. Only the active writes in its epoch, and a process that starts
-// begins a new one: so the active was set back together with its memory, and the standby may hold the only copy of what was acked since.
-func Forgot(h History, epoch wal.Epoch, standby wal.Position) bool {
-	if standby.Epoch != epoch {
-		return false
-	}
-	at, err := h.PositionAt(standby.LSN)
-	return err == nil && at != standby
-}
-
 // Op is what Progress wants done next.
 type Op string
 
@@ -91,6 +81,7 @@ type Progress struct {
 	low, high wal.LSN
 	asked     wal.LSN
 	begun     *wal.Position
+	astray    wal.Epoch // that the standby's log ends in, if that end is not in ours
 	// Streaming: sent and durable are ends of what was sent and acked.
 	sent    wal.Position
 	durable wal.LSN
@@ -126,11 +117,20 @@ func (p *Progress) Join(start, end wal.Position) (Action, error) {
 	case at == end:
 		return p.begin(end), nil
 	}
+	p.astray = end.Epoch
 	p.low, p.high = max(start.LSN, own.LSN), min(end.LSN, p.h.End().LSN)
 	if p.low == 0 { // every log begins at the zero position
 		p.known = true
 	}
 	return p.step()
+}
+
+// Forgot reports whether next, if it is carried out, takes records from the standby that this very active of epoch wrote. A process that starts begins a new epoch, so it was set back
+// together with its memory, and the standby may hold the only copy of what was acked since.
+//
+// The number of the epoch is no proof: a promotion on an older disk may use it again. That the logs share a record of it is one, and that the standby has acked in it.
+func (p *Progress) Forgot(next Action, epoch wal.Epoch, acked bool) bool {
+	return p.astray == epoch && (acked || next.Op == OpBegin && next.From.Epoch == epoch)
 }
 
 // Probed takes the standby's answer: its greatest frame end at or below the LSN asked for, or not ok when its log does

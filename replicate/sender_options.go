@@ -36,7 +36,7 @@ type SenderOptions struct {
 	OnRegress func(standby string, r Regress)
 	// OnStale is called when a peer says that it knows a newer epoch: this node is to step down (R15). It must not block.
 	OnStale func(e wal.Epoch, holder string)
-	// OnSetBack is called when a standby shows that this node has lost records of its own epoch (Forgot): it is to commit nothing more, and its log is not to count (R11).
+	// OnSetBack is called when a standby shows that this node has lost records of its own epoch (Progress.Forgot): it is to commit nothing more, and its log is not to count (R11).
 	OnSetBack func(why error)
 
 	// Heartbeat is the interval between heartbeats (default 100 ms).

@@ -13,6 +13,11 @@ import (
 func (st *served) serve() error {
 	act, err := st.advance(func(p *Progress) (Action, error) { return p.Join(st.hello.Start, st.hello.End) })
 	for err == nil {
+		if st.forgot(act) {
+			err = fmt.Errorf("%s has the log up to %v, which %s wrote and has no more: its machine was set back", st.peer.Node, st.hello.End, st.o.Node)
+			st.o.OnSetBack(err)
+			return st.refuse(CodeNotServing, err.Error())
+		}
 		switch act.Op {
 		case OpProbe:
 			act, err = st.probe(act.LSN)
@@ -25,6 +30,17 @@ func (st *served) serve() error {
 		}
 	}
 	return err
+}
+
+// forgot is Progress.Forgot for a standby that follows. It holds only while the stream's epoch lasts: what an earlier life sent and did not sync is rightly gone in the next one, which
+// may have begun while MayServe waited.
+func (st *served) forgot(next Action) bool {
+	if st.standby == nil {
+		return false
+	}
+	st.standby.mu.Lock()
+	defer st.standby.mu.Unlock()
+	return st.progress.Forgot(next, st.epoch, st.standby.acked > 0) && st.o.Fence.Epoch() == st.epoch
 }
 
 // advance gives an event to the progress machine.

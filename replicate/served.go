@@ -167,11 +167,6 @@ func (st *served) may() error {
 	if err := st.o.MayServe(h.Purpose); err != nil {
 		return st.refuse(CodeNotServing, err.Error())
 	}
-	if h.Purpose == Follow && Forgot(st.o.Log, st.epoch, h.End) {
-		err := fmt.Errorf("%s has the log up to %v, which %s wrote and has no more: its machine was set back", h.Node, h.End, st.o.Node)
-		st.o.OnSetBack(err)
-		return st.refuse(CodeNotServing, err.Error())
-	}
 	return nil
 }
 

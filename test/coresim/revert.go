@@ -108,9 +108,10 @@ func (n *node) connected() func() bool {
 	return func() bool { return n.reverts == reverts }
 }
 
-// findsItselfSetBack is the check of replicate's served.may, and group.setBack.
-func (p *proc) findsItselfSetBack(h hello) bool {
-	if h.purpose != replicate.Follow || !replicate.Forgot(p.log(), p.fence.Epoch(), h.end) || p.s.mutant(ServeSetBack) {
+// findsItselfSetBack is the check of replicate's served.serve, and group.setBack.
+func (sv *served) findsItselfSetBack(next replicate.Action) bool {
+	p, h := sv.p, sv.hello
+	if sv.standby == nil || !sv.progress.Forgot(next, sv.epoch, sv.standby.acked > 0) || p.s.mutant(ServeSetBack) {
 		return false
 	}
 	if p.n.reverts == 0 && !p.s.copies {

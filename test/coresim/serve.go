@@ -46,10 +46,6 @@ func (p *proc) acceptStream(t *stream, h hello) {
 		sv.refuse("not serving")
 		return
 	}
-	if p.findsItselfSetBack(h) {
-		sv.end()
-		return
-	}
 	sv.syncTold = p.sync.Version
 	end := p.log().End().LSN
 	if h.purpose == replicate.Follow {
@@ -128,6 +124,10 @@ func (sv *served) fenced() bool {
 func (sv *served) act(a replicate.Action, err error) {
 	if err != nil {
 		sv.p.s.say(sv.p.n, "stream to %s: %v", sv.peer.name, err)
+		sv.end()
+		return
+	}
+	if sv.findsItselfSetBack(a) {
 		sv.end()
 		return
 	}

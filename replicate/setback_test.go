@@ -1,0 +1,54 @@
+package replicate
+
+import (
+	"sync/atomic"
+	"testing"
+
+	"repld/wal"
+)
+
+// R1: an active takes itself for set back when a standby has records that it wrote itself, and for nothing that only looks so.
+func TestSetBack(t *testing.T) {
+	for name, x := range map[string]struct {
+		shared    int  // records of epoch 1 that both have
+		nextEpoch bool // a begins epoch 2 while the hello waits
+		setBack   bool
+	}{
+		"the logs part within the epoch":            {shared: 3, setBack: true},
+		"the number of the epoch is used again":     {},
+		"an earlier life sent what it did not sync": {shared: 3, nextEpoch: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var setBack atomic.Bool
+			asked, answer := make(chan struct{}, 1), make(chan struct{})
+			_, a, b := pair(t, func(_ string, s *SenderOptions, _ *ReceiverOptions) {
+				s.OnSetBack = func(error) { setBack.Store(true) }
+				s.MayServe = func(Purpose) error {
+					select {
+					case asked <- struct{}{}:
+					default:
+					}
+					<-answer
+					return nil
+				}
+			})
+			a.extend(1, x.shared, "both")
+			b.extend(1, x.shared, "both")
+			b.extend(1, 5, "only b")
+			must(t, a.fence.Observe(1, "a", set(1, 1, "b")))
+			b.keepFollowing("a", nil)
+			<-asked
+			epoch := wal.Epoch(1)
+			if x.nextEpoch {
+				epoch++
+			}
+			a.activate(epoch, set(2, 1, "b"))
+			last := a.write(1)
+			close(answer)
+			eventually(t, "b to follow, or a to end", func() bool { return setBack.Load() || a.commit() == last })
+			if setBack.Load() != x.setBack {
+				t.Errorf("set back: %v", !x.setBack)
+			}
+		})
+	}
+}
