@@ -81,6 +81,11 @@ func (c *Changes) outlookWithout(ctx context.Context, req admin.RemoveRequest, r
 	gone := func(n string) bool { return n == req.Node }
 	p.Nodes, p.Witnesses = slices.DeleteFunc(slices.Clone(p.Nodes), gone), slices.DeleteFunc(slices.Clone(p.Witnesses), gone)
 	p.Answers = slices.DeleteFunc(slices.Clone(p.Answers), func(x failover.Answer) bool { return gone(x.Node) })
+	if p.Members != nil { // as they are once everybody has heard of the change
+		terms := *p.Members
+		terms.Voters, terms.Former = slices.DeleteFunc(slices.Clone(terms.Voters), gone), nil
+		p.Members = &terms
+	}
 	p.Token.Sync = r.Sync
 	loosens := c.Shrinks(req.Node) && !c.Shrinks("")
 	for n, s := range p.Stands {
