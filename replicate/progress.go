@@ -128,7 +128,7 @@ func (p *Progress) Join(start, end wal.Position) (Action, error) {
 // Forgot reports whether next, if it is carried out, takes records from the standby that this very active of epoch wrote. A process that starts begins a new epoch, so it was set back
 // together with its memory, and the standby may hold the only copy of what was acked since.
 //
-// The number of the epoch is no proof: a promotion on an older disk may use it again. That the logs share a record of it is one, and that the standby has acked in it.
+// The number of the epoch is no proof: a promotion on an older disk may use it again. That the logs share a record of it is one, and that the standby had acked in it before it joined.
 func (p *Progress) Forgot(next Action, epoch wal.Epoch, acked bool) bool {
 	return p.astray == epoch && (acked || next.Op == OpBegin && next.From.Epoch == epoch)
 }

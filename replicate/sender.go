@@ -181,6 +181,7 @@ func (s *Sender) follows(st *served) *standby {
 		}
 		b.incarnation, b.acked, b.regressed = st.peer.Incarnation, 0, 0
 	}
+	st.hadAcked = b.acked > 0
 	return b
 }
 

@@ -35,12 +35,7 @@ func (st *served) serve() error {
 // forgot is Progress.Forgot for a standby that follows. It holds only while the stream's epoch lasts: what an earlier life sent and did not sync is rightly gone in the next one, which
 // may have begun while MayServe waited.
 func (st *served) forgot(next Action) bool {
-	if st.standby == nil {
-		return false
-	}
-	st.standby.mu.Lock()
-	defer st.standby.mu.Unlock()
-	return st.progress.Forgot(next, st.epoch, st.standby.acked > 0) && st.o.Fence.Epoch() == st.epoch
+	return st.standby != nil && st.progress.Forgot(next, st.epoch, st.hadAcked) && st.o.Fence.Epoch() == st.epoch
 }
 
 // advance gives an event to the progress machine.

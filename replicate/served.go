@@ -26,9 +26,10 @@ type served struct {
 	began time.Time
 
 	// set by run before the reading goroutine starts, fixed afterwards
-	hello   hello
-	epoch   wal.Epoch
-	standby *standby // nil when fast-forwarding
+	hello    hello
+	epoch    wal.Epoch
+	standby  *standby // nil when fast-forwarding
+	hadAcked bool     // the standby, in this epoch, before this stream
 
 	// writing goroutine
 	w        *msgWriter

@@ -10,8 +10,8 @@ import (
 // R1: an active takes itself for set back when a standby has records that it wrote itself, and for nothing that only looks so.
 func TestSetBack(t *testing.T) {
 	for name, x := range map[string]struct {
-		shared    int  // records of epoch 1 that both have
-		nextEpoch bool // a begins epoch 2 while the hello waits
+		shared    int  // records of epoch 2 that both have
+		nextEpoch bool // a begins epoch 3 while the hello waits
 		setBack   bool
 	}{
 		"the logs part within the epoch":            {shared: 3, setBack: true},
@@ -32,13 +32,15 @@ func TestSetBack(t *testing.T) {
 					return nil
 				}
 			})
-			a.extend(1, x.shared, "both")
-			b.extend(1, x.shared, "both")
-			b.extend(1, 5, "only b")
-			must(t, a.fence.Observe(1, "a", set(1, 1, "b")))
+			for _, n := range []*testNode{a, b} {
+				n.extend(1, 3, "both")
+				n.extend(2, x.shared, "both")
+			}
+			b.extend(2, 5, "only b")
+			must(t, a.fence.Observe(2, "a", set(1, 1, "b")))
 			b.keepFollowing("a", nil)
 			<-asked
-			epoch := wal.Epoch(1)
+			epoch := wal.Epoch(2)
 			if x.nextEpoch {
 				epoch++
 			}

@@ -111,7 +111,7 @@ func (n *node) connected() func() bool {
 // findsItselfSetBack is the check of replicate's served.serve, and group.setBack.
 func (sv *served) findsItselfSetBack(next replicate.Action) bool {
 	p, h := sv.p, sv.hello
-	if sv.standby == nil || !sv.progress.Forgot(next, sv.epoch, sv.standby.acked > 0) || p.s.mutant(ServeSetBack) {
+	if sv.standby == nil || !sv.progress.Forgot(next, sv.epoch, sv.hadAcked) || p.s.mutant(ServeSetBack) {
 		return false
 	}
 	if p.n.reverts == 0 && !p.s.copies {

@@ -24,6 +24,7 @@ type served struct {
 	hello    hello
 	epoch    wal.Epoch
 	standby  *standby // nil for a fast-forward
+	hadAcked bool
 	progress *replicate.Progress
 
 	told     wal.LSN
@@ -84,6 +85,7 @@ func (sv *served) join() {
 		}
 		b.incarnation, b.acked, b.regressed = sv.hello.incarnation, 0, 0
 	}
+	sv.hadAcked = b.acked > 0
 }
 
 func (sv *served) send(msg any) { sv.t.send(senderEnd, msg) }
