@@ -36,7 +36,7 @@ func newWorld(t *testing.T, seed uint64, databases int) *world {
 	w.history = map[wal.Position]model{{}: newModel(databases)}
 	w.s = w.open(w.fs)
 	w.q = w.s.NewSequencer()
-	w.q.few = 8
+	w.q.few, w.q.sieve.Least = 8, 16
 	return w
 }
 

@@ -19,6 +19,7 @@ type Sequencer struct {
 	s       *Store
 	over    overlay
 	recent  *cache.Recent
+	sieve   cache.Sieve
 	keys    [layout.Spaces]int64 // numbers of keys after the newest record in flight
 	places  layout.Places        // of the databases after it
 	next    ID                   // that the next collection gets, after it
@@ -45,7 +46,7 @@ const (
 func (s *Store) NewSequencer() *Sequencer {
 	q := &Sequencer{s: s, over: newOverlay(), recent: cache.NewRecent(min(s.o.CacheBytes/recentShare, maxRecentBytes)), keys: s.counts(), places: *s.places.Load(), next: ID(s.next.Load()), two: s.two.Load(), wasted: s.two.Load(), few: emptiedKeys,
 		expiring: expiryIndex{index: layout.RowExpiry}, expiringOthers: expiryIndex{index: layout.RowOtherExpiry}, expiringFields: expiryIndex{index: layout.RowFieldExpiry}, expiringResults: expiryIndex{index: layout.RowOnceExpiry}}
-	q.txn.q = q
+	q.txn.q, q.sieve = q, cache.Sieve{Least: sieveLeast, Limit: s.o.CacheBytes / sieveShare}
 	return q
 }
 
@@ -62,6 +63,7 @@ func (q *Sequencer) Begin(now time.Time) *Txn {
 		panic("kv: Begin while another record is being evaluated")
 	}
 	t.begin(now)
+	q.tendSieve()
 	return t
 }
 

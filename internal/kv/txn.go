@@ -200,6 +200,9 @@ func (t *Txn) base(row []byte, h cache.Hash, value bool) (Entry, bool, error) {
 		return Entry{}, false, t.fail(err)
 	}
 	defer t.q.s.gate.leave()
+	if t.q.sieve.Lacks(h) {
+		return Entry{}, false, nil
+	}
 	in, key := layout.SplitKeyRow(row)
 	if value {
 		if e, known := t.q.s.reads.Get(in, key, t.value[:0]); known {
@@ -218,6 +221,7 @@ func (t *Txn) base(row []byte, h cache.Hash, value bool) (Entry, bool, error) {
 	}
 	t.q.recent.Note(h, closer != nil, e)
 	if closer == nil {
+		t.q.sieve.Missed()
 		return Entry{}, false, nil
 	}
 	if value {

@@ -58,6 +58,7 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 	t.payload.MoveFieldExpiry(k, was.Fields, e.Fields)
 	if !present {
 		t.count(s, 1)
+		t.q.sieve.Add(h)
 	}
 	t.change(change{row: k, hash: h, entry: e})
 	return nil

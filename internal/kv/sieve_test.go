@@ -1,0 +1,62 @@
+package kv
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"testing"
+
+	"repld/internal/kv/cache"
+	"repld/wal"
+)
+
+// The sieve hides no key, whether that was in Pebble, staged or in flight when a walk began, or came later; and it does spare the look for most others.
+func TestSieve(t *testing.T) {
+	s := openTest(t, Options{})
+	q, log, rng := s.NewSequencer(), chain{t: t}, rand.New(rand.NewPCG(1, 2))
+	q.sieve.Least, q.recent = 64, cache.NewRecent(0) // which would know them all
+	type name struct{ db, n int }
+	there, flying, asked, spared := map[name]bool{}, []*wal.Frame(nil), 0, 0
+	for step := range 20_000 {
+		k := name{rng.IntN(2), step/20 + rng.IntN(100)}
+		key, x := fmt.Append(nil, k.n), q.Begin(t0)
+		x.Use(k.db)
+		if !there[k] {
+			if asked++; q.sieve.Lacks(q.recent.Hash(x.of(key))) {
+				spared++
+			}
+		}
+		found, err := x.Exists(key)
+		if err != nil || found != there[k] {
+			t.Fatalf("step %d: %v is there: %v, %v", step, k, found, err)
+		}
+		if _, err = x.Exists(fmt.Append(nil, "never", step)); err == nil && found {
+			_, err = x.Delete(key)
+		} else if err == nil {
+			err = x.Set(key, key, 0)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		there[k] = !found
+		flying = append(flying, log.frame(x.Kind(), bytes.Clone(x.Effects())))
+		x.Commit(log.end.LSN)
+		if rng.IntN(30) == 0 {
+			if err := s.Apply(flying); err != nil {
+				t.Fatal(err)
+			}
+			q.Applied(log.end.LSN)
+			flying = nil
+		}
+		runtime.Gosched() // for the walk
+		if step%100 == 0 {
+			for range len(there) {
+				q.sieve.Missed()
+			}
+		}
+	}
+	if spared == 0 {
+		t.Errorf("of %d keys that were not there the sieve knew none", asked)
+	}
+}
