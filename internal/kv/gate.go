@@ -26,9 +26,6 @@ func (g *gate) enter() bool {
 	return true
 }
 
-// closed tells a user that takes long that somebody waits for it to leave.
-func (g *gate) closed() bool { return g.state.Load() >= gateClosed }
-
 func (g *gate) leave() {
 	if g.state.Add(-1) == gateClosed {
 		select {

@@ -23,7 +23,7 @@ type Options struct {
 	// Dir is the state's directory, created if missing. Required.
 	Dir string
 	// CacheBytes is for what was read: five sixths of it for keys, the rest for blocks of files; default 64 MiB. The blocks give way while more than two memtables exist, so
-	// that together they take CacheBytes + 2 MemTableBytes. A Sequencer takes a quarter of it on top, at most 14 MiB.
+	// that together they take CacheBytes + 2 MemTableBytes. A Sequencer takes a quarter of it on top, at most 14 MiB, and up to a sixteenth for its sieve.
 	CacheBytes int64
 	// OpenFiles is how many files may be open at a time, 74 at least; default 2048, which is more than level 0 has at its deepest.
 	OpenFiles int

@@ -1,7 +1,7 @@
 package kv
 
 import (
-	"errors"
+	"bytes"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -10,10 +10,10 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// The sieve has room for so many keys at least, and takes this part of CacheBytes at most, beside the cache.
+// The sieve has room for so many keys at least, and a filter of it takes this part of CacheBytes at most.
 const (
 	sieveLeast = 256 << 10
-	sieveShare = 16
+	sieveShare = 32
 )
 
 // tendSieve is called when a record begins, before it has changed anything.
@@ -26,28 +26,36 @@ func (q *Sequencer) tendSieve() {
 }
 
 // walkKeys tells of every key that is applied. Writes go on meanwhile.
-func (q *Sequencer) walkKeys(found func(cache.Hash)) error {
-	s := q.s
-	if err := s.enter(); err != nil {
-		return err
-	}
-	defer s.gate.leave()
+func (q *Sequencer) walkKeys(found func(cache.Hash)) (err error) {
 	defer procs.Busy()()
-	if err := s.settle(); err != nil {
-		return err
-	}
-	it, err := s.db.NewIter(nil)
-	if err != nil {
-		return err
-	}
+	err = q.s.settle()
 	for _, class := range []layout.Row{layout.RowKey, layout.RowOtherKey} {
-		it.SetOptions(&pebble.IterOptions{LowerBound: []byte{byte(class)}, UpperBound: []byte{byte(class) + 1}})
-		for ok := it.First(); ok && err == nil; ok = it.Next() {
-			if found(q.recent.Hash(it.Key())); s.gate.closed() {
-				err = ErrClosed
-			}
+		for from := []byte{byte(class)}; from != nil && err == nil; {
+			from, err = q.walkSome(from, []byte{byte(class) + 1}, found)
 		}
-		err = errors.Join(err, it.Error())
 	}
-	return errors.Join(err, it.Close())
+	return err
+}
+
+// walkedAtOnce is for how many keys a walk keeps the state from being closed, and its old files from going.
+const walkedAtOnce = 4096
+
+// walkSome returns where to go on, nil at the end.
+func (q *Sequencer) walkSome(from, to []byte, found func(cache.Hash)) (next []byte, err error) {
+	if err := q.s.enter(); err != nil {
+		return nil, err
+	}
+	defer q.s.gate.leave()
+	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
+	if err != nil {
+		return nil, err
+	}
+	ok := it.First()
+	for n := 0; ok && n < walkedAtOnce; n, ok = n+1, it.Next() {
+		found(q.recent.Hash(it.Key()))
+	}
+	if ok {
+		next = bytes.Clone(it.Key())
+	}
+	return next, it.Close()
 }

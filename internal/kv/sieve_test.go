@@ -60,3 +60,32 @@ func TestSieve(t *testing.T) {
 		t.Errorf("of %d keys that were not there the sieve knew none", asked)
 	}
 }
+
+// A walk finds more keys than it takes at once, and one that fails leaves no filter.
+func TestSieveWalk(t *testing.T) {
+	s := openTest(t, Options{})
+	c := &clerk{chain{t: t}, s, s.NewSequencer()}
+	const keys = 2*walkedAtOnce + 1
+	c.do(func(x *Txn) (err error) {
+		for i := 0; i < keys && err == nil; i++ {
+			err = x.Set(fmt.Append(nil, i), nil, 0)
+		}
+		return err
+	})
+	found := map[cache.Hash]bool{}
+	if err := c.q.walkKeys(func(h cache.Hash) { found[h] = true }); err != nil || len(found) != keys {
+		t.Fatalf("%d of %d keys: %v", len(found), keys, err)
+	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	sieve := cache.Sieve{Least: 64, Limit: 1 << 10}
+	for sieve.Tend(0, c.q.walkKeys); sieve.Due(); runtime.Gosched() {
+		sieve.Tend(0, c.q.walkKeys)
+	}
+	for h := range found {
+		if sieve.Lacks(h) {
+			t.Fatal("the filter of a walk that failed hides a key")
+		}
+	}
+}

@@ -1,5 +1,7 @@
 package cache
 
+import "sync/atomic"
+
 // Sieve tells of most keys that are not there that they are not. A job queue asks for half a dozen such keys with each job, and a new session is one, and Pebble looks into every level for it.
 //
 // It is a Bloom filter whose invariant is that every key which is there has been added. Keys that go stay in it, so it is made anew once it has let enough absent keys through to pay for a walk
@@ -7,12 +9,12 @@ package cache
 // Only the Sequencer may use it.
 type Sieve struct {
 	Least int64 // keys that a filter has room for
-	Limit int64 // bytes of a filter
+	Limit int64 // bytes of a filter; there are two during a walk
 
-	now    filter      // nil: there is none yet
-	next   filter      // what has come since the walk began; nil: none goes on
-	walked chan filter // what that found; nil if it failed
-	missed int64       // absent keys that were let through since the last walk began
+	now    filter     // nil: there is none yet
+	next   filter     // that a walk fills; nil: none goes on
+	walked chan error // its end
+	missed int64      // absent keys that were let through since the last walk began
 }
 
 // filter has four bits of one word for a key. With four keys a word it lets one absent key of 200 through.
@@ -27,7 +29,7 @@ func (f filter) of(h Hash) (word *uint64, bits uint64) {
 func (f filter) add(h Hash) {
 	if f != nil {
 		word, bits := f.of(h)
-		*word |= bits
+		atomic.OrUint64(word, bits)
 	}
 }
 
@@ -67,25 +69,20 @@ func (s *Sieve) Tend(keys int64, walk func(found func(Hash)) error) (begun bool)
 		s.now = nil // too many for it
 		return false
 	}
-	walked := make(chan filter, 1)
-	s.next, s.walked = make(filter, words), walked
-	go func() {
-		found := make(filter, words)
-		if walk(found.add) != nil {
-			found = nil
-		}
-		walked <- found
-	}()
+	next, walked := make(filter, words), make(chan error, 1)
+	s.next, s.walked = next, walked
+	go func() { walked <- walk(next.add) }()
 	return true
 }
 
+// finish takes the new filter if its walk has ended well. A failure is the state's to report, whose files it is about.
 func (s *Sieve) finish() {
 	select {
-	case found := <-s.walked:
-		for i := range found {
-			found[i] |= s.next[i]
+	case err := <-s.walked:
+		if err == nil {
+			s.now = s.next
 		}
-		s.now, s.next = found, nil
+		s.next = nil
 	default:
 	}
 }
