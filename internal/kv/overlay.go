@@ -1,6 +1,8 @@
 package kv
 
 import (
+	"slices"
+
 	"github.com/RaduBerinde/btreemap"
 
 	"repld/wal"
@@ -8,10 +10,10 @@ import (
 
 // flight is one record in flight.
 type flight struct {
-	lsn     wal.LSN
-	buf     []byte // its payload, which the entries of the overlay point into
-	touched []*pending
-	rows    [][]byte // of collections
+	lsn  wal.LSN
+	buf  []byte   // its payload, which the entries of the overlay point into
+	keys int      // how many of overlay.touched are its
+	rows [][]byte // of collections
 }
 
 // overlay is the effects of the records that are in the log but perhaps not yet in Pebble. Keys that it does not hold are
@@ -21,6 +23,8 @@ type overlay struct {
 	rows    *rowTree // of collections
 	flights []flight // in LSN order, from head
 	head    int
+	touched []*pending // by each of the flights in turn, from spent
+	spent   int
 	cleared wal.LSN // the newest Clear in flight, 0 = none
 	last    wal.LSN
 	once    onceOverlay
@@ -28,7 +32,6 @@ type overlay struct {
 	bufs  [][]byte   // payload buffers to use again
 	spare int        // bytes of them
 	pends []*pending // entries to use again
-	lists [][]*pending
 }
 
 const (
@@ -68,10 +71,7 @@ func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, r
 		o.void()
 		o.cleared = lsn
 	}
-	f := flight{lsn: lsn, buf: buf}
-	if n := len(o.lists); n > 0 {
-		f.touched, o.lists = o.lists[n-1], o.lists[:n-1]
-	}
+	f := flight{lsn: lsn, buf: buf, keys: len(changes)}
 	for i := range changes {
 		c := &changes[i]
 		p := o.keys.get(c.row, c.hash)
@@ -81,7 +81,7 @@ func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, r
 			o.keys.add(p)
 		}
 		p.lsn, p.change = lsn, *c
-		f.touched = append(f.touched, p)
+		o.touched = append(o.touched, p)
 	}
 	if rows != nil && rows.Len() > 0 {
 		rows.AscendFunc(btreemap.Min[[]byte](), btreemap.Max[[]byte](), func(row []byte, v rowValue) bool {
@@ -116,7 +116,7 @@ func (o *overlay) void() {
 func (o *overlay) drop(lsn wal.LSN) {
 	for o.head < len(o.flights) && o.flights[o.head].lsn <= lsn {
 		f := &o.flights[o.head]
-		for _, p := range f.touched {
+		for _, p := range o.touched[o.spent:][:f.keys] {
 			if p.lsn != f.lsn {
 				continue // a later record, or a Clear, has taken the key over
 			}
@@ -132,10 +132,7 @@ func (o *overlay) drop(lsn wal.LSN) {
 			}
 		}
 		o.recycle(f.buf)
-		if cap(f.touched) <= 64 && len(o.lists) < keepPends {
-			clear(f.touched)
-			o.lists = append(o.lists, f.touched[:0])
-		}
+		o.spent += f.keys
 		*f = flight{}
 		o.head++
 	}
@@ -148,10 +145,12 @@ func (o *overlay) drop(lsn wal.LSN) {
 
 // compact moves the flights to the front when more than half of the slice is spent.
 func (o *overlay) compact() {
-	if o.head*2 < len(o.flights) {
+	if o.head == 0 || o.head*2 < len(o.flights) {
 		return
 	}
-	n := copy(o.flights, o.flights[o.head:])
-	clear(o.flights[n:])
-	o.flights, o.head = o.flights[:n], 0
+	o.flights, o.head = slices.Delete(o.flights, 0, o.head), 0
+	o.touched, o.spent = slices.Delete(o.touched, 0, o.spent), 0
+	if len(o.touched) == 0 && cap(o.touched) > keepChains {
+		o.touched = nil
+	}
 }

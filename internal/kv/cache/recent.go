@@ -3,6 +3,7 @@ package cache
 import (
 	"hash/maphash"
 	"math/bits"
+	"slices"
 
 	"repld/internal/kv/layout"
 )
@@ -14,7 +15,8 @@ import (
 // known by two seeded hashes of their meta rows, one for the place and 62 bits of the other, which are kept: that two keys meet in both is less likely than an undetected error of the memory.
 type Recent struct {
 	place, tag maphash.Seed
-	buckets    []recentBucket
+	buckets    []recentBucket // the first recentSmall of its capacity, until those are too few
+	lost       int            // entries that fell out
 }
 
 // recentBucket is two neighbouring cache lines of entries, the newest first; 0 is behind the last one. An entry is a word, the tag with a recentKind in its low bits, and for a key that expires a second word that
@@ -30,12 +32,15 @@ const (
 	recentKinds              = 3 // mask
 
 	recentBucketBytes = 128
+	// recentSmall buckets have room for 200,000 keys. Spread over more, as few keys would miss the processor's caches more often, and make every page resident.
+	recentSmall = 16 << 10
 )
 
 // NewRecent takes at most limit bytes, of which only what is used is resident.
 func NewRecent(limit int64) *Recent {
 	r := &Recent{place: maphash.MakeSeed(), tag: maphash.MakeSeed()}
 	r.buckets = offHeap[recentBucket](r, max(limit/recentBucketBytes, 1))
+	r.buckets = slices.Clip(r.buckets)[:min(len(r.buckets), recentSmall)]
 	return r
 }
 
@@ -143,6 +148,10 @@ func (r *Recent) put(h Hash, present bool, expireAt int64) {
 		i += size
 	}
 	*b = next
+	if r.lost > len(r.buckets) && len(r.buckets) < cap(r.buckets) {
+		r.Forget() // a key's bucket is another one from now on
+		r.buckets = r.buckets[:cap(r.buckets)]
+	}
 }
 
 // move puts an entry that falls out of a bucket into its other one, if that has room.
@@ -156,6 +165,8 @@ func (r *Recent) move(from *recentBucket, entry []uint64) {
 	}
 	if n+len(entry) <= len(to) {
 		copy(to[n:], entry)
+	} else {
+		r.lost++
 	}
 }
 

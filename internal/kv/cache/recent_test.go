@@ -64,3 +64,24 @@ func TestRecentRemembers(t *testing.T) {
 		t.Errorf("%d of %d keys forgotten", forgotten, n)
 	}
 }
+
+// Keys that are too many for the first buckets get the others, and nothing is known wrongly meanwhile.
+func TestRecentGrows(t *testing.T) {
+	r := NewRecent(4 * recentSmall * recentBucketBytes)
+	const n = recentSmall * len(recentBucket{}) * 3 / 4
+	for round := range int64(3) {
+		known := 0
+		for i := range n {
+			h := r.Hash(binary.BigEndian.AppendUint64(nil, uint64(i)))
+			if _, at, ok := r.Get(h); ok && at != round {
+				t.Fatalf("round %d: key %d expires at %d", round, i, at)
+			} else if ok {
+				known++
+			}
+			r.put(h, true, round+1) // two words each
+		}
+		if round == 2 && known < n*99/100 {
+			t.Errorf("%d of %d keys known", known, n)
+		}
+	}
+}
