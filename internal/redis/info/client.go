@@ -56,7 +56,11 @@ func (c *Client) Init(id int64, addr, laddr string) {
 	c.Wake, c.Kicked = func() {}, context.Background()
 }
 
-func (c *Client) Command(cmd *commands.Command) { c.lastCmd.Store(cmd) }
+func (c *Client) Command(cmd *commands.Command) {
+	if c.lastCmd.Load() != cmd {
+		c.lastCmd.Store(cmd)
+	}
+}
 
 // Use is told which database the session has chosen.
 func (c *Client) Use(db int) {

@@ -95,7 +95,7 @@ func (s *Session) nextEntry() (entry, bool) {
 	if s.relayed {
 		args, id = cutID(args)
 	}
-	cmd, container := s.srv.home.Table.Lookup(args)
+	cmd, container := s.lookup(args)
 	if cmd == nil && resp.FromHTTP(args[0]) {
 		s.protoErr = errHTTP
 		return entry{}, false
@@ -109,6 +109,18 @@ func (s *Session) nextEntry() (entry, bool) {
 	}
 	e.waits = s.mayWait(cmd, args)
 	return e, true
+}
+
+// lookup is Table.Lookup. Most clients send the same command again.
+func (s *Session) lookup(args [][]byte) (cmd, container *commands.Command) {
+	if s.usual != nil && commands.EqualFold(args[0], s.usual.Name) {
+		return s.usual, nil
+	}
+	cmd, container = s.srv.home.Table.Lookup(args)
+	if cmd != nil && cmd.Full == cmd.Name && len(cmd.Subs) == 0 {
+		s.usual = cmd
+	}
+	return cmd, container
 }
 
 // mayWait reports whether a command may wait for a key to have something, by itself or inside REPLD.ONCE.

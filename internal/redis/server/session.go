@@ -101,8 +101,9 @@ type Session struct {
 
 	// The batch in progress. Its arguments are memory of in.
 	batch     []entry
-	next      int     // first entry that is not executed
-	held      []entry // taken from in, for later batches
+	next      int               // first entry that is not executed
+	held      []entry           // taken from in, for later batches
+	usual     *commands.Command // the last one that is known by its name alone
 	protoErr  error
 	sequencer bool // the batch needs it
 	heavy     bool // the batch has large arguments or replies
