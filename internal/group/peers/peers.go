@@ -274,12 +274,11 @@ func (p *Others) Survey(ctx context.Context, patient bool, terms Terms, ask func
 				stop := giveUpAfter(ctx, others, cancel)
 				defer stop()
 			}
-			late := time.AfterFunc(AskTimeout, func() {
-				if !patient || !p.alive(ctx, name) {
+			go func() {
+				if listened(ctx) && (!patient || !p.alive(ctx, name)) {
 					cancel(fmt.Errorf("no answer within %s", AskTimeout))
 				}
-			})
-			defer late.Stop()
+			}()
 			a, err := ask(ctx, name)
 			if err != nil {
 				a = failover.Answer{Err: fmt.Sprintf("%v", errors.Join(err, context.Cause(ctx)))}
@@ -290,6 +289,21 @@ func (p *Others) Survey(ctx context.Context, patient bool, terms Terms, ask func
 	}
 	all.Wait()
 	return answers
+}
+
+// listened waits for AskTimeout of time in which this process ran, false if ctx ends before. One that stood still has not read its sockets: the answers may be waiting there.
+func listened(ctx context.Context) bool {
+	const steps = 5 // a standstill counts as one, however long
+	t := time.NewTicker(AskTimeout / steps)
+	defer t.Stop()
+	for range steps {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
 }
 
 // giveUpAfter cancels a question to a suspected peer suspectGrace after others is closed, unless stop is called before.

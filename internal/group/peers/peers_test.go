@@ -3,9 +3,14 @@ package peers
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"os"
+	"os/exec"
 	"testing"
 	"time"
+
+	"repld/failover"
 )
 
 type roundTripper func(*http.Request) (*http.Response, error)
@@ -21,5 +26,22 @@ func TestCallEndsWithContext(t *testing.T) {
 	defer cancel()
 	if err := p.Call(ctx, "b", PathState, nil, nil); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatal(err)
+	}
+}
+
+// A survey takes the answer that came while this process stood still: a promotion would else be refused for the silence of nodes that are well.
+func TestSurveyOverStandstill(t *testing.T) {
+	p := &Others{Data: func() []string { return []string{"b"} }}
+	answers := p.Survey(t.Context(), false, Terms{}, func(ctx context.Context, _ string) (failover.Answer, error) {
+		stand := fmt.Sprintf("kill -STOP %d; sleep %.1f; kill -CONT %[1]d", os.Getpid(), 2*AskTimeout.Seconds())
+		err := exec.Command("sh", "-c", stand).Run()
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Millisecond): // timers that are overdue go first
+		}
+		return failover.Answer{}, errors.Join(err, ctx.Err())
+	})
+	if !answers[0].Reachable {
+		t.Error(answers[0].Err)
 	}
 }
