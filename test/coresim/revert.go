@@ -11,9 +11,9 @@ import (
 )
 
 // A virtual machine is set back together with its memory. Its process goes on, and has forgotten what it wrote and promised since. All rules are held under that as under an older disk
-// (OldCopy), and no standby gives up a record for such an active. Two things no node can prevent; a life ends where one of them happens, and is counted:
+// (OldCopy), and no standby gives up a record for such an active. Two things are not prevented; a life ends where one of them happens, and is counted:
 //
-//	Forked    the active writes anew in its old epoch, and commits that alone or sends it to a standby that has no record which it lacks
+//	Forked    the active writes anew in its old epoch, and commits that alone, sends it to a standby that has no record which it lacks, or has a candidate take it for the longest log
 //	Perjured  a node acks in an epoch below one that it had promised
 const (
 	Snapshot Kind = "snapshot" // of the node's memory and disk, while no promotion or change of the sync set is under way there
@@ -136,6 +136,21 @@ const (
 func (p *proc) forks(lsn wal.LSN, commits bool) bool {
 	n, was := p.n, p.n.snapshot
 	if n.reverts == 0 || p != was.proc || p.serving != was.epoch || lsn <= was.end || !n.amnesic && !(commits && n.forgot > was.epoch) {
+		return false
+	}
+	p.s.stats.Forked++
+	p.s.stopped = errUnpromised
+	return true
+}
+
+// misleads reports whether a candidate is about to give up records of its own for those that an active wrote after it was set back, and ends the life then. The promotion rule compares
+// lengths within an epoch, so this is a limit of the product (docs/operating/automatic-failover.md).
+func (p *proc) misleads(h hello) bool {
+	if h.purpose != replicate.FastForward || !p.n.amnesic {
+		return false
+	}
+	was, end := p.n.snapshot, p.log().End()
+	if end.Epoch != was.epoch || h.end.Epoch != was.epoch || end.LSN <= was.end || p.log().has(h.end) {
 		return false
 	}
 	p.s.stats.Forked++

@@ -47,6 +47,9 @@ func (p *proc) acceptStream(t *stream, h hello) {
 		sv.refuse("not serving")
 		return
 	}
+	if p.misleads(h) {
+		return
+	}
 	sv.syncTold = p.sync.Version
 	end := p.log().End().LSN
 	if h.purpose == replicate.Follow {
