@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"repld/internal/base/failpoint"
+	"repld/internal/base/turn"
 	"repld/wal"
 )
 
@@ -23,7 +24,7 @@ type Applier struct {
 	applies func(wal.Position, []*wal.Frame) // before each step, on this goroutine
 	applied func(wal.Position, []*wal.Frame) // after each step
 
-	step   sync.Mutex    // held from the look at limit to the end of the step
+	step   turn.Mutex    // held from the look at limit to the end of the step
 	rush   atomic.Bool   // ignore the delay
 	held   atomic.Bool   // apply nothing, unless in a rush
 	moved  atomic.Bool   // the state was put back: the reader stands elsewhere
@@ -53,7 +54,7 @@ const (
 )
 
 func newApplier(log *wal.Log, st *State, delay time.Duration, now func() time.Time) *Applier {
-	return &Applier{log: log, state: st, delay: delay, seen: newArrivals(delay, now), kicked: make(chan struct{}, 1)}
+	return &Applier{log: log, state: st, delay: delay, seen: newArrivals(delay, now), kicked: make(chan struct{}, 1), step: turn.New()}
 }
 
 func (a *Applier) Kick() {

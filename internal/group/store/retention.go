@@ -3,9 +3,9 @@ package store
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
+	"repld/internal/base/turn"
 	"repld/wal"
 )
 
@@ -18,7 +18,7 @@ type retention struct {
 	state    *State
 	budget   int64                  // bytes
 	needed   func() (wal.LSN, bool) // the first LSN that standbys need, if any does
-	cutting  *sync.Mutex            // held while the log's head is cut, and while the state goes back
+	cutting  turn.Mutex             // held while the log's head is cut, and while the state goes back
 	every    time.Duration
 	measured func(stateBytes int64)
 	logger   *slog.Logger

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/turn"
 	"repld/internal/group/alarms"
 	"repld/internal/kv"
 	"repld/internal/operate/events"
@@ -86,7 +87,7 @@ type Store struct {
 	needs     []func() (wal.LSN, bool) // see Keep
 	retention *retention
 
-	cutting   sync.Mutex   // held while the log's head is cut, and while the state is replaced by what may be an older one
+	cutting   turn.Mutex   // held while the log's head is cut, and while the state is replaced by what may be an older one
 	tight     atomic.Bool  // the disk is short: no checkpoints are made
 	onDisk    atomic.Int64 // bytes of the state, as of the last trimming round
 	snapshots struct {
@@ -100,7 +101,7 @@ const DivergedDir = "diverged"
 
 // Open opens state and log and makes them fit. Nothing is applied yet.
 func Open(o Options) (_ *Store, err error) {
-	s := &Store{o: o}
+	s := &Store{o: o, cutting: turn.New()}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.Close())
@@ -112,7 +113,7 @@ func Open(o Options) (_ *Store, err error) {
 	s.Applier = newApplier(s.Log, s.State, o.ApplyDelay, o.Now)
 	s.State.replaced = o.Replaced
 	s.Applier.limit, s.Applier.applied, s.Applier.applies = o.Committed.LSN, o.Applied, o.Applies
-	s.retention = &retention{log: s.Log, state: s.State, budget: o.LogBudget, cutting: &s.cutting, needed: s.Needed, measured: s.onDisk.Store, every: o.Trim, logger: o.Logger}
+	s.retention = &retention{log: s.Log, state: s.State, budget: o.LogBudget, cutting: s.cutting, needed: s.Needed, measured: s.onDisk.Store, every: o.Trim, logger: o.Logger}
 	if err := s.openRing(); err != nil {
 		return nil, err
 	}
