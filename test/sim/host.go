@@ -20,6 +20,7 @@ import (
 	"repld/internal/node"
 	"repld/internal/operate/admin"
 	"repld/internal/torture/faultfs"
+	"repld/test/memnet"
 )
 
 // host is a machine with a disk, on which one process runs at a time.
@@ -50,7 +51,7 @@ type process struct {
 	node    *node.Node
 	net     *endpoint
 	probe   *probe
-	clients *listener
+	clients *memnet.Listener
 	cancel  context.CancelFunc
 	free    chan struct{} // closed when slow operations must not wait any more
 	once    sync.Once
@@ -201,7 +202,7 @@ func (p *process) run() {
 	l := p.h.l
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
-	p.clients = newListener(p.h.name + "/service")
+	p.clients = memnet.Listen(addr(p.h.name + "/service"))
 	l.net.mu.Lock()
 	l.net.at[p.h.name+"/service"] = p.clients
 	l.net.mu.Unlock()

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"repld/test/memnet"
 )
 
 // network joins nodes by connections in memory. Each direction of each pair of nodes can be cut by itself; whatever it holds then arrives once it is mended, unless
@@ -19,7 +21,7 @@ type network struct {
 	jitter time.Duration
 	cuts   map[way]int    // how many faults cut this direction now
 	noisy  map[string]int // how many faults make this node's links noisy
-	at     map[string]*listener
+	at     map[string]*memnet.Listener
 	links  map[*link]bool
 }
 
@@ -28,15 +30,14 @@ type way struct{ from, to string }
 
 // link is a connection between two nodes.
 type link struct {
-	a, b string
-	ab   *half
-	ba   *half
+	a, b     string
+	ofA, ofB *memnet.Conn
 }
 
 func newNetwork(c Config) *network {
 	return &network{
 		rng: rand.New(rand.NewPCG(c.Seed, 0x0e7)), delay: c.Delay, jitter: c.Jitter,
-		cuts: map[way]int{}, noisy: map[string]int{}, at: map[string]*listener{}, links: map[*link]bool{},
+		cuts: map[way]int{}, noisy: map[string]int{}, at: map[string]*memnet.Listener{}, links: map[*link]bool{},
 	}
 }
 
@@ -69,21 +70,13 @@ func (n *network) cut(from, to string, on bool) {
 	}
 	held := n.cuts[w] > 0
 	for l := range n.links {
-		for _, h := range l.towards(w) {
-			h.change(func() { h.held = held })
+		switch w {
+		case way{l.a, l.b}:
+			l.ofA.Hold(held)
+		case way{l.b, l.a}:
+			l.ofB.Hold(held)
 		}
 	}
-}
-
-func (l *link) towards(w way) []*half {
-	var hs []*half
-	if l.a == w.from && l.b == w.to {
-		hs = append(hs, l.ab)
-	}
-	if l.b == w.from && l.a == w.to {
-		hs = append(hs, l.ba)
-	}
-	return hs
 }
 
 // noise makes the links of a node noisy, or takes that back.
@@ -103,15 +96,9 @@ func (n *network) reset(node, peer string) {
 	defer n.mu.Unlock()
 	for l := range n.links {
 		if l.a == node && (peer == "" || l.b == peer) || l.b == node && (peer == "" || l.a == peer) {
-			l.snap()
+			l.ofA.Break()
 			delete(n.links, l)
 		}
-	}
-}
-
-func (l *link) snap() {
-	for _, h := range []*half{l.ab, l.ba} {
-		h.change(func() { h.broken = true })
 	}
 }
 
@@ -121,7 +108,7 @@ type endpoint struct {
 	name string
 	mu   sync.Mutex
 	gone bool
-	l    *listener
+	l    *memnet.Listener
 }
 
 // close takes the process off the network at once, as its death does.
@@ -156,9 +143,9 @@ func (e *endpoint) listen() (net.Listener, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.gone {
-		return nil, errReset
+		return nil, memnet.ErrReset
 	}
-	l := newListener(e.name)
+	l := memnet.Listen(addr(e.name))
 	e.l = l
 	e.net.mu.Lock()
 	defer e.net.mu.Unlock()
@@ -184,7 +171,7 @@ func (e *endpoint) dial(ctx context.Context, to string) (net.Conn, error) {
 		n.mu.Unlock()
 		switch {
 		case e.closed():
-			return nil, errReset
+			return nil, memnet.ErrReset
 		case cut:
 			pause.Reset(100 * time.Millisecond)
 			continue
@@ -195,80 +182,31 @@ func (e *endpoint) dial(ctx context.Context, to string) (net.Conn, error) {
 	}
 }
 
-func (e *endpoint) connect(l *listener, to string) (net.Conn, error) {
+func (e *endpoint) connect(l *memnet.Listener, to string) (net.Conn, error) {
 	n := e.net
-	lk := &link{a: e.name, b: to}
-	lk.ab = newHalf(func() time.Duration { return n.late(e.name, to) })
-	lk.ba = newHalf(func() time.Duration { return n.late(to, e.name) })
+	here, there := memnet.Pipe(addr(e.name), addr(to), func(int) time.Duration { return n.late(e.name, to) }, func(int) time.Duration { return n.late(to, e.name) })
+	lk := &link{a: e.name, b: to, ofA: here, ofB: there}
 	forget := func() {
-		lk.ab.mu.Lock()
-		over := lk.ab.closed
-		lk.ab.mu.Unlock()
-		lk.ba.mu.Lock()
-		over = over && lk.ba.closed
-		lk.ba.mu.Unlock()
-		if over {
-			n.mu.Lock()
-			defer n.mu.Unlock()
-			delete(n.links, lk)
-		}
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		delete(n.links, lk)
 	}
-	here := &conn{in: lk.ba, out: lk.ab, addr: addr(to), forget: forget}
-	there := &conn{in: lk.ab, out: lk.ba, addr: addr(e.name), forget: forget}
+	here.Over, there.Over = forget, forget
 	n.mu.Lock()
 	n.links[lk] = true
 	n.mu.Unlock()
-	if e.closed() || !l.offer(there) {
-		n.mu.Lock()
-		delete(n.links, lk)
-		n.mu.Unlock()
-		lk.snap()
+	if e.closed() || !l.Offer(there) {
+		forget()
+		here.Break()
 		return nil, errors.New("connection refused")
 	}
 	return here, nil
 }
 
-// listener accepts what is offered.
-type listener struct {
-	name  addr
-	conns chan net.Conn
-	once  sync.Once
-	done  chan struct{}
-}
-
-func newListener(name string) *listener {
-	return &listener{name: addr(name), conns: make(chan net.Conn, 64), done: make(chan struct{})}
-}
-
-func (l *listener) offer(c net.Conn) bool {
-	select {
-	case <-l.done:
-		return false
-	default:
+// addr says that clients come through the node's socket, for which a standby may forward.
+func addr(name string) memnet.Addr {
+	if name == clients {
+		return memnet.Addr{Kind: "unix", Name: name}
 	}
-	select {
-	case l.conns <- c:
-		return true
-	default: // the backlog is full
-		return false
-	}
+	return memnet.Addr{Kind: "sim", Name: name}
 }
-
-// Accept implements net.Listener.
-func (l *listener) Accept() (net.Conn, error) {
-	select {
-	case c := <-l.conns:
-		return c, nil
-	case <-l.done:
-		return nil, net.ErrClosed
-	}
-}
-
-// Close implements net.Listener.
-func (l *listener) Close() error {
-	l.once.Do(func() { close(l.done) })
-	return nil
-}
-
-// Addr implements net.Listener.
-func (l *listener) Addr() net.Addr { return l.name }

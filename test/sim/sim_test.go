@@ -8,45 +8,24 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"repld/test/bubble"
 )
 
 // live lives one life in a bubble of its own.
-//
-// sync.Pools of the libraries (yamux's timers, Pebble's tasks) would hand channels from one bubble to the next, which is fatal: two collections empty them.
 func live(t *testing.T, c Config, verbose func(string)) (r Result) {
 	// One processor: nothing is won by two, a bubble being one small cluster, and the scheduler's work is half. Run two processes to use two.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(192 << 20))
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	runtime.GC()
-	runtime.GC()
-	defer watch(c)()
 	defer func() {
 		if left := recover(); left != nil { // synctest says: deadlock
-			r.Config, r.Err = c, fmt.Errorf("R12: the life is over, but not all of its goroutines are: %v\n%s", left, stacks())
+			r.Config, r.Err = c, fmt.Errorf("R12: the life is over, but not all of its goroutines are: %v\n%s", left, bubble.Stacks())
 		}
 	}()
-	synctest.Test(t, func(*testing.T) { r = Run(c, verbose) })
+	bubble.Named(t, c.String(), func(*testing.T) { r = Run(c, verbose) })
 	return r
-}
-
-// stacks are those of all goroutines.
-func stacks() []byte {
-	buf := make([]byte, 16<<20)
-	return buf[:runtime.Stack(buf, true)]
-}
-
-// stuck is how long a life may take in real time. A goroutine that waits for a mutex whose holder waits for simulated time stops the clock for good.
-const stuck = 5 * time.Minute
-
-func watch(c Config) (stop func()) {
-	t := time.AfterFunc(stuck, func() {
-		fmt.Fprintf(os.Stderr, "simulated time stands still: %v\n%s\n", c, stacks())
-		os.Exit(2)
-	})
-	return func() { t.Stop() }
 }
 
 func setting(t *testing.T, name string, def uint64) uint64 {
@@ -88,8 +67,6 @@ func TestSeeds(t *testing.T) {
 	case seeds == 0 && os.Getenv("NIGHTLY") != "":
 		seeds = 2000
 	}
-	defer runtime.GC()
-	defer runtime.GC()
 	began, busy := time.Now(), processor()
 	all := Stats{Kinds: map[Kind]int{}}
 	failed := 0

@@ -1,4 +1,5 @@
-package sim
+// Package memnet has connections in memory, for nodes that live in simulated time (package bubble), which stands still while anybody waits for a socket of the kernel.
+package memnet
 
 import (
 	"bytes"
@@ -10,8 +11,8 @@ import (
 	"time"
 )
 
-// errReset is what both ends see of a connection that was broken.
-var errReset = errors.New("connection reset")
+// ErrReset is what both ends see of a connection that was broken.
+var ErrReset = errors.New("connection reset")
 
 // wireBytes is what one direction of a connection holds at most. It is more than yamux' windows let a peer send that does not read, so that only a direction that was cut
 // for long under load reaches it. Then the connection breaks, as TCP's does when what was sent is not acknowledged for too long.
@@ -39,7 +40,7 @@ type half struct {
 	wend    time.Time     // write deadline
 	arrived chan struct{} // capacity 1: something changed for the reader
 	alarm   *time.Timer   // the reader's
-	late    func() time.Duration
+	late    Delay
 }
 
 // chunk is what one write sent.
@@ -48,7 +49,7 @@ type chunk struct {
 	b        []byte
 }
 
-func newHalf(late func() time.Duration) *half {
+func newHalf(late Delay) *half {
 	return &half{late: late, arrived: make(chan struct{}, 1)}
 }
 
@@ -68,13 +69,13 @@ func (h *half) change(fn func()) {
 }
 
 func (h *half) write(b []byte) (int, error) {
-	late := h.late() // takes the network's lock, which comes before ours
+	late := h.late(len(b)) // may take a lock that comes before ours
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := time.Now()
 	switch {
 	case h.broken:
-		return 0, errReset
+		return 0, ErrReset
 	case h.closed:
 		return 0, io.ErrClosedPipe
 	case !h.wend.IsZero() && !now.Before(h.wend):
@@ -82,7 +83,7 @@ func (h *half) write(b []byte) (int, error) {
 	case h.size+len(b) > wireBytes:
 		h.broken = true
 		poke(h.arrived)
-		return 0, errReset
+		return 0, ErrReset
 	}
 	at := now.Add(late)
 	if at.Before(h.last.at) || now.Equal(h.last.sent) {
@@ -123,7 +124,7 @@ func (h *half) read(b []byte) (int, error) {
 		n, err := 0, error(nil)
 		switch {
 		case h.broken:
-			err = errReset
+			err = ErrReset
 		case h.ready(now):
 			n = h.take(b, now)
 		case !h.held && h.closed && len(h.queue) == 0:
@@ -160,53 +161,74 @@ func (h *half) wait(until time.Time) {
 	}
 }
 
-// conn is one end of a connection.
-type conn struct {
-	in, out *half
-	addr    addr // of the other end
-	forget  func()
+// Delay says how long so many bytes take that are written now.
+type Delay func(bytes int) time.Duration
+
+// Addr is the name of an end, and the kind of socket that it stands for.
+type Addr struct{ Kind, Name string }
+
+// Network implements net.Addr.
+func (a Addr) Network() string { return a.Kind }
+func (a Addr) String() string  { return a.Name }
+
+// Conn is one end of a connection.
+type Conn struct {
+	// Over, if set before the first use, is called by a Close that finds the other end closed.
+	Over func()
+
+	in, out       *half
+	local, remote Addr
 }
 
-type addr string
+// Pipe returns both ends of a connection between a and b.
+func Pipe(a, b Addr, there, back Delay) (ofA, ofB *Conn) {
+	ab, ba := newHalf(there), newHalf(back)
+	return &Conn{in: ba, out: ab, local: a, remote: b}, &Conn{in: ab, out: ba, local: b, remote: a}
+}
 
-// Network says that clients come through the node's socket, for which a standby may forward.
-func (a addr) Network() string {
-	if a == clients {
-		return "unix"
+// Hold keeps back what this end writes, or lets it go on.
+func (c *Conn) Hold(on bool) { c.out.change(func() { c.out.held = on }) }
+
+// Break ends the connection for both ends. What is on its way is lost.
+func (c *Conn) Break() {
+	for _, h := range []*half{c.in, c.out} {
+		h.change(func() { h.broken = true })
 	}
-	return "sim"
 }
-func (a addr) String() string { return string(a) }
 
-func (c *conn) Read(b []byte) (int, error)  { return c.in.read(b) }
-func (c *conn) Write(b []byte) (int, error) { return c.out.write(b) }
+func (c *Conn) Read(b []byte) (int, error)  { return c.in.read(b) }
+func (c *Conn) Write(b []byte) (int, error) { return c.out.write(b) }
 
 // Close ends this end: the other one reads EOF once all has arrived.
-func (c *conn) Close() error {
+func (c *Conn) Close() error {
+	var both bool
 	c.out.change(func() { c.out.closed = true })
-	c.in.change(func() { c.in.broken = true })
-	if c.forget != nil {
-		c.forget()
+	c.in.change(func() { c.in.broken, both = true, c.in.closed })
+	if both && c.Over != nil {
+		c.Over()
 	}
 	return nil
 }
 
-func (c *conn) LocalAddr() net.Addr  { return addr("sim") }
-func (c *conn) RemoteAddr() net.Addr { return c.addr }
+// LocalAddr implements net.Conn.
+func (c *Conn) LocalAddr() net.Addr { return c.local }
 
-func (c *conn) SetDeadline(t time.Time) error {
+// RemoteAddr implements net.Conn.
+func (c *Conn) RemoteAddr() net.Addr { return c.remote }
+
+// SetDeadline implements net.Conn.
+func (c *Conn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
-func (c *conn) SetReadDeadline(t time.Time) error {
-	c.in.mu.Lock()
-	c.in.rend = t
-	c.in.mu.Unlock()
-	poke(c.in.arrived)
+// SetReadDeadline implements net.Conn.
+func (c *Conn) SetReadDeadline(t time.Time) error {
+	c.in.change(func() { c.in.rend = t })
 	return nil
 }
 
-func (c *conn) SetWriteDeadline(t time.Time) error {
+// SetWriteDeadline implements net.Conn.
+func (c *Conn) SetWriteDeadline(t time.Time) error {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	c.out.wend = t

@@ -1,0 +1,53 @@
+package memnet
+
+import (
+	"net"
+	"sync"
+)
+
+// Listener accepts what is offered.
+type Listener struct {
+	name  Addr
+	conns chan net.Conn
+	once  sync.Once
+	done  chan struct{}
+}
+
+// Listen returns a Listener.
+func Listen(name Addr) *Listener {
+	return &Listener{name: name, conns: make(chan net.Conn, 64), done: make(chan struct{})}
+}
+
+// Offer hands Accept one end of a Pipe, and reports whether it was taken.
+func (l *Listener) Offer(c net.Conn) bool {
+	select {
+	case <-l.done:
+		return false
+	default:
+	}
+	select {
+	case l.conns <- c:
+		return true
+	default: // the backlog is full
+		return false
+	}
+}
+
+// Accept implements net.Listener.
+func (l *Listener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.done:
+		return nil, net.ErrClosed
+	}
+}
+
+// Close implements net.Listener.
+func (l *Listener) Close() error {
+	l.once.Do(func() { close(l.done) })
+	return nil
+}
+
+// Addr implements net.Listener.
+func (l *Listener) Addr() net.Addr { return l.name }
