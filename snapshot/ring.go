@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
+	"repld/internal/base/turn"
 	"repld/wal"
 )
 
@@ -32,7 +33,7 @@ type Ring struct {
 	o      RingOptions
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
-	making sync.Mutex // one at a time
+	making turn.Mutex // one at a time
 
 	mu struct {
 		sync.Mutex
@@ -63,7 +64,7 @@ func OpenRing(o RingOptions) (*Ring, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	r := &Ring{o: o}
+	r := &Ring{o: o, making: turn.New()}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	if err := o.FS.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open checkpoints: %w", err)

@@ -3,11 +3,11 @@ package group
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"repld/failover"
 	"repld/internal/base/grid"
+	"repld/internal/base/turn"
 	"repld/internal/group/clocks"
 	"repld/internal/group/election"
 	"repld/internal/group/peers"
@@ -30,7 +30,7 @@ type gossip struct {
 	observe  func(from string, s peers.NodeState) // takes note of an epoch
 
 	met        chan struct{} // capacity 1: a session with a peer came up
-	confirming sync.Mutex    // one Confirm at a time
+	confirming turn.Mutex    // one Confirm at a time
 }
 
 // meet tells that a session with a peer came up.

@@ -3,6 +3,7 @@ package group
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"repld/internal/base/turn"
 	"repld/internal/group/drill"
 	"repld/internal/group/expiry"
 	"repld/internal/group/intake"
@@ -68,7 +69,7 @@ func (g *Group) newGate() *gate {
 func (g *Group) newGossip() *gossip {
 	return &gossip{
 		o: g.o, peers: g.Peers, fence: g.Fence, runner: g.Runner, voter: g.Voter, guard: g.Guard, sender: g.Sender, receiver: g.Receiver, follower: g.Follower,
-		active: g.Active, elected: g.majorityLease, observe: g.observe, met: make(chan struct{}, 1),
+		active: g.Active, elected: g.majorityLease, observe: g.observe, met: make(chan struct{}, 1), confirming: turn.New(),
 	}
 }
 

@@ -1,6 +1,6 @@
-// Package turn has a mutex for what is held while a disk is waited for.
+// Package turn has a mutex for what is held while a disk or a peer is waited for.
 //
-// It is a channel, because testing/synctest counts who waits for a channel as waiting: simulated time goes on while a simulated disk is slow, and with a sync.Mutex it would stand still for good.
+// It is a channel, because testing/synctest counts who waits for a channel as waiting: simulated time goes on while the holder waits for it, and with a sync.Mutex it would stand still for good.
 package turn
 
 // Mutex is one; New makes it.

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
 	"repld/failover"
 	"repld/internal/base/grid"
+	"repld/internal/base/turn"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/group/writes"
@@ -54,7 +54,7 @@ type Options struct {
 // Keeper looks after the sync set of the epoch that this node holds.
 type Keeper struct {
 	o        Options
-	changing sync.Mutex // one change at a time
+	changing turn.Mutex // one change at a time
 
 	// Owned by the goroutine of Run.
 	stuckAt wal.LSN   // committed LSN when it was first seen not to move
@@ -62,7 +62,7 @@ type Keeper struct {
 }
 
 // New makes a Keeper. Nothing runs yet.
-func New(o Options) *Keeper { return &Keeper{o: o} }
+func New(o Options) *Keeper { return &Keeper{o: o, changing: turn.New()} }
 
 // Run looks after the sync set while this node is active.
 func (s *Keeper) Run(ctx context.Context) error {

@@ -14,9 +14,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"repld/internal/base/turn"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 )
@@ -42,7 +42,7 @@ type page struct {
 	o Options
 
 	mu struct {
-		sync.Mutex // held while the cluster is asked: all who come meanwhile get that answer
+		turn.Mutex // held while the cluster is asked: all who come meanwhile get that answer
 		view       View
 		at         time.Time
 		epochs     []admin.Epoch
@@ -59,6 +59,7 @@ func Handler(o Options) http.Handler {
 		o.Every = time.Second
 	}
 	p := &page{o: o}
+	p.mu.Mutex = turn.New()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", p.guarded(p.html))
 	mux.HandleFunc("GET /view.json", p.guarded(p.json))
