@@ -11,33 +11,12 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"repld/internal/base/unixsocket"
 )
-
-// serve has the node serve clients on a unix socket, and returns how to connect to it until the test ends.
-func (m *member) serve(t *testing.T) (dial func() net.Conn) {
-	t.Helper()
-	socket := filepath.Join(t.TempDir(), "client.sock")
-	l, err := unixsocket.Listen(socket, 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() { _ = m.server.Serve(l, false) }() // until the node stops
-	return func() net.Conn {
-		t.Helper()
-		conn, err := net.Dial("unix", socket)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = conn.Close() })
-		return conn
-	}
-}
 
 // TestAllocations guards the way of a command from socket to socket on an active, with a log and a state on disk: memory that it leaves to the collector
 // is counted, because time cannot be asserted. It must not run beside other tests, whose allocations would count.
 func TestAllocations(t *testing.T) {
+	realClocks(t)
 	const clients, warm, counted, most = 16, 500, 2000, 3
 	dir := t.TempDir()
 	c := newCluster(t, 0, func(_ string, o *Options) { o.FS, o.Dir = vfs.Default, filepath.Join(dir, "data") }, "a")

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/test/bubble"
 )
 
 // mute is a token store that does not answer for a while.
@@ -26,8 +27,8 @@ func (m *mute) Load(ctx context.Context) (failover.Record, error) {
 }
 
 // R12, W15: a node without peers whose token store does not answer when it starts takes over once the store does; nobody else would ask it to. (Found by test/sim.)
-func TestAloneTokenStoreComesLater(t *testing.T) {
-	t.Parallel()
+func TestAloneTokenStoreComesLater(t *testing.T) { bubble.Test(t, testAloneTokenStoreComesLater) }
+func testAloneTokenStoreComesLater(t *testing.T) {
 	fs := vfs.NewMem()
 	if err := fs.MkdirAll("token", 0o700); err != nil {
 		t.Fatal(err)

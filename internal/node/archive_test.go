@@ -20,6 +20,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/group/copies"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 	"repld/wal"
 )
 
@@ -80,10 +81,9 @@ func (m *member) archivedUpTo(t *testing.T, lsn wal.LSN) {
 // A backup and the archived log restore to every kind of moment: the digest is the one that was recorded there; the restored node is of another cluster (R11) and
 // serves on its own.
 func TestRestoreToMoments(t *testing.T) {
-	t.Parallel()
+	realClocks(t)
 	for _, keyed := range []bool{false, true} {
 		t.Run(fmt.Sprintf("key=%t", keyed), func(t *testing.T) {
-			t.Parallel()
 			key := ""
 			if keyed {
 				key = filepath.Join(t.TempDir(), "key")
@@ -187,8 +187,8 @@ func serveRestored(t *testing.T, o restore.Options, r restore.Result) {
 }
 
 // The moment may lie within a frame.
-func TestRestoreWithinFrame(t *testing.T) {
-	t.Parallel()
+func TestRestoreWithinFrame(t *testing.T) { bubble.Test(t, testRestoreWithinFrame) }
+func testRestoreWithinFrame(t *testing.T) {
 	c, dir := archived(t, nil)
 	a := c.nodes["a"]
 	a.backup(t)
@@ -206,8 +206,8 @@ func TestRestoreWithinFrame(t *testing.T) {
 }
 
 // What is in the store is not sent again.
-func TestBackupIncremental(t *testing.T) {
-	t.Parallel()
+func TestBackupIncremental(t *testing.T) { bubble.Test(t, testBackupIncremental) }
+func testBackupIncremental(t *testing.T) {
 	c, _ := archived(t, nil)
 	a := c.nodes["a"]
 	value := strings.Repeat("0123456789abcdef", 64)
@@ -248,8 +248,8 @@ func (f *faulty) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 }
 
 // While the archive is out of order, writes go on, an alarm says so, and afterwards nothing is missing.
-func TestArchiveOutage(t *testing.T) {
-	t.Parallel()
+func TestArchiveOutage(t *testing.T) { bubble.Test(t, testArchiveOutage) }
+func testArchiveOutage(t *testing.T) {
 	store, err := archive.OpenStore("file://" + t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -295,8 +295,8 @@ func TestArchiveOutage(t *testing.T) {
 }
 
 // An archive that was away while the log was trimmed has a gap: it is said, and a backup closes it.
-func TestArchiveGap(t *testing.T) {
-	t.Parallel()
+func TestArchiveGap(t *testing.T) { bubble.Test(t, testArchiveGap) }
+func testArchiveGap(t *testing.T) {
 	store, err := archive.OpenStore("file://" + t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -386,8 +386,8 @@ func TestArchiveGap(t *testing.T) {
 }
 
 // A restore that was broken off leaves a directory that no node opens, and that the next restore begins anew. What force replaces is moved aside.
-func TestRestoreBrokenOff(t *testing.T) {
-	t.Parallel()
+func TestRestoreBrokenOff(t *testing.T) { bubble.Test(t, testRestoreBrokenOff) }
+func testRestoreBrokenOff(t *testing.T) {
 	c, dir := archived(t, nil)
 	a := c.nodes["a"]
 	for i := range 100 {
@@ -438,8 +438,8 @@ func TestRestoreBrokenOff(t *testing.T) {
 }
 
 // After a promotion that gave records up, a backup of those is not restored, nor shipped, whether the new epoch has come as far in the archive or not.
-func TestRestoreAfterCut(t *testing.T) {
-	t.Parallel()
+func TestRestoreAfterCut(t *testing.T) { bubble.Test(t, testRestoreAfterCut) }
+func testRestoreAfterCut(t *testing.T) {
 	c, dir := archived(t, laggedC)
 	a := c.nodes["a"]
 	a.mustSet("user:1", "user:2")
@@ -483,8 +483,8 @@ func TestRestoreAfterCut(t *testing.T) {
 }
 
 // What the archive lost is archived again by a new active whose log still has it.
-func TestArchiveFilled(t *testing.T) {
-	t.Parallel()
+func TestArchiveFilled(t *testing.T) { bubble.Test(t, testArchiveFilled) }
+func testArchiveFilled(t *testing.T) {
 	c, dir := archived(t, nil)
 	a := c.nodes["a"]
 	b := a.backup(t)
@@ -519,8 +519,8 @@ func TestArchiveFilled(t *testing.T) {
 }
 
 // A cluster that was made anew does not mix with the archive of the old one.
-func TestArchiveOfAnother(t *testing.T) {
-	t.Parallel()
+func TestArchiveOfAnother(t *testing.T) { bubble.Test(t, testArchiveOfAnother) }
+func testArchiveOfAnother(t *testing.T) {
 	old, dir := archived(t, nil)
 	for i := range 10 {
 		old.nodes["a"].mustSet(fmt.Sprintf("k%d", i))

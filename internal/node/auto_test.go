@@ -17,6 +17,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/group/probe"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // automatic declares a cluster of a, b and c that elects by itself, on a fabric.
@@ -34,8 +35,7 @@ func automatic(t *testing.T, tune func(name string, o *Options)) (*cluster, *fab
 		}
 		o.Token = store
 		o.Listen, o.Dial = f.listen(name), f.dialer(name)
-		// Longer than the defaults, so that a busy machine is not taken for a failure.
-		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, Suspect: 2 * time.Second, Lease: 2 * time.Second}
+		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second}
 		if tune != nil {
 			tune(name, o)
 		}
@@ -98,8 +98,8 @@ func (m *member) view(key string) (string, error) {
 // R14); it steps down, and rejoins by itself when it is reached again (R15).
 //
 // Faults: W1, W8 (the active is isolated silently: takeover, no stale read, rejoin)
-func TestIsolatedActive(t *testing.T) {
-	t.Parallel()
+func TestIsolatedActive(t *testing.T) { bubble.Test(t, testIsolatedActive) }
+func testIsolatedActive(t *testing.T) {
 	c, f := automatic(t, func(_ string, o *Options) { o.Failover.StepDown = time.Second; o.StandbyReads = false })
 	c.start()
 	old := c.elected(0)
@@ -117,7 +117,7 @@ func TestIsolatedActive(t *testing.T) {
 			select {
 			case <-stop:
 				return
-			default:
+			case <-time.After(time.Millisecond):
 			}
 			after := acked.Load()
 			v, err := a.view("x")
@@ -134,7 +134,7 @@ func TestIsolatedActive(t *testing.T) {
 	f.isolate(old, c.others(old)...)
 	next := c.elected(epoch, old)
 	if got := c.nodes[next].epoch(); got != epoch+1 {
-		t.Logf("it took %d epochs", got-epoch) // a busy machine may cost an attempt
+		t.Errorf("it took %d epochs", got-epoch)
 	}
 	until(t, func() error { return c.nodes[next].set("x", "new") })
 	acked.Store(true)
@@ -145,7 +145,7 @@ func TestIsolatedActive(t *testing.T) {
 		return nil
 	})
 	f.heal()
-	c.settled(c.elected(epoch)) // next, unless the machine is so busy that there was another failover
+	c.settled(next)
 	close(stop)
 	if err := <-stale; err != nil {
 		t.Fatal(err)
@@ -155,8 +155,8 @@ func TestIsolatedActive(t *testing.T) {
 // A standby that alone cannot hear the active asks for support again and again, gets none, and no epoch is raised (W2).
 //
 // Faults: W2, W3 (the active is not heard by one of two standbys: no failover)
-func TestOneStandbyDeaf(t *testing.T) {
-	t.Parallel()
+func TestOneStandbyDeaf(t *testing.T) { bubble.Test(t, testOneStandbyDeaf) }
+func testOneStandbyDeaf(t *testing.T) {
 	c, f := automatic(t, nil)
 	c.start()
 	active := c.elected(0)
@@ -179,8 +179,8 @@ func TestOneStandbyDeaf(t *testing.T) {
 }
 
 // A stop that is asked for hands over first, so that nobody waits for a suspicion.
-func TestStopHandsOver(t *testing.T) {
-	t.Parallel()
+func TestStopHandsOver(t *testing.T) { bubble.Test(t, testStopHandsOver) }
+func testStopHandsOver(t *testing.T) {
 	c, _ := automatic(t, nil)
 	c.start()
 	active := c.elected(0)
@@ -199,8 +199,8 @@ func TestStopHandsOver(t *testing.T) {
 }
 
 // Maintenance: with failover paused nobody takes over, a restart does not forget it, a node that was away learns of it, and resume has an active found.
-func TestPauseAndResume(t *testing.T) {
-	t.Parallel()
+func TestPauseAndResume(t *testing.T) { bubble.Test(t, testPauseAndResume) }
+func testPauseAndResume(t *testing.T) {
 	var again atomic.Bool // a node that starts again would take over at once
 	c, _ := automatic(t, func(_ string, o *Options) {
 		if again.Load() {
@@ -256,8 +256,8 @@ func TestPauseAndResume(t *testing.T) {
 
 // An active in maintenance serves on without a majority. With asynchronous replication nothing else ends that, so while it was not told that maintenance is over nobody follows it by
 // the consent of max_loss.
-func TestConsentDuringMaintenance(t *testing.T) {
-	t.Parallel()
+func TestConsentDuringMaintenance(t *testing.T) { bubble.Test(t, testConsentDuringMaintenance) }
+func testConsentDuringMaintenance(t *testing.T) {
 	c, f := automatic(t, func(_ string, o *Options) { o.Sync.K, o.Failover.MaxLoss = 0, group.MaxLoss{Records: 1000} })
 	c.start()
 	old := c.elected(0)
@@ -303,8 +303,8 @@ func TestConsentDuringMaintenance(t *testing.T) {
 }
 
 // A person may promote a node long before the old active, cut off, has lost its lease: clients are let in only then (R14).
-func TestPromotionOutlastsTheOldLease(t *testing.T) {
-	t.Parallel()
+func TestPromotionOutlastsTheOldLease(t *testing.T) { bubble.Test(t, testPromotionOutlastsTheOldLease) }
+func testPromotionOutlastsTheOldLease(t *testing.T) {
 	f := newFabric()
 	c := newCluster(t, 1, func(name string, o *Options) {
 		o.Listen, o.Dial = f.listen(name), f.dialer(name)
@@ -325,9 +325,8 @@ func TestPromotionOutlastsTheOldLease(t *testing.T) {
 // The lease in manual mode: an active whose only sync standby is gone cannot know whether that one was promoted, and refuses reads until it is back (R14). With reads: local it
 // answers.
 func TestLeaseInManualMode(t *testing.T) {
-	t.Parallel()
 	for _, local := range []bool{false, true} {
-		t.Run(fmt.Sprintf("local=%t", local), func(t *testing.T) {
+		bubble.Run(t, fmt.Sprintf("local=%t", local), func(t *testing.T) {
 			c := newCluster(t, 1, func(_ string, o *Options) { o.Failover.LocalReads = local }, "a", "b")
 			c.start()
 			c.promote("a")
@@ -357,12 +356,9 @@ func TestLeaseInManualMode(t *testing.T) {
 // Heartbeats pass while the sessions between the nodes carry nothing at all, so saturated that not a byte moves: nobody is suspected and the lease lives on, though writes wait.
 //
 // Faults: W6 (bulk traffic stalls the sessions; heartbeats have connections of their own)
-func TestHeartbeatsPassBulk(t *testing.T) {
-	t.Parallel()
-	c, f := automatic(t, func(_ string, o *Options) {
-		// Generous, so that a busy machine is not taken for a delay; the stall lasts longer.
-		o.Failover.Suspect, o.Failover.Lease = 3*time.Second, 3*time.Second
-	})
+func TestHeartbeatsPassBulk(t *testing.T) { bubble.Test(t, testHeartbeatsPassBulk) }
+func testHeartbeatsPassBulk(t *testing.T) {
+	c, f := automatic(t, nil)
 	c.start()
 	active := c.elected(0)
 	c.settled(active)
@@ -399,8 +395,8 @@ func TestHeartbeatsPassBulk(t *testing.T) {
 // A standby that is frozen in the middle of a hand-over holds writes up only until it is suspected: the active takes them back.
 //
 // Faults: P3 (the target of a switchover stands still between drain and promotion)
-func TestSwitchoverRollsBack(t *testing.T) {
-	t.Parallel()
+func TestSwitchoverRollsBack(t *testing.T) { bubble.Test(t, testSwitchoverRollsBack) }
+func testSwitchoverRollsBack(t *testing.T) {
 	c, f := automatic(t, nil)
 	c.start()
 	active := c.elected(0)
@@ -427,8 +423,8 @@ func TestSwitchoverRollsBack(t *testing.T) {
 }
 
 // A node whose application does not answer hands over to one whose application does.
-func TestSickApplication(t *testing.T) {
-	t.Parallel()
+func TestSickApplication(t *testing.T) { bubble.Test(t, testSickApplication) }
+func testSickApplication(t *testing.T) {
 	dir := t.TempDir()
 	c, _ := automatic(t, func(name string, o *Options) { // the application on a host is sick while there is a file of its name
 		o.Probe = probe.Options{Command: []string{"test", "!", "-e", filepath.Join(dir, name)}, Interval: 20 * time.Millisecond, Failures: 1}
@@ -446,8 +442,8 @@ func TestSickApplication(t *testing.T) {
 }
 
 // TestFailoverOptions: what cannot work is refused with the reason.
-func TestFailoverOptions(t *testing.T) {
-	t.Parallel()
+func TestFailoverOptions(t *testing.T) { bubble.Test(t, testFailoverOptions) }
+func testFailoverOptions(t *testing.T) {
 	for want, change := range map[string]func(o *Options){
 		"two voters":               func(o *Options) { o.Peers = o.Peers[:1] },
 		"token store":              func(o *Options) { o.Token = nil },

@@ -3,38 +3,26 @@ package node
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"net"
-	"runtime"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"go.uber.org/goleak"
 
 	"repld/internal/group"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
-	"repld/internal/torture/freeport"
+	"repld/test/bubble"
 	"repld/wal"
 )
-
-// TestMain lets many tests run at once: they wait far more than they compute.
-func TestMain(m *testing.M) {
-	flag.Parse()
-	if flag.Lookup("test.parallel").Value.String() == fmt.Sprint(runtime.GOMAXPROCS(0)) {
-		_ = flag.Set("test.parallel", "8") // a number is valid
-	}
-	goleak.VerifyTestMain(m)
-}
 
 // patience is how long a test waits for something that must happen before it says that it does not.
 const patience = 30 * time.Second
 
-// cluster runs nodes in this process, each on a file system of its own in memory, over loopback TCP, until the test ends.
+// cluster runs nodes in this process, each on a file system of its own in memory, until the test ends.
 type cluster struct {
 	t     *testing.T
 	names []string
@@ -54,8 +42,11 @@ type member struct {
 
 // newCluster declares a cluster with sync k. Nothing runs yet.
 func newCluster(t *testing.T, k int, tune func(name string, o *Options), names ...string) *cluster {
+	if !bubble.Inside() && !bubblesOver.Load() {
+		t.Fatal("a cluster lives in bubble.Test, or after realClocks")
+	}
 	c := &cluster{t: t, names: names, disks: map[string]vfs.FS{}, nodes: map[string]*member{}}
-	c.wire.at = map[string]string{}
+	c.wire.at = map[string]*socket{}
 	for _, n := range names {
 		c.disks[n] = vfs.NewMem()
 	}
@@ -280,18 +271,18 @@ func soon[T any](t *testing.T, c <-chan T, what string) (v T) {
 // wire is the network between the nodes. A node is dialled by its name, so that one that is started again may listen on another port.
 type wire struct {
 	mu    sync.Mutex
-	at    map[string]string // where a node listens
+	at    map[string]*socket // where a node listens
 	cut   bool
 	conns []net.Conn
 }
 
 func (w *wire) listen(name string) func() (net.Listener, error) {
 	return func() (net.Listener, error) {
-		l, err := freeport.Listen()
+		l, err := listenTCP()
 		if err == nil {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			w.at[name] = l.Addr().String()
+			w.at[name] = l
 		}
 		return l, err
 	}
@@ -301,10 +292,10 @@ func (w *wire) dial(ctx context.Context, name string) (net.Conn, error) {
 	w.mu.Lock()
 	at, cut := w.at[name], w.cut
 	w.mu.Unlock()
-	if at == "" || cut {
+	if at == nil || cut {
 		return nil, errors.New("no route")
 	}
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", at)
+	conn, err := at.dial(ctx, nearby)
 	if err != nil {
 		return nil, err
 	}
@@ -319,6 +310,7 @@ func (w *wire) dial(ctx context.Context, name string) (net.Conn, error) {
 
 // partition separates all nodes from each other.
 func (w *wire) partition() {
+	bubble.Settle()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cut = true

@@ -10,6 +10,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // hset sets fields, each with its own name as the value.
@@ -128,8 +129,8 @@ func many(prefix string, n int) (fields []string) {
 }
 
 // What a promotion to a moment leaves out of collections is salvaged as well: elements that were added to an older one, and ones that were new. What was changed since is a conflict (R9).
-func TestSalvageCollections(t *testing.T) {
-	t.Parallel()
+func TestSalvageCollections(t *testing.T) { bubble.Test(t, testSalvageCollections) }
+func testSalvageCollections(t *testing.T) {
 	c := three(t, laggedC)
 	a := c.nodes["a"]
 	a.hset("large", many("f", 300)...) // with rows of its own

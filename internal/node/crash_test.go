@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"repld/test/bubble"
 	"repld/test/crashmem"
 	"repld/wal"
 )
@@ -66,8 +67,8 @@ func (c *cuts) switched(on bool) []cut {
 
 // A node whose power fails at any moment of its very first start takes over when it is started again, without consent, and has the first write if that was acked:
 // directories are durable before what is in them (R1, R11; FAULTS D21).
-func TestFirstStartCrash(t *testing.T) {
-	t.Parallel()
+func TestFirstStartCrash(t *testing.T) { bubble.Test(t, testFirstStartCrash) }
+func testFirstStartCrash(t *testing.T) {
 	disk := newCuts()
 	disk.switched(true)
 	c := newCluster(t, 0, nil, "a")
@@ -102,8 +103,8 @@ func TestFirstStartCrash(t *testing.T) {
 // A standby whose power fails at any moment of its re-seeding opens again, and one of them is followed to the end (R11, R15; FAULTS D22). Its log, all of which the active has, is not copied into
 // diverged/: the disk may have no room for that, now or at any later start.
 // Faults: D22 (a power cut at any moment of a re-seeding)
-func TestInstallCrash(t *testing.T) {
-	t.Parallel()
+func TestInstallCrash(t *testing.T) { bubble.Test(t, testInstallCrash) }
+func testInstallCrash(t *testing.T) {
 	disk := newCuts()
 	c := newCluster(t, 0, small(256<<10), "a", "b")
 	c.disks["b"] = disk

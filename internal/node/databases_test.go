@@ -7,6 +7,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // in reads a key of a database from the applied state of a node.
@@ -26,8 +27,8 @@ func (m *member) in(db int, key string) string {
 }
 
 // A salvage writes keys again in the databases that they were in. Those of databases that the suffix has swapped are left to a person (R9).
-func TestSalvageDatabases(t *testing.T) {
-	t.Parallel()
+func TestSalvageDatabases(t *testing.T) { bubble.Test(t, testSalvageDatabases) }
+func testSalvageDatabases(t *testing.T) {
 	c := three(t, laggedC)
 	a := c.nodes["a"]
 	set := func(db int, key, value string) {

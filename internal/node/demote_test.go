@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // Demoting a standby is refused while another node is active: "no active" would have a script promote somebody.
-func TestDemoteStandby(t *testing.T) {
-	t.Parallel()
+func TestDemoteStandby(t *testing.T) { bubble.Test(t, testDemoteStandby) }
+func testDemoteStandby(t *testing.T) {
 	c := three(t, nil)
 	c.settled("a")
 	var fault *admin.Error

@@ -64,7 +64,7 @@ func whole(t testing.TB, fs vfs.FS, path string) []byte {
 
 // A lagged standby's drill replays what is not applied, serves, and leaves nothing behind: neither in its state, nor in its log, nor on the disk; and the cluster has not noticed.
 func TestDrill(t *testing.T) {
-	t.Parallel()
+	realClocks(t)
 	c := three(t, func(name string, o *Options) {
 		laggedC(name, o)
 		o.Drill = group.DrillOptions{RTO: time.Minute}
@@ -120,7 +120,7 @@ func TestDrill(t *testing.T) {
 
 // Objectives that cannot be met are missed, with an alarm that the next good drill clears; an active that is not heard makes the RPO unknown, which is no success.
 func TestDrillMisses(t *testing.T) {
-	t.Parallel()
+	realClocks(t)
 	rto := time.Nanosecond
 	c := three(t, func(_ string, o *Options) { o.Drill = group.DrillOptions{RTO: rto} })
 	c.nodes["a"].load(t, 200)
@@ -160,7 +160,7 @@ func TestDrillMisses(t *testing.T) {
 
 // The command gets the fork's socket and its failure is the drill's.
 func TestDrillCommand(t *testing.T) {
-	t.Parallel()
+	realClocks(t)
 	c := three(t, func(_ string, o *Options) {
 		o.Drill = group.DrillOptions{RTO: time.Minute, Command: []string{"/bin/sh", "-c", "cat; exit 7"}}
 	})
@@ -176,7 +176,7 @@ func TestDrillCommand(t *testing.T) {
 
 // Killed at any stage of a drill (a clone of the disk as kill -9 leaves it), the node opens as if there had been none: the fork is gone, the live state and log are what they were.
 func TestDrillKilled(t *testing.T) {
-	t.Parallel()
+	realClocks(t)
 	mem, clones := crashmem.New(), map[string]*crashmem.FS{}
 	c := newCluster(t, 1, func(name string, o *Options) {
 		laggedC(name, o)

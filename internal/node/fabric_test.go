@@ -8,34 +8,36 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"repld/internal/torture/freeport"
+	"repld/test/bubble"
+	"repld/test/memnet"
 )
 
 // fabric is a network between nodes whose links can be cut one way, silently, as a router does that drops packets, and whose sessions can be stalled while heartbeats
 // pass. A node is dialled by its name.
 type fabric struct {
+	delay memnet.Delay // in simulated time; set before the nodes start
+
 	mu      sync.Mutex
-	at      map[string]string    // where a node listens
+	at      map[string]*socket   // where a node listens
 	dialled map[string]string    // local address of a dialled connection → who dialled
 	dropped map[[2]string]bool   // from, to
 	conns   map[*fabricConn]bool // open ones
 	stalled atomic.Bool          // sessions carry nothing, heartbeats pass
-	release chan struct{}        // closed when a stall ends
 }
 
 func newFabric() *fabric {
-	return &fabric{at: map[string]string{}, dialled: map[string]string{}, dropped: map[[2]string]bool{}, conns: map[*fabricConn]bool{}, release: make(chan struct{})}
+	return &fabric{delay: nearby, at: map[string]*socket{}, dialled: map[string]string{}, dropped: map[[2]string]bool{}, conns: map[*fabricConn]bool{}}
 }
 
 func (f *fabric) listen(name string) func() (net.Listener, error) {
 	return func() (net.Listener, error) {
-		l, err := freeport.Listen()
+		l, err := listenTCP()
 		if err != nil {
 			return nil, err
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.at[name] = l.Addr().String()
+		f.at[name] = l
 		return &fabricListener{l, f, name}, nil
 	}
 }
@@ -61,14 +63,14 @@ func (f *fabric) dialer(from string) func(ctx context.Context, to string) (net.C
 		f.mu.Lock()
 		at, cut := f.at[to], f.dropped[[2]string{from, to}] || f.dropped[[2]string{to, from}]
 		f.mu.Unlock()
-		if at == "" {
+		if at == nil {
 			return nil, errors.New("no route")
 		}
 		if cut {
 			<-ctx.Done() // the handshake of TCP gets no answer
 			return nil, ctx.Err()
 		}
-		c, err := (&net.Dialer{}).DialContext(ctx, "tcp", at)
+		c, err := at.dial(ctx, f.delay)
 		if err != nil {
 			return nil, err
 		}
@@ -88,6 +90,7 @@ func (f *fabric) keep(c *fabricConn) net.Conn {
 
 // drop loses everything that from sends to the others from now on.
 func (f *fabric) drop(from string, to ...string) {
+	bubble.Settle() // no message is half written
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, t := range to {
@@ -105,6 +108,7 @@ func (f *fabric) isolate(node string, others ...string) {
 
 // heal ends all drops. What was lost is lost: connections that lost something end.
 func (f *fabric) heal() {
+	bubble.Settle()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	clear(f.dropped)
@@ -117,11 +121,16 @@ func (f *fabric) heal() {
 
 // stall holds back all that sessions write until the function returned is called.
 func (f *fabric) stall() (end func()) {
+	bubble.Settle()
 	f.stalled.Store(true)
-	return sync.OnceFunc(func() {
+	return func() {
 		f.stalled.Store(false)
-		close(f.release)
-	})
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		for c := range f.conns {
+			_, _ = c.pass(nil, false) // its reader sees that it has ended
+		}
+	}
 }
 
 type fabricConn struct {
@@ -131,6 +140,9 @@ type fabricConn struct {
 	remote   string // of an accepted connection, whose to is not known yet
 	lost     atomic.Bool
 	link     atomic.Bool // it carries heartbeats
+
+	mu   sync.Mutex
+	held []byte // by a stall. The writer does not wait: it may hold locks, which would stop simulated time
 }
 
 // Write implements net.Conn.
@@ -148,10 +160,20 @@ func (c *fabricConn) Write(b []byte) (int, error) {
 		c.lost.Store(true)
 		return len(b), nil
 	}
-	if c.f.stalled.Load() && !c.link.Load() && !bytes.HasPrefix(b, []byte("RPL")) { // which of both a connection is shows after the handshake
-		<-c.f.release
+	return c.pass(b, !c.link.Load() && !bytes.HasPrefix(b, []byte("RPL"))) // which of both a connection is shows after the handshake
+}
+
+// pass writes b behind all that was held back, or holds it back too.
+func (c *fabricConn) pass(b []byte, stalls bool) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.held = append(c.held, b...)
+	if len(c.held) == 0 || stalls && c.f.stalled.Load() {
+		return len(b), nil
 	}
-	return c.Conn.Write(b)
+	_, err := c.Conn.Write(c.held)
+	c.held = c.held[:0]
+	return len(b), err
 }
 
 // Close implements net.Conn. One that lost something does not tell the other end: nothing gets through.

@@ -51,7 +51,7 @@ func (f *fault) lift() {
 // A disk that hangs or is full ends Run with the reason, within a bound, and what was acked is there when the node is started again (R1, R10, R12; FAULTS D5, D16, D17).
 // Faults: D5, D16, D17 (a disk that hangs or is full)
 func TestDiskFault(t *testing.T) {
-	t.Parallel()
+	realClocks(t)
 	for _, c := range []struct {
 		name  string
 		err   error
@@ -69,7 +69,6 @@ func TestDiskFault(t *testing.T) {
 		}, "state has failed"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
 			l := newCluster(t, 0, func(_ string, o *Options) {
 				o.StallLimit, o.CommitTimeout, o.MemTableBytes, o.Codec = 500*time.Millisecond, 300*time.Millisecond, 256<<10, wal.CodecNone
 			}, "a")

@@ -8,6 +8,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"repld/test/bubble"
 )
 
 // A command in flight to an active that is silent gets an answer, that its outcome is unknown, once another node accepts writes: nobody waits for a host that will
@@ -15,7 +17,9 @@ import (
 //
 // Faults: W1 (the active is isolated silently: forwarded commands in flight)
 func TestForwardedCommandsLeaveASilentActive(t *testing.T) {
-	t.Parallel()
+	bubble.Test(t, testForwardedCommandsLeaveASilentActive)
+}
+func testForwardedCommandsLeaveASilentActive(t *testing.T) {
 	c, f := automatic(t, nil)
 	c.start()
 	old := c.elected(0)
@@ -51,8 +55,8 @@ func TestForwardedCommandsLeaveASilentActive(t *testing.T) {
 
 // A client that is quiet while the active changes sees no error: the link of its last write is closed by then, and its next one goes to the new active. A transaction
 // whose watched keys were on that link answers nil.
-func TestForwardAfterAQuietChange(t *testing.T) {
-	t.Parallel()
+func TestForwardAfterAQuietChange(t *testing.T) { bubble.Test(t, testForwardAfterAQuietChange) }
+func testForwardAfterAQuietChange(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { o.Forward = true })
 	from := c.nodes["c"]
 	dial := from.serve(t)
@@ -84,8 +88,8 @@ func TestForwardAfterAQuietChange(t *testing.T) {
 }
 
 // Links to a former active that may still answer are kept for its last words; those to the active always.
-func TestForwardLinksKept(t *testing.T) {
-	t.Parallel()
+func TestForwardLinksKept(t *testing.T) { bubble.Test(t, testForwardLinksKept) }
+func testForwardLinksKept(t *testing.T) {
 	links := &forwardLinks{open: map[*forwardLink]bool{}}
 	open := func(to string) *forwardLink {
 		a, b := net.Pipe()

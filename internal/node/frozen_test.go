@@ -7,14 +7,15 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/clocks"
+	"repld/test/bubble"
 )
 
 // R14: a hypervisor stops a machine and all its clocks with it, so that the lease of the active seems to live on after another one has opened. With `reads: confirmed` it answers nothing that a majority has not
 // confirmed since the request came. Modelled by a lease clock that stands still while the node is cut off.
 //
 // Faults: C3 (all clocks of the machine stood still)
-func TestConfirmedReads(t *testing.T) {
-	t.Parallel()
+func TestConfirmedReads(t *testing.T) { bubble.Test(t, testConfirmedReads) }
+func testConfirmedReads(t *testing.T) {
 	still, boot := map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}, clocks.NewBoot()
 	c, f := automatic(t, func(name string, o *Options) {
 		o.Failover.ConfirmedReads = true

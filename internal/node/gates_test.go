@@ -8,13 +8,14 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 	"repld/test/crashmem"
 	"repld/wal"
 )
 
 // An active whose fence knows a newer epoch, and whose role machine does not yet, never says that it is the active of that epoch: two nodes would be.
 func TestFencedIsNotActive(t *testing.T) {
-	t.Parallel()
+	realClocks(t)
 	c := newCluster(t, 0, nil, "a", "b")
 	c.start()
 	c.promote("a")
@@ -56,8 +57,8 @@ func TestFencedIsNotActive(t *testing.T) {
 }
 
 // TestStateOfAnotherCopy: a state whose position is not on the log's history is no state, though the log reaches as far; it is built anew from the log.
-func TestStateOfAnotherCopy(t *testing.T) {
-	t.Parallel()
+func TestStateOfAnotherCopy(t *testing.T) { bubble.Test(t, testStateOfAnotherCopy) }
+func testStateOfAnotherCopy(t *testing.T) {
 	life := func(value string) (*cluster, vfs.FS) {
 		c := newCluster(t, 0, nil, "a")
 		disk := c.disks["a"]
@@ -82,8 +83,8 @@ func TestStateOfAnotherCopy(t *testing.T) {
 
 // R8, R11: a standby whose log ended with a damaged frame, which may have been durable and acked, does not vote for data once it is cut, also after another start.
 // Faults: D9 (the last frame of a killed standby changed, nothing but the log knows of it)
-func TestDoubtfulLogDoesNotVote(t *testing.T) {
-	t.Parallel()
+func TestDoubtfulLogDoesNotVote(t *testing.T) { bubble.Test(t, testDoubtfulLogDoesNotVote) }
+func testDoubtfulLogDoesNotVote(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b")
 	disk := crashmem.New()
 	c.disks["b"] = disk

@@ -10,6 +10,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/group"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 	"repld/wal"
 )
 
@@ -43,8 +44,7 @@ func TestGivenUpRecordsAreKept(t *testing.T) {
 		"the new active's log is trimmed": {new: true},
 		"both logs are trimmed":           {old: true, new: true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		bubble.Run(t, name, func(t *testing.T) {
 			c := newCluster(t, 0, small(256<<10), "a", "b", "c")
 			c.start()
 			c.promote("a")
@@ -117,8 +117,8 @@ func TestGivenUpRecordsAreKept(t *testing.T) {
 }
 
 // A standby that was away for long, and has nothing of its own, leaves no copy.
-func TestNothingGivenUpNothingKept(t *testing.T) {
-	t.Parallel()
+func TestNothingGivenUpNothingKept(t *testing.T) { bubble.Test(t, testNothingGivenUpNothingKept) }
+func testNothingGivenUpNothingKept(t *testing.T) {
 	c := newCluster(t, 1, small(256<<10), "a", "b", "c")
 	c.start()
 	c.promote("a")
@@ -138,8 +138,8 @@ func TestNothingGivenUpNothingKept(t *testing.T) {
 }
 
 // A cluster that was begun anew beside nodes that were down has epochs of the same numbers, and another history: all that they hold is kept before they follow (R9).
-func TestBegunAnewBesideOthers(t *testing.T) {
-	t.Parallel()
+func TestBegunAnewBesideOthers(t *testing.T) { bubble.Test(t, testBegunAnewBesideOthers) }
+func testBegunAnewBesideOthers(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b", "c")
 	c.start()
 	c.promote("a")

@@ -14,7 +14,7 @@ import (
 
 // The target's hook is asked while clients still write; its veto ends the switchover with nothing changed, and its assent is not asked for again while they wait.
 func TestSwitchoverPreparesFirst(t *testing.T) {
-	t.Parallel()
+	realClocks(t)
 	dir := t.TempDir()
 	asked, reply := filepath.Join(dir, "asked"), filepath.Join(dir, "reply")
 	c := newCluster(t, 1, func(name string, o *Options) {

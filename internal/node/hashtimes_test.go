@@ -9,6 +9,7 @@ import (
 	"repld/internal/collection"
 	"repld/internal/group"
 	"repld/internal/kv"
+	"repld/test/bubble"
 )
 
 // hsetUntil sets fields that expire.
@@ -58,8 +59,8 @@ func (m *member) times(key string) (times map[string]int64, there bool) {
 }
 
 // Fields keep their times through restarts and promotions, a lagged standby's too. The active removes those that have expired, by records, so that all nodes have the same rows (R7).
-func TestFieldsExpire(t *testing.T) {
-	t.Parallel()
+func TestFieldsExpire(t *testing.T) { bubble.Test(t, testFieldsExpire) }
+func testFieldsExpire(t *testing.T) {
 	c := three(t, laggedC)
 	a, later := c.nodes["a"], time.Now().Add(time.Hour)
 	a.hset("large", many("for ever ", 100)...)

@@ -19,6 +19,7 @@ import (
 // The operator's hook is asked before a promotion and aborts it by failing, with nothing changed; a change of role and an alarm are told to their hooks, in
 // order, with the event as JSON; a hook that hangs is killed and holds up neither the node nor its end.
 func TestHooks(t *testing.T) {
+	realClocks(t)
 	dir := t.TempDir()
 	said, veto := filepath.Join(dir, "said"), filepath.Join(dir, "veto")
 	sh := func(script string) []string { return []string{"/bin/sh", "-c", script} }
@@ -86,7 +87,7 @@ func (e errText) Error() string { return string(e) }
 // A pre_promote that does not end in time has failed; one that says no to the target of a switchover leaves the old active active. An alarm is told when it begins and when it ends, in order,
 // with its event as JSON on standard input.
 func TestHooksRefuseAndTell(t *testing.T) {
-	t.Parallel()
+	realClocks(t)
 	dir := t.TempDir()
 	said := filepath.Join(dir, "said")
 	c := newCluster(t, 1, func(name string, o *Options) {
@@ -142,11 +143,11 @@ func TestHooksRefuseAndTell(t *testing.T) {
 
 // A hook may take longer than the voters' support is good for: then they are asked again, and an active that is back meanwhile stays.
 func TestSlowHookAsksVotersAgain(t *testing.T) {
-	t.Parallel()
+	realClocks(t)
 	dir := t.TempDir()
 	gate, asked, ended := filepath.Join(dir, "gate"), filepath.Join(dir, "asked"), filepath.Join(dir, "ended")
 	c, f := automatic(t, func(_ string, o *Options) {
-		o.Failover.StepDown = patience
+		o.Failover.StepDown, o.Failover.Suspect, o.Failover.Lease = patience, 2*time.Second, 2*time.Second // a busy machine is no failure
 		o.Hooks = hooks.Options{Timeout: patience, PrePromote: []string{"/bin/sh", "-c", fmt.Sprintf("test -e %s || exit 0; echo >> %s; while test -e %s; do sleep 0.02; done; touch %s", gate, asked, gate, ended)}}
 	})
 	c.start()

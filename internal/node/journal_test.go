@@ -12,6 +12,7 @@ import (
 	"repld/internal/group/history"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
+	"repld/test/bubble"
 )
 
 // kinds counts a node's events by kind.
@@ -26,7 +27,8 @@ func (m *member) kinds() map[events.Kind]int {
 
 // The history names every epoch with holder, beginning and reason on every node, also after they were all started again, and how long it took as the holder's
 // journal knows. The journal outlives the restart.
-func TestHistory(t *testing.T) {
+func TestHistory(t *testing.T) { bubble.Test(t, testHistory) }
+func testHistory(t *testing.T) {
 	c := three(t, nil)
 	c.nodes["a"].mustSet("k1", "k2")
 	for _, next := range []string{"b", "c", "b", "a"} {
@@ -79,6 +81,7 @@ func TestHistory(t *testing.T) {
 // A request that changes something is accounted for with the kernel's word on who asked, on the node that was asked and on the one that it was passed on to; one
 // that only asks is not.
 func TestAudit(t *testing.T) {
+	realClocks(t)
 	c := three(t, nil)
 	path := filepath.Join(t.TempDir(), "adm")
 	l, err := net.Listen("unix", path)
@@ -134,7 +137,7 @@ func TestAudit(t *testing.T) {
 
 // replctl events --follow: what is there comes first, then what happens, as it happens, until the one who asked leaves.
 func TestEventsAreFollowed(t *testing.T) {
-	t.Parallel()
+	realClocks(t)
 	c := newCluster(t, 0, nil, "a")
 	c.start()
 	path := filepath.Join(t.TempDir(), "adm")

@@ -4,6 +4,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"repld/test/bubble"
 )
 
 // skip reads up to text, and with it.
@@ -18,8 +20,8 @@ func (w talker) skip(text string) {
 }
 
 // Events reach who listens on any node, whichever was told that they are wanted, and whoever is the active. Clients that keep values are told on every node as well.
-func TestEventsOnAllNodes(t *testing.T) {
-	t.Parallel()
+func TestEventsOnAllNodes(t *testing.T) { bubble.Test(t, testEventsOnAllNodes) }
+func testEventsOnAllNodes(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { o.Forward = true })
 	listeners, keepers, writers := map[string]talker{}, map[string]talker{}, map[string]talker{}
 	for name, m := range c.nodes {
@@ -54,8 +56,8 @@ func TestEventsOnAllNodes(t *testing.T) {
 }
 
 // The node removes fields whose time is over, and tells so.
-func TestFieldsExpired(t *testing.T) {
-	t.Parallel()
+func TestFieldsExpired(t *testing.T) { bubble.Test(t, testFieldsExpired) }
+func testFieldsExpired(t *testing.T) {
 	c := newCluster(t, 0, nil, "a")
 	c.start()
 	until(t, func() error { return c.nodes["a"].set("k", "v") })

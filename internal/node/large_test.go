@@ -6,12 +6,13 @@ import (
 	"testing"
 
 	"repld/internal/base/bulk"
+	"repld/test/bubble"
 )
 
 // A value that is larger than all that may wait takes no room from others: they are written behind it, before it is committed (R12).
 // Faults: R7 (a value larger than the queue, while the standby is down)
-func TestLargeValueLeavesRoom(t *testing.T) {
-	t.Parallel()
+func TestLargeValueLeavesRoom(t *testing.T) { bubble.Test(t, testLargeValueLeavesRoom) }
+func testLargeValueLeavesRoom(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { o.QueueBytes, o.CommitTimeout = bulk.Large/2, patience }, "a", "b")
 	c.start()
 	c.promote("a")

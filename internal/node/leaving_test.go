@@ -13,6 +13,7 @@ import (
 
 	"repld/internal/group/election"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // remove is `replctl node remove` at m.
@@ -24,7 +25,8 @@ func (m *member) remove(node string, without bool) (admin.RemoveResult, error) {
 
 // R1, R5, R6, R16: nodes are removed one after the other, down to the last, which still writes. A removed node ends by itself and does not start again, whatever the configurations say; the others
 // may be restarted with the same ones.
-func TestNodesLeave(t *testing.T) {
+func TestNodesLeave(t *testing.T) { bubble.Test(t, testNodesLeave) }
+func testNodesLeave(t *testing.T) {
 	c, _ := automatic(t, func(_ string, o *Options) { o.Failover.Startup = time.Second })
 	c.start()
 	active := c.elected(0)
@@ -89,7 +91,8 @@ func TestNodesLeave(t *testing.T) {
 }
 
 // R11: a node that was away when it was removed is refused when it is back, ends, and counts for nothing.
-func TestNodeLeavesWhileAway(t *testing.T) {
+func TestNodeLeavesWhileAway(t *testing.T) { bubble.Test(t, testNodeLeavesWhileAway) }
+func testNodeLeavesWhileAway(t *testing.T) {
 	c, _ := automatic(t, nil)
 	c.start()
 	active := c.elected(0)

@@ -6,18 +6,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"repld/test/bubble"
 )
 
-// Heartbeats have a network of their own, and only the active's data network dies. It is heard by everybody and keeps its lease, and can commit nothing: it makes room, and writes go on elsewhere (R12).
-//
-// Faults: W2 (of the data network alone)
-func TestDataNetworkDies(t *testing.T) {
-	t.Parallel()
+// twoNetworks is automatic, with a network for heartbeats beside the one for data.
+func twoNetworks(t *testing.T, tune func(o *Options)) (c *cluster, data *fabric) {
 	beats := newFabric()
-	var (
-		c    *cluster
-		data *fabric
-	)
 	c, data = automatic(t, func(name string, o *Options) {
 		for i := range o.Peers {
 			o.Peers[i].Heartbeat = "beats of " + o.Peers[i].Name
@@ -29,8 +24,19 @@ func TestDataNetworkDies(t *testing.T) {
 			}
 			return data.dialer(name)(ctx, to)
 		}
-		o.Failover.StepDown = time.Second
+		if tune != nil {
+			tune(o)
+		}
 	})
+	return c, data
+}
+
+// Heartbeats have a network of their own, and only the active's data network dies. It is heard by everybody and keeps its lease, and can commit nothing: it makes room, and writes go on elsewhere (R12).
+//
+// Faults: W2 (of the data network alone)
+func TestDataNetworkDies(t *testing.T) { bubble.Test(t, testDataNetworkDies) }
+func testDataNetworkDies(t *testing.T) {
+	c, data := twoNetworks(t, func(o *Options) { o.Failover.StepDown = time.Second })
 	c.start()
 	old := c.elected(0)
 	c.settled(old)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"repld/test/bubble"
 )
 
 // ask sends one command on a client's connection and returns the first line of the answer.
@@ -25,8 +27,8 @@ func ask(t *testing.T, conn net.Conn, command string) string {
 // R2: `reads: local` is about reads. An active that is cut off acknowledges no write without its lease, though a commit asks nobody else (k = 0): another node has opened.
 //
 // Faults: W1
-func TestLocalReadsLeaseWrites(t *testing.T) {
-	t.Parallel()
+func TestLocalReadsLeaseWrites(t *testing.T) { bubble.Test(t, testLocalReadsLeaseWrites) }
+func testLocalReadsLeaseWrites(t *testing.T) {
 	c, f := automatic(t, func(_ string, o *Options) {
 		o.Sync.K, o.Failover.MaxLoss.Records, o.Failover.LocalReads = 0, 1000, true
 		o.Failover.StepDown = time.Hour // so that nothing but the lease stops it

@@ -9,12 +9,13 @@ import (
 	"repld/internal/group/space"
 	"repld/internal/kv"
 	"repld/internal/torture/faultfs"
+	"repld/test/bubble"
 )
 
 // Disks that hold nothing but the keys of a pair are full, on both nodes. Removing keys is how people make room: it is allowed while other writes are refused, reaches the standby, and really frees.
 // Faults: D5 (disks of limited size, full of keys)
-func TestDeleteOnFullDisk(t *testing.T) {
-	t.Parallel()
+func TestDeleteOnFullDisk(t *testing.T) { bubble.Test(t, testDeleteOnFullDisk) }
+func testDeleteOnFullDisk(t *testing.T) {
 	c := newCluster(t, 1, func(name string, o *Options) {
 		tiny(name, o)
 		o.DiskReserve = 8 << 20

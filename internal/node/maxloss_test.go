@@ -7,11 +7,12 @@ import (
 
 	"repld/internal/group/history"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // With sync 0 nothing shows that nothing is missing, so nobody takes over by itself; with max_loss somebody does, and history says for ever what was given up, how long it took and why.
-func TestMaxLoss(t *testing.T) {
-	t.Parallel()
+func TestMaxLoss(t *testing.T) { bubble.Test(t, testMaxLoss) }
+func testMaxLoss(t *testing.T) {
 	for _, consent := range []bool{false, true} {
 		c, f := automatic(t, func(_ string, o *Options) {
 			o.Sync.K = 0

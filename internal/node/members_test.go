@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // says waits for an alarm of a node that has the words.
@@ -25,7 +26,8 @@ func (m *member) says(words string) {
 
 // R1, R11: the machine of a standby was cloned, and both run. One of them is refused, says so, and counts for nothing, also while the other one is away.
 // Faults: H1 (a cloned node that runs twice)
-func TestClonedStandby(t *testing.T) {
+func TestClonedStandby(t *testing.T) { bubble.Test(t, testClonedStandby) }
+func testClonedStandby(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { o.CommitTimeout = time.Second }, "a", "b")
 	c.start()
 	c.promote("b")
@@ -86,7 +88,8 @@ func TestClonedStandby(t *testing.T) {
 
 // R1, R2, R11: a node got a new disk, and later somebody switches its old machine on. No node lets that one in, also where the new one is not connected, and it cannot be told from it by name.
 // Faults: H1, H2 (the old machine of a node that was replaced)
-func TestReplacedDiskReturns(t *testing.T) {
+func TestReplacedDiskReturns(t *testing.T) { bubble.Test(t, testReplacedDiskReturns) }
+func testReplacedDiskReturns(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { o.CommitTimeout = time.Second })
 	known := func() {
 		t.Helper()
@@ -127,6 +130,9 @@ func TestReplacedDiskReturns(t *testing.T) {
 // same: nothing of theirs is set aside or replaced, and they go on together.
 // Faults: H3 (another cluster of the same name)
 func TestBegunAnewBesideNodesThatWereDown(t *testing.T) {
+	bubble.Test(t, testBegunAnewBesideNodesThatWereDown)
+}
+func testBegunAnewBesideNodesThatWereDown(t *testing.T) {
 	c := three(t, nil)
 	c.nodes["a"].mustSet("precious")
 	c.settled("a")

@@ -6,6 +6,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"repld/test/bubble"
 )
 
 // talker is a client's connection.
@@ -36,8 +38,8 @@ func message(text string) string {
 }
 
 // What is published on any node reaches those who listen on all nodes, in one order, and they stay when the active changes.
-func TestMessagesOnAllNodes(t *testing.T) {
-	t.Parallel()
+func TestMessagesOnAllNodes(t *testing.T) { bubble.Test(t, testMessagesOnAllNodes) }
+func testMessagesOnAllNodes(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { o.Forward = true })
 	var listeners []talker
 	writers := map[string]talker{}

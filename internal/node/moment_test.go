@@ -13,6 +13,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
+	"repld/test/bubble"
 	"repld/wal"
 )
 
@@ -62,8 +63,8 @@ func (m *member) mustPut(t *testing.T, key, value string) {
 
 // A bad DEL is undone by promoting the lagged standby to just before it; what came after is set aside and salvaged, but for the keys that were changed
 // since; every node ends with the new history (R5, R9, R15).
-func TestPromoteToMoment(t *testing.T) {
-	t.Parallel()
+func TestPromoteToMoment(t *testing.T) { bubble.Test(t, testPromoteToMoment) }
+func testPromoteToMoment(t *testing.T) {
 	c := three(t, laggedC)
 	a := c.nodes["a"]
 	for i := range 20 {
@@ -193,8 +194,8 @@ func epochStarts(t *testing.T, m *member) (out []wal.EpochStart) {
 }
 
 // Records of one frame on both sides of the cut: those before it are written again in the new epoch, so that the cut is exact to the record.
-func TestCutWithinFrame(t *testing.T) {
-	t.Parallel()
+func TestCutWithinFrame(t *testing.T) { bubble.Test(t, testCutWithinFrame) }
+func testCutWithinFrame(t *testing.T) {
 	c := three(t, laggedC)
 	a := c.nodes["a"]
 	cut, before := a.bigFrame(t)
@@ -253,8 +254,8 @@ func (m *member) bigFrame(t *testing.T) (middle, before wal.LSN) {
 }
 
 // A held standby applies nothing, across a restart too, and cannot be promoted as if nothing were.
-func TestHold(t *testing.T) {
-	t.Parallel()
+func TestHold(t *testing.T) { bubble.Test(t, testHold) }
+func testHold(t *testing.T) {
 	c := three(t, nil)
 	c.nodes["a"].mustSet("x")
 	c.settled("a")

@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"repld/internal/operate/events"
+	"repld/test/bubble"
 )
 
 // The active is dead and nobody takes over: somebody tells it, and its end, and nobody twice. That it is one of those that hear each other is alarms.TestWatchman's.
-func TestNobodyActiveIsTold(t *testing.T) {
-	t.Parallel()
+func TestNobodyActiveIsTold(t *testing.T) { bubble.Test(t, testNobodyActiveIsTold) }
+func testNobodyActiveIsTold(t *testing.T) {
 	c := three(t, nil)
 	c.stop("a")
 	told := func(kind events.Kind, alarm string) (by []string) {

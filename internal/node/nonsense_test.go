@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // A promotion to a moment that cannot be meant holds nothing: the standby goes on.
-func TestMisspeltMoment(t *testing.T) {
-	t.Parallel()
+func TestMisspeltMoment(t *testing.T) { bubble.Test(t, testMisspeltMoment) }
+func testMisspeltMoment(t *testing.T) {
 	c := three(t, nil)
 	b := c.nodes["b"]
 	for _, before := range []string{"FROB x", "DEL", "CLEAR x"} {

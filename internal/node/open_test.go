@@ -8,12 +8,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/datadir"
+	"repld/test/bubble"
 )
 
 // A data directory is opened by the node and the cluster that it belongs to, once, and nobody else changes it (FAULTS H3).
 // Faults: H3, H10 (a directory of another node, opened twice)
-func TestForeignDirectory(t *testing.T) {
-	t.Parallel()
+func TestForeignDirectory(t *testing.T) { bubble.Test(t, testForeignDirectory) }
+func testForeignDirectory(t *testing.T) {
 	fs := vfs.NewMem()
 	c := newCluster(t, 0, nil, "a")
 	c.disks["a"] = fs

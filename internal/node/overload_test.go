@@ -22,6 +22,7 @@ import (
 //
 // R1, R12, R13.
 func TestOverload(t *testing.T) {
+	realClocks(t)
 	for _, x := range []struct {
 		name  string
 		limit time.Duration

@@ -4,15 +4,17 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"repld/test/bubble"
 )
 
 // A process that stood still as a standby does not ask its peers about that when it is promoted later: the answers to its fence are newer. It would wait for the one that it follows, which
 // is silent, and all writes with it.
 //
 // Faults: P3 (a standby that stood still is promoted)
-func TestOldPauseIsForgotten(t *testing.T) {
-	t.Parallel()
-	c := three(t, func(_ string, o *Options) { o.PauseLimit = patience }) // a busy machine is not taken for a pause
+func TestOldPauseIsForgotten(t *testing.T) { bubble.Test(t, testOldPauseIsForgotten) }
+func testOldPauseIsForgotten(t *testing.T) {
+	c := three(t, nil)
 	b := c.nodes["b"].group
 	b.Guard.Suspect()
 	c.promote("b")
@@ -26,7 +28,9 @@ func TestOldPauseIsForgotten(t *testing.T) {
 //
 // Faults: P3 (the active stands still while a peer is gone)
 func TestConfirmDoesNotWaitForTheSilent(t *testing.T) {
-	t.Parallel()
+	bubble.Test(t, testConfirmDoesNotWaitForTheSilent)
+}
+func testConfirmDoesNotWaitForTheSilent(t *testing.T) {
 	c, f := automatic(t, nil)
 	c.start()
 	active := c.elected(0)

@@ -12,10 +12,13 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/test/bubble"
 )
 
 // A write leaves its mark in each phase, in INFO and in the metrics.
-func TestPhasesOfWrites(t *testing.T) {
+func TestPhasesOfWrites(t *testing.T) { bubble.Test(t, testPhasesOfWrites) }
+func testPhasesOfWrites(t *testing.T) {
 	const writes = 20
 	dir := t.TempDir()
 	c := newCluster(t, 1, func(name string, o *Options) { o.FS, o.Dir = vfs.Default, filepath.Join(dir, name) }, "a", "b")

@@ -10,15 +10,14 @@ import (
 
 	"repld/failover"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // The standby of a pair is dead and writes wait for it. A person lets them go on with one copy, on the node that is active already; the set grows back with the standby. Where the standby cannot
 // learn of it, that takes consent to data loss, because it would be promoted without a warning (R6).
 func TestPromiseFewerCopies(t *testing.T) {
-	t.Parallel()
 	for name, shared := range map[string]bool{"token that all nodes see": true, "token on each node": false} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		bubble.Run(t, name, func(t *testing.T) {
 			var token failover.Store
 			if shared {
 				fs := vfs.NewMem()

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"repld/test/bubble"
 )
 
 // At any time, at any node, the status says who may be promoted without loss: while all is well, while the active is gone, and not those who miss something (R5).
-func TestPromotable(t *testing.T) {
-	t.Parallel()
+func TestPromotable(t *testing.T) { bubble.Test(t, testPromotable) }
+func testPromotable(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { onRaft(o) })
 	says := func(asked string, want ...string) {
 		t.Helper()

@@ -13,14 +13,15 @@ import (
 	"repld/failover"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 	"repld/test/crashmem"
 	"repld/wal"
 )
 
 // Two nodes promoted at once: whoever wins, exactly one is active at the end, the others follow it, and nothing that was acked is gone (R1, R2; FAULTS H7).
 // Faults: H7 (two nodes promoted at once)
-func TestPromotedTwice(t *testing.T) {
-	t.Parallel()
+func TestPromotedTwice(t *testing.T) { bubble.Test(t, testPromotedTwice) }
+func testPromotedTwice(t *testing.T) {
 	c := three(t, nil)
 	c.nodes["a"].mustSet("acked")
 	pairs := [][2]string{{"b", "c"}, {"a", "c"}, {"a", "b"}, {"c", "b"}, {"a", "b"}, {"b", "c"}}
@@ -58,8 +59,8 @@ func TestPromotedTwice(t *testing.T) {
 }
 
 // A candidate that died after it had granted an epoch to itself, and meets a rival that won the same epoch meanwhile, becomes its standby by itself (R2, R15).
-func TestRivalGrantIsReplaced(t *testing.T) {
-	t.Parallel()
+func TestRivalGrantIsReplaced(t *testing.T) { bubble.Test(t, testRivalGrantIsReplaced) }
+func testRivalGrantIsReplaced(t *testing.T) {
 	c := three(t, nil)
 	c.nodes["a"].mustSet("acked")
 	c.settled("a")
@@ -80,8 +81,8 @@ func TestRivalGrantIsReplaced(t *testing.T) {
 
 // Two actives made by consent on both sides of a partition have epochs of their own. When it heals the lower one steps down and becomes a standby by itself; what
 // it alone had acked is saved aside (R2, R3, R9, R15).
-func TestConsentOnBothSides(t *testing.T) {
-	t.Parallel()
+func TestConsentOnBothSides(t *testing.T) { bubble.Test(t, testConsentOnBothSides) }
+func testConsentOnBothSides(t *testing.T) {
 	c := three(t, nil)
 	c.nodes["a"].mustSet("before")
 	c.settled("a")
@@ -127,8 +128,8 @@ func TestConsentOnBothSides(t *testing.T) {
 
 // A peer that is slow to answer, because its disk is, is waited for when its grant is needed, as long as it shows that it is alive; a survey does not wait for it, and
 // one that is gone is not waited for either (R5, R12).
-func TestSlowGrant(t *testing.T) {
-	t.Parallel()
+func TestSlowGrant(t *testing.T) { bubble.Test(t, testSlowGrant) }
+func testSlowGrant(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b")
 	c.start()
 	c.promote("a")
@@ -149,12 +150,9 @@ func TestSlowGrant(t *testing.T) {
 		}()
 		return soon(t, answers, "the end of the questions")[0]
 	}
-	until(t, func() error { // b must answer one question within askTimeout, which a busy machine may spoil
-		if got := ask(true, peers.AskTimeout*3/2); !got.Reachable || !got.Voter || got.Node != "b" {
-			return fmt.Errorf("a slow grant: %+v", got)
-		}
-		return nil
-	})
+	if got := ask(true, peers.AskTimeout*3/2); !got.Reachable || !got.Voter || got.Node != "b" {
+		t.Errorf("a slow grant: %+v", got)
+	}
 	if got := ask(false, patience); got.Reachable {
 		t.Errorf("a survey waited for %+v", got)
 	}
@@ -184,8 +182,8 @@ func (s *brokenStore) CompareAndSet(ctx context.Context, _ uint64, _ failover.Re
 }
 
 // A promotion that fails or is broken off at the token leaves the standby following, whether or not its stream was ended by the attempt.
-func TestFailedTokenStep(t *testing.T) {
-	t.Parallel()
+func TestFailedTokenStep(t *testing.T) { bubble.Test(t, testFailedTokenStep) }
+func testFailedTokenStep(t *testing.T) {
 	broken := &brokenStore{asked: make(chan struct{}, 1)}
 	c := three(t, func(name string, o *Options) {
 		if name != "b" {
@@ -211,26 +209,12 @@ func TestFailedTokenStep(t *testing.T) {
 		if hangs {
 			broken.err = nil
 		}
-		var done chan error
-		until(t, func() error { // a survey may fail when the machine is busy
-			done = make(chan error, 1)
-			go func() {
-				_, err := b.promote(admin.PromoteRequest{})
-				done <- err
-			}()
-			select {
-			case <-broken.asked:
-				return nil
-			case err := <-done:
-				done <- err
-				select {
-				case <-broken.asked: // both had come
-					return nil
-				default:
-					return fmt.Errorf("no token step: %w", err)
-				}
-			}
-		})
+		done := make(chan error, 1)
+		go func() {
+			_, err := b.promote(admin.PromoteRequest{})
+			done <- err
+		}()
+		soon(t, broken.asked, "the step to the token")
 		if hangs {
 			if err := b.group.Runner.Demote(t.Context(), "breaks the promotion off"); err != nil {
 				t.Fatal(err)
@@ -248,8 +232,8 @@ func TestFailedTokenStep(t *testing.T) {
 }
 
 // All machines lose power, or all processes are killed, at once: the cluster has an active again without anybody's consent, and every acked write (R1, R5, R8).
-func TestAllKilled(t *testing.T) {
-	t.Parallel()
+func TestAllKilled(t *testing.T) { bubble.Test(t, testAllKilled) }
+func testAllKilled(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b", "c")
 	disks := map[string]*crashmem.FS{}
 	for _, n := range c.names {
@@ -275,20 +259,18 @@ func TestAllKilled(t *testing.T) {
 		c.stop(n)
 	}
 	for how, active := range map[string]string{"power cut": "a", "torn": "b", "killed": "c"} {
-		t.Run(how, func(t *testing.T) {
-			again := newCluster(t, 1, nil, c.names...)
-			for n, fs := range left[how] {
-				again.disks[n] = fs
+		again := newCluster(t, 1, nil, c.names...)
+		for n, fs := range left[how] {
+			again.disks[n] = fs
+		}
+		again.start()
+		again.promote(active)
+		again.settled(active)
+		for _, k := range keys {
+			if got := again.nodes[active].get(k); got != k {
+				t.Fatalf("%s: acked %q, found %q", how, k, got)
 			}
-			again.start()
-			again.promote(active)
-			again.settled(active)
-			for _, k := range keys {
-				if got := again.nodes[active].get(k); got != k {
-					t.Fatalf("acked %q, found %q", k, got)
-				}
-			}
-			again.nodes[active].mustSet("after")
-		})
+		}
+		again.nodes[active].mustSet("after")
 	}
 }

@@ -17,11 +17,12 @@ import (
 	"repld/internal/group/history"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // With the certificate of a witness nobody reads or writes data: streams and calls that carry some are refused to its role, and said. What it is there for goes on.
-func TestWitnessReachesNoData(t *testing.T) {
-	t.Parallel()
+func TestWitnessReachesNoData(t *testing.T) { bubble.Test(t, testWitnessReachesNoData) }
+func testWitnessReachesNoData(t *testing.T) {
 	c := witnessed(t, 1, nil, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	c.start("a", "b")
@@ -77,8 +78,8 @@ func reachesNoData(t *testing.T, w *Witness) {
 
 // A witness whose record has itself and a new name as data nodes gives neither that role, also not by way of another node or over a restart; a person does.
 // Faults: M7 (a wrong record at a witness that runs)
-func TestWitnessGivesNoDataRole(t *testing.T) {
-	t.Parallel()
+func TestWitnessGivesNoDataRole(t *testing.T) { bubble.Test(t, testWitnessGivesNoDataRole) }
+func testWitnessGivesNoDataRole(t *testing.T) {
 	c := witnessed(t, 1, nil, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	c.start("a", "b")
@@ -121,7 +122,7 @@ func TestWitnessGivesNoDataRole(t *testing.T) {
 
 // TestWitnessPassesOn: what people ask a witness and only a node with data can do, such a node does; its journal is its own.
 func TestWitnessPassesOn(t *testing.T) {
-	t.Parallel()
+	realClocks(t)
 	c := witnessed(t, 1, nil, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	at := httptest.NewServer(w.Handler())

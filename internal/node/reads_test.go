@@ -8,6 +8,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/group/peers"
+	"repld/test/bubble"
 )
 
 // rosterOf is what node a has heard, a standby in epoch 2 of b.
@@ -31,8 +32,8 @@ func seen(others map[string]peers.Profile, ago map[string]time.Duration) (sv sen
 
 // Sentinel clients are told who is active only by a node that hears a majority, by words that are fresh, and by the highest epoch among them.
 // Faults: W1, W3 (what a node that hears nobody, or only old words, says of the active)
-func TestSentinelAnswersWithAMajority(t *testing.T) {
-	t.Parallel()
+func TestSentinelAnswersWithAMajority(t *testing.T) { bubble.Test(t, testSentinelAnswersWithAMajority) }
+func testSentinelAnswersWithAMajority(t *testing.T) {
 	active := peers.Profile{Epoch: 2, Holder: "b", Open: true, Client: "10.0.0.2:6379"}
 	lapsed := active
 	lapsed.Lapsed = true

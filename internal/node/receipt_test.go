@@ -10,6 +10,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
+	"repld/test/bubble"
 	"repld/wal"
 )
 
@@ -39,8 +40,8 @@ func (m *member) receipted(t *testing.T, key string) wal.Position {
 
 // A receipt is in the history of every node that has the record, unknown where the log does not reach, and not in a history that went another way: here a record that only the old active
 // had, given up with consent (R5, R9).
-func TestReceiptOfHistories(t *testing.T) {
-	t.Parallel()
+func TestReceiptOfHistories(t *testing.T) { bubble.Test(t, testReceiptOfHistories) }
+func testReceiptOfHistories(t *testing.T) {
 	c := newCluster(t, 0, nil, "a", "b", "c")
 	c.start()
 	c.promote("a")

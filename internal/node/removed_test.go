@@ -3,12 +3,14 @@ package node
 import (
 	"strings"
 	"testing"
+
+	"repld/test/bubble"
 )
 
 // A data directory that is removed under the active ends it with the reason, so that another node can take over what was acked.
 // Faults: D26 (the directory's lock file is removed under the active)
-func TestDirectoryRemoved(t *testing.T) {
-	t.Parallel()
+func TestDirectoryRemoved(t *testing.T) { bubble.Test(t, testDirectoryRemoved) }
+func testDirectoryRemoved(t *testing.T) {
 	c := three(t, nil)
 	a := c.forget("a")
 	a.mustSet("key")

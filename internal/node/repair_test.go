@@ -20,6 +20,7 @@ import (
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 	"repld/wal"
 )
 
@@ -91,9 +92,7 @@ func (c *cluster) sameState(active string) {
 // TestRepairFromPeer: a standby whose log was damaged while it was stopped fetches what is missing from a peer, says so, and is what it was, its vote included (R1, R8).
 // Faults: D8, D9, D12 (bytes overwritten in the log of a stopped node: middle, end, header); D19 (a segment removed)
 func TestRepairFromPeer(t *testing.T) {
-	c := three(t, tiny)
-	c.nodes["a"].fillKeys(0, 120)
-	c.settled("a")
+	var c *cluster
 	noise := bytes.Repeat([]byte("not a frame, whatever one may think. "), 30)
 	for name, harm := range map[string]func(s []wal.SegmentInfo){
 		"middle": func(s []wal.SegmentInfo) {
@@ -108,8 +107,10 @@ func TestRepairFromPeer(t *testing.T) {
 			change(t, c.disks["b"], last.Path, func(b []byte) []byte { copy(b[last.Bytes-100:last.Bytes], noise); return b })
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			c.t = t
+		bubble.Run(t, name, func(t *testing.T) {
+			c = three(t, tiny)
+			c.nodes["a"].fillKeys(0, 120)
+			c.settled("a")
 			voter, segments := c.nodes["b"].votes(), c.nodes["b"].group.Log.Segments()
 			c.stop("b")
 			harm(segments)
@@ -125,7 +126,6 @@ func TestRepairFromPeer(t *testing.T) {
 			c.sameState("a")
 		})
 	}
-	c.t = t
 }
 
 func errorless(t *testing.T, err error) {
@@ -138,7 +138,8 @@ func errorless(t *testing.T, err error) {
 // TestRepairAsks: a node with a damaged log that reaches nobody refuses to start, says what is damaged, and changes nothing; while it waits it answers its peers that it is being
 // repaired, and takes part in nothing (R8, R11, R12).
 // Faults: D8 (bytes overwritten; the peers are away)
-func TestRepairAsks(t *testing.T) {
+func TestRepairAsks(t *testing.T) { bubble.Test(t, testRepairAsks) }
+func testRepairAsks(t *testing.T) {
 	c := three(t, tiny)
 	c.nodes["a"].fillKeys(0, 60)
 	c.settled("a")
@@ -171,7 +172,8 @@ func TestRepairAsks(t *testing.T) {
 // TestRepairGivenUp: a log that no peer can repair, because they have trimmed theirs, is given up once another node is active: its files are kept, and the node is filled
 // anew and does not count until then (R8, R9, R11).
 // Faults: D8 (bytes overwritten; the peers' logs begin later)
-func TestRepairGivenUp(t *testing.T) {
+func TestRepairGivenUp(t *testing.T) { bubble.Test(t, testRepairGivenUp) }
+func testRepairGivenUp(t *testing.T) {
 	c := three(t, func(name string, o *Options) {
 		tiny(name, o)
 		if name != "b" {
@@ -231,7 +233,7 @@ func TestStateRebuilt(t *testing.T) {
 		},
 	}
 	for _, trimmed := range []bool{false, true} {
-		t.Run(fmt.Sprintf("log trimmed=%t", trimmed), func(t *testing.T) {
+		bubble.Run(t, fmt.Sprintf("log trimmed=%t", trimmed), func(t *testing.T) {
 			c := three(t, func(name string, o *Options) {
 				tiny(name, o)
 				if trimmed {
@@ -299,7 +301,8 @@ func filesIn(t *testing.T, fs vfs.FS, prefix string) (paths []string) {
 }
 
 // TestStateAlone: a node without peers builds its state from its log; when the log has been trimmed it refuses, says what to do, and keeps what it has.
-func TestStateAlone(t *testing.T) {
+func TestStateAlone(t *testing.T) { bubble.Test(t, testStateAlone) }
+func testStateAlone(t *testing.T) {
 	for _, trimmed := range []bool{false, true} {
 		c := newCluster(t, 0, func(name string, o *Options) {
 			tiny(name, o)
@@ -340,8 +343,8 @@ func TestStateAlone(t *testing.T) {
 
 // TestRottenAlone: a node without peers whose log has been trimmed keeps a state with a rotten table, the only copy that there is, and serves what can be read of it, restarts included.
 // Faults: D10, D25 (a table changed under a node without peers)
-func TestRottenAlone(t *testing.T) {
-	t.Parallel()
+func TestRottenAlone(t *testing.T) { bubble.Test(t, testRottenAlone) }
+func testRottenAlone(t *testing.T) {
 	c := newCluster(t, 0, func(name string, o *Options) {
 		tiny(name, o)
 		o.LogBudget, o.Trim, o.ScrubRate = 24<<10, 10*time.Millisecond, -1

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // resource is what one machine at a time should have.
@@ -47,8 +48,8 @@ func (r *resource) holders() string {
 }
 
 // The machine of the active has the address, before its clients are let in, and nobody else keeps it. One that cannot have it serves all the same, and says so.
-func TestResourceFollowsTheActive(t *testing.T) {
-	t.Parallel()
+func TestResourceFollowsTheActive(t *testing.T) { bubble.Test(t, testResourceFollowsTheActive) }
+func testResourceFollowsTheActive(t *testing.T) {
 	r := &resource{has: map[string]bool{}, fails: map[string]bool{}}
 	c := newCluster(t, 1, func(name string, o *Options) { o.Resource = of{resource: r, node: name} }, "a", "b", "c")
 	c.start()

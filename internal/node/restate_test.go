@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // unread is a client of the member that has sent a long pipeline of reads and takes none of the replies.
@@ -34,7 +35,9 @@ func (m *member) unread(t *testing.T, keys int) net.Conn {
 
 // A client that does not read keeps no state from being replaced, and ends no node (R12).
 func TestStateReplacedBesideSlowReader(t *testing.T) {
-	t.Parallel()
+	bubble.Test(t, testStateReplacedBesideSlowReader)
+}
+func testStateReplacedBesideSlowReader(t *testing.T) {
 	c := three(t, func(_ string, o *Options) {
 		o.CommitTimeout = time.Second
 		o.Client.MaxOutputBytes = 1 << 20 // so that the pipeline stops in its middle
@@ -58,8 +61,8 @@ func TestStateReplacedBesideSlowReader(t *testing.T) {
 }
 
 // A state that is still being read stays, and the node goes on as before (R12).
-func TestStateInUseStays(t *testing.T) {
-	t.Parallel()
+func TestStateInUseStays(t *testing.T) { bubble.Test(t, testStateInUseStays) }
+func testStateInUseStays(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { o.CommitTimeout = 300 * time.Millisecond })
 	c.nodes["a"].mustSet("before")
 	c.settled("a")
@@ -82,8 +85,8 @@ func TestStateInUseStays(t *testing.T) {
 }
 
 // A node that waits to set its state aside is not promoted: the state would go with the role (R5, R12). Whichever comes first, somebody is active in the end.
-func TestStateReplacedOrPromoted(t *testing.T) {
-	t.Parallel()
+func TestStateReplacedOrPromoted(t *testing.T) { bubble.Test(t, testStateReplacedOrPromoted) }
+func testStateReplacedOrPromoted(t *testing.T) {
 	c := three(t, nil)
 	c.nodes["a"].mustSet("acked")
 	c.settled("a")

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/replicate"
+	"repld/test/bubble"
 	"repld/test/crashmem"
 	"repld/wal"
 )
@@ -36,8 +37,8 @@ func (m *member) fill(bytes int64) {
 
 // The head of the log is cut to the budget, never beyond what the state has surely flushed: the node starts again from a clean stop and from a power cut at any time,
 // and has everything (R1).
-func TestTrimmedLogStartsAgain(t *testing.T) {
-	t.Parallel()
+func TestTrimmedLogStartsAgain(t *testing.T) { bubble.Test(t, testTrimmedLogStartsAgain) }
+func testTrimmedLogStartsAgain(t *testing.T) {
 	const budget = 256 << 10
 	c := newCluster(t, 0, small(budget), "a")
 	disk := crashmem.New()
@@ -79,8 +80,8 @@ func TestTrimmedLogStartsAgain(t *testing.T) {
 }
 
 // What a standby needs is kept up to twice the budget, and no further (R12).
-func TestTrimKeepsWhatIsNeeded(t *testing.T) {
-	t.Parallel()
+func TestTrimKeepsWhatIsNeeded(t *testing.T) { bubble.Test(t, testTrimKeepsWhatIsNeeded) }
+func testTrimKeepsWhatIsNeeded(t *testing.T) {
 	const budget = 512 << 10
 	c := newCluster(t, 0, func(name string, o *Options) {
 		small(budget)(name, o)
@@ -145,8 +146,8 @@ func TestTrimKeepsWhatIsNeeded(t *testing.T) {
 }
 
 // A blank standby is seeded once although more is written meanwhile than the log's budget: what it needs behind its snapshot is kept (R11, R12).
-func TestSeedingUnderLoad(t *testing.T) {
-	t.Parallel()
+func TestSeedingUnderLoad(t *testing.T) { bubble.Test(t, testSeedingUnderLoad) }
+func testSeedingUnderLoad(t *testing.T) {
 	const budget = 512 << 10
 	c := newCluster(t, 0, func(name string, o *Options) {
 		small(budget)(name, o)

@@ -17,6 +17,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/torture/faultfs"
 	"repld/snapshot"
+	"repld/test/bubble"
 )
 
 // checkpoint has a node make one.
@@ -98,8 +99,8 @@ func (m *member) digestHere(t *testing.T) kv.Digest {
 
 // An old active whose state went past the history is rewound to a checkpoint of its own and applies what is between; its log stays, and nothing is sent to it but what it lacks. What it had
 // alone is set aside (R9, R15).
-func TestRewindToCheckpoint(t *testing.T) {
-	t.Parallel()
+func TestRewindToCheckpoint(t *testing.T) { bubble.Test(t, testRewindToCheckpoint) }
+func testRewindToCheckpoint(t *testing.T) {
 	c := parted(t, nil)
 	a := c.nodes["a"].group
 	c.wire.heal()
@@ -125,8 +126,8 @@ func TestRewindToCheckpoint(t *testing.T) {
 }
 
 // The log's head may be cut while a checkpoint is read: then the state stays as it is, as nothing would lead on from the checkpoint.
-func TestRewindBehindTrim(t *testing.T) {
-	t.Parallel()
+func TestRewindBehindTrim(t *testing.T) { bubble.Test(t, testRewindBehindTrim) }
+func testRewindBehindTrim(t *testing.T) {
 	c := newCluster(t, 0, small(128<<10), "a")
 	c.start("a")
 	c.promote("a")
@@ -152,8 +153,8 @@ func TestRewindBehindTrim(t *testing.T) {
 }
 
 // A checkpoint that is damaged, or that the log does not reach back to, is not used: the node is seeded by its peer as before.
-func TestRewindImpossible(t *testing.T) {
-	t.Parallel()
+func TestRewindImpossible(t *testing.T) { bubble.Test(t, testRewindImpossible) }
+func testRewindImpossible(t *testing.T) {
 	c := parted(t, nil)
 	a := c.nodes["a"].group
 	for _, cp := range a.Store.Ring.List() {
@@ -174,8 +175,8 @@ func TestRewindImpossible(t *testing.T) {
 }
 
 // A power cut at any moment of the rewinding leaves a node that opens, and that becomes a sound standby (R15; FAULTS D22).
-func TestRewindCrash(t *testing.T) {
-	t.Parallel()
+func TestRewindCrash(t *testing.T) { bubble.Test(t, testRewindCrash) }
+func testRewindCrash(t *testing.T) {
 	disk := newCuts()
 	c := parted(t, disk)
 	disk.switched(true)
@@ -209,8 +210,8 @@ func TestRewindCrash(t *testing.T) {
 }
 
 // Checkpoints are made by themselves, are shown, and are the first to go when the disk is short.
-func TestCheckpointsGoFirst(t *testing.T) {
-	t.Parallel()
+func TestCheckpointsGoFirst(t *testing.T) { bubble.Test(t, testCheckpointsGoFirst) }
+func testCheckpointsGoFirst(t *testing.T) {
 	disk := faultfs.NewDisk()
 	disk.SetCapacity(1 << 30)
 	c := newCluster(t, 0, func(name string, o *Options) {
@@ -249,8 +250,8 @@ func TestCheckpointsGoFirst(t *testing.T) {
 }
 
 // A checkpoint off the log's history, as a crash may leave it, is dropped when the node opens.
-func TestRingOfAnotherHistory(t *testing.T) {
-	t.Parallel()
+func TestRingOfAnotherHistory(t *testing.T) { bubble.Test(t, testRingOfAnotherHistory) }
+func testRingOfAnotherHistory(t *testing.T) {
 	c := newCluster(t, 0, nil, "a")
 	c.start()
 	a := c.nodes["a"]

@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"testing"
 
+	"repld/test/bubble"
 	"repld/wal"
 )
 
 // R12, R15: a node that granted an epoch to a candidate which then failed follows whoever won that epoch elsewhere, as the failed candidate itself does. (Found by test/sim, seed 1178: it asked the
 // loser for its log for ever.)
-func TestGrantedToALoser(t *testing.T) {
-	t.Parallel()
+func TestGrantedToALoser(t *testing.T) { bubble.Test(t, testGrantedToALoser) }
+func testGrantedToALoser(t *testing.T) {
 	c := newCluster(t, 0, nil, "a", "b", "c")
 	c.start()
 	c.promote("a")

@@ -10,6 +10,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // withWitness runs data nodes and the witness w, with a as the active.
@@ -46,11 +47,11 @@ func refuses(t *testing.T, words string, command func() error) {
 }
 
 // R6, R18: where nobody chose a policy, it is that of the nodes that there are, not of those in the files.
-func TestPolicyFollowsRoster(t *testing.T) {
-	t.Parallel()
+func TestPolicyFollowsRoster(t *testing.T) { bubble.Test(t, testPolicyFollowsRoster) }
+func testPolicyFollowsRoster(t *testing.T) {
 	c, a := withWitness(t, func(_ string, o *Options) {
 		o.Sync.Policy = group.PolicyAuto
-		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: patience, Suspect: patience / 15, Lease: patience / 15, Priority: map[string]int{"a": 1}[o.Name]}
+		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: patience, Priority: map[string]int{"a": 1}[o.Name]}
 	}, "a", "b", "c")
 	c.removed(a, "c") // b could take over only by shrink
 	c.stop("b")
@@ -62,8 +63,8 @@ func TestPolicyFollowsRoster(t *testing.T) {
 
 // R6: a standby that is dead while writes wait for it goes once a person has said that they need not. No witness takes its place.
 // Faults: M8 (policy block, a pair with a witness)
-func TestDeadStandbyBlocks(t *testing.T) {
-	t.Parallel()
+func TestDeadStandbyBlocks(t *testing.T) { bubble.Test(t, testDeadStandbyBlocks) }
+func testDeadStandbyBlocks(t *testing.T) {
 	c, a := withWitness(t, nil, "a", "b")
 	for _, req := range []admin.AddRequest{{Node: "w"}, {Node: "x", Addrs: []string{"x:1"}, Witness: true}} {
 		req.Replaces, req.Plan = "b", true
@@ -91,8 +92,8 @@ func TestDeadStandbyBlocks(t *testing.T) {
 }
 
 // A data node that sync.members leaves out gets its vote without a place in the sync set.
-func TestJoinBesideSyncSet(t *testing.T) {
-	t.Parallel()
+func TestJoinBesideSyncSet(t *testing.T) { bubble.Test(t, testJoinBesideSyncSet) }
+func testJoinBesideSyncSet(t *testing.T) {
 	c, a := withWitness(t, func(_ string, o *Options) { o.Sync.Members = []string{"a", "b"} }, "a", "b", "c")
 	c.removed(a, "c")
 	c.disks["c"] = vfs.NewMem()

@@ -15,6 +15,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
+	"repld/test/bubble"
 )
 
 func (m *member) switchover(req admin.SwitchoverRequest) (admin.PromoteResult, error) {
@@ -37,8 +38,8 @@ func (m *member) outcome(since uint64) (text string) {
 }
 
 // A scheduled switchover outlives a restart of the node and is carried out when its time has come; until then status shows it.
-func TestScheduledSwitchover(t *testing.T) {
-	t.Parallel()
+func TestScheduledSwitchover(t *testing.T) { bubble.Test(t, testScheduledSwitchover) }
+func testScheduledSwitchover(t *testing.T) {
 	c := three(t, nil)
 	c.nodes["b"].mustSchedule(t, admin.SwitchoverRequest{To: "c", At: time.Now().Add(time.Hour), Reason: "kernel"}) // whoever is asked passes it on
 	old := c.nodes["a"]
@@ -80,8 +81,8 @@ func (m *member) mustSchedule(t *testing.T, req admin.SwitchoverRequest) {
 }
 
 // Said twice it is scheduled once; another one is refused; cancelled twice it is cancelled, and a restart does not bring it back.
-func TestScheduleIsOne(t *testing.T) {
-	t.Parallel()
+func TestScheduleIsOne(t *testing.T) { bubble.Test(t, testScheduleIsOne) }
+func testScheduleIsOne(t *testing.T) {
 	c := three(t, nil)
 	a, b := c.nodes["a"], c.nodes["b"]
 	at := time.Now().Add(time.Hour)
@@ -118,8 +119,8 @@ func TestScheduleIsOne(t *testing.T) {
 }
 
 // Another active makes a plan void, and so does time that passed while the node was away: it must not hand over when nobody expects it any more.
-func TestScheduleIsOff(t *testing.T) {
-	t.Parallel()
+func TestScheduleIsOff(t *testing.T) { bubble.Test(t, testScheduleIsOff) }
+func testScheduleIsOff(t *testing.T) {
 	c := three(t, nil)
 	a := c.nodes["a"]
 	a.mustSchedule(t, admin.SwitchoverRequest{To: "c", At: time.Now().Add(time.Hour)})
@@ -149,8 +150,8 @@ func TestScheduleIsOff(t *testing.T) {
 }
 
 // A target that cannot take over yet, here by its operator's hook, is asked again: nothing was changed, so nothing speaks against it.
-func TestScheduleWaits(t *testing.T) {
-	t.Parallel()
+func TestScheduleWaits(t *testing.T) { bubble.Test(t, testScheduleWaits) }
+func testScheduleWaits(t *testing.T) {
 	asked := filepath.Join(t.TempDir(), "asked")
 	c := three(t, func(name string, o *Options) {
 		if name == "b" { // refuses the first time

@@ -13,6 +13,7 @@ import (
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // spoil overwrites bytes of a file that a node has open.
@@ -28,7 +29,8 @@ func spoil(t *testing.T, fs vfs.FS, path string, off int64) {
 
 // TestScrubRepairs: bytes that rot under a running node are found by the scrub and fetched from a peer, while it goes on (R1, R8).
 // Faults: D25 (bytes changed under a running node; the scrub finds them before anybody reads them)
-func TestScrubRepairs(t *testing.T) {
+func TestScrubRepairs(t *testing.T) { bubble.Test(t, testScrubRepairs) }
+func testScrubRepairs(t *testing.T) {
 	c := three(t, func(name string, o *Options) {
 		tiny(name, o)
 		o.ScrubEvery, o.ScrubRate = 20*time.Millisecond, -1
@@ -58,7 +60,8 @@ func TestScrubRepairs(t *testing.T) {
 
 // TestScrubState: a table that rots under a running standby is found; the node ends with the reason, and is built anew at its next start (D10).
 // Faults: D25, D10 (a table changed under a running node)
-func TestScrubState(t *testing.T) {
+func TestScrubState(t *testing.T) { bubble.Test(t, testScrubState) }
+func testScrubState(t *testing.T) {
 	c := three(t, func(name string, o *Options) {
 		tiny(name, o)
 		o.ScrubEvery, o.ScrubRate = time.Hour, -1
@@ -87,8 +90,8 @@ func TestScrubState(t *testing.T) {
 }
 
 // TestScrubHoldsNobodyUp: a state is replaced while it is scrubbed, which takes hours; what lies in its place then, half written perhaps, is not taken for its damage (R12, R15).
-func TestScrubHoldsNobodyUp(t *testing.T) {
-	t.Parallel()
+func TestScrubHoldsNobodyUp(t *testing.T) { bubble.Test(t, testScrubHoldsNobodyUp) }
+func testScrubHoldsNobodyUp(t *testing.T) {
 	c := newCluster(t, 0, func(name string, o *Options) {
 		tiny(name, o)
 		o.CommitTimeout = 50 * time.Millisecond // for which readers of a state may stay
@@ -114,7 +117,8 @@ func TestScrubHoldsNobodyUp(t *testing.T) {
 
 // TestCandidateScrubbed: a node whose newest log is damaged on its disk is not promoted; it is repaired, and then it is.
 // Faults: D9, D25 (the newest frames changed under a candidate)
-func TestCandidateScrubbed(t *testing.T) {
+func TestCandidateScrubbed(t *testing.T) { bubble.Test(t, testCandidateScrubbed) }
+func testCandidateScrubbed(t *testing.T) {
 	c := three(t, tiny)
 	c.nodes["a"].fillKeys(0, 30)
 	c.settled("a")

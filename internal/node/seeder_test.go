@@ -20,6 +20,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/group/copies"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // seeded makes a cluster that archives and whose logs are short, with a backup and writes behind it, and c stopped with an empty disk: a new node that is to be seeded from the archive.
@@ -84,8 +85,8 @@ func (c *cluster) seedOf(t *testing.T, active string) admin.SeedStatus {
 }
 
 // A blank standby takes state and log from the archive and the rest from the active, which sends no snapshot; it counts only when it has what the active had (R11).
-func TestSeedFromArchive(t *testing.T) {
-	t.Parallel()
+func TestSeedFromArchive(t *testing.T) { bubble.Test(t, testSeedFromArchive) }
+func testSeedFromArchive(t *testing.T) {
 	store, _ := folder(t)
 	c := seeded(t, store, nil)
 	c.start("c")
@@ -108,7 +109,6 @@ func TestSeedFromArchive(t *testing.T) {
 
 // What the archive cannot give, the active gives, and status says why.
 func TestSeedFallsBack(t *testing.T) {
-	t.Parallel()
 	remove := func(folder string) func(t *testing.T, dir string, f *faulty) {
 		return func(t *testing.T, dir string, _ *faulty) {
 			until(t, func() error { return os.RemoveAll(filepath.Join(dir, "shop", "default", folder)) }) // the archiver may be writing there
@@ -150,8 +150,7 @@ func TestSeedFallsBack(t *testing.T) {
 		{"damaged log", "a", "the archived log could be taken up to LSN", each("log", flip)},
 		{"out of order", "a", "out of order", func(_ *testing.T, _ string, f *faulty) { f.down.Store(true) }},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
+		bubble.Run(t, tc.name, func(t *testing.T) {
 			store, dir := folder(t)
 			f := &faulty{Store: store}
 			c := seeded(t, f, nil)
@@ -189,8 +188,8 @@ func (s *slowStore) Get(ctx context.Context, key string) (io.ReadCloser, error) 
 }
 
 // A seeding ends with the node, and with an epoch of another node (R3), and goes on where it was: files that are here are not fetched again.
-func TestSeedingIsInterrupted(t *testing.T) {
-	t.Parallel()
+func TestSeedingIsInterrupted(t *testing.T) { bubble.Test(t, testSeedingIsInterrupted) }
+func testSeedingIsInterrupted(t *testing.T) {
 	store, _ := folder(t)
 	slow := &slowStore{Store: store, reached: make(chan struct{}, 1)}
 	slow.left.Store(1 << 30)
@@ -249,10 +248,8 @@ func TestSeedingIsInterrupted(t *testing.T) {
 
 // The archive holds records that a promotion has given up: the node that was seeded with them keeps them aside and has the active's history in the end (R9, R15).
 func TestSeedOfAnotherHistory(t *testing.T) {
-	t.Parallel()
 	for _, applied := range []bool{false, true} { // the backup lies behind the parting
-		t.Run(fmt.Sprintf("backup=%t", applied), func(t *testing.T) {
-			t.Parallel()
+		bubble.Run(t, fmt.Sprintf("backup=%t", applied), func(t *testing.T) {
 			store, _ := folder(t)
 			c := newCluster(t, 0, func(name string, o *Options) {
 				if name != "b" {
@@ -320,13 +317,11 @@ func (c *cluster) seedOf2(t *testing.T, active string) admin.SeedStatus {
 
 // A running standby whose state is wrong gets one from the archive while it goes on acking and voting; its log stays as it is (R1, R11).
 func TestReseedFromArchive(t *testing.T) {
-	t.Parallel()
 	for _, tc := range []struct {
 		name   string
 		budget int64 // of the log: it reaches back to the backup, or not
 	}{{"own log", 1 << 30}, {"archived log", 128 << 10}} {
-		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
+		bubble.Run(t, tc.name, func(t *testing.T) {
 			store, _ := folder(t)
 			c := three(t, func(name string, o *Options) {
 				small(tc.budget)(name, o)
@@ -378,8 +373,8 @@ func (m *member) reseed(t *testing.T, req admin.ReseedRequest) admin.ReseedResul
 }
 
 // With a damaged archive a reseed says so and takes the active's state, or changes nothing if only the archive will do. What is no running standby is refused.
-func TestReseedRefusedOrFromActive(t *testing.T) {
-	t.Parallel()
+func TestReseedRefusedOrFromActive(t *testing.T) { bubble.Test(t, testReseedRefusedOrFromActive) }
+func testReseedRefusedOrFromActive(t *testing.T) {
 	store, dir := folder(t)
 	c := three(t, func(name string, o *Options) {
 		if name != "c" {
@@ -442,8 +437,8 @@ func TestReseedRefusedOrFromActive(t *testing.T) {
 }
 
 // A lagged standby is not brought ahead of its delay.
-func TestReseedOfLagged(t *testing.T) {
-	t.Parallel()
+func TestReseedOfLagged(t *testing.T) { bubble.Test(t, testReseedOfLagged) }
+func testReseedOfLagged(t *testing.T) {
 	store, _ := folder(t)
 	c := three(t, func(name string, o *Options) {
 		laggedC(name, o)

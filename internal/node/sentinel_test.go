@@ -5,14 +5,16 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"repld/test/bubble"
 )
 
 // R14, FAULTS W1: an active that is cut off names itself no longer than its lease lives, and nobody names it once another one accepts writes; then every node that hears a majority
 // names that one, and the old one too when it is reached again.
 //
 // Faults: W1 (the active isolated: whom the Sentinel endpoints name)
-func TestSentinelFollowsTheLease(t *testing.T) {
-	t.Parallel()
+func TestSentinelFollowsTheLease(t *testing.T) { bubble.Test(t, testSentinelFollowsTheLease) }
+func testSentinelFollowsTheLease(t *testing.T) {
 	c, f := automatic(t, func(name string, o *Options) {
 		o.Reach, o.Sentinel.Announce = name+":6379", name+":26379"
 		o.Gossip = time.Second // so that its view of a majority is fresh for longer than the lease
@@ -52,7 +54,7 @@ func TestSentinelFollowsTheLease(t *testing.T) {
 			return errors.New("the lease lives")
 		}
 		if !p.Live {
-			t.Log("the view was over before the lease: a busy machine")
+			t.Error("the view was over before the lease: this shows nothing")
 		}
 		return nil
 	})

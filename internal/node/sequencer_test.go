@@ -11,12 +11,13 @@ import (
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/resp"
+	"repld/test/bubble"
 	"repld/wal"
 )
 
 // A watch ends with the epoch: what another active did meanwhile was not seen here, so EXEC must not go through after this node is active again (R13).
-func TestWatchEndsWithEpoch(t *testing.T) {
-	t.Parallel()
+func TestWatchEndsWithEpoch(t *testing.T) { bubble.Test(t, testWatchEndsWithEpoch) }
+func testWatchEndsWithEpoch(t *testing.T) {
 	c := three(t, nil)
 	w := &backend.Watcher{}
 	watched := make(chan error, 1)
@@ -41,8 +42,8 @@ func TestWatchEndsWithEpoch(t *testing.T) {
 }
 
 // While no standby acks, no more than QueueBytes go into the log; then writes are refused as not written, and really are not (R12, R13).
-func TestUncommittedIsBounded(t *testing.T) {
-	t.Parallel()
+func TestUncommittedIsBounded(t *testing.T) { bubble.Test(t, testUncommittedIsBounded) }
+func testUncommittedIsBounded(t *testing.T) {
 	const limit, size = 256 << 10, 48 << 10
 	c := newCluster(t, 1, func(_ string, o *Options) {
 		o.QueueBytes, o.CommitTimeout, o.Codec = limit, 150*time.Millisecond, wal.CodecNone
@@ -100,8 +101,8 @@ func TestUncommittedIsBounded(t *testing.T) {
 }
 
 // Expired keys are deleted by records, on the active alone; the standby applies them (DESIGN section 4).
-func TestExpiry(t *testing.T) {
-	t.Parallel()
+func TestExpiry(t *testing.T) { bubble.Test(t, testExpiry) }
+func testExpiry(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b")
 	c.start()
 	c.promote("a")

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"repld/test/bubble"
 	"repld/wal"
 )
 
@@ -12,8 +13,8 @@ import (
 // the standby a record that the active has not.
 //
 // Faults: H2 (an active that is set back with its memory)
-func TestActiveSetBack(t *testing.T) {
-	t.Parallel()
+func TestActiveSetBack(t *testing.T) { bubble.Test(t, testActiveSetBack) }
+func testActiveSetBack(t *testing.T) {
 	c := three(t, nil)
 	c.nodes["a"].mustSet("k")
 	c.settled("a")

@@ -12,12 +12,13 @@ import (
 	"repld/internal/group/copies"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
+	"repld/test/bubble"
 )
 
 // A log-shipping standby is seeded from a backup, follows the archive without any connection to the cluster, across a restart, is promoted only with consent, and serves a cluster of its own
 // then, whatever comes into the archive (R1, R2, R11).
-func TestLogShipping(t *testing.T) {
-	t.Parallel()
+func TestLogShipping(t *testing.T) { bubble.Test(t, testLogShipping) }
+func testLogShipping(t *testing.T) {
 	c, dir := archived(t, nil)
 	a := c.nodes["a"]
 	for i := range 50 {
@@ -121,8 +122,8 @@ func TestLogShipping(t *testing.T) {
 }
 
 // A promotion that is broken off while the archive is let go leaves an alarm, until the next one succeeds.
-func TestShippedPromotionBrokenOff(t *testing.T) {
-	t.Parallel()
+func TestShippedPromotionBrokenOff(t *testing.T) { bubble.Test(t, testShippedPromotionBrokenOff) }
+func testShippedPromotionBrokenOff(t *testing.T) {
 	c, dir := archived(t, nil)
 	a := c.nodes["a"]
 	a.mustSet("k")

@@ -9,13 +9,14 @@ import (
 
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // TestOlderCopy holds R11 and R5: an older copy of b's directory is put back while nobody runs. It looks sound to itself; c remembers what b had, so b does not count until an active has shown it the
 // rest, and nothing that b acked is given up unasked.
 // Faults: H2 (put back while no active runs)
-func TestOlderCopy(t *testing.T) {
-	t.Parallel()
+func TestOlderCopy(t *testing.T) { bubble.Test(t, testOlderCopy) }
+func testOlderCopy(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b", "c")
 	c.start()
 	c.promote("a")
@@ -68,8 +69,8 @@ func TestOlderCopy(t *testing.T) {
 
 // TestOlderCopyBesideAWitness is the same with two data nodes: only the witness is left to say what b had. A promotion by consent goes on, and says what it gives up.
 // Faults: H2 (put back while no active runs)
-func TestOlderCopyBesideAWitness(t *testing.T) {
-	t.Parallel()
+func TestOlderCopyBesideAWitness(t *testing.T) { bubble.Test(t, testOlderCopyBesideAWitness) }
+func testOlderCopyBesideAWitness(t *testing.T) {
 	c := witnessed(t, 1, nil, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	c.start("a", "b")

@@ -17,6 +17,7 @@ import (
 	"repld/internal/group/space"
 	"repld/internal/redis/resp"
 	"repld/internal/torture/faultfs"
+	"repld/test/bubble"
 )
 
 // room is a disk that can be filled and emptied by others.
@@ -62,6 +63,7 @@ func tmpfs(t *testing.T) room {
 // room (R12, R13).
 // Faults: D5 (a tmpfs that is filled to its last byte), D6
 func TestDiskFull(t *testing.T) {
+	realClocks(t)
 	r := tmpfs(t)
 	c := newCluster(t, 0, func(_ string, o *Options) {
 		o.FS, o.Dir, o.DiskReserve = r.fs, r.dir, 8<<20
@@ -114,7 +116,8 @@ func TestDiskFull(t *testing.T) {
 
 // TestDiskFullStandby: a standby whose disk is nearly full takes no more of the log, says so, and catches up when there is room.
 // Faults: D5 (a disk of limited size under a standby)
-func TestDiskFullStandby(t *testing.T) {
+func TestDiskFullStandby(t *testing.T) { bubble.Test(t, testDiskFullStandby) }
+func testDiskFullStandby(t *testing.T) {
 	disk := faultfs.NewDisk()
 	disk.SetCapacity(1 << 30)
 	c := newCluster(t, 0, func(name string, o *Options) {
@@ -144,8 +147,8 @@ func TestDiskFullStandby(t *testing.T) {
 // TestStartOnFullDisk: a node that was killed while it held its reserve, and whose disk others have filled since, gives the reserve back to be able to start. Where there is room enough for
 // the reserve it takes writes after a start as before.
 // Faults: D5 (a disk of limited size, full at the start)
-func TestStartOnFullDisk(t *testing.T) {
-	t.Parallel()
+func TestStartOnFullDisk(t *testing.T) { bubble.Test(t, testStartOnFullDisk) }
+func testStartOnFullDisk(t *testing.T) {
 	disk, reserve := faultfs.NewDisk(), int64(0)
 	c := newCluster(t, 0, func(name string, o *Options) {
 		tiny(name, o)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"repld/internal/group"
+	"repld/test/bubble"
 )
 
 // lagged makes b apply what it has after a delay.
@@ -18,8 +19,8 @@ func lagged(delay time.Duration) func(string, *Options) {
 }
 
 // A lagged standby has records durable at once and applies them late: until its delay has passed it does not show them. A promotion does not wait for the delay.
-func TestDelayIsLiftedByPromotion(t *testing.T) {
-	t.Parallel()
+func TestDelayIsLiftedByPromotion(t *testing.T) { bubble.Test(t, testDelayIsLiftedByPromotion) }
+func testDelayIsLiftedByPromotion(t *testing.T) {
 	c := newCluster(t, 1, lagged(time.Hour), "a", "b")
 	c.start()
 	c.promote("a")
@@ -38,8 +39,8 @@ func TestDelayIsLiftedByPromotion(t *testing.T) {
 }
 
 // A frame is applied once its delay has passed, and not before.
-func TestDelay(t *testing.T) {
-	t.Parallel()
+func TestDelay(t *testing.T) { bubble.Test(t, testDelay) }
+func testDelay(t *testing.T) {
 	const delay = 200 * time.Millisecond
 	c := newCluster(t, 1, lagged(delay), "a", "b")
 	c.start()
@@ -66,8 +67,8 @@ func TestDelay(t *testing.T) {
 }
 
 // Every node digests its state at the same mark, and the digests are equal.
-func TestDigestsAreEqual(t *testing.T) {
-	t.Parallel()
+func TestDigestsAreEqual(t *testing.T) { bubble.Test(t, testDigestsAreEqual) }
+func testDigestsAreEqual(t *testing.T) {
 	c := three(t, nil)
 	for i := range 50 {
 		c.nodes["a"].mustSet(fmt.Sprint("key ", i))

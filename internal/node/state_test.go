@@ -9,12 +9,13 @@ import (
 	"repld/internal/group/store"
 	"repld/internal/redis/resp"
 	"repld/snapshot"
+	"repld/test/bubble"
 )
 
 // While a reader holds the state and a snapshot waits to replace it, nobody else waits: new readers are refused, and what the node says of itself in a survey, under a
 // fence or to a client is answered at once (R12).
-func TestStateGate(t *testing.T) {
-	t.Parallel()
+func TestStateGate(t *testing.T) { bubble.Test(t, testStateGate) }
+func testStateGate(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b")
 	n := c.open("a")
 	defer n.Close()
@@ -67,8 +68,8 @@ func TestStateGate(t *testing.T) {
 
 // A reader that never leaves ends an install with an error and the node with it, so that the next start finishes the install (R12). What the reader held is closed once
 // it has left.
-func TestInstallBehindReader(t *testing.T) {
-	t.Parallel()
+func TestInstallBehindReader(t *testing.T) { bubble.Test(t, testInstallBehindReader) }
+func testInstallBehindReader(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { o.CommitTimeout = 50 * time.Millisecond }, "a", "b")
 	n := c.open("a")
 	v, err := group.NewBackend(n.group).View(time.Now())

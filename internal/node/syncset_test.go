@@ -15,6 +15,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
 	"repld/replicate"
+	"repld/test/bubble"
 	"repld/wal"
 )
 
@@ -37,8 +38,8 @@ func (c *cluster) grown(active string, k int) {
 }
 
 // A node promoted with sync 0 promises the configured copies again when the standby is back, and says so meanwhile (R6, R12).
-func TestGrowBack(t *testing.T) {
-	t.Parallel()
+func TestGrowBack(t *testing.T) { bubble.Test(t, testGrowBack) }
+func testGrowBack(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { o.CommitTimeout = 500 * time.Millisecond }, "a", "b")
 	c.start()
 	c.promote("a")
@@ -69,8 +70,8 @@ func TestGrowBack(t *testing.T) {
 
 // With policy shrink a stuck active records the smaller set in the shared token before it goes on alone. The standby it left behind is then not promoted without it, and
 // counts again when it has caught up (R1, R5, R6).
-func TestShrink(t *testing.T) {
-	t.Parallel()
+func TestShrink(t *testing.T) { bubble.Test(t, testShrink) }
+func testShrink(t *testing.T) {
 	shared := vfs.NewMem()
 	if err := shared.MkdirAll("token", 0o700); err != nil {
 		t.Fatal(err)
@@ -158,8 +159,8 @@ func TestShrink(t *testing.T) {
 }
 
 // The lease for reads needs the sync set: when the only standby is gone, the active makes the set smaller although nobody writes, and does not step down for want of a lease (R6, R14).
-func TestShrinkWithoutWrites(t *testing.T) {
-	t.Parallel()
+func TestShrinkWithoutWrites(t *testing.T) { bubble.Test(t, testShrinkWithoutWrites) }
+func testShrinkWithoutWrites(t *testing.T) {
 	c := witnessed(t, 1, func(_ string, o *Options) {
 		o.Sync.Policy = group.PolicyShrink
 		electing(o)

@@ -12,11 +12,12 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
-// electing has nodes elect by themselves, more patiently than by default: a busy machine is no failure.
+// electing has nodes elect by themselves.
 func electing(o *Options) {
-	o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, Suspect: 2 * time.Second, Lease: 2 * time.Second, LocalReads: true}
+	o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, LocalReads: true}
 }
 
 // heirs waits until a node that is asked names those who would take over by themselves, and returns its status.
@@ -32,8 +33,8 @@ func heirs(t *testing.T, asked func() admin.ClusterStatus, want ...string) (s ad
 }
 
 // Two data nodes and a witness: while all are there the standby would take over. Without the witness nobody could, and every tool says so before it is needed (R18).
-func TestWitnessDown(t *testing.T) {
-	t.Parallel()
+func TestWitnessDown(t *testing.T) { bubble.Test(t, testWitnessDown) }
+func testWitnessDown(t *testing.T) {
 	c := witnessed(t, 1, func(_ string, o *Options) {
 		o.Sync.Policy = group.PolicyShrink
 		electing(o)
@@ -77,8 +78,8 @@ func TestWitnessDown(t *testing.T) {
 }
 
 // A node whose hook cannot be run is no heir, does not stand, and does not keep others from it; a plan says why (R18).
-func TestHookThatIsNotThere(t *testing.T) {
-	t.Parallel()
+func TestHookThatIsNotThere(t *testing.T) { bubble.Test(t, testHookThatIsNotThere) }
+func testHookThatIsNotThere(t *testing.T) {
 	c := newCluster(t, 1, func(name string, o *Options) {
 		onRaft(o)
 		electing(o)
@@ -103,8 +104,8 @@ func TestHookThatIsNotThere(t *testing.T) {
 }
 
 // A node is ready once others can be stopped: when it counts, not while it is being filled.
-func TestReadyWhenItCounts(t *testing.T) {
-	t.Parallel()
+func TestReadyWhenItCounts(t *testing.T) { bubble.Test(t, testReadyWhenItCounts) }
+func testReadyWhenItCounts(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { o.BulkRate = 1 << 20 }, "a", "b", "c")
 	c.start()
 	c.promote("a")

@@ -13,6 +13,7 @@ import (
 	"repld/failover"
 	"repld/internal/group"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // waitsFor waits until a node says why it does not take over.
@@ -29,7 +30,8 @@ func (m *member) waitsFor(words string) {
 // R2, R16: nodes are changed to automatic failover one by one, the active last. It is cut off before its turn, and serves on alone, as its own configuration allows: so nobody is elected, though all
 // others would. Once it is back as a standby the cluster elects.
 // Faults: H11 (the mode)
-func TestModeChangedNodeByNode(t *testing.T) {
+func TestModeChangedNodeByNode(t *testing.T) { bubble.Test(t, testModeChangedNodeByNode) }
+func testModeChangedNodeByNode(t *testing.T) {
 	changed := false
 	c, f := automatic(t, func(name string, o *Options) {
 		o.Sync.K = 0
@@ -68,7 +70,8 @@ func TestModeChangedNodeByNode(t *testing.T) {
 // R2, R16: a cluster of three grows to five. The new nodes and c have the new list of peers, a and b do not yet, when the link between them fails. a has its lease from two of three, so nobody may
 // be elected by three of five.
 // Faults: H11 (the list of peers)
-func TestPeersChangedNodeByNode(t *testing.T) {
+func TestPeersChangedNodeByNode(t *testing.T) { bubble.Test(t, testPeersChangedNodeByNode) }
+func testPeersChangedNodeByNode(t *testing.T) {
 	f := newFabric()
 	disk := vfs.NewMem()
 	if err := disk.MkdirAll("token", 0o700); err != nil {
@@ -81,7 +84,7 @@ func TestPeersChangedNodeByNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.Token, o.Listen, o.Dial = store, f.listen(name), f.dialer(name)
-		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, Suspect: 2 * time.Second, Lease: 2 * time.Second, StepDown: 3 * time.Second}
+		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, StepDown: 3 * time.Second}
 		o.Failover.MaxLoss.Records = 1000
 		if !grown[name] {
 			o.Peers = slices.DeleteFunc(o.Peers, func(p group.Peer) bool { return p.Name == "d" || p.Name == "e" })
@@ -137,7 +140,8 @@ func TestPeersChangedNodeByNode(t *testing.T) {
 // R2, R16: all nodes were automatic; now one is started alone, in manual mode, and promoted by a person. The others might elect one of them when they are back, so it serves nobody before a majority of them knows its
 // terms, or a person says that they are gone.
 // Faults: H11 (the mode, with a majority gone)
-func TestFormerVotersAreAsked(t *testing.T) {
+func TestFormerVotersAreAsked(t *testing.T) { bubble.Test(t, testFormerVotersAreAsked) }
+func testFormerVotersAreAsked(t *testing.T) {
 	alone := false
 	c, _ := automatic(t, func(_ string, o *Options) {
 		o.Sync.K = 0

@@ -10,6 +10,7 @@ import (
 	"repld/failover"
 	"repld/internal/group"
 	"repld/internal/redis/backend"
+	"repld/test/bubble"
 )
 
 // onRaft has the token in the nodes themselves.
@@ -29,8 +30,8 @@ func (m *member) token() (rec failover.Record) {
 
 // The token in the nodes' own raft log: promoted by hand, the active lost, another one promoted, the old one back; every node reads the same
 // record (R2, R5, R15).
-func TestRaftToken(t *testing.T) {
-	t.Parallel()
+func TestRaftToken(t *testing.T) { bubble.Test(t, testRaftToken) }
+func testRaftToken(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { onRaft(o) })
 	c.nodes["a"].mustSet("first")
 	c.settled("a")
@@ -61,8 +62,8 @@ func TestRaftToken(t *testing.T) {
 // W3, W15: without a majority of the token log nobody is promoted and no smaller sync set is recorded; what is active goes on as far as its
 // standbys ack.
 // Faults: W3, W15 (the token log without a majority)
-func TestRaftTokenLost(t *testing.T) {
-	t.Parallel()
+func TestRaftTokenLost(t *testing.T) { bubble.Test(t, testRaftTokenLost) }
+func testRaftTokenLost(t *testing.T) {
 	c := newCluster(t, 2, func(_ string, o *Options) {
 		onRaft(o)
 		o.Sync.Policy, o.CommitTimeout = group.PolicyShrink, time.Second

@@ -13,6 +13,7 @@ import (
 	"repld/internal/group/verify"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // plant changes a row of a stopped node's state behind everybody's back; an empty value deletes it.
@@ -65,8 +66,8 @@ func (m *member) load(t *testing.T, n int) {
 
 // One key planted in the state of a stopped standby is named, with the kind of difference, and nothing else is; the alarm is raised on it and on the active, in every node's status,
 // until the standby has been given the active's state and all are equal again.
-func TestVerifyNamesAndRepairs(t *testing.T) {
-	t.Parallel()
+func TestVerifyNamesAndRepairs(t *testing.T) { bubble.Test(t, testVerifyNamesAndRepairs) }
+func testVerifyNamesAndRepairs(t *testing.T) {
 	c := three(t, nil)
 	a := c.nodes["a"]
 	a.load(t, 3000)
@@ -125,8 +126,8 @@ func TestVerifyNamesAndRepairs(t *testing.T) {
 }
 
 // A key that is missing and one that is there too many are told apart.
-func TestVerifyKinds(t *testing.T) {
-	t.Parallel()
+func TestVerifyKinds(t *testing.T) { bubble.Test(t, testVerifyKinds) }
+func testVerifyKinds(t *testing.T) {
 	c := three(t, nil)
 	a := c.nodes["a"]
 	a.load(t, 300)
@@ -151,8 +152,8 @@ func TestVerifyKinds(t *testing.T) {
 }
 
 // A standby whose state is being replaced is not promotable, and its active refuses to have its own replaced (R11).
-func TestReplaceStateIsNoVote(t *testing.T) {
-	t.Parallel()
+func TestReplaceStateIsNoVote(t *testing.T) { bubble.Test(t, testReplaceStateIsNoVote) }
+func testReplaceStateIsNoVote(t *testing.T) {
 	c := three(t, nil)
 	a, b := c.nodes["a"], c.nodes["b"]
 	a.load(t, 300)
@@ -175,8 +176,8 @@ func TestReplaceStateIsNoVote(t *testing.T) {
 }
 
 // The active compares all copies by itself, every node knows how that came out, and a difference is an alarm without anybody asking.
-func TestSelfVerification(t *testing.T) {
-	t.Parallel()
+func TestSelfVerification(t *testing.T) { bubble.Test(t, testSelfVerification) }
+func testSelfVerification(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { o.Verify.Every = 50 * time.Millisecond })
 	a := c.nodes["a"]
 	a.load(t, 300)

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // WAIT speaks of the connection's last write, not of what another active wrote in its place. With client.forward the connection outlives that.
-func TestWaitAfterAWriteWasGivenUp(t *testing.T) {
-	t.Parallel()
+func TestWaitAfterAWriteWasGivenUp(t *testing.T) { bubble.Test(t, testWaitAfterAWriteWasGivenUp) }
+func testWaitAfterAWriteWasGivenUp(t *testing.T) {
 	f := newFabric()
 	c := newCluster(t, 0, func(name string, o *Options) {
 		o.Forward = true
@@ -44,8 +45,8 @@ func TestWaitAfterAWriteWasGivenUp(t *testing.T) {
 }
 
 // WAIT after a write with an unknown outcome speaks of that write, and not of the one before.
-func TestWaitAfterAnUnknownOutcome(t *testing.T) {
-	t.Parallel()
+func TestWaitAfterAnUnknownOutcome(t *testing.T) { bubble.Test(t, testWaitAfterAnUnknownOutcome) }
+func testWaitAfterAnUnknownOutcome(t *testing.T) {
 	f := newFabric()
 	c := newCluster(t, 1, func(name string, o *Options) {
 		o.CommitTimeout = 500 * time.Millisecond

@@ -11,6 +11,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // single runs a node without peers on a file system in memory until the test ends, and returns it once it is active.
@@ -39,7 +40,8 @@ func single(t *testing.T, fs vfs.FS) *Node {
 }
 
 // What is served over TCP tells, and changes nothing.
-func TestWeb(t *testing.T) {
+func TestWeb(t *testing.T) { bubble.Test(t, testWeb) }
+func testWeb(t *testing.T) {
 	n := single(t, vfs.NewMem())
 	h := n.Web()
 	get := func(method, path string) (int, string) {

@@ -11,6 +11,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 )
 
 // witnessed is a cluster of data nodes and the witness w, which all keep the token.
@@ -60,8 +61,8 @@ func (c *cluster) witness(disk vfs.FS) (w *Witness, stop func()) {
 
 // Two data nodes and a witness: with either data node gone the other one is promoted by the rule, the witness is never a candidate, member or copy, and
 // remembers the epochs (R3, R5).
-func TestWitness(t *testing.T) {
-	t.Parallel()
+func TestWitness(t *testing.T) { bubble.Test(t, testWitness) }
+func testWitness(t *testing.T) {
 	c := witnessed(t, 1, nil, "a", "b")
 	var disk vfs.FS = vfs.NewMem()
 	w, stop := c.witness(disk)
@@ -129,8 +130,8 @@ func TestWitness(t *testing.T) {
 
 // Policy shrink with a witness: of two data nodes either one may be away, the active goes on alone once that is recorded by the majority of the token log, and the
 // one that was left behind is not promoted without it (R1, R5, R6).
-func TestShrinkWithWitness(t *testing.T) {
-	t.Parallel()
+func TestShrinkWithWitness(t *testing.T) { bubble.Test(t, testShrinkWithWitness) }
+func testShrinkWithWitness(t *testing.T) {
 	c := witnessed(t, 1, func(_ string, o *Options) { o.Sync.Policy = group.PolicyShrink }, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	c.start("a", "b")
@@ -166,41 +167,22 @@ func TestShrinkWithWitness(t *testing.T) {
 }
 
 // Two data nodes and a witness fail over by themselves, with the token in the three of them.
-func TestWitnessAutomatic(t *testing.T) {
-	t.Parallel()
+func TestWitnessAutomatic(t *testing.T) { bubble.Test(t, testWitnessAutomatic) }
+func testWitnessAutomatic(t *testing.T) {
 	c := witnessed(t, 1, func(_ string, o *Options) {
 		o.Failover.Mode = group.FailoverAutomatic
 		o.Failover.Startup = time.Second
 		o.Sync.Policy = group.PolicyShrink
 	}, "a", "b")
-	w, _ := c.witness(vfs.NewMem())
+	c.witness(vfs.NewMem())
 	c.start("a", "b")
-	var first, other string
-	for {
-		until(t, func() error {
-			for _, n := range []string{"a", "b"} {
-				if c.nodes[n].active() {
-					first = n
-					return nil
-				}
-			}
-			return fmt.Errorf("nobody is active: %s", c)
-		})
-		c.settled(first)
-		c.nodes[first].mustSet("acked")
-		c.settled(first)
-		c.grown(first, 1)
-		other = map[string]string{"a": "b", "b": "a"}[first]
-		c.stop(first) // hands over, or is missed
-		rec, err := w.raft.Load(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if rec.Holder == other || rec.Sync.K > 0 {
-			break
-		}
-		c.start(first) // a slow machine: the set was made smaller at the last moment, so the other one may rightly not be promoted
-	}
+	first := c.elected(0)
+	c.settled(first)
+	c.nodes[first].mustSet("acked")
+	c.settled(first)
+	c.grown(first, 1)
+	other := map[string]string{"a": "b", "b": "a"}[first]
+	c.stop(first) // hands over, or is missed
 	until(t, func() error {
 		if !c.nodes[other].active() {
 			return fmt.Errorf("%s is not active: %s", other, c)
@@ -214,11 +196,10 @@ func TestWitnessAutomatic(t *testing.T) {
 }
 
 // With policy shrink an active that restarts does not wait for a standby that has to be filled first: there would be no active for as long as that takes.
-func TestRestartBesideBlankStandby(t *testing.T) {
-	t.Parallel()
+func TestRestartBesideBlankStandby(t *testing.T) { bubble.Test(t, testRestartBesideBlankStandby) }
+func testRestartBesideBlankStandby(t *testing.T) {
 	c := witnessed(t, 1, func(_ string, o *Options) {
 		o.Failover.Mode, o.Failover.Startup, o.Sync.Policy = group.FailoverAutomatic, time.Second, group.PolicyShrink
-		o.Failover.Suspect, o.Failover.Lease = 2*time.Second, 2*time.Second // a busy machine is no failure
 	}, "a", "b")
 	c.witness(vfs.NewMem())
 	c.start("a", "b")
@@ -255,8 +236,8 @@ func TestRestartBesideBlankStandby(t *testing.T) {
 }
 
 // A witness refuses what would make it something else.
-func TestWitnessRefusals(t *testing.T) {
-	t.Parallel()
+func TestWitnessRefusals(t *testing.T) { bubble.Test(t, testWitnessRefusals) }
+func testWitnessRefusals(t *testing.T) {
 	c := witnessed(t, 1, nil, "a", "b")
 	o := c.options("w")
 	o.FS, o.Raft = vfs.NewMem(), nil

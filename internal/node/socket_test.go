@@ -1,0 +1,77 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"repld/internal/base/unixsocket"
+	"repld/internal/torture/freeport"
+	"repld/test/bubble"
+	"repld/test/memnet"
+)
+
+// socket is where a node listens: one of the kernel, or in simulated time one in memory.
+type socket struct{ net.Listener }
+
+// nearby is a network's delay in simulated time. Without any, time would not pass while a client writes on and on.
+func nearby(int) time.Duration { return 250 * time.Microsecond }
+
+var ends atomic.Int64
+
+// inMemory is a new address.
+func inMemory(kind string) memnet.Addr {
+	return memnet.Addr{Kind: kind, Name: fmt.Sprintf("127.0.0.1:%d", ends.Add(1))}
+}
+
+// listenTCP opens a port for peers.
+func listenTCP() (*socket, error) {
+	if bubble.Inside() {
+		return &socket{memnet.Listen(inMemory("tcp"))}, nil
+	}
+	l, err := freeport.Listen()
+	return &socket{l}, err
+}
+
+// listenUnix opens a socket for clients or operators.
+func listenUnix(t *testing.T) *socket {
+	t.Helper()
+	if bubble.Inside() {
+		return &socket{memnet.Listen(inMemory("unix"))}
+	}
+	l, err := unixsocket.Listen(filepath.Join(t.TempDir(), "s"), 0o600)
+	errorless(t, err)
+	return &socket{l}
+}
+
+func (s *socket) dial(ctx context.Context, delay memnet.Delay) (net.Conn, error) {
+	l, ok := s.Listener.(*memnet.Listener)
+	if !ok {
+		return new(net.Dialer).DialContext(ctx, s.Addr().Network(), s.Addr().String())
+	}
+	at := l.Addr().(memnet.Addr)
+	here, there := memnet.Pipe(inMemory(at.Kind), at, delay, delay)
+	if !l.Offer(there) {
+		return nil, syscall.ECONNREFUSED
+	}
+	return here, nil
+}
+
+// serve lets clients reach a node through its own socket.
+func (m *member) serve(t *testing.T) (dial func() net.Conn) {
+	t.Helper()
+	s := listenUnix(t)
+	go func() { _ = m.server.Serve(s.Listener, false) }() // until the node stops
+	return func() net.Conn {
+		t.Helper()
+		conn, err := s.dial(t.Context(), nearby)
+		errorless(t, err)
+		t.Cleanup(func() { _ = conn.Close() })
+		return conn
+	}
+}
