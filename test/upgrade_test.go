@@ -91,7 +91,7 @@ func version(t *testing.T, name string, pairs ...string) string {
 	if err := errors.Join(err, err2, os.WriteFile(changed, text, 0o600), os.WriteFile(plan, overlay, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("go", "build", "-overlay", plan, "-ldflags", "-X main.version="+name, "-o", bin, "repld/cmd/repld").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-overlay", plan, "-ldflags", "-w -X main.version="+name, "-o", bin, "repld/cmd/repld").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, strings.TrimSpace(string(out)))
 	}
 	return bin

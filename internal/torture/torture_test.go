@@ -44,7 +44,7 @@ func repld(t *testing.T) string {
 		if built.dir, built.err = os.MkdirTemp("", "torturebin"); built.err != nil {
 			return
 		}
-		if out, err := exec.Command("go", "build", "-tags", "failpoints", "-o", built.dir+"/", "repld/cmd/repld").CombinedOutput(); err != nil {
+		if out, err := exec.Command("go", "build", "-ldflags=-w", "-tags", "failpoints", "-o", built.dir+"/", "repld/cmd/repld").CombinedOutput(); err != nil {
 			built.err = fmt.Errorf("go build: %w\n%s", err, out)
 		}
 	})
@@ -200,7 +200,7 @@ func TestOptions(t *testing.T) {
 // Faults: P1, P2 (SIGKILL of real processes); D23 (all nodes wiped)
 func TestRestore(t *testing.T) {
 	dir := filepath.Dir(repld(t))
-	if out, err := exec.Command("go", "build", "-o", dir+"/", "repld/cmd/replctl", "repld/tools/s3store").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", dir+"/", "repld/cmd/replctl", "repld/tools/s3store").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	runShort(t, "restore", false)

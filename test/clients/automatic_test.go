@@ -172,9 +172,16 @@ func TestClientFollowsAutomatic(t *testing.T) {
 	}
 	defer cl2.Close()
 	var unknown x509.UnknownAuthorityError
-	if _, err := cl2.Read(context.Background(), "GET", "n0"); !errors.As(err, &unknown) || !errors.Is(err, client.ErrNoActive) {
-		t.Errorf("an authority that is not believed: %v", err)
-	}
+	cluster.Until(t, limit, func() error { // the second may be over before the handshake is
+		_, err := cl2.Read(context.Background(), "GET", "n0")
+		if !errors.Is(err, client.ErrNoActive) {
+			t.Fatalf("an authority that is not believed: %v", err)
+		}
+		if errors.As(err, &unknown) {
+			return nil
+		}
+		return err
+	})
 }
 
 // TestForwardAutomatic: a client on the socket of a standby keeps its one connection while the active is killed and another node takes over by itself, is told of at most one unknown

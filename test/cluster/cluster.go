@@ -32,7 +32,7 @@ type Spec struct {
 	Sentinel     bool               // clients reach each node over TCP too, and each node serves the Sentinel API for the group "test"
 	Web          bool               // each node serves health and metrics over HTTP; only for processes
 	Forward      bool               // standbys forward the commands of clients on their sockets to the active
-	Segment      int64              // bytes of a log segment, 0 = default
+	Segment      int64              // bytes of a log segment, 0 = 4 MiB, in benchmarks the default
 	Retain       int64              // log budget in bytes, 0 = default
 	Commit       time.Duration      // commit timeout, 0 = default
 	Stall        time.Duration      // stall limit, 0 = default
@@ -116,6 +116,9 @@ func start(t testing.TB, spec Spec, make func(*Node) runner) *Cluster {
 	dir, err := os.MkdirTemp("", "repld")
 	if err != nil {
 		t.Fatal(err)
+	}
+	if _, test := t.(*testing.T); test && spec.Segment == 0 {
+		spec.Segment = 4 << 20 // each node fills two with zeros as it starts, and the syncs of all other tests wait behind them
 	}
 	c := &Cluster{t: t, Spec: spec, Dir: dir, nodes: map[string]*Node{}}
 	t.Cleanup(c.close)

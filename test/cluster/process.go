@@ -220,7 +220,7 @@ func Binary(t testing.TB, name string) string {
 		if built.err != nil {
 			return
 		}
-		args := []string{"build", "-o", built.dir + "/", "repld/cmd/repld", "repld/cmd/replctl", "repld/cmd/repld-address"}
+		args := []string{"build", "-ldflags=-w", "-o", built.dir + "/", "repld/cmd/repld", "repld/cmd/replctl", "repld/cmd/repld-address"}
 		if raceEnabled {
 			args = append([]string{"build", "-race"}, args[1:]...)
 		}
