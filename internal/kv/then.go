@@ -15,9 +15,6 @@ func (t *Txn) tell(lsn wal.LSN) {
 	}
 }
 
-// Written is how many bytes of effects the record has so far: whoever looks twice sees whether anything was changed in between.
-func (t *Txn) Written() int { return len(t.payload.Buf) }
-
 // DropDue removes key if its time is over, and reports whether it did.
 func (t *Txn) DropDue(key []byte) (bool, error) { return t.DeleteExpired(t.of(key)) }
 

@@ -259,7 +259,7 @@ func (t *Txn) Effects() []byte {
 	return t.payload.Finish(keys, keys != t.q.keys[0])
 }
 
-// Size is about how long Effects is, without the work of ordering them; 0 if and only if that is nil.
+// Size is about how long Effects is, without the work of ordering them; 0 if and only if that is nil. It grows with each change.
 func (t *Txn) Size() int {
 	if t.err != nil || t.payload.N == 0 {
 		return 0

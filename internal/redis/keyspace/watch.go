@@ -29,9 +29,9 @@ func (e *Events) watch(c *commands.Call, r *rule, do func(*commands.Call) error)
 	if err := x.look(); err != nil {
 		return err
 	}
-	from, size := c.W.Len(), c.Txn.Written()
+	from, size := c.W.Len(), c.Txn.Size()
 	err := do(c)
-	x.reply, x.wrote = c.W.Bytes()[from:], c.Txn.Written() > size
+	x.reply, x.wrote = c.W.Bytes()[from:], c.Txn.Size() > size
 	if len(x.keys) > 0 && len(x.reply) > 0 && x.reply[0] != '-' {
 		r.tell(x)
 	}
