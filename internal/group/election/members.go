@@ -218,8 +218,6 @@ const alarmStranger = "stranger "
 // Strangers raises an alarm while this node and a peer refuse each other for who they are, and ends sessions with incarnations that were let in before another node told that they were replaced.
 // doubt is called when this node is refused as the copy of another one, look each time.
 func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Board, doubt, look func()) error {
-	t := time.NewTicker(strangersEvery) // not on the grid, whose first tick comes early
-	defer t.Stop()
 	var before []string // hearsay at the last look: a witness may be a heartbeat ahead of the active
 	for {
 		hearsay := m.Get().Hearsay
@@ -263,7 +261,7 @@ func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *a
 		before = hearsay
 		look()
 		select {
-		case <-t.C:
+		case <-time.After(strangersEvery): // no ticker: after a slow look the next would come at once
 		case <-ctx.Done():
 			return nil
 		}
