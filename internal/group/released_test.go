@@ -1,0 +1,53 @@
+package group
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/heartbeat"
+)
+
+// R2, R14: a reply leaves without a question to anybody only while the lease lives or none is needed, and never after the process stood still.
+func TestReleased(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		o               FailoverOptions
+		leased, without bool // a reply leaves with a lease, and without one
+	}{
+		"manual, linearizable":    {o: FailoverOptions{}, leased: true},
+		"manual, local":           {o: FailoverOptions{LocalReads: true}, leased: true, without: true},
+		"manual, confirmed":       {o: FailoverOptions{ConfirmedReads: true}},
+		"automatic, linearizable": {o: FailoverOptions{Mode: FailoverAutomatic}, leased: true},
+		"automatic, local":        {o: FailoverOptions{Mode: FailoverAutomatic, LocalReads: true}, leased: true},
+		"automatic, confirmed":    {o: FailoverOptions{Mode: FailoverAutomatic, ConfirmedReads: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var now atomic.Int64
+			now.Store(int64(time.Hour))
+			g := still(t, 1, func(o *Options) {
+				o.Failover, o.PauseLimit, o.Clock = c.o, time.Hour, func() failover.Mono { return failover.Mono(now.Load()) }
+			})
+			want := func(when string, released bool) {
+				t.Helper()
+				if got := NewBackend(g).Released(); got != released {
+					t.Errorf("%s: released is %t", when, got)
+				}
+			}
+			leads(t, g, 1)
+			g.Lease.Begin(1, ours)
+			want("before a voter has answered", c.without)
+
+			g.Lease.Acked("b", heartbeat.Ack{Supports: true, Epoch: 1}, g.o.Clock())
+			want("under the lease", c.leased)
+			g.Guard.Suspect()
+			want("after a pause", false)
+			g.Guard.Cleared()
+			want("once the peers were asked", c.leased)
+
+			now.Add(int64(g.o.Failover.Lease))
+			want("when the lease is over", c.without)
+		})
+	}
+}
