@@ -85,13 +85,13 @@ func (g *Group) hasGivenUp(e wal.Epoch, rival string) bool {
 func (g *Group) epochRose(e wal.Epoch, holder string) {
 	g.Follower.follow("") // a stream of the older epoch ends; the runner says whom to follow now
 	g.Alarms.ClearAll(alarmConflict)
-	if holder == g.o.Name {
-		return
+	if holder == g.o.Name && g.writer.Load() == nil {
+		return // a candidate's own grant; a node that writes hears of one only if it was set back with its memory
 	}
 	g.serving.set(0)
 	g.Gate.shut() // before the broadcast of stop, for those who wait for acks
 	g.Commit.Stop()
-	g.Shut(backend.ReadOnly(e, holder))
+	g.Shut(backend.ReadOnly(e, g.OtherHolder()))
 	g.Sender.DropAll(fmt.Sprintf("epoch %d is held by %s", e, holder))
 	g.Runner.HigherEpoch(e, holder)
 }

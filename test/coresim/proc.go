@@ -175,7 +175,7 @@ func (p *proc) epochRose(e wal.Epoch, holder string) {
 	if !p.s.mutant(IgnoreEpoch) {
 		p.follower.to(p, "")
 	}
-	if holder == p.n.name {
+	if holder == p.n.name && p.writer == nil {
 		return
 	}
 	if p.s.mutant(CommitOn) {

@@ -1,0 +1,24 @@
+package group
+
+import (
+	"testing"
+
+	"repld/wal"
+)
+
+// R3: an active that was set back with its memory may hear of a later epoch under its own name. It commits nothing more in the older one, though it needs no ack.
+func TestNothingCommitsUnderANewerEpochOfOurOwn(t *testing.T) {
+	t.Parallel()
+	g := still(t, 0, nil)
+	alone := wal.SyncSet{Version: 1, Members: ours.Members}
+	check(t, g.Fence.Grant(1, "a", alone))
+	first, err := g.startEpoch(t.Context(), wal.EpochStart{Epoch: 1, Holder: "a", Sync: alone})
+	check(t, err)
+	t.Cleanup(func() { check(t, g.stopWriter()) })
+
+	check(t, g.Fence.Observe(2, "a", alone))
+	g.durable(wal.Position{Epoch: 1, LSN: first + 1})
+	if at := g.Commit.LSN(); at != first {
+		t.Fatalf("committed up to %d of epoch 1 after epoch 2 was known", at)
+	}
+}
