@@ -53,6 +53,11 @@ func (s State) Holder() string { return s.Last().Holder }
 // Sync returns the sync set recorded for that epoch.
 func (s State) Sync() wal.SyncSet { return s.Last().Sync }
 
+// WasActive reports whether node is remembered to have held epoch e with standbys. A restore names its node as the holder of an epoch that another one wrote, and gives it none.
+func (s State) WasActive(node string, e wal.Epoch) bool {
+	return slices.ContainsFunc(s.Tenures, func(t Tenure) bool { return t.Epoch == e && t.Holder == node && len(t.Sync.Members) > 0 })
+}
+
 // Answer starts an Answer of node from what is persisted; the caller adds role, position and incarnation.
 func (s State) Answer(node string) Answer {
 	return Answer{Node: node, Reachable: true, Epoch: s.Epoch(), Holder: s.Holder(), Sync: s.Sync(),

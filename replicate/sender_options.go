@@ -38,6 +38,8 @@ type SenderOptions struct {
 	OnStale func(e wal.Epoch, holder string)
 	// OnSetBack is called when a standby shows that this node has lost records of its own epoch (Progress.Forgot): it is to commit nothing more, and its log is not to count (R11).
 	OnSetBack func(why error)
+	// WasActive reports whether this node was the active of an epoch, in this life or an earlier one. nil: of none. It must be cheap.
+	WasActive func(e wal.Epoch) bool
 
 	// Heartbeat is the interval between heartbeats (default 100 ms).
 	Heartbeat time.Duration
@@ -79,6 +81,9 @@ func (o *SenderOptions) EnsureDefaults() {
 	}
 	if o.OnSetBack == nil {
 		o.OnSetBack = func(error) {}
+	}
+	if o.WasActive == nil {
+		o.WasActive = func(wal.Epoch) bool { return false }
 	}
 	if o.OnStale == nil {
 		o.OnStale = func(wal.Epoch, string) {}

@@ -14,9 +14,7 @@ func (st *served) serve() error {
 	act, err := st.advance(func(p *Progress) (Action, error) { return p.Join(st.hello.Start, st.hello.End) })
 	for err == nil {
 		if st.forgot(act) {
-			err = fmt.Errorf("%s has the log up to %v, which %s wrote and has no more: its machine was set back", st.peer.Node, st.hello.End, st.o.Node)
-			st.o.OnSetBack(err)
-			return st.refuse(CodeNotServing, err.Error())
+			return st.refuse(CodeNotServing, st.s.setBack(st.peer.Node, st.hello.End).Error())
 		}
 		switch act.Op {
 		case OpProbe:
@@ -30,12 +28,6 @@ func (st *served) serve() error {
 		}
 	}
 	return err
-}
-
-// forgot is Progress.Forgot for a standby that follows. It holds only while the stream's epoch lasts: what an earlier life sent and did not sync is rightly gone in the next one, which
-// may have begun while MayServe waited.
-func (st *served) forgot(next Action) bool {
-	return st.standby != nil && st.progress.Forgot(next, st.epoch, st.hadAcked) && st.o.Fence.Epoch() == st.epoch
 }
 
 // advance gives an event to the progress machine.

@@ -54,3 +54,71 @@ func TestSetBack(t *testing.T) {
 		})
 	}
 }
+
+// R1, R5: a candidate gives up no record for one that the active of the same epoch wrote in its place, and copies every log that only looks so.
+func TestFastForwardFromSetBack(t *testing.T) {
+	for name, x := range map[string]struct {
+		shared, own int       // records of epoch 2 that both have, and that only the candidate b has
+		goesOn      wal.Epoch // in which a has more
+		active      string    // of epoch 2
+		setBack     bool
+	}{
+		"the logs part within the epoch":            {shared: 3, own: 2, goesOn: 2, active: "a", setBack: true},
+		"the candidate is only behind":              {shared: 3, goesOn: 2, active: "a"},
+		"the candidate was set back itself":         {shared: 3, own: 2, goesOn: 2, active: "b"},
+		"the number of the epoch was granted twice": {own: 1, goesOn: 2, active: "a"},
+		"an earlier life sent what it did not sync": {shared: 3, own: 2, goesOn: 3, active: "a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var setBack atomic.Bool
+			_, a, b := pair(t, func(node string, s *SenderOptions, _ *ReceiverOptions) {
+				s.OnSetBack = func(error) { setBack.Store(true) }
+				s.WasActive = func(e wal.Epoch) bool { return e == 2 && node == x.active }
+			})
+			for _, n := range []*testNode{a, b} {
+				n.extend(1, 3, "both")
+				n.extend(2, x.shared, "both")
+				must(t, n.fence.Observe(4, "b", wal.SyncSet{}))
+			}
+			a.extend(x.goesOn, 9, "only a")
+			b.extend(2, x.own, "only b")
+			want := a.log.End()
+			if x.setBack {
+				want = b.log.End()
+			}
+			err := b.follow(t.Context(), "a", FastForward, a.log.End())
+			if (err != nil) != x.setBack || setBack.Load() != x.setBack || b.log.End() != want {
+				t.Errorf("set back: %v; the candidate ends at %v, want %v: %v", setBack.Load(), b.log.End(), want, err)
+			}
+		})
+	}
+}
+
+// R1: a former active knows that it was set back by the end of a standby that acked to it, if its own log goes on otherwise in that epoch.
+func TestCompare(t *testing.T) {
+	var setBack atomic.Bool
+	_, a, b := pair(t, func(_ string, s *SenderOptions, _ *ReceiverOptions) {
+		s.OnSetBack = func(error) { setBack.Store(true) }
+	})
+	a.activate(2, set(1, 1, "b"))
+	b.keepFollowing("a", nil)
+	last := a.write(3)
+	eventually(t, "b to ack", func() bool { return a.commit() == last })
+	end := a.log.End()
+	for name, x := range map[string]struct {
+		standby string
+		end     wal.Position
+		setBack bool
+	}{
+		"another record":       {"b", wal.Position{Epoch: 2, LSN: end.LSN, Hash: end.Hash + 1}, true},
+		"the same log":         {"b", end, false},
+		"a longer log":         {"b", wal.Position{Epoch: 2, LSN: end.LSN + 1}, false},
+		"an older epoch":       {"b", wal.Position{Epoch: 1, LSN: end.LSN}, false},
+		"no answer":            {"b", wal.Position{}, false},
+		"one that never acked": {"c", wal.Position{Epoch: 2, LSN: end.LSN, Hash: end.Hash + 1}, false},
+	} {
+		if a.sender.Compare(x.standby, x.end); setBack.Swap(false) != x.setBack {
+			t.Errorf("%s: set back is %v", name, !x.setBack)
+		}
+	}
+}

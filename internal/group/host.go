@@ -78,6 +78,9 @@ func (h host) FencePeers(ctx context.Context, epoch wal.Epoch, candidate string,
 		return a, err
 	})
 	h.Members.Learn(all)
+	for _, a := range all {
+		h.Sender.Compare(a.Node, a.Position) // before our own answer, which then says whether this log counts
+	}
 	all = append(all, h.Answer())
 	h.Lease.Fenced(epoch, candidate, all)
 	return append(all, witnessed()...)

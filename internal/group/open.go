@@ -188,6 +188,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 	g.Sender, err = replicate.NewSender(replicate.SenderOptions{
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Snapshots: g.Store, Committed: g.Commit.LSN,
 		MayServe: g.mayServe, OnAck: g.acked, OnRegress: g.regressed, OnStale: g.stale, OnSetBack: g.setBack,
+		WasActive: func(e wal.Epoch) bool { return g.Fence.State().WasActive(g.o.Name, e) },
 		Heartbeat: g.o.Heartbeat, BulkRate: g.o.BulkRate, Logger: g.logger,
 	})
 	if err != nil {

@@ -112,6 +112,9 @@ func (p *proc) fencePeers(j *job, a failover.FencePeers, done func(failover.Even
 			return
 		}
 		p.askAll("fence", func(q *proc, r reply) { q.grant(a.Epoch, p.n.name, a.Next, r) }, func(all []failover.Answer) {
+			if slices.ContainsFunc(all, func(x failover.Answer) bool { return p.compare(x.Node, x.Position) }) {
+				return
+			}
 			p.runner.counted = nil
 			for _, x := range all {
 				p.n.disk.members = p.n.disk.members.Merge(x.Members)

@@ -21,6 +21,9 @@ func (f *follow) begin(m begin) error {
 	if end := p.log().End(); end != m.from && end.Epoch == f.epoch && p.s.stats.Reverted > 0 {
 		p.s.check.Fail("R9", "%s is to give up %v for %s, which wrote that itself", p.n.name, end, f.source)
 	}
+	if end := p.log().End(); end != m.from && f.purpose == replicate.FastForward && end.Epoch == m.from.Epoch && end.Epoch == f.until.Epoch && p.s.byName(f.source).wroteTwice(end.Epoch) {
+		p.s.check.Fail("R1", "%s is to give up %v for what %s wrote in its place", p.n.name, end, f.source)
+	}
 	f.known = m.from.LSN
 	if p.log().End() != m.from && f.cut(m.from) {
 		return nil

@@ -13,7 +13,7 @@ import (
 // A virtual machine is set back together with its memory. Its process goes on, and has forgotten what it wrote and promised since. All rules are held under that as under an older disk
 // (OldCopy), and no standby gives up a record for such an active. Two things are not prevented; a life ends where one of them happens, and is counted:
 //
-//	Forked    the active writes anew in its old epoch, and commits that alone, sends it to a standby that has no record which it lacks, or has a candidate take it for the longest log
+//	Forked    the active writes anew in its old epoch, and commits that alone, or sends it to a node that has no record which it lacks
 //	Perjured  a node acks in an epoch below one that it had promised
 const (
 	Snapshot Kind = "snapshot" // of the node's memory and disk, while no promotion or change of the sync set is under way there
@@ -108,14 +108,32 @@ func (n *node) connected() func() bool {
 	return func() bool { return n.reverts == reverts }
 }
 
-// findsItselfSetBack is the check of replicate's served.serve, and group.setBack.
-func (sv *served) findsItselfSetBack(next replicate.Action) bool {
-	p, h := sv.p, sv.hello
-	if sv.standby == nil || !sv.progress.Forgot(next, sv.epoch, sv.hadAcked) || p.s.mutant(ServeSetBack) {
+// forgot is replicate's served.forgot.
+func (sv *served) forgot(next replicate.Action) bool {
+	p, end := sv.p, sv.hello.end
+	if sv.standby == nil {
+		return p.fence.State().WasActive(p.n.name, end.Epoch) && sv.progress.Forgot(next, end.Epoch, p.ackedIn(sv.peer.name, end.Epoch)) && replicate.Rewritten(p.log(), end)
+	}
+	return sv.progress.Forgot(next, sv.epoch, sv.hadAcked)
+}
+
+// compare is Sender.Compare; it reports whether the process ends.
+func (p *proc) compare(standby string, end wal.Position) bool {
+	return p.ackedIn(standby, end.Epoch) && replicate.Rewritten(p.log(), end) && p.endsAsSetBack(end)
+}
+
+func (p *proc) ackedIn(standby string, epoch wal.Epoch) bool {
+	b := p.standbys[standby]
+	return b != nil && b.epoch == epoch && b.acked > 0
+}
+
+// endsAsSetBack is group.setBack, for a log of another node that ends at end.
+func (p *proc) endsAsSetBack(end wal.Position) bool {
+	if p.s.mutant(ServeSetBack) {
 		return false
 	}
 	if p.n.reverts == 0 && !p.s.copies {
-		p.s.check.Fail("R12", "%s takes itself for set back by a standby at %v, and was not", p.n.name, h.end)
+		p.s.check.Fail("R12", "%s takes itself for set back by a standby at %v, and was not", p.n.name, end)
 	}
 	p.s.stats.FoundOut++
 	if p.setVoter(false) {
@@ -143,26 +161,14 @@ func (p *proc) forks(lsn wal.LSN, commits bool) bool {
 	return true
 }
 
-// misleads reports whether a candidate is about to give up records of its own for those that an active wrote after it was set back, and ends the life then. The promotion rule compares
-// lengths within an epoch, so this is a limit of the product (docs/operating/automatic-failover.md).
-func (p *proc) misleads(h hello) bool {
-	if h.purpose != replicate.FastForward || !p.n.amnesic {
-		return false
-	}
-	was, end := p.n.snapshot, p.log().End()
-	if end.Epoch != was.epoch || h.end.Epoch != was.epoch || end.LSN <= was.end || p.log().has(h.end) {
-		return false
-	}
-	p.s.stats.Forked++
-	p.s.stopped = errUnpromised
-	return true
-}
+// wroteTwice reports whether the node was set back as the active of an epoch, and had forgotten records of it.
+func (n *node) wroteTwice(e wal.Epoch) bool { return n.amnesic && n.snapshot.epoch == e }
 
 // writtenTwice reports whether some of the frames may be those that an active wrote after it was set back. A node that is seeded goes by epochs to find what the history lacks
 // (wal.Epochs.Common), and keeps no copy of these. None of them was acked.
 func (s *Sim) writtenTwice(frames []*frame) bool {
 	return slices.ContainsFunc(s.nodes, func(n *node) bool {
-		return n.amnesic && slices.ContainsFunc(frames, func(f *frame) bool { return f.epoch == n.snapshot.epoch && f.first > n.snapshot.end })
+		return slices.ContainsFunc(frames, func(f *frame) bool { return n.wroteTwice(f.epoch) && f.first > n.snapshot.end })
 	})
 }
 

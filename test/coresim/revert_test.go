@@ -54,13 +54,31 @@ func TestRevertedPromise(t *testing.T) {
 // R9, R12: lives that once failed.
 func TestPinnedReverts(t *testing.T) {
 	for seed, reached := range map[uint64]func(Stats) int{
-		9000000295: func(s Stats) int { return s.Amnesic }, // the active hears of a later epoch of its own
-		9000000275: func(s Stats) int { return s.Unsaved }, // it is seeded, after it wrote in its epoch a second time
+		9000000295: func(s Stats) int { return s.Amnesic },  // the active hears of a later epoch of its own
+		9000000275: func(s Stats) int { return s.Unsaved },  // it is seeded, after it wrote in its epoch a second time
+		9000004443: func(s Stats) int { return s.FoundOut }, // its log has grown beyond that of a candidate, who would copy it
+		9000004552: func(s Stats) int { return s.FoundOut },
 	} {
 		if r := Run(life(seed), 0); r.Err != nil {
 			t.Error(Shrink(r, 200, 60).Report())
 		} else if reached(r.Stats) == 0 {
 			t.Errorf("seed %d does not reach its rare state any more: %+v", seed, r.Stats)
+		}
+	}
+}
+
+// R1, R5: an active that is set back and cut off writes on until its log is the longest, and steps down. Whoever is promoted then, no acknowledged write is lost.
+func TestRevertedLogIsTheLongest(t *testing.T) {
+	for candidate := range 2 {
+		r := Run(Config{Seed: 1, Nodes: 2, K: 1, Lagged: -1, Shared: true, Pace: 10 * ms, Patience: 4, Length: 6 * sc, Events: []Event{
+			{At: 1000 * ms, Kind: Snapshot},
+			{At: 1200 * ms, Kind: Isolate, For: 1500 * ms},
+			{At: 1210 * ms, Kind: Revert, For: 10 * ms},
+			{At: 2400 * ms, Kind: Demote},
+			{At: 3000 * ms, Kind: Promote, Node: candidate},
+		}}, 100)
+		if s := r.Stats; r.Err != nil || s.FoundOut != 1 || s.Forked+s.Excused+s.Consented > 0 {
+			t.Errorf("%+v\n%s", s, r.Report())
 		}
 	}
 }

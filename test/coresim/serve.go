@@ -47,9 +47,6 @@ func (p *proc) acceptStream(t *stream, h hello) {
 		sv.refuse("not serving")
 		return
 	}
-	if p.misleads(h) {
-		return
-	}
 	sv.syncTold = p.sync.Version
 	end := p.log().End().LSN
 	if h.purpose == replicate.Follow {
@@ -132,7 +129,7 @@ func (sv *served) act(a replicate.Action, err error) {
 		sv.end()
 		return
 	}
-	if sv.findsItselfSetBack(a) {
+	if sv.forgot(a) && sv.p.endsAsSetBack(sv.hello.end) {
 		sv.end()
 		return
 	}
