@@ -5,56 +5,57 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
+	"repld/test/bubble"
 	"repld/wal"
 )
 
 // R1, R5: the log of an active that was set back with its memory has grown beyond a standby's. Whichever of the two is promoted, the former active ends, and the standby's log goes on.
 // Modelled by giving the standby a record in the place of one that the active writes.
 func TestSetBackLogIsTheLongest(t *testing.T) {
-	t.Parallel()
 	for _, candidate := range []string{"a", "b"} {
-		t.Run(candidate, func(t *testing.T) {
-			t.Parallel()
-			c := three(t, nil)
-			c.nodes["a"].mustSet("k")
-			c.settled("a")
-			c.stop("b")
-			c.stop("c") // so that no promotion goes without both a and b
-			b := c.open("b")
-			forgotten := repeatLast(t, b.group.Log)
-			if err := b.Close(); err != nil {
-				t.Fatal(err)
-			}
-			a := c.nodes["a"]
-			if err := a.api().Demote(t.Context(), admin.DemoteRequest{}, ignore); err != nil {
-				t.Fatal(err)
-			}
-			writeMarks(t, a.group.Log, forgotten.LSN+1)
-			defer a.cancel()
-			c.start("b")
-			var end error
-			until(t, func() error {
-				_, err := c.nodes[candidate].promote(admin.PromoteRequest{})
-				if err == nil {
-					t.Fatalf("%s goes on from the log of a", candidate)
-				}
-				select {
-				case end = <-a.ended:
-					return nil
-				default:
-					return err
-				}
-			})
-			if c.forget("a"); end == nil || !strings.Contains(end.Error(), "set back") {
-				t.Fatalf("a ends with %v", end)
-			}
-			c.start("a", "c")
-			c.promote("b")
-			c.settled("b")
-			if at, err := c.nodes["a"].group.Log.PositionAt(forgotten.LSN); at != forgotten {
-				t.Errorf("the history has %v (%v), b had %v", at, err, forgotten)
-			}
-		})
+		bubble.Run(t, candidate, func(t *testing.T) { promoteBesideSetBack(t, candidate) })
+	}
+}
+
+func promoteBesideSetBack(t *testing.T, candidate string) {
+	c := three(t, nil)
+	c.nodes["a"].mustSet("k")
+	c.settled("a")
+	c.stop("b")
+	c.stop("c") // so that no promotion goes without both a and b
+	b := c.open("b")
+	forgotten := repeatLast(t, b.group.Log)
+	if err := b.Close(); err != nil {
+		t.Fatal(err)
+	}
+	a := c.nodes["a"]
+	if err := a.api().Demote(t.Context(), admin.DemoteRequest{}, ignore); err != nil {
+		t.Fatal(err)
+	}
+	writeMarks(t, a.group.Log, forgotten.LSN+1)
+	defer a.cancel()
+	c.start("b")
+	var end error
+	until(t, func() error {
+		_, err := c.nodes[candidate].promote(admin.PromoteRequest{})
+		if err == nil {
+			t.Fatalf("%s goes on from the log of a", candidate)
+		}
+		select {
+		case end = <-a.ended:
+			return nil
+		default:
+			return err
+		}
+	})
+	if c.forget("a"); end == nil || !strings.Contains(end.Error(), "set back") {
+		t.Fatalf("a ends with %v", end)
+	}
+	c.start("a", "c")
+	c.promote("b")
+	c.settled("b")
+	if at, err := c.nodes["a"].group.Log.PositionAt(forgotten.LSN); at != forgotten {
+		t.Errorf("the history has %v (%v), b had %v", at, err, forgotten)
 	}
 }
 
