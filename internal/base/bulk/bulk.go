@@ -61,8 +61,8 @@ const linger = time.Second
 
 var use struct {
 	sync.Mutex
-	now   int // handled at the moment
-	later *time.Timer
+	now  int    // handled at the moment
+	ends uint64 // so far
 }
 
 // Begin says that n bytes are handled from now on, and returns what is to be called at the end. It does nothing for few.
@@ -78,18 +78,18 @@ func Begin(n int) (end func()) {
 		calm()
 		use.Lock()
 		defer use.Unlock()
-		if use.now--; use.later != nil {
-			use.later.Stop()
-		}
-		use.later = time.AfterFunc(linger, giveBack)
+		use.now--
+		use.ends++
+		ends := use.ends
+		time.AfterFunc(linger, func() { giveBack(ends) })
 	})
 }
 
 func nothing() {}
 
-func giveBack() {
+func giveBack(ends uint64) {
 	use.Lock()
-	idle := use.now == 0
+	idle := use.now == 0 && use.ends == ends
 	use.Unlock()
 	if idle { // else there is another end
 		debug.FreeOSMemory()
