@@ -87,8 +87,8 @@ demo-move: ## a Redis with 1 M keys moves in and out again while 16 clients writ
 	@CI=true KEYS=$(or $(KEYS),1000000) bin/moving.test -test.run 'TestMove$$' -test.v -test.timeout 30m
 
 test: ## all tests (the comparison with redis-server is skipped where there is none, unless CI=true)
-	go test -timeout 10m ./internal/torture # it judges times: not beside the others
-	go test -timeout 20m ./test $$(go list ./... | grep -vxE 'repld/(test|internal/torture)') # the longest one first
+	go test -p 1 -timeout 10m ./internal/node ./internal/torture # whole clusters, some on real clocks: not beside the others
+	go test -timeout 20m ./test $$(go list ./... | grep -vxE 'repld/(test|internal/node|internal/torture)') # the longest one first
 	go test -C tools/bench ./... # a module of its own: what it measures beside us is no dependency of ours
 
 race: ## all tests with the race detector, the long ones shortened (RACE='./wal ./replicate' for some)

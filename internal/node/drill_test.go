@@ -27,6 +27,21 @@ func (m *member) drilled(t *testing.T) (admin.DrillResult, error) {
 	return m.group.Driller.Drill(ctx, false, func(string) {})
 }
 
+// drilledWell is the first drill that meets its objectives: on a busy machine the active may not be heard in time.
+func (m *member) drilledWell(t *testing.T) (r admin.DrillResult) {
+	t.Helper()
+	until(t, func() (err error) {
+		if r, err = m.drilled(t); err != nil || r.Error != "" {
+			t.Fatalf("%+v, %v", r, err)
+		}
+		if !r.OK {
+			return fmt.Errorf("%+v", r)
+		}
+		return nil
+	})
+	return r
+}
+
 // tables reads the live tables of a node.
 func (c *cluster) tables(name string) map[string]string {
 	c.t.Helper()
@@ -74,10 +89,7 @@ func TestDrill(t *testing.T) {
 	c.settled("a")
 	before, digest := c.tables("c"), lag.applied()
 	log := lag.logEnd()
-	r, err := lag.drilled(t)
-	if err != nil || !r.OK || r.Error != "" {
-		t.Fatalf("%+v, %v", r, err)
-	}
+	r := lag.drilledWell(t)
 	if r.Records == 0 || r.End != log || r.Keys != 2000+1 || r.ReplayRate <= 0 || r.RTO <= 0 || r.RPORecords != 0 || r.Probe != "SET and GET" {
 		t.Errorf("%+v", r)
 	}
@@ -146,13 +158,7 @@ func TestDrillMisses(t *testing.T) {
 		t.Error("no alarm of what is not known")
 	}
 	c.wire.heal()
-	until(t, func() error { // on a busy machine the active may not be heard in time
-		r, err := b.drilled(t)
-		if err == nil && !r.OK {
-			err = fmt.Errorf("%+v", r)
-		}
-		return err
-	})
+	b.drilledWell(t)
 	if text := b.alarm(drill.AlarmDrill); text != "" {
 		t.Error(text)
 	}
@@ -194,9 +200,7 @@ func TestDrillKilled(t *testing.T) {
 	a, lag := c.nodes["a"], c.nodes["c"]
 	a.load(t, 500)
 	c.settled("a")
-	if r, err := lag.drilled(t); err != nil || !r.OK {
-		t.Fatalf("%+v, %v", r, err)
-	}
+	lag.drilledWell(t)
 	end, applied := lag.logEnd(), lag.applied()
 	if len(clones) != 3 {
 		t.Fatalf("stages: %v", clones)

@@ -17,7 +17,7 @@ func TestMain(m *testing.M) {
 
 var bubblesOver atomic.Bool
 
-// realClocks begins a test that cannot: it spins, or waits for a program, a socket of the kernel or a disk that hangs. Such tests run one at a time, so that none starves another, and after
+// realClocks begins a test that cannot: it spins, races with the node, or waits for a program, a socket of the kernel or a disk that hangs. Such tests run one at a time, so that none starves another, and after
 // all bubbles, into which the timers that yamux leaves behind would fire.
 func realClocks(t *testing.T) {
 	t.Parallel()

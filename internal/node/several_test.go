@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"net"
 	"testing"
-
-	"repld/test/bubble"
 )
 
 // A command that reads several keys sees them as of one moment, whatever is committed meanwhile, and later ones see nothing older (R14).
-func TestSeveralKeysOfOneMoment(t *testing.T) { bubble.Test(t, testSeveralKeysOfOneMoment) }
-func testSeveralKeysOfOneMoment(t *testing.T) {
+func TestSeveralKeysOfOneMoment(t *testing.T) {
+	realClocks(t)
 	c := newCluster(t, 0, nil, "a")
 	c.start()
 	c.promote("a")
