@@ -98,7 +98,7 @@ func TestAnswers(t *testing.T) {
 		}
 		row("`listen`", x.who, "a session", "refused")
 	}
-	if _, err := answerOf(func() (net.Conn, error) { return net.Dial("tcp", b.Addr) }, "GET / HTTP/1.1\r\n\r\n"); err == nil {
+	if _, err := answerOf(func() (net.Conn, error) { return net.Dial("tcp", b.Addr) }, "GET / HTTP/1.1\r\n\r\n", 1); err == nil {
 		t.Error("plain text is answered at the peer port")
 	}
 	row("`listen`", "plain text", "anything", "closed")
@@ -112,7 +112,11 @@ func TestAnswers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = s.SetReadDeadline(time.Now().Add(time.Second))
+		wait := time.Minute // for a refusal
+		if kind == raftstore.KindCall {
+			wait = time.Second // for none
+		}
+		_ = s.SetReadDeadline(time.Now().Add(wait))
 		_, err = s.Read(make([]byte, 1))
 		answer := "refused"
 		if errors.Is(err, os.ErrDeadlineExceeded) || err != nil && strings.Contains(err.Error(), "deadline") || err != nil && strings.Contains(err.Error(), "timeout") {
@@ -153,11 +157,11 @@ func authority(t *testing.T, dir, name string, nodes ...string) {
 // answerTo is what a line is answered after a login ("" for none), in the words of the table.
 func answerTo(t *testing.T, dial func() (net.Conn, error), login, line string) string {
 	t.Helper()
-	send := strings.ReplaceAll(line, `\r\n`, "\r\n") + "\r\n"
+	send, lines := strings.ReplaceAll(line, `\r\n`, "\r\n")+"\r\n", 1
 	if login != "" {
-		send = login + "\r\n" + send
+		send, lines = login+"\r\n"+send, 2
 	}
-	all, err := answerOf(dial, send)
+	all, err := answerOf(dial, send, lines)
 	if login != "" {
 		first, rest, _ := strings.Cut(all, "\r\n")
 		if first != "+OK" {
@@ -178,8 +182,8 @@ func answerTo(t *testing.T, dial func() (net.Conn, error), login, line string) s
 	return "an answer"
 }
 
-// answerOf is what comes within a second, or until the end of the connection: then it has an error, too, if nothing came.
-func answerOf(dial func() (net.Conn, error), send string) (string, error) {
+// answerOf is the first lines that come, or what comes until the end of the connection: then it has an error, too, if nothing came.
+func answerOf(dial func() (net.Conn, error), send string, lines int) (string, error) {
 	c, err := dial()
 	if err != nil {
 		return "", err
@@ -193,9 +197,12 @@ func answerOf(dial func() (net.Conn, error), send string) (string, error) {
 	if _, err := r.Peek(1); err != nil {
 		return "", err
 	}
-	_ = c.SetReadDeadline(time.Now().Add(300 * time.Millisecond)) // what comes after the first answer matters after a login only
-	all, _ := io.ReadAll(r)
-	return string(all), nil
+	all := ""
+	for range lines {
+		line, _ := r.ReadString('\n') // the end of the connection is an answer, too
+		all += line
+	}
+	return all, nil
 }
 
 func webAnswer(t *testing.T, method, url string) string {

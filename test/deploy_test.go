@@ -131,7 +131,7 @@ func TestHAProxy(t *testing.T) {
 func switchTo(t *testing.T, from, to *cluster.Node) {
 	t.Helper()
 	to.WaitCaughtUp(from, time.Minute)
-	run(t, cluster.Binary(t, "replctl"), "--socket", from.AdminSocket(), "switchover", to.Name)
+	says(t, from, "", "switchover", to.Name)
 }
 
 // TestPointHere: with the example of a hook a provider's record follows the active, although the provider fails at first, and a hook that runs late leaves it alone.

@@ -77,12 +77,14 @@ func TestKillActive(t *testing.T) {
 // Faults: P3 (SIGSTOP of the active, another one promoted, SIGCONT)
 func TestStoppedActive(t *testing.T) {
 	// The freeze is longer than the stall limit: waking up must not be taken for a stalled disk (P3).
-	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Stall: 800 * time.Millisecond})
+	const stall = 3 * time.Second // longer than a sync on a busy disk
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Stall: stall})
 	a, b := c.Node("a"), c.Node("b")
 	a.MustPromote()
 	writers := cluster.StartWriters(t, c, 16, a)
 	writers.WaitAcked(1000, 30*time.Second)
 	a.Pause()
+	longEnough := time.After(stall + stall/10)
 	// Whatever is acked from here on was acked by a before it stopped, and is only now read by its writer; once that is done nothing more may come.
 	settled := writers.Acked()
 	cluster.Until(t, 5*time.Second, func() error {
@@ -94,6 +96,7 @@ func TestStoppedActive(t *testing.T) {
 	})
 	r := b.MustPromote()
 	before := writers.Acked()
+	<-longEnough
 	a.Resume()
 	cluster.Until(t, 10*time.Second, func() error {
 		err := a.Redis().Set(context.Background(), "stale", "write", 0).Err()
@@ -129,9 +132,7 @@ func TestDivergedSuffix(t *testing.T) {
 	a, b, d := c.Node("a"), c.Node("b"), c.Node("c")
 	a.MustPromote()
 	ctx := context.Background()
-	if err := a.Redis().Set(ctx, "kept", "1", 0).Err(); err != nil {
-		t.Fatal(err)
-	}
+	write(t, a, "kept") // a slow disk outlasts the commit timeout, too
 	b.WaitCaughtUp(a, 30*time.Second)
 	d.WaitCaughtUp(a, 30*time.Second)
 	b.Pause()
@@ -147,9 +148,7 @@ func TestDivergedSuffix(t *testing.T) {
 	b.Resume()
 	d.Resume()
 	b.MustPromote()
-	if err := b.Redis().Set(ctx, "new", "2", 0).Err(); err != nil {
-		t.Fatal(err)
-	}
+	write(t, b, "new")
 	a.Start()
 	a.WaitCaughtUp(b, 30*time.Second)
 	adm := a.Admin()

@@ -41,6 +41,7 @@ func TestActiveActive(t *testing.T) {
 		writers[i].WaitAcked(1000, time.Minute)
 	}
 
+	a.WaitSync(1)
 	say("kill -9 of a")
 	killed := time.Now()
 	a.Kill()

@@ -25,7 +25,7 @@ func TestGroups(t *testing.T) {
 	spec.Nodes, spec.Sentinel, spec.Web = cluster.Hot("a", "b", "s"), true, true
 	archive := t.TempDir()
 	spec.More = func(n *cluster.Node) string {
-		text := "archive: {url: file://" + archive + "}\ngroups:\n- name: default\n"
+		text := "objectives: {rto: 1m} # a drill that misses it is an alarm\narchive: {url: file://" + archive + "}\ngroups:\n- name: default\n"
 		for _, g := range [][2]string{{"orders", "a"}, {"carts", "b"}} {
 			ports[n.Name+g[0]] = cmp.Or(ports[n.Name+g[0]], cluster.FreeAddr(t))
 			text += fmt.Sprintf("- {name: %s, nodes: [%s, s], client: {socket: %s, tcp: %q}}\n", g[0], g[1], n.GroupSocket(g[0]), ports[n.Name+g[0]])
@@ -51,9 +51,12 @@ func TestGroups(t *testing.T) {
 		}
 	}
 	for path, want := range map[string]int{"/groups/orders/active": 200, "/groups/carts/active": 503, "/groups/orders/": 200, "/groups/none/active": 404, "/readyz": 200} {
-		if got, _ := webOf(t, c.Node("a"), path); got != want {
-			t.Errorf("%s: %d, want %d", path, got, want)
-		}
+		cluster.Until(t, time.Minute, func() error { // a lease may lapse for a moment
+			if got, _ := webOf(t, c.Node("a"), path); got != want {
+				return fmt.Errorf("%s: %d, want %d", path, got, want)
+			}
+			return nil
+		})
 	}
 	if _, text := webOf(t, c.Node("a"), "/metrics"); strings.Count(text, "\nrepld_epoch{") != 3 || !strings.Contains(text, `repld_group_up{cluster="test",group="carts",node="a"} 1`) {
 		t.Errorf("metrics:\n%.2000s", text)

@@ -80,6 +80,7 @@ func TestNodeLeavesUnderWrites(t *testing.T) {
 		return nil
 	})
 
+	active.WaitSync(1)
 	active.Kill()
 	next, _ := c.WaitActive(status.Epoch, 60*time.Second, active.Name)
 	if next != home {

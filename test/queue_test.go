@@ -10,7 +10,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/operate/admin"
 	"repld/test/cluster"
 )
 
@@ -81,9 +80,7 @@ func TestQueueOverFailovers(t *testing.T) {
 			n.WaitCaughtUp(active, time.Minute)
 		}
 		if active == home { // its own clients would lose their connections
-			if _, err := active.Admin().Switchover(ctx, admin.SwitchoverRequest{}, nil); err != nil {
-				t.Fatal(err)
-			}
+			active.MustSwitchover("")
 			active, s = c.WaitActive(s.Epoch, time.Minute)
 		} else {
 			was := active

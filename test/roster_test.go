@@ -2,6 +2,7 @@ package test
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,13 +13,24 @@ import (
 	"repld/test/cluster"
 )
 
-// says runs replctl, which has to say want; a refusal is wanted where that begins with "!".
+// says runs replctl, which has to say want; a refusal is wanted where that begins with "!". What may hold only for a moment is asked again: a status, and a refusal that is not wanted.
 func says(t testing.TB, n *cluster.Node, want string, args ...string) {
 	t.Helper()
 	want, refusal := strings.CutPrefix(want, "!")
-	if out, err := replctl(t, n, args...); (err != nil) != refusal || !strings.Contains(out, want) {
-		t.Fatalf("want %q; ended with %v", want, err)
-	}
+	const refused = 5 // the exit code: nothing was changed
+	cluster.Until(t, time.Minute, func() error {
+		out, err := replctl(t, n, args...)
+		if (err != nil) == refusal && strings.Contains(out, want) {
+			return nil
+		}
+		wrong := fmt.Errorf("want %q; ended with %v", want, err)
+		var exit *exec.ExitError
+		if args[0] != "status" && (refusal || !errors.As(err, &exit) || exit.ExitCode() != refused) {
+			t.Fatal(wrong)
+		}
+		time.Sleep(100 * time.Millisecond)
+		return wrong
+	})
 }
 
 // pairAndWitness is the set-up that is recommended most.

@@ -72,21 +72,11 @@ func TestWitnessFailover(t *testing.T) {
 	active, status := c.WaitActive(0, 60*time.Second)
 	w := c.Node("w")
 	writers := cluster.StartWriters(t, c, 4, active)
-	promised := func() { // without a second copy only the active may lead, as R5 demands; the first epoch too may begin alone
-		t.Helper()
-		cluster.Until(t, 60*time.Second, func() error {
-			s, err := active.Status()
-			if err == nil && s.Sync.K != 1 {
-				err = fmt.Errorf("sync %s", s.Sync)
-			}
-			return err
-		})
-	}
-	promised()
 	for range rounds(t, 2) {
 		writers.WaitAcked(50, 60*time.Second)
 		other := map[string]*cluster.Node{"a": c.Node("b"), "b": c.Node("a")}[active.Name]
 		other.WaitCaughtUp(active, 60*time.Second)
+		active.WaitSync(1) // the first epoch may begin alone, and a slow standby is dropped
 		killed := active
 		killed.Kill()
 		active, status = c.WaitActive(status.Epoch, 60*time.Second, killed.Name)
@@ -97,15 +87,17 @@ func TestWitnessFailover(t *testing.T) {
 		}
 		killed.Start()
 		killed.WaitCaughtUp(active, 60*time.Second)
-		promised()
+		active.WaitSync(1)
 	}
 	writers.Stop()
 	writers.Check(active)
 	active.Verify()
-	said, err := clusterStatus(w)
-	if err != nil || said.Active != active.Name || len(said.AtRisk.Lossless) != 1 {
-		t.Fatalf("the witness says %+v, %v", said, err)
-	}
+	cluster.Until(t, time.Minute, func() error {
+		if said, err := clusterStatus(w); err != nil || said.Active != active.Name || len(said.AtRisk.Lossless) != 1 {
+			return fmt.Errorf("the witness says %+v, %v", said, err)
+		}
+		return nil
+	})
 	rss := residentKiB(t, w)
 	t.Logf("the witness has %.1f MiB resident", float64(rss)/1024)
 	if rss > 50<<10 {

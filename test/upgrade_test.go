@@ -2,7 +2,6 @@ package test
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/operate/admin"
 	"repld/test/cluster"
 )
 
@@ -52,9 +50,7 @@ func TestRollingUpgrade(t *testing.T) {
 	replace(x, a, next)
 	replace(b, a, next)
 	c.WaitMeshed()
-	if _, err := a.Admin().Switchover(context.Background(), admin.SwitchoverRequest{To: "b"}, nil); err != nil {
-		t.Fatal(err)
-	}
+	a.MustSwitchover("b")
 	writers.Move(b)
 	a.WaitCaughtUp(b, time.Minute) // the old version follows the new one
 	replace(a, b, next)

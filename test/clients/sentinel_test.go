@@ -208,13 +208,7 @@ func TestWitnessGuides(t *testing.T) {
 	}
 	waitAddr(t, w, active.TCP)
 	other.WaitCaughtUp(active, limit)
-	cluster.Until(t, limit, func() error { // a first epoch may begin with one copy: then only the active may lead (R5)
-		s, err := active.Status()
-		if err == nil && s.Sync.K != 1 {
-			err = fmt.Errorf("sync %s", s.Sync)
-		}
-		return err
-	})
+	active.WaitSync(1) // a first epoch may begin with one copy
 	sub := guide(t, w).Subscribe(context.Background(), "+switch-master")
 	defer sub.Close()
 	if _, err := sub.Receive(context.Background()); err != nil {

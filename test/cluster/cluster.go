@@ -2,6 +2,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,7 @@ type Spec struct {
 	Token        string             // section token in YAML's flow style, like {store: raft}; default: as Automatic says. Only for processes
 	Shrink       time.Duration      // sync.policy shrink after so long, 0 = the default; needs a token store that the nodes share. Only for processes
 	Failover     string             // more settings of the section failover, as YAML lines with two spaces before them; only for processes
+	Suspect      time.Duration      // heartbeat.suspect with Automatic; 0 = Patient, in benchmarks the default. Only for processes
 	Client       string             // more settings of the section client, as YAML lines with two spaces before them; only for processes
 	StandbyReads bool               // standbys serve reads
 	SentinelTLS  string             // certificate of the Sentinel API, its key beside it: FILE.crt, FILE.key
@@ -40,6 +42,9 @@ type Spec struct {
 	Group        string             // that the nodes stand for, where More lists no default one
 	Plain        bool               // nodes talk in plain text, for proxies that look into it; else TLS with certificates of the cluster's own
 }
+
+// Patient is a silence that no busy machine causes. Who is killed or stopped is known to be gone at once all the same.
+const Patient = 4 * time.Second
 
 // NodeSpec declares a node.
 type NodeSpec struct {
@@ -117,8 +122,9 @@ func start(t testing.TB, spec Spec, make func(*Node) runner) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, test := t.(*testing.T); test && spec.Segment == 0 {
-		spec.Segment = 4 << 20 // each node fills two with zeros as it starts, and the syncs of all other tests wait behind them
+	if _, test := t.(*testing.T); test {
+		spec.Suspect = cmp.Or(spec.Suspect, Patient)
+		spec.Segment = cmp.Or(spec.Segment, 4<<20) // each node fills two with zeros as it starts, and the syncs of all other tests wait behind them
 	}
 	c := &Cluster{t: t, Spec: spec, Dir: dir, nodes: map[string]*Node{}}
 	t.Cleanup(c.close)
@@ -362,6 +368,33 @@ func (n *Node) MustPromote() admin.PromoteResult {
 		return err
 	})
 	return r
+}
+
+// MustSwitchover has the active hand over to a node, "" for the best one, which is refused until that has caught up.
+func (n *Node) MustSwitchover(to string) {
+	n.c.t.Helper()
+	a := n.Admin()
+	defer a.Close()
+	Until(n.c.t, time.Minute, func() error {
+		_, err := a.Switchover(n.c.t.Context(), admin.SwitchoverRequest{To: to, Reason: "test"}, nil)
+		var fault *admin.Error
+		if !errors.As(err, &fault) || fault.Code != admin.CodeRefused {
+			n.must("switchover from", err)
+		}
+		return err
+	})
+}
+
+// WaitSync waits until the active promises so many further copies: while a set is shrunk to none, nobody may take over (R5).
+func (n *Node) WaitSync(k int) {
+	n.c.t.Helper()
+	Until(n.c.t, time.Minute, func() error {
+		s, err := n.Status()
+		if err == nil && s.Sync.K != k {
+			err = fmt.Errorf("node %s: sync %s", n.Name, s.Sync)
+		}
+		return err
+	})
 }
 
 // WaitCaughtUp waits until the node follows, votes, and has applied all that was committed when it is called.

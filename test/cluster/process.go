@@ -149,6 +149,9 @@ func (n *Node) config() string {
 	}
 	if s.Automatic {
 		line("failover:\n  mode: automatic\n%s", s.Failover)
+		if s.Suspect > 0 {
+			line("heartbeat: {suspect: %s}", s.Suspect)
+		}
 	}
 	if n.spec.Delay > 0 {
 		line("mode: lagged")

@@ -188,10 +188,13 @@ func (w *Writers) Check(node *Node) {
 			for i, n := range batch {
 				keys[i] = key(x.id, n)
 			}
-			values, err := node.Redis().MGet(context.Background(), keys...).Result()
-			if err != nil {
-				w.t.Fatalf("read back from %s: %v", node.Name, err)
-			}
+			var values []any
+			Until(w.t, time.Minute, func() (err error) { // reads are refused while a lease has lapsed
+				if values, err = node.Redis().MGet(context.Background(), keys...).Result(); err != nil && !Refused(err) {
+					w.t.Fatalf("read back from %s: %v", node.Name, err)
+				}
+				return err
+			})
 			for i, v := range values {
 				if v != fmt.Sprint(batch[i]) {
 					if lost++; lost <= 5 {

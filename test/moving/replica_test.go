@@ -186,9 +186,7 @@ func TestReplicaOverSwitchover(t *testing.T) {
 	a, b, s := c.Node("a"), c.Node("b"), newServer(t)
 	a.MustPromote()
 	s.follow(a)
-	if out, err := replctl(t, a, "switchover", "b"); err != nil {
-		t.Fatal(out, err)
-	}
+	a.MustSwitchover("b")
 	fill(t, b.Redis(), 200)
 	s.reach(b)
 	same(t, "from a standby", content(t, s.Client), content(t, b.Redis()))
