@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -110,28 +111,30 @@ func TestSealedConnEveryBit(t *testing.T) {
 
 // TestSealedConnDeadline: a deadline in the middle of a record loses nothing of it.
 func TestSealedConnDeadline(t *testing.T) {
-	near, far := net.Pipe()
-	defer near.Close()
-	defer far.Close()
-	text := []byte("in two pieces")
-	b := sealedBytes(t, text)
-	c := newSealedConn(near)
-	go func() { _, _ = far.Write(b[:len(b)/2]) }()
-	got := make([]byte, 64)
-	if err := c.SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Read(got); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("half of a record was read: %v", err)
-	}
-	if err := c.SetReadDeadline(time.Now().Add(20 * time.Second)); err != nil {
-		t.Fatal(err)
-	}
-	go func() { _, _ = far.Write(b[len(b)/2:]) }()
-	n, err := c.Read(got)
-	if err != nil || !bytes.Equal(got[:n], text) {
-		t.Fatalf("%q, %v", got[:n], err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		defer near.Close()
+		defer far.Close()
+		text := []byte("in two pieces")
+		b := sealedBytes(t, text)
+		c := newSealedConn(near)
+		go func() { _, _ = far.Write(b[:len(b)/2]) }()
+		got := make([]byte, 64)
+		if err := c.SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Read(got); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("half of a record was read: %v", err)
+		}
+		if err := c.SetReadDeadline(time.Now().Add(20 * time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		go func() { _, _ = far.Write(b[len(b)/2:]) }()
+		n, err := c.Read(got)
+		if err != nil || !bytes.Equal(got[:n], text) {
+			t.Fatalf("%q, %v", got[:n], err)
+		}
+	})
 }
 
 // FuzzSealedConn: no bytes make it panic, or hold more than what arrived and one record.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"repld/wal"
@@ -366,22 +367,24 @@ func TestFastForwardFromAnEmptiedNode(t *testing.T) {
 // W13: a standby that does not read is given up by the write deadline.
 // Faults: W13 (a standby that does not read)
 func TestStuckStandbyIsGivenUp(t *testing.T) {
-	a := newTestNode(t, "a", func(s *SenderOptions, _ *ReceiverOptions) { s.WriteTimeout = 50 * time.Millisecond })
-	a.activate(1, set(1, 0))
-	a.write(2000)
-	ca, cb := pipePair(t)
-	served := make(chan struct{})
-	go func() { defer close(served); a.sender.Serve(PeerInfo{Node: "b"}, "g", ca) }()
-	l := &link{Conn: cb, idle: time.Second, write: time.Second}
-	must(t, newMsgWriter(l, 1024).send(msgHello, hello{Group: "g", Node: "b", Purpose: Follow}))
-	r := newMsgReader(l, 16, 1<<20)
-	for _, want := range []msgType{msgWelcome, msgBegin} {
-		if typ, _, err := r.next(); err != nil || typ != want {
-			t.Fatalf("message %d, %v; want %d", typ, err, want)
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestNode(t, "a", func(s *SenderOptions, _ *ReceiverOptions) { s.WriteTimeout = 50 * time.Millisecond })
+		a.activate(1, set(1, 0))
+		a.write(2000)
+		ca, cb := pipePair(t)
+		served := make(chan struct{})
+		go func() { defer close(served); a.sender.Serve(PeerInfo{Node: "b"}, "g", ca) }()
+		l := &link{Conn: cb, idle: time.Second, write: time.Second}
+		must(t, newMsgWriter(l, 1024).send(msgHello, hello{Group: "g", Node: "b", Purpose: Follow}))
+		r := newMsgReader(l, 16, 1<<20)
+		for _, want := range []msgType{msgWelcome, msgBegin} {
+			if typ, _, err := r.next(); err != nil || typ != want {
+				t.Fatalf("message %d, %v; want %d", typ, err, want)
+			}
 		}
-	}
-	must(t, newMsgWriter(l, 1024).send(msgReady, ready{}))
-	<-served
+		must(t, newMsgWriter(l, 1024).send(msgReady, ready{}))
+		<-served
+	})
 }
 
 // What a standby may not say ends its stream.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
+	"repld/internal/torture/freeport"
 )
 
 // server is a real etcd of one member on its own ports and folder.
@@ -48,7 +48,7 @@ func startEtcd(t testing.TB, more ...string) *server {
 
 func freeURL(t testing.TB) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := freeport.Listen()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func (s *server) kill() {
 
 func (s *server) open(key string) *Store {
 	s.t.Helper()
-	st, err := Open(Options{Endpoints: []string{s.url}, Key: key, Username: s.user, Password: s.password, Timeout: 3 * time.Second})
+	st, err := Open(Options{Endpoints: []string{s.url}, Key: key, Username: s.user, Password: s.password, Timeout: 30 * time.Second})
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -1,9 +1,11 @@
 package etcdstore
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
+	"time"
 )
 
 // An etcd that is full can be read, and says that it takes no writes before anybody needs one.
@@ -32,7 +34,9 @@ func TestWritable(t *testing.T) {
 		t.Fatalf("a full etcd says %v", err)
 	}
 	s.kill()
-	if err := st.Writable(t.Context()); err == nil || errors.Is(err, errRefuses) {
+	soon, cancel := context.WithTimeout(t.Context(), 600*time.Millisecond)
+	defer cancel()
+	if err := st.Writable(soon); err == nil || errors.Is(err, errRefuses) {
 		t.Fatalf("an etcd that is gone: %v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -110,28 +111,30 @@ func TestCandidateStandsAlone(t *testing.T) {
 // A voter that was away is heard at once when it is back, however long that was: with the third one gone nothing could be decided while raft rests.
 func TestReturnedVoterCounts(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "a", "b", "c")
-	var failures atomic.Int64
-	c.tune = func(o *Options) {
-		o.Logger = slog.New(&counter{Handler: slog.DiscardHandler, n: &failures, what: "raft: failed to appendEntries to"})
-	}
-	c.start("a", "b", "c")
-	leader := c.leader()
-	away := c.follower(leader)
-	c.kill(away)
-	for range 40 {
-		c.set(leader, "x")
-	}
-	c.start(away)
-	for _, n := range c.names {
-		if n != leader && n != away {
-			c.kill(n)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a", "b", "c")
+		var failures atomic.Int64
+		c.tune = func(o *Options) {
+			o.Logger = slog.New(&counter{Handler: slog.DiscardHandler, n: &failures, what: "raft: failed to appendEntries to"})
 		}
-	}
-	c.set(leader, "y")
-	if n := failures.Load(); n > 1 {
-		t.Fatalf("raft gave %d deliveries up: it rests longer after each", n)
-	}
+		c.start("a", "b", "c")
+		leader := c.leader()
+		away := c.follower(leader)
+		c.kill(away)
+		for range 40 {
+			c.set(leader, "x")
+		}
+		c.start(away)
+		for _, n := range c.names {
+			if n != leader && n != away {
+				c.kill(n)
+			}
+		}
+		c.set(leader, "y")
+		if n := failures.Load(); n > 1 {
+			t.Fatalf("raft gave %d deliveries up: it rests longer after each", n)
+		}
+	})
 }
 
 // counter counts messages that begin with what.

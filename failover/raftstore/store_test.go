@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -73,29 +74,31 @@ func TestPartition(t *testing.T) {
 // Losing the active costs no election: leadership is where the token is not.
 func TestLeadershipLeavesTheActive(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "a", "b", "c")
-	c.tune = func(o *Options) { o.Prefer = func(n string) bool { return n == "b" } }
-	c.start("a", "b", "c")
-	leader := c.leader()
-	c.set(leader, leader)
-	c.until(func() error {
-		if l := c.leader(); l == leader {
-			return errors.New("the active still leads")
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a", "b", "c")
+		c.tune = func(o *Options) { o.Prefer = func(n string) bool { return n == "b" } }
+		c.start("a", "b", "c")
+		leader := c.leader()
+		c.set(leader, leader)
+		c.until(func() error {
+			if l := c.leader(); l == leader {
+				return errors.New("the active still leads")
+			}
+			return nil
+		})
+		if leader != "b" && c.leader() != "b" {
+			t.Errorf("%s leads, not b, which is preferred", c.leader())
 		}
-		return nil
+		// When it is the only one that could, it leads all the same.
+		last := c.leader()
+		c.set(last, "nobody")
+		for _, n := range c.names {
+			if n != last && n != c.follower(last) {
+				c.kill(n)
+			}
+		}
+		c.loads(c.set(last, c.follower(last)))
 	})
-	if leader != "b" && c.leader() != "b" {
-		t.Errorf("%s leads, not b, which is preferred", c.leader())
-	}
-	// When it is the only one that could, it leads all the same.
-	last := c.leader()
-	c.set(last, "nobody")
-	for _, n := range c.names {
-		if n != last && n != c.follower(last) {
-			c.kill(n)
-		}
-	}
-	c.loads(c.set(last, c.follower(last)))
 }
 
 // R11: a voter whose disk is new does not vote for what it cannot know. Here the only one that knows the last epoch, besides the voter that was wiped, is

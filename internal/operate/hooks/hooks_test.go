@@ -47,9 +47,13 @@ func TestRun(t *testing.T) {
 // A hook that hangs is killed with its children, at its limit; one that leaves a child is not waited for.
 func TestHang(t *testing.T) {
 	pid := filepath.Join(t.TempDir(), "pid")
-	_, err := shell(`sleep 1000 & echo $! > `+pid+`; wait`, 300*time.Millisecond).Run(t.Context(), nil)
-	if !errors.Is(err, ErrTimeout) {
-		t.Fatal(err)
+	for limit := 300 * time.Millisecond; limit < time.Minute; limit *= 2 { // it may be over before the hook has a child
+		if _, err := shell(`sleep 1000 & echo $! > `+pid+`; wait`, limit).Run(t.Context(), nil); !errors.Is(err, ErrTimeout) {
+			t.Fatal(err)
+		}
+		if noted, _ := os.ReadFile(pid); len(noted) > 0 {
+			break
+		}
 	}
 	gone(t, pid)
 	if _, err := shell(`sleep 1000 & echo $! > `+pid, time.Minute).Run(t.Context(), nil); err != nil {

@@ -95,7 +95,11 @@ func TestRegistering(t *testing.T) {
 		"redis.log(3, 'loaded')": "No functions registered",
 		"while true do end":      "FUNCTION LOAD timeout",
 	} {
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		limit := time.Minute
+		if strings.HasSuffix(want, "timeout") {
+			limit = 100 * time.Millisecond
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		if _, err := e.Load(ctx, source("#!lua name=lib", line), h); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", line, err)
 		}

@@ -128,9 +128,7 @@ func TestClientThatDoesNotRead(t *testing.T) { // FAULTS R4
 	s, path := startServer(t, Options{Backend: newFake(t), WriteTimeout: 50 * time.Millisecond})
 	p := dial(t, path)
 	p.args("SET", "big", strings.Repeat("x", 1<<20))
-	for range 8 {
-		p.send(encode("GET", "big"))
-	}
+	p.send(strings.Repeat(encode("GET", "big"), 8)) // at once: a later one might find the connection closed
 	eventually(t, "the connection is closed", func() bool { return s.Stats().WriteTimeouts == 1 && s.Stats().Clients == 0 })
 }
 

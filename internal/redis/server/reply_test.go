@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -147,10 +148,12 @@ QUIT                          => +OK`},
 }
 
 func TestKeysExpire(t *testing.T) {
-	_, path := startServer(t, Options{Backend: newFake(t)})
+	var ahead atomic.Int64
+	_, path := startServer(t, Options{Backend: newFake(t), Correct: func() time.Duration { return time.Duration(ahead.Load()) }})
 	p := dial(t, path)
-	p.do("SET k v PX 20")
+	p.do("SET k v EX 600")
 	p.do("WATCH k")
+	ahead.Store(int64(time.Hour))
 	eventually(t, "k expires", func() bool { return dial(t, path).do("GET k") == "nil" })
 	p.do("MULTI")
 	p.do("SET k w")

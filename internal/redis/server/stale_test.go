@@ -1,20 +1,25 @@
 package server
 
-import "testing"
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+)
 
 // TestWatchStale: a key whose time was over when it was watched is no key; that it is removed later changes nothing for EXEC. One that lived is missed.
 func TestWatchStale(t *testing.T) {
-	b := newFake(t)
-	_, path := startServer(t, Options{Backend: b})
+	var ahead atomic.Int64
+	_, path := startServer(t, Options{Backend: newFake(t), Correct: func() time.Duration { return time.Duration(ahead.Load()) }})
 	p, other := dial(t, path), dial(t, path)
 	over := func() {
 		t.Helper()
+		ahead.Add(int64(time.Hour))
 		eventually(t, "the key's time is over", func() bool { return other.do("GET k") == "nil" })
 	}
 	expect(t, []string{p.do("SET k v PX 1")}, "+OK")
 	over()
 	expect(t, []string{p.do("WATCH k"), other.do("DEL k"), p.do("MULTI"), p.do("PING"), p.do("EXEC")}, "+OK", ":0", "+OK", "+QUEUED", "[+PONG]")
-	expect(t, []string{p.do("SET k v PX 50"), p.do("WATCH k")}, "+OK", "+OK")
+	expect(t, []string{p.do("SET k v EX 600"), p.do("WATCH k")}, "+OK", "+OK")
 	over()
 	expect(t, []string{other.do("DEL k"), p.do("MULTI"), p.do("PING"), p.do("EXEC")}, ":0", "+OK", "+QUEUED", "nil")
 }
