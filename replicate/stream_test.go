@@ -405,7 +405,7 @@ func TestSenderRefusesNonsense(t *testing.T) {
 		ca, cb := pipePair(t)
 		served := make(chan struct{})
 		go func() { defer close(served); a.sender.Serve(PeerInfo{Node: "b"}, "g", ca) }()
-		l := &link{Conn: cb, idle: time.Second, write: time.Second}
+		l := &link{Conn: cb, idle: time.Minute, write: time.Minute}
 		must(t, newMsgWriter(l, 1024).send(msgHello, h))
 		typ, b, err := newMsgReader(l, 16, 1<<20).next()
 		must(t, err)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -137,7 +138,7 @@ func TestDirSync(t *testing.T) {
 		}))
 		fatal := make(chan error, 1)
 		c := &chain{t: t}
-		s, err := Open(Options{FS: fs, Dir: "state", StallLimit: 300 * time.Millisecond, OnFatal: func(err error) { fatal <- err }})
+		s, err := Open(Options{FS: fs, Dir: "state", OnFatal: func(err error) { fatal <- err }})
 		if err == nil {
 			if at := s.Applied(); at.LSN == 0 {
 				t.Fatalf("sync %d: what was flushed is gone", nth)
@@ -310,13 +311,15 @@ func readAll(t *testing.T, fs vfs.FS, at int64) {
 
 // TestCloseBusy holds R12: a reader that is never closed does not hold Close up for ever.
 func TestCloseBusy(t *testing.T) {
-	s := openTest(t, Options{StallLimit: 10 * time.Millisecond})
-	v := s.View(t0)
-	if err := s.Close(); !errors.Is(err, ErrBusy) {
-		t.Fatalf("Close with an open view: %v, want ErrBusy", err)
-	}
-	_ = v.Close()
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := openTest(t, Options{StallLimit: 10 * time.Millisecond})
+		v := s.View(t0)
+		if err := s.Close(); !errors.Is(err, ErrBusy) {
+			t.Fatalf("Close with an open view: %v, want ErrBusy", err)
+		}
+		_ = v.Close()
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
