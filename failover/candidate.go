@@ -163,7 +163,8 @@ func (m *Machine) replayDone(ev ReplayDone) {
 }
 
 func (m *Machine) higherWhileCandidate(ev HigherEpochSeen) {
-	if ev.Holder == m.o.Node || ev.Epoch <= m.epoch {
+	// Its own grant may be told before the token is known to be won. A later one under its name is of a life that this node has forgotten.
+	if ev.Epoch <= m.epoch || ev.Holder == m.o.Node && m.epoch == 0 {
 		m.ignore(ev, "not above the epoch of this candidate")
 		return
 	}
