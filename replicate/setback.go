@@ -22,11 +22,12 @@ func Rewritten(h History, end wal.Position) bool {
 	return err == nil && at != end && reaches() // it may have been cut meanwhile
 }
 
-// Compare holds the end of a standby's log against what this process wrote while that standby acked to it. It calls OnSetBack if they part.
-func (s *Sender) Compare(standby string, end wal.Position) {
+// Compare holds the end of a standby's log against what this process wrote while that standby acked to it. If they part it calls OnSetBack, and returns why.
+func (s *Sender) Compare(standby string, end wal.Position) error {
 	if s.ackedIn(standby, end.Epoch) && Rewritten(s.o.Log, end) {
-		_ = s.setBack(standby, end)
+		return s.setBack(standby, end)
 	}
+	return nil
 }
 
 // ackedIn reports whether a standby has acked to this process as the active of epoch.

@@ -117,7 +117,7 @@ func TestCompare(t *testing.T) {
 		"no answer":            {"b", wal.Position{}, false},
 		"one that never acked": {"c", wal.Position{Epoch: 2, LSN: end.LSN, Hash: end.Hash + 1}, false},
 	} {
-		if a.sender.Compare(x.standby, x.end); setBack.Swap(false) != x.setBack {
+		if err := a.sender.Compare(x.standby, x.end); setBack.Swap(false) != x.setBack || (err != nil) != x.setBack {
 			t.Errorf("%s: set back is %v", name, !x.setBack)
 		}
 	}

@@ -79,7 +79,9 @@ func (h host) FencePeers(ctx context.Context, epoch wal.Epoch, candidate string,
 	})
 	h.Members.Learn(all)
 	for _, a := range all {
-		h.Sender.Compare(a.Node, a.Position) // before our own answer, which then says whether this log counts
+		if h.Sender.Compare(a.Node, a.Position) != nil {
+			return witnessed() // this node is about to end. Without its own answer no consent lets it begin the epoch meanwhile
+		}
 	}
 	all = append(all, h.Answer())
 	h.Lease.Fenced(epoch, candidate, all)

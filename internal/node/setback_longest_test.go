@@ -13,11 +13,12 @@ import (
 // Modelled by giving the standby a record in the place of one that the active writes.
 func TestSetBackLogIsTheLongest(t *testing.T) {
 	for _, candidate := range []string{"a", "b"} {
-		bubble.Run(t, candidate, func(t *testing.T) { promoteBesideSetBack(t, candidate) })
+		bubble.Run(t, candidate, func(t *testing.T) { promoteBesideSetBack(t, candidate, admin.PromoteRequest{}) })
 	}
+	bubble.Run(t, "a with consent", func(t *testing.T) { promoteBesideSetBack(t, "a", admin.PromoteRequest{AllowDataLoss: true}) })
 }
 
-func promoteBesideSetBack(t *testing.T, candidate string) {
+func promoteBesideSetBack(t *testing.T, candidate string, req admin.PromoteRequest) {
 	c := three(t, nil)
 	c.nodes["a"].mustSet("k")
 	c.settled("a")
@@ -37,7 +38,7 @@ func promoteBesideSetBack(t *testing.T, candidate string) {
 	c.start("b")
 	var end error
 	until(t, func() error {
-		_, err := c.nodes[candidate].promote(admin.PromoteRequest{})
+		_, err := c.nodes[candidate].promote(req)
 		if err == nil {
 			t.Fatalf("%s goes on from the log of a", candidate)
 		}
@@ -51,6 +52,11 @@ func promoteBesideSetBack(t *testing.T, candidate string) {
 	if c.forget("a"); end == nil || !strings.Contains(end.Error(), "set back") {
 		t.Fatalf("a ends with %v", end)
 	}
+	again := c.open("a")
+	if end := again.logEnd(); end.Epoch != forgotten.Epoch {
+		t.Errorf("a has begun an epoch: its log ends at %v", end)
+	}
+	errorless(t, again.Close())
 	c.start("a", "c")
 	c.promote("b")
 	c.settled("b")

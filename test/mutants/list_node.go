@@ -15,7 +15,7 @@ var nodeMutants = []Mutant{
 		Replace: "tell(lost, refusal)", Layers: layers(room("writes").only("TestOutcome"))},
 	{Name: "late-is-told-done", Rule: "R13", Critical: true, File: "internal/group/writes/answers.go",
 		Find:    "tell(late, backend.ErrUnknown)",
-		Replace: "tell(late, nil)", Layers: layers(room("writes").only("TestOutcome"))},
+		Replace: "_ = backend.ErrUnknown; tell(late, nil)", Layers: layers(room("writes").only("TestOutcome"))},
 	{Name: "part-of-a-batch-is-told-refused", Rule: "R13", Critical: true, File: "internal/group/writes/sequencer.go",
 		Find:    "		err = backend.ErrUnknown // a part",
 		Replace: "		_ = b.wrote // a part", Layers: layers(room("writes").only("TestOutcome"))},
