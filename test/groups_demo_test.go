@@ -19,6 +19,9 @@ func TestActiveActive(t *testing.T) {
 	}
 	spec := pairAndWitness()
 	spec.Group, spec.Shrink = "orders", 300*time.Millisecond
+	if testing.Verbose() {
+		spec.Suspect = suspectByDefault // the figures of the demo are those of the defaults
+	}
 	spec.More = func(n *cluster.Node) string {
 		const entry = "- {name: %s, failover: {preferred: %s, take_back: 1s}, client: {socket: %s}}\n"
 		return "groups:\n" + fmt.Sprintf(entry, "orders", "a", n.Socket) + fmt.Sprintf(entry, "carts", "b", n.GroupSocket("carts"))

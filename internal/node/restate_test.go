@@ -57,28 +57,6 @@ func TestStateReplacedBesideSlowReader(t *testing.T) {
 	})
 	c.settled("a")
 }
-func testStateReplacedBesideSlowReader(t *testing.T) {
-	c := three(t, func(_ string, o *Options) {
-		o.CommitTimeout = time.Second
-		o.Client.MaxOutputBytes = 1 << 20 // so that the pipeline stops in its middle
-	})
-	for i := range 20 {
-		c.nodes["a"].mustPut(t, fmt.Sprintf("k%d", i), strings.Repeat("v", 30000))
-	}
-	c.settled("a")
-	b := c.nodes["b"]
-	b.unread(t, 20)
-	if err := b.group.ReplaceState(t.Context(), "test", "a"); err != nil {
-		t.Fatal(err)
-	}
-	until(t, func() error {
-		if why := b.stateTrouble(); why != "" {
-			return errors.New(why)
-		}
-		return nil
-	})
-	c.settled("a")
-}
 
 // A state that is still being read stays, and the node goes on as before (R12).
 func TestStateInUseStays(t *testing.T) { bubble.Test(t, testStateInUseStays) }
