@@ -90,6 +90,16 @@ func (x *nets) deaf(to, from string) error {
 // apart cuts both directions.
 func (x *nets) apart(a, b string) error { return errors.Join(x.deaf(a, b), x.deaf(b, a)) }
 
+// apartFor cuts both directions between a node and others at the bridge, and has the kernel end that. With apart and heal it would last as long as a busy machine takes to start their programs, too.
+func (x *nets) apartFor(lasts time.Duration, a string, others ...string) error {
+	text := "flush ruleset; add table bridge f; add set bridge f cut { type ipv4_addr . ipv4_addr; flags timeout; }; " +
+		"add chain bridge f w { type filter hook forward priority 0; }; add rule bridge f w ip saddr . ip daddr @cut drop; add rule bridge f w ip daddr . ip saddr @cut drop"
+	for _, b := range others {
+		text += fmt.Sprintf("; add element bridge f cut { 10.79.0.%d . 10.79.0.%d timeout %dms }", x.index[a], x.index[b], lasts.Milliseconds())
+	}
+	return x.nft("-sw", text)
+}
+
 // noNet says why there are no network namespaces with filters here: tried once.
 var noNet = sync.OnceValue(func() string {
 	if why := noRoot(); why != "" {
@@ -102,7 +112,7 @@ var noNet = sync.OnceValue(func() string {
 	if err != nil {
 		return "no network namespaces: " + err.Error()
 	}
-	err = errors.Join(x.rule("p", "numgen random mod 100 < 5 drop"), x.apart("p", "q"), x.heal())
+	err = errors.Join(x.rule("p", "numgen random mod 100 < 5 drop"), x.apart("p", "q"), x.apartFor(time.Second, "p", "q"), x.heal())
 	if err = errors.Join(err, x.close()); err != nil {
 		return "no nftables: " + err.Error()
 	}

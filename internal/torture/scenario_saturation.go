@@ -118,16 +118,10 @@ func (p *play) flap(x *nets, lasts time.Duration) error {
 			i := p.rnd.IntN(len(others))
 			cut, short = others[i:i+1], min(100*time.Millisecond+p.upTo(2*time.Second), lasts)
 		}
-		for _, n := range cut {
-			if err := x.apart(p.active.name, n); err != nil {
-				return err
-			}
-		}
-		p.pause(short)
-		if err := x.heal(); err != nil {
+		if err := x.apartFor(short, p.active.name, cut...); err != nil {
 			return err
 		}
-		p.pause(200*time.Millisecond + p.upTo(800*time.Millisecond))
+		p.pause(short + 200*time.Millisecond + p.upTo(800*time.Millisecond))
 	}
 	return nil
 }
