@@ -309,3 +309,38 @@ func TestWaitForCutOver(t *testing.T) {
 		t.Errorf("got %s, want -12344: once", n)
 	}
 }
+
+// TestAnotherStream: a source was restarted, and the link still delivers what it had sent before. Nobody is told that nothing is missing, and there is no cut-over until the new stream is followed.
+// Modelled by changing the id of the stream under the link.
+func TestAnotherStream(t *testing.T) {
+	old := newServer(t, "--enable-debug-command", "yes")
+	fill(t, old.Client, 10)
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a")})
+	a := c.Node("a")
+	a.MustPromote()
+	if out, err := replctl(t, a, "import", "redis://"+old.addr); err != nil {
+		t.Fatal(out, err)
+	}
+	follows(t, c)
+	if err := old.Do(t.Context(), "DEBUG", "CHANGE-REPL-ID").Err(); err != nil {
+		t.Fatal(err)
+	}
+	operator := a.Admin()
+	defer operator.Close()
+	if r, err := operator.Follow(t.Context(), admin.FollowRequest{Do: admin.FollowStatus}, nil); err != nil || r.Behind >= 0 {
+		t.Errorf("the distance to another stream: %+v, %v", r, err)
+	}
+	if out, err := replctl(t, a, "import", "--cut-over"); err == nil || !strings.Contains(out+err.Error(), "another stream") {
+		t.Fatalf("cut-over: %s, %v", out, err)
+	}
+	if err := old.Set(t.Context(), "goes on", 1, 0).Err(); err != nil {
+		t.Fatal(err)
+	}
+	if err := old.Do(t.Context(), "CLIENT", "KILL", "TYPE", "replica").Err(); err != nil {
+		t.Fatal(err)
+	}
+	follows(t, c)
+	if out, err := replctl(t, a, "import", "--cut-over"); err != nil || a.Redis().Get(t.Context(), "goes on").Val() != "1" {
+		t.Fatal(out, err)
+	}
+}

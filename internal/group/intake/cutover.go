@@ -66,7 +66,7 @@ func (i *Intake) cutOver(ctx context.Context, c *psync.Conn, m mark, say func(st
 		return fmt.Errorf("pause writes on %s (Redis can from 6.2 on): %w", m.Source, err)
 	}
 	release := func() { _, _ = c.Ask("CLIENT", "UNPAUSE") } // else it ends by itself
-	if err := i.drained(ctx, c); err != nil {
+	if err := i.drained(ctx, c, m.ID); err != nil {
 		release()
 		return err
 	}
@@ -124,11 +124,11 @@ func readOnly(c *psync.Conn) error {
 }
 
 // drained waits until everything that the source has done is committed here.
-func (i *Intake) drained(ctx context.Context, c *psync.Conn) error {
+func (i *Intake) drained(ctx context.Context, c *psync.Conn, id string) error {
 	if r, err := c.Info("replication"); err != nil || r["role"] != "master" {
 		return cmp.Or(err, errors.New("the source is a replica, and its master would go on taking writes: nothing was changed. Make it the master first"))
 	}
-	end, err := c.Offset()
+	end, err := c.Offset(id)
 	if err != nil {
 		return err
 	}

@@ -404,7 +404,7 @@ func (i *Intake) Status(ctx context.Context) (s Following, err error) {
 		return s, nil
 	}
 	_ = psync.Once(ctx, *m.Source, func(c *psync.Conn) error { // without it the distance is not known, and that is said
-		end, err := c.Offset()
+		end, err := c.Offset(m.ID)
 		if err == nil {
 			s.Behind = max(0, end-i.state.committed.Load())
 		}

@@ -233,11 +233,14 @@ func (c *Conn) Ack(offset int64) error {
 	return c.send("REPLCONF", "ACK", strconv.FormatInt(offset, 10))
 }
 
-// Offset asks a source for the end of its stream.
-func (c *Conn) Offset() (int64, error) {
+// Offset asks a source for the end of the stream with this id. A link may still deliver that stream when the source has another, whose offsets say nothing of it.
+func (c *Conn) Offset(id string) (int64, error) {
 	r, err := c.Info("replication")
 	if err != nil {
 		return 0, err
+	}
+	if now := r["master_replid"]; now != "" && now != id {
+		return 0, errors.New("the source has begun another stream, as after a restart, which is not followed yet: see replctl import --status")
 	}
 	return strconv.ParseInt(r["master_repl_offset"], 10, 64)
 }
