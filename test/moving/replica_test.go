@@ -40,11 +40,17 @@ func (s *server) follow(n *cluster.Node) {
 		s.t.Fatal(err)
 	}
 	s.reach(n)
-	s.reach(n) // by a step, behind what follows the file
 }
 
 // reach waits until the server has all that was written to a node.
 func (s *server) reach(n *cluster.Node) {
+	s.t.Helper()
+	s.pass(n)
+	s.pass(n) // the first may have come in a file, ahead of what follows that
+}
+
+// pass writes to a node, and waits until the server has that.
+func (s *server) pass(n *cluster.Node) {
 	s.t.Helper()
 	ctx, now := s.t.Context(), time.Now().String()
 	cluster.Until(s.t, time.Minute, func() error { return n.Redis().Set(ctx, "reached", now, 0).Err() })
@@ -172,7 +178,7 @@ func TestReplicaIsSentWhatChanged(t *testing.T) {
 		"XADD stream MAXLEN 2990 * a b", "XREADGROUP GROUP g ann COUNT 1 STREAMS stream >", "EXPIRE longset 9999", "SWAPDB 0 5"} {
 		before := offset()
 		send(t, a, [][]string{strings.Fields(line)})
-		s.reach(a)
+		s.pass(a)
 		if n := offset() - before; n <= 0 || n > 2000 {
 			t.Errorf("%s took %d bytes", line, n)
 		}
