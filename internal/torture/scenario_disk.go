@@ -166,8 +166,8 @@ func fullScenario() scenario {
 	}
 }
 
-// tmpfsBytes is the size of the small disk.
-const tmpfsBytes = 96 << 20
+// tmpfsBytes is the size of the small disk. Without the filler it has room for the reserve twice: a node that gives up records saves them only if as much stays free as it holds in reserve.
+const tmpfsBytes = 192 << 20
 
 // runFull: D3 (a write is cut short where the disk ends), D5, D6 (no space for log and state), D18 (file system aborted to read-only).
 func runFull(_ context.Context, p *play) error {
