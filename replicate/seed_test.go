@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -88,24 +89,35 @@ func TestSeedResumes(t *testing.T) {
 	const files, size = 8, 400_000
 	net, a, b := seeded(t, files, size, func(s *SenderOptions) { s.BulkRate = 6 << 20 })
 	trim(t, a)
-	b.keepFollowing("a", nil)
-	progress := func() SeedStatus {
-		if st := b.receiver.Status(); st.Seeding != nil {
-			return *st.Seeding
+	// How far a transfer is, is looked at as it writes: a poll may miss all of it.
+	halfway, killed, resumed := make(chan SeedStatus, 1), make(chan struct{}), make(chan SeedStatus, 1)
+	var first SeedStatus
+	b.receiver.o.FS = errorfs.Wrap(b.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		switch s := b.receiver.Status().Seeding; {
+		case s == nil || op.Kind != errorfs.OpFileWrite:
+		case first.Total == 0 && s.Done > 2.5*size:
+			first = *s
+			halfway <- first
+			<-killed
+		case s.Total < first.Total && len(resumed) == 0:
+			resumed <- *s
 		}
-		return SeedStatus{}
-	}
-	eventually(t, "two files and a half", func() bool { return progress().Done > 2.5*size })
-	first := progress()
-	if first.Total != files*size {
+		return nil
+	}))
+	b.keepFollowing("a", nil)
+	goOn := sync.OnceFunc(func() { close(killed) })
+	defer goOn()
+	eventually(t, "two files and a half", func() bool { return len(halfway) > 0 })
+	if first := <-halfway; first.Total != files*size {
 		t.Fatalf("first transfer: %+v", first)
 	}
 	net.kill("a")
+	goOn()
 	if !b.votes() {
 		t.Fatal("half a transfer has replaced nothing and cost the vote: if a does not come back, nobody can be promoted (R5, R11)")
 	}
-	eventually(t, "the second transfer", func() bool { s := progress(); return s.Total > 0 && s.Total < first.Total })
-	if second := progress(); second.ID != first.ID || second.Total > (files-2)*size {
+	eventually(t, "the second transfer", func() bool { return len(resumed) > 0 })
+	if second := <-resumed; second.ID != first.ID || second.Total > (files-2)*size {
 		t.Fatalf("first %+v, second %+v", first, second)
 	}
 	b.waitDurable(a.log.Durable().LSN)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -66,24 +65,19 @@ func corruptedBytes(t *testing.T, sealed bool) {
 	}
 	waitConnected(t, b.mesh, "a")
 	a.activate(1, set(1, 1, "b"))
-	var mu sync.Mutex
-	protocol := 0
+	var noticed atomic.Bool
 	b.keepFollowing("a", func(err error) {
-		mu.Lock()
-		defer mu.Unlock()
 		if errors.Is(err, ErrProtocol) {
-			protocol++
+			noticed.Store(true)
 		}
 	})
 	rnd := rand.New(rand.NewPCG(3, 3))
-	for range 30 {
+	for round := 0; round < 30 || !sealed && !noticed.Load() && round < 300; round++ { // which byte is flipped depends on how the reads fall
 		after.Store(rnd.Int64N(20_000))
 		last := a.write(300)
 		b.waitDurable(last)
 	}
-	mu.Lock()
-	defer mu.Unlock()
-	if protocol == 0 && !sealed { // what is sealed ends with its session, before the receiver sees it
+	if !noticed.Load() && !sealed { // what is sealed ends with its session, before the receiver sees it
 		t.Error("no damage was noticed by the receiver")
 	}
 	if after.Load() > 0 && sealed {
