@@ -28,7 +28,7 @@ func says(t testing.TB, n *cluster.Node, want string, args ...string) {
 		if args[0] != "status" && (refusal || !errors.As(err, &exit) || exit.ExitCode() != refused) {
 			t.Fatal(wrong)
 		}
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond) // not a wait for anything: each try starts a process, and the nodes need the processors
 		return wrong
 	})
 }
