@@ -147,6 +147,7 @@ heartbeat:
   suspect: 500ms                  # silence after which a node counts as gone
   epochs: 200ms                   # how often nodes tell each other their epochs
   pause: 400ms                    # an active that stood still for longer asks its peers before it answers another write
+  doze: 5s                        # one of several groups beats and looks seldom after so long without traffic; 0: never
 
 # Who takes over, and when: docs/operating/automatic-failover.md.
 failover:

@@ -125,6 +125,8 @@ func (d *Detector) Step(ob Observation) []Measure {
 	switch ob := ob.(type) {
 	case Clock:
 		d.advance(ob.Now)
+	case Dozed:
+		d.dozed(ob)
 	case BeatHeard:
 		d.beatHeard(ob.Beat)
 	case TrafficHeard:

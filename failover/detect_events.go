@@ -27,6 +27,7 @@ type Beat struct {
 	Full     bool         `json:"full,omitempty"`    // its disk is: from it come only records that make room
 	Linked   []string     `json:"linked,omitzero"`   // nodes with which it has a session; nil: it does not say
 	Members  *Members     `json:"members,omitempty"` // as this node has it on disk; nil: its program knows none
+	Doze     bool         `json:"doze,omitempty"`    // nothing has happened for a while: if all say so, they beat seldom
 }
 
 // OlderThan reports whether b was said before o, of the same node. Beats travel on two connections, the sender's own and the one that carries its answers, so an older one may be read after a newer
@@ -88,6 +89,11 @@ type (
 	// Clock is the time. Between two of them no more than a few intervals pass for the detector, whatever the clock says: a process that stood
 	// still has heard nobody because it did not listen.
 	Clock struct{ Now Mono }
+	// Dozed is the time, all of which has passed, and when the process of each peer last answered a beat of any group.
+	Dozed struct {
+		Now     Mono
+		Vouched func(node string) Mono
+	}
 	// BeatHeard is a heartbeat, or an answer to one.
 	BeatHeard struct{ Beat Beat }
 	// TrafficHeard is any other message of a node that is active in Epoch, of its log stream for one.
@@ -116,6 +122,7 @@ type (
 )
 
 func (Clock) observation()          {}
+func (Dozed) observation()          {}
 func (BeatHeard) observation()      {}
 func (TrafficHeard) observation()   {}
 func (LinkLost) observation()       {}

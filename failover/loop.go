@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 )
 
 // Run owns the machine until ctx ends. It begins by following whom the fence remembers. At its end clients are closed
 // and the writer is stopped; nothing of it is left running. Call it once.
 func (r *Runner) Run(ctx context.Context) error {
-	ticker := grid.NewTicker(r.o.Tick)
+	ticker := r.o.Bell.Ticker(r.o.Tick, doze.Seldom)
 	defer ticker.Stop()
 	r.step(Started{Epoch: r.o.Fence.Epoch(), Holder: r.o.Fence.Holder()})
 	for ctx.Err() == nil {
@@ -52,6 +52,9 @@ func (r *Runner) stepUrgent() {
 
 func (r *Runner) step(ev Event) {
 	actions := r.machine.Step(ev)
+	if r.machine.Waits() {
+		r.o.Bell.Ring()
+	}
 	r.status.Store(&status{role: r.machine.Role(), epoch: r.machine.Epoch()})
 	for _, a := range actions {
 		r.do(a)

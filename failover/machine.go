@@ -96,6 +96,11 @@ func (m *Machine) Role() Role { return m.role }
 // Epoch returns the epoch that this node won, 0 for a standby.
 func (m *Machine) Epoch() wal.Epoch { return m.epoch }
 
+// Waits reports whether a stage is under way, whose ticks are counted.
+func (m *Machine) Waits() bool {
+	return m.wait.stage != stageNone || m.switchover.wait.stage != stageNone
+}
+
 // Step takes one event and returns what is to be done, in order.
 func (m *Machine) Step(ev Event) []Action {
 	m.out = nil

@@ -246,3 +246,8 @@ func (l Lineage) equal(o Lineage) bool {
 func (l Lineage) MayVote(incarnation string) bool {
 	return l.Number == 0 || l.Present == incarnation && (l.Number == 1 || l.Votes)
 }
+
+// Settled reports whether no node leaves or joins, and no former voters have to be asked.
+func (m *Members) Settled() bool {
+	return len(m.Former) == 0 && m.Leaving.Node == "" && m.Joining.Node == ""
+}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/doze"
 	"repld/wal"
 )
 
@@ -23,6 +24,7 @@ type RunnerOptions struct {
 	Next   func() wal.SyncSet // members and k that an epoch of this node starts with; Version and this node are ignored
 	Bounds Bounds             // of each step
 	Tick   time.Duration      // resolution of the bounds, default 100 ms
+	Bell   *doze.Bell         // of the group; default: it never dozes
 	Now    func() time.Time   // written into the token record, for people; default time.Now
 	Logger *slog.Logger       // default discards
 }

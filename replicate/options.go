@@ -9,6 +9,8 @@ import (
 	"net"
 	"strings"
 	"time"
+
+	"repld/internal/base/doze"
 )
 
 // ProtocolVersion is the version of preface and messages between nodes that this program speaks; with each peer the lower one of both is used, from
@@ -93,6 +95,8 @@ type MeshOptions struct {
 	IdleTimeout time.Duration
 	// PingInterval is how often each side sends a ping (default 1 s).
 	PingInterval time.Duration
+	// Bell is that of the group: while it dozes, pings are half as many (default: it never does).
+	Bell *doze.Bell
 	// WriteTimeout bounds each write of up to 256 KiB to the connection (default 10 s).
 	WriteTimeout time.Duration
 	// MinBackoff and MaxBackoff bound the wait between attempts to connect; the first retry comes at once, then

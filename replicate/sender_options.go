@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"repld/internal/base/doze"
 	"repld/snapshot"
 	"repld/wal"
 )
@@ -43,6 +44,8 @@ type SenderOptions struct {
 
 	// Heartbeat is the interval between heartbeats (default 100 ms).
 	Heartbeat time.Duration
+	// Bell is that of the group: while it dozes, they are 2 s apart (default: it never does).
+	Bell *doze.Bell
 	// CommitDelay is how long a new committed LSN may wait for a frame to travel with (default 2 ms).
 	CommitDelay time.Duration
 	// WriteTimeout bounds each write of up to 256 KiB (default 10 s). A standby that does not read that long loses

@@ -93,6 +93,9 @@ func (st *served) reason() error {
 	return st.why
 }
 
+// dozingHeartbeat is well below the silence after which a receiver gives a stream up.
+const dozingHeartbeat = 2 * time.Second
+
 // run serves the stream and returns why it ended.
 func (st *served) run() error {
 	r := newMsgReader(st.l, 8<<10, 0)
@@ -101,7 +104,7 @@ func (st *served) run() error {
 	}
 	st.l.idle = 0 // the session's keepalive finds a dead peer; a standby may be silent while it installs a snapshot
 	st.reading.Go(func() { st.readAll(r) })
-	st.beat = grid.NewTicker(st.o.Heartbeat)
+	st.beat = st.o.Bell.Ticker(st.o.Heartbeat, dozingHeartbeat)
 	defer st.beat.Stop()
 	err := st.serve()
 	if why := st.reason(); why != nil {

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/yamux"
-
-	"repld/internal/base/grid"
 )
 
 // session is one yamux session with a peer.
@@ -127,7 +125,7 @@ func (s *session) open(ctx context.Context, kind, group string) (*Stream, error)
 
 // keepalive sends pings without waiting for answers: what counts for the other side is that something arrives.
 func (s *session) keepalive() {
-	t := grid.NewTicker(s.mesh.o.PingInterval)
+	t := s.mesh.o.Bell.Ticker(s.mesh.o.PingInterval, min(2*s.mesh.o.PingInterval, s.mesh.o.IdleTimeout/2))
 	defer t.Stop()
 	for {
 		select {

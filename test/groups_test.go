@@ -178,3 +178,44 @@ func TestGroupComesBack(t *testing.T) {
 	says(t, a, "has left", "node", "remove", "b", "--without-failover")
 	ended(t, b)
 }
+
+// TestGroupsDoze: groups without traffic doze, and one that does fails over when its active's process stands still, and when that is killed. The one that stood still answers nothing stale.
+func TestGroupsDoze(t *testing.T) {
+	spec := pairAndWitness()
+	spec.More = func(n *cluster.Node) string {
+		return fmt.Sprintf("groups:\n- {name: default, heartbeat: {doze: 2s}}\n- {name: g1, heartbeat: {doze: 2s}, client: {socket: %s}}\n", n.GroupSocket("g1"))
+	}
+	c := cluster.Processes(t, spec)
+	dozing := func() (active *cluster.Node, st admin.NodeStatus) {
+		cluster.Until(t, 2*time.Minute, func() error {
+			if active, st = c.WaitActive(0, time.Minute); st.Failover.Lease != "dozing" {
+				return fmt.Errorf("the lease of %s is %q", active.Name, st.Failover.Lease)
+			}
+			return nil
+		})
+		return active, st
+	}
+	first, _ := activeAndStandby(c)
+	write(t, first, "early")
+
+	old, was := dozing()
+	old.Pause()
+	next, _ := c.WaitActive(was.Epoch, time.Minute, old.Name)
+	write(t, next, "late")
+	old.Resume()
+	if n, err := old.Redis().Exists(t.Context(), "late").Result(); err == nil && n == 0 {
+		t.Error("the active that stood still answered by its own state")
+	}
+
+	activeAndStandby(c)
+	old, was = dozing()
+	old.Kill()
+	next, _ = c.WaitActive(was.Epoch, time.Minute, old.Name)
+	cluster.Until(t, time.Minute, func() error {
+		n, err := next.Redis().Exists(t.Context(), "early", "late").Result()
+		if err == nil && n != 2 {
+			t.Fatalf("%d keys of 2", n)
+		}
+		return err
+	})
+}

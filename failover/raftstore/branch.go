@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/failover"
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 )
 
 // A token log whose majority is lost for good can decide nothing any more, not even who its voters are. A person then has one that is left begin a new log, a
@@ -152,7 +152,7 @@ const fetchEvery = 500 * time.Millisecond
 
 // fetch tells voters that are away and can be reached of the branch, until ctx ends.
 func (s *Store) fetch(ctx context.Context) {
-	t := grid.NewTicker(fetchEvery)
+	t := s.o.Bell.Ticker(fetchEvery, doze.Seldom)
 	defer t.Stop()
 	said := map[string]string{}
 	for {

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/doze"
 )
 
 // Kinds of streams that Options.Dial is asked for and Store.Handle is given.
@@ -39,6 +40,8 @@ type Options struct {
 	OnVoters func()
 	// OnFatal is told, at most once, that the journal's disk failed: the node has to leave (R10). Default: nothing.
 	OnFatal func(error)
+	// Bell is the group's: while that dozes, the leader says less. Default: it never does.
+	Bell *doze.Bell
 
 	Election   time.Duration // silence of the leader before another voter asks to be elected, default 600 ms
 	Timeout    time.Duration // longest that Load and CompareAndSet take, default 10 s

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/failover"
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 )
 
 // Run takes part in the token log until ctx ends: at once when this voter has done so before, otherwise when the others have told it how. It hands
@@ -125,6 +125,7 @@ func (s *Store) watchLeader(seen <-chan raft.Observation, closed <-chan struct{}
 
 // leaderMoved lets questions that wait be asked again.
 func (s *Store) leaderMoved() {
+	s.o.Bell.Ring()
 	next := make(chan struct{})
 	close(*s.moved.Swap(&next))
 }
@@ -328,14 +329,14 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 		}
 		if voterName(string(v.ID)) == name {
 			s.o.Logger.Warn("voter of the token log has a new disk: its old self is removed", "voter", name)
-			if err := await(ctx, r.RemoveServer(v.ID, 0, s.o.Timeout)); err != nil {
+			if err := s.await(ctx, r.RemoveServer(v.ID, 0, s.o.Timeout)); err != nil {
 				return fmt.Errorf("%w: remove %s: %w", errRetry, v.ID, err)
 			}
 		}
 	}
 	s.welcomed.Store(name, true) // before it counts
 	s.o.OnVoters()
-	if err := await(ctx, r.AddVoter(raft.ServerID(addr), raft.ServerAddress(addr), 0, s.o.Timeout)); err != nil {
+	if err := s.await(ctx, r.AddVoter(raft.ServerID(addr), raft.ServerAddress(addr), 0, s.o.Timeout)); err != nil {
 		return fmt.Errorf("%w: add %s: %w", errRetry, addr, err)
 	}
 	s.o.Logger.Info("voter of the token log taken in", "voter", name)
@@ -345,7 +346,7 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 // lead does the duties of the leader, while this voter is it, until ctx ends: leadership is kept off the active, so that losing the active costs no
 // election, and with voters that have no data of their own.
 func (s *Store) lead(ctx context.Context) {
-	t := grid.NewTicker(max(s.o.Election/4, 10*time.Millisecond))
+	t := s.o.Bell.Ticker(max(s.o.Election/4, 10*time.Millisecond), doze.Seldom)
 	defer t.Stop()
 	var rest time.Time // after an attempt that failed
 	was := ""          // whom the tick before would have handed on to
@@ -395,7 +396,7 @@ func (s *Store) other(r *raft.Raft) string {
 func (s *Store) transfer(ctx context.Context, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*s.o.Election)
 	defer cancel()
-	return await(ctx, s.raft.Load().LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)))
+	return s.await(ctx, s.raft.Load().LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)))
 }
 
 // leave hands leadership on before this voter stops.

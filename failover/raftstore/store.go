@@ -14,7 +14,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/failover"
-	"repld/internal/base/grid"
 )
 
 // errRetry: this voter could not answer, another one or the same one soon may. What was asked for may have happened all the same.
@@ -64,7 +63,8 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{o: o, journal: j, token: newToken(o.OnFatal), turns: make(chan turn)}
-	s.pace.until = func() time.Duration { return grid.Until(o.Election / 12) }
+	s.pace.until, s.pace.bell, s.pace.slow = s.holdFor, o.Bell, o.Election/4
+	o.Bell.Listen(func(bool) { s.pace.urge()() })
 	s.layer.Store(newLayer(s.address(), s.open))
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	changed := make(chan struct{})
@@ -282,7 +282,7 @@ func (s *Store) setHere(ctx context.Context, c command) (failover.Record, error)
 		return failover.Record{}, err
 	}
 	f := r.Apply(doc, s.o.Timeout)
-	if err := await(ctx, f); err != nil {
+	if err := s.await(ctx, f); err != nil {
 		return failover.Record{}, fmt.Errorf("%w: %w", errRetry, err)
 	}
 	out, ok := f.Response().(outcome)
@@ -293,7 +293,8 @@ func (s *Store) setHere(ctx context.Context, c command) (failover.Record, error)
 }
 
 // await waits for a future of raft, or for ctx: a leader that lost its majority gives up by itself, but not within ctx.
-func await(ctx context.Context, f raft.Future) error {
+func (s *Store) await(ctx context.Context, f raft.Future) error {
+	s.o.Bell.Ring() // entries wait behind a request that is held
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
 	select {
@@ -373,6 +374,7 @@ func (s *Store) Close() error {
 		s.life.closed = true
 		s.life.Unlock()
 		s.cancel()
+		s.o.Bell.Ring() // raft waits for the requests that are held
 		s.quiet()
 		_ = s.layer.Load().Close() // never fails
 		if r := s.raft.Load(); r != nil {

@@ -160,8 +160,9 @@ const deliverAgain = 25 * time.Millisecond
 
 // AppendEntries implements raft.Transport. It goes on until it has an answer, or this voter leads no more.
 func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if t.pace != nil && isHeartbeat(args) {
-		t.pace.hold()
+	if t.pace != nil && len(args.Entries) == 0 {
+		t.pace.hold(isHeartbeat(args))
+		defer t.pace.answered(time.Now())
 	}
 	for {
 		err := t.ask(to, kindAppend, args, nil, resp)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 )
 
 // votersEvery is how often the leader compares the log's voters with the names that it was given.
@@ -16,7 +16,7 @@ const votersEvery = time.Second
 // keepVoters has the log's voters follow the names that all nodes are given, one at a time, while this voter leads: a node that was taken out of the configuration would be one more that has to
 // be alive, for a majority, and never is.
 func (s *Store) keepVoters(ctx context.Context) {
-	t := grid.NewTicker(max(votersEvery, s.o.Election))
+	t := s.o.Bell.Ticker(max(votersEvery, s.o.Election), doze.Seldom)
 	defer t.Stop()
 	for {
 		select {
@@ -37,7 +37,7 @@ func (s *Store) keepVoters(ctx context.Context) {
 		var err error
 		if out := surplus(names, answers[s.o.Node].Voters, answers); out != "" {
 			s.o.Logger.Warn("voter of the token log is no node of the cluster any more: it is removed", "voter", voterName(out))
-			err = await(ctx, r.RemoveServer(raft.ServerID(out), 0, s.o.Timeout))
+			err = s.await(ctx, r.RemoveServer(raft.ServerID(out), 0, s.o.Timeout))
 		} else if back := missing(names, answers[s.o.Node], answers, s.Away()); back != "" {
 			err = s.admit(ctx, voterName(back), back)
 		}

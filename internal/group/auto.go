@@ -17,9 +17,6 @@ import (
 	"repld/wal"
 )
 
-// leaseMargin is what the active gives away of the lease for clocks that run at different speeds: a tenth.
-func leaseMargin(lease time.Duration) failover.Mono { return failover.Mono(lease / 10) }
-
 // newFailover makes the group's lease, voter and what belongs to them. Nothing runs yet.
 func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	o, f := g.o, &g.o.Failover
@@ -31,19 +28,19 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	}
 	g.Sightings.Open(o.FS, g.dir, g.logger)
 	g.Lease = election.NewLease(failover.LeaseOptions{
-		Voters: o.PeerNames(), Majority: g.majorityLease(), Length: failover.Mono(f.Lease), Margin: leaseMargin(f.Lease),
+		Voters: o.PeerNames(), Majority: g.majorityLease(), Length: failover.Mono(f.Lease), Margin: election.LeaseMargin(f.Lease),
 	}, clock, func() election.LeaseTerms {
 		return election.LeaseTerms{Majority: g.majorityLease(), Voters: g.Members.Get().Voting(o.PeerNames()), Away: g.quorum.away(), Sets: g.syncSets()}
 	})
 	b := &ballot{Group: g}
-	v, err := election.New(election.Options{
-		Mesh: mesh, Interval: o.Heartbeat, Lease: f.Lease, Clock: clock, Clocks: g.clocks, Members: g.Members, Detector: o.Detector(), Logger: g.logger,
-		Node: b, Candidate: b,
-	})
+	voter := o.Voter(mesh, b, g.logger)
+	voter.Clocks, voter.Candidate = g.clocks, b
+	v, err := election.New(voter)
 	if err != nil {
 		return err
 	}
 	g.Voter = v
+	g.Roster.Dozes(o.bell, v.Vouched)
 	g.prePromote = &prePromote{hooks: g.hooks, fence: g.Fence, log: g.Log, active: g.Active}
 	g.accord = &accord{o: o, shrinks: g.mayShrink, hook: g.prePromote, runner: g.Runner, voter: v, log: g.Log, logger: g.logger}
 	g.leases = &leases{o: o, lease: g.Lease, voter: v, fence: g.Fence, runner: g.Runner, active: g.Active, elected: g.majorityLease, consented: &g.accord.consented, logger: g.logger}
@@ -88,7 +85,10 @@ func (b *ballot) Obeys() (wal.Epoch, string) {
 func (b *ballot) Gone(peer string, proof bool) { LeaderGone(b.Raft)(peer, proof) }
 
 // Leased implements election.Candidate.
-func (b *ballot) Leased() bool { return b.Lease.Live() }
+func (b *ballot) Leased() bool { return b.leases.stands() }
+
+// Calm implements election.Candidate.
+func (b *ballot) Calm() bool { return b.Gossip.calm() }
 
 // Self implements election.Node.
 func (b *ballot) Self() failover.Self { return b.self() }

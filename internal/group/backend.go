@@ -66,6 +66,7 @@ func (b *forClients) View(now time.Time) (backend.View, error) {
 // readable says why reads are not served here now.
 func (b *forClients) readable() error {
 	if b.Active() {
+		b.o.bell.Ring()
 		if b.Guard.Paused() && !b.Gossip.Confirm() {
 			return backend.MasterDown()
 		}
@@ -92,6 +93,7 @@ func (g *Group) Submit(ctx context.Context, fn func(backend.Sequence) error, don
 //
 // It waits for the lease as long as a write waits for its acks.
 func (b *forClients) Release() bool {
+	b.o.bell.Ring()
 	return (!b.Guard.Paused() || b.Gossip.Confirm()) && b.leases.mayAnswerWrites(b.o.CommitTimeout)
 }
 

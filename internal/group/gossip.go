@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 	"repld/internal/base/turn"
 	"repld/internal/group/clocks"
 	"repld/internal/group/election"
@@ -58,7 +58,7 @@ func (g *gossip) epochState() peers.NodeState {
 
 // run exchanges epochs with the peers, so that a node that was away learns of a newer one (R15).
 func (g *gossip) run(ctx context.Context) error {
-	t := grid.NewTicker(g.o.Gossip)
+	t := g.o.bell.Ticker(g.o.Gossip, doze.Seldom)
 	defer t.Stop()
 	for n := 0; ; n++ {
 		select {

@@ -75,6 +75,16 @@ func (l *leases) leased(limit time.Duration) bool {
 	return l.lease.Live() || l.lease.Wait(context.Background(), limit, l.active)
 }
 
+// stands reports whether the lease lives, or has lapsed only because the group dozed. It is for those that take a lapse for a fault; no client is answered by it.
+func (l *leases) stands() bool { return l.lease.Live() || l.voter.Excused() }
+
+// Renew has an active that dozes get its lease back, or learn that it cannot, before it tells anybody that it is the active.
+func (g *Group) Renew() {
+	if g.Active() {
+		g.Voter.Renew(g.Lease)
+	}
+}
+
 // errNoLease refuses a read on an active that may not be the active any more.
 func (l *leases) errNoLease() error {
 	return resp.Errorf("MASTERDOWN", "This node is active in epoch %d, but too few voters have confirmed that lately, so another one may be by now. (reads: linearizable)", l.fence.Epoch())

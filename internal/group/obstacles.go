@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/doze"
+	"repld/internal/base/grid"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/hooks"
@@ -24,6 +26,7 @@ const (
 type obstacles struct {
 	hooks *hooks.Runner
 	token failover.Store
+	bell  *doze.Bell
 
 	unfit     atomic.Pointer[string]
 	unwritten atomic.Pointer[string]
@@ -55,7 +58,9 @@ func (o *obstacles) seeToken(ctx context.Context) {
 			unwritten = err.Error()
 		}
 	}
-	o.unwritten.Store(&unwritten)
+	if was := admin.Value(o.unwritten.Swap(&unwritten)); unwritten != "" || was != "" {
+		o.bell.Ring() // the watchman tells of it
+	}
 }
 
 // now says why a promotion of this node would be refused now whatever its log has, "" if it would not.
@@ -70,7 +75,7 @@ func (o *obstacles) now(ctx context.Context) string {
 
 // run keeps what this node says of its part in a failover true.
 func (o *obstacles) run(ctx context.Context) error {
-	t := time.NewTicker(obstaclesEvery)
+	t := grid.NewTicker(obstaclesEvery)
 	defer t.Stop()
 	for round := 0; ; round++ {
 		o.seeHook()

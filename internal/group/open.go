@@ -81,7 +81,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 		}
 	}
 	g.quorum = quorum{o: o, raft: g.Raft, mesh: node.Mesh, suspected: func(peer string) bool { return g.Voter.Suspected(peer) }}
-	g.obstacles = &obstacles{hooks: g.hooks, token: g.Token}
+	g.obstacles = &obstacles{hooks: g.hooks, token: g.Token, bell: o.bell}
 	g.Guard = clocks.NewPauseGuard(o.PauseLimit)
 	g.clocks = clocks.NewNodes(func() int { return len(o.Others()) + 1 }, o.Clock, o.Skew)
 	g.digests = verify.NewDigests(o.Name, o.DigestRate, g.logger)
@@ -98,7 +98,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 	g.aside = &aside{alarms: g.Alarms, events: g.events, logger: g.logger}
 	g.aside.note(pieces...)
 	g.Commit.Reset(g.Store.KnownCommitted())
-	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.QueueBytes), o.CommitTimeout, backend.ReadOnly(g.Fence.Epoch(), g.Holder()))
+	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.QueueBytes), o.CommitTimeout, backend.ReadOnly(g.Fence.Epoch(), g.Holder()), o.bell)
 	if err := g.openHold(); err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 	g.Driller = g.newDriller()
 	g.Scrub = repair.NewScrubber(repair.ScrubOptions{Every: o.ScrubEvery, Rate: o.ScrubRate, Store: g.Store, Peers: g.Peers, Ledger: g.Repairs, Alarms: g.Alarms, Logger: g.logger})
 	g.verifier = verify.New(verify.Options{
-		Node: o.Name, Others: o.DataPeers, Every: o.Verify.Every, Rate: o.Verify.Rate, DigestRate: o.DigestRate, ApplyDelay: o.ApplyDelay, Store: g.Store, Digests: g.digests, Peers: g.Peers, Group: g,
+		Node: o.Name, Others: o.DataPeers, Every: o.Verify.Every, Rate: o.Verify.Rate, DigestRate: o.DigestRate, ApplyDelay: o.ApplyDelay, Store: g.Store, Digests: g.digests, Peers: g.Peers, Group: g, Bell: o.bell,
 		Head: func(peer string) (wal.Position, bool) {
 			b, heard := g.Voter.Last(peer)
 			return b.Position, heard
@@ -189,7 +189,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Snapshots: g.Store, Committed: g.Commit.LSN,
 		MayServe: g.mayServe, OnAck: g.acked, OnRegress: g.regressed, OnStale: g.stale, OnSetBack: g.setBack,
 		WasActive: func(e wal.Epoch) bool { return g.Fence.State().WasActive(g.o.Name, e) },
-		Heartbeat: g.o.Heartbeat, BulkRate: g.o.BulkRate, Logger: g.logger,
+		Heartbeat: g.o.Heartbeat, Bell: g.o.bell, BulkRate: g.o.BulkRate, Logger: g.logger,
 	})
 	if err != nil {
 		return err
@@ -213,7 +213,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 	g.expirer = g.newExpirer()
 	g.Fence.OnRise(g.epochRose)
 	g.Runner, err = failover.NewRunner(failover.RunnerOptions{
-		Node: g.o.Name, Nodes: g.nodes(), Among: g.nodes, Host: host{g}, Fence: g.Fence, Store: g.Token, Next: g.nextSync, Logger: g.logger,
+		Node: g.o.Name, Nodes: g.nodes(), Among: g.nodes, Host: host{g}, Fence: g.Fence, Store: g.Token, Next: g.nextSync, Bell: g.o.bell, Logger: g.logger,
 	})
 	if err != nil {
 		return err

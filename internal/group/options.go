@@ -10,9 +10,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/doze"
 	"repld/internal/group/clocks"
 	"repld/internal/group/copies"
 	"repld/internal/group/election"
+	"repld/internal/group/heartbeat"
 	"repld/internal/group/probe"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
@@ -101,6 +103,7 @@ type Options struct {
 	Heartbeat     time.Duration // on log streams. Default 100 ms
 	Gossip        time.Duration // exchange of epochs between nodes. Default 200 ms
 	PauseLimit    time.Duration // standing still for longer makes an active ask its peers before it acks. Default 400 ms
+	DozeAfter     time.Duration // without traffic, see Doze. Default 5 s; negative: never
 	CommitTimeout time.Duration // how long a write waits for its acks before its client is told -UNKNOWN. Default 10 s
 	Trim          time.Duration // interval of log trimming. Default 5 s
 
@@ -120,6 +123,8 @@ type Options struct {
 	Observer Observer // for tests; default: none
 
 	members *election.Members // see Know
+	bell    *doze.Bell        // see Doze
+	turns   *heartbeat.Turns
 
 	// Announce is host:port of this node's Sentinel API, told to clients of other nodes; "" if it has none.
 	Announce string
@@ -139,6 +144,7 @@ func (o *Options) EnsureDefaults() {
 	def(&o.Heartbeat, 100*time.Millisecond)
 	def(&o.Gossip, 200*time.Millisecond)
 	def(&o.PauseLimit, 400*time.Millisecond)
+	def(&o.DozeAfter, 5*time.Second)
 	def(&o.CommitTimeout, 10*time.Second)
 	def(&o.Trim, 5*time.Second)
 	o.Failover.ensureDefaults()

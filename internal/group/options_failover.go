@@ -1,10 +1,15 @@
 package group
 
 import (
+	"log/slog"
 	"slices"
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/doze"
+	"repld/internal/group/election"
+	"repld/internal/group/heartbeat"
+	"repld/replicate"
 )
 
 // FailoverMode says who promotes.
@@ -94,6 +99,24 @@ func (o *Options) Detector() failover.DetectorOptions {
 		Node: o.Name, Nodes: nodes, Witnesses: witnesses, Automatic: o.elects(),
 		Interval: mono(o.Heartbeat), Suspect: mono(f.Suspect), Lease: mono(f.Lease), StepDown: mono(f.StepDown), Startup: mono(f.Startup),
 		Stagger: mono(o.Heartbeat), Backoff: mono(f.Backoff), Preferred: f.Preferred, TakeBack: mono(f.TakeBack), PreferZone: f.PreferZone,
+	}
+}
+
+// Doze lets the group doze among others whose links take these turns, unless its times forbid that. A limit on the age of what may be lost does: that age counts from the last beat.
+func (o *Options) Doze(among *heartbeat.Turns) {
+	if o.DozeAfter > 0 && len(o.Peers) > 0 && o.Detector().MayDoze() && o.Failover.MaxLoss.Time == 0 {
+		o.bell, o.turns = doze.NewBell(), among
+	}
+}
+
+// Bell wakes the group; nil if it never dozes.
+func (o *Options) Bell() *doze.Bell { return o.bell }
+
+// Voter are the options of this node's voter, as far as they are the same on data nodes and witnesses.
+func (o *Options) Voter(mesh *replicate.Mesh, node election.Node, logger *slog.Logger) election.Options {
+	return election.Options{
+		Mesh: mesh, Interval: o.Heartbeat, Lease: o.Failover.Lease, Clock: o.Clock, Members: o.members, Detector: o.Detector(), Node: node, Logger: logger,
+		Bell: o.bell, Turns: o.turns, DozeAfter: o.DozeAfter,
 	}
 }
 

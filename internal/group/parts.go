@@ -18,7 +18,7 @@ import (
 
 func (g *Group) newSpace() *space.Watcher {
 	return space.New(space.Options{
-		FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, Store: g.Store, Seq: g.Seq, HoldStream: g.Follower.Hold, Alarms: g.Alarms, Logger: g.logger,
+		FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, Store: g.Store, Seq: g.Seq, HoldStream: g.Follower.Hold, Bell: g.o.bell, Alarms: g.Alarms, Logger: g.logger,
 		ActiveFull: func() bool {
 			active, heard := g.Voter.Last(g.OtherHolder())
 			return heard && active.Full
@@ -28,14 +28,14 @@ func (g *Group) newSpace() *space.Watcher {
 
 func (g *Group) newExpirer() *expiry.Expirer {
 	return expiry.New(expiry.Options{
-		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Active: g.Active, Timeless: g.Intake.Timeless, Remove: g.audience.expire, FieldsRemoved: g.audience.fieldsExpired, Logger: g.logger,
+		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Active: g.Active, Timeless: g.Intake.Timeless, Remove: g.audience.expire, FieldsRemoved: g.audience.fieldsExpired, Bell: g.o.bell, Logger: g.logger,
 	})
 }
 
 func (g *Group) newSyncSet() *syncset.Keeper {
 	return syncset.New(syncset.Options{
 		Node: g.o.Name, Shrinks: g.mayShrink, ShrinkAfter: g.o.Sync.ShrinkAfter, StepDown: g.o.Failover.StepDown, Timeout: g.o.CommitTimeout,
-		Log: g.Log, Commit: g.Commit, Sender: g.Sender, Fence: g.Fence, Token: g.Token, Lease: g.Lease, Members: g.Members,
+		Log: g.Log, Commit: g.Commit, Sender: g.Sender, Fence: g.Fence, Token: g.Token, Lease: g.Lease, Members: g.Members, Bell: g.o.bell,
 		Active: g.Active, Elected: g.majorityLease, Suspected: g.Voter.Suspected, Full: g.nextSync, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 	})
 }
@@ -59,7 +59,10 @@ func (g *Group) openHold() error {
 }
 
 func (g *Group) newGate() *gate {
-	serves := func() bool { return g.Active() && (g.leases.mayWriteWithout() || g.Lease.Live()) }
+	serves := func() bool {
+		g.Renew()
+		return g.Active() && (g.leases.mayWriteWithout() || g.Lease.Live())
+	}
 	return &gate{
 		node: g.o.Name, audience: &g.audience, roster: g.Roster,
 		holding: &holding{resource: g.o.Resource, serves: serves, alarms: g.Alarms, logger: g.logger, shut: make(chan struct{}, 1)},

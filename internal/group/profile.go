@@ -16,7 +16,7 @@ func (g *Group) profile() peers.Profile {
 		Mode: string(g.o.Mode), Voter: st.Voter, Reads: g.o.StandbyReads, Durable: g.Log.Durable().LSN, Applied: g.State.Applied().LSN,
 	}
 	m.Open = g.Active() && wal.Epoch(g.Gate.opened.Load()) == m.Epoch
-	m.Lapsed = m.Open && !g.Lease.Live()
+	m.Lapsed = m.Open && !g.leases.stands()
 	if o := g.outlook.Load(); m.Open && o.Stuck() {
 		m.Stuck = strings.Join(o.Why, "; ")
 	}

@@ -25,7 +25,7 @@ func (g *Group) Parts() (role, services []Part) {
 	disk := g.newSpace()
 	role = []Part{
 		{Name: "digests", Run: g.digests.Run},
-		{Name: "pause guard", Run: g.Guard.Run},
+		{Name: "pause guard", Run: func(ctx context.Context) error { return g.Guard.Run(ctx, g.o.bell) }},
 		{Name: "applier", Run: g.Store.Apply},
 		{Name: "role runner", Run: g.Runner.Run, End: g.stopWriter},
 	}
@@ -44,7 +44,7 @@ func (g *Group) Parts() (role, services []Part) {
 		{Name: "checkpoints", Run: g.Store.KeepCheckpoints},
 		{Name: "drills", Run: g.Driller.Run},
 		{Name: "hooks", Run: g.hooks.Run},
-		{Name: "watchdog", Run: func(ctx context.Context) error { return store.Watchdog(ctx, g.Log, g.o.StallLimit) }},
+		{Name: "watchdog", Run: func(ctx context.Context) error { return store.Watchdog(ctx, g.Log, g.o.StallLimit, g.o.bell) }},
 		{Name: "answer bound", Run: func(ctx context.Context) error { return g.Seq.Sweep(ctx, g.o.CommitTimeout) }},
 	}
 	switch {
@@ -59,7 +59,7 @@ func (g *Group) Parts() (role, services []Part) {
 	if len(g.o.Peers) == 0 {
 		return role, services
 	}
-	watchman := alarms.NewWatchman(g.o.Name, g.Alarms, func(ctx context.Context) admin.ClusterStatus { return g.ClusterStatus(ctx, false) }, g.Voter.Silent)
+	watchman := alarms.NewWatchman(g.o.Name, g.Alarms, func(ctx context.Context) admin.ClusterStatus { return g.ClusterStatus(ctx, false) }, g.Voter.Silent, g.o.bell)
 	return role, append(services, []Part{
 		{Name: "chain heads", Run: g.verifier.CompareHeads},
 		{Name: "self-verification", Run: g.verifier.Run},
@@ -147,7 +147,7 @@ func (g *Group) Serves(clients *server.Server) { g.audience.Store(clients) }
 // strangers looks after the peers that are not who they say. A standby that is refused as the copy of another node does not know what that one acked in its name: it does not count before it has
 // followed an active again (R11).
 func (g *Group) strangers(ctx context.Context) error {
-	return g.Members.Strangers(ctx, g.Peers.Mesh, g.Alarms, func() {
+	return g.Members.Strangers(ctx, g.Peers.Mesh, g.Alarms, g.o.bell, func() {
 		if g.Runner.Role() != failover.RoleStandby || !g.Fence.Voter() || g.Receiver.Status().Running {
 			return
 		}

@@ -118,7 +118,9 @@ func (g *Group) ClusterStatus(ctx context.Context, local bool) admin.ClusterStat
 	c := GatherStatus(ctx, g.o, g.NodeStatus(), g.Peers, local)
 	if !local && c.Ships() == "" { // nobody takes over from another cluster
 		o := AddOutlook(&c, g.prospect(ctx, c.Active))
-		g.outlook.Store(&o) // the watchman asks every few seconds
+		if was := g.outlook.Swap(&o); was.Stuck() != o.Stuck() { // the watchman asks every few seconds
+			g.o.bell.Ring() // for the peers' rosters to ask
+		}
 	}
 	return c
 }
@@ -151,7 +153,9 @@ func (g *Group) failoverStatus() *admin.FailoverStatus {
 		f.Waiting = g.Voter.Why()
 	case g.leases.mayWriteWithout():
 		f.Lease = "not asked for"
-	case g.Lease.Live():
+	case g.o.bell.Dozing() && g.leases.stands():
+		f.Lease = "dozing"
+	case g.leases.stands():
 		f.Lease = "live"
 	default:
 		f.Lease = "lost"

@@ -27,7 +27,7 @@ func OpenRaft(o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog
 		}
 	}
 	ro := raftstore.Options{
-		FS: o.FS, Dir: dir, Node: o.Name, Voters: append(o.PeerNames(), o.Name), Election: o.Raft.Election,
+		FS: o.FS, Dir: dir, Node: o.Name, Voters: append(o.PeerNames(), o.Name), Election: o.Raft.Election, Bell: o.bell,
 		Voting: func() []string { return o.record().Voting(o.Named().Names()) },
 		Knows:  func(string) bool { return true }, // the mesh has let it in
 		Prefer: func(voter string) bool { return voter != o.Name && o.IsWitness(voter) },

@@ -108,7 +108,12 @@ func (q *Sequencer) expires(class layout.Row, at int64) {
 
 // MayExpire reports whether Expired or DueFields would read anything at keys, or ExpiredResults at results.
 func (q *Sequencer) MayExpire(keys, results time.Time) bool {
-	return min(q.expiring.soonest, q.expiringOthers.soonest, q.expiringFields.soonest) <= keys.UnixMilli() || q.expiringResults.soonest <= results.UnixMilli()
+	return q.NextExpiry() <= keys.UnixMilli() || q.expiringResults.soonest <= results.UnixMilli()
+}
+
+// NextExpiry is the time, in unix milliseconds, before which no key and no field is due.
+func (q *Sequencer) NextExpiry() int64 {
+	return min(q.expiring.soonest, q.expiringOthers.soonest, q.expiringFields.soonest)
 }
 
 // expiryIndex is an index of what expires: rows with the time behind their class, and then a name.

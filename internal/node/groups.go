@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"repld/internal/group"
+	"repld/internal/group/heartbeat"
 	"repld/internal/group/peers"
 	"repld/internal/node/port"
 	"repld/internal/operate/admin"
@@ -34,6 +35,7 @@ type Groups struct {
 	guide
 	o                 GroupsOptions
 	peers, heartbeats port.Port
+	turns             heartbeat.Turns
 	places            map[string]*atomic.Pointer[place]
 }
 
@@ -117,6 +119,7 @@ func (g *Groups) route(to func(*place) http.Handler) *http.ServeMux {
 // ofGroup has a mesh find its group among others, here and at its peers, and be refused by any other one.
 func (o *Options) ofGroup(m *replicate.MeshOptions) {
 	name := ""
+	m.Bell = o.Bell()
 	if o.Group != group.Default {
 		m.EnsureDefaults()
 		dial := m.Dial

@@ -152,7 +152,7 @@ func (n *Node) newServers() (err error) {
 	n.mesh.Handle(peers.StreamForward, n.serveForwarded)
 	n.admin = admin.NewHandler(n.group.API(), n.logger)
 	n.mesh.HandleLink(replicate.LinkJoin, n.invite)
-	return n.guide.open(&n.o, n.group.Roster, n.group.API(), n.notes, n.logger)
+	return n.guide.open(&n.o, n.group.Roster, n.group.Renew, n.group.API(), n.notes, n.logger)
 }
 
 // load is groupNode.Load.
@@ -176,6 +176,7 @@ func (n *Node) fail(err error) {
 // peerChanged is called for each session that comes up or goes away.
 func (n *Node) peerChanged(name string, up bool) {
 	n.events.Record(events.Peer, "session with a peer changed", slog.String("peer", name), slog.Bool("up", up))
+	n.o.Bell().Ring()
 	if up && n.group != nil {
 		n.group.Met()
 	}

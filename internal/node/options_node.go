@@ -41,6 +41,9 @@ type Options struct {
 func (o *Options) EnsureDefaults() {
 	o.Options.EnsureDefaults()
 	o.Announce = o.Sentinel.Announce
+	if o.Among != nil && len(o.Among.places) > 1 {
+		o.Doze(&o.Among.turns)
+	}
 }
 
 // Validate reports everything that cannot be worked with.

@@ -152,7 +152,7 @@ type guide struct {
 }
 
 // open has a group told of, by a server of its own unless it is one of several.
-func (g *guide) open(o *Options, roster *peers.Roster, api admin.Handler, notes *admit.Notes, logger *slog.Logger) (err error) {
+func (g *guide) open(o *Options, roster *peers.Roster, renew func(), api admin.Handler, notes *admit.Notes, logger *slog.Logger) (err error) {
 	s := o.Sentinel
 	if o.Among != nil {
 		g.sentinel = o.Among.sentinel
@@ -163,7 +163,7 @@ func (g *guide) open(o *Options, roster *peers.Roster, api admin.Handler, notes 
 		}
 		g.guiding.End = g.sentinel.Close
 	}
-	told := &sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roster, o}, Failover: s.failover(o.Name, api)}
+	told := &sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roster, o}, Bell: o.Bell(), Renew: renew, Failover: s.failover(o.Name, api)}
 	if o.Among == nil {
 		g.sentinel.Watch(told) // for clients that come before the node runs
 	}

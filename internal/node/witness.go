@@ -172,6 +172,7 @@ func (w *Witness) openParts() (err error) {
 		Cluster: o.Cluster, Node: o.Name, Incarnation: w.id.Bytes(), Peers: o.MeshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
 		OnPeer: func(name string, up bool) {
 			w.events.Record(events.Peer, "session with a peer changed", slog.String("peer", name), slog.Bool("up", up))
+			o.Bell().Ring()
 		},
 		Logger: w.logger,
 	}
@@ -198,15 +199,13 @@ func (w *Witness) openParts() (err error) {
 		return err
 	}
 	w.admin = admin.NewHandler(witnessAPI{w}, w.logger)
-	return w.guide.open(o, w.roster, witnessAPI{w}, w.notes, w.logger)
+	return w.guide.open(o, w.roster, nil, witnessAPI{w}, w.notes, w.logger)
 }
 
 func (w *Witness) newVoter() (err error) {
-	o := &w.o
-	w.voter, err = election.New(election.Options{
-		Mesh: w.mesh, Interval: o.Heartbeat, Lease: o.Failover.Lease, Clock: o.Clock, Members: w.members, Detector: o.Detector(), Logger: w.logger,
-		Node: witnessBallot{w},
-	})
+	if w.voter, err = election.New(w.o.Voter(w.mesh, witnessBallot{w}, w.logger)); err == nil {
+		w.roster.Dozes(w.o.Bell(), w.voter.Vouched)
+	}
 	return err
 }
 
@@ -340,9 +339,9 @@ func (w *Witness) parts() []group.Part {
 		{Name: "heartbeats", Run: w.voter.Beating},
 		{Name: "paths", Run: func(ctx context.Context) error { return w.voter.Route(ctx, w.alarms) }},
 		{Name: "hooks", Run: w.hooks.Run},
-		{Name: "watchman", Run: alarms.NewWatchman(w.o.Name, w.alarms, func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }, w.voter.Silent).Run},
+		{Name: "watchman", Run: alarms.NewWatchman(w.o.Name, w.alarms, func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }, w.voter.Silent, w.o.Bell()).Run},
 		{Name: "strangers", Run: func(ctx context.Context) error {
-			return w.members.Strangers(ctx, w.mesh, w.alarms, func() {}, func() {})
+			return w.members.Strangers(ctx, w.mesh, w.alarms, w.o.Bell(), func() {}, func() {})
 		}},
 	}
 	if w.o.TLS != nil {

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"repld/internal/base/grid"
 	"repld/internal/base/system"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -58,7 +59,7 @@ func userName(uid int) string {
 
 // Stay returns an error when the data directory is removed under the running node, by a clean-up job, say, or with its mount: all that is durable then lies in deleted files, and the next start would be a blank one.
 func Stay(ctx context.Context, disk vfs.FS, dir string) error {
-	t := time.NewTicker(time.Second)
+	t := grid.NewTicker(time.Second)
 	defer t.Stop()
 	for {
 		select {

@@ -14,8 +14,9 @@ import (
 
 // Ticker is a time.Ticker whose first tick may come early.
 type Ticker struct {
-	C    <-chan time.Time
-	Stop func()
+	C     <-chan time.Time
+	Stop  func()
+	Reset func(period time.Duration) // not after Stop
 }
 
 var process grid
@@ -48,20 +49,28 @@ func (g *grid) newTicker(period time.Duration) Ticker {
 	defer g.Unlock()
 	if g.lines == nil {
 		t := time.NewTicker(period)
-		return Ticker{t.C, t.Stop}
-	}
-	if _, runs := g.lines[period]; !runs {
-		go g.run(period)
+		return Ticker{t.C, t.Stop, t.Reset}
 	}
 	c := make(chan time.Time, 1)
-	g.lines[period] = append(g.lines[period], c)
-	return Ticker{c, func() {
+	g.joinLocked(period, c)
+	move := func(to time.Duration) {
 		g.Lock()
 		defer g.Unlock()
 		if i := slices.Index(g.lines[period], c); i >= 0 {
 			g.lines[period] = slices.Delete(g.lines[period], i, i+1)
 		}
-	}}
+		if period = to; to > 0 {
+			g.joinLocked(to, c)
+		}
+	}
+	return Ticker{c, func() { move(0) }, move}
+}
+
+func (g *grid) joinLocked(period time.Duration, c chan time.Time) {
+	if _, runs := g.lines[period]; !runs {
+		go g.run(period)
+	}
+	g.lines[period] = append(g.lines[period], c)
 }
 
 func (g *grid) until(period time.Duration) time.Duration {

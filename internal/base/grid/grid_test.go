@@ -35,11 +35,13 @@ func TestTogether(t *testing.T) {
 
 		a = g.newTicker(100) // of a period that nobody had any more
 		ticksAt(a, 600)
+		a.Reset(400)
+		ticksAt(a, 800)
 		a.Stop()
-		time.Sleep(100 * time.Nanosecond)
+		time.Sleep(400 * time.Nanosecond)
 
 		a = new(grid).newTicker(300) // not aligned
-		ticksAt(a, 1000)
+		ticksAt(a, 1500)
 		a.Stop()
 	})
 }

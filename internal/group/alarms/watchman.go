@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"repld/internal/base/doze"
 	"repld/internal/operate/admin"
 )
 
@@ -20,6 +21,7 @@ type Watchman struct {
 	alarms   *Board
 	status   func(ctx context.Context) admin.ClusterStatus
 	suspects func() []string // peers that are silent or dead
+	bell     *doze.Bell
 
 	seen map[string]time.Time // alarms that are not raised yet: since when
 }
@@ -32,22 +34,30 @@ const (
 // Run looks after the cluster until ctx ends.
 func (w *Watchman) Run(ctx context.Context) error {
 	w.seen = map[string]time.Time{}
-	t := time.NewTicker(time.Second)
+	t := w.bell.Ticker(time.Second, watchEvery)
 	defer t.Stop()
 	var last time.Time
 	var suspects []string
+	var lookedIn <-chan struct{} // the doze of the last look: what changes later wakes the group
 	for {
 		select {
 		case <-t.C:
 		case <-ctx.Done():
 			return nil
 		}
-		if now := w.suspects(); len(w.seen) == 0 && slices.Equal(now, suspects) && time.Since(last) < watchEvery {
+		every := watchEvery
+		if w.bell.Dozing() && w.bell.Woken() == lookedIn {
+			every = doze.Seldom
+		}
+		if now := w.suspects(); len(w.seen) == 0 && slices.Equal(now, suspects) && time.Since(last) < every {
 			continue
 		}
-		suspects, last = w.suspects(), time.Now()
+		suspects, last, lookedIn = w.suspects(), time.Now(), w.bell.Woken()
 		if st := w.status(ctx); ctx.Err() == nil {
 			w.look(st, last)
+		}
+		if len(w.seen) > 0 {
+			w.bell.Ring()
 		}
 	}
 }
@@ -104,8 +114,8 @@ func toldBy(st admin.ClusterStatus, alarm string) bool {
 }
 
 // NewWatchman makes the watchman of a node: status is the cluster as people see it, suspects are the peers that are silent or dead.
-func NewWatchman(node string, a *Board, status func(ctx context.Context) admin.ClusterStatus, suspects func() []string) *Watchman {
-	return &Watchman{node: node, alarms: a, status: status, suspects: suspects}
+func NewWatchman(node string, a *Board, status func(ctx context.Context) admin.ClusterStatus, suspects func() []string, bell *doze.Bell) *Watchman {
+	return &Watchman{node: node, alarms: a, status: status, suspects: suspects, bell: bell}
 }
 
 // Watched is what the other nodes' watchmen need to know of this one; hook: somebody has set one up for alarms.

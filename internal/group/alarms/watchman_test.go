@@ -26,7 +26,7 @@ func newWatch(t *testing.T, name string) *watch {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := NewWatchman(name, New(journal), nil, nil)
+	w := NewWatchman(name, New(journal), nil, nil, nil)
 	w.seen = map[string]time.Time{}
 	return &watch{t: t, journal: journal, Watchman: w}
 }

@@ -26,7 +26,7 @@ type reading struct {
 }
 
 const (
-	// bootSlack is how much the distance may seem to change without a sleep, because one clock is read after the other. A lease gives away far more (leaseMargin).
+	// bootSlack is how much the distance may seem to change without a sleep, because one clock is read after the other. A lease gives away far more (election.LeaseMargin).
 	bootSlack = int64(200 * time.Microsecond)
 	// bootExact is how long a comparison may take to be kept: by so much, at most, two of them disagree.
 	bootExact = int64(20 * time.Microsecond)

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 )
 
 // PauseGuard notices that this process stood still (SIGSTOP, a frozen VM, a starved host) by a goroutine that should tick often. After a
@@ -23,8 +23,8 @@ func NewPauseGuard(limit time.Duration) *PauseGuard {
 }
 
 // Run ticks until ctx ends.
-func (g *PauseGuard) Run(ctx context.Context) error {
-	t := grid.NewTicker(g.limit / 8)
+func (g *PauseGuard) Run(ctx context.Context, bell *doze.Bell) error {
+	t := bell.Ticker(g.limit/8, g.limit*3/4)
 	defer t.Stop()
 	g.tick.Store(int64(time.Since(g.start)))
 	for {

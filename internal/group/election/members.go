@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/doze"
 	"repld/internal/group/alarms"
 	"repld/replicate"
 )
@@ -217,7 +218,7 @@ const alarmStranger = "stranger "
 
 // Strangers raises an alarm while this node and a peer refuse each other for who they are, and ends sessions with incarnations that were let in before another node told that they were replaced.
 // doubt is called when this node is refused as the copy of another one, look each time.
-func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Board, doubt, look func()) error {
+func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Board, bell *doze.Bell, doubt, look func()) error {
 	var before []string // hearsay at the last look: a witness may be a heartbeat ahead of the active
 	for {
 		hearsay := m.Get().Hearsay
@@ -260,8 +261,13 @@ func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *a
 		}
 		before = hearsay
 		look()
+		rest, woken := strangersEvery, (<-chan struct{})(nil)
+		if bell.Dozing() {
+			rest, woken = refusalLasts/2, bell.Woken()
+		}
 		select {
-		case <-time.After(strangersEvery): // no ticker: after a slow look the next would come at once
+		case <-time.After(rest): // no ticker: after a slow look the next would come at once
+		case <-woken:
 		case <-ctx.Done():
 			return nil
 		}

@@ -10,7 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/crew"
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 	"repld/internal/group/alarms"
 	"repld/internal/group/heartbeat"
 	"repld/replicate"
@@ -86,7 +86,7 @@ func (v *Voter) Route(ctx context.Context, board *alarms.Board) error {
 func (v *Voter) route(ctx context.Context, peer *replicate.Peer, board *alarms.Board) {
 	addrs := peer.Paths()
 	r := route{paths: make([]path, len(addrs))}
-	t := grid.NewTicker(v.o.Interval)
+	t := v.o.Bell.Ticker(v.o.Interval, doze.Seldom)
 	defer t.Stop()
 	for now := failover.Mono(0); ctx.Err() == nil; {
 		select {
@@ -96,6 +96,9 @@ func (v *Voter) route(ctx context.Context, peer *replicate.Peer, board *alarms.B
 		if heard := v.agent.Heard(peer.Name); len(heard) == len(addrs) {
 			now = r.look(heard, failover.Mono(3*v.o.Interval))
 			v.o.Mesh.Prefer(peer.Name, r.now)
+		}
+		if r.now != 0 || slices.ContainsFunc(r.paths, func(p path) bool { return p.down }) {
+			v.o.Bell.Ring()
 		}
 		watched := ctx.Err() == nil && !v.o.Members.Get().IsOut(peer.Name)
 		for i, p := range r.paths[:len(addrs)-len(peer.Spare)] {

@@ -16,6 +16,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/durable"
+	"repld/internal/base/grid"
 )
 
 // Sightings are how far this node saw the logs of its peers, by their heartbeats. A peer whose directory was put back from an older copy looks sound to itself: log, state and epoch file agree. Only
@@ -106,7 +107,7 @@ func (s *Sightings) All() map[string]failover.Sighting {
 
 // Run writes what changed until ctx ends, and then once more. A write that fails is tried again with the next.
 func (s *Sightings) Run(ctx context.Context) error {
-	t := time.NewTicker(seenEvery)
+	t := grid.NewTicker(seenEvery)
 	defer t.Stop()
 	for {
 		select {

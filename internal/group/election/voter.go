@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 	"repld/internal/group/clocks"
 	"repld/internal/group/heartbeat"
 	"repld/replicate"
@@ -38,6 +38,8 @@ type Node interface {
 type Candidate interface {
 	// Leased reports whether this node, if active, has its lease.
 	Leased() bool
+	// Calm reports whether the group may doze, for all that beats do not tell.
+	Calm() bool
 	// Traffic is the log stream since the last call, as a sign of its source's life.
 	Traffic() (node string, epoch wal.Epoch, heard bool)
 	// Found and Voted are for the journal.
@@ -57,7 +59,10 @@ type Options struct {
 	Clocks    *clocks.Nodes // default: by the host's
 	Members   *Members
 	Node      Node
-	Candidate Candidate // nil: this node is a witness
+	Candidate Candidate  // nil: this node is a witness
+	Bell      *doze.Bell // nil: the group never dozes
+	Turns     *heartbeat.Turns
+	DozeAfter time.Duration // of calm
 	Logger    *slog.Logger
 }
 
@@ -106,7 +111,7 @@ func New(o Options) (v *Voter, err error) {
 	}
 	v.promise.Length = failover.Mono(o.Lease)
 	v.agent, err = heartbeat.NewAgent(heartbeat.Options{
-		Peers: v.paths, Interval: o.Interval, Dial: v.dial, Clock: o.Clock, Logger: o.Logger,
+		Peers: v.paths, Interval: o.Interval, Dial: v.dial, Clock: o.Clock, Logger: o.Logger, Bell: o.Bell, Turns: o.Turns,
 		Beat:     v.beat,
 		Answer:   v.answer,
 		Answered: v.answered,
@@ -152,16 +157,21 @@ func (v *Voter) Run(ctx context.Context) error {
 			v.o.Candidate.CarryOut(ctx, m, v)
 		}
 	}
-	t := grid.NewTicker(v.tick())
+	defer v.o.Bell.Ring()
+	z := dozer{Voter: v, detector: d}
+	t := v.o.Bell.Ticker(v.tick(), v.dozingTick())
 	defer t.Stop()
 	for {
 		select {
 		case ob := <-v.observations:
+			z.catchUp(step)
 			step(ob)
 		case q := <-v.judged:
+			z.catchUp(step)
 			step(failover.SelfChanged{Self: v.o.Node.Self()})
 			q.vote <- d.Judge(q.poll)
 		case <-t.C:
+			z.catchUp(step)
 			if node, epoch, heard := v.o.Candidate.Traffic(); heard {
 				step(failover.TrafficHeard{Node: node, Epoch: epoch})
 			}
@@ -174,6 +184,7 @@ func (v *Voter) Run(ctx context.Context) error {
 		if now := d.Suspects(); len(now)+len(*v.suspects.Load()) > 0 {
 			v.suspects.Store(&now)
 		}
+		z.settle()
 	}
 }
 
@@ -231,7 +242,13 @@ func (v *Voter) judge(p failover.Poll) failover.Vote {
 }
 
 // beat is this node's word of itself.
-func (v *Voter) beat() failover.Beat { return v.sayer.say(v.o.Node.Self) }
+func (v *Voter) beat() failover.Beat {
+	return v.sayer.say(func() failover.Self {
+		s := v.o.Node.Self()
+		s.Doze = v.o.Bell.Willing()
+		return s
+	})
+}
 
 func (v *Voter) heard(b failover.Beat) {
 	v.o.Node.Heard(b)
@@ -364,8 +381,11 @@ func (v *Voter) PausedStill() (node string) {
 // Last is the newest word of a peer, false if there is none.
 func (v *Voter) Last(peer string) (failover.Beat, bool) { return v.told.last(peer) }
 
-// Kick has heartbeats sent at once.
-func (v *Voter) Kick() { v.agent.Kick() }
+// Kick wakes the group, and has heartbeats sent at once.
+func (v *Voter) Kick() {
+	v.o.Bell.Ring()
+	v.agent.Kick()
+}
 
 // Beating sends heartbeats until ctx ends.
 func (v *Voter) Beating(ctx context.Context) error { return v.agent.Run(ctx) }
@@ -396,6 +416,7 @@ func (v *Voter) Suspected(peer string) bool {
 type noCandidate struct{}
 
 func (noCandidate) Leased() bool                                        { return false }
+func (noCandidate) Calm() bool                                          { return true }
 func (noCandidate) Traffic() (node string, epoch wal.Epoch, heard bool) { return "", 0, false }
 func (noCandidate) Found(failover.Measure)                              {}
 func (noCandidate) Voted(failover.Poll, failover.Vote)                  {}

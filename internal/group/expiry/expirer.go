@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 	"repld/internal/collection"
 	"repld/internal/group/clocks"
 	"repld/internal/group/store"
@@ -37,6 +37,7 @@ type Options struct {
 	Remove func(t *kv.Txn, row []byte) (bool, error)
 	// FieldsRemoved tells them of a hash.
 	FieldsRemoved func(*kv.Txn, kv.DueHash)
+	Bell          *doze.Bell
 	Logger        *slog.Logger
 }
 
@@ -60,26 +61,31 @@ func (e *Expirer) Expired() uint64 { return e.expired.Load() }
 
 // Run deletes due keys while this node is active.
 func (e *Expirer) Run(ctx context.Context) error {
-	t := grid.NewTicker(expireEvery)
+	t := e.o.Bell.Ticker(expireEvery, doze.Seldom)
 	defer t.Stop()
 	for n := 1; ; n++ {
+		var soon <-chan time.Time // a key of a dozing group is removed on time, too
+		if e.o.Bell != nil && e.o.Active() {
+			soon = time.After(max(e.o.Seq.NextExpiry().Sub(e.o.Now()), expireEvery))
+		}
 		select {
 		case <-t.C:
-			if n%garbageTicks == 0 && e.o.Active() && e.o.Seq.MayHaveGarbage() && e.settle() {
-				e.sweep(ctx, e.dropAbandoned, expireKeys)
-				e.sweep(ctx, e.sweepGarbage, garbageCollections)
-			}
-			if !e.settleExpired() {
-				continue
-			}
-			if !e.o.Timeless() {
-				e.sweep(ctx, e.expireSome, expireKeys)
-				e.sweep(ctx, e.expireFields, expireKeys)
-			}
-			e.sweep(ctx, e.expireResults, expireKeys)
+		case <-soon:
 		case <-ctx.Done():
 			return nil
 		}
+		if n%garbageTicks == 0 && e.o.Active() && e.o.Seq.MayHaveGarbage() && e.settle() {
+			e.sweep(ctx, e.dropAbandoned, expireKeys)
+			e.sweep(ctx, e.sweepGarbage, garbageCollections)
+		}
+		if !e.settleExpired() {
+			continue
+		}
+		if !e.o.Timeless() {
+			e.sweep(ctx, e.expireSome, expireKeys)
+			e.sweep(ctx, e.expireFields, expireKeys)
+		}
+		e.sweep(ctx, e.expireResults, expireKeys)
 	}
 }
 

@@ -14,10 +14,10 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/crew"
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 )
 
-// Options configure an Agent. All but Interval, Timeout and Logger are required.
+// Options configure an Agent. All but Interval, Timeout, Logger, Bell and Turns are required.
 type Options struct {
 	Peers    func() ([]Path, <-chan struct{})                             // the channel is closed when they are others
 	Interval time.Duration                                                // between heartbeats to a peer, default 100 ms
@@ -30,6 +30,8 @@ type Options struct {
 	Lost     func(peer string)                                            // a connection was closed or reset by the peer's end
 	Refused  func(peer string)                                            // the peer's host says that nobody listens
 	Logger   *slog.Logger                                                 // default: discard
+	Bell     *doze.Bell                                                   // of the group; default: it never dozes
+	Turns    *Turns                                                       // of the process; required with Bell
 }
 
 // EnsureDefaults fills in what was left out.
@@ -47,7 +49,7 @@ func (o *Options) EnsureDefaults() {
 
 // Validate reports what cannot work.
 func (o *Options) Validate() error {
-	if o.Peers == nil || o.Dial == nil || o.Beat == nil || o.Clock == nil || o.Answer == nil || o.Answered == nil || o.Lost == nil || o.Refused == nil || o.Interval < 0 {
+	if o.Peers == nil || o.Dial == nil || o.Beat == nil || o.Clock == nil || o.Answer == nil || o.Answered == nil || o.Lost == nil || o.Refused == nil || o.Interval < 0 || o.Bell != nil && o.Turns == nil {
 		return errors.New("heartbeat: all callbacks are required")
 	}
 	return nil
@@ -55,8 +57,9 @@ func (o *Options) Validate() error {
 
 // Agent sends heartbeats to all peers and answers theirs.
 type Agent struct {
-	o     Options
-	links atomic.Pointer[map[string]paths] // replaced by Run
+	o      Options
+	links  atomic.Pointer[map[string]paths] // replaced by Run
+	seated []*link                          // while the group dozes
 }
 
 // link is this node's own connection to a peer, on one path.
@@ -68,6 +71,7 @@ type link struct {
 	refused atomic.Bool   // the last dial was
 	kick    chan struct{} // capacity 1: send a heartbeat now
 	polls   chan *ask     // capacity 1: send a poll
+	seat    seat
 }
 
 // ask is a poll to be sent; done is called once, with nil when there is no answer.
@@ -85,6 +89,7 @@ func NewAgent(o Options) (*Agent, error) {
 	a := &Agent{o: o}
 	a.links.Store(&map[string]paths{})
 	a.relink()
+	o.Bell.Listen(a.doze)
 	return a, nil
 }
 
@@ -97,10 +102,14 @@ func (a *Agent) Run(ctx context.Context) error {
 // Kick sends everybody a heartbeat now: this node has news.
 func (a *Agent) Kick() {
 	for l := range a.each {
-		select {
-		case l.kick <- struct{}{}:
-		default:
-		}
+		l.beat()
+	}
+}
+
+func (l *link) beat() {
+	select {
+	case l.kick <- struct{}{}:
+	default:
 	}
 }
 
@@ -123,14 +132,17 @@ func (a *Agent) Serve(peer string, c net.Conn) {
 	var in, out brief
 	var from requests
 	var to responses
-	for {
-		_ = c.SetReadDeadline(time.Now().Add(2 * a.o.Timeout))
+	for patience := 2 * a.o.Timeout; ; {
+		_ = c.SetReadDeadline(time.Now().Add(patience))
 		q, err := from.read(c)
 		if err != nil {
 			if gone(err) {
 				a.o.Lost(peer)
 			}
 			return
+		}
+		if patience = 2 * a.o.Timeout; q.Beat.Doze {
+			patience += 2 * DozingBeat * a.o.Interval
 		}
 		in.fill(&q.Beat, q.Same)
 		r := a.o.Answer(peer, q)
@@ -151,13 +163,14 @@ func (l *link) run(ctx context.Context) {
 	o := l.agent.o
 	last, pause := "", o.Interval/2
 	for ctx.Err() == nil {
+		o.Bell.Ring() // no group dozes without all of its links
 		began := time.Now()
 		c, err := l.dial(ctx)
 		l.refused.Store(refused(err))
 		if err == nil {
 			err = l.talk(ctx, c)
 			_ = c.Close()
-			if ctx.Err() != nil {
+			if o.Bell.Ring(); ctx.Err() != nil {
 				return
 			}
 			if gone(err) {
@@ -234,7 +247,7 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 		}
 		return err
 	}
-	t := grid.NewTicker(o.Interval)
+	t := o.Bell.Ticker(o.Interval, doze.Seldom) // then it has turns
 	defer t.Stop()
 	var seq uint64
 	var out brief
@@ -248,6 +261,9 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 			q.Poll = &poll.poll
 		}
 		p.Lock()
+		if len(p.sent) == 0 {
+			_ = c.SetReadDeadline(time.Now().Add(o.Timeout))
+		}
 		p.sent[seq] = sentRequest{at: o.Clock(), poll: poll} // before it is sent: the lease counts from here
 		p.Unlock()
 		_ = c.SetWriteDeadline(time.Now().Add(o.Timeout))
@@ -274,7 +290,6 @@ func (l *link) listen(c net.Conn, p *pending) error {
 	var in brief
 	var from responses
 	for {
-		_ = c.SetReadDeadline(time.Now().Add(o.Timeout))
 		r, err := from.read(c)
 		if err != nil {
 			return err
@@ -288,10 +303,18 @@ func (l *link) listen(c net.Conn, p *pending) error {
 			return fmt.Errorf("answer to heartbeat %d, which was not sent", r.Seq)
 		}
 		l.heard.Store(int64(o.Clock()))
+		l.seat.answer(l.heard.Load())
 		o.Answered(l.peer, r, s.at, s.poll != nil)
 		if s.poll != nil {
 			s.poll.done(r.Vote)
 		}
+		p.Lock()
+		var deadline time.Time // none until the next request
+		if len(p.sent) > 0 {
+			deadline = time.Now().Add(o.Timeout)
+		}
+		_ = c.SetReadDeadline(deadline)
+		p.Unlock()
 	}
 }
 

@@ -56,7 +56,7 @@ func (p paths) refused() bool {
 // Heard tells for each path to a peer when the last answer came, 0 if none did.
 func (a *Agent) Heard(peer string) (at []failover.Mono) {
 	for _, l := range a.paths(peer) {
-		at = append(at, failover.Mono(l.heard.Load()))
+		at = append(at, max(failover.Mono(l.heard.Load()), l.seat.vouch()))
 	}
 	return at
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/internal/base/crew"
+	"repld/internal/base/doze"
 	"repld/internal/base/grid"
 	"repld/wal"
 )
@@ -51,13 +52,16 @@ type Roster struct {
 	names    func() ([]string, <-chan struct{}) // of the peers
 	sendsTo  func(peer string) bool
 	interval time.Duration
+	bell     *doze.Bell
+	vouched  func(peer string) time.Time // see Dozes
 
 	mu struct {
 		sync.Mutex
-		version uint64        // of this node
-		own     chan struct{} // closed when version changes
-		news    chan struct{} // closed when anything changes
-		by      map[string]Heard
+		version  uint64        // of this node
+		own      chan struct{} // closed when version changes
+		news     chan struct{} // closed when anything changes
+		by       map[string]Heard
+		standing map[string]bool // answers that hold while the peer's process is heard
 	}
 }
 
@@ -69,8 +73,13 @@ func NewRoster(self func() Profile, p *Others, sendsTo func(peer string) bool, i
 	}
 	r.mu.version = uint64(time.Now().UnixNano()) // another one than before a restart
 	r.mu.own, r.mu.news = make(chan struct{}), make(chan struct{})
-	r.mu.by = map[string]Heard{}
+	r.mu.by, r.mu.standing = map[string]Heard{}, map[string]bool{}
 	return r
+}
+
+// Dozes has the roster ask nobody while its group dozes. A peer whose role changes wakes the group, so its last answer counts as given when vouched says that its process was last heard.
+func (r *Roster) Dozes(bell *doze.Bell, vouched func(peer string) time.Time) {
+	r.bell, r.vouched = bell, vouched
 }
 
 // Bump says that this node's role changed.
@@ -78,6 +87,7 @@ func (r *Roster) Bump() {
 	if r == nil {
 		return // while the node is opened
 	}
+	r.bell.Ring()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.version++
@@ -147,7 +157,10 @@ func (r *Roster) listen(ctx context.Context, name string) {
 		cancel()
 		if err == nil && m.Node == name {
 			seen = m.Version
-			r.record(Heard{m, asked})
+			if r.record(Heard{m, asked}); r.bell.Dozing() {
+				r.doze(ctx, name)
+				seen = 0
+			}
 			continue
 		}
 		wait := time.NewTimer(r.interval)
@@ -159,6 +172,31 @@ func (r *Roster) listen(ctx context.Context, name string) {
 	}
 }
 
+// doze has a peer's answer stand until the group wakes.
+func (r *Roster) doze(ctx context.Context, peer string) {
+	r.mu.Lock()
+	r.mu.standing[peer] = true
+	r.mu.Unlock()
+	select {
+	case <-r.bell.Woken():
+	case <-ctx.Done():
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.by[peer] = r.heardLocked(peer)
+	delete(r.mu.standing, peer)
+}
+
+func (r *Roster) heardLocked(peer string) Heard {
+	h := r.mu.by[peer]
+	if r.mu.standing[peer] {
+		if at := r.vouched(peer); at.After(h.Asked) {
+			h.Asked = at
+		}
+	}
+	return h
+}
+
 // needs reports whether anybody here would look at what a peer says. Sentinel clients are told of all nodes; the others only have to find the active while this node is not it.
 func (r *Roster) needs(peer string) bool {
 	me := r.self()
@@ -167,7 +205,7 @@ func (r *Roster) needs(peer string) bool {
 
 // rest waits until a peer is needed. An active knows that before the next one opens, which fences it first.
 func (r *Roster) rest(ctx context.Context, peer string) {
-	t := grid.NewTicker(r.interval) // nobody tells when a name goes from a witness to a data node
+	t := r.bell.Ticker(r.interval, doze.Seldom) // nobody tells when a name goes from a witness to a data node
 	defer t.Stop()
 	for {
 		r.mu.Lock()
@@ -199,12 +237,11 @@ func (r *Roster) record(h Heard) {
 func (r *Roster) All() []Heard {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.SortedFunc(maps.Values(r.mu.by), func(a, b Heard) int {
-		if a.Node < b.Node {
-			return -1
-		}
-		return 1
-	})
+	var all []Heard
+	for _, peer := range slices.Sorted(maps.Keys(r.mu.by)) {
+		all = append(all, r.heardLocked(peer))
+	}
+	return all
 }
 
 // Window is how old an answer may be to count as being heard.

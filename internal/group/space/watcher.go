@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"repld/internal/base/datadir"
+	"repld/internal/base/doze"
 	"repld/internal/base/durable"
-	"repld/internal/base/grid"
 	"repld/internal/group/alarms"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
@@ -34,6 +34,7 @@ type Options struct {
 	HoldStream func(on bool)
 	// ActiveFull reports whether another node is the active and says that its disk is full: it writes only what removes.
 	ActiveFull func() bool
+	Bell       *doze.Bell
 	Alarms     *alarms.Board
 	Logger     *slog.Logger
 }
@@ -78,7 +79,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	}
 	w.work = make(chan struct{}, 1)
 	defer func() { w.work <- struct{}{} }() // once it is over
-	t := grid.NewTicker(lookEvery)
+	t := w.o.Bell.Ticker(lookEvery, 10*lookEvery)
 	defer t.Stop()
 	said := "" // not ten times a second
 	for first := true; ; first = false {

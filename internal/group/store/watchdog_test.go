@@ -54,7 +54,7 @@ func TestFreezeIsNoStall(t *testing.T) {
 		// A watchdog that begins when the write has been running for long is one that did not run meanwhile.
 		release := hang()
 		time.Sleep(20 * limit)
-		go func() { watched <- Watchdog(ctx, log, limit) }()
+		go func() { watched <- Watchdog(ctx, log, limit, nil) }()
 		time.Sleep(limit / 2)
 		if busy := log.Busy(); busy <= limit || log.Failed() != nil {
 			t.Fatalf("busy for %s: %v", busy, log.Failed())

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 	"repld/internal/base/turn"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
@@ -39,6 +39,7 @@ type Options struct {
 	Token   failover.Store
 	Lease   *election.Lease
 	Members *election.Members
+	Bell    *doze.Bell
 
 	Active    func() bool
 	Elected   func() bool // the lease needs a majority of the voters
@@ -66,7 +67,7 @@ func New(o Options) *Keeper { return &Keeper{o: o, changing: turn.New()} }
 
 // Run looks after the sync set while this node is active.
 func (s *Keeper) Run(ctx context.Context) error {
-	t := grid.NewTicker(min(s.o.ShrinkAfter/10, time.Second))
+	t := s.o.Bell.Ticker(min(s.o.ShrinkAfter/10, time.Second), doze.Seldom)
 	defer t.Stop()
 	for {
 		select {
@@ -93,6 +94,7 @@ func (s *Keeper) look(ctx context.Context) error {
 	var pending *wal.SyncSet
 	s.o.Commit.Inspect(func(r *replicate.CommitRule) { current, pending = r.Rule() })
 	if pending != nil {
+		s.o.Bell.Ring()
 		return s.settle(ctx, *pending, (*replicate.CommitRule).Recorded) // an earlier attempt did not get through
 	}
 	if current.Version == 0 {
@@ -107,6 +109,7 @@ func (s *Keeper) look(ctx context.Context) error {
 		s.o.Alarms.Raise(AlarmDegraded, fmt.Sprintf("sync is %s, configured is %s: fewer copies are promised", current, full))
 	}
 	if !whole || parts {
+		s.o.Bell.Ring()
 		if s.close(ctx, full) {
 			full.Version = current.Version + 1
 			return s.change(ctx, full, (*replicate.CommitRule).Recorded)

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 	"repld/internal/operate/events"
 	"repld/wal"
 )
@@ -19,7 +19,7 @@ const (
 // CompareHeads compares the ends of the peers' logs as their heartbeats say them, (epoch, LSN, chain hash), with this log, until ctx ends. It runs apart from the heartbeats: finding a place in the
 // log may read a segment, and they do not wait.
 func (v *Verifier) CompareHeads(ctx context.Context) error {
-	t := grid.NewTicker(compareHeads)
+	t := v.o.Bell.Ticker(compareHeads, doze.Seldom)
 	defer t.Stop()
 	last := map[string]wal.Position{} // compared already
 	for {

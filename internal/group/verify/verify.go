@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/doze"
 	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
@@ -35,6 +36,7 @@ type Options struct {
 	Peers      *peers.Others
 	Group      Group
 	Head       func(peer string) (wal.Position, bool) // the end of a peer's log by its newest heartbeat
+	Bell       *doze.Bell
 	Alarms     *alarms.Board
 	Events     *events.Log
 	Logger     *slog.Logger

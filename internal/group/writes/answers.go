@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
@@ -111,8 +111,8 @@ func (a *answers) none() bool {
 const sweepEvery = 100 * time.Millisecond
 
 // sweep is Sequencer.Sweep.
-func (a *answers) sweep(ctx context.Context, limit time.Duration) {
-	t := grid.NewTicker(sweepEvery)
+func (a *answers) sweep(ctx context.Context, limit time.Duration, bell *doze.Bell) {
+	t := bell.Ticker(sweepEvery, doze.Seldom)
 	defer t.Stop()
 	bound := uint64(limit/sweepEvery) + 1
 	var late []waiter
@@ -123,7 +123,9 @@ func (a *answers) sweep(ctx context.Context, limit time.Duration) {
 			return
 		}
 		a.mu.Lock()
-		a.mu.sweeps++
+		if a.mu.sweeps++; len(a.mu.waiting) > 0 {
+			bell.Ring()
+		}
 		n := 0
 		for n < len(a.mu.waiting) && a.mu.sweeps-a.mu.waiting[n].since > bound {
 			n++

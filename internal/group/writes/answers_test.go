@@ -14,7 +14,7 @@ import (
 
 // gated is a sequencer whose log holds records up to last, of which none is applied. What submissions write is marked by hand: there is no log.
 func gated(last wal.LSN) *Sequencer {
-	s := NewSequencer(func() wal.LSN { return 0 }, 1<<20, time.Hour, nil)
+	s := NewSequencer(func() wal.LSN { return 0 }, 1<<20, time.Hour, nil, nil)
 	s.turn.gate, s.turn.last = gateOpen, last
 	return s
 }
@@ -160,7 +160,7 @@ func TestIdle(t *testing.T) {
 // A submission that waits for room leaves with its client.
 func TestRoomIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := NewSequencer(func() wal.LSN { return 0 }, 10, time.Hour, nil)
+		s := NewSequencer(func() wal.LSN { return 0 }, 10, time.Hour, nil, nil)
 		s.turn.gate = gateOpen
 		s.answers.bytes.Store(11)
 		ctx, cancel := context.WithCancel(t.Context())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/internal/base/bulk"
+	"repld/internal/base/doze"
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/resp"
@@ -22,6 +23,7 @@ import (
 type Sequencer struct {
 	answers answers
 	wait    time.Duration // how long a submission waits for room
+	bell    *doze.Bell
 	watches backend.Watches
 	full    atomic.Pointer[resp.Error] // why records are refused one by one; nil while there is room on the disk
 	mayFree atomic.Bool                // while full: records that make room are taken
@@ -50,8 +52,8 @@ const (
 	gateOpen
 )
 
-func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refusal error) *Sequencer {
-	s := &Sequencer{answers: answers{applied: applied, limit: limit}, wait: wait}
+func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refusal error, bell *doze.Bell) *Sequencer {
+	s := &Sequencer{answers: answers{applied: applied, limit: limit}, wait: wait, bell: bell}
 	s.turn.refusal = refusal
 	s.turn.batch.s = s
 	return s
@@ -183,6 +185,9 @@ func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Seq
 	b.wrote, b.err, b.bytes, b.waits = false, nil, 0, false
 	err := fn(b)
 	err = cmp.Or(b.err, err)
+	if client || b.wrote { // the look for keys that are due wakes nobody
+		s.bell.Ring()
+	}
 	last := s.turn.last
 	var wrote inFlight
 	if b.wrote {
@@ -227,6 +232,16 @@ func (s *Sequencer) MayExpire(keys, results time.Time) bool {
 	return s.turn.overlay != nil && s.turn.overlay.MayExpire(keys, results)
 }
 
+// NextExpiry is the time before which no key is due.
+func (s *Sequencer) NextExpiry() (at time.Time) {
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	if s.turn.overlay != nil {
+		at = time.UnixMilli(s.turn.overlay.NextExpiry())
+	}
+	return at
+}
+
 // MayHaveGarbage reports whether there may be collections that no key holds any more, or keys that no database has.
 func (s *Sequencer) MayHaveGarbage() bool {
 	s.turn.Lock()
@@ -246,7 +261,7 @@ func (s *Sequencer) Finish(lsn wal.LSN) {
 // Sweep tells submissions that have waited for longer than limit that their outcome is unknown (R12, R13), until ctx ends. Their records stay in the log and
 // may still be committed.
 func (s *Sequencer) Sweep(ctx context.Context, limit time.Duration) error {
-	s.answers.sweep(ctx, limit)
+	s.answers.sweep(ctx, limit, s.bell)
 	return nil
 }
 

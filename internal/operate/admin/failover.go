@@ -35,7 +35,7 @@ type Pause struct {
 type FailoverStatus struct {
 	Mode     string   `json:"mode"`
 	Paused   *Pause   `json:"paused,omitempty"`
-	Lease    string   `json:"lease,omitempty"`    // of the active: live, lost, or "not asked for"
+	Lease    string   `json:"lease,omitempty"`    // of the active: live, dozing, lost, or "not asked for"
 	Suspects []string `json:"suspects,omitempty"` // nodes that count as gone
 	Waiting  string   `json:"waiting,omitempty"`  // why there is no failover although there is no active
 	Sick     string   `json:"sick,omitempty"`     // why the application's probe fails

@@ -266,6 +266,7 @@ type Heartbeat struct {
 	Suspect  time.Duration `key:"suspect" default:"500ms" doc:"silence after which a node counts as gone"`
 	Epochs   time.Duration `key:"epochs" default:"200ms" doc:"how often nodes tell each other their epochs"`
 	Pause    time.Duration `key:"pause" default:"400ms" doc:"an active that stood still for longer asks its peers before it answers another write"`
+	Doze     time.Duration `key:"doze" default:"5s" doc:"one of several groups beats and looks seldom after so long without traffic; 0: never"`
 }
 
 // Failover is who takes over, and when.

@@ -1,6 +1,9 @@
 package config
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // checkFailover refuses what could not work, or would fail over for nothing.
 func (c *Config) checkFailover(p *problems) {
@@ -14,6 +17,9 @@ func (c *Config) checkFailover(p *problems) {
 	beats("failover.lease", int64(f.Lease), 3)
 	if f.Lease > c.Heartbeat.Suspect {
 		c.wrong(p, "failover.lease", "%v is longer than heartbeat.suspect %v: the others could not support a candidate when it asks", f.Lease, c.Heartbeat.Suspect)
+	}
+	if d := c.Heartbeat.Doze; d != 0 && d < 2*time.Second {
+		c.wrong(p, "heartbeat.doze", "%v is too short for all parts of a group to look once more: write 2s or more, or 0 for never", d)
 	}
 	c.checkPreferred(p)
 	c.checkProbe(p)

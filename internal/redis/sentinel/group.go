@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"repld/internal/base/grid"
+	"repld/internal/base/doze"
 )
 
 // Group is one of which a Server tells.
@@ -17,6 +17,10 @@ type Group struct {
 	View View
 	// Failover hands the group over to a standby and returns when that is done, for SENTINEL FAILOVER. nil: nobody may ask for it here.
 	Failover func(context.Context) error
+	// Bell says when nothing changes unannounced. nil: never.
+	Bell *doze.Bell
+	// Renew is called before a client is told of the group, and may wait for a moment. nil: View needs no warning.
+	Renew func()
 
 	named atomic.Pointer[Instance] // the master that a client was told last
 }
@@ -50,7 +54,7 @@ func (s *Server) follow(ctx context.Context, g *Group) {
 		return
 	}
 	p := newPublisher(g.Name)
-	t := grid.NewTicker(s.opts.Tick)
+	t := g.Bell.Ticker(s.opts.Tick, doze.Seldom)
 	defer t.Stop()
 	for {
 		changed := g.View.Changed()
@@ -79,6 +83,9 @@ func (s *Server) groups() []*Group {
 func (s *Server) picture(name string) (p Picture) {
 	for _, g := range s.groups() {
 		if g.Name == name {
+			if g.Renew != nil {
+				g.Renew()
+			}
 			p = g.View.Picture()
 			p.group = g
 		}

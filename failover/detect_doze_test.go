@@ -1,0 +1,83 @@
+package failover
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"repld/wal"
+)
+
+const tenth Mono = 100e6
+
+// calmPair is the detector of a node beside the active a, its standby b and the witness w, at the time 1 s. change alters what they say.
+func calmPair(node string, change func(*Beat)) *Detector {
+	d := NewDetector(DetectorOptions{Node: node, Nodes: []string{"a", "b"}, Witnesses: []string{"w"}, Automatic: true, Interval: tenth, Suspect: 5 * tenth, Lease: 5 * tenth, StepDown: 50 * tenth})
+	d.Step(Clock{Now: 10 * tenth})
+	var self Self
+	for name, role := range map[string]Role{"a": RoleActive, "b": RoleStandby, "w": RoleWitness} {
+		b := Beat{Node: name, Role: role, Epoch: 2, Holder: "a", Voter: true, Position: wal.Position{LSN: 7}, End: 7}
+		if change(&b); name == node {
+			self.Beat = b
+		} else {
+			d.Step(BeatHeard{Beat: b})
+		}
+	}
+	d.Step(SelfChanged{Self: self})
+	return d
+}
+
+// Each node finds a group calm only if all obey one active and have its log.
+func TestCalm(t *testing.T) {
+	of := func(node string, change func(*Beat)) func(*Beat) {
+		return func(b *Beat) {
+			if b.Node == node {
+				change(b)
+			}
+		}
+	}
+	for name, change := range map[string]func(*Beat){
+		"":                      func(*Beat) {},
+		"a standby is behind":   of("b", func(b *Beat) { b.Position.LSN-- }),
+		"a write is under way":  of("a", func(b *Beat) { b.End++ }),
+		"nobody is active":      of("a", func(b *Beat) { b.Role = RoleStandby }),
+		"a candidate":           of("b", func(b *Beat) { b.Role = RoleCandidate }),
+		"an older epoch":        of("w", func(b *Beat) { b.Epoch-- }),
+		"another sync set":      of("b", func(b *Beat) { b.Sync.Version++ }),
+		"a session is not open": of("b", func(b *Beat) { b.Linked = []string{"a"} }),
+	} {
+		for _, node := range []string{"a", "b", "w"} {
+			if got := calmPair(node, change).Calm(); got != (name == "") {
+				t.Errorf("%q: %s finds it calm: %t", name, node, got)
+			}
+		}
+	}
+	for _, ob := range []Observation{LinkLost{Node: "w"}, LeaseChanged{Held: false}} {
+		d := calmPair("a", func(*Beat) {})
+		if d.Step(ob); d.Calm() {
+			t.Errorf("calm after %#v", ob)
+		}
+	}
+}
+
+// After a doze of any length a voter supports no candidate within the lease of the active's last beat (R14), nor within the suspicion of its process's last answer; it does as soon as both are over,
+// but for two intervals that it has to be awake.
+func TestDozed(t *testing.T) {
+	const tick = tenth / 5
+	r := rand.New(rand.NewPCG(1, 2))
+	for range 500 {
+		d := calmPair("w", func(*Beat) {})
+		beat := 10*tenth + Mono(r.IntN(1000))*tick
+		vouched := beat - 2*tenth + Mono(r.IntN(60))*tick
+		woke := max(beat, vouched) + Mono(r.IntN(50))*tick
+		d.Step(Dozed{Now: beat, Vouched: func(string) Mono { return min(beat, vouched) }})
+		d.Step(BeatHeard{Beat: d.peers["a"].beat})
+		d.Step(Dozed{Now: woke, Vouched: func(string) Mono { return vouched }})
+		now := woke
+		for ; !d.Judge(Poll{Candidate: "b", Epoch: 2}).Support && now < woke+20*tenth; now += tick {
+			d.Step(Clock{Now: now + tick})
+		}
+		if want := max(beat+5*tenth, vouched+5*tenth, woke+2*tenth); now != want {
+			t.Fatalf("beat at %d ms, vouched for at %d, woke at %d: support at %d, want %d", beat.Milliseconds(), vouched.Milliseconds(), woke.Milliseconds(), now.Milliseconds(), want.Milliseconds())
+		}
+	}
+}

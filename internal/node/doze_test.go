@@ -1,0 +1,363 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group"
+	"repld/internal/group/heartbeat"
+	"repld/internal/operate/admin"
+	"repld/test/bubble"
+)
+
+// dozeAfter is shorter than the default, for the tests to be.
+const dozeAfter = time.Second
+
+// dozer is one of the groups of the machines a, b and w, on a network of its own, with the default times.
+type dozer struct {
+	*cluster
+	*fabric
+	w       *Witness
+	address *resource
+	written *atomic.Int64 // messages of those who dialled
+}
+
+type counted struct {
+	net.Conn
+	writes *atomic.Int64
+}
+
+func (c counted) Write(b []byte) (int, error) {
+	c.writes.Add(1)
+	return c.Conn.Write(b)
+}
+
+// dozers starts groups that are active on a. The second one has an address for clients.
+func dozers(t *testing.T, n int, tune func(name string, o *Options)) (all []dozer) {
+	began := time.Now().Add(-time.Hour)
+	turns := map[string]*heartbeat.Turns{"a": {}, "b": {}, "w": {}}
+	for i := range n {
+		g := dozer{fabric: newFabric(), address: &resource{has: map[string]bool{}}, written: new(atomic.Int64)}
+		g.cluster = witnessed(t, 1, func(name string, o *Options) {
+			dial := g.dialer(name)
+			o.Listen, o.Dial = g.listen(name), func(ctx context.Context, to string) (net.Conn, error) {
+				c, err := dial(ctx, to)
+				return counted{c, g.written}, err
+			}
+			o.Heartbeat, o.Gossip, o.Raft.Election, o.DozeAfter = 0, 0, 0, dozeAfter
+			o.Clock = func() failover.Mono { return failover.Mono(time.Since(began)) }
+			o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, StepDown: time.Second}
+			if o.Sync.Policy, o.Forward = group.PolicyShrink, true; i == 1 { // that has a lease each second
+				o.Resource = of{g.address, name}
+			}
+			o.Reach, o.Sentinel.Announce = name+":6379", name+":26379"
+			if tune != nil {
+				tune(name, o)
+			}
+			o.EnsureDefaults()
+			o.Doze(turns[name])
+		}, "a", "b")
+		g.start("a", "b")
+		g.w, _ = g.witness(g.disks["w"])
+		all = append(all, g)
+	}
+	for _, g := range all {
+		if g.elected(0) == "b" {
+			g.settled("b")
+			_, err := g.nodes["b"].switchover(admin.SwitchoverRequest{To: "a"})
+			errorless(t, err)
+		}
+		g.settled("a")
+	}
+	return all
+}
+
+func (g dozer) dozes() bool {
+	return g.nodes["a"].o.Bell().Dozing() && g.nodes["b"].o.Bell().Dozing() && g.w.o.Bell().Dozing()
+}
+
+// asleep waits until all doze, and until the leases that they had are over.
+func asleep(t *testing.T, all ...dozer) {
+	t.Helper()
+	for range 2 {
+		until(t, func() error {
+			for i, g := range all {
+				if !g.dozes() {
+					return fmt.Errorf("group %d does not doze: %s", i, g.cluster)
+				}
+			}
+			return nil
+		})
+		time.Sleep(time.Second / 2)
+	}
+}
+
+// lapsed waits for a moment at which the group dozes without a lease.
+func (g dozer) lapsed(t *testing.T, active string) {
+	t.Helper()
+	until(t, func() error {
+		if !g.dozes() || g.nodes[active].group.Lease.Live() {
+			return fmt.Errorf("dozes: %t, with a lease", g.dozes())
+		}
+		return nil
+	})
+}
+
+// names is whom a node would name to a Sentinel client, "" for nobody.
+func (g dozer) names(node string) string {
+	view := sentinelView{g.w.roster, &g.w.o}
+	if m := g.nodes[node]; m != nil {
+		view = sentinelView{m.group.Roster, &m.o}
+	}
+	if p := view.Picture(); p.Live && p.Open {
+		return p.Active.Node
+	}
+	return ""
+}
+
+// Groups without traffic say a fifth as much, and stay as they are for good: whoever looks at them, or waits for a message, sees no fault and wakes nobody.
+func TestDozeIsQuiet(t *testing.T) { bubble.Test(t, testDozeIsQuiet) }
+func testDozeIsQuiet(t *testing.T) {
+	all := dozers(t, heartbeat.DozingBeat, nil)
+	g := all[0]
+	a, b := g.nodes["a"], g.nodes["b"]
+	listener, waiter := talker{b.serve(t)(), t}, talker{a.serve(t)(), t}
+	listener.say("SUBSCRIBE n\r\n")
+	listener.hear("*3\r\n$9\r\nsubscribe\r\n$1\r\nn\r\n:1\r\n")
+	waiter.say("BLPOP jobs 0\r\n")
+	awake := -g.written.Load()
+	for range 2 {
+		a.o.Bell().Ring()
+		time.Sleep(time.Second / 2)
+	}
+	awake += g.written.Load()
+
+	asleep(t, all...)
+	journal := func() int {
+		ofA, _ := a.events.Since(0, 0)
+		ofB, _ := b.events.Since(0, 0)
+		ofW, _ := g.w.events.Since(0, 0)
+		return len(ofA) + len(ofB) + len(ofW)
+	}
+	const seconds = 70 // each part has looked, however seldom
+	events, dozing := journal(), -g.written.Load()
+	for range seconds * 10 {
+		time.Sleep(time.Second / 10)
+		if got := fmt.Sprintln(g.dozes(), g.names("a"), g.names("b"), g.names("w"), all[1].dozes(), all[1].address.holders()); got != "true a a a true map[a:true]\n" {
+			t.Fatalf("dozes, whom a, b and w name; of the second group: dozes, who has the address: %s", got)
+		}
+	}
+	if dozing += g.written.Load(); dozing/seconds > awake/4 {
+		t.Errorf("%d messages a second, awake %d", dozing/seconds, awake)
+	}
+	t.Logf("%d messages a second, awake %d", dozing/seconds, awake)
+	if n := journal() - events; n > 0 {
+		t.Errorf("%d events", n)
+	}
+	g.lapsed(t, "a")
+	if st := b.Status(t.Context(), false); len(st.Alarms) > 0 || st.Nodes[0].Failover.Lease != "dozing" || !g.dozes() {
+		t.Errorf("status: alarms %v, lease %q, dozes %t", st.Alarms, st.Nodes[0].Failover.Lease, g.dozes())
+	}
+
+	a.client(t).ask("PUBLISH n 1", ":1")
+	listener.say("") // for a new deadline
+	listener.hear(message("1"))
+	a.client(t).ask("RPUSH jobs 1", ":1")
+	waiter.say("")
+	waiter.hear("*2\r\n$4\r\njobs\r\n$1\r\n1\r\n")
+}
+
+// Whatever is asked of a group that dozes, or is about to, is answered after a few round trips, and wakes no other group.
+func TestDozeEndsWithACommand(t *testing.T) { bubble.Test(t, testDozeEndsWithACommand) }
+func testDozeEndsWithACommand(t *testing.T) {
+	all := dozers(t, 6, nil)
+	g := all[0]
+	a, b := g.nodes["a"], g.nodes["b"]
+	direct, forwarded := a.client(t), b.client(t)
+	direct.ask("SET k 1", "+OK")
+	asleep(t, all...)
+	quick := func(what string, ask func()) {
+		t.Helper()
+		began := time.Now()
+		if ask(); time.Since(began) > 10*time.Millisecond {
+			t.Errorf("%s took %s", what, time.Since(began))
+		}
+		if !a.group.Lease.Live() || a.o.Bell().Dozing() || !all[1].dozes() {
+			t.Errorf("after %s: lease %t, dozes %t, another group dozes %t", what, a.group.Lease.Live(), a.o.Bell().Dozing(), all[1].dozes())
+		}
+	}
+	for what, ask := range map[string]func(){
+		"a read":            func() { direct.ask("EXISTS k", ":1") },
+		"a write":           func() { direct.ask("SET k 2", "+OK") },
+		"a forwarded write": func() { forwarded.ask("SET k 3", "+OK") },
+	} {
+		g.lapsed(t, "a")
+		quick(what, ask)
+	}
+	g.lapsed(t, "a")
+	if a.group.Renew(); !a.group.Lease.Live() || !g.dozes() {
+		t.Errorf("after a Sentinel question: lease %t, dozes %t", a.group.Lease.Live(), g.dozes())
+	}
+	for after := dozeAfter - 10*time.Millisecond; after < dozeAfter+150*time.Millisecond; after += 20 * time.Millisecond {
+		quick("a read around the beginning of a doze", func() { direct.ask("EXISTS k", ":1") })
+		time.Sleep(after)
+	}
+
+	// A key is removed when it is due.
+	direct.ask("SET k 4 PX 3450", "+OK")
+	due := time.Now().Add(3450 * time.Millisecond)
+	asleep(t, g)
+	time.Sleep(time.Until(due) + 150*time.Millisecond)
+	if n := group.NewBackend(a.group).Status().ExpiredKeys; n != 1 {
+		t.Errorf("%d keys were removed", n)
+	}
+}
+
+// When the active's machine falls silent, groups that doze fail over as soon as one that is awake, whoever's turn it was. The old active answers nothing stale, and gives up address and role (R14).
+//
+// Faults: W1 (the active of dozing groups is isolated silently)
+func TestDozersFailOver(t *testing.T) { bubble.Test(t, testDozersFailOver) }
+func testDozersFailOver(t *testing.T) {
+	all := dozers(t, heartbeat.DozingBeat+1, nil)
+	old, next := "a", "b"
+	for _, phase := range []time.Duration{0, 330 * time.Millisecond, 670 * time.Millisecond} {
+		awake := all[0]
+		for _, g := range all {
+			g.nodes[old].mustSet("k")
+		}
+		asleep(t, all...)
+		time.Sleep(phase)
+		awake.nodes[old].mustSet("k")
+		time.Sleep(150 * time.Millisecond)
+		for _, g := range all {
+			g.isolate(old, next, "w")
+		}
+		cut := time.Now()
+		took := map[int]time.Duration{}
+		until(t, func() error {
+			for i, g := range all {
+				if _, seen := took[i]; !seen && g.nodes[next].active() {
+					took[i] = time.Since(cut)
+					if g.names(old) != "" || g.nodes[old].group.Lease.Live() {
+						t.Errorf("group %d: %s is active, and %s names %q, with a lease: %t", i, next, old, g.names(old), g.nodes[old].group.Lease.Live())
+					}
+				}
+			}
+			if len(took) < len(all) {
+				return fmt.Errorf("only these have failed over: %v", took)
+			}
+			return nil
+		})
+		t.Log(took)
+		for i, d := range took {
+			if (d - took[0]).Abs() > 120*time.Millisecond {
+				t.Errorf("group %d took %s, one that is awake %s", i, d, took[0])
+			}
+		}
+		time.Sleep(time.Until(cut.Add(1700 * time.Millisecond)))
+		for i, g := range all {
+			if got := g.address.holders(); i == 1 && got != fmt.Sprintf("map[%s:true]", next) || g.nodes[old].active() || g.names("w") != next {
+				t.Errorf("group %d: the address is at %s, w names %q: %s", i, got, g.names("w"), g.cluster)
+			}
+			g.heal()
+		}
+		for _, g := range all {
+			g.settled(next)
+		}
+		old, next = next, old
+	}
+}
+
+// One group whose connections alone fall silent is noticed at its turn, whatever the others hear; before that its active answers no read, and the others keep their epoch.
+// A standby that alone cannot hear the active gets no support from a witness that dozed (R14).
+func TestOneDozerIsCut(t *testing.T) { bubble.Test(t, testOneDozerIsCut) }
+func testOneDozerIsCut(t *testing.T) {
+	all := dozers(t, heartbeat.DozingBeat, nil)
+	asleep(t, all...)
+	cut, deaf, asked := all[1], all[0], all[2]
+	var epochs []uint64
+	for _, g := range all {
+		epochs = append(epochs, g.nodes["a"].epoch())
+	}
+	cut.isolate("a", "b", "w")
+	began := time.Now()
+	if cut.elected(0, "a"); time.Since(began) > 2*time.Second {
+		t.Errorf("it took %s", time.Since(began))
+	}
+	cut.heal()
+	asleep(t, all...)
+
+	asked.lapsed(t, "a")
+	asked.isolate("a", "b", "w")
+	if _, err := asked.nodes["a"].view("k"); err == nil {
+		t.Error("a read was answered by the word of other groups")
+	}
+	asked.heal()
+	asleep(t, all...)
+
+	asked.lapsed(t, asked.elected(0))
+	active := asked.elected(0)
+	asked.isolate(active, asked.others(active)...)
+	if asked.nodes[active].group.Renew(); asked.names(active) != "" {
+		t.Error("an active named itself by the word of other groups")
+	}
+	asked.heal()
+
+	deaf.drop("a", "b")
+	until(t, func() error {
+		if n := deaf.nodes["b"].group.Voter.Polls(); n < 3 {
+			return fmt.Errorf("b asked %d times", n)
+		}
+		return nil
+	})
+	deaf.heal()
+	asleep(t, all...)
+	for i, g := range all {
+		if i != 1 && i != 2 && g.nodes["a"].epoch() != epochs[i] {
+			t.Errorf("group %d: %s", i, g.cluster)
+		}
+	}
+}
+
+// Nobody dozes beside a node that does not, and none does whose consent to a loss counts from the last beat, or whose times leave it no room to wake.
+func TestWhoDoesNotDoze(t *testing.T) {
+	for name, tune := range map[string]func(o *Options){
+		"told not to":     func(o *Options) { o.DozeAfter = -1 },
+		"max_loss_time":   func(o *Options) { o.Failover.MaxLoss.Time = time.Second },
+		"short suspicion": func(o *Options) { o.Failover.Suspect, o.Failover.Lease = 400*time.Millisecond, 400*time.Millisecond },
+	} {
+		bubble.Run(t, name, func(t *testing.T) {
+			g := dozers(t, 1, func(node string, o *Options) {
+				if node == "b" {
+					tune(o)
+				}
+			})[0]
+			time.Sleep(3 * dozeAfter)
+			if a := g.nodes["a"].o.Bell(); !a.Willing() || a.Dozing() || g.w.o.Bell().Dozing() || g.nodes["b"].o.Bell().Willing() {
+				t.Errorf("a is willing: %t, dozes: %t", a.Willing(), a.Dozing())
+			}
+		})
+	}
+}
+
+// What changes who could take over is told as soon as by a group that is awake, and so is its end.
+func TestDozerTellsOfAlarms(t *testing.T) { bubble.Test(t, testDozerTellsOfAlarms) }
+func testDozerTellsOfAlarms(t *testing.T) {
+	g := dozers(t, 1, nil)[0]
+	for _, held := range []bool{true, false} {
+		asleep(t, g)
+		if _, err := g.nodes["b"].group.API().Hold(t.Context(), admin.HoldRequest{Release: !held}, nil); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(15 * time.Second) // a look, and the time for which an alarm has to last
+		alarm, stuck := g.nodes["a"].alarms.IsShared("no-take-over"), sentinelView{g.w.roster, &g.w.o}.Picture().Stuck
+		if alarm != held || (stuck != "") != held {
+			t.Errorf("b is held: %t; alarm %t, the witness says %q", held, alarm, stuck)
+		}
+	}
+}
