@@ -59,10 +59,7 @@ func (g *Group) openHold() error {
 }
 
 func (g *Group) newGate() *gate {
-	serves := func() bool {
-		g.Renew()
-		return g.Active() && (g.leases.mayWriteWithout() || g.Lease.Live())
-	}
+	serves := func() bool { return g.Active() && (g.leases.mayWriteWithout() || g.Voter.Renew(g.Lease)) }
 	return &gate{
 		node: g.o.Name, audience: &g.audience, roster: g.Roster,
 		holding: &holding{resource: g.o.Resource, serves: serves, alarms: g.Alarms, logger: g.logger, shut: make(chan struct{}, 1)},

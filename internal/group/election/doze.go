@@ -91,16 +91,17 @@ func (v *Voter) Excused() bool {
 	return heard > 0 && 2*(heard+1) > len(peers)+1
 }
 
-// Renew has a lease that is excused live again, by one beat out of turn. If that is not answered the group wakes, and Renew waits until the excuse is over.
-func (v *Voter) Renew(l *Lease) {
-	if l.Live() || !v.Excused() {
-		return
+// Renew reports whether a lease lives. One that is excused gets a beat out of turn first; if that is not answered the group wakes, and Renew waits until the excuse is over.
+func (v *Voter) Renew(l *Lease) bool {
+	if live := l.Live(); live || !v.Excused() {
+		return live
 	}
 	v.agent.Kick()
-	if !l.Wait(context.Background(), 2*v.o.Interval, v.Excused) {
-		v.o.Bell.Ring()
-		l.Wait(context.Background(), v.o.Lease, v.Excused)
+	if l.Wait(context.Background(), 2*v.o.Interval, v.Excused) {
+		return true
 	}
+	v.o.Bell.Ring()
+	return l.Wait(context.Background(), v.o.Lease, v.Excused)
 }
 
 // LeaseMargin is what the active gives away of the lease for clocks that run at different speeds: a tenth.
