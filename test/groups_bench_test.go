@@ -17,41 +17,54 @@ import (
 	"repld/test/cluster"
 )
 
-// idleCost is what a process takes while nothing is asked of it: percent of a processor, and megabytes without the pages of its program file.
-func idleCost(b *testing.B, pid int) (percent, mb float64) {
-	read := func(file string, field int) float64 {
-		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+// idleCost is what processes take while nothing is asked of them: percent of a processor. It leaves out the first checkpoint, a minute after the start, and is long enough for a collection.
+func idleCost(b *testing.B, pids ...int) (percent []float64) {
+	hundredths := func(pid int) (sum float64) {
+		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		if err != nil {
 			b.Fatal(err)
 		}
-		v, _ := strconv.ParseFloat(strings.Fields(string(text))[field], 64)
-		return v
+		for _, field := range strings.Fields(string(text))[13:15] {
+			v, _ := strconv.ParseFloat(field, 64)
+			sum += v
+		}
+		return sum
 	}
-	hundredths := func() float64 { return read("stat", 13) + read("stat", 14) }
-	const settle, length = 10 * time.Second, 15 * time.Second
+	const settle, length = 70 * time.Second, 2 * time.Minute
 	time.Sleep(settle)
-	before := hundredths()
+	for _, pid := range pids {
+		percent = append(percent, hundredths(pid))
+	}
 	time.Sleep(length)
-	return (hundredths() - before) / length.Seconds(), (read("statm", 1) - read("statm", 2)) * float64(os.Getpagesize()) / 1e6
+	for i, pid := range pids {
+		percent[i] = (hundredths(pid) - percent[i]) / length.Seconds()
+	}
+	return percent
 }
 
-// BenchmarkGroups compares 20 groups on two nodes and a witness with one: what the active costs while idle, and SETs a second, one at a time and 16: of 320 clients in all, and of
+// BenchmarkGroups compares 20 groups on two nodes and a witness with one: what the nodes cost while idle, and SETs a second, one at a time and 16: of 320 clients in all, and of
 // 64 clients for each group.
 func BenchmarkGroups(b *testing.B) {
 	for _, groups := range []int{1, 20} {
 		b.Run(fmt.Sprint(groups), func(b *testing.B) {
 			spec := pairAndWitness()
 			spec.More = listing(groups)
-			a := cluster.Processes(b, spec).Node("a")
+			c := cluster.Processes(b, spec)
+			a := c.Node("a")
 			healthy(b, a)
 			says(b, a, "", "switchover", "--all", "--off", "b")
-			status, err := a.Status()
-			if err != nil {
-				b.Fatal(err)
+			var pids []int
+			for _, n := range c.Nodes() {
+				status, err := n.Status()
+				if err != nil {
+					b.Fatal(err)
+				}
+				pids = append(pids, status.PID)
 			}
-			percent, mb := idleCost(b, status.PID)
-			b.ReportMetric(percent, "idle-%")
-			b.ReportMetric(mb, "idle-MB")
+			for i, percent := range idleCost(b, pids...) {
+				b.ReportMetric(percent, c.Nodes()[i].Name+"-idle-%")
+			}
+			b.ReportMetric(float64(resident(b, pids[0]))/1e6, "a-idle-MB")
 			sockets := []string{a.Socket}
 			for i := 1; i < groups; i++ {
 				sockets = append(sockets, a.GroupSocket(fmt.Sprint("g", i)))
@@ -110,7 +123,6 @@ func BenchmarkSharedWitness(b *testing.B) {
 	for _, c := range all {
 		healthy(b, c.Node("w"))
 	}
-	percent, mb := idleCost(b, w.cmd.Process.Pid)
-	b.ReportMetric(percent, "idle-%")
-	b.ReportMetric(mb, "MB")
+	b.ReportMetric(idleCost(b, w.cmd.Process.Pid)[0], "idle-%")
+	b.ReportMetric(float64(resident(b, w.cmd.Process.Pid))/1e6, "MB")
 }

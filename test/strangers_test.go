@@ -116,18 +116,18 @@ func serviceFor(t *testing.T, n *cluster.Node, d time.Duration) latencies {
 	return latencies{took[len(took)/2], took[len(took)*99/100]}
 }
 
-// resident is how much memory a process has, bytes.
-func resident(t *testing.T, pid int) int64 {
+// resident is how much memory a process has, in bytes, without the pages of its program file: how many of those are mapped is the kernel's choice.
+func resident(t testing.TB, pid int) int64 {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var size, pages int64
-	if _, err := fmt.Sscan(string(text), &size, &pages); err != nil {
+	var size, pages, shared int64
+	if _, err := fmt.Sscan(string(text), &size, &pages, &shared); err != nil {
 		t.Fatal(errors.Join(err, fmt.Errorf("%q", text)))
 	}
-	return pages * int64(os.Getpagesize())
+	return (pages - shared) * int64(os.Getpagesize())
 }
 
 // logLines counts the lines of a node's log that are about strangers, by their addresses: a busy machine makes nodes suspect each other, which is another matter.

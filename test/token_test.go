@@ -6,8 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -98,10 +96,14 @@ func TestWitnessFailover(t *testing.T) {
 		}
 		return nil
 	})
-	rss := residentKiB(t, w)
-	t.Logf("the witness has %.1f MiB resident", float64(rss)/1024)
-	if rss > 50<<10 {
-		t.Errorf("the witness has %d KiB resident, at most 50 MiB are promised", rss)
+	own, err := w.Status()
+	if err != nil {
+		t.Fatal(err)
+	}
+	mib := float64(resident(t, own.PID)) / (1 << 20)
+	t.Logf("the witness has %.1f MiB", mib)
+	if mib > 20 {
+		t.Errorf("the witness has %.1f MiB, want at most 20", mib)
 	}
 }
 
@@ -111,30 +113,6 @@ func clusterStatus(n *cluster.Node) (admin.ClusterStatus, error) {
 	a := n.Admin()
 	defer a.Close()
 	return a.Status(ctx, false)
-}
-
-// residentKiB is what the kernel says of a node's memory.
-func residentKiB(t *testing.T, n *cluster.Node) int {
-	t.Helper()
-	s, err := n.Status()
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.PID))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(text)) {
-		if f := strings.Fields(line); len(f) == 3 && f[0] == "VmRSS:" {
-			kib, err := strconv.Atoi(f[1])
-			if err != nil {
-				t.Fatal(err)
-			}
-			return kib
-		}
-	}
-	t.Fatal("no VmRSS")
-	return 0
 }
 
 // TestEtcdToken: three data nodes whose token is in a real etcd. While etcd is away the active goes on and nobody is promoted (W15); when it is back, another node
