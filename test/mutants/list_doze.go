@@ -19,7 +19,7 @@ var dozeMutants = []Mutant{
 		Replace: "Vouched: func(string) failover.Mono { return z.o.Clock() }}", Layers: layers(nodeTests.only("TestDozersFailOver"))},
 	{Name: "doze-own-silence-unnoticed", Rule: "W1", File: "internal/group/heartbeat/turns.go",
 		Find:    "		l.seat.waited.CompareAndSwap(0, 1)\n",
-		Replace: "", Layers: layers(nodeTests.only("TestOneDozerIsCut"))},
+		Replace: "", Layers: layers(room("heartbeat").only("TestTurns"))},
 	{Name: "doze-beside-one-that-does-not", Rule: "R14", File: "internal/group/election/doze.go",
 		Find:    " && z.detector.OthersWilling()",
 		Replace: "", Layers: layers(nodeTests.only("TestWhoDoesNotDoze"))},
