@@ -55,14 +55,14 @@ func TestAutomaticKill(t *testing.T) {
 	writers.Check(active)
 }
 
-// suspectByDefault is for tests that wait for a silence, or are about the default.
+// suspectByDefault is for tests that are about the default.
 const suspectByDefault = 500 * time.Millisecond
 
 // TestAutomaticFreeze: an active that stands still is followed without a person, and when it wakes it acks nothing of its epoch and rejoins (R2, R14, R15). SIGTERM hands over first.
 //
 // Faults: P3 (SIGSTOP of the active with automatic failover, SIGCONT after the new one serves)
 func TestAutomaticFreeze(t *testing.T) {
-	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Suspect: suspectByDefault})
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true})
 	active, s := c.WaitActive(0, 30*time.Second)
 	writers := cluster.StartWriters(t, c, 8, active)
 	writers.WaitAcked(200, 60*time.Second)

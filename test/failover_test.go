@@ -135,6 +135,10 @@ func TestDivergedSuffix(t *testing.T) {
 	write(t, a, "kept") // a slow disk outlasts the commit timeout, too
 	b.WaitCaughtUp(a, 30*time.Second)
 	d.WaitCaughtUp(a, 30*time.Second)
+	before, err := a.Status()
+	if err != nil {
+		t.Fatal(err)
+	}
 	b.Pause()
 	d.Pause()
 	// Nobody acks: these writes go into a's log only, and their outcome is unknown (R13).
@@ -144,6 +148,12 @@ func TestDivergedSuffix(t *testing.T) {
 			t.Fatalf("write without acks: %v, want UNKNOWN", err)
 		}
 	}
+	cluster.Until(t, time.Minute, func() error {
+		if s, err := a.Status(); err != nil || s.Durable.LSN < before.Durable.LSN+3 {
+			return fmt.Errorf("the writes are not in the log of a: %s, %v", s.Durable, err)
+		}
+		return nil
+	})
 	a.Kill()
 	b.Resume()
 	d.Resume()

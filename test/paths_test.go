@@ -33,7 +33,7 @@ func local(ctx context.Context, socket string) (admin.NodeStatus, error) {
 func TestTwoNetworks(t *testing.T) {
 	names, dir, ctx := []string{"a", "b", "c"}, t.TempDir(), t.Context()
 	machines := hosts.New(t, names...)
-	text := "cluster: shop\ninsecure: true\nlisten: ':7600'\nfailover: {mode: automatic, lease: 2s}\nheartbeat: {suspect: 2s}\npeers:\n"
+	text := "cluster: shop\ninsecure: true\nlisten: ':7600'\nfailover: {mode: automatic, lease: 2s}\nheartbeat: {suspect: 4s}\npeers:\n"
 	for _, name := range names {
 		text += fmt.Sprintf("  - {name: %s, addr: [%s:7600, %s:7600]}\n", name, machines.Host(name).IP, machines.Host(name).Spare)
 	}

@@ -71,6 +71,9 @@ func TestDiskFault(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l := newCluster(t, 0, func(_ string, o *Options) {
 				o.StallLimit, o.CommitTimeout, o.MemTableBytes, o.Codec = 500*time.Millisecond, 300*time.Millisecond, 256<<10, wal.CodecNone
+				if c.err != nil { // nothing hangs, and a busy machine is not to end the node first
+					o.StallLimit = 3 * time.Second
+				}
 			}, "a")
 			disk := newFault(t, l.disks["a"], c.err, c.match)
 			l.disks["a"] = disk

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"testing"
 )
 
@@ -15,10 +16,11 @@ func TestSeveralKeysOfOneMoment(t *testing.T) {
 	c.promote("a")
 	dial := c.nodes["a"].serve(t)
 	const writes = 3000
+	var reads atomic.Int64
 	over := make(chan error, 1)
 	go func(conn net.Conn) {
 		in := bufio.NewReader(conn)
-		for n := 1; n <= writes; n++ {
+		for n := 1; n <= writes || reads.Load() < 100; n++ {
 			fmt.Fprintf(conn, "MSET first %d middle %d last %d\r\n", n, n, n)
 			if text, err := in.ReadString('\n'); err != nil || text != "+OK\r\n" {
 				over <- fmt.Errorf("write %d: %q, %v", n, text, err)
@@ -29,7 +31,7 @@ func TestSeveralKeysOfOneMoment(t *testing.T) {
 	}(dial())
 	conn := dial()
 	in := bufio.NewReader(conn)
-	for newest, reads := 0, 0; ; reads++ {
+	for newest := 0; ; reads.Add(1) {
 		fmt.Fprint(conn, "MGET first middle last\r\n")
 		var count, size int
 		got := [3]int{}
@@ -52,8 +54,8 @@ func TestSeveralKeysOfOneMoment(t *testing.T) {
 		newest = got[0]
 		select {
 		case err := <-over:
-			if err != nil || reads < 100 {
-				t.Fatalf("%d reads, %v", reads, err)
+			if err != nil {
+				t.Fatal(err)
 			}
 			return
 		default:

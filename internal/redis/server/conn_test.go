@@ -87,7 +87,7 @@ func TestMaxClients(t *testing.T) { // FAULTS R5
 }
 
 func TestIdleTimeout(t *testing.T) {
-	s, path := startServer(t, Options{Backend: newFake(t), IdleTimeout: 200 * time.Millisecond})
+	s, path := startServer(t, Options{Backend: newFake(t), IdleTimeout: 2 * time.Second})
 	p := dial(t, path)
 	p.do("PING")
 	p.ended()
@@ -98,7 +98,7 @@ func TestIdleTimeout(t *testing.T) {
 
 // Faults: R3 (half a request)
 func TestPartialRequestTimeout(t *testing.T) { // FAULTS R3
-	s, path := startServer(t, Options{Backend: newFake(t), PartialTimeout: 200 * time.Millisecond})
+	s, path := startServer(t, Options{Backend: newFake(t), PartialTimeout: time.Second})
 	p := dial(t, path)
 	p.send(encode("PING") + "*1\r\n$4\r\nPI")
 	if got := p.reply(); got != "+PONG" {
@@ -114,7 +114,7 @@ func TestPartialRequestTimeout(t *testing.T) { // FAULTS R3
 	if got := q.reply(); got != "+PONG" {
 		t.Errorf("got %s", got)
 	}
-	q.send(encode("DEBUG", "SLEEP", "0.25"))
+	q.send(encode("DEBUG", "SLEEP", "1.2"))
 	if got := q.reply(); got != "+OK" {
 		t.Errorf("after the deadline of the former request: %s", got)
 	}

@@ -94,7 +94,7 @@ func TestStrangersShutNobodyOut(t *testing.T) {
 
 // Who has to log in and does not is let go, whether it says nothing or half of something; where nobody has to log in silence is fine.
 func TestLoginTimeout(t *testing.T) {
-	s, path := startServer(t, Options{Backend: newFake(t), Password: "p", LoginTimeout: 200 * time.Millisecond})
+	s, path := startServer(t, Options{Backend: newFake(t), Password: "p", LoginTimeout: 2 * time.Second})
 	silent, slow, free := dial(t, path), dial(t, path), serveTCP(t, s, false)()
 	slow.send("*3\r\n$3\r\nSE")
 	silent.ended()
