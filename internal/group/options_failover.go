@@ -102,9 +102,10 @@ func (o *Options) Detector() failover.DetectorOptions {
 	}
 }
 
-// Doze lets the group doze among others whose links take these turns, unless its times forbid that. A limit on the age of what may be lost does: that age counts from the last beat.
+// Doze lets the group doze among others whose links take these turns, unless its times forbid that. A limit on the age of what may be lost does: that age counts from the last beat. So does a roster
+// that forgets an answer (peers.Roster.Window) before the next turn has vouched for it.
 func (o *Options) Doze(among *heartbeat.Turns) {
-	if o.DozeAfter > 0 && len(o.Peers) > 0 && o.Detector().MayDoze() && o.Failover.MaxLoss.Time == 0 {
+	if o.DozeAfter > 0 && len(o.Peers) > 0 && o.Detector().MayDoze() && o.Gossip >= o.Heartbeat && o.Failover.MaxLoss.Time == 0 {
 		o.bell, o.turns = doze.NewBell(), among
 	}
 }

@@ -329,6 +329,7 @@ func TestWhoDoesNotDoze(t *testing.T) {
 	for name, tune := range map[string]func(o *Options){
 		"told not to":     func(o *Options) { o.DozeAfter = -1 },
 		"max_loss_time":   func(o *Options) { o.Failover.MaxLoss.Time = time.Second },
+		"short memory":    func(o *Options) { o.Gossip = 20 * time.Millisecond },
 		"short suspicion": func(o *Options) { o.Failover.Suspect, o.Failover.Lease = 400*time.Millisecond, 400*time.Millisecond },
 	} {
 		bubble.Run(t, name, func(t *testing.T) {

@@ -303,7 +303,7 @@ func (l *link) listen(c net.Conn, p *pending) error {
 			return fmt.Errorf("answer to heartbeat %d, which was not sent", r.Seq)
 		}
 		l.heard.Store(int64(o.Clock()))
-		l.seat.answer(l.heard.Load())
+		l.seat.answer(min(l.heard.Load(), int64(s.at)+int64(unanswered*o.Interval))) // one that lay here while this process stood still is no news
 		o.Answered(l.peer, r, s.at, s.poll != nil)
 		if s.poll != nil {
 			s.poll.done(r.Vote)

@@ -8,7 +8,7 @@
 //     (IP_TOS), and may go to an address of its own.
 //   - A connection that the other end closed or reset is told at once, and so is a dial that is refused: together they prove that the process is gone.
 //   - Where several paths lead to a peer each has heartbeats of its own, and a refusal is told only when all of them refuse: one firewall proves no death.
-//   - While a group dozes its links beat in turns with those of the other groups (Turns), each once in ten intervals.
+//   - While a group dozes its links beat in turns with those of the other groups (Turns), each at least once in ten intervals.
 //   - No write, read or dial lasts longer than the time-out; a connection without answers is replaced.
 //
 // # Assumptions
