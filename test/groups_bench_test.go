@@ -42,8 +42,8 @@ func idleCost(b *testing.B, pids ...int) (percent []float64) {
 	return percent
 }
 
-// BenchmarkGroups compares 20 groups on two nodes and a witness with one: what the nodes cost while idle, and SETs a second, one at a time and 16: of 320 clients in all, and of
-// 64 clients for each group.
+// BenchmarkGroups compares 20 groups on two nodes and a witness with one: what the nodes cost while idle, and SETs a second, one at a time and 16. The same clients and
+// the same 100,000 keys are spread over the groups.
 func BenchmarkGroups(b *testing.B) {
 	for _, groups := range []int{1, 20} {
 		b.Run(fmt.Sprint(groups), func(b *testing.B) {
@@ -69,9 +69,9 @@ func BenchmarkGroups(b *testing.B) {
 			for i := 1; i < groups; i++ {
 				sockets = append(sockets, a.GroupSocket(fmt.Sprint("g", i)))
 			}
-			for name, clients := range map[string]int{"320-in-all": 320, "64-each": 64 * groups} {
-				b.ReportMetric(setRate(b, sockets, clients, 1), name+"-SET/s")
-				b.ReportMetric(setRate(b, sockets, clients, 16), name+"-piped-SET/s")
+			for _, clients := range []int{64, 320, 1280} {
+				b.ReportMetric(setRate(b, sockets, clients, 1), fmt.Sprint(clients, "-SET/s"))
+				b.ReportMetric(setRate(b, sockets, clients, 16), fmt.Sprint(clients, "-piped-SET/s"))
 			}
 		})
 	}
@@ -81,19 +81,22 @@ func setRate(b *testing.B, sockets []string, clients, depth int) float64 {
 	const length = 5 * time.Second
 	var done atomic.Int64
 	var all sync.WaitGroup
+	conns := make([]net.Conn, clients)
+	for i := range conns {
+		cluster.Until(b, time.Minute, func() (err error) { // the backlog may be full
+			conns[i], err = net.Dial("unix", sockets[i%len(sockets)])
+			return err
+		})
+	}
 	began := time.Now()
-	for i := range clients {
-		c, err := net.Dial("unix", sockets[i%len(sockets)])
-		if err != nil {
-			b.Fatal(err)
-		}
+	for i, c := range conns {
 		all.Go(func() {
 			defer c.Close()
 			_ = c.SetDeadline(began.Add(time.Minute))
 			want := bytes.Repeat([]byte("+OK\r\n"), depth)
 			for out, got := []byte(nil), bytes.Clone(want); time.Since(began) < length; out = out[:0] {
 				for range depth {
-					out = fmt.Appendf(out, "SET key:%d %064d\r\n", rand.IntN(100_000), i)
+					out = fmt.Appendf(out, "SET key:%d %064d\r\n", rand.IntN(100_000/len(sockets)), i)
 				}
 				_, _ = c.Write(out) // the read fails, too
 				if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, want) {
