@@ -16,7 +16,8 @@ func (c *conn) execute(args [][]byte) {
 		c.last = true // without an answer
 		return
 	}
-	defer c.introduced()
+	c.introduced()       // before it is answered: a client that has an answer makes no room for a stranger
+	defer c.introduced() // if it logs in
 	if !c.authed && name != "auth" && name != "hello" && name != "quit" && name != "reset" {
 		c.fail("NOAUTH Authentication required.")
 		return
