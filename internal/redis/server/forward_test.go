@@ -181,9 +181,9 @@ func TestForwardOutcomes(t *testing.T) {
 	if got := p.reply(); got != "+OK" {
 		t.Errorf("parked: %s", got)
 	}
-	tries := 0
+	var tries atomic.Int64
 	once := func() (net.Conn, error) {
-		if tries++; tries == 1 {
+		if tries.Add(1) == 1 {
 			return broken()
 		}
 		return open()
@@ -194,14 +194,14 @@ func TestForwardOutcomes(t *testing.T) {
 		f.set(false, nobody)
 		p.send(encode("GET", "k"))
 		back(theirs)
-		tries = 0
+		tries.Store(0)
 		f.set(false, once)
 		if got := p.reply(); got != `"1"` {
 			t.Errorf("read over a refusal and a broken link: %s", got)
 		}
 	}
 	drop()
-	tries = 0
+	tries.Store(0)
 	away(theirs)
 	q.send(encode("SET", "k", "2") + encode("GET", "k"))
 	f.set(false, once)
