@@ -42,16 +42,27 @@ func newDisk(dir, name string, size int64) (*disk, error) {
 	return d, d.attach()
 }
 
-// attach mounts, and holds that it is a new mount: an old one that some mount namespace keeps alive is still shut down.
+// heldAtMost is how long a mount namespace is waited for.
+const heldAtMost = 3 * time.Minute
+
+// attach mounts, and holds that it is a new mount: an old one that some mount namespace keeps alive is still shut down. Any namespace that is made while the disk is mounted does, until it ends.
 func (d *disk) attach() error {
-	if err := tool("mount", "-o", "loop", d.image, d.mount); err != nil {
-		return err
-	}
 	probe := filepath.Join(d.mount, ".writable")
-	if err := os.WriteFile(probe, nil, 0o600); err != nil {
-		return fmt.Errorf("%s cannot be mounted anew, because another mount namespace (of ip netns exec, a container) holds it: %w", d.mount, err)
+	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) { // nobody tells when a namespace ends
+		if err := tool("mount", "-o", "loop", d.image, d.mount); err != nil {
+			return err
+		}
+		err := os.WriteFile(probe, nil, 0o600)
+		if err == nil {
+			return os.Remove(probe)
+		}
+		if !errors.Is(err, syscall.EIO) || time.Since(began) > heldAtMost {
+			return fmt.Errorf("%s cannot be mounted anew, because another mount namespace (of ip netns exec, a container) holds it: %w", d.mount, err)
+		}
+		if err := d.detach(); err != nil {
+			return err
+		}
 	}
-	return os.Remove(probe)
 }
 
 // detach unmounts. A process that was killed may need a moment to let go of its files.
