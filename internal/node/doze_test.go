@@ -15,6 +15,8 @@ import (
 	"repld/test/bubble"
 )
 
+// All these tests live in simulated time: a sleep takes none, and places what follows at an exact moment of a doze.
+
 // dozeAfter is shorter than the default, for the tests to be.
 const dozeAfter = time.Second
 
@@ -120,7 +122,7 @@ func (g dozer) names(node string) string {
 	return ""
 }
 
-// Groups without traffic say a fifth as much, and stay as they are for good: whoever looks at them, or waits for a message, sees no fault and wakes nobody.
+// Groups without traffic say less than a quarter as much, and stay as they are for good: whoever looks at them, or waits for a message, sees no fault and wakes nobody.
 func TestDozeIsQuiet(t *testing.T) { bubble.Test(t, testDozeIsQuiet) }
 func testDozeIsQuiet(t *testing.T) {
 	all := dozers(t, heartbeat.DozingBeat, nil)

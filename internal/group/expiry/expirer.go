@@ -22,7 +22,7 @@ const (
 	wayTimes    = 3
 	wayEnds     = 2 * time.Minute // of a sweep, after which clients wait as long as it takes
 
-	garbageTicks       = 10 // of expireEvery between two looks for collections that no key holds any more
+	garbageTicks       = 10 // looks for what is due between two for collections that no key holds any more
 	garbageCollections = 4  // in one record: each has up to a thousand rows that are removed one by one
 )
 
