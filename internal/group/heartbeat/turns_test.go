@@ -1,6 +1,10 @@
 package heartbeat
 
 import (
+	"bytes"
+	"errors"
+	"io"
+	"net"
 	"testing"
 	"time"
 
@@ -55,6 +59,41 @@ func TestTurns(t *testing.T) {
 		now += int64(4 * interval)
 		if _, woken := turn(0, nil); woken != n {
 			t.Errorf("%d links: %d woken after a standstill", n, woken)
+		}
+	}
+}
+
+// unread is a connection whose peer has written this, and then closed it.
+type unread struct {
+	net.Conn
+	io.Reader
+}
+
+func (c unread) Read(b []byte) (int, error)    { return c.Reader.Read(b) }
+func (unread) SetReadDeadline(time.Time) error { return nil }
+
+// An answer that lay unread while this process stood still vouches for the time of its beat, not for now: the peer may have died meanwhile.
+func TestAnswerAfterStandstill(t *testing.T) {
+	const interval, sent = time.Second, failover.Mono(time.Hour)
+	for _, tt := range []struct{ readAfter, vouches time.Duration }{
+		{interval / 2, interval / 2},
+		{time.Minute, unanswered * interval},
+	} {
+		l := &link{agent: &Agent{o: Options{
+			Interval: interval,
+			Clock:    func() failover.Mono { return sent + failover.Mono(tt.readAfter) },
+			Answered: func(string, Response, failover.Mono, bool) {},
+		}}}
+		l.seat.circle.Store(new(circle))
+		var wire bytes.Buffer
+		if err := new(responses).write(&wire, Response{Seq: 1}); err != nil {
+			t.Fatal(err)
+		}
+		if err := l.listen(unread{Reader: &wire}, &pending{sent: map[uint64]sentRequest{1: {at: sent}}}); !errors.Is(err, io.EOF) {
+			t.Fatal(err)
+		}
+		if got := time.Duration(l.seat.vouch() - sent); got != tt.vouches {
+			t.Errorf("read %v after its beat, it vouches for %v, want %v", tt.readAfter, got, tt.vouches)
 		}
 	}
 }
