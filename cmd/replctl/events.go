@@ -158,7 +158,7 @@ func (a *app) historyCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "history", Short: "Show all epochs: who was active, since when, why, from where, and what was given up",
 		Long: `Show the epochs that are known: from the logs of all nodes that answer, from the epochs that they promised, and from their journals. An epoch without a
-START was granted but nothing of it is in a log: a promotion that did not come through, or one that is older than the log.
+START was granted but nothing of it is in a log: a promotion that did not come through, or one that is older than the log. A note names the nodes that did not answer.
 
 FROM is the last record of the log that the epoch continues, LOST the records that a person or the policy consented to give up, TOOK the time
 from the first step of the promotion until clients were accepted. Exit code 0, or 1 when the node cannot be reached.`,
@@ -180,7 +180,7 @@ from the first step of the promotion until clients were accepted. Exit code 0, o
 
 func historyTable(w io.Writer, all []admin.Epoch) {
 	if len(all) == 0 {
-		fmt.Fprintln(w, "there was no active yet")
+		fmt.Fprintln(w, "there was no active yet, as far as the nodes know that answer")
 		return
 	}
 	rows := make([][]string, 0, len(all))
@@ -204,4 +204,7 @@ func historyTable(w io.Writer, all []admin.Epoch) {
 		rows = append(rows, row)
 	}
 	table(w, []string{">EPOCH", "ACTIVE", "SINCE", ">FROM", ">START", ">RECORDS", ">LOST", ">TOOK", "REASON"}, rows)
+	if unheard := all[0].Unheard; len(unheard) > 0 {
+		fmt.Fprintf(w, "note: no answer from %s: epochs may be missing\n", strings.Join(unheard, ", "))
+	}
 }

@@ -162,7 +162,11 @@ func (s *scene) Events(seq uint64, limit int) ([]events.Event, <-chan struct{}) 
 	}
 	return all, nil
 }
-func (s *scene) History(context.Context, bool) ([]admin.Epoch, error) { return nil, nil }
+
+// History is one epoch, of which c was asked in vain.
+func (s *scene) History(context.Context, bool) ([]admin.Epoch, error) {
+	return []admin.Epoch{{Epoch: 1, Holder: "a", Start: 1, Records: 7, Reason: "first", Source: "log", Unheard: []string{"c"}}}, nil
+}
 
 // Each transcript is a command line and all that a person sees. `scene=` chooses the cluster, `stdin=` what the person types.
 func TestGolden(t *testing.T) {

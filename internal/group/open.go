@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"time"
 
 	"repld/failover"
@@ -115,7 +116,8 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 		Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 	})
 	g.History = history.New(history.Options{
-		Node: o.Name, Others: o.PeerNames, FS: o.FS, Aside: g.Path(store.DivergedDir), Log: g.Log, Applied: g.State.Applied, Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
+		Node: o.Name, Others: func() []string { return slices.DeleteFunc(o.PeerNames(), o.IsWitness) },
+		FS: o.FS, Aside: g.Path(store.DivergedDir), Log: g.Log, Applied: g.State.Applied, Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
 		Events: g.events, Peers: g.Peers, Group: g, Logger: g.logger,
 	})
 	g.Roster = peers.NewRoster(g.profile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) }, g.o.Gossip)

@@ -188,3 +188,22 @@ func TestEventsAreFollowed(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A history says who did not answer: what only that node knows is missing.
+func TestHistoryNamesTheUnheard(t *testing.T) { bubble.Test(t, testHistoryNamesTheUnheard) }
+func testHistoryNamesTheUnheard(t *testing.T) {
+	c := three(t, nil)
+	unheard := func(want ...string) {
+		t.Helper()
+		until(t, func() error {
+			all, err := c.nodes["a"].api().History(t.Context(), false)
+			if err != nil || len(all) == 0 || !slices.Equal(all[0].Unheard, want) {
+				return fmt.Errorf("%+v, %v; want %v unheard", all, err, want)
+			}
+			return nil
+		})
+	}
+	unheard()
+	c.stop("c")
+	unheard("c")
+}

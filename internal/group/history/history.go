@@ -23,7 +23,7 @@ import (
 // Options are what the past is told from.
 type Options struct {
 	Node    string
-	Others  func() []string // all other nodes
+	Others  func() []string // all other nodes with data
 	FS      vfs.FS
 	Aside   string // directory of what was given up
 	Log     *wal.Log
@@ -57,28 +57,39 @@ func (h *History) Epochs(ctx context.Context, local bool) ([]admin.Epoch, error)
 		return nil, err
 	}
 	merge(known, own)
+	var unheard []string
 	if !local {
-		ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
-		defer cancel()
-		var all sync.WaitGroup
-		others := h.o.Others()
-		answers := make([][]admin.Epoch, len(others))
-		for i, p := range others {
-			all.Go(func() {
-				_ = h.o.Peers.Call(ctx, p, peers.PathAdmin+admin.PathHistory+"?local=1", nil, &answers[i]) // who is gone has nothing to add
-			})
-		}
-		all.Wait()
-		for _, x := range answers {
-			merge(known, x)
-		}
+		unheard = h.askOthers(ctx, known)
 	}
 	out := make([]admin.Epoch, 0, len(known))
 	for _, e := range known {
+		e.Unheard = unheard
 		out = append(out, e)
 	}
 	slices.SortFunc(out, func(x, y admin.Epoch) int { return int(int64(x.Epoch) - int64(y.Epoch)) })
 	return out, nil
+}
+
+// askOthers adds what the other nodes know, and returns those that did not answer.
+func (h *History) askOthers(ctx context.Context, known map[wal.Epoch]admin.Epoch) (unheard []string) {
+	ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
+	defer cancel()
+	var all sync.WaitGroup
+	others := h.o.Others()
+	answers, errs := make([][]admin.Epoch, len(others)), make([]error, len(others))
+	for i, p := range others {
+		all.Go(func() {
+			errs[i] = h.o.Peers.Call(ctx, p, peers.PathAdmin+admin.PathHistory+"?local=1", nil, &answers[i])
+		})
+	}
+	all.Wait()
+	for i, p := range others {
+		merge(known, answers[i])
+		if errs[i] != nil {
+			unheard = append(unheard, p)
+		}
+	}
+	return unheard
 }
 
 // sources of an epoch, from the best.

@@ -42,6 +42,7 @@ type Epoch struct {
 	LostTo   wal.LSN      `json:"lost_to,omitempty"`
 	Millis   float64      `json:"took_ms,omitempty"` // from candidate to active, 0 if not known
 	Source   string       `json:"source"`            // log, tenure or journal: where this is known from
+	Unheard  []string     `json:"unheard,omitempty"` // nodes that did not answer: they may know more of it, and other epochs
 }
 
 // remembers serves what h remembers, if it does.
