@@ -1,0 +1,38 @@
+package test
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/test/cluster"
+)
+
+// TestLargeValueCostsNoRole holds that a value that is allowed is written, reaches the standbys and is read while others write, and nobody takes over. 32 MiB; with NIGHTLY=1, on a quiet
+// machine, 400 MiB and the default timeouts.
+func TestLargeValueCostsNoRole(t *testing.T) {
+	size, spec := 32<<20, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true}
+	if os.Getenv("NIGHTLY") == "1" {
+		size, spec.Suspect = 400<<20, suspectByDefault
+	}
+	c := cluster.Processes(t, spec)
+	active, before := c.WaitActive(0, time.Minute)
+	writers := cluster.StartWriters(t, c, 4, active)
+	writers.WaitAcked(100, time.Minute)
+	value := strings.Repeat("x", size)
+	if err := active.Redis().Set(t.Context(), "large", value, 0).Err(); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := active.Redis().Get(t.Context(), "large").Result(); err != nil || got != value {
+		t.Fatalf("%d bytes were read of %d, %v", len(got), size, err)
+	}
+	writers.Stop()
+	for _, n := range c.Others(active.Name) {
+		n.WaitCaughtUp(active, time.Minute)
+	}
+	if after, err := active.Status(); err != nil || after.Epoch != before.Epoch || after.Role != before.Role {
+		t.Fatalf("%s at epoch %d, %v; before: %s at epoch %d", after.Role, after.Epoch, err, before.Role, before.Epoch)
+	}
+	writers.Check(active)
+}
