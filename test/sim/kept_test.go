@@ -16,7 +16,7 @@ func TestGivenUpIsKept(t *testing.T) {
 		{At: 14 * time.Second, Kind: Force, Node: 1},
 	}
 	r := live(t, c, nil)
-	if r.Err != nil || r.Stats.GivenUp == 0 {
+	if r.Err != nil || r.Stats.GivenUp == 0 || r.Stats.Consented == 0 {
 		t.Fatalf("%+v\n%s", r.Stats, r.Report())
 	}
 }

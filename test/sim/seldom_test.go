@@ -1,0 +1,23 @@
+package sim
+
+import (
+	"testing"
+	"time"
+)
+
+// What few seeds draw happens in every run of the tests: clocks that are a day apart, a clone, other settings, and then a power cut (R2, R11, R19).
+func TestWhatIsSeldomDrawn(t *testing.T) {
+	c := Draw(1)
+	c.Nodes, c.K, c.Lagged, c.Slow = 3, 1, -1, 0
+	c.Shared, c.Raft, c.Witness, c.Auto, c.Shrink, c.Hook = true, false, false, true, false, false
+	c.Skews, c.Length = []time.Duration{0, 24 * time.Hour, -24 * time.Hour}, 40*time.Second
+	c.Events = []Event{
+		{At: 10 * time.Second, Kind: Clone, Node: 1, For: 10 * time.Second},
+		{At: 28 * time.Second, Kind: Renew, Node: 2, For: time.Second},
+		{At: 34 * time.Second, Kind: Blackout, For: time.Second},
+	}
+	r := live(t, c, nil)
+	if s := r.Stats; r.Err != nil || s.Skewed == 0 || s.Clones == 0 || s.Renewed == 0 {
+		t.Fatalf("%+v\n%s", s, r.Report())
+	}
+}
