@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"repld/internal/group/space"
 	"repld/internal/kv"
@@ -30,6 +31,8 @@ func testDeleteOnFullDisk(t *testing.T) {
 	c.settled("a")
 	a := c.nodes["a"]
 	a.fillKeys(0, 400)
+	expires := time.Now().Add(20 * time.Second)
+	errorless(t, a.write(func(x *kv.Txn) error { return x.Set([]byte("brief"), []byte("x"), expires.UnixMilli()) }))
 	c.settled("a")
 	for _, d := range disks {
 		d.SetCapacity(d.Used() + 3<<19) // below the floor, a quarter of the reserve; this disk gives none back
@@ -52,6 +55,15 @@ func testDeleteOnFullDisk(t *testing.T) {
 	full := disks["a"].Used()
 	until(t, func() error { // the standby goes on once it knows that the active is full, too
 		return a.write(func(x *kv.Txn) error { _, err := x.Delete([]byte("key-00017")); return err })
+	})
+	if !time.Now().Before(expires) {
+		t.Fatal("the key expired before the disk was full")
+	}
+	until(t, func() error { // one of 400 was deleted
+		if keys := a.nodeStatus().Keys; keys != 399 {
+			return fmt.Errorf("%d keys: nothing expires on a full disk", keys)
+		}
+		return nil
 	})
 	errorless(t, a.write(func(x *kv.Txn) error { return x.Clear() }))
 	until(t, func() error {

@@ -251,6 +251,11 @@ func TestContract(t *testing.T) {
 			t.Errorf("cut off: %s\n got %s\nwant %s", x.send, got, x.want)
 		}
 	}
+	// A majority is not enough where nobody would take over (R18).
+	p = healthy()
+	p.Stuck = "b lags"
+	v.set(p)
+	has("SENTINEL ckquorum shop", "-NOQUORUM 3 usable Sentinels", "Not enough for a failover: b lags")
 	// A majority that has no active shows a master that clients pass over.
 	p = healthy()
 	p.Open = false

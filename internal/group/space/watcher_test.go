@@ -1,0 +1,36 @@
+package space
+
+import (
+	"log/slog"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sys/unix"
+)
+
+// sparse is a file system that agrees to allocate and holds nothing back, as ZFS does.
+type sparse struct{ vfs.FS }
+
+type sparseFile struct{ vfs.File }
+
+func (s sparse) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := s.FS.Create(name, c)
+	return sparseFile{f}, err
+}
+
+func (sparseFile) Preallocate(_, _ int64) error { return nil }
+
+// The reserve has its blocks, whether or not allocating holds them: giving it back has to make room.
+func TestReserveHasItsBlocks(t *testing.T) {
+	const reserve = 3 << 19
+	for name, fs := range map[string]vfs.FS{"allocated": vfs.Default, "written": sparse{vfs.Default}} {
+		w := New(Options{FS: fs, Dir: t.TempDir(), Reserve: reserve, Logger: slog.New(slog.DiscardHandler)})
+		if err := w.take(); err != nil {
+			t.Fatal(err)
+		}
+		var st unix.Stat_t
+		if err := unix.Stat(w.path(), &st); err != nil || st.Blocks*512 < reserve {
+			t.Errorf("%s: the reserve holds %d of %d bytes, %v", name, st.Blocks*512, reserve, err)
+		}
+	}
+}
