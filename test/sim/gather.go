@@ -63,6 +63,7 @@ type gatherer struct {
 	n    int
 	last [len(history.Shapes)]string // the element of each shape that was put in last
 	size [len(history.Shapes)]int    // how many there may be
+	left [len(history.Shapes)]int    // keys that it uses no more
 }
 
 // largeSize is when a collection has surely outgrown its packed form.
@@ -81,7 +82,7 @@ func (g *gatherer) run() {
 func (g *gatherer) one() history.Outcome {
 	i := g.rng.IntN(len(history.Shapes))
 	s := history.Shapes[i]
-	in := "e:" + s.Name + ":" + collections
+	in := fmt.Sprintf("e:%s:%s%d", s.Name, collections, g.left[i])
 	switch x := g.rng.IntN(20); {
 	case x < 4:
 		q := history.Queues[g.rng.IntN(len(history.Queues))]
@@ -100,6 +101,9 @@ func (g *gatherer) one() history.Outcome {
 		g.last[i], g.size[i] = "", 0
 		_, out := g.do("DEL", in)
 		g.l.elements.Clear(in, out)
+		if out == history.Unknown { // it may still wait for an active somewhere, and would take along what is put in next
+			g.left[i]++
+		}
 		return out
 	}
 	it := g.name()

@@ -72,7 +72,7 @@ func (x *Elements) Take(in, it string, o Outcome) {
 	}
 }
 
-// Clear notes that a collection was removed as a whole. What has no outcome yet may come after that.
+// Clear notes that a collection was removed as a whole. What has no outcome yet may come after that. A removal whose own outcome is unknown may come at any time: nothing is to be put in after it.
 func (x *Elements) Clear(in string, o Outcome) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
