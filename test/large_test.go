@@ -24,9 +24,13 @@ func TestLargeValueCostsNoRole(t *testing.T) {
 	if err := active.Redis().Set(t.Context(), "large", value, 0).Err(); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := active.Redis().Get(t.Context(), "large").Result(); err != nil || got != value {
-		t.Fatalf("%d bytes were read of %d, %v", len(got), size, err)
-	}
+	cluster.Until(t, time.Minute, func() error { // reads are refused while a lease has lapsed
+		got, err := active.Redis().Get(t.Context(), "large").Result()
+		if got != value && (err == nil || !cluster.Refused(err)) {
+			t.Fatalf("%d bytes were read of %d, %v", len(got), size, err)
+		}
+		return err
+	})
 	writers.Stop()
 	for _, n := range c.Others(active.Name) {
 		n.WaitCaughtUp(active, time.Minute)

@@ -124,7 +124,7 @@ func TestTokenFolderTakesNoWrites(t *testing.T) {
 	ask := func() admin.ClusterStatus { return c.nodes[active].Status(t.Context(), false) }
 	heirs(t, ask, standbys...)
 
-	shared.SetCapacity(shared.Used())
+	shared.SetCapacity(1)
 	const why = "could not write the token"
 	until(t, func() error {
 		if said := strings.Join(ask().Alarms, "\n"); !strings.Contains(said, why) {
