@@ -86,8 +86,8 @@ func TestSeedWipedStandby(t *testing.T) {
 
 // A transfer that is interrupted goes on with the files that are missing.
 func TestSeedResumes(t *testing.T) {
-	const files, size = 8, 400_000
-	net, a, b := seeded(t, files, size, func(s *SenderOptions) { s.BulkRate = 6 << 20 })
+	const files, size = 24, 400_000 // what is missing at the cut is more than a stream's window holds: that would still be read
+	net, a, b := seeded(t, files, size, nil)
 	trim(t, a)
 	// How far a transfer is, is looked at as it writes: a poll may miss all of it.
 	halfway, killed, resumed := make(chan SeedStatus, 1), make(chan struct{}), make(chan SeedStatus, 1)
