@@ -18,6 +18,7 @@ type Client struct {
 	o Options
 
 	finding chan struct{} // capacity 1: one search at a time
+	settle  time.Duration // how long a search waits for a higher epoch once it has an active: nodes that are well answer within a moment
 
 	mu struct {
 		sync.Mutex
@@ -86,7 +87,7 @@ func New(o Options) (*Client, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	return &Client{o: o, finding: make(chan struct{}, 1)}, nil
+	return &Client{o: o, finding: make(chan struct{}, 1), settle: 20 * time.Millisecond}, nil
 }
 
 // Close ends all connections. Calls that are under way end with an error.

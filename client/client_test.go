@@ -159,7 +159,8 @@ func newClient(t *testing.T, o Options) *Client {
 // Faults: P3, W1 (as its clients see it)
 func TestStaleActiveIsRefused(t *testing.T) {
 	stale, fresh := startFake(t, "active", 1, fine), startFake(t, "active", 2, fine)
-	c := newClient(t, Options{Addrs: []string{stale.addr, fresh.addr}, Timeout: 20 * time.Second})
+	c := newClient(t, Options{Addrs: []string{stale.addr, fresh.addr}, Timeout: 20 * time.Second, Probe: 20 * time.Second})
+	c.settle = time.Minute // both answer, on a busy machine perhaps not within a moment of each other
 	if _, err := c.Write(context.Background(), "SET", "a", "1"); err != nil {
 		t.Fatal(err)
 	}

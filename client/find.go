@@ -35,7 +35,6 @@ func (c *Client) find(ctx context.Context) (target, error) {
 			answers <- answer{t, err}
 		}()
 	}
-	settle := time.Duration(0)
 	var late <-chan time.Time
 	for left := len(addrs); left > 0; {
 		select {
@@ -53,10 +52,8 @@ func (c *Client) find(ctx context.Context) (target, error) {
 				best.drop()
 			}
 			best = a.t
-			if settle == 0 {
-				// Another one may say a higher epoch: nodes that are well answer within a moment.
-				settle = 20 * time.Millisecond
-				late = time.After(settle)
+			if late == nil {
+				late = time.After(c.settle)
 			}
 			continue
 		case <-late:

@@ -23,11 +23,16 @@ type fakeView struct {
 	mu      sync.Mutex
 	p       Picture
 	changed chan struct{}
+	looked  chan struct{} // takes a value for a look, if it has room
 }
 
 func (v *fakeView) Picture() Picture {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	select {
+	case v.looked <- struct{}{}:
+	default:
+	}
 	return v.p
 }
 
@@ -60,7 +65,7 @@ func serve(t *testing.T, o Options) (*fakeView, string) { return serveWith(t, o,
 
 func serveWith(t *testing.T, o Options, failover func(context.Context) error) (*fakeView, string) {
 	t.Helper()
-	v := &fakeView{p: healthy(), changed: make(chan struct{})}
+	v := &fakeView{p: healthy(), changed: make(chan struct{}), looked: make(chan struct{}, 1)}
 	s, err := New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -82,6 +87,7 @@ func serveWith(t *testing.T, o Options, failover func(context.Context) error) (*
 			}
 		}
 	})
+	<-v.looked // what is published are changes from the first picture
 	return v, l.Addr().String()
 }
 
