@@ -172,7 +172,9 @@ func (m *Mesh) inbound(ctx context.Context, g *admit.Gate, c net.Conn) *session 
 	_ = c.Close()
 	about, every := info.Node, time.Duration(0)
 	if p := m.peer(about); p != nil {
-		p.failed(err)
+		if p.failed(err); p.isTwin(info.Run) {
+			m.lookAtHome(ctx, p)
+		}
 	} else {
 		about, every = m.said.stranger(admit.Host(c)), strangerEvery
 	}

@@ -12,7 +12,7 @@ import (
 // kind is that of a link, "" for a session.
 func (m *Mesh) dialerHandshake(c net.Conn, to, kind string) (PeerInfo, error) {
 	defer m.deadline(c)()
-	first := m.preface(cmp.Or(to, "?"))
+	began, first := time.Now(), m.preface(cmp.Or(to, "?"))
 	first.Link = kind
 	if err := writePreface(c, first); err != nil {
 		return PeerInfo{}, err
@@ -29,7 +29,7 @@ func (m *Mesh) dialerHandshake(c net.Conn, to, kind string) (PeerInfo, error) {
 	}
 	info, err := m.judge(p, to, c)
 	if err == nil {
-		err = m.judgeLife(&info, p)
+		err = m.judgeLife(&info, p, began)
 	}
 	if err != nil {
 		return info, m.refuse(c, to, err)
@@ -70,7 +70,7 @@ func (m *Mesh) acceptorHandshake(c net.Conn) (PeerInfo, error) {
 	if info.Version < 3 {
 		return info, nil
 	}
-	if err := m.judgeLife(&info, agreed); err != nil {
+	if err := m.judgeLife(&info, agreed, time.Time{}); err != nil {
 		return info, m.refuse(c, p.Node, err)
 	}
 	return info, writePreface(c, m.preface(p.Node))
@@ -179,12 +179,12 @@ func (m *Mesh) authenticate(c net.Conn, p preface) error {
 }
 
 // judgeLife checks what the other side says only once it knows that we understand it.
-func (m *Mesh) judgeLife(info *PeerInfo, p preface) error {
+func (m *Mesh) judgeLife(info *PeerInfo, p preface, dialed time.Time) error {
 	if own := m.o.ClusterID(); own != "" && p.ClusterID != "" && p.ClusterID != own {
 		return refusal(RefuseCluster, "nodes %s and %s are of two clusters that are both named %s (%s and %s): one was begun anew; empty the directories of the one that is not wanted", p.Node, m.o.Node, m.o.Cluster, p.ClusterID, own)
 	}
 	info.Run = p.Run
-	return m.judgeRun(*info)
+	return m.judgeRun(*info, dialed)
 }
 
 func remote(c net.Conn) string {

@@ -78,5 +78,11 @@ func (m *Mesh) serveLink(ctx context.Context, peer PeerInfo, c net.Conn) {
 		}
 		return
 	}
+	if p := m.peer(peer.Node); p != nil {
+		defer p.noteLink(peer.Run, c)()
+		if p.isTwin(peer.Run) { // since its handshake
+			return
+		}
+	}
 	fn(peer, c)
 }

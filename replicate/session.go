@@ -21,6 +21,8 @@ type session struct {
 	since time.Time
 	done  chan struct{} // closed when the session is over and not the peer's session any more
 
+	contested atomic.Bool // by a twin
+
 	rtt     atomic.Int64
 	streams chan struct{} // one token for each inbound stream that is open
 	pings   chan struct{} // one token for each ping under way

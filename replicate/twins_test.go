@@ -1,7 +1,12 @@
 package replicate
 
 import (
+	"context"
+	"io"
+	"net"
+	"os"
 	"testing"
+	"time"
 )
 
 // R1, R11: a machine was cloned, and both run: one name, one incarnation. The second process is refused, also when the first one is away for a moment: its acks would count for the other one's
@@ -30,6 +35,84 @@ func TestTwinIsRefused(t *testing.T) {
 	_, _, err = dialAs(t, n, "b", 1, "started again")
 	must(t, err)
 	eventually(t, "the node that was started again", func() bool { return connected(b, "a") })
+}
+
+// R1, R11: of two processes the one at the node's address is wanted. One that has never answered there loses its session and its links to it; one that has keeps them, or two that
+// hold one address each would drive each other out for ever.
+// Faults: H1 (the twin at the node's address)
+func TestTwinAtTheAddress(t *testing.T) {
+	for _, firstAtHome := range []bool{false, true} {
+		n := newTestNet(t)
+		b := n.start("b", "a", "b")
+		served := make(chan struct{})
+		b.HandleLink("beats", func(_ PeerInfo, c net.Conn) {
+			close(served)
+			_, _ = io.Copy(c, c)
+		})
+		first, session, err := dialAs(t, n, "b", 1, "first")
+		must(t, err)
+		waitConnected(t, b, "a")
+		link, err := first.DialLink(context.Background(), "b", "beats")
+		must(t, err)
+		defer link.Close()
+		<-served
+		answers := func(run string) error { // b dials a, and finds run there
+			o := meshOptions("a", "b")
+			o.Incarnation, o.Run = [16]byte{1}, run
+			a := newMesh(t, o)
+			here, there := tcpPair(t)
+			go func() { _, _ = a.acceptorHandshake(there) }()
+			_, err := b.dialerHandshake(here, "a", "beats")
+			return err
+		}
+		if firstAtHome {
+			must(t, answers("first"))
+		}
+		checkRefusal(t, answers("second"), RefuseTwin, "two processes are node a")
+
+		must(t, link.SetDeadline(time.Now().Add(time.Minute)))
+		_, _ = link.Write([]byte{1})
+		if firstAtHome {
+			if _, err := link.Read(make([]byte, 1)); err != nil || session.mux.IsClosed() || !connected(b, "a") {
+				t.Fatalf("the process that was first, and at home, was driven out: %v", err)
+			}
+			continue
+		}
+		if _, err := io.Copy(io.Discard, link); os.IsTimeout(err) {
+			t.Fatal("the stray process keeps its link")
+		}
+		eventually(t, "the end of the session", func() bool { return !connected(b, "a") })
+		_, _, err = dialAs(t, n, "b", 1, "first")
+		checkRefusal(t, err, RefuseTwin, "two processes are node a")
+	}
+}
+
+// R1, R11: no link has to be dialed anew for that: a node that refuses a twin asks at the address by itself.
+func TestTwinIsLookedFor(t *testing.T) {
+	n := newTestNet(t)
+	n.change = func(o *MeshOptions) { o.Run = "at home" }
+	b := n.start("b", "a", "b")
+	_, _, err := dialAs(t, n, "b", 'a', "stray")
+	must(t, err)
+	waitConnected(t, b, "a")
+	n.start("a", "a", "b")
+	eventually(t, "the end of the stray's session", func() bool { return b.peer("a").isTwin("stray") })
+}
+
+// R11: an answer that was asked for before a session began may be from the process before it, and drives nobody out.
+func TestLateAnswerIsNoTwin(t *testing.T) {
+	n := newTestNet(t)
+	b := n.start("b", "a", "b")
+	asked := time.Now()
+	_, _, err := dialAs(t, n, "b", 1, "started again")
+	must(t, err)
+	waitConnected(t, b, "a")
+	ended := b.peer("a").current().peer
+	ended.Run = "ended"
+	checkRefusal(t, b.judgeRun(ended, asked), RefuseTwin, "two processes are node a")
+	if b.peer("a").isTwin("started again") {
+		t.Fatal("the process that was started again is refused")
+	}
 }
 
 // R9: two clusters may have one name, when one was begun anew beside nodes that were down. They do not follow each other.

@@ -34,12 +34,10 @@ func testClonedStandby(t *testing.T) {
 	c.nodes["b"].mustSet("one")
 	c.settled("b")
 	c.stop("a")
-	copied := vfs.NewMem()
-	if ok, err := vfs.Clone(c.disks["a"], copied, "data", "data", vfs.CloneSync); !ok || err != nil {
-		t.Fatalf("copy: %v, %v", ok, err)
-	}
+	copied := c.copyOfDisk("a")
 	c.start("a")
 	c.settled("b")
+	time.Sleep(time.Second) // b has found it at its address, which the copy takes over
 	here := c.forget("a")
 	original := c.disks["a"]
 	c.disks["a"] = copied
@@ -84,6 +82,63 @@ func testClonedStandby(t *testing.T) {
 	c.start("a")
 	c.settled("b")
 	b.mustSet("four")
+}
+
+// R1, R11: a clone that listens elsewhere connects before the original. It gives way to the process at the node's address, whose heartbeats the active needs, and what it acked is not lost.
+// Faults: H1 (a clone that connects first)
+func TestCloneThatWasFirst(t *testing.T) { bubble.Test(t, testCloneThatWasFirst) }
+func testCloneThatWasFirst(t *testing.T) {
+	elsewhere := false
+	var c *cluster
+	c = newCluster(t, 1, func(_ string, o *Options) {
+		o.CommitTimeout = time.Second
+		if elsewhere {
+			o.Listen = c.wire.listen("elsewhere")
+		}
+	}, "a", "b")
+	c.start()
+	c.promote("b")
+	c.settled("b")
+	c.stop("a")
+	original, b := c.disks["a"], c.nodes["b"]
+	c.disks["a"], elsewhere = c.copyOfDisk("a"), true
+	c.start("a")
+	c.settled("b")
+	b.mustSet("acked by the clone")
+	clone := c.forget("a")
+	defer func() {
+		clone.cancel()
+		if err := <-clone.ended; err != nil {
+			t.Error(err)
+		}
+	}()
+
+	c.disks["a"], elsewhere = original, false
+	c.start("a")
+	b.says("two processes are node a")
+	until(t, func() error {
+		if c.nodes["a"].votes() || clone.votes() {
+			return errors.New("a log counts, though the other process may have acked more")
+		}
+		return nil
+	})
+	time.Sleep(time.Minute) // both refusals have run out
+	c.settled("b")
+	b.mustSet("acked by the original")
+	c.settled("b")
+	if clone.votes() || clone.group.Log.Durable() == b.group.Log.Durable() {
+		t.Error("the clone still follows, or its log counts")
+	}
+}
+
+// copyOfDisk is the data directory of a node that is stopped, on another disk.
+func (c *cluster) copyOfDisk(name string) vfs.FS {
+	c.t.Helper()
+	copied := vfs.NewMem()
+	if ok, err := vfs.Clone(c.disks[name], copied, "data", "data", vfs.CloneSync); !ok || err != nil {
+		c.t.Fatalf("copy: %v, %v", ok, err)
+	}
+	return copied
 }
 
 // R1, R2, R11: a node got a new disk, and later somebody switches its old machine on. No node lets that one in, also where the new one is not connected, and it cannot be told from it by name.

@@ -24,10 +24,7 @@ func testOlderCopy(t *testing.T) {
 	c.nodes["a"].mustSet("one")
 	c.settled("a")
 	c.stop("b")
-	older := vfs.NewMem()
-	if ok, err := vfs.Clone(c.disks["b"], older, "data", "data", vfs.CloneSync); !ok || err != nil {
-		t.Fatalf("copy: %v, %v", ok, err)
-	}
+	older := c.copyOfDisk("b")
 	c.start("b")
 	c.settled("a")
 	c.nodes["a"].mustSet("two")
@@ -79,10 +76,7 @@ func testOlderCopyBesideAWitness(t *testing.T) {
 	c.nodes["a"].mustSet("one")
 	c.settled("a")
 	c.stop("b")
-	older := vfs.NewMem()
-	if ok, err := vfs.Clone(c.disks["b"], older, "data", "data", vfs.CloneSync); !ok || err != nil {
-		t.Fatalf("copy: %v, %v", ok, err)
-	}
+	older := c.copyOfDisk("b")
 	c.start("b")
 	c.settled("a")
 	c.nodes["a"].mustSet("two")
