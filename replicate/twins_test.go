@@ -70,7 +70,7 @@ func TestTwinAtTheAddress(t *testing.T) {
 		}
 		checkRefusal(t, answers("second"), RefuseTwin, "two processes are node a")
 
-		must(t, link.SetDeadline(time.Now().Add(time.Minute)))
+		must(t, link.SetDeadline(time.Now().Add(20*time.Second)))
 		_, _ = link.Write([]byte{1})
 		if firstAtHome {
 			if _, err := link.Read(make([]byte, 1)); err != nil || session.mux.IsClosed() || !connected(b, "a") {
