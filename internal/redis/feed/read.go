@@ -18,6 +18,7 @@ type Query struct {
 	Count    int           // of changes, about; 0: as many as fit
 	Block    bool          // wait if there are none
 	Timeout  time.Duration // of that; 0: as long as it takes
+	Begun    func()        // if not nil, is called once the place is fixed from which changes are told
 }
 
 // AllDatabases is a Query.Database.
@@ -46,6 +47,9 @@ func (f *Feed) Read(ctx context.Context, q Query) ([]Change, error) {
 		w.at = After(visible)
 	}
 	defer w.close()
+	if q.Begun != nil {
+		q.Begun()
+	}
 	from := w.at
 	mark := time.NewTimer(markAfter)
 	defer mark.Stop()

@@ -45,7 +45,7 @@ func cmdFollow(c *call) error {
 	ctx, cancel := context.WithCancelCause(c.s.info.Kicked)
 	defer cancel(nil)
 	if q.Block {
-		c.s.parked.follows.Store(&cancel)
+		q.Begun = func() { c.s.parked.follows.Store(&cancel) } // not before: who sees it blocked and then writes is to be heard
 		defer c.s.parked.follows.Store(nil)
 	}
 	changes, err := c.s.srv.feed.Read(ctx, q)

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,10 +18,16 @@ import (
 // logged is a fake group with a log.
 type logged struct {
 	*fakeBackend
-	log *wal.Log
+	log   *wal.Log
+	asked atomic.Pointer[func()] // is called once, by the next Changes
 }
 
-func (b *logged) Changes() (*wal.Log, wal.Position) { return b.log, b.log.Durable() }
+func (b *logged) Changes() (*wal.Log, wal.Position) {
+	if f := b.asked.Swap(nil); f != nil {
+		(*f)()
+	}
+	return b.log, b.log.Durable()
+}
 
 func startLogged(t testing.TB, o Options) (*Server, *logged, string) {
 	t.Helper()
@@ -33,7 +40,7 @@ func startLogged(t testing.TB, o Options) (*Server, *logged, string) {
 			t.Errorf("close log: %v", err)
 		}
 	})
-	b := &logged{newFake(t), log}
+	b := &logged{fakeBackend: newFake(t), log: log}
 	o.Backend = b
 	s, path := startServer(t, o)
 	b.mu.Lock() // clients may be served already
@@ -219,10 +226,16 @@ func must(n int, err error) int {
 }
 
 func TestFeedWaits(t *testing.T) {
-	_, _, path := startLogged(t, Options{})
+	s, b, path := startLogged(t, Options{})
 	reader, writer := dial(t, path), dial(t, path)
+	early := func() {
+		if s.Stats().Blocked > 0 {
+			t.Error("the reader counts as blocked before $ has a place: it would miss what is written now")
+		}
+	}
+	b.asked.Store(&early)
 	reader.send(encode("XREAD", "BLOCK", "0", "STREAMS", "repld:log:cart:*", "$"))
-	eventually(t, "the reader is blocked", func() bool { return strings.Contains(writer.do("CLIENT LIST"), "cmd=xread") })
+	eventually(t, "the reader is blocked", func() bool { return s.Stats().Blocked == 1 })
 	writer.do("SET other 1")
 	writer.do("SET cart:1 new")
 	if got := reader.reply(); !strings.Contains(got, "cart:1") || strings.Contains(got, "other") {
@@ -238,7 +251,7 @@ func TestFeedWaits(t *testing.T) {
 	}
 	// A client that has gone is not kept.
 	reader.send(encode("XREAD", "BLOCK", "0", "STREAMS", "repld:log:none", "$"))
-	eventually(t, "the reader is blocked", func() bool { return strings.Contains(writer.do("CLIENT LIST"), "cmd=xread") })
+	eventually(t, "the reader is blocked", func() bool { return s.Stats().Blocked == 1 })
 	_ = reader.conn.Close()
 	eventually(t, "the reader is gone", func() bool { return !strings.Contains(writer.do("CLIENT LIST"), "cmd=xread") })
 }
