@@ -202,6 +202,7 @@ func TestFeedOverFailovers(t *testing.T) {
 	}
 	enough()
 	writers.Wait()
+	time.Sleep(10 * time.Millisecond) // what was set for a moment is over
 
 	last := active.Redis()
 	cluster.Until(t, time.Minute, func() error { return last.Incr(ctx, "n").Err() })

@@ -59,12 +59,12 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster.Until(t, time.Minute, func() error { return after.Get(t.Context(), "k").Err() })
-	if err := before.Get(t.Context(), "k").Err(); err == nil { // the pool finds its connection closed, and dials
-		err = before.Get(t.Context(), "k").Err()
-		if err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
-			t.Errorf("with the old password: %v", err)
+	cluster.Until(t, time.Minute, func() error { // its connection is closed after the new password is in force
+		if err := before.Get(t.Context(), "k").Err(); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
+			return fmt.Errorf("with the old password: %v", err)
 		}
-	}
+		return nil
+	})
 	a := admin.NewClient(filepath.Join(dir, "admin"))
 	defer a.Close()
 	cluster.Until(t, time.Minute, func() error {

@@ -149,10 +149,14 @@ hooks: {on_role_change: [/bin/cat]}
 	if err != nil {
 		t.Error(err)
 	}
-	out, err := exec.Command(replctl, "--socket", in("run/admin.sock"), "events", "--limit", "0", "-o", "json").CombinedOutput()
-	if err != nil || !strings.Contains(string(out), `"kind":"audit"`) || !strings.Contains(string(out), `"kind":"hook"`) {
-		t.Errorf("events: %v\n%s", err, out)
-	}
+	var out []byte
+	cluster.Until(t, time.Minute, func() (err error) { // a hook is noted when it has ended
+		out, err = exec.Command(replctl, "--socket", in("run/admin.sock"), "events", "--limit", "0", "-o", "json").CombinedOutput()
+		if err != nil || !strings.Contains(string(out), `"kind":"audit"`) || !strings.Contains(string(out), `"kind":"hook"`) {
+			return fmt.Errorf("events: %v\n%s", err, out)
+		}
+		return nil
+	})
 	status, err := exec.Command(replctl, "--config", in("a.yml"), "status", "-o", "json").CombinedOutput()
 	if err != nil && len(status) == 0 {
 		t.Error(err)

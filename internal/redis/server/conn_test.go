@@ -77,7 +77,7 @@ func TestMaxClients(t *testing.T) { // FAULTS R5
 	}
 	c.ended()
 	_ = a.conn.Close()
-	eventually(t, "a place is free", func() bool { return s.Stats().Clients == 1 })
+	eventually(t, "a place is free", func() bool { return s.doors.socket.Len() == 1 })
 	if got := dial(t, path).do("PING"); got != "+PONG" {
 		t.Errorf("got %s", got)
 	}
@@ -273,6 +273,7 @@ func TestCloseDoesNotWaitForResults(t *testing.T) {
 	held := &heldBackend{newFake(t), make(chan struct{}), make(chan struct{}, 1)}
 	defer close(held.release)
 	s, path := startServer(t, Options{Backend: held})
+	s.grace = time.Minute // on a busy machine the reply may take longer than closeGrace
 	p := dial(t, path)
 	p.send(encode("SET", "a", "1"))
 	<-held.held

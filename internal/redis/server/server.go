@@ -33,6 +33,7 @@ type Server struct {
 	home    commands.Home
 	config  *params.Table
 	started time.Time
+	grace   time.Duration // of Close
 
 	// Owned by their own locks or atomics.
 	stats       info.Counters
@@ -83,7 +84,7 @@ func New(o Options) (*Server, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{opts: o, started: time.Now()}
+	s := &Server{opts: o, started: time.Now(), grace: closeGrace}
 	s.home.Table, s.home.MaxString = allCommands(), o.Limits.MaxBulk
 	s.watchKeys()
 	s.trackKeys()
@@ -304,7 +305,7 @@ func (s *Server) Close() error {
 		s.wg.Wait()
 		close(done)
 	}()
-	grace := time.NewTimer(closeGrace)
+	grace := time.NewTimer(s.grace)
 	defer grace.Stop()
 	select {
 	case <-done:
