@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"slices"
+	"sort"
 )
 
 // Opening is where an epoch begins in a history. One node alone writes in an epoch (R2), so logs with an equal opening go on alike until one of them leaves the epoch.
@@ -76,35 +77,37 @@ func (l *Log) Epochs() (Epochs, error) {
 func (l *Log) epochsUntil(known Epochs, end Position) (Epochs, error) {
 	at, list := known.End, slices.Clip(known.List)
 	for at.Epoch < end.Epoch {
-		after, err := l.lastOf(at, end)
+		next, err := l.nextOpening(at)
 		if err != nil {
 			return known, err
 		}
-		f, err := l.FrameAt(after.LSN + 1)
-		if err != nil {
-			return known, err
-		}
-		at = f.End()
-		list = append(list, Opening{After: after, First: at})
+		at, list = next.First, append(list, next)
 	}
 	return Epochs{End: end, List: list}.until(end), nil
 }
 
-// lastOf returns the end of the epoch of at, which is followed by another one before end: epochs only rise along the log.
-func (l *Log) lastOf(at, end Position) (Position, error) {
-	for low, high := at.LSN, end.LSN; low < high; {
-		mid := high - (high-low)/2
-		p, err := l.PositionAt(mid)
-		switch {
-		case err != nil:
-			return at, err
-		case p.Epoch > at.Epoch:
-			high = p.LSN - 1
-		default:
-			at, low = p, mid
-		}
+// nextOpening finds the epoch that follows that of at. The durable log must have one.
+func (l *Log) nextOpening(at Position) (next Opening, err error) {
+	err = l.scan(l.lastKnownOf(at).LSN, func(w *walker, st step) bool {
+		next = Opening{After: w.pos, First: st.head.End()}
+		return st.found == foundFrame && st.head.Epoch > at.Epoch
+	})
+	return next, err
+}
+
+// lastKnownOf returns the last position in the epoch of at that is known without reading: epochs only rise along the log. The next epoch begins in the segment that goes on from there.
+func (l *Log) lastKnownOf(at Position) Position {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n := sort.Search(len(l.mu.segs), func(i int) bool { return l.mu.segs[i].prev.Epoch > at.Epoch })
+	if n == 0 {
+		return at // trimmed meanwhile
 	}
-	return at, nil
+	known := l.mu.segs[n-1].lastPlace(func(p Position) bool { return p.Epoch <= at.Epoch }).prev
+	if known.LSN < at.LSN {
+		return at
+	}
+	return known
 }
 
 // keepEpochs notes the history of epochs up to the log's next start: what the log forgets, the note keeps. Without it nothing is lost but proofs, and where there is none, a log that gives way to a

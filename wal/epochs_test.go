@@ -2,9 +2,11 @@ package wal
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
 // appendEpochs appends n frames in each epoch and returns where they begin.
@@ -135,5 +137,38 @@ func TestEpochsFormat(t *testing.T) {
 	var got Epochs
 	if err := decodeNote([]byte(golden), &got); err != nil || got.End != want.End || !slices.Equal(got.List, want.List) {
 		t.Fatalf("%+v, %v", got, err)
+	}
+}
+
+// Finding the epochs after a restart reads the log at most once, and a little more for each epoch. One begins with a segment, many last for a frame, one is longer than a segment.
+func TestEpochsAreFoundInOneReading(t *testing.T) {
+	var reads atomic.Int64
+	o := testOptions(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileReadAt {
+			reads.Add(1)
+		}
+		return nil
+	})))
+	o.SegmentBytes = 4 * indexEvery
+	l, _ := testOpen(t, o)
+	var want []Opening
+	begin := func(frames int) { want = append(want, appendEpochs(t, l, frames, l.End().Epoch+1)...) }
+	for _, frames := range []int{1, 300, 1, 1, 1500, 20, 250, 260, 7} {
+		begin(frames)
+	}
+	for segments := len(l.mu.segs); len(l.mu.segs) == segments; {
+		begin(1)
+	}
+	begin(600)
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	l, _ = testOpen(t, o)
+	reads.Store(0)
+	if got := epochsOf(t, l); !slices.Equal(got.List, want) {
+		t.Fatalf("%+v, want %+v", got.List, want)
+	}
+	if most := int64(len(l.mu.segs))*o.SegmentBytes/readAhead + 2*int64(len(want)); reads.Load() > most {
+		t.Errorf("%d reads for %d epochs in %d segments, want at most %d", reads.Load(), len(want), len(l.mu.segs), most)
 	}
 }

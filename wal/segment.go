@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 	"time"
@@ -130,16 +131,15 @@ func (s *segment) learn(passed []indexEntry) {
 
 // seek returns the last index entry whose frame begins at or before the record after lsn.
 func (s *segment) seek(lsn LSN) indexEntry {
-	e := indexEntry{prev: s.prev, off: segmentHeader}
-	lo, hi := 0, len(s.index)
-	for lo < hi {
-		if mid := (lo + hi) / 2; s.index[mid].prev.LSN <= lsn {
-			e, lo = s.index[mid], mid+1
-		} else {
-			hi = mid
-		}
+	return s.lastPlace(func(p Position) bool { return p.LSN <= lsn })
+}
+
+// lastPlace returns the last index entry that is early enough, else the segment's beginning.
+func (s *segment) lastPlace(early func(Position) bool) indexEntry {
+	if n := sort.Search(len(s.index), func(i int) bool { return !early(s.index[i].prev) }); n > 0 {
+		return s.index[n-1]
 	}
-	return e
+	return indexEntry{prev: s.prev, off: segmentHeader}
 }
 
 // cut forgets everything behind to, which ends at offset end.
