@@ -202,9 +202,9 @@ func TestFeedOverFailovers(t *testing.T) {
 	}
 	enough()
 	writers.Wait()
-	time.Sleep(10 * time.Millisecond) // what was set for a moment is over
 
 	last := active.Redis()
+	cluster.Until(t, time.Minute, func() error { return momentsOver(ctx, last) })
 	cluster.Until(t, time.Minute, func() error { return last.Incr(ctx, "n").Err() })
 	n, err := last.Get(ctx, "n").Int64()
 	if err != nil {
@@ -233,6 +233,19 @@ func TestFeedOverFailovers(t *testing.T) {
 		}
 		return all
 	}())
+}
+
+// momentsOver fails while a key holds what was set for a moment.
+func momentsOver(ctx context.Context, c *redis.Client) error {
+	keys, err := c.Keys(ctx, "s*").Result()
+	if err != nil || len(keys) == 0 {
+		return err
+	}
+	values, err := c.MGet(ctx, keys...).Result()
+	if slices.Contains(values, any(soonGone)) {
+		return errors.New("a key that was set for a moment is still there")
+	}
+	return err
 }
 
 // compare looks whether the keys hold what a reader has made of the changes.
