@@ -88,17 +88,22 @@ func (l *Log) epochsUntil(known Epochs, end Position) (Epochs, error) {
 
 // nextOpening finds the epoch that follows that of at. The durable log must have one.
 func (l *Log) nextOpening(at Position) (next Opening, err error) {
-	err = l.scan(l.lastKnownOf(at).LSN, func(w *walker, st step) bool {
+	l.mu.Lock()
+	next, ok := l.mu.tail.opening(at)
+	from := l.lastKnownOf(at)
+	l.mu.Unlock()
+	if ok {
+		return next, nil
+	}
+	err = l.scan(from.LSN, func(w *walker, st step) bool {
 		next = Opening{After: w.pos, First: st.head.End()}
 		return st.found == foundFrame && st.head.Epoch > at.Epoch
 	})
 	return next, err
 }
 
-// lastKnownOf returns the last position in the epoch of at that is known without reading: epochs only rise along the log. The next epoch begins in the segment that goes on from there.
+// lastKnownOf returns the last position in the epoch of at that is known without reading: epochs only rise along the log. The next epoch begins in the segment that goes on from there. Log.mu is held.
 func (l *Log) lastKnownOf(at Position) Position {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	n := sort.Search(len(l.mu.segs), func(i int) bool { return l.mu.segs[i].prev.Epoch > at.Epoch })
 	if n == 0 {
 		return at // trimmed meanwhile

@@ -140,7 +140,7 @@ func TestEpochsFormat(t *testing.T) {
 	}
 }
 
-// Finding the epochs after a restart reads the log at most once, and a little more for each epoch. One begins with a segment, many last for a frame, one is longer than a segment.
+// Finding the epochs reads no file while their frames are in memory. After a restart it reads the log at most once, and a little more for each epoch. One begins with a segment, many last for a frame, one is longer than a segment.
 func TestEpochsAreFoundInOneReading(t *testing.T) {
 	var reads atomic.Int64
 	o := testOptions(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -160,6 +160,10 @@ func TestEpochsAreFoundInOneReading(t *testing.T) {
 		begin(1)
 	}
 	begin(600)
+	reads.Store(0)
+	if got := epochsOf(t, l); !slices.Equal(got.List, want) || reads.Load() != 0 {
+		t.Fatalf("from memory with %d reads %+v, want none and %+v", reads.Load(), got.List, want)
+	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -52,6 +52,19 @@ func (t *memoryTail) holding(lsn LSN) *Frame {
 	return live[sort.Search(len(live), func(i int) bool { return live[i].Last() >= lsn })]
 }
 
+// opening returns where the epoch begins that follows that of at, if the frames in memory tell.
+func (t *memoryTail) opening(at Position) (Opening, bool) {
+	live := t.frames[t.head:]
+	i := sort.Search(len(live), func(i int) bool { return live[i].Epoch > at.Epoch })
+	if i > 0 {
+		at = live[i-1].End()
+	}
+	if i == len(live) || live[i].First != at.LSN+1 {
+		return Opening{}, false
+	}
+	return Opening{After: at, First: live[i].End()}, true
+}
+
 // cut forgets all frames behind lsn.
 func (t *memoryTail) cut(lsn LSN) {
 	n := len(t.frames)
