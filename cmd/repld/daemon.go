@@ -168,6 +168,9 @@ func (d *daemon) wait(ctx context.Context, reread <-chan struct{}, ended <-chan 
 	for stopping := ctx.Done(); ; {
 		select {
 		case err := <-ended:
+			if stopping != nil && ctx.Err() != nil { // the node was faster than this loop
+				d.notify.send("STOPPING=1")
+			}
 			return err
 		case <-stopping:
 			stopping, deadline = nil, time.After(d.config.Stop.Timeout)
