@@ -179,7 +179,13 @@ func TestDivergedSuffix(t *testing.T) {
 		}
 		exportSuffix(t, a, saved[0].Name)
 	}
-	b.Verify()
+	cluster.Until(t, time.Minute, func() error { // the mark is a write, and a slow disk outlasts the commit timeout
+		v, err := adm.Verify(ctx, admin.VerifyRequest{WaitSeconds: 60}, nil)
+		if err == nil && !v.OK {
+			t.Fatalf("copies differ: %v %+v", v.Notes, v.Nodes)
+		}
+		return err
+	})
 }
 
 // exportSuffix lists and exports a saved suffix with the real replctl.

@@ -57,12 +57,12 @@ func TestInNamespace(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := h.Hold(); err != nil {
-				t.Fatal(err)
-			}
-			if !has(t, cidr) {
-				t.Fatal("the address is not there")
-			}
+			until(t, "the address is there", func() bool { // it lapses unless it is held again
+				if err := h.Hold(); err != nil {
+					t.Fatal(err)
+				}
+				return has(t, cidr)
+			})
 			ip := h.addr.IP
 			if v4 := ip.To4(); v4 != nil {
 				ip = v4

@@ -119,11 +119,14 @@ func (c *cluster) start(names ...string) {
 // stop ends a node, if it runs, and expects it to end well.
 func (c *cluster) stop(name string) {
 	c.t.Helper()
-	m := c.nodes[name]
-	if m == nil {
-		return
+	if m := c.forget(name); m != nil {
+		c.end(name, m)
 	}
-	delete(c.nodes, name)
+}
+
+// end stops a process of a node that was forgotten, and expects it to end well.
+func (c *cluster) end(name string, m *member) {
+	c.t.Helper()
 	m.cancel()
 	if err := <-m.ended; err != nil {
 		c.t.Errorf("stop %s: %v", name, err)

@@ -43,12 +43,7 @@ func testClonedStandby(t *testing.T) {
 	c.disks["a"] = copied
 	c.start("a")
 	out := c.forget("a")
-	defer func() {
-		out.cancel()
-		if err := <-out.ended; err != nil {
-			t.Error(err)
-		}
-	}()
+	defer func() { c.end("a", out) }()
 
 	b := c.nodes["b"]
 	b.says("two processes are node a")
@@ -71,10 +66,7 @@ func testClonedStandby(t *testing.T) {
 	})
 	b.mustSet("two")
 
-	here.cancel()
-	if err := <-here.ended; err != nil {
-		t.Error(err)
-	}
+	c.end("a", here)
 	if err := b.set("three", "three"); err == nil {
 		t.Error("R1: a write was acknowledged with the disk of the twin")
 	}
@@ -106,12 +98,7 @@ func testCloneThatWasFirst(t *testing.T) {
 	c.settled("b")
 	b.mustSet("acked by the clone")
 	clone := c.forget("a")
-	defer func() {
-		clone.cancel()
-		if err := <-clone.ended; err != nil {
-			t.Error(err)
-		}
-	}()
+	defer c.end("a", clone)
 
 	c.disks["a"], elsewhere = original, false
 	c.start("a")

@@ -79,7 +79,7 @@ type repeater struct {
 }
 
 func (r *repeater) run(t *testing.T) {
-	rdb := redis.NewClient(&redis.Options{Addr: r.node.TCP, Dialer: r.dial})
+	rdb := redis.NewClient(&redis.Options{Addr: r.node.TCP, Dialer: r.dial, ReadTimeout: time.Minute}) // an INCR that it gave up would land among later ones
 	defer rdb.Close()
 	for r.ctx.Err() == nil {
 		p := rdb.Pipeline()

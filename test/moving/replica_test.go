@@ -256,6 +256,14 @@ func TestFileBySync(t *testing.T) {
 			}
 			break
 		}
+		cluster.Until(t, time.Minute, func() error { // redis-cli's link may still have its place
+			if first, _ := r.Peek(1); string(first) != "-" {
+				return nil
+			}
+			line, _ := r.ReadString('\n')
+			fmt.Fprint(conn, "SYNC\r\n")
+			return fmt.Errorf("link %d: %q", link, line)
+		})
 		_, _ = r.ReadString('$')
 		if _, err := io.ReadFull(r, got); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("%.30q, %v; want %.30q", got, err, want)

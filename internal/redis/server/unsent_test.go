@@ -88,7 +88,7 @@ func TestUnreadRepliesEndAtTheLimit(t *testing.T) {
 	n := uint64(0)
 	for name, dial := range kinds {
 		p := dial()
-		p.args("SET", "k", strings.Repeat("v", 64<<10))
+		p.send(encode("SET", "k", strings.Repeat("v", 64<<10)))
 		request := strings.Repeat(encode("GET", "k"), 1000)
 		for err := error(nil); err == nil; {
 			if _, err = io.WriteString(p.conn, request); errors.Is(err, os.ErrDeadlineExceeded) {
