@@ -143,10 +143,12 @@ func (c *Config) unwise(p *problems, key, format string, args ...any) {
 	}
 }
 
-// missing reports a required setting unless its value was reported as wrong already.
+// missing reports a required setting that is left out, or empty, as a template leaves it whose variable is not set.
 func (c *Config) missing(p *problems, key string) {
 	if c.sources[key].kind == "default" {
 		c.wrong(p, key, "has to be set")
+	} else {
+		c.wrong(p, key, "is empty, and has to be set")
 	}
 }
 

@@ -342,6 +342,20 @@ func TestSavedSecrets(t *testing.T) {
 	}
 }
 
+// A required setting that is there but empty is refused with its place.
+func TestEmptyRequiredSettings(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "f.yml")
+	if err := os.WriteFile(path, []byte("cluster: ''\nnode: |\ndata: \"\"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err := config.Load(config.LoadOptions{File: path})
+	for _, want := range []string{"f.yml:1: cluster: is empty", "f.yml:2: node: is empty", "f.yml:3: data: is empty"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}
+
 // FuzzLoad: no file makes Load panic, and what it accepts is complete.
 func FuzzLoad(f *testing.F) {
 	f.Add("cluster: shop\nnode: a\ndata: /d\n")
