@@ -111,6 +111,11 @@ func TestSeedResumes(t *testing.T) {
 	if first := <-halfway; first.Total != files*size {
 		t.Fatalf("first transfer: %+v", first)
 	}
+	eventually(t, "two files that are kept", func() bool { // a file that still waits for its sync at the cut is asked for again
+		names, err := b.fs.List(b.receiver.o.IncomingDir)
+		must(t, err)
+		return len(slices.DeleteFunc(names, func(n string) bool { return strings.HasSuffix(n, ".part") })) == 2
+	})
 	net.kill("a")
 	goOn()
 	if !b.votes() {
