@@ -100,6 +100,9 @@ func TestSeedResumes(t *testing.T) {
 			halfway <- first
 			<-killed
 		case s.Total < first.Total && len(resumed) == 0:
+			if !b.votes() {
+				t.Error("half a transfer has replaced nothing and cost the vote: if a does not come back, nobody can be promoted (R5, R11)")
+			}
 			resumed <- *s
 		}
 		return nil
@@ -118,9 +121,6 @@ func TestSeedResumes(t *testing.T) {
 	})
 	net.kill("a")
 	goOn()
-	if !b.votes() {
-		t.Fatal("half a transfer has replaced nothing and cost the vote: if a does not come back, nobody can be promoted (R5, R11)")
-	}
 	eventually(t, "the second transfer", func() bool { return len(resumed) > 0 })
 	if second := <-resumed; second.ID != first.ID || second.Total > (files-2)*size {
 		t.Fatalf("first %+v, second %+v", first, second)

@@ -229,6 +229,7 @@ func TestRegressDoesNotCount(t *testing.T) {
 	has := b.log.End().LSN
 	b.keepFollowing("a", nil)
 	b.waitDurable(100)
+	eventually(t, "b's vote", b.votes) // given a moment after the records are durable; a.acks may still be of the first stream
 	eventually(t, "b to count again", func() bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()

@@ -223,7 +223,7 @@ func TestRingCrash(t *testing.T) {
 	var clones []*crashmem.FS
 	on := false
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if on && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && (strings.HasPrefix(op.Path, "ring") || op.Path == "") {
+		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite && (strings.HasPrefix(op.Path, "ring") || op.Path == "") && on { // last: the goroutines of the state come by here, too
 			clones = append(clones, mem.CrashClone(vfs.CrashCloneCfg{}))
 		}
 		return nil
