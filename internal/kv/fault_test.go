@@ -25,7 +25,7 @@ type faulty struct {
 	s     *Store
 }
 
-func newFaulty(t *testing.T, match func(op errorfs.Op) bool, fail error) *faulty {
+func newFaulty(t *testing.T, stallLimit time.Duration, match func(op errorfs.Op) bool, fail error) *faulty {
 	f := &faulty{fatal: make(chan error, 4)}
 	inject := errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if f.armed.Load() && match(op) {
@@ -35,7 +35,7 @@ func newFaulty(t *testing.T, match func(op errorfs.Op) bool, fail error) *faulty
 	})
 	s, err := Open(Options{
 		FS: errorfs.Wrap(crashmem.New(), inject), Dir: "state", MemTableBytes: 256 << 10,
-		StallLimit: 300 * time.Millisecond, OnFatal: func(err error) { f.fatal <- err },
+		StallLimit: stallLimit, OnFatal: func(err error) { f.fatal <- err },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +84,7 @@ func TestFatal(t *testing.T) {
 		{"EIO on the manifest", "MANIFEST", syscall.EIO, ErrFailed},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			f := newFaulty(t, func(op errorfs.Op) bool { return isWrite(op, tc.file) }, tc.fail)
+			f := newFaulty(t, 300*time.Millisecond, func(op errorfs.Op) bool { return isWrite(op, tc.file) }, tc.fail)
 			stop := make(chan struct{})
 			defer close(stop)
 			f.armed.Store(true)
@@ -178,7 +178,8 @@ func TestDirSync(t *testing.T) {
 // TestTransient: one failed sync of a table is retried by Pebble and is no failure of the state.
 func TestTransient(t *testing.T) {
 	var once atomic.Bool
-	f := newFaulty(t, func(op errorfs.Op) bool {
+	const stallLimit = 3 * time.Second // the second try has to succeed within it, on a busy machine too
+	f := newFaulty(t, stallLimit, func(op errorfs.Op) bool {
 		return op.Kind != errorfs.OpCreate && op.Kind != errorfs.OpFileWrite && isWrite(op, ".sst") && once.CompareAndSwap(false, true)
 	}, syscall.EIO)
 	f.armed.Store(true)

@@ -17,10 +17,10 @@ import (
 	"repld/test/cluster"
 )
 
-// TestRepeatedPipelines: go-redis with its defaults sends a whole pipeline again when its first reply is a refusal. Each node has a client that sends GET and INCR, and whose INCR
+// TestRepeatedPipelines: go-redis by default sends a whole pipeline again when its first reply is a refusal. Each node has a client that sends GET and INCR, and whose INCR
 // arrives at the worst moment. Over switchovers and a kill no increment is lost, and none is done twice unless its answer was lost (R1, R13, R17).
 //
-// Faults: R8 (the rest of a refused pipeline arrives when the node has become active); P1 (SIGKILL of the active under go-redis with its defaults)
+// Faults: R8 (the rest of a refused pipeline arrives when the node has become active); P1 (SIGKILL of the active under go-redis with its default retries)
 func TestRepeatedPipelines(t *testing.T) {
 	c := group(t, cluster.Spec{})
 	a, b, x := c.Node("a"), c.Node("b"), c.Node("c")
