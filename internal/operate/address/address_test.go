@@ -3,10 +3,13 @@ package address
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -115,5 +118,32 @@ func TestStrangersAndSilence(t *testing.T) {
 	defer cancel()
 	if err := NewClient(silent.Addr().String()).Take(ctx); err == nil {
 		t.Error("silence taken for an answer")
+	}
+}
+
+// A request whose time is over ends with that cause, whichever step it has reached, and the client can ask again.
+func TestRequestsThatRunOutOfTime(t *testing.T) {
+	silent, err := unixsocket.Listen(filepath.Join(t.TempDir(), "silent"), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer silent.Close()
+	reading.Go(func() {
+		for conn, err := silent.Accept(); err == nil; conn, err = silent.Accept() {
+			_, _ = io.Copy(io.Discard, conn)
+			_ = conn.Close()
+		}
+	})
+	c := NewClient(silent.Addr().String())
+	defer c.Close()
+	for patience := time.Duration(0); patience < time.Millisecond; patience += 2 * time.Microsecond {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		err := c.Take(ctx)
+		cancel()
+		if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("after %v: %v", patience, err)
+		}
 	}
 }

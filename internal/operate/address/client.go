@@ -8,7 +8,6 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"time"
 )
 
 // The requests are lines, and so are the answers: ok, or error and why.
@@ -74,10 +73,10 @@ func (c *Client) ask(ctx context.Context, word string) (err error) {
 		}
 		c.mu.conn, c.mu.in = conn, bufio.NewReaderSize(conn, maxLine)
 	}
-	deadline, _ := ctx.Deadline() // the zero time is none
-	stop := context.AfterFunc(ctx, func() { _ = c.mu.conn.SetDeadline(time.Unix(1, 0)) })
+	conn := c.mu.conn // what ends the wait runs without the lock, perhaps after hangUp
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer func() {
-		if !stop() && err == nil {
+		if !stop() {
 			err = context.Cause(ctx)
 		}
 		if err != nil && !errors.Is(err, ErrRefused) {
@@ -85,10 +84,7 @@ func (c *Client) ask(ctx context.Context, word string) (err error) {
 			err = fmt.Errorf("ask repld-address: %w", err)
 		}
 	}()
-	if err := c.mu.conn.SetDeadline(deadline); err != nil {
-		return err
-	}
-	if _, err := fmt.Fprintln(c.mu.conn, word); err != nil {
+	if _, err := fmt.Fprintln(conn, word); err != nil {
 		return err
 	}
 	line, err := c.mu.in.ReadSlice('\n')
