@@ -45,7 +45,7 @@ func newDisk(dir, name string, size int64) (*disk, error) {
 // heldAtMost is how long a mount namespace is waited for.
 const heldAtMost = 3 * time.Minute
 
-// attach mounts, and holds that it is a new mount: an old one that some mount namespace keeps alive is still shut down. Any namespace that is made while the disk is mounted does, until it ends.
+// attach mounts, and holds that it is a new mount: an old one that some mount namespace keeps alive is still shut down or read-only. Any namespace that is made while the disk is mounted does, until it ends.
 func (d *disk) attach() error {
 	probe := filepath.Join(d.mount, ".writable")
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) { // nobody tells when a namespace ends
@@ -56,7 +56,10 @@ func (d *disk) attach() error {
 		if err == nil {
 			return os.Remove(probe)
 		}
-		if !errors.Is(err, syscall.EIO) || time.Since(began) > heldAtMost {
+		if old := errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS); !old {
+			return err
+		}
+		if time.Since(began) > heldAtMost {
 			return fmt.Errorf("%s cannot be mounted anew, because another mount namespace (of ip netns exec, a container) holds it: %w", d.mount, err)
 		}
 		if err := d.detach(); err != nil {
@@ -95,6 +98,9 @@ func (d *disk) cut() error {
 	}
 	return nil
 }
+
+// abort makes the file system read-only, as the kernel does after an error of the device.
+func (d *disk) abort() error { return tool("mount", "-o", "remount,abort", d.mount) }
 
 // remove unmounts for good.
 func (d *disk) remove() error { return errors.Join(d.detach(), os.Remove(d.image)) }

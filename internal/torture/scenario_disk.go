@@ -297,12 +297,12 @@ func (p *play) silentFor(n *node) error {
 	return nil
 }
 
-// abort makes the file system of the active read-only, as the kernel does after an error of the device.
+// abort makes the file system of the active read-only.
 func (p *play) abort(n *node, d *disk) error {
 	if err := p.lead(n); err != nil {
 		return err
 	}
-	if err := tool("mount", "-o", "remount,abort", d.mount); err != nil {
+	if err := d.abort(); err != nil {
 		return err
 	}
 	if err := p.silent(); err != nil {
