@@ -71,7 +71,7 @@ func (r *reader) fromFile(n uint64) []byte {
 				return nil
 			}
 		}
-		more := s.buf[s.at:min(uint64(s.end), uint64(s.at)+n-uint64(len(b)))]
+		more := s.buf[s.at:][:min(uint64(s.end-s.at), n-uint64(len(b)))]
 		b = append(b, more...)
 		s.at += len(more)
 	}
