@@ -127,10 +127,16 @@ lint: ## gofmt, go vet, staticcheck, go mod verify
 	go tool staticcheck ./... && cd tools/bench && $$(cd ../.. && go tool -n staticcheck) ./...
 	go mod verify
 
-fuzz: FUZZBUILD ?= -fuzz=Fuzz # guided by coverage, for which everything is compiled anew
-fuzz: ## every fuzz target for FUZZTIME (30s)
-	@set -e; mkdir -p bin; for dir in $$(git ls-files '*_test.go' | xargs grep -l '^func Fuzz' | xargs -n 1 dirname | sort -u); do \
-	  go test -c $(FUZZBUILD) -o bin/fuzz.test ./$$dir; \
+FUZZED = $(shell git ls-files '*_test.go' | xargs grep -l '^func Fuzz' | xargs -n 1 dirname | sort -u)
+
+.PHONY: fuzz-seeded
+fuzz-seeded: ## every fuzz target with VARIANTS (300) damaged copies of each example, the same ones for the same REPLD_SEED (1)
+	@! git grep -nw 'f\.Add' -- '*_test.go' || { echo 'give examples by chance.Add, or they get no variants'; exit 1; }
+	REPLD_SEED=$(or $(REPLD_SEED),1) REPLD_VARIANTS=$(or $(VARIANTS),300) go test -run '^Fuzz' $(FUZZED:%=./%)
+
+fuzz: ## every fuzz target for FUZZTIME (30s), guided by coverage: new inputs each time
+	@set -e; mkdir -p bin; for dir in $(FUZZED); do \
+	  go test -c -fuzz=Fuzz -o bin/fuzz.test ./$$dir; \
 	  for f in $$(grep -ho '^func Fuzz[A-Za-z0-9_]*' $$dir/*_test.go | sed 's/func //'); do \
 	    echo "== $$dir $$f"; (cd $$dir && $(CURDIR)/bin/fuzz.test -test.run '^$$' -test.fuzz "^$$f\$$" -test.fuzztime $(FUZZTIME) -test.fuzzcachedir $(CURDIR)/bin/fuzzcache); \
 	  done; \

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/test/chance"
 	"repld/wal"
 )
 
@@ -245,8 +246,8 @@ func FuzzDecodeMembers(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(b[:1000])
-	f.Add(encodeBox(membersMagic, 1, []byte(`{"epoch":1,"future":1}`)))
+	chance.Add(f, b[:1000])
+	chance.Add(f, encodeBox(membersMagic, 1, []byte(`{"epoch":1,"future":1}`)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeMembers(b)
 		if err != nil {

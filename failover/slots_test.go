@@ -13,6 +13,7 @@ import (
 
 	"repld/internal/base/durable"
 	"repld/internal/torture/faultfs"
+	"repld/test/chance"
 	"repld/test/crashmem"
 	"repld/wal"
 )
@@ -215,9 +216,9 @@ func FuzzDecodeState(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add(b)
+		chance.Add(f, b)
 	}
-	f.Add(encodeBox(slotMagic, 1, []byte(`{"generation":1,"voter":false,"future":1}`)))
+	chance.Add(f, encodeBox(slotMagic, 1, []byte(`{"generation":1,"voter":false,"future":1}`)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := decodeState(b)
 		if err != nil {
@@ -235,7 +236,7 @@ func FuzzDecodeState(f *testing.F) {
 }
 
 func FuzzDecodeRecord(f *testing.F) {
-	f.Add(encodeBox(tokenMagic, 1, []byte(`{"epoch":1,"holder":"a","sync":{"version":1,"members":["b"],"k":1},"reason":"","time":"0001-01-01T00:00:00Z","rev":1}`)))
+	chance.Add(f, encodeBox(tokenMagic, 1, []byte(`{"epoch":1,"holder":"a","sync":{"version":1,"members":["b"],"k":1},"reason":"","time":"0001-01-01T00:00:00Z","rev":1}`)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		rec, err := decodeRecord(b)
 		if err == nil && (rec.Rev == 0 || rec.Epoch == 0 || rec.Holder == "") {

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"repld/test/chance"
 )
 
 // memConn writes to a buffer and reads from one.
@@ -142,8 +144,8 @@ func FuzzSealedConn(f *testing.F) {
 	m := &memConn{}
 	c := newSealedConn(m)
 	_, _ = c.Write([]byte("hello"))
-	f.Add(m.out.Bytes())
-	f.Add([]byte{0xff, 0xff, 0xff, 0xff})
+	chance.Add(f, m.out.Bytes())
+	chance.Add(f, []byte{0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s := newSealedConn(&memConn{in: bytes.NewReader(b)})
 		_, _ = io.Copy(io.Discard, s)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/test/chance"
 	"repld/wal"
 )
 
@@ -149,7 +150,7 @@ func TestThrottle(t *testing.T) {
 // FuzzMessages feeds bytes to the reader and to every decoder of what it yields.
 func FuzzMessages(f *testing.F) {
 	seed := func(t msgType, b []byte) {
-		f.Add(append(binary.LittleEndian.AppendUint32([]byte{byte(t)}, uint32(len(b))), b...))
+		chance.Add(f, append(binary.LittleEndian.AppendUint32([]byte{byte(t)}, uint32(len(b))), b...))
 	}
 	for t, v := range map[msgType]any{
 		msgHello: hello{Group: "g", Node: "n", Purpose: Follow}, msgWelcome: welcome{Node: "a"}, msgReject: reject{Code: CodeStale},
@@ -214,8 +215,8 @@ func decodeAny(t msgType, p []byte) {
 func FuzzPreface(f *testing.F) {
 	var b bytes.Buffer
 	_ = writePreface(&b, preface{Version: 1, MinVersion: 1, Cluster: "c", Node: "a", To: "b", Incarnation: "00112233445566778899aabbccddeeff"})
-	f.Add(b.Bytes())
-	f.Add([]byte(prefaceMagic + "\x02\x00{}"))
+	chance.Add(f, b.Bytes())
+	chance.Add(f, []byte(prefaceMagic+"\x02\x00{}"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, err := readPreface(bytes.NewReader(b))
 		if err != nil {
@@ -232,7 +233,7 @@ func FuzzPreface(f *testing.F) {
 }
 
 func FuzzStreamPreface(f *testing.F) {
-	f.Add([]byte("S\x03log\x07default"))
+	chance.Add(f, []byte("S\x03log\x07default"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		kind, group, err := readStreamPreface(bytes.NewReader(b))
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"repld/test/chance"
 	"repld/wal"
 )
 
@@ -126,10 +127,10 @@ func FuzzDecodeManifest(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(b, false)
+	chance.Add(f, b, false)
 	inner, _ := json.Marshal(sample())
-	f.Add(inner, true)
-	f.Add([]byte(`{"files":[{"name":"../x"}]}`), true)
+	chance.Add(f, inner, true)
+	chance.Add(f, []byte(`{"files":[{"name":"../x"}]}`), true)
 	f.Fuzz(func(t *testing.T, b []byte, sealed bool) {
 		if sealed && json.Valid(b) {
 			b = seal(string(b))

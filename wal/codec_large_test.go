@@ -8,6 +8,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"repld/internal/base/bulk"
+	"repld/test/chance"
 )
 
 // mixed is text that shrinks, noise that does not, and long repetitions, in turn.
@@ -61,7 +62,7 @@ func TestLargePayloadIsOfTheSameFormat(t *testing.T) {
 // FuzzDecodeOperations holds that both decoders take the same, and give the same.
 func FuzzDecodeOperations(f *testing.F) {
 	for seed := range uint64(8) {
-		f.Add(s2.Encode(nil, mixed(seed, 3000)))
+		chance.Add(f, s2.Encode(nil, mixed(seed, 3000)))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n, err := s2.DecodedLen(b)

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"testing"
 	"time"
+
+	"repld/test/chance"
 )
 
 func fuzzFrames(f *testing.F) [][]byte {
@@ -23,7 +25,7 @@ func fuzzFrames(f *testing.F) [][]byte {
 // FuzzDecodeFrame: what decodes is whole, within the limit, and decodes to itself.
 func FuzzDecodeFrame(f *testing.F) {
 	for _, b := range fuzzFrames(f) {
-		f.Add(b)
+		chance.Add(f, b)
 	}
 	const limit = 1 << 20
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -44,9 +46,9 @@ func FuzzDecodeFrame(f *testing.F) {
 // FuzzReadFrame: a stream is read as DecodeFrame decodes its first frame, and nothing behind it is touched.
 func FuzzReadFrame(f *testing.F) {
 	for _, b := range fuzzFrames(f) {
-		f.Add(b)
-		f.Add(append(bytes.Clone(b), b...))
-		f.Add(b[:len(b)-1])
+		chance.Add(f, b)
+		chance.Add(f, append(bytes.Clone(b), b...))
+		chance.Add(f, b[:len(b)-1])
 	}
 	const limit = 1 << 20
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -65,8 +67,8 @@ func FuzzReadFrame(f *testing.F) {
 
 // FuzzSegmentHead: what decodes encodes to the same bytes.
 func FuzzSegmentHead(f *testing.F) {
-	f.Add(segmentHead{Identity: Identity{Cluster: "c", Group: "g"}, Seq: 1, Created: time.Unix(0, 1)}.encode())
-	f.Add(make([]byte, segmentHeader))
+	chance.Add(f, segmentHead{Identity: Identity{Cluster: "c", Group: "g"}, Seq: 1, Created: time.Unix(0, 1)}.encode())
+	chance.Add(f, make([]byte, segmentHeader))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		h, err := decodeSegmentHead(b)
 		if err != nil {
@@ -85,7 +87,7 @@ func FuzzDiverged(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(b)
+	chance.Add(f, b)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d, err := decodeDiverged(b)
 		if err == nil && (d.Records == 0 || d.From.LSN >= d.To.LSN || d.Bytes <= 0) {
@@ -96,7 +98,7 @@ func FuzzDiverged(f *testing.F) {
 
 // FuzzNote: the small files beside the segments.
 func FuzzNote(f *testing.F) {
-	f.Add([]byte("repld-wal-note 1 0000000000000000\n{}\n"))
+	chance.Add(f, []byte("repld-wal-note 1 0000000000000000\n{}\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var n intentNote
 		_ = decodeNote(b, &n) // must not panic
@@ -106,10 +108,10 @@ func FuzzNote(f *testing.F) {
 // FuzzWalk: a walk over any bytes ends, and the search behind its end ends too.
 func FuzzWalk(f *testing.F) {
 	for _, b := range fuzzFrames(f) {
-		f.Add(append(bytes.Clone(b), make([]byte, 200)...))
+		chance.Add(f, append(bytes.Clone(b), make([]byte, 200)...))
 	}
 	j := joinMark{size: 64, begin: 1, next: 4}
-	f.Add(append(j.append(nil), fuzzFrames(f)[0]...))
+	chance.Add(f, append(j.append(nil), fuzzFrames(f)[0]...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		w := newWalker(bytes.NewReader(b), int64(len(b)), 0, Position{Epoch: 1, LSN: 3, Hash: 4}, 1<<20)
 		for {

@@ -15,6 +15,7 @@ import (
 	"repld/failover"
 	"repld/internal/base/durable"
 	"repld/internal/torture/faultfs"
+	"repld/test/chance"
 )
 
 // journalDisk is a disk with the journal's directory on it, durable.
@@ -279,8 +280,8 @@ func FuzzRecord(f *testing.F) {
 	st.ID = "0123456789abcdef"
 	first, at, _ := encodeRecord(chain{}, change{State: &st})
 	next, _, _ := encodeRecord(at, change{Values: map[string][]byte{"CurrentTerm": {1}}})
-	f.Add(first, uint64(0), uint64(0))
-	f.Add(next, at.seq, at.hash)
+	chance.Add(f, first, uint64(0), uint64(0))
+	chance.Add(f, next, at.seq, at.hash)
 	f.Fuzz(func(t *testing.T, b []byte, seq, hash uint64) {
 		n, after, c, err := decodeRecord(b, chain{seq, hash})
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"repld/internal/kv/layout"
+	"repld/test/chance"
 	"repld/wal"
 )
 
@@ -103,10 +104,10 @@ func TestWalkEffects(t *testing.T) {
 // applied can be read, whole and by key.
 func FuzzEffects(f *testing.F) {
 	for _, p := range badPayloads {
-		f.Add(p)
+		chance.Add(f, p)
 	}
-	f.Add(encode(set("\x01k", "\x01\x05v"), set("\x03\x00\x00\x00\x00\x00\x00\x00\x05k", ""), set("\x00n", "\x00\x00\x00\x00\x00\x00\x00\x01")))
-	f.Add(encode(rdel("\x01", "\x04"), del("\x01k"), del("\x03\x00\x00\x00\x00\x00\x00\x00\x05k")))
+	chance.Add(f, encode(set("\x01k", "\x01\x05v"), set("\x03\x00\x00\x00\x00\x00\x00\x00\x05k", ""), set("\x00n", "\x00\x00\x00\x00\x00\x00\x00\x01")))
+	chance.Add(f, encode(rdel("\x01", "\x04"), del("\x01k"), del("\x03\x00\x00\x00\x00\x00\x00\x00\x05k")))
 	s := openTest(f, Options{})
 	c := &chain{t: f}
 	f.Fuzz(func(t *testing.T, payload []byte) {
@@ -142,8 +143,8 @@ func FuzzEffects(f *testing.F) {
 }
 
 func FuzzMeta(f *testing.F) {
-	f.Add([]byte("\x01\x00v"))
-	f.Add([]byte("\x01\x80\x01"))
+	chance.Add(f, []byte("\x01\x00v"))
+	chance.Add(f, []byte("\x01\x80\x01"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := layout.DecodeMeta(b)
 		if err != nil {

@@ -175,7 +175,7 @@ func TestSnapshotRanges(t *testing.T) {
 }
 
 func FuzzCompareRanges(f *testing.F) {
-	f.Add([]byte("abc"), []byte("abd"), 0, 0)
+	chance.Add(f, []byte("abc"), []byte("abd"), 0, 0)
 	f.Fuzz(func(t *testing.T, a, b []byte, la, lb int) {
 		make := func(text []byte, level int) Ranges {
 			r := Ranges{Level: level & 63, List: []Range{{}}}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/test/chance"
 )
 
 // The identity file survives damage of one copy, and a directory of another node is refused (FAULTS D11, H3).
@@ -47,7 +49,7 @@ func FuzzIdentity(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(raw)
+	chance.Add(f, raw)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if id, err := decodeIdentity(b); err == nil {
 			id.Bytes() // panics if it was not validated

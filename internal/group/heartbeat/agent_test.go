@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/test/chance"
 )
 
 // site is one node of a test: an agent, and what it was told.
@@ -154,8 +155,8 @@ func TestAgent(t *testing.T) {
 
 // FuzzRead holds that nonsense from a peer ends the connection and allocates no more than came.
 func FuzzRead(f *testing.F) {
-	f.Add([]byte("\x02\x00\x00\x00{}"))
-	f.Add([]byte("\xff\xff\xff\xff{}"))
+	chance.Add(f, []byte("\x02\x00\x00\x00{}"))
+	chance.Add(f, []byte("\xff\xff\xff\xff{}"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if _, err := new(requests).read(&nonsense{b}); err == nil && len(b) < 6 {
 			t.Errorf("%q was read", b)

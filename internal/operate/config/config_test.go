@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"repld/internal/operate/config"
+	"repld/test/chance"
 )
 
 func write(t *testing.T, text string) string {
@@ -358,9 +359,9 @@ func TestEmptyRequiredSettings(t *testing.T) {
 
 // FuzzLoad: no file makes Load panic, and what it accepts is complete.
 func FuzzLoad(f *testing.F) {
-	f.Add("cluster: shop\nnode: a\ndata: /d\n")
-	f.Add("a: &x [*x]\npeers: [{name: [1]}]\nsync: {k: 99999999999999999999}")
-	f.Add("<<: {node: a}\n? [a]\n: b\n")
+	chance.Add(f, "cluster: shop\nnode: a\ndata: /d\n")
+	chance.Add(f, "a: &x [*x]\npeers: [{name: [1]}]\nsync: {k: 99999999999999999999}")
+	chance.Add(f, "<<: {node: a}\n? [a]\n: b\n")
 	path := filepath.Join(f.TempDir(), "f.yml")
 	f.Fuzz(func(t *testing.T, text string) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

@@ -16,6 +16,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.uber.org/goleak"
+
+	"repld/test/chance"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -293,7 +295,7 @@ func TestFollow(t *testing.T) {
 
 func FuzzLine(f *testing.F) {
 	line, _ := appendLine(nil, Event{Seq: 1, Kind: Role, Msg: "m"})
-	f.Add(line[:len(line)-1])
+	chance.Add(f, line[:len(line)-1])
 	f.Fuzz(func(t *testing.T, in []byte) {
 		e, ok := parseLine(in)
 		if !ok {

@@ -1,11 +1,15 @@
 package commands
 
-import "testing"
+import (
+	"testing"
+
+	"repld/test/chance"
+)
 
 // FuzzExtended: whatever is taken for a number can be written, and what was written is taken again.
 func FuzzExtended(f *testing.F) {
 	for _, s := range []string{"3.0e3", "0x1p-3", "-inf", "1e4932", ".5", "5.", "1e-4950", "-0", "123456789012345678901234567890"} {
-		f.Add([]byte(s))
+		chance.Add(f, []byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		x, ok := parseExtended(b)

@@ -3,6 +3,8 @@ package glob
 import (
 	"bytes"
 	"testing"
+
+	"repld/test/chance"
 )
 
 // referenceMatch is Redis' algorithm, recursion and all.
@@ -51,7 +53,7 @@ func referenceMatch(p, s []byte) bool {
 // FuzzGlob: the matcher without recursion equals the one with it.
 func FuzzGlob(f *testing.F) {
 	for _, s := range [][2]string{{"a*b?[c-e]*", "aXXbZdYY"}, {"*a*a*a", "aaaaaaaab"}, {"[^a]\\*", "b*"}, {"[a", "a"}, {"**", ""}, {"*[", "x["}, {"a\\", "a\\"}} {
-		f.Add([]byte(s[0]), []byte(s[1]))
+		chance.Add(f, []byte(s[0]), []byte(s[1]))
 	}
 	f.Fuzz(func(t *testing.T, pattern, s []byte) {
 		if len(pattern) > 24 || len(s) > 24 {

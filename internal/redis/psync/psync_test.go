@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/iotest"
 	"time"
+
+	"repld/test/chance"
 )
 
 func TestParse(t *testing.T) {
@@ -94,10 +96,10 @@ func TestSpoolWithoutRoom(t *testing.T) {
 
 // FuzzCommand: whatever a source sends is a command or an error, and its size is what was read.
 func FuzzCommand(f *testing.F) {
-	f.Add([]byte("*2\r\n$3\r\nDEL\r\n$1\r\na\r\n"))
-	f.Add([]byte("\n*1\r\n$4\r\nPING\r\n"))
-	f.Add([]byte("*1\r\n$999999999999\r\n"))
-	f.Add([]byte("*-1\r\n"))
+	chance.Add(f, []byte("*2\r\n$3\r\nDEL\r\n$1\r\na\r\n"))
+	chance.Add(f, []byte("\n*1\r\n$4\r\nPING\r\n"))
+	chance.Add(f, []byte("*1\r\n$999999999999\r\n"))
+	chance.Add(f, []byte("*-1\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c := &Conn{}
 		c.read(bytes.NewReader(b))

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"repld/internal/collection"
+	"repld/test/chance"
 )
 
 // file is one of a version, with the right checksum.
@@ -207,16 +208,29 @@ func TestFileDamaged(t *testing.T) {
 	}
 }
 
+// A length near 2^64 overflows when it is added to a position.
+func TestFileWithALengthBeyondItsEnd(t *testing.T) {
+	for _, length := range []uint64{100, 1 << 32, 1<<63 - 1, 1 << 63, 1<<64 - 9, 1<<64 - 1} {
+		f, err := Open(bytes.NewReader(file("REDIS0009", typeString, "s", 0x81, binary.BigEndian.AppendUint64(nil, length), "v")))
+		if err == nil {
+			err = f.Each(func(*Part) error { return nil })
+		}
+		if !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Errorf("length %d: %v, want that the file ends too soon", length, err)
+		}
+	}
+}
+
 // FuzzFile: whatever a file holds, it is read to its end or refused, and a length in it costs no memory by itself.
 func FuzzFile(f *testing.F) {
 	for _, c := range made {
-		f.Add(c.file)
+		chance.Add(f, c.file)
 	}
 	b, _ := large(5)
-	f.Add(b)
+	chance.Add(f, b)
 	for _, o := range objects {
 		b := Encode(o)
-		f.Add(file("REDIS0012", int(b[0]), "key", b[1:len(b)-footLen]))
+		chance.Add(f, file("REDIS0012", int(b[0]), "key", b[1:len(b)-footLen]))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := Open(bytes.NewReader(b))

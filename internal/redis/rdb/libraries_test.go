@@ -5,6 +5,8 @@ import (
 	"errors"
 	"reflect"
 	"testing"
+
+	"repld/test/chance"
 )
 
 func TestLibraries(t *testing.T) {
@@ -33,7 +35,7 @@ func TestLibraries(t *testing.T) {
 // FuzzDecodeLibraries: whatever a client restores, it is read within its own size, or refused.
 func FuzzDecodeLibraries(f *testing.F) {
 	b := EncodeLibraries([][]byte{[]byte("#!lua name=a\n")})
-	f.Add(b[:len(b)-footLen])
+	chance.Add(f, b[:len(b)-footLen])
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		b = binary.LittleEndian.AppendUint16(b, version)
 		_, _ = DecodeLibraries(binary.LittleEndian.AppendUint64(b, sum(b))) // it must come back

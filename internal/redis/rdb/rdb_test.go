@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"repld/internal/collection"
+	"repld/test/chance"
 )
 
 var objects = []*Object{
@@ -31,7 +32,7 @@ func TestEncode(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	for _, o := range objects {
 		b := Encode(o)
-		f.Add(b[:len(b)-footLen])
+		chance.Add(f, b[:len(b)-footLen])
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		b = binary.LittleEndian.AppendUint16(b, version)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"repld/internal/redis/acl"
+	"repld/test/chance"
 )
 
 var hashed = sha256.Sum256([]byte("r"))
@@ -201,8 +202,8 @@ func TestForwardObeysACL(t *testing.T) {
 }
 
 func FuzzParseACL(f *testing.F) {
-	f.Add(aclText)
-	f.Add("user a on >x %RW~a allkeys +@all -get")
+	chance.Add(f, aclText)
+	chance.Add(f, "user a on >x %RW~a allkeys +@all -get")
 	f.Fuzz(func(t *testing.T, text string) {
 		a, err := ParseACL(text)
 		if err != nil {
