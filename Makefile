@@ -134,11 +134,14 @@ fuzz-seeded: ## every fuzz target with VARIANTS (300) damaged copies of each exa
 	@! git grep -nw 'f\.Add' -- '*_test.go' || { echo 'give examples by chance.Add, or they get no variants'; exit 1; }
 	REPLD_SEED=$(or $(REPLD_SEED),1) REPLD_VARIANTS=$(or $(VARIANTS),300) go test -run '^Fuzz' $(FUZZED:%=./%)
 
+# Go reports an input that is under way when the time is over as a failure, with "context deadline exceeded". That is none.
 fuzz: ## every fuzz target for FUZZTIME (30s), guided by coverage: new inputs each time
 	@set -e; mkdir -p bin; for dir in $(FUZZED); do \
 	  go test -c -fuzz=Fuzz -o bin/fuzz.test ./$$dir; \
 	  for f in $$(grep -ho '^func Fuzz[A-Za-z0-9_]*' $$dir/*_test.go | sed 's/func //'); do \
-	    echo "== $$dir $$f"; (cd $$dir && $(CURDIR)/bin/fuzz.test -test.run '^$$' -test.fuzz "^$$f\$$" -test.fuzztime $(FUZZTIME) -test.fuzzcachedir $(CURDIR)/bin/fuzzcache); \
+	    echo "== $$dir $$f"; (cd $$dir && $(CURDIR)/bin/fuzz.test -test.run '^$$' -test.fuzz "^$$f\$$" -test.fuzztime $(FUZZTIME) -test.fuzzcachedir $(CURDIR)/bin/fuzzcache) >bin/fuzz.log 2>&1 || \
+	      grep -qx ' *context deadline exceeded' bin/fuzz.log || { cat bin/fuzz.log; exit 1; }; \
+	    grep execs: bin/fuzz.log | tail -1; \
 	  done; \
 	done
 
