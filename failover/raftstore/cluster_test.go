@@ -157,10 +157,10 @@ func (c *cluster) dial(from, to, kind string) (net.Conn, error) {
 	lost := func() bool { return c.frozen(from, to) }
 	a, b := net.Conn(&sieve{p, lost}), net.Conn(&sieve{q, lost})
 	c.mu.Lock()
-	v := c.up[to]
+	v, cut := c.up[to], c.cut[from] || c.cut[to] // meanwhile
 	c.conns[from], c.conns[to] = append(c.conns[from], a), append(c.conns[to], b)
 	c.mu.Unlock()
-	if v == nil {
+	if v == nil || cut {
 		return nil, errors.Join(errors.New("no session"), a.Close(), b.Close())
 	}
 	go v.Handle(from, kind, b)

@@ -4,7 +4,7 @@
 //
 //   - CompareAndSet is one on all voters: failover.Advance decides in the state machine, in the order of the log. It is done once even when the leader that was
 //     asked is lost and the next one is asked again.
-//   - Load is linearizable: the leader answers, after a majority confirmed in its own term that it leads.
+//   - Load is linearizable: the leader answers, after a majority of the voters accepted a request of its term that was sent after the Load began.
 //   - R10: after a failed write or sync of the journal nothing more is promised and the node is told to leave.
 //   - R11: a voter whose disk is new does not vote before a majority of the others has taken it in; with a majority of disks lost at once, nobody decides
 //     until a person has said so (docs/operating).

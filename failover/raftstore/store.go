@@ -231,7 +231,7 @@ func (s *Store) loadHere(ctx context.Context) (failover.Record, error) {
 	}); err != nil {
 		return failover.Record{}, fmt.Errorf("leader of term %d has committed nothing yet: %w", term, err)
 	}
-	if err := s.verify(ctx, r); err != nil {
+	if err := s.confirm(ctx, r); err != nil {
 		return failover.Record{}, fmt.Errorf("%w: %w", errRetry, err)
 	}
 	if r.CurrentTerm() != term {
@@ -241,6 +241,9 @@ func (s *Store) loadHere(ctx context.Context) (failover.Record, error) {
 	s.journal.view(func(st *state) { command = st.command(at) })
 	for {
 		st, changed, err := s.token.now()
+		if s.raft.Load() != r { // gone over to another log: st may be what is left of neither
+			return failover.Record{}, errRetry
+		}
 		if err != nil || st.Index >= command {
 			return st.Record, err
 		}
@@ -302,41 +305,6 @@ func (s *Store) await(ctx context.Context, f raft.Future) error {
 		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	}
-}
-
-// verify has a majority say that this voter leads.
-func (s *Store) verify(ctx context.Context, r *raft.Raft) error {
-	if !s.enter(&s.life.asking) {
-		return failover.ErrClosed
-	}
-	done := make(chan error, 1)
-	go func() {
-		defer s.life.asking.Done()
-		defer s.pace.urge()()
-		done <- r.VerifyLeader().Error()
-	}()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-// quiet waits for the questions of verify, which raft leaves without an answer when it is shut down. It answers them soon, as the leader or as one that
-// leads no more, unless its disk failed.
-func (s *Store) quiet() {
-	done := make(chan struct{})
-	go func() {
-		s.life.asking.Wait()
-		close(done)
-	}()
-	late := time.NewTimer(10 * s.o.Election)
-	defer late.Stop()
-	select {
-	case <-done:
-	case <-late.C:
 	}
 }
 

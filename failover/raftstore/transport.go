@@ -30,6 +30,8 @@ type transport struct {
 	leads   func(term uint64) bool // whether this voter is the leader of the term, and not closing
 	pace    *pace                  // nil: none
 	kept    sync.Map               // address → chan *wire, of capacity maxPool
+
+	receipts receipts
 }
 
 var (
@@ -165,7 +167,11 @@ func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *
 		defer t.pace.answered(time.Now())
 	}
 	for {
+		request := t.receipts.next()
 		err := t.ask(to, kindAppend, args, nil, resp)
+		if err == nil && resp.Success {
+			t.receipts.accept(to, request)
+		}
 		if err == nil || !t.leads(args.Term) {
 			return err
 		}
