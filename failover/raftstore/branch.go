@@ -109,7 +109,10 @@ func (s *Store) turnTo(ctx context.Context, to state) error {
 
 // change leaves the present log: nothing of it may write to the journal any more when that gets its new state.
 func (s *Store) change(t turn) error {
-	if r := s.raft.Swap(nil); r != nil {
+	s.life.Lock() // against count
+	r := s.raft.Swap(nil)
+	s.life.Unlock()
+	if r != nil {
 		s.quiet()
 		if err := r.Shutdown().Error(); err != nil {
 			return err

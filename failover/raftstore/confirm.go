@@ -3,11 +3,8 @@ package raftstore
 import (
 	"context"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
-
-	"repld/failover"
 )
 
 // receipts numbers the requests that a leader sends, and knows the last that each voter accepted.
@@ -62,38 +59,4 @@ func (s *Store) confirm(ctx context.Context, r *raft.Raft) error {
 		return err
 	}
 	return s.until(ctx, func() bool { return trans.receipts.majority(s.servers(r), self, began) })
-}
-
-// verify is raft's VerifyLeader, within ctx.
-func (s *Store) verify(ctx context.Context, r *raft.Raft) error {
-	if !s.enter(&s.life.asking) {
-		return failover.ErrClosed
-	}
-	done := make(chan error, 1)
-	go func() {
-		defer s.life.asking.Done()
-		done <- r.VerifyLeader().Error()
-	}()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-// quiet waits for the questions of verify, which raft leaves without an answer when it is shut down. It answers them soon, as the leader or as one that
-// leads no more, unless its disk failed.
-func (s *Store) quiet() {
-	done := make(chan struct{})
-	go func() {
-		s.life.asking.Wait()
-		close(done)
-	}()
-	late := time.NewTimer(10 * s.o.Election)
-	defer late.Stop()
-	select {
-	case <-done:
-	case <-late.C:
-	}
 }

@@ -22,7 +22,7 @@ type Gone struct {
 // one, and raft by itself finds out only after an election timeout at each voter, and settles two candidates by waiting for as long again. All voters that
 // notice mean the same successor, so there is one candidate. It does not block. Wrong, it costs a change of the leader and nothing else.
 func (s *Store) LeaderGone(g Gone) {
-	if !s.enter(&s.life.streams) {
+	if !s.enter() {
 		return
 	}
 	go func() {

@@ -98,7 +98,15 @@ func (s *Store) start(servers []raft.Server) error {
 		return ok
 	}))
 	s.trans.Store(trans)
-	s.raft.Store(r)
+	s.life.Lock()
+	closed := s.life.closed
+	if !closed {
+		s.raft.Store(r)
+	}
+	s.life.Unlock()
+	if closed { // Close may have looked for a raft already
+		return errors.Join(fmt.Errorf("token store: %w", failover.ErrClosed), r.Shutdown().Error())
+	}
 	go s.watchLeader(seen, s.layer.Load().closed)
 	s.leaderMoved()
 	return nil
@@ -329,18 +337,22 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 		}
 		if voterName(string(v.ID)) == name {
 			s.o.Logger.Warn("voter of the token log has a new disk: its old self is removed", "voter", name)
-			if err := s.await(ctx, r.RemoveServer(v.ID, 0, s.o.Timeout)); err != nil {
+			if err := s.remove(ctx, r, v.ID); err != nil {
 				return fmt.Errorf("%w: remove %s: %w", errRetry, v.ID, err)
 			}
 		}
 	}
 	s.welcomed.Store(name, true) // before it counts
 	s.o.OnVoters()
-	if err := s.await(ctx, r.AddVoter(raft.ServerID(addr), raft.ServerAddress(addr), 0, s.o.Timeout)); err != nil {
+	if err := s.await(ctx, r, func() raft.Future { return r.AddVoter(raft.ServerID(addr), raft.ServerAddress(addr), 0, s.o.Timeout) }); err != nil {
 		return fmt.Errorf("%w: add %s: %w", errRetry, addr, err)
 	}
 	s.o.Logger.Info("voter of the token log taken in", "voter", name)
 	return nil
+}
+
+func (s *Store) remove(ctx context.Context, r *raft.Raft, id raft.ServerID) error {
+	return s.await(ctx, r, func() raft.Future { return r.RemoveServer(id, 0, s.o.Timeout) })
 }
 
 // lead does the duties of the leader, while this voter is it, until ctx ends: leadership is kept off the active, so that losing the active costs no
@@ -396,7 +408,11 @@ func (s *Store) other(r *raft.Raft) string {
 func (s *Store) transfer(ctx context.Context, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*s.o.Election)
 	defer cancel()
-	return s.await(ctx, s.raft.Load().LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)))
+	r := s.raft.Load()
+	if r == nil { // gone over to another log meanwhile
+		return errRetry
+	}
+	return s.await(ctx, r, func() raft.Future { return r.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)) })
 }
 
 // leave hands leadership on before this voter stops.

@@ -32,8 +32,8 @@ type Store struct {
 	life struct {
 		sync.Mutex
 		closed  bool
-		streams sync.WaitGroup // inbound ones
-		asking  sync.WaitGroup // for a majority's word
+		streams sync.WaitGroup  // inbound ones
+		asking  *sync.WaitGroup // futures of raft (await.go)
 	}
 
 	raft  atomic.Pointer[raft.Raft] // nil until this voter takes part
@@ -63,6 +63,7 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{o: o, journal: j, token: newToken(o.OnFatal), turns: make(chan turn)}
+	s.life.asking = new(sync.WaitGroup)
 	s.pace.until, s.pace.bell, s.pace.slow = s.holdFor, o.Bell, o.Election/4
 	o.Bell.Listen(func(bool) { s.pace.urge()() })
 	s.layer.Store(newLayer(s.address(), s.open))
@@ -284,8 +285,11 @@ func (s *Store) setHere(ctx context.Context, c command) (failover.Record, error)
 	if err != nil {
 		return failover.Record{}, err
 	}
-	f := r.Apply(doc, s.o.Timeout)
-	if err := s.await(ctx, f); err != nil {
+	var f raft.ApplyFuture
+	if err := s.await(ctx, r, func() raft.Future {
+		f = r.Apply(doc, s.o.Timeout)
+		return f
+	}); err != nil {
 		return failover.Record{}, fmt.Errorf("%w: %w", errRetry, err)
 	}
 	out, ok := f.Response().(outcome)
@@ -295,25 +299,12 @@ func (s *Store) setHere(ctx context.Context, c command) (failover.Record, error)
 	return out.Record, out.Err
 }
 
-// await waits for a future of raft, or for ctx: a leader that lost its majority gives up by itself, but not within ctx.
-func (s *Store) await(ctx context.Context, f raft.Future) error {
-	s.o.Bell.Ring() // entries wait behind a request that is held
-	done := make(chan error, 1)
-	go func() { done <- f.Error() }()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
 // enter counts something that Close waits for; false once it does.
-func (s *Store) enter(n *sync.WaitGroup) bool {
+func (s *Store) enter() bool {
 	s.life.Lock()
 	defer s.life.Unlock()
 	if !s.life.closed {
-		n.Add(1)
+		s.life.streams.Add(1)
 	}
 	return !s.life.closed
 }
@@ -321,7 +312,7 @@ func (s *Store) enter(n *sync.WaitGroup) bool {
 // Handle serves an inbound stream of a kind from another voter; it returns when the stream is done with.
 func (s *Store) Handle(from, kind string, c net.Conn) {
 	defer c.Close()
-	if !s.o.Knows(from) || !s.enter(&s.life.streams) {
+	if !s.o.Knows(from) || !s.enter() {
 		return
 	}
 	defer s.life.streams.Done()

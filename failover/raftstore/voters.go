@@ -37,7 +37,7 @@ func (s *Store) keepVoters(ctx context.Context) {
 		var err error
 		if out := surplus(names, answers[s.o.Node].Voters, answers); out != "" {
 			s.o.Logger.Warn("voter of the token log is no node of the cluster any more: it is removed", "voter", voterName(out))
-			err = s.await(ctx, r.RemoveServer(raft.ServerID(out), 0, s.o.Timeout))
+			err = s.remove(ctx, r, raft.ServerID(out))
 		} else if back := missing(names, answers[s.o.Node], answers, s.Away()); back != "" {
 			err = s.admit(ctx, voterName(back), back)
 		}
