@@ -20,13 +20,20 @@ func TestCloseAnswersCommittedCommands(t *testing.T) {
 	s := c.get(leader).Store
 	var open atomic.Int32
 	s.token.mu.Lock() // the state machine is slow
-	for range 8 {
+	r := s.raft.Load()
+	for i := range int32(8) {
+		last := r.LastIndex()
 		open.Add(1)
 		go func() {
 			defer open.Add(-1)
 			_, _ = s.setHere(context.Background(), command{Next: tokentest.Next(1, "a")}) // any answer will do
 		}()
-		time.Sleep(10 * time.Millisecond) // each is committed by itself
+		c.until(func() error { // each is queued by itself, or refused: the leader may change
+			if r.AppliedIndex() <= last && open.Load() > i {
+				return fmt.Errorf("command %d is not committed", i)
+			}
+			return nil
+		})
 	}
 	time.AfterFunc(50*time.Millisecond, s.token.mu.Unlock)
 	c.kill(leader)
