@@ -38,6 +38,7 @@ func (m *member) trimmedBeyond(lsn wal.LSN) {
 
 // What only the old active had is given up with consent and set aside when it returns, exactly that, wherever the logs begin by then: the epochs tell where the histories part. What its log does not hold
 // any more is in its state, which is kept then (R9, R15).
+// Faults: H9 (records given up with consent, also behind a trimmed log)
 func TestGivenUpRecordsAreKept(t *testing.T) {
 	for name, trims := range map[string]struct{ old, new bool }{
 		"both logs reach back":            {},

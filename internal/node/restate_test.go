@@ -34,6 +34,7 @@ func (m *member) unread(t *testing.T, keys int) net.Conn {
 }
 
 // A client that does not read keeps no state from being replaced, and ends no node (R12).
+// Faults: H12 (a client that does not read)
 func TestStateReplacedBesideSlowReader(t *testing.T) {
 	realClocks(t)
 	c := three(t, func(_ string, o *Options) {
@@ -83,6 +84,7 @@ func testStateInUseStays(t *testing.T) {
 }
 
 // A node that waits to set its state aside is not promoted: the state would go with the role (R5, R12). Whichever comes first, somebody is active in the end.
+// Faults: H12 (a promotion at the same time)
 func TestStateReplacedOrPromoted(t *testing.T) { bubble.Test(t, testStateReplacedOrPromoted) }
 func testStateReplacedOrPromoted(t *testing.T) {
 	c := three(t, nil)

@@ -114,6 +114,38 @@ func TestDiskFull(t *testing.T) {
 	}
 }
 
+// A disk that has bytes left and few inodes is full too. The node says which it is, and takes writes again by itself.
+// Faults: D5 (a tmpfs that runs out of inodes)
+func TestOutOfInodes(t *testing.T) {
+	realClocks(t)
+	r := tmpfs(t)
+	c := newCluster(t, 0, func(_ string, o *Options) {
+		o.FS, o.Dir, o.DiskReserve = r.fs, r.dir, 8<<20
+		o.SegmentBytes, o.MemTableBytes = 1<<20, 512<<10
+	}, "a")
+	c.start()
+	a := c.nodes["a"]
+	a.mustSet("before")
+	mount := filepath.Dir(r.dir)
+	leave := func(inodes uint64) {
+		var st unix.Statfs_t
+		errorless(t, unix.Statfs(mount, &st))
+		errorless(t, syscall.Mount("", mount, "", syscall.MS_REMOUNT, fmt.Sprint("nr_inodes=", st.Files-st.Ffree+inodes)))
+	}
+	leave(32)
+	until(t, func() error {
+		if err := a.set("more", "x"); err == nil || !strings.HasPrefix(err.Error(), "OOM") || !strings.Contains(err.Error(), "inodes free") {
+			return fmt.Errorf("a write was answered %v", err)
+		}
+		return nil
+	})
+	if got := a.get("before"); got != "before" {
+		t.Fatalf("read %q", got)
+	}
+	leave(1000)
+	a.mustSet("after")
+}
+
 // TestDiskFullStandby: a standby whose disk is nearly full takes no more of the log, says so, and catches up when there is room.
 // Faults: D5 (a disk of limited size under a standby)
 func TestDiskFullStandby(t *testing.T) { bubble.Test(t, testDiskFullStandby) }

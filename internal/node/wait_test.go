@@ -10,6 +10,7 @@ import (
 )
 
 // WAIT speaks of the connection's last write, not of what another active wrote in its place. With client.forward the connection outlives that.
+// Faults: R9 (the write is given up with consent)
 func TestWaitAfterAWriteWasGivenUp(t *testing.T) { bubble.Test(t, testWaitAfterAWriteWasGivenUp) }
 func testWaitAfterAWriteWasGivenUp(t *testing.T) {
 	f := newFabric()
@@ -45,6 +46,7 @@ func testWaitAfterAWriteWasGivenUp(t *testing.T) {
 }
 
 // WAIT after a write with an unknown outcome speaks of that write, and not of the one before.
+// Faults: R9 (the active is cut off during the write)
 func TestWaitAfterAnUnknownOutcome(t *testing.T) { bubble.Test(t, testWaitAfterAnUnknownOutcome) }
 func testWaitAfterAnUnknownOutcome(t *testing.T) {
 	f := newFabric()

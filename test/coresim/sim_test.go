@@ -116,11 +116,27 @@ func TestPinnedSeeds(t *testing.T) {
 	}
 }
 
-// R11: few lives set a disk back to an older copy, so these are picked. In some a promotion meets such a disk, and others remember that it held more.
+// R11: in some lives a promotion meets a disk that was set back to an older copy, and others remember that it held more.
 func TestOldCopies(t *testing.T) {
+	if all := livesWith(t, OldCopy); all.SetBack == 0 || all.Outseen == 0 {
+		t.Errorf("%d disks were set back, and %d times one was found out", all.SetBack, all.Outseen)
+	}
+}
+
+// R1, R2: the others take a living node for dead.
+// Faults: W16 (simulated: heartbeat links are reset and new ones refused)
+func TestRejects(t *testing.T) {
+	if all := livesWith(t, Reject); all.Rejected == 0 || all.Elections == 0 {
+		t.Errorf("%d nodes were taken for dead, and there were %d elections", all.Rejected, all.Elections)
+	}
+}
+
+// livesWith runs the first 40 lives that have an event of a kind that few have.
+func livesWith(t *testing.T, kind Kind) Stats {
+	t.Helper()
 	var seeds []uint64
 	for seed := uint64(0); len(seeds) < 40; seed++ {
-		if slices.ContainsFunc(life(seed).Events, func(e Event) bool { return e.Kind == OldCopy }) {
+		if slices.ContainsFunc(life(seed).Events, func(e Event) bool { return e.Kind == kind }) {
 			seeds = append(seeds, seed)
 		}
 	}
@@ -128,9 +144,8 @@ func TestOldCopies(t *testing.T) {
 	for _, r := range failed {
 		t.Error(Shrink(r, 200, 60).Report())
 	}
-	if t.Logf("%+v", all); all.SetBack == 0 || all.Outseen == 0 {
-		t.Errorf("%d disks were set back, and %d times one was found out", all.SetBack, all.Outseen)
-	}
+	t.Logf("%+v", all)
+	return all
 }
 
 // sweep runs the seeds that nth names, from its 0th on until it names none, on all processors, and returns at most three that failed.

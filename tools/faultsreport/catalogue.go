@@ -61,6 +61,7 @@ var catalogue = []row{
 	{"W13", "yamux window stall, reader stuck", "write deadline closes session"},
 	{"W14", "Write error but bytes delivered", "RES by LSN"},
 	{"W15", "Token store down", "no new active; current one stops by its lease"},
+	{"W16", "Firewall resets the links of a living node, which looks like its death", "acked present; reads may be stale until its lease ends"},
 	{"C1", "Wall clock ± days", "no effect on safety"},
 	{"C2", "Drift between nodes", "lease uses own monotonic time with margin"},
 	{"C3", "VM paused (monotonic advances or not)", "as P3; boot-time clock read"},
@@ -75,6 +76,7 @@ var catalogue = []row{
 	{"H9", "Old active returns with extra suffix", "divergence shown, suffix saved aside, re-seed"},
 	{"H10", "Two daemons on one directory", "lock REF"},
 	{"H11", "Settings or peers differ while they are changed node by node", "nobody elected past the terms of the active"},
+	{"H12", "State is replaced while the node is read or promoted", "the node goes on; somebody is active in the end"},
 	{"M1", "Kill and partition while a node is added, replaced or removed", "the next active goes on, or the command is repeated"},
 	{"M2", "Process with several groups dies", "each fails over by itself"},
 	{"M3", "One of several groups loses its directory", "it fails over and is seeded anew; the others go on"},
@@ -91,6 +93,7 @@ var catalogue = []row{
 	{"R6", "Retry after timeout", "same result by request id"},
 	{"R7", "Very large value", "holds up no other client; refused if no record can hold it"},
 	{"R8", "Client repeats a pipeline whose beginning was refused", "nothing behind the refusal was written"},
+	{"R9", "WAIT after a write that was given up, or whose outcome is unknown", "counts copies of that write and of no other"},
 }
 
 // notApplicable says of rows why they do not apply. It is empty as long as all of them do.

@@ -1,0 +1,50 @@
+package test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/test/cluster"
+)
+
+// TestNobodyActivePages: the active is killed and nobody takes over. The hook on_alarm runs, and repld_alarms rises on each node that is left.
+func TestNobodyActivePages(t *testing.T) {
+	paged := filepath.Join(t.TempDir(), "paged")
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Web: true, More: func(*cluster.Node) string {
+		return fmt.Sprintf("hooks: {timeout: 1m, on_alarm: [/bin/sh, -c, 'cat >>%s']}\n", paged)
+	}})
+	a := c.Node("a")
+	a.MustPromote()
+	a.WaitSync(1)
+	counted := func(alarms string) func() error {
+		want := regexp.MustCompile(`(?m)^repld_alarms\{.*\} (` + alarms + `)$`)
+		return func() error {
+			for _, n := range c.Others("a") {
+				if _, metrics := webOf(t, n, "/metrics"); !want.MatchString(metrics) {
+					return fmt.Errorf("%s has no metric %s", n.Name, want)
+				}
+			}
+			return nil
+		}
+	}
+	cluster.Until(t, time.Minute, counted("0"))
+	if err := os.WriteFile(paged, nil, 0o600); err != nil { // nobody was active at first, either
+		t.Fatal(err)
+	}
+	a.Kill()
+	cluster.Until(t, time.Minute, counted("[2-9]")) // nobody is active, and a does not answer
+	cluster.Until(t, time.Minute, func() error {
+		told, err := os.ReadFile(paged)
+		for event := range strings.SplitSeq(string(told), `{"hook":`) {
+			if strings.Contains(event, `"kind":"alarm"`) && strings.Contains(event, `"no-active"`) {
+				return nil
+			}
+		}
+		return fmt.Errorf("on_alarm was told %q, %v", told, err)
+	})
+}
