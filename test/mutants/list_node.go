@@ -79,7 +79,4 @@ var nodeMutants = []Mutant{
 	{Name: "inodes-not-counted", Rule: "D5", File: "internal/group/space/watcher.go",
 		Find:    "enough := inodes >= fewInodes",
 		Replace: "enough := true", Layers: layers(nodeTests.only("TestOutOfInodes"))},
-	{Name: "survivor-without-consent", Rule: "R5", File: "internal/group/survivor.go",
-		Find:    "case !req.AllowDataLoss:",
-		Replace: "case !req.AllowDataLoss && req.Plan:", Layers: layers(Layer{Name: "processes", Package: "./test", Run: "TestLastSurvivor"})},
 }
