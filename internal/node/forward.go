@@ -157,7 +157,7 @@ func (n *Node) serveForwarded(peer replicate.PeerInfo, name string, s net.Conn) 
 		n.logger.Warn("forwarded commands for another group refused", "peer", peer.Node, "asked", name)
 		return
 	}
-	if err := n.server.ServeForwarded(s, peer.Node); err != nil {
+	if err := n.server.ServeForwarded(s, peer.Node, peer.Version >= epochsSince); err != nil {
 		n.logger.Debug("link of a standby's clients ended", "peer", peer.Node, "error", err)
 	}
 }

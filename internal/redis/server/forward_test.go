@@ -99,7 +99,7 @@ func activeNodeOf(t *testing.T, o Options) (open func() (net.Conn, error)) {
 		near, far := net.Pipe()
 		all.Go(func() {
 			defer far.Close()
-			if err := s.ServeForwarded(far, "a"); err != nil && !errors.Is(err, io.ErrClosedPipe) && !errors.Is(err, backend.ErrClosed) {
+			if err := s.ServeForwarded(far, "a", true); err != nil && !errors.Is(err, io.ErrClosedPipe) && !errors.Is(err, backend.ErrClosed) {
 				t.Errorf("link ended: %v", err)
 			}
 		})
@@ -331,7 +331,7 @@ func TestForwardedRequestLimits(t *testing.T) {
 	} {
 		near, far := net.Pipe()
 		done := make(chan error, 1)
-		go func() { done <- s.ServeForwarded(far, "a") }()
+		go func() { done <- s.ServeForwarded(far, "a", true) }()
 		if _, err := near.Write(head); err != nil {
 			t.Fatal(err)
 		}
@@ -347,7 +347,7 @@ func TestForwardedFarewellIsTrue(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t)})
 	near, far := net.Pipe()
 	done := make(chan error, 1)
-	go func() { done <- s.ServeForwarded(far, "a"); _ = far.Close() }()
+	go func() { done <- s.ServeForwarded(far, "a", true); _ = far.Close() }()
 	eventually(t, "a session", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -367,6 +367,32 @@ func TestForwardedFarewellIsTrue(t *testing.T) {
 		t.Fatalf("said %q, %v; ended with %v", said, err, ended)
 	}
 	_ = near.Close()
+}
+
+// A link that ends before its first request, or comes to a server that is closed, is told that nothing was executed, in the form that the standby reads.
+func TestFarewellBeforeAnyRequest(t *testing.T) {
+	for _, epochs := range []bool{false, true} {
+		s, _ := startServer(t, Options{Backend: newFake(t)})
+		open := func() *link.Link {
+			near, far := net.Pipe()
+			t.Cleanup(func() { _ = near.Close() })
+			go func() {
+				defer far.Close()
+				_ = s.ServeForwarded(far, "a", epochs) // what the standby reads counts
+			}()
+			return link.New(near, epochs)
+		}
+		refused := func(when string, l *link.Link) {
+			if head, err := l.ReceiveHead(); err != nil || len(head.Lengths) > 0 || !strings.HasPrefix(head.Refusal, "READONLY") {
+				t.Errorf("%s, epochs %v: %+v, %v", when, epochs, head, err)
+			}
+		}
+		idle := open()
+		eventually(t, "a link to end", func() bool { return s.DisconnectClients("test") == 1 })
+		refused("before a request", idle)
+		_ = s.Close()
+		refused("at a closed server", open())
+	}
 }
 
 // An active of the last release is sent requests without epochs, and WAIT is told what can be told to it.

@@ -20,14 +20,15 @@ import (
 )
 
 // ServeForwarded executes what sessions of a standby send over conn (see link), until it ends, the server closes, or this node is not the active any more.
-func (s *Server) ServeForwarded(conn net.Conn, peer string) error {
+// epochs says that the standby speaks link.Epochs: a link may end before its first request has told.
+func (s *Server) ServeForwarded(conn net.Conn, peer string, epochs bool) error {
 	session := newSession(s, s.lastID.Add(1), "forwarded:"+peer, "forwarded", false)
 	session.relayed = true
 	session.setAuthed(true) // the standby has asked for the password, and looked at what the user may do
 	kicked, kick := context.WithCancel(s.ctx)
 	defer kick()
 	session.info.Kicked = kicked
-	f := &forwarded{s: session, conn: conn, r: bufio.NewReader(conn)}
+	f := &forwarded{s: session, conn: conn, r: bufio.NewReader(conn), epochs: epochs}
 	session.info.Wake = func() {
 		kick()
 		f.wake()
@@ -35,6 +36,8 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string) error {
 	s.mu.Lock()
 	if s.mu.closed {
 		s.mu.Unlock()
+		_ = conn.SetWriteDeadline(time.Now().Add(s.grace)) // nobody would cut this link; an error means that it is closed
+		f.farewell()
 		return backend.ErrClosed
 	}
 	s.mu.sessions[session.info.ID] = session
@@ -72,7 +75,7 @@ type forwarded struct {
 	conn net.Conn
 	r    *bufio.Reader
 
-	epochs  bool // the standby speaks linkEpochs
+	epochs  bool // the standby speaks link.Epochs
 	begun   bool // some of the last request may have been executed
 	lengths []uint32
 	refusal string

@@ -175,7 +175,7 @@ func TestPublishedOnce(t *testing.T) {
 		near, far := net.Pipe()
 		go func() {
 			defer far.Close()
-			_ = active.ServeForwarded(far, "a")
+			_ = active.ServeForwarded(far, "a", true)
 		}()
 		return deafLink{near, &lose}, nil
 	})
