@@ -249,10 +249,11 @@ func (q *inquiry) counts(node string) bool {
 
 // outseen says who saw a node's log, of the same incarnation, ahead of where it is, "" if nobody did: the directory was put back from an older copy, which looks sound to itself and does not know
 // what it acked and promised since (R11). A node that was as far itself and has set the end of its log aside does know.
-func (q *inquiry) outseen(node string) string {
-	a := q.answers[node]
-	for _, o := range q.Answers {
-		if s, ok := o.Seen[node]; ok && o.Reachable && o.Node != node && s.Incarnation == a.Incarnation && s.Position.Ahead(a.Position) && s.Position.Ahead(a.SetAside) {
+func (q *inquiry) outseen(node string) string { return outseen(q.answers[node], q.Answers) }
+
+func outseen(a Answer, all []Answer) string {
+	for _, o := range all {
+		if s, ok := o.Seen[a.Node]; ok && o.Reachable && o.Node != a.Node && s.Incarnation == a.Incarnation && s.Position.Ahead(a.Position) && s.Position.Ahead(a.SetAside) {
 			return fmt.Sprintf("it ends at %s, and %s saw it at %s: an older copy of its directory was put back; empty it, and it is seeded", a.Position, o.Node, s.Position)
 		}
 	}

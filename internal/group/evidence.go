@@ -34,6 +34,18 @@ func askWitnesses(ctx context.Context, witnesses *peers.Others, suspected func(s
 	return func() []failover.Answer { return <-done }
 }
 
+// askOvertaken asks those nodes once more whose answers to a survey were overtaken by later ones (failover.Overtaken). own is the answer of node self.
+func askOvertaken(ctx context.Context, all *peers.Others, answers []failover.Answer, self string, own func() failover.Answer) []failover.Answer {
+	later := all.Among(failover.Overtaken(answers)).Survey(ctx, false, peers.Terms{}, func(ctx context.Context, peer string) (a failover.Answer, err error) {
+		if peer == self {
+			return own(), nil
+		}
+		err = all.Call(ctx, peer, peers.PathSurvey, nil, &a)
+		return a, err
+	})
+	return failover.Renewed(answers, later)
+}
+
 // WitnessPeers lists the peers that hold no data.
 func (o *Options) WitnessPeers() (names []string) {
 	for _, p := range o.Others() {

@@ -49,7 +49,8 @@ func (h host) Survey(ctx context.Context) []failover.Answer {
 		err = h.Peers.Call(ctx, peer, peers.PathSurvey, nil, &a)
 		return a, err
 	})
-	return append(append(all, h.Answer()), witnessed()...)
+	all = append(append(all, h.Answer()), witnessed()...)
+	return askOvertaken(ctx, h.Peers, all, h.o.Name, h.Answer)
 }
 
 // surveyTerms let a survey end without the nodes that are suspected when the rule R5 is met without them.

@@ -61,8 +61,9 @@ func Voteless(t *admin.TokenVoter) string {
 	return "it waits: " + t.Waits
 }
 
-// Prospect gathers what decides on a take-over (R18): the survey of a promotion, put to witnesses too, and the token. own is this node's answer.
-func Prospect(ctx context.Context, o *Options, own Surveyed, all *peers.Others, token failover.Store, m *election.Members, without string) failover.Prospect {
+// Prospect gathers what decides on a take-over (R18): the survey of a promotion, put to witnesses too, and the token. answer is this node's.
+func Prospect(ctx context.Context, o *Options, answer func() Surveyed, all *peers.Others, token failover.Store, m *election.Members, without string) failover.Prospect {
+	own := answer()
 	p := failover.Prospect{Without: without, Members: m.Get(), Shared: token.Shared(), Voted: o.Raft != nil && o.Token == nil, Stands: map[string]failover.Stand{own.Node: *own.Stand}}
 	if s, ok := token.(interface{ Away() []string }); ok {
 		p.Away = s.Away()
@@ -80,16 +81,16 @@ func Prospect(ctx context.Context, o *Options, own Surveyed, all *peers.Others, 
 		p.Nodes = append(p.Nodes, own.Node)
 	}
 	slices.Sort(p.Nodes)
-	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout+100*time.Millisecond)
+	round, cancel := context.WithTimeout(ctx, peers.AskTimeout+100*time.Millisecond)
 	defer cancel()
 	read := make(chan error, 1)
 	go func() {
 		var err error
-		p.Token, err = token.Load(ctx)
+		p.Token, err = token.Load(round)
 		read <- err
 	}()
 	var mu sync.Mutex
-	p.Answers = all.Among(o.PeerNames()).Survey(ctx, false, peers.Terms{}, func(ctx context.Context, peer string) (failover.Answer, error) {
+	p.Answers = all.Among(o.PeerNames()).Survey(round, false, peers.Terms{}, func(ctx context.Context, peer string) (failover.Answer, error) {
 		var a Surveyed
 		err := all.Call(ctx, peer, peers.PathSurvey, nil, &a)
 		if a.Stand == nil { // it does not say: the file is the same on all nodes
@@ -104,7 +105,7 @@ func Prospect(ctx context.Context, o *Options, own Surveyed, all *peers.Others, 
 		return a.Answer, err
 	})
 	own.Reachable = true
-	p.Answers = append(p.Answers, own.Answer)
+	p.Answers = askOvertaken(ctx, all, append(p.Answers, own.Answer), own.Node, func() failover.Answer { return answer().Answer })
 	if err := <-read; err != nil {
 		p.Unread = err.Error()
 	}
@@ -138,7 +139,7 @@ func noHeirs(active string, o failover.Outlook) string {
 
 // prospect gathers the facts of a take-over from the node that is taken to be gone.
 func (g *Group) prospect(ctx context.Context, without string) failover.Prospect {
-	return Prospect(ctx, g.o, g.surveyed(), g.Peers, g.Token, g.Members, without)
+	return Prospect(ctx, g.o, g.surveyed, g.Peers, g.Token, g.Members, without)
 }
 
 // Stuck says why nobody would take over from holder by itself, "" if somebody would (R18).

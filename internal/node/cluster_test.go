@@ -292,13 +292,18 @@ func (w *wire) listen(name string) func() (net.Listener, error) {
 }
 
 func (w *wire) dial(ctx context.Context, name string) (net.Conn, error) {
+	return w.dialOver(ctx, name, nearby)
+}
+
+// dialOver is dial over a link on which n bytes take delay(n).
+func (w *wire) dialOver(ctx context.Context, name string, delay func(n int) time.Duration) (net.Conn, error) {
 	w.mu.Lock()
 	at, cut := w.at[name], w.cut
 	w.mu.Unlock()
 	if at == nil || cut {
 		return nil, errors.New("no route")
 	}
-	conn, err := at.dial(ctx, nearby)
+	conn, err := at.dial(ctx, delay)
 	if err != nil {
 		return nil, err
 	}

@@ -1,9 +1,14 @@
 package node
 
 import (
+	"context"
 	"fmt"
+	"net"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -115,4 +120,57 @@ func testOlderCopyBesideAWitness(t *testing.T) {
 	if got := c.nodes["b"].get("two"); got != "two" {
 		t.Errorf("what b had acked is %q", got)
 	}
+}
+
+// TestAnswersOfDifferentMoments: one link is slow, so a node that answers late has seen more of a log than its owner told a moment before. That is no older copy (R11):
+// under writes status names who may be promoted, and a switchover goes through.
+func TestAnswersOfDifferentMoments(t *testing.T) {
+	t.Run("status", func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
+			c := writingBesideASlowLink(t, 1, "a", "c")
+			for range 10 {
+				if s := c.nodes["a"].Status(t.Context(), false); !slices.Equal(s.AtRisk.Promotable, []string{"b", "c"}) {
+					t.Fatalf("%v may be promoted: %+v", s.AtRisk.Promotable, s.TakeOver)
+				}
+			}
+		})
+	})
+	t.Run("switchover", func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
+			c := writingBesideASlowLink(t, 0, "b", "c")
+			if _, err := c.nodes["a"].group.Handover.Run(t.Context(), "b", "", nil); err != nil {
+				t.Fatal(err)
+			}
+		})
+	})
+}
+
+// writingBesideASlowLink starts a, b and c, of which x and y are 60 ms apart, and has a write until the test ends.
+func writingBesideASlowLink(t *testing.T, k int, x, y string) (c *cluster) {
+	c = newCluster(t, k, func(name string, o *Options) {
+		o.Dial = func(ctx context.Context, to string) (net.Conn, error) {
+			if name == x && to == y || name == y && to == x {
+				return c.wire.dialOver(ctx, to, func(int) time.Duration { return 60 * time.Millisecond })
+			}
+			return c.wire.dial(ctx, to)
+		}
+	}, "a", "b", "c")
+	c.start()
+	c.promote("a")
+	c.settled("a")
+	until(t, func() error {
+		if c.nodes[x].group.Sightings.All()[y].Position.LSN == 0 {
+			return fmt.Errorf("%s has not heard %s", x, y)
+		}
+		return nil
+	})
+	var writer sync.WaitGroup
+	t.Cleanup(writer.Wait)
+	a := c.nodes["a"]
+	writer.Go(func() {
+		for tick := time.Tick(5 * time.Millisecond); t.Context().Err() == nil; <-tick {
+			_ = a.set("k", "v") // refused once it has handed over
+		}
+	})
+	return c
 }

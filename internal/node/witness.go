@@ -275,13 +275,13 @@ func (w *Witness) exchange(_ context.Context, theirs peers.NodeState) (peers.Nod
 }
 
 // survey is what the witness answers to those who ask all nodes.
-func (w *Witness) survey(context.Context, struct{}) (group.Surveyed, error) {
+func (w *Witness) survey() group.Surveyed {
 	a := w.fence.State().Answer(w.o.Name)
 	a.Incarnation, a.Role, a.Voter, a.Blank = w.id.Incarnation, failover.RoleWitness, false, true
 	a.LeaseOf, a.LeaseLeft = w.voter.Left(a.Epoch)
 	a.Seen = w.sightings.All()
 	s := failover.Stand{Automatic: w.o.Failover.Mode == group.FailoverAutomatic, Paused: w.maintenance.Get().On, Voteless: group.Voteless(group.TokenStatus(w.raft))}
-	return group.Surveyed{Answer: a, Stand: &s}, nil
+	return group.Surveyed{Answer: a, Stand: &s}
 }
 
 // profile is what the witness tells the others of itself.
@@ -307,8 +307,7 @@ func (w *Witness) Status(ctx context.Context, local bool) admin.ClusterStatus {
 		token = w.raft
 	}
 	if !local {
-		own, _ := w.survey(ctx, struct{}{}) // which cannot fail
-		group.AddOutlook(&c, group.Prospect(ctx, &w.o.Options, own, w.peers, token, w.members, c.Active))
+		group.AddOutlook(&c, group.Prospect(ctx, &w.o.Options, w.survey, w.peers, token, w.members, c.Active))
 	}
 	return c
 }
@@ -316,7 +315,7 @@ func (w *Witness) Status(ctx context.Context, local bool) admin.ClusterStatus {
 func (w *Witness) peerHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+peers.PathState, peers.Answer(w.exchange))
-	mux.HandleFunc("GET "+peers.PathSurvey, peers.Answer(w.survey))
+	mux.HandleFunc("GET "+peers.PathSurvey, peers.Answer(func(context.Context, struct{}) (group.Surveyed, error) { return w.survey(), nil }))
 	mux.HandleFunc("GET "+peers.PathStatus, peers.Answer(func(context.Context, struct{}) (admin.NodeStatus, error) { return w.status(), nil }))
 	mux.HandleFunc("POST "+peers.PathRoster, peers.Answer(w.roster.Answer))
 	mux.Handle(peers.PathAdmin+"/", http.StripPrefix(peers.PathAdmin, w.admin))
