@@ -54,13 +54,27 @@ func repld(t *testing.T) string {
 	return filepath.Join(built.dir, "repld")
 }
 
+// keptOnFailure is a temporary directory that stays if the test fails: the report points at the logs in it.
+func keptOnFailure(t *testing.T) string {
+	dir, err := os.MkdirTemp("", t.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if !t.Failed() {
+			_ = os.RemoveAll(dir) // only space is lost
+		}
+	})
+	return dir
+}
+
 // runShort runs the short form of a scenario: one round of each of its faults. NIGHTLY=1 gives each a minute.
 func runShort(t *testing.T, name string, inShort bool) {
 	t.Parallel() // mostly waiting
 	if testing.Short() && !inShort {
 		t.Skip("takes too long for -short")
 	}
-	o := Options{Repld: repld(t), Dir: t.TempDir(), Budget: time.Second, Pace: 4 * time.Millisecond, Scenarios: []string{name}}
+	o := Options{Repld: repld(t), Dir: keptOnFailure(t), Budget: time.Second, Pace: 4 * time.Millisecond, Scenarios: []string{name}}
 	if testing.Short() {
 		o.Budget = 200 * time.Millisecond
 	}
