@@ -1,8 +1,12 @@
 package clients
 
 import (
+	"bufio"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -93,12 +97,20 @@ func TestSentinelView(t *testing.T) {
 	c.Node("c").Resume()
 	waitAddr(t, a, a.TCP)
 
-	old := redis.NewClient(&redis.Options{Addr: a.TCP, MaxRetries: -1, PoolSize: 1, ReadTimeout: limit})
-	defer old.Close()
-	conn := old.Conn()
-	defer conn.Close()
-	if err := conn.Set(context.Background(), "k", "v", 0).Err(); err != nil {
+	// No go-redis here: it drops a connection at -READONLY by itself, and so cannot tell whether the node would have.
+	conn, err := net.Dial("tcp", a.TCP)
+	if err != nil {
 		t.Fatal(err)
+	}
+	defer conn.Close()
+	answers := bufio.NewReader(conn)
+	write := func() {
+		_ = conn.SetDeadline(time.Now().Add(limit))
+		_, _ = io.WriteString(conn, "SET k v\r\n") // the read tells of a connection that has ended
+	}
+	write()
+	if got, err := answers.ReadString('\n'); got != "+OK\r\n" {
+		t.Fatalf("the active answered %q (%v)", got, err)
 	}
 	a.Pause()
 	b.MustPromote()
@@ -121,16 +133,14 @@ func TestSentinelView(t *testing.T) {
 	if named[a.TCP] {
 		t.Errorf("the old active named itself after it stood still: %v", named)
 	}
-	cluster.Until(t, limit, func() error { // answered -READONLY until the connection is closed
-		err := conn.Set(context.Background(), "k", "w", 0).Err()
-		if err == nil {
-			t.Fatal("the old active took a write")
-		}
-		if cluster.Refused(err) || strings.HasPrefix(err.Error(), "UNKNOWN") {
-			return fmt.Errorf("still connected: %w", err)
-		}
-		return nil
-	})
+	write()
+	last, err := io.ReadAll(answers)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the client of the old active is still connected, after %q", last)
+	}
+	if len(last) > 0 && last[0] != '-' {
+		t.Errorf("the old active took a write: %q", last)
+	}
 }
 
 // TestSwitchMaster holds the order of a switchover as clients see it: +switch-master comes from every endpoint, after the new active accepts writes.
