@@ -1,0 +1,52 @@
+package peers
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+// passing is the address of a server that passes every request on to peer.
+func passing(t *testing.T, peer roundTripper) string {
+	p := &Others{http: http.Client{Transport: peer}}
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.Pass(w, r, "b") }))
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+// The transport may still read a request when the answer has begun. If that read fails it hangs up, and the peer gives up the work.
+func TestPassedRequestOutlastsFirstAnswer(t *testing.T) {
+	const request = `{"node":"b"}`
+	answer, peer := io.Pipe()
+	defer peer.Close()
+	passed := make(chan io.Reader, 1)
+	url := passing(t, func(r *http.Request) (*http.Response, error) {
+		passed <- r.Body
+		return &http.Response{StatusCode: http.StatusOK, ContentLength: -1, Body: answer}, nil
+	})
+	begun, err := http.Post(url, "application/json", strings.NewReader(request))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer begun.Body.Close()
+	if got, err := io.ReadAll(<-passed); err != nil || string(got) != request {
+		t.Errorf("the peer gets %q, %v", got, err)
+	}
+}
+
+func TestPassRefusesLongRequest(t *testing.T) {
+	url := passing(t, func(*http.Request) (*http.Response, error) {
+		t.Error("the peer is asked")
+		return nil, io.EOF
+	})
+	refusal, err := http.Post(url, "application/json", strings.NewReader(strings.Repeat(" ", maxPeerBody+1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer refusal.Body.Close()
+	if text, _ := io.ReadAll(refusal.Body); refusal.StatusCode != http.StatusBadRequest || !strings.Contains(string(text), "too large") {
+		t.Errorf("%s: %s", refusal.Status, text)
+	}
+}
