@@ -25,11 +25,13 @@
 //
 //	dialer                                    acceptor
 //	  TCP, and TLS if the hooks put it there
-//	  preface: cluster, node, to, incarnation, versions ──►
+//	  preface: cluster, node, to, incarnation, versions, checksum ──►
 //	  ◄── preface, or a refusal
 //	  preface, or a refusal ──►
 //	  from here on, without TLS: records with a chained hash (sealedConn), so that no flipped bit is believed (W11)
 //	  yamux: streams, each begins with its kind and group
+//
+// Programs before version 4 neither send nor verify the checksum of the preface.
 //
 // Refused are another cluster, a name that is not expected, an incarnation other than that of the live session of the
 // same name, our own incarnation, and versions without overlap; both sides log the same words, once for each change. A

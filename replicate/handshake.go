@@ -62,7 +62,7 @@ func (m *Mesh) acceptorHandshake(c net.Conn) (PeerInfo, error) {
 	}
 	agreed, err := readPreface(c)
 	if err != nil {
-		return info, err
+		return info, m.refuse(c, p.Node, err)
 	}
 	if agreed.Code != "" {
 		return info, &HandshakeError{Code: agreed.Code, Message: agreed.Refuse, Remote: true}

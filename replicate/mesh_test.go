@@ -149,7 +149,7 @@ func tcpPair(t testing.TB) (net.Conn, net.Conn) {
 // W12: what is not a preface, or claims to be a long one, is refused without being read.
 // Faults: W12 (junk and long prefaces)
 func TestHandshakeMalformed(t *testing.T) {
-	for _, bytes := range []string{"GET / HTTP/1.1\r\n", prefaceMagic + "\xff\xff", prefaceMagic + "\x02\x00{}", prefaceMagic + "\x01\x00{"} {
+	for _, bytes := range []string{"GET / HTTP/1.1\r\n", prefaceMagic + "\xff\xff", prefaceMagic + "\x02\x00{}", prefaceMagic + "\x01\x00{", prefaceMagic + "\x01\x00}"} {
 		m := newMesh(t, meshOptions("b", "a"))
 		ca, cb := tcpPair(t)
 		_, err := io.WriteString(ca, bytes)

@@ -1,19 +1,28 @@
 package replicate
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // The preface is exchanged on a fresh connection, before yamux:
 //
-//	"RPL" format u8 | length u16 LE | JSON
+//	"RPL" format u8 | length u16 LE | JSON | checksum
 //
 // dialer → acceptor: who I am and whom I want; acceptor → dialer: who I am, or why not; dialer → acceptor: agreed, or why not. From version 3 on the second and the third message have
 // Run and ClusterID, and the acceptor has the last word: agreed, or why not.
+//
+// A preface is used before the connection has checksums, so it carries its own (W11): a line feed
+// and the 64 bits of the JSON's xxhash64, lowest first, with a space for 0 and a tab for 1. The
+// encoding is white space because released programs ignore nothing else, and the dialer does not
+// know the peer's version yet. Those programs send no checksum. No single flipped bit of the length
+// removes exactly these 65 bytes.
 const (
 	prefaceMagic = "RPL\x01"
 	prefaceLimit = 4 << 10
@@ -68,12 +77,20 @@ func refusal(code, format string, args ...any) *HandshakeError {
 	return &HandshakeError{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
+func prefaceSum(object []byte) []byte {
+	sum, hash := []byte{'\n'}, xxhash.Sum64(object)
+	for bit := range 64 {
+		sum = append(sum, " \t"[hash>>bit&1])
+	}
+	return sum
+}
+
 func writePreface(w io.Writer, p preface) error {
 	body, err := encodeJSON(p)
 	if err != nil {
 		return err
 	}
-	if len(body) > prefaceLimit {
+	if body = append(body, prefaceSum(body)...); len(body) > prefaceLimit {
 		return fmt.Errorf("preface of %d bytes is above the limit of %d", len(body), prefaceLimit)
 	}
 	b := binary.LittleEndian.AppendUint16([]byte(prefaceMagic), uint16(len(body)))
@@ -97,6 +114,9 @@ func readPreface(r io.Reader) (preface, error) {
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {
 		return preface{}, err
+	}
+	if end := bytes.LastIndexByte(b, '}') + 1; end < len(b) && !bytes.Equal(b[end:], prefaceSum(b[:end])) {
+		return preface{}, refusal(RefuseMalformed, "preface does not match its checksum: the connection was damaged")
 	}
 	p, err := decodeJSON[preface](b)
 	if err == nil {

@@ -216,6 +216,7 @@ func FuzzPreface(f *testing.F) {
 	var b bytes.Buffer
 	_ = writePreface(&b, preface{Version: 1, MinVersion: 1, Cluster: "c", Node: "a", To: "b", Incarnation: "00112233445566778899aabbccddeeff"})
 	chance.Add(f, b.Bytes())
+	chance.Add(f, withoutSum(f, wholePreface)) // changes of this one get past the sum
 	chance.Add(f, []byte(prefaceMagic+"\x02\x00{}"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, err := readPreface(bytes.NewReader(b))
