@@ -100,7 +100,7 @@ func TestHandshake(t *testing.T) {
 				accepted := make(chan error, 1)
 				go func() {
 					info, err := b.acceptorHandshake(cb)
-					if err == nil && (info.Node != "a" || info.Version != ProtocolVersion) {
+					if err == nil && (info.Node != "a" || info.Version != MaxProtocolVersion) {
 						err = fmt.Errorf("peer is %+v", info)
 					}
 					accepted <- err
@@ -475,11 +475,11 @@ func TestSpeaks(t *testing.T) {
 	n := newTestNet(t)
 	n.change = func(o *MeshOptions) {
 		if o.Node == "b" {
-			o.Version = ProtocolVersion - 1
+			o.Version = MaxProtocolVersion - 1
 		}
 	}
 	a := n.start("a", "a", "b", "c")
-	if a.Speaks("b", ProtocolVersion-1) {
+	if a.Speaks("b", MaxProtocolVersion-1) {
 		t.Error("a peer that was never connected speaks something")
 	}
 	b, c := n.start("b", "a", "b", "c"), n.start("c", "a", "b", "c")
@@ -490,7 +490,7 @@ func TestSpeaks(t *testing.T) {
 		peer    string
 		version int
 		speaks  bool
-	}{{a, "b", ProtocolVersion, false}, {a, "b", ProtocolVersion - 1, true}, {a, "c", ProtocolVersion, true}, {c, "a", ProtocolVersion, true}, {b, "a", ProtocolVersion, false}, {a, "d", 1, false}} {
+	}{{a, "b", MaxProtocolVersion, false}, {a, "b", MaxProtocolVersion - 1, true}, {a, "c", MaxProtocolVersion, true}, {c, "a", MaxProtocolVersion, true}, {b, "a", MaxProtocolVersion, false}, {a, "d", 1, false}} {
 		if got := want.on.Speaks(want.peer, want.version); got != want.speaks {
 			t.Errorf("%s to %s: speaks %d: %t", want.on.o.Node, want.peer, want.version, got)
 		}

@@ -13,11 +13,17 @@ import (
 	"repld/internal/base/doze"
 )
 
-// ProtocolVersion is the version of preface and messages between nodes that this program speaks; with each peer the lower one of both is used, from
-// oldestVersion on. What a version brings is sent only where Mesh.Speaks or PeerInfo.Version says that the peer knows it: older programs decode strictly.
+// MaxProtocolVersion is the newest version of the peer protocol that this program speaks. Each
+// session uses the lower version of its two ends, from oldestVersion on. Older programs decode
+// strictly, so a new message is sent only if Mesh.Speaks or PeerInfo.Version allows it.
 //
 //	2  connections without TLS are sealed (see sealedConn)
-//	3  whatever came with the release after that: new fields and kinds of messages
+//	3  membership, run and cluster ids, and further kinds of messages
+//	4  history checks (R23), and further kinds of messages
+const MaxProtocolVersion = 4
+
+// ProtocolVersion is version 3 of the peer protocol. It keeps its value for existing callers; the
+// default of a Mesh is MaxProtocolVersion.
 const ProtocolVersion = 3
 
 // oldestVersion is the oldest that this program still speaks, so that nodes can be exchanged one by one.
@@ -59,7 +65,7 @@ type MeshOptions struct {
 	ClusterID func() string
 	// Admit says why an incarnation of a peer is not to be let in, nil if it is. It must not block.
 	Admit func(node, incarnation string) error
-	// Version is the protocol version that we speak (default ProtocolVersion).
+	// Version is the protocol version that we speak (default MaxProtocolVersion).
 	Version int
 	// MinVersion is the oldest version that we still speak (default oldestVersion).
 	MinVersion int
@@ -115,7 +121,7 @@ type MeshOptions struct {
 
 // EnsureDefaults fills what was left out.
 func (o *MeshOptions) EnsureDefaults() {
-	def(&o.Version, ProtocolVersion)
+	def(&o.Version, MaxProtocolVersion)
 	def(&o.MinVersion, min(o.Version, oldestVersion))
 	def(&o.HandshakeTimeout, 3*time.Second)
 	def(&o.IdleTimeout, 4500*time.Millisecond)

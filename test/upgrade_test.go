@@ -18,8 +18,8 @@ import (
 // TestRollingUpgrade holds the promise of docs/operating/upgrade.md: real processes of this version and of a made-up next one, which speaks a newer protocol and this one, replicate with each other in
 // both directions, node after node is replaced under writes, and one step back is possible; a version that speaks none of ours is refused by name and harms nobody.
 func TestRollingUpgrade(t *testing.T) {
-	next := version(t, "next", "ProtocolVersion = 3\n", "ProtocolVersion = 4\n")
-	foreign := version(t, "foreign", "ProtocolVersion = 3\n", "ProtocolVersion = 5\n", "oldestVersion = 2\n", "oldestVersion = 5\n")
+	next := version(t, "next", "MaxProtocolVersion = 4\n", "MaxProtocolVersion = 5\n")
+	foreign := version(t, "foreign", "MaxProtocolVersion = 4\n", "MaxProtocolVersion = 6\n", "oldestVersion = 2\n", "oldestVersion = 6\n")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
 	a, b, x := c.Node("a"), c.Node("b"), c.Node("c")
 	a.MustPromote()
