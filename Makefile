@@ -1,14 +1,22 @@
 # `make` alone lists the targets. CI (.ci/run) runs the same ones.
 
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
-LDFLAGS  := -X main.version=$(VERSION)
+LDFLAGS  := $(if $(DEBUG),,-w) -X main.version=$(VERSION)
 FUZZTIME ?= 30s
 RACE     ?= ./...
 SEEDS    ?= 2000
 FROM     ?= 1
 BENCH    ?=
 MUTANTS  ?=
-export GOFLAGS := -trimpath -buildvcs=false
+
+# Three settings shorten the build and cost nothing at run time. pebblegozstd leaves out Pebble's C
+# zstd, which the state does not use. DWARF is only for debuggers, not for stack traces or profiles:
+# DEBUG=1 includes it. GOGC lets the compiler collect garbage less often.
+TAGS      := pebblegozstd
+ALL_TIERS := -tags $(TAGS),integration,e2e
+NO_DWARF  := $(if $(DEBUG),,-gcflags=all=-dwarf=false -ldflags=-w)
+BUILD     := GOGC=400 go build
+export GOFLAGS := -trimpath -buildvcs=false -tags=$(TAGS) $(NO_DWARF)
 
 .PHONY: help build demo torture test race sim mutants lint fuzz bench bench-failover faults-report clean
 
@@ -16,7 +24,7 @@ help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-13s %s\n", $$1, $$2}'
 
 build: ## bin/repld, bin/replctl and bin/repld-address
-	go build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/repld ./cmd/replctl ./cmd/repld-address
+	$(BUILD) -ldflags '$(LDFLAGS)' -o bin/ ./cmd/repld ./cmd/replctl ./cmd/repld-address
 
 .PHONY: cross
 cross: ## bin/SYSTEM-PROCESSOR/: all for Linux on arm64, repld and replctl for macOS, replctl for Windows
@@ -24,7 +32,7 @@ cross: ## bin/SYSTEM-PROCESSOR/: all for Linux on arm64, repld and replctl for m
 	GOOS=darwin  GOARCH=arm64 $(CROSS) -o bin/darwin-arm64/ ./client ./cmd/replctl ./cmd/repld
 	GOOS=windows GOARCH=amd64 $(CROSS) -o bin/windows-amd64/ ./client ./cmd/replctl
 
-CROSS = CGO_ENABLED=0 go build $(CROSSFLAGS) -ldflags '$(LDFLAGS)'
+CROSS = CGO_ENABLED=0 $(BUILD) $(CROSSFLAGS) -ldflags '$(LDFLAGS)'
 
 PREFIX ?= /usr/local
 
@@ -52,7 +60,7 @@ packages: ## bin/*.deb and bin/*.rpm: static binaries, user, folders, units, man
 	@for kind in deb rpm; do ARCH=$$(go env GOARCH) PACKAGE_VERSION=$(PACKAGE_VERSION) $(NFPM) package --config deploy/package/nfpm.yaml --packager $$kind --target bin/ || exit 1; done
 
 demo: build ## three real nodes, a killed and a frozen active, nothing lost: under a minute
-	@mkdir -p bin && go build -o bin/demo ./tools/demo
+	@mkdir -p bin && $(BUILD) -o bin/demo ./tools/demo
 	@bin/demo -bin bin
 
 # What CI holds at least in about two minutes; NIGHTLY=1 holds five times as much.
@@ -60,7 +68,7 @@ TORTURE_BUDGET := $(if $(NIGHTLY),12m,2m)
 TORTURE_LEAST  := $(if $(NIGHTLY),-min-kills 300 -min-cuts 150,-min-kills 60 -min-cuts 30)
 
 torture: build ## kill, freeze, cut the power of, cut off and starve real nodes: nothing acknowledged is lost (TORTURE='-scenarios kill')
-	@go build -tags failpoints -ldflags '$(LDFLAGS)' -o bin/repld-failpoints ./cmd/repld && go build -o bin/ ./tools/torture ./tools/s3store
+	@$(BUILD) -tags $(TAGS),failpoints -ldflags '$(LDFLAGS)' -o bin/repld-failpoints ./cmd/repld && $(BUILD) -o bin/ ./tools/torture ./tools/s3store
 	@bin/torture -bin bin -failpoints bin/repld-failpoints $(or $(TORTURE),-budget $(TORTURE_BUDGET) $(TORTURE_LEAST))
 
 .PHONY: torture-jobs
@@ -69,7 +77,7 @@ torture-jobs: ## asynq, BullMQ, Celery and Sidekiq over kill -9 and switchovers:
 
 .PHONY: demo-timetravel
 demo-timetravel: build ## a bad DEL of 10,000 keys of 1 M in mid-traffic, undone: under 90 s
-	@mkdir -p bin && go build -o bin/demo ./tools/demo
+	@mkdir -p bin && $(BUILD) -o bin/demo ./tools/demo
 	@bin/demo -bin bin -timetravel
 
 .PHONY: demo-groups bench-groups
@@ -157,11 +165,11 @@ BENCHRUN = @bin/bench -bin bin -dir .bench -piece $(@:bench-%=%) -json bin/$@.js
 
 .PHONY: bench-tool bench-servers bench-report $(addprefix bench-,$(BENCHPIECES))
 bench-tool: build
-	@go build -C tools/bench -o $(CURDIR)/bin/bench .
+	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/bench .
 
 # The versions are pinned in tools/bench/peers/go.mod, so that their dependencies are not ours.
 bench-servers: ## bin/etcd and bin/nats-server, to be measured beside us
-	@cd tools/bench/peers && go build -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3 && go build -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
+	@cd tools/bench/peers && $(BUILD) -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3 && $(BUILD) -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
 
 bench-writes: bench-tool
 	$(BENCHRUN) -rows set:1,set:16,set:64,set:256 $(TURNS) $(BENCH)
@@ -188,7 +196,7 @@ bench-parts: bench-tool
 	$(BENCHRUN) -parts -seconds 3 -rounds 3 $(BENCH)
 
 bench-wals:
-	@mkdir -p bin && cd tools/bench/peers && go build -o $(CURDIR)/bin/ ./wals
+	@mkdir -p bin && cd tools/bench/peers && $(BUILD) -o $(CURDIR)/bin/ ./wals
 	@bin/wals -dir .bench -json bin/$@.json -seconds 0.5 -rounds 12 $(BENCH)
 
 bench-catchup: bench-tool
@@ -219,12 +227,12 @@ bench-report:
 
 .PHONY: bench-copies torture-restore
 bench-copies: build ## what copies cost: an incremental backup, the replay of a restore, memory (COPIES='-mib 2048')
-	@go build -o bin/benchcopies ./tools/benchcopies
+	@$(BUILD) -o bin/benchcopies ./tools/benchcopies
 	@bin/benchcopies -bin bin $(COPIES)
 
 # Each round takes some 15 s, most of it waiting.
 torture-restore: build ## 30 rounds: all nodes wiped and restored to an LSN, a time, the end, with kill -9 of backups, the object store and restores
-	@go build -o bin/ ./tools/torture ./tools/s3store
+	@$(BUILD) -o bin/ ./tools/torture ./tools/s3store
 	@bin/torture -bin bin -scenarios restore $(or $(TORTURE),-budget 10m -min-kills 300)
 
 bench-types: bench-tool ## queues, sets, hashes, streams, locks and large collections beside redis-server with a replica that is waited for
@@ -232,20 +240,20 @@ bench-types: bench-tool ## queues, sets, hashes, streams, locks and large collec
 
 .PHONY: bench-jobs
 bench-jobs: bench-tool ## jobs a second of asynq and BullMQ, from enqueue to done, beside redis-server with a replica that is waited for
-	@go build -C tools/bench -o $(CURDIR)/bin/ ./clients
+	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/ ./clients
 	@mkdir -p bin/js && cp test/clients/js/* bin/js && cd bin/js && npm ci --ignore-scripts --no-audit --no-fund
 	$(BENCHRUN) -systems repld1,redis1 -jobs 3000 -rounds 6 -keys 1000 $(BENCH)
 
 .PHONY: bench-quick
 bench-quick: build ## the ratios to redis-server at 64 clients, in less than a minute
-	@go build -C tools/bench -o $(CURDIR)/bin/bench .
+	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/bench .
 	@bin/bench -bin bin -systems repld,redis,repld1,redis1 -rows set:64,get:64 -together -rounds 12 -seconds 0.4 -keys 100000 $(BENCH)
 
 faults-report: ## run every test that asserts a row of the fault catalogue; writes docs/faults.md
 	go run ./tools/faultsreport
 
 bench-failover: build ## how long writes are away in a failover, beside Redis with Sentinel and etcd (ROUNDS=50; pieces: BENCH='-systems data -modes kill9 -out f.json')
-	@go build -o bin/benchfailover ./tools/benchfailover
+	@$(BUILD) -o bin/benchfailover ./tools/benchfailover
 	@bin/benchfailover -bin bin -rounds $(or $(ROUNDS),50) $(BENCH)
 
 clean: ## remove what was built and left over
