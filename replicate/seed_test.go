@@ -1,3 +1,5 @@
+//go:build integration
+
 package replicate
 
 import (
@@ -41,17 +43,6 @@ func seeded(t *testing.T, files, size int, change func(*SenderOptions)) (*testNe
 	})
 	a.activate(1, set(1, 1, "b"))
 	return net, a, b
-}
-
-// trim writes until the head of a's log can be cut, and cuts it.
-func trim(t *testing.T, a *testNode) {
-	t.Helper()
-	for a.log.Start().LSN == 0 {
-		last := a.write(2000)
-		a.waitDurable(last)
-		_, err := a.log.TruncateHead(last)
-		must(t, err)
-	}
 }
 
 // R11, R15: a standby whose log is gone is seeded while writes go on, and counts only afterwards.
@@ -181,12 +172,6 @@ func TestSeedLastFileFails(t *testing.T) {
 		t.Fatalf("as the transfers began, the node counted: %v; if the active does not come back now, nobody can be promoted", voted)
 	}
 	sameLog(t, a.log, b.log)
-}
-
-func (n *testNode) votes() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.voter
 }
 
 func (n *testNode) snapshotInstalls() []snapshot.Manifest {

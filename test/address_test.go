@@ -1,3 +1,5 @@
+//go:build e2e
+
 package test
 
 import (
@@ -182,7 +184,7 @@ func TestSharedAddress(t *testing.T) {
 		pain, began := pains[kind], time.Now()
 		pain.hurt(active)
 		silences[kind] = append(silences[kind], firstSuccess(t, write).Sub(began))
-		cluster.Until(t, time.Minute, func() error { // a lease may lapse for a moment
+		cluster.MustConverge(t, time.Minute, func() error { // a lease may lapse for a moment
 			if has, err := other.has(); err != nil || !has {
 				return fmt.Errorf("round %d, %s: a write was answered, and %s does not have the address (%v)", round, pain.name, other.Name, err)
 			}

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package test
 
 import (
@@ -29,7 +31,7 @@ const answersDoc = "../docs/operating/answers.md"
 
 const answersHead = `# Who is answered what
 
-What each listener of a node answers to whom, as a test asks a running cluster: ` + "`go test ./test -run TestAnswers -update`" + ` writes this page. Settings and reasons: [security](security.md).
+What each listener of a node answers to whom, as a test asks a running cluster: ` + "`go test -tags e2e ./test -run TestAnswers -update`" + ` writes this page. Settings and reasons: [security](security.md).
 
 The cluster has TLS between its nodes and for clients over TCP, an ACL file with the user ` + "`shop`" + ` (` + "`~cart:* +@read +@write +@connection -@dangerous`" + `), no password, and a witness.
 
@@ -134,7 +136,7 @@ func TestAnswers(t *testing.T) {
 		return
 	}
 	if !*updateAnswers {
-		t.Fatalf("%s is out of date: go test ./test -run TestAnswers -update; now it is\n%s", answersDoc, page.Bytes())
+		t.Fatalf("%s is out of date: go test -tags e2e ./test -run TestAnswers -update; now it is\n%s", answersDoc, page.Bytes())
 	}
 	if err := os.WriteFile(answersDoc, page.Bytes(), 0o644); err != nil {
 		t.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package test
 
 import (
@@ -15,6 +17,7 @@ import (
 
 	"repld/test/cluster"
 	"repld/test/hosts"
+	"repld/test/testenv"
 )
 
 // machine is a host with a root of its own, and a folder /backup/repld that it shares with the others.
@@ -30,7 +33,7 @@ func newMachine(t *testing.T, h *hosts.Host, backup string) *machine {
 	bare(t, m.root, "sh", "getent", "groupadd", "useradd", "install", "cat", "chown", "redis-cli")
 	shared := m.in("backup/repld")
 	if err := errors.Join(os.MkdirAll(shared, 0o755), syscall.Mount(backup, shared, "", syscall.MS_BIND, "")); err != nil {
-		t.Skip("the shared backup folder is a bind mount, which needs CAP_SYS_ADMIN: ", err)
+		testenv.Missing(t, "root", "bind-mount the shared backup folder: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(shared, syscall.MNT_DETACH); err != nil {
@@ -118,9 +121,7 @@ func firstHour(t *testing.T) (lines [][2]string) {
 // TestFirstHour types what the page "install and configure" says on three new machines: from the package to a cluster that has survived a dead active and gives back a backup.
 func TestFirstHour(t *testing.T) {
 	deb := built(t, "repld_*.deb")
-	if _, err := exec.LookPath("dpkg"); err != nil {
-		t.Skip("the deb is installed by dpkg, which only Debian and its kin have: ", err)
-	}
+	testenv.Program(t, "dpkg")
 	network, backup := hosts.New(t, "a", "b", "w"), t.TempDir()
 	a, b, w := newMachine(t, network.Host("a"), backup), newMachine(t, network.Host("b"), backup), newMachine(t, network.Host("w"), backup)
 	named := map[string]*machine{"a": a, "b": b}

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package test
 
 import (
@@ -16,6 +18,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/cluster"
+	"repld/test/testenv"
 )
 
 // doctor asks a node, and returns what is to be mended with the exit code.
@@ -72,7 +75,7 @@ func TestDoctorFindsMistakes(t *testing.T) {
 	hook := write(filepath.Join(folder, "hook"), "#!/bin/sh\n", 0o600) // 1. it may not be run
 	inMemory, err := os.MkdirTemp("/dev/shm", "repld")                 // 2. data in memory
 	if err != nil {
-		t.Skip("there is no /dev/shm here: ", err)
+		testenv.Missing(t, "shm", "%v", err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(inMemory) })
 	s.edit("a", "data: /var/lib/repld\n", "data: "+inMemory+"\n", "hooks: {on_alarm: ["+hook+"]}\n")

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package test
 
 import (
@@ -87,7 +89,7 @@ func TestStoppedActive(t *testing.T) {
 	longEnough := time.After(stall + stall/10)
 	// Whatever is acked from here on was acked by a before it stopped, and is only now read by its writer; once that is done nothing more may come.
 	settled := writers.Acked()
-	cluster.Until(t, 5*time.Second, func() error {
+	cluster.MustConverge(t, 5*time.Second, func() error {
 		if now := writers.Acked(); now != settled {
 			settled = now
 			return fmt.Errorf("acks still arrive")
@@ -98,7 +100,7 @@ func TestStoppedActive(t *testing.T) {
 	before := writers.Acked()
 	<-longEnough
 	a.Resume()
-	cluster.Until(t, 10*time.Second, func() error {
+	cluster.MustConverge(t, 10*time.Second, func() error {
 		err := a.Redis().Set(context.Background(), "stale", "write", 0).Err()
 		if err == nil {
 			t.Fatal("a stale active acked a write (R2)")

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package test
 
 import (
@@ -13,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/cluster"
+	"repld/test/testenv"
 )
 
 // What an OCF agent answers.
@@ -33,7 +36,7 @@ type agent struct {
 func newAgent(t *testing.T, name, config string, promotable bool) *agent {
 	t.Helper()
 	if _, err := os.Stat("/usr/lib/ocf/lib/heartbeat/ocf-shellfuncs"); err != nil {
-		t.Skip("Debian's resource-agents are missing: ", err)
+		testenv.Missing(t, "resource-agents", "%v", err)
 	}
 	a := &agent{t: t, dir: t.TempDir(), name: name, promotable: promotable}
 	if err := os.WriteFile(a.file("repld.yml"), []byte(strings.ReplaceAll(config, "DIR", a.dir)), 0o600); err != nil {

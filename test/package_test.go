@@ -1,3 +1,5 @@
+//go:build e2e
+
 package test
 
 import (
@@ -15,13 +17,15 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/cluster"
+	"repld/test/testenv"
 )
 
 // TestPackage installs the deb into a root of its own, in which there is nothing but what its scripts need, and runs a node from there.
 func TestPackage(t *testing.T) {
 	deb := built(t, "repld_*.deb")
-	if _, err := exec.LookPath("dpkg"); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs dpkg, and root for a root of its own")
+	testenv.Program(t, "dpkg")
+	if os.Geteuid() != 0 {
+		testenv.Missing(t, "root", "install the package into a chroot")
 	}
 	root := t.TempDir()
 	in := func(path string) string { return filepath.Join(root, path) }
@@ -103,7 +107,7 @@ func built(t *testing.T, pattern string) string {
 	t.Helper()
 	found, _ := filepath.Glob("../bin/" + pattern)
 	if len(found) != 1 {
-		t.Skipf("there is no bin/%s: make packages", pattern)
+		testenv.Missing(t, "packages", "make packages builds bin/%s", pattern)
 	}
 	return found[0]
 }
@@ -113,10 +117,7 @@ func bare(t *testing.T, root string, programs ...string) {
 	t.Helper()
 	files := []string{}
 	for _, name := range programs {
-		path, err := exec.LookPath(name)
-		if err != nil {
-			t.Skip(err)
-		}
+		path := testenv.Program(t, name)
 		files = append(files, path)
 		for _, word := range strings.Fields(run(t, "ldd", path)) {
 			if strings.HasPrefix(word, "/") {

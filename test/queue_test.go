@@ -1,3 +1,5 @@
+//go:build e2e
+
 package test
 
 import (
@@ -92,7 +94,7 @@ func TestQueueOverFailovers(t *testing.T) {
 	}
 	enough()
 	producers.Wait()
-	cluster.Until(t, time.Minute, func() error {
+	cluster.MustConverge(t, time.Minute, func() error {
 		mu.Lock()
 		defer mu.Unlock()
 		for job := range acked {

@@ -1,8 +1,8 @@
+//go:build e2e
+
 package test
 
 import (
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -10,13 +10,10 @@ import (
 	"repld/test/cluster"
 )
 
-// lastRelease is the commit that the newest release was built from.
-const lastRelease = "c9e2632"
-
 // TestUpgradeFromRelease replaces the nodes of a cluster of the newest release one by one, under writes, while it fails over by itself: in both directions between old and new nodes, and with all new. Nothing that an
 // old node does not understand reaches it, so one node can go a step back, too.
 func TestUpgradeFromRelease(t *testing.T) {
-	old, now := released(t), cluster.Binary(t, "repld")
+	old, now := released(t, "c9e2632"), cluster.Binary(t, "repld")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Token: "{store: raft}", Failover: "  backoff: 0s\n"})
 	for _, n := range c.Nodes() {
 		n.Kill()
@@ -93,20 +90,8 @@ func TestUpgradeFromRelease(t *testing.T) {
 	active.Verify()
 }
 
-// released builds repld as it was released.
-func released(t *testing.T) string {
+// released returns the path of repld as built from a released commit.
+func released(t *testing.T, commit string) string {
 	t.Helper()
-	if err := exec.Command("git", "rev-parse", "--verify", "--quiet", lastRelease+"^{commit}").Run(); err != nil {
-		if shallow, _ := exec.Command("git", "rev-parse", "--is-shallow-repository").Output(); string(shallow) == "false\n" {
-			t.Fatalf("the history is whole, and has no commit %s: %v", lastRelease, err)
-		}
-		t.Skipf("this copy has no history back to the release, commit %s: git fetch --unshallow", lastRelease)
-	}
-	dir := t.TempDir()
-	bin := filepath.Join(dir, "released-repld")
-	build := exec.Command("sh", "-ec", "cd .. && git archive "+lastRelease+" | tar -x -C '"+dir+"' && cd '"+dir+"' && go build -ldflags '-X main.version=released' -o '"+bin+"' ./cmd/repld")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the release: %v\n%s", err, strings.TrimSpace(string(out)))
-	}
-	return bin
+	return cluster.Released(t, commit)
 }

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package test
 
 import (
@@ -59,7 +61,7 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster.Until(t, time.Minute, func() error { return after.Get(t.Context(), "k").Err() })
-	cluster.Until(t, time.Minute, func() error { // its connection is closed after the new password is in force
+	cluster.MustConverge(t, time.Minute, func() error { // its connection is closed after the new password is in force
 		if err := before.Get(t.Context(), "k").Err(); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
 			return fmt.Errorf("with the old password: %v", err)
 		}

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package test
 
 import (
@@ -115,7 +117,7 @@ hooks: {on_role_change: [/bin/cat]}
 		t.Fatal(err)
 	}
 	_ = node.Process.Signal(syscall.SIGHUP)
-	cluster.Until(t, 40*time.Second, func() error { // its connection is closed, and it is not let in again
+	cluster.MustConverge(t, 40*time.Second, func() error { // its connection is closed, and it is not let in again
 		if err := reader.Get(ctx, "k").Err(); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
 			return fmt.Errorf("a user that was switched off: %v", err)
 		}

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package test
 
 import (
@@ -26,7 +28,7 @@ var (
 // TestStrangers: connections from many addresses that say nothing, begin a request and do not end it, or begin a handshake, at every port of the active: the service on its host goes on, nobody
 // else takes over, memory is bounded, and the log does not grow with them. The figures in docs/operating/security.md are from
 //
-//	go test ./test -run TestStrangers -v -strangers 10000 -strangers-for 10s
+//	go test -tags e2e ./test -run TestStrangers -v -strangers 10000 -strangers-for 10s
 //
 // Faults: R3 (slow and half-open connections), R5 (a flood of connections)
 func TestStrangers(t *testing.T) {

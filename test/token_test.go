@@ -1,9 +1,10 @@
+//go:build e2e
+
 package test
 
 import (
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/cluster"
+	"repld/test/testenv"
 )
 
 // TestRaftKillActive holds R1, R2, R5 and R15 with real processes and the token in the nodes' own raft log: the active is killed with SIGKILL under
@@ -153,13 +155,7 @@ type etcdProcess struct {
 
 func startEtcd(t *testing.T) (url string, p *etcdProcess) {
 	t.Helper()
-	bin, err := exec.LookPath("etcd")
-	if err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("CI needs etcd (Debian package etcd-server)")
-		}
-		t.Skip("no etcd here (Debian package etcd-server)")
-	}
+	bin := testenv.Program(t, "etcd")
 	client, peer := "http://"+cluster.FreeAddr(t), "http://"+cluster.FreeAddr(t)
 	p = &etcdProcess{t: t, args: []string{bin, "--name", "t", "--data-dir", filepath.Join(t.TempDir(), "etcd"), "--listen-client-urls", client, "--advertise-client-urls", client,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "t=" + peer, "--log-level", "error"}}

@@ -1,10 +1,13 @@
+//go:build e2e
+
 package test
 
 import (
-	"os"
 	"os/exec"
 	"testing"
 	"time"
+
+	"repld/test/testenv"
 )
 
 // waitLong bounds a wait that normally takes a moment.
@@ -13,10 +16,7 @@ const waitLong = 60 * time.Second
 // needTool skips a test whose tool is not installed. In CI, which installs it, its absence is a failure.
 func needTool(t *testing.T, tool, install string) {
 	t.Helper()
-	if os.Getenv("CI") == "true" {
-		t.Fatalf("%s is not installed: %s", tool, install)
-	}
-	t.Skipf("%s is not installed: %s", tool, install)
+	testenv.Missing(t, tool, "%s", install)
 }
 
 // need is needTool for a program of a Debian package, unless it is there.

@@ -1,3 +1,5 @@
+//go:build integration
+
 package main
 
 import (
@@ -12,14 +14,11 @@ import (
 	"time"
 
 	"github.com/cockroachdb/datadriven"
-	"go.uber.org/goleak"
 
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/wal"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // scene is a cluster that stands still: an admin.Handler whose answers the test sets by name.
 type scene struct {

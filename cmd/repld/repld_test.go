@@ -2,12 +2,8 @@ package main
 
 import (
 	"bytes"
-	"context"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,12 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"go.uber.org/goleak"
-
-	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
-	"repld/internal/torture/freeport"
 	"repld/wal"
 )
 
@@ -79,26 +70,6 @@ func TestVerbs(t *testing.T) {
 	}
 }
 
-func TestNotify(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "n")
-	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	t.Setenv("NOTIFY_SOCKET", path)
-	newNotifier(slog.New(slog.DiscardHandler)).send("READY=1", "STATUS=x")
-	if got := receive(t, l); got != "READY=1\nSTATUS=x" {
-		t.Fatalf("got %q", got)
-	}
-	t.Setenv("NOTIFY_SOCKET", path+"-gone")
-	newNotifier(slog.New(slog.DiscardHandler)).send("READY=1") // is logged, no more
-	t.Setenv("NOTIFY_SOCKET", "")
-	if newNotifier(slog.New(slog.DiscardHandler)).enabled() {
-		t.Fatal("enabled without a socket")
-	}
-}
-
 // Before a start systemd runs check-config with its journal behind standard error. A node that started with the last release must not stay down for what is refused by now.
 func TestToJournal(t *testing.T) {
 	r, w, err := os.Pipe()
@@ -119,19 +90,6 @@ func TestToJournal(t *testing.T) {
 	if toJournal(w) {
 		t.Error("taken for the journal")
 	}
-}
-
-func receive(t *testing.T, l *net.UnixConn) string {
-	t.Helper()
-	if err := l.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
-		t.Fatal(err)
-	}
-	buf := make([]byte, 1024)
-	n, err := l.Read(buf)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(buf[:n])
 }
 
 // The list of peers, and so of members, is the same on all nodes; the set that counts is without the node itself (R5).
@@ -161,161 +119,4 @@ limits: {queue_bytes: 1MiB, stall: 3s}
 	if err := o.Validate(); err != nil {
 		t.Error(err)
 	}
-}
-
-// A node that stands alone: it is ready, takes writes, re-reads its log level, stops cleanly on SIGTERM, and has kept the write.
-func TestDaemon(t *testing.T) {
-	defer goleak.VerifyNone(t)
-	path := filepath.Join(t.TempDir(), "n")
-	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	t.Setenv("NOTIFY_SOCKET", path)
-	c, err := config.Load(config.LoadOptions{File: file(t, "cluster: shop\nnode: a\ndata: d\nwal: {segment_size: 1MiB}\n")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for round := range 2 {
-		logger := slog.New(slog.NewTextHandler(io.Discard, nil))
-		signals, reloads, ended := make(chan os.Signal, 1), make(chan bool, 1), make(chan error, 1)
-		load := func() (*config.Config, error) {
-			reloads <- true
-			return c, nil
-		}
-		go func() {
-			ended <- obeying(&daemon{config: c, load: load, logger: logger, notify: newNotifier(logger)}, signals)
-		}()
-		for receive(t, l) != "READY=1" {
-		}
-		client := redis.NewClient(&redis.Options{Network: "unix", Addr: c.Client.Socket, MaxRetries: -1})
-		var got string
-		active(t, func(ctx context.Context) (err error) {
-			if round == 0 {
-				return client.Set(ctx, "k", "v", 0).Err()
-			}
-			got, err = client.Get(ctx, "k").Result()
-			return err
-		})
-		if round == 1 && got != "v" {
-			t.Fatalf("after the restart: %q", got)
-		}
-		if err := client.Close(); err != nil {
-			t.Fatal(err)
-		}
-		a := admin.NewClient(c.Admin.Socket)
-		if st, err := a.Status(t.Context(), true); err != nil || st.Active != "a" || st.Cluster != "shop" {
-			t.Fatalf("status %+v, %v", st, err)
-		}
-		a.Close()
-		signals <- syscall.SIGHUP
-		<-reloads
-		signals <- syscall.SIGTERM
-		for !strings.HasPrefix(receive(t, l), "STOPPING=1") {
-		}
-		select {
-		case err := <-ended:
-			if err != nil {
-				t.Fatalf("round %d: %v", round, err)
-			}
-		case <-time.After(30 * time.Second):
-			t.Fatal("does not stop")
-		}
-	}
-}
-
-// A node whose start takes long, for a repair say, ends when it is told to (R12).
-func TestStopWhileStarting(t *testing.T) {
-	defer goleak.VerifyNone(t)
-	c, err := config.Load(config.LoadOptions{File: file(t, "cluster: shop\nnode: a\ndata: d\n")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	pipe := filepath.Join(c.Data, "identity") // who reads it waits for a writer
-	if err := errors.Join(os.Mkdir(c.Data, 0o700), syscall.Mkfifo(pipe, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	d := &daemon{config: c, logger: slog.New(slog.DiscardHandler)}
-	signals, ended := make(chan os.Signal, 2), make(chan error, 1)
-	signals <- syscall.SIGHUP
-	signals <- syscall.SIGTERM
-	go func() {
-		ended <- obeying(d, signals)
-	}()
-	select {
-	case err := <-ended:
-		if !errors.Is(err, errUnclean) {
-			t.Errorf("ended with %v", err)
-		}
-	case <-time.After(10 * time.Second):
-		t.Error("does not stop")
-	}
-	w, err := os.OpenFile(pipe, os.O_WRONLY, 0)
-	if err = errors.Join(err, w.Close()); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// A listener that fails for good ends the node with the reason: after exit code 0 nothing would start it again.
-func TestListenerFails(t *testing.T) {
-	defer goleak.VerifyNone(t)
-	l, err := freeport.Listen()
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := l.Addr().(*net.TCPAddr)
-	l.Close()
-	c, err := config.Load(config.LoadOptions{File: file(t, fmt.Sprintf("cluster: shop\nnode: a\ndata: d\nadmin: {http: %q}\n", addr))})
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &daemon{config: c, logger: slog.New(slog.DiscardHandler)}
-	ended := make(chan error, 1)
-	go func() { ended <- obeying(d, nil) }()
-	active(t, func(context.Context) error { return breakListener(addr.Port) })
-	select {
-	case err := <-ended:
-		if err == nil || !strings.Contains(err.Error(), "health") {
-			t.Fatalf("ended with %v", err)
-		}
-	case <-time.After(30 * time.Second):
-		t.Fatal("does not stop")
-	}
-}
-
-// breakListener makes accepting fail at the listener of this process that has the port.
-func breakListener(port int) error {
-	for fd := range 1024 {
-		at, _ := syscall.Getsockname(fd)
-		listens, _ := syscall.GetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_ACCEPTCONN)
-		if in, ok := at.(*syscall.SockaddrInet4); ok && in.Port == port && listens == 1 {
-			return syscall.Shutdown(fd, syscall.SHUT_RDWR)
-		}
-	}
-	return fmt.Errorf("nobody listens at port %d", port)
-}
-
-// active repeats do until the node that stands alone has taken over.
-func active(t *testing.T, do func(ctx context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	for {
-		err := do(ctx)
-		if err == nil {
-			return
-		}
-		if ctx.Err() != nil {
-			t.Fatalf("the node does not take over: %v", err)
-		}
-	}
-}
-
-// obeying runs d as the whole of a process.
-func obeying(d *daemon, signals <-chan os.Signal) error {
-	return (&app{err: io.Discard}).obey(signals, d.config, func(ctx context.Context, p *program) error {
-		d.program = p
-		return d.run(ctx)
-	})
 }

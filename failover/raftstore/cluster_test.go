@@ -17,6 +17,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
+	"repld/test/testenv"
 )
 
 // TestMain lets the tests run at once: they wait far more than they compute.
@@ -277,7 +278,7 @@ func (c *cluster) until(holds func() error) {
 			return
 		}
 		if time.Now().After(end) {
-			c.t.Fatal(err)
+			testenv.TimedOut(c.t, "%v", err)
 		}
 	}
 }

@@ -1,74 +1,10 @@
 package raftstore
 
 import (
-	"context"
-	"errors"
-	"net"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
-
-// tapped calls arrived with bytes in hand, before its reader gets them.
-type tapped struct {
-	net.Conn
-	arrived func()
-}
-
-func (c tapped) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	if n > 0 {
-		c.arrived()
-	}
-	return n, err
-}
-
-// An answer that was on its way when a Load began says nothing of who leads by then: the leader that gets no other one does not load.
-func TestLateAnswerConfirmsNoLeader(t *testing.T) {
-	t.Parallel()
-	var (
-		slow atomic.Value // name of the voter whose answers are held back
-		held atomic.Bool
-	)
-	gate, deliver := context.WithCancel(t.Context())
-	defer deliver()
-	c := newCluster(t, voterNames(3)...)
-	c.tune = func(o *Options) {
-		name, dial := o.Node, o.Dial
-		o.Election = time.Second // so long the leader leads without being answered
-		o.Dial = func(ctx context.Context, to, kind string) (net.Conn, error) {
-			conn, err := dial(ctx, to, kind)
-			if err != nil || kind == KindCall {
-				return conn, err
-			}
-			return tapped{conn, func() {
-				if slow.Load() == name {
-					held.Store(true)
-					<-gate.Done()
-				}
-			}}, nil
-		}
-	}
-	c.start(c.names...)
-	c.set(c.leader(), "a")
-	var leader string
-	c.until(func() error {
-		leader = c.leader()
-		if slow.Store(leader); !held.Load() {
-			return errors.New("no answer is on its way")
-		}
-		return nil
-	})
-	c.isolate(leader)
-	time.AfterFunc(50*time.Millisecond, deliver)
-	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-	defer cancel()
-	if rec, err := c.get(leader).Load(ctx); err == nil {
-		t.Errorf("the leader is cut off, and loads %+v", rec)
-	}
-}
 
 func TestMajorityOfReceipts(t *testing.T) {
 	t.Parallel()

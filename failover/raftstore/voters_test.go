@@ -1,12 +1,9 @@
 package raftstore
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"testing"
-
-	"repld/failover"
 )
 
 // has waits until a voter knows the log's voters to be these.
@@ -18,36 +15,6 @@ func (c *cluster) has(at string, want ...string) {
 		}
 		return nil
 	})
-}
-
-// A node that was taken out of the configuration of all others loses its vote, so that one more death does not stop the cluster; one that is put back gets it back.
-func TestVotersFollowTheNames(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, "a", "b", "c", "d")
-	names := c.names
-	c.tune = func(o *Options) { o.Voters = names }
-	c.start("a", "b", "c", "d")
-	c.has("a", "a", "b", "c", "d")
-	for _, n := range c.names {
-		c.stop(n)
-	}
-	names = []string{"a", "b", "c"}
-	c.start("a", "b", "c")
-	c.has("a", "a", "b", "c")
-	c.kill("c")
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if _, err := c.get("a").CompareAndSet(ctx, 0, failover.Record{Epoch: 1, Holder: "a"}); err != nil {
-		t.Errorf("two of three decide nothing: %v", err)
-	}
-	c.start("c")
-
-	for _, n := range names {
-		c.stop(n)
-	}
-	names = c.names
-	c.start(c.names...)
-	c.has("a", "a", "b", "c", "d")
 }
 
 func TestSurplus(t *testing.T) {

@@ -2,6 +2,7 @@ package group
 
 import (
 	"errors"
+	"net"
 	"testing"
 	"time"
 
@@ -11,8 +12,8 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/operate/events"
-	"repld/internal/torture/freeport"
 	"repld/replicate"
+	"repld/test/memnet"
 )
 
 // still opens node a of a cluster of a, b and c, which does not run: nothing but the test moves it.
@@ -33,7 +34,8 @@ func still(t *testing.T, k int, tune func(*Options)) *Group {
 	check(t, err)
 	members, err := election.OpenMembers(o.FS, o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), o.Name, id.Incarnation, o.Logger, fail)
 	check(t, err)
-	mesh, err := replicate.NewMesh(replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Incarnation: id.Bytes(), Peers: o.MeshPeers(), Listen: freeport.Listen, Logger: o.Logger})
+	listen := func() (net.Listener, error) { return memnet.Listen(memnet.Addr{Kind: "tcp"}), nil }
+	mesh, err := replicate.NewMesh(replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Incarnation: id.Bytes(), Peers: o.MeshPeers(), Listen: listen, Logger: o.Logger})
 	check(t, err)
 	g, err := Open(&o, Node{Logger: o.Logger,
 		Identity: id, Fresh: true, Mesh: mesh, Members: members, Events: journal, Alarms: alarms.New(journal), Fail: fail,

@@ -16,6 +16,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
 	"repld/test/bubble"
+	"repld/test/testenv"
 	"repld/wal"
 )
 
@@ -62,7 +63,7 @@ func newCluster(t *testing.T, k int, tune func(name string, o *Options), names .
 			if m := c.nodes[n]; m != nil && t.Failed() {
 				all, _ := m.events.Since(0, 0)
 				for _, e := range all {
-					t.Logf("%s %s %s %s %v", e.Time.Format("15:04:05.000"), n, e.Kind, e.Msg, e.Attrs)
+					testenv.Notef(t, "%s %s %s %s %v", e.Time.Format("15:04:05.000"), n, e.Kind, e.Msg, e.Attrs)
 				}
 			}
 			c.stop(n)
@@ -255,7 +256,10 @@ func until(t *testing.T, holds func() error) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatal(err)
+			if bubble.Inside() { // simulated time does not depend on the load
+				t.Fatal(err)
+			}
+			testenv.TimedOut(t, "%v", err)
 		}
 	}
 }

@@ -1,10 +1,9 @@
+//go:build integration
+
 package node
 
 import (
-	"math/rand/v2"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -14,15 +13,6 @@ import (
 
 	"repld/wal"
 )
-
-// fault is a file system whose operations of one kind, once it is on, wait until it is lifted, or fail.
-type fault struct {
-	vfs.FS
-	on   atomic.Bool
-	met  chan struct{} // closed by the first operation that meets it
-	over chan struct{} // closed by lift
-	once sync.Once
-}
 
 // newFault wraps fs. With an error the operations fail with it, otherwise they wait.
 func newFault(t *testing.T, fs vfs.FS, err error, match func(errorfs.Op) bool) *fault {
@@ -110,9 +100,4 @@ func TestDiskFault(t *testing.T) {
 			}
 		})
 	}
-}
-
-// crash describes what a power cut leaves: percent of what was not synced, at random.
-func crash(percent int, seed uint64) vfs.CrashCloneCfg {
-	return vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rand.New(rand.NewPCG(seed, 1))}
 }

@@ -3,148 +3,14 @@ package node
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
-	"syscall"
 	"testing"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sys/unix"
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group/space"
-	"repld/internal/redis/resp"
 	"repld/internal/torture/faultfs"
 	"repld/test/bubble"
 )
-
-// room is a disk that can be filled and emptied by others.
-type room struct {
-	fs      vfs.FS
-	dir     string
-	fill    func(t *testing.T)
-	release func(t *testing.T)
-}
-
-// tmpfs mounts a small file system of the kernel's.
-func tmpfs(t *testing.T) room {
-	t.Helper()
-	dir := t.TempDir()
-	if err := syscall.Mount("repld-test", dir, "tmpfs", 0, "size=40m"); err != nil {
-		t.Skipf("a tmpfs cannot be mounted here: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
-			t.Errorf("unmount %s: %v", dir, err)
-		}
-	})
-	ballast := filepath.Join(dir, "ballast")
-	return room{
-		fs: vfs.Default, dir: filepath.Join(dir, "data"),
-		fill: func(t *testing.T) {
-			f, err := os.Create(ballast)
-			errorless(t, err)
-			// All that is free, at once: the node gives its reserve back as soon as it sees a full disk, and that is for itself.
-			err = syscall.ENOSPC
-			for errors.Is(err, syscall.ENOSPC) { // the node took some meanwhile
-				var free unix.Statfs_t
-				errorless(t, unix.Statfs(dir, &free))
-				err = unix.Fallocate(int(f.Fd()), 0, 0, int64(free.Bavail)*free.Bsize)
-			}
-			errorless(t, errors.Join(err, f.Close()))
-		},
-		release: func(t *testing.T) { errorless(t, os.Remove(ballast)) },
-	}
-}
-
-// TestDiskFull: a disk that others fill makes a node refuse writes with -OOM while it answers reads; it can be stopped and started like that, and takes writes again by itself when there is
-// room (R12, R13).
-// Faults: D5 (a tmpfs that is filled to its last byte), D6
-func TestDiskFull(t *testing.T) {
-	realClocks(t)
-	r := tmpfs(t)
-	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.FS, o.Dir, o.DiskReserve = r.fs, r.dir, 8<<20
-		o.SegmentBytes, o.MemTableBytes, o.LogBudget = 1<<20, 512<<10, 8<<20
-	}, "a")
-	c.start()
-	a := c.nodes["a"]
-	a.mustSet("before")
-	a.fillKeys(0, 300)
-	reserve := filepath.Join(r.dir, datadir.Reserve)
-	until(t, func() error { _, err := os.Stat(reserve); return err })
-	r.fill(t)
-	until(t, func() error {
-		var refused *resp.Error
-		if err := a.set("more", "x"); !errors.As(err, &refused) || !strings.HasPrefix(refused.Error(), "OOM") {
-			return fmt.Errorf("a write was answered %v", err)
-		}
-		return nil
-	})
-	if got := a.get("before"); got != "before" {
-		t.Fatalf("read %q", got)
-	}
-	if a.alarm(space.Alarm) == "" {
-		t.Error("no alarm")
-	}
-	c.stop("a") // cleanly: the reserve was given back
-	c.start()
-	a = c.nodes["a"]
-	until(t, func() error {
-		if err := a.set("more", "x"); err == nil || !strings.HasPrefix(err.Error(), "OOM") {
-			return fmt.Errorf("after a start on the full disk a write was answered %v", err)
-		}
-		return nil
-	})
-	r.release(t)
-	a.mustSet("after")
-	until(t, func() error {
-		if text := a.alarm(space.Alarm); text != "" {
-			return fmt.Errorf("the alarm stays: %s", text) // it goes a moment after writes are taken again
-		}
-		return nil
-	})
-	if _, err := os.Stat(reserve); err != nil {
-		t.Error(err)
-	}
-	if got := a.get("key-00017"); got == "" {
-		t.Error("an acked write is gone")
-	}
-}
-
-// A disk that has bytes left and few inodes is full too. The node says which it is, and takes writes again by itself.
-// Faults: D5 (a tmpfs that runs out of inodes)
-func TestOutOfInodes(t *testing.T) {
-	realClocks(t)
-	r := tmpfs(t)
-	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.FS, o.Dir, o.DiskReserve = r.fs, r.dir, 8<<20
-		o.SegmentBytes, o.MemTableBytes = 1<<20, 512<<10
-	}, "a")
-	c.start()
-	a := c.nodes["a"]
-	a.mustSet("before")
-	mount := filepath.Dir(r.dir)
-	leave := func(inodes uint64) {
-		var st unix.Statfs_t
-		errorless(t, unix.Statfs(mount, &st))
-		errorless(t, syscall.Mount("", mount, "", syscall.MS_REMOUNT, fmt.Sprint("nr_inodes=", st.Files-st.Ffree+inodes)))
-	}
-	leave(32)
-	until(t, func() error {
-		if err := a.set("more", "x"); err == nil || !strings.HasPrefix(err.Error(), "OOM") || !strings.Contains(err.Error(), "inodes free") {
-			return fmt.Errorf("a write was answered %v", err)
-		}
-		return nil
-	})
-	if got := a.get("before"); got != "before" {
-		t.Fatalf("read %q", got)
-	}
-	leave(1000)
-	a.mustSet("after")
-}
 
 // TestDiskFullStandby: a standby whose disk is nearly full takes no more of the log, says so, and catches up when there is room.
 // Faults: D5 (a disk of limited size under a standby)

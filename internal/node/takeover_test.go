@@ -10,10 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/failover"
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/internal/torture/faultfs"
 	"repld/test/bubble"
 )
 
@@ -103,40 +101,6 @@ func testHookThatIsNotThere(t *testing.T) {
 	if next := c.elected(epoch); next != other {
 		t.Errorf("%s took over, whose hook forbids it", next)
 	}
-}
-
-// Where the shared folder of the token takes no writes nobody could take over. Status and the drill say so, until it takes them again (R18).
-func TestTokenFolderTakesNoWrites(t *testing.T) {
-	realClocks(t) // of the drill
-	shared := faultfs.NewDisk()
-	errorless(t, shared.MkdirAll("token", 0o700))
-	c := newCluster(t, 1, func(_ string, o *Options) {
-		electing(o)
-		store, err := failover.OpenFileStore(failover.FileStoreOptions{FS: shared, Dir: "token", Shared: true})
-		errorless(t, err)
-		o.Token, o.CloseToken = store, store.Close
-		o.Failover.Suspect = 4 * time.Second // a busy machine is no reason to take over
-		o.Drill = group.DrillOptions{RTO: time.Minute}
-	}, "a", "b", "c")
-	c.start()
-	active := c.elected(0)
-	standbys := c.others(active)
-	ask := func() admin.ClusterStatus { return c.nodes[active].Status(t.Context(), false) }
-	heirs(t, ask, standbys...)
-
-	shared.SetCapacity(1)
-	const why = "could not write the token"
-	until(t, func() error {
-		if said := strings.Join(ask().Alarms, "\n"); !strings.Contains(said, why) {
-			return fmt.Errorf("status says %q", said)
-		}
-		if r, err := c.nodes[standbys[0]].drilled(t); err != nil || r.OK || !strings.Contains(strings.Join(r.Missed, "\n"), why) {
-			return fmt.Errorf("the drill says %+v, %v", r, err)
-		}
-		return nil
-	})
-	shared.SetCapacity(1 << 30)
-	heirs(t, ask, standbys...)
 }
 
 // A node is ready once others can be stopped: when it counts, not while it is being filled.

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package torture
 
 import (
@@ -6,12 +8,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"repld/test/testenv"
 )
 
 // A disk that has failed is whole again after attach, though a mount namespace keeps the failed mount for a while.
 func TestAttachOutwaitsANamespace(t *testing.T) {
 	if why := noDisk() + missing("unshare"); why != "" {
-		t.Skip(why)
+		testenv.Missing(t, "loop-device", "%s", why)
 	}
 	for name, fail := range map[string]func(*disk) error{"cut": (*disk).cut, "abort": (*disk).abort} {
 		t.Run(name, func(t *testing.T) {

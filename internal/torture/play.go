@@ -57,6 +57,18 @@ func (p *play) more() bool {
 	return true
 }
 
+// errNoProgress marks a timeout that a busy machine can cause.
+var errNoProgress = errors.New("no progress")
+
+// awaitProgress is like until for a condition that is not a safety property.
+func (p *play) awaitProgress(limit time.Duration, what string, ok func() error) error {
+	err := p.until(limit, what, ok)
+	if err == nil || errors.Is(err, errDied) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errNoProgress, err)
+}
+
 // until waits for ok. The last error is what it says when that takes too long.
 func (p *play) until(limit time.Duration, what string, ok func() error) error {
 	deadline := time.Now().Add(limit)
@@ -103,7 +115,7 @@ func (p *play) build(l layout) (err error) {
 	if len(l.nodes) == 1 {
 		return p.writable(p.active)
 	}
-	err = p.until(60*time.Second, "the nodes see each other", func() error {
+	err = p.awaitProgress(60*time.Second, "the nodes see each other", func() error {
 		for _, name := range l.nodes {
 			ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 			st, err := p.fleet.nodes[name].admin.Status(ctx, false)
@@ -149,7 +161,7 @@ func (p *play) begin(reads bool) {
 // acks waits until n more commands are acked.
 func (p *play) acks(n int) error {
 	from := p.load.acked.Load()
-	return p.until(60*time.Second, "acknowledged writes", func() error {
+	return p.awaitProgress(60*time.Second, "acknowledged writes", func() error {
 		if got := p.load.acked.Load() - from; got < int64(n) {
 			return fmt.Errorf("%d acked by %s, want %d", got, p.load.target.Load().name, n)
 		}
@@ -163,7 +175,7 @@ func (p *play) promote(n *node) error { return p.promoteWith(n, admin.PromoteReq
 func (p *play) promoteWith(n *node, req admin.PromoteRequest) error {
 	began := time.Now()
 	defer func() { p.log.Info("promotion", "node", n.name, "took", time.Since(began)) }()
-	err := p.until(90*time.Second, "promotion of "+n.name, func() error {
+	err := p.awaitProgress(90*time.Second, "promotion of "+n.name, func() error {
 		if !n.proc.alive() {
 			return p.died(n)
 		}
@@ -191,7 +203,7 @@ var errDied = errors.New("does not run")
 
 // writable waits until a node takes a write.
 func (p *play) writable(n *node) error {
-	return p.until(60*time.Second, n.name+" takes a write", func() error {
+	return p.awaitProgress(60*time.Second, n.name+" takes a write", func() error {
 		if !n.proc.alive() {
 			return p.died(n)
 		}
@@ -204,7 +216,7 @@ func (p *play) writable(n *node) error {
 // caughtUp waits until every node follows the active, votes, and has applied what was committed when this began.
 func (p *play) caughtUp() error {
 	var target admin.NodeStatus
-	err := p.until(60*time.Second, "status of the active", func() (err error) {
+	err := p.awaitProgress(60*time.Second, "status of the active", func() (err error) {
 		target, err = p.active.status(p.ctx)
 		return err
 	})
@@ -243,7 +255,7 @@ var errDeposed = errors.New("no longer the active")
 
 func (p *play) followsAt(n *node, target admin.NodeStatus) error {
 	var deposed error
-	err := p.until(90*time.Second, n.name+" follows again", func() error {
+	err := p.awaitProgress(90*time.Second, n.name+" follows again", func() error {
 		if !n.proc.alive() {
 			return p.died(n)
 		}

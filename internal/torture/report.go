@@ -44,6 +44,8 @@ type Row struct {
 	Faulted  []string      `json:"rows"`    // of the fault catalogue
 	Notes    []string      `json:"notes,omitempty"`
 	Took     time.Duration `json:"took_ns"`
+
+	timedOut bool // the only failure was a wait for progress
 }
 
 // OK reports whether nothing failed.

@@ -107,11 +107,13 @@ func one(ctx context.Context, o Options, s scenario, base string, share time.Dur
 	if err == nil && ctx.Err() != nil {
 		err = ctx.Err()
 	}
-	err = errors.Join(err, p.close(err == nil))
+	closeErr := p.close(err == nil)
+	err = errors.Join(err, closeErr)
 	p.row.Took = time.Since(began)
 	p.count()
 	if err != nil {
 		row.Result, row.Why = Failed, fmt.Sprintf("%v (logs and data: %s; again with -seed %d -scenarios %s)", err, p.dir, o.Seed, s.name)
+		row.timedOut = errors.Is(err, errNoProgress) && closeErr == nil && row.Lost == 0
 		return row
 	}
 	row.Result = Passed

@@ -123,7 +123,7 @@ func (p *play) automatic(token string) error {
 
 // findActive waits until a node, not but, is active in an epoch above one, and makes it the play's.
 func (p *play) findActive(above wal.Epoch, but *node) (found *node, epoch wal.Epoch, err error) {
-	err = p.until(90*time.Second, "an active", func() error {
+	err = p.awaitProgress(90*time.Second, "an active", func() error {
 		found = nil
 		said := ""
 		for _, name := range p.fleet.order {

@@ -175,7 +175,7 @@ const failpointWait = 3 * time.Second
 
 // attempt promotes once, however it comes out, and sends the load there if it came out well.
 func (p *play) attempt(ctx context.Context, n *node) error {
-	err := p.until(5*time.Second, n.name+" answers", func() error {
+	err := p.awaitProgress(5*time.Second, n.name+" answers", func() error {
 		if !n.proc.alive() {
 			return nil
 		}

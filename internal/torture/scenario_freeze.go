@@ -41,7 +41,7 @@ func runFreeze(_ context.Context, p *play) error {
 
 // handOver has the active give its role to another node while clients write and workers wait.
 func (p *play) handOver(to *node) error {
-	err := p.until(60*time.Second, "switchover to "+to.name, func() error {
+	err := p.awaitProgress(60*time.Second, "switchover to "+to.name, func() error {
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
 		_, err := p.active.admin.Switchover(ctx, admin.SwitchoverRequest{To: to.name, Reason: "torture"}, nil)
@@ -63,7 +63,7 @@ func (p *play) freezeActive() error {
 	// Clients that stay with the frozen node, whatever happens: their writes and reads are judged with all the others.
 	loyal := p.startLoad(fmt.Sprintf("loyal%d", len(p.loads)), 4, true, old)
 	defer loyal.stopIt()
-	if err := p.until(20*time.Second, "loyal clients write", func() error {
+	if err := p.awaitProgress(20*time.Second, "loyal clients write", func() error {
 		if loyal.acked.Load() < 10 {
 			return errors.New("not yet")
 		}

@@ -99,7 +99,7 @@ func (p *play) replaceInTrouble(side *play, x *nets, old, spare *node) error {
 // insist repeats the command until it succeeds, as a person would.
 func (p *play) insist(group string, old, spare *node) error {
 	at := p.fleet.others(old.name)[0].admin.Of(group)
-	return p.until(2*time.Minute, fmt.Sprintf("%s replaces %s in group %s", spare.name, old.name, group), func() error {
+	return p.awaitProgress(2*time.Minute, fmt.Sprintf("%s replaces %s in group %s", spare.name, old.name, group), func() error {
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
 		if st, _ := at.Status(ctx, false); st.Active == old.name {

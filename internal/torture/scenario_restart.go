@@ -86,7 +86,7 @@ func (p *play) loopActive() error {
 		p.pause(p.upTo(250 * time.Millisecond))
 	}
 	var after uint64
-	err = p.until(60*time.Second, n.name+" answers", func() error {
+	err = p.awaitProgress(60*time.Second, n.name+" answers", func() error {
 		if !n.proc.alive() {
 			return p.died(n)
 		}

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package torture
 
 import (
@@ -16,6 +18,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
+
+	"repld/test/testenv"
 )
 
 var built struct {
@@ -44,7 +48,7 @@ func repld(t *testing.T) string {
 		if built.dir, built.err = os.MkdirTemp("", "torturebin"); built.err != nil {
 			return
 		}
-		if out, err := exec.Command("go", "build", "-ldflags=-w", "-tags", "failpoints", "-o", built.dir+"/", "repld/cmd/repld").CombinedOutput(); err != nil {
+		if out, err := exec.Command("go", "build", "-ldflags=-w", "-tags", "pebblegozstd,failpoints", "-o", built.dir+"/", "repld/cmd/repld").CombinedOutput(); err != nil {
 			built.err = fmt.Errorf("go build: %w\n%s", err, out)
 		}
 	})
@@ -72,7 +76,7 @@ func keptOnFailure(t *testing.T) string {
 func runShort(t *testing.T, name string, inShort bool) {
 	t.Parallel() // mostly waiting
 	if testing.Short() && !inShort {
-		t.Skip("takes too long for -short")
+		testenv.OptIn(t, "NIGHTLY", "run this scenario in spite of -short")
 	}
 	o := Options{Repld: repld(t), Dir: keptOnFailure(t), Budget: time.Second, Pace: 4 * time.Millisecond, Scenarios: []string{name}}
 	if testing.Short() {
@@ -96,10 +100,12 @@ func runShort(t *testing.T, name string, inShort bool) {
 	}
 	var table bytes.Buffer
 	r.Table(&table)
-	t.Logf("again with REPLD_SEED=%d go test ./internal/torture -run '^%s$'\n%s", r.Seed, t.Name(), table.String())
+	t.Logf("again with REPLD_SEED=%d go test -tags e2e ./internal/torture -run '^%s$'\n%s", r.Seed, t.Name(), table.String())
 	switch row := r.Rows[0]; {
 	case row.Result == Skipped:
-		t.Skipf("%s: %s", name, row.Why)
+		testenv.Missing(t, "scenario-"+name, "%s", row.Why)
+	case row.timedOut:
+		testenv.TimedOut(t, "%s\n%s", row.Why, said.String())
 	case row.Result != Passed:
 		t.Errorf("%s\n%s", row.Why, said.String())
 	case row.Acked == 0 || row.Rounds == 0:

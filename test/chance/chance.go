@@ -6,9 +6,11 @@ import (
 	"os"
 	"strconv"
 	"testing"
+
+	"repld/test/testenv"
 )
 
-// Seed is that of REPLD_SEED, or a new one. CI, which judges a change, has the same one each time unless NIGHTLY is set.
+// Seed returns REPLD_SEED if it is set, a random seed if NIGHTLY is set, and otherwise 1.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seed := rand.Uint64()
@@ -17,9 +19,9 @@ func Seed(t testing.TB) uint64 {
 		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
 			t.Fatalf("REPLD_SEED: %v", err)
 		}
-	} else if os.Getenv("CI") != "" && os.Getenv("NIGHTLY") == "" {
+	} else if os.Getenv("NIGHTLY") == "" {
 		seed = 1
 	}
-	t.Logf("repeat with REPLD_SEED=%d", seed)
+	testenv.Notef(t, "repeat with REPLD_SEED=%d", seed)
 	return seed
 }

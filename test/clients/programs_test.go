@@ -1,3 +1,5 @@
+//go:build e2e
+
 package clients
 
 import (
@@ -14,6 +16,7 @@ import (
 	"time"
 
 	"repld/test/cluster"
+	"repld/test/testenv"
 )
 
 // interpreter is Debian's Python, which has Debian's packages.
@@ -30,13 +33,10 @@ type made struct {
 	err error
 }
 
-// missing leaves a client out that is not installed, and says why; in CI it has to be there.
+// missing reports a client that is not installed in a subtest, so that the other clients still run.
 func missing(t *testing.T, format string, args ...any) {
 	t.Helper()
-	if os.Getenv("CI") == "true" {
-		t.Fatalf(format, args...)
-	}
-	t.Logf("left out: "+format, args...)
+	t.Run("missing client", func(t *testing.T) { testenv.Missing(t, "clients", format, args...) })
 }
 
 // installed reports whether a program ends well; else a client is left out.

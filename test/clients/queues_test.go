@@ -1,3 +1,5 @@
+//go:build e2e
+
 package clients
 
 import (
@@ -160,7 +162,7 @@ func TestJobQueues(t *testing.T) {
 		q.stop()
 	}
 	for name, q := range queues {
-		cluster.Until(t, 3*time.Minute, func() error { // asynq comes back to a job whose worker has gone after two minutes
+		cluster.MustConverge(t, 3*time.Minute, func() error { // asynq comes back to a job whose worker has gone after two minutes
 			if err := q.left(); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}

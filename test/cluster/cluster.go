@@ -16,6 +16,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/internal/torture/freeport"
+	"repld/test/testenv"
 	"repld/wal"
 )
 
@@ -233,11 +234,23 @@ func (c *Cluster) close() {
 		}
 	}
 	if c.t.Failed() {
-		c.t.Logf("cluster kept in %s", c.Dir)
+		testenv.Notef(c.t, "cluster kept in %s", c.Dir)
+		c.reportCrashes()
 		return
 	}
 	if err := os.RemoveAll(c.Dir); err != nil {
 		c.t.Errorf("remove %s: %v", c.Dir, err)
+	}
+}
+
+// reportCrashes reports panics and data races in the nodes' logs, so that a timeout which one of
+// them caused is not retried.
+func (c *Cluster) reportCrashes() {
+	for _, name := range c.order {
+		log, _ := os.ReadFile(filepath.Join(c.Dir, name+".log")) // only a process has a log
+		if line := testenv.Crash.Find(log); line != nil {
+			c.t.Errorf("node %s: %s", name, line)
+		}
 	}
 }
 
@@ -268,7 +281,7 @@ func (c *Cluster) Nodes() []*Node { return c.Others("") }
 func (n *Node) Start() {
 	n.c.t.Helper()
 	if err := n.runner.start(); err != nil {
-		n.c.t.Fatalf("start node %s: %v", n.Name, err)
+		testenv.SetupFailed(n.c.t, "start node %s: %v", n.Name, err)
 	}
 	Until(n.c.t, 20*time.Second, func() error {
 		if !n.runner.alive() {
@@ -430,30 +443,12 @@ func (n *Node) Verify() admin.VerifyResult {
 	return v
 }
 
-// Until calls ok until it returns nil; the test fails with its last error when that takes longer than limit.
-func Until(t testing.TB, limit time.Duration, ok func() error) {
-	t.Helper()
-	deadline := time.Now().Add(limit)
-	pause := time.NewTicker(10 * time.Millisecond)
-	defer pause.Stop()
-	for {
-		err := ok()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %v", limit, err)
-		}
-		<-pause.C
-	}
-}
-
 // FreeAddr returns a loopback address that nobody listens on just now.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
 	l, err := freeport.Listen()
 	if err != nil {
-		t.Fatal(err)
+		testenv.SetupFailed(t, "find a free port: %v", err)
 	}
 	defer l.Close()
 	return l.Addr().String()

@@ -1,9 +1,9 @@
 // Package coresim is the deterministic simulation of whole clusters out of the pure cores: the machines that decide in production decide here, and everything
 // around them is a model that one seed drives. One goroutine, no clock, no I/O: a seed is a life, to the bit.
 //
-//	go test ./test/coresim                          as many lives as fit in some seconds, the mutants, the same trace twice
-//	NIGHTLY=1 go test -timeout 2h ./test/coresim    100,000 of them, and the mutants without knowing which seeds catch them
-//	REPLD_SEED=17 go test ./test/coresim -run 'TestSeed$' -v
+//	go test -tags integration ./test/coresim                          as many lives as fit in some seconds, the mutants, the same trace twice
+//	NIGHTLY=1 go test -tags integration -timeout 2h ./test/coresim    100,000 of them, and the mutants without knowing which seeds catch them
+//	REPLD_SEED=17 go test -tags integration ./test/coresim -run 'TestSeed$' -v
 //
 // A life has a phase with faults and with persons who promote, hand over, demote, at times twice at once and at times with consent to loss; then the faults end and
 // the cluster must become healthy within a bound, with a person's help. All the time package invariant watches.

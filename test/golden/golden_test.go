@@ -10,9 +10,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -30,10 +28,9 @@ import (
 	"repld/internal/kv"
 	"repld/internal/node"
 	"repld/snapshot"
+	"repld/test/memnet"
 	"repld/wal"
 )
-
-var writeGolden = flag.Bool("write", false, "make the golden directories anew; only for a version that adds one")
 
 const version = "1.0"
 
@@ -62,17 +59,17 @@ func run(t *testing.T, dir string, do func(ask func(line string) string)) {
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
 	<-n.Ready()
-	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	addr := memnet.Addr{Kind: "unix"}
+	noDelay := func(int) time.Duration { return 0 }
+	l := memnet.Listen(addr)
 	served := make(chan error, 1)
 	go func() { served <- n.ServeClients(l, false) }()
 	do(func(line string) string {
 		for end := time.Now().Add(30 * time.Second); ; {
-			c, err := net.Dial("unix", l.Addr().String()) // a new one each time: a refused client that repeats at once is sent away
-			if err != nil {
-				t.Fatal(err)
+			// The node closes the connection of a refused client that repeats at once.
+			c, accepted := memnet.Pipe(addr, addr, noDelay, noDelay)
+			if !l.Offer(accepted) {
+				t.Fatal("the node accepts no connection")
 			}
 			defer c.Close()
 			in := bufio.NewReader(c)
@@ -98,69 +95,6 @@ func run(t *testing.T, dir string, do func(ask func(line string) string)) {
 	<-served
 }
 
-// TestWrite makes the directories.
-func TestWrite(t *testing.T) {
-	if !*writeGolden {
-		t.Skip("only with -write: what was written once is not written again")
-	}
-	if _, err := os.Stat(version); err == nil {
-		t.Fatalf("%s is there and is never changed", version)
-	}
-	work := t.TempDir()
-	home := filepath.Join(work, "node")
-	run(t, home, func(ask func(string) string) {
-		for _, line := range []string{"SET plain value", "SET number 41", "INCR number", "SET leaving soon PX 4102444800000", "REPLD.ONCE id-1 604800000 SET once done", "SET gone x", "DEL gone"} {
-			if got := ask(line); strings.HasPrefix(got, "-") {
-				t.Fatalf("%s: %s", line, got)
-			}
-		}
-	})
-	var want expected
-	group := filepath.Join(home, "groups", "default")
-	rep, err := kv.VerifyDir(t.Context(), vfs.Default, filepath.Join(group, "state"), nil)
-	must(t, err)
-	want.State, want.Digest, want.Keys = rep.Position, rep.Digest.Hash, rep.Keys
-	var frames []*wal.Frame
-	logged, err := wal.Verify(vfs.Default, filepath.Join(group, "wal"), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { frames = append(frames, f); return nil }})
-	must(t, err)
-	want.Log, want.Epoch = logged.End, logged.End.Epoch
-
-	store, err := kv.Open(kv.Options{Dir: filepath.Join(group, "state")})
-	must(t, err)
-	m := snapshot.NewManager(snapshot.ManagerOptions{FS: vfs.Default, Dir: filepath.Join(work, "staging"), Cluster: "golden", Group: "default", Source: store, LogStart: func() wal.LSN { return 0 }})
-	s, err := m.Acquire(t.Context())
-	must(t, err)
-	text, err := s.Manifest().Encode()
-	must(t, err)
-	snap := filepath.Join(work, "snapshot")
-	must(t, os.CopyFS(snap, os.DirFS(s.Dir())))
-	_ = os.Remove(filepath.Join(snap, "LOCK"))
-	must(t, os.WriteFile(filepath.Join(snap, snapshot.ManifestName), text, 0o600))
-	ar, err := archive.Open(t.Context(), archive.Options{URL: "file://" + filepath.Join(work, "archive"), Cluster: "golden", Create: true})
-	must(t, err)
-	src := archive.Source{FS: vfs.Default, Dir: s.Dir(), Node: "a", Position: s.Manifest().Position, Digest: want.Digest, Keys: want.Keys}
-	for _, f := range s.Manifest().Files {
-		src.Files = append(src.Files, archive.File{Name: f.Name, Size: f.Size, Hash: f.Hash})
-	}
-	b, err := ar.Create(t.Context(), src, nil)
-	must(t, err)
-	want.Backup = b.ID
-	_, err = ar.PutFrames(t.Context(), frames)
-	must(t, err)
-	s.Release()
-	must(t, m.Close())
-	must(t, store.Close())
-	for _, name := range []string{"node", "snapshot", "archive"} {
-		must(t, os.CopyFS(filepath.Join(version, name), os.DirFS(filepath.Join(work, name))))
-	}
-	for _, leave := range []string{"node/LOCK", "node/events", "node/reserve", "node/groups/default/state/LOCK"} {
-		must(t, os.RemoveAll(filepath.Join(version, leave)))
-	}
-	text, err = json.MarshalIndent(want, "", "  ")
-	must(t, err)
-	must(t, os.WriteFile(filepath.Join(version, "expected.json"), append(text, '\n'), 0o644))
-}
-
 // collections is a node's directory with a value of each type, as 1.1 writes them: small ones, and some with rows of their own.
 const collections = "1.1/collections"
 
@@ -183,32 +117,6 @@ func typed() (makes []string, answers map[string]string) {
 func sha1Of(s string) string {
 	h := sha1.Sum([]byte(s)) // Redis names scripts by it
 	return hex.EncodeToString(h[:])
-}
-
-// TestWriteCollections makes the directory.
-func TestWriteCollections(t *testing.T) {
-	makes, _ := typed()
-	writeNode(t, collections, makes)
-}
-
-// writeNode makes a node's directory by what a client sends.
-func writeNode(t *testing.T, dir string, makes []string) {
-	t.Helper()
-	if !*writeGolden {
-		t.Skip("only with -write: what was written once is not written again")
-	}
-	home := filepath.Join(t.TempDir(), "node")
-	run(t, home, func(ask func(string) string) {
-		for _, line := range makes {
-			if got := ask(line); strings.HasPrefix(got, "-") {
-				t.Fatalf("%s: %s", line, got)
-			}
-		}
-	})
-	must(t, os.CopyFS(dir, os.DirFS(home)))
-	for _, leave := range []string{"LOCK", "events", "reserve", "groups/default/state/LOCK"} {
-		must(t, os.RemoveAll(filepath.Join(dir, leave)))
-	}
 }
 
 // A node starts on collections, streams and scripts that 1.1 wrote, from its state and from its log alone.

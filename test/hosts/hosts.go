@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netns"
+
+	"repld/test/testenv"
 )
 
 // Host is one machine.
@@ -34,12 +36,10 @@ type Net struct {
 // New makes machines with these names. It skips the test where that is not possible.
 func New(t testing.TB, names ...string) *Net {
 	t.Helper()
-	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skip("iproute2 is missing: ", err)
-	}
+	testenv.Program(t, "ip")
 	n := &Net{t: t, hosts: map[string]*Host{}, wire: fmt.Sprintf("repld%d", os.Getpid())}
 	if out, err := exec.Command("ip", "netns", "add", n.wire).CombinedOutput(); err != nil {
-		t.Skipf("network namespaces need root: %v: %s", err, out)
+		testenv.Missing(t, "root", "create a network namespace: %v: %s", err, out)
 	}
 	t.Cleanup(func() { n.ip("netns delete " + n.wire) })
 	for network := range 2 {

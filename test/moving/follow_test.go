@@ -1,3 +1,5 @@
+//go:build e2e
+
 package moving
 
 import (
@@ -186,7 +188,7 @@ func TestCutOverKilled(t *testing.T) {
 		said := <-asked
 		a.Start()
 		here := false
-		cluster.Until(t, time.Minute, func() error {
+		cluster.MustConverge(t, time.Minute, func() error {
 			mine, its := a.Redis().Set(ctx, "probe", 1, 0).Err(), old.Set(ctx, "probe", 1, 0).Err()
 			if here = mine == nil; here && its == nil {
 				t.Fatal("both take writes")

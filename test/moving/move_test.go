@@ -1,3 +1,5 @@
+//go:build e2e
+
 package moving
 
 import (
@@ -20,6 +22,7 @@ import (
 
 	"repld/internal/redis/rdb"
 	"repld/test/cluster"
+	"repld/test/testenv"
 )
 
 // fillMany has the server make so many keys, of all types in turns.
@@ -133,9 +136,9 @@ func TestMove(t *testing.T) {
 
 // TestImportMemory imports a file of so many GB, in strings and in collections of 100 MB, which the node does not hold in memory.
 func TestImportMemory(t *testing.T) {
-	gb, _ := strconv.Atoi(os.Getenv("GB"))
-	if gb == 0 {
-		t.Skip("it takes minutes and twice the file's size on disk: GB=10")
+	gb, _ := strconv.Atoi(testenv.OptIn(t, "GB", "import a file of that size"))
+	if gb <= 0 {
+		t.Fatal("GB must be a positive number")
 	}
 	file, err := os.Create(filepath.Join(t.TempDir(), "large.rdb"))
 	if err != nil {

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package moving
 
 import (
@@ -14,13 +16,12 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/cluster"
+	"repld/test/testenv"
 )
 
 // TestOtherServers repeats the tests with other versions of Redis and Valkey. OTHERS names folders that each have a redis-server; `make test-others` installs some.
 func TestOtherServers(t *testing.T) {
-	if os.Getenv("OTHERS") == "" {
-		t.Skip("no other servers: make test-others")
-	}
+	testenv.OptIn(t, "OTHERS", "test other servers, as make test-others does")
 	for _, dir := range strings.Fields(os.Getenv("OTHERS")) {
 		t.Run(filepath.Base(filepath.Dir(dir)), func(t *testing.T) {
 			t.Setenv("PATH", dir+":"+os.Getenv("PATH"))

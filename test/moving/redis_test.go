@@ -1,3 +1,5 @@
+//go:build e2e
+
 package moving
 
 import (
@@ -18,6 +20,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/cluster"
+	"repld/test/testenv"
 )
 
 // figures are printed last, by a test that is run for them.
@@ -46,11 +49,7 @@ type server struct {
 func needRedis(t testing.TB) {
 	t.Helper()
 	if _, err := exec.LookPath("redis-server"); err != nil {
-		const how = "redis-server is needed: apt-get install redis-server (7.0)"
-		if os.Getenv("CI") != "" {
-			t.Fatal(how)
-		}
-		t.Skip(how)
+		testenv.Missing(t, "redis-server", "apt-get install redis-server (7.0)")
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package moving
 
 import (
@@ -15,6 +17,7 @@ import (
 	"time"
 
 	"repld/test/cluster"
+	"repld/test/testenv"
 )
 
 // beside runs a program until the test ends.
@@ -49,9 +52,7 @@ func shows(t testing.TB, url string, texts ...string) {
 
 func TestExporter(t *testing.T) {
 	const program = "prometheus-redis-exporter"
-	if _, err := exec.LookPath(program); err != nil && os.Getenv("CI") == "" {
-		t.Skip("apt-get install " + program)
-	}
+	testenv.Program(t, program)
 	a, addr := active(t), cluster.FreeAddr(t)
 	ask(a.Redis(), "SET k v EX 9999\nRPUSH l a b\nXADD x * f v\nLPOP k")
 	beside(t, program, "-redis.addr", a.TCP, "-web.listen-address", addr, "-check-keys", "l", "-check-streams", "x")
@@ -60,9 +61,8 @@ func TestExporter(t *testing.T) {
 }
 
 func TestCommander(t *testing.T) {
-	if _, err := exec.LookPath("redis-commander"); err != nil {
-		t.Skip("no redis-commander: make test-others")
-	}
+	testenv.OptIn(t, "COMMANDER", "test redis-commander, as make test-others does")
+	testenv.Program(t, "redis-commander")
 	a, addr := active(t), cluster.FreeAddr(t)
 	ask(a.Redis(), "HSET cart:1 fruit apples")
 	host, port, _ := net.SplitHostPort(a.TCP)

@@ -128,7 +128,7 @@ func (b *Bench) build(ctx context.Context, l Layer, overlay string) (string, err
 
 func (b *Bench) compile(ctx context.Context, l Layer, bin string, args ...string) (string, error) {
 	// Without build id and debug information, the same code is the same file.
-	args = append([]string{"test", "-c", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", bin}, args...)
+	args = append([]string{"test", "-c", "-tags=pebblegozstd,integration,e2e", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", bin}, args...)
 	build := exec.CommandContext(ctx, "go", append(args, l.Package)...)
 	build.Dir = b.Root
 	if text, err := build.CombinedOutput(); err != nil {

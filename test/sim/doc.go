@@ -1,10 +1,10 @@
 // Package sim lives whole clusters of real nodes in simulated time: internal/node with its log, Pebble, yamux, role runner and servers, inside a testing/synctest bubble, on
 // faultfs disks and a network in memory. A minute of a cluster takes a fraction of a second, and nothing in it waits for a real clock.
 //
-//	go test ./test/sim                              as many lives as fit in some seconds
+//	go test -tags integration ./test/sim                              a fixed number of seeds
 //	make sim SEEDS=2000                             so many, in two processes
-//	NIGHTLY=1 go test -timeout 2h ./test/sim        2,000 of them
-//	REPLD_SEED=17 REPLD_TIMES=20 REPLD_LOG=1 go test ./test/sim -run 'TestSeed$' -v
+//	NIGHTLY=1 go test -tags integration -timeout 2h ./test/sim        2,000 of them
+//	REPLD_SEED=17 REPLD_TIMES=20 REPLD_LOG=1 go test -tags integration ./test/sim -run 'TestSeed$' -v
 //
 // Each seed draws its own cluster (swarm testing): how many nodes, k, policies, sizes, delays, which kinds of faults and how often. A life has a phase with faults and with
 // persons who promote, hand over and demote, at times twice at once; then the faults end and the cluster must become healthy within a bound, take a write, and all copies

@@ -69,7 +69,7 @@ type Result struct {
 
 // Report is all that a person needs to know of a failure.
 func (r Result) Report() string {
-	return fmt.Sprintf("%v\n%v\nreplay (a life is the same only as far as the scheduler lets it; REPLD_TIMES repeats it): REPLD_SEED=%d REPLD_TIMES=20 go test ./test/sim -run 'TestSeed$' -v\nevents:\n%s\nlast lines:\n%s",
+	return fmt.Sprintf("%v\n%v\nreplay (a life is the same only as far as the scheduler lets it; REPLD_TIMES repeats it): REPLD_SEED=%d REPLD_TIMES=20 go test -tags integration ./test/sim -run 'TestSeed$' -v\nevents:\n%s\nlast lines:\n%s",
 		r.Err, r.Config, r.Config.Seed, list(r.Config.Events), r.Log)
 }
 

@@ -1,3 +1,5 @@
+//go:build integration
+
 package sim
 
 import (
@@ -57,17 +59,19 @@ func TestSeed(t *testing.T) {
 	}
 }
 
-// TestSeeds lives as many lives as fit in 14 s of processor time (4 s with -short), or REPLD_SEEDS of them from REPLD_FROM (1) on (R1–R5, R7, R8, R10–R13, R15; FAULTS P1, P2, P3, D2–D4,
+// TestSeeds runs a fixed number of seeds, or REPLD_SEEDS of them from REPLD_FROM (1) on
+// (R1–R5, R7, R8, R10–R13, R15; FAULTS P1, P2, P3, D2–D4,
 // D16, D21–D23, W1–W4, W6, W8, W13–W15, H7–H9).
 func TestSeeds(t *testing.T) {
-	seeds, from, limit := setting(t, "REPLD_SEEDS", 0), setting(t, "REPLD_FROM", 1), 14*time.Second
+	count := uint64(40)
 	switch {
 	case testing.Short():
-		limit = 4 * time.Second
-	case seeds == 0 && os.Getenv("NIGHTLY") != "":
-		seeds = 2000
+		count = 12
+	case os.Getenv("NIGHTLY") != "":
+		count = 2000
 	}
-	began, busy := time.Now(), processor()
+	seeds, from := setting(t, "REPLD_SEEDS", count), setting(t, "REPLD_FROM", 1)
+	busy := processor()
 	all := Stats{Kinds: map[Kind]int{}}
 	failed := 0
 	summary := func() string {
@@ -75,10 +79,7 @@ func TestSeeds(t *testing.T) {
 		return fmt.Sprintf("%d seeds, %.2f simulated cluster-hours in %v of processor time: %.0f per processor-hour; %.0f writes/s; %.0f faults per simulated hour, up to %d kinds at once, three or more for %.0f %% of the time",
 			all.Lives, hours, cpu.Round(time.Millisecond), hours/cpu.Hours(), float64(all.Written)/all.Time.Seconds(), float64(all.Faults)/hours, all.Most, 100*all.Three.Seconds()/all.Time.Seconds())
 	}
-	for seed := from; ; seed++ {
-		if seeds > 0 && seed >= from+seeds || seeds == 0 && (processor()-busy > limit || time.Since(began) > 4*limit) {
-			break
-		}
+	for seed := from; seed < from+seeds; seed++ {
 		r := live(t, Draw(seed), nil)
 		all.add(r.Stats)
 		if r.Err != nil {

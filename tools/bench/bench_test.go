@@ -3,64 +3,10 @@ package main
 import (
 	"encoding/xml"
 	"io"
-	"net"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 )
-
-// startReference runs the reference server with its standby in this process.
-func startReference(t *testing.T) *running {
-	t.Helper()
-	dir := t.TempDir()
-	var logs [2]*ring
-	for i, name := range []string{"a", "b"} {
-		var err error
-		if logs[i], err = openRing(filepath.Join(dir, name), 1<<20); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { logs[i].file.Close() })
-	}
-	standby, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() { _ = boundStandby(standby, logs[1]) }() // ends when the connection does
-	c, err := net.Dial("tcp", standby.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	run := &running{socket: filepath.Join(dir, "s")}
-	clients, err := net.Listen("unix", run.socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := newBound(logs[0], c)
-	go func() { _ = b.accept(clients) }()
-	t.Cleanup(func() { clients.Close(); standby.Close() })
-	return run
-}
-
-func TestReference(t *testing.T) {
-	run := startReference(t)
-	o := options{seconds: 0.05, keys: 5000, value: 400, dir: t.TempDir()} // more than the ring holds
-	if _, err := load(t.Context(), run, row{requestGet, 1, 1, o.value}, o); err == nil || !strings.Contains(err.Error(), "missing") {
-		t.Fatalf("GET of keys that nobody wrote: %v", err)
-	}
-	if err := fill(t.Context(), run, o); err != nil {
-		t.Fatal(err)
-	}
-	for _, x := range []row{{requestSet, 3, 1, 400}, {requestSet, 2, 16, 1024}, {requestGet, 3, 1, 400}, {requestGet, 2, 16, 400}} {
-		s, err := load(t.Context(), run, x, o)
-		if err != nil || s.PerSecond <= 0 || s.P50 <= 0 || s.P99 < s.P50 {
-			t.Fatalf("%v: %+v, %v", x, s, err)
-		}
-	}
-	if text, err := ask(run.socket, "DBSIZE"); err != nil || !strings.HasPrefix(text, "-ERR") {
-		t.Fatalf("%q, %v", text, err)
-	}
-}
 
 func TestRequest(t *testing.T) {
 	w := newWork(1, 1000, 20)
@@ -112,38 +58,6 @@ func TestResults(t *testing.T) {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in:\n%s", want, b.String())
 		}
-	}
-}
-
-func TestOpenLoop(t *testing.T) {
-	run := startReference(t)
-	const length = 200 * time.Millisecond
-	l := openLoad{conns: 3, under: 4, phases: []phase{{500, length}, {1000, length}}, keys: 50, value: 64}
-	flows, err := l.run(t.Context(), run)
-	if err != nil {
-		t.Fatal(err)
-	}
-	due := 0
-	for i, f := range flows {
-		if f.unsent[0][1]+f.unsent[1][1] > 0 && t.Context().Err() == nil {
-			t.Logf("connection %d: %v due and unsent: the machine is slow", i, f.unsent)
-		}
-		due += f.unsent[0][0] + f.unsent[1][0] - f.unsent[0][1] - f.unsent[1][1]
-	}
-	if got := len(between(flows, 0, 2*length)); got != due || got == 0 {
-		t.Fatalf("%d answers of %d requests", got, due)
-	}
-	if lost, err := readBack(run.socket, l, flows); err != nil || lost != 0 {
-		t.Fatalf("%d lost, %v", lost, err)
-	}
-	for i, k := range flows[1].keys {
-		if k.accepted > 0 {
-			flows[1].keys[i].accepted++ // a write that the server does not have
-			break
-		}
-	}
-	if lost, err := readBack(run.socket, l, flows); err != nil || lost != 1 {
-		t.Fatalf("%d lost, %v: want 1", lost, err)
 	}
 }
 

@@ -25,7 +25,7 @@ type event struct {
 
 // runTests runs the package's tests by name and notes how each ended. That a test fails is no error.
 func runTests(root string, p testPackage, short bool, timeout time.Duration, into map[testID]result) error {
-	args := []string{"test", "-json", "-count=1", "-timeout", timeout.String(), "-run", "^(" + strings.Join(p.tests, "|") + ")$"}
+	args := []string{"test", "-tags=pebblegozstd,integration,e2e", "-json", "-count=1", "-timeout", timeout.String(), "-run", "^(" + strings.Join(p.tests, "|") + ")$"}
 	if short {
 		args = append(args, "-short")
 	}

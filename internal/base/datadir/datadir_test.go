@@ -1,3 +1,5 @@
+//go:build integration
+
 package datadir
 
 import (
@@ -8,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/test/testenv"
 )
 
 // Why a data directory cannot be locked is told apart: another process has it, or its files are another user's.
@@ -18,7 +22,7 @@ func TestLockSaysWhy(t *testing.T) {
 		return
 	}
 	if os.Geteuid() != 0 {
-		t.Skip("only root can give a file to somebody else")
+		testenv.Missing(t, "root", "change the owner of a file")
 	}
 	dir, err := os.MkdirTemp("", "repld")
 	must(t, err)

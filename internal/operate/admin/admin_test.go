@@ -1,3 +1,5 @@
+//go:build integration
+
 package admin_test
 
 import (
@@ -13,13 +15,9 @@ import (
 	"strings"
 	"testing"
 
-	"go.uber.org/goleak"
-
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // fake answers with what the test put into it.
 type fake struct {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package certs
 
 import (
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"repld/replicate"
+	"repld/test/testenv"
 )
 
 const patience = 20 * time.Second
@@ -79,7 +82,7 @@ func until(t *testing.T, what string, ok func() bool) {
 		select {
 		case <-again.C:
 		case <-deadline.C:
-			t.Fatalf("not within %v: %s", patience, what)
+			testenv.TimedOut(t, "not within %v: %s", patience, what)
 		}
 	}
 }

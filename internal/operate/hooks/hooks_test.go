@@ -1,3 +1,5 @@
+//go:build integration
+
 package hooks
 
 import (
@@ -9,11 +11,7 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"go.uber.org/goleak"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func shell(script string, timeout time.Duration) Hook {
 	return Hook{Name: "on_alarm", Command: []string{"/bin/sh", "-c", script}, Timeout: timeout, Cluster: "shop", Node: "a"}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package web
 
 import (
@@ -12,6 +14,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/test/testenv"
 	"repld/wal"
 )
 
@@ -55,13 +58,7 @@ func (a alive) Status(ctx context.Context) admin.ClusterStatus {
 // chromium is a browser without a window, which ends with the test at the latest.
 func chromium(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
-	browser, err := exec.LookPath("chromium")
-	if err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal(err)
-		}
-		t.Skip("there is no chromium")
-	}
+	browser := testenv.Program(t, "chromium")
 	all := []string{
 		"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--enable-logging=stderr",
 		"--user-data-dir=" + t.TempDir(),

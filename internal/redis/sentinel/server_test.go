@@ -1,3 +1,5 @@
+//go:build integration
+
 package sentinel
 
 import (
@@ -12,11 +14,7 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"go.uber.org/goleak"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // fakeView is a picture that tests change.
 type fakeView struct {

@@ -1,7 +1,8 @@
+//go:build integration
+
 package server
 
 import (
-	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -11,24 +12,13 @@ import (
 	"time"
 
 	"repld/internal/redis/acl"
-	"repld/test/chance"
 )
-
-var hashed = sha256.Sum256([]byte("r"))
 
 // What Redis answers, word for word.
 const (
 	noPermCommand = "NOPERM this user has no permissions to run the '%s' command"
 	noPermKeys    = "NOPERM this user has no permissions to access one of the keys used as arguments"
 )
-
-var aclText = `
-# who may do what
-user shop on >s1 >s2 ~cart:* %R~price:* %W~log:* +@read +@write +@connection +@transaction +acl|whoami -flushall -client|kill
-user report on #` + hex.EncodeToString(hashed[:]) + ` allkeys +@read +@connection +acl|whoami
-user root on >root allkeys +@all
-user gone off >g ~* +@all
-`
 
 func readACL(t *testing.T, text string) *acl.List {
 	t.Helper()
@@ -199,20 +189,4 @@ func TestForwardObeysACL(t *testing.T) {
 	expect(t, p.pipeline("MULTI", "SET cart:1 z", "SET other z", "EXEC", "GET cart:1"),
 		"+OK", "+QUEUED", "-"+noPermKeys, "-EXECABORT Transaction discarded because of previous errors.", `"a"`)
 	expect(t, p.pipeline("AUTH root root", "DBSIZE"), "+OK", ":1")
-}
-
-func FuzzParseACL(f *testing.F) {
-	chance.Add(f, aclText)
-	chance.Add(f, "user a on >x %RW~a allkeys +@all -get")
-	f.Fuzz(func(t *testing.T, text string) {
-		a, err := ParseACL(text)
-		if err != nil {
-			return
-		}
-		for _, u := range a.Users {
-			if u.On && len(u.Passwords) == 0 {
-				t.Errorf("%q lets anybody be %s", text, u.Name)
-			}
-		}
-	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"repld/internal/base/unixsocket"
 	"repld/internal/redis/backend"
+	"repld/test/testenv"
 )
 
 // startServer serves o, whose Backend must be set, on a unix socket and returns its path.
@@ -177,7 +178,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	defer tick.Stop()
 	for !ok() {
 		if time.Now().After(deadline) {
-			t.Fatalf("not in time: %s", what)
+			testenv.TimedOut(t, "%s", what)
 		}
 		<-tick.C
 	}

@@ -1,22 +1,21 @@
+//go:build integration
+
 package server
 
 import (
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
+
+	"repld/test/testenv"
 )
 
 // redis-py sends a whole pipeline before it reads the first reply, and takes LOADING for a lost connection.
 func TestRedisPy(t *testing.T) {
 	const interpreter = "/usr/bin/python3"
 	if out, err := exec.Command(interpreter, "-c", "import redis").CombinedOutput(); err != nil {
-		const how = "Debian's python3-redis is needed: %v: %s"
-		if os.Getenv("CI") != "" {
-			t.Fatalf(how, err, out)
-		}
-		t.Skipf(how, err, out)
+		testenv.Missing(t, "python3-redis", "%v: %s", err, out)
 	}
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	cmd := exec.CommandContext(t.Context(), interpreter, "-c", `

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package lossyfs
 
 import (
@@ -8,12 +10,14 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"repld/test/testenv"
 )
 
 func mounted(t *testing.T) *FS {
 	t.Helper()
 	if why := Available(); why != "" {
-		t.Skip(why)
+		testenv.Missing(t, "fuse", "%s", why)
 	}
 	dir := t.TempDir()
 	f, err := New(filepath.Join(dir, "below"), filepath.Join(dir, "mnt"))

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"repld/test/testenv"
 )
 
 // Dial opens a connection to a server.
@@ -19,11 +21,7 @@ func Redis(t testing.TB) Dial {
 	t.Helper()
 	program, err := exec.LookPath("redis-server")
 	if err != nil {
-		const how = "redis-server is needed to compare with: apt-get install redis-server (7.0)"
-		if os.Getenv("CI") != "" {
-			t.Fatal(how)
-		}
-		t.Skip(how)
+		testenv.Missing(t, "redis-server", "apt-get install redis-server (7.0)")
 	}
 	return Start(t, program)
 }
@@ -47,7 +45,7 @@ func Start(t testing.TB, program string) Dial {
 	})
 	dial := func() (net.Conn, error) { return net.DialTimeout("unix", socket, time.Second) }
 	if err := waitFor(dial); err != nil {
-		t.Fatalf("redis-server does not answer: %v", err)
+		testenv.SetupFailed(t, "redis-server does not answer: %v", err)
 	}
 	return dial
 }

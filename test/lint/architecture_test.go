@@ -1,4 +1,4 @@
-package test
+package lint
 
 import (
 	"os"
@@ -10,7 +10,7 @@ import (
 
 // TestWaysAreThere: the functions by which docs/architecture.md walks through a write and a promotion stand in the files that it names.
 func TestWaysAreThere(t *testing.T) {
-	text, err := os.ReadFile("../docs/architecture.md")
+	text, err := os.ReadFile(root + "/docs/architecture.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +23,7 @@ func TestWaysAreThere(t *testing.T) {
 		if receiver, method, ok := strings.Cut(step[1], "."); ok {
 			declared = receiver + ") " + method + "("
 		}
-		code, err := os.ReadFile(filepath.Join("..", step[2]))
+		code, err := os.ReadFile(filepath.Join(root, step[2]))
 		if err != nil || !strings.Contains(string(code), declared) {
 			t.Errorf("%s is not in %s (%v)", step[1], step[2], err)
 		}

@@ -1,4 +1,4 @@
-package test
+package lint
 
 import (
 	"io/fs"
@@ -11,7 +11,7 @@ import (
 
 // TestSecurityTable: what the table of docs/decisions/security.md says to be shown by a test has one, and the files that it names are there.
 func TestSecurityTable(t *testing.T) {
-	text, err := os.ReadFile("../docs/decisions/security.md")
+	text, err := os.ReadFile(root + "/docs/decisions/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -21,7 +21,7 @@ func TestSecurityTable(t *testing.T) {
 	}
 	defined := map[string]bool{}
 	function := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`)
-	err = filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
+	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, "_test.go") {
 			return err
 		}
@@ -48,7 +48,7 @@ func TestSecurityTable(t *testing.T) {
 					t.Errorf("%s does not exist", name)
 				}
 			case strings.Contains(name, "/"):
-				if _, err := os.Stat(filepath.Join("..", name)); err != nil {
+				if _, err := os.Stat(filepath.Join(root, name)); err != nil {
 					t.Error(err)
 				}
 			}

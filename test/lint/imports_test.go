@@ -1,4 +1,4 @@
-package test
+package lint
 
 import (
 	"go/parser"
@@ -12,6 +12,9 @@ import (
 	"strings"
 	"testing"
 )
+
+// root is the repository's root, relative to this package.
+const root = "../.."
 
 // rooms are the folders of the house, and which others the packages in each may import. A package is in the room with the longest name that its path begins with. Within a room Go's own
 // rule is enough: no circles.
@@ -59,6 +62,9 @@ func TestImportDirection(t *testing.T) {
 		}
 		for _, imp := range imports {
 			inner, ours := strings.CutPrefix(imp, "repld/")
+			if inner == "test/testenv" && pkg == "internal/redis/server/difftest" {
+				continue // only tests import difftest
+			}
 			if to := roomOf(inner); ours && to != room && !slices.Contains(rooms[room], to) {
 				t.Errorf("%s: package %s must not import %s", path, pkg, inner)
 			}
@@ -77,27 +83,26 @@ func TestPureCore(t *testing.T) {
 		"replicate/progress.go": true, "replicate/commit.go": true, "wal/decide.go": true,
 	}
 	forbidden := []string{"os", "net", "time", "sync", "context", "github.com/cockroachdb/pebble/v2/vfs"}
-	seen := 0
 	eachFile(t, func(path, pkg string, imports []string) {
 		if !pure[path] {
 			return
 		}
-		seen++
+		delete(pure, path)
 		for _, imp := range imports {
 			if slices.Contains(forbidden, imp) {
 				t.Errorf("%s is part of the pure core and must not import %s", path, imp)
 			}
 		}
 	})
-	if seen < 4 {
-		t.Errorf("found %d files of the pure core, want at least 4: were they renamed?", seen)
+	for path := range pure {
+		t.Errorf("%s is listed as part of the pure core but does not exist: update the list", path)
 	}
 }
 
 // TestCrashableDisks holds tests to the disk that can be cloned while it is in use.
 func TestCrashableDisks(t *testing.T) {
 	walk(t, func(path string) {
-		text, err := os.ReadFile(filepath.Join("..", path))
+		text, err := os.ReadFile(filepath.Join(root, path))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +121,7 @@ func TestOnePackageComment(t *testing.T) {
 		if strings.HasSuffix(path, "_test.go") {
 			return
 		}
-		f, err := parser.ParseFile(fset, filepath.Join("..", path), nil, parser.ParseComments|parser.PackageClauseOnly)
+		f, err := parser.ParseFile(fset, filepath.Join(root, path), nil, parser.ParseComments|parser.PackageClauseOnly)
 		if err != nil {
 			t.Fatalf("parse %s: %v", path, err)
 		}
@@ -137,7 +142,7 @@ func eachFile(t *testing.T, fn func(path, pkg string, imports []string)) {
 	t.Helper()
 	fset := token.NewFileSet()
 	walk(t, func(path string) {
-		f, err := parser.ParseFile(fset, filepath.Join("..", path), nil, parser.ImportsOnly)
+		f, err := parser.ParseFile(fset, filepath.Join(root, path), nil, parser.ImportsOnly)
 		if err != nil {
 			t.Fatalf("parse %s: %v", path, err)
 		}
@@ -155,14 +160,14 @@ func eachFile(t *testing.T, fn func(path, pkg string, imports []string)) {
 
 func walk(t *testing.T, fn func(path string)) {
 	t.Helper()
-	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && strings.HasPrefix(d.Name(), ".") && d.Name() != ".." {
+		if d.IsDir() && (strings.HasPrefix(d.Name(), ".") || d.Name() == "bin") && path != root {
 			return filepath.SkipDir
 		}
-		if rel, _ := filepath.Rel("..", path); strings.HasSuffix(rel, ".go") {
+		if rel, _ := filepath.Rel(root, path); strings.HasSuffix(rel, ".go") {
 			fn(filepath.ToSlash(rel))
 		}
 		return nil

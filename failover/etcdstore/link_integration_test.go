@@ -1,0 +1,91 @@
+//go:build integration
+
+package etcdstore
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"repld/failover/tokentest"
+)
+
+// guarded gives an etcd a user, without whom it answers nothing.
+func (s *server) guarded(user, password string) {
+	s.t.Helper()
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{s.url}})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+	defer cancel()
+	if _, err := c.UserAdd(ctx, user, password); err != nil {
+		s.t.Fatal(err)
+	}
+	if _, err := c.UserGrantRole(ctx, user, "root"); err != nil {
+		s.t.Fatal(err)
+	}
+	if _, err := c.AuthEnable(ctx); err != nil {
+		s.t.Fatal(err)
+	}
+	s.user, s.password = user, password
+}
+
+// A store with a user opens while etcd is away, and logs in once it is back.
+func TestLoginWhenEtcdIsBack(t *testing.T) {
+	s := startEtcd(t)
+	s.guarded("root", "secret")
+	s.kill()
+	st := s.open("/token")
+	defer st.Close()
+	soon, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if rec, err := st.Load(soon); err == nil {
+		t.Fatalf("loaded without etcd: %+v", rec)
+	}
+	s.start()
+	if _, err := st.CompareAndSet(t.Context(), 0, tokentest.Next(1, "a")); err != nil {
+		t.Fatal(err)
+	}
+	s.password = "wrong"
+	other := s.open("/token")
+	defer other.Close()
+	if _, err := other.Load(t.Context()); err == nil || !strings.Contains(err.Error(), "authentication failed") {
+		t.Errorf("with a wrong password: %v", err)
+	}
+}
+
+// TestPasswordChanged: a store goes on with a password that it was told of later, also when the old one is none any more.
+func TestPasswordChanged(t *testing.T) {
+	s := startEtcd(t)
+	s.guarded("root", "one")
+	st := s.open("/t/token")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := st.Load(ctx); err != nil {
+		t.Fatal(err)
+	}
+	client, err := st.client(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := client.UserChangePassword(ctx, "root", "two"); err != nil {
+		t.Fatal(err)
+	}
+	if err := st.SetPassword("two"); err != nil {
+		t.Error(err)
+	}
+	if _, err := st.Load(ctx); err != nil {
+		t.Errorf("with the new password: %v", err)
+	}
+	if err := st.SetPassword("one"); err != nil {
+		t.Error(err)
+	}
+	if _, err := st.Load(ctx); err == nil {
+		t.Error("the old password still works")
+	}
+}

@@ -1,0 +1,118 @@
+//go:build integration
+
+package archive
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+
+	"repld/wal"
+)
+
+// stores opens an archive of every kind of store: a folder, an S3 server, both with and without a key.
+func stores(t *testing.T, fn func(t *testing.T, o Options)) {
+	fake := gofakes3.New(s3mem.New())
+	srv := httptest.NewServer(fake.Server())
+	t.Cleanup(srv.Close)
+	t.Setenv("AWS_ACCESS_KEY_ID", "test")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
+	put := httptest.NewRequest("PUT", "/copies", nil)
+	fake.Server().ServeHTTP(httptest.NewRecorder(), put)
+	for _, keyed := range []bool{false, true} {
+		key := ""
+		if keyed {
+			key = filepath.Join(t.TempDir(), "key")
+			if _, err := NewKey(key); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s3 := fmt.Sprintf("s3://copies/at-%t?endpoint=%s&region=us-east-1&insecure=true", keyed, strings.TrimPrefix(srv.URL, "http://"))
+		for _, url := range []string{"file://" + t.TempDir(), s3} {
+			t.Run(fmt.Sprintf("%s key=%t", url[:4], keyed), func(t *testing.T) {
+				fn(t, Options{URL: url, KeyFile: key, Cluster: "shop", Create: true})
+			})
+		}
+	}
+}
+
+// What goes in comes out, is not sent twice, and is listed; the same in every kind of store.
+func TestStores(t *testing.T) {
+	stores(t, func(t *testing.T, o Options) {
+		ctx := t.Context()
+		a, err := Open(ctx, o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		src := source(t, 4, "one", "two", strings.Repeat("three", 1000))
+		b, err := a.Create(ctx, src, nil)
+		if err != nil || b.Sent != b.Bytes() {
+			t.Fatalf("%+v, %v", b, err)
+		}
+		again := source(t, 8, "one", "changed", strings.Repeat("three", 1000))
+		c, err := a.Create(ctx, again, nil)
+		if err != nil || c.Sent != int64(len("changed")) {
+			t.Fatalf("the second backup sent %d bytes: %v", c.Sent, err)
+		}
+		log := frames(t, wal.Position{Epoch: 1, LSN: 4, Hash: 4}, 1, 6)
+		for _, part := range [][]*wal.Frame{log[:2], log[2:3], log[3:]} {
+			if _, err := a.PutFrames(ctx, part); err != nil {
+				t.Fatal(err)
+			}
+		}
+		o.Create = false
+		if a, err = Open(ctx, o); err != nil {
+			t.Fatal(err)
+		}
+		all, err := a.Backups(ctx)
+		if err != nil || len(all) != 2 || all[0].ID != b.ID || all[1].ID != c.ID {
+			t.Fatalf("%+v, %v", all, err)
+		}
+		dir := filepath.Join(t.TempDir(), "back")
+		if err := a.Fetch(ctx, all[1], dir, nil); err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range all[1].Files {
+			was, _ := os.ReadFile(filepath.Join(again.Dir, f.Name))
+			got, err := os.ReadFile(filepath.Join(dir, f.Name))
+			if err != nil || !bytes.Equal(was, got) {
+				t.Fatalf("%s is %q, was %q: %v", f.Name, got, was, err)
+			}
+		}
+		chunks, err := a.Chunks(ctx)
+		if err != nil || len(chunks) != 3 {
+			t.Fatalf("%+v, %v", chunks, err)
+		}
+		path, err := Path(chunks, b.Position, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := 0
+		if err := a.Walk(ctx, path, b.Position, func(*wal.Frame) error { n++; return nil }); err != nil || n != len(log) {
+			t.Fatalf("%d frames: %v", n, err)
+		}
+		out, err := a.Expire(ctx, Policy{Keep: 1, Grace: -1})
+		if err != nil || len(out.Backups) != 1 || out.Objects != 1 || out.Chunks != 1 {
+			t.Fatalf("expired %+v, %v", out, err)
+		}
+		if err := a.Fetch(ctx, all[1], filepath.Join(t.TempDir(), "x"), nil); err != nil {
+			t.Fatalf("what was kept is gone: %v", err)
+		}
+		wrong := o
+		wrong.KeyFile = filepath.Join(t.TempDir(), "other")
+		if _, err := NewKey(wrong.KeyFile); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Open(ctx, wrong); !errors.Is(err, ErrKey) {
+			t.Fatalf("another key: %v", err)
+		}
+	})
+}

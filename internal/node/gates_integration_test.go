@@ -1,0 +1,54 @@
+//go:build integration
+
+package node
+
+import (
+	"fmt"
+	"testing"
+
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// An active whose fence knows a newer epoch, and whose role machine does not yet, never says that it is the active of that epoch: two nodes would be.
+func TestFencedIsNotActive(t *testing.T) {
+	realClocks(t)
+	c := newCluster(t, 0, nil, "a", "b")
+	c.start()
+	c.promote("a")
+	c.settled("a")
+	g := c.nodes["a"].group
+	if s := g.NodeStatus(); s.Role != admin.RoleActive || s.Holder != "a" {
+		t.Fatalf("%s, holder %s", s.Role, s.Holder)
+	}
+	stop := make(chan struct{})
+	seen := make(chan string, 1)
+	go func() {
+		defer close(seen)
+		for {
+			if s := g.NodeStatus(); s.Role == admin.RoleActive && s.Holder != "a" {
+				seen <- fmt.Sprintf("%s in epoch %d of %s", s.Role, s.Epoch, s.Holder)
+				return
+			}
+			select {
+			case <-stop:
+				return
+			default:
+			}
+		}
+	}()
+	// What the fence says before the role has followed: b's own, which a has not heard of yet.
+	b := c.nodes["b"].group.Fence
+	errorless(t, b.Grant(b.Epoch()+1, "b", wal.SyncSet{Version: 1}))
+	if r := g.RoleUnder(b.State()); r == admin.RoleActive {
+		t.Errorf("under epoch %d of b: %s", b.Epoch(), r)
+	}
+	errorless(t, g.Fence.Observe(b.Epoch(), "b", wal.SyncSet{}))
+	if r := g.RoleUnder(g.Fence.State()); r == admin.RoleActive {
+		t.Errorf("right after epoch %d of b: %s", g.Fence.Epoch(), r)
+	}
+	close(stop)
+	if said := <-seen; said != "" {
+		t.Error(said)
+	}
+}

@@ -1,0 +1,48 @@
+//go:build integration
+
+package node
+
+import (
+	"context"
+	"net"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/operate/admin"
+)
+
+// TestWitnessPassesOn: what people ask a witness and only a node with data can do, such a node does; its journal is its own.
+func TestWitnessPassesOn(t *testing.T) {
+	realClocks(t)
+	c := witnessed(t, 1, nil, "a", "b")
+	w, _ := c.witness(vfs.NewMem())
+	at := httptest.NewServer(w.Handler())
+	t.Cleanup(at.Close)
+	person := admin.NewClientDial("w", func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", at.Listener.Addr().String())
+	})
+	t.Cleanup(person.Close)
+	c.start("a", "b")
+	c.promote("a")
+	until(t, func() error {
+		_, err := person.Pause(t.Context(), admin.PauseRequest{Reason: "new switch"})
+		return err
+	})
+	if m := c.nodes["a"].group.Maintenance.Paused(); m == nil || m.Reason != "new switch" {
+		t.Errorf("the active is not paused: %+v", m)
+	}
+	if out, err := person.Checkpoints(t.Context(), admin.CheckpointsRequest{Node: "b"}, nil); err != nil || out.Node != "b" {
+		t.Errorf("checkpoints of b: %+v, %v", out, err)
+	}
+	if all, err := person.History(t.Context()); err != nil || len(all) == 0 || all[0].Holder != "a" {
+		t.Errorf("history: %+v, %v", all, err)
+	}
+	if all, err := (witnessAPI{w}).History(t.Context(), true); err != nil || len(all) > 0 {
+		t.Errorf("the witness asks a node that asks it: %+v, %v", all, err)
+	}
+	if _, err := person.Log(t.Context(), 1, 1); err == nil {
+		t.Error("a witness shows the log")
+	}
+}

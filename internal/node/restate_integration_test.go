@@ -1,0 +1,59 @@
+//go:build integration
+
+package node
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+)
+
+// unread is a client of the member that has sent a long pipeline of reads and takes none of the replies.
+func (m *member) unread(t *testing.T, keys int) net.Conn {
+	t.Helper()
+	conn := m.serve(t)()
+	var pipe bytes.Buffer
+	for i := range 1000 {
+		fmt.Fprintf(&pipe, "GET k%d\r\n", i%keys)
+	}
+	if _, err := conn.Write(pipe.Bytes()); err != nil {
+		t.Fatal(err)
+	}
+	until(t, func() error {
+		if m.server.Stats().Commands < 10 {
+			return errors.New("the pipeline has not begun")
+		}
+		return nil
+	})
+	return conn
+}
+
+// A client that does not read keeps no state from being replaced, and ends no node (R12).
+// Faults: H12 (a client that does not read)
+func TestStateReplacedBesideSlowReader(t *testing.T) {
+	realClocks(t)
+	c := three(t, func(_ string, o *Options) {
+		o.CommitTimeout = time.Second
+		o.Client.MaxOutputBytes = 1 << 20 // so that the pipeline stops in its middle
+	})
+	for i := range 20 {
+		c.nodes["a"].mustPut(t, fmt.Sprintf("k%d", i), strings.Repeat("v", 30000))
+	}
+	c.settled("a")
+	b := c.nodes["b"]
+	b.unread(t, 20)
+	if err := b.group.ReplaceState(t.Context(), "test", "a"); err != nil {
+		t.Fatal(err)
+	}
+	until(t, func() error {
+		if why := b.stateTrouble(); why != "" {
+			return errors.New(why)
+		}
+		return nil
+	})
+	c.settled("a")
+}

@@ -1,0 +1,36 @@
+//go:build integration
+
+package replicate
+
+import (
+	"bytes"
+	"net"
+	"testing"
+)
+
+// garbling changes a word in what is written.
+type garbling struct {
+	net.Conn
+	from, to string
+}
+
+func (c garbling) Write(b []byte) (int, error) {
+	return c.Conn.Write(bytes.Replace(b, []byte(c.from), []byte(c.to), 1))
+}
+
+// W11: a flipped bit in the run id is not mistaken for a second process with the same name, which
+// would exclude the node from failover.
+func TestDamagedRunIsNoTwin(t *testing.T) {
+	n := newTestNet(t)
+	b := n.start("b", "a", "b")
+	a, _, err := dialAs(t, n, "b", 1, "run 0")
+	must(t, err)
+	waitConnected(t, b, "a")
+	here, there := tcpPair(t)
+	go func() { _, _ = b.acceptorHandshake(there) }()
+	_, err = a.dialerHandshake(garbling{here, "run 0", "run 1"}, "b", "beats")
+	checkRefusal(t, err, RefuseMalformed, "the connection was damaged")
+	if b.peer("a").isTwin("run 1") || !connected(b, "a") {
+		t.Fatal("the flipped bit did harm")
+	}
+}

@@ -1,0 +1,40 @@
+package testenv
+
+import (
+	"fmt"
+	"regexp"
+	"testing"
+)
+
+// RetryMark starts the message of a failure after which the test may be repeated.
+const RetryMark = "[retryable] "
+
+// Crash matches the line with which a Go program reports a panic or a data race.
+var Crash = regexp.MustCompile(`(?m)^\s*(panic: |fatal error: |WARNING: DATA RACE).*`)
+
+// SetupFailed ends a test that could not prepare its environment, such as a port or a Redis server.
+func SetupFailed(t testing.TB, format string, args ...any) {
+	t.Helper()
+	failRetryable(t, "set-up failed: "+fmt.Sprintf(format, args...))
+}
+
+// TimedOut ends a test whose wait for progress ran out of time. A wait whose failure would mean
+// lost or wrong data must call t.Fatal instead.
+func TimedOut(t testing.TB, format string, args ...any) {
+	t.Helper()
+	failRetryable(t, "timed out: "+fmt.Sprintf(format, args...))
+}
+
+func failRetryable(t testing.TB, message string) {
+	t.Helper()
+	if !t.Failed() { // a retry must not hide an earlier failure
+		message = RetryMark + message
+	}
+	t.Fatal(message)
+}
+
+// Notef prints a diagnostic that is no failure. The output of t.Log cannot be told from that of
+// t.Error, so t.Log in a cleanup function or in a parent test prevents a retry. Notef does not.
+func Notef(t testing.TB, format string, args ...any) {
+	_, _ = fmt.Fprintf(t.Output(), format+"\n", args...)
+}
