@@ -1,6 +1,6 @@
 // Package golden keeps what this version writes to disk, and opens it from now on: the format promise.
 //
-// 1.0/ holds, for each format, what `go test ./test/golden -run TestWrite -write` made once with the version named in 1.0/expected.json:
+// 1.0/ holds, for each format, what TestWrite made once with the version named in 1.0/expected.json:
 //
 //	node/      the data directory of a node: identity, epoch slots, token slots, log, state
 //	snapshot/  a snapshot with its manifest
@@ -13,6 +13,9 @@
 //	members/   a node's record of members and terms
 //	roster/    the same with a roster
 //	collections/  the data directory of a node with a value of each type, and a script
+//
+// c37610b/ holds a whole cluster that this release wrote: all types, two groups, an added member
+// and an archive. TestGoldenCluster in package test opens it.
 //
 // A later version must open all of it and find what expected.json says. A directory is never changed; a version that writes a new format adds a directory of its own.
 package golden
