@@ -21,7 +21,7 @@ export GOFLAGS := -trimpath -buildvcs=false -tags=$(TAGS) $(NO_DWARF)
 .PHONY: help build demo torture test race sim mutants lint fuzz bench bench-failover faults-report clean
 
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-13s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-17s %s\n", $$1, $$2}'
 
 build: ## bin/repld, bin/replctl and bin/repld-address
 	$(BUILD) -ldflags '$(LDFLAGS)' -o bin/ ./cmd/repld ./cmd/replctl ./cmd/repld-address
@@ -73,7 +73,7 @@ torture: build ## kill, freeze, cut the power of, cut off and starve real nodes:
 
 .PHONY: torture-jobs
 torture-jobs: ## asynq, BullMQ, Celery and Sidekiq over kill -9 and switchovers: no acknowledged job is lost (ROUNDS=5)
-	CI=true go test -count $(or $(ROUNDS),5) -timeout 1h -v ./test/clients -run 'TestJobQueues$$'
+	CI=true go test $(ALL_TIERS) -count $(or $(ROUNDS),5) -timeout 1h -v ./test/clients -run 'TestJobQueues$$'
 
 .PHONY: demo-timetravel
 demo-timetravel: build ## a bad DEL of 10,000 keys of 1 M in mid-traffic, undone: under 90 s
@@ -82,25 +82,41 @@ demo-timetravel: build ## a bad DEL of 10,000 keys of 1 M in mid-traffic, undone
 
 .PHONY: demo-groups bench-groups
 demo-groups: ## two groups active on two machines; one is killed, returns, and takes its group back
-	@mkdir -p bin && go test -c -o bin/whole.test ./test
+	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/whole.test ./test
 	@cd test && ../bin/whole.test -test.run 'TestActiveActive$$' -test.v >../bin/demo-groups.txt || { cat ../bin/demo-groups.txt; exit 1; }
 	@sed -E '/^(=== |--- |PASS)/d; s/[a-z_]+\.go:[0-9]+: //' bin/demo-groups.txt
 
 bench-groups: ## what 20 groups cost beside one, 50 clusters at one witness, and writes while members change
-	go test ./test -run '^$$' -bench 'Groups|SharedWitness|Members' -benchtime 1x -timeout 30m
+	go test $(ALL_TIERS) ./test -run '^$$' -bench 'Groups|SharedWitness|Members' -benchtime 1x -timeout 30m
 
 .PHONY: demo-move
 demo-move: ## a Redis with 1 M keys moves in and out again while 16 clients write (needs redis-server)
-	@mkdir -p bin && go test -c -o bin/moving.test ./test/moving
+	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/moving.test ./test/moving
 	@CI=true KEYS=$(or $(KEYS),1000000) bin/moving.test -test.run 'TestMove$$' -test.v -test.timeout 30m
 
-test: ## all tests (the comparison with redis-server is skipped where there is none, unless CI=true)
-	go test -p 1 -timeout 10m ./internal/node ./internal/torture # whole clusters, some on real clocks: not beside the others
-	go test -timeout 20m ./test $$(go list ./... | grep -vxE 'repld/(test|internal/node|internal/torture)') # the longest one first
-	go test -C tools/bench ./... # a module of its own: what it measures beside us is no dependency of ours
+# The three tiers of tests: see CONTRIBUTING.md. tools/bench is a module of its own, so that the
+# systems that it measures are not dependencies of the product.
+TESTRUN   := go run ./tools/testrun -tags $(TAGS)
+RACE_CORE := ./internal/kv ./internal/redis/server ./wal ./replicate ./snapshot ./failover ./client \
+  ./internal/collection ./internal/operate/events $(addprefix ./internal/redis/,resp pubsub sentinel)
 
-race: ## all tests with the race detector, the long ones shortened (RACE='./wal ./replicate' for some)
-	go test -race -short -timeout 15m $(RACE)
+.PHONY: test-integration test-e2e
+test: ## tier 1: pure tests and whole clusters in simulated time; needs only Go (TESTFLAGS=-count=1)
+	go test -vet=off -timeout 30m $(TESTFLAGS) ./internal/node ./...
+	go test -C tools/bench -vet=off $(TESTFLAGS) ./...
+
+test-integration: ## tier 2: real sockets and clocks, simulators, crashes, race detector, comparison with Redis
+	$(TESTRUN) -tier integration -alone repld/internal/node ./... -- -timeout 20m
+	$(TESTRUN) -tier integration -C tools/bench ./...
+	$(MAKE) race RACE='$(RACE_CORE)'
+	$(MAKE) fuzz-seeded
+
+test-e2e: packages ## tier 3: processes, real clients, packages, Redis' own suite, short torture
+	$(TESTRUN) -tier e2e -alone repld/internal/torture ./test ./... -- -timeout 30m
+	$(MAKE) -j1 demo redis-suite torture
+
+race: ## tiers 1 and 2 with the race detector, long tests shortened (RACE='./wal ./replicate' for some)
+	$(TESTRUN),integration $(RACE) -- -race -short -timeout 20m
 
 OTHER_SERVERS := $(addprefix $(CURDIR)/bin/others/,redis-server@6.2 redis-server@7.4 redis-server@8.8 valkey-server@9.1)
 
@@ -110,17 +126,17 @@ $(OTHER_SERVERS):
 .PHONY: test-others
 test-others: $(OTHER_SERVERS) ## Redis 6.2 to 8.8, Valkey 9.1 and redis-commander, which micromamba and npm install below bin/
 	npm install --prefix bin/others --ignore-scripts --no-audit --no-fund redis-commander@0.9.0
-	PATH="$(CURDIR)/bin/others/node_modules/.bin:$$PATH" go test -count 1 ./test/moving -run TestCommander
-	OTHERS='$(addsuffix /bin,$^)' go test -count 1 -timeout 20m ./test/moving -run TestOtherServers
-	NEWER=$(CURDIR)/bin/others/redis-server@7.4/bin/redis-server go test -count 1 ./internal/redis/server -run TestNewer/7.4
-	NEWER=$(CURDIR)/bin/others/redis-server@8.8/bin/redis-server go test -count 1 ./internal/redis/server -run TestNewer
+	COMMANDER=1 PATH="$(CURDIR)/bin/others/node_modules/.bin:$$PATH" go test $(ALL_TIERS) -count 1 ./test/moving -run TestCommander
+	OTHERS='$(addsuffix /bin,$^)' go test $(ALL_TIERS) -count 1 -timeout 20m ./test/moving -run TestOtherServers
+	NEWER=$(CURDIR)/bin/others/redis-server@7.4/bin/redis-server go test $(ALL_TIERS) -count 1 ./internal/redis/server -run TestNewer/7.4
+	NEWER=$(CURDIR)/bin/others/redis-server@8.8/bin/redis-server go test $(ALL_TIERS) -count 1 ./internal/redis/server -run TestNewer
 
 .PHONY: redis-suite
 redis-suite: build ## the tests that Redis has for itself, against a node (UNITS='unit/type/list')
 	@go run ./test/suite -bin bin $(UNITS)
 
 sim: ## SEEDS (2000) lives of whole clusters in simulated time, from seed FROM (1) on, in two processes
-	@mkdir -p bin && go test -c -o bin/sim.test ./test/sim
+	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/sim.test ./test/sim
 	@cd test/sim && export GODEBUG=adaptivestackstart=1; half=$$(( ($(SEEDS) + 1) / 2 )); \
 	  REPLD_SEEDS=$$half REPLD_FROM=$(FROM) $(CURDIR)/bin/sim.test -test.run 'TestSeeds$$' -test.v -test.timeout 3h & first=$$!; \
 	  REPLD_SEEDS=$$half REPLD_FROM=$$(($(FROM) + half)) $(CURDIR)/bin/sim.test -test.run 'TestSeeds$$' -test.v -test.timeout 3h; second=$$?; \
@@ -129,23 +145,47 @@ sim: ## SEEDS (2000) lives of whole clusters in simulated time, from seed FROM (
 mutants: ## plant the deliberate mistakes of test/mutants and say who caught each (MUTANTS='-run commit' for some); all of them bring docs/faults.md up to date
 	go run ./tools/mutants $(or $(MUTANTS),-o docs/faults.md)
 
-lint: ## gofmt, go vet, staticcheck, go mod verify
-	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "not formatted by gofmt:"; echo "$$files"; exit 1; fi
-	go vet ./... && go vet -C tools/bench ./...
-	go tool staticcheck ./... && cd tools/bench && $$(cd ../.. && go tool -n staticcheck) ./...
+# Pinned tools that are not dependencies of the module.
+GOLANGCI_LINT := bin/tools/golangci-lint@2.12.2/bin/golangci-lint
+ACTIONLINT    := bin/tools/actionlint@1.7.12/bin/actionlint
+APIDIFF       := bin/tools/apidiff@0.0.0-20261009195045-ca0d7ba23607/bin/apidiff
+tool_version   = $(lastword $(subst @, ,$(@D:/bin=)))
+go_install     = GOBIN=$(CURDIR)/$(@D) go install $(1)@v$(tool_version)
+
+# Compiling golangci-lint takes minutes, so conda-forge's build is used where micromamba is present.
+$(GOLANGCI_LINT):
+	command -v micromamba && micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge golangci-lint=$(tool_version) || \
+	  $(call go_install,github.com/golangci/golangci-lint/v2/cmd/golangci-lint)
+$(ACTIONLINT):
+	$(call go_install,github.com/rhysd/actionlint/cmd/actionlint)
+$(APIDIFF):
+	$(call go_install,golang.org/x/exp/cmd/apidiff)
+
+lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## gofmt, go vet, staticcheck, golangci-lint on new code, actionlint, go mod verify
+	@files=$$(gofmt -l $(filter-out bin/,$(wildcard */))); if [ -n "$$files" ]; then echo "not formatted by gofmt:"; echo "$$files"; exit 1; fi
+	go vet $(ALL_TIERS) ./... && go vet -C tools/bench $(ALL_TIERS) ./...
+	go tool staticcheck $(ALL_TIERS) ./... && cd tools/bench && $$(cd ../.. && go tool -n staticcheck) $(ALL_TIERS) ./...
+	$(GOLANGCI_LINT) run && cd tools/bench && $(CURDIR)/$(GOLANGCI_LINT) run
+	$(ACTIONLINT) .github/workflows/*.yml
 	go mod verify
+
+RELEASES := c9e2632 c37610b
+
+.PHONY: api-check
+api-check: $(APIDIFF) ## compare the public packages with each released commit
+	tools/apicheck/check.sh $(CURDIR)/$(APIDIFF) $(RELEASES)
 
 FUZZED = $(shell git ls-files '*_test.go' | xargs grep -l '^func Fuzz' | xargs -n 1 dirname | sort -u)
 
 .PHONY: fuzz-seeded
 fuzz-seeded: ## every fuzz target with VARIANTS (300) damaged copies of each example, the same ones for the same REPLD_SEED (1)
 	@! git grep -nw 'f\.Add' -- '*_test.go' || { echo 'give examples by chance.Add, or they get no variants'; exit 1; }
-	REPLD_SEED=$(or $(REPLD_SEED),1) REPLD_VARIANTS=$(or $(VARIANTS),300) go test -run '^Fuzz' $(FUZZED:%=./%)
+	REPLD_SEED=$(or $(REPLD_SEED),1) REPLD_VARIANTS=$(or $(VARIANTS),300) go test $(ALL_TIERS) -vet=off -run '^Fuzz' $(FUZZED:%=./%)
 
 # Go reports an input that is under way when the time is over as a failure, with "context deadline exceeded". That is none.
 fuzz: ## every fuzz target for FUZZTIME (30s), guided by coverage: new inputs each time
 	@set -e; mkdir -p bin; for dir in $(FUZZED); do \
-	  go test -c -fuzz=Fuzz -o bin/fuzz.test ./$$dir; \
+	  go test $(ALL_TIERS) -c -fuzz=Fuzz -o bin/fuzz.test ./$$dir; \
 	  for f in $$(grep -ho '^func Fuzz[A-Za-z0-9_]*' $$dir/*_test.go | sed 's/func //'); do \
 	    echo "== $$dir $$f"; (cd $$dir && $(CURDIR)/bin/fuzz.test -test.run '^$$' -test.fuzz "^$$f\$$" -test.fuzztime $(FUZZTIME) -test.fuzzcachedir $(CURDIR)/bin/fuzzcache) >bin/fuzz.log 2>&1 || \
 	      grep -qx ' *context deadline exceeded' bin/fuzz.log || { cat bin/fuzz.log; exit 1; }; \

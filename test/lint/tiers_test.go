@@ -21,7 +21,7 @@ func TestOnlyTestenvSkips(t *testing.T) {
 	skip := regexp.MustCompile(`\b(t|b|f|tb)\.Skip(f|Now)?\(`)
 	walk(t, func(path string) {
 		if filepath.Dir(path) != "test/testenv" && skip.MatchString(source(t, path)) {
-			t.Errorf("%s skips a test: call testenv.Missing, which fails in CI", path)
+			t.Errorf("%s skips a test: use package testenv, which fails in CI", path)
 		}
 	})
 }

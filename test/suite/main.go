@@ -20,6 +20,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"repld/test/testenv"
 )
 
 // units of Redis' suite that ask what a client could notice. The others start servers of their own, or ask about Redis' memory, files and replication.
@@ -57,8 +59,9 @@ func main() {
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "suite:", err)
-		if errors.Is(err, errSources) {
-			os.Exit(3)
+		if errors.Is(err, errSources) && testenv.MaySkip("redis-sources") {
+			fmt.Println("SKIPPED repld/test/suite: needs redis-sources")
+			return
 		}
 		os.Exit(1)
 	}

@@ -9,14 +9,19 @@ import (
 	"testing"
 )
 
-// Missing ends a test because the machine lacks a requirement, such as "root" or "etcd". The test
-// is skipped with the reason. If CI is set it fails instead, unless the comma-separated list in
-// REPLD_ALLOW_SKIP names the requirement.
+// MaySkip reports whether tests may be skipped for lack of a requirement, such as "root" or "etcd".
+// If CI is set, the comma-separated list in REPLD_ALLOW_SKIP must name the requirement.
+func MaySkip(requirement string) bool {
+	allowed := strings.Split(os.Getenv("REPLD_ALLOW_SKIP"), ",")
+	return os.Getenv("CI") == "" || slices.Contains(allowed, requirement)
+}
+
+// Missing ends a test because the machine lacks a requirement. It skips the test with the reason if
+// MaySkip allows that, and fails it otherwise.
 func Missing(t testing.TB, requirement, format string, args ...any) {
 	t.Helper()
 	reason := fmt.Sprintf("needs %s: %s", requirement, fmt.Sprintf(format, args...))
-	allowed := strings.Split(os.Getenv("REPLD_ALLOW_SKIP"), ",")
-	if os.Getenv("CI") != "" && !slices.Contains(allowed, requirement) {
+	if !MaySkip(requirement) {
 		t.Fatalf("%s (to skip this test in CI, set REPLD_ALLOW_SKIP=%s)", reason, requirement)
 	}
 	t.Skip(reason)

@@ -1,0 +1,36 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  make:
+    name: make ${{ matrix.target }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [lint, api-check, cross, test, test-integration, test-e2e]
+    container:
+      # Debian 12 has Redis 7.0, which the tests compare with.
+      image: golang:1.26-bookworm
+      # The later tiers create network namespaces and mount loop devices and FUSE.
+      options: --privileged --init --volume /dev:/dev
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the compatibility checks build the released commits
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - if: startsWith(matrix.target, 'test-')
+        run: bash .ci/install
+      - run: make ${{ matrix.target }}

@@ -1,0 +1,34 @@
+// Command testrun runs the tests of one tier and prints a summary of skipped, flaky and failed
+// tests.
+//
+//	testrun -tier e2e -alone repld/internal/torture ./... -- -timeout 20m
+//
+// Arguments after "--" go to go test. A test whose only failures are marked by package testenv (a
+// failed set-up or a wait that timed out) is run once more, alone. Nothing else is retried.
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+)
+
+func main() {
+	r := runner{out: os.Stdout}
+	flag.StringVar(&r.tier, "tier", "", "run only the tests that this build tag adds (default: all)")
+	flag.StringVar(&r.tags, "tags", "", "further build tags, separated by commas")
+	flag.StringVar(&r.dir, "C", "", "directory of the module")
+	alone := flag.String("alone", "", "packages that run one at a time, separated by commas")
+	flag.Parse()
+	r.alone = strings.Split(*alone, ",")
+	patterns := flag.Args()
+	if i := slices.Index(patterns, "--"); i >= 0 {
+		patterns, r.flags = patterns[:i], patterns[i+1:]
+	}
+	if err := r.run(patterns); err != nil {
+		fmt.Fprintln(os.Stderr, "testrun:", err)
+		os.Exit(1)
+	}
+}

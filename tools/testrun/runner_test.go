@@ -1,0 +1,43 @@
+//go:build integration
+
+package main
+
+import (
+	"errors"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestOnlyMarkedFailuresAreRetried(t *testing.T) {
+	t.Setenv("CI", "true")
+	t.Setenv("REPLD_ALLOW_SKIP", "root,missing but allowed")
+	for failure, want := range map[string]string{
+		"none":                "ok",
+		"timeout":             "FLAKY TestSample: [retryable] timed out: no active",
+		"setup":               "FLAKY TestSample: [retryable] set-up failed: no port",
+		"subtest":             "FLAKY TestSample/a: [retryable] timed out: no active",
+		"twice":               "FAILED",
+		"wrong":               "FAILED TestSample: lost write",
+		"wrong before":        "FAILED",
+		"wrong after":         "FAILED",
+		"wrong parent":        "FAILED",
+		"wrong sibling":       "FAILED",
+		"panic":               "FAILED TestSample: panic: bug",
+		"exit":                "FAILED",
+		"missing":             "FAILED TestSample: needs missing",
+		"missing but allowed": "SKIPPED TestSample: needs missing",
+	} {
+		t.Run(failure, func(t *testing.T) {
+			t.Setenv("FAILURE", failure)
+			t.Setenv("RAN", filepath.Join(t.TempDir(), "ran"))
+			var out strings.Builder
+			r := runner{tier: "integration", out: &out}
+			err := r.run([]string{"./testdata/sample"})
+			got := strings.ReplaceAll(out.String(), "repld/tools/testrun/testdata/sample ", "")
+			if !strings.Contains(got, want) || errors.Is(err, errFailed) != strings.HasPrefix(want, "FAILED") {
+				t.Errorf("got %v, want %q in:\n%s", err, want, got)
+			}
+		})
+	}
+}

@@ -1,0 +1,5 @@
+package sample
+
+import "testing"
+
+func TestFirstTier(t *testing.T) { t.Fatal("this test belongs to another tier") }
