@@ -23,6 +23,7 @@ type Conn struct {
 	spool   *spool
 	writing sync.Mutex
 	mark    string // that stands behind the file
+	failed  error  // of an Ask whose reply may still arrive
 }
 
 func (c *Conn) read(from io.Reader) { c.r = bufio.NewReaderSize(from, 64<<10) }
@@ -57,8 +58,20 @@ func (c *Conn) send(words ...string) error {
 	return err
 }
 
-// Ask sends a command whose reply is one text or number.
+// Ask sends a command whose reply is one text or number. After a failure other than an Error, all
+// later calls fail too: they could read the reply of the earlier command.
 func (c *Conn) Ask(words ...string) (string, error) {
+	if c.failed != nil {
+		return "", c.failed
+	}
+	reply, err := c.ask(words...)
+	if !errors.As(err, new(Error)) {
+		c.failed = err
+	}
+	return reply, err
+}
+
+func (c *Conn) ask(words ...string) (string, error) {
 	if err := c.raw.SetReadDeadline(time.Now().Add(askTime)); err != nil {
 		return "", err
 	}
@@ -177,6 +190,9 @@ func (c *Conn) Stream(f *rdb.File) error {
 	return nil
 }
 
+// ErrTooLong is returned by Command. A new connection would deliver the same command again.
+var ErrTooLong = errors.New("the source has sent an argument of more than 512 MiB")
+
 // Command is the next one, and how many bytes of the stream it takes.
 func (c *Conn) Command() (args [][]byte, size int64, err error) {
 	number := func(kind byte) (int, error) {
@@ -206,14 +222,17 @@ func (c *Conn) Command() (args [][]byte, size int64, err error) {
 		size++
 	}
 	n, err := number('*')
-	if err != nil || n == 0 || n > 1<<20 {
+	if err != nil || n == 0 {
 		return nil, 0, errors.Join(err, errReply)
 	}
 	args = make([][]byte, 0, min(n, 1024))
 	for range n {
 		length, err := number('$')
-		if err != nil || length > 512<<20 {
+		if err != nil {
 			return nil, 0, errors.Join(err, errReply)
+		}
+		if length > 512<<20 {
+			return nil, 0, ErrTooLong
 		}
 		arg := make([]byte, length+2)
 		if _, err := io.ReadFull(c.r, arg); err != nil {

@@ -49,6 +49,12 @@ type File struct {
 	reader
 	Format string // what the file begins with: REDIS0011, VALKEY080 …
 
+	// StreamDB is the database that is selected in the replication stream after the file. A replica
+	// relays its master's stream and does not repeat the SELECT. It is valid after Each.
+	StreamDB int
+
+	aofBase bool // the file is the base of a multi-part AOF
+
 	part Part
 	each func(*Part) error
 	left error // of each
@@ -69,7 +75,7 @@ func Open(r io.Reader) (*File, error) {
 		return nil, f.err
 	}
 	if f.err != nil || !f.valkey && f.Format[:5] != "REDIS" {
-		return nil, ErrNoFile
+		return nil, otherFormat(f.Format)
 	}
 	if _, err := strconv.ParseUint(f.Format[9-digits:], 10, 16); err != nil {
 		return nil, ErrNoFile
@@ -116,8 +122,7 @@ func (f *File) Each(fn func(*Part) error) error {
 			f.plain()
 			f.plain()
 		case opAbout:
-			f.text()
-			f.text()
+			f.auxField()
 		case opExpireMs:
 			f.part.ExpireAt = int64(f.u64())
 		case opExpire:

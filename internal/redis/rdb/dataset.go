@@ -1,0 +1,83 @@
+package rdb
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+)
+
+// ErrAppendOnly is returned for an append-only file or a part of one. Its snapshot lacks the writes
+// since the last rewrite.
+var ErrAppendOnly = errors.New("an append-only file (AOF) cannot be imported: start a Redis on it, " +
+	"run redis-cli --rdb dump.rdb, then replctl import dump.rdb")
+
+// eofMarkBytes is the length of the hexadecimal delimiter that ends a diskless transfer.
+// redis-cli --rdb leaves it in place when it writes to a pipe.
+const eofMarkBytes = 40
+
+// EachOfDataset is Each for a file that has to hold a complete dataset. It refuses the base file of
+// an AOF, and a file in which anything follows the snapshot.
+func (f *File) EachOfDataset(fn func(*Part) error) error {
+	err := f.Each(func(p *Part) error {
+		if f.aofBase {
+			return ErrAppendOnly
+		}
+		return fn(p)
+	})
+	if f.aofBase {
+		return fmt.Errorf("it is the base file of an appendonlydir, and %w", ErrAppendOnly)
+	}
+	if err != nil {
+		return err
+	}
+	end := f.Position()
+	rest, err := io.ReadAll(io.LimitReader(f.Rest(), eofMarkBytes+1))
+	if err != nil || len(rest) == 0 {
+		return err
+	}
+	if _, err := hex.DecodeString(string(rest)); err == nil && len(rest) == eofMarkBytes {
+		return nil
+	}
+	if beginsAOF(string(rest)) {
+		return fmt.Errorf("commands follow the snapshot at byte %d, and %w", end, ErrAppendOnly)
+	}
+	return fmt.Errorf("%w: more data follows the snapshot; to import without it, "+
+		"use the output of head -c %d FILE", ErrFormat, end)
+}
+
+// auxField reads an auxiliary field of the header.
+func (f *File) auxField() {
+	name := string(f.text())
+	value := string(f.text())
+	switch name {
+	case "aof-base":
+		f.aofBase = value == "1"
+	case "repl-stream-db":
+		db, err := strconv.Atoi(value)
+		if err != nil && f.err == nil {
+			f.fail()
+		}
+		f.StreamDB = max(db, 0)
+	}
+}
+
+// beginsAOF reports whether head begins with a command or a timestamp annotation.
+func beginsAOF(head string) bool {
+	return strings.HasPrefix(head, "*") || strings.HasPrefix(head, "#TS:")
+}
+
+// otherFormat returns ErrNoFile, and names the format if its first bytes are known.
+func otherFormat(head string) error {
+	switch {
+	case beginsAOF(head) || strings.HasPrefix(head, "file "): // the latter is a manifest
+		return fmt.Errorf("%w: %w", ErrNoFile, ErrAppendOnly)
+	case strings.HasPrefix(head, "\x1f\x8b"):
+		return fmt.Errorf("%w: it is compressed; run gunzip <FILE >dump.rdb first", ErrNoFile)
+	case strings.HasPrefix(head, "\x28\xb5\x2f\xfd"):
+		return fmt.Errorf("%w: it is compressed; run unzstd <FILE >dump.rdb first", ErrNoFile)
+	}
+	return ErrNoFile
+}
