@@ -115,8 +115,10 @@ func (a *app) followDo(ctx context.Context, req admin.FollowRequest) error {
 			switch {
 			case req.Do == admin.FollowCutOver:
 				fmt.Fprintln(w, "clients write here now, and the old server refuses writes")
-			case req.Do == admin.FollowAbort && r.HandedBack:
+			case r.Done && r.HandedBack:
 				fmt.Fprintln(w, "clients may write here again; what they have written to the Redis since it got the writes is not here")
+			case req.Do == admin.FollowForceAbort:
+				fmt.Fprintln(w, "the imported keys are removed; if the old server refuses writes, send it REPLICAOF NO ONE")
 			case req.Do == admin.FollowAbort:
 				fmt.Fprintln(w, "nothing is followed any more, and what came from there is removed; the old server is as before")
 			default:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -58,6 +59,10 @@ The files of --password-file and --ca are read by whichever node is the active: 
 				return usageError("--way-back belongs to --cut-over")
 			case (o.handBack || o.sentinel != "") && (len(args) == 0 || !strings.Contains(args[0], "://")):
 				return usageError("--hand-back and --sentinel need redis://HOST:PORT")
+			case o.force && !o.abort:
+				return usageError("--force belongs to --abort")
+			case o.force:
+				return a.followDo(cmd.Context(), admin.FollowRequest{Do: admin.FollowForceAbort})
 			case do != "":
 				return a.followDo(cmd.Context(), admin.FollowRequest{Do: do, Announce: o.wayBack})
 			case len(args) == 0:
@@ -81,6 +86,7 @@ The files of --password-file and --ca are read by whichever node is the active: 
 	f.StringVar(&o.sentinel, "sentinel", "", "the old Sentinels may cut over, and find the active at this `host:port`")
 	f.BoolVar(&o.handBack, "hand-back", false, "have clients write to the Redis, which follows the active, and no more here")
 	f.BoolVar(&o.abort, "abort", false, "end following, and remove what came from there")
+	f.BoolVar(&o.force, "force", false, "with --abort: even if the Redis is unreachable or already takes writes")
 	return cmd
 }
 
@@ -89,7 +95,7 @@ type importing struct {
 	check, merge, leaveOut bool
 	password, ca           string
 	status, cutOver, abort bool
-	handBack               bool
+	handBack, force        bool
 	wayBack, sentinel      string
 }
 
@@ -127,6 +133,12 @@ func (a *app) importFile(ctx context.Context, o importing) error {
 	info, err := file.Stat()
 	if err != nil {
 		return err
+	}
+	if info.IsDir() && len(aofFiles(o.name)) > 0 {
+		return usageError("%s is an appendonlydir, and %v", o.name, rdb.ErrAppendOnly)
+	}
+	if slices.Contains(aofFiles(filepath.Dir(o.name)), info.Name()) {
+		return &codeError{exitDifference, fmt.Errorf("%s is one file of an appendonlydir, and %w", o.name, rdb.ErrAppendOnly)}
 	}
 	if !info.Mode().IsRegular() {
 		return usageError("%s is no file", o.name)
@@ -172,6 +184,24 @@ func (a *app) importFile(ctx context.Context, o importing) error {
 	})
 }
 
+// aofFiles returns the files that AOF manifests in dir list. A base file that Redis took over from
+// an older version does not identify itself. Unreadable manifests are ignored.
+func aofFiles(dir string) (names []string) {
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		if !entry.Type().IsRegular() || filepath.Ext(entry.Name()) != ".manifest" {
+			continue
+		}
+		text, _ := os.ReadFile(filepath.Join(dir, entry.Name()))
+		for line := range strings.Lines(string(text)) {
+			if words := strings.Fields(line); len(words) > 2 && words[0] == "file" && words[2] == "seq" {
+				names = append(names, words[1])
+			}
+		}
+	}
+	return names
+}
+
 // importHint says what to do about a refusal.
 func importHint(err error) error {
 	var fault *admin.Error
@@ -190,7 +220,7 @@ func lookThrough(r io.Reader, now time.Time) (*fileContent, error) {
 	}
 	out.Format = f.Format
 	passed := false
-	err = f.Each(func(p *rdb.Part) error {
+	err = f.EachOfDataset(func(p *rdb.Part) error {
 		if p.Library != nil {
 			out.Libraries++
 			return nil

@@ -34,6 +34,10 @@ func NewBackend(g *Group) *forClients { return &forClients{Group: g} }
 type readView struct {
 	*kv.ReadView
 	b *forClients
+
+	store   *kv.Store
+	pinned  bool
+	checked importCheck
 }
 
 // Close implements backend.View.
@@ -60,6 +64,11 @@ func (b *forClients) View(now time.Time) (backend.View, error) {
 		v = new(readView)
 	}
 	v.ReadView, v.b = st.View(now), b
+	v.store, v.pinned = st, false
+	if err := v.checkImport(nil); err != nil {
+		_ = v.Close() // it holds no snapshot
+		return nil, err
+	}
 	return v, nil
 }
 
@@ -72,9 +81,6 @@ func (b *forClients) readable() error {
 		}
 		if !b.leases.mayRead(readWait * b.o.Failover.Lease) {
 			return b.leases.errNoLease()
-		}
-		if b.Intake.Loading() {
-			return backend.Loading()
 		}
 		return nil
 	}

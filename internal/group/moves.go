@@ -112,14 +112,15 @@ func (a API) Follow(ctx context.Context, req admin.FollowRequest, emit func(admi
 		if err = a.Intake.CutOver(ctx, req.Announce, say); err == nil {
 			return admin.FollowResult{Done: true}, nil
 		}
-	case admin.FollowAbort:
-		if out.HandedBack, err = a.Intake.Abort(ctx); err == nil {
+	case admin.FollowAbort, admin.FollowForceAbort:
+		o := intake.AbortOptions{Force: req.Do == admin.FollowForceAbort}
+		if out.HandedBack, err = a.Intake.Abort(ctx, o, say); err == nil {
 			out.Done = true
 			return out, nil
 		}
 	case admin.FollowStatus:
 	default:
-		return out, admin.Usage("do %q: want begin, status, cut-over, hand-back or abort", req.Do)
+		return out, admin.Usage("do %q: want begin, status, cut-over, hand-back, abort or force-abort", req.Do)
 	}
 	if err == nil {
 		var s intake.Following

@@ -62,7 +62,8 @@ func lead(ctx context.Context, c *psync.Conn, to string) error {
 
 // HandBack hands the clients' writes over to a Redis that follows this node.
 //
-//	clients write no more here ▸ that is committed ▸ the Redis holds all before it ▸ it takes writes
+//	take control ▸ clients write no more here ▸ that is committed as pending ▸
+//	the Redis holds all before it ▸ it takes writes ▸ the mark is no longer pending
 //
 // What is known to have failed is taken back. Otherwise this cluster goes on refusing writes, and the call can be repeated: never do both take them.
 func (i *Intake) HandBack(ctx context.Context, to psync.Source, say func(string)) error {
@@ -70,50 +71,94 @@ func (i *Intake) HandBack(ctx context.Context, to psync.Source, say func(string)
 		return ErrBusy
 	}
 	defer i.cutting.Unlock()
+	tm, ctx, leave := i.enter(ctx)
+	defer leave()
 	if !i.lockSoon(ctx) {
 		return ErrBusy
 	}
 	defer i.wake() // opens to clients again if no mark was committed
 	defer i.busy.Unlock()
-	was, begun, err := i.latest(ctx)
+	was, begun, err := tm.latest(ctx)
 	if err != nil {
 		return err
 	}
 	if begun && (was.Back == nil || was.Back.Addr != to.Addr) {
 		return ErrBusy
 	}
-	return psync.Once(ctx, to, func(c *psync.Conn) error {
-		r, err := c.Info("replication")
-		if err != nil || begun && r["role"] == "master" && r["master_replid2"] == was.ID {
+	return psync.Once(ctx, to, func(conn *psync.Conn) error {
+		c, err := tm.takeControl(ctx, conn)
+		if err != nil {
 			return err
 		}
-		m := mark{Cluster: i.o.Cluster, Back: &to, Merge: true, Place: psync.Place{ID: r["master_replid"]}}
+		r, err := c.Info("replication")
+		if err != nil {
+			return err
+		}
+		if begun && r["role"] == "master" && r["master_replid2"] == was.ID {
+			return tm.confirmHandBack(ctx, was)
+		}
+		m := i.newOperation(mark{Back: &to, Pending: true, Merge: true, Place: psync.Place{ID: r["master_replid"]}})
 		if err := i.drain(ctx, m); err != nil && begun {
 			return fmt.Errorf("%w. If it takes no writes, let clients write here again (replctl import --abort), and begin anew", err)
 		} else if err != nil {
 			return fmt.Errorf("%w. Nothing was changed: it has to follow the active closely (REPLICAOF there, INFO replication here)", err)
 		}
-		i.shut(true, m)
-		if err := i.record(ctx, func(t *kv.Txn) error { return keepMark(t, m) }); err != nil {
+		tm.shut(true, m)
+		if err := tm.record(ctx, c.guard(func(t *kv.Txn) error { return keepMark(t, m) })); err != nil {
 			return fmt.Errorf("%w: repeat the command", err)
 		}
 		sure, err := i.release(ctx, c, m, say)
 		if err == nil {
-			return nil
+			return tm.confirmHandBack(ctx, m)
 		}
-		if sure && !begun && i.undo(context.WithoutCancel(ctx), m) == nil {
+		if sure && !begun && tm.undo(context.WithoutCancel(ctx), m) == nil {
 			return fmt.Errorf("%w. Clients write here as before", err)
 		}
 		return fmt.Errorf("%w. This cluster refuses writes: repeat the command", err)
 	})
 }
 
+// confirmHandBack records that the Redis has become a master.
+func (tm *term) confirmHandBack(ctx context.Context, m mark) error {
+	m.Pending = false
+	if err := tm.update(ctx, m); err != nil {
+		return fmt.Errorf("%s takes writes, but that is not recorded here (%w): repeat the command", m.Back, err)
+	}
+	return nil
+}
+
+// cancelHandBack returns nil if a pending hand-back has not promoted the Redis and no longer can.
+func (tm *term) cancelHandBack(ctx context.Context, m mark) error {
+	var r map[string]string
+	if err := psync.Once(ctx, *m.Back, func(conn *psync.Conn) (err error) {
+		if _, err = tm.takeControl(ctx, conn); err == nil {
+			r, err = conn.Info("replication")
+		}
+		return err
+	}); err != nil {
+		return fmt.Errorf("it is unknown whether %s takes writes: %w", m.Back, err)
+	}
+	if r["role"] != "slave" {
+		return fmt.Errorf("%s already takes writes. To finish: replctl import %[1]s --hand-back", m.Back)
+	}
+	return nil
+}
+
+// handBackProblem describes a pending hand-back for the operator; "" if it is complete.
+func (m mark) handBackProblem() string {
+	if !m.Pending {
+		return ""
+	}
+	return fmt.Sprintf("the hand-back to %s is not complete, and this cluster refuses writes: "+
+		"run replctl import %[1]s --hand-back, or replctl import --abort", m.Back)
+}
+
 // release lets the Redis take writes once it holds everything. After an error, sure says that it takes none.
-func (i *Intake) release(ctx context.Context, c *psync.Conn, m mark, say func(string)) (sure bool, err error) {
+func (i *Intake) release(ctx context.Context, c control, m mark, say func(string)) (sure bool, err error) {
 	if err := i.drain(ctx, m); err != nil {
 		return true, err
 	}
-	if err := errors.Join(readOnly(c), obeyed(c), i.compare(c)); err != nil {
+	if err := errors.Join(readOnly(c.Conn), obeyed(c.Conn), i.compare(c.Conn)); err != nil {
 		return true, fmt.Errorf("%s: %w", m.Back, err)
 	}
 	say(fmt.Sprintf("this cluster refuses writes, and %s has all of them", m.Back))

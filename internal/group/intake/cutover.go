@@ -12,17 +12,23 @@ import (
 	"repld/internal/redis/psync"
 )
 
-// fenced is a setting that is there from before the source is made to refuse writes for good until clients may write here: whoever finds it gives the source back first.
+// fenced is a setting that exists from before a cut-over pauses the source until clients may write
+// here. An active that finds it rolls the cut-over back.
 const fenced = "import-fenced"
 
 const (
 	pauseTime = 10 * time.Second // after which the source goes on by itself
 	drainTime = 5 * time.Second
+
+	// pingBytes is the size of a PING in the replication stream. Every write is longer.
+	pingBytes = int64(len("*1\r\n$4\r\nPING\r\n"))
 )
 
 // CutOver hands the clients' writes over from the source to this cluster.
 //
-//	source pauses writes ▸ all of it is committed here ▸ same numbers of keys ▸ fenced ▸ source is a replica of nobody ▸ mark gone: clients write here ▸ source sends its clients away
+//	take control ▸ fenced ▸ source pauses writes ▸ all of it is committed here ▸
+//	same numbers of keys ▸ source is a replica of nobody ▸ its offset is unchanged ▸
+//	mark gone: clients write here ▸ source sends its clients away
 //
 // What fails before the mark is gone is taken back, now or by whoever is the active next. So never do both take writes. With wayBack, the address at which the source reaches this cluster,
 // the source is its replica afterwards.
@@ -31,6 +37,8 @@ func (i *Intake) CutOver(ctx context.Context, wayBack string, say func(string)) 
 		return ErrBusy
 	}
 	defer i.cutting.Unlock()
+	tm, ctx, leave := i.enter(ctx)
+	defer leave()
 	m, ok := i.mark()
 	switch {
 	case !ok || m.Source == nil:
@@ -43,7 +51,7 @@ func (i *Intake) CutOver(ctx context.Context, wayBack string, say func(string)) 
 		if err := mayFollow(c, to); err != nil {
 			return err
 		}
-		err := i.cutOver(ctx, c, m, say)
+		err := tm.cutOver(ctx, c, m, say)
 		if err == nil && to != "" {
 			if err := lead(ctx, c, to); err != nil {
 				say(fmt.Sprintf("%s does not follow this cluster yet: %v", m.Source, err))
@@ -55,63 +63,118 @@ func (i *Intake) CutOver(ctx context.Context, wayBack string, say func(string)) 
 	})
 }
 
-func (i *Intake) cutOver(ctx context.Context, c *psync.Conn, m mark, say func(string)) (err error) {
-	paused := func() (time.Time, error) {
-		began := time.Now()
-		_, err := c.Ask("CLIENT", "PAUSE", fmt.Sprint(pauseTime.Milliseconds()), "WRITE")
-		return began, err
+func (tm *term) cutOver(ctx context.Context, conn *psync.Conn, m mark, say func(string)) error {
+	if r, err := conn.Info("replication"); err != nil || r["role"] != "master" {
+		return cmp.Or(err, errors.New("the source is a replica, and its master would go on taking writes: nothing was changed. Make it the master first"))
 	}
-	first, err := paused()
+	c, err := tm.takeControl(ctx, conn)
 	if err != nil {
-		return fmt.Errorf("pause writes on %s (Redis can from 6.2 on): %w", m.Source, err)
-	}
-	release := func() { _, _ = c.Ask("CLIENT", "UNPAUSE") } // else it ends by itself
-	if err := i.drained(ctx, c, m.ID); err != nil {
-		release()
 		return err
+	}
+	end, err := tm.pauseAndDrain(ctx, c, m)
+	if err != nil {
+		return tm.failCutOver(ctx, c, m, err)
 	}
 	say(fmt.Sprintf("writes on %s are paused, and all of them are here", m.Source))
-	if err := i.compare(c); err != nil {
-		release()
-		return fmt.Errorf("%w. Nothing was changed. Begin anew: replctl import --abort, then import again", err)
+	tm.hold(true) // the fence breaks the link
+	defer tm.hold(false)
+	if !tm.lockSoon(ctx) {
+		return tm.failCutOver(ctx, c, m, ErrBusy)
 	}
-	i.hold(true) // the fence breaks the link
-	defer i.hold(false)
-	if err := i.record(ctx, func(t *kv.Txn) error { return t.KeepSetting(fenced, "1") }); err != nil {
-		release()
-		return err
-	}
-	second, err := paused()
-	if err == nil && time.Since(first) > pauseTime*9/10 {
-		err = errors.New("it took too long, so a write may have come between")
-	}
-	if err == nil {
-		_, err = c.Ask("REPLICAOF", "127.0.0.1", "0")
-	}
-	if err == nil {
-		err = readOnly(c)
-	}
-	if err == nil && time.Since(second) > pauseTime*9/10 {
-		err = errors.New("it took too long, so a write may have come between")
-	}
-	if err != nil {
-		return fmt.Errorf("%s was not made to refuse writes: %w. It goes on as before, and is followed", m.Source, errors.Join(err, i.unfence(ctx, m)))
+	defer tm.busy.Unlock()
+	if err := c.demote(m.ID, end); err != nil {
+		return tm.failCutOver(ctx, c, m, fmt.Errorf("%s was not made to refuse writes: %w", m.Source, err))
 	}
 	say(fmt.Sprintf("%s refuses writes from now on", m.Source))
-	err = i.record(ctx, func(t *kv.Txn) error { return errors.Join(t.DropSetting(setting), t.DropSetting(fenced)) })
-	if errors.Is(err, backend.ErrUnknown) || ctx.Err() != nil {
+	err = tm.record(ctx, m.guard(c.guard(func(t *kv.Txn) error {
+		if partial, err := Partial(t); err != nil || partial {
+			return cmp.Or(err, errors.New("a full resynchronization has begun: repeat the cut-over after it"))
+		}
+		return dropMark(t)
+	})))
+	if errors.Is(err, backend.ErrUnknown) || err != nil && ctx.Err() != nil {
 		return fmt.Errorf("it is not known yet whether clients may write here: replctl import --status says so soon. %w", err)
 	}
 	if err != nil {
-		return errors.Join(err, i.unfence(ctx, m))
+		return tm.failCutOver(ctx, c, m, err)
 	}
-	i.shut(false, m)
-	i.o.Alarm("")
-	release()
+	tm.shut(false, m)
+	tm.o.Alarm("")
+	c.unpause()
 	if _, err := c.Ask("CLIENT", "KILL", "TYPE", "normal"); err != nil {
 		say(fmt.Sprintf("clients of %s are still connected there: %v", m.Source, err))
 	}
 	return nil
+}
+
+// pauseAndDrain pauses writes on the source, and returns its offset once that is committed here.
+func (tm *term) pauseAndDrain(ctx context.Context, c control, m mark) (end int64, err error) {
+	fence := func(t *kv.Txn) error { return t.KeepSetting(fenced, "1") }
+	if err := tm.record(ctx, m.guard(c.guard(fence))); err != nil {
+		return 0, err
+	}
+	if err := c.pause(); err != nil {
+		return 0, fmt.Errorf("pause writes on %s (Redis can from 6.2 on): %w", m.Source, err)
+	}
+	if end, err = c.Offset(m.ID); err != nil {
+		return 0, err
+	}
+	if err := tm.drained(ctx, end); err != nil {
+		return 0, err
+	}
+	if err := tm.compare(c.Conn); err != nil {
+		return 0, fmt.Errorf("%w. Nothing was changed. Begin anew: replctl import --abort, then import again", err)
+	}
+	return end, nil
+}
+
+func (c control) pause() error {
+	_, err := c.Ask("CLIENT", "PAUSE", fmt.Sprint(pauseTime.Milliseconds()), "WRITE")
+	return err
+}
+
+func (c control) unpause() { _, _ = c.Ask("CLIENT", "UNPAUSE") } // else the pause ends by itself
+
+// demote makes the source a read-only replica of nobody. It fails if the stream with this id has a
+// write after the offset end: a pause can time out, and any client can end it.
+func (c control) demote(id string, end int64) error {
+	if err := c.pause(); err != nil { // renews the timeout
+		return err
+	}
+	if _, err := c.Ask("REPLICAOF", "127.0.0.1", "0"); err != nil {
+		return err
+	}
+	if err := readOnly(c.Conn); err != nil {
+		return err
+	}
+	now, err := c.Offset(id)
+	if err == nil && now != end && now != end+pingBytes {
+		err = errors.New("its replication offset moved during the pause: repeat the cut-over")
+	}
+	return err
+}
+
+// failCutOver rolls back a cut-over whose last record was not written, and returns cause.
+func (tm *term) failCutOver(ctx context.Context, c control, m mark, cause error) error {
+	if err := tm.rollBack(ctx, c, m); err != nil {
+		tm.hold(true) // the next link begins with unfence
+		tm.hold(false)
+		return fmt.Errorf("%w. The active retries the rollback (%w): see replctl import --status", cause, err)
+	}
+	return cause
+}
+
+// rollBack lets the source take writes again. A replica of a real master is left as it is.
+func (tm *term) rollBack(ctx context.Context, c control, m mark) error {
+	r, err := c.Info("replication")
+	if err == nil && r["master_port"] == "0" {
+		_, err = c.Ask("REPLICAOF", "NO", "ONE")
+	}
+	if err != nil {
+		return err
+	}
+	c.unpause()
+	return tm.record(ctx, m.guard(c.guard(func(t *kv.Txn) error { return t.DropSetting(fenced) })))
 }
 
 // readOnly says why a replica takes writes of clients all the same.
@@ -123,15 +186,8 @@ func readOnly(c *psync.Conn) error {
 	return err
 }
 
-// drained waits until everything that the source has done is committed here.
-func (i *Intake) drained(ctx context.Context, c *psync.Conn, id string) error {
-	if r, err := c.Info("replication"); err != nil || r["role"] != "master" {
-		return cmp.Or(err, errors.New("the source is a replica, and its master would go on taking writes: nothing was changed. Make it the master first"))
-	}
-	end, err := c.Offset(id)
-	if err != nil {
-		return err
-	}
+// drained waits until the stream of the source is committed here up to the offset end.
+func (i *Intake) drained(ctx context.Context, end int64) error {
 	look := time.NewTicker(time.Millisecond)
 	defer look.Stop()
 	late := time.NewTimer(drainTime)
@@ -176,36 +232,45 @@ func (i *Intake) hold(yes bool) {
 	}
 }
 
-// unfence lets the source take writes again, if it was kept from that.
-func (i *Intake) unfence(ctx context.Context, m mark) error {
+// unfence rolls back an interrupted cut-over, if there is one. busy is held.
+func (tm *term) unfence(ctx context.Context, m mark) error {
 	was := false
-	if err := i.record(ctx, func(t *kv.Txn) (err error) { _, was, err = t.Setting(fenced); return err }); err != nil || !was {
+	read := func(t *kv.Txn) (err error) { _, was, err = t.Setting(fenced); return err }
+	if err := tm.record(ctx, m.guard(read)); err != nil || !was {
 		return err
 	}
-	if err := psync.Once(ctx, *m.Source, func(c *psync.Conn) error {
-		_, err := c.Ask("REPLICAOF", "NO", "ONE")
-		if err == nil {
-			_, err = c.Ask("CLIENT", "UNPAUSE")
+	if err := psync.Once(ctx, *m.Source, func(conn *psync.Conn) error {
+		c, err := tm.takeControl(ctx, conn)
+		if err != nil {
+			return err
 		}
-		return err
+		return tm.rollBack(ctx, c, m)
 	}); err != nil {
-		return fmt.Errorf("%s refuses writes since a cut-over that was broken off: %w", m.Source, err)
+		return fmt.Errorf("%s may refuse writes after an interrupted cut-over: %w", m.Source, err)
 	}
-	return i.record(ctx, func(t *kv.Txn) error { return t.DropSetting(fenced) })
+	return nil
 }
 
-// Abort ends following, and removes what came from the source, which is as before. After HandBack it lets clients write here again, and removes nothing.
-func (i *Intake) Abort(ctx context.Context) (handedBack bool, err error) {
+// AbortOptions are the options of Abort.
+type AbortOptions struct {
+	// Force proceeds even if an interrupted cut-over or hand-back cannot be rolled back at Redis.
+	Force bool
+}
+
+// Abort ends following, and removes what came from the source, which is as before. After HandBack
+// it lets clients write here again, and removes nothing.
+func (i *Intake) Abort(ctx context.Context, o AbortOptions, say func(string)) (handedBack bool, err error) {
 	if !i.cutting.TryLock() {
 		return false, ErrBusy
 	}
 	defer i.cutting.Unlock()
-	m, ok := i.mark()
-	if ok && m.Back != nil {
-		defer i.wake() // should the outcome be unknown
-		return true, i.undo(ctx, m)
+	tm, ctx, leave := i.enter(ctx)
+	defer leave()
+	m, ok, err := tm.latest(ctx)
+	if err != nil {
+		return false, err
 	}
-	if !ok || m.Source == nil {
+	if !ok || m.Cluster != i.o.Cluster || m.Source == nil && m.Back == nil {
 		return false, ErrNothing
 	}
 	i.hold(true)
@@ -214,14 +279,22 @@ func (i *Intake) Abort(ctx context.Context) (handedBack bool, err error) {
 		return false, context.Cause(ctx)
 	}
 	defer i.busy.Unlock()
-	if err := i.unfence(ctx, m); err != nil {
-		return false, err
+	switch {
+	case m.Source != nil:
+		err = tm.unfence(ctx, m)
+	case m.Pending:
+		err = tm.cancelHandBack(ctx, m)
 	}
-	err = i.undo(ctx, m)
-	if err == nil {
+	if err != nil {
+		if !o.Force {
+			return false, fmt.Errorf("%w. To abort anyway: replctl import --abort --force", err)
+		}
+		say(fmt.Sprintf("ignored because of --force: %v", err))
+	}
+	if err = tm.undo(ctx, m); err == nil {
 		i.o.Alarm("")
 	}
-	return false, err
+	return m.Back != nil, err
 }
 
 // lockSoon takes busy unless an import has it: Run has it now and then, for as long as a commit takes.

@@ -7,6 +7,10 @@
 //   - A source that is followed is followed exactly: its place in the source's stream is a part of the record that holds the effects. Whoever is the active next goes on behind it; nothing is missing, and nothing happens twice.
 //   - While a source is followed nothing expires by a clock of this cluster, and clients write nothing.
 //   - Clients may write either there or here (CutOver, HandBack), whatever dies in between.
+//   - Each record checks the id of its operation (mark.guard) and the term of this node, so an
+//     operation that was undone never continues. Redis is fenced by its connection (control).
+//   - A restored copy of an incomplete import is undone like an interrupted one.
+//   - An interrupted merge leaves each key with its old value or the complete new one.
 //   - Nothing is left out unless the request says so.
 //   - Of a large collection only a part is in memory.
 //

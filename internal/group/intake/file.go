@@ -33,9 +33,13 @@ var (
 	ErrNotEmpty = errors.New("the state is not empty")
 )
 
-// begin makes the state one that takes m in, if it may.
-func (i *Intake) begin(ctx context.Context, m mark) error {
-	return i.record(ctx, func(t *kv.Txn) error {
+// begin closes the group to clients and commits the mark of a new import. busy is held.
+func (tm *term) begin(ctx context.Context, m mark) error {
+	if _, ok := tm.mark(); ok {
+		return ErrBusy // what was broken off is removed first
+	}
+	tm.shut(true, m)
+	err := tm.record(ctx, func(t *kv.Txn) error {
 		if _, ok, err := markOf(t); ok || err != nil {
 			return cmp.Or(err, ErrBusy)
 		}
@@ -49,6 +53,10 @@ func (i *Intake) begin(ctx context.Context, m mark) error {
 		}
 		return keepMark(t, m)
 	})
+	if err != nil {
+		tm.giveUp(m)
+	}
+	return err
 }
 
 // undoTime is how long a failed import may take to leave nothing behind; what is left then is removed by Run.
@@ -56,51 +64,48 @@ const undoTime = 10 * time.Second
 
 // Load brings a file into the state.
 func (i *Intake) Load(ctx context.Context, r io.Reader, req File) (done Loaded, err error) {
-	if !i.lockSoon(ctx) {
-		return done, ErrBusy
-	}
-	defer i.busy.Unlock()
-	if _, ok := i.mark(); ok {
-		return done, ErrBusy // what was broken off is removed first
-	}
 	f, err := rdb.Open(r)
 	if err != nil {
 		return done, err
 	}
-	m := mark{Cluster: i.o.Cluster, File: req.Name, Merge: req.Merge}
-	i.shut(true, m)
-	if err := i.begin(ctx, m); err != nil {
-		i.giveUp(m)
+	tm, ctx, leave := i.enter(ctx)
+	defer leave()
+	if !i.lockSoon(ctx) {
+		return done, ErrBusy
+	}
+	unlock := tm.unlockAtEnd() // a stalled upload must not keep the next term from undoing it
+	defer unlock()
+	m := i.newOperation(mark{File: req.Name, Merge: req.Merge})
+	if err := tm.begin(ctx, m); err != nil {
 		return done, err
 	}
-	l := loading{stream: i.stream(ctx), loader: i.o.Loader(), req: req, now: time.Now().UnixMilli(), file: f}
-	err = f.Each(l.take)
+	l := loading{stream: tm.newStream(ctx, m), loader: i.o.Loader(), req: req, now: time.Now().UnixMilli(), file: f}
+	err = f.EachOfDataset(l.take)
 	if err == nil {
 		err = l.flush()
 	}
-	if err = errors.Join(err, l.wait()); err == nil {
-		err = i.record(ctx, func(t *kv.Txn) error { return t.DropSetting(setting) })
+	if err = cmp.Or(err, l.wait()); err == nil {
+		err = l.finish(dropMark)
 	}
 	if err != nil {
-		i.giveUp(m)
+		tm.giveUp(m)
 		return l.done, err
 	}
-	i.shut(false, m)
+	tm.shut(false, m)
 	return l.done, nil
 }
 
 // giveUp leaves nothing of an import that has failed. If that does not succeed Run does it.
-func (i *Intake) giveUp(m mark) {
-	ctx, cancel := context.WithTimeout(context.Background(), undoTime)
+func (tm *term) giveUp(m mark) {
+	ctx, cancel := context.WithTimeout(tm.life, undoTime)
 	defer cancel()
-	err := i.record(ctx, func(*kv.Txn) error { return nil }) // what is on its way has arrived then
-	if _, begun := i.mark(); err == nil && !begun {
-		i.shut(false, m)
+	_, marked, err := tm.latest(ctx)
+	if err == nil && !marked {
+		tm.shut(false, m)
 		return
 	}
-	if err := i.undo(ctx, m); err != nil && i.o.Active() {
-		i.o.Logger.Warn("import is not removed yet", "error", err)
-		i.wake()
+	if tm.undo(ctx, m) != nil {
+		tm.wake()
 	}
 }
 
@@ -112,6 +117,8 @@ type loading struct {
 	req    File
 	now    int64
 	done   Loaded
+
+	libraries []rdb.Part // written by the last record, because undo cannot restore replaced ones
 
 	batch []rdb.Part
 	from  int64         // where in the file it begins
@@ -128,9 +135,7 @@ const (
 
 func (l *loading) take(p *rdb.Part) error {
 	if p.Library != nil {
-		l.done.Libraries++
-		l.batch = append(l.batch, *p)
-		return l.flush()
+		return l.library(*p)
 	}
 	if p.First {
 		l.pass = p.ExpireAt != 0 && p.ExpireAt <= l.now // 0: its source says when it is over
@@ -160,6 +165,9 @@ func (l *loading) take(p *rdb.Part) error {
 		}
 		return l.long(*p)
 	}
+	if whole := p.First && p.Last; l.req.Merge && !whole {
+		return l.stage(*p)
+	}
 	l.batch = append(l.batch, *p)
 	if !p.Last || len(l.batch) >= batchParts || l.file.Position()-l.from >= batchBytes {
 		return l.flush()
@@ -175,17 +183,58 @@ func (l *loading) flush() error {
 	if len(l.batch) == 0 {
 		return nil
 	}
-	err := l.write(func(t *kv.Txn) error {
-		for i := range l.batch {
-			if err := l.loader.Load(t, &l.batch[i]); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	err := l.write(func(t *kv.Txn) error { return l.load(t, l.batch) })
 	clear(l.batch)
 	l.batch = l.batch[:0]
 	return err
+}
+
+func (l *loading) load(t *kv.Txn, parts []rdb.Part) error {
+	for i := range parts {
+		if err := l.loader.Load(t, &parts[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stage writes a part of a large collection under the staging key, and renames that key after the
+// last part. Until then the real key keeps its old value.
+func (l *loading) stage(p rdb.Part) error {
+	key := p.Key
+	p.Key = l.op.stagingKey()
+	l.batch = append(l.batch, p)
+	if err := l.flush(); err != nil {
+		return fmt.Errorf("merge stopped at key %.100q: %w", key, err)
+	}
+	if !p.Last {
+		return nil
+	}
+	return l.write(func(t *kv.Txn) error { t.Use(p.DB); return t.Rename(p.Key, key) })
+}
+
+// errDryRun discards the effects of a record.
+var errDryRun = errors.New("dry run")
+
+// library keeps a function library for finish. A dry run reports a bad one before keys are loaded.
+func (l *loading) library(p rdb.Part) error {
+	err := l.record(l.ctx, func(t *kv.Txn) error { return cmp.Or(l.loader.Load(t, &p), errDryRun) })
+	if !errors.Is(err, errDryRun) {
+		return err
+	}
+	l.done.Libraries++
+	l.libraries = append(l.libraries, p)
+	return nil
+}
+
+// finish commits the libraries together with complete, which marks the snapshot as loaded.
+func (l *loading) finish(complete func(*kv.Txn) error) error {
+	return l.record(l.ctx, l.op.guard(func(t *kv.Txn) error {
+		if err := l.load(t, l.libraries); err != nil {
+			return err
+		}
+		return complete(t)
+	}))
 }
 
 // long writes a long string by several records.

@@ -59,23 +59,39 @@ func (i *Intake) Follow(ctx context.Context, s psync.Source) error {
 		i.wake()
 		return nil
 	}
-	if err := psync.Once(ctx, s, func(c *psync.Conn) error { return mayFollow(c, s.Announce) }); err != nil {
+	if err := psync.Once(ctx, s, func(c *psync.Conn) error { return checkSource(c, s) }); err != nil {
 		return fmt.Errorf("%s: %w", s, err)
 	}
+	tm, ctx, leave := i.enter(ctx)
+	defer leave()
 	if !i.lockSoon(ctx) {
 		return ErrBusy
 	}
 	defer i.busy.Unlock()
-	m := mark{Cluster: i.o.Cluster, Source: &s}
-	i.shut(true, m)
-	if err := i.begin(ctx, m); err != nil {
-		i.giveUp(m)
+	if err := tm.begin(ctx, i.newOperation(mark{Source: &s})); err != nil {
 		return err
 	}
 	i.state.broken.Store(false)
 	i.state.problem.Store(nil)
 	i.wake()
 	return nil
+}
+
+// checkSource refuses a server whose replication stream does not carry all of the data.
+func checkSource(c *psync.Conn, s psync.Source) error {
+	info, err := c.Info("default")
+	switch {
+	case err != nil:
+		return err
+	case info["cluster_enabled"] == "1":
+		return errors.New("it is a shard of a Redis Cluster, which holds only the keys of its slots " +
+			"and cannot be cut over. Stop the writers, save each shard with redis-cli --rdb FILE, " +
+			"and load each file with replctl import --merge FILE")
+	case info["slave_read_only"] == "0":
+		return errors.New("it is a writable replica, which does not pass on its own writes. " +
+			"Import its master, or run CONFIG SET replica-read-only yes there")
+	}
+	return mayFollow(c, s.Announce)
 }
 
 func (i *Intake) wake() {
@@ -86,39 +102,39 @@ func (i *Intake) wake() {
 }
 
 // follow keeps one link to the source until it breaks.
-func (i *Intake) follow(ctx context.Context, m mark) {
-	if i.state.broken.Load() {
+func (tm *term) follow(ctx context.Context, m mark) {
+	if _, rollback := tm.o.Setting(fenced); tm.state.broken.Load() && !rollback {
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	i.link.Lock()
-	held := i.link.held
+	tm.link.Lock()
+	held := tm.link.held
 	if !held {
-		i.link.end = cancel
+		tm.link.end = cancel
 	}
-	i.link.Unlock()
+	tm.link.Unlock()
 	if held {
 		return
 	}
-	err := i.followOnce(ctx, m)
-	i.link.Lock()
-	i.link.end = nil
-	i.link.Unlock()
-	i.state.linked.Store(false)
-	if err == nil || ctx.Err() != nil || !i.o.Active() {
+	err := tm.followOnce(ctx, m)
+	tm.link.Lock()
+	tm.link.end = nil
+	tm.link.Unlock()
+	tm.state.linked.Store(false)
+	if err == nil || ctx.Err() != nil || !tm.o.Active() {
 		return
 	}
 	text := fmt.Sprintf("%s is not followed: %v", m.Source, err)
 	var refused *resp.Error
 	var final *finalError
 	if errors.As(err, &final) && !errors.As(err, &refused) && !errors.Is(err, backend.ErrUnknown) {
-		i.state.broken.Store(true)
+		tm.state.broken.Store(true)
 		text += ". It is not tried again: repeat the import when that is mended, or give it up with replctl import --abort"
 	}
-	i.state.problem.Store(&text)
-	i.o.Alarm(text)
-	i.o.Logger.Warn("source is not followed", "source", m.Source.Addr, "error", err)
+	tm.state.problem.Store(&text)
+	tm.o.Alarm(text)
+	tm.o.Logger.Warn("source is not followed", "source", m.Source.Addr, "error", err)
 }
 
 // finalError would come again.
@@ -126,8 +142,8 @@ type finalError struct{ error }
 
 func (e *finalError) Unwrap() error { return e.error }
 
-func (i *Intake) followOnce(ctx context.Context, m mark) error {
-	if err := i.unfence(ctx, m); err != nil {
+func (tm *term) followOnce(ctx context.Context, m mark) error {
+	if err := tm.unfence(ctx, m); err != nil {
 		return err
 	}
 	c, err := psync.Dial(ctx, *m.Source)
@@ -138,37 +154,37 @@ func (i *Intake) followOnce(ctx context.Context, m mark) error {
 	if err := c.Announce(m.Source.Announce); err != nil {
 		return err
 	}
-	from, whole, err := c.Follow(m.Place, i.o.Dir, i.o.Room)
+	from, whole, err := c.Follow(m.Place, tm.o.Dir, tm.o.Room)
 	if err != nil {
 		return err
 	}
 	if whole {
-		if m, err = i.loadAll(ctx, c, m, from); err != nil {
+		if m, err = tm.loadAll(ctx, c, m, from); err != nil {
 			return err
 		}
 	} else {
 		known := m.ID == from.ID
 		m.Place = from
 		if !known { // it has been a replica, and writes a history of its own now
-			if err := i.record(ctx, func(t *kv.Txn) error { return keepMark(t, m) }); err != nil {
+			if err := tm.update(ctx, m); err != nil {
 				return err
 			}
 		}
 	}
-	i.shut(true, m)
-	i.state.committed.Store(m.Offset)
-	i.state.linked.Store(true)
-	i.state.problem.Store(nil)
-	i.o.Alarm("")
-	i.o.Logger.Info("source is followed", "source", m.Source.Addr, "offset", m.Offset)
+	tm.shut(true, m)
+	tm.state.committed.Store(m.Offset)
+	tm.state.linked.Store(true)
+	tm.state.problem.Store(nil)
+	tm.o.Alarm("")
+	tm.o.Logger.Info("source is followed", "source", m.Source.Addr, "offset", m.Offset)
 	acks := make(chan struct{})
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		defer close(acks)
-		i.acknowledge(ctx, c)
+		tm.acknowledge(ctx, c)
 	}()
 	defer func() { cancel(); <-acks }()
-	f := &following{stream: i.stream(ctx), c: c, loader: i.o.Loader(), m: m, kept: m}
+	f := &following{stream: tm.newStream(ctx, m), c: c, loader: tm.o.Loader(), m: m, kept: m}
 	return errors.Join(f.run(), f.wait())
 }
 
@@ -190,25 +206,25 @@ func (i *Intake) acknowledge(ctx context.Context, c *psync.Conn) {
 }
 
 // loadAll takes the source's file in the place of what the state has.
-func (i *Intake) loadAll(ctx context.Context, c *psync.Conn, m mark, from psync.Place) (mark, error) {
+func (tm *term) loadAll(ctx context.Context, c *psync.Conn, m mark, from psync.Place) (mark, error) {
 	m.Place, m.DB = psync.Place{}, 0
-	i.shut(true, m)
-	if err := i.record(ctx, func(t *kv.Txn) error {
+	tm.shut(true, m)
+	if err := tm.record(ctx, m.guard(func(t *kv.Txn) error {
 		if err := t.Clear(); err != nil {
 			return err
 		}
 		return keepMark(t, m)
-	}); err != nil {
+	})); err != nil {
 		return m, err
 	}
-	i.state.began.Store(time.Now().UnixMilli())
-	i.state.read.Store(0)
+	tm.state.began.Store(time.Now().UnixMilli())
+	tm.state.read.Store(0)
 	f, size, err := c.File()
 	if err != nil {
 		return m, err
 	}
-	i.state.size.Store(size)
-	l := loading{stream: i.stream(ctx), loader: i.o.Loader(), file: f, read: &i.state.read}
+	tm.state.size.Store(size)
+	l := loading{stream: tm.newStream(ctx, m), loader: tm.o.Loader(), file: f, read: &tm.state.read}
 	if err = f.Each(l.take); err == nil {
 		err = l.flush()
 	}
@@ -221,8 +237,8 @@ func (i *Intake) loadAll(ctx context.Context, c *psync.Conn, m mark, from psync.
 	if err := c.Stream(f); err != nil {
 		return m, err
 	}
-	m.Place = from
-	return m, i.record(ctx, func(t *kv.Txn) error { return keepMark(t, m) })
+	m.Place, m.DB = from, f.StreamDB
+	return m, l.finish(func(t *kv.Txn) error { return keepMark(t, m) })
 }
 
 // following executes the commands of a stream, several in one record with the place behind them.
@@ -256,6 +272,9 @@ func (f *following) run() error {
 			}
 		}
 		args, size, err := f.c.Command()
+		if errors.Is(err, psync.ErrTooLong) {
+			return &finalError{err}
+		}
 		if err != nil {
 			return err
 		}
@@ -281,6 +300,9 @@ func (f *following) take(args [][]byte) error {
 		f.multi = false
 	case "ping", "replconf", "publish", "spublish", "pfcount": // change nothing
 	default:
+		if f.m.DB >= kv.Databases { // selected by the snapshot
+			return &finalError{fmt.Errorf("the source uses database %d: there are %d", f.m.DB, kv.Databases)}
+		}
 		args = absolute(name, args, time.Now())
 		name = strings.ToLower(string(args[0]))
 		if (name == "set" || name == "mset") && !f.multi {
@@ -307,11 +329,11 @@ func (f *following) write(batch []command, uploaded *kv.Upload) error {
 		if len(batch) == 0 {
 			return nil // the place alone is not worth a record: who comes back here changes nothing
 		}
-		now, ok, err := markOf(t)
+		now, _, err := markOf(t)
 		if err != nil {
 			return err
 		}
-		if !ok || now.Source == nil || now.ID != was.ID || now.Offset > was.Offset {
+		if now.ID != was.ID || now.Offset > was.Offset {
 			return errors.New("somebody else has followed the source meanwhile")
 		}
 		if uploaded != nil {
@@ -390,7 +412,7 @@ func absolute(name string, args [][]byte, now time.Time) [][]byte {
 func (i *Intake) Status(ctx context.Context) (s Following, err error) {
 	m, ok := i.mark()
 	if ok && m.Back != nil {
-		return Following{Source: m.Back.String(), HandedBack: true}, nil
+		return Following{Source: m.Back.String(), HandedBack: true, Problem: m.handBackProblem()}, nil
 	}
 	if !ok || m.Source == nil {
 		return s, ErrNothing

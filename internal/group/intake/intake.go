@@ -1,9 +1,7 @@
 package intake
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -58,7 +56,11 @@ type Intake struct {
 	look    chan struct{}                // capacity 1: there may be a mark that nobody works on
 	state   progress
 	cutting sync.Mutex // one CutOver or Abort at a time
-	link    struct {
+	role    struct {
+		sync.Mutex // also held by shut, so that an ended term cannot open or close the group
+		current    *term
+	}
+	link struct {
 		sync.Mutex
 		end  context.CancelFunc // of the link to the source, nil if there is none
 		held bool               // nobody may begin one
@@ -67,98 +69,58 @@ type Intake struct {
 
 // New makes the Intake of a group.
 func New(o Options) *Intake {
-	return &Intake{o: o, look: make(chan struct{}, 1), asked: make(chan struct{}, 1)}
+	i := &Intake{o: o, look: make(chan struct{}, 1), asked: make(chan struct{}, 1)}
+	i.nextTerm()
+	return i
 }
 
-// setting is where the state has the mark.
-const setting = "import"
-
-// mark is what the state says about an import that is not over.
-type mark struct {
-	Cluster string `json:"cluster"` // that it is for: a drill, or a cluster that was restored from a copy, must not touch the source
-
-	File  string `json:"file,omitempty"`  // that is being loaded
-	Merge bool   `json:"merge,omitempty"` // into a state that had keys
-
-	Source *psync.Source `json:"source,omitempty"` // that is followed instead
-	psync.Place
-	DB int `json:"db,omitempty"` // that the source's next command is about
-
-	Back *psync.Source `json:"back,omitempty"` // that was given the writes instead: the keys stay (Merge), and ID names its link
+// Timeless reports whether expiry is suspended: a Redis has the writes, or keys are being loaded.
+func (i *Intake) Timeless() bool {
+	return i.source.Load() != nil || i.handed.Load() || i.loading.Load()
 }
-
-func (i *Intake) mark() (m mark, ok bool) {
-	text, ok := i.o.Setting(setting)
-	if !ok {
-		return m, false
-	}
-	if err := json.Unmarshal([]byte(text), &m); err != nil {
-		i.o.Logger.Error("what the state says about an import cannot be read", "text", text, "error", err)
-		return m, false
-	}
-	return m, true
-}
-
-func keepMark(t *kv.Txn, m mark) error {
-	text, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	return t.KeepSetting(setting, string(text))
-}
-
-// latest is the mark, whether or not it is committed: what is written next comes behind it.
-func (i *Intake) latest(ctx context.Context) (m mark, ok bool, err error) {
-	err = i.record(ctx, func(t *kv.Txn) (err error) { m, ok, err = markOf(t); return err })
-	return m, ok, err
-}
-
-func markOf(t *kv.Txn) (m mark, ok bool, err error) {
-	text, ok, err := t.Setting(setting)
-	if err == nil && ok {
-		err = json.Unmarshal([]byte(text), &m)
-	}
-	return m, ok, err
-}
-
-// Timeless reports whether a Redis has the writes, so that no key is removed by this cluster's clock.
-func (i *Intake) Timeless() bool { return i.source.Load() != nil || i.handed.Load() }
 
 // Loading reports whether the state is half a file, which nobody may read.
 func (i *Intake) Loading() bool { return i.loading.Load() }
 
-// Opened is told that this node is about to let clients write.
+// Opened is told that this node is about to let clients write. It must be called before the
+// sequencer admits a record of the new epoch.
 func (i *Intake) Opened() {
 	m, ok := i.mark()
-	i.shut(ok, m)
+	i.nextTerm().shut(ok, m)
+	i.state.linked.Store(false)
 	if ok {
 		i.wake()
 	}
 }
 
 // shut keeps clients out while there is a mark: they may read once a source is followed closely.
-func (i *Intake) shut(yes bool, m mark) {
-	i.handed.Store(yes && m.Back != nil)
+func (tm *term) shut(yes bool, m mark) {
+	tm.role.Lock()
+	defer tm.role.Unlock()
+	if tm.role.current != tm {
+		return
+	}
+	tm.handed.Store(yes && m.Back != nil)
 	if yes {
-		i.source.Store(m.Source)
+		tm.source.Store(m.Source)
 	} else {
-		i.source.Store(nil)
+		tm.source.Store(nil)
 	}
 	switch {
 	case !yes:
-		i.loading.Store(false)
-		i.o.Keep(nil)
+		tm.loading.Store(false)
+		tm.o.Keep(nil)
 		return
 	case m.Back != nil:
-		i.o.Keep(resp.Errorf("READONLY", "This cluster has handed its writes back to %s: write there", m.Back))
+		tm.o.Keep(resp.Errorf("READONLY", "This cluster has handed its writes back to %s: write there", m.Back))
 	case m.Source == nil:
-		i.o.Keep(resp.Errorf("LOADING", "The file %.100q is being imported. Nothing was written", m.File))
+		tm.o.Keep(resp.Errorf("LOADING", "The file %.100q is being imported. Nothing was written", m.File))
 	case m.ID == "":
-		i.o.Keep(resp.Errorf("LOADING", "What %s holds is being loaded. Nothing was written", m.Source))
+		tm.o.Keep(resp.Errorf("LOADING", "What %s holds is being loaded. Nothing was written", m.Source))
 	default:
-		i.o.Keep(resp.Errorf("READONLY", "This cluster follows %s: write there, until the operator cuts over (replctl import --cut-over)", m.Source))
+		tm.o.Keep(resp.Errorf("READONLY", "This cluster follows %s: write there, until the operator cuts over (replctl import --cut-over)", m.Source))
 	}
-	i.loading.Store(m.ID == "")
+	tm.loading.Store(m.partial())
 }
 
 // retry is between two tries to end what was broken off.
@@ -178,99 +140,96 @@ func (i *Intake) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if !i.o.Active() {
-			i.o.Alarm("")
-			continue
-		}
 		if !i.busy.TryLock() {
 			again.Reset(retry)
 			continue
 		}
-		if i.settle(ctx) {
+		// Opened wakes this loop before Active is true, so the sequencer decides whether to work.
+		more := i.settle(ctx)
+		i.busy.Unlock()
+		if !i.o.Active() {
+			i.o.Alarm("")
+		} else if more {
 			again.Reset(retry)
 		}
-		i.busy.Unlock()
 	}
 }
 
 // settle works on the mark, and reports whether something is left to be done.
 func (i *Intake) settle(ctx context.Context) bool {
-	m, ok, err := i.latest(ctx)
-	switch {
-	case err != nil:
-		return true
-	case !ok:
-		i.shut(false, m)
-		return false
-	case m.Cluster != i.o.Cluster:
-		return i.forget(ctx, m) != nil
-	case m.Back != nil:
-		i.shut(true, m)
-		return false
-	case m.Source != nil:
-		i.follow(ctx, m)
+	tm, ctx, leave := i.enter(ctx)
+	defer leave()
+	m, ok, err := tm.latest(ctx)
+	if err != nil {
 		return true
 	}
-	if err = i.undo(ctx, m); err != nil {
+	tm.shut(ok, m)
+	foreign := m.Cluster != i.o.Cluster
+	switch {
+	case !ok:
+		i.o.Alarm("")
+		return false
+	case foreign && !m.partial():
+		return tm.forget(ctx, m) != nil
+	case m.Back != nil:
+		i.o.Alarm(m.handBackProblem())
+		return m.Pending
+	case m.Source != nil && !foreign:
+		tm.follow(ctx, m)
+		return true
+	}
+	if err = tm.undo(ctx, m); err != nil {
 		i.o.Logger.Warn("import that was broken off is not removed yet", "error", err)
 	}
 	return err != nil
 }
 
-// forget leaves the state as it is, and nothing of an import that was another cluster's.
-func (i *Intake) forget(ctx context.Context, m mark) error {
-	err := i.record(ctx, func(t *kv.Txn) error { return errors.Join(t.DropSetting(setting), t.DropSetting(fenced)) })
+// forget removes another cluster's mark from a complete copy of its state.
+func (tm *term) forget(ctx context.Context, m mark) error {
+	err := tm.record(ctx, m.guard(dropMark))
 	if err == nil {
-		i.o.Logger.Warn("this state is a copy of a cluster's that was importing: it is kept as it is", "cluster", m.Cluster, "source", m.Source, "file", m.File)
-		i.shut(false, m)
+		tm.o.Logger.Warn("this state is a copy of a cluster's that was importing: it is kept as it is", "cluster", m.Cluster, "source", m.Source)
+		tm.shut(false, m)
 	}
 	return err
 }
 
-// of reports whether two marks are those of one import.
-func (m mark) of(o mark) bool {
-	return m.File == o.File && m.Merge == o.Merge && (m.Source == nil) == (o.Source == nil) && (m.Back == nil) == (o.Back == nil)
-}
-
-// undo removes what there is of an import, and its mark. Only the record itself can know whether the mark is there: without it the keys are the clients', and undo fails with ErrNothing.
-func (i *Intake) undo(ctx context.Context, m mark) error {
-	err := i.record(ctx, func(t *kv.Txn) error {
-		if now, ok, err := markOf(t); err != nil || !ok || !now.of(m) {
-			return cmp.Or(err, ErrNothing)
+// undo removes an import and its mark; of a merge, only the incomplete key. If the mark is gone,
+// the keys belong to clients, and undo fails with ErrNothing.
+func (tm *term) undo(ctx context.Context, m mark) error {
+	err := tm.record(ctx, m.guard(func(t *kv.Txn) error {
+		if err := m.removeKeys(t); err != nil {
+			return err
 		}
-		if !m.Merge {
-			if err := t.Clear(); err != nil {
-				return err
-			}
-		}
-		return errors.Join(t.DropSetting(setting), t.DropSetting(fenced))
-	})
+		return dropMark(t)
+	}))
 	if err == nil {
-		i.o.Logger.Warn("import was broken off", "file", m.File, "removed", !m.Merge)
-		i.shut(false, m)
+		tm.o.Logger.Warn("import was broken off", "file", m.File, "removed", !m.Merge)
+		tm.shut(false, m)
 	}
 	return err
 }
 
-// record writes one record and waits until it is committed.
-func (i *Intake) record(ctx context.Context, fn func(*kv.Txn) error) error {
-	done := make(chan error, 1)
-	i.o.Submit(ctx, recorded(fn), func(_ wal.LSN, err error) { done <- err })
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
+func (m mark) removeKeys(t *kv.Txn) error {
+	if !m.Merge {
+		return t.Clear()
 	}
-}
-
-func recorded(fn func(*kv.Txn) error) func(backend.Sequence) error {
-	return func(seq backend.Sequence) error { return seq.Record(transfer.Timeless, fn) }
+	if m.Op == "" { // older releases use no staging key
+		return nil
+	}
+	for db := range kv.Databases {
+		t.Use(db)
+		if _, err := t.Delete(m.stagingKey()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // stream has records written one behind the other, without waiting for each.
 type stream struct {
-	*Intake
+	*term
+	op    mark // the operation that the records belong to
 	ctx   context.Context
 	slots chan struct{}
 	err   atomic.Pointer[error]
@@ -279,8 +238,8 @@ type stream struct {
 // inFlight is how many records may be on their way.
 const inFlight = 16
 
-func (i *Intake) stream(ctx context.Context) *stream {
-	return &stream{Intake: i, ctx: ctx, slots: make(chan struct{}, inFlight)}
+func (tm *term) newStream(ctx context.Context, op mark) *stream {
+	return &stream{term: tm, op: op, ctx: ctx, slots: make(chan struct{}, inFlight)}
 }
 
 // write evaluates fn before it returns. Its error may be that of an earlier record.
@@ -293,7 +252,7 @@ func (s *stream) writeThen(fn func(*kv.Txn) error, then func()) error {
 	case <-s.ctx.Done():
 		return context.Cause(s.ctx)
 	}
-	s.o.Submit(s.ctx, recorded(fn), func(_ wal.LSN, err error) {
+	s.submit(s.ctx, s.op.guard(fn), func(err error) {
 		if err != nil {
 			s.err.CompareAndSwap(nil, &err)
 		} else if s.err.Load() == nil {

@@ -36,7 +36,7 @@ func (m *memory) Record(now time.Time, fn func(*kv.Txn) error) error {
 // TestUndoSparesWhatIsNotImported: an import that was refused, or cut over by a record that is still in flight, has nothing to remove, whatever its caller believes (R1).
 func TestUndoSparesWhatIsNotImported(t *testing.T) {
 	own, other := mark{Source: &psync.Source{}}, mark{Back: &psync.Source{}, Merge: true}
-	for name, has := range map[string]*mark{"no mark": nil, "another one": &other, "its own": &own} {
+	for name, has := range map[string]*mark{"no mark": nil, "another one": &other, "a later import": {Op: "later", Source: own.Source}, "its own": &own} {
 		store, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state"})
 		if err != nil {
 			t.Fatal(err)
@@ -44,7 +44,7 @@ func TestUndoSparesWhatIsNotImported(t *testing.T) {
 		defer store.Close()
 		m := &memory{seq: store.NewSequencer()}
 		i := New(Options{Keep: func(error) {}, Logger: slog.New(slog.DiscardHandler),
-			Submit: func(_ context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) { done(0, fn(m)) }})
+			Submit: func(_ context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) { done(0, fn(m)) }}).nextTerm()
 		record := func(fn func(*kv.Txn) error) {
 			if err := i.record(t.Context(), fn); err != nil {
 				t.Fatal(err)

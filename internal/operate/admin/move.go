@@ -61,6 +61,9 @@ const (
 	FollowCutOver  = "cut-over"  // clients write here from now on, and not there
 	FollowHandBack = "hand-back" // clients write to a Redis that follows the active from now on, and not here
 	FollowAbort    = "abort"     // end following, and remove what came from there
+
+	// FollowForceAbort aborts even if an interrupted cut-over or hand-back cannot be rolled back.
+	FollowForceAbort = "force-abort"
 )
 
 // FollowRequest is about a running Redis that the active follows. Its files are read by whichever node is the active.
