@@ -28,7 +28,7 @@ var importMutants = []Mutant{
 		Find:    "now != end && now != end+pingBytes",
 		Replace: "now < end", Layers: layers(room("intake").only("TestSourceFlush"))},
 	{Name: "hand-back-aborted-unchecked", Rule: "R24", Critical: true, File: "internal/group/intake/cutover.go",
-		Find:    "case m.Pending:",
+		Find:    "case m.pending():",
 		Replace: "case false:", Layers: layers(room("intake").only("TestHandBackAtEveryStep"))},
 	{Name: "import-half-read-on-standby", Rule: "R24", Critical: true, File: "internal/group/importview.go",
 		Find:    "return v.checkStandby()",

@@ -97,7 +97,7 @@ func (i *Intake) HandBack(ctx context.Context, to psync.Source, say func(string)
 		if begun && r["role"] == "master" && r["master_replid2"] == was.ID {
 			return tm.confirmHandBack(ctx, was)
 		}
-		m := i.newOperation(mark{Back: &to, Pending: true, Merge: true, Place: psync.Place{ID: r["master_replid"]}})
+		m := i.newOperation(mark{Back: &to, Merge: true, Place: psync.Place{ID: r["master_replid"]}})
 		if err := i.drain(ctx, m); err != nil && begun {
 			return fmt.Errorf("%w. If it takes no writes, let clients write here again (replctl import --abort), and begin anew", err)
 		} else if err != nil {
@@ -120,7 +120,7 @@ func (i *Intake) HandBack(ctx context.Context, to psync.Source, say func(string)
 
 // confirmHandBack records that the Redis has become a master.
 func (tm *term) confirmHandBack(ctx context.Context, m mark) error {
-	m.Pending = false
+	m.Confirmed = true
 	if err := tm.update(ctx, m); err != nil {
 		return fmt.Errorf("%s takes writes, but that is not recorded here (%w): repeat the command", m.Back, err)
 	}
@@ -141,15 +141,18 @@ func (tm *term) cancelHandBack(ctx context.Context, m mark) error {
 	if r["role"] != "slave" {
 		return fmt.Errorf("%s already takes writes. To finish: replctl import %[1]s --hand-back", m.Back)
 	}
+	if r["master_replid"] != m.ID {
+		return fmt.Errorf("%s has a new replication id, so it may have taken writes meanwhile", m.Back)
+	}
 	return nil
 }
 
 // handBackProblem describes a pending hand-back for the operator; "" if it is complete.
 func (m mark) handBackProblem() string {
-	if !m.Pending {
+	if !m.pending() {
 		return ""
 	}
-	return fmt.Sprintf("the hand-back to %s is not complete, and this cluster refuses writes: "+
+	return fmt.Sprintf("the hand-back to %s is not confirmed, and this cluster refuses writes: "+
 		"run replctl import %[1]s --hand-back, or replctl import --abort", m.Back)
 }
 

@@ -282,7 +282,7 @@ func (i *Intake) Abort(ctx context.Context, o AbortOptions, say func(string)) (h
 	switch {
 	case m.Source != nil:
 		err = tm.unfence(ctx, m)
-	case m.Pending:
+	case m.pending():
 		err = tm.cancelHandBack(ctx, m)
 	}
 	if err != nil {

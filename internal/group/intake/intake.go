@@ -173,7 +173,7 @@ func (i *Intake) settle(ctx context.Context) bool {
 		return tm.forget(ctx, m) != nil
 	case m.Back != nil:
 		i.o.Alarm(m.handBackProblem())
-		return m.Pending
+		return m.pending()
 	case m.Source != nil && !foreign:
 		tm.follow(ctx, m)
 		return true

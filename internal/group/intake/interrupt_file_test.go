@@ -150,7 +150,7 @@ func TestRestoredMarks(t *testing.T) {
 		`"file":"f","merge":true`:                             {true, true},
 		`"source":{"addr":"127.0.0.1:0"}`:                     {true, false},
 		`"source":{"addr":"127.0.0.1:0"},"id":"r","offset":7`: {false, true},
-		`"op":"X","merge":true,"id":"r","back":{"addr":"127.0.0.1:0"},"pending":true`: {false, true},
+		`"op":"X","merge":true,"id":"r","back":{"addr":"127.0.0.1:0"},"confirmed":true`: {false, true},
 	} {
 		g := newModel(t)
 		g.overwrite("value")

@@ -236,7 +236,7 @@ func TestHandBackAtEveryStep(t *testing.T) {
 		g.send("REPLICAOF", "127.0.0.1", "0")
 		return func(ctx context.Context) error { return g.a.HandBack(ctx, g.source, quiet) }
 	}, func(g *migration) {
-		if m, _ := g.b.mark(); !m.Pending {
+		if m, _ := g.b.mark(); !m.pending() {
 			return
 		}
 		promoted := g.redisWritable()
@@ -271,15 +271,21 @@ func TestSourceFlushAtEveryStep(t *testing.T) {
 	})
 }
 
-func TestAbortWithoutRedisNeedsForce(t *testing.T) {
-	g := newModel(t)
-	m := g.a.newOperation(mark{Back: &psync.Source{Addr: "127.0.0.1:0"}, Merge: true, Pending: true})
-	g.do(func(x *kv.Txn) error { return keepMark(x, m) })
-	g.promote(g.b)
-	for _, force := range []bool{false, true} {
-		_, err := g.b.Abort(t.Context(), AbortOptions{Force: force}, quiet)
-		if (err == nil) != force || g.writable() != force {
-			t.Errorf("force %v: error %v, writable %v", force, err, g.writable())
+// A hand-back is aborted only by force if Redis may have taken writes.
+func TestAbortNeedsForce(t *testing.T) {
+	g := newMigration(newModel(t), startRedis(t))
+	g.send("REPLICAOF", "127.0.0.1", "0")
+	for name, to := range map[string]psync.Source{
+		"unreachable": {Addr: "127.0.0.1:0"}, "new replication id": g.source,
+	} {
+		m := g.a.newOperation(mark{Back: &to, Merge: true, Place: psync.Place{ID: "earlier"}})
+		g.do(func(x *kv.Txn) error { return keepMark(x, m) })
+		g.promote(g.b)
+		for _, force := range []bool{false, false, true} {
+			_, err := g.b.Abort(t.Context(), AbortOptions{Force: force}, quiet)
+			if (err == nil) != force || g.writable() != force {
+				t.Errorf("%s, force %v: error %v, writable %v", name, force, err, g.writable())
+			}
 		}
 	}
 }

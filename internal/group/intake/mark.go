@@ -25,8 +25,8 @@ type mark struct {
 	DB int `json:"db,omitempty"` // that the source's next command is about
 
 	// Back is the target of a hand-back. The keys stay (Merge), and ID names its replication link.
-	Back    *psync.Source `json:"back,omitempty"`
-	Pending bool          `json:"pending,omitempty"` // Back has not confirmed its promotion
+	Back      *psync.Source `json:"back,omitempty"`
+	Confirmed bool          `json:"confirmed,omitempty"` // Back is known to have become a master
 }
 
 // newOperation returns m with this cluster's name and a new id.
@@ -43,6 +43,9 @@ func (m mark) of(o mark) bool {
 
 // partial reports whether the state holds only a part of a file or of a source's snapshot.
 func (m mark) partial() bool { return m.Back == nil && m.ID == "" }
+
+// pending reports whether m is a hand-back whose outcome at Redis is unknown.
+func (m mark) pending() bool { return m.Back != nil && !m.Confirmed }
 
 // stagingKey is the key under which a merge builds a collection that takes several records.
 func (m mark) stagingKey() []byte { return []byte("repld:import:" + m.Op) }
