@@ -76,7 +76,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		return r.result, err
 	}
 	err = r.run(ctx)
-	err = errors.Join(err, lock.Close())
+	err = errors.Join(err, os.RemoveAll(r.path(datadir.Staging)), lock.Close())
 	r.result.Seconds = time.Since(r.began).Seconds()
 	return r.result, err
 }
@@ -85,7 +85,7 @@ type restoring struct {
 	Options
 	result Result
 	began  time.Time
-	dir    string // of the group, below datadir.Restoring
+	dir    string // of the group, below datadir.Staging
 	store  *kv.Store
 	rest   *wal.Frame // frame of which only a part is wanted
 	moment time.Time  // of the backup
@@ -325,17 +325,19 @@ func (r *restoring) applyPart(log *wal.Log, at wal.Position) error {
 // install makes the directory a node's: identity, then the group, and the mark that nothing is open any more goes last.
 func (r *restoring) install(id datadir.Identity) error {
 	fs := vfs.Default
+	if err := r.vacate(); err != nil {
+		return err
+	}
 	if err := datadir.WriteIdentity(fs, r.Dir, id); err != nil {
 		return err
 	}
-	work := filepath.Join(r.Dir, datadir.Restoring)
-	if err := os.Rename(filepath.Join(work, "groups"), filepath.Join(r.Dir, "groups")); err != nil {
+	if err := os.Rename(r.path(datadir.Staging, datadir.Groups), r.path(datadir.Groups)); err != nil {
 		return err
 	}
 	if err := durable.SyncDir(fs, r.Dir); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(work); err != nil {
+	if err := os.RemoveAll(r.path(datadir.Restoring)); err != nil {
 		return err
 	}
 	return durable.SyncDir(fs, r.Dir)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -13,6 +14,16 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 )
+
+// A restore deletes nothing outside its own two folders, and touches existing data only when the
+// replacement is complete (R23):
+//
+//  1. Build the new copy in datadir.Staging. A node can still start on the existing data.
+//  2. Create the marker datadir.Restoring, which keeps nodes from starting.
+//  3. Move the existing data aside, and the new copy into its place.
+//  4. Remove the marker.
+//
+// An empty directory gets the marker before step 1, so that no node serves an empty state there.
 
 const (
 	// movingNote is a file in datadir.Restoring: what was in the directory before is being moved to the folder that it names.
@@ -27,66 +38,102 @@ var ErrUnfinished = errors.New("a restore was broken off here")
 // ErrNotEmpty refuses to restore over data.
 var ErrNotEmpty = errors.New("directory is not empty")
 
-// prepare locks the directory, sees that it is empty, and begins anew what was broken off.
+// prepare locks the directory and creates an empty staging folder.
 func (r *restoring) prepare() (lock io.Closer, err error) {
 	fs := vfs.Default
 	if err := durable.MakeDir(fs, r.Dir); err != nil {
 		return nil, err
 	}
-	lock, err = fs.Lock(filepath.Join(r.Dir, "LOCK"))
+	lock, err = fs.Lock(r.path("LOCK"))
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s is in use by another process: %w", r.Dir, err)
 	}
-	if err := r.clear(); err != nil {
+	if err := r.createStaging(); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	r.dir = filepath.Join(r.Dir, datadir.Restoring, "groups", r.Group)
-	return lock, durable.MakeDir(fs, r.dir)
+	return lock, nil
 }
 
-// clear leaves nothing in the directory but what belongs there: data of before is moved aside, what an earlier attempt has made is removed.
-func (r *restoring) clear() error {
+// path returns a path below the data directory.
+func (r *restoring) path(names ...string) string {
+	return filepath.Join(r.Dir, filepath.Join(names...))
+}
+
+// createStaging refuses existing data, unless Force is set or an interrupted restore is repeated.
+func (r *restoring) createStaging() error {
+	fs := vfs.Default
+	existing, err := r.existing()
+	switch {
+	case err != nil:
+		return err
+	case len(existing) == 0:
+		if err := durable.MakeDir(fs, r.path(datadir.Restoring)); err != nil {
+			return err
+		}
+	case !r.Force && !durable.Exists(fs, r.path(datadir.Restoring)):
+		return fmt.Errorf("%s: %w: it has %s; restore into an empty one, or move what is there aside with --force", r.Dir, ErrNotEmpty, existing[0])
+	}
+	if err := os.RemoveAll(r.path(datadir.Staging)); err != nil {
+		return err
+	}
+	r.dir = r.path(datadir.Staging, datadir.Groups, r.Group)
+	return durable.MakeDir(fs, r.dir)
+}
+
+// existing lists the entries of the directory that the restored copy replaces.
+func (r *restoring) existing() (names []string, err error) {
 	entries, err := os.ReadDir(r.Dir)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var there []string
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), datadir.Other) || e.Type() == os.ModeSocket {
-			continue // of other groups, which may be at work
-		}
-		if name := e.Name(); name != "LOCK" && name != datadir.Restoring && name != "lost+found" && !strings.HasPrefix(name, asidePrefix) {
-			there = append(there, name)
+		switch name := e.Name(); {
+		case strings.HasPrefix(name, datadir.Other), e.Type() == os.ModeSocket: // of other groups
+		case name == datadir.Restoring, name == datadir.Staging, strings.HasPrefix(name, asidePrefix):
+		case name == "LOCK", name == "lost+found":
+		default:
+			names = append(names, name)
 		}
 	}
-	work := filepath.Join(r.Dir, datadir.Restoring)
-	note := filepath.Join(work, movingNote)
-	switch {
-	case durable.Exists(vfs.Default, note):
-		return r.moveAside(there, note) // it was asked for, and broken off
-	case durable.Exists(vfs.Default, work): // the directory was empty then, so all of this is that restore's; its mark goes last
-		for _, name := range append(there, filepath.Join(datadir.Restoring, "groups")) {
-			if err := os.RemoveAll(filepath.Join(r.Dir, name)); err != nil {
-				return err
-			}
-		}
-		return nil
-	case len(there) == 0:
-		return nil
-	case !r.Force:
-		return fmt.Errorf("%s: %w: it has %s; restore into an empty one, or move what is there aside with --force", r.Dir, ErrNotEmpty, there[0])
+	return names, nil
+}
+
+// vacate creates the marker and moves the existing data aside. That includes data found beside an
+// earlier marker: an operator may have put it there.
+func (r *restoring) vacate() error {
+	if err := durable.MakeDir(vfs.Default, r.path(datadir.Restoring)); err != nil {
+		return err
 	}
-	aside, err := r.makeAside()
+	existing, err := r.existing()
+	if err != nil || len(existing) == 0 {
+		return err
+	}
+	note := r.path(datadir.Restoring, movingNote)
+	if !canResumeMove(note, existing) {
+		aside, err := r.makeAside()
+		if err != nil {
+			return err
+		}
+		if err := durable.SyncDir(vfs.Default, filepath.Dir(aside)); err != nil {
+			return err
+		}
+		if err := durable.ReplaceFile(vfs.Default, note, []byte(aside)); err != nil {
+			return err
+		}
+	}
+	return r.moveAside(existing, note)
+}
+
+// canResumeMove reports whether the note names a folder that takes names without overwriting any.
+func canResumeMove(note string, names []string) bool {
+	aside, err := os.ReadFile(note)
 	if err != nil {
-		return err
+		return false
 	}
-	if err := durable.MakeDir(vfs.Default, work); err != nil {
-		return err
-	}
-	if err := durable.ReplaceFile(vfs.Default, note, []byte(aside)); err != nil {
-		return err
-	}
-	return r.moveAside(there, note)
+	moved, err := os.ReadDir(string(aside))
+	return err == nil && !slices.ContainsFunc(moved, func(e os.DirEntry) bool {
+		return slices.Contains(names, e.Name())
+	})
 }
 
 // makeAside makes the folder for what is there: beside the directory, or within it when that is another file system, as it is for a volume, or not to be written.

@@ -33,7 +33,7 @@ func TestRestoreDirectory(t *testing.T) {
 		r := &restoring{Options: Options{Dir: dir, Group: "default", Force: force}, began: time.Now()}
 		lock, err := r.prepare()
 		if err == nil {
-			err = lock.Close()
+			err = errors.Join(r.vacate(), os.RemoveAll(r.path(datadir.Staging)), lock.Close())
 		}
 		return r, err
 	}

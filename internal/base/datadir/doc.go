@@ -7,6 +7,7 @@
 //	DATA/groups/GROUP/    epoch file, token, log and state of a group (package store)
 //	DATA/drill/           the fork of a drill, while it goes on
 //	DATA/restoring/       a restore that was not finished: no node starts beside it
+//	DATA/restoring.new/   the copy that a restore is building; nodes ignore it
 //	DATA/group-GROUP/     the whole data directory of another group than the default one
 package datadir
 
@@ -17,5 +18,6 @@ const (
 	Groups    = "groups"
 	Drill     = "drill"
 	Restoring = "restoring"
+	Staging   = "restoring.new"
 	Other     = "group-" // and its name
 )
