@@ -58,11 +58,12 @@ func TestStores(t *testing.T) {
 			t.Fatalf("%+v, %v", b, err)
 		}
 		again := source(t, 8, "one", "changed", strings.Repeat("three", 1000))
+		log := frames(t, wal.Position{Epoch: 1, LSN: 4, Hash: 4}, 1, 6)
+		again.Position = log[1].End()
 		c, err := a.Create(ctx, again, nil)
 		if err != nil || c.Sent != int64(len("changed")) {
 			t.Fatalf("the second backup sent %d bytes: %v", c.Sent, err)
 		}
-		log := frames(t, wal.Position{Epoch: 1, LSN: 4, Hash: 4}, 1, 6)
 		for _, part := range [][]*wal.Frame{log[:2], log[2:3], log[3:]} {
 			if _, err := a.PutFrames(ctx, part); err != nil {
 				t.Fatal(err)

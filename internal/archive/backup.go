@@ -258,7 +258,7 @@ func (a *Archive) Backups(ctx context.Context) ([]Backup, error) {
 		all = append(all, b)
 	}
 	slices.SortStableFunc(all, func(x, y Backup) int {
-		return cmp.Or(cmp.Compare(x.Position.Epoch, y.Position.Epoch), cmp.Compare(x.Position.LSN, y.Position.LSN))
+		return cmp.Or(cmp.Compare(x.Position.Epoch, y.Position.Epoch), cmp.Compare(x.Position.LSN, y.Position.LSN), x.Created.Compare(y.Created))
 	})
 	return all, bad
 }

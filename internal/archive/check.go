@@ -137,7 +137,9 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 			r.From = b.Position
 		}
 	}
-	if len(all) > 0 && r.To == (wal.Position{}) {
+	if len(all) == 0 {
+		problem(errors.New("there is no backup, so nothing can be restored: run replctl backup create"))
+	} else if r.To == (wal.Position{}) {
 		problem(fmt.Errorf("%w: all backups are of one that was given up: make a new one", ErrHistory))
 	}
 	slices.Sort(r.Problems)
@@ -145,111 +147,4 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 		return r, fmt.Errorf("%w: %s", ErrDamaged, r.Problems[0])
 	}
 	return r, nil
-}
-
-// Policy says what Expire keeps.
-type Policy struct {
-	Keep  int           // the newest so many backups, at least 1
-	Age   time.Duration // and all that are younger, 0 = none
-	Grace time.Duration // objects that nobody names are kept for so long: a backup may be going on that will. Default 24 h
-	Plan  bool          // say it only
-}
-
-// Expired is what Expire removed, or would.
-type Expired struct {
-	Backups []string `json:"backups"`
-	Kept    int      `json:"kept"`
-	Objects int      `json:"objects"`
-	Chunks  int      `json:"chunks"`
-	Bytes   int64    `json:"bytes"`
-	Left    string   `json:"left,omitempty"` // why parts of uploads that were broken off could not be looked for
-}
-
-// Expire removes old backups, then what no backup that is left needs: objects, and log from before the oldest one. It refuses when a manifest cannot be read, because what that
-// names would be removed.
-func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
-	var out Expired
-	if p.Keep < 1 {
-		return out, errors.New("expire: at least one backup is kept")
-	}
-	if p.Grace == 0 {
-		p.Grace = 24 * time.Hour
-	}
-	all, err := a.Backups(ctx)
-	if err != nil {
-		return out, fmt.Errorf("expire: nothing was removed: %w", err)
-	}
-	slices.SortFunc(all, func(x, y Backup) int { return x.Created.Compare(y.Created) })
-	now := time.Now()
-	used := map[string]bool{}
-	oldest := wal.LSN(0)
-	for i, b := range all {
-		if i < len(all)-p.Keep && (p.Age == 0 || now.Sub(b.Created) > p.Age) {
-			out.Backups = append(out.Backups, b.ID)
-			if !p.Plan {
-				if err := a.store.Delete(ctx, a.key(b.name())); err != nil {
-					return out, err
-				}
-			}
-			continue
-		}
-		out.Kept++
-		if oldest == 0 || b.Position.LSN < oldest {
-			oldest = b.Position.LSN
-		}
-		for _, f := range b.Files {
-			used[f.Object] = true
-		}
-	}
-	drop := func(n *int, i Info) error {
-		*n++
-		out.Bytes += i.Size
-		if p.Plan {
-			return nil
-		}
-		return a.store.Delete(ctx, i.Key)
-	}
-	gone := map[string]bool{}
-	err = a.list(ctx, "objects", func(name string, i Info) error {
-		object := name[len("objects/00/"):]
-		if used[object] || now.Sub(i.Modified) < p.Grace {
-			return nil
-		}
-		gone[object] = !p.Plan
-		return drop(&out.Objects, i)
-	})
-	if err == nil {
-		err = a.unharmed(ctx, gone)
-	}
-	if !p.Plan {
-		if err := a.store.Sweep(ctx, a.key("")+"/", now.Add(-p.Grace)); err != nil {
-			out.Left = err.Error() // it takes a right of its own, and costs room only
-		}
-	}
-	if err != nil || out.Kept == 0 {
-		return out, err
-	}
-	return out, a.list(ctx, "log", func(name string, i Info) error {
-		c, err := parseChunk(name, i.Size)
-		if err != nil || c.End.LSN > oldest {
-			return err
-		}
-		return drop(&out.Chunks, i)
-	})
-}
-
-// unharmed looks for backups that ended while objects were removed and name one of those. A backup that ends later looks itself.
-func (a *Archive) unharmed(ctx context.Context, gone map[string]bool) error {
-	all, err := a.Backups(ctx)
-	for _, b := range all {
-		for _, f := range b.Files {
-			if !gone[f.Object] {
-				continue
-			}
-			if _, err := a.store.Stat(ctx, a.key(objectName(f.Object))); err != nil {
-				return fmt.Errorf("backup %s was made at the same time and lacks an object now, make another one: %w", b.ID, err)
-			}
-		}
-	}
-	return err
 }

@@ -1,0 +1,188 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"repld/wal"
+)
+
+// Policy says what Expire keeps.
+type Policy struct {
+	Keep  int           // the newest so many backups of the current history, at least 1
+	Age   time.Duration // and all that are younger, 0 = none
+	Grace time.Duration // objects that nobody names are kept for so long: a backup may be going on that will. Default 24 h
+	Plan  bool          // say it only
+}
+
+// Expired is what Expire removed, or would.
+type Expired struct {
+	Backups []string `json:"backups"`
+	Kept    int      `json:"kept"`
+	Objects int      `json:"objects"`
+	Chunks  int      `json:"chunks"`
+	Bytes   int64    `json:"bytes"`
+	Left    string   `json:"left,omitempty"` // why parts of uploads that were broken off could not be looked for
+}
+
+// Expire removes old backups, then what no backup that is left needs: objects, and log from before the oldest one. It refuses when a manifest cannot be read, because what that
+// names would be removed.
+func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
+	var out Expired
+	if p.Keep < 1 {
+		return out, errors.New("expire: at least one backup is kept")
+	}
+	if p.Grace == 0 {
+		p.Grace = 24 * time.Hour
+	}
+	all, err := a.Backups(ctx)
+	if err != nil {
+		return out, fmt.Errorf("expire: nothing was removed: %w", err)
+	}
+	chunks, err := a.Chunks(ctx)
+	if err != nil {
+		return out, fmt.Errorf("expire: nothing was removed: %w", err)
+	}
+	kept, expired, err := a.selectBackups(ctx, p, all, chunks)
+	if err != nil {
+		return out, fmt.Errorf("expire: nothing was removed: %w", err)
+	}
+	out.Kept = len(kept)
+	for _, b := range expired {
+		out.Backups = append(out.Backups, b.ID)
+		if !p.Plan {
+			if err := a.store.Delete(ctx, a.key(b.name())); err != nil {
+				return out, err
+			}
+		}
+	}
+	now := time.Now()
+	used := map[string]bool{}
+	for _, b := range kept {
+		for _, f := range b.Files {
+			used[f.Object] = true
+		}
+	}
+	drop := func(n *int, i Info) error {
+		*n++
+		out.Bytes += i.Size
+		if p.Plan {
+			return nil
+		}
+		return a.store.Delete(ctx, i.Key)
+	}
+	gone := map[string]bool{}
+	err = a.list(ctx, "objects", func(name string, i Info) error {
+		object := name[len("objects/00/"):]
+		if used[object] || now.Sub(i.Modified) < p.Grace {
+			return nil
+		}
+		gone[object] = !p.Plan
+		return drop(&out.Objects, i)
+	})
+	if err == nil {
+		err = a.unharmed(ctx, gone)
+	}
+	if !p.Plan {
+		if err := a.store.Sweep(ctx, a.key("")+"/", now.Add(-p.Grace)); err != nil {
+			out.Left = err.Error() // it takes a right of its own, and costs room only
+		}
+	}
+	if err != nil || out.Kept == 0 {
+		return out, err
+	}
+	return out, a.list(ctx, "log", func(name string, i Info) error {
+		c, err := parseChunk(name, i.Size)
+		if err != nil || !c.precedes(kept) {
+			return err
+		}
+		return drop(&out.Chunks, i)
+	})
+}
+
+// unharmed looks for backups that ended while objects were removed and name one of those. A backup that ends later looks itself.
+func (a *Archive) unharmed(ctx context.Context, gone map[string]bool) error {
+	all, err := a.Backups(ctx)
+	for _, b := range all {
+		for _, f := range b.Files {
+			if !gone[f.Object] {
+				continue
+			}
+			if _, err := a.store.Stat(ctx, a.key(objectName(f.Object))); err != nil {
+				return fmt.Errorf("backup %s was made at the same time and lacks an object now, make another one: %w", b.ID, err)
+			}
+		}
+	}
+	return err
+}
+
+// selectBackups divides the backups, which are ordered by position, into those that p keeps and
+// those that expire. Backups of discarded records do not count towards p.Keep. Before any backup
+// expires, the one that a restore would use is read back (R23).
+func (a *Archive) selectBackups(ctx context.Context, p Policy, all []Backup, chunks []Chunk) (kept, expired []Backup, err error) {
+	var current []Backup // kept and of the current history, newest first
+	for i, b := range slices.Backward(all) {
+		if len(current) >= p.Keep && (p.Age == 0 || time.Since(b.Created) > p.Age) {
+			expired = append(expired, b)
+			continue
+		}
+		kept = append(kept, b)
+		discarded, err := a.discarded(ctx, b, all[i+1:], chunks)
+		if err != nil {
+			return nil, nil, err
+		}
+		if !discarded {
+			current = append(current, b)
+		}
+	}
+	if len(all) > 0 && len(current) == 0 {
+		return nil, nil, errors.New("every backup holds records that a promotion discarded: run replctl backup create")
+	}
+	if len(expired) > 0 {
+		if err := a.readBack(ctx, current[0], chunks); err != nil {
+			return nil, nil, fmt.Errorf("the newest backup, %s, cannot be restored (see replctl backup check): %w", current[0].ID, err)
+		}
+	}
+	slices.Reverse(expired)
+	return kept, expired, nil
+}
+
+// discarded reports whether the log or a later backup shows that a promotion discarded records of b.
+func (a *Archive) discarded(ctx context.Context, b Backup, later []Backup, chunks []Chunk) (bool, error) {
+	for _, l := range later {
+		if l.Position.Epoch > b.Position.Epoch && l.Position.LSN <= b.Position.LSN {
+			return true, nil
+		}
+	}
+	_, err := a.Follow(ctx, chunks, b.Position, 0, 0)
+	if errors.Is(err, ErrGap) {
+		return errors.Is(err, ErrHistory), nil
+	}
+	return false, err
+}
+
+// readBack verifies every byte that a restore from b to the end of the log reads.
+func (a *Archive) readBack(ctx context.Context, b Backup, chunks []Chunk) error {
+	path, err := a.Follow(ctx, chunks, b.Position, 0, 0)
+	if err != nil {
+		return err
+	}
+	for _, f := range b.Files {
+		if err := a.checkObject(ctx, f, io.Discard); err != nil {
+			return err
+		}
+	}
+	return a.Walk(ctx, path, b.Position, func(*wal.Frame) error { return nil })
+}
+
+// precedes reports whether c ends at or before every backup. The LSN alone does not tell: after a
+// promotion that discarded records, a later epoch uses their LSNs again.
+func (c Chunk) precedes(backups []Backup) bool {
+	return !slices.ContainsFunc(backups, func(b Backup) bool {
+		return c.End.LSN > b.Position.LSN || c.End.Epoch > b.Position.Epoch
+	})
+}
