@@ -17,6 +17,8 @@ import (
 
 const archiveHelp = `The archive is that of --config, or of --from with --of (and --key-file). Credentials of S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`
 
+const whichArchive = "which archive? give --config FILE with archive.url, or --from URL and --of CLUSTER"
+
 // archiveFlags say which archive.
 type archiveFlags struct{ url, cluster, group, keyFile string }
 
@@ -51,7 +53,7 @@ func (a *app) fill(f *archiveFlags) (*config.Config, error) {
 		}
 	}
 	if f.url == "" || f.cluster == "" {
-		return c, usageError("which archive? give --config FILE with archive.url, or --from URL and --of CLUSTER")
+		return c, usageError(whichArchive)
 	}
 	return c, nil
 }
@@ -128,60 +130,13 @@ func (a *app) backupListCmd() *cobra.Command {
 	return cmd
 }
 
-func (a *app) backupCheckCmd() *cobra.Command {
-	f := &archiveFlags{}
-	quick := false
-	cmd := &cobra.Command{
-		Use: "check", Short: "Read everything back and say which moments can be restored",
-		Long:    "Read every object of every backup and all archived log, check each by its hash and the log by its chain, and say from which moment to which a restore is possible.\n\n" + archiveHelp,
-		Example: "  replctl --config repld.yml backup check\n  replctl backup check --quick --from file:///backup/repld --of shop",
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			ar, err := a.openArchive(cmd.Context(), f)
-			if err != nil {
-				return err
-			}
-			last := a.now()
-			rep, err := ar.Check(cmd.Context(), !quick, func(p archive.Progress) {
-				if now := a.now(); now.Sub(last) > time.Second {
-					last = now
-					a.progress(admin.Event{Message: fmt.Sprintf("%d of %d objects", p.Files, p.FilesTotal), Percent: 100 * float64(p.Bytes) / float64(max(p.Total, 1))})
-				}
-			})
-			if err != nil && !errors.Is(err, archive.ErrDamaged) {
-				return err
-			}
-			if e := a.emit(rep, func(w io.Writer) {
-				fmt.Fprintf(w, "%d backups of %d objects, %s; %d pieces of log\n", rep.Backups, rep.Objects, bytesText(rep.Bytes), rep.Chunks)
-				if rep.Backups > 0 {
-					fmt.Fprintf(w, "every moment from LSN %d to LSN %d can be restored\n", rep.From.LSN, rep.To.LSN)
-				}
-				if !rep.Expires.IsZero() {
-					fmt.Fprintf(w, "a rule of the store removes the first object that a backup needs at %s; a new backup renews what it shares\n", rep.Expires.Format(time.RFC3339))
-				}
-				for _, p := range rep.Problems {
-					fmt.Fprintf(w, "PROBLEM %s\n", p)
-				}
-			}); e != nil {
-				return e
-			}
-			if len(rep.Problems) > 0 {
-				return silent(exitDifference)
-			}
-			return nil
-		},
-	}
-	f.add(cmd)
-	cmd.Flags().BoolVar(&quick, "quick", false, "only look whether everything is there, with the right size")
-	return cmd
-}
-
 func (a *app) backupExpireCmd() *cobra.Command {
 	f := &archiveFlags{}
 	var p archive.Policy
 	cmd := &cobra.Command{
 		Use: "expire", Short: "Remove old backups, and what only they need",
-		Long:    "Remove backups beyond --keep that are older than --older-than, objects that no backup names, and log from before the oldest backup that is left.\n\n" + archiveHelp,
+		Long: "Remove backups beyond --keep that are older than --older-than, objects that no backup names, and log from before the oldest backup that is left.\n" +
+			"The newest backup of the current history is read back first; if that fails, nothing is removed.\n\n" + archiveHelp,
 		Example: "  replctl --config repld.yml backup expire --keep 7 --plan\n  replctl --config repld.yml backup expire --keep 7 --older-than 720h",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,14 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
 	"repld/internal/kv"
-	"repld/internal/operate/admin"
-	"repld/internal/operate/config"
 	"repld/snapshot"
 )
 
@@ -113,14 +109,11 @@ func (a *app) verifyArchives(ctx context.Context, f archiveFlags) error {
 			return err // opening a store would make its folder
 		}
 	}
-	all := []archive.Place{{Cluster: f.cluster, Group: cmp.Or(a.group, config.DefaultGroup)}}
-	if f.cluster == "" {
+	all := []archive.Place{{Cluster: f.cluster, Group: a.group}}
+	if f.cluster == "" || a.group == "" {
 		var err error
-		if all, err = archive.Find(ctx, f.url); err != nil {
+		if all, err = archive.Find(ctx, f.url, f.cluster); err != nil {
 			return err
-		}
-		if len(all) == 0 {
-			return fmt.Errorf("there is no archive at %s", f.url)
 		}
 	}
 	r := dirReport{Dir: f.url}
@@ -143,14 +136,8 @@ func (a *app) verifyArchive(ctx context.Context, g *groupReport, f archiveFlags,
 	if err != nil {
 		return err
 	}
-	last := a.now()
-	rep, err := ar.Check(ctx, true, func(p archive.Progress) {
-		if now := a.now(); now.Sub(last) > time.Second {
-			last = now
-			a.progress(admin.Event{Message: fmt.Sprintf("%d of %d objects", p.Files, p.FilesTotal), Percent: 100 * float64(p.Bytes) / float64(max(p.Total, 1))})
-		}
-	})
-	if err != nil && !errors.Is(err, archive.ErrDamaged) {
+	rep, err := a.checkArchive(ctx, ar, true)
+	if err != nil {
 		return err
 	}
 	for _, text := range rep.Problems {

@@ -2,21 +2,29 @@ package archive
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
+
+	"repld/internal/base/secret"
 )
 
 // Place names one archive in a store.
 type Place struct{ Cluster, Group string }
 
 // Find lists the archives in a store, by the names of their objects, all of which it lists.
-func Find(ctx context.Context, url string) ([]Place, error) {
+// A cluster other than "" limits the search. It returns ErrNotFound if there is no archive.
+func Find(ctx context.Context, url, cluster string) ([]Place, error) {
 	s, err := OpenStore(url)
 	if err != nil {
 		return nil, err
 	}
+	prefix, of := "", ""
+	if cluster != "" {
+		prefix, of = cluster+"/", " of cluster "+cluster
+	}
 	var all []Place
-	err = s.List(ctx, "", func(i Info) error {
+	err = s.List(ctx, prefix, func(i Info) error {
 		parts := strings.SplitN(i.Key, "/", 3)
 		if len(parts) < 3 || parts[2] != aboutName && !ours(parts[2]) {
 			return nil
@@ -26,5 +34,8 @@ func Find(ctx context.Context, url string) ([]Place, error) {
 		}
 		return nil
 	})
+	if err == nil && len(all) == 0 {
+		err = fmt.Errorf("there is no archive%s at %s: %w", of, secret.URL(url), ErrNotFound)
+	}
 	return all, err
 }

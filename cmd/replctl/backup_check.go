@@ -1,0 +1,211 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"repld/internal/archive"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/internal/operate/escape"
+)
+
+func (a *app) backupCheckCmd() *cobra.Command {
+	f := &archiveFlags{}
+	quick := false
+	cmd := &cobra.Command{
+		Use: "check", Short: "Read everything back and say which moments can be restored",
+		Long: `Read every backup and all archived log, verify their hashes, and print the range that can be
+restored. All groups are checked, unless --group names one. If the node of --config is running, the
+archive must also hold that cluster's current history.
+
+` + archiveHelp,
+		Example: "  replctl --config repld.yml backup check\n  replctl backup check --quick --from file:///backup/repld --of shop",
+		Args:    cobra.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.checkBackups(cmd.Context(), *f, !quick) },
+	}
+	f.add(cmd)
+	cmd.Flags().BoolVar(&quick, "quick", false, "only look whether everything is there, with the right size")
+	return cmd
+}
+
+// groupCheck is the result of backup check for one group.
+type groupCheck struct {
+	archive.Report
+	Group    string `json:"group"`
+	Compared bool   `json:"compared"` // with the running cluster
+}
+
+// checkBackups checks each group. A group that fails does not stop the others.
+func (a *app) checkBackups(ctx context.Context, f archiveFlags, deep bool) error {
+	groups, err := a.archivedGroups(ctx, f)
+	if err != nil {
+		return err
+	}
+	var out struct {
+		archive.Report              // of the default group, or else the first
+		Groups         []groupCheck `json:"groups"`
+	}
+	code := exitOK
+	for _, a.group = range groups {
+		g, err := a.checkGroupBackups(ctx, f, deep)
+		if err != nil {
+			if len(groups) == 1 || ctx.Err() != nil {
+				return err
+			}
+			g.Problems = append(g.Problems, err.Error())
+		}
+		if len(g.Problems) > 0 {
+			code = exitDifference
+		}
+		if len(out.Groups) == 0 || g.Group == config.DefaultGroup {
+			out.Report = g.Report
+		}
+		out.Groups = append(out.Groups, g)
+	}
+	return cmp.Or(a.emit(out, func(w io.Writer) {
+		for _, g := range out.Groups {
+			if len(groups) > 1 {
+				_, _ = fmt.Fprintf(w, "group %s:\n", escape.Line(g.Group))
+			}
+			_, _ = io.WriteString(w, g.text())
+		}
+	}), silent(code))
+}
+
+// archivedGroups lists the groups to check: that of --group, else those of the configuration, else
+// those that the store holds for the cluster.
+func (a *app) archivedGroups(ctx context.Context, f archiveFlags) (groups []string, err error) {
+	if a.group != "" {
+		return []string{a.group}, nil
+	}
+	if a.config != "" {
+		c, err := a.file()
+		if err != nil {
+			return nil, err
+		}
+		if len(c.Groups) > 0 || f.url == "" && f.cluster == "" {
+			return a.configuredGroups(c, f)
+		}
+	}
+	if _, err := a.fill(&f); err != nil {
+		return nil, err
+	}
+	places, err := archive.Find(ctx, f.url, f.cluster)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range places {
+		groups = append(groups, p.Group)
+	}
+	return groups, nil
+}
+
+// configuredGroups lists the groups of c that have an archive, and reports the others.
+func (a *app) configuredGroups(c *config.Config, f archiveFlags) (groups []string, err error) {
+	for _, g := range c.Each() {
+		if cmp.Or(f.url, g.Archive.URL) == "" {
+			a.progress(admin.Event{Message: "group " + g.Group + " is not checked: it has no archive.url on this node"})
+			continue
+		}
+		groups = append(groups, g.Group)
+	}
+	if len(groups) == 0 {
+		return nil, usageError(whichArchive)
+	}
+	return groups, nil
+}
+
+// checkGroupBackups checks the archive of the group a.group.
+func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) (groupCheck, error) {
+	g := groupCheck{Group: a.group}
+	var nodes []admin.NodeStatus
+	if f.url == "" && f.cluster == "" {
+		nodes = a.archivingNodes(ctx) // first, so that the check sees all that they have archived
+	}
+	ar, err := a.openArchive(ctx, &f)
+	if err != nil {
+		return g, err
+	}
+	if g.Report, err = a.checkArchive(ctx, ar, deep); err != nil {
+		return g, err
+	}
+	for _, n := range nodes {
+		g.compare(n.Node, *n.Archive)
+	}
+	return g, nil
+}
+
+// checkArchive runs archive.Check with a progress bar. Damage is in the report, and is no error.
+func (a *app) checkArchive(ctx context.Context, ar *archive.Archive, deep bool) (archive.Report, error) {
+	last := a.now()
+	rep, err := ar.Check(ctx, deep, func(p archive.Progress) {
+		if now := a.now(); now.Sub(last) > time.Second {
+			last = now
+			a.progress(admin.Event{
+				Message: fmt.Sprintf("%d of %d objects", p.Files, p.FilesTotal),
+				Percent: 100 * float64(p.Bytes) / float64(max(p.Total, 1)),
+			})
+		}
+	})
+	if errors.Is(err, archive.ErrDamaged) {
+		return rep, nil
+	}
+	return rep, err
+}
+
+// archivingNodesTimeout bounds the status request of a check.
+const archivingNodesTimeout = 10 * time.Second
+
+// archivingNodes returns the nodes that archive the log now. It returns none if the cluster does
+// not answer: an archive must be checkable after its cluster is lost.
+func (a *app) archivingNodes(ctx context.Context) (nodes []admin.NodeStatus) {
+	ctx, cancel := context.WithTimeout(ctx, archivingNodesTimeout)
+	defer cancel()
+	_ = a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
+		st, err := c.Status(ctx, false)
+		for _, n := range st.Nodes {
+			if n.Archive != nil && n.Archive.Archives {
+				nodes = append(nodes, n)
+			}
+		}
+		return err
+	})
+	return nodes
+}
+
+// compare adds the problems that only a running node can know of: an archive that is consistent
+// in itself may be stale, or belong to an earlier cluster.
+func (g *groupCheck) compare(node string, s admin.ArchiveStatus) {
+	g.Compared = true
+	switch {
+	case s.Error != "":
+		g.Problems = append(g.Problems, fmt.Sprintf("node %s cannot archive the current history: %s", node, s.Error))
+	case s.Archived.Ahead(g.To):
+		g.Problems = append(g.Problems, fmt.Sprintf(
+			"a restore would end at %s, but node %s is past %s: run replctl backup create", g.To, node, s.Archived))
+	}
+}
+
+func (g *groupCheck) text() string {
+	s := fmt.Sprintf("%d backups of %d objects, %s; %d pieces of log\n", g.Backups, g.Objects, bytesText(g.Bytes), g.Chunks)
+	if len(g.Problems) == 0 {
+		s += fmt.Sprintf("every moment from LSN %d to LSN %d can be restored\n", g.From.LSN, g.To.LSN)
+	}
+	if !g.Expires.IsZero() {
+		s += fmt.Sprintf("a rule of the store removes the first object that a backup needs at %s; a new backup renews what it shares\n", g.Expires.Format(time.RFC3339))
+	}
+	if !g.Compared {
+		s += "note: the archive was not compared with a running cluster\n"
+	}
+	for _, p := range g.Problems {
+		s += "PROBLEM " + escape.Line(p) + "\n"
+	}
+	return s
+}

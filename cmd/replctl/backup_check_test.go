@@ -1,0 +1,57 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"repld/internal/archive"
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// backup check and verify fail until every group of the cluster has a backup.
+func TestBackupCheckCoversAllGroups(t *testing.T) {
+	url := "file://" + t.TempDir()
+	open := func(cluster, name string) *archive.Archive {
+		t.Helper()
+		ar, err := archive.Open(t.Context(), archive.Options{URL: url, Cluster: cluster, Group: name, Create: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return ar
+	}
+	open("shop-2", "default") // another cluster, which never gets a backup
+	for _, step := range []struct {
+		backUp *archive.Archive
+		want   int
+	}{{open("shop", "default"), exitDifference}, {open("shop", "orders"), exitOK}} {
+		src := archive.Source{Position: wal.Position{Epoch: 1, LSN: 4, Hash: 4}}
+		if _, err := step.backUp.Create(t.Context(), src, nil); err != nil {
+			t.Fatal(err)
+		}
+		for _, args := range [][]string{{"backup", "check", "--from", url, "--of", "shop"}, {"verify", url, "--of", "shop"}} {
+			if out, said, code := replctl(t, args...); code != step.want || !strings.Contains(out, "orders") {
+				t.Errorf("%v: exit %d, want %d\n%s%s", args, code, step.want, out, said)
+			}
+		}
+	}
+}
+
+// An archive that is consistent in itself fails the check if the cluster has moved on without it.
+func TestBackupCheckComparesWithCluster(t *testing.T) {
+	end := wal.Position{Epoch: 1, LSN: 100}
+	for _, tc := range []struct {
+		status   admin.ArchiveStatus
+		problems int
+	}{
+		{admin.ArchiveStatus{Archived: end}, 0},
+		{admin.ArchiveStatus{Archived: wal.Position{Epoch: 1, LSN: 90}}, 0},
+		{admin.ArchiveStatus{Archived: wal.Position{Epoch: 2, LSN: 10}}, 1},
+		{admin.ArchiveStatus{Error: "another history"}, 1},
+	} {
+		g := groupCheck{Report: archive.Report{To: end}}
+		if g.compare("a", tc.status); len(g.Problems) != tc.problems {
+			t.Errorf("%+v: problems %q, want %d", tc.status, g.Problems, tc.problems)
+		}
+	}
+}
