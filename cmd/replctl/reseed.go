@@ -18,12 +18,13 @@ func (a *app) reseedCmd() *cobra.Command {
 		Short: "Give a standby a new state, from the active or from the archive",
 		Long: `Replace the state of NODE (default: the node that is asked), a standby that runs.
 
-From the active (the default): the state is set aside at once, and a snapshot of the active takes its place. Until that is there, NODE serves no reads and cannot be promoted.
+From the active (the default): NODE keeps its state until a snapshot of the active is complete, and
+acknowledges no writes meanwhile. If the active fails first, NODE can still be promoted.
 
 --from-archive: the newest backup that fits NODE's log is fetched, with archived log if NODE's own does not reach back to it. The active is not read for it. NODE keeps its log, its acks and its vote, and
 serves its present state until the new one is whole. If the archive is damaged, behind, or cannot be reached, that is said, and the state is taken from the active; with --only nothing is changed then (exit code 5).
 
-A lagged standby does not get ahead of its delay by it. A node with an empty data directory seeds itself: from the archive if archive.seed says so.`,
+A lagged standby does not get ahead of its delay by --from-archive. A node with an empty data directory seeds itself: from the archive if archive.seed says so.`,
 		Example: "  replctl reseed c --from-archive\n  replctl reseed c --from-archive --only --reason 'verify: differs'\n  replctl reseed c",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -47,3 +47,6 @@ func (g *Group) installed(m snapshot.Manifest) {
 	g.events.Record(events.Snapshot, "snapshot installed", slog.String("from", from), slog.Any("position", m.Position), slog.Int64("bytes", m.Bytes()))
 	g.Store.Applier.Kick()
 }
+
+// RestartStream implements copies.Group.
+func (g *Group) RestartStream() { g.Follower.restart() }

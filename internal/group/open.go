@@ -199,7 +199,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 	g.Store.Keep(g.Sender.Needs)
 	g.Receiver, err = replicate.NewReceiver(replicate.ReceiverOptions{
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Applied: g.State.Applied,
-		Voter: g.Fence.Voter, SetVoter: g.SetVoter, Rebuild: g.State.Lacking,
+		Voter: g.Fence.Voter, SetVoter: g.SetVoter, Rebuild: g.seeder.SnapshotReason,
 		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.Learned(lsn) },
 		OnDiverged:  g.aside.diverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
 		ReplaceState: g.replaceByActive, StateDir: g.Path(store.SeedPart), Rewind: g.Store.Rewind,

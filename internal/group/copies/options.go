@@ -1,7 +1,6 @@
 package copies
 
 import (
-	"context"
 	"log/slog"
 	"time"
 
@@ -56,5 +55,6 @@ type Group interface {
 	SetVoter(bool) error
 	// StreamEnded looks at why following ended.
 	StreamEnded(error)
-	ReplaceState(ctx context.Context, reason, askedBy string) error
+	// RestartStream ends the log stream from the active and opens a new one.
+	RestartStream()
 }

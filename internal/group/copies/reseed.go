@@ -67,11 +67,7 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 		}
 	}
 	if out.From != SeedArchive {
-		if err := s.o.Host.ReplaceState(ctx, req.Reason, s.o.Node); err != nil {
-			return out, err
-		}
-		emit(admin.Event{Message: fmt.Sprintf("the state is set aside and taken from %s", active)})
-		if err := s.o.Store.AwaitState(ctx); err != nil {
+		if err := s.stateFromActive(ctx, active, req.Reason, emit); err != nil {
 			return out, err
 		}
 		s.note(func(x *admin.SeedStatus) { out.Position, x.Note, x.Running = x.Position, out.Note, false })

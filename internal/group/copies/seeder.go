@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/archive"
@@ -36,7 +37,8 @@ type Seeder struct {
 		since     time.Time // when
 		held      wal.LSN   // the log is kept from here while a state is made from the archive (reseed.go), 0 = not
 	}
-	one sync.Mutex // one reseed at a time
+	one     sync.Mutex                      // one reseed at a time
+	request atomic.Pointer[snapshotRequest] // of a reseed from the active; see pending
 }
 
 func NewSeeder(o Options) *Seeder { return &Seeder{o: o} }
@@ -143,6 +145,7 @@ func (s *Seeder) end(err error) {
 
 // Installed notes where a state has come from.
 func (s *Seeder) Installed(st admin.SeedStatus) {
+	defer s.completeRequest()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.last != nil && st.Note == "" {
@@ -180,6 +183,9 @@ func (s *Seeder) Status(out *admin.NodeStatus) {
 
 // Needs is the first LSN of the log that a state which is being made will go on from.
 func (s *Seeder) Needs() (wal.LSN, bool) {
+	if r := s.pending(); r != nil {
+		return r.keepFrom, true
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.held, s.mu.held > 0

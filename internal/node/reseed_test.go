@@ -1,0 +1,70 @@
+package node
+
+import (
+	"errors"
+	"testing"
+
+	"repld/internal/operate/admin"
+	"repld/test/bubble"
+)
+
+// R23: whether the active fails before a reseed or during the transfer, the standby keeps its state
+// and is promoted without consent to data loss.
+func TestReseedKeepsLastCopy(t *testing.T) {
+	for _, when := range []string{"before", "during"} {
+		bubble.Run(t, when, func(t *testing.T) {
+			c := newCluster(t, 1, small(128<<10), "a", "b")
+			c.start()
+			c.promote("a")
+			a, b := c.nodes["a"], c.nodes["b"]
+			a.mustSet("acked")
+			a.fill(1 << 20)
+			c.settled("a")
+			a.group.Sender.SetBulkRate(128 << 10)
+			if when == "before" {
+				c.stop("a")
+			}
+			result := make(chan error, 1)
+			go func() {
+				_, err := b.api().Reseed(t.Context(), admin.ReseedRequest{}, ignore)
+				result <- err
+			}()
+			if when == "during" {
+				until(t, func() error {
+					if b.group.Receiver.Status().Seeding == nil {
+						return errors.New("the transfer has not begun")
+					}
+					return nil
+				})
+				c.stop("a")
+			}
+			if err := soon(t, result, "the end of the reseed"); err == nil {
+				t.Fatal("the reseed succeeded without an active")
+			}
+			until(t, func() error {
+				_, err := b.promote(admin.PromoteRequest{Sync: new(0)})
+				return err
+			})
+			if got := b.get("acked"); got != "acked" {
+				t.Errorf("the acknowledged key is %q", got)
+			}
+		})
+	}
+}
+
+// A reseed from the active replaces a wrong state, and can be repeated.
+func TestReseedReplacesWrongState(t *testing.T) { bubble.Test(t, testReseedReplacesWrongState) }
+func testReseedReplacesWrongState(t *testing.T) {
+	c := three(t, nil)
+	a := c.nodes["a"]
+	a.load(t, 100)
+	c.settled("a")
+	c.stop("b")
+	c.plant("b", "\x01m000077", "\x00\x00planted")
+	c.start("b")
+	for range 2 {
+		c.settled("a")
+		c.nodes["b"].reseed(t, admin.ReseedRequest{})
+		a.equal(t)
+	}
+}
