@@ -34,6 +34,7 @@ type Spread struct {
 	Knows func(node string) bool // has exactly these terms on disk, and obeys the epoch; not asked for the active itself
 	Sets  []wal.SyncSet          // in force: the recorded one and, while it is being changed, the one to come
 	Token []string               // voters of the token log; nil when the token is elsewhere
+	Away  []string               // voters that an operator gave up; as in an election, no majority counts them
 
 	Filled func(node string) bool // it follows the active and its copy counts; a witness: it is there
 	Apart  func(node string) bool // it is meant for no sync set: a witness, or one that the configuration leaves out
@@ -134,6 +135,7 @@ func (m *Members) Unspread(s Spread) string {
 		return n, missing
 	}
 	for _, e := range append(slices.Clone(m.Former), m.Voters) {
+		e = without(e, s.Away)
 		if n, missing := know(e); n <= len(e)/2 {
 			return fmt.Sprintf("a majority of %v has to know it; missing: %v", e, missing)
 		}
@@ -172,7 +174,7 @@ func (m *Members) Advance(s Spread) (next *Members, waits string) {
 		return nil, "the token log has not taken in all other voters yet"
 	case !m.Leaving.Mute:
 		step.Leaving.Mute = true
-		step.Former = m.electorates()
+		step.Former = m.electoratesWithout(s.Away)
 		step.Voters = without(m.Voters, []string{node})
 	case len(m.Former) > 0:
 		step.Former = nil
@@ -202,17 +204,27 @@ func (m *Members) advanceJoining(s Spread) (next *Members, waits string) {
 	if !s.Apart(node) && node != m.Holder && slices.ContainsFunc(s.Sets, func(v wal.SyncSet) bool { return !slices.Contains(v.Members, node) }) {
 		return nil, "writes do not count on its copy yet"
 	}
-	here := 0
-	for _, v := range m.Voters {
+	here, voters := 0, without(m.Voters, s.Away)
+	for _, v := range voters {
 		if v == m.Holder || s.Knows(v) {
 			here++
 		}
 	}
-	if len(m.Voters) > 1 && 2*here <= len(m.Voters)+1 { // the newcomer would be needed at once
+	if len(voters) > 1 && 2*here <= len(voters)+1 { // the newcomer would be needed at once
 		return nil, "more of the voters have to be there first"
 	}
 	step.Joining = Joining{}
-	step.Former = m.electorates()
+	step.Former = m.electoratesWithout(s.Away)
 	step.Voters = slices.Sorted(slices.Values(append(slices.Clone(m.Voters), node)))
 	return &step, ""
+}
+
+// electoratesWithout returns the electorates without the voters that were given up. A node that
+// loses its vote is no longer reported as away, so a former electorate would wait for it forever.
+func (m *Members) electoratesWithout(away []string) [][]string {
+	all := m.electorates()
+	for i, e := range all {
+		all[i] = without(e, away)
+	}
+	return all
 }

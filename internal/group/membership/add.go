@@ -78,7 +78,7 @@ func (c *Changes) planAdd(m *failover.Members, req admin.AddRequest) (r admin.Ad
 	case m.Leaving.Node != "" && !m.Leaves(req.Replaces), m.Joining.Node != "" && !m.Joins(p.Name):
 		no.add("%s is leaving or joining: one node at a time", moving(m))
 	case inside:
-		r.Already, no = !m.Joins(p.Name) && (req.Replaces == "" || m.IsOut(req.Replaces)), nil
+		r.Already, no = !m.Joins(p.Name) && c.inTokenLog(p.Name) && (req.Replaces == "" || m.IsOut(req.Replaces)), nil
 	case same: // the peers of the files are still good for it
 		next = m.Join(p.Name, "a person at "+c.Node)
 	default:
@@ -88,6 +88,13 @@ func (c *Changes) planAdd(m *failover.Members, req admin.AddRequest) (r admin.Ad
 	}
 	r.Allowed, r.Reasons = len(no) == 0, no
 	return r, next, nil
+}
+
+// inTokenLog reports whether a node votes in the token log, if there is one. That is the last step
+// of adding it, which a repeated command has to wait for too.
+func (c *Changes) inTokenLog(node string) bool {
+	voters := c.Spread().Token
+	return voters == nil || slices.Contains(voters, node)
 }
 
 // newcomer is the node that a request means.

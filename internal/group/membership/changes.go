@@ -153,7 +153,8 @@ func (c *Changes) barrier(ctx context.Context, reason string) error {
 func (c *Changes) Spread() failover.Spread {
 	s := failover.Spread{Sets: c.SyncSets(), Filled: c.filled, Apart: c.apart, Knows: c.knows}
 	if c.Raft != nil {
-		s.Token = c.Raft.Status().Voters
+		st := c.Raft.Status()
+		s.Token, s.Away = st.Voters, st.Away
 	}
 	return s
 }

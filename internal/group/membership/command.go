@@ -71,18 +71,23 @@ func (c *Changes) watch(ctx context.Context, node string, emit func(admin.Event)
 	defer quiet.Stop()
 	t := time.NewTicker(lookEvery)
 	defer t.Stop()
-	for said, last, looks := "", "", 0; ; looks++ {
+	reported := map[string]bool{} // a wait that comes back is no progress
+	for last, looks := "", 0; ; looks++ {
 		done, on := look(c.Members.Get())
 		if done {
 			return nil
 		}
-		if !on || !c.Active() {
+		if !c.Active() {
 			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("%s is not the active any more, and the next one goes on; say it again to see how", c.Node)}
+		}
+		if !on {
+			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf(
+				"the change of %s was superseded by another command or a new epoch: see replctl node list, then repeat the command", node)}
 		}
 		if why := cmp.Or(c.seeding(node), admin.Value(c.waits.Load())); why != last {
 			last, looks = why, 0
-		} else if why != "" && why != said && looks >= 3 { // most waits are over before anybody has read of them
-			said = why
+		} else if why != "" && !reported[why] && looks >= 3 { // most waits are over before anybody has read of them
+			reported[why] = true
 			quiet.Reset(changeWithin)
 			emit(admin.Event{Message: "waits: " + why})
 		}
@@ -91,9 +96,23 @@ func (c *Changes) watch(ctx context.Context, node string, emit func(admin.Event)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-quiet.C:
-			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("%s is not done yet, and that goes on; waits: %s", node, said)}
+			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf(
+				"the change of %s made no progress for %s and stays pending: %s; see replctl doctor, then repeat the command",
+				node, changeWithin, c.stallCause(node, last))}
 		}
 	}
+}
+
+// stallCause explains why a change of node is stuck. wait is what its next step waits for, or "".
+func (c *Changes) stallCause(node, wait string) string {
+	m := c.Members.Get()
+	cause := cmp.Or(wait, m.Unspread(c.Spread()), "it does not vote on the token yet")
+	for _, p := range c.Mesh.Peers() {
+		if p.Name == node && !p.Connected && !m.Leaves(node) {
+			return fmt.Sprintf("%s; no connection to %s at %s (%s)", cause, node, p.Addr, cmp.Or(p.LastError, "it has not connected"))
+		}
+	}
+	return cause
 }
 
 // seeding says how far a node is filled, "" if it is not just now.
