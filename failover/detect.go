@@ -460,7 +460,7 @@ func (d *Detector) handOver() (node, reason string, after Mono) {
 	best := Poll{}
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
-		if p == nil || !p.ever || p.dead || p.beat.Role != RoleStandby || standingOf(p.beat).stands() != unbarred || p.beat.Lagged || p.beat.Sick != "" ||
+		if p == nil || !p.ever || p.dead || p.beat.Role != RoleStandby || standingOf(p.beat).stands() != unbarred || p.beat.Lagged || p.beat.Limited || p.beat.Sick != "" ||
 			p.beat.Epoch != d.self.Epoch || p.beat.Position.LSN+farBehind < d.self.Position.LSN {
 			continue
 		}

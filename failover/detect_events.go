@@ -28,6 +28,9 @@ type Beat struct {
 	Linked   []string     `json:"linked,omitzero"`   // nodes with which it has a session; nil: it does not say
 	Members  *Members     `json:"members,omitempty"` // as this node has it on disk; nil: its program knows none
 	Doze     bool         `json:"doze,omitempty"`    // nothing has happened for a while: if all say so, they beat seldom
+
+	Service *Service `json:"service,omitempty"` // nil: unknown
+	Limited bool     `json:"limited,omitempty"` // it lacks part of the last active's Service
 }
 
 // OlderThan reports whether b was said before o, of the same node. Beats travel on two connections, the sender's own and the one that carries its answers, so an older one may be read after a newer
@@ -59,6 +62,7 @@ type Poll struct {
 	Epoch     wal.Epoch `json:"epoch"` // the highest that the candidate knows: it would begin a later one
 	Lagged    bool      `json:"lagged,omitempty"`
 	Full      bool      `json:"full,omitempty"`
+	Limited   bool      `json:"limited,omitempty"`
 	Sick      string    `json:"sick,omitempty"`
 	Priority  int       `json:"priority,omitempty"`
 	Zone      string    `json:"zone,omitempty"`

@@ -22,6 +22,16 @@ type Stand struct {
 	Full      bool        `json:"full,omitempty"`      // its disk is: it would take no writes
 	Voteless  string      `json:"voteless,omitempty"`  // why its vote on the token does not count, when nodes keep that by majority
 	Unwritten string      `json:"unwritten,omitempty"` // why it could not write the token, when that is elsewhere
+
+	// Older releases leave these empty.
+	Service   *Service `json:"service,omitempty"`
+	Nodes     []string `json:"nodes,omitempty"`     // the data nodes in its view: it votes for no other
+	Witnesses []string `json:"witnesses,omitempty"` // the other voters in its view
+}
+
+// acceptsCandidate reports whether the node takes candidate for a data node, as Detector.Judge does.
+func (s Stand) acceptsCandidate(candidate string) bool {
+	return len(s.Nodes) == 0 || slices.Contains(s.Nodes, candidate)
 }
 
 // Prospect is everything that decides what follows on the death of the active. Facts are gathered by the caller.
@@ -45,6 +55,9 @@ type Outlook struct {
 	Heirs []string // nodes that would
 	Able  []string // nodes that a person could promote without consent to loss
 	Why   []string // there are no heirs: each sentence ends with what to do
+
+	// Mismatches describes each standby whose Service differs from the active's.
+	Mismatches []string
 }
 
 // Stuck reports whether nobody would take over although somebody is to.
@@ -53,7 +66,7 @@ func (o *Outlook) Stuck() bool { return o != nil && o.Meant && len(o.Heirs) == 0
 // TakeOver says whether somebody would take over by itself if the active died now, and if not, why (R18). It grants nothing: what binds is asked again when it comes to that.
 func TakeOver(p Prospect) Outlook {
 	q := evaluate(p)
-	o := Outlook{Meant: p.Meant()}
+	o := Outlook{Meant: p.Meant(), Mismatches: p.mismatches()}
 	if why := q.tokenStuck(); why != "" {
 		o.Why = []string{why}
 		return o
@@ -81,7 +94,29 @@ func TakeOver(p Prospect) Outlook {
 	if len(o.Heirs) > 0 {
 		o.Why = nil
 	}
+	usable := slices.DeleteFunc(slices.Clone(o.Heirs), func(n string) bool { return p.lacks(n, p.Without) != "" })
+	o.Heirs = slices.Concat(usable, without(o.Heirs, usable))
 	return o
+}
+
+// mismatches compares the Service of each standby with the active's. It looks both ways, because
+// the node with the lesser one may have become the active already.
+func (p *Prospect) mismatches() (all []string) {
+	for _, n := range p.Nodes {
+		if text := cmp.Or(p.lacks(n, p.Without), p.lacks(p.Without, n)); text != "" {
+			all = append(all, text)
+		}
+	}
+	return all
+}
+
+// lacks describes what node lacks of the Service of other, "" if nothing.
+func (p *Prospect) lacks(node, other string) string {
+	parts := p.Stands[node].Service.Lacks(p.Stands[other].Service)
+	if len(parts) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s lacks these settings of %s: %s", node, other, strings.Join(parts, ", "))
 }
 
 // Meant reports whether nodes are to take over by themselves, and no person paused that.
@@ -235,7 +270,13 @@ func (q *prospect) unwilling(node string) string {
 // unsupported says why the other voters would not elect node, "" if they would.
 func (q *prospect) unsupported(node string) string {
 	objects := func(v string) bar { return q.standing(v).supports(q.Stands[node].Lagged) }
-	t := q.Members.tally(node, q.voters(), q.Away, func(v string) bool { return q.answers[v].Reachable && objects(v) == unbarred })
+	voters := q.voters()
+	if s := q.Stands[node]; len(s.Nodes) > 0 { // the candidate counts the votes by its own view
+		voters = slices.Concat(s.Nodes, s.Witnesses)
+	}
+	t := q.Members.tally(node, voters, q.Away, func(v string) bool {
+		return q.answers[v].Reachable && objects(v) == unbarred && q.Stands[v].acceptsCandidate(node)
+	})
 	if t.won {
 		return ""
 	}
@@ -243,16 +284,20 @@ func (q *prospect) unsupported(node string) string {
 		return fmt.Sprintf("%s would not be supported by a majority of those who voted before the last change of members; start the others", node)
 	}
 	var against []string
+	fix := "start the others"
 	for _, v := range t.voters {
 		switch b := objects(v); {
 		case !q.answers[v].Reachable:
+		case !q.Stands[v].acceptsCandidate(node):
+			against = append(against, fmt.Sprintf("%s (its configuration does not list %s as a data node)", v, node))
+			fix = "give all nodes the same peers and nodes settings, and restart " + v
 		case b == barManual:
 			against = append(against, v+" (its failover.mode is manual)")
 		case b == barHot:
 			against = append(against, v+" (a hot standby)")
 		}
 	}
-	return fmt.Sprintf("%s would be supported by %d of %d voters, and it takes %d%s; start the others", node, t.support, len(t.voters)+1, t.need(), besides(against))
+	return fmt.Sprintf("%s would be supported by %d of %d voters, and it takes %d%s; %s", node, t.support, len(t.voters)+1, t.need(), besides(against), fix)
 }
 
 func besides(against []string) string {

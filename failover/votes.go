@@ -10,7 +10,7 @@ import (
 
 // claimOf is what a node would say in a poll of its own.
 func claimOf(b Beat) Poll {
-	return Poll{Candidate: b.Node, Epoch: b.Epoch, Lagged: b.Lagged, Full: b.Full, Sick: b.Sick, Priority: b.Priority, Zone: b.Zone, LSN: b.Position.LSN, Blank: b.Blank}
+	return Poll{Candidate: b.Node, Epoch: b.Epoch, Lagged: b.Lagged, Full: b.Full, Limited: b.Limited, Sick: b.Sick, Priority: b.Priority, Zone: b.Zone, LSN: b.Position.LSN, Blank: b.Blank}
 }
 
 func (d *Detector) claim() Poll {
@@ -19,8 +19,9 @@ func (d *Detector) claim() Poll {
 	return c
 }
 
-// better reports whether x should rather be active than y: a hot one before a lagged one, one with room on its disk, one whose application answers, one that is not far behind, the preferred zone, the
-// higher priority; then the name decides.
+// better reports whether x should rather be active than y: a hot one before a lagged one, one with
+// room on its disk, one with the last active's Service, one whose application answers, one that is
+// not far behind, the preferred zone, the higher priority; then the name decides.
 func (d *Detector) better(x, y Poll) bool {
 	no := func(b bool) int {
 		if b {
@@ -32,6 +33,7 @@ func (d *Detector) better(x, y Poll) bool {
 	return cmp.Or(
 		cmp.Compare(no(x.Lagged), no(y.Lagged)),
 		cmp.Compare(no(x.Full), no(y.Full)),
+		cmp.Compare(no(x.Limited), no(y.Limited)),
 		cmp.Compare(no(x.Sick != ""), no(y.Sick != "")),
 		cmp.Compare(far(x, y), far(y, x)),
 		cmp.Compare(no(x.Zone != d.o.PreferZone), no(y.Zone != d.o.PreferZone)),

@@ -38,7 +38,8 @@ type daemon struct {
 	data  *node.Node     // one, unless that is a witness
 	token failover.Store // nil: the node has its own
 
-	inForce atomic.Pointer[config.Config] // config, with what was read again since
+	inForce atomic.Pointer[config.Config]    // config, with what was read again since
+	offered atomic.Pointer[failover.Service] // follows from inForce
 	waiting admin.Waiting
 }
 
@@ -64,7 +65,7 @@ type single interface {
 
 // open opens the node that is configured.
 func (d *daemon) open() (err error) {
-	d.inForce.Store(d.config)
+	d.putInForce(d.config)
 	if len(d.config.Groups) > 0 {
 		d.node, err = newGroups(d)
 		return err
@@ -74,6 +75,7 @@ func (d *daemon) open() (err error) {
 		return err
 	}
 	o.LogLost, o.Waiting, d.token = d.pipe.Lost, &d.waiting, o.Token
+	o.Service = d.offered.Load
 	o.Examine = func(ctx context.Context) admin.Checkup { return examine(ctx, d.inForce.Load()) }
 	if o.CloseToken != nil {
 		o.CloseToken = sync.OnceValue(o.CloseToken)

@@ -33,7 +33,7 @@ func (d *daemon) reload() {
 		users, _ = accessList(next) // as it was
 	}
 	now, waiting := before.Reload(next)
-	d.inForce.Store(now)
+	d.putInForce(now)
 
 	if n := d.one.SetPasswords(server.Secret(now.Client.Password), server.Secret(now.Sentinel.Password)); n > 0 {
 		d.logger.Info("client password reloaded", "connections_closed", n)

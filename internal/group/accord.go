@@ -28,6 +28,8 @@ type accord struct {
 	urged     atomic.Int32      // persons whose promotion of this node is under way: it begins none of its own accord meanwhile
 	consented atomic.Bool       // max_loss consented to the promotion under way
 	hookWord  hookWord          // owned by promote
+
+	activeService atomic.Pointer[failover.Service] // of the active that was heard last
 }
 
 // promote promotes this node by the rule R5, and with the consent of max_loss when that is not met.

@@ -106,6 +106,7 @@ func (g *Group) self() failover.Self {
 			Node: g.o.Name, Inc: g.node.Identity.Incarnation, Role: role, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Position: durable, End: max(durable.LSN, g.Commit.LSN()),
 			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.Hold.Since() != nil, Unfit: cmp.Or(admin.Value(g.obstacles.unfit.Load()), g.State.Lacking()),
 			Priority: g.o.Failover.Priority, Zone: g.o.Failover.Zone, Sick: g.probe.Sick(), Full: g.Seq.IsShort(), Paused: g.Maintenance.Get(), Linked: peers.Linked(g.Peers.Mesh), Members: g.Members.Get(),
+			Service: g.o.Service(), Limited: st.Holder() != g.o.Name && g.lacksActiveService(),
 		},
 		Seen: g.accord.exposure.Seen(),
 		Away: g.quorum.away(),
@@ -121,6 +122,7 @@ func (g *ballot) Heard(b failover.Beat) {
 	g.Sightings.Heard(b)
 	g.Maintenance.adopt(b.Paused)
 	if b.Role == failover.RoleActive && b.Epoch == g.Fence.Epoch() {
+		g.accord.activeService.Store(b.Service)
 		g.accord.exposure.Heard(b.End, g.Log.Durable().LSN, g.o.Clock())
 	}
 }

@@ -118,6 +118,9 @@ type Options struct {
 	Logger *slog.Logger // default: discard
 	// Waiting are the settings that were read again and wait for a restart, for the status. Default nil: none ever.
 	Waiting *admin.Waiting
+	// Service returns what this node offers as the active. It returns the same pointer until the
+	// settings change. Default: it returns nil, which is compared with no other node.
+	Service func() *failover.Service
 	// Examine looks at what only the process knows: its settings and its host. Default nil: a checkup tells of the ways between nodes alone.
 	Examine  func(ctx context.Context) admin.Checkup
 	Observer Observer // for tests; default: none
@@ -163,6 +166,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Service == nil {
+		o.Service = func() *failover.Service { return nil }
 	}
 	if o.Observer == nil {
 		o.Observer = noObserver{}

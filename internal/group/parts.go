@@ -47,7 +47,7 @@ func (g *Group) openSwitchover() (err error) {
 	})
 	g.Handover = switchover.NewSource(switchover.SourceOptions{
 		Node: g.o.Name, Nodes: g.nodes, K: g.o.Sync.K, Store: g.Store, Fence: g.Fence, Runner: g.Runner, Sender: g.Sender, Peers: g.Peers, Hooks: g.hooks,
-		Active: g.Active, Suspected: g.Voter.Suspected, Logger: g.logger,
+		Active: g.Active, Suspected: g.Voter.Suspected, SecondChoice: g.secondChoice, Logger: g.logger,
 	})
 	g.Schedule, err = g.Handover.OpenSchedule(switchover.ScheduleOptions{FS: g.o.FS, Dir: g.dir, Alone: len(g.o.Peers) == 0, Events: g.events})
 	return err

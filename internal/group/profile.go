@@ -1,8 +1,6 @@
 package group
 
 import (
-	"strings"
-
 	"repld/internal/group/peers"
 	"repld/replicate"
 	"repld/wal"
@@ -17,8 +15,8 @@ func (g *Group) profile() peers.Profile {
 	}
 	m.Open = g.Active() && wal.Epoch(g.Gate.opened.Load()) == m.Epoch
 	m.Lapsed = m.Open && !g.leases.stands()
-	if o := g.outlook.Load(); m.Open && o.Stuck() {
-		m.Stuck = strings.Join(o.Why, "; ")
+	if m.Open {
+		m.Stuck = failoverProblems(g.outlook.Load())
 	}
 	if r := g.Receiver.Status(); !m.Open && r.Running && r.State == replicate.StateStream && g.Follower.Target() == m.Holder {
 		m.Linked = true

@@ -118,7 +118,7 @@ func (g *Group) ClusterStatus(ctx context.Context, local bool) admin.ClusterStat
 	c := GatherStatus(ctx, g.o, g.NodeStatus(), g.Peers, local)
 	if !local && c.Ships() == "" { // nobody takes over from another cluster
 		o := AddOutlook(&c, g.prospect(ctx, c.Active))
-		if was := g.outlook.Swap(&o); was.Stuck() != o.Stuck() { // the watchman asks every few seconds
+		if was := g.outlook.Swap(&o); (failoverProblems(was) == "") != (failoverProblems(&o) == "") { // the watchman asks every few seconds
 			g.o.bell.Ring() // for the peers' rosters to ask
 		}
 	}

@@ -44,13 +44,37 @@ func (g *Group) stand() failover.Stand {
 	s := failover.Stand{
 		Automatic: g.o.Failover.Mode == FailoverAutomatic, Paused: g.Maintenance.Get().On, Lagged: g.o.Mode == ModeLagged, Next: g.nextSync(), Shrink: g.mayShrink(),
 		Unfit: admin.Value(g.obstacles.unfit.Load()), Unwritten: admin.Value(g.obstacles.unwritten.Load()), Full: g.Seq.IsShort(), Voteless: Voteless(TokenStatus(g.Raft)),
+		Service: g.o.Service(),
 	}
+	s.Nodes, s.Witnesses = g.o.Roles()
 	if g.o.Failover.MaxLoss.set() && g.OtherHolder() != "" {
 		if said, ok := g.accord.consents(failover.Plan{Target: g.Log.Durable()}); ok {
 			s.Consents = said
 		}
 	}
 	return s
+}
+
+// Roles lists the data nodes and the witnesses in this node's view, itself included.
+func (o *Options) Roles() (data, witnesses []string) { return append(o.Others(), o.Own).Roles() }
+
+// lacksActiveService reports whether this node lacks part of the last active's service.
+func (g *Group) lacksActiveService() bool {
+	return len(g.o.Service().Lacks(g.accord.activeService.Load())) > 0
+}
+
+// secondChoice reports whether a standby is lagged, or lacks part of this node's service.
+func (g *Group) secondChoice(standby string) bool {
+	b, _ := g.Voter.Last(standby)
+	return b.Lagged || len(b.Service.Lacks(g.o.Service())) > 0
+}
+
+// failoverProblems is what SENTINEL CKQUORUM reports of an outlook, "" if all is well or o is nil.
+func failoverProblems(o *failover.Outlook) string {
+	if o.Stuck() {
+		return strings.Join(o.Why, "; ")
+	}
+	return strings.Join(admin.Value(o).Mismatches, "; ")
 }
 
 // Voteless says why a node's vote on the token does not count, "" if it does or the token is elsewhere.
@@ -125,7 +149,12 @@ func AddOutlook(c *admin.ClusterStatus, p failover.Prospect) failover.Outlook {
 	}
 	o := failover.TakeOver(p)
 	c.AtRisk.Promotable = append([]string{}, o.Able...)
-	c.TakeOver = &admin.TakeOver{Meant: o.Meant, Heirs: o.Heirs, Why: o.Why}
+	c.TakeOver = &admin.TakeOver{Meant: o.Meant, Heirs: o.Heirs, Why: o.Why, Mismatches: o.Mismatches}
+	if len(o.Mismatches) > 0 {
+		c.Raise("service-differs", fmt.Sprintf(
+			"a failover can lock clients out or stop the archive: %s; copy the settings and restart that node",
+			strings.Join(o.Mismatches, "; ")))
+	}
 	if c.Active != "" && o.Stuck() {
 		c.Raise("no-take-over", noHeirs(c.Active, o))
 	}

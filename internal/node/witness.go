@@ -281,6 +281,7 @@ func (w *Witness) survey() group.Surveyed {
 	a.LeaseOf, a.LeaseLeft = w.voter.Left(a.Epoch)
 	a.Seen = w.sightings.All()
 	s := failover.Stand{Automatic: w.o.Failover.Mode == group.FailoverAutomatic, Paused: w.maintenance.Get().On, Voteless: group.Voteless(group.TokenStatus(w.raft))}
+	s.Nodes, s.Witnesses = w.o.Roles()
 	return group.Surveyed{Answer: a, Stand: &s}
 }
 

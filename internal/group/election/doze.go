@@ -23,12 +23,13 @@ type condition struct {
 	voter, held, full bool
 	unfit, sick       string
 	members           *failover.Members
+	service           *failover.Service
 }
 
 // look reports whether the node is calm, and as it was.
 func (z *dozer) look() bool {
 	s, was := z.o.Node.Self(), z.was
-	z.was = condition{s.Voter, s.Held, s.Full, s.Unfit, s.Sick, s.Members}
+	z.was = condition{s.Voter, s.Held, s.Full, s.Unfit, s.Sick, s.Members, s.Service}
 	return z.was == was && s.Members.Settled() && z.o.Candidate.Calm()
 }
 

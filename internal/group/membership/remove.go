@@ -90,6 +90,7 @@ func (c *Changes) outlookWithout(ctx context.Context, req admin.RemoveRequest, r
 	loosens := c.Shrinks(req.Node) && !c.Shrinks("")
 	for n, s := range p.Stands {
 		s.Next, s.Shrink = without(s.Next, req.Node), s.Shrink || loosens
+		s.Nodes, s.Witnesses = slices.DeleteFunc(s.Nodes, gone), slices.DeleteFunc(s.Witnesses, gone)
 		p.Stands[n] = s
 	}
 	delete(p.Stands, req.Node)

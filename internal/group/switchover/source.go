@@ -1,10 +1,12 @@
 package switchover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -33,9 +35,10 @@ type SourceOptions struct {
 	Peers  *peers.Others
 	Hooks  *hooks.Runner // the target's are taken to have the same time
 
-	Active    func() bool
-	Suspected func(node string) bool
-	Logger    *slog.Logger
+	Active       func() bool
+	Suspected    func(node string) bool
+	SecondChoice func(node string) bool // it is chosen only if no other standby is ready
+	Logger       *slog.Logger
 }
 
 // Source is the active's side of a switchover.
@@ -113,7 +116,9 @@ func (h *Source) Plan(to string) (admin.PromoteResult, error) {
 		streams[s.Name] = s
 	}
 	if to == "" {
-		to = bestStandby(streams)
+		preferred := maps.Clone(streams)
+		maps.DeleteFunc(preferred, func(name string, _ replicate.StandbyStatus) bool { return h.o.SecondChoice(name) })
+		to = cmp.Or(bestStandby(preferred), bestStandby(streams))
 		if to == "" {
 			return refuse("no standby follows the log and counts: see replctl status")
 		}

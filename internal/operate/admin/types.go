@@ -74,6 +74,9 @@ type TakeOver struct {
 	Meant bool     `json:"meant"`           // somebody is to: failover is automatic, and not paused
 	Heirs []string `json:"heirs,omitempty"` // nodes that would
 	Why   []string `json:"why,omitempty"`   // nobody would, and what to do
+
+	// Mismatches describes nodes that differ in client port, TLS, password, users or archive.
+	Mismatches []string `json:"mismatches,omitempty"`
 }
 
 // Stuck reports whether nobody would take over although somebody is to.

@@ -50,11 +50,16 @@ func (c *Config) ToAgree() map[string]string {
 	}
 	if c.Role != RoleWitness {
 		key, _ := os.ReadFile(c.Archive.KeyFile) // a missing one is said by who needs it
-		for name, secret := range map[string]string{"client.password_file": string(c.Client.Password), "client.acl_file": usersOf(string(c.Client.ACL)), "archive.key_file": string(key)} {
-			out[name] = c.fingerprint(name, secret)
-		}
+		out["archive.key_file"] = c.fingerprint("archive.key_file", string(key))
+		out["client.password_file"], out["client.acl_file"] = c.LoginFingerprints()
 	}
 	return out
+}
+
+// LoginFingerprints returns the fingerprints of the client password and the users, "" for none.
+func (c *Config) LoginFingerprints() (password, users string) {
+	return c.fingerprint("client.password_file", string(c.Client.Password)),
+		c.fingerprint("client.acl_file", usersOf(string(c.Client.ACL)))
 }
 
 // fingerprint tells two secrets apart. It has 16 bits: of a password that could be guessed it rules out too little to be of use.

@@ -27,6 +27,7 @@ var kinds = []Kind{
 	{"no-take-over", "Nobody would take over if the active died.", "replctl status says why, and what to do."},
 	{"no-token", "The token cannot be read: nobody can be promoted.", "Start the voters that are missing, or look after the token's store."},
 	{"scrub", "Log or state could not be read through.", "Look after the disk."},
+	{"service-differs", "A failover can lock clients out or stop the archive.", "Give all data nodes the same client and archive settings."},
 	{"state-damaged", "The state is damaged, or being replaced.", "Look after the disk: replctl status says what is done."},
 	{"token-taken", "The token was taken by a node that never began.", "Switch over, or demote and promote the active."},
 	{"unsafe-settings", "Settings let strangers in.", "repld check-config names them."},

@@ -312,6 +312,10 @@ func (e *exam) takeOver() {
 	case !t.Meant && len(e.st.AtRisk.Promotable) == 0:
 		e.because("take-over", fmt.Sprintf("if %s died now, nobody could be promoted without loss", e.st.Active), t.Why)
 	}
+	for _, mismatch := range admin.Value(t).Mismatches {
+		e.add("", "service-differs", "copy the settings, then: systemctl restart repld",
+			"a failover can lock clients out or stop the archive: %s", mismatch)
+	}
 	for _, n := range e.st.Nodes {
 		if f := n.Failover; f != nil && f.Paused != nil {
 			e.add("", "paused", "replctl resume", "automatic failover is paused since %s: %s", f.Paused.Since.UTC().Format(time.RFC3339), cmp.Or(f.Paused.Reason, "no reason was given"))

@@ -1,0 +1,34 @@
+package failover
+
+// Service describes what a node offers as the active, besides the data. A failover to a node with
+// a lesser service succeeds, but locks clients out or stops the archive.
+type Service struct {
+	Port     bool   `json:"port,omitempty"`     // clients can connect over TCP
+	TLS      bool   `json:"tls,omitempty"`      // that port uses TLS
+	Password string `json:"password,omitempty"` // fingerprint of the password, "" for none
+	Users    string `json:"users,omitempty"`    // fingerprint of the users, "" for none
+	Archive  bool   `json:"archive,omitempty"`  // the log is archived
+}
+
+// Lacks names the parts of other that s does not have. A nil Service is unknown, as that of an
+// older release is, and is not compared.
+func (s *Service) Lacks(other *Service) (parts []string) {
+	if s == nil || other == nil {
+		return nil
+	}
+	for _, part := range []struct {
+		name    string
+		missing bool
+	}{
+		{"client port", other.Port && !s.Port},
+		{"client TLS", other.TLS && !s.TLS},
+		{"password", other.Password != "" && s.Password != other.Password},
+		{"users", other.Users != "" && s.Users != other.Users},
+		{"archive", other.Archive && !s.Archive},
+	} {
+		if part.missing {
+			parts = append(parts, part.name)
+		}
+	}
+	return parts
+}

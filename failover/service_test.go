@@ -1,0 +1,56 @@
+package failover
+
+import (
+	"strings"
+	"testing"
+)
+
+// R18: every difference in service is reported, whichever node has the lesser one.
+func TestTakeOverComparesService(t *testing.T) {
+	full := &Service{Port: true, TLS: true, Password: "p", Users: "u", Archive: true}
+	for _, tc := range []struct {
+		active, standby *Service
+		want            string
+	}{
+		{full, full, ""},
+		{full, nil, ""},
+		{nil, full, ""},
+		{full, &Service{}, "b lacks these settings of a: client port, client TLS, password, users, archive"},
+		{&Service{Password: "p"}, &Service{Password: "q"}, "b lacks these settings of a: password"},
+		{&Service{}, &Service{Port: true}, "a lacks these settings of b: client port"},
+	} {
+		p := pair()
+		a, b := p.Stands["a"], p.Stands["b"]
+		a.Service, b.Service = tc.active, tc.standby
+		p.Stands["a"], p.Stands["b"] = a, b
+		if o := TakeOver(p); strings.Join(o.Mismatches, "; ") != tc.want || o.Stuck() {
+			t.Errorf("active %+v, standby %+v: got %+v, want b as heir and %q", tc.active, tc.standby, o, tc.want)
+		}
+	}
+}
+
+// R18: each voter votes, and the candidate counts, by its own view of the cluster.
+func TestTakeOverUsesEachView(t *testing.T) {
+	for _, tc := range []struct{ node, data, witnesses, why string }{
+		{"w", "a b", "w", ""},
+		{"w", "w", "a b", "does not list b as a data node"},
+		{"b", "a b", "w x", "supported by 2 of 4 voters"},
+	} {
+		p := pair()
+		s := p.Stands[tc.node]
+		s.Nodes, s.Witnesses = strings.Fields(tc.data), strings.Fields(tc.witnesses)
+		p.Stands[tc.node] = s
+		if o := TakeOver(p); o.Stuck() != (tc.why != "") || !strings.Contains(strings.Join(o.Why, "; "), tc.why) {
+			t.Errorf("%+v: got %+v", tc, o)
+		}
+	}
+}
+
+// A limited candidate goes after a complete one, whatever their priorities.
+func TestLimitedCandidateGoesLast(t *testing.T) {
+	d := NewDetector(DetectorOptions{Node: "b", Nodes: []string{"b", "c"}})
+	limited, complete := claimOf(Beat{Node: "b", Priority: 9, Limited: true}), claimOf(Beat{Node: "c"})
+	if d.better(limited, complete) || !d.better(complete, limited) {
+		t.Error("the limited candidate does not go last")
+	}
+}

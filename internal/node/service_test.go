@@ -1,0 +1,78 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/group"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/doctor"
+	"repld/test/bubble"
+)
+
+// R18: status, doctor and Sentinel report a standby without the active's client port. Neither a
+// switchover nor an election chooses it, although its name and its priority come first.
+func TestLimitedStandbyGoesLast(t *testing.T) { bubble.Test(t, testLimitedStandbyGoesLast) }
+func testLimitedStandbyGoesLast(t *testing.T) {
+	c := newCluster(t, 1, func(name string, o *Options) {
+		onRaft(o)
+		electing(o)
+		o.Failover.Priority = map[string]int{"a": 2, "b": 1}[name]
+		service := &failover.Service{Port: name != "b"}
+		o.Service = func() *failover.Service { return service }
+	}, "a", "b", "c")
+	c.start()
+	c.settled("a")
+	a := c.nodes["a"]
+	const want = "b lacks these settings of a: client port"
+	st := heirs(t, func() admin.ClusterStatus { return a.Status(t.Context(), false) }, "c", "b")
+	until(t, func() error {
+		for tool, got := range map[string]string{
+			"status":   fmt.Sprint(st.Alarms),
+			"doctor":   fmt.Sprint(doctor.Examine(st, nil)),
+			"sentinel": sentinelView{a.group.Roster, &a.o}.Picture().Stuck,
+		} {
+			if !strings.Contains(got, want) {
+				return fmt.Errorf("%s says %q, want %q", tool, got, want)
+			}
+		}
+		if beat, _ := c.nodes["c"].group.Voter.Last("b"); !beat.Limited {
+			return fmt.Errorf("the heartbeat of b is %+v", beat)
+		}
+		return nil
+	})
+	if plan, err := a.group.Handover.Plan(""); err != nil || plan.Node != "c" {
+		t.Errorf("a switchover would choose %q (%v), want c", plan.Node, err)
+	}
+	epoch := uint64(a.promised())
+	c.stop("a")
+	if next := c.elected(epoch); next != "c" {
+		t.Errorf("%s took over, want c", next)
+	}
+}
+
+// R18: status promises no failover that a witness with another list of data nodes would refuse.
+func TestWitnessWithOtherView(t *testing.T) { bubble.Test(t, testWitnessWithOtherView) }
+func testWitnessWithOtherView(t *testing.T) {
+	c := witnessed(t, 1, func(name string, o *Options) {
+		electing(o)
+		o.Sync.Policy = group.PolicyShrink
+		if name == "w" {
+			o.Peers[1].Witness = true // b
+		}
+	}, "a", "b")
+	c.witness(vfs.NewMem())
+	c.start("a", "b")
+	c.settled("a")
+	until(t, func() error {
+		st := c.nodes["a"].Status(t.Context(), false)
+		if !st.TakeOver.Stuck() || !strings.Contains(fmt.Sprint(st.Alarms), "does not list b as a data node") {
+			return fmt.Errorf("status says %+v, alarms %q", st.TakeOver, st.Alarms)
+		}
+		return nil
+	})
+}
