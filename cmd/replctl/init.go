@@ -1,8 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"net"
 	"path/filepath"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -12,18 +15,31 @@ import (
 func (a *app) initCmd() *cobra.Command {
 	var c setup.Cluster
 	var users []string
+	var add string
 	cmd := &cobra.Command{
 		Use: "init CLUSTER NAME=HOST...", Short: "Write what the nodes of a new cluster need: configurations, certificates, first users",
 		Long: `Write a folder for each node of a new cluster, which goes to /etc/repld of its machine, and below "` + setup.UsersDir + `" one for each user, with the certificate and the password of a service.
 The folders "` + setup.AuthorityDir + `" and "` + setup.ClientAuthorityDir + `" go to no node: whoever has them can make a node, or a client's certificate. HOST is how the other nodes and clients reach the machine.
 
-Two machines with data and a small third one that only votes (HOST:witness) are enough for a failover by itself. No node is asked, and nothing that exists is replaced.`,
+Two machines with data and a small third one that only votes (HOST:witness) are enough for a failover by itself. No node is asked, and nothing that exists is replaced.
+
+With --add, write the folder of one more node beside those of an earlier init. It gets their ports,
+password, users and archive, and joins the running cluster with replctl node add.`,
 		Example: `  replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness
   replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness --address 192.0.2.50/24 --archive file:///backup/repld
-  replctl init shop a=db1.example.com b=db2.example.com c=db3.example.com --dir /root/shop --user cart,stock,report:read`,
-		Args: cobra.MinimumNArgs(2),
+  replctl init shop a=db1.example.com b=db2.example.com c=db3.example.com --dir /root/shop --user cart,stock,report:read
+  replctl init shop --add c=192.0.2.14`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if add != "" {
+				return cobra.ExactArgs(1)(cmd, args)
+			}
+			return cobra.MinimumNArgs(2)(cmd, args)
+		},
 		RunE: func(_ *cobra.Command, args []string) error {
-			c.Name = args[0]
+			c.Name, c.Dir = args[0], cmp.Or(c.Dir, args[0])
+			if add != "" {
+				return a.initAdd(c.Name, c.Dir, add)
+			}
 			for _, arg := range args[1:] {
 				n, err := setup.ParseNode(arg)
 				if err != nil {
@@ -33,9 +49,6 @@ Two machines with data and a small third one that only votes (HOST:witness) are 
 			}
 			for _, u := range users {
 				c.Users = append(c.Users, setup.ParseUser(u))
-			}
-			if c.Dir == "" {
-				c.Dir = c.Name
 			}
 			if err := c.Write(); err != nil {
 				return err
@@ -52,7 +65,42 @@ Two machines with data and a small third one that only votes (HOST:witness) are 
 	f.IntVar(&c.Port, "port", 7600, "where nodes reach each other")
 	f.IntVar(&c.ClientPort, "client-port", 6379, "where clients connect, with TLS")
 	f.IntVar(&c.SentinelPort, "sentinel-port", 26379, "where Redis clients ask for the active")
+	f.StringVar(&add, "add", "", "write only the folder of a node that joins: `NAME=HOST`, or NAME=HOST:witness")
+	for _, inherited := range []string{"user", "address", "also", "archive", "port", "client-port", "sentinel-port"} {
+		cmd.MarkFlagsMutuallyExclusive("add", inherited)
+	}
 	return cmd
+}
+
+// initAdd writes the folder of a node that joins, and prints the remaining steps.
+func (a *app) initAdd(cluster, dir, node string) error {
+	n, err := setup.ParseNode(node)
+	if err != nil {
+		return usageError("--add %v", err)
+	}
+	added, err := setup.Add(cluster, dir, n)
+	if err != nil {
+		return err
+	}
+	units, flags := "repld", "--addr "+net.JoinHostPort(n.Host, strconv.Itoa(added.Cluster.Port))
+	if n.Witness {
+		flags += " --witness"
+	} else if added.Cluster.Address != "" {
+		units += " repld-address"
+	}
+	reminder := "If settings, password or users were changed on the nodes since init, change them here too."
+	if added.Edited {
+		reminder += "\nWARNING: " + added.Model + " was edited. Only the settings that init writes were copied."
+	}
+	_, err = fmt.Fprintf(a.out, `%[1]s is the folder of node %[2]s.
+%[3]s
+
+  scp %[1]s/* root@%[4]s:/etc/repld/
+  chown -R repld: /etc/repld && systemctl enable --now %[5]s   # there
+  replctl node add %[2]s %[6]s   # on a data node of the cluster
+  replctl doctor
+`, filepath.Join(dir, n.Name), n.Name, reminder, n.Host, units, flags)
+	return err
 }
 
 // sayNext names the steps that are left.

@@ -34,6 +34,9 @@ func (c *Config) Reach() string {
 	if own := c.Self().Client; own != "" && checkAddr(own) == nil {
 		return own
 	}
+	if len(c.Join) > 0 && c.Client.TCP != "" && anyHost(c.Client.TCP) {
+		return atPortOf(c.Self().Addr, c.Client.TCP) // its file has no peers in which to name the host
+	}
 	if c.Client.TCP == "" || anyHost(c.Client.TCP) {
 		return ""
 	}

@@ -42,16 +42,25 @@ role: witness
 {{- end}}
 data: /var/lib/repld
 {{- if not .Alone}}
+{{- if .Join}}
+join: # the cluster supplies its peers and failover settings
+{{- range .Join}}
+  - {{at . $.Port}}
+{{- end}}
+{{- else}}
 peers: # the same on every node
 {{- range .Nodes}}
   - {name: {{.Name}}, addr: {{at .Host $.Port}}, {{if .Witness}}role: witness{{else}}client: {{at .Host $.ClientPort}}{{end}}}
+{{- end}}
 {{- end}}
 {{- if named .Host}}
 listen: {{here .Host .Port}}
 announce: {{at .Host .Port}}
 {{- end}}
 tls: {ca: ca.crt, cert: {{.Node.Name}}.crt, key: {{.Node.Name}}.key}
+{{- if not .Join}}
 failover: {mode: automatic}
+{{- end}}
 {{- end}}
 {{- if not .Witness}}
 client:

@@ -22,7 +22,8 @@ import (
 // Node is one machine of the cluster.
 type Node struct {
 	Name, Host string
-	Witness    bool // votes, and holds no data
+	Witness    bool     // votes, and holds no data
+	Join       []string // hosts that a node added later asks for its peers
 }
 
 // Cluster is what is to be set up.
@@ -67,15 +68,24 @@ func ParseNode(s string) (n Node, err error) {
 	return n, nil
 }
 
+func checkName(name string) error {
+	switch {
+	case !certs.NodeName(name):
+		return fmt.Errorf("%q is not the name of a node (%s)", name, certs.NodeNames)
+	case name == AuthorityDir || name == ClientAuthorityDir || name == UsersDir:
+		return fmt.Errorf("no node can be named %s: that is the name of another folder", name)
+	}
+	return nil
+}
+
 // Check says why these nodes cannot be a cluster that takes care of itself.
 func (c *Cluster) Check() error {
 	data, names, hosts := 0, map[string]bool{}, map[string]string{}
 	for _, n := range c.Nodes {
+		if err := checkName(n.Name); err != nil {
+			return err
+		}
 		switch other := hosts[n.Host]; {
-		case !certs.NodeName(n.Name):
-			return fmt.Errorf("%q is not the name of a node (%s)", n.Name, certs.NodeNames)
-		case n.Name == AuthorityDir || n.Name == ClientAuthorityDir || n.Name == UsersDir:
-			return fmt.Errorf("no node can be named %s: that is the name of another folder", n.Name)
 		case names[n.Name]:
 			return fmt.Errorf("two nodes are named %s", n.Name)
 		case other != "":
@@ -156,7 +166,11 @@ func (c *Cluster) request(authority, name string) certs.Request {
 
 // writeFolder makes a folder with own, with key and certificate as r asks, and with the certificate that nodes are checked by. The authority keeps what it has issued: it renews by that.
 func (c *Cluster) writeFolder(name string, r certs.Request, own files) (err error) {
-	if _, err := certs.Issue(r); err != nil {
+	issue := certs.Issue
+	if _, err := os.Stat(filepath.Join(r.Dir, r.Node+".key")); err == nil {
+		issue = certs.Renew // an interrupted Add left the key
+	}
+	if _, err := issue(r); err != nil {
 		return err
 	}
 	for _, path := range []string{filepath.Join(r.Dir, r.Node+".key"), filepath.Join(r.Dir, r.Node+".crt"), filepath.Join(c.Dir, AuthorityDir, certs.CACert)} {
@@ -165,13 +179,14 @@ func (c *Cluster) writeFolder(name string, r certs.Request, own files) (err erro
 		}
 	}
 	dir := filepath.Join(c.Dir, name)
-	if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o700), os.Mkdir(dir, 0o700)); err != nil {
+	partial := filepath.Join(filepath.Dir(dir), ".partial-"+r.Node) // so that dir is whole or absent
+	if err := errors.Join(os.RemoveAll(partial), os.MkdirAll(partial, 0o700)); err != nil {
 		return err
 	}
 	for name, content := range own {
-		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(partial, name), content, 0o600); err != nil {
 			return err
 		}
 	}
-	return nil
+	return os.Rename(partial, dir)
 }
