@@ -101,9 +101,6 @@ func (r *restoring) existing() (names []string, err error) {
 // vacate creates the marker and moves the existing data aside. That includes data found beside an
 // earlier marker: an operator may have put it there.
 func (r *restoring) vacate() error {
-	if err := durable.MakeDir(vfs.Default, r.path(datadir.Restoring)); err != nil {
-		return err
-	}
 	existing, err := r.existing()
 	if err != nil || len(existing) == 0 {
 		return err
@@ -117,11 +114,31 @@ func (r *restoring) vacate() error {
 		if err := durable.SyncDir(vfs.Default, filepath.Dir(aside)); err != nil {
 			return err
 		}
-		if err := durable.ReplaceFile(vfs.Default, note, []byte(aside)); err != nil {
+		if err := r.writeNote(aside); err != nil {
 			return err
 		}
 	}
 	return r.moveAside(existing, note)
+}
+
+// writeNote records where the existing data goes. A new marker appears together with its note:
+// earlier releases delete whatever lies beside a marker that has none.
+func (r *restoring) writeNote(aside string) error {
+	fs, marker := vfs.Default, r.path(datadir.Restoring)
+	if durable.Exists(fs, marker) {
+		return durable.ReplaceFile(fs, filepath.Join(marker, movingNote), []byte(aside))
+	}
+	staged := r.path(datadir.Staging, datadir.Restoring)
+	if err := durable.MakeDir(fs, staged); err != nil {
+		return err
+	}
+	if err := durable.ReplaceFile(fs, filepath.Join(staged, movingNote), []byte(aside)); err != nil {
+		return err
+	}
+	if err := os.Rename(staged, marker); err != nil {
+		return err
+	}
+	return durable.SyncDir(fs, r.Dir)
 }
 
 // canResumeMove reports whether the note names a folder that takes names without overwriting any.
