@@ -186,5 +186,5 @@ var (
 // ours reports whether a name is one that an archive gives.
 func ours(name string) bool {
 	_, err := parseChunk(name, 0)
-	return err == nil || backupPattern.MatchString(name) || objectPattern.MatchString(name)
+	return err == nil || backupPattern.MatchString(name) || objectPattern.MatchString(name) || labelPattern.MatchString(name)
 }

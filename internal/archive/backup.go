@@ -29,7 +29,8 @@ type Backup struct {
 	ID       string       `json:"id"`
 	Cluster  string       `json:"cluster"`
 	Group    string       `json:"group"`
-	Node     string       `json:"node"` // that made it
+	History  string       `json:"history,omitempty"` // its id; "" if not known
+	Node     string       `json:"node"`              // that made it
 	Position wal.Position `json:"position"`
 	Digest   wal.Hash     `json:"digest"` // of the state's rows, see kv.Digest
 	Keys     int64        `json:"keys"`
@@ -68,6 +69,7 @@ func (b Backup) Bytes() (n int64) {
 type Source struct {
 	FS       vfs.FS
 	Dir      string
+	History  string // see Backup
 	Node     string
 	Position wal.Position
 	Written  time.Time // see Backup
@@ -94,7 +96,7 @@ func (a *Archive) Create(ctx context.Context, src Source, progress func(Progress
 		return Backup{}, err
 	}
 	b := Backup{Format: Format, ID: hex.EncodeToString(id), Cluster: a.o.Cluster, Group: a.o.Group, Node: src.Node, Position: src.Position, Digest: src.Digest, Keys: src.Keys,
-		Written: src.Written, Created: time.Now().UTC(), Note: src.Note, Files: slices.Clone(src.Files)}
+		History: src.History, Written: src.Written, Created: time.Now().UTC(), Note: src.Note, Files: slices.Clone(src.Files)}
 	known, err := a.knownObjects(ctx)
 	if err != nil {
 		return b, err

@@ -46,6 +46,9 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	if err != nil {
 		problem(err)
 	}
+	if _, err := a.History(ctx, all...); err != nil {
+		problem(err)
+	}
 	objects := map[string]File{}
 	for _, b := range all {
 		for _, f := range b.Files {

@@ -2,6 +2,7 @@
 //
 //	PREFIX/CLUSTER/GROUP/
 //	  about.json                       format; whether objects are encrypted
+//	  history/ID                       empty; names the history that the archive belongs to
 //	  objects/ab/abcdef…               files of states, named by their content: what is there already is not sent again
 //	  backups/LSN-ID.json              a backup: position, digest, files; written last, so that it is whole or not there
 //	  log/FIRST-LAST-EPOCH-PREV-END    frames, byte for byte as on disk and on the wire; PREV and END are chain hashes

@@ -124,6 +124,9 @@ func (a *Archive) unharmed(ctx context.Context, gone map[string]bool) error {
 // those that expire. Backups of discarded records do not count towards p.Keep. Before any backup
 // expires, the one that a restore would use is read back (R23).
 func (a *Archive) selectBackups(ctx context.Context, p Policy, all []Backup, chunks []Chunk) (kept, expired []Backup, err error) {
+	if _, err := a.History(ctx, all...); err != nil {
+		return nil, nil, err
+	}
 	var current []Backup // kept and of the current history, newest first
 	for i, b := range slices.Backward(all) {
 		if len(current) >= p.Keep && (p.Age == 0 || time.Since(b.Created) > p.Age) {

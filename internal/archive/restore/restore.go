@@ -121,6 +121,9 @@ func (r *restoring) choose(ctx context.Context) ([]archive.Step, error) {
 	if err != nil {
 		r.Progress(fmt.Sprintf("some backups cannot be read: %v", err), 0)
 	}
+	if _, err := r.Archive.History(ctx, all...); err != nil {
+		return nil, err
+	}
 	chunks, err := r.Archive.Chunks(ctx)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,82 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// The empty object history/ID labels the archive with the id of its history (R23). It is separate
+// from about.json, which earlier releases rewrite without the fields that they do not know.
+const historyFolder = "history"
+
+var labelPattern = regexp.MustCompile(`^history/[A-Z2-7-]{1,64}$`)
+
+// ErrForeign means that the archive belongs to another history, or holds more than one.
+var ErrForeign = errors.New("the archive holds another history")
+
+// History returns the id of the archive's history, by its label and the given backups. It returns
+// "" if none has an id, as in an archive of an earlier release, and ErrForeign if they disagree.
+func (a *Archive) History(ctx context.Context, backups ...Backup) (string, error) {
+	var ids []string
+	err := a.list(ctx, historyFolder, func(name string, _ Info) error {
+		ids = append(ids, strings.TrimPrefix(name, historyFolder+"/"))
+		return nil
+	})
+	if err != nil {
+		return "", fmt.Errorf("read the history id of the archive: %w", err)
+	}
+	for _, b := range backups {
+		if b.History != "" && !slices.Contains(ids, b.History) {
+			ids = append(ids, b.History)
+		}
+	}
+	switch len(ids) {
+	case 0:
+		return "", nil
+	case 1:
+		return ids[0], nil
+	}
+	return "", fmt.Errorf("%w: it mixes %s; move all but one out of %s (replctl backup list -o json names the history of each backup)",
+		ErrForeign, strings.Join(ids, " and "), a.key(""))
+}
+
+// MatchHistory is History for a node of the history id. It returns ErrForeign if both ids are known
+// and differ.
+func (a *Archive) MatchHistory(ctx context.Context, id string, backups ...Backup) (string, error) {
+	have, err := a.History(ctx, backups...)
+	if have != "" && id != "" && have != id {
+		return "", fmt.Errorf("%w, %s, than this node, which has %s", ErrForeign, have, id)
+	}
+	return have, err
+}
+
+// Claim labels the archive with id, or renews that label. It returns ErrForeign if the archive has
+// another one. Stores offer no compare-and-set, so Claim looks again after it has written: of two
+// concurrent claims, at most one succeeds.
+func (a *Archive) Claim(ctx context.Context, id string) error {
+	name := historyFolder + "/" + id
+	if !labelPattern.MatchString(name) {
+		return fmt.Errorf("%q is not a history id", id)
+	}
+	if _, err := a.MatchHistory(ctx, id); err != nil {
+		return err
+	}
+	if there, err := a.keep(ctx, name); there || err != nil {
+		return err
+	}
+	if err := a.keepAbout(ctx); err != nil {
+		return err
+	}
+	if err := a.store.Put(ctx, a.key(name), strings.NewReader(""), 0); err != nil {
+		return err
+	}
+	_, err := a.MatchHistory(ctx, id)
+	if errors.Is(err, ErrForeign) {
+		return errors.Join(err, a.store.Delete(ctx, a.key(name)))
+	}
+	return err
+}
