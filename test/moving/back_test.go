@@ -94,7 +94,8 @@ func TestHandBack(t *testing.T) {
 	if err := a.Redis().Do(ctx, "PSYNC", "?", "-1").Err(); err == nil || !strings.Contains(err.Error(), "out of date") {
 		t.Errorf("a Redis that is made a replica again would lose its writes: %v", err)
 	}
-	must("clients may write here again", "--abort")
+	must("import --abort --force", "--abort")
+	must("clients may write here again", "--abort", "--force")
 	if n, err := a.Redis().Incr(ctx, "counted").Result(); n != acked+1 {
 		t.Errorf("the cluster counts %d, %v; want %d", n, err, acked+1)
 	}

@@ -4,7 +4,7 @@
 //	node       one for each unit that runs at a time, alone in its group, with its data in memory
 //	skips.txt  the tests and the tags that are not for us, each with its reason
 //
-// It fails for a test that fails and is not in skips.txt, for one that is there and passes by now, and if too few pass. Exit code 3: there are no sources, so nothing was tested.
+// It fails for a test that fails and is not in skips.txt, for one that is there and passes by now, and if too few pass.
 package main
 
 import (

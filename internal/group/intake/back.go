@@ -99,7 +99,7 @@ func (i *Intake) HandBack(ctx context.Context, to psync.Source, say func(string)
 		}
 		m := i.newOperation(mark{Back: &to, Merge: true, Place: psync.Place{ID: r["master_replid"]}})
 		if err := i.drain(ctx, m); err != nil && begun {
-			return fmt.Errorf("%w. If it takes no writes, let clients write here again (replctl import --abort), and begin anew", err)
+			return fmt.Errorf("%w. If it takes no writes, let clients write here again (replctl import --abort --force), and begin anew", err)
 		} else if err != nil {
 			return fmt.Errorf("%w. Nothing was changed: it has to follow the active closely (REPLICAOF there, INFO replication here)", err)
 		}

@@ -253,7 +253,8 @@ func (tm *term) unfence(ctx context.Context, m mark) error {
 
 // AbortOptions are the options of Abort.
 type AbortOptions struct {
-	// Force proceeds even if an interrupted cut-over or hand-back cannot be rolled back at Redis.
+	// Force proceeds even if an interrupted cut-over or hand-back cannot be rolled back at Redis,
+	// or if a hand-back is complete.
 	Force bool
 }
 
@@ -284,6 +285,8 @@ func (i *Intake) Abort(ctx context.Context, o AbortOptions, say func(string)) (h
 		err = tm.unfence(ctx, m)
 	case m.pending():
 		err = tm.cancelHandBack(ctx, m)
+	default:
+		err = errors.New("the hand-back is complete: Redis takes writes that this cluster does not have")
 	}
 	if err != nil {
 		if !o.Force {
