@@ -63,6 +63,7 @@ func testReseedReplacesWrongState(t *testing.T) {
 	c.plant("b", "\x01m000077", "\x00\x00planted")
 	c.start("b")
 	for range 2 {
+		a.mustSet("connected") // b catches up only over a new connection
 		c.settled("a")
 		c.nodes["b"].reseed(t, admin.ReseedRequest{})
 		a.equal(t)

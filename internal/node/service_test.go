@@ -61,6 +61,7 @@ func testWitnessWithOtherView(t *testing.T) {
 	c := witnessed(t, 1, func(name string, o *Options) {
 		electing(o)
 		o.Sync.Policy = group.PolicyShrink
+		o.Failover.Priority = map[string]int{"a": 1}[name]
 		if name == "w" {
 			o.Peers[1].Witness = true // b
 		}

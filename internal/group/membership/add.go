@@ -78,7 +78,8 @@ func (c *Changes) planAdd(m *failover.Members, req admin.AddRequest) (r admin.Ad
 	case m.Leaving.Node != "" && !m.Leaves(req.Replaces), m.Joining.Node != "" && !m.Joins(p.Name):
 		no.add("%s is leaving or joining: one node at a time", moving(m))
 	case inside:
-		r.Already, no = !m.Joins(p.Name) && c.inTokenLog(p.Name) && (req.Replaces == "" || m.IsOut(req.Replaces)), nil
+		joined := !m.Joins(p.Name) && (!slices.Contains(m.Voters, p.Name) || c.inTokenLog(p.Name))
+		r.Already, no = joined && (req.Replaces == "" || m.IsOut(req.Replaces)), nil
 	case same: // the peers of the files are still good for it
 		next = m.Join(p.Name, "a person at "+c.Node)
 	default:
