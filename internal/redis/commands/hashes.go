@@ -300,7 +300,7 @@ func (c *Call) RandomCount(i int) (n int, again bool, err error) {
 func (c *Call) Draw(n, count int, again bool) map[int]int {
 	drawn := map[int]int{}
 	if again {
-		for range min(count, maxDraw) {
+		for range count {
 			drawn[rand.IntN(n)]++
 		}
 		return drawn
@@ -315,7 +315,7 @@ func (c *Call) Draw(n, count int, again bool) map[int]int {
 	return drawn
 }
 
-// maxDraw bounds how many elements with repetitions are drawn at once: a reply of so many is longer than any may be.
+// maxDraw bounds how many elements with repetitions are drawn at once.
 const maxDraw = 1 << 24
 
 func cmdHRandField(c *Call) error {
@@ -361,7 +361,7 @@ func cmdHRandField(c *Call) error {
 		c.W.Array(0)
 		return nil
 	}
-	return c.AnswerDrawn(c.Draw(living, n, again), values, func(fn func(member []byte, value func()) bool) error {
+	return c.AnswerDrawn(living, n, again, values, func(fn func(member []byte, value func()) bool) error {
 		return h.Each(func(field, value []byte) bool { return fn(field, func() { c.W.Bulk(value) }) })
 	})
 }
@@ -380,9 +380,13 @@ func randomField(h *collection.Hash, n int) (field []byte, err error) {
 	return field, err
 }
 
-// AnswerDrawn answers the elements that were drawn, with their values if they are wanted: in RESP3 as pairs.
-func (c *Call) AnswerDrawn(drawn map[int]int, values bool, each func(fn func(member []byte, value func()) bool) error) error {
-	total := 0
+// AnswerDrawn draws count of n elements, as Draw does, and answers them, with their values if they
+// are wanted: in RESP3 as pairs.
+func (c *Call) AnswerDrawn(n, count int, again, values bool, each func(fn func(member []byte, value func()) bool) error) error {
+	if again && count > maxDraw {
+		return c.Fail("ERR value is out of range: a negative count draws at most 16777216 elements")
+	}
+	drawn, total := c.Draw(n, count, again), 0
 	for _, times := range drawn {
 		total += times
 	}

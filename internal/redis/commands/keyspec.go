@@ -128,10 +128,7 @@ func (s *keySpec) find(args [][]byte) (first, last int, ok bool) {
 	case s.unknown:
 		return 1, 0, true
 	case s.keyword != "":
-		for first < len(args) && !bytes.EqualFold(args[first], []byte(s.keyword)) {
-			first++
-		}
-		first++
+		first = s.afterKeyword(args)
 		switch {
 		case first >= len(args):
 			return 1, 0, true
@@ -139,6 +136,8 @@ func (s *keySpec) find(args [][]byte) (first, last int, ok bool) {
 			return first, first, true
 		}
 		return first, first + (len(args)-first)/max(s.limit, 1) - 1, true
+	case first == len(args) && s.last < 0: // an empty list of keys, as in PFMERGE without sources
+		return 1, 0, true
 	case first >= len(args):
 		return 0, 0, false
 	case s.counted:
@@ -148,6 +147,32 @@ func (s *keySpec) find(args [][]byte) (first, last int, ok bool) {
 		return first, len(args) + s.last, true
 	}
 	return first, first + s.last, first+s.last < len(args)
+}
+
+// afterKeyword returns the index of the argument after the keyword, or len(args). It reads options
+// as the commands do: the name of a key, group or consumer is no keyword, and the last STORE counts.
+func (s *keySpec) afterKeyword(args [][]byte) int {
+	if s.keyword == "STREAMS" {
+		for i := 1; i < len(args); i++ {
+			switch {
+			case EqualFold(args[i], "streams"):
+				return i + 1
+			case EqualFold(args[i], "group"):
+				i += 2
+			}
+		}
+		return len(args)
+	}
+	at := len(args)
+	for i := s.index; i+1 < len(args); i++ {
+		if bytes.EqualFold(args[i], []byte(s.keyword)) {
+			at = i + 1
+		}
+		if EqualFold(args[i], "store") || EqualFold(args[i], "storedist") {
+			i++
+		}
+	}
+	return at
 }
 
 // describe answers the specification as COMMAND does.

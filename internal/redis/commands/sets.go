@@ -239,7 +239,7 @@ func cmdSRandMember(c *Call) error {
 		c.W.Array(0)
 		return nil
 	}
-	return c.AnswerDrawn(c.Draw(s.Len(), n, again), false, func(fn func([]byte, func()) bool) error {
+	return c.AnswerDrawn(s.Len(), n, again, false, func(fn func([]byte, func()) bool) error {
 		return s.Each(func(m []byte) bool { return fn(m, nil) })
 	})
 }
@@ -270,15 +270,22 @@ func cmdSScan(c *Call) error {
 	})
 }
 
-// openSets opens several sets at once.
+// openSets opens the operands of a union, intersection or difference. Each holds a copy of its
+// value, so a key that is repeated after the first position, which changes no result, is left out.
 func (c *Call) openSets(keys [][]byte) ([]*collection.Set, error) {
-	list := make([]*collection.Set, len(keys))
+	var list []*collection.Set
+	opened := map[string]bool{}
 	for i, key := range keys {
-		list[i] = new(collection.Set)
-		if err := c.open(list[i], kv.TypeSet, key); err != nil {
+		if opened[string(key)] {
+			continue
+		}
+		opened[string(key)] = i > 0
+		s := new(collection.Set)
+		if err := c.open(s, kv.TypeSet, key); err != nil {
 			return nil, err
 		}
-		list[i].Keep()
+		s.Keep()
+		list = append(list, s)
 	}
 	return list, nil
 }

@@ -151,15 +151,31 @@ func (c *Call) lookup(pattern, element []byte) ([]byte, error) {
 	return append([]byte{}, value...), nil
 }
 
+// longWeight is the length above which equal elements share one copy of their weight.
+const longWeight = 64
+
 // weigh finds what the elements are sorted by.
 func (c *Call) weigh(o *sorting, list []sorted) error {
-	wrong := false
+	wrong, budget := false, c.NewBudget()
+	weighed := map[string]*sorted{} // elements with a long weight: a list may repeat them
 	for i := range list {
 		s := &list[i]
+		if same := weighed[string(s.element)]; same != nil {
+			*s = *same
+			continue
+		}
 		s.text = s.element
 		if o.by != nil {
 			var err error
 			if s.text, err = c.lookup(o.by, s.element); err != nil {
+				return err
+			}
+			if len(s.text) > longWeight {
+				weighed[string(s.element)] = s
+			}
+		}
+		if o.alpha && o.by != nil {
+			if err := budget.Take(s.text); err != nil {
 				return err
 			}
 		}
@@ -167,7 +183,7 @@ func (c *Call) weigh(o *sorting, list []sorted) error {
 			text, _, _ := bytes.Cut(s.text, []byte{0}) // as strtod has it
 			v, inRange, ok := ParseDouble(bytes.TrimLeft(text, " \t\n\v\f\r"))
 			wrong = wrong || len(text) > 0 && (!ok || !inRange) || math.IsNaN(v)
-			s.weight = v
+			s.weight, s.text = v, nil
 		}
 	}
 	if wrong {
@@ -234,6 +250,9 @@ func cmdSort(c *Call) error {
 			} else {
 				c.W.Bulk(v)
 			}
+			if c.W.Overflow() {
+				return c.TooLong()
+			}
 		}
 	}
 	return nil
@@ -241,10 +260,14 @@ func cmdSort(c *Call) error {
 
 func (c *Call) storeSorted(o *sorting, list []sorted) error {
 	var values [][]byte
+	budget := c.NewBudget()
 	for _, s := range list {
 		for _, pattern := range o.get {
 			v, err := c.lookup(pattern, s.element)
 			if err != nil {
+				return err
+			}
+			if err := budget.Take(v); err != nil {
 				return err
 			}
 			values = append(values, v)

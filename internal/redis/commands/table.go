@@ -111,6 +111,11 @@ func (c *Command) ArityOK(n int) bool {
 // IsWait is WAIT and WAITAOF.
 func (c *Command) IsWait() bool { return c.Name == "wait" || c.Name == "waitaof" }
 
+// RunsScript is EVAL, FCALL and their variants.
+func (c *Command) RunsScript() bool {
+	return strings.HasPrefix(c.Name, "eval") || strings.HasPrefix(c.Name, "fcall")
+}
+
 // Table is the commands of one server, by lower-case name, and in the order of their definition.
 type Table struct {
 	ByName map[string]*Command

@@ -75,10 +75,13 @@ func (s *source) each(fn func(collection.Scored) bool) error {
 
 // sources opens what keys hold.
 func sources(c *commands.Call, keys [][]byte) ([]*source, error) {
-	list := make([]*source, len(keys))
+	list, budget := make([]*source, len(keys)), c.NewBudget()
 	for i, key := range keys {
 		e, ok, err := c.View.Get(key)
 		if err != nil {
+			return nil, err
+		}
+		if err := budget.Take(e.Value); err != nil {
 			return nil, err
 		}
 		c.Scattered = c.Scattered || e.Rows != 0

@@ -427,7 +427,7 @@ func cmdZRandMember(c *commands.Call) error {
 		c.W.Array(0)
 		return nil
 	}
-	return c.AnswerDrawn(c.Draw(z.Len(), n, again), values, func(fn func([]byte, func()) bool) error {
+	return c.AnswerDrawn(z.Len(), n, again, values, func(fn func([]byte, func()) bool) error {
 		return z.All(func(e collection.Scored) bool { return fn(e.Member, func() { c.W.Double(e.Score) }) })
 	})
 }

@@ -1,0 +1,24 @@
+package commands
+
+import "repld/internal/redis/resp"
+
+// Budget limits the values that a command copies into memory, where a short command line can name
+// a value many times. A command may copy as much as its reply may hold.
+type Budget struct{ used, limit int }
+
+// NewBudget returns the budget of one command.
+func (c *Call) NewBudget() Budget { return Budget{limit: max(c.W.Limit(), minBudget)} }
+
+const (
+	minBudget    = 64 << 20
+	copyOverhead = 24 // a slice header: empty values take memory too
+)
+
+// Take accounts for a copy of value. Its error aborts the command.
+func (b *Budget) Take(value []byte) error {
+	if b.used += len(value) + copyOverhead; b.used > b.limit {
+		return resp.Errorf("ERR", "this command would copy more than %d bytes into memory: "+
+			"name fewer keys or elements, or raise client.output_limit. Nothing was done", b.limit)
+	}
+	return nil
+}
