@@ -148,6 +148,9 @@ func (c *Client) call(ctx context.Context, args []any, again func(outcome) bool)
 		if o == unknown {
 			sent = unknown
 		}
+		if o == answered && sent == unknown && rejectedEarly(err) {
+			return nil, fmt.Errorf("%w: %w", ErrUnknown, final(err, o, nil))
+		}
 		if o == answered {
 			return value, final(err, o, nil)
 		}

@@ -21,6 +21,7 @@ var (
 )
 
 // ServerError is an error that the active answered. The command was not executed, or is at fault.
+// If it comes wrapped together with ErrUnknown, an earlier try may have been executed.
 type ServerError struct {
 	Code    string // such as WRONGTYPE, ERR
 	Message string // the whole answer
@@ -60,6 +61,17 @@ func judge(err error) outcome {
 		return refused
 	}
 	return unknown
+}
+
+// rejectedEarly reports whether a node gave this error before it looked for the result of an id.
+// Such an error says nothing about an earlier try.
+func rejectedEarly(err error) bool {
+	var reply redis.Error
+	if !errors.As(err, &reply) {
+		return false
+	}
+	code, _, _ := strings.Cut(reply.Error(), " ")
+	return code == "BUSY" || code == "NOAUTH" || code == "WRONGPASS" || code == "NOPERM"
 }
 
 // errNotSent marks errors before a command was sent.
