@@ -125,7 +125,7 @@ func (t *Txn) DropResult(id []byte) (bool, error) {
 	t.payload.OnceOp(layout.KindDelete, layout.OnceRow(id), nil)
 	t.payload.OnceOp(layout.KindDelete, layout.OnceExpiryRow(r.ExpireAt, id), nil)
 	t.once = append(t.once, ownOnce{id: string(id), deleted: true})
-	return true, nil
+	return true, t.raiseWatermark(id, r)
 }
 
 // Changed reports whether the record has effects so far.

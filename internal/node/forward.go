@@ -17,8 +17,26 @@ import (
 	"repld/replicate"
 )
 
-// epochsSince is the first version of the protocol between nodes whose links tell epochs.
-const epochsSince = 3
+// The first versions of the protocol between nodes with link.Epochs and link.Outcomes.
+const (
+	epochsSince   = 3
+	outcomesSince = 4
+)
+
+// maxOldLinks limits the links to an active before link.Outcomes. It takes 256 streams from a peer,
+// and replication and elections need some of them.
+const maxOldLinks = 240
+
+// linkVersion is the version of links with a peer that speaks this version of the protocol.
+func linkVersion(protocol int) link.Version {
+	switch {
+	case protocol >= outcomesSince:
+		return link.Outcomes
+	case protocol >= epochsSince:
+		return link.Epochs
+	}
+	return link.Plain
+}
 
 // forwarder reaches the active for sessions of this node while it is a standby.
 type forwarder struct {
@@ -60,6 +78,12 @@ func (l *forwardLink) Close() error {
 	return l.Conn.Close()
 }
 
+func (f *forwardLinks) count() int {
+	f.Lock()
+	defer f.Unlock()
+	return len(f.open)
+}
+
 // closeBut closes all links that do not lead to active, and tells how many it left because keep said so.
 func (f *forwardLinks) closeBut(active string, keep func(node string) bool) (left int) {
 	f.Lock()
@@ -85,17 +109,20 @@ func (f *forwardLinks) closeBut(active string, keep func(node string) bool) (lef
 func (f *forwarder) Active() bool { return f.Group.Active() }
 
 // Open implements link.Forwarder.
-func (f *forwarder) Open(ctx context.Context) (conn net.Conn, epochs bool, err error) {
+func (f *forwarder) Open(ctx context.Context) (net.Conn, link.Version, error) {
 	m, ok := f.Roster.Active()
 	switch {
 	case !ok:
-		return nil, false, fmt.Errorf("no active is known: epoch %d is held by %q", f.Fence.Epoch(), f.Holder())
+		return nil, 0, fmt.Errorf("no active is known: epoch %d is held by %q", f.Fence.Epoch(), f.Holder())
 	case m.Node == f.node || m.Epoch < f.Fence.Epoch():
-		return nil, false, fmt.Errorf("the active changes: epoch %d is held by %q", f.Fence.Epoch(), f.Holder())
+		return nil, 0, fmt.Errorf("the active changes: epoch %d is held by %q", f.Fence.Epoch(), f.Holder())
+	}
+	if !f.Peers.Mesh.Speaks(m.Node, outcomesSince) && f.links.count() >= maxOldLinks {
+		return nil, 0, fmt.Errorf("all %d links to %s are in use", maxOldLinks, m.Node)
 	}
 	c, err := f.Peers.Mesh.Open(ctx, m.Node, peers.StreamForward, f.name)
 	if err != nil {
-		return nil, false, err
+		return nil, 0, err
 	}
 	l := &forwardLink{Conn: c, to: m.Node, all: &f.links}
 	f.links.Lock()
@@ -106,10 +133,9 @@ func (f *forwarder) Open(ctx context.Context) (conn net.Conn, epochs bool, err e
 	f.links.Unlock()
 	if now, ok := f.Roster.Active(); ok && now.Node != m.Node { // run may have looked before this link was among them
 		_ = l.Close()
-		return nil, false, fmt.Errorf("the active changes: epoch %d is held by %q", now.Epoch, now.Node)
+		return nil, 0, fmt.Errorf("the active changes: epoch %d is held by %q", now.Epoch, now.Node)
 	}
-	s, ok := c.(*replicate.Stream)
-	return l, ok && s.Peer().Version >= epochsSince, nil
+	return l, linkVersion(c.(*replicate.Stream).Peer().Version), nil
 }
 
 // Former implements link.Forwarder.
@@ -130,6 +156,8 @@ const lastWords = 500 * time.Millisecond
 func (f *forwarder) run(ctx context.Context) error {
 	late := time.NewTimer(lastWords)
 	defer late.Stop()
+	alarms := time.NewTicker(5 * time.Second)
+	defer alarms.Stop()
 	patience := "" // node that accepted writes when the wait for last words began
 	for {
 		changed := f.Roster.Changed()
@@ -140,6 +168,8 @@ func (f *forwarder) run(ctx context.Context) error {
 		}
 		select {
 		case <-changed:
+		case <-alarms.C:
+			f.clearOldStandbys()
 		case <-late.C:
 			if m, ok := f.Roster.Active(); ok && m.Node == patience {
 				f.links.closeBut(m.Node, func(string) bool { return false })
@@ -157,7 +187,11 @@ func (n *Node) serveForwarded(peer replicate.PeerInfo, name string, s net.Conn) 
 		n.logger.Warn("forwarded commands for another group refused", "peer", peer.Node, "asked", name)
 		return
 	}
-	if err := n.server.ServeForwarded(s, peer.Node, peer.Version >= epochsSince); err != nil {
+	s.(*replicate.Stream).Exempt() // the standby's client.max_clients limits them
+	if peer.Version < outcomesSince {
+		n.warnOfOldStandby(peer.Node)
+	}
+	if err := n.server.ServeForwarded(s, peer.Node, linkVersion(peer.Version)); err != nil {
 		n.logger.Debug("link of a standby's clients ended", "peer", peer.Node, "error", err)
 	}
 }

@@ -34,7 +34,7 @@ func testForwardedCommandsLeaveASilentActive(t *testing.T) {
 	f.isolate(old, c.others(old)...)
 	waits := make(chan error, 1)
 	go func() {
-		_, err := link.Read(make([]byte, 1))
+		_, err := io.ReadFull(link, make([]byte, 100)) // more than the greeting
 		waits <- err
 	}()
 	next := c.elected(epoch, old)

@@ -4,7 +4,7 @@ package mutants
 
 var trapMutants = []Mutant{
 	{Name: "lost-answer-is-forgotten", Rule: "R13", Critical: true, File: "internal/redis/server/forward.go",
-		Find:    "				s.doubt(end)\n",
+		Find:    "		s.recoverAnswer(ctx, l, first, end, err)\n",
 		Replace: "", Layers: layers(trapTests.only("TestLost"))},
 	{Name: "groups-share-a-prefix", Rule: "R7", Critical: false, File: "internal/collection/group.go",
 		Find:    "	g := &Group{Name: bytes.Clone(name), s: s, id: id, changed: true}\n",

@@ -34,6 +34,9 @@ type User struct {
 	channels  [][]byte // patterns
 	nopass    bool
 	open      bool // see isOpen
+
+	rights            string // see Rights
+	scriptsRestricted bool   // see ScriptsRestricted
 }
 
 // aclPattern lets read or write keys that match.
@@ -98,6 +101,7 @@ func parseUser(t *commands.Table, words []string) (*User, error) {
 		return nil, fmt.Errorf("user %s is on and has no password: anybody could be it", u.Name)
 	}
 	u.Rules = strings.Join(said, " ")
+	u.rights, u.scriptsRestricted = rightsOf(words), u.restrictsScripts(t)
 	return u, nil
 }
 

@@ -1,7 +1,6 @@
 package acl
 
 import (
-	"slices"
 	"strings"
 
 	"repld/internal/redis/commands"
@@ -21,7 +20,7 @@ var idle = []string{"sanitize-payload", "skip-sanitize-payload", "clearselectors
 // isOpen reports whether u is the "default" that Redis writes when it asks nobody to log in: on, without a password, allowed everything. That is what "default" is here without a line of its own: so on
 // the unix socket, whose permissions say who may connect, while everybody logs in over TCP.
 func (u *User) isOpen(t *commands.Table) bool {
-	all := slices.ContainsFunc(u.keys, func(p aclPattern) bool { return p.read && p.write && string(p.glob) == "*" }) && u.MayChannel([]byte("*"), true)
+	all := u.mayAllKeysAndChannels()
 	t.Each(func(c *commands.Command) { all = all && u.Commands[c.Full] })
 	return u.Name == "default" && u.On && u.nopass && all
 }

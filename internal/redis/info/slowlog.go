@@ -26,6 +26,8 @@ type slowEntry struct {
 	took       time.Duration
 	args       []string
 	addr, name string
+	user       string
+	cmd        *commands.Command
 }
 
 const (
@@ -38,8 +40,9 @@ func (l *Slowlog) Slow(took time.Duration) bool {
 	return t >= 0 && int64(took) >= t
 }
 
-func (l *Slowlog) Add(by *Client, args [][]byte, at time.Time, took time.Duration) {
-	e := slowEntry{at: at, took: took, addr: by.Addr, name: by.Name(), args: slowArguments(args)}
+// Add records a command that a client has sent as the named ACL user.
+func (l *Slowlog) Add(by *Client, user string, cmd *commands.Command, args [][]byte, at time.Time, took time.Duration) {
+	e := slowEntry{at: at, took: took, addr: by.Addr, name: by.Name(), user: user, cmd: cmd, args: slowArguments(args)}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e.id = l.mu.nextID
@@ -97,8 +100,8 @@ func (l *Slowlog) latest(n int64) []slowEntry {
 	return list
 }
 
-// Get is SLOWLOG GET.
-func (l *Slowlog) Get(c *commands.Call) error {
+// Get is SLOWLOG GET. It redacts the arguments of the commands that the caller may not see.
+func (l *Slowlog) Get(c *commands.Call, maySee func(user string, cmd *commands.Command) bool) error {
 	n := int64(10)
 	if len(c.Args) == 3 {
 		const text = "ERR count should be greater than or equal to -1"
@@ -116,6 +119,9 @@ func (l *Slowlog) Get(c *commands.Call) error {
 	list := l.latest(n)
 	c.W.Array(len(list))
 	for _, e := range list {
+		if len(e.args) > 1 && !maySee(e.user, e.cmd) {
+			e.args = []string{e.args[0], "(redacted)"}
+		}
 		c.W.Array(6)
 		c.W.Int(e.id)
 		c.W.Int(e.at.Unix())

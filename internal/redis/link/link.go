@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"strconv"
 	"time"
@@ -17,62 +16,83 @@ import (
 	"repld/wal"
 )
 
-// A link carries one request at a time, and its answer:
-//
-//	request:  version u8 · protocol u8 · LSN u64 · commands u32 · bytes u64 · epoch u64 · database u8 · commands as RESP arrays
-//	answer:   LSN u64 · executed u32 · epoch u64 · their reply lengths, u32 each · length u16 of a refusal · refusal · replies
-//
-// LSN and epoch are those of the connection's last write, for WAIT; version 1 has no epochs, and no databases but 0. Numbers are big endian. The commands behind those executed were not executed, for the reason that the
-// refusal gives; without one all were.
+// Version is that of the protocol on a link. It follows from the protocol between the nodes.
+type Version uint8
+
 const (
-	Plain        = 1 // of nodes that know no other
-	Epochs       = 2
-	RequestHead  = 1 + 1 + 8 + 4 + 8
-	More         = 8 + 1 // behind it, from Epochs on
-	answerHead   = 8 + 4
-	MaxForwarded = 1 << 20 // commands in one request: more than a batch with the longest transaction has in practice
+	// Plain knows no epochs, and only database 0.
+	Plain Version = iota + 1
+	// Epochs adds both.
+	Epochs
+	// Outcomes adds the user's rights, saved replies and queries.
+	Outcomes
 )
+
+// ID is the random name that an active gives to a link.
+type ID [16]byte
+
+// Identity is the active's greeting: it names the link, and the only epoch in which it may write.
+type Identity struct {
+	ID    ID
+	Epoch wal.Epoch
+}
+
+// Append encodes i.
+func (i Identity) Append(b []byte) []byte {
+	return binary.BigEndian.AppendUint64(append(b, i.ID[:]...), uint64(i.Epoch))
+}
+
+func (d *decoder) identity() (i Identity) {
+	d.fill(i.ID[:])
+	i.Epoch = wal.Epoch(d.uint(8))
+	return i
+}
 
 // Link is one connection to the active.
 type Link struct {
-	Conn   net.Conn
-	epochs bool // the active speaks linkEpochs
-	Own    bool // of a command that may wait for long: it takes nobody's place
-	r      *bufio.Reader
-	buf    []byte
+	Conn     net.Conn
+	Version  Version
+	Identity Identity // from version Outcomes on
+
+	r       *bufio.Reader
+	buf     []byte
+	numbers uint64  // given out by NextNumber
+	number  uint64  // of the last request
+	stamp   wal.LSN // of the last request, as the active has raised it
 }
 
-func New(conn net.Conn, epochs bool) *Link {
-	return &Link{Conn: conn, epochs: epochs, r: bufio.NewReader(conn)}
+// Open opens a link to the active.
+func Open(ctx context.Context, from Forwarder) (*Link, error) {
+	conn, version, err := from.Open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return New(ctx, conn, version)
 }
 
-// Databases reports whether the active knows others than 0.
-func (l *Link) Databases() bool { return l.epochs }
-
-// Begin makes room for the head of a request to a database; the commands follow it.
-func (l *Link) Begin(last Place, db int) []byte {
-	b := append(l.buf[:0], make([]byte, RequestHead)...)
-	if l.epochs {
-		b = append(binary.BigEndian.AppendUint64(b, uint64(last.Epoch)), byte(db))
+// New makes a link of conn and waits for the greeting. It closes conn if that fails.
+func New(ctx context.Context, conn net.Conn, v Version) (*Link, error) {
+	l := &Link{Conn: conn, Version: v, r: bufio.NewReader(conn)}
+	if v < Outcomes {
+		return l, nil
 	}
-	return b
+	stop := context.AfterFunc(ctx, l.Cut)
+	d := decoder{r: l.r}
+	l.Identity = d.identity()
+	if !stop() {
+		d.err = context.Cause(ctx)
+	}
+	if d.err != nil {
+		l.Cut()
+		return nil, fmt.Errorf("read the active's greeting: %w", d.err)
+	}
+	return l, nil
 }
 
-// Finish writes the head of a request with n commands, and sends it.
-func (l *Link) Finish(b []byte, proto int, last Place, n int) error {
-	version, head := byte(Plain), RequestHead
-	if l.epochs {
-		version, head = Epochs, RequestHead+More
-	}
-	b[0], b[1] = version, byte(proto)
-	binary.BigEndian.PutUint64(b[2:], uint64(last.LSN))
-	binary.BigEndian.PutUint32(b[10:], uint32(n))
-	binary.BigEndian.PutUint64(b[14:], uint64(len(b)-head))
-	_, err := l.Conn.Write(b)
-	if l.buf = b; cap(b) > 64<<10 {
-		l.buf = nil
-	}
-	return err
+// NextNumber returns an unused Request.Number.
+func (l *Link) NextNumber() uint64 {
+	l.numbers++
+	return l.numbers
 }
 
 // Cut ends the link under whoever reads from it. Closing a stream wakes nobody.
@@ -88,7 +108,8 @@ func (l *Link) Ask(ctx context.Context, limits resp.Limits, args ...string) ([][
 	for i, a := range args {
 		command[i] = []byte(a)
 	}
-	if err := l.Finish(AppendCommand(l.Begin(Place{}, 0), command), 2, Place{}, 1); err != nil {
+	appendCommand := func(b []byte) []byte { return AppendCommand(b, command) }
+	if err := l.Send(Request{Proto: 2, Commands: 1}, appendCommand); err != nil {
 		return nil, err
 	}
 	head, err := l.ReceiveHead()
@@ -124,63 +145,6 @@ func AppendCommand(b []byte, args [][]byte) []byte {
 		b = append(b, '\r', '\n')
 	}
 	return b
-}
-
-// Answer is what an answer begins with.
-type Answer struct {
-	Last    Place
-	Lengths []uint32 // of the replies of the commands that were executed
-	Refusal string   // why the others were not
-}
-
-func (l *Link) ReceiveHead() (h Answer, err error) {
-	var fixed [answerHead]byte
-	if _, err := io.ReadFull(l.r, fixed[:]); err != nil {
-		return h, err
-	}
-	h.Last.LSN = wal.LSN(binary.BigEndian.Uint64(fixed[:]))
-	n := binary.BigEndian.Uint32(fixed[8:])
-	if l.epochs {
-		if _, err := io.ReadFull(l.r, fixed[:8]); err != nil {
-			return h, err
-		}
-		h.Last.Epoch = wal.Epoch(binary.BigEndian.Uint64(fixed[:]))
-	}
-	if n > MaxForwarded {
-		return h, fmt.Errorf("answer for %d commands", n)
-	}
-	var word [4]byte
-	for range n {
-		if _, err := io.ReadFull(l.r, word[:]); err != nil {
-			return h, err
-		}
-		h.Lengths = append(h.Lengths, binary.BigEndian.Uint32(word[:]))
-	}
-	if _, err := io.ReadFull(l.r, word[:2]); err != nil {
-		return h, err
-	}
-	text := make([]byte, binary.BigEndian.Uint16(word[:]))
-	_, err = io.ReadFull(l.r, text)
-	h.Refusal = string(text)
-	return h, err
-}
-
-// ReceiveReplies reads replies and returns the last one, or an error reply in the place of one that is longer than this node's limit.
-func (l *Link) ReceiveReplies(lengths []uint32, limit int) (last []byte, err error) {
-	for _, n := range lengths {
-		if int64(n) > int64(limit) {
-			if _, err := io.CopyN(io.Discard, l.r, int64(n)); err != nil {
-				return nil, err
-			}
-			last = fmt.Appendf(nil, "-ERR the reply has %d bytes, and client.output_limit of this node is %d\r\n", n, limit)
-			continue
-		}
-		last = make([]byte, n)
-		if _, err := io.ReadFull(l.r, last); err != nil {
-			return nil, err
-		}
-	}
-	return last, nil
 }
 
 // Place is where a connection's last write is in the log. WAIT counts the copies of that very record, not of another one in its place.

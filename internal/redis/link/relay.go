@@ -143,12 +143,12 @@ func (r *Relay) outdated(ctx context.Context, l *Link) error {
 
 // Open has a link to the active for the time of over.
 func (r *Relay) Open(ctx context.Context, over func(ctx context.Context, l *Link) error) error {
-	conn, epochs, err := r.from.Open(ctx)
+	l, err := Open(ctx, r.from)
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	return over(ctx, New(conn, epochs))
+	defer l.Cut()
+	return over(ctx, l)
 }
 
 // fetch takes messages from the active. The place in their row is kept over links: what came in between is not lost if the active is the same.

@@ -4,7 +4,6 @@ package server
 
 import (
 	"context"
-	"io"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -37,16 +36,12 @@ func (c *copyOf) View(now time.Time) (backend.View, error) {
 }
 
 // mute is a link to an active that does what it is asked for and dies before it answers.
-type mute struct {
-	net.Conn
-	died func()
-}
-
-func (l mute) Read(b []byte) (int, error) {
-	if _, err := l.Conn.Read(b); err == nil {
-		l.died()
-	}
-	return 0, io.ErrUnexpectedEOF
+func mute(conn net.Conn, died func()) net.Conn {
+	return faultyLink{conn, func(active net.Conn, request []byte) {
+		deliver(active, request)
+		_ = active.Close()
+		died()
+	}}
 }
 
 // TestDoneOnceOverFailover: what job queues are made of, commands that pop, scripts and transactions, is done once although the active has died after it did it, whether another node takes over or the one
@@ -68,10 +63,10 @@ func TestDoneOnceOverFailover(t *testing.T) {
 			f := &fakeForwarder{changed: make(chan struct{})}
 			f.set(false, func() (net.Conn, error) {
 				conn, err := open()
-				return mute{conn, func() {
+				return mute(conn, func() {
 					own.active.Store(here)
 					f.set(here, open)
-				}}, err
+				}), err
 			})
 			_, path := startServer(t, Options{Backend: own, Forward: f, ForwardWait: 30 * time.Second})
 			_, direct := startServer(t, Options{Backend: state})

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"strings"
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/feed"
@@ -92,7 +91,7 @@ func (s *Session) nextEntry() (entry, bool) {
 		return entry{}, false
 	}
 	var id []byte
-	if s.relayed {
+	if s.relayed && s.served == nil {
 		args, id = cutID(args)
 	}
 	cmd, container := s.lookup(args)
@@ -104,6 +103,10 @@ func (s *Session) nextEntry() (entry, bool) {
 		cmd = &s.srv.follow
 	}
 	e := entry{cmd: cmd, container: container, args: args, id: id}
+	if s.served != nil {
+		e.index = s.served.parsed
+		s.served.parsed++
+	}
 	for _, a := range args {
 		e.size += len(a)
 	}
@@ -174,10 +177,6 @@ func (s *Session) trim() {
 // rewriteRefused replaces the replies of a batch of which nothing reached the log: writes are answered with the refusal,
 // reads from committed state, and what was said about the connection alone stays.
 func (s *Session) rewriteRefused(refusal *resp.Error) {
-	if doubted(s.batch) {
-		code, text, _ := strings.Cut(unknownWrite, " ")
-		refusal = &resp.Error{Code: code, Message: text}
-	}
 	s.mode, s.refusal = modeRefused, refusal
 	s.rewrite(func(e *entry) {
 		if e.cmd.Has(commands.Read) && !e.waits || s.reading(e) != nil { // not by process, which would queue it if the batch went on to begin a transaction

@@ -18,7 +18,7 @@ func cmdInfo(c *call) error {
 
 func cmdRole(c *call) error { return info.Role(c.W, c.status()) }
 
-func cmdSlowlogGet(c *call) error   { return c.s.srv.slowlog.Get(&c.Call) }
+func cmdSlowlogGet(c *call) error   { return c.s.srv.slowlog.Get(&c.Call, c.s.user.MaySeeSlow) }
 func cmdSlowlogLen(c *call) error   { return c.s.srv.slowlog.Len(&c.Call) }
 func cmdSlowlogReset(c *call) error { return c.s.srv.slowlog.Reset(&c.Call) }
 

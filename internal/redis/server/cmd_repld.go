@@ -50,6 +50,9 @@ func cmdOnce(c *call) error {
 	if len(id) == 0 || len(id) > kv.MaxIDBytes {
 		return c.Fail("ERR an id has 1 to " + resp.FormatInt(kv.MaxIDBytes) + " bytes")
 	}
+	if kv.ReservedID(id) {
+		return c.Fail("ERR this id is reserved for the server")
+	}
 	ttl, err := c.RangeArg(2, 1, longestOnce)
 	if err != nil {
 		return err

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/redis/link"
+
 	"repld/internal/redis/resp"
 )
 
@@ -59,9 +61,7 @@ func TestDatabasesAreTold(t *testing.T) {
 // An active that knows one database is sent nothing about another.
 func TestOldActiveKnowsOneDatabase(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
-	_, open := activeNode(t)
-	f.old = true
-	f.set(false, open)
+	f.set(false, activeOfVersion(t, newFake(t), link.Plain))
 	const no = "-" + errOldActive
 	p := dial(t, path)
 	expect(t, p.pipeline("SET k 0", "SELECT 1", "GET k", "FLUSHDB", "SELECT 0", "GET k"), "+OK", "+OK", no, no, "+OK", `"0"`)

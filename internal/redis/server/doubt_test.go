@@ -3,26 +3,15 @@
 package server
 
 import (
-	"io"
 	"net"
 	"strings"
 	"testing"
 	"time"
+
+	"repld/internal/redis/link"
 )
 
-// deaf is a link that breaks when the answer to its first request comes, after a while.
-type deaf struct {
-	net.Conn
-	after time.Duration
-}
-
-func (l deaf) Read(b []byte) (int, error) {
-	_, _ = l.Conn.Read(b)
-	<-time.After(l.after)
-	return 0, io.ErrUnexpectedEOF
-}
-
-// firstDeaf opens one deaf link, and the further ones by then.
+// firstDeaf opens one link that breaks a while after the answer to its first request comes, and the further ones by then.
 func firstDeaf(open, then func() (net.Conn, error), after time.Duration) func() (net.Conn, error) {
 	first := true
 	return func() (net.Conn, error) {
@@ -31,7 +20,7 @@ func firstDeaf(open, then func() (net.Conn, error), after time.Duration) func() 
 		}
 		first = false
 		conn, err := open()
-		return deaf{conn, after}, err
+		return mute(conn, func() { <-time.After(after) }), err
 	}
 }
 
@@ -68,10 +57,7 @@ func TestLostAnswerIsNoRefusal(t *testing.T) {
 // R13: a transaction that may have been executed is not sent to an active of the last release, which knows no id for it.
 func TestLostAnswerAndAnOldActive(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
-	_, open := activeNode(t)
-	f.set(false, firstDeaf(open, func() (net.Conn, error) {
-		f.old = true
-		return open()
-	}, 0))
+	b, open := activeNode(t)
+	f.set(false, firstDeaf(open, activeOfVersion(t, b, link.Epochs), 0))
 	expect(t, dial(t, path).pipeline("MULTI", "INCR n", "EXEC", "GET n"), "+OK", "+QUEUED", "-"+unknownWrite, `"1"`)
 }

@@ -183,7 +183,9 @@ func (d *driver) flush() bool {
 		d.keep()
 	}
 	d.clearOutput()
-	d.session.listening.release()
+	if d.session.listing == nil { // else a message would land inside the reply
+		d.session.listening.release()
+	}
 	return d.kept == nil || d.kept.Pace(d.session.patience())
 }
 

@@ -64,7 +64,11 @@ func (s *Session) account(e *entry, executed, failed bool) {
 	e.cmd.Stats.Calls.Add(1)
 	e.cmd.Stats.Nanos.Add(uint64(took))
 	if s.srv.slowlog.Slow(took) && !e.cmd.Has(commands.SkipSlowlog) {
-		s.srv.slowlog.Add(&s.info, e.args, time.Now(), took)
+		user := "" // not "default", which may be a restricted user's name
+		if s.user != nil {
+			user = s.user.Name
+		}
+		s.srv.slowlog.Add(&s.info, user, e.cmd, e.args, time.Now(), took)
 	}
 }
 
@@ -247,7 +251,7 @@ func (s *Session) perform() error {
 
 // record is the evaluation of s.current. It keeps panics away from the sequencer: the record is aborted.
 func (s *Session) record(t *kv.Txn) (err error) {
-	c, published := &s.call, len(s.published)
+	c, published, from := &s.call, len(s.published), s.out.Len()
 	c.Txn, c.View = t, t
 	t.Use(c.DB)
 	defer func() {
@@ -271,11 +275,16 @@ func (s *Session) record(t *kv.Txn) (err error) {
 	if c.W.Overflow() {
 		return c.TooLong() // its client would not learn what it did: nothing is done
 	}
-	if err == nil || errors.Is(err, commands.ErrReplied) {
-		n := t.Size()
-		s.current.effects = n > 0
-		s.recorded += n
-		return nil
+	if err != nil && !errors.Is(err, commands.ErrReplied) {
+		return err
 	}
-	return err
+	if s.served != nil {
+		if err := s.recordForwarded(t, s.out.Bytes()[from:], len(s.published) > published); err != nil {
+			return err
+		}
+	}
+	n := t.Size()
+	s.current.effects = n > 0
+	s.recorded += n
+	return nil
 }

@@ -42,6 +42,7 @@ func cmdFollow(c *call) error {
 	if err != nil {
 		return err
 	}
+	c.s.srv.watchContact()
 	ctx, cancel := context.WithCancelCause(c.s.info.Kicked)
 	defer cancel(nil)
 	if q.Block {
@@ -52,6 +53,8 @@ func cmdFollow(c *call) error {
 	switch context.Cause(ctx) {
 	case errUnblocked:
 		return c.Fail(unblocked)
+	case errCutOff:
+		return errCutOff
 	case errTimeOver:
 		err = nil
 	}
@@ -70,6 +73,8 @@ func (c *call) answerChanges(name []byte, changes []feed.Change, err error) erro
 		return c.Fail("ERR this connection is closed. Go on from the last id, here or on another node")
 	case err != nil:
 		return err
+	case len(changes) == 0 && c.s.srv.contact.feedStale.Load():
+		return errCutOff
 	case len(changes) == 0:
 		c.W.NullArray()
 		return nil

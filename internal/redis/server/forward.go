@@ -1,9 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +11,7 @@ import (
 	"repld/internal/redis/commands"
 	"repld/internal/redis/link"
 	"repld/internal/redis/resp"
+	"repld/wal"
 )
 
 // ErrNotSent is returned by the Write of a link for a request that the active will never have whole, and so does not execute. It is an error of its own because
@@ -20,12 +21,14 @@ var ErrNotSent = errors.New("the link is closed: not all was sent")
 // forwarding is the part of a session that belongs to commands which the active executes, while this node is a standby. Connection state (protocol, name, the
 // queue of MULTI) stays here; the active only ever sees whole commands and whole transactions, and the keys of WATCH.
 //
-// A command is sent again only if the active said that it did not execute it, or cannot have had it whole, or if it only reads. One whose answer does not come is
-// answered -UNKNOWN (R13).
+// A command is sent again only if it is known to have had no effect: see recoverAnswer.
 type forwarding struct {
 	link    *link.Link // held over several batches while keys are watched there
 	watches bool       // keys are watched on link
 	lost    bool       // they were, on a link that is gone: the next EXEC answers that a key may have changed
+
+	unfenced *link.Identity // of a link whose lost request may still be executed
+	written  wal.LSN        // link.Answer.Written of the last answer
 }
 
 // parkRetry is how often an active is looked for, besides when roles change.
@@ -98,14 +101,7 @@ func (s *Session) runRemote(ctx context.Context) {
 			s.runLocal(e)
 			continue
 		}
-		end := s.next + 1
-		for e.cmd.Name != "exec" && end < len(s.batch) && s.remote(&s.batch[end]) && s.batch[end].cmd.Name != "exec" {
-			if s.barred != nil && s.batch[end].cmd.Has(commands.Write) != e.cmd.Has(commands.Write) {
-				break // reads go on
-			}
-			end++
-		}
-		if s.forwardRun(ctx, end, s.pops()) {
+		if s.forwardRun(ctx, s.runEnd()) {
 			s.handBack()
 			return
 		}
@@ -114,6 +110,36 @@ func (s *Session) runRemote(ctx context.Context) {
 		}
 	}
 	s.finish()
+}
+
+// runEnd returns the end of the commands, from the next one on, that go into one request.
+func (s *Session) runEnd() int {
+	first := &s.batch[s.next]
+	if first.cmd.Name == "exec" {
+		return s.next + 1
+	}
+	saves, publishes := false, false
+	return s.find(len(s.batch), func(e *entry) bool {
+		if !s.remote(e) || e.cmd.Name == "exec" {
+			return true
+		}
+		if s.barred != nil && e.cmd.Has(commands.Write) != first.cmd.Has(commands.Write) {
+			return true // reads go on
+		}
+		// PUBLISH leaves no record, so no query could tell whether it was executed.
+		saves, publishes = saves || s.wantsSavedReply(e), publishes || e.cmd.Has(commands.NotTwice)
+		return saves && publishes
+	})
+}
+
+// find returns the index of the first command from next to end that matches, or end.
+func (s *Session) find(end int, match func(*entry) bool) int {
+	for i := s.next; i < end; i++ {
+		if match(&s.batch[i]) {
+			return i
+		}
+	}
+	return end
 }
 
 // runLocal executes a command of which the active need not know: it concerns the connection, queues for EXEC, or ends a transaction.
@@ -133,13 +159,15 @@ func (s *Session) handBack() {
 	s.dropLink()
 }
 
-// forwardRun has the active execute the commands up to end, which are all remote, and answers each. It reports true, with next at the first that is not
-// answered, if this node has become the active. It returns early when there is much to send to the client. pops says that it is one command that waits.
-func (s *Session) forwardRun(ctx context.Context, end int, pops bool) (here bool) {
+// forwardRun has the active execute the commands up to end, which are all remote, and answers
+// each. It reports true, with next at the first that is not answered, if this node has become the
+// active. It returns early when there is much to send to the client, and when a blocking command
+// has to be sent again.
+func (s *Session) forwardRun(ctx context.Context, end int) (here bool) {
 	wait, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
 	defer cancel()
 	began := time.Now()
-	s.parked.remote.Store(pops)
+	s.parked.remote.Store(s.pops())
 	defer s.parked.remote.Store(false)
 	var last *resp.Error
 	for s.next < end && s.out.Len() <= commands.PieceBytes {
@@ -147,70 +175,66 @@ func (s *Session) forwardRun(ctx context.Context, end int, pops bool) (here bool
 		if s.srv.opts.Forward.Active() {
 			return true
 		}
-		l, err := s.getLink(wait, changed)
-		if err == nil && s.barred != nil && !s.onlyReads(end) {
-			s.keepOrReturn(l)
-			s.failRest(end, s.barred.Error(), s.barred.Error())
-			s.closing = true
-			return false
-		}
-		if err == nil && !l.Databases() && (s.elsewhere(end) || s.cannotAsk(l, end)) {
-			s.keepOrReturn(l)
-			s.failRest(end, errOldActive, errOldActive)
-			return false
-		}
+		l, err := s.linkFor(wait, end)
 		if err == nil {
-			var refusal *resp.Error
-			refusal, err = s.exchange(ctx, l, end)
-			switch {
-			case err == nil && refusal == nil:
-				s.keepOrReturn(l)
+			refusal, ok := s.attempt(ctx, l, end)
+			if ok || s.next == end {
 				continue
-			case err == nil:
-				last = refusal
-				s.breakLink(l)
-			case errors.Is(err, ErrNotSent):
-				s.breakLink(l) // sent again
-			case s.repeatable(end), pops:
-				s.breakLink(l)
-				s.doubt(end)
-			default:
-				s.breakLink(l)
-				s.unknownRest(end, err)
-				return false
 			}
-			if s.lostWatch(end) {
-				return false
-			}
-			if pops {
-				return s.popAgain(ctx, began, changed) && s.forwardRun(ctx, end, false)
-			}
+			last = cmp.Or(refusal, last)
 		}
-		retry := time.NewTimer(parkRetry)
-		select {
-		case <-changed:
-		case <-retry.C:
-		case <-wait.Done():
-			s.giveUp(end, last)
+		if s.lostWatch() {
 			return false
 		}
-		retry.Stop()
+		if err == nil && s.pops() {
+			s.popAgain(ctx, began, changed)
+			return false
+		}
+		if !awaitRetry(wait, changed) {
+			s.giveUp(end, last)
+		}
 	}
 	return false
 }
 
-// popAgain prepares a command that waited on an active, which is none any more, to wait for the rest of its time on the next one. ask says that its time is over, but
-// it may have popped something: "nothing" would lose that.
-func (s *Session) popAgain(ctx context.Context, began time.Time, changed <-chan struct{}) (ask bool) {
-	e := &s.batch[s.next]
-	var over bool
-	if e.args, over = e.cmd.Shorten(e.args, time.Since(began)); over {
-		if !e.doubted {
-			s.answer(e, nil, s.out.NullArray)
-			s.next++
-		}
-		return e.doubted
+// linkFor returns a link on which the commands up to end can be sent.
+func (s *Session) linkFor(ctx context.Context, end int) (*link.Link, error) {
+	if err := s.fenceLost(ctx, end); err != nil {
+		return nil, err
 	}
+	return s.getLink(ctx)
+}
+
+// attempt sends one request with some of the commands up to end, and gives up l. The commands
+// that it leaves unanswered had no effect. ok is false if the active refused or did not answer.
+func (s *Session) attempt(ctx context.Context, l *link.Link, end int) (refusal *resp.Error, ok bool) {
+	if s.barred != nil && !s.onlyReads(end) {
+		s.keepOrReturn(l)
+		s.answerRest(end, s.barred.Error(), s.barred.Error())
+		s.closing = true
+		return nil, true
+	}
+	first := s.next
+	if text := s.unsupported(l, &s.batch[first]); text != "" {
+		s.keepOrReturn(l)
+		s.answerRest(first+1, text, text)
+		return nil, true
+	}
+	end = s.find(end, func(e *entry) bool { return s.unsupported(l, e) != "" })
+	refusal, err := s.exchange(ctx, l, end)
+	if err == nil && refusal == nil {
+		s.keepOrReturn(l)
+		return nil, true
+	}
+	s.breakLink(l)
+	if err != nil && !errors.Is(err, ErrNotSent) {
+		s.recoverAnswer(ctx, l, first, end, err)
+	}
+	return refusal, false
+}
+
+// awaitRetry waits until the active should be tried again. It returns false if ctx ends first.
+func awaitRetry(ctx context.Context, changed <-chan struct{}) bool {
 	retry := time.NewTimer(parkRetry)
 	defer retry.Stop()
 	select {
@@ -218,11 +242,23 @@ func (s *Session) popAgain(ctx context.Context, began time.Time, changed <-chan 
 	case <-retry.C:
 	case <-ctx.Done():
 	}
-	return false
+	return ctx.Err() == nil
+}
+
+// popAgain prepares a blocking command that had no effect to wait for the rest of its time.
+func (s *Session) popAgain(ctx context.Context, began time.Time, changed <-chan struct{}) {
+	e := &s.batch[s.next]
+	var over bool
+	if e.args, over = s.shorten(e, time.Since(began)); over {
+		s.answer(e, nil, s.out.NullArray)
+		s.next++
+		return
+	}
+	awaitRetry(ctx, changed)
 }
 
 // lostWatch answers an EXEC whose watched keys were on a link that is gone: nothing of it was executed.
-func (s *Session) lostWatch(end int) bool {
+func (s *Session) lostWatch() bool {
 	if !s.fwd.lost || s.batch[s.next].cmd.Name != "exec" {
 		return false
 	}
@@ -230,32 +266,6 @@ func (s *Session) lostWatch(end int) bool {
 	s.tx.discard(s)
 	s.next++
 	return true
-}
-
-// repeatable reports whether the commands up to end may be sent again: each only reads, or has an id.
-func (s *Session) repeatable(end int) bool {
-	for i := s.next; i < end; i++ {
-		e := &s.batch[i]
-		once := e.cmd.Has(commands.Write | commands.NotTwice)
-		if e.cmd.Name == "exec" {
-			once = slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool { return q.cmd.Has(commands.Write | commands.NotTwice) })
-		}
-		if once && e.id == nil {
-			return false
-		}
-	}
-	return true
-}
-
-const errOldActive = "ERR the active runs a program that knows no databases but 0. Nothing was done"
-
-// elsewhere reports whether the commands up to end are about other databases than 0.
-func (s *Session) elsewhere(end int) bool {
-	if s.call.DB != 0 {
-		return true
-	}
-	_, chooses := s.tx.chosen()
-	return chooses && s.batch[end-1].cmd.Name == "exec"
 }
 
 func (s *Session) onlyReads(end int) bool {
@@ -275,10 +285,10 @@ func (s *Session) giveUp(end int, last *resp.Error) {
 		last = backend.ReadOnly(st.Epoch, st.Active)
 	}
 	if last.Code == "MASTERDOWN" || last.Code == "LOADING" {
-		s.failRest(end, last.Error(), last.Error())
+		s.answerRest(end, last.Error(), last.Error())
 		return
 	}
-	s.failRest(end, last.Error(), backend.MasterDown().Error())
+	s.answerRest(end, last.Error(), backend.MasterDown().Error())
 }
 
 // unknownRest answers the commands up to end, whose outcome nobody can tell (R13). A command that pops loses its connection instead: see unpark.
@@ -290,18 +300,13 @@ func (s *Session) unknownRest(end int, why error) {
 		s.next, s.closing = end, true
 		return
 	}
+	if _, selects := s.tx.chosen(); selects {
+		s.closing = true // nobody knows which database the next commands are meant for
+	}
 	s.answerRest(end, unknownWrite, unknownRead)
 }
 
-// failRest refuses the commands up to end, unless an earlier attempt may have executed them.
-func (s *Session) failRest(end int, write, read string) {
-	if doubted(s.batch[s.next:end]) {
-		s.unknownRest(end, errors.New(write))
-		return
-	}
-	s.answerRest(end, write, read)
-}
-
+// answerRest answers the commands up to end with one error for writes and one for reads.
 func (s *Session) answerRest(end int, write, read string) {
 	for ; s.next < end; s.next++ {
 		e := &s.batch[s.next]
@@ -318,6 +323,9 @@ func (s *Session) answerRest(end int, write, read string) {
 		})
 		if e.cmd.Name == "exec" {
 			s.tx.discard(s)
+		}
+		if e.cmd.Has(commands.Sequence) && text == unknownRead {
+			s.fwd.lost = true // a pipelined EXEC must not run without its WATCH
 		}
 	}
 }
@@ -353,6 +361,7 @@ func (s *Session) exchange(ctx context.Context, l *link.Link, end int) (refusal 
 		return nil, err
 	}
 	s.tookPlace(head.Last)
+	s.fwd.written = head.Written
 	at := 0
 	for s.next < end {
 		e := &s.batch[s.next]
@@ -365,18 +374,7 @@ func (s *Session) exchange(ctx context.Context, l *link.Link, end int) (refusal 
 			return nil, err
 		}
 		at += n
-		s.answer(e, reply, nil)
-		switch {
-		case e.cmd.Name == "exec":
-			if db, ok := s.tx.chosen(); ok && reply[0] == '*' && string(reply[:2]) != "*-" {
-				s.call.DB = db
-			}
-			s.fwd.link, s.fwd.watches = nil, false // the active has forgotten the keys: the link is as any other
-			s.tx.discard(s)
-		case e.cmd.Has(commands.Sequence) && len(reply) > 0 && reply[0] == '+':
-			s.fwd.watches = true
-		}
-		s.next++
+		s.takeReply(reply)
 	}
 	if head.Refusal == "" {
 		if s.next < end {
@@ -390,6 +388,23 @@ func (s *Session) exchange(ctx context.Context, l *link.Link, end int) (refusal 
 	}
 	code, text, _ := strings.Cut(head.Refusal, " ")
 	return &resp.Error{Code: code, Message: text}, nil
+}
+
+// takeReply answers the next command with the active's reply.
+func (s *Session) takeReply(reply []byte) {
+	e := &s.batch[s.next]
+	s.answer(e, reply, nil)
+	switch {
+	case e.cmd.Name == "exec":
+		if db, ok := s.tx.chosen(); ok && reply[0] == '*' && string(reply[:2]) != "*-" {
+			s.call.DB = db
+		}
+		s.fwd.link, s.fwd.watches = nil, false // the active has forgotten the keys
+		s.tx.discard(s)
+	case e.cmd.Has(commands.Sequence) && len(reply) > 0 && reply[0] == '+':
+		s.fwd.watches = true
+	}
+	s.next++
 }
 
 // wireCommands is how many commands go over the link for e.

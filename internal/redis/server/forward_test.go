@@ -23,7 +23,6 @@ import (
 type fakeForwarder struct {
 	mu      sync.Mutex
 	active  bool
-	old     bool // the active knows no epochs
 	changed chan struct{}
 	open    func() (net.Conn, error)
 }
@@ -34,12 +33,21 @@ func (f *fakeForwarder) Active() bool {
 	return f.active
 }
 
-func (f *fakeForwarder) Open(context.Context) (net.Conn, bool, error) {
+func (f *fakeForwarder) Open(context.Context) (net.Conn, link.Version, error) {
 	f.mu.Lock()
 	open := f.open
 	f.mu.Unlock()
 	conn, err := open()
-	return conn, !f.old, err
+	if old, ok := conn.(oldLink); ok {
+		return conn, old.version, err
+	}
+	return conn, link.Outcomes, err
+}
+
+// oldLink leads to an active of an earlier release.
+type oldLink struct {
+	net.Conn
+	version link.Version
 }
 
 func (f *fakeForwarder) Former(net.Conn) bool { return f.Active() }
@@ -82,7 +90,7 @@ func back(b *fakeBackend) {
 	b.knobs.Lock()
 	defer b.knobs.Unlock()
 	b.knobs.refuse, b.knobs.viewErr = nil, nil
-	b.knobs.status.Role = backend.RoleActive
+	b.knobs.status.Role, b.knobs.status.Epoch = backend.RoleActive, 7
 }
 
 // activeNode is a server that executes forwarded commands.
@@ -95,16 +103,30 @@ func activeNode(t *testing.T) (*fakeBackend, func() (net.Conn, error)) {
 func activeNodeOf(t *testing.T, o Options) (open func() (net.Conn, error)) {
 	t.Helper()
 	s, _ := startServer(t, o)
+	return linksTo(t, s, link.Outcomes)
+}
+
+// activeOfVersion is an active that speaks one version of links.
+func activeOfVersion(t *testing.T, b *fakeBackend, v link.Version) (open func() (net.Conn, error)) {
+	t.Helper()
+	s, _ := startServer(t, Options{Backend: b})
+	return linksTo(t, s, v)
+}
+
+func linksTo(t *testing.T, s *Server, v link.Version) (open func() (net.Conn, error)) {
 	var all sync.WaitGroup
 	t.Cleanup(func() { _ = s.Close(); all.Wait() })
 	return func() (net.Conn, error) {
 		near, far := net.Pipe()
 		all.Go(func() {
 			defer far.Close()
-			if err := s.ServeForwarded(far, "a", true); err != nil && !errors.Is(err, io.ErrClosedPipe) && !errors.Is(err, backend.ErrClosed) {
+			if err := s.ServeForwarded(far, "a", v); err != nil && !errors.Is(err, io.ErrClosedPipe) && !errors.Is(err, backend.ErrClosed) {
 				t.Errorf("link ended: %v", err)
 			}
 		})
+		if v < link.Outcomes {
+			return oldLink{near, v}, nil
+		}
 		return near, nil
 	}
 }
@@ -113,6 +135,7 @@ func activeNodeOf(t *testing.T, o Options) (open func() (net.Conn, error)) {
 func broken() (net.Conn, error) {
 	near, far := net.Pipe()
 	go func() {
+		_, _ = far.Write(link.Identity{}.Append(nil))
 		_, _ = io.ReadFull(far, make([]byte, link.RequestHead+4))
 		_ = far.Close()
 	}()
@@ -284,44 +307,6 @@ func TestForwardedTransactionLeavesNoTrace(t *testing.T) {
 	}
 }
 
-// While others keep all links, by watching keys, a command waits for one as long as for an active, and no longer than until this node is the active.
-func TestForwardWithoutFreeLink(t *testing.T) {
-	f, _, path := standby(t, 300*time.Millisecond)
-	_, open := activeNode(t)
-	f.set(false, open)
-	watcher := func() {
-		if got := dial(t, path).do("WATCH k"); got != "+OK" {
-			t.Fatal(got)
-		}
-	}
-	for range maxLinks {
-		watcher()
-	}
-	if got := dial(t, path).do("GET k"); got != "-"+backend.MasterDown().Error() {
-		t.Error(got)
-	}
-
-	f = &fakeForwarder{changed: make(chan struct{}), open: open}
-	own := newFake(t)
-	away(own)
-	s, path := startServer(t, Options{Backend: own, Forward: f, ForwardWait: time.Hour})
-	for range maxLinks {
-		watcher()
-	}
-	p := dial(t, path)
-	p.send(encode("GET", "k"))
-	eventually(t, "the command waits for a link", func() bool {
-		s.links.mu.Lock()
-		defer s.links.mu.Unlock()
-		return s.links.freed != nil
-	})
-	back(own)
-	f.set(true, nobody)
-	if got := p.reply(); got != "nil" {
-		t.Error(got)
-	}
-}
-
 // TestForwardedRequestLimits: what comes over a link is checked before anything is executed.
 func TestForwardedRequestLimits(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t)})
@@ -333,7 +318,7 @@ func TestForwardedRequestLimits(t *testing.T) {
 	} {
 		near, far := net.Pipe()
 		done := make(chan error, 1)
-		go func() { done <- s.ServeForwarded(far, "a", true) }()
+		go func() { done <- s.ServeForwarded(far, "a", link.Plain) }()
 		if _, err := near.Write(head); err != nil {
 			t.Fatal(err)
 		}
@@ -349,7 +334,7 @@ func TestForwardedFarewellIsTrue(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t)})
 	near, far := net.Pipe()
 	done := make(chan error, 1)
-	go func() { done <- s.ServeForwarded(far, "a", true); _ = far.Close() }()
+	go func() { done <- s.ServeForwarded(far, "a", link.Plain); _ = far.Close() }()
 	eventually(t, "a session", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -373,20 +358,24 @@ func TestForwardedFarewellIsTrue(t *testing.T) {
 
 // A link that ends before its first request, or comes to a server that is closed, is told that nothing was executed, in the form that the standby reads.
 func TestFarewellBeforeAnyRequest(t *testing.T) {
-	for _, epochs := range []bool{false, true} {
+	for _, version := range []link.Version{link.Plain, link.Epochs, link.Outcomes} {
 		s, _ := startServer(t, Options{Backend: newFake(t)})
 		open := func() *link.Link {
 			near, far := net.Pipe()
 			t.Cleanup(func() { _ = near.Close() })
 			go func() {
 				defer far.Close()
-				_ = s.ServeForwarded(far, "a", epochs) // what the standby reads counts
+				_ = s.ServeForwarded(far, "a", version) // what the standby reads counts
 			}()
-			return link.New(near, epochs)
+			l, err := link.New(t.Context(), near, version)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return l
 		}
 		refused := func(when string, l *link.Link) {
 			if head, err := l.ReceiveHead(); err != nil || len(head.Lengths) > 0 || !strings.HasPrefix(head.Refusal, "READONLY") {
-				t.Errorf("%s, epochs %v: %+v, %v", when, epochs, head, err)
+				t.Errorf("%s, version %d: %+v, %v", when, version, head, err)
 			}
 		}
 		idle := open()
@@ -399,10 +388,10 @@ func TestFarewellBeforeAnyRequest(t *testing.T) {
 
 // An active of the last release is sent requests without epochs, and WAIT is told what can be told to it.
 func TestForwardToAnOldActive(t *testing.T) {
-	for _, old := range []bool{true, false} {
+	for _, version := range []link.Version{link.Plain, link.Epochs, link.Outcomes} {
 		f, _, path := standby(t, 30*time.Second)
-		f.old = old
-		b, open := activeNode(t)
+		b := newFake(t)
+		open := activeOfVersion(t, b, version)
 		waited := make(chan wal.LSN, 3)
 		b.set(func(b *fakeBackend) {
 			b.knobs.acked = func(_ context.Context, lsn wal.LSN, _ int) int { waited <- lsn; return 1 }

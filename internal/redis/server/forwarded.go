@@ -3,12 +3,12 @@ package server
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
+	"slices"
 	"time"
 
 	"repld/internal/kv"
@@ -16,19 +16,20 @@ import (
 	"repld/internal/redis/link"
 	"repld/internal/redis/outbox"
 	"repld/internal/redis/resp"
-	"repld/wal"
 )
 
 // ServeForwarded executes what sessions of a standby send over conn (see link), until it ends, the server closes, or this node is not the active any more.
-// epochs says that the standby speaks link.Epochs: a link may end before its first request has told.
-func (s *Server) ServeForwarded(conn net.Conn, peer string, epochs bool) error {
+func (s *Server) ServeForwarded(conn net.Conn, peer string, version link.Version) error {
 	session := newSession(s, s.lastID.Add(1), "forwarded:"+peer, "forwarded", false)
 	session.relayed = true
-	session.setAuthed(true) // the standby has asked for the password, and looked at what the user may do
+	session.setAuthed(true) // the standby has asked for the password
 	kicked, kick := context.WithCancel(s.ctx)
 	defer kick()
 	session.info.Kicked = kicked
-	f := &forwarded{s: session, conn: conn, r: bufio.NewReader(conn), epochs: epochs}
+	f := &forwarded{s: session, conn: conn, r: bufio.NewReader(conn), version: version}
+	if version >= link.Outcomes {
+		session.served = newServedLink(s.opts.Backend.Status().Epoch)
+	}
 	session.info.Wake = func() {
 		kick()
 		f.wake()
@@ -37,11 +38,16 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, epochs bool) error {
 	if s.mu.closed {
 		s.mu.Unlock()
 		_ = conn.SetWriteDeadline(time.Now().Add(s.grace)) // nobody would cut this link; an error means that it is closed
-		f.farewell()
+		if f.greet() == nil {
+			f.farewell()
+		}
 		return backend.ErrClosed
 	}
 	s.mu.sessions[session.info.ID] = session
 	s.mu.cuts[session.info.ID] = func() { _ = conn.Close() }
+	if session.served != nil {
+		s.mu.served[session.served.ID] = session
+	}
 	s.wg.Add(1)
 	s.mu.Unlock()
 	defer s.wg.Done()
@@ -52,6 +58,9 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, epochs bool) error {
 			(&driver{srv: s, session: session}).panicked(v)
 		}
 	}()
+	if err := f.greet(); err != nil { // only now: a query must find the link
+		return err
+	}
 	for {
 		if err := f.request(s.ctx); err != nil {
 			if session.info.Kick.Load() && !f.begun {
@@ -75,10 +84,19 @@ type forwarded struct {
 	conn net.Conn
 	r    *bufio.Reader
 
-	epochs  bool // the standby speaks link.Epochs
+	version link.Version
 	begun   bool // some of the last request may have been executed
 	lengths []uint32
 	refusal string
+}
+
+// greet tells the standby the identity of the link, if its version has one.
+func (f *forwarded) greet() error {
+	if f.s.served == nil {
+		return nil
+	}
+	_, err := f.conn.Write(f.s.served.Append(nil))
+	return err
 }
 
 // wake ends the waiting for a request; one that is being executed is answered first.
@@ -100,32 +118,23 @@ func (f *forwarded) farewell() {
 	_ = f.answer() // the other end learns it from the end of the link otherwise
 }
 
-// request reads, executes and answers one request.
+// request reads, executes and answers one request or query.
 func (f *forwarded) request(ctx context.Context) error {
-	f.begun = false
-	var head [link.RequestHead]byte
-	if _, err := io.ReadFull(f.r, head[:]); err != nil {
+	f.begun, f.lengths, f.refusal = false, f.lengths[:0], ""
+	kind, err := f.r.Peek(1)
+	if err != nil {
 		return err
 	}
-	count, size := binary.BigEndian.Uint32(head[10:]), binary.BigEndian.Uint64(head[14:])
-	if head[0] != link.Plain && head[0] != link.Epochs || head[1] < 2 || head[1] > 3 || count == 0 || count > link.MaxForwarded {
-		return fmt.Errorf("forwarded request: version %d, protocol %d, %d commands", head[0], head[1], count)
+	if kind[0] == link.QueryByte && f.version >= link.Outcomes {
+		return f.query()
 	}
-	f.s.setProto(int(head[1]))
-	f.s.barred = nil // the request before may have been another connection's
-	f.s.last = link.Place{LSN: wal.LSN(binary.BigEndian.Uint64(head[2:]))}
-	db := 0
-	if f.epochs = head[0] == link.Epochs; f.epochs {
-		if _, err := io.ReadFull(f.r, head[:link.More]); err != nil {
-			return err
-		}
-		f.s.last.Epoch = wal.Epoch(binary.BigEndian.Uint64(head[:]))
-		db = int(head[8])
+	r, size, err := link.ReadRequest(f.r, f.version)
+	if err != nil {
+		return err
 	}
-	if db >= kv.Databases {
-		return fmt.Errorf("forwarded request: database %d", db)
+	if r.DB >= kv.Databases {
+		return fmt.Errorf("forwarded request: database %d", r.DB)
 	}
-	f.s.call.DB = db
 	for size > 0 { // whole, before anything is executed: a transaction must not be cut in two by the network
 		space := f.s.in.Space()
 		n, err := f.r.Read(space[:min(uint64(len(space)), size)])
@@ -135,11 +144,44 @@ func (f *forwarded) request(ctx context.Context) error {
 			return err
 		}
 	}
-	f.begun, f.lengths, f.refusal = true, f.lengths[:0], ""
-	if err := f.execute(ctx, int(count)); err != nil {
+	f.begun = true
+	if err := f.adopt(r); err != nil {
+		f.refusal = "NOPERM the active cannot read this user's ACL rules: " + err.Error()
+	} else if err := f.execute(ctx, r.Commands); err != nil {
 		return err
 	}
 	return f.answer()
+}
+
+// adopt gives the session the state of the client that a request comes from. The request before
+// may have been another client's.
+func (f *forwarded) adopt(r link.Request) (err error) {
+	s := f.s
+	s.setProto(r.Proto)
+	s.barred, s.last, s.call.DB = nil, r.Last, r.DB
+	if s.served != nil {
+		s.served.begin(r)
+	}
+	s.user, err = s.srv.rights.User(s.srv.home.Table, r.Rights)
+	return err
+}
+
+// query reads and answers a link.Query.
+func (f *forwarded) query() error {
+	q, err := link.ReadQuery(f.r)
+	if err != nil {
+		return err
+	}
+	o, err := f.s.srv.outcome(f.s.info.Kicked, q)
+	if err != nil {
+		f.refusal = err.Error()
+		return f.answer()
+	}
+	head := link.Answer{Last: o.Last}
+	for _, reply := range o.Replies {
+		head.Lengths = append(head.Lengths, uint32(len(reply)))
+	}
+	return f.write(head, slices.Concat(o.Replies...))
 }
 
 // execute runs the request's commands until one batch is refused.
@@ -150,6 +192,9 @@ func (f *forwarded) execute(ctx context.Context, count int) error {
 		if refusal := f.away(); refusal != nil {
 			f.refusal = refusal.Error()
 			return nil
+		}
+		if s.served != nil && s.served.fenced.Load() {
+			return io.EOF // nobody waits for the answer
 		}
 		if from > answerBytes && !s.busy() {
 			f.refusal = "TRYAGAIN the replies so far are enough for one answer" // the standby sends the rest again
@@ -163,6 +208,10 @@ func (f *forwarded) execute(ctx context.Context, count int) error {
 			s.Block(ctx)
 		case NeedInput:
 			return errors.New("forwarded request has fewer commands than it says")
+		case Flush, Deliver, Closing:
+		}
+		if s.closing && s.refused == nil && (s.busy() || s.closesIfUnknown()) {
+			return io.EOF // without an answer
 		}
 		if s.busy() {
 			continue // a piece of a batch of reads, or of a long reply
@@ -176,6 +225,7 @@ func (f *forwarded) execute(ctx context.Context, count int) error {
 			f.refusal = refusal.Error()
 			return nil
 		}
+		s.sendPublished() // not before: the standby sends a refused batch again
 		for i := range s.batch {
 			f.lengths = append(f.lengths, uint32(s.batch[i].to-s.batch[i].from))
 		}
@@ -186,9 +236,17 @@ func (f *forwarded) execute(ctx context.Context, count int) error {
 	return nil
 }
 
+// progressEvery is how often a blocked request gets a new stamp. With its first one, the expiry of
+// other requests' replies would make its outcome unknown once it has blocked for replyMargin.
+const progressEvery = replyMargin / 6
+
 // await waits for the Backend's answer and takes it. The standby closes the link when the client of a command that waits has gone.
 func (f *forwarded) await(ctx context.Context) {
+	var progress <-chan time.Time
 	if f.s.parked.waits.Load() {
+		if f.s.served.saves() {
+			progress = time.Tick(progressEvery)
+		}
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
@@ -200,13 +258,27 @@ func (f *forwarded) await(ctx context.Context) {
 			_ = f.conn.SetReadDeadline(longAgo) // an error means that it is closed: awake too
 			<-ended
 			_ = f.conn.SetReadDeadline(time.Time{})
+			if f.s.info.Kick.Load() {
+				f.wake() // its deadline was just cleared
+			}
 		}()
 	}
-	select {
-	case <-f.s.Done():
-		f.s.Settle()
-	case <-ctx.Done():
-		f.s.Abandon()
+	for {
+		select {
+		case <-f.s.Done():
+			f.s.Settle()
+			return
+		case <-ctx.Done():
+			f.s.Abandon()
+			return
+		case <-progress:
+			if stamp := f.s.srv.opts.Backend.Status().Committed; f.s.served.raiseStamp(stamp) {
+				if _, err := f.conn.Write(link.Progress(stamp)); err != nil {
+					_ = f.conn.Close() // no answer may follow a part of a message
+					f.s.leave()
+				}
+			}
+		}
 	}
 }
 
@@ -238,27 +310,26 @@ func (f *forwarded) readsFailed() bool {
 
 func (f *forwarded) answer() error {
 	s := f.s
-	b := binary.BigEndian.AppendUint64(nil, uint64(s.last.LSN))
-	b = binary.BigEndian.AppendUint32(b, uint32(len(f.lengths)))
-	if f.epochs {
-		b = binary.BigEndian.AppendUint64(b, uint64(s.last.Epoch))
+	head := link.Answer{Last: s.last, Lengths: f.lengths, Refusal: f.refusal}
+	if s.served != nil {
+		head.Written, s.served.unsaved = s.served.written, nil
 	}
-	for _, n := range f.lengths {
-		b = binary.BigEndian.AppendUint32(b, n)
+	err := f.write(head, s.out.Bytes())
+	s.Sent()
+	if err == nil && f.refusal != "" {
+		return io.EOF // what is left of the request is not executed: the link ends
 	}
-	b = binary.BigEndian.AppendUint16(b, uint16(len(f.refusal)))
-	b = append(b, f.refusal...)
-	replies := s.out.Bytes()
+	return err
+}
+
+func (f *forwarded) write(head link.Answer, replies []byte) error {
+	b := head.Append(make([]byte, 0, 64), f.version)
 	if len(replies) < outbox.OwnPiece { // longer ones are not copied
 		b, replies = append(b, replies...), nil
 	}
 	_, err := f.conn.Write(b)
 	if err == nil && replies != nil {
 		_, err = f.conn.Write(replies)
-	}
-	s.Sent()
-	if err == nil && f.refusal != "" {
-		return io.EOF // what is left of the request is not executed: the link ends
 	}
 	return err
 }

@@ -21,9 +21,10 @@ type listening struct {
 	tracks
 
 	// Between a SUBSCRIBE, or a read of a value that may be kept, and the sending of the answer the others are held: they come behind it.
-	mu   sync.Mutex
-	held bool
-	late []byte
+	mu    sync.Mutex
+	held  bool
+	late  []byte
+	whole bool // all that was sent went through the queue, and ends with a whole reply
 }
 
 var _ pubsub.Listener = (*Session)(nil)
@@ -46,6 +47,22 @@ func (l *listening) push(b []byte) {
 	}
 }
 
+// pushAhead sends b now if push would hold it, unless that could split a reply.
+func (l *listening) pushAhead(b []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.held && l.whole && l.count.Load() > 0 {
+		l.send(b)
+	}
+}
+
+// holdAll is hold, and stops pushAhead too.
+func (l *listening) holdAll() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.held, l.whole = true, false
+}
+
 // listens reports whether others may send to the connection.
 func (s *Session) listens() bool { return s.listening.count.Load() > 0 }
 
@@ -58,7 +75,7 @@ func (s *Session) beginListening() {
 	if l.send == nil {
 		l.send = s.pusher()
 	}
-	l.hold()
+	l.holdAll()
 	l.count.Add(1)
 }
 
@@ -106,7 +123,7 @@ func (l *listening) release() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.held = false; len(l.late) > 0 {
+	if l.held, l.whole = false, true; len(l.late) > 0 {
 		l.send(l.late)
 		l.late = nil
 	}
@@ -121,6 +138,7 @@ func (s *Session) listen(kind pubsub.Kind, name []byte) {
 	if l.names[kind] == nil {
 		l.names[kind] = map[string]struct{}{}
 	}
+	s.srv.watchContact()
 	s.beginListening()
 	l.names[kind][string(name)] = struct{}{}
 	s.info.Listens[kind].Add(1)

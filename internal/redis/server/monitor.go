@@ -52,7 +52,7 @@ func (s *Session) unmonitor() {
 	s.listening.end()
 }
 
-// show tells monitors of a command that s has executed, if their users might have sent it. What operators do is not shown, as in Redis, nor are passwords.
+// show tells monitors of a command that s has executed, if their users may see it. What operators do is not shown, as in Redis, nor are passwords.
 func (s *Session) show(cmd *commands.Command, args [][]byte, db int) {
 	m := &s.srv.monitors
 	if m.count.Load() == 0 || cmd.Has(commands.Admin|commands.SkipMonitor) && cmd.Group != "scripting" {
@@ -62,7 +62,7 @@ func (s *Session) show(cmd *commands.Command, args [][]byte, db int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for to := range m.all {
-		if u := to.user; u == nil || u.Refuses(s.srv.home.Table, cmd, args) == "" {
+		if to.user.MayMonitor(s.srv.home.Table, s.user, cmd, args) {
 			to.listening.push(line)
 		}
 	}

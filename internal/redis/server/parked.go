@@ -115,7 +115,7 @@ func (s *Session) unpark(err error) (over bool) {
 	case errors.Is(err, errUnblocked):
 		s.answerParked(e, func() { s.out.Error(unblocked) })
 	case errors.Is(err, backend.ErrMoved) && s.forwards():
-		if shorter, over := e.cmd.Shorten(e.args, time.Since(p.since)); over {
+		if shorter, over := s.shorten(e, time.Since(p.since)); over {
 			s.answerParked(e, p.null)
 		} else {
 			e.args, s.next, s.evaluated = shorter, 0, false // the next Step has the next active execute it
@@ -133,6 +133,17 @@ func (s *Session) unpark(err error) (over bool) {
 	}
 	s.finish()
 	return true
+}
+
+// shorten is commands.Command.Shorten for a blocking command, also inside REPLD.ONCE.
+func (s *Session) shorten(e *entry, waited time.Duration) (args [][]byte, over bool) {
+	if e.cmd.Name != "repld.once" {
+		return e.cmd.Shorten(e.args, waited)
+	}
+	// It is never over: only the active can tell whether the id has a result already.
+	inner, _ := s.srv.home.Table.Lookup(e.args[3:])
+	args, _ = inner.Shorten(e.args[3:], waited)
+	return slices.Concat(e.args[:3], args), false
 }
 
 func (s *Session) answerParked(e *entry, write func()) {

@@ -12,6 +12,7 @@ func (s *Session) GoOn(l *commands.Listing) bool {
 		return false // replies are being rewritten
 	}
 	s.listing = l
+	s.listening.holdAll()
 	s.endBatch()
 	return true
 }

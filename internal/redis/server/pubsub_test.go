@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/redis/link"
+
 	"repld/internal/redis/backend"
 )
 
@@ -177,7 +179,7 @@ func TestPublishedOnce(t *testing.T) {
 		near, far := net.Pipe()
 		go func() {
 			defer far.Close()
-			_ = active.ServeForwarded(far, "a", true)
+			_ = active.ServeForwarded(far, "a", link.Outcomes)
 		}()
 		return deafLink{near, &lose}, nil
 	})

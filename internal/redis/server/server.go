@@ -25,6 +25,7 @@ import (
 	"repld/internal/redis/pubsub"
 	"repld/internal/redis/replica"
 	"repld/internal/redis/tracking"
+	"repld/wal"
 )
 
 // Server accepts connections and runs a session on each.
@@ -40,7 +41,10 @@ type Server struct {
 	slowlog     info.Slowlog
 	large       largeKeys
 	acl         atomic.Pointer[acl.List] // nil: there are no named users
-	links       links
+	links       *link.Pool
+	rights      acl.RightsCache                // of the users of forwarded commands
+	epochStart  atomic.Pointer[wal.EpochStart] // of the latest applied epoch
+	contact     contactWatch
 	secret      atomic.Pointer[Secret]
 	doors       doors
 	guesses     admit.Guesses
@@ -74,7 +78,8 @@ type Server struct {
 		closed    bool
 		listeners map[net.Listener]struct{}
 		sessions  map[int64]*Session
-		cuts      map[int64]func() // each closes a connection under whoever uses it
+		served    map[link.ID]*Session // those that have a servedLink
+		cuts      map[int64]func()     // each closes a connection under whoever uses it
 	}
 }
 
@@ -107,9 +112,11 @@ func New(o Options) (*Server, error) {
 	s.maxClients.Store(int64(o.MaxClients))
 	s.idleTimeout.Store(int64(o.IdleTimeout))
 	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.links = link.NewPool(o.Forward)
 	s.relay = link.NewRelay(s.ctx, o.Messages, &s.messages, o.Limits, o.Logger)
 	s.mu.listeners = make(map[net.Listener]struct{})
 	s.mu.sessions = make(map[int64]*Session)
+	s.mu.served = make(map[link.ID]*Session)
 	s.mu.cuts = make(map[int64]func())
 	s.loopsEnd = make(chan struct{})
 	return s, nil
@@ -240,6 +247,9 @@ func (s *Server) forget(session *Session) {
 	defer s.mu.Unlock()
 	delete(s.mu.sessions, session.info.ID)
 	delete(s.mu.cuts, session.info.ID)
+	if session.served != nil {
+		delete(s.mu.served, session.served.ID)
+	}
 }
 
 // DisconnectClients closes the connections that are there now, after their running batch, and returns how many. A node does
@@ -258,7 +268,7 @@ func (s *Server) DisconnectClients(reason string) int {
 
 // closeListeners makes the server accept nothing more.
 func (s *Server) closeListeners() {
-	s.links.dropIdle(true)
+	s.links.Close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.closed = true
@@ -283,6 +293,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	case <-done:
 		s.stop()
 		s.relay.Ended()
+		s.contact.done.Wait()
 		s.stopLoops()
 		return nil
 	case <-ctx.Done():
@@ -319,6 +330,7 @@ func (s *Server) Close() error {
 	}
 	<-done
 	s.relay.Ended()
+	s.contact.done.Wait()
 	s.stopLoops()
 	return nil
 }

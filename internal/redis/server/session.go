@@ -59,8 +59,8 @@ type entry struct {
 	receipt   bool   // is answered with a receipt
 	waits     bool   // for a key to have something
 	long      bool   // has a script that is known to run for long
-	doubted   bool   // it was forwarded, and the answer was lost: no refusal is true of it any more (R13)
-	id        []byte // by which it is executed once, if it is asked again: see once
+	index     int    // in the forwarded request that it came with
+	id        []byte // that an older standby gave to it: see once
 }
 
 // Session is the protocol state of one connection, apart from its socket: bytes in, replies out. One goroutine at a time
@@ -83,7 +83,8 @@ type Session struct {
 	tx                transaction
 	fwd               forwarding
 	uploading         uploading
-	relayed           bool // a standby sends what its own clients want
+	relayed           bool        // a standby sends what its own clients want
+	served            *servedLink // if relayed, unless the standby is of an older version
 	parked            parked
 	listening         listening
 	pusher            func() func(b []byte) // of the driver: how messages are sent; nil on a link
@@ -173,6 +174,9 @@ func (s *Session) setUser(u *acl.User) {
 	s.endBatch() // it was put together for what the former user may do
 	s.user = u
 	s.info.SetUser(s.UserName())
+	if s.listening.keeper != nil {
+		s.track(s.listening.mode) // with the keys that this user may read
+	}
 }
 
 func (s *Session) setAuthed(ok bool) {
@@ -330,6 +334,9 @@ func (s *Session) evaluate(seq backend.Sequence) error {
 	if s.barred != nil {
 		return s.barred
 	}
+	if s.served != nil && !s.served.mayWrite(seq.Epoch()) {
+		return errFenced
+	}
 	s.seq, s.epoch = seq, seq.Epoch()
 	defer func() {
 		s.seq = nil
@@ -416,7 +423,7 @@ func (s *Session) failed(err error) bool {
 		s.closing = s.closing || refusal == s.barred
 	case !s.evaluated: // nothing ran, so nothing is unknown
 		s.rewriteRefused(resp.Errorf("ERR", "%v", err))
-	case s.pops():
+	case s.closesIfUnknown():
 		s.srv.stats.Unknown.Add(1)
 		s.out.Truncate(s.base)
 		s.closing = true
@@ -428,6 +435,10 @@ func (s *Session) failed(err error) bool {
 	}
 	return true
 }
+
+// closesIfUnknown reports whether an unknown outcome ends the connection without a reply: for a
+// blocking command (see unpark), and for a standby that can ask the next active for the outcome.
+func (s *Session) closesIfUnknown() bool { return s.pops() || s.served.saves() }
 
 // busy reports whether the batch is not at its end.
 func (s *Session) busy() bool { return s.next < len(s.batch) || s.listing != nil }
@@ -450,7 +461,7 @@ func (s *Session) Abandon() {
 	}
 	s.waiting, s.closing = false, true
 	switch {
-	case s.pops():
+	case s.closesIfUnknown():
 		s.out.Truncate(s.base)
 	case s.evaluated && s.panicked == nil:
 		s.srv.stats.Unknown.Add(1)
@@ -471,7 +482,9 @@ func (s *Session) begin() {
 func (s *Session) finish() {
 	s.closeView()
 	s.endUploads()
-	s.sendPublished()
+	if !s.relayed { // else the batch may yet be refused: see forwarded.execute
+		s.sendPublished()
+	}
 	s.call.statusValid = false
 	s.next = len(s.batch)
 	s.current = nil

@@ -80,7 +80,7 @@ func (s *Session) remember(cmd *commands.Command, args [][]byte, late bool) {
 		if !t.mode.Broadcast {
 			s.srv.tracking.Remember(t.keeper, args[i])
 		}
-		if late || s.readsOld() && t.mode.Wants(args[i]) {
+		if late || (s.readsOld() || s.srv.contact.logLost.Load()) && t.mode.Wants(args[i]) {
 			s.Invalidate(tracking.NewNotice(slices.Clone(args[i])))
 		}
 		return true
@@ -101,12 +101,12 @@ func (s *Session) rememberRemote(end int) {
 	late := s.call.status().Mode == "lagged"
 	for i := s.next; i < end; i++ {
 		e := &s.batch[i]
-		if readsKeys(e.cmd) {
+		if readsKeys(e.cmd) || e.cmd.RunsScript() { // of a script, only the declared keys are known here
 			s.remember(e.cmd, e.args, late)
 		}
 		if e.cmd.Name == "exec" {
 			for _, q := range s.tx.queued {
-				if readsKeys(q.cmd) {
+				if readsKeys(q.cmd) || q.cmd.RunsScript() {
 					s.remember(q.cmd, q.args, late)
 				}
 			}
@@ -127,7 +127,7 @@ func (s *Session) tracked(e *entry) {
 	}
 	t.excepted = t.excepted && (e.cmd.Full == "client|caching" || s.tx.open && e.cmd.Name != "exec")
 	if t.mode.NoLoop && e.cmd.Has(commands.Write) && s.mode == modeView { // the active has executed it
-		s.srv.tracking.Wrote(t.keeper, s.last.LSN)
+		s.srv.tracking.Wrote(t.keeper, s.fwd.written)
 	}
 }
 
@@ -194,6 +194,12 @@ func (s *Server) session(id int64) *Session {
 // track begins to track, or does it in another way from now on.
 func (s *Session) track(m tracking.Mode) {
 	t := &s.listening.tracks
+	s.srv.watchContact()
+	m.MayRead = nil
+	if u := s.user; u != nil && !u.MayReadAll() {
+		// Any pattern will do, as for EXISTS and STRLEN, whose replies a client may cache.
+		m.MayRead = func(key []byte) bool { return u.MayKey(key, false, false) }
+	}
 	t.shown.Store(trackRead)
 	if m.Broadcast {
 		t.shown.Store(trackBroadcast)

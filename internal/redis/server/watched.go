@@ -43,6 +43,7 @@ func (s *Server) eventMessages(events []keyspace.Event) (list []*pubsub.Message)
 
 // Applied is told, in their order, of the frames that have become visible, before any client is answered that waits for them.
 func (s *Server) Applied(frames []*wal.Frame) {
+	s.noteEpochStart(frames)
 	s.tracking.Applied(frames)
 	s.events.Applied(frames[len(frames)-1].Last())
 	if s.feed != nil {

@@ -60,12 +60,13 @@ func (t *Table) changed(e layout.Effect, author *Keeper, changed map[string]*Kee
 func (t *Table) broadcast(changed map[string]*Keeper) {
 	notices := map[string]*Notice{} // by prefix
 	for k := range t.mu.keepers {
+		shared := !k.mode.NoLoop && k.mode.MayRead == nil
 		for _, prefix := range k.mode.Prefixes {
 			n := notices[prefix]
-			if n == nil || k.mode.NoLoop {
+			if n == nil || !shared {
 				n = noticeOf(changed, prefix, k)
 			}
-			if !k.mode.NoLoop {
+			if shared {
 				notices[prefix] = n
 			}
 			if len(n.Keys) > 0 {
@@ -82,6 +83,9 @@ func noticeOf(changed map[string]*Keeper, prefix string, k *Keeper) *Notice {
 		if strings.HasPrefix(key, prefix) && author != k {
 			keys = append(keys, []byte(key))
 		}
+	}
+	if may := k.mode.MayRead; may != nil {
+		keys = slices.DeleteFunc(keys, func(key []byte) bool { return !may(key) })
 	}
 	slices.SortFunc(keys, slices.Compare)
 	return NewNotice(keys...)

@@ -19,6 +19,9 @@ type Mode struct {
 	Broadcast bool     // of all keys that begin with one of the prefixes, whether it has read them or not
 	Prefixes  []string // "": all keys
 	NoLoop    bool     // nothing of what it has changed itself
+
+	// MayRead limits the keys that a broadcast names. nil: all keys.
+	MayRead func(key []byte) bool
 }
 
 // Wants reports whether a client is told of changes of a key that it has read.

@@ -1,0 +1,142 @@
+package node
+
+import (
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/test/bubble"
+)
+
+// These tests run in simulated time.
+
+func (c *client) send(request string) {
+	c.t.Helper()
+	errorless(c.t, c.conn.SetDeadline(time.Now().Add(patience)))
+	_, err := io.WriteString(c.conn, request+"\r\n")
+	errorless(c.t, err)
+}
+
+// skipTo reads up to a line that begins with prefix, for at most limit.
+func (c *client) skipTo(prefix string, limit time.Duration) error {
+	errorless(c.t, c.conn.SetDeadline(time.Now().Add(limit)))
+	for {
+		if line, err := c.r.ReadString('\n'); err != nil || strings.HasPrefix(line, prefix) {
+			return err
+		}
+	}
+}
+
+// caching returns a client that has read the key k with CLIENT TRACKING.
+func (m *member) caching(t *testing.T) *client {
+	c := m.client(t)
+	c.send("HELLO 3\r\nCLIENT TRACKING ON\r\nGET k\r\nPING")
+	errorless(t, c.skipTo("+PONG", patience))
+	return c
+}
+
+// forwardingCluster starts three nodes that forward, and names the active and a standby.
+func forwardingCluster(t *testing.T) (c *cluster, f *fabric, active, standby string) {
+	c, f = automatic(t, func(_ string, o *Options) {
+		o.Forward, o.Heartbeat, o.Gossip = true, 0, 0
+	})
+	c.start()
+	active = c.elected(0)
+	c.settled(active)
+	time.Sleep(time.Second) // until the standbys have heard that it takes writes
+	return c, f, active, c.others(active)[0]
+}
+
+// Clients who wait for news learn that their node is cut off.
+func TestCutOffNodeTellsItsClients(t *testing.T) {
+	for _, role := range []string{"active", "standby"} {
+		t.Run(role, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) { testCutOffNodeTellsItsClients(t, role) })
+		})
+	}
+}
+
+func testCutOffNodeTellsItsClients(t *testing.T, role string) {
+	c, f, name, standby := forwardingCluster(t)
+	if role == "standby" {
+		name = standby
+	}
+	m := c.nodes[name]
+	idle, busy, subscriber, reader := m.caching(t), m.caching(t), m.client(t), m.client(t)
+	subscriber.send("SUBSCRIBE c")
+	reader.send("XREAD BLOCK 0 STREAMS repld:log $")
+	if err := idle.skipTo("invalidate", 2*time.Second); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("before the fault: %v", err)
+	}
+	f.isolate(name, c.others(name)...)
+	defer f.heal()
+	busy.send("GET other\r\nSET other 1") // its reply does not come
+	errorless(t, idle.skipTo("invalidate", m.o.Failover.Lease+200*time.Millisecond))
+	errorless(t, busy.skipTo("invalidate", 10*time.Millisecond))
+	errorless(t, reader.skipTo("-MASTERDOWN", 15*time.Second))
+	if err := subscriber.skipTo("message", 5*time.Second); !errors.Is(err, io.EOF) {
+		t.Errorf("subscriber: %v, want a closed connection", err)
+	}
+}
+
+// A dozing group has no lease and few heartbeats, but is not cut off.
+func TestDozingKeepsCaches(t *testing.T) { bubble.Test(t, testDozingKeepsCaches) }
+func testDozingKeepsCaches(t *testing.T) {
+	all := dozers(t, 3, nil)
+	g := all[0]
+	clients := []*client{g.nodes["a"].caching(t), g.nodes["b"].caching(t)}
+	asleep(t, all...)
+	for range 2 {
+		for i, c := range clients {
+			if err := c.skipTo("invalidate", 3*time.Second); !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("client %d was invalidated: %v", i, err)
+			}
+		}
+		g.nodes["a"].mustSet("other") // wakes the group
+	}
+	asleep(t, all...)
+	for _, g := range all {
+		g.isolate("b", "a", "w")
+		defer g.fabric.heal()
+	}
+	errorless(t, clients[1].skipTo("invalidate", 700*time.Millisecond))
+}
+
+// R21: clients that watch or block take neither the links of others nor the streams of the nodes.
+func TestClientsCannotExhaustLinks(t *testing.T) { bubble.Test(t, testClientsCannotExhaustLinks) }
+func testClientsCannotExhaustLinks(t *testing.T) {
+	c, _, _, standby := forwardingCluster(t)
+	m := c.nodes[standby]
+	for range 300 {
+		m.client(t).ask("WATCH k", "+OK")
+		m.client(t).send("BLPOP jobs 0")
+	}
+	time.Sleep(time.Second)
+	m.client(t).ask("RPUSH jobs"+strings.Repeat(" job", 301), ":301")
+	m.client(t).ask("LLEN jobs", ":1")
+}
+
+// R21: a pop waits on at the next active, although newer saved replies have expired meanwhile.
+func TestLongPopSurvivesFailover(t *testing.T) { bubble.Test(t, testLongPopSurvivesFailover) }
+func testLongPopSurvivesFailover(t *testing.T) {
+	c, f, active, standby := forwardingCluster(t)
+	worker, other := c.nodes[standby].client(t), c.nodes[standby].client(t)
+	worker.send("BLPOP jobs 0")
+	time.Sleep(time.Second)
+	for _, want := range []string{":1", ":2", ":3"} {
+		other.ask(`EVAL "return redis.call('incr', 'n')" 0`, want)
+	}
+	time.Sleep(75 * time.Second)
+	if result, err := c.nodes[active].verified(t.Context()); err != nil || !result.OK {
+		t.Errorf("verify with a watermark: %+v, %v", result, err)
+	}
+	epoch := c.nodes[active].epoch()
+	f.isolate(active, c.others(active)...)
+	defer f.heal()
+	next := c.elected(epoch, active)
+	c.nodes[next].client(t).ask("RPUSH jobs first", ":1")
+	errorless(t, worker.skipTo("first", patience))
+}

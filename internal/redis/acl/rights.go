@@ -1,0 +1,110 @@
+package acl
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+
+	"repld/internal/redis/commands"
+)
+
+// rightsOf returns the line of a user without the rules for logging in.
+func rightsOf(words []string) string {
+	rules := slices.DeleteFunc(slices.Clone(words[2:]), func(rule string) bool {
+		return rule[0] == '>' || rule[0] == '#' || strings.EqualFold(rule, "on")
+	})
+	return strings.Join(slices.Concat(words[:2], rules), " ")
+}
+
+// Rights returns what the user may do, without passwords, for RightsCache.User on another node.
+// It returns "" for nil, the default user who may do everything.
+func (u *User) Rights() string {
+	if u == nil {
+		return ""
+	}
+	return u.rights
+}
+
+// RightsCache parses the rights that come with forwarded commands. The zero value is ready.
+type RightsCache struct {
+	mu    sync.Mutex
+	users map[string]*User
+}
+
+const maxCachedRights = 4096
+
+// User is the inverse of User.Rights.
+func (c *RightsCache) User(t *commands.Table, rights string) (*User, error) {
+	if rights == "" {
+		return nil, nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if u := c.users[rights]; u != nil {
+		return u, nil
+	}
+	words := strings.Fields(rights)
+	if len(words) == 0 {
+		return nil, errors.New("no user is named")
+	}
+	u, err := parseUser(t, words)
+	if err != nil {
+		return nil, err
+	}
+	if c.users == nil || len(c.users) >= maxCachedRights {
+		c.users = map[string]*User{}
+	}
+	c.users[rights] = u
+	return u, nil
+}
+
+// ScriptsRestricted reports whether the user may run scripts, but not all that a script can call.
+func (u *User) ScriptsRestricted() bool { return u != nil && u.scriptsRestricted }
+
+func (u *User) restrictsScripts(t *commands.Table) bool {
+	runs, all := false, u.mayAllKeysAndChannels()
+	t.Each(func(c *commands.Command) {
+		runs = runs || c.RunsScript() && u.Commands[c.Full]
+		all = all && (u.Commands[c.Full] || c.Has(commands.NoScript))
+	})
+	return runs && !all
+}
+
+func (u *User) mayAllKeysAndChannels() bool {
+	all := func(p aclPattern) bool { return p.read && p.write && string(p.glob) == "*" }
+	return slices.ContainsFunc(u.keys, all) && u.MayChannel([]byte("*"), true)
+}
+
+// MayMonitor reports whether MONITOR shows the user a command that author has sent. That takes the
+// right to send the command, and to read all that its arguments are about.
+func (u *User) MayMonitor(t *commands.Table, author *User, cmd *commands.Command, args [][]byte) bool {
+	switch {
+	case u == nil:
+		return true
+	case u.Refuses(t, cmd, args) != "":
+		return false
+	case author != nil && author.Name == u.Name, u.MayReadAll():
+		return true
+	case len(args) == 1, cmd.Name == "auth", cmd.Name == "publish", cmd.Name == "spublish":
+		return true // no arguments, redacted ones, or a channel that Refuses has checked
+	case cmd.RunsScript():
+		return false // source and arguments can be about any key
+	}
+	keys, readable := 0, true
+	valid := cmd.EachKey(args, func(i int, _ commands.Access) bool {
+		keys++
+		readable = u.MayKey(args[i], true, false)
+		return readable
+	})
+	return valid && readable && keys > 0
+}
+
+// MaySeeSlow reports whether SLOWLOG shows the user the arguments of a command of the named user.
+// The slow log shortens arguments, so they cannot be checked one by one.
+func (u *User) MaySeeSlow(author string, cmd *commands.Command) bool {
+	if u == nil || u.Name == author {
+		return true
+	}
+	return u.MayReadAll() && (!cmd.Has(commands.PubSub) || u.MayChannel([]byte("*"), true))
+}

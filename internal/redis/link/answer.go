@@ -1,0 +1,92 @@
+package link
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"math"
+
+	"repld/wal"
+)
+
+// What the active sends begins with one of these, from version Outcomes on.
+const (
+	kindAnswer   = 0
+	kindProgress = 1
+)
+
+// Answer is what an answer begins with.
+type Answer struct {
+	Last    Place
+	Written wal.LSN  // the last record that the request itself wrote; 0: none, or not known
+	Lengths []uint32 // of the replies of the commands that were executed
+	Refusal string   // why the others were not
+}
+
+// Append encodes a for a link of version v. The replies follow it.
+func (a Answer) Append(b []byte, v Version) []byte {
+	if v >= Outcomes {
+		b = binary.BigEndian.AppendUint64(append(b, kindAnswer), uint64(a.Written))
+	}
+	b = binary.BigEndian.AppendUint64(b, uint64(a.Last.LSN))
+	b = binary.BigEndian.AppendUint32(b, uint32(len(a.Lengths)))
+	if v >= Epochs {
+		b = binary.BigEndian.AppendUint64(b, uint64(a.Last.Epoch))
+	}
+	for _, n := range a.Lengths {
+		b = binary.BigEndian.AppendUint32(b, n)
+	}
+	b = binary.BigEndian.AppendUint16(b, uint16(len(a.Refusal)))
+	return append(b, a.Refusal...)
+}
+
+// Progress encodes the message that a blocked request has saved no reply yet, and has a new stamp.
+func Progress(stamp wal.LSN) []byte {
+	return binary.BigEndian.AppendUint64([]byte{kindProgress}, uint64(stamp))
+}
+
+// ReceiveHead reads an answer up to its replies.
+func (l *Link) ReceiveHead() (a Answer, err error) {
+	d := decoder{r: l.r}
+	if l.Version >= Outcomes {
+		kind := d.uint(1)
+		for ; kind == kindProgress; kind = d.uint(1) {
+			l.stamp = max(l.stamp, wal.LSN(d.uint(8)))
+		}
+		if kind != kindAnswer {
+			return a, fmt.Errorf("answer of kind %d", kind)
+		}
+		a.Written = wal.LSN(d.uint(8))
+	}
+	a.Last.LSN = wal.LSN(d.uint(8))
+	n := d.uint(4)
+	if n > MaxForwarded {
+		return a, fmt.Errorf("answer for %d commands", n)
+	}
+	if l.Version >= Epochs {
+		a.Last.Epoch = wal.Epoch(d.uint(8))
+	}
+	for ; n > 0 && d.err == nil; n-- {
+		a.Lengths = append(a.Lengths, uint32(d.uint(4)))
+	}
+	a.Refusal = d.text(d.uint(2), math.MaxUint16)
+	return a, d.err
+}
+
+// ReceiveReplies reads replies and returns the last one, or an error reply in the place of one that is longer than this node's limit.
+func (l *Link) ReceiveReplies(lengths []uint32, limit int) (last []byte, err error) {
+	for _, n := range lengths {
+		if int64(n) > int64(limit) {
+			if _, err := io.CopyN(io.Discard, l.r, int64(n)); err != nil {
+				return nil, err
+			}
+			last = fmt.Appendf(nil, "-ERR the reply has %d bytes, and client.output_limit of this node is %d\r\n", n, limit)
+			continue
+		}
+		last = make([]byte, n)
+		if _, err := io.ReadFull(l.r, last); err != nil {
+			return nil, err
+		}
+	}
+	return last, nil
+}

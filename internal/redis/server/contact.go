@@ -1,0 +1,106 @@
+package server
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/redis/backend"
+	"repld/internal/redis/resp"
+	"repld/internal/redis/tracking"
+)
+
+// contactInterval is how often the Backend is asked for its backend.Contact.
+const contactInterval = 100 * time.Millisecond
+
+// contactWatch tells clients who wait for news when the node is cut off, because they would take
+// silence to mean that nothing has happened. Cached values are invalidated at once. Subscribers
+// and feed readers are given Options.ForwardWait, so that they stay through a failover.
+type contactWatch struct {
+	start     sync.Once
+	done      sync.WaitGroup
+	logLost   atomic.Bool // clients must not cache what they read
+	feedStale atomic.Bool // logLost for Options.ForwardWait
+
+	lastActive, lastLog time.Time // owned by checkContact
+}
+
+var errCutOff = resp.Errorf("MASTERDOWN",
+	"this node is cut off from its group and sees no new changes. Continue from the last id on another node")
+
+// watchContact starts the watch with the first client who needs it.
+func (s *Server) watchContact() {
+	if node, ok := s.opts.Backend.(backend.Member); ok {
+		s.contact.start.Do(func() {
+			s.contact.done.Go(func() { s.runContactWatch(node) })
+		})
+	}
+}
+
+func (s *Server) runContactWatch(node backend.Member) {
+	tick := time.NewTicker(contactInterval)
+	defer tick.Stop()
+	s.contact.lastActive, s.contact.lastLog = time.Now(), time.Now()
+	for {
+		s.checkContact(node.Contact(), time.Now())
+		select {
+		case <-tick.C:
+		case <-s.ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Server) checkContact(c backend.Contact, now time.Time) {
+	w := &s.contact
+	if c.Active {
+		w.lastActive = now
+	}
+	if c.Log {
+		w.lastLog = now
+	}
+	if wasLost := w.logLost.Swap(!c.Log); !c.Log && !wasLost {
+		s.invalidateCaches()
+	}
+	w.feedStale.Store(now.Sub(w.lastLog) > s.opts.ForwardWait)
+	if w.feedStale.Load() {
+		s.endFeedReads()
+	}
+	if now.Sub(w.lastActive) > s.opts.ForwardWait {
+		w.lastActive = now // a client that subscribes again gets the same time
+		s.closeSubscribers()
+	}
+}
+
+// invalidateCaches has tracking clients drop all cached values. An invalidation normally follows
+// the reply in progress. That reply may now take long, so one more is sent ahead of it.
+func (s *Server) invalidateCaches() {
+	s.tracking.Forget()
+	all := tracking.NewNotice().Encode(3)
+	for _, session := range s.sessions() {
+		t := &session.listening.tracks
+		if t.shown.Load() != 0 && t.to.Load() == 0 && session.info.Proto.Load() == 3 {
+			session.listening.pushAhead(all)
+		}
+	}
+}
+
+func (s *Server) endFeedReads() {
+	for _, session := range s.sessions() {
+		if end := session.parked.follows.Swap(nil); end != nil {
+			(*end)(errCutOff)
+		}
+	}
+}
+
+func (s *Server) closeSubscribers() {
+	closed := 0
+	for _, session := range s.sessions() {
+		if session.subscribed() && session.info.Close() {
+			closed++
+		}
+	}
+	if closed > 0 {
+		s.opts.Logger.Warn("subscribers disconnected: no active is reachable", "clients", closed)
+	}
+}

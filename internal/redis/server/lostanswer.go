@@ -1,0 +1,127 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/link"
+)
+
+// This file is what a standby does when the answer to a forwarded request is lost (R13, R21).
+
+var (
+	errNoSavedReply = errors.New("the active has no saved reply")
+	errNoQueries    = errors.New("the active runs an older version, which cannot be asked")
+)
+
+// wantsSavedReply reports whether the active saves the replies of a request that contains e. Job
+// queues are made of blocking pops, scripts and transactions, and take an unknown outcome for a
+// failed job. Requests with only other writes are spared the cost.
+func (s *Session) wantsSavedReply(e *entry) bool {
+	if e.cmd.Name == "exec" {
+		return s.tx.writes
+	}
+	return e.cmd.Has(commands.Write) && (e.waits || e.cmd.Group == "scripting")
+}
+
+// hasEffects reports whether e may write or publish.
+func (s *Session) hasEffects(e *entry) bool {
+	const effects = commands.Write | commands.NotTwice
+	if e.cmd.Name == "exec" {
+		return slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool { return q.cmd.Has(effects) })
+	}
+	return e.cmd.Has(effects)
+}
+
+// recoverAnswer is called when the request of the commands from first to end was sent on l, and
+// those from s.next on have no reply. It answers all that must not run again. The rest, if any,
+// had no effect.
+func (s *Session) recoverAnswer(ctx context.Context, l *link.Link, first, end int, cause error) {
+	if s.find(end, s.hasEffects) == end {
+		return
+	}
+	// The reply to a transaction is that of its last command. It is alone in its request.
+	index := s.next - first + s.wireCommands(&s.batch[first]) - 1
+	if q := l.QueryLast(index, end-s.next); q.Number != 0 {
+		o, err := s.awaitOutcome(ctx, q)
+		if err == nil {
+			s.answerSaved(o)
+			return
+		}
+		cause = errors.Join(cause, err)
+	}
+	if l.Version >= link.Outcomes {
+		s.fwd.unfenced = &l.Identity
+	}
+	s.unknownRest(end, cause)
+}
+
+// awaitOutcome repeats a query until an active answers it, for at most Options.ForwardWait.
+func (s *Session) awaitOutcome(ctx context.Context, q link.Query) (link.Outcome, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
+	defer cancel()
+	for {
+		changed := s.srv.opts.Forward.Changed()
+		o, err := s.query(ctx, q)
+		if err == nil || errors.Is(err, errNoQueries) || !awaitRetry(ctx, changed) {
+			return o, err
+		}
+	}
+}
+
+// query asks the active, which may be this node by now.
+func (s *Session) query(ctx context.Context, q link.Query) (link.Outcome, error) {
+	if s.srv.opts.Forward.Active() {
+		return s.srv.outcome(ctx, q)
+	}
+	l, err := s.getLink(ctx)
+	if err != nil {
+		return link.Outcome{}, err
+	}
+	if l.Version < link.Outcomes {
+		s.keepOrReturn(l)
+		return link.Outcome{}, errNoQueries
+	}
+	o, err := l.Query(ctx, q, s.srv.opts.MaxOutputBytes)
+	if err != nil {
+		s.breakLink(l)
+		return o, err
+	}
+	s.keepOrReturn(l)
+	return o, nil
+}
+
+// answerSaved answers the commands that an outcome has replies for.
+func (s *Session) answerSaved(o link.Outcome) {
+	s.fwd.written = 0
+	for rest := o.Replies; len(rest) > 0; {
+		unknown := slices.IndexFunc(rest, func(reply []byte) bool { return len(reply) > 0 })
+		if unknown == 0 {
+			s.last = o.Last
+			s.takeReply(rest[0])
+			rest = rest[1:]
+			continue
+		}
+		if unknown < 0 {
+			unknown = len(rest)
+		}
+		s.unknownRest(s.next+unknown, errNoSavedReply)
+		rest = rest[unknown:]
+	}
+}
+
+// fenceLost keeps a request that was answered -UNKNOWN, and may still be on its way, from being
+// executed after the commands that are about to be sent.
+func (s *Session) fenceLost(ctx context.Context, end int) error {
+	if s.fwd.unfenced == nil || s.find(end, s.hasEffects) == end {
+		return nil
+	}
+	_, err := s.query(ctx, link.Query{Link: *s.fwd.unfenced})
+	if err != nil && !errors.Is(err, errNoQueries) { // an older active has another epoch
+		return err
+	}
+	s.fwd.unfenced = nil
+	return nil
+}

@@ -1,0 +1,283 @@
+//go:build integration
+
+package server
+
+import (
+	"io"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/link"
+	"repld/wal"
+)
+
+// faultyLink passes the active's greeting. In the place of the first request it calls fault, and
+// then fails. The active does not notice: its end stays open.
+type faultyLink struct {
+	net.Conn
+	fault func(active net.Conn, request []byte)
+}
+
+func (l faultyLink) Write(request []byte) (int, error) {
+	l.fault(l.Conn, request)
+	return 0, io.ErrUnexpectedEOF
+}
+
+func (faultyLink) Close() error { return nil }
+
+// deliver sends a request and discards the answer.
+func deliver(active net.Conn, request []byte) {
+	go func() { _, _ = active.Write(request) }() // a fenced link does not read it
+	_, _ = active.Read(make([]byte, 4<<20))
+}
+
+// forwardingPair is a standby and its active.
+type forwardingPair struct {
+	state          *fakeBackend
+	active         *Server
+	forwarder      *fakeForwarder
+	open           func() (net.Conn, error)
+	client, direct *peer // of the standby, and of the active
+}
+
+// newForwardingPair starts both; o are the standby's options.
+func newForwardingPair(t *testing.T, o Options) *forwardingPair {
+	t.Helper()
+	p := &forwardingPair{state: newFake(t)}
+	var path string
+	p.active, path = startServer(t, Options{Backend: p.state})
+	p.direct, p.open = dial(t, path), linksTo(t, p.active, link.Outcomes)
+	p.forwarder = &fakeForwarder{changed: make(chan struct{}), open: p.open}
+	own := newFake(t)
+	away(own)
+	o.Backend, o.Forward = own, p.forwarder
+	_, path = startServer(t, o)
+	p.client = dial(t, path)
+	return p
+}
+
+// failFirstRequest makes the first link a faultyLink.
+func (p *forwardingPair) failFirstRequest(fault func(active net.Conn, request []byte)) {
+	var used atomic.Bool
+	p.forwarder.set(false, func() (net.Conn, error) {
+		conn, err := p.open()
+		if used.Swap(true) {
+			return conn, err
+		}
+		return faultyLink{conn, fault}, err
+	})
+}
+
+// expireReplies drops all saved replies.
+func (p *forwardingPair) expireReplies(t *testing.T) {
+	later := time.Now().Add(time.Hour)
+	p.state.Submit(t.Context(), func(seq backend.Sequence) error {
+		ids, err := p.state.mu.seq.ExpiredResults(later, 100)
+		if err != nil {
+			return err
+		}
+		return seq.Record(later, func(txn *kv.Txn) error {
+			for _, id := range ids {
+				if _, err := txn.DropResult(id); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}, func(_ wal.LSN, err error) {
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// viaScript is a command line that has a script execute line.
+func viaScript(line string) string { return "EVAL return(redis.call(unpack(ARGV))) 0 " + line }
+
+// R21: a pipeline whose answer is lost has the effect of one execution in its order.
+func TestLostAnswerKeepsOrder(t *testing.T) {
+	p := newForwardingPair(t, Options{})
+	p.direct.do(viaScript("DEL k")) // the first run stores the script, which is an effect
+	p.failFirstRequest(deliver)
+	expect(t, p.client.pipeline(viaScript("DEL k"), "GET k", viaScript("INCR k"), "INCR k", "GET k"),
+		":0", "-"+unknownRead, ":1", ":2", `"2"`)
+	expect(t, p.direct.pipeline("GET k"), `"2"`)
+}
+
+// R21: a WATCH that was lost with its link aborts the transaction that is pipelined after it.
+func TestLostAnswerToWatch(t *testing.T) {
+	p := newForwardingPair(t, Options{})
+	p.failFirstRequest(deliver)
+	expect(t, p.client.pipeline("WATCH k", viaScript("INCR k"), "MULTI", "INCR k", "EXEC"),
+		"-"+unknownRead, ":1", "+OK", "+QUEUED", "nil")
+}
+
+// R13: a transaction with WATCH that was committed is not reported as aborted.
+func TestLostAnswerToWatchedTransaction(t *testing.T) {
+	p := newForwardingPair(t, Options{})
+	p.forwarder.set(false, func() (net.Conn, error) {
+		p.forwarder.set(false, p.open)
+		conn, err := p.open()
+		return execFails{conn}, err
+	})
+	expect(t, p.client.pipeline("WATCH k", "MULTI", "INCR k", "EXEC", "GET k"),
+		"+OK", "+OK", "+QUEUED", "[:1]", `"1"`)
+}
+
+// execFails is a link that loses the answer to a transaction.
+type execFails struct{ net.Conn }
+
+func (l execFails) Write(request []byte) (int, error) {
+	if strings.Contains(string(request), "EXEC") {
+		return faultyLink{l.Conn, deliver}.Write(request)
+	}
+	return l.Conn.Write(request)
+}
+
+// R21: "no saved reply" is not taken for "not executed".
+func TestLostAnswerWithoutSavedReply(t *testing.T) {
+	for name, size := range map[string]int{"too large": kv.MaxReplyBytes, "expired": 1} {
+		t.Run(name, func(t *testing.T) {
+			p := newForwardingPair(t, Options{})
+			p.direct.args("RPUSH", "jobs", strings.Repeat("1", size), "2")
+			p.failFirstRequest(func(active net.Conn, request []byte) {
+				if deliver(active, request); name == "expired" {
+					p.expireReplies(t)
+				}
+				_ = active.Close()
+			})
+			p.client.send(encode("BLPOP", "jobs", "0"))
+			p.client.ended()
+			expect(t, p.direct.pipeline("LRANGE jobs 0 -1"), `["2"]`)
+		})
+	}
+}
+
+// R21: a script that only publishes is not executed twice either.
+func TestLostAnswerPublishesOnce(t *testing.T) {
+	p := newForwardingPair(t, Options{})
+	p.direct.do(viaScript("DEL k"))
+	p.direct.do("SUBSCRIBE c")
+	p.failFirstRequest(deliver)
+	expect(t, p.client.pipeline(viaScript("PUBLISH c 1"), "PUBLISH c 2", "PUBLISH c 3"), ":1", ":1", ":1")
+	for _, m := range []string{"1", "2", "3"} {
+		expect(t, []string{p.direct.reply()}, `["message" "c" "`+m+`"]`)
+	}
+}
+
+// R21: a request that reaches the active late is not executed after its connection's next write.
+func TestLateRequestIsFenced(t *testing.T) {
+	for line, want := range map[string]string{
+		"SET k old":            "-" + unknownWrite,
+		viaScript("SET k old"): "+OK",
+	} {
+		p := newForwardingPair(t, Options{})
+		late := make(chan func(), 1)
+		p.failFirstRequest(func(active net.Conn, request []byte) {
+			late <- func() { deliver(active, request) }
+		})
+		expect(t, []string{p.client.do(line), p.client.do("SET k new")}, want, "+OK")
+		(<-late)()
+		expect(t, p.direct.pipeline("GET k"), `"new"`)
+	}
+}
+
+// R21: a blocked pop on a link that the active believes open takes no job from its successor.
+func TestBlockedRequestIsFenced(t *testing.T) {
+	p := newForwardingPair(t, Options{})
+	waiting := func() (n int, newest int64) {
+		for _, s := range p.active.sessions() {
+			if s.blocked() {
+				n, newest = n+1, max(newest, s.info.ID)
+			}
+		}
+		return n, newest
+	}
+	lose := make(chan struct{})
+	p.failFirstRequest(func(active net.Conn, request []byte) {
+		go deliver(active, request)
+		<-lose
+	})
+	p.client.send(encode("BLPOP", "jobs", "0"))
+	eventually(t, "the pop blocks", func() bool { n, _ := waiting(); return n == 1 })
+	_, first := waiting()
+	close(lose)
+	eventually(t, "it blocks again", func() bool { _, id := waiting(); return id > first })
+	expect(t, p.direct.pipeline("RPUSH jobs 1 2", "LLEN jobs"), ":2", ":1")
+	expect(t, []string{p.client.reply()}, `["jobs" "1"]`)
+}
+
+// R21: a link writes only in the epoch of its greeting, because no other active can fence it.
+func TestLinkIsBoundToItsEpoch(t *testing.T) {
+	p := newForwardingPair(t, Options{})
+	p.direct.do("SUBSCRIBE c")
+	p.state.set(func(b *fakeBackend) { b.knobs.status.Epoch-- })
+	l, err := link.Open(t.Context(), p.forwarder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Cut()
+	p.state.set(func(b *fakeBackend) { b.knobs.status.Epoch++ })
+	err = l.Send(link.Request{Proto: 2, Commands: 2}, func(b []byte) []byte {
+		return append(b, encode("SET", "k", "1")+encode("PUBLISH", "c", "refused")...)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if head, err := l.ReceiveHead(); err != nil || head.Refusal != errFenced.Error() {
+		t.Errorf("answer %+v, %v", head, err)
+	}
+	// Nothing of a refused batch is published, for the standby sends it again.
+	expect(t, p.client.pipeline("GET k", "PUBLISH c next"), "nil", ":1")
+	expect(t, []string{p.direct.reply()}, `["message" "c" "next"]`)
+}
+
+// R21: a missing reply proves something only to the link's own epoch and its direct successor.
+func TestQueryAcrossEpochs(t *testing.T) {
+	s, _ := startServer(t, Options{Backend: newFake(t)}) // epoch 7
+	after5 := wal.Position{Epoch: 5}
+	for name, x := range map[string]struct {
+		link    wal.Epoch
+		start   wal.EpochStart
+		unknown int
+	}{
+		"same epoch":       {7, wal.EpochStart{Epoch: 7, LostFrom: 3}, 0},
+		"successor":        {5, wal.EpochStart{Epoch: 7, Previous: after5}, 0},
+		"an epoch between": {4, wal.EpochStart{Epoch: 7, Previous: after5}, 1},
+		"data loss":        {5, wal.EpochStart{Epoch: 7, Previous: after5, LostFrom: 3}, 1},
+		"rollback":         {5, wal.EpochStart{Epoch: 7, Previous: after5, CutAt: 3}, 1},
+	} {
+		s.epochStart.Store(&x.start)
+		o, err := s.outcome(t.Context(), link.Query{Link: link.Identity{Epoch: x.link}, Count: 1})
+		if err != nil || len(o.Replies) != x.unknown {
+			t.Errorf("%s: %d unknown, %v; want %d", name, len(o.Replies), err, x.unknown)
+		}
+	}
+	if _, err := s.outcome(t.Context(), link.Query{Link: link.Identity{Epoch: 8}}); err == nil {
+		t.Error("a stale active answered a query")
+	}
+}
+
+// A blocking pop inside REPLD.ONCE is executed once, even if its reply is too large to keep.
+func TestOnceWithLargePop(t *testing.T) {
+	p := newForwardingPair(t, Options{})
+	p.direct.args("RPUSH", "jobs", strings.Repeat("1", kv.MaxReplyBytes), "2")
+	const pop = "REPLD.ONCE id 60000 BLPOP jobs 0"
+	if got := p.direct.do(pop); len(got) < kv.MaxReplyBytes {
+		t.Fatalf("got %s", got)
+	}
+	expect(t, p.direct.pipeline(pop, "LLEN jobs"), "-"+unknownWrite, ":1")
+}
+
+// Clients' ids and those of the server do not mix.
+func TestOnceIDsOfClients(t *testing.T) {
+	p := newForwardingPair(t, Options{})
+	const del = "REPLD.ONCE forwarded-mail 600000 DEL k"
+	expect(t, p.client.pipeline(del, "SET k 1", del, "REPLD.ONCE \x00repld:w 1 DEL k"),
+		":0", "+OK", ":0", "-ERR this id is reserved for the server")
+}

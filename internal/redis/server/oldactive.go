@@ -1,0 +1,59 @@
+package server
+
+import (
+	"slices"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/link"
+)
+
+// This file is what cannot be forwarded between versions during a rolling upgrade.
+
+const (
+	errOldActive       = "ERR the active runs a program that knows no databases but 0. Nothing was done"
+	errUncheckedScript = "NOPERM the active runs an older version, which does not apply this user's " +
+		"ACL rules to a forwarded script. Make an upgraded node the active: replctl switchover"
+)
+
+// unsupported returns the error for a command that the active at l would execute wrongly, or "".
+func (s *Session) unsupported(l *link.Link, e *entry) string {
+	if l.Version >= link.Outcomes {
+		return ""
+	}
+	_, selects := s.tx.chosen()
+	switch {
+	case l.Version < link.Epochs && (s.call.DB != 0 || selects):
+		return errOldActive
+	case s.user.ScriptsRestricted() && s.runsScript(e.cmd, e.args):
+		return errUncheckedScript
+	}
+	return ""
+}
+
+// runsScript reports whether a command, or one inside it, runs a script or a function.
+func (s *Session) runsScript(cmd *commands.Command, args [][]byte) bool {
+	if cmd == nil || !cmd.ArityOK(len(args)) {
+		return false
+	}
+	switch cmd.Name {
+	case "exec":
+		return slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool { return q.cmd.RunsScript() })
+	case "repld.once":
+		args = args[3:]
+	case "repld.receipt":
+		args = args[1:]
+	default:
+		return cmd.RunsScript()
+	}
+	inner, _ := s.srv.home.Table.Lookup(args)
+	return s.runsScript(inner, args)
+}
+
+// RestrictsScripts reports whether the ACL file has a user whose scripts would escape its rules on
+// the socket of an older standby, which does not tell the active who its client is.
+func (s *Server) RestrictsScripts() bool {
+	list := s.acl.Load()
+	return list != nil && slices.ContainsFunc(list.Names, func(name string) bool {
+		return list.Users[name].On && list.Users[name].ScriptsRestricted()
+	})
+}

@@ -1,0 +1,108 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/link"
+	"repld/wal"
+)
+
+// outcome answers a query about a forwarded request whose answer was lost (R21). It fails unless
+// this node is the active.
+func (s *Server) outcome(ctx context.Context, q link.Query) (link.Outcome, error) {
+	s.fence(q.Link.ID)
+	var o link.Outcome
+	done := make(chan error, 1)
+	s.opts.Backend.Submit(ctx, func(seq backend.Sequence) error {
+		if o.Last.Epoch = seq.Epoch(); o.Last.Epoch < q.Link.Epoch {
+			return backend.ReadOnly(q.Link.Epoch, "")
+		}
+		return seq.Record(time.Now(), func(t *kv.Txn) (err error) {
+			o.Replies, err = savedReplies(t, q, s.continues(seq.Epoch(), q.Link.Epoch))
+			return err
+		})
+	}, func(lsn wal.LSN, err error) {
+		o.Last.LSN = lsn
+		done <- err
+	})
+	select {
+	case err := <-done:
+		if err == nil && !s.opts.Backend.Release() {
+			err = backend.ErrUnknown
+		}
+		return o, err
+	case <-ctx.Done():
+		return link.Outcome{}, context.Cause(ctx)
+	}
+}
+
+// fence makes sure that a link writes nothing more. A link that is not found has ended, or was
+// made in another epoch, which is the only one that it may write in.
+func (s *Server) fence(id link.ID) {
+	s.mu.Lock()
+	session := s.mu.served[id]
+	s.mu.Unlock()
+	if session == nil {
+		return
+	}
+	session.served.fenced.Store(true)
+	// EndWait takes the sequencer lock, so an evaluation that missed the flag is over by then.
+	s.opts.Backend.EndWait(&session.parked.waiter, backend.ErrLeft)
+	session.info.Close()
+}
+
+// noteEpochStart remembers how the newest epoch among the applied frames began. If that cannot be
+// read, continues is false for it.
+func (s *Server) noteEpochStart(frames []*wal.Frame) {
+	for _, f := range frames {
+		if known := s.epochStart.Load(); known != nil && known.Epoch == f.Epoch {
+			continue
+		}
+		start := wal.EpochStart{Epoch: f.Epoch}
+		err := f.EachIn(new([]byte), func(r wal.Record) error {
+			if r.Kind != wal.KindEpochStart || r.LSN != f.First {
+				return nil
+			}
+			return json.Unmarshal(r.Payload, &start)
+		})
+		if err != nil {
+			start = wal.EpochStart{Epoch: f.Epoch}
+		}
+		s.epochStart.Store(&start)
+	}
+}
+
+// continues reports whether the current epoch is the earlier one, or follows it directly and
+// without loss. An epoch between them may have been that of an older program, which lets saved
+// replies expire without a trace.
+func (s *Server) continues(current, earlier wal.Epoch) bool {
+	if current == earlier {
+		return true
+	}
+	start := s.epochStart.Load()
+	return start != nil && start.Epoch == current && start.Previous.Epoch == earlier &&
+		start.LostFrom == 0 && start.CutAt == 0
+}
+
+// savedReplies returns link.Outcome.Replies. continuous is the result of Server.continues.
+func savedReplies(t *kv.Txn, q link.Query, continuous bool) ([][]byte, error) {
+	replies, executed := make([][]byte, q.Count), 0
+	for i := range replies {
+		reply, ok, err := t.SavedReply(replyName(q.Link.ID, q.Number, q.First+i))
+		if err != nil {
+			return nil, err
+		}
+		if ok {
+			replies[i], executed = reply, i+1
+		}
+	}
+	kept, err := t.RepliesKept(q.Stamp)
+	if err != nil || !kept || !continuous {
+		return replies, err // a missing reply proves nothing
+	}
+	return replies[:executed], nil
+}
