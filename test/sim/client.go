@@ -36,7 +36,7 @@ func (w *writer) run() {
 	for i := range keysOf {
 		w.keys = append(w.keys, fmt.Sprintf("w%d:%d", w.id, i))
 	}
-	for !w.l.quiet() {
+	for w.l.working() {
 		w.l.sleep(time.Duration(w.rng.Int64N(int64(2 * w.l.c.Pace))))
 		if w.l.quiet() {
 			break

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/group/heartbeat"
 	"repld/wal"
 )
 
@@ -47,6 +48,11 @@ type Config struct {
 	Value     int           // bytes of a value, at most
 	Length    time.Duration // of the phase with faults
 	Events    []Event
+
+	Pipelines bool // each node has a client that sends pipelines of scripts and transactions
+	Idle      Span // when clients send nothing
+
+	turns map[string]*heartbeat.Turns // by node, set by RunGroups
 }
 
 // String is the option set in one line.

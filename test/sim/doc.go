@@ -29,8 +29,9 @@
 //
 // No machine is set back together with its memory: goroutines cannot be copied. coresim does that.
 //
-// A node has one group. What the groups of a process share needs real sockets: the port between nodes peeks at the kernel's buffer, and cmd/repld opens and supervises them. All the rest
-// each has for itself, so two groups here would be two lives that never meet. TestGroups of package test and the torture scenario "members" have them, in real processes.
+// Two groups (groups.go) are two lives with the same faults, whose nodes share their heartbeat turns
+// and so can doze. They do not share a port, which needs real sockets, and cmd/repld does not
+// supervise them or ask to join. The torture scenarios cover that with real processes.
 //
 // # Traps
 //

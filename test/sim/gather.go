@@ -71,7 +71,7 @@ const largeSize = 24
 
 func (g *gatherer) run() {
 	defer g.close()
-	for !g.l.quiet() {
+	for g.l.working() {
 		g.l.sleep(time.Duration(g.rng.Int64N(int64(100 * time.Millisecond))))
 		if g.one() != history.OK {
 			g.l.sleep(50 * time.Millisecond)
@@ -157,7 +157,7 @@ func (l *life) gather() (wait func()) {
 		l.workers = append(l.workers, w)
 		waits = append(waits, begin(1+i, func(c caller) {
 			defer c.close()
-			for !l.quiet() {
+			for l.working() {
 				if _, out := w.Work(c.do); out != history.OK {
 					l.sleep(50 * time.Millisecond)
 				}

@@ -122,6 +122,7 @@ func (h *host) options(p *process) node.Options {
 			o.Peers = append(o.Peers, group.Peer{Name: name(i), Addr: name(i)})
 		}
 	}
+	h.l.allowDozing(&o)
 	return o
 }
 

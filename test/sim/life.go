@@ -56,6 +56,8 @@ type Stats struct {
 	Paused      int           // maintenance that a person ordered
 	Stuck       int           // promotions for which only consent was left, though nothing was lost
 	GivenUp     int           // committed writes that consent gave up, and that a node has kept
+	Dozed       int           // nodes that dozed while clients were idle
+	Recovered   int           // scripts that were answered although the read before them lost its reply
 	Healed      time.Duration // longest time from the last fault to health
 }
 
@@ -86,9 +88,10 @@ type life struct {
 	all     sync.WaitGroup // all goroutines
 	end     chan struct{}  // closed when everything ends
 
-	elements history.Elements // what gatherers put into collections
-	workers  []*history.Worker
-	loyal    sync.WaitGroup // clients that stay with an active that was cut off
+	elements   history.Elements // what gatherers put into collections
+	workers    []*history.Worker
+	pipeliners []*pipeliner
+	loyal      sync.WaitGroup // clients that stay with an active that was cut off
 
 	mu      sync.Mutex
 	calm    bool
@@ -125,6 +128,13 @@ func Run(c Config, verbose func(string)) Result {
 		writers.Go(w.run)
 	}
 	writers.Go(l.gather())
+	if c.Pipelines {
+		for i, h := range l.hosts {
+			p := &pipeliner{l: l, node: h.name, rng: rand.New(rand.NewPCG(c.Seed, uint64(400+i)))}
+			l.pipeliners = append(l.pipeliners, p)
+			writers.Go(p.run)
+		}
+	}
 	patience := time.Duration(1+c.Seed%4) * time.Second
 	if c.Auto {
 		patience = 20 * time.Second // more than nodes need among themselves
@@ -194,6 +204,7 @@ func (l *life) heal(writers *sync.WaitGroup) {
 	}
 	l.clocksTold()
 	l.gathered()
+	l.checkPipelines()
 	l.cutAway()
 	l.kept()
 }

@@ -57,6 +57,7 @@ func (w *witness) options(p *watching, fs *faultfs.FS) node.Options {
 	for i := range c.Nodes - c.Late {
 		o.Peers = append(o.Peers, group.Peer{Name: name(i), Addr: name(i)})
 	}
+	w.l.allowDozing(&o)
 	return o
 }
 
