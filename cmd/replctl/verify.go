@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,6 +27,10 @@ digests are compared. A lagged standby answers when it has reached the mark.
 On a difference the key ranges are named, and with --keys the rows in them and how they differ. --repair-from NODE gives standbys whose state differs a whole new one: NODE
 has to be equal to the active, whose snapshot they take. The active itself is never repaired: switch over to a node that is right first.
 
+Each node also checks that the rows of every key agree with each other, and names the keys where they
+do not. --repair-keys, run on the active, rebuilds these keys from the elements that remain and
+removes rows that belong to no key.
+
 With DIR, the data directory of a node (or a copy of it): every segment, checksum, chain, epoch order and LSN of the log; every file and
 row of the state; snapshots that wait for installation; identity and epoch slots. If the log reaches back to the first record the
 state is rebuilt from it in a temporary folder and compared. Nothing is changed; the log of a running node can be
@@ -38,6 +43,9 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 		Example: "  replctl verify\n  replctl verify --wait 2h        # for a standby that lags by an hour\n  replctl verify --keys 100       # and which keys differ\n  replctl verify --repair-from a  # and give those that differ the state of the active\n  replctl verify /var/lib/repld -o json\n  replctl verify file:///backup/repld",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 && req.RepairKeys {
+				return usageError("--repair-keys needs a running cluster: leave out %s", args[0])
+			}
 			if len(args) == 1 {
 				if done, err := a.verifyCopy(cmd.Context(), args[0], f); done {
 					return err
@@ -65,6 +73,7 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 	cmd.Flags().StringVar(&rate, "rate", "", "bytes a second that each node reads at most, like 50MiB (default: as fast as clients let it)")
 	cmd.Flags().IntVar(&req.Keys, "keys", 0, "name so many `rows` that differ, at most 10000 (a key has a row, and one more when it expires)")
 	cmd.Flags().StringVar(&req.RepairFrom, "repair-from", "", "give standbys that differ from this `node` the active's state, which has to be equal to its own")
+	cmd.Flags().BoolVar(&req.RepairKeys, "repair-keys", false, "rebuild inconsistent keys from the elements that remain")
 	cmd.Flags().StringVar(&f.cluster, "of", "", "with an archive: only that of this `cluster`")
 	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "with an encrypted archive: its key `file`")
 	cmd.Flags().BoolVar(&noReplay, "no-replay", false, "with DIR: do not rebuild the state from the log")
@@ -77,7 +86,7 @@ func verifyCode(out admin.VerifyResult) int {
 		return exitOK
 	}
 	for _, n := range out.Nodes {
-		if n.Error == "" && differs(out, n) != verdictOK {
+		if n.Error == "" && nodeVerdict(out, n) != verdictOK {
 			return exitDifference
 		}
 	}
@@ -91,7 +100,7 @@ func verifyTable(w io.Writer, out admin.VerifyResult) {
 			rows = append(rows, []string{n.Node, "?", "?", "?", "?", n.Error})
 			continue
 		}
-		rows = append(rows, []string{n.Node, n.Position.String(), n.Digest.String(), fmt.Sprint(n.Rows), bytesText(int64(n.Bytes)), differs(out, n)})
+		rows = append(rows, []string{n.Node, n.Position.String(), n.Digest.String(), fmt.Sprint(n.Rows), bytesText(int64(n.Bytes)), nodeVerdict(out, n)})
 	}
 	table(w, []string{"NODE", "POSITION", "DIGEST", ">ROWS", ">BYTES", "VERDICT"}, rows)
 	for _, note := range out.Notes {
@@ -101,6 +110,9 @@ func verifyTable(w io.Writer, out admin.VerifyResult) {
 	if out.OK {
 		fmt.Fprintf(w, "\nverify: ok, all copies are equal at LSN %d of epoch %d\n", out.Mark.LSN, out.Mark.Epoch)
 		return
+	}
+	if slices.ContainsFunc(out.Nodes, func(n admin.NodeDigest) bool { return len(n.Inconsistent) > 0 }) {
+		fmt.Fprintln(w, "Run replctl verify --repair-keys on the active until it repairs no more, then delete or rewrite the keys that remain.")
 	}
 	fmt.Fprintln(w, "\nverify: FAILED, see above")
 }
@@ -113,9 +125,21 @@ func differencesText(w io.Writer, out admin.VerifyResult) {
 			fmt.Fprintf(w, "  %-8s %s\n", k.Kind, k.Row)
 		}
 	}
+	for _, finding := range out.RepairedKeys {
+		fmt.Fprintf(w, "repaired: %s\n", finding)
+	}
 	for _, n := range out.Repaired {
 		fmt.Fprintf(w, "repaired: %s has the active's state\n", n)
 	}
+}
+
+// nodeVerdict is the last column of a node's row.
+func nodeVerdict(out admin.VerifyResult, n admin.NodeDigest) string {
+	verdict := differs(out, n)
+	if verdict == verdictOK && len(n.Inconsistent) > 0 {
+		return "inconsistent keys"
+	}
+	return verdict
 }
 
 // differs compares a node with the reference.

@@ -3,6 +3,7 @@ package collection
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"math"
 	"strconv"
 
@@ -89,7 +90,7 @@ func Elements(typ kv.Type, body []byte) (list []Element) {
 			err = l.Each(0, false, func(_ Place, value []byte) bool { return add(nil, value) })
 		}
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, kv.ErrInconsistent) {
 		return nil
 	}
 	return list

@@ -175,10 +175,19 @@ func (h *Hash) Each(fn func(field, value []byte) bool) error {
 
 // EachUntil is Each, and tells when the field expires: unix milliseconds, 0 = never.
 func (h *Hash) EachUntil(fn func(field, value []byte, expireAt int64) bool) error {
+	count := walkCount{left: h.n}
+	err := h.each(func(field, value []byte, expireAt int64) bool {
+		return count.step(h.hides(expireAt) || fn(field, value, expireAt))
+	})
+	return h.checkWalk(count, err)
+}
+
+// each includes the fields that have expired.
+func (h *Hash) each(fn func(field, value []byte, expireAt int64) bool) error {
 	if h.id == 0 {
 		for b := h.elements(); len(b) > 0; {
 			f, v, expireAt, next := h.element(b)
-			if !h.hides(expireAt) && !fn(f, v, expireAt) {
+			if !fn(f, v, expireAt) {
 				return nil
 			}
 			b = next
@@ -187,7 +196,7 @@ func (h *Hash) EachUntil(fn func(field, value []byte, expireAt int64) bool) erro
 	}
 	return h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool {
 		expireAt, value := splitTime(row)
-		return h.hides(expireAt) || fn(field, value, expireAt)
+		return fn(field, value, expireAt)
 	})
 }
 

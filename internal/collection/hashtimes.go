@@ -25,7 +25,9 @@ func (h *Hash) openTimes() error {
 		return errBody
 	}
 	if v, ok := h.rows.(kv.View); ok {
-		h.now = v.Now().UnixMilli()
+		if h.now = v.Now().UnixMilli(); h.next() <= h.now {
+			h.now = v.TimeFor(h.key)
+		}
 	}
 	return nil
 }

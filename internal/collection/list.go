@@ -94,6 +94,9 @@ func (l *List) unpack() error {
 // Pop removes the element at one end and returns it, copied into buf. The list is not empty.
 func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 	if l.id == 0 {
+		if len(l.rest) == 0 {
+			return nil, l.inconsistent()
+		}
 		from, to, e := l.end(left)
 		buf = append(buf, e...)
 		l.replace(from, to, nil)
@@ -112,7 +115,7 @@ func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 			return nil, err
 		}
 		if !ok {
-			return nil, errBody
+			return nil, l.inconsistent()
 		}
 		buf = append(buf, e...)
 		l.shrink(pos, left)
@@ -127,7 +130,7 @@ func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 		return nil, err
 	}
 	if name == nil {
-		return nil, errBody
+		return nil, l.inconsistent()
 	}
 	fraction := len(name) > wholePlace
 	if fraction {
@@ -197,6 +200,15 @@ func (l *List) Each(from int, reverse bool, fn func(at Place, element []byte) bo
 	if from < 0 || from >= l.n {
 		return nil
 	}
+	count := walkCount{left: l.n - from}
+	if reverse {
+		count.left = from + 1
+	}
+	err := l.each(from, reverse, func(at Place, element []byte) bool { return count.step(fn(at, element)) })
+	return l.checkWalk(count, err)
+}
+
+func (l *List) each(from int, reverse bool, fn func(at Place, element []byte) bool) error {
 	if l.id == 0 {
 		return l.eachPacked(from, reverse, fn)
 	}
@@ -267,14 +279,14 @@ func (l *List) Index(i int, buf []byte) ([]byte, error) {
 	if l.id != 0 && l.dense() {
 		e, ok, err := l.rows.Row(l.id, l.position(l.first+uint64(i)))
 		if err == nil && !ok {
-			err = errBody
+			err = l.inconsistent()
 		}
 		return append(buf, e...), err
 	}
 	found := false
 	err := l.Each(i, i > l.n/2, func(_ Place, e []byte) bool { buf, found = append(buf, e...), true; return false })
 	if err == nil && !found {
-		err = errBody
+		err = l.inconsistent()
 	}
 	return buf, err
 }
@@ -401,7 +413,7 @@ func (l *List) Insert(at Place, element []byte, before bool) error {
 		low, high = neighbour, at.name
 	}
 	name := middle(low, high)
-	if len(name) > longestPlace {
+	if name == nil || len(name) > longestPlace {
 		if err := l.renumber(&name, at.name, before); err != nil {
 			return err
 		}
@@ -436,6 +448,7 @@ func (l *List) neighbour(name []byte, before bool) ([]byte, error) {
 }
 
 // middle is a short name that sorts between two others. It never ends in a zero byte, so that there is always room before it.
+// Earlier versions wrote names that do; middle returns nil if high is one and leaves no room.
 func middle(low, high []byte) []byte {
 	name := bytes.Clone(low)
 	n := 0
@@ -446,8 +459,11 @@ func middle(low, high []byte) []byte {
 		return append(name[:n], low[n]+(high[n]-low[n])/2)
 	}
 	if n == len(low) { // high goes on: something before its next bytes
-		for ; high[n] == 0; n++ {
+		for ; n < len(high) && high[n] == 0; n++ {
 			name = append(name, 0)
+		}
+		if n == len(high) {
+			return nil
 		}
 		if high[n] > 1 {
 			return append(name, high[n]/2)
@@ -457,7 +473,7 @@ func middle(low, high []byte) []byte {
 	// Behind low, and still before high, which is larger in an earlier byte.
 	for i := max(n+1, wholePlace); i < len(low); i++ {
 		if low[i] < 0xff {
-			return append(name[:i], low[i]+(0xff-low[i]+1)/2)
+			return append(name[:i], byte((int(low[i])+0x100)/2))
 		}
 	}
 	return append(name, 0x80)
@@ -526,6 +542,9 @@ func (l *List) repack() error {
 	}
 	if err := it.Close(); err != nil || len(packed) > repackBytes {
 		return err
+	}
+	if len(names) != l.n {
+		return l.inconsistent()
 	}
 	for _, name := range names {
 		if err := l.deleteRow(name); err != nil {

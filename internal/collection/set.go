@@ -132,6 +132,12 @@ func (s *Set) Remove(member []byte) (bool, error) {
 
 // Each calls fn for each member until it returns false. It is valid during the call.
 func (s *Set) Each(fn func(member []byte) bool) error {
+	count := walkCount{left: s.n}
+	err := s.each(func(member []byte) bool { return count.step(fn(member)) })
+	return s.checkWalk(count, err)
+}
+
+func (s *Set) each(fn func(member []byte) bool) error {
 	if s.id == 0 {
 		for b := s.rest; len(b) > 0; {
 			m, next := text(b)

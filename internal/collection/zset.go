@@ -41,8 +41,11 @@ func (z *ZSet) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	return nil
 }
 
-// AppendScore appends a score so that scores sort as numbers. There is no -0.
+// AppendScore appends a score so that scores sort as numbers. It writes -0 as 0.
 func AppendScore(b []byte, score float64) []byte {
+	if score == 0 {
+		score = 0
+	}
 	bits := math.Float64bits(score)
 	if bits>>63 == 0 {
 		bits |= 1 << 63
@@ -163,6 +166,12 @@ func (z *ZSet) put(e Scored) error {
 		return err
 	}
 	name := z.rank(e)
+	z.widen(name)
+	return z.setRow(name, nil)
+}
+
+// widen makes the bounds include a rank row.
+func (z *ZSet) widen(name []byte) {
 	short := name[1:min(len(name), 1+boundBytes)]
 	if len(z.lowest) == 0 || bytes.Compare(short, z.lowest) < 0 {
 		z.lowest, z.changed = bytes.Clone(short), true
@@ -170,7 +179,6 @@ func (z *ZSet) put(e Scored) error {
 	if bytes.Compare(short, z.highest) > 0 {
 		z.highest, z.changed = bytes.Clone(short), true
 	}
-	return z.setRow(name, nil)
 }
 
 func (z *ZSet) unpack() error {
@@ -320,10 +328,12 @@ func successor(prefix []byte) []byte {
 
 // Range calls fn for the elements from index from on, counted from the end with reverse, until it returns false.
 func (z *ZSet) Range(from int, reverse bool, fn func(Scored) bool) error {
-	return z.Each(Start, End, reverse, func(e Scored) bool {
+	count := walkCount{left: z.n}
+	err := z.Each(Start, End, reverse, func(e Scored) bool {
 		from--
-		return from >= 0 || fn(e)
+		return count.step(from >= 0 || fn(e))
 	})
+	return z.checkWalk(count, err)
 }
 
 // Rank is the index of a member with its score, counted from the end with reverse. It counts the elements before it.
@@ -337,7 +347,7 @@ func (z *ZSet) Rank(e Scored, reverse bool) (int, error) {
 }
 
 // All calls fn for each element, in order.
-func (z *ZSet) All(fn func(Scored) bool) error { return z.Each(Start, End, false, fn) }
+func (z *ZSet) All(fn func(Scored) bool) error { return z.Range(0, false, fn) }
 
 // Scan calls fn for about count members from where the cursor stands, and returns the next cursor, 0 at the end.
 func (z *ZSet) Scan(cursor uint64, count int, fn func(Scored)) (next uint64, err error) {

@@ -38,6 +38,8 @@ type gathered struct {
 	swept  []ID
 	marks  []string
 	recs   uint64
+
+	dropsScripts bool
 }
 
 // Apply applies committed frames in order, in one step (in several, each at a frame's end, after a frame with
@@ -126,6 +128,7 @@ func (s *Store) gather(g *gathered, f *wal.Frame) error {
 				g.next, g.nexts = p.Next, true
 			}
 			g.two = g.two || p.Two
+			g.dropsScripts = g.dropsScripts || p.DropsScripts
 		case wal.KindEpochStart:
 		case wal.KindMark:
 			g.marks = append(g.marks, string(r.Payload))
@@ -179,6 +182,9 @@ func (s *Store) commit(g *gathered) error {
 	s.places.Store(cmp.Or(g.places, places))
 	s.next.Store(uint64(g.next))
 	s.two.Store(g.two)
+	if g.dropsScripts {
+		s.scripts.Store(&end)
+	}
 	s.applied.Store(&end)
 	s.records.Add(g.recs)
 	s.remains.add(g.swept)

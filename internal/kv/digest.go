@@ -21,6 +21,8 @@ type Snapshot struct {
 	sn   *pebble.Snapshot
 	pos  wal.Position
 	busy func() bool // see YieldTo
+
+	inconsistent []Inconsistency
 }
 
 // Snapshot takes a snapshot of the applied state. It must be closed before the store is.

@@ -18,6 +18,9 @@ var (
 )
 
 var (
+	// ErrInconsistent means that the files are intact, but the rows of a key contradict each other.
+	// Every copy has the same rows, so rebuilding the state does not help.
+	ErrInconsistent = errors.New("inconsistent data")
 	// ErrGap means that a frame does not follow the applied position; nothing of it was applied.
 	ErrGap = errors.New("frame does not follow the applied position")
 	// ErrDiverged means that a frame's history is not the applied one: equal LSNs, different chain hashes.

@@ -1,8 +1,8 @@
 package kv
 
-// Frees reports whether the record removes keys or results and puts none: it makes room, once the state has taken it. Results by id that go with it are small.
+// Frees reports whether the record removes keys, their rows or results and puts none: it makes room, once the state has taken it. Results by id that go with it are small.
 func (t *Txn) Frees() bool {
-	frees := t.cleared || len(t.moves) > 0
+	frees := t.cleared || t.sweeps || len(t.moves) > 0
 	for _, c := range t.changes {
 		if !c.deleted {
 			return false

@@ -12,15 +12,16 @@ import (
 
 // baseIter walks the meta rows of Pebble.
 type baseIter struct {
-	s       *Store
-	it      *pebble.Iterator // nil: nothing to walk
-	head    int              // bytes before the user key
-	reverse bool
-	started bool
-	now     int64 // hides what has expired; 0 hides nothing
-	longs   longs
-	entry   Entry
-	err     error
+	s        *Store
+	it       *pebble.Iterator // nil: nothing to walk
+	head     int              // bytes before the user key
+	reverse  bool
+	started  bool
+	now      int64 // hides what has expired; 0 hides nothing
+	renewals renewals
+	longs    longs
+	entry    Entry
+	err      error
 }
 
 // bounds returns the Pebble bounds of a range of user keys in a space; ok is false when it is empty.
@@ -68,7 +69,7 @@ func (b *baseIter) Next() bool {
 			b.err = fmt.Errorf("walk keys at %q: %w", b.Key(), err)
 			return false
 		}
-		if b.now == 0 || !b.entry.Expired(b.now) {
+		if b.now == 0 || !b.renewals.expired(b.Key(), &b.entry, b.now) {
 			b.err = b.longs.resolve(&b.entry)
 			return b.err == nil
 		}

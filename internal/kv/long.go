@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"repld/internal/kv/layout"
+	"repld/wal"
 )
 
 // A long string can stand in rows of its own, in chunks, as the elements of a collection do. They come into the state by records of their own, an Upload, before the command that stores the
@@ -47,14 +48,23 @@ func (u *Upload) Left() int { return len(u.value) - u.at }
 // End says that no key will take the string any more. The active then removes what there is of it.
 func (u *Upload) End() { u.over.Store(true) }
 
-// Upload writes the next part of u.
+// Upload writes the next part of u, one in each record.
+//
+// A flush, a role change or an aborted record may have lost earlier parts, and the id may belong to
+// another key by now (R24). Then nothing more is uploaded, and Set stores the string in one piece.
 func (t *Txn) Upload(u *Upload) error {
+	if u.id != 0 && u.q != t.q {
+		u.at, u.q = len(u.value), nil
+		return nil
+	}
+	u.q = nil // until this part is in the log
+	t.Then(func(wal.LSN) { u.q = t.q })
 	if u.id == 0 {
 		id, err := t.NewID()
 		if err != nil {
 			return err
 		}
-		u.id, u.q = id, t.q
+		u.id = id
 		t.q.uploads = append(t.q.uploads, u)
 		if err := t.Discard(id); err != nil {
 			return err
@@ -157,7 +167,7 @@ func (scan scanRows) whole(e Entry, buf []byte) (_ Entry, ok bool, err error) {
 	return Entry{Type: TypeString, Value: buf[:len(buf):len(buf)], ExpireAt: e.ExpireAt}, len(buf) == n, err
 }
 
-var errChunks = fmt.Errorf("chunks of a long string are missing: %w", ErrCorrupt)
+var errChunks = fmt.Errorf("%w: chunks of a long string are missing; set the key again or delete it", ErrInconsistent)
 
 // long puts together what Get answers.
 func (t *Txn) long(e Entry) (Entry, bool, error) {
@@ -226,7 +236,20 @@ func (t *Txn) Look(key []byte) (Entry, bool, error) {
 	if err != nil || !present || e.Expired(t.nowMs) {
 		return Entry{}, false, err
 	}
+	if e.Fields != 0 { // a field can be renewed without a write of the meta row
+		t.mayRenew(key, &e)
+	}
 	return e, true, nil
+}
+
+// CheckLastChunk returns ErrInconsistent if a long string that Look has found lacks its end.
+func CheckLastChunk(v View, e Entry) error {
+	chunks, _ := layout.SplitCount(e.Value)
+	_, ok, err := v.Row(e.Rows, chunkName(int(chunks)-1))
+	if err == nil && !ok {
+		return errChunks
+	}
+	return err
 }
 
 // Chunks walks the value of a long string that Look has found, a piece at a time.

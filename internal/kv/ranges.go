@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -209,23 +210,32 @@ func firstOf(a, b []Range) (key []byte, both bool) {
 	return b[0].From, false
 }
 
-// DigestRanges is Digest, with the ranges of the whole state from the same pass.
+// DigestRanges is Digest, with the ranges of the whole state from the same pass. That pass also
+// checks the rows of every key: see Inconsistencies.
 func (sn *Snapshot) DigestRanges(ctx context.Context, rate int64) (Digest, Ranges, error) {
 	if sn.sn == nil {
 		return Digest{}, Ranges{}, fmt.Errorf("digest: %w", ErrClosed)
 	}
 	d, r := newDigester(ctx, rate, sn.busy), newRanger(nil, nil)
-	err := walkRows(sn.sn, func(key, value []byte) error {
+	checker, err := newRowChecker(sn.sn)
+	if err != nil {
+		return Digest{}, Ranges{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
+	}
+	err = walkRows(sn.sn, func(key, value []byte) error {
 		if string(key) != layout.PositionRow {
 			r.add(key, value)
 		}
-		return d.add(key, value)
+		return cmp.Or(checker.add(key, value), d.add(key, value))
 	})
 	if err != nil {
 		return Digest{}, Ranges{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
 	}
+	sn.inconsistent = checker.end()
 	return d.sum(sn.pos), r.Ranges, nil
 }
+
+// Inconsistencies returns what DigestRanges has found.
+func (sn *Snapshot) Inconsistencies() []Inconsistency { return sn.inconsistent }
 
 // Ranges reads the rows of [from, to) at no more than rate bytes per second (0 = as fast as it can).
 func (sn *Snapshot) Ranges(ctx context.Context, rate int64, from, to []byte) (Ranges, error) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"repld/internal/kv/layout"
+	"repld/wal"
 )
 
 // KeptScripts is how many scripts are kept of those that came with a number; then the oldest one goes.
@@ -88,3 +89,9 @@ func (t *Txn) dropOldest() error {
 func (t *Txn) DropScripts() error {
 	return t.deleteScripts('s', func([]byte) bool { return true })
 }
+
+// ScriptsVersion implements View.
+func (v *ReadView) ScriptsVersion() wal.Position { return *v.scripts }
+
+// ScriptsVersion implements View.
+func (t *Txn) ScriptsVersion() wal.Position { return *t.q.s.scripts.Load() }

@@ -47,6 +47,8 @@ func (s *Store) NewSequencer() *Sequencer {
 	q := &Sequencer{s: s, over: newOverlay(), recent: cache.NewRecent(min(s.o.CacheBytes/recentShare, maxRecentBytes)), keys: s.counts(), places: *s.places.Load(), next: ID(s.next.Load()), two: s.two.Load(), wasted: s.two.Load(), few: emptiedKeys,
 		expiring: expiryIndex{index: layout.RowExpiry}, expiringOthers: expiryIndex{index: layout.RowOtherExpiry}, expiringFields: expiryIndex{index: layout.RowFieldExpiry}, expiringResults: expiryIndex{index: layout.RowOnceExpiry}}
 	q.txn.q, q.sieve = q, cache.Sieve{Least: sieveLeast, Limit: s.o.CacheBytes / sieveShare}
+	s.clock.reset()
+	s.scripts.Store(s.applied.Load())
 	return q
 }
 

@@ -43,6 +43,8 @@ type Store struct {
 	staged  *staging
 	remains remains
 	litter  litter
+	clock   expiryClock
+	scripts atomic.Pointer[wal.Position] // see View.ScriptsVersion
 
 	apply struct { // held by who writes to Pebble, or has it written to
 		turn.Mutex
@@ -96,6 +98,7 @@ func (s *Store) load() error {
 		return err
 	}
 	s.applied.Store(&sys.pos)
+	s.scripts.Store(&sys.pos)
 	for i, n := range sys.keys {
 		s.keys[i].Store(n)
 	}

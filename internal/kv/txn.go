@@ -50,6 +50,10 @@ type Txn struct {
 	uploads  []*Upload
 
 	then []func(wal.LSN) // see Then
+
+	sweeps     bool     // the record removes rows that no key holds
+	linearized bool     // see LinearizeExpiry
+	renewed    []uint64 // see mayRenew
 }
 
 // change is what a key holds after the record; its meta row and value lie in the payload.
@@ -297,6 +301,7 @@ func (t *Txn) Commit(lsn wal.LSN) {
 		t.Abort()
 		return
 	}
+	t.releaseClock(lsn, t.renewed)
 	t.tell(lsn)
 	q.over.add(lsn, t.payload.Buf, t.cleared, t.changes, t.rows)
 	q.over.once.add(lsn, t.once)
@@ -360,6 +365,7 @@ func (t *Txn) Abort() {
 	if !t.open {
 		return
 	}
+	t.releaseClock(0, nil)
 	if t.err == nil && t.payload.N == 0 {
 		t.tell(0)
 	}
@@ -369,7 +375,7 @@ func (t *Txn) Abort() {
 }
 
 func (t *Txn) end() {
-	t.open, t.then = false, nil
+	t.open, t.then, t.sweeps = false, nil, false
 	t.payload.N = 0
 	t.err = errTxnEnded
 	if cap(t.value) > keepValue {

@@ -197,6 +197,7 @@ func (t *Txn) Rename(from, to []byte) error {
 			return err
 		}
 	}
+	t.mayRenew(from, &e)
 	return t.remove(t.of(from), e)
 }
 
@@ -240,6 +241,7 @@ func (t *Txn) Sweep(id ID) (bool, error) {
 	if t.rows == nil {
 		t.rows = newRowTree()
 	}
+	t.sweeps = true
 	var names [][]byte
 	var groups []ID
 	it := t.ScanRows(id, nil, []byte{0xff}, false)

@@ -28,7 +28,10 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 		return err
 	}
 	e := Entry{Type: typ, ExpireAt: expireAt}
-	s, _ := layout.SplitKeyRow(row)
+	s, key := layout.SplitKeyRow(row)
+	if present && (expireAt == 0 || expireAt > was.ExpireAt) {
+		t.mayRenew(key, &was)
+	}
 	if typ != TypeString || !t.plain(s) || was.Fields != 0 {
 		if err := t.newer(); err != nil {
 			return err

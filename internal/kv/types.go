@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"repld/internal/kv/layout"
+	"repld/wal"
 )
 
 // What views and transactions speak of is defined with its bytes.
@@ -52,6 +53,11 @@ type View interface {
 	Script(sha [20]byte) (source []byte, ok bool, err error)
 	// Now is the view's time, fixed for its life.
 	Now() time.Time
+	// TimeFor is the time, in unix milliseconds, up to which fields of key have expired. It is
+	// before Now while a write that may have renewed them is not applied yet.
+	TimeFor(key []byte) int64
+	// ScriptsVersion changes whenever scripts may have been removed, here or by another active.
+	ScriptsVersion() wal.Position
 }
 
 // RangeOptions select user keys in [Lower, Upper), in byte order.

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -25,7 +26,7 @@ type VerifyReport struct {
 	Tables     int          `json:"tables"`   // files whose blocks were all checked
 	TableBytes int64        `json:"table_bytes"`
 	Ignored    []string     `json:"ignored,omitempty"`  // files that were not looked at because they are no part of the state
-	Problems   []string     `json:"problems,omitempty"` // at most maxProblems, in words
+	Problems   []string     `json:"problems,omitempty"` // at most maxProblems of files, then each Inconsistency
 }
 
 // maxProblems bounds a report on a state that is damaged throughout.
@@ -35,6 +36,8 @@ const maxProblems = 20
 // row can be read, that the number of keys and the expiry index agree with the keys. The error is ErrCorrupt when there
 // are Problems (the report then holds what could be found out), ErrInUse, ErrNotExist, or the context's. progress, if not
 // nil, is called with the bytes done and the bytes to do, of the files and then once more for the rows.
+//
+// If the only problems are inconsistent keys, the error is ErrInconsistent and the report is complete.
 func VerifyDir(ctx context.Context, fs vfs.FS, dir string, progress func(done, total int64)) (VerifyReport, error) {
 	return verifyDir(ctx, fs, dir, nil, progress)
 }
@@ -53,6 +56,12 @@ func verifyDir(ctx context.Context, fs vfs.FS, dir string, checked func(file str
 	err = v.run()
 	if err == nil && len(v.report.Problems) > 0 {
 		err = fmt.Errorf("%w: %s", ErrCorrupt, v.report.Problems[0])
+	}
+	for _, i := range v.inconsistent {
+		v.report.Problems = append(v.report.Problems, i.String())
+	}
+	if err == nil && len(v.inconsistent) > 0 {
+		err = fmt.Errorf("%w: %s", ErrInconsistent, v.inconsistent[0])
 	}
 	if err = errors.Join(err, closeDB()); err != nil {
 		return v.report, fmt.Errorf("verify state %s: %w", dir, err)
@@ -79,8 +88,8 @@ type verifier struct {
 	idSum    uint64 // of the hashes of (expiry, id), by the results …
 	idIndex  uint64 // … and by the index
 
-	collections collections
-	fields      fieldTimes
+	inconsistent []Inconsistency
+	fields       fieldTimes
 }
 
 func (v *verifier) problem(format string, args ...any) {
@@ -193,13 +202,14 @@ func (v *verifier) rows() error {
 		v.problem("system rows: %v", err)
 	}
 	v.report.Position = sys.pos
-	if err := v.collections.begin(v.db); err != nil {
+	checker, err := newRowChecker(v.db)
+	if err != nil {
 		v.problem("%v", err)
 	}
 	d := newDigester(v.ctx, 0, nil)
 	err = walkRows(v.db, func(key, value []byte) error {
 		v.row(key, value)
-		return d.add(key, value)
+		return cmp.Or(checker.add(key, value), d.add(key, value))
 	})
 	if ctxErr := v.ctx.Err(); ctxErr != nil {
 		return ctxErr
@@ -218,9 +228,7 @@ func (v *verifier) rows() error {
 	if v.indexed != v.report.Expiring || v.indexSum != v.keysSum {
 		v.problem("expiry index: %d rows for %d keys that expire, or other ones", v.indexed, v.report.Expiring)
 	}
-	if problem := v.collections.end(); problem != "" {
-		v.problem("%s", problem)
-	}
+	v.inconsistent = checker.end()
 	if problem := v.fields.end(); problem != "" {
 		v.problem("%s", problem)
 	}
@@ -242,15 +250,12 @@ func (v *verifier) row(key, value []byte) {
 			return
 		}
 		e, _ := layout.DecodeMeta(value) // checked
-		s, user := layout.SplitKeyRow(key)
+		s, _ := layout.SplitKeyRow(key)
 		v.keys[s]++
 		v.report.Keys++
 		if e.ExpireAt != 0 {
 			v.report.Expiring++
 			v.keysSum += expiryHash(e.ExpireAt, key)
-		}
-		if e.Rows != 0 {
-			v.collections.meta(user, e)
 		}
 		v.fields.meta(key, e)
 	case layout.RowExpiry, layout.RowOtherExpiry:
@@ -267,8 +272,6 @@ func (v *verifier) row(key, value []byte) {
 		op := layout.Operation{Kind: layout.KindSet, Key: key, Value: value}
 		if err := op.Check2(); err != nil {
 			v.problem("row %q: %v", key, err)
-		} else if layout.Row(key[0]) == layout.RowCollection {
-			v.collections.row(key, value)
 		} else if layout.Row(key[0]) == layout.RowFieldExpiry {
 			v.fields.row(key)
 		}

@@ -33,15 +33,23 @@ func (p *groupRecount) row(name, value []byte) {
 	}
 }
 
-// groupSays is the hash of what a stream's row says of one of its groups: id · two ids of entries · read · pending · …
-func groupSays(stream ID, value []byte) uint64 {
-	const entryIDs = 2 * 16
-	id, rest, _ := layout.SplitID(value)
-	return groupHash(stream, id, uvarintAt(rest[min(entryIDs, len(rest)):], 1))
+// problem returns what is wrong, "" if nothing is.
+func (p *groupRecount) problem(expected expectedGroup) string {
+	switch {
+	case p.counters != 0 || p.given != 0:
+		return "the pending entries of a consumer group do not match those of its consumers"
+	case p.stream != expected.stream:
+		return "a consumer group belongs to another stream"
+	case p.entries != expected.pending:
+		return "the stream counts other numbers of pending entries than its consumer groups store"
+	}
+	return ""
 }
 
-func groupHash(stream, group ID, entries uint64) uint64 {
-	return expiryHash(int64(entries), group.Append(stream.Append(nil)))
+// splitGroup decodes a stream's row for one of its groups: id · two entry ids · read · pending · …
+func splitGroup(value []byte) (group ID, pending uint64) {
+	group, rest, _ := layout.SplitID(value)
+	return group, uvarintAt(rest[min(2*entryIDBytes, len(rest)):], 1)
 }
 
 // uvarintAt is number i, from 0, of those with which b begins; 0 if there are fewer.

@@ -1,116 +1,188 @@
 package kv
 
 import (
-	"encoding/binary"
+	"bytes"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"repld/internal/kv/layout"
 )
 
-// collections checks that each collection with rows of its own has exactly one key, and as many elements as that says. Keys stand before rows, so what both say is summed up and compared at
-// the end.
-type collections struct {
-	garbage map[ID]bool // they have no key
-	byKeys  uint64      // sum of the hashes of (id, key, number of elements), by the keys …
-	byRows  uint64      // … and by the rows
-	keys    int64
-	ids     int64
-	groups  uint64 // sum of the hashes of (stream, consumer group, entries pending) by the streams, less that by the groups
+// Inconsistency is a key whose rows contradict each other, or rows that belong to no key.
+type Inconsistency struct {
+	Database int
+	Key      []byte
+	Orphan   ID // of rows that belong to no key; then Database and Key are not set
+	Problem  string
+}
+
+// String describes the inconsistency for people.
+func (i Inconsistency) String() string {
+	if i.Orphan != 0 {
+		return fmt.Sprintf("collection %d: %s", i.Orphan, i.Problem)
+	}
+	return fmt.Sprintf("key %.200q of database %d: %s", i.Key, i.Database, i.Problem)
+}
+
+// MaxInconsistencies is the most that one pass over a state reports.
+const MaxInconsistencies = 1000
+
+// rowChecker finds inconsistencies in one pass over all rows of a state, in their order. It finds
+// the key of a collection by a point read, so its memory does not grow with the number of keys.
+type rowChecker struct {
+	r       pebble.Reader
+	sys     system
+	garbage map[ID]bool          // collections that wait for their sweep
+	unowned map[ID]bool          // collections that a key holds although their owner row does not name it
+	groups  map[ID]expectedGroup // named by a stream, whose id is lower, and not reached yet
+	found   []Inconsistency
 
 	// Of the id whose rows are being read.
 	id       ID
-	owner    []byte
-	group    groupRecount // of a stream's consumers: it belongs to that
-	elements uint64
-	ranks    uint64
-	times    uint64 // sum of the hashes of (time, field) by the fields, less that by the rows that find them
-	problem  string
+	rows     int
+	keyRow   []byte // nil: no key holds it
+	elements elementRecount
+	group    groupRecount
 }
 
-func (c *collections) begin(r pebble.Reader) error {
-	c.garbage = map[ID]bool{}
-	return walkBounded(r, &pebble.IterOptions{LowerBound: []byte{byte(layout.RowGarbage)}, UpperBound: []byte{byte(layout.RowGarbage) + 1}}, func(key, _ []byte) error {
-		id, _, ok := layout.SplitID(key[min(layout.RowHead, len(key)):])
-		if !ok {
-			return fmt.Errorf("garbage row %q: %w", key, ErrCorrupt)
+// expectedGroup is what a stream says about one of its consumer groups.
+type expectedGroup struct {
+	keyRow  []byte
+	stream  ID
+	pending uint64
+}
+
+func newRowChecker(r pebble.Reader) (*rowChecker, error) {
+	c := &rowChecker{r: r, garbage: map[ID]bool{}, unowned: map[ID]bool{}, groups: map[ID]expectedGroup{}}
+	var err error
+	if c.sys, err = readSystem(r); err != nil {
+		return c, err
+	}
+	bounds := pebble.IterOptions{LowerBound: []byte{byte(layout.RowGarbage)}, UpperBound: []byte{byte(layout.RowGarbage) + 1}}
+	return c, walkBounded(r, &bounds, func(row, _ []byte) error {
+		if id, _, ok := layout.SplitRow(row); ok {
+			c.garbage[id] = true
 		}
-		c.garbage[id] = true
 		return nil
 	})
 }
 
-// meta takes the meta row of a collection with rows: flags · id · number of elements · …
-func (c *collections) meta(key []byte, e Entry) {
-	_, rest, _ := layout.SplitID(e.Value[1:])
-	n, _ := binary.Uvarint(rest)
-	c.keys++
-	c.byKeys += collectionHash(e.Rows, key, n)
+// add takes the next row. It skips malformed rows, which VerifyDir reports.
+func (c *rowChecker) add(row, value []byte) error {
+	switch class := layout.Row(row[0]); {
+	case class == layout.RowKey, class == layout.RowOtherKey && len(row) > 1:
+		if e, err := layout.DecodeMeta(value); err == nil && e.Type != TypeString {
+			return c.addKey(row, e)
+		}
+	case class == layout.RowCollection:
+		if id, name, ok := layout.SplitRow(row); ok && len(name) > 0 && !c.garbage[id] {
+			return c.addRow(id, name, value)
+		}
+	}
+	return nil
 }
 
-func (c *collections) row(key, value []byte) {
-	id, name, _ := layout.SplitRow(key)
-	if id != c.id {
-		c.finish()
-		c.id, c.owner, c.group, c.elements, c.ranks, c.times = id, nil, groupRecount{}, 0, 0, 0
+func (c *rowChecker) addKey(row []byte, e Entry) error {
+	if e.Rows == 0 {
+		c.report(row, packedProblem(e))
+		return nil
 	}
+	_, key := layout.SplitKeyRow(row)
+	owner, ok, err := pebbleRow(c.r, layout.AppendRow(nil, e.Rows, []byte{layout.NameOwner}), nil)
+	switch {
+	case err != nil:
+		return err
+	case c.garbage[e.Rows]:
+		c.report(row, "its rows are marked for removal")
+	case !ok || !bytes.Equal(owner, key):
+		c.unowned[e.Rows] = true
+		c.report(row, "its rows are missing or do not name it as their owner")
+	}
+	return nil
+}
+
+func (c *rowChecker) addRow(id ID, name, value []byte) error {
+	if id != c.id {
+		c.endCollection()
+		c.id, c.rows, c.keyRow, c.elements, c.group = id, 0, nil, elementRecount{}, groupRecount{}
+	}
+	c.rows++
 	switch name[0] {
 	case layout.NameOwner:
-		c.owner = append([]byte{}, value...)
+		return c.findKey(value)
 	case layout.NameStream, layout.NamePending, layout.NameDelivered:
 		c.group.row(name, value)
 	case layout.NameGroup:
-		if !c.garbage[id] {
-			c.groups += groupSays(id, value)
-		}
-	case layout.NameField:
-		c.elements++
-		if at, _ := binary.Uvarint(value); at != 0 && len(name) >= layout.FieldHead {
-			c.times += expiryHash(int64(at), name[layout.FieldHead:])
-		}
-	case layout.NameExpiry:
-		if len(name) >= layout.ExpiryHead {
-			c.times -= expiryHash(layout.SplitExpiryRow(name))
-		}
-	case layout.NameMember, layout.NameScore, layout.NameElement, layout.NameEntry, layout.NameChunk:
-		c.elements++
-	case layout.NameRank:
-		c.ranks++
-	}
-}
-
-func (c *collections) finish() {
-	switch {
-	case c.id == 0 || c.garbage[c.id] || c.garbage[c.group.stream]:
-	case c.group.counters != 0 || c.group.given != 0:
-		c.problem = fmt.Sprintf("consumer group %d: its pending entries are not those that its consumers have, or count", c.id)
-	case c.group.stream != 0:
-		c.groups -= groupHash(c.group.stream, c.id, c.group.entries)
-	case c.owner == nil:
-		c.problem = fmt.Sprintf("collection %d has rows, and no key", c.id)
-	case c.ranks != 0 && c.ranks != c.elements:
-		c.problem = fmt.Sprintf("sorted set %q has %d members and %d scores", c.owner, c.elements, c.ranks)
-	case c.times != 0:
-		c.problem = fmt.Sprintf("hash %q: the times of its fields and the rows that find them by these differ", c.owner)
+		group, pending := splitGroup(value)
+		c.groups[group] = expectedGroup{keyRow: c.keyRow, stream: id, pending: pending}
 	default:
-		c.ids++
-		c.byRows += collectionHash(c.id, c.owner, c.elements)
+		c.elements.row(name, value)
+	}
+	return nil
+}
+
+// findKey looks in every space for the key that holds the current collection.
+func (c *rowChecker) findKey(key []byte) error {
+	for space, keys := range c.sys.keys {
+		if keys == 0 {
+			continue
+		}
+		row := layout.AppendKeyRow(nil, layout.Space(space), key)
+		value, ok, err := pebbleRow(c.r, row, nil)
+		if err != nil {
+			return err
+		}
+		if !ok {
+			continue
+		}
+		if e, err := layout.DecodeMeta(value); err == nil && e.Rows == c.id {
+			if c.keyRow != nil {
+				c.report(row, "it shares its rows with a key of another database")
+			}
+			c.keyRow, c.elements = row, newElementRecount(e)
+		}
+	}
+	return nil
+}
+
+func (c *rowChecker) endCollection() {
+	expected, isGroup := c.groups[c.id]
+	delete(c.groups, c.id)
+	switch {
+	case isGroup:
+		c.report(expected.keyRow, c.group.problem(expected))
+	case c.keyRow != nil:
+		c.report(c.keyRow, c.elements.problem())
+	case c.id != 0 && !c.garbage[c.group.stream]:
+		c.keep(Inconsistency{Orphan: c.id, Problem: fmt.Sprintf("%d rows belong to no key", c.rows)})
 	}
 }
 
-// end returns what is wrong, "" if nothing is.
-func (c *collections) end() string {
-	c.finish()
-	if c.problem == "" && (c.keys != c.ids || c.byKeys != c.byRows) {
-		return fmt.Sprintf("%d keys hold collections with rows, and there are rows of %d, or of others, or not as many as the keys say", c.keys, c.ids)
+// report notes the problem, if there is one, of a key that clients can reach.
+func (c *rowChecker) report(keyRow []byte, problem string) {
+	if problem == "" || keyRow == nil {
+		return
 	}
-	if c.problem == "" && c.groups != 0 {
-		return "streams name other consumer groups than there are, or other numbers of pending entries"
+	space, key := layout.SplitKeyRow(keyRow)
+	if db := c.sys.places.Database(space); db != NoDatabase {
+		c.keep(Inconsistency{Database: db, Key: bytes.Clone(key), Problem: problem})
 	}
-	return c.problem
 }
 
-func collectionHash(id ID, key []byte, elements uint64) uint64 {
-	return expiryHash(int64(elements), id.Append([]byte(key[:len(key):len(key)])))
+func (c *rowChecker) keep(i Inconsistency) {
+	if len(c.found) < MaxInconsistencies {
+		c.found = append(c.found, i)
+	}
+}
+
+// end returns what was found, after the last row.
+func (c *rowChecker) end() []Inconsistency {
+	c.endCollection()
+	for _, id := range slices.Sorted(maps.Keys(c.groups)) {
+		c.report(c.groups[id].keyRow, "the rows of a consumer group are missing")
+	}
+	return slices.DeleteFunc(c.found, func(i Inconsistency) bool { return c.unowned[i.Orphan] })
 }

@@ -10,6 +10,7 @@ import (
 
 	"repld/internal/base/bulk"
 	"repld/internal/kv/layout"
+	"repld/wal"
 )
 
 // ReadView reads committed, applied state. Each read sees the newest state unless the view is pinned. It is for one
@@ -26,6 +27,9 @@ type ReadView struct {
 	key   []byte         // the row key of the current read
 	value []byte         // what Get has returned last
 	row   []byte         // what Row has returned last
+
+	renewals renewals      // not applied when the view was opened
+	scripts  *wal.Position // see ScriptsVersion
 }
 
 // View returns a view at time now. It costs no snapshot. On a closed or failed store its methods return the reason.
@@ -34,6 +38,7 @@ func (s *Store) View(now time.Time) *ReadView {
 	v.now, v.nowMs = now, now.UnixMilli()
 	v.err = s.enter()
 	v.open, v.db = true, 0
+	v.renewals, v.scripts = nil, s.scripts.Load()
 	return v
 }
 
@@ -110,7 +115,7 @@ func (v *ReadView) Get(key []byte) (Entry, bool, error) {
 func (v *ReadView) Look(key []byte) (Entry, bool, error) {
 	if at := v.s.places.Load(); at != nil && v.err == nil && v.snap == nil {
 		if e, known := v.s.reads.Get(at[v.db], key, v.value[:0]); known && v.s.places.Load() == at {
-			return v.found(e)
+			return v.found(key, e)
 		}
 	}
 	return v.search(key)
@@ -146,13 +151,13 @@ func (v *ReadView) get(in layout.Space, key []byte) (Entry, bool, error) {
 	if err := closeRead(closer); err != nil {
 		return Entry{}, false, err
 	}
-	return v.found(e)
+	return v.found(key, e)
 }
 
 // found returns e, whose value lies in the view's buffer, unless it has expired.
-func (v *ReadView) found(e Entry) (Entry, bool, error) {
+func (v *ReadView) found(key []byte, e Entry) (Entry, bool, error) {
 	v.value = e.Value
-	if e.Expired(v.nowMs) {
+	if v.renewals.expired(key, &e, v.nowMs) {
 		return Entry{}, false, nil
 	}
 	e.Value = e.Value[:len(e.Value):len(e.Value)]
@@ -172,7 +177,7 @@ func (v *ReadView) Exists(key []byte) (bool, error) {
 	if err == nil && v.moved() {
 		return v.Exists(key)
 	}
-	return closer != nil && !e.Expired(v.nowMs), err
+	return closer != nil && !v.renewals.expired(key, &e, v.nowMs), err
 }
 
 // lookup returns a nil closer when there is nothing to return; otherwise the entry is valid until it is closed.
@@ -256,13 +261,17 @@ func (v *ReadView) Iter(o RangeOptions) (Iterator, error) {
 		return nil, err
 	}
 	it, err := newBaseIter(v.s, v.reader(), in, o, v.nowMs)
-	if err == nil && v.moved() {
+	if err != nil {
+		return nil, err
+	}
+	if v.moved() {
 		if err := it.Close(); err != nil {
 			return nil, err
 		}
 		return v.Iter(o)
 	}
-	return it, err
+	it.renewals = v.renewals
+	return it, nil
 }
 
 // Close returns the view to its pool. It must be called exactly once: afterwards the view is another reader's.

@@ -36,7 +36,7 @@ var typeMutants = []Mutant{
 		Find:    "e.Expired(t.nowMs) {\n		return Entry{}, false, err",
 		Replace: "e.Expired(t.nowMs) {\n		return e, false, err", Layers: layers(collectionTests.only("TestNothingIsInherited"))},
 	{Name: "expired-is-shown", Rule: "R14", Critical: false, File: "internal/kv/view.go",
-		Find:    "	if e.Expired(v.nowMs) {",
+		Find:    "	if v.renewals.expired(key, &e, v.nowMs) {",
 		Replace: "	if false {", Layers: layers(trapTests.only("TestKeysExpire"))},
 	{Name: "entry-for-two-consumers", Rule: "R7", Critical: true, File: "internal/redis/streams/read.go",
 		Find:    "		g.Advance(id, read)\n",

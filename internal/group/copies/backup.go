@@ -2,6 +2,7 @@ package copies
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -38,7 +39,9 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 		files[f.Name] = archive.File{Name: f.Name, Size: f.Size, Hash: f.Hash}
 	}
 	rep, err := kv.VerifyNew(ctx, a.o.FS, snap.Dir(), func(file string) bool { return known(files[file]) })
-	if err != nil {
+	if errors.Is(err, kv.ErrInconsistent) { // one such key must not stop the backups of all others
+		emit(admin.Event{Message: "warning: the backup contains inconsistent keys; run replctl verify: " + rep.Problems[0]})
+	} else if err != nil {
 		return admin.BackupResult{}, fmt.Errorf("checkpoint: %w", err)
 	}
 	src := archive.Source{FS: a.o.FS, Dir: snap.Dir(), Node: a.o.Node, Position: m.Position, Digest: rep.Digest.Hash, Keys: rep.Keys, Note: req.Note}

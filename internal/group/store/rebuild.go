@@ -145,7 +145,7 @@ func (s *Store) checkSuspect() error {
 	if durable.Exists(fs, s.Path("state")) {
 		_, err := kv.VerifyDir(context.Background(), fs, s.Path("state"), nil)
 		switch {
-		case err == nil:
+		case err == nil, errors.Is(err, kv.ErrInconsistent): // a rebuilt state would have the same rows
 		case !damagedState(err):
 			return err
 		case s.o.Alone && !s.logWhole():

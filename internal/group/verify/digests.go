@@ -147,6 +147,9 @@ func (d *Digests) digest(ctx context.Context, m waitingMark) {
 	} else {
 		r.Digest, r.Rows, r.Bytes = sum.Hash, uint64(sum.Rows), uint64(sum.Bytes)
 		d.logger.Info("state digest", "mark", m.ID, "position", m.Position, "digest", sum.Hash, "rows", sum.Rows)
+		for _, i := range reportable(m.Snapshot.Inconsistencies()) {
+			r.Inconsistent = append(r.Inconsistent, i.String())
+		}
 		d.keepState(m, ranges)
 	}
 	d.keep(m.ID, r)

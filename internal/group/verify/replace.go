@@ -23,6 +23,12 @@ func (v *Verifier) checkVerify(req admin.VerifyRequest) error {
 	if req.RepairFrom != "" && !slices.Contains(v.nodes(), req.RepairFrom) {
 		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("repair from %q: no such node with data", req.RepairFrom)}
 	}
+	if req.RepairKeys && req.RepairFrom != "" {
+		return admin.Usage("--repair-keys cannot be combined with --repair-from: run --repair-from first")
+	}
+	if req.RepairKeys && !v.o.Group.Active() {
+		return &admin.Error{Code: admin.CodeRefused, Message: v.o.Node + " is not the active: run replctl verify --repair-keys on the active"}
+	}
 	if req.Keys < 0 || req.Keys > admin.MaxVerifyKeys {
 		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("keys %d: 0 to %d", req.Keys, admin.MaxVerifyKeys)}
 	}

@@ -18,6 +18,8 @@ import (
 
 const (
 	AlarmDiffers = "copies-differ"
+	// AlarmInconsistent is raised while the last verification has found inconsistent keys.
+	AlarmInconsistent = "keys-inconsistent"
 
 	// Between verifyFirst and five times as long after it became active a node compares all copies for the first time: nodes are restarted more often than they compare.
 	verifyFirst = 2 * time.Minute
@@ -35,6 +37,8 @@ func verification(v admin.VerifyResult, by string, self bool, began time.Time) a
 			out.Nodes = append(out.Nodes, d.Node)
 		}
 	}
+	findings := inconsistencies(v)
+	out.Inconsistent = len(findings)
 	switch {
 	case v.OK:
 		out.Said = fmt.Sprintf("all copies are equal at lsn %d of epoch %d", v.Mark.LSN, v.Mark.Epoch)
@@ -47,6 +51,8 @@ func verification(v admin.VerifyResult, by string, self bool, began time.Time) a
 			}
 			out.Said += fmt.Sprintf("; %s from %s to %s", d.Node, d.From, d.To)
 		}
+	case len(findings) > 0:
+		out.Said = fmt.Sprintf("inconsistent data (1 of %d findings): %s", len(findings), findings[0])
 	default:
 		out.Said = "not all copies could be compared: " + strings.Join(v.Notes, "; ")
 	}
@@ -82,11 +88,15 @@ func (v *Verifier) learnVerified(found admin.Verification) {
 	switch {
 	case found.OK:
 		v.o.Alarms.Clear(AlarmDiffers)
+		v.o.Alarms.Clear(AlarmInconsistent)
 	case found.Difference():
 		level = slog.LevelError
 		if v.o.Group.Active() || slices.Contains(found.Odd, v.o.Node) {
 			v.o.Alarms.Raise(AlarmDiffers, found.Said+": see replctl verify --keys")
 		}
+	case found.Inconsistent > 0:
+		level = slog.LevelError
+		v.o.Alarms.Raise(AlarmInconsistent, found.Said+": run replctl verify --repair-keys")
 	}
 	v.o.Logger.Log(context.Background(), level, "copies compared", "ok", found.OK, "by", found.By, "result", found.Said)
 	v.o.Events.Record(events.Verified, "copies compared", slog.Bool("ok", found.OK), slog.String("by", found.By), slog.Bool("self", found.Self), slog.Any("mark", found.Mark),

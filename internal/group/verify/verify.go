@@ -20,6 +20,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
+	"repld/internal/redis/backend"
 	"repld/wal"
 )
 
@@ -51,6 +52,8 @@ type Group interface {
 	Mark(ctx context.Context, id string) (wal.LSN, error)
 	// ReplaceState has this standby give its state up for the active's.
 	ReplaceState(ctx context.Context, reason, askedBy string) error
+	// Submit is that of backend.Backend.
+	Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error))
 }
 
 // Verifier compares the copies.
@@ -83,6 +86,9 @@ func (v *Verifier) Verify(ctx context.Context, req admin.VerifyRequest, emit fun
 		return admin.VerifyResult{}, err
 	}
 	out, err := v.verifyOnce(ctx, req, false, emit)
+	if err == nil && req.RepairKeys {
+		return v.repairKeys(ctx, req, out, emit)
+	}
 	if err != nil || req.RepairFrom == "" || out.OK {
 		return out, err
 	}
@@ -254,6 +260,10 @@ func compare(results []admin.NodeDigest, active string) admin.VerifyResult {
 			v.Notes = append(v.Notes, fmt.Sprintf("states differ at lsn %d: %s has digest %s of %d rows, %s has %s of %d rows",
 				d.Position.LSN, ref.Node, ref.Digest, ref.Rows, d.Node, d.Digest, d.Rows))
 		}
+	}
+	for _, finding := range inconsistencies(v) {
+		v.OK = false
+		v.Notes = append(v.Notes, "inconsistent: "+finding)
 	}
 	return v
 }

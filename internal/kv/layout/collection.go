@@ -148,3 +148,23 @@ func DecodeNextID(b []byte) (ID, error) {
 	}
 	return ID(binary.BigEndian.Uint64(b)), nil
 }
+
+// IsElement reports whether a row, by its name, is one of those that the meta row counts.
+func IsElement(name []byte) bool {
+	switch name[0] {
+	case NameField, NameMember, NameScore, NameElement, NameEntry, NameChunk:
+		return true
+	}
+	return false
+}
+
+// SplitCount returns the number of elements in a meta row that Entry.ReadBody accepts, and what
+// follows it: the packed elements or the bounds.
+func SplitCount(body []byte) (n uint64, rest []byte) {
+	rest = body[1:]
+	if body[0]&FlagRows != 0 {
+		_, rest, _ = SplitID(rest)
+	}
+	n, size := binary.Uvarint(rest)
+	return n, rest[max(size, 0):]
+}

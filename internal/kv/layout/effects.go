@@ -73,6 +73,8 @@ type parsed struct {
 	Nexts  bool      //
 	notes  []byte    // for readers of the log
 	Swept  []ID      // collections whose rows were removed as a range
+
+	DropsScripts bool // a script is removed
 }
 
 // ParseEffects checks a payload in one walk, so that what it lets through can be committed as it is.

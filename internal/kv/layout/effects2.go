@@ -156,6 +156,9 @@ func parseEffects2(payload []byte) (parsed, error) {
 				at, _ := DecodePlaces(op.Value) // checked
 				p.Places = &at
 			}
+			if op.Kind == KindDelete && Row(op.Key[0]) == RowScript && op.Key[1] == SectionScript {
+				p.DropsScripts = true
+			}
 			last = op.Key
 		}
 		p.N++

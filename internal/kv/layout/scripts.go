@@ -5,6 +5,13 @@ import (
 	"fmt"
 )
 
+// The second byte of a RowScript says what the row holds.
+const (
+	SectionScript   = 's'
+	SectionLibrary  = 'f'
+	SectionFunction = 'c'
+)
+
 func LibraryRow(name string) []byte { return append([]byte{byte(RowScript), 'f'}, name...) }
 
 func FunctionRow(name string) []byte { return append([]byte{byte(RowScript), 'c'}, name...) }

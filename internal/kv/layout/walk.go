@@ -53,6 +53,7 @@ type Effect struct {
 	Count    int64  // number of keys after the record (RowSystem)
 	ID       ID     // of the collection (RowCollection, RowGarbage, RowKey with rows)
 	Name     []byte // of the row (RowCollection)
+	Section  byte   // of a RowScript
 }
 
 // WalkEffects calls fn for each operation of a record whose kind has effects, in order, until fn returns an error. A malformed payload is ErrBadEffects before fn is called at all. Of other
@@ -112,7 +113,7 @@ type named struct {
 // names are the keys of the collections whose rows the record changes, and the databases of the spaces: notes tell them, or meta rows.
 func (p *parsed) names() (names map[ID]named, databases [Spaces]int) {
 	for s := range databases {
-		databases[s] = s
+		databases[s] = databaseOf(byte(s))
 	}
 	if !p.Two {
 		return nil, databases
@@ -229,7 +230,7 @@ func (op Operation) effect() (Effect, error) {
 		e.ID, _, _ = SplitID(op.Key[RowHead:])
 		return e, nil
 	case RowScript:
-		e.Name, e.Value = op.Key[2:], ScriptSource(op.Value)
+		e.Section, e.Name, e.Value = op.Key[1], op.Key[2:], ScriptSource(op.Value)
 		return e, nil
 	}
 	e.Key = op.Key[1:]

@@ -254,6 +254,7 @@ type VerifyRequest struct {
 	BytesPerSec int64   `json:"bytes_per_second,omitempty"`
 	Keys        int     `json:"keys,omitempty"`        // list so many keys that differ, at most MaxVerifyKeys
 	RepairFrom  string  `json:"repair_from,omitempty"` // standbys that differ from this node are given its state
+	RepairKeys  bool    `json:"repair_keys,omitempty"` // repair inconsistent keys; the active must be asked
 }
 
 // VerifyResult says whether chain heads and digests agree.
@@ -266,6 +267,8 @@ type VerifyResult struct {
 	Reference   string       `json:"reference,omitempty"` // the node that the others are compared with: the active, if it answered
 	Differences []Difference `json:"differences,omitempty"`
 	Repaired    []string     `json:"repaired,omitempty"` // standbys whose state was replaced; everything else is then as of after it
+
+	RepairedKeys []string `json:"repaired_keys,omitempty"` // inconsistencies that RepairKeys has removed
 }
 
 // NodeDigest is one node's digest of its state at Position.
@@ -276,6 +279,8 @@ type NodeDigest struct {
 	Rows     uint64       `json:"rows"`
 	Bytes    uint64       `json:"bytes"`
 	Error    string       `json:"error,omitempty"`
+
+	Inconsistent []string `json:"inconsistent,omitempty"` // keys whose rows contradict each other, and rows of no key
 }
 
 // Diverged is one suffix that was cut from the log and saved (R9).

@@ -43,6 +43,8 @@ type Verification struct {
 	Nodes []string     `json:"nodes"` // that gave a digest
 	Odd   []string     `json:"odd,omitempty"`
 	Said  string       `json:"said"` // in one sentence
+
+	Inconsistent int `json:"inconsistent,omitempty"` // number of findings; see NodeDigest
 }
 
 // Difference reports whether copies were found to differ, rather than not all compared.

@@ -61,6 +61,8 @@ type View interface {
 	Pin() error
 	// Changes is another number after anything has become visible, and odd while something does: what was read between two looks at the same even number is of one state.
 	Changes() uint64
+	// LinearizeExpiry is called before the first read for a client; see kv.ReadView.
+	LinearizeExpiry()
 	// Close gives the view back.
 	Close() error
 }

@@ -83,7 +83,7 @@ func cmdTTL(c *Call) error {
 		c.W.Int(-1)
 		return nil
 	}
-	left := e.ExpireAt - c.View.Now().UnixMilli()
+	left := max(e.ExpireAt-c.View.Now().UnixMilli(), 1) // overdue while its renewal is not applied
 	switch c.Cmd.Name {
 	case "ttl":
 		c.W.Int(roundSeconds(left))

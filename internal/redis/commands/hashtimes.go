@@ -155,9 +155,9 @@ func cmdHTTL(c *Call) error {
 		case expireAt == 0:
 			c.W.Int(-1)
 		case c.Cmd.Name == "httl":
-			c.W.Int((expireAt - now + 999) / 1000)
+			c.W.Int((max(expireAt-now, 1) + 999) / 1000)
 		case c.Cmd.Name == "hpttl":
-			c.W.Int(expireAt - now)
+			c.W.Int(max(expireAt-now, 1))
 		case c.Cmd.Name == "hexpiretime":
 			c.W.Int((expireAt + 999) / 1000)
 		default:

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"fmt"
 	"math"
 	"time"
 
@@ -87,7 +88,10 @@ func (c *Call) goOn(l *Listing) error {
 	}
 	for l.Left > 0 && l.Next() {
 	}
-	return l.End()
+	if err := l.End(); err != nil || l.Left == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: the value is shorter than its length; run replctl verify", kv.ErrInconsistent)
 }
 
 // Next writes what the answer has for the next key; false if there is none.

@@ -27,6 +27,9 @@ func (c *Call) replyLong(key []byte, e kv.Entry) error {
 	if n > c.W.Limit() {
 		return c.TooLong()
 	}
+	if err := kv.CheckLastChunk(c.View, e); err != nil {
+		return err
+	}
 	c.W.BulkHead(n)
 	left := n
 	l := &Listing{it: kv.Chunks(c.View, e), Left: 1, Until: time.Now().Add(listWait)}

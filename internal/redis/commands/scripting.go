@@ -51,7 +51,7 @@ func (c *Call) program() (*script.Program, error) {
 	if !named {
 		sha = script.SHA(c.Args[1])
 	}
-	p, err := c.Home.Scripts.program(sha, func() ([]byte, error) {
+	p, err := c.Home.Scripts.program(c.View, sha, func() ([]byte, error) {
 		if !named {
 			return c.Args[1], nil
 		}
@@ -91,10 +91,8 @@ func parseSHA(text string) (sha [20]byte, ok bool) {
 // keepScript makes a script part of the state, so that the next active knows it, unless it is.
 func (c *Call) keepScript(sha string, source []byte, forGood bool) error {
 	s := c.Home.Scripts
-	s.mu.Lock()
-	kept := s.kept[sha]
-	s.mu.Unlock()
-	if kept && !forGood || !c.Txn.MayKeepScripts() {
+	k, current := s.lookup(c.View, sha)
+	if current && k.stored && !forGood || !c.Txn.MayKeepScripts() {
 		return nil
 	}
 	name, _ := parseSHA(sha)
@@ -103,16 +101,17 @@ func (c *Call) keepScript(sha string, source []byte, forGood bool) error {
 		return err
 	}
 	if ok && !forGood {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.kept[sha] = true
+		if current {
+			k.stored = true
+			s.remember(k)
+		}
 		return nil
 	}
 	return c.Txn.KeepScript(name, source, forGood)
 }
 
 func cmdScriptLoad(c *Call) error {
-	p, err := c.Home.Scripts.program(script.SHA(c.Args[2]), func() ([]byte, error) { return c.Args[2], nil })
+	p, err := c.Home.Scripts.program(c.View, script.SHA(c.Args[2]), func() ([]byte, error) { return c.Args[2], nil })
 	if err != nil {
 		return c.Fail("ERR " + err.Error())
 	}
@@ -129,9 +128,9 @@ func cmdScriptExists(c *Call) error {
 			if _, ok, err = c.View.Script(sha); err != nil {
 				return err
 			}
-			c.Home.Scripts.mu.Lock()
-			ok = ok || c.Home.Scripts.known[strings.ToLower(string(a))] != nil
-			c.Home.Scripts.mu.Unlock()
+			if !ok {
+				_, ok = c.Home.Scripts.lookup(c.View, strings.ToLower(string(a)))
+			}
 		}
 		if ok {
 			c.W.Int(1)
@@ -148,7 +147,7 @@ func cmdScriptFlush(c *Call) error {
 	}
 	s := c.Home.Scripts
 	s.mu.Lock()
-	s.known, s.kept = nil, nil
+	s.known = nil
 	s.mu.Unlock()
 	c.W.OK()
 	return c.Txn.DropScripts()

@@ -7,8 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/kv"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/script"
+	"repld/wal"
 )
 
 // Scripts are what the sessions of a server share to run scripts.
@@ -25,8 +27,7 @@ type Scripts struct {
 	holder    atomic.Pointer[scriptRun] // the run that holds up writes
 
 	mu        sync.Mutex
-	known     map[string]*script.Program // by SHA-1
-	kept      map[string]bool            // those that the state was seen to have
+	known     map[string]knownScript // by SHA-1
 	libraries map[[20]byte]*script.Library
 	running   map[*scriptRun]bool
 	engines   []*engine // that do nothing
@@ -37,28 +38,50 @@ const (
 	keptEngines  = 4
 )
 
-// program returns a compiled script. source is called if it is not known yet, and returns nil if nobody knows it.
-func (s *Scripts) program(sha string, source func() ([]byte, error)) (*script.Program, error) {
+// knownScript is a compiled script. It counts as loaded only while the state has the same
+// ScriptsVersion, because another active may have flushed it since.
+type knownScript struct {
+	program *script.Program
+	version wal.Position
+	stored  bool // the state was seen to have it
+}
+
+// lookup returns what is known of a script, and whether that is still true for v.
+func (s *Scripts) lookup(v kv.View, sha string) (k knownScript, current bool) {
 	s.mu.Lock()
-	p := s.known[sha]
-	s.mu.Unlock()
-	if p != nil {
-		return p, nil
+	defer s.mu.Unlock()
+	k, ok := s.known[sha]
+	return k, ok && k.version == v.ScriptsVersion()
+}
+
+func (s *Scripts) remember(k knownScript) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, ok := s.known[k.program.SHA]; s.known == nil || !ok && len(s.known) >= keptPrograms {
+		s.known = map[string]knownScript{}
 	}
+	s.known[k.program.SHA] = k
+}
+
+// program returns a compiled script. source is called unless the script is known to be loaded, and
+// returns nil if there is no such script.
+func (s *Scripts) program(v kv.View, sha string, source func() ([]byte, error)) (*script.Program, error) {
+	k, current := s.lookup(v, sha)
+	if current {
+		return k.program, nil
+	}
+	k.version, k.stored = v.ScriptsVersion(), false
 	text, err := source()
 	if err != nil || text == nil {
 		return nil, err
 	}
-	if p, err = script.Compile(text); err != nil {
-		return nil, &rejected{err}
+	if k.program == nil {
+		if k.program, err = script.Compile(text); err != nil {
+			return nil, &rejected{err}
+		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.known == nil || len(s.known) >= keptPrograms {
-		s.known, s.kept = map[string]*script.Program{}, map[string]bool{}
-	}
-	s.known[p.SHA] = p
-	return p, nil
+	s.remember(k)
+	return k.program, nil
 }
 
 // rejected is what is wrong with a source, in words for the client.

@@ -215,7 +215,9 @@ func (s *Session) read(e *entry) error {
 // OpenView makes c.view committed state; with pin all reads from now on see one state.
 func (s *Session) OpenView(pin bool) error {
 	if s.view == nil && s.viewErr == nil {
-		s.view, s.viewErr = s.srv.opts.Backend.View(s.wall)
+		if s.view, s.viewErr = s.srv.opts.Backend.View(s.wall); s.viewErr == nil {
+			s.view.LinearizeExpiry()
+		}
 	}
 	if s.viewErr != nil {
 		return s.viewErr
@@ -254,6 +256,7 @@ func (s *Session) record(t *kv.Txn) (err error) {
 	c, published, from := &s.call, len(s.published), s.out.Len()
 	c.Txn, c.View = t, t
 	t.Use(c.DB)
+	c.NowMs = t.LinearizeExpiry()
 	defer func() {
 		c.Txn, c.View = nil, nil
 		if v := recover(); v != nil {

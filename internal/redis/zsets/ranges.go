@@ -58,7 +58,7 @@ func scoreRange(c *commands.Call, i, j int) (r zrange, err error) {
 	if highOpen {
 		r.to = collection.Before(high, nil)
 	}
-	r.atStart, r.atEnd = math.IsInf(low, -1), math.IsInf(high, 1)
+	r.atStart, r.atEnd = math.IsInf(low, -1) && !lowOpen, math.IsInf(high, 1) && !highOpen
 	return r, nil
 }
 

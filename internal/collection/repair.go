@@ -1,0 +1,166 @@
+package collection
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"math"
+
+	"repld/internal/kv"
+	"repld/internal/kv/layout"
+)
+
+// Repair recomputes the count, the bounds and the indexes of a collection from the elements that it
+// stores. It removes no element, so it is harmless for a consistent key. A key without elements is
+// deleted, unless it is a stream. Strings and consumer groups are left as they are.
+func Repair(t *kv.Txn, key []byte) (err error) {
+	defer func() {
+		if v := recover(); v == errBody {
+			err = errBody
+		} else if v != nil {
+			panic(v)
+		}
+	}()
+	e, ok, err := t.Look(key)
+	if err != nil || !ok {
+		return err
+	}
+	e.Value = bytes.Clone(e.Value)
+	var c interface {
+		Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error
+		Save() error
+		resetCount(packed int) error
+		repairRow(name, value []byte) error
+	}
+	switch e.Type {
+	case kv.TypeList:
+		c = new(List)
+	case kv.TypeSet:
+		c = new(Set)
+	case kv.TypeZSet:
+		c = new(ZSet)
+	case kv.TypeHash:
+		c = new(Hash)
+	case kv.TypeStream:
+		c = new(Stream)
+	default:
+		return nil
+	}
+	if err := c.Open(t, key, e, true); err != nil {
+		return err
+	}
+	err = c.resetCount(len(Elements(e.Type, e.Value)))
+	if err == nil && e.Rows != 0 {
+		err = eachStoredRow(t, e.Rows, c.repairRow)
+	}
+	if err != nil {
+		return err
+	}
+	return c.Save()
+}
+
+// eachStoredRow walks all rows of a collection, whatever its bounds say.
+func eachStoredRow(rows kv.Rows, id kv.ID, fn func(name, value []byte) error) (err error) {
+	it := rows.ScanRows(id, nil, []byte{0xff}, false)
+	defer func() { err = errors.Join(err, it.Close()) }()
+	for err == nil && it.Next() {
+		err = fn(it.Name(), it.Value())
+	}
+	return err
+}
+
+// resetCount starts a repair with the number of packed elements; repairRow counts the others.
+func (h *head) resetCount(packed int) error {
+	h.n, h.changed = packed, true
+	if h.id == 0 {
+		return nil
+	}
+	return h.setRow([]byte{layout.NameOwner}, h.key)
+}
+
+func (s *Set) repairRow(name, _ []byte) error {
+	if name[0] == layout.NameMember {
+		s.n++
+	}
+	return nil
+}
+
+func (l *List) repairRow(name, _ []byte) error {
+	if name[0] != layout.NameElement {
+		return nil
+	}
+	l.last = binary.BigEndian.Uint64(name[1:])
+	if l.n++; l.n == 1 {
+		l.first, l.loose = l.last, 0
+	}
+	if len(name) > wholePlace {
+		l.loose++
+	}
+	return nil
+}
+
+func (s *Stream) repairRow(name, _ []byte) error {
+	if name[0] != layout.NameEntry {
+		return nil
+	}
+	id := streamIDOf(name[1:])
+	if s.n++; s.n == 1 {
+		s.First = id
+	}
+	if id.Compare(s.Last) > 0 {
+		s.Last = id
+	}
+	return nil
+}
+
+// repairRow restores either row of a member from the other. If they disagree, the score row wins.
+func (z *ZSet) repairRow(name, value []byte) error {
+	switch name[0] {
+	case layout.NameScore:
+		z.n++
+		e := Scored{name[hashedHead:], math.Float64frombits(binary.BigEndian.Uint64(value))}
+		z.widen(z.rank(e))
+		return z.ensureRow(z.rank(e))
+	case layout.NameRank:
+		e := Scored{name[1+8:], scoreOf(name[1:])}
+		switch score, ok, err := z.Score(e.Member); {
+		case err != nil:
+			return err
+		case !ok:
+			z.n++
+			return z.put(e)
+		case score != e.Score:
+			return z.deleteRow(name)
+		}
+	}
+	return nil
+}
+
+func (h *Hash) repairRow(name, value []byte) error {
+	switch name[0] {
+	case layout.NameField:
+		h.n++
+		if at, _ := splitTime(value); at != 0 {
+			h.noteTime(at)
+			return h.ensureRow(timeName(at, name[hashedHead:]))
+		}
+	case layout.NameExpiry:
+		at, field := layout.SplitExpiryRow(name)
+		row, _, err := h.rows.Row(h.id, h.hashed(layout.NameField, field))
+		if err != nil {
+			return err
+		}
+		if stored, _ := binary.Uvarint(row); int64(stored) != at {
+			return h.deleteRow(name)
+		}
+	}
+	return nil
+}
+
+// ensureRow writes an index row if it is missing, which keeps the record of a repair small.
+func (h *head) ensureRow(name []byte) error {
+	if _, ok, err := h.rows.Row(h.id, name); ok || err != nil {
+		return err
+	}
+	return h.setRow(name, nil)
+}

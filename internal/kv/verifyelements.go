@@ -1,0 +1,161 @@
+package kv
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"math"
+
+	"repld/internal/kv/layout"
+)
+
+// elementRecount compares the rows of one collection or long string with its meta row. Package
+// collection documents the formats. They are decoded here a second time, so that the check shares no
+// code with what it checks.
+type elementRecount struct {
+	meta      Entry
+	low, high []byte // bounds on the names of ordered rows, without the kind; high is a prefix
+
+	elements  uint64
+	outside   uint64 // elements that the bounds exclude
+	fractions uint64 // list elements between two whole positions, less those that the meta row counts
+	length    int    // of the chunks
+	index     uint64 // sum of the hashes of the index rows that should exist, less those that do
+}
+
+// Lengths of the parts of rows.
+const (
+	positionBytes = 8
+	scoreBytes    = 8
+	entryIDBytes  = 16
+)
+
+func newElementRecount(e Entry) elementRecount {
+	c := elementRecount{meta: e}
+	switch n, bounds := layout.SplitCount(e.Value); {
+	case e.Type == TypeList && len(bounds) >= 2*positionBytes:
+		c.low, c.high = bounds[:positionBytes], bounds[positionBytes:2*positionBytes]
+		c.fractions = -uvarintAt(bounds[2*positionBytes:], 0)
+	case e.Type == TypeStream && len(bounds) >= 2*entryIDBytes:
+		c.low, c.high = bounds[:entryIDBytes], bounds[entryIDBytes:2*entryIDBytes]
+	case e.Type == TypeZSet:
+		c.low, bounds, _ = cutText(bounds)
+		c.high, _, _ = cutText(bounds)
+	case e.Type == TypeHash:
+		c.low = binary.BigEndian.AppendUint64(nil, uint64(cmp.Or(e.Fields, math.MaxInt64)))
+	case e.Type == TypeLong:
+		c.high = chunkName(int(n) - 1)[1:]
+	}
+	return c
+}
+
+func (c *elementRecount) row(name, value []byte) {
+	if layout.IsElement(name) {
+		c.elements++
+	}
+	member := name[min(layout.FieldHead, len(name)):]
+	switch name[0] {
+	case layout.NameField:
+		if at := uvarintAt(value, 0); at != 0 {
+			c.index += expiryHash(int64(at), member)
+		}
+	case layout.NameScore:
+		c.index += expiryHash(sortableScore(value), member)
+	case layout.NameExpiry, layout.NameRank: // both have 8 bytes before the field or member
+		if len(name) >= layout.ExpiryHead {
+			c.index -= expiryHash(layout.SplitExpiryRow(name))
+		}
+		c.checkBounds(name[1:])
+	case layout.NameElement:
+		if len(name) > 1+positionBytes {
+			c.fractions++
+		}
+		c.checkBounds(name[1:])
+	case layout.NameEntry:
+		c.checkBounds(name[1:])
+	case layout.NameChunk:
+		c.length += len(value)
+		c.checkBounds(name[1:])
+	}
+}
+
+func (c *elementRecount) checkBounds(name []byte) {
+	if bytes.Compare(name, c.low) < 0 || bytes.Compare(name[:min(len(name), len(c.high))], c.high) > 0 {
+		c.outside++
+	}
+}
+
+// problem returns what is wrong, "" if nothing is.
+func (c *elementRecount) problem() string {
+	switch n, _ := layout.SplitCount(c.meta.Value); {
+	case c.meta.Type == TypeLong:
+		if length, err := LongLen(c.meta.Value); err != nil || length != c.length || n != c.elements || c.outside > 0 {
+			return fmt.Sprintf("the string has %d bytes in %d chunks instead of %d in %d", c.length, c.elements, length, n)
+		}
+	case n != c.elements:
+		return countProblem(c.meta.Type, n, c.elements)
+	case c.outside > 0:
+		return fmt.Sprintf("the bounds of the %s exclude %d of its %d elements", c.meta.Type, c.outside, n)
+	case c.index != 0:
+		return fmt.Sprintf("the index of the %s does not match its elements", c.meta.Type)
+	case c.fractions != 0:
+		return "the list has a wrong count of inserted elements"
+	}
+	return ""
+}
+
+func countProblem(typ Type, counted, stored uint64) string {
+	return fmt.Sprintf("the %s counts %d elements but stores %d", typ, counted, stored)
+}
+
+// packedProblem returns what is wrong with a packed collection, "" if nothing is.
+func packedProblem(e Entry) string {
+	n, b := layout.SplitCount(e.Value)
+	timed := e.Value[0]&layout.FlagTimes != 0
+	if timed {
+		b = b[8:] // Entry.ReadBody has read this time
+	}
+	stored := uint64(0)
+	for ; len(b) > 0; stored++ {
+		var ok bool
+		if e.Type == TypeZSet {
+			b = b[min(scoreBytes, len(b)):]
+		}
+		if _, b, ok = cutText(b); ok && e.Type == TypeHash {
+			_, b, ok = cutText(b)
+		}
+		if ok && timed {
+			_, size := binary.Uvarint(b)
+			b, ok = b[max(size, 0):], size > 0
+		}
+		if !ok {
+			return fmt.Sprintf("element %d of the %s cannot be decoded", stored, e.Type)
+		}
+	}
+	if stored != n {
+		return countProblem(e.Type, n, stored)
+	}
+	return ""
+}
+
+// cutText splits off a string that is preceded by its length.
+func cutText(b []byte) (text, rest []byte, ok bool) {
+	n, size := binary.Uvarint(b)
+	if size <= 0 || n > uint64(len(b)-size) {
+		return nil, nil, false
+	}
+	return b[size:][:n], b[size:][n:], true
+}
+
+// sortableScore converts the value of a score row to the form that the score has in a rank row.
+func sortableScore(value []byte) int64 {
+	if len(value) != scoreBytes {
+		return 0
+	}
+	bits := int64(binary.BigEndian.Uint64(value))
+	if bits < 0 {
+		return ^bits
+	}
+	return bits | math.MinInt64
+}
