@@ -1,23 +1,22 @@
 package main
 
 import (
-	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
-	"repld/internal/collection"
-	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
+	"repld/internal/redis/replay"
 	"repld/wal"
 )
 
@@ -55,8 +54,9 @@ func (a *app) divergedExportCmd() *cobra.Command {
 		Long: `Print what the records of NAME did, to look at it or to write it again. The files of the node are read, so run it on its host.
 
   --format ndjson   one JSON object a record, as log dump -o json
-  --format resp     Redis commands, one an effect, for: redis-cli -s SOCKET --pipe
-                    A removal of all keys (FLUSHALL) is left out, and said on standard error.`,
+  --format resp     Redis commands, for: redis-cli -s SOCKET --pipe
+                    A removal of all keys (FLUSHALL) is left out, and said on standard error.
+                    So is each key whose change no commands describe; then the exit code is 3.`,
 		Example: "  replctl diverged export NAME > lost.ndjson\n  replctl diverged export NAME --format resp | redis-cli -s client.sock --pipe",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -74,7 +74,7 @@ func (a *app) divergedExportCmd() *cobra.Command {
 			}
 			for _, d := range all {
 				if d.Name == args[0] {
-					return write(d.Path)
+					return write(d)
 				}
 			}
 			return usageError("nothing called %s was set aside, see: replctl diverged list", args[0])
@@ -146,9 +146,9 @@ func eachDiverged(path string, fn func(*wal.Frame) error) error {
 	}
 }
 
-func (a *app) ndjson(path string) error {
+func (a *app) ndjson(d admin.Diverged) error {
 	a.format = formatJSON
-	return eachDiverged(path, func(f *wal.Frame) error {
+	return eachDiverged(d.Path, func(f *wal.Frame) error {
 		return f.Each(func(r wal.Record) error {
 			rec, err := describe(f.Header, r, "")
 			if err != nil {
@@ -159,51 +159,59 @@ func (a *app) ndjson(path string) error {
 	})
 }
 
-// respPipe writes each effect as a Redis command with absolute expiry. A removal of all keys is left out, as in a salvage: it may be the very mistake that the
-// log was cut for, and the commands are meant for the active.
-func (a *app) respPipe(path string) error {
-	out, clears, db := bufio.NewWriter(a.bytes), uint64(0), 0
-	err := eachDiverged(path, func(f *wal.Frame) error {
-		return f.Each(func(r wal.Record) error {
-			if !r.Kind.Effects() {
-				return nil
-			}
-			return layout.WalkEffects(r, func(e layout.Effect) error {
-				switch e.Op {
-				case layout.OpClear:
-					clears++
+// respPipe writes a piece as Redis commands, and reports on standard error what they leave out.
+func (a *app) respPipe(d admin.Diverged) error {
+	kept, err := keptByCut(d)
+	if err != nil {
+		fmt.Fprintf(a.err, "warning: cannot read the log to skip records that a promotion has kept: %v\n", err)
+	}
+	report, err := replay.Write(a.bytes, func(each func(wal.Record) error) error {
+		return eachDiverged(d.Path, func(f *wal.Frame) error {
+			return f.Each(func(r wal.Record) error {
+				if r.LSN <= kept {
 					return nil
-				case layout.OpSwap:
-					return respCommand(out, "SWAPDB", strconv.Itoa(e.Database), strconv.Itoa(e.Other))
 				}
-				commands := collection.Commands(e)
-				if len(commands) > 0 && e.Database != db {
-					db = e.Database
-					commands = slices.Insert(commands, 0, []string{"SELECT", strconv.Itoa(db)})
-				}
-				for _, cmd := range commands {
-					if err := respCommand(out, cmd...); err != nil {
-						return err
-					}
-				}
-				return nil
+				return each(r)
 			})
 		})
 	})
-	if clears > 0 {
-		fmt.Fprintf(a.err, "%s of all keys left out: never done again\n", plural(clears, "removal"))
-	}
-	return errors.Join(err, out.Flush())
-}
-
-func respCommand(w io.Writer, args ...string) error {
-	if _, err := fmt.Fprintf(w, "*%d\r\n", len(args)); err != nil {
+	if err != nil {
 		return err
 	}
-	for _, s := range args {
-		if _, err := fmt.Fprintf(w, "$%d\r\n%s\r\n", len(s), s); err != nil {
-			return err
-		}
+	if report.Flushes > 0 {
+		fmt.Fprintf(a.err, "%s of all keys left out: never done again\n", plural(report.Flushes, "removal"))
+	}
+	for _, key := range slices.Sorted(maps.Keys(report.Groups)) {
+		fmt.Fprintf(a.err, "key %q: changes of its consumer groups are left out\n", key)
+	}
+	for _, key := range slices.Sorted(maps.Keys(report.Omitted)) {
+		fmt.Fprintf(a.err, "key %q is left out: %v; try replctl salvage apply %s\n", key, report.Omitted[key], d.Name)
+	}
+	if len(report.Omitted)+len(report.Groups) > 0 {
+		return silent(exitDegraded)
 	}
 	return nil
+}
+
+// keptByCut returns the last record of a piece that is still in the history, 0 if there is none. A
+// promotion to a moment sets whole frames aside, and writes the records before the moment again.
+func keptByCut(d admin.Diverged) (last wal.LSN, err error) {
+	errDone := errors.New("done")
+	onFrame := func(f *wal.Frame) error {
+		if f.First <= d.From.LSN {
+			return nil
+		}
+		return f.Each(func(r wal.Record) error {
+			var start wal.EpochStart
+			if r.Kind == wal.KindEpochStart && json.Unmarshal(r.Payload, &start) == nil && start.Previous == d.From {
+				last = start.CutAt
+			}
+			return errDone
+		})
+	}
+	_, err = wal.Verify(vfs.Default, filepath.Join(d.Path, "..", "..", "wal"), wal.VerifyOptions{OnFrame: onFrame})
+	if errors.Is(err, errDone) {
+		err = nil
+	}
+	return last, err
 }

@@ -51,7 +51,7 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 		cmd.Use, cmd.Short = "apply NAME", "Write again what nothing has changed since"
 		cmd.Example = "  replctl salvage apply NAME --node c --except 'DEL user:*'\n  replctl salvage apply NAME --keys 'order:*'"
 	}
-	cmd.Long = cmd.Short + ".\n\n" + salvageHelp + "\n\nThe exit code is 3 when conflicts were left."
+	cmd.Long = cmd.Short + ".\n\n" + salvageHelp + "\n\nThe exit code is 3 when conflicts were left, or a SWAPDB, which is never repeated."
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		req.Name = args[0]
 		return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
@@ -59,7 +59,7 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := a.emit(out, func(w io.Writer) { salvageText(w, out) }); err != nil || out.Conflicts == 0 {
+			if err := a.emit(out, func(w io.Writer) { salvageText(w, out) }); err != nil || out.Conflicts+out.Swaps == 0 {
 				return err
 			}
 			return silent(exitDegraded)
@@ -76,10 +76,10 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 func salvageText(w io.Writer, r admin.SalvageResult) {
 	rows := make([][]string, 0, len(r.Items))
 	for _, i := range r.Items {
-		rows = append(rows, []string{i.Verdict, i.Op, inDatabase(i.Database) + fmt.Sprintf("%q", i.Key), bytesText(int64(i.Bytes)), fmt.Sprint(i.LSN)})
+		rows = append(rows, []string{i.Verdict, i.Op, inDatabase(i.Database) + fmt.Sprintf("%q", i.Key), bytesText(int64(i.Bytes)), fmt.Sprint(i.LSN), i.Reason})
 	}
 	if len(rows) > 0 {
-		table(w, []string{"VERDICT", "OP", "KEY", ">BYTES", ">LSN"}, rows)
+		table(w, []string{"VERDICT", "OP", "KEY", ">BYTES", ">LSN", "REASON"}, rows)
 		if more := r.Keys - uint64(len(rows)); more > 0 {
 			fmt.Fprintf(w, "… and %s more\n", plural(more, "key"))
 		}
@@ -94,6 +94,9 @@ func salvageText(w io.Writer, r admin.SalvageResult) {
 		done = "written again"
 	}
 	fmt.Fprintf(w, "\n  %s: %d %s, %d in conflict and left, %d there already, %d expired\n", plural(r.Keys, "key"), r.Apply, done, r.Conflicts, r.Same, r.Expired)
+	if r.Swaps > 0 {
+		fmt.Fprintf(w, "  %s of databases: not repeated; see replctl diverged export\n", plural(r.Swaps, "swap"))
+	}
 	if r.Clears > 0 {
 		fmt.Fprintf(w, "  %s of all keys: never done again\n", plural(r.Clears, "removal"))
 	}

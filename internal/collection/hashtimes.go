@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
-	"strconv"
 
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
@@ -217,14 +216,4 @@ func (h *Hash) due(most int) (fields [][]byte, next int64, err error) {
 		later = 0
 	}
 	return fields, later, err
-}
-
-// fieldExpiries are the commands that give fields their times.
-func fieldExpiries(key string, elements ...Element) (list [][]string) {
-	for _, e := range elements {
-		if e.Until != 0 {
-			list = append(list, []string{"HPEXPIREAT", key, strconv.FormatInt(e.Until, 10), "FIELDS", "1", string(e.Name)})
-		}
-	}
-	return list
 }

@@ -7,17 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
+	"slices"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"repld/internal/group/history/predicate"
 	"repld/internal/kv"
-	"repld/internal/kv/layout"
+	"repld/internal/kv/keychange"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/glob"
 	"repld/wal"
 )
 
@@ -41,27 +38,11 @@ type salvage struct {
 	result admin.SalvageResult
 	parts  uint64
 	now    time.Time
-	chunks map[kv.ID]map[string]rowEffect // of long strings that no key has taken yet
 
-	swapped [kv.Databases]bool // by the suffix: where its keys belong without that is a person's to say
-}
-
-// netEffect is the last effect on a key, and what was found out about the key.
-type netEffect struct {
-	db       int
-	key      string
-	typ      kv.Type
-	value    []byte
-	expireAt int64
-	del      bool
-	meta     bool                 // the key's own row was written, not only rows of its collection
-	id       kv.ID                // of a collection with rows
-	old      bool                 // which may be older than the suffix
-	rows     map[string]rowEffect // by name
-	lsn      wal.LSN
-	stream   bool // or a part of one: see take
-	touched  bool
-	verdict  string
+	// Found by survey.
+	swapped   [kv.Databases]bool // an operator must decide where the keys of these databases belong
+	moves     []move
+	libraries map[string]*netLibrary
 }
 
 // Salvage writes again what a suffix has and the history lacks, on the active, or only tells what it would write.
@@ -81,7 +62,7 @@ func (h *History) Salvage(ctx context.Context, req admin.SalvageRequest, emit fu
 }
 
 func (s *salvage) run(ctx context.Context, emit func(admin.Event)) error {
-	raw, err := s.measure(ctx)
+	raw, err := s.survey(ctx)
 	if err != nil {
 		return err
 	}
@@ -94,6 +75,9 @@ func (s *salvage) run(ctx context.Context, emit func(admin.Event)) error {
 	} else if at != from {
 		return admin.Usage("suffix %s begins at %s, which is not in the history of %s", s.req.Name, from, s.o.Node)
 	}
+	if err := s.findSources(ctx); err != nil {
+		return err
+	}
 	s.parts = uint64(raw/salvageMemory) + 1
 	for part := range s.parts {
 		if err := s.part(ctx, part); err != nil {
@@ -103,26 +87,34 @@ func (s *salvage) run(ctx context.Context, emit func(admin.Event)) error {
 			emit(admin.Event{Message: fmt.Sprintf("part %d of %d", part+1, s.parts), Percent: 100 * float64(part+1) / float64(s.parts)})
 		}
 	}
-	return nil
+	return s.salvageLibraries(ctx)
 }
 
-// measure reads the suffix once: it is whole, and so large.
-func (s *salvage) measure(ctx context.Context) (raw int64, err error) {
+// eachRecord reads the suffix from its beginning.
+func (s *salvage) eachRecord(ctx context.Context, fn func(wal.Record, keychange.Record)) error {
 	x, err := s.openSuffix(ctx, s.req.Node, s.req.Name)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	defer x.close()
+	defer func() { _ = x.close() }()
 	s.result.From, s.result.To, s.result.Records = x.about.From, x.about.To, x.about.Records
 	for {
 		f, err := x.next()
 		if errors.Is(err, io.EOF) {
-			return raw, nil
+			return nil
 		}
 		if err != nil {
-			return raw, err
+			return err
 		}
-		raw += int64(f.Raw) + 64*int64(f.Count)
+		if err := f.Each(func(r wal.Record) error {
+			changes, err := keychange.Decode(r)
+			if err == nil {
+				fn(r, changes)
+			}
+			return err
+		}); err != nil {
+			return err
+		}
 	}
 }
 
@@ -141,11 +133,11 @@ func (s *salvage) part(ctx context.Context, part uint64) error {
 	if err := seen.upTo(s.o.Log.End().LSN); err != nil {
 		return err
 	}
-	var batch []*netEffect
+	var batch []unit
 	size := 0
-	for _, k := range keys {
-		batch = append(batch, k)
-		if size += len(k.key) + len(k.value); len(batch) >= salvageKeys || size >= salvageBytes {
+	for _, u := range s.units(keys) {
+		batch = append(batch, u)
+		if size += u.bytes(); len(batch) >= salvageKeys || size >= salvageBytes {
 			if err := s.write(ctx, seen, batch); err != nil {
 				return err
 			}
@@ -159,67 +151,9 @@ func (s *salvage) part(ctx context.Context, part uint64) error {
 	return nil
 }
 
-// collect reads the net effects of a part's keys.
-func (s *salvage) collect(ctx context.Context, part uint64) (map[string]*netEffect, error) {
-	x, err := s.openSuffix(ctx, s.req.Node, s.req.Name)
-	if err != nil {
-		return nil, err
-	}
-	defer x.close()
-	keys := map[string]*netEffect{}
-	s.chunks = map[kv.ID]map[string]rowEffect{}
-	for {
-		f, err := x.next()
-		if errors.Is(err, io.EOF) {
-			return keys, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		if err := f.Each(func(r wal.Record) error { return s.record(keys, part, r) }); err != nil {
-			return nil, err
-		}
-	}
-}
-
-func (s *salvage) record(keys map[string]*netEffect, part uint64, r wal.Record) error {
-	if !r.Kind.Effects() {
-		return nil
-	}
-	return layout.WalkEffects(r, func(e layout.Effect) error {
-		switch {
-		case e.Row != layout.RowKey && (e.Row != layout.RowCollection || e.Key == nil):
-		case s.except != nil && s.except.Has(e):
-			if part == 0 {
-				s.result.Excepted++
-			}
-		case e.Op == layout.OpSwap:
-			s.swapped[e.Database], s.swapped[e.Other] = true, true
-		case e.Op == layout.OpClear:
-			if part == 0 {
-				s.result.Clears++
-			}
-			maps.DeleteFunc(keys, func(_ string, k *netEffect) bool { return within(e, k.db) }) // what was written before it is gone
-		case xxhash.Sum64(e.Key)%s.parts != part || !glob.Match([]byte(s.req.Keys), e.Key, false):
-		default:
-			s.result.Effects++
-			s.take(keys, e, r.LSN)
-		}
-		return nil
-	})
-}
-
-// within reports whether a database is among those that an effect clears or swaps.
-func within(e layout.Effect, db int) bool {
-	return e.Database == kv.NoDatabase || e.Database == db || e.Op == layout.OpSwap && e.Other == db
-}
-
-// nameOf tells keys of all databases apart.
-func nameOf(db int, key []byte) string { return string(append([]byte{byte(db)}, key...)) }
-
 // write decides on a batch of keys, and writes those that nothing has touched as one record. Between the look at the history and the write others may write too: a
 // watcher, set under the sequencer's lock before the look, finds that out.
-func (s *salvage) write(ctx context.Context, seen *touches, batch []*netEffect) error {
+func (s *salvage) write(ctx context.Context, seen *touches, batch []unit) error {
 	if len(batch) == 0 {
 		return nil
 	}
@@ -232,13 +166,13 @@ func (s *salvage) write(ctx context.Context, seen *touches, batch []*netEffect) 
 			return err
 		}
 	}
-	return fmt.Errorf("keys like %q change all the time: nothing of this batch was written", batch[0].key)
+	return fmt.Errorf("keys like %q change all the time: nothing of this batch was written", batch[0][0].Key)
 }
 
-func (s *salvage) attempt(ctx context.Context, seen *touches, batch []*netEffect, w *backend.Watcher) (bool, error) {
+func (s *salvage) attempt(ctx context.Context, seen *touches, batch []unit, w *backend.Watcher) (bool, error) {
 	at, err := s.submit(ctx, func(seq backend.Sequence) error {
-		for _, k := range batch {
-			seq.Watch(k.db, [][]byte{[]byte(k.key)}, w)
+		for _, k := range slices.Concat(batch...) {
+			seq.Watch(k.Database, [][]byte{[]byte(k.Key)}, w)
 		}
 		return nil
 	})
@@ -254,9 +188,9 @@ func (s *salvage) attempt(ctx context.Context, seen *touches, batch []*netEffect
 			return nil
 		}
 		return seq.Record(s.now, func(t *kv.Txn) error {
-			for _, k := range batch {
-				if err := s.decide(t, k); err != nil {
-					return err
+			for _, u := range batch {
+				if err := s.decide(t, u); err != nil {
+					return fmt.Errorf("key %.200q of database %d: %w", u[0].Key, u[0].Database, err)
 				}
 			}
 			return nil
@@ -265,15 +199,9 @@ func (s *salvage) attempt(ctx context.Context, seen *touches, batch []*netEffect
 	return !stale && err == nil, err
 }
 
-// decide gives a key its verdict and, if it is to be written again and that is what was asked for, writes it.
-func (s *salvage) decide(t *kv.Txn, k *netEffect) error {
-	t.Use(k.db)
-	e, verdict, err := s.verdictOf(t, k)
-	k.verdict = verdict
-	if err != nil || verdict != admin.SalvageApply || !s.req.Apply {
-		return err
-	}
-	return k.write(t, e)
+// evaluate runs fn as one record and waits for its outcome.
+func (s *salvage) evaluate(ctx context.Context, fn func(*kv.Txn) error) (wal.LSN, error) {
+	return s.submit(ctx, func(seq backend.Sequence) error { return seq.Record(s.now, fn) })
 }
 
 // submit evaluates fn in its turn and waits for its outcome.
@@ -292,43 +220,47 @@ func (s *salvage) submit(ctx context.Context, fn func(backend.Sequence) error) (
 	}
 }
 
-func (s *salvage) report(keys map[string]*netEffect) {
-	r := &s.result
-	list := func(conflicts bool) {
-		for _, k := range keys {
-			if (k.verdict == admin.SalvageConflict) != conflicts || len(r.Items) >= s.req.Limit {
-				continue
-			}
-			op := "set"
-			if k.del {
-				op = "del"
-			}
-			r.Items = append(r.Items, admin.SalvageItem{Database: k.db, Key: k.key[:min(len(k.key), 256)], Op: op, Bytes: len(k.value), LSN: k.lsn, Verdict: k.verdict})
-		}
-	}
-	list(true)
-	list(false)
+func (s *salvage) report(keys netEffects) {
 	for _, k := range keys {
-		r.Keys++
-		switch k.verdict {
-		case admin.SalvageApply:
-			r.Apply++
-		case admin.SalvageConflict:
-			r.Conflicts++
-		case admin.SalvageSame:
-			r.Same++
-		case admin.SalvageExpired:
-			r.Expired++
+		if !s.selects(k.Name) {
+			continue
 		}
+		item := admin.SalvageItem{Database: k.Database, Key: k.Key[:min(len(k.Key), 256)], Op: "set",
+			Bytes: k.bytes(), LSN: k.lsn, Verdict: k.verdict, Reason: k.reason}
+		if k.deleted() {
+			item.Op = "del"
+		}
+		s.count(item)
 	}
+}
+
+// count adds an item to the result. Conflicts are listed first, and displace other items.
+func (s *salvage) count(item admin.SalvageItem) {
+	r := &s.result
+	r.Keys++
+	at := len(r.Items)
+	switch item.Verdict {
+	case admin.SalvageApply:
+		r.Apply++
+	case admin.SalvageConflict:
+		at = min(at, int(r.Conflicts))
+		r.Conflicts++
+	case admin.SalvageSame:
+		r.Same++
+	case admin.SalvageExpired:
+		r.Expired++
+	}
+	r.Items = slices.Insert(r.Items, at, item)
+	r.Items = r.Items[:min(len(r.Items), s.req.Limit)]
 }
 
 // touches marks the keys that were touched since the two histories parted.
 type touches struct {
-	reader  *wal.Reader
-	from    wal.Position
-	keys    map[string]*netEffect
-	carried uint64 // records to come that a cut wrote again: they are the old history's own
+	reader    *wal.Reader
+	from      wal.Position
+	keys      netEffects
+	libraries map[string]*netLibrary
+	carried   uint64 // records to come that a cut wrote again: they are the old history's own
 }
 
 // upTo reads the log up to lsn.
@@ -365,17 +297,21 @@ func (h *touches) record(r wal.Record) error {
 		h.carried--
 		return nil
 	}
-	return layout.WalkEffects(r, func(e layout.Effect) error {
-		if e.Row != layout.RowKey && e.Row != layout.RowCollection {
-			return nil
+	changes, err := keychange.Decode(r)
+	for _, e := range changes.Databases {
+		for _, k := range h.keys {
+			k.touched = k.touched || k.Within(e)
 		}
-		if e.Op == layout.OpClear || e.Op == layout.OpSwap {
-			for _, k := range h.keys {
-				k.touched = k.touched || within(e, k.db)
-			}
-		} else if k := h.keys[nameOf(e.Database, e.Key)]; k != nil {
+	}
+	for _, changed := range changes.Keys {
+		if k := h.keys[changed.Name]; k != nil {
 			k.touched = true
 		}
-		return nil
-	})
+	}
+	for _, changed := range changes.Libraries {
+		if l := h.libraries[changed.Name]; l != nil {
+			l.touched = true
+		}
+	}
+	return err
 }

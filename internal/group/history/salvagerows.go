@@ -2,17 +2,39 @@ package history
 
 import (
 	"bytes"
+	"cmp"
+	"context"
+	"maps"
+	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
+	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
-	"repld/internal/operate/admin"
+	"repld/internal/redis/glob"
 	"repld/wal"
 )
 
-// Collections with rows of their own are salvaged row by row. If nothing has touched the key since the histories parted, what it holds is what it held then: the rows of the suffix fit it exactly.
-// One that the suffix has made is complete there, and gets a new id: its own may be another's by now.
-//
-// A stream is left to the operator always: what its consumers were given and have confirmed since is not to be undone.
+// netEffect is the value that the suffix leaves in a key, and what salvage has found out about it.
+type netEffect struct {
+	keychange.Name
+	lsn      wal.LSN              // of the last change that is not excepted; 0 if there is none
+	meta     bool                 // the suffix writes the meta row; otherwise entry has only Type and Rows
+	entry    kv.Entry             // zero: deleted
+	rows     map[string]rowEffect // of entry.Rows up to lsn, under whichever key they were written
+	complete bool                 // the value needs no row from before the suffix
+
+	exceptions   []exception
+	halfExcepted bool // deleted by a record that has an excepted write, such as a RENAME
+	touched      bool // by the new history
+
+	current         kv.Entry // what the key holds now
+	verdict, reason string
+}
+
+type netEffects map[keychange.Name]*netEffect
 
 // rowEffect is the last effect on a row.
 type rowEffect struct {
@@ -20,146 +42,159 @@ type rowEffect struct {
 	del   bool
 }
 
-// take notes an effect on a key or on one of its rows.
-func (s *salvage) take(keys map[string]*netEffect, e layout.Effect, lsn wal.LSN) {
-	name := nameOf(e.Database, e.Key)
-	k := keys[name]
-	if e.Type == kv.TypeStream || e.Row == layout.RowCollection && layout.OfStream(e.Name) {
-		keys[name] = &netEffect{db: e.Database, key: string(e.Key), typ: kv.TypeStream, stream: true, lsn: lsn}
-		return
-	}
-	if e.Row == layout.RowCollection && e.Name[0] == layout.NameChunk { // its key may never take it, or be written meanwhile
-		if s.chunks[e.ID] == nil {
-			s.chunks[e.ID] = map[string]rowEffect{}
-		}
-		s.chunks[e.ID][string(e.Name)] = rowEffect{bytes.Clone(e.Value), e.Op == layout.OpDelete}
-		return
-	}
-	if e.Row == layout.RowCollection {
-		if k == nil || k.id != e.ID {
-			k = &netEffect{db: e.Database, key: string(e.Key), id: e.ID, old: k == nil}
-			keys[name] = k
-		}
-		if k.rows == nil {
-			k.rows = map[string]rowEffect{}
-		}
-		k.rows[string(e.Name)] = rowEffect{bytes.Clone(e.Value), e.Op == layout.OpDelete}
-		k.lsn = lsn
-		return
-	}
-	next := &netEffect{db: e.Database, key: string(e.Key), typ: e.Type, value: bytes.Clone(e.Value), expireAt: e.ExpireAt, id: e.ID, del: e.Op == layout.OpDelete, meta: true, lsn: lsn}
-	if k != nil && k.id == e.ID && e.ID != 0 {
-		next.rows, next.old = k.rows, k.old
-	} else if k == nil {
-		next.old = true
-	}
-	if e.Type == kv.TypeLong && (k == nil || k.id != e.ID) {
-		next.rows, next.old = s.chunks[e.ID], !whole(s.chunks[e.ID], e.Value)
-		delete(s.chunks, e.ID)
-	}
-	keys[name] = next
+// exception is a change of a key that is left out.
+type exception struct {
+	lsn     wal.LSN
+	written bool    // the suffix had changed the key before
+	held    kv.Type // what it had left there
 }
 
-// whole reports whether these are all chunks of a long string, by its meta row.
-func whole(chunks map[string]rowEffect, body []byte) bool {
-	n := 0
-	for _, c := range chunks {
-		n += len(c.value)
-	}
-	length, err := kv.LongLen(body)
-	return err == nil && n == length
-}
+func (k *netEffect) deleted() bool { return k.entry.Type == 0 }
 
-// same reports whether the key holds what the suffix left.
-func (k *netEffect) same(t *kv.Txn, e kv.Entry, ok bool) (bool, error) {
-	switch {
-	case k.stream:
-		return false, nil
-	case k.del:
-		return !ok, nil
-	case !ok || k.meta && (e.Type != k.typ || e.ExpireAt != k.expireAt):
-		return false, nil
-	case k.id == 0:
-		return bytes.Equal(e.Value, k.value), nil
-	case e.Rows == 0:
-		return false, nil
-	}
+func (k *netEffect) bytes() int {
+	n := len(k.entry.Value)
 	for name, r := range k.rows {
-		if name[0] == layout.NameOwner {
+		n += len(name) + len(r.value)
+	}
+	return n
+}
+
+// except notes that record lsn has an excepted change of the key. Of equal exceptions only the first
+// one matters.
+func (k *netEffect) except(lsn wal.LSN) {
+	x := exception{lsn: lsn, written: k.lsn != 0, held: k.entry.Type}
+	if !slices.ContainsFunc(k.exceptions, func(y exception) bool { return x.written == y.written && x.held == y.held }) {
+		k.exceptions = append(k.exceptions, x)
+	}
+}
+
+func (s *salvage) selects(name keychange.Name) bool {
+	return s.req.Keys == "*" || glob.Match([]byte(s.req.Keys), []byte(name.Key), false)
+}
+
+func (s *salvage) excepts(k *keychange.Key) bool { return s.except != nil && s.except.HasKey(k) }
+
+// collector computes the net effects on the keys of one part.
+type collector struct {
+	*salvage
+	part    uint64
+	moved   map[keychange.Name]bool // sources and targets of moves: all in part 0, selected or not
+	keys    netEffects
+	flushed [kv.Databases]wal.LSN // the first excepted flush
+}
+
+// collect reads the suffix twice: for the id that each key ends with, then for the rows of these ids.
+func (s *salvage) collect(ctx context.Context, part uint64) (netEffects, error) {
+	c := collector{salvage: s, part: part, moved: map[keychange.Name]bool{}, keys: netEffects{}}
+	for _, m := range s.moves {
+		c.moved[m.source], c.moved[m.target] = true, true
+	}
+	if err := s.eachRecord(ctx, c.addRecord); err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(c.keys, func(_ keychange.Name, k *netEffect) bool { return k.lsn == 0 })
+	return c.keys, s.collectRows(ctx, c.keys)
+}
+
+func (c *collector) wants(name keychange.Name) bool {
+	if c.moved[name] {
+		return c.part == 0
+	}
+	return xxhash.Sum64String(name.Key)%c.parts == c.part && c.selects(name)
+}
+
+func (c *collector) addRecord(r wal.Record, changes keychange.Record) {
+	for _, e := range changes.Databases {
+		if e.Op == layout.OpClear {
+			c.addFlush(r.LSN, e)
+		}
+	}
+	exceptsWrite := slices.ContainsFunc(changes.Keys, func(k *keychange.Key) bool { return !k.Deleted && c.excepts(k) })
+	for _, change := range changes.Keys {
+		if !c.wants(change.Name) {
 			continue
 		}
-		value, there, err := t.Row(e.Rows, []byte(name))
-		if err != nil || there == r.del || there && !bytes.Equal(value, r.value) {
-			return false, err
+		k := c.keys[change.Name]
+		if k == nil {
+			k = &netEffect{Name: change.Name}
+			c.keys[k.Name] = k
+			if lsn := c.flushed[k.Database]; lsn != 0 {
+				k.except(lsn)
+			}
+		}
+		if c.excepts(change) {
+			k.except(r.LSN)
+			continue
+		}
+		c.result.Effects++
+		k.lsn = r.LSN
+		k.halfExcepted = k.halfExcepted || exceptsWrite && change.Deleted
+		if change.Meta || !k.meta {
+			k.meta, k.entry = change.Meta, change.Entry
+			k.entry.Value = bytes.Clone(k.entry.Value)
 		}
 	}
-	return true, nil
 }
 
-// write brings the effect about.
-func (k *netEffect) write(t *kv.Txn, e kv.Entry) error {
-	key := []byte(k.key)
-	switch {
-	case k.del:
-		_, err := t.Delete(key)
-		return err
-	case k.id == 0 && k.typ == kv.TypeString:
-		return t.Set(key, k.value, k.expireAt)
-	case k.id == 0:
-		return t.Put(key, k.typ, k.value, k.expireAt)
+func (c *collector) addFlush(lsn wal.LSN, e layout.Effect) {
+	if c.except == nil || !c.except.Has(e) {
+		maps.DeleteFunc(c.keys, func(name keychange.Name, _ *netEffect) bool { return name.Within(e) })
+		return
 	}
-	id := k.id
-	if e.Rows != id || !k.old {
-		var err error
-		if id, err = t.NewID(); err != nil {
-			return err
+	for _, k := range c.keys {
+		if k.Within(e) {
+			k.except(lsn)
 		}
 	}
-	for name, r := range k.rows {
-		err := error(nil)
-		if r.del {
-			err = t.DeleteRow(key, id, []byte(name))
-		} else {
-			err = t.SetRow(key, id, []byte(name), r.value)
-		}
-		if err != nil {
-			return err
+	for db := range c.flushed {
+		if (keychange.Name{Database: db}).Within(e) {
+			c.flushed[db] = cmp.Or(c.flushed[db], lsn)
 		}
 	}
-	if !k.meta {
+}
+
+func (s *salvage) collectRows(ctx context.Context, keys netEffects) error {
+	byID := map[kv.ID][]*netEffect{} // several keys if the deletion in a RENAME is excepted
+	for _, k := range keys {
+		if k.complete = k.meta && k.entry.Rows == 0; !k.complete && k.entry.Type != kv.TypeStream {
+			k.rows = map[string]rowEffect{}
+			byID[k.entry.Rows] = append(byID[k.entry.Rows], k)
+		}
+	}
+	if len(byID) == 0 {
 		return nil
 	}
-	return t.Put(key, k.typ, layout.WithID(k.value, id), k.expireAt)
-}
-
-// fits reports whether rows of an older collection still have it to go to.
-func (k *netEffect) fits(e kv.Entry, ok bool) bool {
-	return k.id == 0 || k.del || !k.old || k.complete() || ok && e.Rows == k.id
-}
-
-// complete reports whether the suffix has made the collection: then its owner's row is there.
-func (k *netEffect) complete() bool {
-	r, ok := k.rows[string([]byte{layout.NameOwner})]
-	return ok && !r.del && k.meta
-}
-
-// verdictOf says what is to be done about a key.
-func (s *salvage) verdictOf(t *kv.Txn, k *netEffect) (e kv.Entry, verdict string, err error) {
-	e, ok, err := t.Look([]byte(k.key))
-	if err != nil {
-		return e, "", err
+	err := s.eachRecord(ctx, func(r wal.Record, changes keychange.Record) {
+		for _, e := range changes.Rows {
+			for _, k := range byID[e.ID] {
+				if r.LSN <= k.lsn && e.Name[0] != layout.NameOwner {
+					k.rows[string(e.Name)] = rowEffect{bytes.Clone(e.Value), e.Op == layout.OpDelete}
+				}
+			}
+		}
+	})
+	for _, k := range keys {
+		k.complete = k.complete || k.meta && k.rows != nil && k.hasAllRows()
 	}
-	e.Value = bytes.Clone(e.Value)
-	same, err := k.same(t, e, ok)
-	switch {
-	case err != nil:
-		return e, "", err
-	case same:
-		return e, admin.SalvageSame, nil
-	case k.touched || s.swapped[k.db] || k.stream || !k.fits(e, ok):
-		return e, admin.SalvageConflict, nil
-	case !k.del && k.expireAt != 0 && k.expireAt <= s.now.UnixMilli():
-		return e, admin.SalvageExpired, nil
+	return err
+}
+
+// hasAllRows reports whether the suffix writes every element, and the index row of every hash field
+// that expires.
+func (k *netEffect) hasAllRows() bool {
+	missing, _ := layout.SplitCount(k.entry.Value)
+	unindexed := 0
+	for name, r := range k.rows {
+		switch {
+		case r.del:
+		case name[0] == layout.NameExpiry:
+			unindexed--
+		case layout.IsElement([]byte(name)):
+			missing--
+			if e, _ := collection.ElementOf([]byte(name), r.value); e.Until != 0 {
+				unindexed++
+			}
+		}
 	}
-	return e, admin.SalvageApply, nil
+	return missing == 0 && unindexed == 0
 }

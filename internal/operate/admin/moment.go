@@ -74,7 +74,7 @@ type SalvageRequest struct {
 // Verdicts on a key of a suffix.
 const (
 	SalvageApply    = "apply"    // nothing has touched the key since: it is, or would be, written again
-	SalvageConflict = "conflict" // the key was changed in the new history: left
+	SalvageConflict = "conflict" // the key is left as it is; see SalvageItem.Reason
 	SalvageSame     = "same"     // the key holds this already
 	SalvageExpired  = "expired"  // its time to live is over
 )
@@ -83,10 +83,11 @@ const (
 type SalvageItem struct {
 	Database int     `json:"database,omitempty"`
 	Key      string  `json:"key"`
-	Op       string  `json:"op"` // set or del
+	Op       string  `json:"op"` // set or del; function if Key names a function library
 	Bytes    int     `json:"bytes"`
 	LSN      wal.LSN `json:"lsn"` // of the newest effect, in the suffix
 	Verdict  string  `json:"verdict"`
+	Reason   string  `json:"reason,omitempty"` // of a conflict
 }
 
 // SalvageResult counts keys by what became of them.
@@ -99,11 +100,12 @@ type SalvageResult struct {
 	Records   uint64        `json:"records"` // of the suffix
 	Effects   uint64        `json:"effects"` // on keys that were asked for
 	Excepted  uint64        `json:"excepted"`
-	Clears    uint64        `json:"clears"` // of all keys: never written again
-	Keys      uint64        `json:"keys"`   // with a net effect
-	Apply     uint64        `json:"apply"`  // keys that were, or would be, written again
+	Clears    uint64        `json:"clears"`          // of all keys: never written again
+	Swaps     uint64        `json:"swaps,omitempty"` // of databases: never written again
+	Keys      uint64        `json:"keys"`            // with a net effect
+	Apply     uint64        `json:"apply"`           // keys that were, or would be, written again
 	Conflicts uint64        `json:"conflicts"`
 	Same      uint64        `json:"same"`
 	Expired   uint64        `json:"expired"`
-	Items     []SalvageItem `json:"items,omitempty"` // conflicts first in each part of the work, as many as the limit
+	Items     []SalvageItem `json:"items,omitempty"` // conflicts first, as many as the limit
 }

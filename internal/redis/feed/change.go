@@ -1,11 +1,11 @@
 package feed
 
 import (
-	"slices"
 	"strconv"
 
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
 	"repld/wal"
 )
@@ -80,100 +80,49 @@ func changesOf(f *wal.Frame) (list []Change, err error) {
 
 // recordChanges appends what a record does: first to whole databases, then to keys, in the order in which the record names them.
 func recordChanges(list []Change, r wal.Record) ([]Change, error) {
-	var d drafts
-	err := layout.WalkEffects(r, func(e layout.Effect) error {
+	record, err := keychange.Decode(r)
+	for _, e := range record.Databases {
 		switch {
 		case e.Op == layout.OpSwap:
 			list = append(list, Change{Op: OpSwap, Database: e.Database, With: e.Other})
-		case e.Op == layout.OpClear && e.Database == kv.NoDatabase:
-			d = drafts{} // what was written before has no effect
+		case e.Database == kv.NoDatabase:
 			for db := range kv.Databases {
 				list = append(list, Change{Op: OpFlush, Database: db})
 			}
-		case e.Op == layout.OpClear:
+		default:
 			list = append(list, Change{Op: OpFlush, Database: e.Database})
-		case e.Key != nil && (e.Row == layout.RowKey || e.Row == layout.RowCollection || e.Row == layout.RowExpiry):
-			d.add(e)
 		}
-		return nil
-	})
-	for _, k := range d.list {
-		if c, ok := k.change(&d); ok {
-			list = append(list, c)
+	}
+	for _, k := range record.Keys {
+		if k.Meta || len(k.Elements) > 0 { // changes of consumer groups are not reported
+			list = append(list, changeOf(k))
 		}
 	}
 	return list, err
 }
 
-// drafts are the keys that a record has something about.
-type drafts struct {
-	list []*draft
-	by   map[place]*draft
-}
-
-type place struct {
-	db  int
-	key string
-}
-
-// draft is what a record says about one key.
-type draft struct {
-	place
-	name    []byte
-	meta    *layout.Effect  // its meta row, as the record leaves it
-	rows    []layout.Effect // elements
-	named   kv.ID           // the collection that has got this key
-	expired int64           // when it was to expire
-}
-
-func (d *drafts) add(e layout.Effect) {
-	if d.by == nil {
-		d.by = map[place]*draft{}
-	}
-	at := place{e.Database, string(e.Key)}
-	k := d.by[at]
-	if k == nil {
-		k = &draft{place: at, name: e.Key}
-		d.by[at] = k
-		d.list = append(d.list, k)
-	}
+// changeOf is the entry for the change of a key.
+func changeOf(k *keychange.Key) Change {
+	e := k.Entry
+	c := Change{Op: OpSet, Database: k.Database, Key: []byte(k.Key), Type: e.Type, ExpireAt: e.ExpireAt, Expires: k.Meta}
 	switch {
-	case e.Row == layout.RowKey:
-		k.meta = &e
-	case e.Row == layout.RowExpiry && e.Op == layout.OpDelete:
-		k.expired = e.ExpireAt
-	case e.Row == layout.RowCollection && e.Name[0] == layout.NameOwner:
-		k.named = e.ID
-	case e.Row == layout.RowCollection:
-		k.rows = append(k.rows, e)
-	}
-}
-
-// change is what readers are told; ok is false if that is nothing.
-func (k *draft) change(d *drafts) (c Change, ok bool) {
-	c = Change{Op: OpSet, Database: k.db, Key: k.name}
-	switch {
-	case k.meta == nil:
-		c.Op = OpChange
-		return c, c.elements(k.rows, 0)
-	case k.meta.Op == layout.OpDelete:
-		c.Op, c.ExpireAt, c.Expires = OpDel, k.expired, k.expired != 0
-		return c, true
-	}
-	c.Type, c.ExpireAt, c.Expires = k.meta.Type, k.meta.ExpireAt, true
-	switch {
-	case c.Type == kv.TypeLong:
+	case k.Deleted:
+		c.Op, c.ExpireAt, c.Expires = OpDel, k.OldExpireAt, k.OldExpireAt != 0
+	case e.Type == kv.TypeLong, e.Type == kv.TypeString && len(e.Value) >= longest:
 		c.Type, c.Omitted = kv.TypeString, omittedValue
-	case c.Type == kv.TypeString && len(k.meta.Value) >= longest:
-		c.Omitted = omittedValue
-	case c.Type == kv.TypeString:
-		c.Value = k.meta.Value
-	case k.meta.ID == 0:
-		c.packed(k.meta.Value)
+	case e.Type == kv.TypeString:
+		c.Value = e.Value
+	case e.Rows == 0:
+		c.packed(e.Value)
+	case k.Whole():
+		c.elements(k.Elements)
+	case k.Assigned: // it brought elements from another key, which the record does not hold
+		c.Omitted = omittedElements
 	default:
-		k.spread(&c, d)
+		c.Op = OpChange
+		c.elements(k.Elements)
 	}
-	return c, true
+	return c
 }
 
 // packed tells a small collection.
@@ -186,58 +135,27 @@ func (c *Change) packed(body []byte) {
 	}
 }
 
-// spread tells a collection that has rows: whole if the record holds all of them, else what has changed. One that came here from another key brought rows that the record does not hold.
-func (k *draft) spread(c *Change, d *drafts) {
-	set := 0
-	for _, e := range k.rows {
-		if _, ok := collection.ElementOf(e.Name, e.Value); ok && e.ID == k.meta.ID && e.Op == layout.OpSet {
-			set++
-		}
-	}
-	whole := set == collection.Count(k.meta.Value)
-	if !whole && (k.named == k.meta.ID || k.moved(d)) {
-		c.Omitted = omittedElements
-		return
-	}
-	if !whole {
-		c.Op = OpChange
-	}
-	c.elements(k.rows, k.meta.ID)
-	if whole { // what is gone was another collection's, or need not be said
-		c.Elements = slices.DeleteFunc(c.Elements, func(e Element) bool { return e.Gone })
-	}
-}
-
-// moved reports whether the same key of another database has gone: it may be this one now.
-func (k *draft) moved(d *drafts) bool {
-	for db := range kv.Databases {
-		if other := d.by[place{db, k.key}]; db != k.db && other != nil && other.meta != nil && other.meta.Op == layout.OpDelete {
-			return true
-		}
-	}
-	return false
-}
-
-// elements tells rows, of one collection if id is not 0, and reports whether any is an element. Where one stands in a list the log does not say, unless all are there.
-func (c *Change) elements(rows []layout.Effect, id kv.ID) (any bool) {
+// elements reports the rows of a large collection. The log gives the indexes of list elements only
+// if it holds all of them.
+func (c *Change) elements(rows []layout.Effect) {
 	size := 0
 	for _, r := range rows {
 		e, ok := collection.ElementOf(r.Name, r.Value)
-		if !ok || id != 0 && r.ID != id {
+		gone := r.Op == layout.OpDelete
+		if !ok || gone && c.Op == OpSet {
 			continue
 		}
-		any, c.Type = true, e.Type
 		size += len(e.Name) + len(e.Value)
 		switch e.Type {
 		case kv.TypeList:
 			e.Name = strconv.AppendInt(nil, int64(len(c.Elements)), 10)
 		case kv.TypeStream:
 			e.Value = nil
+		default:
 		}
-		c.Elements = append(c.Elements, Element{Gone: r.Op == layout.OpDelete, Name: e.Name, Value: e.Value, Until: e.Until})
+		c.Elements = append(c.Elements, Element{Gone: gone, Name: e.Name, Value: e.Value, Until: e.Until})
 	}
 	if c.Type == kv.TypeList && c.Op == OpChange || size >= longest {
 		c.Elements, c.Omitted = nil, omittedElements
 	}
-	return any
 }

@@ -6,6 +6,7 @@ import (
 
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
 	"repld/wal"
 )
@@ -60,7 +61,7 @@ func (t *touched) read(log *wal.Log, from, to wal.Position) error {
 		if f == nil || f.Prev != from.Hash {
 			return errHistory
 		}
-		if err := f.Each(func(r wal.Record) error { return layout.WalkEffects(r, t.add) }); err != nil {
+		if err := f.Each(t.add); err != nil {
 			return err
 		}
 		from = f.End()
@@ -71,30 +72,23 @@ func (t *touched) read(log *wal.Log, from, to wal.Position) error {
 	return nil
 }
 
-func (t *touched) add(e layout.Effect) error {
-	switch {
-	case e.Op == layout.OpSwap:
-		t.databases[e.Database], t.databases[e.Other] = t.databases[e.Other], t.databases[e.Database]
+func (t *touched) add(r wal.Record) error {
+	record, err := keychange.Decode(r)
+	if err != nil {
+		return err
+	}
+	for _, e := range record.Databases {
 		t.move(e)
-	case e.Op == layout.OpClear:
-		for db := range t.databases {
-			if e.Database == db || e.Database == kv.NoDatabase {
-				t.databases[db] = database{was: kv.NoDatabase}
-			}
-		}
-		t.move(e)
-	case e.Row == layout.RowScript:
-		t.libraries = true
-	case e.Row == layout.RowKey:
-		t.key(e)
-	case e.Row == layout.RowCollection:
+	}
+	for _, k := range record.Keys {
+		t.key(k.Name)
+	}
+	for _, e := range record.Rows {
 		if t.rows.Add(e.ID, e.Name) {
 			t.bytes += nameBytes + len(e.Name)
 		}
-		if e.Key != nil {
-			t.key(e)
-		}
 	}
+	t.libraries = t.libraries || len(record.Libraries) > 0
 	if t.bytes > behindBytes {
 		return errBehind
 	}
@@ -104,22 +98,32 @@ func (t *touched) add(e layout.Effect) error {
 // lacks notes a key that the replica has nothing of.
 func (t *touched) lacks(db int, key []byte) {
 	t.databases[db].was = kv.NoDatabase
-	t.key(layout.Effect{Database: db, Key: key})
+	t.key(keychange.Name{Database: db, Key: string(key)})
 }
 
 func (t *touched) move(e layout.Effect) {
+	switch {
+	case e.Op == layout.OpSwap:
+		t.databases[e.Database], t.databases[e.Other] = t.databases[e.Other], t.databases[e.Database]
+	case e.Database == kv.NoDatabase:
+		for db := range t.databases {
+			t.databases[db] = database{was: kv.NoDatabase}
+		}
+	default:
+		t.databases[e.Database] = database{was: kv.NoDatabase}
+	}
 	t.moves = append(t.moves, e)
 	t.bytes += 2 * nameBytes
 }
 
-func (t *touched) key(e layout.Effect) {
-	d := &t.databases[e.Database]
-	if _, known := d.keys[string(e.Key)]; known {
+func (t *touched) key(name keychange.Name) {
+	d := &t.databases[name.Database]
+	if _, known := d.keys[name.Key]; known {
 		return
 	}
 	if d.keys == nil {
 		d.keys = map[string]struct{}{}
 	}
-	d.keys[string(e.Key)] = struct{}{}
-	t.bytes += nameBytes + len(e.Key)
+	d.keys[name.Key] = struct{}{}
+	t.bytes += nameBytes + len(name.Key)
 }

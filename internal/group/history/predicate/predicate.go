@@ -4,6 +4,7 @@ package predicate
 import (
 	"strings"
 
+	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/glob"
@@ -54,6 +55,16 @@ func (p Effects) Has(e layout.Effect) bool {
 		return false
 	}
 	return glob.Match(p.pattern, e.Key, false)
+}
+
+// HasKey reports whether the change of a key is meant, with all of its rows. Every change that
+// leaves the key in existence counts as SET.
+func (p Effects) HasKey(k *keychange.Key) bool {
+	e := layout.Effect{Op: layout.OpSet, Row: layout.RowKey, Key: []byte(k.Key)}
+	if k.Deleted {
+		e.Op = layout.OpDelete
+	}
+	return p.Has(e)
 }
 
 // Count counts the effects of a record that are meant.

@@ -1,0 +1,112 @@
+package collection
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"repld/internal/kv"
+	"repld/internal/kv/keychange"
+	"repld/internal/kv/layout"
+)
+
+// ErrListInterior means that a record changes a large list elsewhere than at one of its ends. The
+// record has the positions of the elements, but commands need their indexes.
+var ErrListInterior = errors.New("the log does not give the indexes of the changed list elements")
+
+// Record sends the commands for one record's change of a collection, without reading any state. The
+// receiver must hold what the key held before the record, unless the change is whole. Consumer groups
+// and the key's time to live are left to the caller.
+func (p *Patch) Record(k *keychange.Key) error {
+	p.key = []byte(k.Key)
+	defer p.flush()
+	whole := k.Whole()
+	switch {
+	case k.Entry.Type == kv.TypeStream:
+		return p.streamRecord(k)
+	case whole:
+		p.send("DEL")
+		for _, e := range Elements(k.Entry.Type, k.Entry.Value) {
+			p.add(e)
+		}
+	case k.Entry.Type == kv.TypeList:
+		return p.listRecord(k)
+	}
+	written, removed := splitEffects(k.Elements)
+	for _, row := range written {
+		e, _ := ElementOf(row.Name, row.Value)
+		p.add(e)
+	}
+	if !whole {
+		command := map[kv.Type]string{kv.TypeHash: "HDEL", kv.TypeSet: "SREM", kv.TypeZSet: "ZREM"}[k.Entry.Type]
+		for _, row := range removed {
+			p.join(command, row.Name[hashedHead:])
+		}
+	}
+	return nil
+}
+
+func splitEffects(rows []layout.Effect) (written, removed []layout.Effect) {
+	for _, row := range rows {
+		if row.Op == layout.OpSet {
+			written = append(written, row)
+		} else {
+			removed = append(removed, row)
+		}
+	}
+	return written, removed
+}
+
+// listRecord handles changes at one end of a list without gaps: it trims the list to the elements
+// that the record leaves alone, and pushes the others.
+func (p *Patch) listRecord(k *keychange.Key) error {
+	if len(k.Elements) == 0 {
+		return nil
+	}
+	var l List
+	if err := l.Open(nil, p.key, k.Entry, k.Meta); err != nil {
+		return err
+	}
+	written, _ := splitEffects(k.Elements)
+	kept, push := l.n-len(written), "RPUSH"
+	switch lowest, highest := k.Elements[0].Name, k.Elements[len(k.Elements)-1].Name; {
+	case !k.Meta || !l.dense():
+		return ErrListInterior
+	case bytes.Compare(lowest, l.position(l.last-uint64(len(written)))) > 0:
+		p.send("LTRIM", number(0), number(kept-1))
+	case bytes.Compare(highest, l.position(l.first+uint64(len(written)))) < 0:
+		p.send("LTRIM", number(-kept), number(-1))
+		slices.Reverse(written)
+		push = "LPUSH"
+	default:
+		return ErrListInterior
+	}
+	for _, row := range written {
+		p.join(push, row.Value)
+	}
+	return nil
+}
+
+func (p *Patch) streamRecord(k *keychange.Key) error {
+	var s Stream
+	if err := s.Open(nil, p.key, k.Entry, k.Meta); err != nil || !k.Meta {
+		return err
+	}
+	if k.Assigned {
+		p.send("DEL")
+		if s.n == 0 { // no command only creates a stream
+			p.send("XADD", []byte("MAXLEN"), number(0), []byte("0-1"), nil, nil)
+		}
+	}
+	var gone []StreamID
+	for _, row := range k.Elements {
+		if e, _ := ElementOf(row.Name, row.Value); row.Op == layout.OpSet {
+			p.send("XADD", append([][]byte{e.Name}, e.texts...)...)
+		} else {
+			gone = append(gone, streamIDOf(row.Name[1:]))
+		}
+	}
+	p.dropEntries(&s, gone)
+	p.setIDs(&s)
+	return nil
+}

@@ -1,0 +1,142 @@
+package history
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"repld/internal/kv"
+	"repld/internal/kv/keychange"
+	"repld/internal/kv/layout"
+	"repld/wal"
+)
+
+// move is a RENAME or MOVE of a value whose rows the suffix may not contain. The only copy of these
+// rows then belongs to the source key, so source and target are salvaged together or not at all.
+type move struct {
+	id             kv.ID
+	source, target keychange.Name
+}
+
+// unit is a set of keys that moves connect, or a single key.
+type unit []*netEffect
+
+func (u unit) bytes() (n int) {
+	for _, k := range u {
+		n += len(k.Key) + k.bytes()
+	}
+	return n
+}
+
+// survey reads the suffix once for all that concerns more than one part, and returns its size.
+func (s *salvage) survey(ctx context.Context) (size int64, err error) {
+	s.libraries = map[string]*netLibrary{}
+	targets := map[keychange.Name]kv.ID{}
+	settle := func(match func(keychange.Name) bool) {
+		for name, id := range targets {
+			if match(name) {
+				s.moves = append(s.moves, move{id: id, target: name})
+				delete(targets, name)
+			}
+		}
+	}
+	err = s.eachRecord(ctx, func(r wal.Record, changes keychange.Record) {
+		size += int64(len(r.Payload)) + 64
+		for _, e := range changes.Databases {
+			s.countDatabaseChange(e)
+			settle(func(name keychange.Name) bool { return name.Within(e) })
+		}
+		for _, k := range changes.Keys {
+			switch {
+			case s.excepts(k):
+				s.result.Excepted++
+			case k.Assigned && (!k.Whole() || k.Entry.Type == kv.TypeStream):
+				targets[k.Name] = k.Entry.Rows
+			case k.Meta && targets[k.Name] != k.Entry.Rows:
+				delete(targets, k.Name)
+			}
+		}
+		for _, l := range changes.Libraries {
+			l.Source = bytes.Clone(l.Source)
+			s.libraries[l.Name] = &netLibrary{Library: l, lsn: r.LSN}
+		}
+	})
+	settle(func(keychange.Name) bool { return true })
+	return size, err
+}
+
+func (s *salvage) countDatabaseChange(e layout.Effect) {
+	switch {
+	case e.Op == layout.OpSwap:
+		s.result.Swaps++
+		s.swapped[e.Database], s.swapped[e.Other] = true, true
+	case s.except != nil && s.except.Has(e):
+		s.result.Excepted++
+	default:
+		s.result.Clears++
+	}
+}
+
+// findSources keeps the moves whose rows another key holds now, and notes that key.
+func (s *salvage) findSources(ctx context.Context) error {
+	var found []move
+	for batch := range slices.Chunk(s.moves, salvageKeys) {
+		if _, err := s.evaluate(ctx, func(t *kv.Txn) error {
+			for _, m := range batch {
+				source, ok, err := holderOf(t, m.id)
+				if err != nil {
+					return err
+				}
+				if ok && source != m.target {
+					found = append(found, move{m.id, source, m.target})
+				}
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
+	}
+	s.moves = found
+	return nil
+}
+
+// holderOf returns the key that holds the rows of id.
+func holderOf(t *kv.Txn, id kv.ID) (name keychange.Name, ok bool, err error) {
+	owner, ok, err := t.Row(id, []byte{layout.NameOwner})
+	if !ok || err != nil {
+		return name, false, err
+	}
+	name.Key = string(owner)
+	for name.Database = range kv.Databases {
+		t.Use(name.Database)
+		if e, _, err := t.Look([]byte(name.Key)); err != nil || e.Rows == id {
+			return name, err == nil, err
+		}
+	}
+	return name, false, nil
+}
+
+// units groups the keys of a part.
+func (s *salvage) units(keys netEffects) (units []unit) {
+	linked := map[*netEffect][]*netEffect{}
+	for _, m := range s.moves {
+		source, target := keys[m.source], keys[m.target]
+		if source == nil || target == nil || target.entry.Rows == m.id && target.complete {
+			continue
+		}
+		linked[source], linked[target] = append(linked[source], target), append(linked[target], source)
+	}
+	seen := map[*netEffect]bool{}
+	for _, first := range keys {
+		var u unit
+		for queue := []*netEffect{first}; len(queue) > 0; queue = queue[1:] {
+			if k := queue[0]; !seen[k] {
+				seen[k], u, queue = true, append(u, k), append(queue, linked[k]...)
+			}
+		}
+		if u != nil {
+			units = append(units, u)
+		}
+	}
+	return units
+}

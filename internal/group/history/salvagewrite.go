@@ -1,0 +1,188 @@
+package history
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"repld/internal/kv"
+	"repld/internal/kv/layout"
+	"repld/internal/operate/admin"
+)
+
+// Reasons for a conflict.
+const (
+	reasonTouched    = "changed in the new history"
+	reasonSwapped    = "its database was swapped"
+	reasonStream     = "streams are not salvaged" // their consumers may have moved on
+	reasonExcepted   = "depends on an excepted change"
+	reasonRows       = "its older elements are not available"
+	reasonUnselected = "not selected by --keys"
+)
+
+// decide gives the keys of a unit their verdicts and, if that is asked for, writes them.
+func (s *salvage) decide(t *kv.Txn, u unit) error {
+	held := map[kv.ID]bool{}
+	for _, k := range u {
+		t.Use(k.Database)
+		e, _, err := t.Look([]byte(k.Key))
+		if err != nil {
+			return err
+		}
+		e.Value = bytes.Clone(e.Value)
+		k.current, held[e.Rows] = e, true
+	}
+	for _, k := range u {
+		if err := s.judge(t, k, held[k.entry.Rows], len(u) > 1); err != nil {
+			return err
+		}
+		if !k.complete {
+			held[k.entry.Rows] = false // only one key can take these rows
+		}
+	}
+	if u.spreadConflict() || !s.req.Apply {
+		return nil
+	}
+	return u.write(t)
+}
+
+// judge gives one key its verdict. available says that its unit holds the rows of k.entry.Rows,
+// and linked that the unit has other keys, which rely on this one being unchanged.
+func (s *salvage) judge(t *kv.Txn, k *netEffect, available, linked bool) error {
+	same, err := k.same(t)
+	expired := k.entry.Expired(s.now.UnixMilli())
+	k.verdict, k.reason = admin.SalvageConflict, ""
+	switch {
+	case err != nil:
+		return err
+	case s.swapped[k.Database]:
+		k.reason = reasonSwapped
+	case same && (k.complete || available) && !(k.touched && linked):
+		k.verdict = admin.SalvageSame
+	case expired && k.current.Type == 0:
+		k.verdict = admin.SalvageExpired
+	case !s.selects(k.Name):
+		k.reason = reasonUnselected
+	case k.touched:
+		k.reason = reasonTouched
+	case k.entry.Type == kv.TypeStream:
+		k.reason = reasonStream
+	case k.dependsOnException():
+		k.reason = reasonExcepted
+	case expired:
+		k.verdict = admin.SalvageExpired
+	case !k.complete && !available:
+		k.reason = reasonRows
+	default:
+		k.verdict = admin.SalvageApply
+	}
+	return nil
+}
+
+// dependsOnException reports whether the key might hold something else had the excepted changes not
+// happened. The log has results, not commands: after an excepted DEL of a hash, HSET of one field
+// looks like a hash of one field. A string that follows a string is taken to replace it.
+func (k *netEffect) dependsOnException() bool {
+	return k.halfExcepted || slices.ContainsFunc(k.exceptions, func(x exception) bool {
+		if !x.written {
+			x.held = k.current.Type
+		}
+		return x.lsn <= k.lsn && x.held != 0 && (isCollection(x.held) || isCollection(k.entry.Type))
+	})
+}
+
+func isCollection(typ kv.Type) bool { return typ != 0 && typ != kv.TypeString && typ != kv.TypeLong }
+
+// spreadConflict reports whether a key of the unit is in conflict, and then puts all in conflict.
+func (u unit) spreadConflict() bool {
+	at := slices.IndexFunc(u, func(k *netEffect) bool { return k.verdict == admin.SalvageConflict })
+	if at < 0 {
+		return false
+	}
+	for _, k := range u {
+		if k.verdict != admin.SalvageConflict && k.verdict != admin.SalvageSame {
+			k.verdict = admin.SalvageConflict
+			k.reason = fmt.Sprintf("renamed or moved together with %.200q: %s", u[at].Key, u[at].reason)
+		}
+	}
+	return true
+}
+
+// same reports whether the key holds what the suffix left.
+func (k *netEffect) same(t *kv.Txn) (bool, error) {
+	want, have := k.entry, k.current
+	switch {
+	case want.Type != have.Type, want.Type == kv.TypeStream, k.meta && want.ExpireAt != have.ExpireAt:
+		return false, nil
+	case want.Rows == 0:
+		return bytes.Equal(want.Value, have.Value), nil
+	case have.Rows == 0, !k.complete && have.Rows != want.Rows:
+		return false, nil
+	case k.meta && !bytes.Equal(layout.WithID(want.Value, have.Rows), have.Value):
+		return false, nil
+	}
+	for name, r := range k.rows {
+		value, there, err := t.Row(have.Rows, []byte(name))
+		if err != nil || there == r.del || there && !bytes.Equal(value, r.value) {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// write salvages a unit without conflicts.
+func (u unit) write(t *kv.Txn) error {
+	moving := map[kv.ID]bool{}
+	for _, k := range u {
+		if k.verdict == admin.SalvageApply && !k.complete && k.entry.Rows != k.current.Rows {
+			moving[k.entry.Rows] = true
+		}
+	}
+	for _, k := range u {
+		t.Use(k.Database)
+		gives := moving[k.current.Rows]
+		var err error
+		if gives { // Delete and Put would discard the rows
+			err = t.Forget([]byte(k.Key))
+		}
+		if err == nil && (gives || k.verdict != admin.SalvageSame) {
+			err = k.write(t)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// write gives the key its value. A complete value gets a new id, because the new history may have
+// used the old one again. Other rows are written over those from before the suffix.
+func (k *netEffect) write(t *kv.Txn) (err error) {
+	key, e := []byte(k.Key), k.entry
+	switch {
+	case k.deleted(), k.verdict == admin.SalvageExpired:
+		_, err = t.Delete(key)
+		return err
+	case e.Rows == 0:
+		return t.Put(key, e.Type, e.Value, e.ExpireAt)
+	case k.complete:
+		e.Rows, err = t.NewID()
+	}
+	if err == nil && e.Rows != k.current.Rows {
+		err = t.SetRow(key, e.Rows, []byte{layout.NameOwner}, key)
+	}
+	for name, r := range k.rows {
+		switch {
+		case err != nil:
+			return err
+		case !r.del:
+			err = t.SetRow(key, e.Rows, []byte(name), r.value)
+		case !k.complete:
+			err = t.DeleteRow(key, e.Rows, []byte(name))
+		}
+	}
+	if err != nil || !k.meta {
+		return err
+	}
+	return t.Put(key, e.Type, layout.WithID(e.Value, e.Rows), e.ExpireAt)
+}

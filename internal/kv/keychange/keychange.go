@@ -1,0 +1,188 @@
+package keychange
+
+import (
+	"fmt"
+	"slices"
+
+	"repld/internal/kv/layout"
+	"repld/wal"
+)
+
+// Record is what one record of the log changes. Its slices alias the record's payload.
+type Record struct {
+	// Databases are flushes and swaps. They happen before the changes of Keys.
+	Databases []layout.Effect
+	// Keys has each changed key once, in the order in which the record names them.
+	Keys []*Key
+	// Libraries are the function libraries that are loaded or deleted.
+	Libraries []Library
+	// Rows are all writes of rows of collections and long strings, whether a key holds them or not.
+	Rows []layout.Effect
+}
+
+// Name identifies a key.
+type Name struct {
+	Database int
+	Key      string
+}
+
+// Within reports whether a flush or swap affects the key.
+func (n Name) Within(e layout.Effect) bool {
+	return e.Database == layout.NoDatabase || e.Database == n.Database || e.Op == layout.OpSwap && e.Other == n.Database
+}
+
+// Key is the change of one key.
+type Key struct {
+	Name
+	Deleted bool
+	// Entry is what the key holds after the record. Without Meta only Type and Rows are known.
+	Entry layout.Entry
+	// Meta says that the record writes or deletes the key's meta row.
+	Meta bool
+	// Assigned says that the key got Entry.Rows in this record: they are new, or were another key's.
+	Assigned bool
+	// Elements are the writes and deletions of elements of Entry.Rows, in the order of their rows.
+	Elements []layout.Effect
+	// Groups says that consumer groups of the stream have changed.
+	Groups bool
+	// OldExpireAt is the expiry time that the record removes or replaces, 0 if there is none.
+	OldExpireAt int64
+}
+
+// Library is the change of a function library.
+type Library struct {
+	Name      string
+	Source    []byte // nil: it is deleted
+	Functions []string
+}
+
+// Whole reports whether the record alone gives the key's value, apart from consumer groups.
+func (k *Key) Whole() bool {
+	if !k.Meta || k.Entry.Rows == 0 {
+		return k.Meta
+	}
+	n, _ := layout.SplitCount(k.Entry.Value)
+	for _, e := range k.Elements {
+		if e.Op == layout.OpSet {
+			n--
+		}
+	}
+	return n == 0
+}
+
+// Decode translates a record. One without effects changes nothing.
+func Decode(r wal.Record) (Record, error) {
+	var d decoder
+	if err := layout.WalkEffects(r, func(e layout.Effect) error { d.add(e); return nil }); err != nil {
+		return Record{}, fmt.Errorf("record %d: %w", r.LSN, err)
+	}
+	for _, e := range d.Rows { // only now: meta rows of other databases than 0 follow the elements
+		if k := d.byName[Name{e.Database, string(e.Key)}]; k != nil && e.Key != nil {
+			k.addRow(e)
+		}
+	}
+	d.Keys = slices.DeleteFunc(d.Keys, func(k *Key) bool { return !k.Meta && k.Entry.Type == 0 })
+	for _, k := range d.Keys {
+		k.Assigned = k.Assigned || d.mayHaveMoved(k)
+	}
+	return d.Record, nil
+}
+
+type decoder struct {
+	Record
+	byName    map[Name]*Key
+	functions map[string][]string // by library; their rows come before the library's
+}
+
+func (d *decoder) add(e layout.Effect) {
+	switch {
+	case e.Op == layout.OpClear && e.Database == layout.NoDatabase:
+		d.Databases, d.Keys, d.byName = append(d.Databases, e), nil, nil
+	case e.Op == layout.OpClear, e.Op == layout.OpSwap:
+		d.Databases = append(d.Databases, e)
+	case e.Row == layout.RowKey:
+		k := d.key(e)
+		k.Meta, k.Deleted = true, e.Op == layout.OpDelete
+		k.Entry = layout.Entry{Type: e.Type, Value: e.Value, ExpireAt: e.ExpireAt, Rows: e.ID}
+	case e.Row == layout.RowExpiry && e.Op == layout.OpDelete:
+		d.key(e).OldExpireAt = e.ExpireAt
+	case e.Row == layout.RowCollection:
+		if d.Rows = append(d.Rows, e); e.Key != nil {
+			d.key(e)
+		}
+	case e.Section == layout.SectionFunction && e.Op == layout.OpSet:
+		if d.functions == nil {
+			d.functions = map[string][]string{}
+		}
+		library := string(e.Value[layout.SHABytes:])
+		d.functions[library] = append(d.functions[library], string(e.Name))
+	case e.Section == layout.SectionLibrary:
+		d.Libraries = append(d.Libraries, Library{string(e.Name), e.Value, d.functions[string(e.Name)]})
+	}
+}
+
+func (d *decoder) key(e layout.Effect) *Key {
+	name := Name{e.Database, string(e.Key)}
+	k := d.byName[name]
+	if k == nil {
+		if d.byName == nil {
+			d.byName = map[Name]*Key{}
+		}
+		k = &Key{Name: name}
+		d.byName[name], d.Keys = k, append(d.Keys, k)
+	}
+	return k
+}
+
+// mayHaveMoved recognizes a MOVE in the records of earlier versions, which wrote no owner row for
+// it: the key of the same name in another database has lost its value.
+func (d *decoder) mayHaveMoved(k *Key) bool {
+	if !k.Meta || k.Entry.Rows == 0 {
+		return false
+	}
+	for db := range layout.Databases {
+		other := d.byName[Name{db, k.Key}]
+		if other != nil && other != k && other.Meta && (other.Entry.Rows == 0 || other.Assigned) {
+			return true
+		}
+	}
+	return false
+}
+
+// addRow takes a row that the record attributes to the key.
+func (k *Key) addRow(e layout.Effect) {
+	typ := typeOf(e.Name)
+	isGroup := typ == layout.TypeStream && e.Name[0] != layout.NameEntry
+	if !k.Meta && typ != 0 {
+		if k.Entry.Type = typ; !isGroup {
+			k.Entry.Rows = e.ID
+		}
+	}
+	switch {
+	case isGroup:
+		k.Groups = k.Entry.Type == layout.TypeStream
+	case e.ID != k.Entry.Rows:
+	case e.Name[0] == layout.NameOwner:
+		k.Assigned = true
+	case typ != 0:
+		k.Elements = append(k.Elements, e)
+	}
+}
+
+// typeOf is the type of collection whose contents a row holds; 0 for owners, indexes and chunks.
+func typeOf(name []byte) layout.Type {
+	switch name[0] {
+	case layout.NameField:
+		return layout.TypeHash
+	case layout.NameMember:
+		return layout.TypeSet
+	case layout.NameScore:
+		return layout.TypeZSet
+	case layout.NameElement:
+		return layout.TypeList
+	}
+	if layout.OfStream(name) {
+		return layout.TypeStream
+	}
+	return 0
+}

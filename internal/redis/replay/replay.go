@@ -1,0 +1,208 @@
+package replay
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+
+	"repld/internal/collection"
+	"repld/internal/kv"
+	"repld/internal/kv/keychange"
+	"repld/internal/kv/layout"
+	"repld/wal"
+)
+
+// Report says what the commands leave out.
+type Report struct {
+	Flushes uint64
+	// Omitted gives the reason for each key whose changes are missing. A key's name is omitted in all
+	// databases, because MOVE and SWAPDB carry values between them.
+	Omitted map[string]error
+	// Groups are the streams whose entries are written, but not the changes of their consumer groups.
+	Groups map[string]bool
+}
+
+var (
+	errMoved  = errors.New("a large value was renamed or moved, and its record does not hold the elements")
+	errChunks = errors.New("a long string was renamed or moved, or begun before the first record")
+)
+
+// Write writes the commands in RESP. It calls records twice, first to find the keys to omit.
+func Write(w io.Writer, records func(each func(wal.Record) error) error) (Report, error) {
+	report := Report{Omitted: map[string]error{}, Groups: map[string]bool{}}
+	for _, out := range []io.Writer{io.Discard, w} {
+		report.Flushes = 0
+		p := pass{Report: &report, out: bufio.NewWriter(out), chunks: map[kv.ID][]byte{}}
+		if err := records(p.record); err != nil {
+			return report, err
+		}
+		p.sendExpiries()
+		if err := p.out.Flush(); err != nil {
+			return report, err
+		}
+	}
+	return report, nil
+}
+
+// pass is one reading of the records.
+type pass struct {
+	*Report
+	out    *bufio.Writer
+	db     int
+	chunks map[kv.ID][]byte // of long strings that no key holds yet
+	// expiries of large values are sent last. A time that has passed, and that a later record extends,
+	// would delete elements that no later command restores.
+	expiries [kv.Databases]map[string]int64
+}
+
+func (p *pass) record(r wal.Record) error {
+	changes, err := keychange.Decode(r)
+	if err != nil {
+		return err
+	}
+	for _, e := range changes.Databases {
+		if e.Op == layout.OpClear {
+			p.Flushes++
+			continue
+		}
+		p.command("SWAPDB", number(e.Database), number(e.Other))
+		p.expiries[e.Database], p.expiries[e.Other] = p.expiries[e.Other], p.expiries[e.Database]
+	}
+	for _, e := range changes.Rows {
+		if e.Name[0] == layout.NameChunk && e.Op == layout.OpSet {
+			p.chunks[e.ID] = append(p.chunks[e.ID], e.Value...)
+		}
+	}
+	p.omitMoves(changes.Keys)
+	for _, k := range changes.Keys {
+		if p.Omitted[k.Key] == nil {
+			if err := p.key(k); err != nil {
+				p.Omitted[k.Key] = err
+			}
+		}
+		delete(p.chunks, k.Entry.Rows)
+	}
+	p.libraries(changes.Libraries)
+	return nil
+}
+
+// omitMoves omits the target of a move that cannot be written, and each key that may be its source.
+func (p *pass) omitMoves(keys []*keychange.Key) {
+	var reason error
+	for _, k := range keys {
+		switch {
+		case !k.Assigned:
+		case k.Entry.Type == kv.TypeLong:
+			if n, err := kv.LongLen(k.Entry.Value); err != nil || n != len(p.chunks[k.Entry.Rows]) {
+				reason = errChunks
+			}
+		case !k.Whole():
+			reason = errMoved
+		case k.Entry.Type == kv.TypeStream && slices.ContainsFunc(keys, func(k *keychange.Key) bool { return k.Deleted }):
+			reason = errMoved // it may have brought consumer groups
+		}
+	}
+	for _, k := range keys {
+		if reason != nil && k.Meta && (k.Assigned || k.Entry.Rows == 0) {
+			p.Omitted[k.Key] = reason
+		}
+	}
+}
+
+func (p *pass) key(k *keychange.Key) error {
+	p.use(k.Database)
+	key, e := []byte(k.Key), k.Entry
+	if k.Meta {
+		delete(p.expiries[p.db], k.Key)
+	}
+	switch {
+	case k.Deleted:
+		p.command("DEL", key)
+	case e.Type == kv.TypeString && e.ExpireAt != 0:
+		p.command("SET", key, e.Value, []byte("PXAT"), number(e.ExpireAt))
+		return nil
+	case e.Type == kv.TypeString:
+		p.command("SET", key, e.Value)
+	case e.Type != kv.TypeLong:
+		if err := p.collection(k); err != nil {
+			return err
+		}
+	case k.Assigned:
+		p.command("SET", key, p.chunks[e.Rows])
+	}
+	if e.Rows != 0 && k.OldExpireAt != 0 {
+		p.command("PERSIST", key)
+	}
+	switch {
+	case e.ExpireAt == 0:
+	case e.Rows == 0:
+		p.command("PEXPIREAT", key, number(e.ExpireAt))
+	case p.expiries[p.db] == nil:
+		p.expiries[p.db] = map[string]int64{k.Key: e.ExpireAt}
+	default:
+		p.expiries[p.db][k.Key] = e.ExpireAt
+	}
+	return nil
+}
+
+func (p *pass) collection(k *keychange.Key) error {
+	if k.Groups {
+		p.Groups[k.Key] = true
+	}
+	var timed [][][]byte
+	patch := collection.Patch{
+		Send: func(words ...[]byte) bool { p.command(string(words[0]), words[1:]...); return true },
+		Expire: func(key, field []byte, at int64) {
+			timed = append(timed, [][]byte{key, number(at), []byte("FIELDS"), number(1), field})
+		},
+	}
+	err := patch.Record(k)
+	for _, args := range timed {
+		p.command("HPEXPIREAT", args...)
+	}
+	return err
+}
+
+// libraries sends deletions first, because a function may move from one library to another.
+func (p *pass) libraries(changed []keychange.Library) {
+	for _, l := range changed {
+		if l.Source == nil {
+			p.command("FUNCTION", []byte("DELETE"), []byte(l.Name))
+		}
+	}
+	for _, l := range changed {
+		if l.Source != nil {
+			p.command("FUNCTION", []byte("LOAD"), []byte("REPLACE"), l.Source)
+		}
+	}
+}
+
+func (p *pass) sendExpiries() {
+	for db, keys := range p.expiries {
+		for _, key := range slices.Sorted(maps.Keys(keys)) {
+			p.use(db)
+			p.command("PEXPIREAT", []byte(key), number(keys[key]))
+		}
+	}
+}
+
+func (p *pass) use(db int) {
+	if db != p.db {
+		p.db = db
+		p.command("SELECT", number(db))
+	}
+}
+
+// command ignores errors: the writer keeps the first one for Flush.
+func (p *pass) command(name string, args ...[]byte) {
+	_, _ = fmt.Fprintf(p.out, "*%d\r\n$%d\r\n%s\r\n", 1+len(args), len(name), name)
+	for _, arg := range args {
+		_, _ = fmt.Fprintf(p.out, "$%d\r\n%s\r\n", len(arg), arg)
+	}
+}
+
+func number[N int | int64](n N) []byte { return strconv.AppendInt(nil, int64(n), 10) }
