@@ -216,8 +216,12 @@ var built struct {
 }
 
 // Binary builds the commands once a test process, and returns the path of one of them.
+// If REPLD_BIN names a directory, the commands in it are used instead.
 func Binary(t testing.TB, name string) string {
 	t.Helper()
+	if dir := os.Getenv("REPLD_BIN"); dir != "" {
+		return filepath.Join(dir, name)
+	}
 	built.Do(func() {
 		built.dir, built.err = os.MkdirTemp("", "repldbin")
 		if built.err != nil {

@@ -54,7 +54,7 @@ func onlyLog(t *testing.T, heads *sync.Map) *Verifier {
 }
 
 // activeGroup is a group whose active is this node.
-type activeGroup struct{}
+type activeGroup struct{ Group }
 
 func (activeGroup) Active() bool                                       { return true }
 func (activeGroup) OtherHolder() string                                { return "" }

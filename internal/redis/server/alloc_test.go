@@ -40,6 +40,9 @@ func (v *hotView) Len() (int64, error)                       { return 1, nil }
 func (v *hotView) Now() time.Time                            { return time.Time{} }
 func (v *hotView) Pin() error                                { return nil }
 func (v *hotView) Changes() uint64                           { return 0 }
+func (v *hotView) LinearizeExpiry()                          {}
+func (v *hotView) ScriptsVersion() wal.Position              { return wal.Position{} }
+func (v *hotView) TimeFor([]byte) int64                      { return 0 }
 func (v *hotView) Close() error                              { return nil }
 func (b *hotBackend) View(time.Time) (backend.View, error)   { return &b.view, nil }
 func (q *hotSequence) Wait(int, [][]byte, *backend.Waiter)   {}
