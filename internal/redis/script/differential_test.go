@@ -1,0 +1,116 @@
+//go:build integration
+
+package script
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/redis/resp"
+	"repld/internal/redis/server/difftest"
+	"repld/test/testenv"
+)
+
+// TestGeneratedProgramsEqualRedis compares the replies to random programs byte for byte.
+// REPLD_LUA_PROGRAMS sets the number of programs, and REPLD_LUA_SEED the seed of the first.
+func TestGeneratedProgramsEqualRedis(t *testing.T) {
+	const maxReports = 10
+	count := must(strconv.ParseUint(cmp.Or(os.Getenv("REPLD_LUA_PROGRAMS"), "2000"), 10, 64))(t)
+	first := must(strconv.ParseUint(cmp.Or(os.Getenv("REPLD_LUA_SEED"), "1"), 10, 64))(t)
+	g, c := readGrammar(), newComparison(t)
+	failed, different := 0, 0
+	for seed := first; seed < first+count; seed++ {
+		program := g.program(seed)
+		got, want := c.replies(program)
+		if want[0] == '-' {
+			failed++
+		}
+		if got == want {
+			continue
+		}
+		if different++; different <= maxReports {
+			program = c.shrink(program)
+			got, want = c.replies(program)
+			t.Errorf("REPLD_LUA_SEED=%d REPLD_LUA_PROGRAMS=1, after testdata/prelude.lua:\n%s\n"+
+				"repld: %q\nredis: %q", seed, strings.Join(program, "\n"), got, want)
+		}
+	}
+	t.Logf("%d programs, %d differ, %.1f%% end in an error",
+		count, different, 100*float64(failed)/float64(count))
+}
+
+// comparison runs programs in an Engine and in a redis-server.
+type comparison struct {
+	t      *testing.T
+	engine *Engine
+	conn   net.Conn
+	reader *bufio.Reader
+}
+
+func newComparison(t *testing.T) *comparison {
+	t.Setenv("LC_ALL", "C") // Redis orders strings by its locale
+	conn := must(difftest.Start(t, testenv.Program(t, "redis-server"))())(t)
+	t.Cleanup(func() { _ = conn.Close() })
+	return &comparison{t, NewEngine(), conn, bufio.NewReader(conn)}
+}
+
+// shrink removes the statements that the difference does not depend on.
+func (c *comparison) shrink(program []string) []string {
+	for i := len(program) - 1; i >= 0; i-- {
+		shorter := slices.Concat(program[:i], program[i+1:])
+		if got, want := c.replies(shorter); got != want {
+			program = shorter
+		}
+	}
+	return program
+}
+
+func (c *comparison) replies(program []string) (got, want string) {
+	text := []byte(prelude + strings.Join(program, "\n"))
+	words := bytes.Fields([]byte("1 key 3 0100 12.5"))
+	request := resp.NewWriter(1 << 20)
+	request.Array(2 + len(words))
+	request.BulkString("EVAL")
+	request.Bulk(text)
+	for _, word := range words {
+		request.Bulk(word)
+	}
+	must(c.conn.Write(request.Bytes()))(c.t)
+
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	defer cancel()
+	w := resp.NewWriter(64 << 20)
+	if p, err := Compile(text); err != nil {
+		w.Error("ERR " + err.Error())
+	} else {
+		c.engine.Run(ctx, p, words[1:2], words[2:], &echoHost{}, w)
+	}
+	return string(w.Bytes()), string(c.appendReply(nil))
+}
+
+// appendReply reads one RESP2 reply from Redis.
+func (c *comparison) appendReply(b []byte) []byte {
+	line := must(c.reader.ReadString('\n'))(c.t)
+	b = append(b, line...)
+	switch n, _ := strconv.Atoi(strings.TrimSpace(line[1:])); {
+	case line[0] == '$' && n >= 0:
+		body := make([]byte, n+2)
+		must(io.ReadFull(c.reader, body))(c.t)
+		b = append(b, body...)
+	case line[0] == '*':
+		for range n {
+			b = c.appendReply(b)
+		}
+	}
+	return b
+}
