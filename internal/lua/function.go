@@ -1,0 +1,78 @@
+package lua
+
+// Chunk is the compiled code of a source text, or of one function in it.
+type Chunk struct {
+	source   string // the name in error messages
+	params   []*local
+	variadic bool
+	arg      *local     // Lua 5.0's table of extra arguments; nil if the code does not refer to it
+	usesDots bool       // the code contains ..., which leaves arg nil
+	upvalues []*upvalue // the variables of enclosing functions that the code refers to
+	body     block
+	slots    int // for local variables
+	height   int // of the tree
+}
+
+// Native is a function written in Go. It reads its arguments with Thread.Arg and the Check methods,
+// pushes its results, and returns their number. It raises an error by panicking with an *Error.
+type Native func(t *Thread) int
+
+// Function is a Lua closure or a native function.
+type Function struct {
+	chunk    *Chunk
+	captured []Value // for each of chunk.upvalues, a copy of the variable's slot
+	native   Native
+	library  bool // the native function was made by NewLibrary
+}
+
+// Value returns the function as a value.
+func (fn *Function) Value() Value { return Value{ref: fn} }
+
+// Value returns a new function that calls f.
+func (f Native) Value() Value { return Value{ref: &Function{native: f}} }
+
+// Value returns a new function that runs the chunk.
+func (c *Chunk) Value() Value { return Value{ref: &Function{chunk: c}} }
+
+// Stateless reports whether calls of the functions cannot leave anything behind for later calls: no
+// closure assigns to the variables that they capture, and the values of these cannot change.
+// Read-only tables and library functions are assumed to have no state.
+func (t *Thread) Stateless(functions []Value) bool {
+	pending := append([]Value(nil), functions...)
+	seen := map[*Function]bool{}
+	for i := 0; i < len(pending); i++ {
+		t.Charge(1)
+		switch v := pending[i].ref.(type) {
+		case *Thread:
+			return false
+		case *Table:
+			if !v.ReadOnly {
+				return false
+			}
+		case *Value:
+			pending = append(pending, *v)
+		case *Function:
+			if seen[v] {
+				continue
+			}
+			if v.hasMutableState() {
+				return false
+			}
+			seen[v] = true
+			pending = append(pending, v.captured...)
+		}
+	}
+	return true
+}
+
+func (fn *Function) hasMutableState() bool {
+	if fn.native != nil {
+		return !fn.library
+	}
+	for _, u := range fn.chunk.upvalues {
+		if u.variable.assignedByClosure {
+			return true
+		}
+	}
+	return false
+}

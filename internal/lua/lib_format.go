@@ -1,0 +1,200 @@
+package lua
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+)
+
+// directive is a conversion specification of C's printf.
+type directive struct {
+	flags     string
+	width     int
+	precision int // -1 if absent
+	verb      byte
+}
+
+// directiveSteps is charged for a directive, which can produce hundreds of digits.
+const directiveSteps = 32
+
+func stringFormat(t *Thread) int {
+	format, arg := t.CheckString(1), 1
+	b := t.NewBuffer(len(format) + MaxNumberLen)
+	for {
+		literal, rest, found := strings.Cut(format, "%")
+		b.Add(literal)
+		if !found {
+			return t.Return(b.Value())
+		}
+		if format, found = strings.CutPrefix(rest, "%"); found {
+			b.Add("%")
+			continue
+		}
+		if arg++; arg > t.NumArgs() {
+			panic(t.ArgError(arg, "no value"))
+		}
+		t.Charge(directiveSteps)
+		var d directive
+		format = d.parse(t, rest)
+		b.Add(d.format(t, arg))
+	}
+}
+
+// parse reads the directive that follows a %, and returns the rest of s.
+func (d *directive) parse(t *Thread, s string) string {
+	const allFlags = "-+ #0"
+	n := 0
+	for n < len(s) && strings.IndexByte(allFlags, s[n]) >= 0 {
+		if n++; n > len(allFlags) {
+			panic(t.Errorf("invalid format (repeated flags)"))
+		}
+	}
+	d.flags, d.precision = s[:n], -1
+	d.width, s = cutTwoDigits(s[n:])
+	if strings.HasPrefix(s, ".") {
+		d.precision, s = cutTwoDigits(s[1:])
+	}
+	if s == "" {
+		panic(t.Errorf("invalid option '%%' to 'format'"))
+	}
+	if d.verb = s[0]; isDigit(d.verb) {
+		panic(t.Errorf("invalid format (width or precision too long)"))
+	}
+	return s[1:]
+}
+
+func cutTwoDigits(s string) (n int, rest string) {
+	for i := 0; i < 2 && s != "" && isDigit(s[0]); i++ {
+		n, s = 10*n+int(s[0]-'0'), s[1:]
+	}
+	return n, s
+}
+
+func (d *directive) has(flag byte) bool { return strings.IndexByte(d.flags, flag) >= 0 }
+
+func (d *directive) format(t *Thread, arg int) string {
+	switch d.verb {
+	case 'c':
+		return beforeZero(d.pad(string([]byte{byte(t.CheckInt(arg))})))
+	case 'd', 'i':
+		digits, negative := strings.CutPrefix(strconv.FormatInt(ToInt64(t.CheckNumber(arg)), 10), "-")
+		return d.integer(d.sign(negative), digits)
+	case 'u':
+		return d.integer("", strconv.FormatUint(ToUint64(t.CheckNumber(arg)), 10))
+	case 'o':
+		return d.integer("", strconv.FormatUint(ToUint64(t.CheckNumber(arg)), 8))
+	case 'x':
+		return d.hex(ToUint64(t.CheckNumber(arg)))
+	case 'X':
+		return strings.ToUpper(d.hex(ToUint64(t.CheckNumber(arg))))
+	case 'e', 'f', 'g':
+		return d.float(t.CheckNumber(arg))
+	case 'E', 'G':
+		return strings.ToUpper(d.float(t.CheckNumber(arg)))
+	case 'q':
+		return t.quote(t.CheckString(arg))
+	case 's':
+		return d.text(t.CheckString(arg))
+	}
+	panic(t.Errorf("invalid option '%%%c' to 'format'", d.verb))
+}
+
+func (d *directive) text(s string) string {
+	if d.precision >= 0 {
+		s = s[:min(len(s), d.precision)]
+	}
+	if len(s) >= 100 { // Lua does not pass such a string to printf, so it keeps its zero bytes
+		return s
+	}
+	return d.pad(beforeZero(s))
+}
+
+func (d *directive) hex(n uint64) string {
+	prefix := ""
+	if d.has('#') && n != 0 {
+		prefix = "0x"
+	}
+	return d.integer(prefix, strconv.FormatUint(n, 16))
+}
+
+func (d *directive) integer(prefix, digits string) string {
+	if d.precision >= 0 {
+		digits = withZeros(strings.TrimPrefix(digits, "0"), d.precision)
+	}
+	if d.verb == 'o' && d.has('#') && !strings.HasPrefix(digits, "0") {
+		digits = "0" + digits
+	}
+	if d.precision >= 0 {
+		return d.pad(prefix + digits)
+	}
+	return d.padNumber(prefix, digits)
+}
+
+func (d *directive) float(n float64) string {
+	sign, verb, precision := d.sign(math.Signbit(n)), toLower(d.verb), d.precision
+	if precision < 0 {
+		precision = 6
+	}
+	switch n = math.Abs(n); {
+	case math.IsNaN(n):
+		return d.pad(sign + "nan")
+	case math.IsInf(n, 0):
+		return d.pad(sign + "inf")
+	case d.has('#'):
+		return d.padNumber(sign, fmt.Sprintf("%#.*"+string(rune(verb)), precision, n))
+	}
+	return d.padNumber(sign, strconv.FormatFloat(n, verb, precision, 64))
+}
+
+func (d *directive) sign(negative bool) string {
+	switch {
+	case negative:
+		return "-"
+	case d.has('+'):
+		return "+"
+	case d.has(' '):
+		return " "
+	}
+	return ""
+}
+
+func (d *directive) padNumber(prefix, digits string) string {
+	if d.has('0') && !d.has('-') {
+		digits = withZeros(digits, d.width-len(prefix))
+	}
+	return d.pad(prefix + digits)
+}
+
+func (d *directive) pad(s string) string {
+	spaces := strings.Repeat(" ", max(d.width-len(s), 0))
+	if d.has('-') {
+		return s + spaces
+	}
+	return spaces + s
+}
+
+func withZeros(digits string, width int) string {
+	return strings.Repeat("0", max(width-len(digits), 0)) + digits
+}
+
+// quote returns s as a Lua literal.
+func (t *Thread) quote(s string) string {
+	b := t.NewBuffer(len(s) + 2)
+	b.AddBytes('"')
+	for i := range len(s) {
+		switch c := s[i]; c {
+		case '"', '\\', '\n':
+			b.AddBytes('\\', c)
+		case '\r':
+			b.Add(`\r`)
+		case 0:
+			b.Add(`\000`)
+		default:
+			b.AddBytes(c)
+		}
+	}
+	b.AddBytes('"')
+	quoted, _ := b.Value().AsString()
+	return quoted
+}

@@ -1,0 +1,118 @@
+package lua
+
+import "math"
+
+const radiansPerDegree = float64(math.Pi) / 180
+
+// mathLibrary lacks random and randomseed, whose state the embedding program manages.
+func mathLibrary(t *Thread) *Table {
+	library := t.NewLibrary(map[string]Native{
+		"abs":   unaryMath(math.Abs),
+		"acos":  unaryMath(math.Acos),
+		"asin":  unaryMath(math.Asin),
+		"atan":  unaryMath(math.Atan),
+		"atan2": binaryMath(math.Atan2),
+		"ceil":  unaryMath(math.Ceil),
+		"cos":   unaryMath(math.Cos),
+		"cosh":  unaryMath(math.Cosh),
+		"deg":   unaryMath(func(x float64) float64 { return x / radiansPerDegree }),
+		"exp":   unaryMath(math.Exp),
+		"floor": unaryMath(math.Floor),
+		"fmod":  binaryMath(math.Mod),
+		"frexp": mathFrexp,
+		"ldexp": mathLdexp,
+		"log":   unaryMath(math.Log),
+		"log10": unaryMath(log10),
+		"max":   extremum(func(a, b float64) bool { return a > b }),
+		"min":   extremum(func(a, b float64) bool { return a < b }),
+		"mod":   binaryMath(math.Mod),
+		"modf":  mathModf,
+		"pow":   binaryMath(pow),
+		"rad":   unaryMath(func(x float64) float64 { return x * radiansPerDegree }),
+		"sin":   unaryMath(math.Sin),
+		"sinh":  unaryMath(math.Sinh),
+		"sqrt":  unaryMath(math.Sqrt),
+		"tan":   unaryMath(math.Tan),
+		"tanh":  unaryMath(math.Tanh),
+	})
+	t.SetField(library, "huge", Number(math.Inf(1)))
+	t.SetField(library, "pi", Number(math.Pi))
+	return library
+}
+
+func unaryMath(f func(float64) float64) Native {
+	return func(t *Thread) int { return t.Return(Number(f(t.CheckNumber(1)))) }
+}
+
+func binaryMath(f func(a, b float64) float64) Native {
+	return func(t *Thread) int { return t.Return(Number(f(t.CheckNumber(1), t.CheckNumber(2)))) }
+}
+
+func extremum(better func(a, b float64) bool) Native {
+	return func(t *Thread) int {
+		best := t.CheckNumber(1)
+		for i := 2; i <= t.NumArgs(); i++ {
+			if n := t.CheckNumber(i); better(n, best) {
+				best = n
+			}
+		}
+		return t.Return(Number(best))
+	}
+}
+
+func mathFrexp(t *Thread) int {
+	fraction, exponent := math.Frexp(t.CheckNumber(1))
+	return t.Return(Number(fraction), Int(exponent))
+}
+
+func mathLdexp(t *Thread) int {
+	return t.Return(Number(math.Ldexp(t.CheckNumber(1), t.CheckInt(2))))
+}
+
+func mathModf(t *Thread) int {
+	n := t.CheckNumber(1)
+	whole, fraction := math.Modf(n)
+	if math.IsInf(n, 0) {
+		fraction = 0
+	}
+	return t.Return(Number(whole), Number(math.Copysign(fraction, n)))
+}
+
+// log10 is exact for powers of ten, as in C. Scripts count digits with it.
+func log10(x float64) float64 {
+	result := math.Log10(x)
+	if n := math.Round(result); math.Abs(n) <= 308 && math.Pow10(int(n)) == x {
+		return n
+	}
+	return result
+}
+
+// pow computes integer powers with twice the precision and rounds once, to agree with C. math.Pow
+// rounds after each multiplication.
+func pow(x, y float64) float64 {
+	estimate := math.Pow(x, y)
+	inRange := math.Abs(estimate) > 1e-290 && math.Abs(estimate) < 1e290
+	if !inRange || y != math.Trunc(y) || math.Abs(y) > math.MaxInt32 {
+		return estimate
+	}
+	result, square := doubleDouble{high: 1}, doubleDouble{high: x}
+	if y < 0 {
+		square = doubleDouble{1 / x, math.FMA(-x, 1/x, 1) / x}
+	}
+	for n := int(math.Abs(y)); n > 0; n, square = n/2, square.times(square) {
+		if n%2 == 1 {
+			result = result.times(square)
+		}
+	}
+	return result.high
+}
+
+// doubleDouble is the number high + low, where low is the rounding error of high.
+type doubleDouble struct{ high, low float64 }
+
+func (a doubleDouble) times(b doubleDouble) doubleDouble {
+	product := float64(a.high * b.high) // the conversion prevents a fused multiply-add
+	rest := math.FMA(a.high, b.high, -product) + a.high*b.low + a.low*b.high
+	high := product + rest
+	return doubleDouble{high, rest - (high - product)}
+}

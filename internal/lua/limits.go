@@ -1,0 +1,121 @@
+package lua
+
+import (
+	"errors"
+	"iter"
+)
+
+// Limits of the compiler. docs/scripts.md lists these and the next for users.
+const (
+	maxTokens       = 1 << 20
+	maxSyntaxLevels = 200
+	maxHeight       = 10_000 // of a function's tree; a chain such as a+b+c adds one per operator
+	maxLocals       = 200
+	maxLoadBytes    = 8 << 20 // of the source given to loadstring
+)
+
+// Limits of a running script.
+const (
+	maxStringBytes = 256 << 20
+	maxTableBytes  = 512 << 20
+	maxNumeral     = 64 << 10 // bytes of a string that is converted to a number
+	maxResults     = 8000     // of unpack and string.byte
+	maxStack       = 1 << 20  // values
+	maxNested      = 200      // active calls made by native functions and metamethods
+	maxMetaChain   = 100      // __index or __newindex tables
+	// maxDepth bounds the Go stack of the main thread, and that of all coroutines together. It
+	// limits the sum of the heights of the active functions.
+	maxDepth = 150_000
+)
+
+const (
+	// pollSteps is the work between two polls of the context. A step takes roughly as long as
+	// executing one token or copying bytesPerStep bytes.
+	pollSteps    = 4096
+	bytesPerStep = 16
+	// pieceLen is how many elements are copied at once. Go cannot preempt a copy, so a long one
+	// would stall every goroutine that waits for the garbage collector.
+	pieceLen = 64 << 10
+)
+
+// Approximate sizes in bytes, for Alloc.
+const (
+	valueBytes  = 24
+	entryBytes  = 60
+	objectBytes = 96  // a table, function or tree node
+	depthBytes  = 256 // Go stack per unit of depth
+)
+
+// ErrAllocation ends a run that has allocated more than Run allows.
+var ErrAllocation = errors.New("not enough memory")
+
+// Poll ends the run if its context is done. The script cannot catch that.
+func (t *Thread) Poll() {
+	t.steps = 0
+	if err := t.ctx.Err(); err != nil {
+		panic(abort{err})
+	}
+}
+
+// Charge accounts for steps of work, and calls Poll when enough have accumulated.
+func (t *Thread) Charge(steps int) {
+	if t.steps += steps; t.steps > pollSteps {
+		t.Poll()
+	}
+}
+
+// chargeString accounts for hashing or comparing v, if it is a string.
+func (t *Thread) chargeString(v Value) {
+	if v.isString() {
+		t.Charge(int(v.n) / bytesPerStep)
+	}
+}
+
+// Alloc accounts for bytes that the caller is about to allocate.
+func (t *Thread) Alloc(bytes int) {
+	if t.allowance -= int64(bytes); t.allowance < 0 {
+		panic(abort{ErrAllocation})
+	}
+	t.Charge(bytes / bytesPerStep)
+}
+
+// Recurse accounts for the Go stack of the active Lua functions, and of a native function that has
+// recursed by a number of levels. A goroutine keeps its stack when calls return, so a coroutine
+// counts with its greatest depth until it ends.
+func (t *Thread) Recurse(levels int) {
+	more := t.depth + levels - t.reserved
+	if more <= 0 {
+		return
+	}
+	if t.reserved+more > maxDepth || t.co != nil && t.coroutineDepth+more > maxDepth {
+		panic(t.runtimeError("stack overflow"))
+	}
+	t.Alloc(more * depthBytes)
+	t.reserved += more
+	if t.co != nil {
+		t.coroutineDepth += more
+	}
+}
+
+// Pieces splits s into pieces that are quick to process, and charges for each.
+func (t *Thread) Pieces(s string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for at := 0; at < len(s); at += pieceLen {
+			piece := s[at:min(at+pieceLen, len(s))]
+			t.Charge(len(piece))
+			if !yield(piece) {
+				return
+			}
+		}
+	}
+}
+
+// copyPieces is an interruptible copy. dst must be at least as long as src.
+func copyPieces[T any](t *Thread, dst, src []T) {
+	for len(src) > pieceLen {
+		copy(dst, src[:pieceLen])
+		dst, src = dst[pieceLen:], src[pieceLen:]
+		t.Poll()
+	}
+	copy(dst, src)
+}
