@@ -4,81 +4,97 @@ import (
 	"encoding/binary"
 	"math"
 
-	lua "github.com/yuin/gopher-lua"
+	"repld/internal/lua"
 )
 
 // packDepth is how deep tables are packed; below it nil stands for them.
 const packDepth = 16
 
+// maxDataNesting is the deepest MessagePack or JSON that is processed, whatever a script has set.
+const maxDataNesting = 4000
+
 // msgpackLibrary is cmsgpack.
-func msgpackLibrary(l *lua.LState) *lua.LTable {
-	unpack := func(l *lua.LState, limit, offset int) int {
-		b := []byte(l.CheckString(1))
-		if offset < 0 || limit < 0 || offset > len(b) {
-			l.RaiseError("Start offset %d greater than input length %d.", offset, len(b))
-		}
-		r := unpacker{l: l, b: b, at: offset}
-		n := 0
-		for ; r.at < len(b) && (limit == 0 || n < limit); n++ {
-			l.Push(r.next(0))
-		}
-		if limit > 0 { // where to go on stands before them
-			at := lua.LNumber(r.at)
-			if r.at == len(b) {
-				at = -1
-			}
-			l.Insert(at, l.GetTop()-n+1)
-			n++
-		}
-		return n
-	}
-	return l.SetFuncs(l.NewTable(), map[string]lua.LGFunction{
-		"pack": func(l *lua.LState) int {
-			if l.GetTop() == 0 {
-				l.RaiseError("bad argument #0 to 'pack' (MessagePack pack needs input.)")
-			}
-			var b []byte
-			for i := 1; i <= l.GetTop(); i++ {
-				b = pack(b, l.Get(i), 0)
-			}
-			l.Push(lua.LString(b))
-			return 1
-		},
-		"unpack":       func(l *lua.LState) int { return unpack(l, 0, 0) },
-		"unpack_one":   func(l *lua.LState) int { return unpack(l, 1, l.OptInt(2, 0)) },
-		"unpack_limit": func(l *lua.LState) int { return unpack(l, l.CheckInt(2), l.OptInt(3, 0)) },
+func msgpackLibrary(l *lua.Thread) *lua.Table {
+	return l.NewLibrary(map[string]lua.Native{
+		"pack":         msgpackPack,
+		"unpack":       func(l *lua.Thread) int { return msgpackUnpack(l, 0, 0) },
+		"unpack_one":   func(l *lua.Thread) int { return msgpackUnpack(l, 1, l.OptInt(2, 0)) },
+		"unpack_limit": func(l *lua.Thread) int { return msgpackUnpack(l, l.CheckInt(2), l.OptInt(3, 0)) },
 	})
 }
 
-func pack(b []byte, v lua.LValue, depth int) []byte {
-	switch v := v.(type) {
-	case lua.LString:
-		return append(packHead(b, len(v), 0xa0, 32, 0xd9), v...)
-	case lua.LNumber:
-		return packNumber(b, float64(v))
-	case lua.LBool:
-		if v {
-			return append(b, 0xc3)
-		}
-		return append(b, 0xc2)
-	case *lua.LTable:
-		if depth == packDepth {
-			return append(b, 0xc0)
-		}
-		if longest, n := arrayLength(v); longest == n {
-			b = packHead(b, n, 0x90, 16, 0xdc-1)
-			for i := range n {
-				b = pack(b, v.RawGetInt(i+1), depth+1)
-			}
-			return b
-		}
-		b = packHead(b, entries(v), 0x80, 16, 0xde-1)
-		for k, e := range each(v) {
-			b = pack(pack(b, k, depth+1), e, depth+1)
-		}
-		return b
+// msgpackUnpack returns all values if limit and offset are 0. Otherwise it returns the offset at
+// which to continue, or -1 at the end, and up to limit values.
+func msgpackUnpack(l *lua.Thread, limit, offset int) int {
+	r := unpacker{l: l, b: l.CheckString(1), at: offset}
+	if offset < 0 || limit < 0 || offset > len(r.b) {
+		panic(l.Errorf("Start offset %d greater than input length %d.", offset, len(r.b)))
 	}
-	return append(b, 0xc0)
+	l.Push(lua.Int(-1))
+	all, offsetSlot, n := limit == 0 && offset == 0, l.NumArgs(), 0
+	for ; r.at < len(r.b) && (all || n < limit); n++ {
+		l.Push(r.next(0))
+	}
+	if all {
+		return n
+	}
+	if r.at < len(r.b) {
+		l.SetArg(offsetSlot, lua.Int(r.at))
+	}
+	return 1 + n
+}
+
+func msgpackPack(l *lua.Thread) int {
+	if l.NumArgs() == 0 {
+		panic(l.ArgError(0, "MessagePack pack needs input."))
+	}
+	p := packer{l: l, out: l.NewBuffer(64)}
+	for i := 1; i <= l.NumArgs(); i++ {
+		p.value(l.Arg(i), 0)
+	}
+	return l.Return(p.out.Value())
+}
+
+type packer struct {
+	l       *lua.Thread
+	out     lua.Buffer
+	scratch [9]byte // for a number or a length
+}
+
+func (p *packer) value(v lua.Value, depth int) {
+	switch kind := v.Type(); {
+	case kind == lua.TypeString:
+		s, _ := v.AsString()
+		p.out.AddBytes(packHead(p.scratch[:0], len(s), 0xa0, 32, 0xd9)...)
+		p.out.Add(s)
+	case kind == lua.TypeNumber:
+		n, _ := v.AsNumber()
+		p.out.AddBytes(packNumber(p.scratch[:0], n)...)
+	case kind == lua.TypeBoolean && v.Truthy():
+		p.out.AddBytes(0xc3)
+	case kind == lua.TypeBoolean:
+		p.out.AddBytes(0xc2)
+	case kind == lua.TypeTable && depth < packDepth:
+		t, _ := v.AsTable()
+		p.table(t, depth+1)
+	default:
+		p.out.AddBytes(0xc0)
+	}
+}
+
+func (p *packer) table(t *lua.Table, depth int) {
+	if longest, n := arrayLength(p.l, t); longest == n {
+		p.out.AddBytes(packHead(p.scratch[:0], n, 0x90, 16, 0xdc-1)...)
+		for i := range n {
+			p.value(t.Item(i+1), depth)
+		}
+		return
+	}
+	p.out.AddBytes(packHead(p.scratch[:0], entries(p.l, t), 0x80, 16, 0xde-1)...)
+	for k, v := range p.l.Pairs(t) {
+		p.value(k, depth)
+		p.value(v, depth)
+	}
 }
 
 // packHead writes a length: in the first byte below a limit, else behind a code, of which there is one each for 1, 2 and 4 bytes. Arrays and maps have none for 1.
@@ -125,14 +141,14 @@ func packNumber(b []byte, v float64) []byte {
 
 // unpacker reads values one after the other. Damage raises an error.
 type unpacker struct {
-	l  *lua.LState
-	b  []byte
+	l  *lua.Thread
+	b  string
 	at int
 }
 
-func (r *unpacker) take(n int) []byte {
+func (r *unpacker) take(n int) string {
 	if n < 0 || n > len(r.b)-r.at {
-		r.l.RaiseError("Missing bytes in input.")
+		panic(r.l.Errorf("Missing bytes in input."))
 	}
 	r.at += n
 	return r.b[r.at-n : r.at]
@@ -140,70 +156,69 @@ func (r *unpacker) take(n int) []byte {
 
 // uint reads a number of n bytes.
 func (r *unpacker) uint(n int) (v uint64) {
-	for _, c := range r.take(n) {
+	for _, c := range []byte(r.take(n)) {
 		v = v<<8 | uint64(c)
 	}
 	return v
 }
 
-func (r *unpacker) next(depth int) lua.LValue {
-	if depth > maxNesting {
-		r.l.RaiseError("Bad data format in input.")
+func (r *unpacker) next(depth int) lua.Value {
+	r.l.Charge(1)
+	r.l.Recurse(depth)
+	if depth > maxDataNesting {
+		panic(r.l.Errorf("Bad data format in input."))
 	}
 	switch c := r.take(1)[0]; {
 	case c < 0x80:
-		return lua.LNumber(c)
+		return lua.Number(float64(c))
 	case c >= 0xe0:
-		return lua.LNumber(int8(c))
+		return lua.Number(float64(int8(c)))
 	case c < 0x90:
 		return r.table(int(c&0x0f), true, depth)
 	case c < 0xa0:
 		return r.table(int(c&0x0f), false, depth)
 	case c < 0xc0:
-		return lua.LString(r.take(int(c & 0x1f)))
+		return lua.String(r.take(int(c & 0x1f)))
 	case c == 0xc2:
-		return lua.LFalse
+		return lua.Bool(false)
 	case c == 0xc3:
-		return lua.LTrue
+		return lua.Bool(true)
 	case c >= 0xc4 && c <= 0xc6: // bytes
-		return lua.LString(r.take(int(r.uint(1 << (c - 0xc4)))))
+		return lua.String(r.take(int(r.uint(1 << (c - 0xc4)))))
 	case c == 0xca:
-		return lua.LNumber(math.Float32frombits(uint32(r.uint(4))))
+		return lua.Number(float64(math.Float32frombits(uint32(r.uint(4)))))
 	case c == 0xcb:
-		return lua.LNumber(math.Float64frombits(r.uint(8)))
+		return lua.Number(math.Float64frombits(r.uint(8)))
 	case c >= 0xcc && c <= 0xcf:
-		return lua.LNumber(r.uint(1 << (c - 0xcc)))
+		return lua.Number(float64(r.uint(1 << (c - 0xcc))))
 	case c >= 0xd0 && c <= 0xd3:
 		n := 1 << (c - 0xd0)
 		shift := 64 - 8*n
-		return lua.LNumber(int64(r.uint(n)<<shift) >> shift)
+		return lua.Number(float64(int64(r.uint(n)<<shift) >> shift))
 	case c >= 0xd9 && c <= 0xdb:
-		return lua.LString(r.take(int(r.uint(1 << (c - 0xd9)))))
+		return lua.String(r.take(int(r.uint(1 << (c - 0xd9)))))
 	case c == 0xdc || c == 0xdd:
 		return r.table(int(r.uint(2<<(c-0xdc))), false, depth)
 	case c == 0xde || c == 0xdf:
 		return r.table(int(r.uint(2<<(c-0xde))), true, depth)
 	case c == 0xc0:
-		return lua.LNil
+		return lua.Nil()
 	}
-	r.l.RaiseError("Bad data format in input.")
-	return lua.LNil
+	panic(r.l.Errorf("Bad data format in input."))
 }
 
-func (r *unpacker) table(n int, keys bool, depth int) lua.LValue {
-	items, fields := min(n, 32), 0 // n is only what the input says
+func (r *unpacker) table(n int, keys bool, depth int) lua.Value {
+	fields := 0 // an array grows as in Redis, which determines its length if it contains nil
 	if keys {
-		items, fields = 0, items
+		fields = min(n, 32) // n is only what the input says
 	}
-	t := r.l.CreateTable(items, fields)
+	t := r.l.NewTable(0, fields)
 	for i := range n {
-		key := lua.LValue(lua.LNumber(i + 1))
+		key := lua.Int(i + 1)
 		if keys {
 			key = r.next(depth + 1)
 		}
-		if v := r.next(depth + 1); key != lua.LNil {
-			t.RawSet(key, v)
-		}
+		r.l.Set(t, key, r.next(depth+1))
 	}
-	return t
+	return t.Value()
 }

@@ -49,6 +49,15 @@ func TestGeneratedProgramsEqualRedis(t *testing.T) {
 		count, different, 100*float64(failed)/float64(count))
 }
 
+func TestRecordedRepliesEqualRedis(t *testing.T) {
+	c := newComparison(t)
+	for _, r := range recordedReplies(t) {
+		if got := c.evalInRedis(r.script); got != r.reply {
+			t.Errorf("%s\nredis:    %q\nrecorded: %q", r.script, got, r.reply)
+		}
+	}
+}
+
 // comparison runs programs in an Engine and in a redis-server.
 type comparison struct {
 	t      *testing.T
@@ -76,26 +85,23 @@ func (c *comparison) shrink(program []string) []string {
 }
 
 func (c *comparison) replies(program []string) (got, want string) {
-	text := []byte(prelude + strings.Join(program, "\n"))
-	words := bytes.Fields([]byte("1 key 3 0100 12.5"))
+	text := prelude + strings.Join(program, "\n")
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	defer cancel()
+	return eval(ctx, c.engine, &echoHost{}, text), c.evalInRedis(text)
+}
+
+func (c *comparison) evalInRedis(text string) string {
+	words := bytes.Fields([]byte(evalArguments))
 	request := resp.NewWriter(1 << 20)
 	request.Array(2 + len(words))
 	request.BulkString("EVAL")
-	request.Bulk(text)
+	request.BulkString(text)
 	for _, word := range words {
 		request.Bulk(word)
 	}
 	must(c.conn.Write(request.Bytes()))(c.t)
-
-	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
-	defer cancel()
-	w := resp.NewWriter(64 << 20)
-	if p, err := Compile(text); err != nil {
-		w.Error("ERR " + err.Error())
-	} else {
-		c.engine.Run(ctx, p, words[1:2], words[2:], &echoHost{}, w)
-	}
-	return string(w.Bytes()), string(c.appendReply(nil))
+	return string(c.appendReply(nil))
 }
 
 // appendReply reads one RESP2 reply from Redis.

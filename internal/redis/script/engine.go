@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"time"
 
-	lua "github.com/yuin/gopher-lua"
-
+	"repld/internal/lua"
 	"repld/internal/redis/resp"
 )
 
@@ -26,103 +26,80 @@ type Host interface {
 
 // Engine runs scripts, one at a time.
 type Engine struct {
-	l     *lua.LState
-	shut  *lua.LTable // what getmetatable tells of a table that cannot be changed
-	env   *lua.LTable // metatable of the globals that scripts and functions see …
-	loads *lua.LTable // … and of those that a library sees while it registers its functions
+	l       *lua.Thread
+	created time.Time // the origin of os.clock
 
-	scripts *lua.LTable // the globals of all scripts
-	bodies  map[*Program]*lua.LFunction
-	loaded  map[*Library][]Function
-	args    [][]byte // scratch of words, in text
-	text    []byte
+	scriptGlobals   *lua.Table
+	functionGlobals *lua.Table
+	loadGlobals     *lua.Table // of a library while it registers its functions
+
+	loaded map[*Library][]Function
+	args   [][]byte // scratch of words, in text
+	text   []byte
 
 	// Of the run in progress.
 	host       Host
-	version    int // of the protocol
-	globals    *lua.LTable
+	version    int         // of the protocol
 	registered *[]Function // by the library that is being run
 	chance     *rand.Rand  // nil: not asked yet
 	json       cjson
 }
-
-// Limits of the interpreter: deeper recursion, and more values at once, end a script with an error.
-const (
-	callDepth    = 200
-	registrySize = 1 << 10
-	registryMost = 1 << 20
-)
 
 // keptText is the longest command whose memory is used again.
 const keptText = 64 << 10
 
 // NewEngine makes an interpreter with its libraries.
 func NewEngine() *Engine {
-	l := lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: callDepth, RegistrySize: registrySize, RegistryMaxSize: registryMost, RegistryGrowStep: mostResults})
-	e := &Engine{l: l, text: []byte{}}
+	e := &Engine{l: lua.New(), created: time.Now()}
 	e.open()
 	return e
 }
 
-func (e *Engine) begin(ctx context.Context, host Host) {
-	e.host, e.version, e.chance, e.json.jsonSettings = host, 2, nil, jsonDefaults
-	e.l.SetContext(ctx)
-}
-
-func (e *Engine) end() {
-	e.l.RemoveContext()
-	e.l.SetTop(0)
-	e.host, e.globals = nil, nil
-}
-
 // Run executes a program and writes its result, or its error, as the reply.
 func (e *Engine) Run(ctx context.Context, p *Program, keys, args [][]byte, host Host, w *resp.Writer) {
-	e.begin(ctx, host)
-	defer e.end()
-	e.globals = e.scripts
-	e.give(strings2(e.l, keys), strings2(e.l, args))
-	defer e.give(lua.LNil, lua.LNil)
-	fn, err := e.body(p)
-	if err == nil {
-		e.l.Push(fn)
-		err = e.l.PCall(0, 1, nil)
+	defer e.setArguments(lua.Nil(), lua.Nil())
+	e.reply(ctx, p.SHA, scriptChunk, host, w, func() lua.Value {
+		e.setArguments(stringList(e.l, keys), stringList(e.l, args))
+		e.l.SetGlobals(e.scriptGlobals)
+		return e.l.Call(p.main)
+	})
+}
+
+// setArguments sets the only globals that differ from run to run.
+func (e *Engine) setArguments(keys, args lua.Value) {
+	e.scriptGlobals.ReadOnly = false
+	e.l.SetField(e.scriptGlobals, "KEYS", keys)
+	e.l.SetField(e.scriptGlobals, "ARGV", args)
+	e.scriptGlobals.ReadOnly = true
+}
+
+// run calls f with default settings. See lua.Thread.Run for allowance and the errors.
+func (e *Engine) run(ctx context.Context, host Host, allowance int64, f func()) error {
+	e.host, e.version, e.chance, e.json = host, 2, nil, jsonDefaults
+	defer func() { e.host = nil }()
+	return e.l.Run(ctx, allowance, f)
+}
+
+// reply runs f and writes its result, or why it has failed.
+func (e *Engine) reply(
+	ctx context.Context, name, chunk string, host Host, w *resp.Writer, f func() lua.Value,
+) {
+	start, overflowed := w.Len(), w.Overflow()
+	// Garbage is not limited. The owner of ctx watches the live memory; see ErrMemory.
+	err := e.run(ctx, host, lua.Unlimited, func() {
+		e.answer(w, f(), 0)
+		e.l.Poll()
+	})
+	if err == nil || overflowed { // Truncate would clear an overflow of the enclosing transaction
+		return
 	}
-	e.reply(ctx, p.SHA, scriptChunk, err, w)
-}
-
-// give sets the only globals that differ from run to run.
-func (e *Engine) give(keys, args lua.LValue) {
-	e.scripts.RawSetString("KEYS", keys)
-	e.scripts.RawSetString("ARGV", args)
-}
-
-// reply writes what a run has returned, or why it has failed.
-func (e *Engine) reply(ctx context.Context, name, chunk string, err error, w *resp.Writer) {
-	switch {
-	case ctx.Err() != nil: // a pcall of the script's may have caught it
+	w.Truncate(start)
+	if ctx.Err() != nil {
 		w.Error(ended(ctx))
-	case err != nil:
-		text, line := e.describe(err)
-		w.Error(oneLine(fmt.Sprintf("%s script: %s, on @%s:%d.", text, name, chunk, line)))
-	default:
-		e.answer(w, e.l.Get(-1), 0)
+		return
 	}
-}
-
-// strings2 makes a table of strings.
-func strings2(l *lua.LState, list [][]byte) *lua.LTable {
-	size := 0
-	for _, s := range list {
-		size += len(s)
-	}
-	var all strings.Builder // one allocation for all
-	all.Grow(size)
-	t := l.CreateTable(len(list), 0)
-	for _, s := range list {
-		all.Write(s)
-		t.Append(lua.LString(all.String()[all.Len()-len(s):]))
-	}
-	return t
+	text, line := describe(err)
+	w.Error(fmt.Sprintf("%s script: %s, on @%s:%d.", text, name, chunk, line))
 }
 
 // Causes of a context that has ended before its time was over.
@@ -142,27 +119,24 @@ func ended(ctx context.Context) string {
 }
 
 // describe is the error that a run has ended with, and its line.
-func (e *Engine) describe(err error) (text string, line int) {
-	var failed *lua.ApiError
-	if !errors.As(err, &failed) {
-		return oneLine(err.Error()), 0
+func describe(err error) (text string, line int) {
+	var raised *lua.Error
+	if !errors.As(err, &raised) {
+		return "ERR " + oneLine(err.Error()), 0
 	}
-	switch v := failed.Object.(type) {
-	case *lua.LTable:
-		text = lua.LVAsString(v.RawGetString("err"))
-		if at, ok := v.RawGetString("line").(lua.LNumber); ok {
-			return oneLine(text), int(at)
-		}
-	case lua.LString:
-		text = "ERR " + string(v)
-	default:
-		text, _, _ = strings.Cut("ERR "+err.Error(), "\n")
+	t, ok := raised.Value.AsTable()
+	if !ok {
+		return "ERR " + oneLine(raised.Error()), raised.Line
 	}
-	if _, at, ok := strings.Cut(failed.StackTrace, "user_"); ok {
-		_, at, _ = strings.Cut(at, ":")
-		_, _ = fmt.Sscanf(at, "%d:", &line) // 0 if the interpreter writes it otherwise one day
+	if text, _ = t.Field("err").ToString(); text == "" {
+		text = "ERR unknown error"
 	}
-	return oneLine(text), line
+	return oneLine(text), raised.Line
 }
 
-func oneLine(s string) string { return strings.NewReplacer("\r", " ", "\n", " ").Replace(s) }
+// maxLine is the length at which a status, an error or a log message is cut.
+const maxLine = 1 << 20
+
+var lineEnds = strings.NewReplacer("\r", " ", "\n", " ")
+
+func oneLine(s string) string { return lineEnds.Replace(s[:min(len(s), maxLine)]) }

@@ -5,8 +5,7 @@ import (
 	"crypto/sha1" // as scripts are named
 	"strings"
 
-	lua "github.com/yuin/gopher-lua"
-
+	"repld/internal/lua"
 	"repld/internal/redis/resp"
 )
 
@@ -15,7 +14,7 @@ type Library struct {
 	Name      string
 	SHA       [sha1.Size]byte
 	Functions []Function // in the order in which they are registered
-	proto     *lua.FunctionProto
+	chunk     *lua.Chunk
 }
 
 // Function is one of a library.
@@ -23,7 +22,7 @@ type Function struct {
 	Name        string
 	Description string // "" if there is none
 	Flags       Flags
-	callback    *lua.LFunction // of the engine that has registered it
+	callback    *lua.Function // of the engine that has registered it
 }
 
 // Function finds a function, whose name may be written in either case; nil if the library has none like that.
@@ -80,6 +79,9 @@ func LibraryName(source []byte) (string, error) {
 	return name, nil
 }
 
+// loadAllowance is how many bytes a library may allocate while it registers its functions.
+const loadAllowance = 256 << 20
+
 // Load reads a library and runs it once, to learn which functions it has.
 func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, error) {
 	name, err := LibraryName(source)
@@ -88,17 +90,16 @@ func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, 
 	}
 	b := &Library{Name: name, SHA: sha1.Sum(source)}
 	_, text, _ := strings.Cut(string(source), "\n")
-	if b.proto, _, err = compile("\n"+text, libraryChunk); err != nil {
+	if b.chunk, err = lua.Compile("\n"+text, libraryChunk); err != nil {
 		return nil, problemf("Error compiling function: %v", err)
 	}
-	e.begin(ctx, host)
-	defer e.end()
-	list, err := e.register(b)
+	var list []Function
+	err = e.run(ctx, host, loadAllowance, func() { list = e.register(b) })
 	switch {
 	case ctx.Err() != nil:
 		return nil, problem("Error registering functions: ERR FUNCTION LOAD timeout")
 	case err != nil:
-		text, _ := e.describe(err)
+		text, _ := describe(err)
 		return nil, problemf("Error registering functions: %s", text)
 	case len(list) == 0:
 		return nil, problem("No functions registered")
@@ -112,48 +113,35 @@ func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, 
 
 // Call runs a function of a library and writes its result, or its error, as the reply.
 func (e *Engine) Call(ctx context.Context, b *Library, name string, keys, args [][]byte, host Host, w *resp.Writer) {
-	e.begin(ctx, host)
-	defer e.end()
-	list, err := e.functions(b)
-	if err == nil {
-		f := named(list, name)
-		e.globals = f.callback.Env
-		e.l.Push(f.callback)
-		e.l.Push(strings2(e.l, keys))
-		e.l.Push(strings2(e.l, args))
-		err = e.l.PCall(2, 1, nil)
-	}
-	e.reply(ctx, name, libraryChunk, err, w)
+	e.reply(ctx, name, libraryChunk, host, w, func() lua.Value {
+		f := named(e.functions(b), name)
+		e.l.SetGlobals(e.functionGlobals)
+		return e.l.Call(f.callback.Value(), stringList(e.l, keys), stringList(e.l, args))
+	})
 }
 
 // register runs a library. It sees nothing but what registers its functions, which see all that scripts do.
-func (e *Engine) register(b *Library) ([]Function, error) {
-	l := e.l
-	e.globals = l.CreateTable(0, 0)
-	l.SetMetatable(e.globals, e.loads)
-	defer l.SetMetatable(e.globals, e.env)
-	fn := l.NewFunctionFromProto(b.proto)
-	fn.Env = e.globals
-	var list []Function
+func (e *Engine) register(b *Library) (list []Function) {
 	e.registered = &list
 	defer func() { e.registered = nil }()
-	l.Push(fn)
-	err := l.PCall(0, 0, nil)
-	return list, err
+	e.l.SetGlobals(e.loadGlobals)
+	e.l.Call(b.chunk.Value())
+	return list
 }
 
 // registerFunction is redis.register_function.
-func (e *Engine) registerFunction(l *lua.LState) int {
+func (e *Engine) registerFunction(l *lua.Thread) int {
 	if e.registered == nil {
 		raise(l, "redis.register_function can only be called on FUNCTION LOAD command")
 	}
+	l.Poll() // the checks below take longer with each function
 	var f Function
 	var err error
-	switch l.GetTop() {
+	switch l.NumArgs() {
 	case 1:
-		f, err = byName(l.Get(1))
+		f, err = byName(l, l.Arg(1))
 	case 2:
-		f, err = positional(l.Get(1), l.Get(2))
+		f, err = positional(l.Arg(1), l.Arg(2))
 	default:
 		err = problem("wrong number of arguments to redis.register_function")
 	}
@@ -171,40 +159,40 @@ func (e *Engine) registerFunction(l *lua.LState) int {
 	return 0
 }
 
-func positional(name, callback lua.LValue) (f Function, err error) {
+func positional(name, callback lua.Value) (f Function, err error) {
 	var ok bool
-	if f.Name, ok = stringOf(name); !ok {
+	if f.Name, ok = name.ToString(); !ok {
 		return f, problem("first argument to redis.register_function must be a string")
 	}
-	if f.callback, ok = callback.(*lua.LFunction); !ok {
+	if f.callback, ok = callback.AsFunction(); !ok {
 		return f, problem("second argument to redis.register_function must be a function")
 	}
 	return f, nil
 }
 
 // byName reads {function_name=…, callback=…, description=…, flags={…}}.
-func byName(v lua.LValue) (f Function, err error) {
-	t, ok := v.(*lua.LTable)
+func byName(l *lua.Thread, v lua.Value) (f Function, err error) {
+	t, ok := v.AsTable()
 	if !ok {
 		return f, problem("calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
 	}
 	given := false
-	for key, v := range each(t) {
-		name, ok := stringOf(key)
+	for key, v := range l.Pairs(t) {
+		name, ok := key.ToString()
 		if !ok {
 			return f, problem("named argument key given to redis.register_function is not a string")
 		}
 		switch strings.ToLower(name) {
 		case "function_name":
-			if f.Name, given = stringOf(v); !given {
+			if f.Name, given = v.ToString(); !given {
 				return f, problem("function_name argument given to redis.register_function must be a string")
 			}
 		case "description":
-			if f.Description, ok = stringOf(v); !ok {
+			if f.Description, ok = v.ToString(); !ok {
 				return f, problem("description argument given to redis.register_function must be a string")
 			}
 		case "callback":
-			if f.callback, ok = v.(*lua.LFunction); !ok {
+			if f.callback, ok = v.AsFunction(); !ok {
 				return f, problem("callback argument given to redis.register_function must be a function")
 			}
 		case "flags":
@@ -224,13 +212,13 @@ func byName(v lua.LValue) (f Function, err error) {
 	return f, nil
 }
 
-func listedFlags(v lua.LValue) (flags Flags, err error) {
-	t, ok := v.(*lua.LTable)
+func listedFlags(v lua.Value) (flags Flags, err error) {
+	t, ok := v.AsTable()
 	if !ok {
 		return 0, problem("flags argument to redis.register_function must be a table representing function flags")
 	}
-	for i := 1; t.RawGetInt(i) != lua.LNil; i++ {
-		name, _ := stringOf(t.RawGetInt(i))
+	for i := 1; !t.Item(i).IsNil(); i++ {
+		name, _ := t.Item(i).ToString()
 		f, ok := flagNamed(strings.ToLower(name))
 		if !ok {
 			return 0, problem("unknown flag given")
@@ -238,15 +226,4 @@ func listedFlags(v lua.LValue) (flags Flags, err error) {
 		flags |= f
 	}
 	return flags, nil
-}
-
-// stringOf is a value that Lua takes for a string.
-func stringOf(v lua.LValue) (string, bool) {
-	switch v := v.(type) {
-	case lua.LString:
-		return string(v), true
-	case lua.LNumber:
-		return number(float64(v), 14), true
-	}
-	return "", false
 }

@@ -1,25 +1,20 @@
 package script
 
 import (
-	"cmp"
 	"crypto/sha1" // how clients name scripts
 	"encoding/hex"
 	"fmt"
 	"strings"
 
-	lua "github.com/yuin/gopher-lua"
-	"github.com/yuin/gopher-lua/ast"
-	"github.com/yuin/gopher-lua/parse"
-
+	"repld/internal/lua"
 	"repld/internal/redis/resp"
 )
 
 // Program is a script that can be run.
 type Program struct {
-	SHA      string // 40 hex digits
-	Flags    Flags
-	proto    *lua.FunctionProto
-	preamble bool // proto is one, and returns the body
+	SHA   string // 40 hex digits
+	Flags Flags
+	main  lua.Value // a function without upvalues, so engines can share it
 }
 
 // SHA names a script as EVALSHA does.
@@ -58,12 +53,11 @@ func Compile(source []byte) (*Program, error) {
 		}
 		text = text[len(line):] // with its end, so that lines keep their numbers
 	}
-	proto, tree, err := compile(text, scriptChunk)
+	chunk, err := lua.Compile(text, scriptChunk)
 	if err != nil {
 		return nil, problemf("Error compiling script (new function): %v", err)
 	}
-	split := withPreamble(tree)
-	p.proto, p.preamble = cmp.Or(split, proto), split != nil
+	p.main = chunk.Value()
 	return p, nil
 }
 
@@ -93,17 +87,4 @@ func headFlags(line string) (flags Flags, err error) {
 		}
 	}
 	return flags, nil
-}
-
-func compile(text, chunk string) (*lua.FunctionProto, []ast.Stmt, error) {
-	tree, err := parse.Parse(strings.NewReader(text), chunk)
-	if err != nil {
-		return nil, nil, err
-	}
-	proto, err := lua.Compile(tree, chunk)
-	if err != nil {
-		return nil, nil, err
-	}
-	proto.IsVarArg &^= lua.VarArgNeedsArg // spares each run a table of arguments that it has not
-	return proto, tree, nil
 }

@@ -1,63 +1,76 @@
 package script
 
 import (
+	"crypto/sha1"
+	"encoding/hex"
+	"maps"
+	"slices"
 	"strings"
 
-	lua "github.com/yuin/gopher-lua"
+	"repld/internal/lua"
 )
 
 // redis is the library of that name, as scripts and functions see it.
-func (e *Engine) redis() *lua.LTable {
-	t := e.l.SetFuncs(e.l.NewTable(), map[string]lua.LGFunction{
-		"call":         func(l *lua.LState) int { return e.call(l, true) },
-		"pcall":        func(l *lua.LState) int { return e.call(l, false) },
+func (e *Engine) redis() *lua.Table {
+	t := e.l.NewLibrary(map[string]lua.Native{
+		"call":         func(l *lua.Thread) int { return e.call(l, true) },
+		"pcall":        func(l *lua.Thread) int { return e.call(l, false) },
 		"sha1hex":      sha1Hex,
 		"status_reply": statusReply,
 		"error_reply":  errorReply,
 		"log":          e.log,
 		// What a script writes is in the log as effects, always.
-		"replicate_commands": func(l *lua.LState) int { l.Push(lua.LTrue); return 1 },
+		"replicate_commands": func(l *lua.Thread) int { return l.Return(lua.Bool(true)) },
 		"set_repl":           setRepl,
 		"setresp":            e.setResp,
 		"acl_check_cmd":      e.checkCommand,
-		"breakpoint":         func(l *lua.LState) int { l.Push(lua.LFalse); return 1 },
-		"debug":              func(*lua.LState) int { return 0 },
+		"breakpoint":         func(l *lua.Thread) int { return l.Return(lua.Bool(false)) },
+		"debug":              func(*lua.Thread) int { return 0 },
 	})
-	for name, v := range map[string]int{"REPL_NONE": 0, "REPL_SLAVE": 2, "REPL_REPLICA": 2, "REPL_AOF": 1, "REPL_ALL": 3} {
-		t.RawSetString(name, lua.LNumber(v))
-	}
-	constants(t)
+	e.setInts(t, map[string]int{
+		"REPL_NONE": 0, "REPL_SLAVE": 2, "REPL_REPLICA": 2, "REPL_AOF": 1, "REPL_ALL": 3,
+	})
+	e.setConstants(t)
 	return t
 }
 
 // registers is what a library sees of it while it registers its functions.
-func (e *Engine) registers() *lua.LTable {
-	t := e.l.SetFuncs(e.l.NewTable(), map[string]lua.LGFunction{"register_function": e.registerFunction, "log": e.log})
-	constants(t)
+func (e *Engine) registers() *lua.Table {
+	t := e.l.NewLibrary(map[string]lua.Native{"register_function": e.registerFunction, "log": e.log})
+	e.setConstants(t)
 	return t
 }
 
-func constants(t *lua.LTable) {
-	for name, v := range map[string]int{"LOG_DEBUG": 0, "LOG_VERBOSE": 1, "LOG_NOTICE": 2, "LOG_WARNING": 3, "REDIS_VERSION_NUM": 7<<16 | 15} {
-		t.RawSetString(name, lua.LNumber(v))
+func (e *Engine) setConstants(t *lua.Table) {
+	e.setInts(t, map[string]int{"LOG_DEBUG": 0, "LOG_VERBOSE": 1, "LOG_NOTICE": 2, "LOG_WARNING": 3})
+	e.l.SetField(t, "REDIS_VERSION_NUM", lua.Int(7<<16|15))
+	e.l.SetField(t, "REDIS_VERSION", lua.String("7.0.15"))
+}
+
+func (e *Engine) setInts(t *lua.Table, fields map[string]int) {
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		e.l.SetField(t, name, lua.Int(fields[name]))
 	}
-	t.RawSetString("REDIS_VERSION", lua.LString("7.0.15"))
 }
 
 // raise ends the script with an error as those of commands are.
-func raise(l *lua.LState, text string) { l.Error(field(l, "err", "ERR "+text), 1) }
+func raise(l *lua.Thread, text string) { panic(l.NewError(field(l, "err", "ERR "+text))) }
 
-func sha1Hex(l *lua.LState) int {
-	if l.GetTop() != 1 {
+func sha1Hex(l *lua.Thread) int {
+	if l.NumArgs() != 1 {
 		raise(l, "wrong number of arguments")
 	}
-	l.Push(lua.LString(SHA([]byte(lua.LVAsString(l.Get(1))))))
-	return 1
+	text, _ := l.Arg(1).ToString()
+	hash := sha1.New()
+	for piece := range l.Pieces(text) {
+		_, _ = hash.Write([]byte(piece))
+	}
+	return l.Return(lua.String(hex.EncodeToString(hash.Sum(nil))))
 }
 
-func statusReply(l *lua.LState) int { return single(l, "ok", func(text string) string { return text }) }
+func statusReply(l *lua.Thread) int { return single(l, "ok", func(text string) string { return text }) }
 
-func errorReply(l *lua.LState) int {
+func errorReply(l *lua.Thread) int {
 	return single(l, "err", func(text string) string {
 		text = strings.TrimPrefix(text, "-")
 		if !strings.Contains(text, " ") {
@@ -68,21 +81,21 @@ func errorReply(l *lua.LState) int {
 }
 
 // single returns a table with one field, made of the one argument. Another argument is an error that is returned, not raised.
-func single(l *lua.LState, name string, of func(string) string) int {
-	text, ok := l.Get(1).(lua.LString)
-	if l.GetTop() != 1 || !ok {
-		l.Push(field(l, "err", "ERR wrong number or type of arguments"))
-		return 1
+func single(l *lua.Thread, name string, of func(string) string) int {
+	text, ok := l.Arg(1).AsString()
+	if l.NumArgs() != 1 || !ok {
+		return l.Return(field(l, "err", "ERR wrong number or type of arguments"))
 	}
-	l.Push(field(l, name, of(string(text))))
-	return 1
+	text = text[:min(len(text), maxLine)]
+	l.Alloc(len(text))
+	return l.Return(field(l, name, of(text)))
 }
 
-func (e *Engine) log(l *lua.LState) int {
-	if l.GetTop() < 2 {
+func (e *Engine) log(l *lua.Thread) int {
+	if l.NumArgs() < 2 {
 		raise(l, "redis.log() requires two arguments or more.")
 	}
-	level, ok := numberOf(l.Get(1))
+	level, ok := l.ToNumber(l.Arg(1))
 	if !ok {
 		raise(l, "First argument must be a number (log level).")
 	}
@@ -90,30 +103,32 @@ func (e *Engine) log(l *lua.LState) int {
 		raise(l, "Invalid debug level.")
 	}
 	var said []string
-	for i := 2; i <= l.GetTop(); i++ {
-		if word, ok := stringOf(l.Get(i)); ok {
-			said = append(said, word)
+	for i, room := 2, maxLine; i <= l.NumArgs() && room > 0; i++ {
+		if word, ok := l.Arg(i).ToString(); ok {
+			said = append(said, word[:min(len(word), room)])
+			room -= len(word) + 1
 		}
 	}
+	l.Poll()
 	e.host.Log(int(level), strings.Join(said, " "))
 	return 0
 }
 
-func setRepl(l *lua.LState) int {
-	if l.GetTop() != 1 {
+func setRepl(l *lua.Thread) int {
+	if l.NumArgs() != 1 {
 		raise(l, "redis.set_repl() requires two arguments.")
 	}
-	if flags, _ := numberOf(l.Get(1)); flags < 0 || flags > 3 {
+	if flags, _ := l.ToNumber(l.Arg(1)); flags < 0 || flags > 3 {
 		raise(l, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")
 	}
 	return 0
 }
 
-func (e *Engine) setResp(l *lua.LState) int {
-	if l.GetTop() != 1 {
+func (e *Engine) setResp(l *lua.Thread) int {
+	if l.NumArgs() != 1 {
 		raise(l, "redis.setresp() requires one argument.")
 	}
-	v, _ := numberOf(l.Get(1))
+	v, _ := l.ToNumber(l.Arg(1))
 	if v != 2 && v != 3 {
 		raise(l, "RESP version must be 2 or 3.")
 	}
@@ -123,7 +138,7 @@ func (e *Engine) setResp(l *lua.LState) int {
 }
 
 // checkCommand is redis.acl_check_cmd.
-func (e *Engine) checkCommand(l *lua.LState) int {
+func (e *Engine) checkCommand(l *lua.Thread) int {
 	args, problem := e.words(l)
 	if problem != "" {
 		raise(l, problem)
@@ -132,36 +147,63 @@ func (e *Engine) checkCommand(l *lua.LState) int {
 	if !known {
 		raise(l, "Invalid command passed to redis.acl_check_cmd()")
 	}
-	l.Push(lua.LBool(yes))
-	return 1
+	return l.Return(lua.Bool(yes))
 }
 
+// maxCommandBytes bounds the arguments of one command: a value of 512 MiB and a few others.
+const maxCommandBytes = 513 << 20
+
 // words are those of a command that a script calls. They are valid until the next one.
-func (e *Engine) words(l *lua.LState) (args [][]byte, problem string) {
-	if l.GetTop() == 0 {
+func (e *Engine) words(l *lua.Thread) (args [][]byte, problem string) {
+	if l.NumArgs() == 0 {
 		return nil, "Please specify at least one argument for this redis lib call"
 	}
-	args, text := e.args[:0], e.text[:0]
-	for i := range l.GetTop() {
-		from := len(text)
-		switch v := l.Get(i + 1).(type) {
-		case lua.LString:
-			text = append(text, v...)
-		case lua.LNumber:
-			text = append(text, number(float64(v), 17)...)
+	l.Poll() // the host does not charge for its work
+	size := 0
+	for i := 1; i <= l.NumArgs(); i++ {
+		switch s, ok := l.Arg(i).AsString(); {
+		case ok:
+			size += len(s)
+		case l.Arg(i).Type() == lua.TypeNumber:
+			size += lua.MaxNumberLen
 		default:
 			return nil, "Lua redis lib command arguments must be strings or integers"
 		}
+	}
+	if size > maxCommandBytes {
+		return nil, "Lua redis lib command arguments are too long"
+	}
+	args, text := e.args[:0], e.text[:0]
+	if size >= cap(text) { // also for 0, because an empty word must not be nil
+		l.Alloc(size)
+		args, text = nil, make([]byte, 0, size+1)
+	}
+	for i := 1; i <= l.NumArgs(); i++ {
+		from := len(text)
+		text = appendWord(l, text, l.Arg(i))
 		args = append(args, text[from:len(text):len(text)])
 	}
-	if e.args, e.text = args, text; cap(text) > keptText {
-		e.args, e.text = nil, []byte{} // not nil: an empty word is there
+	if cap(text) <= keptText {
+		e.args, e.text = args, text
 	}
 	return args, ""
 }
 
+// appendWord appends a string, or a number with all its digits.
+func appendWord(l *lua.Thread, b []byte, v lua.Value) []byte {
+	if n, ok := v.AsNumber(); ok {
+		l.Charge(1)
+		return lua.AppendNumber(b, n, 17)
+	}
+	s, _ := v.AsString()
+	for piece := range l.Pieces(s) {
+		b = append(b, piece...)
+	}
+	return b
+}
+
 // call is redis.call, which raises errors, and redis.pcall, which returns them.
-func (e *Engine) call(l *lua.LState, raises bool) int {
+func (e *Engine) call(l *lua.Thread, raises bool) int {
 	args, problem := e.words(l)
 	if problem != "" {
 		return e.failed(l, "ERR "+problem, raises)
@@ -171,20 +213,13 @@ func (e *Engine) call(l *lua.LState, raises bool) int {
 		return e.failed(l, strings.TrimSuffix(string(reply[1:]), "\r\n"), raises)
 	}
 	v, _ := value(l, reply)
-	l.Push(v)
-	return 1
+	return l.Return(v)
 }
 
-func (e *Engine) failed(l *lua.LState, text string, raises bool) int {
+func (e *Engine) failed(l *lua.Thread, text string, raises bool) int {
 	t := field(l, "err", text)
 	if raises {
-		if d, ok := l.GetStack(1); ok {
-			if _, err := l.GetInfo("l", d, lua.LNil); err == nil {
-				t.RawSetString("line", lua.LNumber(d.CurrentLine))
-			}
-		}
-		l.Error(t, 1)
+		panic(l.NewError(t))
 	}
-	l.Push(t)
-	return 1
+	return l.Return(t)
 }

@@ -1,15 +1,15 @@
 package script
 
 import (
-	"bytes"
 	"math"
+	"strings"
 
-	lua "github.com/yuin/gopher-lua"
+	"repld/internal/lua"
 )
 
 // layout reads a format of the struct library, a letter at a time.
 type layout struct {
-	l     *lua.LState
+	l     *lua.Thread
 	rest  string
 	big   bool
 	align int
@@ -18,6 +18,7 @@ type layout struct {
 // item is a letter with what belongs to it. Letters that only set something are taken on the way.
 func (f *layout) item() (kind byte, size int, ok bool) {
 	for len(f.rest) > 0 {
+		f.l.Charge(1)
 		c := f.rest[0]
 		f.rest = f.rest[1:]
 		switch c {
@@ -26,7 +27,7 @@ func (f *layout) item() (kind byte, size int, ok bool) {
 			f.big = c == '>'
 		case '!':
 			if f.align = f.number(8); f.align&(f.align-1) != 0 || f.align == 0 {
-				f.l.RaiseError("alignment is not a power of 2")
+				panic(f.l.Errorf("alignment %d is not a power of 2", f.align))
 			}
 		case 'b', 'B', 'x':
 			return c, 1, true
@@ -39,7 +40,7 @@ func (f *layout) item() (kind byte, size int, ok bool) {
 		case 'i', 'I':
 			size = f.number(4)
 			if size > 32 || size == 0 {
-				f.l.RaiseError("integral size %d is larger than limit of %d", size, 32)
+				panic(f.l.Errorf("integral size %d is larger than limit of %d", size, 32))
 			}
 			return c, size, true
 		case 'c':
@@ -47,7 +48,7 @@ func (f *layout) item() (kind byte, size int, ok bool) {
 		case 's':
 			return c, 0, true
 		default:
-			f.l.RaiseError("invalid format option '%s'", string(c))
+			panic(f.l.ArgError(1, "invalid format option '"+string(rune(c))+"'"))
 		}
 	}
 	return 0, 0, false
@@ -58,9 +59,10 @@ func (f *layout) number(other int) int {
 	n, digits := 0, 0
 	for len(f.rest) > 0 && f.rest[0] >= '0' && f.rest[0] <= '9' {
 		if n = 10*n + int(f.rest[0]-'0'); n > 1<<30 {
-			f.l.RaiseError("integral size overflow")
+			panic(f.l.Errorf("integral size overflow"))
 		}
 		f.rest = f.rest[1:]
+		f.l.Charge(1)
 		digits++
 	}
 	if digits == 0 {
@@ -74,30 +76,22 @@ func (f *layout) padding(kind byte, size, at int) int {
 	if size == 0 || kind == 'c' || kind == 'x' {
 		return 0
 	}
-	size = min(size, f.align)
-	return (size - at%size) % size
+	mask := min(size, f.align) - 1 // as in Redis, even if the size is no power of two
+	return (mask + 1 - at&mask) & mask
 }
 
-func putInt(b []byte, v uint64, size int, big bool) []byte {
-	at := len(b)
+// putInt appends the low bytes of v. Beyond 8 bytes it pads with zeros, whatever the sign.
+func putInt(b *lua.Buffer, v uint64, size int, big bool) {
 	for i := range size {
-		c := byte(0)
-		if i < 8 {
-			c = byte(v >> (8 * i))
-		} else if int64(v) < 0 {
-			c = 0xff
+		shift := 8 * i
+		if big {
+			shift = 8 * (size - 1 - i)
 		}
-		b = append(b, c)
+		b.AddBytes(byte(v >> shift))
 	}
-	if big {
-		for i, j := at, len(b)-1; i < j; i, j = i+1, j-1 {
-			b[i], b[j] = b[j], b[i]
-		}
-	}
-	return b
 }
 
-func takeInt(b []byte, big bool) (v uint64) {
+func takeInt(b string, big bool) (v uint64) {
 	for i := range min(len(b), 8) {
 		at := i
 		if big {
@@ -109,109 +103,107 @@ func takeInt(b []byte, big bool) (v uint64) {
 }
 
 // structLibrary packs and unpacks binary records.
-func structLibrary(l *lua.LState) *lua.LTable {
-	return l.SetFuncs(l.NewTable(), map[string]lua.LGFunction{"pack": structPack, "unpack": structUnpack, "size": func(l *lua.LState) int {
+func structLibrary(l *lua.Thread) *lua.Table {
+	return l.NewLibrary(map[string]lua.Native{"pack": structPack, "unpack": structUnpack, "size": func(l *lua.Thread) int {
 		f := layout{l: l, rest: l.CheckString(1), align: 1}
 		total := 0
 		for kind, size, ok := f.item(); ok; kind, size, ok = f.item() {
-			if kind == 's' || kind == 'c' && size == 0 {
-				l.RaiseError("variable-size format in 'struct.size'")
+			if kind == 's' {
+				panic(l.ArgError(1, "option 's' has no fixed size"))
+			}
+			if kind == 'c' && size == 0 {
+				panic(l.ArgError(1, "option 'c0' has no fixed size"))
 			}
 			total += f.padding(kind, size, total) + size
 		}
-		l.Push(lua.LNumber(total))
-		return 1
+		return l.Return(lua.Int(total))
 	}})
 }
 
-func structPack(l *lua.LState) int {
+func structPack(l *lua.Thread) int {
 	f := layout{l: l, rest: l.CheckString(1), align: 1}
-	var b []byte
+	l.Push(lua.Nil()) // Redis reports a missing argument as nil
+	b := l.NewBuffer(0)
 	arg := 2
 	for kind, size, ok := f.item(); ok; kind, size, ok = f.item() {
-		b = append(b, make([]byte, f.padding(kind, size, len(b)))...)
+		putInt(&b, 0, f.padding(kind, size, b.Len()), f.big)
 		switch kind {
 		case 'x':
-			b = append(b, 0)
+			b.AddBytes(0)
 			continue
 		case 's':
-			b = append(append(b, l.CheckString(arg)...), 0)
+			b.Add(l.CheckString(arg))
+			b.AddBytes(0)
 		case 'c':
 			s := l.CheckString(arg)
 			if size == 0 {
 				size = len(s)
 			}
 			if len(s) < size {
-				l.ArgError(arg, "string too short")
+				panic(l.ArgError(arg, "string too short"))
 			}
-			b = append(b, s[:size]...)
+			b.Add(s[:size])
 		case 'f':
-			b = putInt(b, uint64(math.Float32bits(float32(l.CheckNumber(arg)))), size, f.big)
+			putInt(&b, uint64(math.Float32bits(float32(l.CheckNumber(arg)))), size, f.big)
 		case 'd':
-			b = putInt(b, math.Float64bits(float64(l.CheckNumber(arg))), size, f.big)
+			putInt(&b, math.Float64bits(l.CheckNumber(arg)), size, f.big)
 		default:
-			v := float64(l.CheckNumber(arg))
-			n := uint64(int64(v))
-			if v >= math.MaxInt64 {
-				n = uint64(v)
-			}
-			b = putInt(b, n, size, f.big)
+			putInt(&b, lua.ToUint64(l.CheckNumber(arg)), size, f.big)
 		}
 		arg++
 	}
-	l.Push(lua.LString(b))
-	return 1
+	return l.Return(b.Value())
 }
 
-func structUnpack(l *lua.LState) int {
+func structUnpack(l *lua.Thread) int {
 	f := layout{l: l, rest: l.CheckString(1), align: 1}
-	b, at := []byte(l.CheckString(2)), l.OptInt(3, 1)-1
+	b, at := l.CheckString(2), l.OptInt(3, 1)-1
 	if at < 0 {
-		l.ArgError(3, "offset must be 1 or greater")
+		panic(l.ArgError(3, "offset must be 1 or greater"))
 	}
 	n := 0
-	last := lua.LValue(lua.LNil) // 'c0' takes its length from the number before it
 	for kind, size, ok := f.item(); ok; kind, size, ok = f.item() {
 		at += f.padding(kind, size, at)
 		if kind == 'c' && size == 0 {
-			length, is := last.(lua.LNumber)
+			length, is := l.ToNumber(l.Pop())
 			if !is || n == 0 {
-				l.RaiseError("format 'c0' needs a previous size")
+				panic(l.Errorf("format 'c0' needs a previous size"))
 			}
-			size = int(length)
-			l.Pop(1)
+			size = int(lua.ToInt64(length))
 			n--
 		}
 		if at > len(b) || size < 0 || size > len(b)-at {
-			l.ArgError(2, "data string too short")
+			panic(l.ArgError(2, "data string too short"))
 		}
 		piece := b[at : at+size]
+		var v lua.Value
 		switch kind {
 		case 'x':
 			at++
 			continue
 		case 's':
-			end := bytes.IndexByte(b[at:], 0)
+			end := strings.IndexByte(b[at:], 0)
 			if end < 0 {
-				l.ArgError(2, "unfinished string in data")
+				panic(l.Errorf("unfinished string in data"))
 			}
-			last, size = lua.LString(b[at:at+end]), end+1
+			l.Charge(end)
+			v, size = lua.String(b[at:at+end]), end+1
 		case 'c':
-			last = lua.LString(piece)
+			v = lua.String(piece)
 		case 'f':
-			last = lua.LNumber(math.Float32frombits(uint32(takeInt(piece, f.big))))
+			v = lua.Number(float64(math.Float32frombits(uint32(takeInt(piece, f.big)))))
 		case 'd':
-			last = lua.LNumber(math.Float64frombits(takeInt(piece, f.big)))
+			v = lua.Number(math.Float64frombits(takeInt(piece, f.big)))
 		case 'b', 'h', 'l', 'i':
 			shift := 64 - 8*min(size, 8)
-			last = lua.LNumber(int64(takeInt(piece, f.big)<<shift) >> shift)
+			v = lua.Number(float64(int64(takeInt(piece, f.big)<<shift) >> shift))
 		default:
-			last = lua.LNumber(takeInt(piece, f.big))
+			v = lua.Number(float64(takeInt(piece, f.big)))
 		}
-		l.Push(last)
+		l.Push(v)
 		at += size
 		n++
 	}
-	l.Push(lua.LNumber(at + 1))
+	l.Push(lua.Int(at + 1))
 	return n + 1
 }

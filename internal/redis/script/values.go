@@ -2,155 +2,149 @@ package script
 
 import (
 	"bytes"
-	"iter"
-	"math"
 	"strconv"
 	"strings"
 
-	lua "github.com/yuin/gopher-lua"
-
+	"repld/internal/base/bulk"
+	"repld/internal/lua"
 	"repld/internal/redis/resp"
 )
-
-// number is v with so many digits, as C's %g writes it.
-func number(v float64, digits int) string {
-	if v == math.Trunc(v) && math.Abs(v) < 1e15 {
-		return strconv.FormatInt(int64(v), 10)
-	}
-	switch {
-	case math.IsInf(v, 1):
-		return "inf"
-	case math.IsInf(v, -1):
-		return "-inf"
-	case math.IsNaN(v):
-		return "nan"
-	}
-	text := strconv.FormatFloat(v, 'g', digits, 64)
-	mantissa, exponent, ok := strings.Cut(text, "e")
-	if strings.Contains(mantissa, ".") {
-		mantissa = strings.TrimRight(strings.TrimRight(mantissa, "0"), ".")
-	}
-	if ok {
-		return mantissa + "e" + exponent
-	}
-	return mantissa
-}
 
 // maxNesting bounds how deep a reply may be.
 const maxNesting = 100
 
 // answer writes a value as Redis' conversion table has it: numbers lose their fraction, a table ends with its first nil.
-func (e *Engine) answer(w *resp.Writer, v lua.LValue, depth int) {
-	switch v := v.(type) {
-	case lua.LString:
-		w.Bulk([]byte(v))
-	case lua.LNumber:
-		w.Int(int64(v))
-	case lua.LBool:
+func (e *Engine) answer(w *resp.Writer, v lua.Value, depth int) {
+	if w.Overflow() { // the reply is dropped, and a table that contains itself may have no end
+		return
+	}
+	e.l.Charge(1)
+	switch v.Type() {
+	case lua.TypeString:
+		s, _ := v.AsString()
+		e.answerString(w, s)
+	case lua.TypeNumber:
+		n, _ := v.AsNumber()
+		w.Int(lua.ToInt64(n))
+	case lua.TypeBoolean:
 		switch {
 		case e.version == 3:
-			w.Bool(bool(v))
-		case bool(v):
+			w.Bool(v.Truthy())
+		case v.Truthy():
 			w.Int(1)
 		default:
 			w.Null()
 		}
-	case *lua.LTable:
-		e.answerTable(w, v, depth)
+	case lua.TypeTable:
+		t, _ := v.AsTable()
+		e.answerTable(w, t, depth)
 	default:
 		w.Null()
 	}
 }
 
-func (e *Engine) answerTable(w *resp.Writer, t *lua.LTable, depth int) {
+func (e *Engine) answerString(w *resp.Writer, s string) {
+	if len(s) < bulk.Large || len(s) > w.Limit() {
+		e.l.Charge(len(s))
+		w.BulkString(s)
+		return
+	}
+	w.BulkHead(len(s))
+	w.Grow(len(s) + 2)
+	for piece := range e.l.Pieces(s) {
+		w.Raw([]byte(piece))
+	}
+	w.Raw([]byte("\r\n"))
+}
+
+func (e *Engine) answerTable(w *resp.Writer, t *lua.Table, depth int) {
 	if depth > maxNesting {
 		w.Error("ERR reached lua stack limit")
 		return
 	}
-	if answerTyped(w, t) {
+	if start := w.Len(); answerTyped(w, t) {
+		e.l.Charge(w.Len() - start)
 		return
 	}
-	if m, ok := t.RawGetString("map").(*lua.LTable); ok {
-		w.Map(entries(m))
-		for k, v := range each(m) {
+	if m, ok := t.Field("map").AsTable(); ok {
+		w.Map(entries(e.l, m))
+		for k, v := range e.l.Pairs(m) {
 			e.answer(w, k, depth+1)
 			e.answer(w, v, depth+1)
 		}
 		return
 	}
-	if m, ok := t.RawGetString("set").(*lua.LTable); ok {
-		w.Set(entries(m))
-		for k := range each(m) {
+	if m, ok := t.Field("set").AsTable(); ok {
+		w.Set(entries(e.l, m))
+		for k := range e.l.Pairs(m) {
 			e.answer(w, k, depth+1)
 		}
 		return
 	}
 	n := 0
-	for t.RawGetInt(n+1) != lua.LNil {
+	for !t.Item(n + 1).IsNil() {
+		e.l.Charge(1)
 		n++
 	}
 	w.Array(n)
-	for i := range n {
-		e.answer(w, t.RawGetInt(i+1), depth+1)
+	for i := 0; i < n && !w.Overflow(); i++ {
+		e.answer(w, t.Item(i+1), depth+1)
 	}
 }
 
 // answerTyped writes a table whose one field tells the type of a reply without parts.
-func answerTyped(w *resp.Writer, t *lua.LTable) bool {
-	if text, ok := t.RawGetString("err").(lua.LString); ok {
-		w.Error(oneLine(strings.TrimPrefix(string(text), "-")))
+func answerTyped(w *resp.Writer, t *lua.Table) bool {
+	if text, ok := t.Field("err").AsString(); ok {
+		w.Error(oneLine(strings.TrimPrefix(text, "-")))
 		return true
 	}
-	if text, ok := t.RawGetString("ok").(lua.LString); ok {
-		w.Simple(oneLine(string(text)))
+	if text, ok := t.Field("ok").AsString(); ok {
+		w.Simple(oneLine(text))
 		return true
 	}
-	if v, ok := t.RawGetString("double").(lua.LNumber); ok {
-		w.Double(float64(v))
+	if v, ok := t.Field("double").AsNumber(); ok {
+		w.Double(v)
 		return true
 	}
-	if digits, ok := t.RawGetString("big_number").(lua.LString); ok {
+	if digits, ok := t.Field("big_number").AsString(); ok {
 		if w.Proto() == 3 {
-			w.Raw([]byte("(" + oneLine(string(digits)) + "\r\n"))
+			w.Raw([]byte("(" + oneLine(digits) + "\r\n"))
 		} else {
-			w.BulkString(oneLine(string(digits)))
+			w.BulkString(oneLine(digits))
 		}
 		return true
 	}
-	if v, ok := t.RawGetString("verbatim_string").(*lua.LTable); ok {
-		format, known := v.RawGetString("format").(lua.LString)
-		text, ok := v.RawGetString("string").(lua.LString)
+	if v, ok := t.Field("verbatim_string").AsTable(); ok {
+		format, known := v.Field("format").AsString()
+		text, ok := v.Field("string").AsString()
 		if known && ok {
-			w.Verbatim((string(format) + "   ")[:3], string(text))
+			w.Verbatim((format[:min(len(format), 3)] + "   ")[:3], text)
 			return true
 		}
 	}
 	return false
 }
 
-func entries(t *lua.LTable) (n int) {
-	for range each(t) {
+func entries(l *lua.Thread, t *lua.Table) (n int) {
+	for range l.Pairs(t) {
 		n++
 	}
 	return n
 }
 
-// each walks a table in the order that next has: that of LTable.ForEach is another one each time.
-func each(t *lua.LTable) iter.Seq2[lua.LValue, lua.LValue] {
-	return func(yield func(k, v lua.LValue) bool) {
-		for k, v := t.Next(lua.LNil); k != lua.LNil; k, v = t.Next(k) {
-			if !yield(k, v) {
-				return
-			}
-		}
+func stringList(l *lua.Thread, list [][]byte) lua.Value {
+	t := l.NewTable(len(list), 0)
+	for i, s := range list {
+		l.Set(t, lua.Int(i+1), l.NewString(s))
 	}
+	return t.Value()
 }
 
 // value turns a reply into what scripts see: in RESP2 nil is false, a status or an error a table with one field. What only RESP3 has is a table that names the type.
-func value(l *lua.LState, reply []byte) (v lua.LValue, rest []byte) {
+func value(l *lua.Thread, reply []byte) (v lua.Value, rest []byte) {
 	line, rest, _ := bytes.Cut(reply, []byte("\r\n"))
 	if len(line) == 0 {
-		return lua.LNil, nil
+		return lua.Nil(), nil
 	}
 	body := line[1:]
 	switch line[0] {
@@ -161,63 +155,64 @@ func value(l *lua.LState, reply []byte) (v lua.LValue, rest []byte) {
 	case '(':
 		return field(l, "big_number", string(body)), rest
 	case '_':
-		return lua.LNil, rest
+		return lua.Nil(), rest
 	case '#':
-		return lua.LBool(string(body) == "t"), rest
+		return lua.Bool(string(body) == "t"), rest
 	case ',':
 		n, _ := strconv.ParseFloat(string(body), 64) // written by us, as are the others
-		return table(l, "double", lua.LNumber(n)), rest
+		return table(l, "double", lua.Number(n)), rest
 	case ':':
 		n, _ := resp.ParseInt(body)
-		return lua.LNumber(n), rest
+		return lua.Number(float64(n)), rest
 	}
 	n, _ := strconv.Atoi(string(body))
 	switch {
 	case n < 0:
-		return lua.LFalse, rest
+		return lua.Bool(false), rest
 	case line[0] == '$':
-		return lua.LString(rest[:n]), rest[n+2:]
+		return l.NewString(rest[:n]), rest[n+2:]
 	case line[0] == '=':
-		text := field(l, "format", string(rest[:3]))
-		text.RawSetString("string", lua.LString(rest[4:n]))
-		return table(l, "verbatim_string", text), rest[n+2:]
+		t := l.NewTable(0, 2)
+		l.SetField(t, "format", l.NewString(rest[:3]))
+		l.SetField(t, "string", l.NewString(rest[4:n]))
+		return table(l, "verbatim_string", t.Value()), rest[n+2:]
 	case line[0] == '%':
 		return pairs(l, n, rest)
 	}
 	return elements(l, n, rest, line[0] == '~')
 }
 
-func pairs(l *lua.LState, n int, rest []byte) (lua.LValue, []byte) {
-	t := l.CreateTable(0, n)
+func pairs(l *lua.Thread, n int, rest []byte) (lua.Value, []byte) {
+	t := l.NewTable(0, n)
 	for range n {
-		var k, v lua.LValue
+		var k, v lua.Value
 		k, rest = value(l, rest)
 		v, rest = value(l, rest)
-		t.RawSet(k, v)
+		l.Set(t, k, v)
 	}
-	return table(l, "map", t), rest
+	return table(l, "map", t.Value()), rest
 }
 
-func elements(l *lua.LState, n int, rest []byte, set bool) (v lua.LValue, _ []byte) {
-	t := l.CreateTable(n, 0)
+func elements(l *lua.Thread, n int, rest []byte, set bool) (v lua.Value, _ []byte) {
+	t := l.NewTable(n, 0)
 	for i := range n {
 		if v, rest = value(l, rest); set {
-			t.RawSet(v, lua.LTrue)
+			l.Set(t, v, lua.Bool(true))
 		} else {
-			t.RawSetInt(i+1, v) // not Append: an element may be nil
+			l.Set(t, lua.Int(i+1), v)
 		}
 	}
 	if set {
-		return table(l, "set", t), rest
+		return table(l, "set", t.Value()), rest
 	}
-	return t, rest
+	return t.Value(), rest
 }
 
-func field(l *lua.LState, name, text string) *lua.LTable { return table(l, name, lua.LString(text)) }
+func field(l *lua.Thread, name, text string) lua.Value { return table(l, name, lua.String(text)) }
 
 // table makes one with a single field.
-func table(l *lua.LState, name string, v lua.LValue) *lua.LTable {
-	t := l.CreateTable(0, 1)
-	t.RawSetString(name, v)
-	return t
+func table(l *lua.Thread, name string, v lua.Value) lua.Value {
+	t := l.NewTable(0, 1)
+	l.SetField(t, name, v)
+	return t.Value()
 }
