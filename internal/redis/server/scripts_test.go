@@ -34,7 +34,7 @@ var scripts = []string{
 	"return redis.sha1hex('')", "return redis.LOG_WARNING", "foo = 1", "return foo", "return math.floor(2.7)", "return {math.max(1,5,3), math.huge > 1}", "return {pcall(function() error('x') end)}", "return select('#',1,nil,3)", "return {unpack({1,2,3},2)}",
 	"error('plain')", "error({err='CODE table'})", "local x = nil; return x.y", "return redis.call('set',KEYS[1],'x','nosuch')", "string.rep = nil", "return tonumber('0x10')", "return tonumber('abc')", "return {tonumber(nil) == nil, tonumber({}) == nil, tonumber('inf') == math.huge}", "return {tonumber('12'), tonumber('1e2'), tonumber('z',36)}",
 	"return redis.call('echo','hi')", "return redis.call('ping')", "return redis.call('time')[1] ~= nil", "return redis.call('exists','l','h','none')", "return redis.call('object','encoding','l')", "return redis.call('scan',0,'count',1000)[1]",
-	"redis.call('set','kept','1'); return redis.call('incr','l')", "return redis.call('get','kept')", "return loadstring('return 7')()", "#!lua\nreturn 5", "return _VERSION", "return type(os.clock())", "local a,b = redis.call('get','kept'), 2 return {a,b}",
+	"redis.call('set','kept','1'); return redis.call('incr','l')", "return redis.call('get','kept')", "return loadstring('return 7')()", "#!lua\nreturn 5", "return _VERSION", "return type(io.read())", "local a,b = redis.call('get','kept'), 2 return {a,b}",
 }
 
 // TestScriptsEqualRedis compares the result of each script, byte for byte.
@@ -52,9 +52,6 @@ func TestScriptsEqualRedis(t *testing.T) {
 		here.send(line)
 		redis.send(line)
 		got, want := here.reply(), redis.reply()
-		if strings.Contains(want, "attempt to index") { // each interpreter has its own words behind the line
-			got, want = got[:min(len(got), 25)], want[:25]
-		}
 		if got != want {
 			t.Errorf("%s\n  here:  %q\n  redis: %q", s, got, want)
 		}
