@@ -61,13 +61,17 @@ func testWitnessWithOtherView(t *testing.T) {
 	c := witnessed(t, 1, func(name string, o *Options) {
 		electing(o)
 		o.Sync.Policy = group.PolicyShrink
-		o.Failover.Priority = map[string]int{"a": 1}[name]
 		if name == "w" {
 			o.Peers[1].Witness = true // b
 		}
 	}, "a", "b")
 	c.witness(vfs.NewMem())
 	c.start("a", "b")
+	if c.elected(0) == "b" {
+		c.settled("b")
+		_, err := c.nodes["b"].group.API().Switchover(t.Context(), admin.SwitchoverRequest{To: "a"}, ignore)
+		errorless(t, err)
+	}
 	c.settled("a")
 	until(t, func() error {
 		st := c.nodes["a"].Status(t.Context(), false)
