@@ -54,6 +54,6 @@ var typeMutants = []Mutant{
 		Find:    "	return r.outer.Host.Refuses(cmd, args)",
 		Replace: "	if len(r.outer.Args) > 2 && string(r.outer.Args[2]) == \"0\" {\n		return \"ERR undeclared key\"\n	}\n	return r.outer.Host.Refuses(cmd, args)", Layers: layers(trapTests.only("TestScriptServesWaiters"))},
 	{Name: "script-gets-errors-as-texts", Rule: "R17", Critical: false, File: "internal/redis/script/redis.go",
-		Find:    "		l.Error(t, 1)\n	}\n	l.Push(t)",
-		Replace: "		l.Error(t, 1)\n	}\n	l.Push(lua.LString(text))", Layers: layers(trapTests.only("TestErrorsReachScripts"))},
+		Find:    "	return l.Return(t)\n",
+		Replace: "	return l.Return(lua.String(text))\n", Layers: layers(trapTests.only("TestErrorsReachScripts"))},
 }

@@ -146,8 +146,11 @@ func (c *Call) run(function string, flags script.Flags, start func(context.Conte
 		return ErrOverrun
 	}
 	if r.failure == nil && ended != nil { // the error of the record, so that nothing of it is kept
-		text := strings.TrimSuffix(strings.TrimPrefix(string(c.W.Bytes()[from:]), "-"), "\r\n")
-		code, message, _ := strings.Cut(text, " ")
+		text, isError := strings.CutPrefix(string(c.W.Bytes()[from:]), "-")
+		if !isError { // the script finished before it noticed
+			return resp.Errorf("ERR", "the script was stopped and its writes were discarded: %v", ended)
+		}
+		code, message, _ := strings.Cut(strings.TrimSuffix(text, "\r\n"), " ")
 		r.failure = resp.Errorf(code, "%s", message)
 	}
 	return r.failure
