@@ -20,6 +20,8 @@ type memory struct {
 	backend.Sequence
 	seq *kv.Sequencer
 	lsn wal.LSN
+
+	diskFull bool // only records that free space are accepted
 }
 
 func (m *memory) Record(now time.Time, fn func(*kv.Txn) error) error {
@@ -27,6 +29,9 @@ func (m *memory) Record(now time.Time, fn func(*kv.Txn) error) error {
 	defer t.Abort()
 	if err := fn(t); err != nil || t.Effects() == nil {
 		return err
+	}
+	if m.diskFull && !t.Frees() {
+		return errors.New("the disk is full")
 	}
 	m.lsn++
 	t.Commit(m.lsn)
