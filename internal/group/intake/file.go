@@ -119,6 +119,7 @@ type loading struct {
 	done   Loaded
 
 	libraries []rdb.Part // written by the last record, because undo cannot restore replaced ones
+	checked   int        // how many of them have passed a dry run
 
 	batch []rdb.Part
 	from  int64         // where in the file it begins
@@ -135,7 +136,12 @@ const (
 
 func (l *loading) take(p *rdb.Part) error {
 	if p.Library != nil {
-		return l.library(*p)
+		l.done.Libraries++
+		l.libraries = append(l.libraries, *p)
+		return nil
+	}
+	if err := l.checkLibraries(); err != nil {
+		return err
 	}
 	if p.First {
 		l.pass = p.ExpireAt != 0 && p.ExpireAt <= l.now // 0: its source says when it is over
@@ -216,14 +222,17 @@ func (l *loading) stage(p rdb.Part) error {
 // errDryRun discards the effects of a record.
 var errDryRun = errors.New("dry run")
 
-// library keeps a function library for finish. A dry run reports a bad one before keys are loaded.
-func (l *loading) library(p rdb.Part) error {
-	err := l.record(l.ctx, func(t *kv.Txn) error { return cmp.Or(l.loader.Load(t, &p), errDryRun) })
+// checkLibraries reports a bad library before keys are loaded. It tries all of them in one record,
+// as finish does, because a function may have moved from one to another.
+func (l *loading) checkLibraries() error {
+	if l.checked == len(l.libraries) {
+		return nil
+	}
+	err := l.record(l.ctx, func(t *kv.Txn) error { return cmp.Or(l.load(t, l.libraries), errDryRun) })
 	if !errors.Is(err, errDryRun) {
 		return err
 	}
-	l.done.Libraries++
-	l.libraries = append(l.libraries, p)
+	l.checked = len(l.libraries)
 	return nil
 }
 
