@@ -51,7 +51,7 @@ func (tm *term) begin(ctx context.Context, m mark) error {
 				return fmt.Errorf("%w: database %d has %d keys", ErrNotEmpty, db, n)
 			}
 		}
-		return keepMark(t, m)
+		return errors.Join(m.noteOwnLibraries(t), keepMark(t, m))
 	})
 	if err != nil {
 		tm.giveUp(m)

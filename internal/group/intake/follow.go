@@ -210,7 +210,7 @@ func (tm *term) loadAll(ctx context.Context, c *psync.Conn, m mark, from psync.P
 	m.Place, m.DB = psync.Place{}, 0
 	tm.shut(true, m)
 	if err := tm.record(ctx, m.guard(func(t *kv.Txn) error {
-		if err := t.Clear(); err != nil {
+		if err := m.removeData(t); err != nil {
 			return err
 		}
 		return keepMark(t, m)

@@ -198,7 +198,7 @@ func (tm *term) forget(ctx context.Context, m mark) error {
 // the keys belong to clients, and undo fails with ErrNothing.
 func (tm *term) undo(ctx context.Context, m mark) error {
 	err := tm.record(ctx, m.guard(func(t *kv.Txn) error {
-		if err := m.removeKeys(t); err != nil {
+		if err := m.removeData(t); err != nil {
 			return err
 		}
 		return dropMark(t)
@@ -210,9 +210,9 @@ func (tm *term) undo(ctx context.Context, m mark) error {
 	return err
 }
 
-func (m mark) removeKeys(t *kv.Txn) error {
+func (m mark) removeData(t *kv.Txn) error {
 	if !m.Merge {
-		return t.Clear()
+		return errors.Join(m.removeSourceLibraries(t), t.Clear())
 	}
 	if m.Op == "" { // older releases use no staging key
 		return nil

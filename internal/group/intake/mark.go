@@ -93,5 +93,5 @@ func keepMark(t *kv.Txn, m mark) error {
 }
 
 func dropMark(t *kv.Txn) error {
-	return errors.Join(t.DropSetting(setting), t.DropSetting(fenced))
+	return errors.Join(t.DropSetting(setting), t.DropSetting(fenced), t.DropSetting(ownLibraries))
 }
