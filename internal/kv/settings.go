@@ -19,5 +19,9 @@ func (t *Txn) KeepSetting(name, value string) error {
 	return t.setRaw(layout.SettingRow(name), append([]byte{0}, value...))
 }
 
-// DropSetting has the state forget a setting.
-func (t *Txn) DropSetting(name string) error { return t.deleteRaw(layout.SettingRow(name)) }
+// DropSetting has the state forget a setting. That counts for Frees, so an import can end on a
+// full disk.
+func (t *Txn) DropSetting(name string) error {
+	t.sweeps = true
+	return t.deleteRaw(layout.SettingRow(name))
+}
