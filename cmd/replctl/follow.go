@@ -118,7 +118,8 @@ func (a *app) followDo(ctx context.Context, req admin.FollowRequest) error {
 			case r.Done && r.HandedBack:
 				fmt.Fprintln(w, "clients may write here again; what they have written to the Redis since it got the writes is not here")
 			case req.Do == admin.FollowForceAbort:
-				fmt.Fprintln(w, "the imported keys are removed; if the old server refuses writes, send it REPLICAOF NO ONE")
+				fmt.Fprintln(w, "the imported keys are removed, except those of a --merge; "+
+					"if the old server refuses writes, send it REPLICAOF NO ONE")
 			case req.Do == admin.FollowAbort:
 				fmt.Fprintln(w, "nothing is followed any more, and what came from there is removed; the old server is as before")
 			default:

@@ -131,6 +131,8 @@ type Options struct {
 
 	// Announce is host:port of this node's Sentinel API, told to clients of other nodes; "" if it has none.
 	Announce string
+
+	Sandbox bool // the node is a drill's temporary copy
 }
 
 // EnsureDefaults fills in the fields that are zero.

@@ -97,7 +97,7 @@ func (g *Group) newDriller() *drill.Driller {
 func (g *Group) intakeOptions() intake.Options {
 	return intake.Options{
 		Submit: g.Seq.Submit, Keep: g.Seq.Keep, Active: g.Active, Setting: g.setting, Loader: g.audience.loader, Keys: g.keys, Dir: g.o.Dir, Room: g.roomFor, Cluster: g.o.Cluster, Logger: g.logger,
-		Drain: g.audience.drain,
+		Drain: g.audience.drain, Sandbox: g.o.Sandbox,
 		Audit: func(what string) func(error) {
 			return API{g}.Audit(admin.Caller{Node: g.o.Name, For: "a client"}, "import", what)
 		},

@@ -14,7 +14,7 @@ func openFork(o *group.Options, s drill.Sandbox) (drill.Fork, error) {
 		Options: group.Options{
 			Cluster: s.Cluster, Name: "drill", Group: o.Group, Dir: s.Dir, FS: s.FS, Version: o.Version, Codec: o.Codec, SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes,
 			CacheBytes: min(o.CacheBytes, 32<<20), MemTableBytes: min(o.MemTableBytes, 16<<20), StallLimit: o.StallLimit, LogBudget: o.LogBudget,
-			Verify: group.VerifyOptions{Every: -1}, Drill: group.DrillOptions{}, Logger: s.Logger,
+			Verify: group.VerifyOptions{Every: -1}, Drill: group.DrillOptions{}, Logger: s.Logger, Sandbox: true,
 		},
 	})
 }

@@ -254,7 +254,7 @@ func (tm *term) unfence(ctx context.Context, m mark) error {
 // AbortOptions are the options of Abort.
 type AbortOptions struct {
 	// Force proceeds even if an interrupted cut-over or hand-back cannot be rolled back at Redis,
-	// or if a hand-back is complete.
+	// or if a hand-back is complete. It also accepts an incomplete merge in a restored cluster.
 	Force bool
 }
 
@@ -271,7 +271,8 @@ func (i *Intake) Abort(ctx context.Context, o AbortOptions, say func(string)) (h
 	if err != nil {
 		return false, err
 	}
-	if !ok || m.Cluster != i.o.Cluster || m.Source == nil && m.Back == nil {
+	live := m.Cluster == i.o.Cluster && (m.Source != nil || m.Back != nil)
+	if !ok || !live && !i.restoredMerge(m) {
 		return false, ErrNothing
 	}
 	i.hold(true)
@@ -281,6 +282,8 @@ func (i *Intake) Abort(ctx context.Context, o AbortOptions, say func(string)) (h
 	}
 	defer i.busy.Unlock()
 	switch {
+	case i.restoredMerge(m):
+		err = errRestoredMerge
 	case m.Source != nil:
 		err = tm.unfence(ctx, m)
 	case m.pending():

@@ -9,7 +9,8 @@
 //   - Clients may write either there or here (CutOver, HandBack), whatever dies in between.
 //   - Each record checks the id of its operation (mark.guard) and the term of this node, so an
 //     operation that was undone never continues. Redis is fenced by its connection (control).
-//   - A restored copy of an incomplete import is undone like an interrupted one.
+//   - A restored copy of an incomplete import is undone like an interrupted one. That of a merge
+//     stays closed to clients until the operator accepts it.
 //   - An interrupted merge leaves each key with its old value or the complete new one.
 //   - Nothing is left out unless the request says so.
 //   - Of a large collection only a part is in memory.

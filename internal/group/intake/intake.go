@@ -42,6 +42,8 @@ type Options struct {
 	Room func(bytes int64) error
 	// Cluster is the name of this one.
 	Cluster string
+	// Sandbox is set in a drill, which ends an interrupted merge as a successor would.
+	Sandbox bool
 	Logger  *slog.Logger
 }
 
@@ -171,6 +173,9 @@ func (i *Intake) settle(ctx context.Context) bool {
 		return false
 	case foreign && !m.partial():
 		return tm.forget(ctx, m) != nil
+	case i.restoredMerge(m):
+		i.o.Alarm(errRestoredMerge.Error() + ". To serve it as it is: replctl import --abort --force")
+		return false
 	case m.Back != nil:
 		i.o.Alarm(m.handBackProblem())
 		return m.pending()
@@ -182,6 +187,15 @@ func (i *Intake) settle(ctx context.Context) bool {
 		i.o.Logger.Warn("import that was broken off is not removed yet", "error", err)
 	}
 	return err != nil
+}
+
+var errRestoredMerge = errors.New("this cluster was restored to a moment during an import with " +
+	"--merge, and may hold only a part of the file: restore another moment")
+
+// restoredMerge reports whether m is an incomplete merge in a restored cluster. It cannot be
+// undone, and the original command may have reported success, so the operator decides (R24).
+func (i *Intake) restoredMerge(m mark) bool {
+	return m.Cluster != i.o.Cluster && m.Merge && m.partial() && !i.o.Sandbox
 }
 
 // forget removes another cluster's mark from a complete copy of its state.

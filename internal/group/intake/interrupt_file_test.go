@@ -84,8 +84,14 @@ func (g *model) overwrite(value string) {
 }
 
 // takeOver promotes n, which has to open the group while the interrupted operation still stalls.
+// The operator accepts a restored merge.
 func (g *model) takeOver(n *node) {
 	g.promote(n)
+	if m, _ := n.mark(); n.restoredMerge(m) {
+		if _, err := n.Abort(g.t.Context(), AbortOptions{Force: true}, func(string) {}); err != nil {
+			g.t.Fatal(err)
+		}
+	}
 	if !n.lockSoon(g.t.Context()) {
 		g.t.Fatal("the stalled operation blocks the new term")
 	}

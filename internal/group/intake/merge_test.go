@@ -54,3 +54,15 @@ func TestRestoredMergeNeedsForce(t *testing.T) {
 		t.Errorf("got %v and alarm %q, want %v", got, alarm, want)
 	}
 }
+
+func TestDrillEndsMerge(t *testing.T) {
+	g := newModel(t)
+	m := g.a.newOperation(mark{File: "dump.rdb", Merge: true})
+	g.do(func(x *kv.Txn) error { return keepMark(x, m) })
+	drill := g.newNode("drill-of-shop")
+	drill.o.Sandbox = true
+	g.promote(drill)
+	if drill.settle(t.Context()) || !g.writable() {
+		t.Error("the drill's probe cannot write")
+	}
+}
