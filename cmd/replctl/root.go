@@ -95,15 +95,20 @@ The socket is found by --socket, else REPLD_ADMIN_SOCKET, else in the node's con
 	f.StringVar(&a.group, "group", "", "`name` of the group, where a node has several (default: the group default, or the only one)")
 	f.StringVarP(&a.format, "output", "o", formatTable, "table, json or yaml")
 	f.DurationVar(&a.timeout, "timeout", 0, "give up after so long; what a node has begun goes on (default: as long as the node works)")
-	root.AddCommand(a.statusCmd(), a.promoteCmd(), a.demoteCmd(), a.switchoverCmd(), a.verifyCmd(), a.logCmd(), a.divergedCmd(), a.holdCmd(), a.releaseCmd(), a.salvageCmd(), a.versionCmd())
-	root.AddCommand(a.initCmd(), a.certsCmd(), a.tortureCmd())
-	root.AddCommand(a.eventsCmd(), a.historyCmd(), a.watchCmd())
-	root.AddCommand(a.pauseCmd(), a.resumeCmd())
-	root.AddCommand(a.nodeCmd())
-	root.AddCommand(a.backupCmd(), a.restoreCmd(), a.checkpointsCmd(), a.reseedCmd())
-	root.AddCommand(a.importCmd(), a.exportCmd())
-	root.AddCommand(a.podRoleCmd())
-	root.AddCommand(a.receiptCmd(), a.drillCmd(), a.doctorCmd(), manpage.Command(root))
+	task := func(title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+		for _, cmd := range commands {
+			cmd.GroupID = title
+		}
+		root.AddCommand(commands...)
+	}
+	task("Set up a cluster", a.initCmd(), a.certsCmd(), a.nodeCmd(), a.podRoleCmd())
+	task("Monitor", a.statusCmd(), a.doctorCmd(), a.eventsCmd(), a.historyCmd(), a.watchCmd(), a.logCmd())
+	task("Change the active", a.switchoverCmd(), a.promoteCmd(), a.demoteCmd(), a.pauseCmd(), a.resumeCmd())
+	task("Back up and migrate", a.backupCmd(), a.restoreCmd(), a.checkpointsCmd(), a.importCmd(), a.exportCmd())
+	task("Recover data", a.holdCmd(), a.releaseCmd(), a.divergedCmd(), a.salvageCmd(), a.reseedCmd())
+	task("Verify and test", a.verifyCmd(), a.receiptCmd(), a.drillCmd(), a.tortureCmd())
+	root.AddCommand(a.versionCmd(), manpage.Command(root))
 	a.completeNodes(root)
 	return root
 }

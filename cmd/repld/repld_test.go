@@ -61,6 +61,8 @@ func TestVerbs(t *testing.T) {
 		{"version", 0, "repld devel"},
 		{"frobnicate", 2, "unknown command"},
 		{"--help", 0, "Exit codes"},
+		{"--help", 0, `Use "repld flags"`},
+		{"flags", 0, "--wal-segment-size"},
 		{"completion bash", 0, "bash completion"},
 	} {
 		out, errOut, code := run(strings.Fields(tc.args)...)

@@ -101,6 +101,7 @@ before a start (ExecStartPre), it warns of that, too, so that no node stays down
 		a.witnessCmd(),
 		manpage.Command(root),
 	)
+	shortenHelp(root)
 	return root
 }
 
