@@ -235,7 +235,8 @@ func (p *play) fill(n *node, dir string) error {
 		_, err = f.Write(block)
 	}
 	full := errors.Is(err, syscall.ENOSPC)
-	if err := f.Close(); err != nil || !full {
+	if closeErr := f.Close(); closeErr != nil || !full {
+		err = errors.Join(err, closeErr)
 		return fmt.Errorf("the disk does not fill: %w", err)
 	}
 	// Only prepared segments and memory are left to it now. More load, to have it meet the end.
