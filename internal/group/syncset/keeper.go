@@ -90,9 +90,7 @@ func (s *Keeper) Run(ctx context.Context) error {
 func (s *Keeper) look(ctx context.Context) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
-	var current wal.SyncSet
-	var pending *wal.SyncSet
-	s.o.Commit.Inspect(func(r *replicate.CommitRule) { current, pending = r.Rule() })
+	current, pending := s.rule()
 	if pending != nil {
 		s.o.Bell.Ring()
 		return s.settle(ctx, *pending, (*replicate.CommitRule).Recorded) // an earlier attempt did not get through
@@ -193,15 +191,28 @@ func (s *Keeper) change(ctx context.Context, to wal.SyncSet, recorded func(*repl
 func (s *Keeper) settle(ctx context.Context, to wal.SyncSet, recorded func(*replicate.CommitRule) bool) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
-	if err := s.record(ctx, to); err != nil {
-		return fmt.Errorf("record sync set %s: %w", to, err)
-	}
-	s.o.Sender.SetSync(to)
-	if !s.o.Token.Shared() {
+	announce := func() error {
+		s.o.Sender.SetSync(to)
+		if s.o.Token.Shared() {
+			return nil
+		}
 		if err := s.until(ctx, recorded); err != nil {
 			return fmt.Errorf("sync set %s is not known to enough members: %w", to, err)
 		}
+		return nil
 	}
+	if current, _ := s.rule(); !s.o.Token.Shared() && needsFewer(to, current) {
+		if err := announce(); err != nil {
+			return err
+		}
+	}
+	if err := s.record(ctx, to); err != nil {
+		return fmt.Errorf("record sync set %s: %w", to, err)
+	}
+	if err := announce(); err != nil {
+		return err
+	}
+	err = failover.ErrNotActive
 	s.o.Commit.Update(func(r *replicate.CommitRule) { err = r.Settle() })
 	s.o.Lease.Changed()
 	if err == nil {
@@ -211,12 +222,29 @@ func (s *Keeper) settle(ctx context.Context, to wal.SyncSet, recorded func(*repl
 	return err
 }
 
+// needsFewer reports whether next can be met with fewer than k members of current. With private
+// token stores the members must then store next before the holder does. Otherwise an interruption
+// would let the holder be promoted by next, and the members by current, without meeting (R2, R6).
+func needsFewer(next, current wal.SyncSet) bool {
+	added := slices.DeleteFunc(slices.Clone(next.Members), current.Has)
+	return max(next.K-len(added), 0) < current.K
+}
+
+// rule returns the sync set in force, which is zero if this node is not active, and the pending one.
+func (s *Keeper) rule() (current wal.SyncSet, pending *wal.SyncSet) {
+	s.o.Commit.Inspect(func(r *replicate.CommitRule) { current, pending = r.Rule() })
+	return current, pending
+}
+
 // until waits until the commit rule says so.
 func (s *Keeper) until(ctx context.Context, so func(*replicate.CommitRule) bool) error {
 	for {
 		changed := s.o.Commit.Wait()
-		ok := false
-		s.o.Commit.Inspect(func(r *replicate.CommitRule) { ok = so(r) })
+		active, ok := false, false
+		s.o.Commit.Inspect(func(r *replicate.CommitRule) { active, ok = true, so(r) })
+		if !active {
+			return failover.ErrNotActive
+		}
 		if ok {
 			return nil
 		}

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"repld/failover"
 	"repld/internal/operate/admin"
 	"repld/replicate"
-	"repld/wal"
 )
 
 // Promise changes how many copies a commit needs while this node is active: by the word of a person who wants writes to go on without the standbys that are gone. The set grows back by
@@ -19,29 +19,30 @@ import (
 func (s *Keeper) Promise(ctx context.Context, k int, req admin.PromoteRequest) (admin.PromoteResult, error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()
-	was := s.o.Fence.State().Sync()
+	was, pending := s.rule()
+	if was.Version == 0 {
+		return admin.PromoteResult{}, failover.ErrNotActive
+	}
 	next := s.o.Full()
 	next.K, next.Version = k, was.Version+1
 	r := admin.PromoteResult{Node: s.o.Node, Allowed: true, Plan: req.Plan, Already: true, Epoch: s.o.Fence.Epoch(), Previous: s.o.Fence.Epoch(), From: s.o.Log.Durable(), Sync: was}
-	if k == was.K {
+	if k == was.K && pending == nil {
 		return r, nil
 	}
 	recorded := (*replicate.CommitRule).Recorded
-	if here := s.present(was.Members, 0); !s.o.Token.Shared() && len(here) < was.K {
-		if !req.AllowDataLoss {
-			gone := slices.DeleteFunc(slices.Clone(was.Members), func(m string) bool { return slices.Contains(here, m) })
-			r.Allowed, r.Have, r.Missing = false, append([]string{s.o.Node}, here...), gone
-			r.Reasons = []string{fmt.Sprintf("%[1]s cannot be told that a write needs fewer copies now: promoted while %[2]s is away, it would lack what %[2]s acknowledged alone and not know it. To accept that: replctl promote %[2]s --sync %[3]d --allow-data-loss",
-				strings.Join(gone, ", "), s.o.Node, k)}
-			if req.Plan {
-				return r, nil
-			}
-			return r, &admin.Error{Code: admin.CodeRefused, Message: r.Reasons[0]}
+	if here := s.present(was.Members, 0); !s.o.Token.Shared() && len(here) < was.K && !req.AllowDataLoss {
+		gone := slices.DeleteFunc(slices.Clone(was.Members), func(m string) bool { return slices.Contains(here, m) })
+		r.Allowed, r.Have, r.Missing = false, append([]string{s.o.Node}, here...), gone
+		r.Reasons = []string{fmt.Sprintf("%[1]s cannot be told that a write needs fewer copies now: promoted while %[2]s is away, it would lack what %[2]s acknowledged alone and not know it. To accept that: replctl promote %[2]s --sync %[3]d --allow-data-loss",
+			strings.Join(gone, ", "), s.o.Node, k)}
+		if req.Plan {
+			return r, nil
 		}
+		return r, &admin.Error{Code: admin.CodeRefused, Message: r.Reasons[0]}
+	}
+	if req.AllowDataLoss { // a member that seems present may have just gone silent
 		recorded = func(*replicate.CommitRule) bool { return true }
 	}
-	var pending *wal.SyncSet
-	s.o.Commit.Inspect(func(r *replicate.CommitRule) { _, pending = r.Rule() })
 	r.Sync, r.SyncWas = next, &was
 	if req.Plan {
 		return r, nil
