@@ -27,7 +27,7 @@ func (d *daemon) join(ctx context.Context) (err error) {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	d.notify.send("STATUS=waiting to join: replctl node add " + c.Node)
-	text, err := node.Join(ctx, o, c.Join)
+	text, err := node.Join(ctx, o, c.Join, c.CheckInvitation)
 	if ctx.Err() != nil {
 		return nil
 	}

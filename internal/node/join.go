@@ -26,7 +26,13 @@ func (n *Node) invite(peer replicate.PeerInfo, c net.Conn) {
 	if n.o.Invitation == nil || slices.Contains(m.Hearsay, peer.Node) {
 		return
 	}
-	text, err := n.o.Invitation(peer.Node, n.o.Named().Without(m.Left...).Without(m.Hearsay...)) // it would believe them
+	roster := n.o.Named().Without(m.Left...).Without(m.Hearsay...) // it would believe them
+	// The membership may have changed since the handshake, or be that of an epoch that has ended.
+	_, member := roster.Find(peer.Node)
+	if !member || m.Epoch != n.group.Fence.Epoch() || !n.group.Active() && !n.group.Follows() {
+		return
+	}
+	text, err := n.o.Invitation(peer.Node, roster)
 	if err == nil {
 		_ = c.SetDeadline(time.Now().Add(knockTimeout))
 		err = json.NewEncoder(c).Encode(string(text))
@@ -35,7 +41,8 @@ func (n *Node) invite(peer replicate.PeerInfo, c net.Conn) {
 }
 
 // Join asks the nodes at addrs until one of them tells its Options.Invitation, or ctx ends. Of o it needs the names and TLS.
-func Join(ctx context.Context, o Options, addrs []string) ([]byte, error) {
+// An invitation that check rejects counts as no answer.
+func Join(ctx context.Context, o Options, addrs []string, check func([]byte) error) ([]byte, error) {
 	o.EnsureDefaults()
 	m := replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Dial: o.Dial}
 	if o.TLS != nil {
@@ -49,6 +56,9 @@ func Join(ctx context.Context, o Options, addrs []string) ([]byte, error) {
 	for round := 0; ; round++ {
 		for _, addr := range addrs {
 			text, err := knock(ctx, mesh, addr)
+			if err == nil {
+				err = check([]byte(text))
+			}
 			if err == nil {
 				return []byte(text), nil
 			}
@@ -72,7 +82,7 @@ func knock(ctx context.Context, mesh *replicate.Mesh, addr string) (text string,
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(knockTimeout))
 	if err := json.NewDecoder(io.LimitReader(c, maxInvitation)).Decode(&text); err != nil {
-		return "", fmt.Errorf("it tells nothing, as a witness does: %w", err)
+		return "", fmt.Errorf("no invitation: only the active and the standbys that follow it invite: %w", err)
 	}
 	return text, nil
 }

@@ -72,17 +72,39 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 		c.wrong(p, "join", "%v", err)
 		return
 	}
+	joined, ok := c.withInvitation(in)
+	switch {
+	case ok:
+		*c = joined
+	case len(c.Join) > 0 || o.WithoutSecrets:
+		c.Warnings = append(c.Warnings, c.JoinedFile()+" is damaged, or another node's: with join it is asked for anew")
+		return
+	default: // the defaults could give this node another role or token store than its cluster has
+		c.wrong(p, "join", "%s is damaged or belongs to another node: set join instead of peers, "+
+			"or write the cluster's settings into the configuration and remove the file", c.JoinedFile())
+		return
+	}
+	if role := cmp.Or(c.Self().Role, RoleData); role != c.Role {
+		p.add("role", c.sources["role"], "is %s, and the cluster has this node as %s", c.Role, role)
+	}
+}
+
+// withInvitation returns c with the settings of an invitation. It reports whether they are well
+// formed and name this node and at least one other.
+func (c *Config) withInvitation(in *file) (Config, bool) {
 	wanted := func(key string) bool {
 		return among(key, invited) && c.sources[key].kind == "default" && (key != "sync.members" || len(c.Join) > 0) // which goes with the peers
 	}
 	try, damage := *c, &problems{unread: map[string]bool{}}
 	try.sources = maps.Clone(c.sources)
-	if try.take(in, wanted, damage); len(damage.list) > 0 || len(try.Others()) == 0 || !hasPeer(try.Peers, c.Node) {
-		c.Warnings = append(c.Warnings, c.JoinedFile()+" is damaged, or another node's: with join it is asked for anew")
-		return
+	try.take(in, wanted, damage)
+	return try, len(damage.list) == 0 && len(try.Others()) > 0 && hasPeer(try.Peers, c.Node)
+}
+
+// CheckInvitation returns an error if this node could not start from an invitation.
+func (c *Config) CheckInvitation(text []byte) error {
+	if _, ok := c.withInvitation(parseFile(c.JoinedFile(), text, fields(c), &problems{})); !ok {
+		return errors.New("the invitation is damaged or does not name this node: run replctl node add again")
 	}
-	*c = try
-	if role := cmp.Or(c.Self().Role, RoleData); role != c.Role {
-		p.add("role", c.sources["role"], "is %s, and the cluster has this node as %s", c.Role, role)
-	}
+	return nil
 }
