@@ -56,6 +56,12 @@ type Answer struct {
 	Seen map[string]Sighting `json:"seen,omitempty"`
 	// Members is the record that this node knows, once a node has left or is leaving: a candidate takes over the newest one before it begins its epoch.
 	Members *Members `json:"members,omitempty"`
+	// Earlier is a blank node's evidence that the group has had data, "" if it has none (R11).
+	Earlier string `json:"earlier,omitempty"`
+	// Solo says that the node last served as a single node.
+	Solo bool `json:"solo,omitempty"`
+	// SharedUntil is the last epoch granted by a shared token store that the node does not use.
+	SharedUntil wal.Epoch `json:"shared_until,omitempty"`
 }
 
 // Sighting is how far a node's log was seen to be durable, by its own word.

@@ -19,6 +19,7 @@ var (
 	slotMagic    = boxMagic{'R', 'P', 'E', '1'}
 	tokenMagic   = boxMagic{'R', 'P', 'T', '1'}
 	membersMagic = boxMagic{'R', 'P', 'M', '1'}
+	ownerMagic   = boxMagic{'R', 'P', 'O', '1'}
 )
 
 // errBox is the reason part of a CorruptError or the cause below ErrVersion.

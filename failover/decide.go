@@ -50,17 +50,17 @@ type inquiry struct {
 	tenures []Tenure // falling order of epoch, without the one being granted
 	hard    []string // reasons that no consent overrides
 	unmet   []string // reasons that consent to data loss overrides
+
+	elsewhere wal.Epoch // up to this epoch, sync sets may have changed in another token store
 }
 
 func (r rule) decide(s Situation) Plan {
-	if s.Token.Rev == 0 {
-		s.Shared = false // a store that is empty knows of no grant: beside data it was emptied, or is another one
-	}
 	q := &inquiry{rule: r, Situation: s, answers: make(map[string]Answer, len(s.Answers))}
 	for _, a := range s.Answers {
 		q.answers[a.Node] = a
 	}
 	q.tenures = q.collectTenures()
+	q.checkStore()
 	q.planEpoch()
 	q.planNext()
 	q.planHistory()
@@ -107,6 +107,22 @@ func (q *inquiry) collectTenures() []Tenure {
 	return slices.SortedFunc(maps.Values(known), func(a, b Tenure) int {
 		return cmp.Or(cmp.Compare(b.Epoch, a.Epoch), cmp.Compare(a.Holder, b.Holder))
 	})
+}
+
+// checkStore finds the epochs that another token store granted. A shared store that is empty or
+// behind the nodes was replaced, so it does not make the next holder unique either.
+func (q *inquiry) checkStore() {
+	for _, a := range q.Answers {
+		if !q.Shared {
+			q.elsewhere = max(q.elsewhere, a.SharedUntil)
+		}
+	}
+	if q.Shared && len(q.tenures) > 0 && q.tenures[0].Epoch > q.Token.Epoch {
+		q.elsewhere = q.tenures[0].Epoch
+	}
+	if q.Token.Rev == 0 || q.elsewhere > 0 {
+		q.Shared = false
+	}
 }
 
 // planEpoch chooses the epoch above everything seen; in the fence phase it checks that nothing rose above the one won.

@@ -44,7 +44,7 @@ type oneEpoch struct {
 func (c oneEpoch) situation(candidate int, shared bool) Situation {
 	s := Situation{Candidate: names[candidate], Nodes: names[:c.n], Shared: shared}
 	if shared {
-		s.Token.Rev = 1 // a store that holds nothing is trusted no more than one that is not shared
+		s.Token = Record{Rev: 1, Epoch: 1, Holder: "a"} // a store that holds nothing is trusted no more than one that is not shared
 	}
 	s.Next = wal.SyncSet{Members: others(c.n, s.Candidate)}
 	set := setOf(1, c.k, others(c.n, "a")...)

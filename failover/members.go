@@ -68,7 +68,7 @@ const maxReplaced = 16
 type ClusterID struct {
 	ID    string    `json:"id"`
 	Drawn wal.Epoch `json:"drawn"`           // in which epoch
-	Final bool      `json:"final,omitempty"` // every node had it, so there is no other one in this cluster
+	Final bool      `json:"final,omitempty"` // the history has data, and no node can draw another id for it
 }
 
 // Newer reports whether the terms of m are newer than those of o. Either may be nil: it knows none.
@@ -197,11 +197,13 @@ func (m *Members) learns(o *Members) bool {
 	return o.Newer(m) || m.Cluster.merge(o.Cluster) != m.Cluster
 }
 
-// merge prefers what every node had, then what was drawn last.
+// merge prefers a replacement, then a final id, then what was drawn last.
 func (c ClusterID) merge(o ClusterID) ClusterID {
 	switch {
 	case c.ID == o.ID:
 		return ClusterID{ID: c.ID, Drawn: max(c.Drawn, o.Drawn), Final: c.Final || o.Final}
+	case o.Replaces(c):
+		return o
 	case c.Final || o.ID == "":
 		return c
 	case o.Final || c.ID == "":

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,17 +23,23 @@ func (q *inquiry) decideFresh() {
 		silent = append(silent, n)
 	}
 	p.Missing = silent
-	known := wal.Epoch(0)
+	known, earlier := wal.Epoch(0), ""
 	for _, a := range q.Answers {
-		known = max(known, a.Epoch)
+		known, earlier = max(known, a.Epoch), cmp.Or(earlier, a.Earlier)
 	}
 	switch {
 	case q.Bootstrap:
 		p.Bootstrap = true
+		if earlier != "" {
+			p.Loss = Loss{From: 1, Unknown: true}
+		}
 	case len(silent) > 0:
 		q.hard = append(q.hard, fmt.Sprintf("every node that answers is blank, and %s might hold data; bring them up, or use --bootstrap if this is a new cluster", list(silent)))
 	case q.Token.Epoch > known:
 		q.hard = append(q.hard, fmt.Sprintf("every data node is blank, but the token knows epoch %d of %s: is the data directory the right one? use --bootstrap to begin anew", q.Token.Epoch, q.Token.Holder))
+	case earlier != "":
+		q.hard = append(q.hard, fmt.Sprintf("every data node is blank, but %s: mount the data "+
+			"volumes, or start a new, empty history with: replctl promote %s --bootstrap", earlier, q.Candidate))
 	default:
 		p.Bootstrap = true
 	}
@@ -57,6 +64,10 @@ func (q *inquiry) decideData() {
 			why = "does not count: " + older
 		}
 		q.unmet = append(q.unmet, q.Candidate+" "+why)
+	}
+	if self.Solo && !q.allAnswered() {
+		q.unmet = append(q.unmet, q.Candidate+" last ran as a single node, and a data node that "+
+			"does not answer may hold a newer history: start every data node")
 	}
 	q.checkTenures()
 	q.checkHistory()
@@ -89,6 +100,9 @@ func (q *inquiry) checkTenures() {
 			break
 		}
 		met, text := q.checkTenure(t)
+		if old, pending := q.unsettled(t); pending && met {
+			met, text = q.checkTenure(old)
+		}
 		needed = append(needed, text)
 		if !met {
 			q.unmet = append(q.unmet, "needed for "+text)
@@ -107,6 +121,17 @@ func (q *inquiry) checkTenures() {
 	if f := q.Token.Forgotten; f > 0 && f >= best.Epoch {
 		q.unmet = append(q.unmet, fmt.Sprintf("the token has forgotten the sync sets up to epoch %d", f))
 	}
+}
+
+// unsettled returns the holder's own record of t if that has an older sync set. Without a shared
+// store the change was then interrupted, and a promotion must satisfy both sets (R6).
+func (q *inquiry) unsettled(t Tenure) (Tenure, bool) {
+	for _, own := range q.answers[t.Holder].Tenures {
+		if own.Epoch == t.Epoch && own.Holder == t.Holder && own.Sync.Version < t.Sync.Version {
+			return own, !q.Shared && q.counts(t.Holder)
+		}
+	}
+	return Tenure{}, false
 }
 
 // bestCounted is the most advanced position that R5 may rely on, without any that only consent admits.
@@ -143,6 +168,10 @@ func (q *inquiry) checkTenure(t Tenure) (met bool, text string) {
 	if beside > 0 {
 		text += fmt.Sprintf(", and %d of %s", beside, list(t.Sync.Members))
 	}
+	if t.Epoch <= q.elsewhere {
+		text += " (another token store granted that epoch, so only its holder knows the sync set)"
+		quorum = v + 1
+	}
 	if quorum <= v {
 		text += fmt.Sprintf("; or %d of %s", quorum, list(t.Sync.Members))
 	}
@@ -168,7 +197,7 @@ func (q *inquiry) checkHistory() {
 }
 
 // ahead reports whether a node knows of a committed record that the target lacks. Positions are compared within one history only: what is committed by the log of an older epoch was there, or was given up
-// with consent, when the target's epoch began.
+// with consent, when the target's epoch began. The node checks that before it discards anything (R23).
 func (q *inquiry) ahead(a Answer) bool {
 	target := q.plan.Target
 	over := a.Position.Epoch < target.Epoch && a.Committed <= a.Position.LSN

@@ -20,7 +20,8 @@ import (
 )
 
 // link stores rec under its revision's name; false when the name was taken. Content is synced before the name
-// appears, the name before this returns. After a failed write, link or sync nothing more is promised (R10).
+// appears, the name before this returns. After a failed link or directory sync, or a failed write
+// to the node's own disk, nothing more is promised (R10).
 func (s *FileStore) link(rec Record) (bool, error) {
 	doc, err := json.Marshal(rec)
 	if err != nil || len(doc) > maxTokenSize-boxHeader {
@@ -28,6 +29,11 @@ func (s *FileStore) link(rec Record) (bool, error) {
 	}
 	tmp := s.o.FS.PathJoin(s.o.Dir, tempPrefix+rand.Text())
 	err = durable.WriteFile(s.o.FS, tmp, encodeBox(tokenMagic, rec.Rev, doc))
+	if err != nil && s.o.Shared {
+		// No node can have seen the file, and the next attempt writes a new one.
+		_ = s.o.FS.Remove(tmp) // it may not exist
+		return false, fmt.Errorf("token revision %d in %s: %w", rec.Rev, s.o.Dir, err)
+	}
 	if err == nil {
 		err = s.o.FS.Link(tmp, s.path(rec.Rev))
 	}

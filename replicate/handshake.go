@@ -68,7 +68,7 @@ func (m *Mesh) acceptorHandshake(c net.Conn) (PeerInfo, error) {
 		return info, &HandshakeError{Code: agreed.Code, Message: agreed.Refuse, Remote: true}
 	}
 	if info.Version < 3 {
-		return info, nil
+		return info, m.judgeHistory(info.Node, agreed)
 	}
 	if err := m.judgeLife(&info, agreed, time.Time{}); err != nil {
 		return info, m.refuse(c, p.Node, err)
@@ -102,6 +102,9 @@ func (m *Mesh) introduce(to string, version int) preface {
 	p := m.preface(to)
 	if version >= 3 {
 		p.Run, p.ClusterID = m.o.Run, m.o.ClusterID()
+	}
+	if version >= 4 && m.o.History != nil {
+		p.History = m.o.History()
 	}
 	return p
 }
@@ -180,11 +183,26 @@ func (m *Mesh) authenticate(c net.Conn, p preface) error {
 
 // judgeLife checks what the other side says only once it knows that we understand it.
 func (m *Mesh) judgeLife(info *PeerInfo, p preface, dialed time.Time) error {
-	if own := m.o.ClusterID(); own != "" && p.ClusterID != "" && p.ClusterID != own {
-		return refusal(RefuseCluster, "nodes %s and %s are of two clusters that are both named %s (%s and %s): one was begun anew; empty the directories of the one that is not wanted", p.Node, m.o.Node, m.o.Cluster, p.ClusterID, own)
+	if err := m.judgeHistory(info.Node, p); err != nil {
+		return err
 	}
 	info.Run = p.Run
 	return m.judgeRun(*info, dialed)
+}
+
+// judgeHistory refuses a node of another history (R23).
+func (m *Mesh) judgeHistory(node string, p preface) error {
+	if m.o.AdmitHistory != nil {
+		err := m.o.AdmitHistory(node, p.ClusterID, p.History)
+		if err != nil && !errors.Is(err, ErrRefused) {
+			return refusal(RefuseCluster, "%v", err)
+		}
+		return err
+	}
+	if own := m.o.ClusterID(); own != "" && p.ClusterID != "" && p.ClusterID != own {
+		return refusal(RefuseCluster, "nodes %s and %s are of two clusters that are both named %s (%s and %s): one was begun anew; empty the directories of the one that is not wanted", p.Node, m.o.Node, m.o.Cluster, p.ClusterID, own)
+	}
+	return nil
 }
 
 func remote(c net.Conn) string {

@@ -63,6 +63,11 @@ type MeshOptions struct {
 	Run string
 	// ClusterID returns the random id of the cluster, "" while there is none: two clusters may have one name. It must not block.
 	ClusterID func() string
+	// History describes this node's history to peers of version 4 or later, in at most 1 KiB.
+	History func() string
+	// AdmitHistory says why a peer's history is refused, nil if it is not. It replaces the
+	// comparison of cluster ids. Arguments that an older peer does not send are "".
+	AdmitHistory func(node, clusterID, history string) error
 	// Admit says why an incarnation of a peer is not to be let in, nil if it is. It must not block.
 	Admit func(node, incarnation string) error
 	// Version is the protocol version that we speak (default MaxProtocolVersion).

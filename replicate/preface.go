@@ -39,7 +39,8 @@ type preface struct {
 	Link        string `json:"link,omitempty"` // this connection is a link of a kind, not a session
 	Run         string `json:"run,omitempty"`  // life of the sender's process
 	ClusterID   string `json:"cluster_id,omitempty"`
-	Code        string `json:"code,omitempty"` // refused, and why; the session ends
+	History     string `json:"history,omitempty"` // from version 4; see MeshOptions.History
+	Code        string `json:"code,omitempty"`    // refused, and why; the session ends
 	Refuse      string `json:"refuse,omitempty"`
 }
 

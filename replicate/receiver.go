@@ -197,7 +197,7 @@ func (f *follow) take(ctx context.Context, t msgType, b []byte) error {
 	case f.state == StateProbe && t == msgProbe:
 		return f.probe(b)
 	case f.state == StateProbe && t == msgBegin:
-		return f.begin(b)
+		return f.begin(ctx, b)
 	case f.state == StateSnapshot && t == msgFile:
 		return f.fileBegins(ctx, b)
 	case f.state == StateSnapshot && t == msgData:

@@ -49,6 +49,10 @@ type ReceiverOptions struct {
 	// Epochs asks a source for the history of epochs of its log (wal.Log.Epochs), which tells what of ours it surely has where neither log reaches back to a common position. nil, or an
 	// error: unknown, and then the whole log is saved before a snapshot replaces it.
 	Epochs func(ctx context.Context, source string) (wal.Epochs, error)
+	// MayDiscard is called before the log is cut or replaced, and before each stream begins. common
+	// is the last LSN found in the source's log too, 0 if none was. An error ends the stream and
+	// leaves log and state unchanged (R23). nil: everything may be discarded.
+	MayDiscard func(ctx context.Context, source string, common wal.LSN) error
 	// Rewind is called before the log's tail is cut: the node is to apply nothing above to from now on, whatever
 	// OnCommitted said earlier, and returns what is applied once nothing is being applied any more. nil: Applied is used.
 	Rewind func(to wal.Position) (applied wal.Position, err error)
@@ -88,6 +92,9 @@ func (o *ReceiverOptions) EnsureDefaults() {
 	}
 	if o.Epochs == nil {
 		o.Epochs = func(context.Context, string) (wal.Epochs, error) { return wal.Epochs{}, nil }
+	}
+	if o.MayDiscard == nil {
+		o.MayDiscard = func(context.Context, string, wal.LSN) error { return nil }
 	}
 	if o.OnDiverged == nil {
 		o.OnDiverged = func(wal.Diverged) {}

@@ -24,7 +24,7 @@ func (f *follow) probe(b []byte) error {
 }
 
 // begin makes our log end at the common position: nothing to do, or cut the suffix (R9), or ask for a snapshot (R15).
-func (f *follow) begin(b []byte) error {
+func (f *follow) begin(ctx context.Context, b []byte) error {
 	m, err := decodeJSON[begin](b)
 	if err != nil {
 		return err
@@ -40,6 +40,9 @@ func (f *follow) begin(b []byte) error {
 	}
 	if at != m.From {
 		return fmt.Errorf("%w: told to begin after %v, have %v", ErrProtocol, m.From, at)
+	}
+	if err := f.o.MayDiscard(ctx, f.source, m.From.LSN); err != nil {
+		return err
 	}
 	f.known = m.From.LSN
 	if reason := f.o.Rebuild(); reason != "" && f.purpose == Follow {
@@ -117,6 +120,9 @@ func (f *follow) seed(ctx context.Context, b []byte) error {
 	}
 	if m.Position.Epoch > f.epoch {
 		return fmt.Errorf("%w: snapshot of epoch %d on a stream of epoch %d", ErrProtocol, m.Position.Epoch, f.epoch)
+	}
+	if err := f.o.MayDiscard(ctx, f.source, f.known); err != nil {
+		return err
 	}
 	f.setState(StateSnapshot)
 	if err := f.keep(ctx, m); err != nil {

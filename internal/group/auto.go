@@ -34,7 +34,7 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	})
 	b := &ballot{Group: g}
 	voter := o.Voter(mesh, b, g.logger)
-	voter.Clocks, voter.Candidate = g.clocks, b
+	voter.Clocks, voter.Candidate, voter.Foreign = g.clocks, b, g.node.Origin.Foreign
 	v, err := election.New(voter)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	g.leases = &leases{o: o, lease: g.Lease, voter: v, fence: g.Fence, runner: g.Runner, active: g.Active, elected: g.majorityLease, consented: &g.accord.consented, logger: g.logger}
 	g.membership = g.newChanges()
 	g.terms = &terms{
-		o: o, members: g.Members, lease: g.Lease, voter: v, maintenance: g.Maintenance, fence: g.Fence, mesh: mesh, active: g.Active, spread: g.membership.Spread, alarms: g.Alarms,
+		o: o, members: g.Members, lease: g.Lease, voter: v, maintenance: g.Maintenance, fence: g.Fence, active: g.Active, spread: g.membership.Spread, alarms: g.Alarms,
 	}
 	g.Runner.Subscribe(func(failover.RoleChange) { v.Kick() })
 	return nil

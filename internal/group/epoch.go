@@ -50,6 +50,9 @@ func (g *Group) observe(from string, s peers.NodeState) {
 	if s.Epoch == 0 || s.Holder == "" {
 		return
 	}
+	if s.Holder == g.o.Name && s.Epoch == g.Fence.Epoch() && !g.Token.Shared() {
+		s.Sync = wal.SyncSet{} // the holder stores a new sync set only when enough members have it (R6)
+	}
 	err := g.Fence.Observe(s.Epoch, s.Holder, s.Sync)
 	conflict := alarmConflict + from
 	if from != "" && !errors.Is(err, failover.ErrConflict) {
@@ -215,7 +218,11 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 			return 0, err
 		}
 	}
-	if err := g.terms.begin(start.Epoch, end == (wal.Position{})); err != nil {
+	final, err := g.beginHistory(ctx, start.Epoch)
+	if err != nil {
+		return 0, err
+	}
+	if err := g.terms.begin(start.Epoch); err != nil {
 		return 0, err
 	}
 	g.Lease.Begin(start.Epoch, start.Sync)
@@ -232,6 +239,11 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	for {
 		changed := g.Commit.Wait()
 		if g.Commit.LSN() >= last && ours() {
+			if final {
+				if err := g.node.Origin.Finalize(); err != nil {
+					return 0, err
+				}
+			}
 			return lsn, g.SetVoter(true) // this log is the history now, whatever was in doubt
 		}
 		select {

@@ -16,6 +16,7 @@ import (
 	"repld/internal/group/history"
 	"repld/internal/group/intake"
 	"repld/internal/group/membership"
+	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/group/probe"
 	"repld/internal/group/repair"
@@ -77,6 +78,7 @@ type Group struct {
 	// The epoch and the role.
 	Fence      *failover.Fence
 	Token      failover.Store
+	ownToken   *origin.Token // Token, with a check of its owner
 	closeTok   func() error
 	Raft       *raftstore.Store // the token store, when it is raft
 	quorum     quorum

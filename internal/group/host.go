@@ -34,6 +34,10 @@ func (g *Group) Answer() failover.Answer {
 	a.Seen = g.Sightings.All()
 	a.Blank = g.Store.Blank()
 	a.Members = g.Members.Get().Told()
+	a.Solo, a.SharedUntil = g.node.Origin.Solo(), g.node.Origin.Record().SharedUntil
+	if id := g.Members.Get().HistoryID(); a.Blank && id != "" {
+		a.Earlier = "the group has had data (history " + id + ")"
+	}
 	return a
 }
 
@@ -49,15 +53,21 @@ func (h host) Survey(ctx context.Context) []failover.Answer {
 		err = h.Peers.Call(ctx, peer, peers.PathSurvey, nil, &a)
 		return a, err
 	})
-	all = append(append(all, h.Answer()), witnessed()...)
+	witnesses := witnessed() // first, because a blank node learns the history id from them
+	own := h.Answer()
+	if own.Blank && own.Earlier == "" {
+		own.Earlier = h.archivedHistory(ctx)
+	}
+	all = append(append(all, own), witnesses...)
 	return askOvertaken(ctx, h.Peers, all, h.o.Name, h.Answer)
 }
 
 // surveyTerms let a survey end without the nodes that are suspected when the rule R5 is met without them.
+// The token is not known here, so the stricter rule for private token stores applies.
 func (h host) surveyTerms(fenced wal.Epoch, next wal.SyncSet) peers.Terms {
 	return peers.Terms{Suspected: h.Voter.Suspected, Enough: func(answers []failover.Answer) bool {
 		return failover.Decide(failover.Situation{
-			Candidate: h.o.Name, Nodes: h.nodes(), Answers: append(answers, h.Answer()), Shared: h.Token.Shared(), Next: next, Fenced: fenced,
+			Candidate: h.o.Name, Nodes: h.nodes(), Answers: append(answers, h.Answer()), Next: next, Fenced: fenced,
 		}).Allowed
 	}}
 }

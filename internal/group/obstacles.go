@@ -28,6 +28,8 @@ type obstacles struct {
 	token failover.Store
 	bell  *doze.Bell
 
+	checkOwner func(context.Context) error
+
 	unfit     atomic.Pointer[string]
 	unwritten atomic.Pointer[string]
 }
@@ -54,7 +56,11 @@ func (o *obstacles) seeToken(ctx context.Context) {
 	if s, ok := o.token.(writable); ok {
 		ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
 		defer cancel()
-		if err := s.Writable(ctx); err != nil {
+		err := s.Writable(ctx)
+		if err == nil {
+			err = o.checkOwner(ctx)
+		}
+		if err != nil {
 			unwritten = err.Error()
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/group/history"
 	"repld/internal/group/intake"
+	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
@@ -39,6 +40,7 @@ type Node struct {
 	Mesh       *replicate.Mesh
 	RepairMesh func() (*replicate.Mesh, error) // for a log that has to be repaired before Mesh runs
 	Members    *election.Members
+	Origin     *origin.Guard
 	Logger     *slog.Logger // names the group
 	Events     *events.Log
 	Alarms     *alarms.Board
@@ -58,6 +60,9 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 	g.hooks = hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, node.Events, g.logger)
 	if len(o.Peers) == 0 && len(o.Others()) > 0 {
 		return nil, fmt.Errorf("this node has no peers in its configuration, and its cluster has the nodes %v: write peers or join, or remove them first", o.PeerNames())
+	}
+	if len(o.Peers) == 0 && o.Joined {
+		return nil, errors.New("this node has not joined its cluster yet: run replctl node add on a member")
 	}
 	defer func() {
 		if err != nil {
@@ -82,7 +87,9 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 		}
 	}
 	g.quorum = quorum{o: o, raft: g.Raft, mesh: node.Mesh, suspected: func(peer string) bool { return g.Voter.Suspected(peer) }}
-	g.obstacles = &obstacles{hooks: g.hooks, token: g.Token, bell: o.bell}
+	owned, _ := o.Token.(failover.OwnedStore)
+	g.ownToken = node.Origin.Token(o.Cluster+"/"+o.Group, g.Token, owned)
+	g.obstacles = &obstacles{checkOwner: g.ownToken.Check, hooks: g.hooks, token: g.Token, bell: o.bell}
 	g.Guard = clocks.NewPauseGuard(o.PauseLimit)
 	g.clocks = clocks.NewNodes(func() int { return len(o.Others()) + 1 }, o.Clock, o.Skew)
 	g.digests = verify.NewDigests(o.Name, o.DigestRate, g.logger)
@@ -99,6 +106,9 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 	g.aside = &aside{alarms: g.Alarms, events: g.events, logger: g.logger}
 	g.aside.note(pieces...)
 	g.Commit.Reset(g.Store.KnownCommitted())
+	if err := g.recoverOrigin(); err != nil {
+		return nil, err
+	}
 	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.QueueBytes), o.CommitTimeout, backend.ReadOnly(g.Fence.Epoch(), g.Holder()), o.bell)
 	if err := g.openHold(); err != nil {
 		return nil, err
@@ -156,7 +166,7 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 		Log:   wal.Options{SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes, MemoryBytes: o.MemoryTail},
 		State: kv.Options{CacheBytes: o.CacheBytes, MemTableBytes: o.MemTableBytes, OpenFiles: o.OpenFiles, StallLimit: o.StallLimit},
 		Drain: o.CommitTimeout, ApplyDelay: o.ApplyDelay, Now: g.clocks.Early, LogBudget: o.LogBudget, Trim: o.Trim, Checkpoints: o.Checkpoints, DigestRate: o.DigestRate,
-		Committed: g.Commit, Marks: g.digests, Opener: r, Applies: o.Observer.Applied, Applied: g.advanced, Replaced: g.audience.replaced,
+		Committed: g.Commit, Marks: g.digests, Opener: r, Applies: g.applies, Applied: g.advanced, Replaced: g.audience.replaced,
 		Alarms: g.Alarms, Events: g.events, Logger: g.logger, Fatal: g.node.Fail,
 	})
 	if err != nil {
@@ -202,7 +212,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 		Voter: g.Fence.Voter, SetVoter: g.SetVoter, Rebuild: g.seeder.SnapshotReason,
 		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.Learned(lsn) },
 		OnDiverged:  g.aside.diverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
-		ReplaceState: g.replaceByActive, StateDir: g.Path(store.SeedPart), Rewind: g.Store.Rewind,
+		ReplaceState: g.replaceByActive, StateDir: g.Path(store.SeedPart), Rewind: g.Store.Rewind, MayDiscard: g.mayDiscard,
 		Epochs: func(ctx context.Context, peer string) (wal.Epochs, error) { return epochsOf(ctx, g.Peers, peer) },
 		Logger: g.logger,
 	})
@@ -210,12 +220,12 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 		return err
 	}
 	g.Follower = newFollower(g.o.Name, g.o.Group, mesh, g.Receiver, g.StreamEnded, g.logger)
-	g.Follower.before = g.seeder.Before
+	g.Follower.before = g.beforeFollowing
 	g.Intake = intake.New(g.intakeOptions())
 	g.expirer = g.newExpirer()
 	g.Fence.OnRise(g.epochRose)
 	g.Runner, err = failover.NewRunner(failover.RunnerOptions{
-		Node: g.o.Name, Nodes: g.nodes(), Among: g.nodes, Host: host{g}, Fence: g.Fence, Store: g.Token, Next: g.nextSync, Bell: g.o.bell, Logger: g.logger,
+		Node: g.o.Name, Nodes: g.nodes(), Among: g.nodes, Host: host{g}, Fence: g.Fence, Store: g.ownToken, Next: g.nextSync, Bell: g.o.bell, Logger: g.logger,
 	})
 	if err != nil {
 		return err

@@ -32,6 +32,8 @@ func (g *Group) PeerHandler(forwarded http.Handler) http.Handler {
 	}))
 	mux.HandleFunc("GET "+peers.PathFrames, peers.ServeFrames(g.Log, g.logger))
 	mux.HandleFunc("GET "+peerEpochs, peers.Answer(func(context.Context, struct{}) (wal.Epochs, error) { return g.Log.Epochs() }))
+	mux.HandleFunc("GET "+peerHistoryID, peers.Answer(g.servedHistoryID))
+	mux.HandleFunc("GET "+peerOrigin, peers.Answer(g.servedHistory))
 	mux.Handle(peers.PathAdmin+"/", http.StripPrefix(peers.PathAdmin, forwarded))
 	return mux
 }

@@ -3,7 +3,6 @@ package group
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"repld/failover"
 	"repld/internal/group/alarms"
@@ -103,30 +102,6 @@ func (g *Group) Begin() {
 	if len(g.o.Peers) > 0 {
 		g.Follower.follow(g.Holder())
 	}
-}
-
-// serveAlone promotes a node without peers, at once. A token store that does not answer now may do so later: nobody else would try again (R12).
-func (g *Group) serveAlone(ctx context.Context) error {
-	const alarm = "not-promoted"
-	again := time.NewTicker(time.Second)
-	defer again.Stop()
-	for said := false; ctx.Err() == nil; {
-		_, err := g.Runner.Promote(ctx, failover.PromoteOptions{Reason: "single node", Bootstrap: len(g.o.Peers) == 0}, func(string) {})
-		if err == nil {
-			g.Alarms.Clear(alarm)
-			return nil
-		}
-		if !said && ctx.Err() == nil {
-			g.logger.Error("single node not promoted, trying again", "error", err)
-			said = true
-		}
-		g.Alarms.Raise(alarm, fmt.Sprintf("this node has no peers and could not take over: %v", err))
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-		}
-	}
-	return nil
 }
 
 // runToken takes part in the token's raft log, if there is one.

@@ -1,15 +1,11 @@
 package group
 
 import (
-	"crypto/rand"
 	"fmt"
-	"slices"
 
 	"repld/failover"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
-	"repld/internal/group/peers"
-	"repld/replicate"
 	"repld/wal"
 )
 
@@ -21,24 +17,15 @@ type terms struct {
 	voter       *election.Voter
 	maintenance *maintenance
 	fence       *failover.Fence
-	mesh        *replicate.Mesh
 	active      func() bool
 	spread      func() failover.Spread // who knows the terms
 	alarms      *alarms.Board
 }
 
-// begin writes the terms on which this node serves in an epoch that it won, from its own configuration, and has the lease ask those who might elect another active by the terms before. The first
-// active names the cluster. If it begins with nothing beside nodes that are silent, a person said that the cluster is new: then the name is final at once, and whoever of an older cluster
-// comes back later is not taken for a standby of this one.
-func (t *terms) begin(epoch wal.Epoch, blank bool) error {
+// begin writes the terms on which this node serves in an epoch that it won, from its own configuration, and has the lease ask those who might elect another active by the terms before.
+func (t *terms) begin(epoch wal.Epoch) error {
 	f := t.o.Failover
-	final := blank && slices.ContainsFunc(t.o.DataPeers(), func(p string) bool { return !peers.Connected(t.mesh, p) })
 	err := t.members.Change(func(now *failover.Members) *failover.Members {
-		if now.Cluster.ID == "" {
-			named := *now
-			named.Cluster = failover.ClusterID{ID: rand.Text(), Drawn: epoch, Final: final}
-			now = &named
-		}
 		return now.Begin(epoch, t.o.Name, append(t.o.PeerNames(), t.o.Name), f.Mode == FailoverAutomatic && len(t.o.Peers) > 0, f.Lease)
 	})
 	if err == nil {

@@ -459,6 +459,10 @@ func testArchiveOfAnother(t *testing.T) {
 		o.Archive = copies.ArchiveOptions{URL: "file://" + dir, Interval: 10 * time.Millisecond}
 	}, "a", "b")
 	c.start()
+	until(t, func() error {
+		_, err := c.nodes["a"].promote(admin.PromoteRequest{Bootstrap: true})
+		return err
+	})
 	for _, active := range []string{"a", "b"} { // an epoch more changes nothing
 		c.promote(active)
 		m := c.nodes[active]

@@ -199,9 +199,9 @@ func testBegunAnewBesideNodesThatWereDown(t *testing.T) {
 	c.nodes["a"].mustSet("new")
 	c.start("b", "c")
 	for _, n := range []string{"b", "c"} {
-		c.nodes[n].says("two clusters that are both named shop")
+		c.nodes[n].says("two clusters of the same name")
 	}
-	c.nodes["a"].says("two clusters that are both named shop")
+	c.nodes["a"].says("two clusters of the same name")
 	c.promote("b")
 	c.nodes["b"].mustSet("more")
 	until(t, func() error {

@@ -20,6 +20,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
+	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
@@ -37,6 +38,7 @@ type Node struct {
 	lock    io.Closer
 	id      datadir.Identity
 	members *election.Members
+	origin  *origin.Guard
 	mesh    *replicate.Mesh
 	group   *group.Group
 	server  *server.Server
@@ -96,6 +98,7 @@ func Open(o Options) (_ *Node, err error) {
 		return nil, err
 	}
 	n.o.Know(n.members)
+	n.origin = n.o.NewGuard()
 	n.members.Mistrust(n.o.Configured())
 	n.mesh, err = replicate.NewMesh(n.meshOptions(n.peerChanged))
 	if err != nil {
@@ -107,7 +110,7 @@ func Open(o Options) (_ *Node, err error) {
 	}
 	n.group, err = group.Open(&n.o.Options, group.Node{
 		Identity: n.id, Fresh: fresh, Mesh: n.mesh, RepairMesh: func() (*replicate.Mesh, error) { return replicate.NewMesh(n.meshOptions(nil)) },
-		Logger: logger, Members: n.members, Events: n.events, Alarms: n.alarms, Fail: n.fail, Fork: openFork, Load: n.load, CertificateEnd: n.o.certificateEnd,
+		Logger: logger, Members: n.members, Origin: n.origin, Events: n.events, Alarms: n.alarms, Fail: n.fail, Fork: openFork, Load: n.load, CertificateEnd: n.o.certificateEnd,
 	})
 	if err != nil {
 		return nil, err
@@ -131,6 +134,7 @@ func (n *Node) meshOptions(onPeer func(string, bool)) replicate.MeshOptions {
 	holdToRole(&m, o, n.notes)
 	o.ofGroup(&m)
 	n.members.Identify(&m)
+	n.origin.Identify(&m)
 	return m
 }
 

@@ -20,6 +20,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/group/heartbeat"
+	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
@@ -39,6 +40,7 @@ type Witness struct {
 	started time.Time
 	mesh    *replicate.Mesh
 	members *election.Members
+	origin  *origin.Guard
 	fence   *failover.Fence
 	raft    *raftstore.Store // nil when the token is elsewhere
 	voter   *election.Voter
@@ -168,6 +170,10 @@ func (w *Witness) openParts() (err error) {
 		return err
 	}
 	o.Know(w.members)
+	w.origin = o.NewGuard()
+	if err := w.origin.Recover(origin.Local{Fence: w.fence, Empty: func() bool { return true }}); err != nil {
+		return err
+	}
 	mesh := replicate.MeshOptions{
 		Cluster: o.Cluster, Node: o.Name, Incarnation: w.id.Bytes(), Peers: o.MeshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
 		OnPeer: func(name string, up bool) {
@@ -179,6 +185,7 @@ func (w *Witness) openParts() (err error) {
 	secure(&mesh, o.TLS, w.events)
 	o.ofGroup(&mesh)
 	w.members.Identify(&mesh)
+	w.origin.Identify(&mesh)
 	w.certificate.id, w.certificate.events, w.certificate.alarms = o.TLS, w.events, w.alarms
 	if w.mesh, err = replicate.NewMesh(mesh); err != nil {
 		return err
@@ -203,7 +210,9 @@ func (w *Witness) openParts() (err error) {
 }
 
 func (w *Witness) newVoter() (err error) {
-	if w.voter, err = election.New(w.o.Voter(w.mesh, witnessBallot{w}, w.logger)); err == nil {
+	o := w.o.Voter(w.mesh, witnessBallot{w}, w.logger)
+	o.Foreign = w.origin.Foreign
+	if w.voter, err = election.New(o); err == nil {
 		w.roster.Dozes(w.o.Bell(), w.voter.Vouched)
 	}
 	return err

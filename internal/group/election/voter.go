@@ -2,6 +2,7 @@ package election
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -51,6 +52,9 @@ type Candidate interface {
 
 // Options configure a voter.
 type Options struct {
+	// Foreign reports whether a heartbeat comes from another history; nil: none does.
+	Foreign func(failover.Beat) bool
+
 	Mesh      *replicate.Mesh
 	Interval  time.Duration
 	Lease     time.Duration
@@ -255,9 +259,23 @@ func (v *Voter) heard(b failover.Beat) {
 	v.Post(failover.BeatHeard{Beat: b})
 }
 
+var errForeign = errors.New("the node belongs to another history")
+
+// dropForeign ends the session with the sender of a heartbeat from another history (R23).
+func (v *Voter) dropForeign(b failover.Beat) bool {
+	if v.o.Foreign == nil || !v.o.Foreign(b) {
+		return false
+	}
+	v.o.Mesh.Drop(b.Node, errForeign)
+	return true
+}
+
 // answer answers a peer's heartbeat or poll.
 func (v *Voter) answer(peer string, r heartbeat.Request) heartbeat.Response {
 	r.Beat.Node = peer // as the handshake says
+	if v.dropForeign(r.Beat) {
+		return heartbeat.Response{Beat: v.beat(), Vote: &failover.Vote{Reason: errForeign.Error()}}
+	}
 	out := heartbeat.Response{Ack: v.ack(v.told.hear(r.Beat, v.heard))}
 	if r.Poll != nil {
 		p := *r.Poll
@@ -329,6 +347,9 @@ func (v *Voter) Left(epoch wal.Epoch) (of string, left failover.Mono) {
 // answered takes a peer's answer.
 func (v *Voter) answered(peer string, r heartbeat.Response, sent failover.Mono, _ bool) {
 	r.Beat.Node = peer
+	if v.dropForeign(r.Beat) {
+		return
+	}
 	v.Clocks.Heard(peer, r.Beat.At, sent)
 	v.told.hear(r.Beat, v.heard)
 	v.o.Members.counted(v.peers, v.Beats)

@@ -1,0 +1,52 @@
+package etcdstore
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"repld/failover"
+)
+
+var _ failover.OwnedStore = (*Store)(nil)
+
+func (s *Store) ownerKey() string { return s.o.Key + ".owner" }
+
+// Owner implements failover.OwnedStore.
+func (s *Store) Owner(ctx context.Context) (owner failover.Owner, err error) {
+	ctx, cancel := s.bound(ctx)
+	defer cancel()
+	client, err := s.client(ctx)
+	if err != nil {
+		return owner, s.explain(ctx, "read token owner", err)
+	}
+	resp, err := client.Get(ctx, s.ownerKey())
+	if err != nil {
+		return owner, s.explain(ctx, "read token owner", err)
+	}
+	if len(resp.Kvs) == 0 {
+		return owner, nil
+	}
+	if err := json.Unmarshal(resp.Kvs[0].Value, &owner); err != nil {
+		return owner, fmt.Errorf("etcd key %s: %w: %w", s.ownerKey(), failover.ErrCorrupt, err)
+	}
+	return owner, nil
+}
+
+// SetOwner implements failover.OwnedStore.
+func (s *Store) SetOwner(ctx context.Context, owner failover.Owner) error {
+	doc, err := json.Marshal(owner)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := s.bound(ctx)
+	defer cancel()
+	client, err := s.client(ctx)
+	if err == nil {
+		_, err = client.Put(ctx, s.ownerKey(), string(doc))
+	}
+	if err != nil {
+		return s.explain(ctx, "write token owner", err)
+	}
+	return nil
+}

@@ -1,0 +1,148 @@
+package group
+
+import (
+	"context"
+	"fmt"
+
+	"repld/internal/base/datadir"
+	"repld/internal/group/origin"
+	"repld/replicate"
+	"repld/wal"
+)
+
+// Peer calls about histories (R23), and the protocol version that introduced them.
+const (
+	peerHistoryID  = "/peer/v1/history-id" // GET, origin.History without epochs
+	peerOrigin     = "/peer/v1/origin"     // GET, origin.History
+	knowsHistories = 4
+)
+
+// alarmHistory is raised while this node keeps committed records that its source lacks.
+const alarmHistory = "history-conflict"
+
+// NewGuard returns the history guard of a data node or witness. Call Know first.
+func (o *Options) NewGuard() *origin.Guard {
+	return origin.NewGuard(origin.Options{
+		FS: o.FS, Dir: o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), Node: o.Name,
+		SharedToken: o.TokenShared() && (o.Token != nil || len(o.Peers) > 0),
+		Members:     o.members, DataPeers: o.DataPeers,
+	})
+}
+
+// recoverOrigin shows the guard the recovered log.
+func (g *Group) recoverOrigin() error {
+	local := origin.Local{Fence: g.Fence, Empty: g.Store.Blank}
+	// A damaged log is repaired later. Until then the root is unknown and proves nothing.
+	if epochs, err := g.Log.Epochs(); err == nil && len(epochs.List) > 0 {
+		if first := epochs.List[0]; first.After.LSN == 0 && first.First.LSN <= g.Commit.LSN() {
+			local.Root = first.First.Hash
+		}
+	}
+	return g.node.Origin.Recover(local)
+}
+
+// applies is called before frames are applied to the state.
+func (g *Group) applies(from wal.Position, frames []*wal.Frame) {
+	if err := g.node.Origin.NoteFrames(from, frames); err != nil {
+		g.logger.Warn("consent to data loss not recorded: a node that returns after the log is "+
+			"trimmed must be reseeded by hand", "error", err)
+	}
+	g.o.Observer.Applied(from, frames)
+}
+
+// beginHistory stores what must be durable before the first record of an epoch. It reports whether
+// the id becomes final when that record commits. The id of an upgraded cluster does not, because a
+// node that has not seen it could still draw another; see terms.clusterNamed.
+func (g *Group) beginHistory(ctx context.Context, epoch wal.Epoch) (final bool, err error) {
+	m, guard := g.Members.Get(), g.node.Origin
+	blank, alone := g.Store.Blank(), len(g.o.Others()) == 0
+	if blank || m.Cluster.ID == "" {
+		if err := guard.Adopt(m.Cluster.Next(epoch)); err != nil {
+			return false, err
+		}
+	}
+	if alone && len(m.Others(g.o.Name)) > 0 {
+		if err := guard.Update(func(r *origin.Record) { r.Detached = epoch }); err != nil {
+			return false, err
+		}
+	}
+	if !blank && !alone && !m.Cluster.Final {
+		return false, nil
+	}
+	return true, g.ownToken.Own(ctx)
+}
+
+// archivedHistory says why the archive forbids a blank start, or returns "".
+func (g *Group) archivedHistory(ctx context.Context) string {
+	switch found, err := g.Archiver.HasHistory(ctx); {
+	case found:
+		return "the archive holds data of this group (see replctl restore)"
+	case err != nil:
+		return fmt.Sprintf("the archive may hold data of this group and cannot be read (%v)", err)
+	}
+	return ""
+}
+
+// servedHistoryID answers peerHistoryID. A candidate has drawn the id by the time it serves.
+func (g *Group) servedHistoryID(context.Context, struct{}) (origin.History, error) {
+	err := g.mayServe(replicate.Follow)
+	return origin.History{ID: g.Members.Get().Cluster, Consented: g.node.Origin.Record().Consented}, err
+}
+
+// servedHistory answers peerOrigin.
+func (g *Group) servedHistory(context.Context, struct{}) (origin.History, error) {
+	return g.node.Origin.History(g.Log), nil
+}
+
+// beforeFollowing runs before each log stream. A blank node stores the id before any data.
+func (g *Group) beforeFollowing(ctx context.Context, holder string) error {
+	if !g.Peers.Mesh.Speaks(holder, 1) {
+		return fmt.Errorf("%w: %s", replicate.ErrNotConnected, holder)
+	}
+	if err := g.node.Origin.Follows(holder, g.Fence.Epoch()); err != nil {
+		return err
+	}
+	if g.Store.Blank() && g.Peers.Mesh.Spoke(holder) >= knowsHistories {
+		if err := g.adoptHistory(ctx, holder); err != nil {
+			return err
+		}
+	}
+	return g.seeder.Before(ctx, holder)
+}
+
+func (g *Group) adoptHistory(ctx context.Context, holder string) error {
+	ctx, cancel := context.WithTimeout(ctx, epochsWait)
+	defer cancel()
+	var theirs origin.History
+	if err := g.Peers.Call(ctx, holder, peerHistoryID, nil, &theirs); err != nil {
+		return err
+	}
+	if err := g.node.Origin.Adopt(theirs.ID); err != nil {
+		return err
+	}
+	if own := g.Members.Get().Cluster.ID; own != theirs.ID.ID {
+		return fmt.Errorf("node %s serves history %s, and this node belongs to %s", holder, theirs.ID.ID, own)
+	}
+	return g.node.Origin.NoteConsent(theirs.Consented...)
+}
+
+// mayDiscard is replicate.ReceiverOptions.MayDiscard.
+func (g *Group) mayDiscard(ctx context.Context, source string, common wal.LSN) error {
+	committed := min(g.Commit.LSN(), g.Log.End().LSN)
+	if committed <= common || g.Peers.Mesh.Spoke(source) < knowsHistories {
+		g.Alarms.Clear(alarmHistory)
+		return nil // an older program cannot show consent; the records are saved aside (R9)
+	}
+	ctx, cancel := context.WithTimeout(ctx, epochsWait)
+	defer cancel()
+	var next origin.History
+	if err := g.Peers.Call(ctx, source, peerOrigin, nil, &next); err != nil {
+		return fmt.Errorf("ask %s for its history: %w", source, err)
+	}
+	if err := origin.CheckDiscard(g.node.Origin.History(g.Log), next, committed, common); err != nil {
+		g.Alarms.Raise(alarmHistory, err.Error())
+		return err
+	}
+	g.Alarms.Clear(alarmHistory)
+	return g.node.Origin.NoteConsent(next.Consented...)
+}

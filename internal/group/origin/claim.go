@@ -1,0 +1,64 @@
+package origin
+
+import (
+	"cmp"
+	"fmt"
+
+	"repld/failover"
+	"repld/wal"
+)
+
+// Claim is what a node says about its history in the handshake. Unknown fields are ignored.
+type Claim struct {
+	Node  string             `json:"-"`
+	ID    failover.ClusterID `json:"id"`
+	Empty bool               `json:"empty,omitempty"` // a blank data node, or a witness
+	// Root is the hash of the first frame, if that is known and committed. It tells histories apart
+	// whose ids are missing or provisional.
+	Root  wal.Hash  `json:"root,omitempty"`
+	Epoch wal.Epoch `json:"epoch,omitempty"` // the highest that the node obeys
+	// ClusterEpoch is the epoch of the node's membership, if that names several nodes.
+	ClusterEpoch wal.Epoch `json:"cluster_epoch,omitempty"`
+	// SoloEpoch is the node's last epoch as a single node, if its membership names nobody else.
+	SoloEpoch   wal.Epoch `json:"solo_epoch,omitempty"`
+	Detached    wal.Epoch `json:"detached,omitempty"` // see Record
+	SharedToken bool      `json:"shared_token,omitempty"`
+}
+
+// String names the node and its history.
+func (c Claim) String() string {
+	return fmt.Sprintf("%s (history %s)", c.Node, cmp.Or(c.ID.ID, "without id"))
+}
+
+// reseedAdvice is how an operator decides between two histories.
+const reseedAdvice = "To reseed the node whose data is not wanted, stop it, move its data " +
+	"directory aside (mv DIR DIR.old) and start it again; see docs/operating/histories.md"
+
+// conflict says why two nodes must not exchange epochs, or returns nil. It is symmetric.
+func conflict(a, b Claim) error {
+	if differentIDs(a, b) || a.Root != 0 && b.Root != 0 && a.Root != b.Root {
+		return fmt.Errorf("nodes %s and %s belong to two clusters of the same name. %s",
+			a, b, reseedAdvice)
+	}
+	return cmp.Or(wouldDepose(a, b), wouldDepose(b, a))
+}
+
+// differentIDs reports whether both ids are final and neither node may adopt that of the other.
+func differentIDs(a, b Claim) bool {
+	adopts := a.Empty && b.ID.Replaces(a.ID) || b.Empty && a.ID.Replaces(b.ID)
+	return a.ID.Final && b.ID.Final && a.ID.ID != b.ID.ID && !adopts
+}
+
+// wouldDepose returns an error if c has an epoch that the cluster of member did not grant.
+func wouldDepose(c, member Claim) error {
+	if e := member.ClusterEpoch; e > 0 && c.SoloEpoch >= e && c.Detached <= e {
+		return fmt.Errorf("node %s ran alone up to epoch %d, apart from the cluster of %s, "+
+			"which is in epoch %d. %s", c, c.SoloEpoch, member, e, reseedAdvice)
+	}
+	related := c.ID.Final || c.ID.ID == member.ID.ID || c.Root != 0 && c.Root == member.Root
+	if member.ID.Final && !c.Empty && !related && c.Epoch > member.Epoch {
+		return fmt.Errorf("node %s is in epoch %d, and nothing shows that its data belongs to "+
+			"the cluster of %s. %s", c, c.Epoch, member, reseedAdvice)
+	}
+	return nil
+}

@@ -1,0 +1,113 @@
+package origin
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"repld/failover"
+	"repld/wal"
+)
+
+// History describes a node's log to a peer that is about to give up records for it.
+type History struct {
+	Node      string             `json:"node"`
+	ID        failover.ClusterID `json:"id"`
+	Epochs    wal.Epochs         `json:"epochs"`
+	Consented []wal.Epoch          `json:"consented"` // see Record
+}
+
+// CheckDiscard returns an error if replacing own by next would drop a committed record without
+// consent (R23). common is the last LSN found in both logs, or 0 if none was found.
+func CheckDiscard(own, next History, committed, common wal.LSN) error {
+	a, b := Claim{Node: own.Node, ID: own.ID}, Claim{Node: next.Node, ID: next.ID}
+	if err := conflict(a, b); err != nil {
+		return err
+	}
+	if common == 0 {
+		common = own.Epochs.Common(next.Epochs)
+	}
+	switch {
+	case committed <= common, next.gaveUp(own.Epochs.End.Epoch):
+		return nil
+	case common == 0 && !overlap(own.Epochs, next.Epochs):
+		// Logs of the first release do not record their trimmed epochs, so a standby that is only
+		// behind has no proof. Its log and state are both saved before they are replaced (R9).
+		return nil
+	}
+	return fmt.Errorf("node %s keeps its data and does not follow %s: that node lacks the "+
+		"committed records %d to %d, and nobody consented to their loss. %s",
+		a, b, common+1, committed, reseedAdvice)
+}
+
+// gaveUp reports whether the promotion that took h past epoch had consent to data loss. A later
+// consent was about other records, and counts only if h no longer lists that promotion.
+func (h History) gaveUp(epoch wal.Epoch) bool {
+	for _, opening := range h.Epochs.List {
+		if opening.After.Epoch <= epoch && epoch < opening.First.Epoch {
+			return slices.Contains(h.Consented, opening.First.Epoch)
+		}
+	}
+	return slices.ContainsFunc(h.Consented, func(e wal.Epoch) bool { return e > epoch })
+}
+
+// overlap reports whether next would list the last epoch of own if it contained that epoch.
+func overlap(own, next wal.Epochs) bool {
+	return len(own.List) > 0 && len(next.List) > 0 &&
+		next.List[0].After.LSN <= own.List[len(own.List)-1].After.LSN
+}
+
+// History describes log, which is this node's. The epochs of a damaged log are left out.
+func (g *Guard) History(log *wal.Log) History {
+	epochs, err := log.Epochs()
+	if err != nil {
+		epochs = wal.Epochs{End: log.Durable()}
+	}
+	h := History{Node: g.o.Node, ID: g.o.Members.Get().Cluster, Epochs: epochs}
+	for _, opening := range slices.Backward(epochs.List) {
+		frame, err := log.FrameAt(opening.First.LSN)
+		if errors.Is(err, wal.ErrTrimmed) {
+			break
+		}
+		if err == nil && consents(frame) { // an unreadable frame shows no consent
+			h.Consented = append(h.Consented, frame.Epoch)
+		}
+	}
+	h.Consented = append(h.Consented, g.Record().Consented...)
+	return h
+}
+
+// NoteFrames records any consent in the frames after from, so that it outlasts log trimming.
+func (g *Guard) NoteFrames(from wal.Position, frames []*wal.Frame) error {
+	epoch := from.Epoch
+	for _, f := range frames {
+		if f.Epoch != epoch && consents(f) {
+			if err := g.NoteConsent(f.Epoch); err != nil {
+				return err
+			}
+		}
+		epoch = f.Epoch
+	}
+	return nil
+}
+
+// NoteConsent records that epochs of this history began with consent to data loss.
+func (g *Guard) NoteConsent(epochs ...wal.Epoch) error {
+	return g.Update(func(r *Record) {
+		all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Consented, epochs))))
+		r.Consented = all[max(0, len(all)-maxConsents):]
+	})
+}
+
+// consents reports whether a frame begins an epoch with consent to data loss.
+func consents(f *wal.Frame) bool {
+	var start wal.EpochStart
+	err := f.Each(func(r wal.Record) error {
+		if r.Kind != wal.KindEpochStart {
+			return nil
+		}
+		return json.Unmarshal(r.Payload, &start)
+	})
+	return err == nil && (start.LostFrom != 0 || start.CutAt != 0)
+}

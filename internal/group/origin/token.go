@@ -1,0 +1,63 @@
+package origin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"repld/failover"
+)
+
+// Token is a token store as promotions use it: Load fails if the store has another owner.
+type Token struct {
+	failover.Store
+	owned failover.OwnedStore // nil if the store records no owner
+	name  string
+	guard *Guard
+	seen  atomic.Pointer[failover.Owner] // by the last Check
+}
+
+// Token wraps the store of the group called name. owned is the same store if it records an owner.
+func (g *Guard) Token(name string, store failover.Store, owned failover.OwnedStore) *Token {
+	return &Token{Store: store, owned: owned, name: name, guard: g}
+}
+
+// Load implements failover.Store.
+func (t *Token) Load(ctx context.Context) (failover.Record, error) {
+	record, err := t.Store.Load(ctx)
+	if err != nil {
+		return record, err
+	}
+	return record, t.Check(ctx)
+}
+
+// Check returns an error if the store belongs to another group or history. For a blank node of the
+// same group, the promotion rule decides whether a new history may begin.
+func (t *Token) Check(ctx context.Context) error {
+	if t.owned == nil {
+		return nil
+	}
+	owner, err := t.owned.Owner(ctx)
+	if err != nil {
+		return err
+	}
+	t.seen.Store(&owner)
+	own := t.guard.claim()
+	sameHistory := own.Empty || own.ID.ID == "" || own.ID.ID == owner.History
+	if owner.Name == "" || owner.Name == t.name && sameHistory {
+		return nil
+	}
+	return fmt.Errorf("%w: the token store belongs to %s (history %s), and this node to %s "+
+		"(history %s): check the data directory, or set token.path or token.etcd.prefix to an "+
+		"unused place", failover.ErrRefused, owner.Name, owner.History, t.name, cmp.Or(own.ID.ID, "without id"))
+}
+
+// Own records this node's history as the owner. The caller holds the token.
+func (t *Token) Own(ctx context.Context) error {
+	owner := failover.Owner{Name: t.name, History: t.guard.claim().ID.ID}
+	if seen := t.seen.Load(); t.owned == nil || seen != nil && *seen == owner {
+		return nil
+	}
+	return t.owned.SetOwner(ctx, owner)
+}
