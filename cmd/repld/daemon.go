@@ -92,14 +92,19 @@ func (d *daemon) open() (err error) {
 	if d.config.Client.Shutdown {
 		o.Client.OnShutdown = d.stop // SHUTDOWN from a client is a clean stop too
 	}
-	if d.config.Role == config.RoleWitness {
-		d.one, err = node.OpenWitness(o)
-	} else {
-		d.data, err = node.Open(o)
-		d.one = d.data
-	}
+	d.one, d.data, err = openNode(d.config, o)
 	d.node = d.one
 	return err
+}
+
+// openNode opens a witness or a data node. data is nil for a witness.
+func openNode(c *config.Config, o node.Options) (one single, data *node.Node, err error) {
+	if c.Role == config.RoleWitness {
+		one, err = node.OpenWitness(o)
+		return one, nil, err
+	}
+	data, err = node.Open(o)
+	return data, data, err
 }
 
 // start opens the node. A stop ends that at once: recovery may be cut off anywhere, so what goes on ends with the process.

@@ -1,0 +1,261 @@
+//go:build integration
+
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/node"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/test/bubble"
+	"repld/test/crashmem"
+	"repld/test/memnet"
+)
+
+// simSettings are the parts of a configuration file that the operator gets wrong.
+type simSettings struct {
+	peers     string // one letter for each node; w is a witness
+	token     string // "private", "raft", or the name of a shared folder
+	automatic bool
+}
+
+// simCluster runs nodes from configuration files, with disks and network in memory.
+type simCluster struct {
+	t     *testing.T
+	dir   string // configuration files and shared token folders
+	hosts []*simHost
+
+	mu        sync.Mutex // also guards simProcess.silent and dead
+	listeners map[string]*simProcess
+	links     []simLink
+}
+
+type simHost struct {
+	name     string
+	settings simSettings
+	disk     *crashmem.FS
+	process  *simProcess // nil while it is down
+}
+
+type simProcess struct {
+	node           single
+	admin          *admin.Client
+	peers, clients *memnet.Listener
+	stop           func()
+	silent, dead   bool
+}
+
+type simLink struct {
+	processes [2]*simProcess
+	ends      [2]*memnet.Conn
+}
+
+func simAddr(name rune) string { return fmt.Sprintf("127.0.0.1:%d", 7000+name) }
+
+func simPipe() (a, b *memnet.Conn) {
+	delay := func(int) time.Duration { return 200 * time.Microsecond }
+	addr := memnet.Addr{Kind: "tcp", Name: "127.0.0.1:1"}
+	return memnet.Pipe(addr, addr, delay, delay)
+}
+
+func simConnect(l *memnet.Listener) (net.Conn, error) {
+	near, far := simPipe()
+	if !l.Offer(far) {
+		return nil, syscall.ECONNREFUSED
+	}
+	return near, nil
+}
+
+func (c *simCluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *simCluster) configFile(h *simHost) string {
+	s := h.settings
+	text := fmt.Sprintf("cluster: shop\nnode: %s\ndata: /data\ninsecure: true\ndisk: {reserve: 0}\n"+
+		"wal: {segment_size: 1MiB}\nstate: {cache: 4MiB, memtable: 1MiB}\n", h.name)
+	if h.name == "w" {
+		text += "role: witness\n"
+	}
+	if s.peers != "" {
+		text += "peers:\n"
+	}
+	for _, p := range s.peers {
+		role := config.RoleData
+		if p == 'w' {
+			role = config.RoleWitness
+		}
+		text += fmt.Sprintf("  - {name: %c, addr: %q, role: %s}\n", p, simAddr(p), role)
+	}
+	if s.automatic {
+		text += "failover: {mode: automatic}\n"
+	}
+	switch s.token {
+	case "private":
+		text += "token: {store: file}\n"
+	case "raft":
+		text += "token: {store: raft}\n"
+	default:
+		folder := filepath.Join(c.dir, s.token)
+		c.must(os.MkdirAll(folder, 0o700))
+		text += fmt.Sprintf("token: {store: file, path: %q, shared: true}\n", folder)
+	}
+	path := filepath.Join(c.dir, h.name+".yml")
+	c.must(os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+// start starts a host that is down. A refused start is a valid outcome and leaves it down.
+func (c *simCluster) start(h *simHost) {
+	if h.process != nil {
+		return
+	}
+	settings, err := config.Load(config.LoadOptions{File: c.configFile(h)})
+	if err != nil {
+		c.t.Logf("%s does not start: %v", h.name, err)
+		return
+	}
+	logger := slog.New(slog.DiscardHandler)
+	if os.Getenv("CARELESS_LOG") != "" {
+		logger = slog.New(slog.NewTextHandler(c.t.Output(), nil))
+	}
+	o, err := nodeOptions(settings, logger)
+	c.must(err)
+	addr := memnet.Addr{Kind: "tcp", Name: settings.Listen}
+	p := &simProcess{peers: memnet.Listen(addr), clients: memnet.Listen(addr)}
+	o.FS = h.disk
+	o.Dial = func(ctx context.Context, to string) (net.Conn, error) { return c.dial(ctx, p, to) }
+	if o.Listen != nil {
+		o.Listen = func() (net.Listener, error) {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			p.peers = memnet.Listen(addr)
+			c.listeners[simAddr(rune(h.name[0]))] = p
+			return p.peers, nil
+		}
+	}
+	var data *node.Node
+	if p.node, data, err = openNode(settings, o); err != nil {
+		c.t.Logf("%s does not start: %v", h.name, err)
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	socket, server := memnet.Listen(addr), &http.Server{Handler: p.node.Handler()}
+	p.admin = admin.NewClientDial(h.name, func(context.Context) (net.Conn, error) { return simConnect(socket) })
+	var running sync.WaitGroup
+	running.Go(func() { _ = server.Serve(socket) })
+	running.Go(func() {
+		if err := p.node.Run(ctx); err != nil && ctx.Err() == nil {
+			c.t.Logf("%s exits: %v", h.name, err)
+		}
+		_ = server.Close()
+	})
+	if data != nil {
+		running.Go(func() { _ = data.ServeClients(p.clients, false) })
+	}
+	p.stop = func() {
+		if o.CloseToken != nil {
+			_ = o.CloseToken() // a killed process writes no token
+		}
+		cancel()
+		p.admin.Close()
+		running.Wait()
+	}
+	<-p.node.Ready()
+	h.process = p
+}
+
+func (c *simCluster) dial(ctx context.Context, from *simProcess, addr string) (net.Conn, error) {
+	c.mu.Lock()
+	to := c.listeners[addr]
+	if from.silent || to != nil && to.silent && !to.dead {
+		c.mu.Unlock()
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	defer c.mu.Unlock()
+	near, far := simPipe()
+	if from.dead || to == nil || to.dead || !to.peers.Offer(far) {
+		return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+	}
+	c.links = append(c.links, simLink{[2]*simProcess{from, to}, [2]*memnet.Conn{near, far}})
+	return near, nil
+}
+
+// rewire changes the state of processes and applies it to their connections.
+func (c *simCluster) rewire(change func()) {
+	bubble.Settle()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change()
+	c.links = slices.DeleteFunc(c.links, func(l simLink) bool {
+		a, b := l.processes[0], l.processes[1]
+		if a.dead || b.dead {
+			l.ends[0].Break()
+			return true
+		}
+		for _, end := range l.ends {
+			end.Hold(a.silent || b.silent)
+		}
+		return false
+	})
+}
+
+// silence holds back a host's peer traffic. To its peers it looks paused; clients still reach it.
+func (c *simCluster) silence(h *simHost, on bool) {
+	if h.process != nil {
+		c.rewire(func() { h.process.silent = on })
+	}
+}
+
+// kill is a power failure: the disk keeps only what was synced.
+func (c *simCluster) kill(h *simHost) {
+	if p := h.process; p != nil {
+		c.rewire(func() { p.dead = true })
+		h.disk, h.process = h.copyDisk(), nil
+		p.stop()
+	}
+}
+
+func (h *simHost) copyDisk() *crashmem.FS { return h.disk.CrashClone(vfs.CrashCloneCfg{}) }
+
+func (h *simHost) status() admin.NodeStatus {
+	if h.process != nil {
+		if s, err := h.process.admin.Status(context.Background(), true); err == nil {
+			return s.Nodes[0]
+		}
+	}
+	return admin.NodeStatus{}
+}
+
+// command sends one inline command and returns the first line of the reply, "" if there is none.
+func (h *simHost) command(line string) string {
+	conn, err := simConnect(h.process.clients)
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = conn.Close() }()
+	_ = conn.SetDeadline(time.Now().Add(300 * time.Millisecond))
+	_, _ = fmt.Fprintf(conn, "%s\r\n", line)
+	reply, _ := bufio.NewReader(conn).ReadString('\n')
+	return strings.TrimSpace(reply)
+}
