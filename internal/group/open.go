@@ -185,6 +185,7 @@ func (g *Group) openCopies() {
 	o := copies.Options{
 		Archive: g.o.Archive, Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, ApplyDelay: g.o.ApplyDelay,
 		Store: g.Store, Committed: g.Commit, Fence: g.Fence, Host: g, Peers: g.Peers, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
+		HistoryID: func() string { return g.Members.Get().HistoryID() },
 	}
 	g.Archiver, g.seeder = copies.NewArchiver(o), copies.NewSeeder(o)
 	g.Store.Keep(g.Archiver.Needs)

@@ -37,4 +37,10 @@ var operatorMutants = []Mutant{
 	{Name: "limited-candidate-not-last", Rule: "R18", Critical: false, File: "failover/votes.go",
 		Find:    "cmp.Compare(no(x.Limited), no(y.Limited)),",
 		Replace: "", Layers: layers(failoverTests.only("TestLimitedCandidateGoesLast"))},
+	{Name: "archive-of-any-history", Rule: "R23", Critical: true, File: "internal/archive/history.go",
+		Find:    "have != id {",
+		Replace: "false {", Layers: layers(nodeTests.only("TestRebuiltClusterAndOldCopies"))},
+	{Name: "unlabeled-archive-always-accepted", Rule: "R23", Critical: true, File: "internal/group/copies/ownership.go",
+		Find:    " || !a.mayPrecedeLog(all)",
+		Replace: "", Layers: layers(nodeTests.only("TestUnlabeledArchive"))},
 }

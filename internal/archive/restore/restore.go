@@ -280,6 +280,9 @@ func (r *restoring) finish(ctx context.Context, id datadir.Identity) error {
 		return err
 	}
 	r.result.Position, r.result.Keys = r.store.Applied(), r.store.Metrics().Keys
+	if _, err := failover.NewHistory(vfs.Default, r.dir); err != nil {
+		return err
+	}
 	slots, _, err := failover.OpenSlots(failover.SlotsOptions{FS: vfs.Default, Dir: r.dir, Name: "epoch", Create: true})
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/archive"
@@ -49,7 +50,8 @@ const AlarmArchive = "archive"
 // budget that it waits for standbys (retention). What is trimmed before it was archived is a gap, which is said until a backup closes it.
 
 type Archiver struct {
-	o Options
+	o     Options
+	owned atomic.Bool // the archive is known to belong to this history; see inspect
 
 	mu struct {
 		sync.Mutex
@@ -153,7 +155,7 @@ func (a *Archiver) note(err error) {
 
 // follow archives from where the archive ends until nothing is left to do for this node, or an error.
 func (a *Archiver) follow(ctx context.Context) error {
-	if !a.mine() {
+	if !a.mine() || a.o.Store.Blank() {
 		a.mu.Lock()
 		a.mu.gap = 0 // whoever archives now finds it in the archive
 		a.mu.Unlock()
@@ -192,6 +194,9 @@ func (a *Archiver) follow(ctx context.Context) error {
 func (a *Archiver) send(ctx context.Context, ar *archive.Archive, frames []*wal.Frame) error {
 	ctx, cancel := context.WithTimeout(ctx, archiveTry)
 	defer cancel()
+	if err := a.claim(ctx, ar); err != nil {
+		return err
+	}
 	c, err := ar.PutFrames(ctx, frames)
 	if err != nil {
 		return err
@@ -252,13 +257,9 @@ func (a *Archiver) gather(ctx context.Context, r *wal.Reader, next **wal.Frame) 
 func (a *Archiver) locate(ctx context.Context, ar *archive.Archive) (wal.Position, error) {
 	ctx, cancel := context.WithTimeout(ctx, archiveTry)
 	defer cancel()
-	chunks, err := a.chunks(ctx, ar)
+	chunks, all, err := a.inspect(ctx, ar)
 	if err != nil {
 		return wal.Position{}, err
-	}
-	all, err := ar.Backups(ctx)
-	if err != nil && !errors.Is(err, archive.ErrDamaged) && !errors.Is(err, archive.ErrVersion) {
-		return wal.Position{}, fmt.Errorf("list the backups: %w", err)
 	}
 	a.saw(all...)
 	start, backup := a.o.Store.Log.Start(), a.newestBackup(all).LSN

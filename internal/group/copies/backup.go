@@ -19,7 +19,10 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	if err != nil {
 		return admin.BackupResult{}, err
 	}
-	if _, err := a.chunks(ctx, ar); err != nil { // of another history
+	if _, _, err := a.inspect(ctx, ar); err != nil {
+		return admin.BackupResult{}, err
+	}
+	if err := a.claim(ctx, ar); err != nil {
 		return admin.BackupResult{}, err
 	}
 	snap, err := a.o.Store.Snapshot(ctx)
@@ -44,7 +47,7 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	} else if err != nil {
 		return admin.BackupResult{}, fmt.Errorf("checkpoint: %w", err)
 	}
-	src := archive.Source{FS: a.o.FS, Dir: snap.Dir(), Node: a.o.Node, Position: m.Position, Digest: rep.Digest.Hash, Keys: rep.Keys, Note: req.Note}
+	src := archive.Source{FS: a.o.FS, Dir: snap.Dir(), History: a.o.HistoryID(), Node: a.o.Node, Position: m.Position, Digest: rep.Digest.Hash, Keys: rep.Keys, Note: req.Note}
 	if t, err := a.o.Store.Log.TimeOf(m.Position.LSN); err == nil { // the log may begin there
 		src.Written = t.UTC()
 	}

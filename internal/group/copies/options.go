@@ -25,6 +25,9 @@ type Options struct {
 	Dir     string // of the node
 	Reserve int64  // bytes of the disk that stay free
 
+	// HistoryID returns the id of this node's history, "" while it is not known.
+	HistoryID func() string
+
 	ApplyDelay time.Duration // of this node
 	Store      *store.Store
 	Committed  Committed

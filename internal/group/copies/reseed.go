@@ -115,6 +115,9 @@ func (s *Seeder) stateFromArchive(ctx context.Context, emit func(admin.Event)) (
 		return archive.Backup{}, wal.Position{}, cause(ctx, err)
 	}
 	all, bad := ar.Backups(ctx)
+	if _, err := ar.MatchHistory(ctx, s.o.HistoryID(), all...); err != nil {
+		return archive.Backup{}, wal.Position{}, cause(ctx, err)
+	}
 	chunks, err := ar.Chunks(ctx)
 	if err != nil {
 		return archive.Backup{}, wal.Position{}, cause(ctx, err)

@@ -99,7 +99,7 @@ func (s *Seeder) try(ctx context.Context, active string) (err error) {
 		if err = s.seed(ctx, active); err == nil || ctx.Err() != nil || attempt == seedTries {
 			return err
 		}
-		for _, lasting := range []error{errSeedLater, errSeedNotNow, archive.ErrNotFound, archive.ErrDamaged, archive.ErrGap, archive.ErrKey, archive.ErrVersion, wal.ErrFailed, errNoSeed} {
+		for _, lasting := range []error{errSeedLater, errSeedNotNow, archive.ErrNotFound, archive.ErrDamaged, archive.ErrGap, archive.ErrForeign, archive.ErrKey, archive.ErrVersion, wal.ErrFailed, errNoSeed} {
 			if errors.Is(err, lasting) {
 				return err
 			}
@@ -253,6 +253,9 @@ func cause(ctx context.Context, err error) error {
 // install makes the newest usable backup this node's state.
 func (s *Seeder) install(ctx context.Context, ar *archive.Archive, epoch wal.Epoch, active admin.NodeStatus, alive func()) error {
 	all, bad := ar.Backups(ctx)
+	if _, err := ar.MatchHistory(ctx, s.o.HistoryID(), all...); err != nil {
+		return err
+	}
 	chunks, err := ar.Chunks(ctx)
 	if err != nil {
 		return err

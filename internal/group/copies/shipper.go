@@ -105,6 +105,9 @@ func (s *Shipper) note(err error) {
 	if errors.Is(err, archive.ErrGap) {
 		text += " (empty the data directory to have this node seeded from the newest backup)"
 	}
+	if errors.Is(err, archive.ErrForeign) {
+		text += " (correct ship.url; or, to follow this archive, move the data directory away and restart)"
+	}
 	s.o.Alarms.Raise(AlarmShip, text)
 }
 
@@ -121,6 +124,9 @@ func (s *Shipper) look(ctx context.Context) error {
 	}
 	chunks, err := ar.Chunks(ctx)
 	if err != nil {
+		return err
+	}
+	if err := s.checkSource(ctx, ar, chunks); err != nil {
 		return err
 	}
 	from := s.o.Store.Log.End()
@@ -147,6 +153,10 @@ func (s *Shipper) look(ctx context.Context) error {
 // seedFrom makes the newest backup of the newest history this node's state. Every file is checked by its hashes; a transfer that was broken off goes on where it was.
 func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive) error {
 	all, why := ar.Backups(ctx)
+	id, err := ar.History(ctx, all...)
+	if err != nil {
+		return err
+	}
 	chunks, err := ar.Chunks(ctx)
 	if err != nil {
 		return err
@@ -158,6 +168,9 @@ func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive) error {
 		}
 		r, m, err := s.o.fetchBackup(ctx, ar, b, "incoming", nil)
 		if err != nil {
+			return err
+		}
+		if err := s.recordSource(id); err != nil {
 			return err
 		}
 		if err := r.Complete(s.o.Store.Path("state.new")); err != nil {

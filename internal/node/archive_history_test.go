@@ -1,0 +1,97 @@
+package node
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"repld/internal/archive"
+	"repld/internal/group/copies"
+	"repld/internal/operate/admin"
+	"repld/test/bubble"
+)
+
+// archivingNode runs a new single node up to an epoch. It archives into the folder that dir names
+// at each start. Only a backup is left there, as after the daily expiry of an idle cluster.
+func archivingNode(t *testing.T, dir *string, epoch int) *cluster {
+	t.Helper()
+	c := newCluster(t, 0, func(_ string, o *Options) {
+		o.Archive = copies.ArchiveOptions{URL: "file://" + *dir, Interval: 10 * time.Millisecond}
+	}, "a")
+	for range epoch {
+		c.stop("a")
+		c.start()
+		c.nodes["a"].mustSet("key")
+	}
+	a := c.nodes["a"]
+	a.archivedUpTo(t, a.logEnd().LSN)
+	a.backup(t)
+	_, err := c.openArchive(t, *dir, "").Expire(t.Context(), archive.Policy{Keep: 1})
+	errorless(t, err)
+	return c
+}
+
+// R23: a cluster that was rebuilt under its name does not write to the old archive, and a
+// log-shipping copy of the old cluster does not accept the new archive. Both name the two histories.
+func TestRebuiltClusterAndOldCopies(t *testing.T) { bubble.Test(t, testRebuiltClusterAndOldCopies) }
+func testRebuiltClusterAndOldCopies(t *testing.T) {
+	oldDir, newDir := t.TempDir(), t.TempDir()
+	old := archivingNode(t, &oldDir, 4)
+	oldID := old.nodes["a"].group.Members.Get().HistoryID()
+	old.stop("a")
+	source, target := oldDir, newDir
+	dr := newCluster(t, 0, func(_ string, o *Options) {
+		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + source, Of: "shop", Every: 10 * time.Millisecond}
+	}, "z")
+	dr.start()
+	until(t, func() error {
+		if dr.nodes["z"].applied().LSN == 0 {
+			return errors.New("the copy is not seeded")
+		}
+		return nil
+	})
+	rebuilt := archivingNode(t, &target, 1)
+	newID := rebuilt.nodes["a"].group.Members.Get().HistoryID()
+	rebuilt.stop("a")
+	dr.stop("z")
+
+	source, target = newDir, oldDir
+	rebuilt.start()
+	dr.start()
+	rebuilt.nodes["a"].says(oldID + ", than this node, which has " + newID)
+	dr.nodes["z"].says(newID + ", than this node, which has " + oldID)
+	if _, err := rebuilt.nodes["a"].api().Backup(t.Context(), admin.BackupRequest{}, ignore); err == nil {
+		t.Error("the rebuilt cluster made a backup in the old archive")
+	}
+
+	// Without a label, as an earlier release writes it, the positions tell.
+	errorless(t, os.RemoveAll(filepath.Join(newDir, "shop", "default", "history")))
+	dr.nodes["z"].says("or has lost records")
+}
+
+// An archive of an earlier release is labeled by the cluster that wrote it, and refused by another.
+func TestUnlabeledArchive(t *testing.T) { bubble.Test(t, testUnlabeledArchive) }
+func testUnlabeledArchive(t *testing.T) {
+	ownerDir, strangerDir, dir := t.TempDir(), t.TempDir(), t.TempDir()
+	owner, stranger := archivingNode(t, &ownerDir, 1), archivingNode(t, &strangerDir, 2)
+	ar, err := archive.Open(t.Context(), archive.Options{URL: "file://" + dir, Cluster: "shop", Create: true})
+	errorless(t, err)
+	_, err = ar.Create(t.Context(), archive.Source{Position: owner.nodes["a"].logEnd()}, nil)
+	errorless(t, err)
+	ownerDir, strangerDir = dir, dir
+
+	stranger.stop("a")
+	stranger.start()
+	stranger.nodes["a"].says("no archived position is in its log")
+
+	owner.stop("a")
+	owner.start()
+	a := owner.nodes["a"]
+	a.mustSet("more")
+	a.archivedUpTo(t, a.logEnd().LSN)
+	if id, err := ar.History(t.Context()); id == "" || id != a.group.Members.Get().HistoryID() {
+		t.Errorf("the archive is labeled %q (%v)", id, err)
+	}
+}
