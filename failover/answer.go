@@ -58,6 +58,8 @@ type Answer struct {
 	Members *Members `json:"members,omitempty"`
 	// Earlier is a blank node's evidence that the group has had data, "" if it has none (R11).
 	Earlier string `json:"earlier,omitempty"`
+	// Disputes says that the node keeps committed records which the last holder lacks (R23).
+	Disputes bool `json:"disputes,omitempty"`
 	// Solo says that the node last served as a single node.
 	Solo bool `json:"solo,omitempty"`
 	// SharedUntil is the last epoch granted by a shared token store that the node does not use.
@@ -135,6 +137,8 @@ type Plan struct {
 	Loss      Loss      `json:"loss"`
 	Cut       *Cut      `json:"cut,omitempty"` // where the history ends, if a person said so
 	Reasons   []string  `json:"reasons"`       // why it is refused, or what the person should know
+	// Disputed lists the nodes that keep committed records which an earlier promotion left out.
+	Disputed []string `json:"disputed,omitempty"`
 }
 
 func (p Plan) why() string {

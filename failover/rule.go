@@ -189,6 +189,9 @@ func (q *inquiry) checkHistory() {
 		if q.ahead(a) && !q.candidateSource {
 			q.unmet = append(q.unmet, fmt.Sprintf("%s knows that LSN %d was committed, but the most advanced log that counts, of %s, ends at LSN %d", a.Node, a.Committed, q.plan.Source, target.LSN))
 		}
+		if a.Disputes && a.Node != q.plan.Source {
+			q.plan.Disputed = append(q.plan.Disputed, a.Node)
+		}
 		twin := a.Position.Epoch == target.Epoch && a.Position.LSN == target.LSN && a.Position.Hash != target.Hash
 		if twin && q.counts(a.Node) {
 			q.unmet = append(q.unmet, fmt.Sprintf("%s and %s hold two histories of epoch %d that both end at LSN %d", a.Node, q.plan.Source, target.Epoch, target.LSN))

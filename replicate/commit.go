@@ -84,6 +84,9 @@ func (r *CommitRule) AckedBy(lsn wal.LSN) int {
 	return n
 }
 
+// Knows reports whether standby has acknowledged the set in force.
+func (r *CommitRule) Knows(standby string) bool { return r.acks[standby].sync >= r.set.Version }
+
 // SetRule begins a change to next: commits need both sets until Settle. It fails with ErrChangePending while another
 // change is under way, and when next is not newer than the current set or could never be met.
 func (r *CommitRule) SetRule(next wal.SyncSet) error {

@@ -3,7 +3,10 @@ package etcdstore
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"repld/failover"
 )
@@ -21,6 +24,9 @@ func (s *Store) Owner(ctx context.Context) (owner failover.Owner, err error) {
 		return owner, s.explain(ctx, "read token owner", err)
 	}
 	resp, err := client.Get(ctx, s.ownerKey())
+	if errors.Is(err, rpctypes.ErrPermissionDenied) {
+		return owner, nil // see SetOwner
+	}
 	if err != nil {
 		return owner, s.explain(ctx, "read token owner", err)
 	}
@@ -44,6 +50,11 @@ func (s *Store) SetOwner(ctx context.Context, owner failover.Owner) error {
 	client, err := s.client(ctx)
 	if err == nil {
 		_, err = client.Put(ctx, s.ownerKey(), string(doc))
+	}
+	if errors.Is(err, rpctypes.ErrPermissionDenied) {
+		// A role written for an earlier release may cover only the token's own key.
+		s.o.Logger.Warn("token owner not recorded: grant readwrite on the key", "key", s.ownerKey())
+		return nil
 	}
 	if err != nil {
 		return s.explain(ctx, "write token owner", err)

@@ -30,6 +30,7 @@ func Run(t *testing.T, open Factory) {
 	t.Run("one winner", func(t *testing.T) { testOneWinner(t, open(t, 4)) })
 	t.Run("no lost update", func(t *testing.T) { testNoLostUpdate(t, open(t, 3)) })
 	t.Run("watch", func(t *testing.T) { testWatch(t, open(t, 2)) })
+	t.Run("owner", func(t *testing.T) { testOwner(t, open(t, 2)) })
 	t.Run("cancelled", func(t *testing.T) { testCancelled(t, open(t, 1)[0]) })
 }
 
@@ -43,6 +44,27 @@ func context10(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
 	return ctx
+}
+
+// testOwner checks that the owner, if the store records one, is shared and is no part of the token.
+func testOwner(t *testing.T, s []failover.Store) {
+	writer, writes := s[0].(failover.OwnedStore)
+	reader, reads := s[1].(failover.OwnedStore)
+	if !writes || !reads {
+		return
+	}
+	ctx := context10(t)
+	var want failover.Owner
+	for _, history := range []string{"X", "Y", "Z"} {
+		if got, err := reader.Owner(ctx); got != want || err != nil {
+			t.Fatalf("owner %+v, %v; want %+v", got, err, want)
+		}
+		want = failover.Owner{Name: "shop/default", History: history}
+		if err := writer.SetOwner(ctx, want); err != nil {
+			t.Fatal(err)
+		}
+	}
+	testEmpty(t, reader)
 }
 
 func testEmpty(t *testing.T, s failover.Store) {

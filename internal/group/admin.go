@@ -58,6 +58,11 @@ func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(ad
 			return a.promoteSurvivor(ctx, lost, req, opts, emit)
 		}
 	}
+	if !req.Plan {
+		if err := a.confirmActive(ctx); err != nil {
+			return admin.PromoteResult{}, err
+		}
+	}
 	if a.Active() && req.Sync != nil {
 		r, err := a.syncSet.Promise(ctx, *req.Sync, req)
 		return r, asAdmin(err)
@@ -188,6 +193,9 @@ func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit f
 		return a.Schedule.Set(req)
 	}
 	r, err := a.Handover.Run(ctx, req.To, req.Reason, emit)
+	if err == nil && r.Already {
+		err = a.confirmActive(ctx)
+	}
 	return r, asAdmin(err)
 }
 

@@ -34,7 +34,7 @@ func (g *Group) serveAlone(ctx context.Context) error {
 	return nil
 }
 
-// tokenWait bounds one read of the token by a single node.
+// tokenWait bounds one read of the token.
 const tokenWait = 5 * time.Second
 
 // promoteAlone promotes this node unless something names another node that may be active (R20).

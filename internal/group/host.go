@@ -34,6 +34,7 @@ func (g *Group) Answer() failover.Answer {
 	a.Seen = g.Sightings.All()
 	a.Blank = g.Store.Blank()
 	a.Members = g.Members.Get().Told()
+	a.Disputes = g.Alarms.Get(alarmHistory) != ""
 	a.Solo, a.SharedUntil = g.node.Origin.Solo(), g.node.Origin.Record().SharedUntil
 	if id := g.Members.Get().HistoryID(); a.Blank && id != "" {
 		a.Earlier = "the group has had data (history " + id + ")"

@@ -54,6 +54,7 @@ func (g *Group) applies(from wal.Position, frames []*wal.Frame) {
 // the id becomes final when that record commits. The id of an upgraded cluster does not, because a
 // node that has not seen it could still draw another; see terms.clusterNamed.
 func (g *Group) beginHistory(ctx context.Context, epoch wal.Epoch) (final bool, err error) {
+	g.Alarms.Clear(alarmHistory) // this log is the history now
 	m, guard := g.Members.Get(), g.node.Origin
 	blank, alone := g.Store.Blank(), len(g.o.Others()) == 0
 	if blank || m.Cluster.ID == "" {

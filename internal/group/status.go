@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"fmt"
 	"os"
 
 	"repld/failover"
@@ -134,6 +135,8 @@ func (g *Group) promoteResult(p failover.Plan) admin.PromoteResult {
 	}
 	if p.Loss != (failover.Loss{}) {
 		r.LossSaid = p.Loss.String()
+	} else if len(p.Disputed) > 0 {
+		r.LossSaid = fmt.Sprintf("committed records that only %v still have; see replctl status", p.Disputed)
 	}
 	if at := g.State.Applied().LSN; p.Target.LSN > at {
 		r.Replay = uint64(p.Target.LSN - at)

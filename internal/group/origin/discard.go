@@ -15,7 +15,7 @@ type History struct {
 	Node      string             `json:"node"`
 	ID        failover.ClusterID `json:"id"`
 	Epochs    wal.Epochs         `json:"epochs"`
-	Consented []wal.Epoch          `json:"consented"` // see Record
+	Consented []wal.Epoch        `json:"consented"` // see Record
 }
 
 // CheckDiscard returns an error if replacing own by next would drop a committed record without

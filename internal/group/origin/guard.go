@@ -1,9 +1,9 @@
 package origin
 
 import (
-	"reflect"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"sync"
 	"sync/atomic"
 

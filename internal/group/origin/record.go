@@ -30,7 +30,7 @@ type Record struct {
 
 const (
 	recordFile     = "origin"
-	maxConsents = 128
+	maxConsents    = 128
 	maxRecordBytes = 8 << 10
 )
 

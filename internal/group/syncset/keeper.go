@@ -113,6 +113,10 @@ func (s *Keeper) look(ctx context.Context) error {
 			return s.change(ctx, full, (*replicate.CommitRule).Recorded)
 		}
 	}
+	if parts && current.K == 0 { // no commit depends on the member that leaves
+		staying := slices.DeleteFunc(current.Members, s.o.Members.Get().Leaves)
+		return s.change(ctx, wal.SyncSet{Version: current.Version + 1, Members: staying}, (*replicate.CommitRule).Recorded)
+	}
 	// k falls only as far as there is nobody left to ack.
 	here := slices.DeleteFunc(s.present(current.Members, 0), s.o.Suspected)
 	if !s.o.Shrinks() || !s.stuck(len(here) < current.K) {
@@ -139,7 +143,7 @@ func (s *Keeper) close(ctx context.Context, full wal.SyncSet) bool {
 	at := s.o.Commit.LSN()
 	for {
 		changed := s.o.Commit.Wait()
-		if len(s.present(full.Members, at)) >= full.K {
+		if len(slices.DeleteFunc(s.present(full.Members, at), s.silentSinceChange)) >= full.K {
 			return true
 		}
 		select {
@@ -148,6 +152,13 @@ func (s *Keeper) close(ctx context.Context, full wal.SyncSet) bool {
 			return false
 		}
 	}
+}
+
+// silentSinceChange reports whether a standby has not acknowledged the set in force. In an idle
+// group it still has every record, but growing the set back to it would block the next write.
+func (s *Keeper) silentSinceChange(standby string) (silent bool) {
+	s.o.Commit.Inspect(func(r *replicate.CommitRule) { silent = !r.Knows(standby) })
+	return silent
 }
 
 // stuck reports whether the committed LSN has stood still for ShrinkAfter although there is more in the log. With alone, too few members are left: then there need be nothing in the log, because

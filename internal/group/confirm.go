@@ -1,0 +1,30 @@
+package group
+
+import (
+	"context"
+	"fmt"
+
+	"repld/internal/operate/admin"
+)
+
+// confirmActive runs before a command reports that this node is the active already. It returns an
+// error if the node believes so, but the lease or a shared token store does not bear that out.
+func (g *Group) confirmActive(ctx context.Context) error {
+	if !g.Active() || !g.Token.Shared() {
+		return nil
+	}
+	if g.majorityLease() && g.Voter.Renew(g.Lease) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, tokenWait)
+	defer cancel()
+	token, err := g.Token.Load(ctx)
+	if err == nil && token.Epoch > g.Fence.Epoch() {
+		err = fmt.Errorf("the token has gone to %s in epoch %d", token.Holder, token.Epoch)
+	}
+	if err == nil {
+		return nil
+	}
+	return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf(
+		"node %s cannot confirm that it is still the active: %v; see replctl status", g.o.Name, err)}
+}
