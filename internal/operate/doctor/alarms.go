@@ -19,6 +19,7 @@ var kinds = []Kind{
 	{"epoch-conflict", "Two nodes were promised one epoch.", "If it lasts, demote the active and promote it again."},
 	{"event-journal", "The event journal cannot be written.", "Look after the disk of that node."},
 	{"held", "The node applies nothing, at a person's word.", "replctl release ends it."},
+	{"history-conflict", "A node keeps committed records that the active lacks.", "Choose which data to keep: docs/operating/histories.md."},
 	{"history-differs", "Two nodes have different histories.", "Keep both data directories, and run replctl verify on them."},
 	{"log-repaired", "The log was damaged.", "Look after the disk: replctl status says what was done."},
 	{"log-shipping", "The archive of the other cluster is not followed.", "replctl status says why."},

@@ -1,0 +1,35 @@
+package mutants
+
+// carelessTests simulate a pair with private token stores.
+var carelessTests = Layer{Name: "careless", Package: "./cmd/repld", Run: "TestCarelessOperator/seed-2$"}
+
+// historyMutants remove the defenses against an operator's mistakes (R20, R23).
+var historyMutants = []Mutant{
+	{Name: "history-foreign-node-admitted", Rule: "R23", Critical: true, File: "internal/group/origin/guard.go",
+		Find:    "err := conflict(peer, own); err",
+		Replace: "err := conflict(own, own); err", Layers: layers(carelessTests)},
+	{Name: "history-discard-without-consent", Rule: "R23", Critical: true, File: "internal/group/origin/discard.go",
+		Find:    "case committed <= common,",
+		Replace: "case committed <= own.Epochs.End.LSN,", Layers: layers(carelessTests)},
+	{Name: "history-member-serves-alone", Rule: "R20", Critical: true, File: "internal/group/alone.go",
+		Find:    "len(others) > 0",
+		Replace: "len(others) > 1", Layers: layers(carelessTests)},
+	{Name: "history-holder-stores-looser-set-first", Rule: "R6", Critical: true, File: "internal/group/syncset/keeper.go",
+		Find:    "needsFewer(to, current)",
+		Replace: "needsFewer(current, to)", Layers: layers(carelessTests)},
+	{Name: "history-solo-epoch-deposes", Rule: "R23", Critical: true, File: "internal/group/origin/claim.go",
+		Find:    "c.Detached <= e",
+		Replace: "c.Detached > e", Layers: layers(nodeTests.only("TestHistoryOfAnother"))},
+	{Name: "history-token-of-another-owner", Rule: "R23", Critical: true, File: "internal/group/origin/token.go",
+		Find:    "t.name && sameHistory",
+		Replace: "t.name || sameHistory", Layers: layers(nodeTests.only("TestHistoryTokenStore"))},
+	{Name: "history-new-token-store-trusted", Rule: "R6", Critical: true, File: "failover/rule.go",
+		Find:    "t.Epoch <= q.elsewhere",
+		Replace: "t.Epoch < q.elsewhere", Layers: layers(nodeTests.only("TestHistoryTokenStore"))},
+	{Name: "history-missing-volume-is-new", Rule: "R11", Critical: true, File: "internal/group/host.go",
+		Find:    "own.Blank && own.Earlier == \"\"",
+		Replace: "own.Blank && own.Earlier != \"\"", Layers: layers(nodeTests.only("TestHistoryInArchive"))},
+	{Name: "history-set-grows-to-silent-standby", Rule: "R12", File: "internal/group/syncset/keeper.go",
+		Find:    "silent = !r.Knows(standby)",
+		Replace: "silent = false", Layers: layers(nodeTests.only("TestInterruptedSyncChange"))},
+}
