@@ -25,7 +25,7 @@ func testLimitedStandbyGoesLast(t *testing.T) {
 		service := &failover.Service{Port: name != "b"}
 		o.Service = func() *failover.Service { return service }
 	}, "a", "b", "c")
-	c.start()
+	c.start("c", "b", "a") // a dials last, so that its first survey reaches all
 	c.settled("a")
 	a := c.nodes["a"]
 	const want = "b lacks these settings of a: client port"
