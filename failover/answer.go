@@ -60,7 +60,7 @@ type Answer struct {
 	Earlier string `json:"earlier,omitempty"`
 	// Disputes says that the node keeps committed records which the last holder lacks (R23).
 	Disputes bool `json:"disputes,omitempty"`
-	// Solo says that the node last served as a single node.
+	// Solo says that the node was restored, or last served as a single node.
 	Solo bool `json:"solo,omitempty"`
 	// SharedUntil is the last epoch granted by a shared token store that the node does not use.
 	SharedUntil wal.Epoch `json:"shared_until,omitempty"`

@@ -66,8 +66,8 @@ func (q *inquiry) decideData() {
 		q.unmet = append(q.unmet, q.Candidate+" "+why)
 	}
 	if self.Solo && !q.allAnswered() {
-		q.unmet = append(q.unmet, q.Candidate+" last ran as a single node, and a data node that "+
-			"does not answer may hold a newer history: start every data node")
+		q.unmet = append(q.unmet, q.Candidate+" was restored or last ran as a single node, and a "+
+			"data node that does not answer may hold a newer history: start every data node")
 	}
 	q.checkTenures()
 	q.checkHistory()

@@ -23,6 +23,7 @@ func (g *Group) Answer() failover.Answer {
 	a := g.Fence.State().Answer(g.o.Name)
 	a.Incarnation = g.node.Identity.Incarnation
 	a.Doubt = g.Store.Recovery.Doubt && !a.Voter
+	a.Voter = a.Voter && !g.refusedAsReplaced()
 	a.Role = g.Runner.Role()
 	a.Position = g.Log.Durable()
 	a.SetAside = *g.aside.end.Load()

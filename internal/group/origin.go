@@ -3,6 +3,8 @@ package group
 import (
 	"context"
 	"fmt"
+	"slices"
+	"time"
 
 	"repld/internal/base/datadir"
 	"repld/internal/group/origin"
@@ -72,6 +74,19 @@ func (g *Group) beginHistory(ctx context.Context, epoch wal.Epoch) (final bool, 
 	}
 	return true, g.ownToken.Own(ctx)
 }
+
+// refusedAsReplaced reports whether a peer's last word was that another directory has this node's
+// name. This one may then lack what the other acknowledged, so its log does not count (R11).
+func (g *Group) refusedAsReplaced() bool {
+	return slices.ContainsFunc(g.Peers.Mesh.Peers(), func(p replicate.PeerStatus) bool {
+		r := p.Refusal
+		return !p.Connected && r.Remote && r.Code == replicate.RefuseIncarnation &&
+			r.At.After(p.Since) && !g.Follows() && !g.Active() && time.Since(r.At) < refusalCounts
+	})
+}
+
+// refusalCounts is how long a refusal counts. A peer that stays up repeats it every two seconds.
+const refusalCounts = 15 * time.Second
 
 // archivedHistory says why the archive forbids a blank start, or returns "".
 func (g *Group) archivedHistory(ctx context.Context) string {

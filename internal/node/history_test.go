@@ -284,6 +284,35 @@ func TestHistoryKeepsCommittedRecords(t *testing.T) {
 	})
 }
 
+// R11, R23: a directory that its peer refuses is not promoted beside that peer.
+func TestHistoryRefusedNodeIsNotPromoted(t *testing.T) {
+	bubble.Run(t, "replaced", func(t *testing.T) {
+		c := runningPair(t, nil)
+		c.stop("b")
+		old := c.disks["b"]
+		c.disks["b"] = vfs.NewMem()
+		c.start("b")
+		c.settled("a")
+		time.Sleep(time.Second)
+		c.stop("b")
+		c.disks["b"] = old
+		c.start("b")
+		c.nodes["b"].says("was replaced")
+		c.nodes["b"].refusesPromotion("not a voter")
+	})
+	bubble.Run(t, "restored", func(t *testing.T) {
+		c := runningPair(t, nil)
+		c.stop("b")
+		c.disks["b"] = vfs.NewMem()
+		c.runAlone("b", "restored")
+		if _, err := failover.NewHistory(c.disks["b"], defaultGroupDir); err != nil {
+			t.Fatal(err)
+		}
+		c.start("b")
+		c.nodes["b"].refusesPromotion("was restored")
+	})
+}
+
 // R6, R23: a token store proves nothing about epochs that it did not grant.
 func TestHistoryTokenStore(t *testing.T) {
 	for name, next := range map[string]*vfs.MemFS{"new folder": vfs.NewMem(), "private": nil} {

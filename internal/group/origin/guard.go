@@ -94,8 +94,14 @@ func (g *Guard) Update(change func(*Record)) error {
 	return nil
 }
 
-// Solo reports whether this node began its last epoch as a single node, or has become one since.
-func (g *Guard) Solo() bool { return g.claim().SoloEpoch > 0 }
+// Solo reports whether this node's history has no other member: it is a single node's, or restored.
+func (g *Guard) Solo() bool {
+	c, m := g.claim(), g.o.Members.Get()
+	if m.Epoch == 0 && c.ID.Final && !c.Empty {
+		return len(m.Others(g.o.Node, g.local.Load().Fence.State().Last())) == 0
+	}
+	return c.SoloEpoch > 0
+}
 
 // Adopt durably merges id into the membership. A final id gives way only to its replacement.
 func (g *Guard) Adopt(id failover.ClusterID) error {
