@@ -14,7 +14,7 @@ import (
 // after 500, lease 500, an active without lease gives up after 2000, stagger 100, startup 1000.
 //
 //	init node=b nodes=(a,b,c) [witnesses=(w)] [manual] [preferred=a takeback=1000] [backoff=30000] [zone=x]
-//	self [active|candidate] epoch= holder= lsn= [blank] [nonvoter] [lagged] [hold=reason] [sick=reason] [priority=] [away=(a,w)]
+//	self [active|candidate] epoch= holder= lsn= [blank] [nonvoter] [lagged] [limited] [hold=reason] [sick=reason] [priority=] [away=(a,w)]
 //	beat NAME, with the same arguments and [inc= run= no=] [sync=k linked=(a,b)] / traffic NAME epoch= / lost NAME / refused NAME
 //	tick [ms=100] [n=1]                   n ticks of ms; what comes out is written with the time
 //	freeze ms=                            one tick after a standstill
@@ -121,6 +121,7 @@ func initDetector(t *testing.T, td *datadriven.TestData) *Detector {
 
 func parseBeat(t *testing.T, td *datadriven.TestData, node string) Beat {
 	b := Beat{Node: node, Role: RoleStandby, Voter: !td.HasArg("nonvoter"), Blank: td.HasArg("blank"), Lagged: td.HasArg("lagged")}
+	b.Limited = td.HasArg("limited")
 	for _, r := range []Role{RoleActive, RoleCandidate, RoleWitness} {
 		if td.HasArg(string(r)) {
 			b.Role = r

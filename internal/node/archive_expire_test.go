@@ -1,0 +1,79 @@
+package node
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"repld/internal/archive"
+	"repld/internal/group/copies"
+	"repld/internal/operate/admin"
+	"repld/test/bubble"
+	"repld/wal"
+)
+
+// R23: under an earlier release, a rebuilt cluster added a backup to the archive of its predecessor,
+// whose backup has the higher position. Expire keeps the backup of the running cluster, and the
+// active refuses the archive, because a restore would return the predecessor's data.
+func TestArchiveMixedByEarlierRelease(t *testing.T) { bubble.Test(t, testArchiveMixedByEarlierRelease) }
+func testArchiveMixedByEarlierRelease(t *testing.T) {
+	ctx, dir := t.Context(), t.TempDir()
+	c := archivingNode(t, &dir, 1)
+	end := c.nodes["a"].logEnd()
+	c.stop("a")
+
+	dir = t.TempDir()
+	ar, err := archive.Open(ctx, archive.Options{URL: "file://" + dir, Cluster: "shop", Create: true})
+	errorless(t, err)
+	predecessor := wal.Position{Epoch: end.Epoch + 10, LSN: end.LSN + 1000, Hash: 1}
+	_, err = ar.Create(ctx, archive.Source{Position: predecessor}, nil)
+	errorless(t, err)
+	time.Sleep(time.Second)
+	own, err := ar.Create(ctx, archive.Source{Position: end}, nil)
+	errorless(t, err)
+
+	plan, err := ar.Expire(ctx, archive.Policy{Keep: 1, Plan: true})
+	errorless(t, err)
+	if slices.Contains(plan.Backups, own.ID) {
+		t.Error("expire removes the only backup of the running cluster")
+	}
+
+	c.start()
+	a := c.nodes["a"]
+	a.mustSet("more")
+	if _, err := a.api().Backup(ctx, admin.BackupRequest{}, ignore); err == nil {
+		t.Fatal("the active made a backup that a restore would not use")
+	}
+	a.says("another history")
+}
+
+// A log-shipping copy reports records that expired before it read them, also if no log is left.
+func TestShippingReportsExpiredLog(t *testing.T) { bubble.Test(t, testShippingReportsExpiredLog) }
+func testShippingReportsExpiredLog(t *testing.T) {
+	dir := t.TempDir()
+	source := archivingNode(t, &dir, 1)
+	dr := newCluster(t, 0, func(_ string, o *Options) {
+		o.Cluster = "shop-dr"
+		o.Ship = copies.ShipOptions{URL: "file://" + dir, Of: "shop", Every: time.Second}
+	}, "z")
+	dr.start()
+	until(t, func() error {
+		if dr.nodes["z"].applied().LSN == 0 {
+			return errors.New("the copy is not seeded")
+		}
+		return nil
+	})
+	dr.stop("z")
+
+	a := source.nodes["a"]
+	a.mustSet("missed")
+	a.archivedUpTo(t, a.logEnd().LSN)
+	a.backup(t)
+	source.stop("a")
+	_, err := source.openArchive(t, dir, "").Expire(t.Context(), archive.Policy{Keep: 1})
+	errorless(t, err)
+
+	dr.start()
+	dr.nodes["z"].says(archive.ErrGap.Error())
+}
