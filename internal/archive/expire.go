@@ -129,7 +129,9 @@ func (a *Archive) selectBackups(ctx context.Context, p Policy, all []Backup, chu
 	}
 	var current []Backup // kept and of the current history, newest first
 	for i, b := range slices.Backward(all) {
-		if len(current) >= p.Keep && (p.Age == 0 || time.Since(b.Created) > p.Age) {
+		old := p.Age == 0 || time.Since(b.Created) > p.Age
+		// A later backup at a lower position may be the only one of a rebuilt cluster.
+		if old && len(current) >= p.Keep && !b.Created.After(current[0].Created) {
 			expired = append(expired, b)
 			continue
 		}

@@ -320,18 +320,15 @@ func (a *Archiver) archived(chunks []archive.Chunk, limit wal.LSN) (at wal.Posit
 
 // chunks lists the archived log. It is refused if it is of another history, such as that of a cluster that was made anew under its old name, whose backups a restore might prefer: one that begins
 // in the same epoch with another record, or has records of this active's epoch, or of a later one, that it does not know.
-func (a *Archiver) chunks(ctx context.Context, ar *archive.Archive) ([]archive.Chunk, error) {
+func (a *Archiver) chunks(ctx context.Context, ar *archive.Archive, backups []archive.Backup) ([]archive.Chunk, error) {
 	all, err := ar.Chunks(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the archive: %w", err)
 	}
-	var newest wal.Position
+	newest := newestPosition(positions(all, backups))
 	first, _ := a.o.Store.Log.FrameAt(1) // nil when it was trimmed, or is not written yet
 	foreign := false
 	for _, c := range all {
-		if c.End.Ahead(newest) {
-			newest = c.End
-		}
 		if c.First == 1 && first != nil && !a.o.Store.Ours(c.End) && !foreign {
 			err := ar.ReadChunk(ctx, c, func(f *wal.Frame) error {
 				foreign = f.Epoch == first.Epoch && f.Hash != first.Hash

@@ -21,7 +21,7 @@ func (a *Archiver) inspect(ctx context.Context, ar *archive.Archive) ([]archive.
 	if err != nil {
 		return nil, nil, adviseWriter(err)
 	}
-	chunks, err := a.chunks(ctx, ar)
+	chunks, err := a.chunks(ctx, ar, backups)
 	if err != nil {
 		return nil, nil, err
 	}
