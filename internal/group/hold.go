@@ -30,6 +30,8 @@ type hold struct {
 	alarms *alarms.Board
 	logger *slog.Logger
 
+	stopReseed func() error // its snapshot would replace the held state
+
 	write sync.Mutex                 // held while the file changes; whoever asks, heartbeats do, waits for no disk
 	since atomic.Pointer[admin.Hold] // nil while not held
 }
@@ -86,6 +88,7 @@ func (h *hold) Begin(reason string) error {
 	}
 	said := admin.Hold{Since: time.Now().UTC(), Reason: reason}
 	h.stopApplier(said)
+	reseedErr := h.stopReseed()
 	b, err := json.Marshal(said)
 	if err == nil {
 		err = durable.ReplaceFile(h.fs, h.path(), b)
@@ -94,7 +97,7 @@ func (h *hold) Begin(reason string) error {
 		return fmt.Errorf("the node is held, but would not be after a restart: %w", err)
 	}
 	h.logger.Warn("held: nothing more is applied", "applied", h.store.State.Applied(), "reason", reason)
-	return nil
+	return reseedErr
 }
 
 // Release forgets the hold on disk, then lets the applier go on.

@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
@@ -50,3 +51,12 @@ func (g *Group) installed(m snapshot.Manifest) {
 
 // RestartStream implements copies.Group.
 func (g *Group) RestartStream() { g.Follower.restart() }
+
+// stopReseed cancels a reseed from the active, and waits until its stream can install nothing.
+func (g *Group) stopReseed() error {
+	g.seeder.CancelForHold()
+	ctx, cancel := context.WithTimeoutCause(context.Background(), g.o.CommitTimeout,
+		errors.New("the node is held, but may still be installing a snapshot: see replctl status"))
+	defer cancel()
+	return g.Follower.settled(ctx)
+}

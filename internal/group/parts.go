@@ -54,7 +54,10 @@ func (g *Group) openSwitchover() (err error) {
 }
 
 func (g *Group) openHold() error {
-	g.Hold = &hold{node: g.o.Name, fs: g.o.FS, dir: g.dir, store: g.Store, active: g.Active, alarms: g.Alarms, logger: g.logger}
+	g.Hold = &hold{
+		node: g.o.Name, fs: g.o.FS, dir: g.dir, store: g.Store, active: g.Active,
+		alarms: g.Alarms, logger: g.logger, stopReseed: g.stopReseed,
+	}
 	return g.Hold.open()
 }
 

@@ -22,6 +22,7 @@ type snapshotRequest struct {
 	epoch     wal.Epoch
 	keepFrom  wal.LSN       // the log is not trimmed, so that it reaches back to the snapshot
 	installed chan struct{} // closed when the state has been replaced
+	canceled  chan struct{} // closed by CancelForHold
 }
 
 const (
@@ -29,6 +30,8 @@ const (
 	// activeSilenceLimit is how long the active may fail to answer before a reseed is canceled.
 	activeSilenceLimit = 10 * time.Second
 )
+
+var errHeld = errors.New("the node was put on hold during the transfer")
 
 // SnapshotReason says why this node needs a snapshot although its log is intact, "" if it does not.
 func (s *Seeder) SnapshotReason() string {
@@ -54,6 +57,14 @@ func (s *Seeder) completeRequest() {
 	}
 }
 
+// CancelForHold withdraws the request, if there is one, and tells its log stream to end.
+func (s *Seeder) CancelForHold() {
+	if r := s.request.Swap(nil); r != nil {
+		close(r.canceled)
+		s.o.Host.RestartStream()
+	}
+}
+
 // stateFromActive replaces the state by a snapshot of the active. A repeated command waits for the
 // transfer that is in progress.
 func (s *Seeder) stateFromActive(ctx context.Context, active, reason string, emit func(admin.Event)) error {
@@ -65,7 +76,7 @@ func (s *Seeder) stateFromActive(ctx context.Context, active, reason string, emi
 	if r == nil {
 		r = &snapshotRequest{
 			reason: reason, epoch: s.o.Fence.Epoch(), keepFrom: max(s.o.Store.Log.Start().LSN, 1),
-			installed: make(chan struct{}),
+			installed: make(chan struct{}), canceled: make(chan struct{}),
 		}
 		s.request.Store(r)
 		s.o.Events.Record(events.Repair, "snapshot requested from the active", slog.String("reason", reason))
@@ -92,6 +103,8 @@ func (s *Seeder) awaitSnapshot(ctx context.Context, active string, r *snapshotRe
 		select {
 		case <-r.installed:
 			return nil
+		case <-r.canceled:
+			return errHeld
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-time.After(activePollInterval):
@@ -100,7 +113,7 @@ func (s *Seeder) awaitSnapshot(ctx context.Context, active string, r *snapshotRe
 			return fmt.Errorf("epoch %d began during the transfer", epoch)
 		}
 		if s.o.Host.Held() {
-			return errors.New("the node was put on hold during the transfer")
+			return errHeld
 		}
 		if err := s.checkActive(ctx, active); err == nil {
 			answered = time.Now()
