@@ -43,6 +43,10 @@ func (s *Shipper) checkSource(ctx context.Context, ar *archive.Archive, chunks [
 		if last := newestPosition(all); end.Ahead(last) {
 			return cmp.Or(unread, fmt.Errorf("%w, or has lost records: it ends at %s, and this copy at %s", archive.ErrForeign, last, end))
 		}
+		if len(backups) > 0 && backups[0].Position.Ahead(end) { // the log between has expired
+			return cmp.Or(unread, fmt.Errorf("%w: this copy ends at %s, and the oldest backup is at %s",
+				archive.ErrGap, end, backups[0].Position))
+		}
 	}
 	if source == "" && id != "" && slices.ContainsFunc(all, s.o.Store.Ours) {
 		return s.recordSource(id)
