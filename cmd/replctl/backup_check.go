@@ -126,8 +126,9 @@ func (a *app) configuredGroups(c *config.Config, f archiveFlags) (groups []strin
 func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) (groupCheck, error) {
 	g := groupCheck{Group: a.group}
 	var nodes []admin.NodeStatus
+	var active string
 	if f.url == "" && f.cluster == "" {
-		nodes = a.archivingNodes(ctx) // first, so that the check sees all that they have archived
+		nodes, active = a.archivingNodes(ctx) // first, so that the check sees all that they have archived
 	}
 	ar, err := a.openArchive(ctx, &f)
 	if err != nil {
@@ -138,6 +139,11 @@ func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) 
 	}
 	for _, n := range nodes {
 		g.compare(n.Node, *n.Archive)
+	}
+	if active != "" && len(nodes) == 0 {
+		g.Compared = true
+		g.Problems = append(g.Problems, fmt.Sprintf(
+			"no running node archives the writes of %s: check archive.url and archive.role with replctl doctor", active))
 	}
 	return g, nil
 }
@@ -163,13 +169,14 @@ func (a *app) checkArchive(ctx context.Context, ar *archive.Archive, deep bool) 
 // archivingNodesTimeout bounds the status request of a check.
 const archivingNodesTimeout = 10 * time.Second
 
-// archivingNodes returns the nodes that archive the log now. It returns none if the cluster does
-// not answer: an archive must be checkable after its cluster is lost.
-func (a *app) archivingNodes(ctx context.Context) (nodes []admin.NodeStatus) {
+// archivingNodes returns the nodes that archive the log now, and the active. It returns neither if
+// the cluster does not answer: an archive must be checkable after its cluster is lost.
+func (a *app) archivingNodes(ctx context.Context) (nodes []admin.NodeStatus, active string) {
 	ctx, cancel := context.WithTimeout(ctx, archivingNodesTimeout)
 	defer cancel()
 	_ = a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
 		st, err := c.Status(ctx, false)
+		active = st.Active
 		for _, n := range st.Nodes {
 			if n.Archive != nil && n.Archive.Archives {
 				nodes = append(nodes, n)
@@ -177,7 +184,7 @@ func (a *app) archivingNodes(ctx context.Context) (nodes []admin.NodeStatus) {
 		}
 		return err
 	})
-	return nodes
+	return nodes, active
 }
 
 // compare adds the problems that only a running node can know of: an archive that is consistent
