@@ -460,14 +460,14 @@ func (d *Detector) handOver() (node, reason string, after Mono) {
 	best := Poll{}
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
-		if p == nil || !p.ever || p.dead || p.beat.Role != RoleStandby || standingOf(p.beat).stands() != unbarred || p.beat.Lagged || p.beat.Limited || p.beat.Sick != "" ||
+		if p == nil || !p.ever || p.dead || p.beat.Role != RoleStandby || standingOf(p.beat).stands() != unbarred || p.beat.Lagged || p.beat.Sick != "" ||
 			p.beat.Epoch != d.self.Epoch || p.beat.Position.LSN+farBehind < d.self.Position.LSN {
 			continue
 		}
 		if quiet, _ := d.silent(p); quiet || p.beat.Linked != nil && !slices.Contains(p.beat.Linked, d.o.Node) {
 			continue
 		}
-		if n == d.o.Preferred && d.o.TakeBack > 0 {
+		if n == d.o.Preferred && d.o.TakeBack > 0 && !p.beat.Limited {
 			return n, n + " is the preferred active", d.o.TakeBack
 		}
 		if c := claimOf(p.beat); d.self.Sick != "" && (best.Candidate == "" || d.better(c, best)) {
