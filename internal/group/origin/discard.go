@@ -1,6 +1,7 @@
 package origin
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ func CheckDiscard(own, next History, committed, common wal.LSN) error {
 		return err
 	}
 	if common == 0 {
-		common = own.Epochs.Common(next.Epochs)
+		common = cmp.Or(own.Epochs.Common(next.Epochs), commonInFirstEpoch(own.Epochs, next.Epochs))
 	}
 	switch {
 	case committed <= common, next.gaveUp(own.Epochs.End.Epoch):
@@ -39,6 +40,21 @@ func CheckDiscard(own, next History, committed, common wal.LSN) error {
 	return fmt.Errorf("node %s keeps its data and does not follow %s: that node lacks the "+
 		"committed records %d to %d, and nobody consented to their loss. %s",
 		a, b, common+1, committed, reseedAdvice)
+}
+
+// commonInFirstEpoch returns the last LSN that both logs have of the epoch in which own begins, or
+// 0 if next does not list the end of that epoch. A log seeded from a backup lacks its opening.
+func commonInFirstEpoch(own, next wal.Epochs) wal.LSN {
+	end := own.End
+	if len(own.List) > 0 {
+		end = own.List[0].After
+	}
+	for _, opening := range next.List {
+		if opening.After.Epoch == end.Epoch {
+			return min(end.LSN, opening.After.LSN)
+		}
+	}
+	return 0
 }
 
 // gaveUp reports whether the promotion that took h past epoch had consent to data loss. A later
