@@ -8,6 +8,7 @@ import (
 
 	"repld/internal/base/datadir"
 	"repld/internal/group/origin"
+	"repld/internal/group/peers"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -60,7 +61,12 @@ func (g *Group) beginHistory(ctx context.Context, epoch wal.Epoch) (final bool, 
 	m, guard := g.Members.Get(), g.node.Origin
 	blank, alone := g.Store.Blank(), len(g.o.Others()) == 0
 	if blank || m.Cluster.ID == "" {
-		if err := guard.Adopt(m.Cluster.Next(epoch)); err != nil {
+		id := m.Cluster.Next(epoch)
+		silent := func(peer string) bool { return !peers.Connected(g.Peers.Mesh, peer) }
+		if blank && slices.ContainsFunc(g.o.DataPeers(), silent) {
+			id.Final = true // --bootstrap: a provisional id would give way to the silent node's
+		}
+		if err := guard.Adopt(id); err != nil {
 			return false, err
 		}
 	}
