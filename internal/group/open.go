@@ -89,7 +89,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 	g.quorum = quorum{o: o, raft: g.Raft, mesh: node.Mesh, suspected: func(peer string) bool { return g.Voter.Suspected(peer) }}
 	owned, _ := o.Token.(failover.OwnedStore)
 	g.ownToken = node.Origin.Token(o.Cluster+"/"+o.Group, g.Token, owned)
-	g.obstacles = &obstacles{checkOwner: g.ownToken.Check, hooks: g.hooks, token: g.Token, bell: o.bell}
+	g.obstacles = &obstacles{checkOwner: g.checkOwner, hooks: g.hooks, token: g.Token, bell: o.bell}
 	g.Guard = clocks.NewPauseGuard(o.PauseLimit)
 	g.clocks = clocks.NewNodes(func() int { return len(o.Others()) + 1 }, o.Clock, o.Skew)
 	g.digests = verify.NewDigests(o.Name, o.DigestRate, g.logger)

@@ -94,6 +94,15 @@ func (g *Group) refusedAsReplaced() bool {
 // refusalCounts is how long a refusal counts. A peer that stays up repeats it every two seconds.
 const refusalCounts = 15 * time.Second
 
+// checkOwner checks the owner of the token store. The active records it if it is missing, because
+// the id of an upgraded cluster becomes final in the middle of an epoch.
+func (g *Group) checkOwner(ctx context.Context) error {
+	if err := g.ownToken.Check(ctx); err != nil || !g.Active() || g.Members.Get().HistoryID() == "" {
+		return err
+	}
+	return g.ownToken.OwnOnce(ctx)
+}
+
 // archivedHistory says why the archive forbids a blank start, or returns "".
 func (g *Group) archivedHistory(ctx context.Context) string {
 	switch found, err := g.Archiver.HasHistory(ctx); {

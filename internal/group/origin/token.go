@@ -16,6 +16,7 @@ type Token struct {
 	name  string
 	guard *Guard
 	seen  atomic.Pointer[failover.Owner] // by the last Check
+	done  atomic.Bool                    // OwnOnce has succeeded
 }
 
 // Token wraps the store of the group called name. owned is the same store if it records an owner.
@@ -60,4 +61,14 @@ func (t *Token) Own(ctx context.Context) error {
 		return nil
 	}
 	return t.owned.SetOwner(ctx, owner)
+}
+
+// OwnOnce is Own until it has succeeded, so that a store that skips the write warns only once.
+func (t *Token) OwnOnce(ctx context.Context) error {
+	if t.done.Load() {
+		return nil
+	}
+	err := t.Own(ctx)
+	t.done.Store(err == nil)
+	return err
 }
