@@ -65,6 +65,10 @@ func (q *inquiry) decideData() {
 		}
 		q.unmet = append(q.unmet, q.Candidate+" "+why)
 	}
+	if self.Disputes && p.Target.Epoch > self.Position.Epoch {
+		q.hard = append(q.hard, fmt.Sprintf("%s keeps committed records that the newer log of %s "+
+			"lacks: choose one side first; see docs/operating/histories.md", q.Candidate, p.Source))
+	}
 	if self.Solo && !q.allAnswered() {
 		q.unmet = append(q.unmet, q.Candidate+" was restored or last ran as a single node, and a "+
 			"data node that does not answer may hold a newer history: start every data node")
