@@ -91,7 +91,11 @@ func (m *Machine) fenceDone(ev FenceDone) {
 		return
 	}
 	p := &m.promotion
+	surveyed := p.plan
 	p.plan = Decide(m.situation(ev.Answers, m.epoch, p.plan.Next))
+	if p.plan.Bootstrap && p.plan.Loss == (Loss{}) {
+		p.plan.Loss = surveyed.Loss // only the survey shows what the archive and the token knew
+	}
 	if !p.plan.Allowed {
 		m.promotionFailed(&RefusedError{Plan: p.plan, Phase: string(stageFence)})
 		return

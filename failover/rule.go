@@ -30,7 +30,7 @@ func (q *inquiry) decideFresh() {
 	switch {
 	case q.Bootstrap:
 		p.Bootstrap = true
-		if earlier != "" {
+		if earlier != "" || q.Token.Epoch > known {
 			p.Loss = Loss{From: 1, Unknown: true}
 		}
 	case len(silent) > 0:
