@@ -58,7 +58,7 @@ func (t msgType) limit(maxFrame uint32) int64 {
 	case msgManifest, msgWant:
 		return listLimit
 	case msgFrame:
-		return int64(maxFrame)
+		return wal.HeaderSize + int64(maxFrame) // the log limits the payload only
 	case msgHeartbeat:
 		return heartbeatSize
 	case msgAck:

@@ -70,8 +70,12 @@ func TestLengthsAreLimits(t *testing.T) {
 	header := func(t msgType, n uint32) []byte {
 		return binary.LittleEndian.AppendUint32([]byte{byte(t)}, n)
 	}
+	largest := append(header(msgFrame, wal.HeaderSize+1024), make([]byte, wal.HeaderSize+1024)...)
+	if _, _, err := newMsgReader(loopLink(largest), 64, 1024).next(); err != nil {
+		t.Errorf("the largest frame that the log accepts: %v", err)
+	}
 	for _, b := range [][]byte{
-		header(msgHello, controlLimit+1), header(msgAck, ackSize+1), header(msgFrame, 1025), header(msgData, 1<<31), header(0, 0), header(200, 1),
+		header(msgHello, controlLimit+1), header(msgAck, ackSize+1), header(msgFrame, wal.HeaderSize+1025), header(msgData, 1<<31), header(0, 0), header(200, 1),
 	} {
 		if _, _, err := newMsgReader(loopLink(b), 64, 1024).next(); !errors.Is(err, ErrProtocol) {
 			t.Errorf("%x: %v", b, err)
