@@ -21,7 +21,9 @@ const keepReply = 64 << 10
 
 // NewLoader makes a Loader that has the commands of a server.
 func NewLoader(home *commands.Home) *Loader {
-	return &Loader{call{Call: &commands.Call{W: resp.NewWriter(keepReply), Home: home, Host: operator{}}}}
+	// Replies are unlimited, because a command such as LPOP stops writing when its reply overflows.
+	w := resp.NewWriter(math.MaxInt)
+	return &Loader{call{Call: &commands.Call{W: w, Home: home, Host: operator{}}}}
 }
 
 // operator is who sends the commands of a Loader: they are nobody's in particular, and wait for nothing.
