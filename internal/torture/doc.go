@@ -12,7 +12,10 @@
 // Each scenario is one file, scenario_NAME.go, and says which rows of the fault catalogue it asserts. What this machine cannot do is reported as skipped, with
 // the reason, and its rows are not called covered.
 //
-// # What every scenario asserts at its end
+// The serial scenarios judge only what clients observe. They have their own cluster and rounds
+// (serial_*.go), network (package peernet), clients (package workload) and checker (package serial).
+//
+// # What every other scenario asserts at its end
 //
 //	R1   every acked write is there; what a node acked while it was the active is in the log that all of them share
 //	R2   the logs of all nodes are one history; every acked LSN lies in an epoch of the node that acked it; no LSN was acked twice

@@ -24,6 +24,9 @@ type Options struct {
 	Pace   time.Duration
 	Keep   bool         // leave folders of scenarios that passed, too
 	Logger *slog.Logger // progress; default: none
+
+	// FirstFault names the fault with which the serial scenarios start; default: their own order.
+	FirstFault string
 }
 
 // EnsureDefaults fills what is unset.

@@ -30,6 +30,8 @@ func scenarios() []scenario {
 		wireScenario(),
 		partitionScenario(),
 		membersScenario(),
+		serialWitnessScenario(),
+		serialThreeScenario(),
 		saturationScenario(),
 		straceScenario(),
 		fullScenario(),

@@ -1,0 +1,193 @@
+package torture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/internal/torture/peernet"
+	"repld/internal/torture/workload"
+)
+
+const (
+	// recoveryLimit is how long the cluster may take to serve again, or to change its membership.
+	recoveryLimit = 90 * time.Second
+	// commandTimeout limits one run of replctl, and one status request.
+	commandTimeout = 30 * time.Second
+)
+
+// serialCluster is a cluster with several groups whose membership changes.
+type serialCluster struct {
+	*play
+	network *peernet.Network
+	members []*member
+	spares  []*member // stopped; a removed node is appended, so its name is reused last
+	// joining and leaving are set during a membership change. Only leaving is among members.
+	joining, leaving *member
+	actives          map[string]*member // by group, as of the last awaitHealthy
+}
+
+// startSerialCluster starts the named nodes and waits until every group could fail over.
+func startSerialCluster(p *play, initial []string) (*serialCluster, error) {
+	sockets, err := os.MkdirTemp("", "rt") // a socket's path has at most 107 bytes
+	if err != nil {
+		return nil, err
+	}
+	c := &serialCluster{play: p, network: peernet.New(), actives: map[string]*member{}}
+	p.later(func() error {
+		for _, m := range slices.Concat(c.running(), c.spares) {
+			m.proc.kill()
+			m.admin.Close()
+		}
+		c.network.Close()
+		return os.RemoveAll(sockets)
+	})
+	for _, name := range slices.Concat(dataNames, witnessNames) {
+		m, err := newMember(name, p.dir, sockets)
+		if err != nil {
+			return nil, err
+		}
+		if slices.Contains(initial, name) {
+			c.members = append(c.members, m)
+		} else {
+			c.spares = append(c.spares, m)
+		}
+	}
+	for _, m := range c.members {
+		if err := m.writeConfig(peersSetting(c.members)); err != nil {
+			return nil, err
+		}
+		if err := c.startNode(m); err != nil {
+			return nil, err
+		}
+	}
+	return c, c.awaitHealthy()
+}
+
+func (c *serialCluster) startNode(m *member) error {
+	if err := c.network.Attach(m.name, m.addr, m.listen); err != nil {
+		return err
+	}
+	return m.start(c.o.Repld)
+}
+
+// running returns the members and the joining node.
+func (c *serialCluster) running() []*member {
+	if c.joining == nil {
+		return c.members
+	}
+	return append(slices.Clone(c.members), c.joining)
+}
+
+// dataNodes returns the members that hold data, without the given ones.
+func (c *serialCluster) dataNodes(except ...*member) []*member {
+	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool {
+		return m.witness || slices.Contains(except, m)
+	})
+}
+
+// routes returns the paths to a group: Sentinel, and the socket of each data node.
+func (c *serialCluster) routes(group string) []workload.Route {
+	sentinel := workload.Route{Name: "sentinel", Master: group}
+	if group == "default" {
+		sentinel.Master = serialClusterName
+	}
+	var routes []workload.Route
+	for _, m := range c.running() {
+		sentinel.Sentinels = append(sentinel.Sentinels, m.sentinel)
+		if !m.witness {
+			routes = append(routes, m.route(group))
+		}
+	}
+	return append(routes, sentinel)
+}
+
+// activeRoute returns the socket of a group's last known active.
+func (c *serialCluster) activeRoute(group string) workload.Route {
+	return c.actives[group].route(group)
+}
+
+// replctl runs a command against a node.
+func (c *serialCluster) replctl(at *member, args ...string) error {
+	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
+	defer cancel()
+	args = append([]string{"--socket", at.adminSocket()}, args...)
+	out, err := exec.CommandContext(ctx, beside(c.o, "replctl"), args...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("replctl %s: %w: %s", strings.Join(args, " "), err, out)
+	}
+	return nil
+}
+
+// retry is until with recoveryLimit, for attempts that are too expensive for a tight loop.
+func (c *serialCluster) retry(what string, attempt func() error) error {
+	return c.until(recoveryLimit, what, func() error {
+		err := attempt()
+		if err != nil {
+			c.pause(200 * time.Millisecond)
+		}
+		return err
+	})
+}
+
+// retryUnless is retry, but returns a final error at once.
+func (c *serialCluster) retryUnless(final func(error) bool, what string, attempt func() error) error {
+	var finalErr error
+	err := c.retry(what, func() error {
+		err := attempt()
+		if final(err) {
+			finalErr, err = err, nil
+		}
+		return err
+	})
+	return errors.Join(err, finalErr)
+}
+
+func (c *serialCluster) groupStatus(group string) (admin.ClusterStatus, error) {
+	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
+	defer cancel()
+	return c.dataNodes()[0].admin.Of(group).Status(ctx, false)
+}
+
+// awaitHealthy waits until each group has an active, reaches all members, and could fail over.
+func (c *serialCluster) awaitHealthy() error {
+	for _, group := range serialGroups {
+		err := c.retry("recovery of group "+group, func() error { return c.checkHealth(group) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *serialCluster) checkHealth(group string) error {
+	for _, m := range c.members {
+		if !m.proc.alive() {
+			return c.died(m.node)
+		}
+	}
+	status, err := c.groupStatus(group)
+	if err != nil {
+		return err
+	}
+	for _, n := range status.Nodes {
+		if n.Error != "" {
+			return fmt.Errorf("node %s: %s", n.Node, n.Error)
+		}
+	}
+	i := slices.IndexFunc(c.members, func(m *member) bool { return m.name == status.Active })
+	if i < 0 {
+		return errors.New("no member is active")
+	}
+	c.actives[group] = c.members[i]
+	if status.TakeOver == nil || len(status.TakeOver.Heirs) == 0 {
+		return fmt.Errorf("no standby could take over: %v", status.Alarms)
+	}
+	return nil
+}

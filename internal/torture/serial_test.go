@@ -1,0 +1,68 @@
+//go:build e2e
+
+package torture
+
+import (
+	"bytes"
+	"cmp"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+)
+
+// TestSerial checks R1, R13, R14, R20 and R21 as clients observe them, on both topologies at once.
+// A slow machine completes fewer rounds. REPLD_SERIAL_TIME sets the duration, REPLD_SERIAL_FAULT
+// the first fault, and REPLD_SERIAL_BIN a folder with the repld and replctl to test.
+func TestSerial(t *testing.T) {
+	budget, err := time.ParseDuration(cmp.Or(os.Getenv("REPLD_SERIAL_TIME"), "38s"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("REPLD_SEED"), "0"), 10, 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	bin, dir := serialBinaries(t), keptOnFailure(t)
+	for _, name := range []string{"serial-witness", "serial-three"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var log, table bytes.Buffer
+			report, err := Run(t.Context(), Options{
+				Repld: filepath.Join(bin, "repld"), Dir: dir, Scenarios: []string{name},
+				Budget: budget, Seed: seed, Pace: 5 * time.Millisecond,
+				FirstFault: os.Getenv("REPLD_SERIAL_FAULT"),
+				Logger:     slog.New(slog.NewTextHandler(&log, nil)),
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			report.Table(&table)
+			t.Logf("REPLD_SEED=%d\n%s", report.Seed, table.String())
+			switch row := report.Rows[0]; {
+			case row.Result != Passed:
+				t.Errorf("%s, after these steps:\n%s", row.Result, log.String())
+			case row.Acked == 0 || row.Jobs == 0 || row.Faults == 0:
+				t.Errorf("the run lacks writes, jobs or faults: %+v", row)
+			}
+		})
+	}
+}
+
+// serialBinaries returns a folder with repld and replctl.
+func serialBinaries(t *testing.T) string {
+	t.Helper()
+	if dir := os.Getenv("REPLD_SERIAL_BIN"); dir != "" {
+		return dir
+	}
+	dir := filepath.Dir(repld(t))
+	build := exec.Command("go", "build", "-ldflags=-w", "-tags", "pebblegozstd",
+		"-o", dir+"/", "repld/cmd/replctl")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	return dir
+}

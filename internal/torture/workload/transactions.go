@@ -1,0 +1,52 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+
+	"repld/internal/torture/serial"
+)
+
+// The clients share a window of liveKeys lists and as many counters, so that their transactions
+// conflict. The window advances by one key every idsPerKey IDs, so that the lists stay short.
+const (
+	liveKeys  = 3
+	idsPerKey = 200
+)
+
+func (c *client) randomOp(verbs ...serial.Verb) serial.Op {
+	op, id := serial.Op{Verb: verbs[c.rnd.IntN(len(verbs))]}, c.load.nextID()
+	kind := "list"
+	if op.Verb == serial.Increment || op.Verb == serial.Get {
+		kind = "counter"
+	}
+	op.Key = fmt.Sprintf("%s%s%d", c.load.o.Prefix, kind, id/idsPerKey+c.rnd.IntN(liveKeys))
+	if op.Verb == serial.Append {
+		op.Value = id
+	}
+	return op
+}
+
+// randomPipeline sends up to four commands, transactions and scripts, of up to four operations.
+func (c *client) randomPipeline(ctx context.Context) error {
+	verbs := []serial.Verb{
+		serial.Append, serial.Append, serial.Read, serial.Read, serial.Increment, serial.Get,
+	}
+	requests := make([]request, 1+c.rnd.IntN(4))
+	for i := range requests {
+		ops := make([]serial.Op, 1+c.rnd.IntN(4))
+		for j := range ops {
+			ops[j] = c.randomOp(verbs...)
+		}
+		switch c.rnd.IntN(3) {
+		case 0:
+			requests[i] = single(ops[0])
+		case 1:
+			requests[i] = multi(ops...)
+		default:
+			requests[i] = script(ops...)
+		}
+	}
+	_, err := c.send(ctx, requests...)
+	return err
+}
