@@ -1,0 +1,52 @@
+//go:build integration
+
+package server
+
+import (
+	"strings"
+	"testing"
+
+	"repld/wal"
+)
+
+// noLoopClient starts a standby of active, and connects a client that tracks with NOLOOP.
+func noLoopClient(t *testing.T, active *fakeBackend) (*Server, *peer) {
+	t.Helper()
+	own := newFake(t)
+	away(own)
+	f := &fakeForwarder{changed: make(chan struct{}), open: activeNodeOf(t, Options{Backend: active})}
+	s, path := startServer(t, Options{Backend: own, Forward: f})
+	client := dial(t, path)
+	client.do("HELLO 3")
+	expect(t, client.pipeline("CLIENT TRACKING ON NOLOOP"), "+OK")
+	return s, client
+}
+
+// A key that a client reads after its own write stays tracked when the standby applies that write.
+func TestNoLoopTracksReadAfterForwardedWrite(t *testing.T) {
+	active, frames := newFake(t), make(chan []*wal.Frame, 2)
+	active.applied = func(f []*wal.Frame) { frames <- f }
+	_, path := startServer(t, Options{Backend: active})
+	s, client := noLoopClient(t, active)
+
+	expect(t, []string{client.do("SET k mine"), client.do("GET k")}, "+OK", `"mine"`)
+	s.Applied(<-frames)
+	expect(t, dial(t, path).pipeline("SET k theirs"), "+OK")
+	s.Applied(<-frames)
+	expect(t, []string{strings.Join(client.unasked(), " ")}, `["invalidate" ["k"]]`)
+}
+
+// The next active may give the LSN of a write that was answered -UNKNOWN to another client's write.
+func TestNoLoopAfterUnknownForwardedWrite(t *testing.T) {
+	deposed := newFake(t)
+	s, client := noLoopClient(t, deposed)
+	expect(t, client.pipeline("GET k"), "nil")
+	deposed.stale.Store(true)
+	expect(t, client.pipeline("SET other 1"), "-"+unknownWrite)
+
+	successor := newFake(t)
+	successor.applied = s.Applied
+	_, path := startServer(t, Options{Backend: successor})
+	expect(t, dial(t, path).pipeline("SET k theirs"), "+OK")
+	expect(t, []string{strings.Join(client.unasked(), " ")}, `["invalidate" ["k"]]`)
+}
