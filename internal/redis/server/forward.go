@@ -187,7 +187,7 @@ func (s *Session) forwardRun(ctx context.Context, end int) (here bool) {
 			return false
 		}
 		if err == nil && s.pops() {
-			s.popAgain(ctx, began, changed)
+			s.popAgain(ctx, began, changed, last != nil)
 			return false
 		}
 		if !awaitRetry(wait, changed) {
@@ -245,15 +245,18 @@ func awaitRetry(ctx context.Context, changed <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
-// popAgain prepares a blocking command that had no effect to wait for the rest of its time.
-func (s *Session) popAgain(ctx context.Context, began time.Time, changed <-chan struct{}) {
+// popAgain prepares a blocking command that had no effect to wait for the rest of its time. A pop
+// whose request was lost may never have seen its keys, so it gets one more try after its timeout.
+func (s *Session) popAgain(ctx context.Context, began time.Time, changed <-chan struct{}, refused bool) {
 	e := &s.batch[s.next]
 	var over bool
-	if e.args, over = s.shorten(e, time.Since(began)); over {
+	e.args, over = s.shorten(e, time.Since(began))
+	if over && (refused || e.overdue || !s.hasEffects(e)) {
 		s.answer(e, nil, s.out.NullArray)
 		s.next++
 		return
 	}
+	e.overdue = over
 	awaitRetry(ctx, changed)
 }
 

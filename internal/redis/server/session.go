@@ -59,6 +59,7 @@ type entry struct {
 	receipt   bool   // is answered with a receipt
 	waits     bool   // for a key to have something
 	long      bool   // has a script that is known to run for long
+	overdue   bool   // is forwarded once more after its timeout: see popAgain
 	index     int    // in the forwarded request that it came with
 	id        []byte // that an older standby gave to it: see once
 }
