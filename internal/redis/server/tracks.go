@@ -127,7 +127,7 @@ func (s *Session) tracked(e *entry) {
 	}
 	t.excepted = t.excepted && (e.cmd.Full == "client|caching" || s.tx.open && e.cmd.Name != "exec")
 	if t.mode.NoLoop && e.cmd.Has(commands.Write) && s.mode == modeView { // the active has executed it
-		s.srv.tracking.Wrote(t.keeper, s.fwd.written)
+		s.srv.tracking.Wrote(t.keeper, s.fwd.written, true)
 	}
 }
 
@@ -143,7 +143,7 @@ func (s *Session) author(c *commands.Call) {
 		}
 		s.listening.hold()
 		if t.mode.NoLoop {
-			s.srv.tracking.Wrote(t.keeper, lsn)
+			s.srv.tracking.Wrote(t.keeper, lsn, false)
 		}
 	})
 }

@@ -33,6 +33,10 @@ func (m *Mode) Wants(key []byte) bool {
 type Keeper struct {
 	client Client // nil: it has ended
 	mode   Mode
+
+	// forwards is set if another node executed its last write. It can then read what it wrote before
+	// this node applies the write, so its own writes do not end the tracking of a key.
+	forwards bool
 }
 
 // Table knows the keepers of one server.
@@ -66,7 +70,7 @@ func (t *Table) Begin(c Client, m Mode) *Keeper {
 	if t.mu.keepers == nil {
 		t.mu.keepers, t.mu.keys, t.mu.authors = map[*Keeper]struct{}{}, map[string][]*Keeper{}, map[wal.LSN]*Keeper{}
 	}
-	k := &Keeper{c, m}
+	k := &Keeper{client: c, mode: m}
 	t.mu.keepers[k] = struct{}{}
 	t.count.Add(1)
 	return k
@@ -119,9 +123,10 @@ func (t *Table) Remember(k *Keeper, key []byte) {
 }
 
 // Wrote notes that k has written a record, which is on its way.
-func (t *Table) Wrote(k *Keeper, lsn wal.LSN) {
+func (t *Table) Wrote(k *Keeper, lsn wal.LSN, forwarded bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	k.forwards = forwarded
 	if uint64(lsn) >= t.next.Load() {
 		t.mu.authors[lsn] = k
 	}
@@ -138,6 +143,9 @@ func (t *Table) old(key []byte, author *Keeper) {
 	for _, k := range readers {
 		if k.client != nil && !k.mode.Broadcast && k != author {
 			k.client.Invalidate(n)
+		}
+		if k == author && k.forwards {
+			t.mu.keys[string(key)] = []*Keeper{k}
 		}
 	}
 }
