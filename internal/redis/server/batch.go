@@ -208,6 +208,9 @@ const (
 
 // rewriteUnknown replaces the replies of a batch that may or may not survive (R13).
 func (s *Session) rewriteUnknown() {
+	if s.served != nil {
+		s.served.written = 0 // the next active may give this LSN to another record
+	}
 	s.rewrite(func(e *entry) {
 		if e.effects {
 			s.out.Error(unknownWrite)
