@@ -439,7 +439,10 @@ func (s *Session) failed(err error) bool {
 
 // closesIfUnknown reports whether an unknown outcome ends the connection without a reply: for a
 // blocking command (see unpark), and for a standby that can ask the next active for the outcome.
-func (s *Session) closesIfUnknown() bool { return s.pops() || s.served.saves() }
+// The messages of such a batch are dropped, so its saved replies would wrongly report them as sent.
+func (s *Session) closesIfUnknown() bool {
+	return s.pops() || s.served.saves() && len(s.published) == 0
+}
 
 // busy reports whether the batch is not at its end.
 func (s *Session) busy() bool { return s.next < len(s.batch) || s.listing != nil }
