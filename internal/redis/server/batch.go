@@ -211,6 +211,9 @@ func (s *Session) rewriteUnknown() {
 	if s.served != nil {
 		s.served.written = 0 // the next active may give this LSN to another record
 	}
+	if k := s.listening.keeper; k != nil {
+		s.srv.tracking.Disown(k)
+	}
 	s.rewrite(func(e *entry) {
 		if e.effects {
 			s.out.Error(unknownWrite)

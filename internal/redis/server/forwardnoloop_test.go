@@ -50,3 +50,34 @@ func TestNoLoopAfterUnknownForwardedWrite(t *testing.T) {
 	expect(t, dial(t, path).pipeline("SET k theirs"), "+OK")
 	expect(t, []string{strings.Join(client.unasked(), " ")}, `["invalidate" ["k"]]`)
 }
+
+// On a direct connection too, a key that is read after a write of the same batch stays tracked.
+func TestNoLoopTracksReadInSameBatch(t *testing.T) {
+	b := newFake(t)
+	s, path := startServer(t, Options{Backend: b})
+	b.applied = s.Applied
+	client, other := dial(t, path), dial(t, path)
+	client.pipeline("HELLO 3", "CLIENT TRACKING ON NOLOOP")
+	for _, lines := range [][]string{
+		{"SET k mine", "GET k"},
+		{"MULTI", "SET k mine", "GET k", "EXEC"},
+		{"EVAL redis.call('set','k','mine');return(redis.call('get','k')) 0"},
+	} {
+		client.pipeline(lines...)
+		other.do("SET k theirs")
+		expect(t, []string{strings.Join(client.unasked(), " ")}, `["invalidate" ["k"]]`)
+	}
+}
+
+// A client is told when its own write, which was answered -UNKNOWN, is applied after all.
+func TestNoLoopAfterUnknownDirectWrite(t *testing.T) {
+	b, frames := newFake(t), make(chan []*wal.Frame, 1)
+	b.applied = func(f []*wal.Frame) { frames <- f }
+	s, path := startServer(t, Options{Backend: b})
+	client := dial(t, path)
+	client.pipeline("HELLO 3", "CLIENT TRACKING ON NOLOOP", "GET k")
+	b.stale.Store(true)
+	expect(t, client.pipeline("SET k mine"), "-"+unknownWrite)
+	s.Applied(<-frames)
+	expect(t, []string{strings.Join(client.unasked(), " ")}, `["invalidate" ["k"]]`)
+}

@@ -137,13 +137,14 @@ func (s *Session) author(c *commands.Call) {
 	if t.keeper == nil || c.Txn == nil {
 		return
 	}
+	readsAhead := len(s.batch) > 1 || c.InExec || c.Cmd.RunsScript()
 	c.Txn.Then(func(lsn wal.LSN) {
 		if lsn == 0 {
 			return
 		}
 		s.listening.hold()
 		if t.mode.NoLoop {
-			s.srv.tracking.Wrote(t.keeper, lsn, false)
+			s.srv.tracking.Wrote(t.keeper, lsn, readsAhead)
 		}
 	})
 }

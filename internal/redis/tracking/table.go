@@ -1,6 +1,7 @@
 package tracking
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -34,9 +35,7 @@ type Keeper struct {
 	client Client // nil: it has ended
 	mode   Mode
 
-	// forwards is set if another node executed its last write. It can then read what it wrote before
-	// this node applies the write, so its own writes do not end the tracking of a key.
-	forwards bool
+	readsAhead bool // see Wrote
 }
 
 // Table knows the keepers of one server.
@@ -122,14 +121,23 @@ func (t *Table) Remember(k *Keeper, key []byte) {
 	}
 }
 
-// Wrote notes that k has written a record, which is on its way.
-func (t *Table) Wrote(k *Keeper, lsn wal.LSN, forwarded bool) {
+// Wrote notes that k has written a record, which is on its way. readsAhead says that k may read
+// what it wrote before this node applies it: then the record does not end the tracking of its keys.
+func (t *Table) Wrote(k *Keeper, lsn wal.LSN, readsAhead bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	k.forwards = forwarded
+	k.readsAhead = readsAhead
 	if uint64(lsn) >= t.next.Load() {
 		t.mu.authors[lsn] = k
 	}
+}
+
+// Disown has k told of its own records in flight after all. Their outcome is unknown: they may be
+// applied after k's next read, or be replaced by records of others.
+func (t *Table) Disown(k *Keeper) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.mu.authors, func(_ wal.LSN, author *Keeper) bool { return author == k })
 }
 
 // old tells who has read a key that author has changed.
@@ -144,7 +152,7 @@ func (t *Table) old(key []byte, author *Keeper) {
 		if k.client != nil && !k.mode.Broadcast && k != author {
 			k.client.Invalidate(n)
 		}
-		if k == author && k.forwards {
+		if k == author && k.readsAhead {
 			t.mu.keys[string(key)] = []*Keeper{k}
 		}
 	}
