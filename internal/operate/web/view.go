@@ -201,6 +201,9 @@ func checks(n admin.NodeStatus) (all []Check) {
 		if !v.OK {
 			c.Level, c.Text = Bad, "they differ: replctl verify --keys 100"
 		}
+		if v.Inconsistent > 0 && !v.Difference() {
+			c.Text = "inconsistent keys: replctl verify --repair-keys"
+		}
 		all = append(all, c)
 	}
 	if d := n.Drill; d != nil {
