@@ -1,0 +1,86 @@
+package kv
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+// visible reports whether a client sees key at t0+after. All ways of reading must agree.
+func (l *longLife) visible(key string, after time.Duration) bool {
+	l.t.Helper()
+	v := l.s.View(t0.Add(after))
+	defer func() { _ = v.Close() }()
+	v.LinearizeExpiry()
+	_, got, err1 := v.Get([]byte(key))
+	exists, err2 := v.Exists([]byte(key))
+	_, listed := content(l.t, v)[key]
+	if err := errors.Join(err1, err2); err != nil || got != exists || got != listed {
+		l.t.Fatalf("%s: Get %t, Exists %t, Iter %t, %v", key, got, exists, listed, err)
+	}
+	return got
+}
+
+// withExpiringKeys has the keys "lease" and "other", which expire one second after t0.
+func withExpiringKeys(t *testing.T) *longLife {
+	l := newLongLife(t)
+	l.record(func(x *Txn) error {
+		return errors.Join(x.Set([]byte("lease"), nil, ms(time.Second)), x.Set([]byte("other"), nil, ms(time.Second)))
+	})
+	l.apply()
+	return l
+}
+
+// R14: a key that is renewed in time never reads as expired.
+func TestExpiryWaitsForRenewal(t *testing.T) {
+	l := withExpiringKeys(t)
+	l.record(func(x *Txn) error {
+		x.LinearizeExpiry()
+		if !l.visible("lease", 2*time.Second) {
+			t.Error("the key expired while its renewal was being evaluated")
+		}
+		_, err := x.SetExpire([]byte("lease"), ms(5*time.Second))
+		return err
+	})
+	if !l.visible("lease", 3*time.Second) {
+		t.Error("the key expired while its renewal was being replicated")
+	}
+	if l.visible("other", 3*time.Second) {
+		t.Error("the renewal delays the expiry of another key")
+	}
+	l.apply()
+	if !l.visible("lease", 4*time.Second) || l.visible("lease", 5*time.Second) {
+		t.Error("the key does not expire at its new time")
+	}
+}
+
+func TestExpiryIsFinal(t *testing.T) {
+	l := withExpiringKeys(t)
+	if l.visible("lease", 2*time.Second) || l.visible("lease", 0) {
+		t.Error("the key is visible after it has expired")
+	}
+	x := l.q.Begin(t0) // a write that read the clock before that reader
+	defer x.Abort()
+	x.LinearizeExpiry()
+	if renewed, err := x.SetExpire([]byte("lease"), 0); renewed || err != nil {
+		t.Errorf("a key that was read as expired was renewed: %t, %v", renewed, err)
+	}
+}
+
+func TestExpiryResumesAfterAbort(t *testing.T) {
+	l := withExpiringKeys(t)
+	x := l.q.Begin(t0)
+	x.LinearizeExpiry()
+	_, err := x.SetExpire([]byte("lease"), 0)
+	x.Abort()
+	if err != nil || l.visible("lease", 2*time.Second) {
+		t.Errorf("an aborted renewal keeps the key: %v", err)
+	}
+}
+
+func TestExpiryFollowsCorrectedClock(t *testing.T) {
+	l := withExpiringKeys(t)
+	if l.visible("lease", 24*time.Hour) || !l.visible("lease", 0) {
+		t.Error("expiry does not follow a clock that is set back by a day")
+	}
+}

@@ -1,0 +1,29 @@
+package commands_test
+
+import (
+	"strconv"
+	"testing"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/zsets"
+)
+
+// ZREMRANGEBYSCORE keeps exactly the members outside of open, infinite and negative-zero bounds.
+func TestScoreBounds(t *testing.T) {
+	for _, c := range []struct{ min, max, left string }{
+		{"1", "(+inf", "*3 $3 low $4 zero $4 high"},
+		{"(-inf", "+inf", "*1 $3 low"},
+		{"(-0", "+inf", "*2 $3 low $4 zero"},
+	} {
+		d := commands.NewDesk(t, zsets.Commands()...)
+		fill := []string{"ZADD", "z", "-inf", "low", "0", "zero", "+inf", "high"}
+		for i := range 200 {
+			fill = append(fill, "1", strconv.Itoa(i))
+		}
+		d.Do(fill...)
+		d.Do("ZREMRANGEBYSCORE", "z", c.min, c.max)
+		if got := d.Do("ZRANGE", "z", "0", "-1"); got != c.left {
+			t.Errorf("after %s %s: got %s, want %s", c.min, c.max, got, c.left)
+		}
+	}
+}

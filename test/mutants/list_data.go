@@ -1,0 +1,47 @@
+package mutants
+
+// Mistakes that make a value wrong on every copy, or in a tool that copies it.
+
+var scoreTests = Layer{Name: "commands", Package: "./internal/redis/commands"}
+
+var dataMutants = []Mutant{
+	{Name: "list-position-overflows", Rule: "R1", Critical: true, File: "internal/collection/list.go",
+		Find:    "byte((int(low[i])+0x100)/2)",
+		Replace: "low[i]+(0xff-low[i]+1)/2", Layers: layers(collectionTests.only("TestListPositionsBetween"))},
+	{Name: "open-infinite-bound-is-the-end", Rule: "R1", Critical: true, File: "internal/redis/zsets/ranges.go",
+		Find:    " && !highOpen",
+		Replace: "", Layers: layers(scoreTests.only("TestScoreBounds"))},
+	{Name: "negative-zero-sorts-first", Rule: "R1", Critical: true, File: "internal/collection/zset.go",
+		Find:    "\t\tscore = 0\n",
+		Replace: "", Layers: layers(scoreTests.only("TestScoreBounds"))},
+	{Name: "short-walk-succeeds", Rule: "R12", Critical: false, File: "internal/collection/walkcount.go",
+		Find:    "c.left != 0",
+		Replace: "c.left < 0", Layers: layers(collectionTests.only("TestRepair$"))},
+	{Name: "bounds-not-verified", Rule: "R7", Critical: false, File: "internal/kv/verifyelements.go",
+		Find:    "\t\tc.outside++\n",
+		Replace: "", Layers: layers(collectionTests.only("TestRepair$"))},
+	{Name: "expiry-overtakes-evaluation", Rule: "R14", Critical: false, File: "internal/kv/expiryclock.go",
+		Find:    "!c.evaluating && ",
+		Replace: "", Layers: layers(stateTests.only("TestExpiryWaitsForRenewal"))},
+	{Name: "expiry-overtakes-replication", Rule: "R14", Critical: false, File: "internal/kv/txn.go",
+		Find:    "t.releaseClock(lsn, t.renewed)",
+		Replace: "t.releaseClock(lsn, nil)", Layers: layers(stateTests.only("TestExpiryWaitsForRenewal"))},
+	{Name: "field-expiry-overtakes-renewal", Rule: "R14", Critical: false, File: "internal/collection/hashtimes.go",
+		Find:    "h.now = v.TimeFor(h.key)",
+		Replace: "", Layers: layers(collectionTests.only("TestFieldExpiryWaitsForRenewal"))},
+	{Name: "upload-continues-after-loss", Rule: "R24", Critical: true, File: "internal/kv/long.go",
+		Find:    "u.id != 0 && u.q != t.q",
+		Replace: "false", Layers: layers(stateTests.only("TestUploadInterrupted"))},
+	{Name: "sweep-refused-on-full-disk", Rule: "R12", Critical: false, File: "internal/kv/frees.go",
+		Find:    "t.sweeps || ",
+		Replace: "", Layers: layers(stateTests.only("TestSweepFreesSpace"))},
+	{Name: "abandoned-space-is-a-database", Rule: "R7", Critical: false, File: "internal/kv/layout/walk.go",
+		Find:    "databaseOf(byte(s))",
+		Replace: "s", Layers: layers(stateTests.only("TestAbandonedKeysAreNoChanges"))},
+	{Name: "salvage-applies-half-a-rename", Rule: "R24", Critical: true, File: "internal/group/history/salvagewrite.go",
+		Find:    "u.spreadConflict() || ",
+		Replace: "", Layers: layers(nodeTests.only("TestSalvageWholeKeys"))},
+	{Name: "salvage-repeats-excepted-change", Rule: "R9", Critical: false, File: "internal/group/history/salvagewrite.go",
+		Find:    "case k.dependsOnException():",
+		Replace: "case false:", Layers: layers(nodeTests.only("TestSalvageWholeKeys"))},
+}
