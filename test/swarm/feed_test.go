@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing"
 )
 
 // feedCopy builds contents from the change feed, as docs/operating/change-feed.md describes it.
@@ -79,4 +80,20 @@ func (v value) change(entry value) {
 			v[field] = content
 		}
 	}
+}
+
+// Transactions in which the rows alone mislead, and which random workloads seldom draw.
+func TestFeedOfTransactions(t *testing.T) {
+	source := startSingle(t, shortDir(t), "")
+	source.await("DEL", "nothing")
+	feed, long := newFeedCopy(source), strings.Repeat("x", 600)
+	for _, commands := range [][][]string{
+		{{"RPUSH", "list", long, long, long}, {"LPOP", "list"}},
+		{{"HSET", "hash", "a", long, "b", long}},
+		{{"MOVE", "hash", "1"}, {"SET", "hash", "replaced"}},
+	} {
+		source.run(step{commands: commands})
+		feed.catchUp()
+	}
+	check(t, diff(feed.keys, source.contents()))
 }
