@@ -30,6 +30,9 @@ type netEffect struct {
 	halfExcepted bool // deleted by a record that has an excepted write, such as a RENAME
 	touched      bool // by the new history
 
+	exceptedExpiry   int64 // the expiry time that the last excepted change left
+	expiredByMistake bool  // the last change deletes the key while it has that time
+
 	current         kv.Entry // what the key holds now
 	verdict, reason string
 }
@@ -124,10 +127,12 @@ func (c *collector) addRecord(r wal.Record, changes keychange.Record) {
 		}
 		if c.excepts(change) {
 			k.except(r.LSN)
+			k.exceptedExpiry = change.Entry.ExpireAt
 			continue
 		}
 		c.result.Effects++
 		k.lsn = r.LSN
+		k.expiredByMistake = change.Deleted && k.exceptedExpiry != 0 && change.OldExpireAt == k.exceptedExpiry
 		k.halfExcepted = k.halfExcepted || exceptsWrite && change.Deleted
 		if change.Meta || !k.meta {
 			k.meta, k.entry = change.Meta, change.Entry

@@ -83,7 +83,7 @@ func (s *salvage) judge(t *kv.Txn, k *netEffect, available, linked bool) error {
 // happened. The log has results, not commands: after an excepted DEL of a hash, HSET of one field
 // looks like a hash of one field. A string that follows a string is taken to replace it.
 func (k *netEffect) dependsOnException() bool {
-	return k.halfExcepted || slices.ContainsFunc(k.exceptions, func(x exception) bool {
+	return k.halfExcepted || k.expiredByMistake || slices.ContainsFunc(k.exceptions, func(x exception) bool {
 		if !x.written {
 			x.held = k.current.Type
 		}
