@@ -47,6 +47,11 @@ func (s *salvage) survey(ctx context.Context) (size int64, err error) {
 			settle(func(name keychange.Name) bool { return name.Within(e) })
 		}
 		for _, k := range changes.Keys {
+			// Without the mistake the key might still hold these rows, whatever follows.
+			if id, ok := targets[k.Name]; ok && s.excepts(k) {
+				s.moves = append(s.moves, move{id: id, target: k.Name})
+				delete(targets, k.Name)
+			}
 			switch {
 			case s.excepts(k):
 				s.result.Excepted++
