@@ -46,9 +46,10 @@ func (s *salvage) survey(ctx context.Context) (size int64, err error) {
 			s.countDatabaseChange(e)
 			settle(func(name keychange.Name) bool { return name.Within(e) })
 		}
+		halfExcepted := s.halfExcepts(changes.Keys)
 		for _, k := range changes.Keys {
 			// Without the mistake the key might still hold these rows, whatever follows.
-			if id, ok := targets[k.Name]; ok && s.excepts(k) {
+			if id, ok := targets[k.Name]; ok && (s.excepts(k) || halfExcepted(k)) {
 				s.moves = append(s.moves, move{id: id, target: k.Name})
 				delete(targets, k.Name)
 			}

@@ -77,6 +77,13 @@ func (s *salvage) selects(name keychange.Name) bool {
 
 func (s *salvage) excepts(k *keychange.Key) bool { return s.except != nil && s.except.HasKey(k) }
 
+// halfExcepts returns a test for the keys of a record that may have given their value to a key
+// whose write is excepted.
+func (s *salvage) halfExcepts(keys []*keychange.Key) func(*keychange.Key) bool {
+	write := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return !k.Deleted && s.excepts(k) })
+	return func(k *keychange.Key) bool { return write && k.Deleted }
+}
+
 // collector computes the net effects on the keys of one part.
 type collector struct {
 	*salvage
@@ -112,7 +119,7 @@ func (c *collector) addRecord(r wal.Record, changes keychange.Record) {
 			c.addFlush(r.LSN, e)
 		}
 	}
-	exceptsWrite := slices.ContainsFunc(changes.Keys, func(k *keychange.Key) bool { return !k.Deleted && c.excepts(k) })
+	halfExcepted := c.halfExcepts(changes.Keys)
 	for _, change := range changes.Keys {
 		if !c.wants(change.Name) {
 			continue
@@ -133,7 +140,7 @@ func (c *collector) addRecord(r wal.Record, changes keychange.Record) {
 		c.result.Effects++
 		k.lsn = r.LSN
 		k.expiredByMistake = change.Deleted && k.exceptedExpiry != 0 && change.OldExpireAt == k.exceptedExpiry
-		k.halfExcepted = k.halfExcepted || exceptsWrite && change.Deleted
+		k.halfExcepted = k.halfExcepted || halfExcepted(change)
 		if change.Meta || !k.meta {
 			k.meta, k.entry = change.Meta, change.Entry
 			k.entry.Value = bytes.Clone(k.entry.Value)

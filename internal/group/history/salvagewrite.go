@@ -57,6 +57,8 @@ func (s *salvage) judge(t *kv.Txn, k *netEffect, available, linked bool) error {
 		return err
 	case s.swapped[k.Database]:
 		k.reason = reasonSwapped
+	case k.halfExcepted && !k.touched: // even if it is absent both now and after the suffix
+		k.reason = reasonExcepted
 	case same && (k.complete || available) && !(k.touched && linked):
 		k.verdict = admin.SalvageSame
 	case expired && k.current.Type == 0:
@@ -83,7 +85,7 @@ func (s *salvage) judge(t *kv.Txn, k *netEffect, available, linked bool) error {
 // happened. The log has results, not commands: after an excepted DEL of a hash, HSET of one field
 // looks like a hash of one field. A string that follows a string is taken to replace it.
 func (k *netEffect) dependsOnException() bool {
-	return k.halfExcepted || k.expiredByMistake || slices.ContainsFunc(k.exceptions, func(x exception) bool {
+	return k.expiredByMistake || slices.ContainsFunc(k.exceptions, func(x exception) bool {
 		if !x.written {
 			x.held = k.current.Type
 		}
