@@ -27,7 +27,7 @@ type netEffect struct {
 	complete bool                 // the value needs no row from before the suffix
 
 	exceptions   []exception
-	halfExcepted bool // deleted by a record that has an excepted write, such as a RENAME
+	halfExcepted bool // see halfExcepts
 	touched      bool // by the new history
 
 	exceptedExpiry   int64 // the expiry time that the last excepted change left
@@ -81,7 +81,8 @@ func (s *salvage) excepts(k *keychange.Key) bool { return s.except != nil && s.e
 // whose write is excepted.
 func (s *salvage) halfExcepts(keys []*keychange.Key) func(*keychange.Key) bool {
 	write := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return !k.Deleted && s.excepts(k) })
-	return func(k *keychange.Key) bool { return write && k.Deleted }
+	moved := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return k.Assigned && !k.Whole() && s.excepts(k) })
+	return func(k *keychange.Key) bool { return write && k.Deleted || moved && (k.Assigned || k.Whole()) }
 }
 
 // collector computes the net effects on the keys of one part.
