@@ -53,7 +53,7 @@ func layers(l ...Layer) []Layer { return l }
 // List is all mistakes.
 func List() []Mutant {
 	var all []Mutant
-	for _, part := range [][]Mutant{logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants, typeMutants, trapMutants, evidenceMutants, agreementMutants, dozeMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants} {
+	for _, part := range [][]Mutant{logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants, typeMutants, trapMutants, evidenceMutants, agreementMutants, dozeMutants, dataMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants} {
 		all = append(all, part...)
 	}
 	return all
