@@ -70,8 +70,12 @@ func (h History) gaveUp(epoch wal.Epoch) bool {
 
 // overlap reports whether next would list the last epoch of own if it contained that epoch.
 func overlap(own, next wal.Epochs) bool {
-	return len(own.List) > 0 && len(next.List) > 0 &&
-		next.List[0].After.LSN <= own.List[len(own.List)-1].After.LSN
+	if len(own.List) == 0 { // seeded from a backup: only the number of the epoch is known
+		return slices.ContainsFunc(next.List, func(o wal.Opening) bool {
+			return o.After.Epoch < own.End.Epoch && own.End.Epoch < o.First.Epoch
+		})
+	}
+	return len(next.List) > 0 && next.List[0].After.LSN <= own.List[len(own.List)-1].After.LSN
 }
 
 // History describes log, which is this node's. The epochs of a damaged log are left out.
