@@ -57,7 +57,7 @@ func (s *salvage) judge(t *kv.Txn, k *netEffect, available, linked bool) error {
 		return err
 	case s.swapped[k.Database]:
 		k.reason = reasonSwapped
-	case k.halfExcepted && !k.touched: // even if it is absent both now and after the suffix
+	case (k.halfExcepted || k.lostWrite()) && !k.touched: // even if it holds what the suffix left
 		k.reason = reasonExcepted
 	case same && (k.complete || available) && !(k.touched && linked):
 		k.verdict = admin.SalvageSame
@@ -90,6 +90,14 @@ func (k *netEffect) dependsOnException() bool {
 			x.held = k.current.Type
 		}
 		return x.lsn <= k.lsn && x.held != 0 && (isCollection(x.held) || isCollection(k.entry.Type))
+	})
+}
+
+// lostWrite reports whether an excepted change hit a collection that the suffix had written, and a
+// later change took the place of that write.
+func (k *netEffect) lostWrite() bool {
+	return slices.ContainsFunc(k.exceptions, func(x exception) bool {
+		return x.written && x.lsn <= k.lsn && isCollection(x.held)
 	})
 }
 
