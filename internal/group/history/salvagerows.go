@@ -78,11 +78,20 @@ func (s *salvage) selects(name keychange.Name) bool {
 func (s *salvage) excepts(k *keychange.Key) bool { return s.except != nil && s.except.HasKey(k) }
 
 // halfExcepts returns a test for the keys of a record that may have given their value to a key
-// whose write is excepted.
+// whose write is excepted, or may be part of a rename of an excepted value.
 func (s *salvage) halfExcepts(keys []*keychange.Key) func(*keychange.Key) bool {
 	write := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return !k.Deleted && s.excepts(k) })
 	moved := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return k.Assigned && !k.Whole() && s.excepts(k) })
+	moved = moved || s.mayRenameExcepted(keys)
 	return func(k *keychange.Key) bool { return write && k.Deleted || moved && (k.Assigned || k.Whole()) }
+}
+
+// mayRenameExcepted reports whether a record deletes a key whose writes are excepted, and gives a
+// value to one whose writes are not.
+func (s *salvage) mayRenameExcepted(keys []*keychange.Key) bool {
+	source := func(k *keychange.Key) bool { return k.Deleted && s.excepts(&keychange.Key{Name: k.Name}) }
+	target := func(k *keychange.Key) bool { return !k.Deleted && !s.excepts(k) && (k.Assigned || k.Whole()) }
+	return slices.ContainsFunc(keys, source) && slices.ContainsFunc(keys, target)
 }
 
 // collector computes the net effects on the keys of one part.
