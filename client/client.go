@@ -239,7 +239,7 @@ func (c *Client) adopt(t target) (target, error) {
 		return target{}, ErrClosed
 	case t.epoch < c.mu.epoch:
 		t.drop()
-		return target{}, fmt.Errorf("%w: %s is active in epoch %d, which is over: epoch %d was seen", ErrNoActive, t.addr, t.epoch, c.mu.epoch)
+		return target{}, fmt.Errorf("%w: %s is the active of stale epoch %d; this client has seen epoch %d", ErrNoActive, t.addr, t.epoch, c.mu.epoch)
 	}
 	c.dropLocked()
 	c.mu.epoch, c.mu.at = t.epoch, t

@@ -69,7 +69,7 @@ func FromConfig(path string) (Options, error) {
 		}
 	}
 	if len(o.Addrs)+len(o.Sentinels) == 0 {
-		return Options{}, fmt.Errorf("client: %s names no address for clients", path)
+		return Options{}, fmt.Errorf("client: %s contains no client address", path)
 	}
 	if c.Client.PasswordFile != "" {
 		secret, err := os.ReadFile(in(c.Client.PasswordFile))

@@ -97,7 +97,7 @@ func (c *Client) probe(ctx context.Context, addr string) (target, error) {
 func parseEpoch(addr string, reply any) (target, error) {
 	m, ok := reply.(map[any]any)
 	if !ok {
-		return target{}, fmt.Errorf("answer %v to REPLD.EPOCH: is this a repld node?", reply)
+		return target{}, fmt.Errorf("unexpected reply %v to REPLD.EPOCH: is this a repld node?", reply)
 	}
 	epoch, ok := m["epoch"].(int64)
 	role, _ := m["role"].(string)

@@ -82,7 +82,7 @@ func (o *Options) Validate() error {
 		bad("retention %s is not between 1ms and %s", o.Retention, maxRetention)
 	}
 	if o.Retention < o.Timeout {
-		bad("retention %s is shorter than timeout %s: a repetition could come too late", o.Retention, o.Timeout)
+		bad("retention %s is shorter than timeout %s: a retry could arrive after the stored result has expired", o.Retention, o.Timeout)
 	}
 	if o.Timeout <= 0 || o.Attempt <= 0 || o.Probe <= 0 || o.MinRetry <= 0 || o.MaxRetry < o.MinRetry || o.PoolSize <= 0 {
 		bad("timeouts and sizes must be positive, and max retry not below min retry")

@@ -41,7 +41,7 @@ func split(value any, err error) (any, Receipt, error) {
 	}
 	pair, ok := value.([]any)
 	if !ok || len(pair) != 2 {
-		return nil, "", fmt.Errorf("client: the write was executed and answered %v, which is no receipt", value)
+		return nil, "", fmt.Errorf("client: the write was executed, but its reply %v contains no receipt", value)
 	}
 	text, _ := pair[1].(string) // nil: the log could not be asked
 	return pair[0], Receipt(text), nil
@@ -55,7 +55,7 @@ func (c *Client) CheckReceipt(ctx context.Context, r Receipt) (Verdict, string, 
 	}
 	pair, ok := value.([]any)
 	if !ok || len(pair) != 2 {
-		return "", "", fmt.Errorf("client: REPLD.HISTORY answered %v", value)
+		return "", "", fmt.Errorf("client: unexpected reply to REPLD.HISTORY: %v", value)
 	}
 	return Verdict(fmt.Sprint(pair[0])), fmt.Sprint(pair[1]), nil
 }

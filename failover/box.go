@@ -56,7 +56,7 @@ func decodeBox(magic boxMagic, b []byte) (number uint64, doc []byte, err error) 
 		return 0, nil, fmt.Errorf("%w: hash %016x, expected %016x", errBox, got, want)
 	}
 	if found != magic {
-		return 0, nil, fmt.Errorf("%w: found %q, know %q", ErrVersion, found[:], magic[:])
+		return 0, nil, fmt.Errorf("%w: found %q, supported %q", ErrVersion, found[:], magic[:])
 	}
 	return binary.LittleEndian.Uint64(b[8:]), b[boxHeader : boxHeader+n], nil
 }

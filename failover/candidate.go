@@ -17,7 +17,7 @@ func (m *Machine) stepCandidate(ev Event) {
 	case TokenLost:
 		if m.expects(m.wait, stageToken, ev.Attempt, ev) {
 			m.waitFor(stageSurvey) // nothing was granted: as undisturbed as after the survey
-			m.promotionFailed(fmt.Errorf("token of epoch %d not won: %w", m.promotion.plan.Epoch, ev.Err))
+			m.promotionFailed(fmt.Errorf("could not acquire the token for epoch %d: %w", m.promotion.plan.Epoch, ev.Err))
 		}
 	case FenceDone:
 		m.fenceDone(ev)
@@ -28,7 +28,7 @@ func (m *Machine) stepCandidate(ev Event) {
 	case ReplayDone:
 		m.replayDone(ev)
 	case PromoteRequested:
-		m.emit(Report{ID: ev.ID, Err: fmt.Errorf("promotion: %w: another one is at its %s", ErrBusy, m.wait.stage)})
+		m.emit(Report{ID: ev.ID, Err: fmt.Errorf("promotion: %w: another promotion is in stage %s", ErrBusy, m.wait.stage)})
 	case SwitchoverRequested:
 		m.emit(Report{ID: ev.ID, Err: ErrNotActive})
 	case DemoteRequested:

@@ -8,19 +8,19 @@ func (q *inquiry) decideCut() {
 	self := q.answers[q.Candidate]
 	if q.Cut == nil {
 		if self.Held {
-			q.hard = append(q.hard, fmt.Sprintf("%s is held: a person wants its state to stay where it is; release it, or promote it to a moment", q.Candidate))
+			q.hard = append(q.hard, fmt.Sprintf("%s is held: an operator has paused applying; release it, or promote it to a point in time", q.Candidate))
 		}
 		return
 	}
 	c, p := *q.Cut, &q.plan
 	switch {
 	case self.Position.Epoch < p.Target.Epoch:
-		q.hard = append(q.hard, fmt.Sprintf("the log of %s ends in epoch %d, that of %s in epoch %d: which records both share is not known until %s follows", q.Candidate, self.Position.Epoch,
+		q.hard = append(q.hard, fmt.Sprintf("the log of %s ends in epoch %d and the log of %s in epoch %d: their common prefix is not known until %s follows the newer log", q.Candidate, self.Position.Epoch,
 			p.Source, p.Target.Epoch, q.Candidate))
 	case self.Position.LSN < c.LSN || c.LSN < c.At.LSN:
 		q.hard = append(q.hard, fmt.Sprintf("the log of %s ends at LSN %d, before LSN %d", q.Candidate, self.Position.LSN, c.LSN))
 	case self.Applied > c.At.LSN:
-		q.hard = append(q.hard, fmt.Sprintf("the state of %s holds LSN %d already, the history is to end at LSN %d: effects are never undone; use a node that is further behind, or restore a backup",
+		q.hard = append(q.hard, fmt.Sprintf("%s has already applied LSN %d, which is after the target LSN %d, and effects are never undone; use a node that is further behind, or restore a backup",
 			q.Candidate, self.Applied, c.LSN))
 	}
 	p.Cut = &c
@@ -45,5 +45,5 @@ func (q *inquiry) concludeCut() {
 			p.Loss.From = p.Cut.LSN + 1
 		}
 	}
-	p.Reasons = append(p.Reasons, fmt.Sprintf("the history ends at LSN %d (%s); set aside: %s", p.Cut.LSN, p.Cut.Why, p.Loss))
+	p.Reasons = append(p.Reasons, fmt.Sprintf("the history ends at LSN %d (%s); quarantined: %s", p.Cut.LSN, p.Cut.Why, p.Loss))
 }

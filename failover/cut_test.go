@@ -29,9 +29,9 @@ func TestDecideCut(t *testing.T) {
 		refused string // "" = allowed
 	}{
 		{"allowed", func(*Situation) {}, ""},
-		{"applied too far", func(s *Situation) { s.Answers[2].Applied = 56 }, "holds LSN 56 already"},
+		{"applied too far", func(s *Situation) { s.Answers[2].Applied = 56 }, "has already applied LSN 56"},
 		{"log too short", func(s *Situation) { s.Answers[2].Position.LSN = 59 }, "ends at LSN 59, before LSN 60"},
-		{"of an older epoch", func(s *Situation) { s.Answers[1].Position.Epoch = 2 }, "both share is not known"},
+		{"of an older epoch", func(s *Situation) { s.Answers[1].Position.Epoch = 2 }, "common prefix is not known"},
 		{"too few to fence", func(s *Situation) { s.Answers[0] = Answer{Node: "a"}; s.Answers[1] = Answer{Node: "b"} }, "needed for epoch 1"},
 		{"held is no obstacle", func(s *Situation) { s.Answers[2].Held = true }, ""},
 		{"held without a cut", func(s *Situation) { s.Answers[2].Held, s.Cut = true, nil }, "c is held"},

@@ -136,7 +136,7 @@ func (q *inquiry) planEpoch() {
 	if q.Fenced == 0 {
 		for _, a := range q.Answers {
 			if q.Vacant && a.Reachable && a.Role == RoleActive && a.Epoch == seen && a.Node != q.Candidate {
-				q.hard = append(q.hard, fmt.Sprintf("%s is active in epoch %d and answers: it was silent, and is not gone", a.Node, a.Epoch))
+				q.hard = append(q.hard, fmt.Sprintf("%s is active in epoch %d and is responding again, so no failover is needed", a.Node, a.Epoch))
 			}
 		}
 		q.plan.Epoch = seen + 1
@@ -206,7 +206,7 @@ func (q *inquiry) planNext() {
 		}
 	}
 	if n < next.K {
-		q.hard = append(q.hard, fmt.Sprintf("nothing could be committed: sync is %s, and %d of them answer; bring one back, or promote with a lower sync (--sync)", next, n))
+		q.hard = append(q.hard, fmt.Sprintf("nothing could be committed: the sync set is %s, but only %d of its members respond; bring a standby back, or promote with a lower --sync", next, n))
 	}
 }
 
@@ -270,7 +270,7 @@ func (q *inquiry) outseen(node string) string { return outseen(q.answers[node], 
 func outseen(a Answer, all []Answer) string {
 	for _, o := range all {
 		if s, ok := o.Seen[a.Node]; ok && o.Reachable && o.Node != a.Node && s.Incarnation == a.Incarnation && s.Position.Ahead(a.Position) && s.Position.Ahead(a.SetAside) {
-			return fmt.Sprintf("it ends at %s, and %s saw it at %s: an older copy of its directory was put back; empty it, and it is seeded", a.Position, o.Node, s.Position)
+			return fmt.Sprintf("its log ends at %s, but %s saw it at %s: its data directory was restored from an older copy; empty the directory to reseed the node", a.Position, o.Node, s.Position)
 		}
 	}
 	return ""
@@ -361,7 +361,7 @@ func (q *inquiry) missing() []string {
 		case a.Role == RoleWitness:
 			out = append(out, n+" (witness)")
 		case !q.answered(n):
-			out = append(out, fmt.Sprintf("%s (refused: it obeys epoch %d of %s)", n, a.Epoch, a.Holder))
+			out = append(out, fmt.Sprintf("%s (refused: it follows epoch %d of %s)", n, a.Epoch, a.Holder))
 		case a.Blank:
 			out = append(out, n+" (blank)")
 		case q.outseen(n) != "":

@@ -188,7 +188,7 @@ func TestDecideTable(t *testing.T) {
 	}{
 		{name: "holder gone, both standbys", s: silence(three(1), "a"), allowed: true},
 		{name: "holder and one standby gone", s: silence(three(1), "a", "c"), want: "or 2 of [b c]"},
-		{name: "k = 0 and the holder gone", s: silence(three(0), "a"), want: "epoch 1: a, who held it"},
+		{name: "k = 0 and the holder gone", s: silence(three(0), "a"), want: "epoch 1: its active a"},
 		{name: "k = 0 and the holder there", s: silence(three(0), "c"), allowed: true},
 		{name: "consent", s: silence(three(0), "a"), change: func(s *Situation) { s.AllowDataLoss = true }, allowed: true, want: "consented to data loss: unknown beyond LSN 2"},
 		{name: "consent, committed is known", s: silence(three(1), "a", "c"), change: func(s *Situation) {
@@ -204,7 +204,7 @@ func TestDecideTable(t *testing.T) {
 		{name: "all in doubt, one does not answer", s: silence(three(1), "a"), change: doubt("b", "c"), want: "b is not a voter"},
 		{name: "epoch granted twice, all there", s: three(1), change: rivals, allowed: true},
 		{name: "epoch granted twice, the old holder gone", s: silence(three(1), "a"), change: rivals, allowed: true},
-		{name: "epoch granted twice, a rival gone", s: silence(three(1), "a", "c"), change: rivals, want: "epoch 2: b, who held it, and 1 of [a c]"},
+		{name: "epoch granted twice, a rival gone", s: silence(three(1), "a", "c"), change: rivals, want: "epoch 2: its active b, and 1 of [a c]"},
 		{name: "next set cannot commit", s: silence(three(1), "a"), change: func(s *Situation) { s.Next.K = two }, want: "nothing could be committed"},
 		{name: "blank candidate", s: three(1), change: func(s *Situation) {
 			s.Answers[1].Blank, s.Answers[1].Voter, s.AllowDataLoss = true, false, true
@@ -215,16 +215,16 @@ func TestDecideTable(t *testing.T) {
 		}, allowed: true, want: "b is not a voter"},
 		{name: "candidate silent", s: silence(three(1), "b"), want: "the candidate b did not answer"},
 		{name: "healthy active", s: three(1), change: func(s *Situation) { s.Answers[0].Role = RoleActive }, allowed: true, want: "a is active in epoch 1 and will be fenced"},
-		{name: "forgotten sets", s: three(1), change: func(s *Situation) { s.Answers[0].Forgotten = 1 }, want: "has forgotten"},
+		{name: "forgotten sets", s: three(1), change: func(s *Situation) { s.Answers[0].Forgotten = 1 }, want: "no longer has a record"},
 		{name: "unknown set", s: silence(three(1), "a"), change: func(s *Situation) {
 			for i := range s.Answers {
 				s.Answers[i].Tenures = append([]Tenure(nil), Tenure{Epoch: 1, Holder: "a"})
 			}
-		}, want: "its sync set is not known"},
+		}, want: "the sync set is not known"},
 		// An unfinished promotion of c to epoch 2: the rule is that of both epochs until its first record is found.
-		{name: "after an unfinished promotion, its holder gone", s: silence(three(0), "c"), change: unfinished("c", 0), want: "epoch 2: c, who held it"},
+		{name: "after an unfinished promotion, its holder gone", s: silence(three(0), "c"), change: unfinished("c", 0), want: "epoch 2: its active c"},
 		{name: "after an unfinished promotion, all there", s: three(0), change: unfinished("c", 0), allowed: true},
-		{name: "after an unfinished promotion, old holder gone", s: silence(three(0), "a"), change: unfinished("c", 0), want: "epoch 1: a, who held it"},
+		{name: "after an unfinished promotion, old holder gone", s: silence(three(0), "a"), change: unfinished("c", 0), want: "epoch 1: its active a"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.change != nil {

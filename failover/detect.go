@@ -340,7 +340,7 @@ const sayEvery Mono = 1e9
 // unfit says why this node cannot be a candidate, "" if it can.
 func (d *Detector) unfit() string {
 	if !d.heardAll() && d.now < d.startup {
-		return "waiting for the other nodes after the start"
+		return "this node has just started and is waiting for the other nodes"
 	}
 	own := d.standing()
 	if d.freshCluster() {
@@ -348,16 +348,16 @@ func (d *Detector) unfit() string {
 	}
 	switch own.stands() {
 	case barBlank:
-		return "this node is blank"
+		return "this node has no data"
 	case barHeld:
-		return "this node is held: a person told it to apply nothing"
+		return "this node is held: an operator has paused applying"
 	case barUnfit:
 		return d.self.Unfit
 	case barIncomplete:
 		return "this node's log is not known to be complete"
 	}
 	if other := d.relief(); other != "" {
-		return "this node has no sessions with enough others, and " + other + " has"
+		return "this node has too few replication connections, while " + other + " has enough"
 	}
 	return d.unleased(d.o.Node)
 }
@@ -373,7 +373,7 @@ func (d *Detector) unleased(candidate string) string {
 			return ""
 		}
 	}
-	return fmt.Sprintf("%s began epoch %d with failover.mode manual, so it may serve on without a majority: promote by hand once it is stopped", m.Holder, m.Epoch)
+	return fmt.Sprintf("%s began epoch %d with failover.mode manual and may still be serving without a majority: stop it, then run replctl promote", m.Holder, m.Epoch)
 }
 
 func (d *Detector) heardAll() bool {
@@ -433,7 +433,7 @@ func (d *Detector) actActive() {
 		d.lost = d.now
 	} else if d.now-d.lost >= d.o.StepDown {
 		d.lost = d.now // once more, should it still be active after as long again
-		d.emit(GiveUp{Reason: fmt.Sprintf("no majority of the voters has been heard for %d ms", d.o.StepDown.Milliseconds())})
+		d.emit(GiveUp{Reason: fmt.Sprintf("no majority of the voters has responded for %d ms", d.o.StepDown.Milliseconds())})
 		return
 	}
 	d.makeRoom()

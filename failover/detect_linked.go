@@ -54,6 +54,6 @@ func (d *Detector) makeRoom() {
 		d.barren = d.now
 	case d.now-d.barren >= d.o.StepDown:
 		d.barren = d.now // once more, should it still be active after as long again
-		d.emit(GiveUp{Reason: "it has no sessions with enough standbys to commit, though their heartbeats pass, and " + to + " has"})
+		d.emit(GiveUp{Reason: "this node receives heartbeats but has too few replication connections to commit, while " + to + " has enough"})
 	}
 }

@@ -137,12 +137,12 @@ func (m *Members) Unspread(s Spread) string {
 	for _, e := range append(slices.Clone(m.Former), m.Voters) {
 		e = without(e, s.Away)
 		if n, missing := know(e); n <= len(e)/2 {
-			return fmt.Sprintf("a majority of %v has to know it; missing: %v", e, missing)
+			return fmt.Sprintf("the change must reach a majority of %v; missing: %v", e, missing)
 		}
 	}
 	for _, v := range s.Sets {
 		if n, missing := know(v.Members); n < v.K {
-			return fmt.Sprintf("%d of %v have to know it; missing: %v", v.K, v.Members, missing)
+			return fmt.Sprintf("the change must reach %d of %v; missing: %v", v.K, v.Members, missing)
 		}
 	}
 	return ""
@@ -165,13 +165,13 @@ func (m *Members) Advance(s Spread) (next *Members, waits string) {
 		return nil, why
 	}
 	if slices.ContainsFunc(s.Sets, func(v wal.SyncSet) bool { return slices.Contains(v.Members, node) }) {
-		return nil, "writes count on its copy"
+		return nil, "it is still a synchronous standby"
 	}
 	step := *m
 	step.Change++
 	switch {
 	case !m.Leaving.Mute && slices.ContainsFunc(without(m.Voters, s.Token), func(v string) bool { return s.Token != nil && v != node && s.Knows(v) }):
-		return nil, "the token log has not taken in all other voters yet"
+		return nil, "not all other voters have joined the token log yet"
 	case !m.Leaving.Mute:
 		step.Leaving.Mute = true
 		step.Former = m.electoratesWithout(s.Away)
@@ -179,7 +179,7 @@ func (m *Members) Advance(s Spread) (next *Members, waits string) {
 	case len(m.Former) > 0:
 		step.Former = nil
 	case slices.Contains(s.Token, node):
-		return nil, "it is a voter of the token log"
+		return nil, "it is still a voter of the token log"
 	default:
 		return step.Without(node), ""
 	}
@@ -193,7 +193,7 @@ func (m *Members) advanceJoining(s Spread) (next *Members, waits string) {
 		return nil, why
 	}
 	if !s.Filled(node) {
-		return nil, "it is not there, or has no whole copy yet"
+		return nil, "it is unreachable or not fully seeded yet"
 	}
 	step := *m
 	step.Change++
@@ -202,7 +202,7 @@ func (m *Members) advanceJoining(s Spread) (next *Members, waits string) {
 		return &step, ""
 	}
 	if !s.Apart(node) && node != m.Holder && slices.ContainsFunc(s.Sets, func(v wal.SyncSet) bool { return !slices.Contains(v.Members, node) }) {
-		return nil, "writes do not count on its copy yet"
+		return nil, "it is not a synchronous standby yet"
 	}
 	here, voters := 0, without(m.Voters, s.Away)
 	for _, v := range voters {
@@ -211,7 +211,7 @@ func (m *Members) advanceJoining(s Spread) (next *Members, waits string) {
 		}
 	}
 	if len(voters) > 1 && 2*here <= len(voters)+1 { // the newcomer would be needed at once
-		return nil, "more of the voters have to be there first"
+		return nil, "more of the existing voters must be reachable first"
 	}
 	step.Joining = Joining{}
 	step.Former = m.electoratesWithout(s.Away)

@@ -75,7 +75,7 @@ func (r *Runner) do(a Action) {
 	case FollowActive:
 		r.o.Host.Follow(a.Node, a.Epoch)
 	case Exit:
-		r.o.Logger.Error("leaving because storage failed", "err", a.Err)
+		r.o.Logger.Error("exiting because storage failed", "err", a.Err)
 		r.o.Host.Exit(a.Err)
 	case Report:
 		r.report(a)

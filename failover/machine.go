@@ -175,7 +175,7 @@ func (m *Machine) becomeStandby(reason string) {
 }
 
 func (m *Machine) becomeCandidate(ev PromoteRequested) {
-	m.become(RoleCandidate, "promotion asked for: "+ev.Options.Reason)
+	m.become(RoleCandidate, "promotion requested: "+ev.Options.Reason)
 	m.attempt++
 	m.promotion = promotion{id: ev.ID, options: ev.Options, next: ev.Next, nodes: ev.Nodes}
 	if ev.Nodes == nil {

@@ -34,7 +34,7 @@ func ReadMembers(files vfs.FS, dir string) (*Members, error) {
 	}
 	second, again := decodeMembers(b[min(len(b), membersSlot):])
 	if again != nil {
-		return nil, fmt.Errorf("%w; if the other nodes run, remove it: they tell this one what it held", &CorruptError{File: path, Reason: err.Error()})
+		return nil, fmt.Errorf("%w; if the other nodes are running, remove it: this node then recovers the membership from them", &CorruptError{File: path, Reason: err.Error()})
 	}
 	return second, nil
 }

@@ -76,7 +76,7 @@ func (m *Members) Enroll(all Roster, p Peer, asked string) (*Members, error) {
 	next.Roster = append(all.Without(p.Name), p)
 	slices.SortFunc(next.Roster, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
 	if doc, _ := json.Marshal(&next); len(doc) > membersSlot*3/4 { // texts and numbers always can be; the rest is for the steps to come
-		return nil, fmt.Errorf("%w: the record of members is full with %d names: use the name of a node that has left", ErrInvalid, len(all))
+		return nil, fmt.Errorf("%w: the membership record is full with %d names: reuse the name of a removed node", ErrInvalid, len(all))
 	}
 	return &next, nil
 }

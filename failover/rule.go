@@ -34,9 +34,9 @@ func (q *inquiry) decideFresh() {
 			p.Loss = Loss{From: 1, Unknown: true}
 		}
 	case len(silent) > 0:
-		q.hard = append(q.hard, fmt.Sprintf("every node that answers is blank, and %s might hold data; bring them up, or use --bootstrap if this is a new cluster", list(silent)))
+		q.hard = append(q.hard, fmt.Sprintf("every reachable node is blank, but %s might hold data; start the missing nodes, or use --bootstrap if this is a new cluster", list(silent)))
 	case q.Token.Epoch > known:
-		q.hard = append(q.hard, fmt.Sprintf("every data node is blank, but the token knows epoch %d of %s: is the data directory the right one? use --bootstrap to begin anew", q.Token.Epoch, q.Token.Holder))
+		q.hard = append(q.hard, fmt.Sprintf("every data node is blank, but the token records epoch %d of %s: check that the data directory is the right one, or use --bootstrap to start with no data", q.Token.Epoch, q.Token.Holder))
 	case earlier != "":
 		q.hard = append(q.hard, fmt.Sprintf("every data node is blank, but %s: mount the data "+
 			"volumes, or start a new, empty history with: replctl promote %s --bootstrap", earlier, q.Candidate))
@@ -115,15 +115,15 @@ func (q *inquiry) checkTenures() {
 	q.plan.Needed = strings.Join(needed, "; and for ")
 	known := func(t Tenure) bool { return t.Epoch == best.Epoch }
 	if best.Epoch > 0 && !slices.ContainsFunc(q.tenures, known) {
-		q.unmet = append(q.unmet, fmt.Sprintf("nobody knows who held epoch %d under which sync set", best.Epoch))
+		q.unmet = append(q.unmet, fmt.Sprintf("no reachable node knows the holder and sync set of epoch %d", best.Epoch))
 	}
 	for _, a := range q.Answers {
 		if q.counts(a.Node) && a.Forgotten > 0 && a.Forgotten >= best.Epoch {
-			q.unmet = append(q.unmet, fmt.Sprintf("%s has forgotten the sync sets up to epoch %d", a.Node, a.Forgotten))
+			q.unmet = append(q.unmet, fmt.Sprintf("%s no longer has a record of the sync sets up to epoch %d", a.Node, a.Forgotten))
 		}
 	}
 	if f := q.Token.Forgotten; f > 0 && f >= best.Epoch {
-		q.unmet = append(q.unmet, fmt.Sprintf("the token has forgotten the sync sets up to epoch %d", f))
+		q.unmet = append(q.unmet, fmt.Sprintf("the token no longer has a record of the sync sets up to epoch %d", f))
 	}
 }
 
@@ -153,7 +153,7 @@ func (q *inquiry) bestCounted() wal.Position {
 func (q *inquiry) checkTenure(t Tenure) (met bool, text string) {
 	holder := q.counts(t.Holder)
 	if t.Sync.Version == 0 {
-		return holder, fmt.Sprintf("epoch %d: %s, who held it (its sync set is not known)", t.Epoch, t.Holder)
+		return holder, fmt.Sprintf("epoch %d: its active %s (the sync set is not known)", t.Epoch, t.Holder)
 	}
 	v, k := len(t.Sync.Members), t.Sync.K
 	members, quorum, beside := q.counted(t.Sync.Members), v-k+1, 0
@@ -168,7 +168,7 @@ func (q *inquiry) checkTenure(t Tenure) (met bool, text string) {
 			quorum = max(quorum, v/2+1)
 		}
 	}
-	text = fmt.Sprintf("epoch %d: %s, who held it", t.Epoch, t.Holder)
+	text = fmt.Sprintf("epoch %d: its active %s", t.Epoch, t.Holder)
 	if beside > 0 {
 		text += fmt.Sprintf(", and %d of %s", beside, list(t.Sync.Members))
 	}
@@ -191,7 +191,7 @@ func (q *inquiry) checkHistory() {
 			continue
 		}
 		if q.ahead(a) && !q.candidateSource {
-			q.unmet = append(q.unmet, fmt.Sprintf("%s knows that LSN %d was committed, but the most advanced log that counts, of %s, ends at LSN %d", a.Node, a.Committed, q.plan.Source, target.LSN))
+			q.unmet = append(q.unmet, fmt.Sprintf("%s knows that LSN %d was committed, but the most advanced usable log, on %s, ends at LSN %d", a.Node, a.Committed, q.plan.Source, target.LSN))
 		}
 		if a.Disputes && a.Node != q.plan.Source {
 			q.plan.Disputed = append(q.plan.Disputed, a.Node)

@@ -302,7 +302,7 @@ func (r *Runner) ask(ctx context.Context, q request, progress func(string)) (Rep
 			drainTo(q.tell, progress)
 			return rep, nil
 		case <-ctx.Done():
-			return Report{}, fmt.Errorf("no longer waiting, the request goes on: %w", ctx.Err())
+			return Report{}, fmt.Errorf("stopped waiting, but the request continues in the background: %w", ctx.Err())
 		}
 	}
 }

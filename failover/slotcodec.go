@@ -35,7 +35,7 @@ func decodeState(b []byte) (State, error) {
 		return State{}, fmt.Errorf("%w: %w", errBox, err)
 	}
 	if s.Generation != gen || gen == 0 {
-		return State{}, fmt.Errorf("%w: generation %d inside, %d outside", errBox, s.Generation, gen)
+		return State{}, fmt.Errorf("%w: generation %d in the document, %d in the header", errBox, s.Generation, gen)
 	}
 	if err := s.validate(); err != nil {
 		return State{}, fmt.Errorf("%w: %w", errBox, err)

@@ -77,7 +77,7 @@ func OpenSlots(o SlotsOptions) (*Slots, SlotsRecovery, error) {
 	s := &Slots{path: o.FS.PathJoin(o.Dir, o.Name)}
 	if _, err := o.FS.Stat(s.path); errors.Is(err, fs.ErrNotExist) {
 		if !o.Create {
-			return nil, rec, fmt.Errorf("%s: %w: this node's promises are unknown; wipe its data directory to re-seed it", s.path, ErrMissing)
+			return nil, rec, fmt.Errorf("%s: %w: the epochs that this node has granted are unknown; wipe its data directory to re-seed it", s.path, ErrMissing)
 		}
 		if err := createSlots(o, s.path); err != nil {
 			return nil, rec, fmt.Errorf("create %s: %w", s.path, err)

@@ -71,7 +71,7 @@ func (m *Machine) switchoverFailed(err error) {
 	if m.role == RoleActive {
 		m.emit(ResumeWrites{})
 	} else {
-		err = fmt.Errorf("%w: this node has already given its epoch up: %w", ErrFenced, err)
+		err = fmt.Errorf("%w: this node has already stepped down: %w", ErrFenced, err)
 	}
 	m.emit(Report{ID: s.id, Err: err})
 }

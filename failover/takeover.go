@@ -177,7 +177,7 @@ func (q *prospect) tokenStuck() string {
 	default:
 		return ""
 	}
-	return fmt.Sprintf("the token could not be written: %d of its %d voters would be left (%s), and it takes %d; start %s", len(left), len(q.voters()), strings.Join(left, ", "), need, strings.Join(append(missing, q.Away...), ", "))
+	return fmt.Sprintf("quorum would be lost: %d of %d voters left (%s), %d required; start %s", len(left), len(q.voters()), strings.Join(left, ", "), need, strings.Join(append(missing, q.Away...), ", "))
 }
 
 // fit says why node cannot be promoted whatever the others have, "" if it can.
@@ -194,11 +194,11 @@ func (q *prospect) fit(node string) string {
 	}
 	switch q.standing(node).stands() {
 	case barUnfit:
-		return fmt.Sprintf("%s would refuse: %s", node, s.Unfit)
+		return fmt.Sprintf("%s cannot be promoted: %s", node, s.Unfit)
 	case barBlank:
-		return node + " is blank: it counts once it has been filled"
+		return node + " has no data: it becomes eligible once it has been seeded"
 	case barHeld:
-		return node + " is held: a person told it to apply nothing; replctl release"
+		return node + " is held: an operator has paused applying; replctl release"
 	}
 	return "" // a person may promote an incomplete log: it is filled first
 }
@@ -209,7 +209,7 @@ func (q *prospect) unable(node string) string {
 		return why
 	}
 	if p := Decide(q.situation(node, wal.SyncSet{Members: q.Nodes})); !p.Allowed || p.Bootstrap {
-		return fmt.Sprintf("%s could not show that no acknowledged write is lost: %s", node, p.why())
+		return fmt.Sprintf("promoting %s could lose acknowledged writes: %s", node, p.why())
 	}
 	return ""
 }
@@ -220,7 +220,7 @@ func (q *prospect) situation(node string, next wal.SyncSet) Situation {
 	for _, n := range q.Nodes {
 		a, here := q.answers[n]
 		if !here {
-			a = Answer{Node: n, Err: "taken to be gone"}
+			a = Answer{Node: n, Err: "assumed to be down"}
 		}
 		s.Answers = append(s.Answers, a)
 	}
@@ -246,15 +246,15 @@ func (q *prospect) unwilling(node string) string {
 	s, own := q.Stands[node], q.standing(node)
 	switch {
 	case own.idle() == barPaused:
-		return fmt.Sprintf("%s waits for a person: failover is paused; replctl resume", node)
+		return fmt.Sprintf("%s would not take over: failover is paused; replctl resume", node)
 	case own.idle() != unbarred:
-		return fmt.Sprintf("%s waits for a person: its failover.mode is manual; write automatic there, as on the others", node)
+		return fmt.Sprintf("%s would not take over: its failover.mode is manual; set it to automatic, as on the other nodes", node)
 	case q.Members.unleased() && q.Members.Holder == q.Without:
-		return fmt.Sprintf("%s may serve without a majority, so that nobody is elected beside it: it began epoch %d with failover.mode manual; write automatic there, then: replctl switchover", q.Without, q.Members.Epoch)
+		return fmt.Sprintf("%s may serve without a majority, so no other node can be elected: it began epoch %d with failover.mode manual; set it to automatic there, then run replctl switchover", q.Without, q.Members.Epoch)
 	case own.stands() != unbarred:
-		return node + " does not count yet: its log is not known to be complete"
+		return node + " is not eligible yet: its log is not known to be complete"
 	case s.Full:
-		return fmt.Sprintf("%s would take no writes: its disk is full; make room there", node)
+		return fmt.Sprintf("%s would reject writes: its disk is full; free disk space on that node", node)
 	}
 	if why := q.unsupported(node); why != "" {
 		return why
@@ -262,7 +262,7 @@ func (q *prospect) unwilling(node string) string {
 	next := q.situation(node, s.Next)
 	next.Shrink, next.AllowDataLoss = s.Shrink, s.Consents != ""
 	if !Decide(next).Allowed {
-		return fmt.Sprintf("%s could commit nothing: its writes would wait for %d standbys, and too few are left; write sync.policy: shrink, or start the others", node, s.Next.K)
+		return fmt.Sprintf("%s could not commit writes: they need %d synchronous standbys, and too few would be left; set sync.policy: shrink, or start the other nodes", node, s.Next.K)
 	}
 	return ""
 }
@@ -281,10 +281,10 @@ func (q *prospect) unsupported(node string) string {
 		return ""
 	}
 	if t.support >= t.need() {
-		return fmt.Sprintf("%s would not be supported by a majority of those who voted before the last change of members; start the others", node)
+		return fmt.Sprintf("%s would lack a majority of the voters from before the last membership change; start the other nodes", node)
 	}
 	var against []string
-	fix := "start the others"
+	fix := "start the other nodes"
 	for _, v := range t.voters {
 		switch b := objects(v); {
 		case !q.answers[v].Reachable:
@@ -297,12 +297,12 @@ func (q *prospect) unsupported(node string) string {
 			against = append(against, v+" (a hot standby)")
 		}
 	}
-	return fmt.Sprintf("%s would be supported by %d of %d voters, and it takes %d%s; %s", node, t.support, len(t.voters)+1, t.need(), besides(against), fix)
+	return fmt.Sprintf("%s would be supported by %d of %d voters, %d required%s; %s", node, t.support, len(t.voters)+1, t.need(), besides(against), fix)
 }
 
 func besides(against []string) string {
 	if len(against) == 0 {
 		return ""
 	}
-	return "; against it: " + strings.Join(against, ", ")
+	return "; voting against: " + strings.Join(against, ", ")
 }

@@ -29,8 +29,8 @@ func TestTakeOverComesTrue(t *testing.T) {
 		default:
 			t.Fatalf("seed %d: %q takes over, foretold was %+v\n%+v\nterms %+v", seed, next, o, p, p.Members)
 		}
-		for _, why := range []string{"paused", "mode is manual", "without a majority", "is blank", "is held", "would refuse", "has no state", "could not write", "could not be written", "could not show",
-			"a hot standby", "change of members", "could commit nothing"} {
+		for _, why := range []string{"paused", "mode is manual", "without a majority", "has no data", "is held", "cannot be promoted", "has no state", "could not write", "quorum would be lost", "could lose",
+			"a hot standby", "membership change", "could not commit"} {
 			reached[why] += strings.Count(strings.Join(o.Why, ";"), why)
 		}
 	}

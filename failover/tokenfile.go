@@ -144,7 +144,7 @@ func decodeRecord(b []byte) (Record, error) {
 		return Record{}, fmt.Errorf("%w: %w", errBox, err)
 	}
 	if rec.Rev != rev || rev == 0 || rec.Epoch == 0 || rec.Holder == "" {
-		return Record{}, fmt.Errorf("%w: revision %d (%d outside), epoch %d held by %q", errBox, rec.Rev, rev, rec.Epoch, rec.Holder)
+		return Record{}, fmt.Errorf("%w: revision %d (%d in the header), epoch %d held by %q", errBox, rec.Rev, rev, rec.Epoch, rec.Holder)
 	}
 	return rec, nil
 }

@@ -100,7 +100,7 @@ func (d *Detector) pollFailed(reason string, wait Mono) {
 		after = min(after, wait)
 	}
 	e.retry = d.now + after
-	d.wait("not supported: " + reason)
+	d.wait("not elected: " + reason)
 }
 
 func (d *Detector) tried(err error) {
@@ -123,11 +123,11 @@ func (d *Detector) Judge(p Poll) Vote {
 	case against == barPaused:
 		return no("paused for maintenance: %s", d.self.Paused.Reason)
 	case against == barManual:
-		return no("failover.mode is manual here")
+		return no("its failover.mode is manual")
 	case d.peers[p.Candidate] == nil || !slices.Contains(d.o.Nodes, p.Candidate):
 		return no("%s is not a data node of this cluster", p.Candidate)
 	case p.Epoch < d.self.Epoch:
-		return no("epoch %d of %s is known here", d.self.Epoch, d.self.Holder)
+		return no("it knows the newer epoch %d of %s", d.self.Epoch, d.self.Holder)
 	case d.self.Role == RoleActive:
 		return no("it is active in epoch %d", d.self.Epoch)
 	case d.self.Role == RoleCandidate:
@@ -137,7 +137,7 @@ func (d *Detector) Judge(p Poll) Vote {
 		return no("%s", why)
 	}
 	if node, age := d.hears(p.Candidate); node != "" {
-		v := no("it heard the active %s %d ms ago", node, age.Milliseconds())
+		v := no("it heard from the active %s %d ms ago", node, age.Milliseconds())
 		v.Wait = max(d.o.Lease, d.o.Suspect) - age
 		return v
 	}

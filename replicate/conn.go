@@ -92,5 +92,5 @@ func (l muxLogger) Printf(format string, v ...any) { l.say(fmt.Sprintf(format, v
 func (l muxLogger) Println(v ...any) { l.say(fmt.Sprintln(v...)) }
 
 func (l muxLogger) say(text string) {
-	l.log.Debug("yamux says", "text", strings.TrimSpace(text))
+	l.log.Debug("yamux message", "text", strings.TrimSpace(text))
 }

@@ -104,7 +104,7 @@ func (m *Mesh) pause(ctx context.Context, d time.Duration) bool {
 func (m *Mesh) accept(ctx context.Context, l net.Listener) {
 	g := admit.New(admit.Options{Max: m.o.MaxHandshakes, Brief: true, TurnedOut: func(out net.Conn, err error) {
 		if m.said.rare("\x00flood", admit.Host(out), strangerEvery) {
-			m.log.Warn("too many connections that do not say who they are, the oldest are closed", "limit", m.o.MaxHandshakes, "host", admit.Host(out))
+			m.log.Warn("too many unauthenticated peer connections, closing the oldest", "limit", m.o.MaxHandshakes, "host", admit.Host(out))
 			m.o.OnRefused("", remote(out), err)
 		}
 	}})
@@ -161,7 +161,7 @@ func reason(err error) string {
 }
 
 // errUnproven marks that a connection did not show who it is from.
-var errUnproven = errors.New("no proof of who is there")
+var errUnproven = errors.New("peer authentication failed")
 
 // inbound turns a connection into a session, or closes it.
 func (m *Mesh) inbound(ctx context.Context, g *admit.Gate, c net.Conn) *session {
@@ -179,7 +179,7 @@ func (m *Mesh) inbound(ctx context.Context, g *admit.Gate, c net.Conn) *session 
 		about, every = m.said.stranger(admit.Host(c)), strangerEvery
 	}
 	if (errors.Is(err, ErrRefused) || errors.Is(err, errUnproven)) && ctx.Err() == nil && m.said.rare(about, reason(err), every) {
-		m.log.Warn("inbound peer session did not come about", "peer", info.Node, "addr", remote(c), "err", err)
+		m.log.Warn("inbound peer handshake failed", "peer", info.Node, "addr", remote(c), "err", err)
 		m.o.OnRefused(info.Node, remote(c), err)
 	}
 	return nil

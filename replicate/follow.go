@@ -61,7 +61,7 @@ func (f *follow) welcomed(w welcome) error {
 		}
 		// It lost its disk after it had granted the epoch: what it would send now is behind our own log, and would replace that.
 		if w.End < f.until.LSN {
-			return f.disown(fmt.Sprintf("the log of %s ends at LSN %d, and had come to %s", w.Node, w.End, f.until))
+			return f.disown(fmt.Sprintf("the log of %s ends at LSN %d, but had previously reached %s", w.Node, w.End, f.until))
 		}
 		f.target = f.until.LSN
 	}
@@ -161,7 +161,7 @@ func (f *follow) vote(durable wal.LSN) error {
 	if err := f.o.SetVoter(true); err != nil {
 		return fmt.Errorf("persist voter: %w", err)
 	}
-	f.o.Logger.Info("this node counts for data from now on", "durable", durable)
+	f.o.Logger.Info("this node has caught up; its log now counts for commits and failover", "durable", durable)
 	return nil
 }
 

@@ -133,16 +133,16 @@ func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 	}
 	switch {
 	case info.Version < p.MinVersion || info.Version < m.o.MinVersion:
-		return info, refusal(RefuseVersion, "node %s speaks protocol versions %d to %d, node %s %d to %d",
+		return info, refusal(RefuseVersion, "node %s speaks protocol versions %d to %d, but node %s speaks %d to %d",
 			p.Node, p.MinVersion, p.Version, m.o.Node, m.o.MinVersion, m.o.Version)
 	case info.Version < m.requires(p.Node):
-		return info, refusal(RefuseVersion, "node %s speaks protocol version %d, and the cluster holds what needs %d by now: start a newer program there", p.Node, info.Version, m.requires(p.Node))
+		return info, refusal(RefuseVersion, "node %s speaks protocol version %d, but the cluster's data now requires version %d: upgrade repld on that node", p.Node, info.Version, m.requires(p.Node))
 	case p.Node == m.o.Node:
 		return info, refusal(RefuseNode, "both nodes are named %s", p.Node)
 	case want != "" && p.Node != want:
 		return info, refusal(RefuseNode, "node %s answers where node %s was expected", p.Node, want)
 	case p.To != m.o.Node:
-		return info, refusal(RefuseNode, "node %s wanted node %s, this is node %s", p.Node, p.To, m.o.Node)
+		return info, refusal(RefuseNode, "node %s tried to connect to node %s, but this is node %s", p.Node, p.To, m.o.Node)
 	case known == nil:
 		if err := m.o.Admit(p.Node, p.Incarnation); err != nil { // it was one of them
 			return info, err
@@ -156,7 +156,7 @@ func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 			return info, refusal(RefuseIncarnation, "node %s is connected with incarnation %s already, this is incarnation %s",
 				p.Node, old.peer.Incarnation, p.Incarnation)
 		}
-		old.close(errors.New("dead, and the node came back with another incarnation"))
+		old.close(errors.New("the session was dead, and the node reconnected with a new incarnation"))
 	}
 	if err := m.o.Admit(p.Node, p.Incarnation); err != nil {
 		var own *HandshakeError
@@ -172,11 +172,11 @@ func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 func (m *Mesh) authenticate(c net.Conn, p preface) error {
 	if m.o.Authenticate != nil {
 		if err := m.o.Authenticate(c, p.Node); err != nil {
-			return refusal(RefuseCertificate, "node %s cannot show that it is node %s: %v", p.Node, p.Node, err)
+			return refusal(RefuseCertificate, "node %s failed to authenticate as node %s: %v", p.Node, p.Node, err)
 		}
 	}
 	if p.Cluster != m.o.Cluster {
-		return refusal(RefuseCluster, "node %s is of cluster %q, node %s of cluster %q", p.Node, p.Cluster, m.o.Node, m.o.Cluster)
+		return refusal(RefuseCluster, "node %s belongs to cluster %q, but node %s belongs to cluster %q", p.Node, p.Cluster, m.o.Node, m.o.Cluster)
 	}
 	return nil
 }
@@ -200,7 +200,7 @@ func (m *Mesh) judgeHistory(node string, p preface) error {
 		return err
 	}
 	if own := m.o.ClusterID(); own != "" && p.ClusterID != "" && p.ClusterID != own {
-		return refusal(RefuseCluster, "nodes %s and %s are of two clusters that are both named %s (%s and %s): one was begun anew; empty the directories of the one that is not wanted", p.Node, m.o.Node, m.o.Cluster, p.ClusterID, own)
+		return refusal(RefuseCluster, "nodes %s and %s belong to two clusters that are both named %s (IDs %s and %s): one of them was initialized again; empty the data directories of the unwanted cluster", p.Node, m.o.Node, m.o.Cluster, p.ClusterID, own)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func (m *Mesh) answerKnock(c net.Conn, p preface) (PeerInfo, error) {
 	info := PeerInfo{Node: p.Node, Remote: remote(c), Link: LinkJoin}
 	err := m.authenticate(c, p)
 	if err == nil && (m.peer(p.Node) == nil || m.o.Admit(p.Node, p.Incarnation) != nil) {
-		err = refusal(RefuseNode, "node %s is none of the cluster yet: replctl node add %[1]s --addr HOST:PORT", p.Node)
+		err = refusal(RefuseNode, "node %s is not a member of the cluster yet; run replctl node add %[1]s --addr HOST:PORT", p.Node)
 	}
 	if err != nil {
 		return info, m.refuse(c, p.Node, err)

@@ -11,7 +11,7 @@ import (
 // same wrapping (TLS) and the same handshake as a session; the preface names its kind. Both sides may dial. Links may have a listener of
 // their own.
 
-var errNoLinks = errors.New("links of this kind are not taken here")
+var errNoLinks = errors.New("this node does not accept links of this kind")
 
 // HandleLink registers fn for inbound links of a kind; a later call replaces it. fn runs in its own goroutine; the connection is closed when
 // fn returns, and its reads fail when Run ends.

@@ -35,7 +35,7 @@ func (l *streamListener) offer(s *Stream) {
 	select {
 	case l.ch <- s:
 	default:
-		l.m.log.Warn("streams are not accepted in time, one was closed", "peer", s.Peer().Node, "kind", l.kind)
+		l.m.log.Warn("accept backlog is full, closing a peer stream", "peer", s.Peer().Node, "kind", l.kind)
 		_ = s.Close()
 	}
 }

@@ -50,11 +50,11 @@ func TestHandshake(t *testing.T) {
 		{name: "good", change: func(a, b *MeshOptions) {}},
 		{name: "newer dialer", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = 4, 1 }},
 		{name: "version", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = 5, 5 }, code: RefuseVersion, words: "versions 5 to 5"},
-		{name: "version of acceptor", change: func(a, b *MeshOptions) { b.Version, b.MinVersion = 5, 5 }, code: RefuseVersion, words: "versions 2 to 4, node b 5 to 5"},
+		{name: "version of acceptor", change: func(a, b *MeshOptions) { b.Version, b.MinVersion = 5, 5 }, code: RefuseVersion, words: "versions 2 to 4, but node b speaks 5 to 5"},
 		{name: "cluster", change: func(a, b *MeshOptions) { a.Cluster = "other" }, code: RefuseCluster, words: `"other"`},
 		{name: "not a peer", change: func(a, b *MeshOptions) { b.Peers = nil }, code: RefuseNode, words: "not in the peer list"},
 		{name: "own name", change: func(a, b *MeshOptions) { a.Node, a.Peers = "b", []Peer{{Name: "c"}} }, code: RefuseNode, words: "both nodes are named b"},
-		{name: "address of another node", change: func(a, b *MeshOptions) { a.Peers = append(a.Peers, Peer{Name: "c"}) }, to: "c", code: RefuseNode, words: "wanted node c"},
+		{name: "address of another node", change: func(a, b *MeshOptions) { a.Peers = append(a.Peers, Peer{Name: "c"}) }, to: "c", code: RefuseNode, words: "tried to connect to node c"},
 		{name: "copied directory", change: func(a, b *MeshOptions) { a.Incarnation = b.Incarnation }, code: RefuseIncarnation, words: "was copied"},
 	} {
 		for network, connect := range map[string]func(testing.TB) (net.Conn, net.Conn){"pipe": pipePair, "tcp": tcpPair} {

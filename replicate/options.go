@@ -169,13 +169,13 @@ func (o *MeshOptions) Validate() error {
 		return err
 	}
 	if o.WindowBytes < 256<<10 {
-		return fmt.Errorf("window of %d bytes is below the least of %d", o.WindowBytes, 256<<10)
+		return fmt.Errorf("window of %d bytes is below the minimum of %d", o.WindowBytes, 256<<10)
 	}
 	if o.PingInterval*2 > o.IdleTimeout {
 		return fmt.Errorf("ping interval %v is more than half of the idle timeout %v", o.PingInterval, o.IdleTimeout)
 	}
 	if o.MinVersion > o.Version || o.MinVersion < 1 {
-		return fmt.Errorf("protocol versions %d to %d make no range", o.MinVersion, o.Version)
+		return fmt.Errorf("invalid protocol version range %d to %d", o.MinVersion, o.Version)
 	}
 	seen := map[string]bool{o.Node: true}
 	for _, p := range o.Peers {
@@ -183,7 +183,7 @@ func (o *MeshOptions) Validate() error {
 			return err
 		}
 		if seen[p.Name] {
-			return fmt.Errorf("peer %q is named twice or is this node itself", p.Name)
+			return fmt.Errorf("peer %q is listed twice or is this node itself", p.Name)
 		}
 		seen[p.Name] = true
 	}
@@ -202,7 +202,7 @@ func checkNames(names ...string) error {
 			return fmt.Errorf("name of %d bytes is above the limit of %d", len(n), maxName)
 		}
 		if strings.ContainsFunc(n, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-			return fmt.Errorf("name %q holds control characters", n)
+			return fmt.Errorf("name %q contains control characters", n)
 		}
 	}
 	return nil

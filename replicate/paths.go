@@ -34,7 +34,7 @@ func (m *Mesh) Prefer(peer string, path int) {
 		return // it has got other addresses meanwhile
 	}
 	if p.path != path && p.leave != nil {
-		p.leave(fmt.Errorf("the session moves to %s", p.paths()[path]))
+		p.leave(fmt.Errorf("switching the session to address %s", p.paths()[path]))
 	}
 	p.path = path
 }

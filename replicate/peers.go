@@ -57,7 +57,7 @@ func (m *Mesh) SetPeers(peers []Peer) {
 	close(was.changed)
 	for _, p := range was.all {
 		if s := p.current(); s != nil && !slices.Contains(next.all, p) {
-			s.close(errors.New("it is no peer any more"))
+			s.close(errors.New("the node was removed from the peer list"))
 		}
 	}
 }

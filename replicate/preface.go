@@ -117,7 +117,7 @@ func readPreface(r io.Reader) (preface, error) {
 		return preface{}, err
 	}
 	if end := bytes.LastIndexByte(b, '}') + 1; end < len(b) && !bytes.Equal(b[end:], prefaceSum(b[:end])) {
-		return preface{}, refusal(RefuseMalformed, "preface does not match its checksum: the connection was damaged")
+		return preface{}, refusal(RefuseMalformed, "preface does not match its checksum: the data was corrupted in transit")
 	}
 	p, err := decodeJSON[preface](b)
 	if err == nil {
@@ -151,7 +151,7 @@ func (p preface) check() error {
 		return errors.New("run or cluster id is too long")
 	}
 	if p.Version < 1 || p.MinVersion < 1 || p.MinVersion > p.Version {
-		return fmt.Errorf("versions %d to %d make no range", p.MinVersion, p.Version)
+		return fmt.Errorf("invalid protocol version range %d to %d", p.MinVersion, p.Version)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func TestDamagedRunIsNoTwin(t *testing.T) {
 	here, there := tcpPair(t)
 	go func() { _, _ = b.acceptorHandshake(there) }()
 	_, err = a.dialerHandshake(garbling{here, "run 0", "run 1"}, "b", "beats")
-	checkRefusal(t, err, RefuseMalformed, "the connection was damaged")
+	checkRefusal(t, err, RefuseMalformed, "corrupted in transit")
 	if b.peer("a").isTwin("run 1") || !connected(b, "a") {
 		t.Fatal("the flipped bit did harm")
 	}

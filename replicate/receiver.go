@@ -55,7 +55,7 @@ func (r *Receiver) Status() ReceiverStatus {
 func (r *Receiver) Run(ctx context.Context, stream net.Conn, source string, purpose Purpose, until wal.Position) error {
 	if !r.running.TryLock() {
 		_ = stream.Close()
-		return errors.New("receiver runs on another stream already")
+		return errors.New("receiver is already running on another stream")
 	}
 	defer r.running.Unlock()
 	f := newFollow(r, stream, source, purpose, until)

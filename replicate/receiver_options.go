@@ -113,7 +113,7 @@ func (o *ReceiverOptions) Validate() error {
 		return errors.New("receiver needs Log, Fence, Applied, Voter and SetVoter")
 	}
 	if o.DivergedDir == "" {
-		return errors.New("receiver needs DivergedDir: a suffix is never cut without being saved")
+		return errors.New("receiver needs DivergedDir: a suffix is never truncated without being saved")
 	}
 	if o.Install != nil && (o.IncomingDir == "" || o.StagedDir == "" || o.ReplaceState == nil || o.StateDir == "") {
 		return errors.New("receiver needs IncomingDir, StagedDir, ReplaceState and StateDir to install snapshots")

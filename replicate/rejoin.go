@@ -60,7 +60,7 @@ func (f *follow) begin(ctx context.Context, b []byte) error {
 	if f.o.Install != nil && f.purpose == Follow {
 		// A seeding that was broken off is not gone on with: the log reaches back to here.
 		if err := snapshot.Discard(f.o.FS, f.o.IncomingDir); err != nil {
-			f.o.Logger.Warn("remains of a snapshot stay", "error", err)
+			f.o.Logger.Warn("cannot remove a partly received snapshot", "error", err)
 		}
 	}
 	return f.progress(0, f.at)
@@ -76,17 +76,17 @@ func (f *follow) cut(to wal.Position) (rebuilding bool, err error) {
 		}
 	}
 	if applied.LSN > to.LSN {
-		reason := fmt.Sprintf("the logs part after %d, the state has applied %d", to.LSN, applied.LSN)
-		f.o.Logger.Warn("state holds effects outside the new history", "common", to.String(), "applied", applied.String())
+		reason := fmt.Sprintf("the logs diverge after LSN %d, but the state has applied up to LSN %d", to.LSN, applied.LSN)
+		f.o.Logger.Warn("state contains writes that are not in the new history, requesting a snapshot", "common", to.String(), "applied", applied.String())
 		return true, f.out.send(msgRebuild, rebuild{Reason: reason})
 	}
 	end := f.o.Log.End()
 	reason := fmt.Sprintf("not in the history of epoch %d that %s serves", f.epoch, f.source)
 	d, err := f.o.Log.TruncateTail(to, wal.SaveOptions{Dir: f.o.DivergedDir, Reason: reason, Leave: f.o.DiskReserve})
 	if err != nil {
-		return false, fmt.Errorf("cut the log from %v to %v: %w", end, to, err)
+		return false, fmt.Errorf("truncate the log from %v to %v: %w", end, to, err)
 	}
-	f.o.Logger.Warn("log suffix was saved aside and cut", "from", to.String(), "to", end.String(), "saved", d.Path)
+	f.o.Logger.Warn("diverged records were saved and removed from the log", "from", to.String(), "to", end.String(), "saved", d.Path)
 	f.o.OnDiverged(d)
 	return false, nil
 }
@@ -100,7 +100,7 @@ func (f *follow) revoke(target wal.LSN, reason string) error {
 	if err := f.o.SetVoter(false); err != nil {
 		return fmt.Errorf("persist voter: %w", err)
 	}
-	f.o.Logger.Warn("this node does not count for data until it has caught up", "target", target, "reason", reason)
+	f.o.Logger.Warn("this node's log does not count for commits or failover until it has caught up", "target", target, "reason", reason)
 	return nil
 }
 
@@ -108,8 +108,8 @@ func (f *follow) revoke(target wal.LSN, reason string) error {
 // end of the active say, must not leave a cluster without the voter that a promotion needs (R5).
 func (f *follow) seed(ctx context.Context, b []byte) error {
 	if f.o.Install == nil {
-		f.reject(CodeSnapshot, "this node installs no snapshots", f.o.Fence.Epoch(), f.o.Fence.Holder())
-		return &RefusedError{Peer: f.source, Code: CodeSnapshot, Message: "a snapshot is needed and this node installs none"}
+		f.reject(CodeSnapshot, "this node does not support installing snapshots", f.o.Fence.Epoch(), f.o.Fence.Holder())
+		return &RefusedError{Peer: f.source, Code: CodeSnapshot, Message: "a snapshot is needed, but this node does not support installing snapshots"}
 	}
 	m, err := snapshot.DecodeManifest(b)
 	if err != nil {
@@ -161,7 +161,7 @@ func (f *follow) fileBegins(ctx context.Context, b []byte) error {
 	}
 	size, ok := f.missing[m.Name]
 	if !ok || size != m.Size || f.file != nil {
-		return fmt.Errorf("%w: file %q of %d bytes was not asked for now", ErrProtocol, m.Name, m.Size)
+		return fmt.Errorf("%w: unexpected file %q of %d bytes", ErrProtocol, m.Name, m.Size)
 	}
 	delete(f.missing, m.Name)
 	if f.file, err = f.snap.File(m.Name); err != nil {
@@ -228,7 +228,7 @@ func (f *follow) install(ctx context.Context) error {
 		return fmt.Errorf("snapshot %s is at %v, after its installation the log ends at %v", m.ID, m.Position, end)
 	}
 	if err := f.o.Log.Inherit(f.epochs); err != nil {
-		f.o.Logger.Warn("history of epochs not kept", "error", err)
+		f.o.Logger.Warn("cannot save the epoch history", "error", err)
 	}
 	f.known = end.LSN
 	return f.resume()
@@ -248,12 +248,12 @@ func (f *follow) keep(ctx context.Context, m snapshot.Manifest) error {
 	}
 	var err error
 	if f.epochs, err = f.o.Epochs(ctx, f.source); err != nil { // a node of an earlier version, say
-		f.o.Logger.Info("history of epochs not told", "source", f.source, "error", err)
+		f.o.Logger.Info("cannot get the epoch history from the source", "source", f.source, "error", err)
 	}
 	if f.shared = f.known; f.shared == 0 {
 		own, err := f.o.Log.Epochs()
 		if err != nil {
-			f.o.Logger.Warn("history of epochs not read", "error", err)
+			f.o.Logger.Warn("cannot read the local epoch history", "error", err)
 		}
 		f.shared = min(own.Common(f.epochs), m.Position.LSN)
 	}

@@ -95,7 +95,7 @@ func (s *sealedConn) fill() error {
 		if in.have >= sealHead {
 			n := binary.LittleEndian.Uint32(in.buf)
 			if n == 0 || n > sealRecord {
-				return fmt.Errorf("%w: record of %d bytes: the connection was damaged", ErrProtocol, n)
+				return fmt.Errorf("%w: record of %d bytes: the data was corrupted in transit", ErrProtocol, n)
 			}
 			if size = sealHead + int(n); in.have >= size {
 				break
@@ -116,7 +116,7 @@ func (s *sealedConn) fill() error {
 	body := in.buf[sealHead:size]
 	said := binary.LittleEndian.Uint64(in.buf[4:])
 	if got := sealHash(&in.hash, in.seed, in.buf[:4], body); got != said {
-		return fmt.Errorf("%w: record of %d bytes has hash %016x, not %016x: the connection was damaged", ErrProtocol, len(body), got, said)
+		return fmt.Errorf("%w: record of %d bytes has hash %016x, not %016x: the data was corrupted in transit", ErrProtocol, len(body), got, said)
 	}
 	in.seed, in.out, in.used = said, body, size
 	return nil

@@ -14,7 +14,7 @@ import (
 func (st *served) seed(from wal.LSN, reason string) (Action, error) {
 	st.log.Info("standby needs a snapshot", "reason", reason)
 	if st.o.Snapshots == nil {
-		return Action{}, st.refuse(CodeSnapshot, "a snapshot is needed and none can be had here: "+reason)
+		return Action{}, st.refuse(CodeSnapshot, "a snapshot is needed, but this node cannot provide snapshots: "+reason)
 	}
 	snap, err := st.acquire(from)
 	if err != nil {

@@ -276,7 +276,7 @@ func (st *served) await(limit time.Duration, types ...msgType) (answer, error) {
 					return a, nil
 				}
 			}
-			return a, fmt.Errorf("%w: message type %d out of turn", ErrProtocol, a.t)
+			return a, fmt.Errorf("%w: unexpected message type %d", ErrProtocol, a.t)
 		case <-st.done:
 			return answer{}, st.reason()
 		case <-t.C:

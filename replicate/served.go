@@ -164,9 +164,9 @@ func (st *served) may() error {
 	case h.Epoch > st.epoch:
 		// The standby has seen a newer epoch: we are the stale side (R4, R15).
 		st.o.OnStale(h.Epoch, "")
-		return st.refuse(CodeUnfenced, fmt.Sprintf("epoch here is %d, not yet %d", st.epoch, h.Epoch))
+		return st.refuse(CodeUnfenced, fmt.Sprintf("the sender is in epoch %d and has not seen epoch %d yet", st.epoch, h.Epoch))
 	case h.Purpose == FastForward && h.Epoch != st.epoch:
-		return st.refuse(CodeStale, fmt.Sprintf("epoch here is %d already", st.epoch))
+		return st.refuse(CodeStale, fmt.Sprintf("the sender is already in epoch %d", st.epoch))
 	}
 	if err := st.o.MayServe(h.Purpose); err != nil {
 		return st.refuse(CodeNotServing, err.Error())
@@ -188,7 +188,7 @@ func (st *served) reject(code, message string) {
 // fenced returns an error, after having told the standby, when this node may not serve the stream any more.
 func (st *served) fenced() error {
 	if e := st.o.Fence.Epoch(); e != st.epoch {
-		st.reject(CodeStale, fmt.Sprintf("epoch here is %d now", e))
+		st.reject(CodeStale, fmt.Sprintf("the sender is now in epoch %d", e))
 		return &StaleEpochError{Epoch: e, Holder: st.o.Fence.Holder(), Ours: true}
 	}
 	return nil

@@ -44,7 +44,7 @@ func (s *Sender) ackedIn(standby string, epoch wal.Epoch) bool {
 }
 
 func (s *Sender) setBack(standby string, end wal.Position) error {
-	err := fmt.Errorf("%s has the log up to %v, which %s wrote and has no more: its machine was set back; reseed it, and promote another node", standby, end, s.o.Node)
+	err := fmt.Errorf("%s has the log up to %v, which %s wrote but no longer has: its machine was rolled back to an earlier state; reseed it, and promote another node", standby, end, s.o.Node)
 	s.o.OnSetBack(err)
 	return err
 }

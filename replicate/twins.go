@@ -45,13 +45,13 @@ func (m *Mesh) judgeRun(info PeerInfo, dialed time.Time) error {
 				old.close(errors.New("another process answers at the node's address"))
 			}
 		} else {
-			old.close(errors.New("dead, and the node was started again"))
+			old.close(errors.New("the session was dead, and the node has restarted"))
 		}
 	}
 	if !p.isTwin(info.Run) {
 		return nil
 	}
-	return refusal(RefuseTwin, "two processes are node %s with incarnation %s: a data directory was copied; stop the wrong one and empty its directory", info.Node, info.Incarnation)
+	return refusal(RefuseTwin, "two processes claim to be node %s with incarnation %s: a data directory was copied; stop the wrong one and empty its directory", info.Node, info.Incarnation)
 }
 
 // lookAtHome finds out who answers at the address of a peer that has a twin, once for each session: the links that would tell may be older than the session.

@@ -21,7 +21,7 @@ func TestTwinIsRefused(t *testing.T) {
 	must(t, err)
 	waitConnected(t, b, "a")
 	twin, _, err := dialAs(t, n, "b", 1, "twin")
-	checkRefusal(t, err, RefuseTwin, "two processes are node a")
+	checkRefusal(t, err, RefuseTwin, "two processes claim to be node a")
 	if first.mux.IsClosed() || !connected(b, "a") {
 		t.Fatal("the twin did harm")
 	}
@@ -33,7 +33,7 @@ func TestTwinIsRefused(t *testing.T) {
 	first.close(ErrClosed)
 	eventually(t, "the end of the session", func() bool { return !connected(b, "a") })
 	_, _, err = dialAs(t, n, "b", 1, "twin")
-	checkRefusal(t, err, RefuseTwin, "two processes are node a")
+	checkRefusal(t, err, RefuseTwin, "two processes claim to be node a")
 	_, _, err = dialAs(t, n, "b", 1, "started again")
 	must(t, err)
 	eventually(t, "the node that was started again", func() bool { return connected(b, "a") })
@@ -70,7 +70,7 @@ func TestTwinAtTheAddress(t *testing.T) {
 		if firstAtHome {
 			must(t, answers("first"))
 		}
-		checkRefusal(t, answers("second"), RefuseTwin, "two processes are node a")
+		checkRefusal(t, answers("second"), RefuseTwin, "two processes claim to be node a")
 
 		must(t, link.SetDeadline(time.Now().Add(20*time.Second)))
 		_, _ = link.Write([]byte{1})
@@ -85,7 +85,7 @@ func TestTwinAtTheAddress(t *testing.T) {
 		}
 		eventually(t, "the end of the session", func() bool { return !connected(b, "a") })
 		_, _, err = dialAs(t, n, "b", 1, "first")
-		checkRefusal(t, err, RefuseTwin, "two processes are node a")
+		checkRefusal(t, err, RefuseTwin, "two processes claim to be node a")
 	}
 }
 
@@ -111,7 +111,7 @@ func TestLateAnswerIsNoTwin(t *testing.T) {
 	waitConnected(t, b, "a")
 	ended := b.peer("a").current().peer
 	ended.Run = "ended"
-	checkRefusal(t, b.judgeRun(ended, asked), RefuseTwin, "two processes are node a")
+	checkRefusal(t, b.judgeRun(ended, asked), RefuseTwin, "two processes claim to be node a")
 	if b.peer("a").isTwin("started again") {
 		t.Fatal("the process that was started again is refused")
 	}
@@ -133,7 +133,7 @@ func TestOtherClusterOfTheSameName(t *testing.T) {
 			accepted <- err
 		}()
 		_, err := a.dialerHandshake(ca, "b", "")
-		checkRefusal(t, err, c.code, "begun anew")
-		checkRefusal(t, <-accepted, c.code, "begun anew")
+		checkRefusal(t, err, c.code, "initialized again")
+		checkRefusal(t, <-accepted, c.code, "initialized again")
 	}
 }

@@ -47,7 +47,7 @@ func (m *Manager) create(b *build) (*stored, error) {
 	b.pos = pos.LSN
 	m.mu.Unlock()
 	if err == nil && pos.LSN < m.o.LogStart() {
-		err = fmt.Errorf("position %s is below the log's start at %d", pos, m.o.LogStart())
+		err = fmt.Errorf("position %s is before the start of the log (LSN %d)", pos, m.o.LogStart())
 	}
 	var s *stored
 	if err == nil {
@@ -56,7 +56,7 @@ func (m *Manager) create(b *build) (*stored, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("make snapshot: %w", err), m.o.FS.RemoveAll(dir))
 	}
-	m.o.Logger.Info("snapshot made", "id", id, "position", pos.String(), "files", len(s.m.Files),
+	m.o.Logger.Info("snapshot created", "id", id, "position", pos.String(), "files", len(s.m.Files),
 		"bytes", s.m.Bytes(), "duration", time.Since(start))
 	return s, nil
 }

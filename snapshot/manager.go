@@ -211,7 +211,7 @@ func (m *Manager) removeLocked(s *stored) {
 		s.expires.Stop()
 	}
 	if err := m.o.FS.RemoveAll(s.dir); err != nil {
-		m.o.Logger.Warn("snapshot not removed", "id", s.m.ID, "error", err)
+		m.o.Logger.Warn("cannot remove snapshot", "id", s.m.ID, "error", err)
 	}
 	m.changedLocked()
 }

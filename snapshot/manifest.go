@@ -44,7 +44,7 @@ var (
 	// ErrIncomplete is in errors about files that are not there.
 	ErrIncomplete = errors.New("snapshot is incomplete")
 	// ErrUnknownFile is in errors about files that the manifest does not list.
-	ErrUnknownFile = errors.New("file is not of this snapshot")
+	ErrUnknownFile = errors.New("file is not in the snapshot manifest")
 	// ErrClosed is returned after Close or Release.
 	ErrClosed = errors.New("snapshot is closed")
 )
@@ -137,7 +137,7 @@ func DecodeManifest(b []byte) (Manifest, error) {
 func (m Manifest) validate() error {
 	switch {
 	case m.Format != Format:
-		return badManifest("format %d, known %d", m.Format, Format)
+		return badManifest("format %d is not supported: want %d", m.Format, Format)
 	case m.Cluster == "" || m.Group == "":
 		return badManifest("no cluster or group")
 	case !safeName(m.ID, maxIDBytes):

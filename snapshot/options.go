@@ -81,7 +81,7 @@ func (o *ManagerOptions) Validate() error {
 	case o.Cluster == "" || o.Group == "":
 		return errors.New("snapshot options: cluster and group are required")
 	case o.Keep < 0 || o.MaxKept < 1 || o.Fresh < 0:
-		return fmt.Errorf("snapshot options: keep %v, at most %d, fresh %v", o.Keep, o.MaxKept, o.Fresh)
+		return fmt.Errorf("snapshot options out of range: Keep %v, MaxKept %d, Fresh %v", o.Keep, o.MaxKept, o.Fresh)
 	}
 	return nil
 }

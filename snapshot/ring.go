@@ -81,7 +81,7 @@ func OpenRing(o RingOptions) (*Ring, error) {
 			r.mu.kept = append(r.mu.kept, &entry{m: m, dir: dir})
 			continue
 		}
-		o.Logger.Warn("checkpoint is not whole and is removed", "path", dir, "reason", err)
+		o.Logger.Warn("removing incomplete checkpoint", "path", dir, "reason", err)
 		if err := o.FS.RemoveAll(dir); err != nil {
 			return nil, fmt.Errorf("remove checkpoint %s: %w", dir, err)
 		}
@@ -99,7 +99,7 @@ func (r *Ring) load(name, dir string) (Manifest, error) {
 		return m, err
 	}
 	if entryName(m) != name {
-		return m, fmt.Errorf("%w: %s lies in %s", ErrManifest, entryName(m), name)
+		return m, fmt.Errorf("%w: found the manifest of %s in directory %s", ErrManifest, entryName(m), name)
 	}
 	for _, f := range m.Files {
 		info, err := r.o.FS.Stat(r.o.FS.PathJoin(dir, f.Name))
@@ -136,7 +136,7 @@ func (r *Ring) Take(ctx context.Context) (Checkpoint, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if e.gone {
-		return Checkpoint{}, fmt.Errorf("make checkpoint: %w: it was dropped while it was made", ErrClosed)
+		return Checkpoint{}, fmt.Errorf("make checkpoint: %w: it was dropped during its creation", ErrClosed)
 	}
 	return Checkpoint{e.m, e.dir}, nil
 }
@@ -188,7 +188,7 @@ func (r *Ring) make(ctx context.Context) (*entry, error) {
 		r.dropLocked(e)
 	}
 	r.mu.Unlock()
-	r.o.Logger.Info("checkpoint made", "id", m.ID, "position", pos.String(), "files", len(m.Files), "bytes", m.Bytes(), "duration", time.Since(start))
+	r.o.Logger.Info("checkpoint created", "id", m.ID, "position", pos.String(), "files", len(m.Files), "bytes", m.Bytes(), "duration", time.Since(start))
 	return e, nil
 }
 
@@ -321,7 +321,7 @@ func (r *Ring) Trim(now time.Time) {
 		if !over && r.o.Bytes > 0 {
 			extra, err := r.extraLocked()
 			if err != nil {
-				r.o.Logger.Warn("checkpoints not trimmed", "error", err)
+				r.o.Logger.Warn("cannot trim checkpoints", "error", err)
 				return
 			}
 			over = extra > r.o.Bytes
@@ -378,7 +378,7 @@ func (r *Ring) removeLocked(e *entry) {
 		err = fs.RemoveAll(gone)
 	}
 	if err != nil { // OpenRing tries again
-		r.o.Logger.Warn("checkpoint not removed", "path", e.dir, "error", err)
+		r.o.Logger.Warn("cannot remove checkpoint", "path", e.dir, "error", err)
 		return
 	}
 	r.o.Logger.Info("checkpoint dropped", "id", e.m.ID, "position", e.m.Position.String())

@@ -59,7 +59,7 @@ func (o *RingOptions) Validate() error {
 	case o.Cluster == "" || o.Group == "":
 		return errors.New("ring options: cluster and group are required")
 	case o.Count < 1 || o.Age < 0 || o.Bytes < 0 || o.Rate < 0:
-		return fmt.Errorf("ring options: count %d, age %v, bytes %d, rate %d", o.Count, o.Age, o.Bytes, o.Rate)
+		return fmt.Errorf("ring options out of range: count %d, age %v, bytes %d, rate %d", o.Count, o.Age, o.Bytes, o.Rate)
 	}
 	return nil
 }

@@ -148,7 +148,7 @@ func TestFirstHour(t *testing.T) {
 					t.Fatal(err)
 				}
 			case line == "replctl doctor": // what it finds about this machine's disk is true, and no matter here
-				who := m.until(line, `if ([ab]) died now, ([ab]) would take over`)
+				who := m.until(line, `if ([ab]) failed now, ([ab]) would take over`)
 				places["the active"], places["the other"] = []*machine{named[who[1]]}, []*machine{named[who[2]]}
 			case strings.Contains(line, " SET "):
 				m.until(line, "^OK$")
@@ -167,6 +167,6 @@ func TestFirstHour(t *testing.T) {
 	}
 	killed := places["the active"][0]
 	killed.startUnit() // Restart=on-failure
-	killed.until("replctl doctor", "died now, "+killed.Name+" would take over")
-	killed.until("replctl status", "backup: the newest .* made by "+places["the other"][0].Name)
+	killed.until("replctl doctor", "failed now, "+killed.Name+" would take over")
+	killed.until("replctl status", "backup: the newest .* taken by "+places["the other"][0].Name)
 }

@@ -96,7 +96,7 @@ func TestDoctorFindsMistakes(t *testing.T) {
 			return f.About == "way" && strings.Contains(f.Says, "a cannot connect to b") && strings.Contains(f.Cure, "ufw allow")
 		},
 		"mode": func(f admin.Finding) bool {
-			return f.About == "settings" && strings.HasPrefix(f.Cure, "failover: {mode: automatic} on b")
+			return f.About == "settings" && strings.HasPrefix(f.Cure, "set failover: {mode: automatic} on b")
 		},
 		"archive": func(f admin.Finding) bool { return f.Node == "b" && f.About == "archive" },
 		"password": func(f admin.Finding) bool {
@@ -106,7 +106,7 @@ func TestDoctorFindsMistakes(t *testing.T) {
 			return f.About == "settings" && strings.Contains(f.Says, "the entry of a in peers differs")
 		},
 		"refused": func(f admin.Finding) bool {
-			return f.About == "way" && strings.Contains(f.Says, "w cannot connect to a") && strings.Contains(f.Says, "nobody listens")
+			return f.About == "way" && strings.Contains(f.Says, "w cannot connect to a") && strings.Contains(f.Says, "nothing is listening")
 		},
 		"certificate": func(f admin.Finding) bool {
 			return f.Node == "w" && f.About == "certificate" && strings.Contains(f.Cure, "replctl certs renew w")

@@ -110,7 +110,7 @@ func TestGroups(t *testing.T) {
 	for _, g := range []*cluster.Cluster{c, orders, carts} {
 		cluster.Until(t, time.Minute, func() error { return g.Node("s").Redis().Set(t.Context(), "k", 1, 0).Err() })
 	}
-	says(t, s, "in the place of b", "node", "replace", "b", "d", "--addr", d.Addr)
+	says(t, s, "in place of b", "node", "replace", "b", "d", "--addr", d.Addr)
 	healthy(t, d)
 	for group, want := range map[string]string{"orders": admin.RoleWitness, "carts": admin.RoleStandby} {
 		if got, err := c.Group(group).Node("d").Status(); got.Role != want {

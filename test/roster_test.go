@@ -100,8 +100,8 @@ func joinUnderWrites(t testing.TB, writes int, report func(change string, p99 ti
 	third, fourth := newcomer(t, c, "c"), newcomer(t, c, "d")
 	says(t, home, "would be added", "node", "add", "c", "--addr", third.Addr, "--plan")
 	says(t, home, "!is the address of", "node", "add", "c", "--addr", home.Addr)
-	says(t, home, "!give --addr", "node", "add", "c")
-	says(t, home, "!not host:port", "node", "add", "c", "--addr", ":7600")
+	says(t, home, "!use --addr", "node", "add", "c")
+	says(t, home, "!not a HOST:PORT", "node", "add", "c", "--addr", ":7600")
 	for _, change := range [][]string{{"node", "add", "c", "--addr", third.Addr}, {"node", "replace", "c", "d", "--addr", fourth.Addr}, {"node", "remove", "d"}} {
 		writers.Percentile(99)
 		says(t, home, "nodes afterwards", change...)
@@ -131,16 +131,16 @@ func TestClusterMoves(t *testing.T) {
 	cluster.Until(t, time.Minute, func() error { return first.Redis().Set(t.Context(), "alone", 1, 0).Err() })
 	d := newcomer(t, c, "d")
 	d.Addr = second.Addr // as when a node is renamed
-	says(t, first, "in the place of", "node", "replace", second.Name, "d", "--addr", d.Addr)
+	says(t, first, "in place of", "node", "replace", second.Name, "d", "--addr", d.Addr)
 
 	v := newcomer(t, c, "v")
-	says(t, first, "in the place of w", "node", "replace", "w", "v", "--addr", v.Addr)
+	says(t, first, "in place of w", "node", "replace", "w", "v", "--addr", v.Addr)
 	ended(t, c.Node("w"))
 
 	e := newcomer(t, c, "e")
 	says(t, first, "!switchover first", "node", "replace", first.Name, "e", "--addr", e.Addr)
 	says(t, first, "", "switchover", "d")
-	says(t, d, "in the place of", "node", "replace", first.Name, "e", "--addr", e.Addr)
+	says(t, d, "in place of", "node", "replace", first.Name, "e", "--addr", e.Addr)
 	ended(t, first)
 
 	e.Listen = cluster.FreeAddr(t)

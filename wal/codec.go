@@ -119,7 +119,7 @@ func decompress(h Header, stored []byte, d *decoders, buf []byte) ([]byte, error
 		return stored, nil
 	case CodecS2:
 		if n, err := s2.DecodedLen(stored); err != nil || n != int(h.Raw) {
-			return nil, fmt.Errorf("%w: s2 payload of frame at LSN %d says %d raw bytes: want %d", ErrCorrupt, h.First, n, h.Raw)
+			return nil, fmt.Errorf("%w: s2 payload of frame at LSN %d declares %d raw bytes: want %d", ErrCorrupt, h.First, n, h.Raw)
 		}
 		if h.Raw >= bulk.Large {
 			return decodeLarge(h, stored, sized(buf, h))
@@ -146,7 +146,7 @@ func sized(buf []byte, h Header) []byte {
 func decompressZstd(h Header, stored []byte, d *decoders, buf []byte) ([]byte, error) {
 	var zh zstd.Header
 	if err := zh.Decode(stored); err != nil || !zh.HasFCS || zh.FrameContentSize != uint64(h.Raw) {
-		return nil, fmt.Errorf("%w: zstd payload of frame at LSN %d says %d raw bytes: want %d", ErrCorrupt, h.First, zh.FrameContentSize, h.Raw)
+		return nil, fmt.Errorf("%w: zstd payload of frame at LSN %d declares %d raw bytes: want %d", ErrCorrupt, h.First, zh.FrameContentSize, h.Raw)
 	}
 	dec, err := d.get()
 	if err != nil {

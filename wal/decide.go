@@ -33,13 +33,13 @@ type verdict struct {
 // decide is rule R8. It knows nothing but the facts in t, so that every case can be tested by name.
 func decide(t tail) verdict {
 	if t.Mark != nil && t.Mark.LSN >= t.Good.LSN && *t.Mark != t.Good {
-		return verdict{Action: actionRefuse, Proof: fmt.Sprintf("the clean-stop mark proves that the log was durable up to %v", *t.Mark)}
+		return verdict{Action: actionRefuse, Proof: fmt.Sprintf("the clean-shutdown marker proves that the log was durable up to %v", *t.Mark)}
 	}
 	if t.KnownDurable > t.Good.LSN {
-		return verdict{Action: actionRefuse, Proof: fmt.Sprintf("this node's own records prove that LSN %d was durable", t.KnownDurable)}
+		return verdict{Action: actionRefuse, Proof: fmt.Sprintf("this node's own data proves that LSN %d was durable", t.KnownDurable)}
 	}
 	if t.Later != nil && !t.Later.SameWrite {
-		return verdict{Action: actionRefuse, Proof: fmt.Sprintf("a good frame of LSN %d to %d follows in %s at offset %d, so this is no torn tail",
+		return verdict{Action: actionRefuse, Proof: fmt.Sprintf("a valid frame of LSN %d to %d follows in %s at offset %d, so this is not a torn write",
 			t.Later.First, t.Later.Last, t.Later.File, t.Later.Offset)}
 	}
 	switch {

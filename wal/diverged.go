@@ -85,7 +85,7 @@ func (l *Log) saveFrames(from Position, o SaveOptions) (_ Diverged, err error) {
 	}
 	tmp := path + tmpSuffix
 	if err := errors.Join(fs.RemoveAll(tmp), fs.RemoveAll(path)); err != nil {
-		return Diverged{}, fmt.Errorf("remove a half-made copy: %w", err)
+		return Diverged{}, fmt.Errorf("remove incomplete copy: %w", err)
 	}
 	if err := l.roomFor(from, o); err != nil {
 		return Diverged{}, err
@@ -240,10 +240,10 @@ func (r *DivergedReader) Next() (*Frame, error) {
 		err = fmt.Errorf("%w: %w", ErrCorrupt, io.ErrUnexpectedEOF)
 	}
 	if err == nil && (f.First != r.pos.LSN+1 || f.Prev != r.pos.Hash || f.Last() > r.About.To.LSN) {
-		err = fmt.Errorf("%w: frame of LSN %d to %d behind %v", ErrCorrupt, f.First, f.Last(), r.pos)
+		err = fmt.Errorf("%w: frame of LSN %d to %d after %v", ErrCorrupt, f.First, f.Last(), r.pos)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("saved suffix %s behind LSN %d: %w", r.About.Path, r.pos.LSN, err)
+		return nil, fmt.Errorf("saved suffix %s after LSN %d: %w", r.About.Path, r.pos.LSN, err)
 	}
 	r.pos = f.End()
 	return f, nil

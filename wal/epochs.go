@@ -123,7 +123,7 @@ func (l *Log) keepEpochs(start Position) {
 		err = l.dir.writeNote(noteEpochs, e.until(start))
 	}
 	if err != nil {
-		l.o.Logger.Warn("history of epochs not kept", "start", uint64(start.LSN), "error", err)
+		l.o.Logger.Warn("cannot save the epoch history", "start", uint64(start.LSN), "error", err)
 	}
 }
 
@@ -144,7 +144,7 @@ func (l *Log) openEpochs() error {
 	var e Epochs
 	ok, err := readNote(l.o.FS, l.o.Dir, noteEpochs, &e)
 	if errors.Is(err, ErrCorrupt) {
-		l.o.Logger.Warn("history of epochs is damaged", "error", err)
+		l.o.Logger.Warn("epoch history file is corrupt, ignoring it", "error", err)
 		return nil
 	}
 	if ok && l.has(e.End) == nil {

@@ -29,7 +29,7 @@ var (
 	// ErrFailed: an earlier write or sync failed; nothing more is appended or acked until the log is opened anew (R10).
 	ErrFailed = errors.New("log failed")
 	// ErrNotSaved: what was to leave the log could not be copied, so it stays (R9).
-	ErrNotSaved = errors.New("not saved aside")
+	ErrNotSaved = errors.New("cannot save the diverged records")
 	// ErrWriterOpen: the call is not allowed while a Writer is open.
 	ErrWriterOpen = errors.New("a writer is open")
 )

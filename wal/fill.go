@@ -33,7 +33,7 @@ func Fill(o Options, h Hole, r io.Reader, saveDir string) error {
 		return errors.Join(err, staged.drop(dir))
 	}
 	if err := saveHole(o.FS, h, saveDir); err != nil {
-		return fmt.Errorf("save what is damaged: %w", err)
+		return fmt.Errorf("save a copy of the damaged data: %w", err)
 	}
 	if h.Open {
 		// Before the log looks whole again: what may have stood behind is in doubt from then on, over restarts.
@@ -106,11 +106,11 @@ func (s *staged) take(out io.Writer, h Hole, r io.Reader, pos Position, limit ui
 		return pos, err
 	}
 	if f.First != pos.LSN+1 || f.Prev != pos.Hash || f.Epoch < pos.Epoch || f.Last() > h.To.LSN {
-		return pos, fmt.Errorf("%w: a frame of LSN %d to %d in epoch %d behind %v", ErrDiverged, f.First, f.Last(), f.Epoch, pos)
+		return pos, fmt.Errorf("%w: a frame of LSN %d to %d in epoch %d after %v", ErrDiverged, f.First, f.Last(), f.Epoch, pos)
 	}
 	s.sizes, s.first, s.total = append(s.sizes, f.Size()), append(s.first, f.First), s.total+f.Size()
 	if h.cont > 0 && s.total > h.cont-h.off {
-		return pos, fmt.Errorf("%w: %d bytes for %d", ErrRoom, s.total, h.cont-h.off)
+		return pos, fmt.Errorf("%w: %d bytes of frames for a hole of %d bytes", ErrRoom, s.total, h.cont-h.off)
 	}
 	_, err = out.Write(f.Bytes)
 	return f.End(), err
@@ -136,7 +136,7 @@ func (s *staged) layOut(h Hole) error {
 		slots-- // no frame follows the last one in this file
 	}
 	if !spread(h.cont-h.off-s.total, s.joins[:slots]) {
-		return fmt.Errorf("%w: %d frames of %d bytes for %d", ErrRoom, len(s.sizes), s.total, h.cont-h.off)
+		return fmt.Errorf("%w: %d frames of %d bytes for a hole of %d bytes", ErrRoom, len(s.sizes), s.total, h.cont-h.off)
 	}
 	return nil
 }

@@ -216,7 +216,7 @@ func (f *Frame) each(b []byte, fn func(Record) error) error {
 		b = b[end:]
 	}
 	if len(b) != 0 {
-		return fmt.Errorf("%w: frame at LSN %d has %d bytes behind its %d records", ErrCorrupt, f.First, len(b), f.Count)
+		return fmt.Errorf("%w: frame at LSN %d has %d extra bytes after its %d records", ErrCorrupt, f.First, len(b), f.Count)
 	}
 	return nil
 }
@@ -231,7 +231,7 @@ func (f *Frame) check(limit uint32) error {
 	}
 	d, err := DecodeFrame(f.Bytes, limit)
 	if err == nil && (d.Hash != f.Hash || d.First != f.First || d.Count != f.Count) {
-		err = fmt.Errorf("%w: frame at LSN %d differs from its own bytes", ErrCorrupt, f.First)
+		err = fmt.Errorf("%w: header fields of the frame at LSN %d do not match its encoded bytes", ErrCorrupt, f.First)
 	}
 	return err
 }

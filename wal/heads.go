@@ -54,7 +54,7 @@ func readSegmentFile(fs vfs.FS, dir string, seq uint64) (segmentFile, error) {
 func (s segmentFile) check(want *Identity) error {
 	refuse := func(expected, got string) error {
 		return &CorruptError{Kind: ErrForeign, File: s.path, Expected: expected, Found: got,
-			Advice: "was the file renamed or copied from elsewhere? put the right one back, or let a peer re-seed this node"}
+			Advice: "the file may have been renamed or copied from elsewhere: restore the correct file, or let a peer re-seed this node"}
 	}
 	id := s.head.Identity
 	switch {
@@ -97,7 +97,7 @@ func arrange(dir func(string) string, files []segmentFile, want *Identity) (used
 		if i > 0 && s.seq != files[i-1].seq+1 {
 			missing := files[i-1].seq + 1
 			return 0, &CorruptError{File: dir(segmentName(missing)), Expected: fmt.Sprintf("segment %d", missing), Found: "no such file",
-				Proof: fmt.Sprintf("segments %d and %d are there", missing-1, s.seq), Advice: adviseRepair}
+				Proof: fmt.Sprintf("segments %d and %d exist", missing-1, s.seq), Advice: adviseRepair}
 		}
 		if s.state != headGood {
 			if errors.Is(s.err, ErrVersion) {
@@ -109,7 +109,7 @@ func arrange(dir func(string) string, files []segmentFile, want *Identity) (used
 			return 0, err
 		}
 		if used != i {
-			return 0, files[used].unreadable(Position{}, fmt.Sprintf("segment %d behind it is in use", s.seq))
+			return 0, files[used].unreadable(Position{}, fmt.Sprintf("the later segment %d is in use", s.seq))
 		}
 		used++
 	}

@@ -40,11 +40,11 @@ func (h Hole) String() string {
 
 // ErrRoom says that a sound frame behind the hole is not where it belongs (a write that went astray, D13): what is missing before it does not take
 // the room that is there. Hole.Beyond is the hole that takes it in.
-var ErrRoom = errors.New("the frames do not fill the hole")
+var ErrRoom = errors.New("the frames do not match the size of the damaged range")
 
 // ErrNoHole says that a log which Open refuses has no hole that Fill could fill: it is not damaged in this way, or one end of the damage is
 // not known.
-var ErrNoHole = errors.New("not to be repaired in place")
+var ErrNoHole = errors.New("cannot be repaired in place")
 
 // FindHole looks, changing nothing, for the first hole of a log that Open refuses with ErrCorrupt. known is a position that other records (the
 // state) prove durable; its LSN is what Open was given as KnownDurable. Errors: ErrNoHole, I/O errors.
@@ -72,7 +72,7 @@ type searcher struct {
 func (s *searcher) read() error {
 	var note intentNote
 	if ok, err := readNote(s.o.FS, s.o.Dir, noteIntent, &note); ok || err != nil {
-		return errors.Join(fmt.Errorf("%w: a cut or reset was under way", ErrNoHole), err)
+		return errors.Join(fmt.Errorf("%w: a truncation or reset was in progress", ErrNoHole), err)
 	}
 	if err := s.readMark(); err != nil {
 		return err
@@ -97,7 +97,7 @@ func (s *searcher) read() error {
 		s.files, s.bySeq[seq] = append(s.files, f), f
 	}
 	if len(s.files) == 0 || s.files[0].state != headGood && s.files[0].seq != 1 {
-		return fmt.Errorf("%w: where the log begins is not known", ErrNoHole)
+		return fmt.Errorf("%w: the start of the log is unknown", ErrNoHole)
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ func (s *searcher) segment(f segmentFile) (*Hole, Position, error) {
 
 // toEnd makes the hole reach to the end of its segment.
 func (h *Hole) toEnd() {
-	h.To, h.cont, h.Proof = h.last, h.end, fmt.Sprintf("the next segment says that it follows %v", h.last)
+	h.To, h.cont, h.Proof = h.last, h.end, fmt.Sprintf("the next segment starts after %v", h.last)
 }
 
 // Beyond returns the hole that reaches over the sound frame behind h, to the one after that or to the end of the segment. Fill asked for it with ErrRoom.
@@ -210,7 +210,7 @@ func (h Hole) Beyond(o Options) (Hole, error) {
 		}
 	}
 	if h.last.LSN <= h.From.LSN || h.To == h.last {
-		return h, fmt.Errorf("%w: nothing else says what follows %v", ErrNoHole, h.From)
+		return h, fmt.Errorf("%w: cannot find the end of the damage after %v", ErrNoHole, h.From)
 	}
 	h.toEnd()
 	return h, nil
@@ -227,7 +227,7 @@ func (h *Hole) goesOn(win *window, l *later) error {
 		return err
 	}
 	h.To, h.cont = Position{LSN: head.First - 1, Hash: head.Prev}, l.Offset
-	h.Proof = fmt.Sprintf("a good frame of LSN %d to %d follows at offset %d", l.First, l.Last, l.Offset)
+	h.Proof = fmt.Sprintf("a valid frame of LSN %d to %d follows at offset %d", l.First, l.Last, l.Offset)
 	return nil
 }
 
@@ -302,11 +302,11 @@ func (s *searcher) headless(seq uint64, f segmentFile, there bool, pos Position)
 	}
 	next := s.next(seq)
 	if next == nil && !there {
-		h.To, h.Proof = pos, "a prepared segment is behind it" // an empty one
+		h.To, h.Proof = pos, "a preallocated segment follows it" // an empty one
 		return h, nil
 	}
 	if next == nil || next.head.Prev.LSN < pos.LSN || next.head.Prev.LSN == pos.LSN && next.head.Prev != pos {
-		return Hole{}, fmt.Errorf("%w: nothing says where segment %d ends", ErrNoHole, seq)
+		return Hole{}, fmt.Errorf("%w: the end of segment %d is unknown", ErrNoHole, seq)
 	}
 	h.last = next.head.Prev
 	h.toEnd()

@@ -84,7 +84,7 @@ func (l *Log) inMemory(lsn LSN) (*Frame, error) {
 		return nil, trimmed(lsn, start)
 	}
 	if lsn > l.mu.end.LSN {
-		return nil, fmt.Errorf("%w: LSN %d is behind the end %d", ErrGap, lsn, l.mu.end.LSN)
+		return nil, fmt.Errorf("%w: LSN %d is past the end of the log (LSN %d)", ErrGap, lsn, l.mu.end.LSN)
 	}
 	return l.mu.tail.holding(lsn), nil
 }
@@ -113,7 +113,7 @@ func (l *Log) scan(lsn LSN, stop func(*walker, step) bool) error {
 		}
 		if lsn >= l.mu.end.LSN {
 			l.mu.Unlock()
-			return fmt.Errorf("%w: LSN %d is behind the end", ErrGap, lsn+1)
+			return fmt.Errorf("%w: LSN %d is past the end of the log", ErrGap, lsn+1)
 		}
 		if lsn >= l.mu.segs[len(l.mu.segs)-1].last.LSN {
 			l.mu.Unlock()

@@ -46,7 +46,7 @@ const (
 func (d *directory) writeNote(name string, v any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
-		return fmt.Errorf("encode note %s: %w", name, err)
+		return fmt.Errorf("encode marker file %s: %w", name, err)
 	}
 	b := fmt.Appendf(nil, "%s%016x\n%s\n", noteMagic, xxhash.Sum64(body), body)
 	tmp := d.join(name + tmpSuffix)
@@ -73,7 +73,7 @@ func readNote(fs vfs.FS, dir, name string, v any) (bool, error) {
 		return false, err
 	}
 	if err := decodeNote(b, v); err != nil {
-		return false, &CorruptError{File: path, Expected: "a note with a good checksum", Found: reason(err)}
+		return false, &CorruptError{File: path, Expected: "a marker file with a valid checksum", Found: reason(err)}
 	}
 	return true, nil
 }
@@ -81,7 +81,7 @@ func readNote(fs vfs.FS, dir, name string, v any) (bool, error) {
 func decodeNote(b []byte, v any) error {
 	line, body, ok := bytes.Cut(b, []byte("\n"))
 	if !ok || !bytes.HasSuffix(body, []byte("\n")) {
-		return fmt.Errorf("%d bytes without a first and a last line", len(b))
+		return fmt.Errorf("%d bytes that do not form two complete lines", len(b))
 	}
 	body = body[:len(body)-1]
 	if want := fmt.Sprintf("%s%016x", noteMagic, xxhash.Sum64(body)); string(line) != want {

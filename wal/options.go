@@ -101,7 +101,7 @@ func (o *Options) Validate() error {
 		return fmt.Errorf("frame limit %d: want at most %d bytes", o.MaxFrameBytes, MaxFrameBytes)
 	}
 	if o.MemoryBytes < 0 {
-		return fmt.Errorf("memory for readers %d: want 0 or more bytes", o.MemoryBytes)
+		return fmt.Errorf("tail cache size %d: want 0 or more bytes", o.MemoryBytes)
 	}
 	return nil
 }

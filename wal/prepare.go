@@ -72,7 +72,7 @@ func (p *preparer) make() {
 	if err == nil {
 		p.mu.ready = seq
 	} else {
-		p.logger.Warn("next segment not prepared", "segment", seq, "error", err)
+		p.logger.Warn("cannot preallocate the next log segment", "segment", seq, "error", err)
 	}
 	p.cond.Broadcast()
 }

@@ -39,7 +39,7 @@ func (l *Log) NewReader(after LSN) (*Reader, error) {
 		return nil, err
 	}
 	if pos.LSN != after {
-		return nil, fmt.Errorf("%w: LSN %d is not the end of a frame, the one before ends at %d", ErrGap, after, pos.LSN)
+		return nil, fmt.Errorf("%w: LSN %d is not the end of a frame; the previous frame ends at %d", ErrGap, after, pos.LSN)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -47,7 +47,7 @@ func (l *Log) NewReader(after LSN) (*Reader, error) {
 		return nil, ErrClosed
 	}
 	if l.mu.end.LSN < after {
-		return nil, fmt.Errorf("%w: LSN %d is behind the end %d", ErrGap, after, l.mu.end.LSN)
+		return nil, fmt.Errorf("%w: LSN %d is past the end of the log (LSN %d)", ErrGap, after, l.mu.end.LSN)
 	}
 	r := &Reader{l: l, notify: make(chan struct{}, 1), pos: pos}
 	l.mu.readers[r] = struct{}{}

@@ -77,7 +77,7 @@ func (r *recoverer) readMark() error {
 	var note cleanNote
 	ok, err := readNote(r.o.FS, r.o.Dir, noteClean, &note)
 	if errors.Is(err, ErrCorrupt) {
-		r.o.Logger.Warn("clean-stop mark is damaged", "error", err)
+		r.o.Logger.Warn("clean-shutdown marker is corrupt, ignoring it", "error", err)
 		return nil
 	}
 	if ok {
@@ -205,10 +205,10 @@ func (r *recoverer) full(s, next segmentFile) error {
 		return err
 	}
 	if w.pos.LSN < next.head.Prev.LSN {
-		return damage(seg.path, w, st, fmt.Sprintf("%s says that it follows %v", next.path, next.head.Prev))
+		return damage(seg.path, w, st, fmt.Sprintf("%s starts after %v", next.path, next.head.Prev))
 	}
 	if st.found == foundBad && w.pos == next.head.Prev {
-		r.o.Logger.Warn("bytes behind the end of a full segment are damaged, nothing is lost", "file", seg.path, "offset", w.off)
+		r.o.Logger.Warn("unused bytes after the end of a full segment are corrupt; no data is lost", "file", seg.path, "offset", w.off)
 	}
 	return nil
 }

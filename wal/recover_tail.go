@@ -98,7 +98,7 @@ func (r *recoverer) cut(seg *segment, w *walker, st step, v verdict) error {
 	}
 	r.rec.Cut = c
 	failpoint.Hit(failpoint.RecoverCut)
-	r.o.Logger.Warn("log tail cut", "file", c.File, "offset", c.Offset, "lsn", w.pos.LSN, "found", c.Found, "doubt", v.Doubt)
+	r.o.Logger.Warn("truncating the invalid tail of the log", "file", c.File, "offset", c.Offset, "lsn", w.pos.LSN, "found", c.Found, "doubt", v.Doubt)
 	if !v.Doubt {
 		return nil
 	}

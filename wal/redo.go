@@ -26,7 +26,7 @@ func (r *recoverer) redo() error {
 		return fmt.Errorf("redo %s: %w", note.Op, err)
 	}
 	r.rec.Redone = note.Op
-	r.o.Logger.Info("interrupted operation redone", "op", note.Op, "lsn", note.To.LSN)
+	r.o.Logger.Info("completed a log operation that a crash had interrupted", "op", note.Op, "lsn", note.To.LSN)
 	return r.dir.removeNote(noteIntent)
 }
 
@@ -38,7 +38,7 @@ func redoCut(d *directory, o Options, note intentNote) error {
 		return err
 	}
 	if s.state != headGood {
-		return s.unreadable(Position{}, "a cut to "+note.To.String()+" was under way")
+		return s.unreadable(Position{}, "a truncation to "+note.To.String()+" was in progress")
 	}
 	if err := s.check(&o.Identity); err != nil {
 		return err

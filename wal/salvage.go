@@ -48,7 +48,7 @@ func Salvage(o Options, e *CorruptError, saveDir string) (savedIn string, err er
 	if err := dir.removeNote(noteClean); err != nil { // it vouches for what is given up
 		return savedIn, err
 	}
-	o.Logger.Warn("damaged log cut for repair", "file", e.File, "offset", e.Offset, "lsn", uint64(e.Good.LSN), "saved", savedIn)
+	o.Logger.Warn("damaged log truncated for repair from a peer", "file", e.File, "offset", e.Offset, "lsn", uint64(e.Good.LSN), "saved", savedIn)
 	return savedIn, dir.writeNote(noteIntent, intentNote{Op: intentCut, To: e.Good, Seq: seq}) // Open does it
 }
 
@@ -93,7 +93,7 @@ func saveFiles(d *directory, segments []uint64, path string) (string, error) {
 func copyFiles(d *directory, segments []uint64, to string) error {
 	tmp := to + tmpSuffix
 	if err := d.fs.RemoveAll(tmp); err != nil {
-		return fmt.Errorf("remove a half-made copy: %w", err)
+		return fmt.Errorf("remove incomplete copy: %w", err)
 	}
 	if err := durable.MakeDir(d.fs, tmp); err != nil {
 		return err
@@ -180,7 +180,7 @@ func Discard(o Options, at Position, why, saveDir string) (savedIn string, err e
 	if err := dir.removeNote(noteClean); err != nil {
 		return savedIn, err
 	}
-	o.Logger.Warn("damaged log set aside", "lsn", uint64(at.LSN), "saved", savedIn, "why", why)
+	o.Logger.Warn("damaged log quarantined", "lsn", uint64(at.LSN), "saved", savedIn, "why", why)
 	return savedIn, dir.writeNote(noteIntent, intentNote{Op: intentReset, To: at, Seq: last + 1}) // Open does it
 }
 

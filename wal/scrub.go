@@ -79,7 +79,7 @@ func (l *Log) scrub(ctx context.Context, v segmentView, pace func(context.Contex
 	}
 	made := segmentHead{Identity: l.o.Identity, Seq: v.seq, Prev: v.prev, Created: v.created}
 	if head.state != headGood || head.check(&l.o.Identity) != nil || head.head.Prev != v.prev {
-		return &Hole{From: v.prev, To: v.prev, Seq: v.seq, File: v.path, Found: "no header of this segment", Proof: "the segment is in use",
+		return &Hole{From: v.prev, To: v.prev, Seq: v.seq, File: v.path, Found: "an invalid segment header", Proof: "the segment is in use",
 			off: segmentHeader, cont: segmentHeader, build: true, made: made, cuts: v.cuts}, nil
 	}
 	f, err := l.o.FS.Open(v.path)
@@ -147,7 +147,7 @@ func (l *Log) Fill(h Hole, r io.Reader, saveDir string) error {
 		return errors.Join(err, staged.drop(l.dir))
 	}
 	if err := saveHole(l.o.FS, h, saveDir); err != nil {
-		return fmt.Errorf("save what is damaged: %w", err)
+		return fmt.Errorf("save a copy of the damaged data: %w", err)
 	}
 	grows := l.holdAppends(h)
 	if grows {

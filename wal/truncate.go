@@ -26,16 +26,16 @@ func (l *Log) TruncateTail(to Position, o SaveOptions) (Diverged, error) {
 		return Diverged{}, err
 	}
 	if o.Dir == "" {
-		return Diverged{}, fmt.Errorf("cut the log to %v: no directory to save the suffix in", to)
+		return Diverged{}, fmt.Errorf("truncate the log to %v: no directory to save the suffix in", to)
 	}
 	d, err := l.save(to, o)
 	if err != nil {
 		return Diverged{}, err
 	}
 	if err := l.cut(to); err != nil {
-		return d, l.fail(fmt.Errorf("cut the log to %v: %w", to, err))
+		return d, l.fail(fmt.Errorf("truncate the log to %v: %w", to, err))
 	}
-	l.o.Logger.Warn("log suffix cut and saved", "from", uint64(to.LSN)+1, "to", uint64(d.To.LSN), "records", d.Records, "path", d.Path, "reason", o.Reason)
+	l.o.Logger.Warn("log truncated; the removed records were saved", "from", uint64(to.LSN)+1, "to", uint64(d.To.LSN), "records", d.Records, "path", d.Path, "reason", o.Reason)
 	return d, nil
 }
 
@@ -46,7 +46,7 @@ func (l *Log) has(p Position) error {
 	case err != nil:
 		return err
 	case got.LSN != p.LSN:
-		return fmt.Errorf("%w: no frame ends at LSN %d, the one before ends at %d", ErrGap, p.LSN, got.LSN)
+		return fmt.Errorf("%w: no frame ends at LSN %d; the previous frame ends at %d", ErrGap, p.LSN, got.LSN)
 	case got != p:
 		return fmt.Errorf("%w: the log has %v, not %v", ErrDiverged, got, p)
 	}
@@ -120,7 +120,7 @@ func (l *Log) forget(to Position, seg *segment, off int64) (used int64) {
 	l.mu.cuts++
 	for r := range l.mu.readers {
 		if r.pos.LSN > to.LSN && r.err == nil {
-			r.err = fmt.Errorf("%w: LSN %d was read, the log was cut behind LSN %d", ErrDiverged, r.pos.LSN, to.LSN)
+			r.err = fmt.Errorf("%w: LSN %d was read, but the log was truncated to LSN %d", ErrDiverged, r.pos.LSN, to.LSN)
 		}
 	}
 	l.wakeReaders()

@@ -79,8 +79,8 @@ func (v *verifier) joinMark(w *walker, st step, row *SegmentReport) error {
 		}
 		w.win.drop() // a daemon may be writing
 	}
-	v.problem(&CorruptError{File: row.File, Offset: w.off, Expected: fmt.Sprintf("a join mark of %d bytes before LSN %d", st.off-w.off, st.head.First), Found: "one with other bytes",
-		Good: w.pos, Advice: "no record is missing; look after the disk"})
+	v.problem(&CorruptError{File: row.File, Offset: w.off, Expected: fmt.Sprintf("a join mark of %d bytes before LSN %d", st.off-w.off, st.head.First), Found: "a corrupt one",
+		Good: w.pos, Advice: "no record is missing; check the health of the disk"})
 	row.State = stateDamaged
 	return nil
 }
@@ -122,7 +122,7 @@ func (v *verifier) judge(w *walker, s segmentFile, st step, files []segmentFile,
 	if !last {
 		next := files[int(s.seq-files[0].seq)+1]
 		if w.pos.LSN < next.head.Prev.LSN {
-			return damage(s.path, w, st, fmt.Sprintf("%s says that it follows %v", next.path, next.head.Prev)), nil
+			return damage(s.path, w, st, fmt.Sprintf("%s starts after %v", next.path, next.head.Prev)), nil
 		}
 		return nil, nil
 	}

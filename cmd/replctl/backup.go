@@ -15,9 +15,10 @@ import (
 	"repld/internal/operate/config"
 )
 
-const archiveHelp = `The archive is that of --config, or of --from with --of (and --key-file). Credentials of S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`
+const archiveHelp = `Select the archive with --config, or with --from and --of (and --key-file). S3 credentials are read
+from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`
 
-const whichArchive = "which archive? give --config FILE with archive.url, or --from URL and --of CLUSTER"
+const whichArchive = "no archive specified: use --config FILE with archive.url, or --from URL and --of CLUSTER"
 
 // archiveFlags say which archive.
 type archiveFlags struct{ url, cluster, group, keyFile string }
@@ -25,7 +26,7 @@ type archiveFlags struct{ url, cluster, group, keyFile string }
 func (f *archiveFlags) add(cmd *cobra.Command) {
 	p := cmd.Flags()
 	p.StringVar(&f.url, "from", "", "archive `URL`: file:///path or s3://bucket/prefix?endpoint=host:port (default: archive.url of --config)")
-	p.StringVar(&f.cluster, "of", "", "`cluster` that the archive is of (default: that of --config)")
+	p.StringVar(&f.cluster, "of", "", "`cluster` that wrote the archive (default: from --config)")
 	p.StringVar(&f.keyFile, "key-file", "", "key `file` of an encrypted archive (default: archive.key_file of --config)")
 }
 
@@ -67,8 +68,8 @@ func (a *app) openArchive(ctx context.Context, f *archiveFlags) (*archive.Archiv
 
 func (a *app) backupCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "backup", Short: "Make, list, check and expire backups",
-		Long: "Backups are copies of the state in an archive outside the cluster, beside the log, which the nodes archive all the time: together they restore any moment.\n\n" + archiveHelp,
+		Use: "backup", Short: "Create, list, check and expire backups",
+		Long: "A backup is a copy of the state in an archive outside the cluster. The nodes also archive the log\ncontinuously. Together, they allow point-in-time recovery.\n\n" + archiveHelp,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -79,9 +80,10 @@ func (a *app) backupCmd() *cobra.Command {
 func (a *app) backupCreateCmd() *cobra.Command {
 	var req admin.BackupRequest
 	cmd := &cobra.Command{
-		Use: "create [NODE]", Short: "Copy a node's state into its archive while writes go on",
-		Long: `Have NODE (default: the node that is asked) copy a checkpoint of its state into its archive. A standby spares the active the work. Files that the archive
-has already are not sent again. When it was broken off, do it again: what was sent counts.`,
+		Use: "create [NODE]", Short: "Back up a node's state to its archive without stopping writes",
+		Long: `Copy a checkpoint of the state of NODE (default: the local node) to its archive. Choose a standby to
+keep the load off the active. Files already in the archive are not uploaded again, so you can resume
+an interrupted backup by repeating the command.`,
 		Example: "  replctl backup create b --note 'before the release'",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -100,14 +102,14 @@ has already are not sent again. When it was broken off, do it again: what was se
 			})
 		},
 	}
-	cmd.Flags().StringVar(&req.Note, "note", "", "a word to find it by")
+	cmd.Flags().StringVar(&req.Note, "note", "", "label to identify the backup")
 	return cmd
 }
 
 func (a *app) backupListCmd() *cobra.Command {
 	f := &archiveFlags{}
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the backups", Long: "List the backups in the order of their positions.\n\n" + archiveHelp, Args: cobra.NoArgs,
+		Use: "list", Short: "List the backups", Long: "List the backups in log order.\n\n" + archiveHelp, Args: cobra.NoArgs,
 		Example: "  replctl --config repld.yml backup list\n  replctl backup list --from file:///backup/repld --of shop",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ar, err := a.openArchive(cmd.Context(), f)
@@ -134,14 +136,14 @@ func (a *app) backupExpireCmd() *cobra.Command {
 	f := &archiveFlags{}
 	var p archive.Policy
 	cmd := &cobra.Command{
-		Use: "expire", Short: "Remove old backups, and what only they need",
-		Long: "Remove backups beyond --keep that are older than --older-than, objects that no backup names, and log from before the oldest backup that is left.\n" +
+		Use: "expire", Short: "Delete old backups and the data that only they need",
+		Long: "Delete backups beyond --keep that are older than --older-than, objects that no backup refers to,\nand archived log from before the oldest remaining backup.\n" +
 			"The newest backup of the current history is read back first; if that fails, nothing is removed.\n\n" + archiveHelp,
 		Example: "  replctl --config repld.yml backup expire --keep 7 --plan\n  replctl --config repld.yml backup expire --keep 7 --older-than 720h",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if p.Keep < 1 {
-				return usageError("--keep %d: at least 1", p.Keep)
+				return usageError("--keep %d: must be at least 1", p.Keep)
 			}
 			ar, err := a.openArchive(cmd.Context(), f)
 			if err != nil {
@@ -156,24 +158,24 @@ func (a *app) backupExpireCmd() *cobra.Command {
 				if p.Plan {
 					verb = "would be removed"
 				}
-				fmt.Fprintf(w, "%d backups kept; %s: %d backups, %d objects, %d pieces of log, %s\n", out.Kept, verb, len(out.Backups), out.Objects, out.Chunks, bytesText(out.Bytes))
+				fmt.Fprintf(w, "%d backups kept; %s: %d backups, %d objects, %d log chunks, %s\n", out.Kept, verb, len(out.Backups), out.Objects, out.Chunks, bytesText(out.Bytes))
 				if out.Left != "" {
-					fmt.Fprintf(w, "uploads that were broken off may take room still: %s\n", out.Left)
+					fmt.Fprintf(w, "interrupted uploads may still use space: %s\n", out.Left)
 				}
 			})
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().IntVar(&p.Keep, "keep", 7, "the newest so `many` stay")
-	cmd.Flags().DurationVar(&p.Age, "older-than", 0, "of the others only those that are older")
-	cmd.Flags().DurationVar(&p.Grace, "grace", 24*time.Hour, "objects without a backup stay for so long: one may be in the making")
-	cmd.Flags().BoolVar(&p.Plan, "plan", false, "say what would be removed, change nothing")
+	cmd.Flags().IntVar(&p.Keep, "keep", 7, "`number` of newest backups to keep")
+	cmd.Flags().DurationVar(&p.Age, "older-than", 0, "delete only backups older than this")
+	cmd.Flags().DurationVar(&p.Grace, "grace", 24*time.Hour, "keep unreferenced objects for this long, because a backup may be in progress")
+	cmd.Flags().BoolVar(&p.Plan, "plan", false, "dry run: show what would be deleted")
 	return cmd
 }
 
 func (a *app) backupKeygenCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "keygen FILE", Short: "Make a key for archive.key_file",
+		Use: "keygen FILE", Short: "Generate an encryption key for archive.key_file",
 		Long:    "Write a new key (an age identity) to FILE, which must not exist. Keep a copy outside of this machine: without it an encrypted archive cannot be read.",
 		Example: "  replctl backup keygen /etc/repld.key",
 		Args:    cobra.ExactArgs(1),

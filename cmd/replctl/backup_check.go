@@ -20,7 +20,7 @@ func (a *app) backupCheckCmd() *cobra.Command {
 	f := &archiveFlags{}
 	quick := false
 	cmd := &cobra.Command{
-		Use: "check", Short: "Read everything back and say which moments can be restored",
+		Use: "check", Short: "Verify the archive and show the range that can be restored",
 		Long: `Read every backup and all archived log, verify their hashes, and print the range that can be
 restored. All groups are checked, unless --group names one. If the node of --config is running, the
 archive must also hold that cluster's current history.
@@ -31,7 +31,7 @@ archive must also hold that cluster's current history.
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.checkBackups(cmd.Context(), *f, !quick) },
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&quick, "quick", false, "only look whether everything is there, with the right size")
+	cmd.Flags().BoolVar(&quick, "quick", false, "check only that all objects exist and have the right size")
 	return cmd
 }
 
@@ -201,12 +201,12 @@ func (g *groupCheck) compare(node string, s admin.ArchiveStatus) {
 }
 
 func (g *groupCheck) text() string {
-	s := fmt.Sprintf("%d backups of %d objects, %s; %d pieces of log\n", g.Backups, g.Objects, bytesText(g.Bytes), g.Chunks)
+	s := fmt.Sprintf("%d backups with %d objects, %s; %d log chunks\n", g.Backups, g.Objects, bytesText(g.Bytes), g.Chunks)
 	if len(g.Problems) == 0 {
-		s += fmt.Sprintf("every moment from LSN %d to LSN %d can be restored\n", g.From.LSN, g.To.LSN)
+		s += fmt.Sprintf("any point from LSN %d to LSN %d can be restored\n", g.From.LSN, g.To.LSN)
 	}
 	if !g.Expires.IsZero() {
-		s += fmt.Sprintf("a rule of the store removes the first object that a backup needs at %s; a new backup renews what it shares\n", g.Expires.Format(time.RFC3339))
+		s += fmt.Sprintf("a lifecycle rule of the store starts deleting objects that a backup needs at %s; a new backup refreshes the objects that it reuses\n", g.Expires.Format(time.RFC3339))
 	}
 	if !g.Compared {
 		s += "note: the archive was not compared with a running cluster\n"

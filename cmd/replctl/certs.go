@@ -22,17 +22,19 @@ const soon = 30 * 24 * time.Hour
 func (a *app) certsCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "certs",
-		Short: "Make and look at the certificates that nodes show each other",
-		Long: `Nodes talk TLS 1.3 and know each other by certificates of one authority, each of which names its node. These verbs work on files;
-no node is asked. Keep ca.key away from the nodes: whoever has it can make a node. Each node needs ca.crt, NAME.crt and NAME.key.`,
+		Short: "Manage the certificates for mutual TLS between nodes",
+		Long: `Nodes use TLS 1.3 and authenticate each other with certificates from one certificate authority (CA).
+Each certificate names its node. These commands work on files and do not contact a node. Each node
+needs ca.crt, NAME.crt and NAME.key. Keep ca.key off the nodes: anyone who has it can impersonate a
+node.`,
 		Example: `  replctl certs init shop --dir ca
   replctl certs issue a b c --dir ca
   replctl certs list --dir ca
-  replctl certs renew a --dir ca      # then copy a.crt to the node: it is taken without a restart`,
+  replctl certs renew a --dir ca      # then copy a.crt to the node; no restart is needed`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	dir := cmd.PersistentFlags().String("dir", ".", "folder of the authority's `files`")
+	dir := cmd.PersistentFlags().String("dir", ".", "`directory` of the CA's files")
 	cmd.AddCommand(a.certsInitCmd(dir), a.certsIssueCmd(dir), a.certsRenewCmd(dir), a.certsListCmd(dir))
 	return cmd
 }
@@ -41,15 +43,15 @@ no node is asked. Keep ca.key away from the nodes: whoever has it can make a nod
 func certsFlags(cmd *cobra.Command, r *certs.Request, valid time.Duration, key bool) {
 	cmd.Flags().DurationVar(&r.Valid, "valid", valid, "lifetime")
 	if key {
-		cmd.Flags().StringVar(&r.Algorithm, "key", certs.Ed25519, "kind of key: ed25519, or p256 for other software that knows no ed25519")
+		cmd.Flags().StringVar(&r.Algorithm, "key", certs.Ed25519, "key algorithm: ed25519, or p256 for software that does not support ed25519")
 	}
 }
 
 func (a *app) certsInitCmd(dir *string) *cobra.Command {
 	var r certs.Request
 	cmd := &cobra.Command{
-		Use: "init CLUSTER", Short: "Make the authority of a cluster: ca.crt and ca.key",
-		Long:    "Make a certificate authority for the nodes of CLUSTER. Files that are there are not replaced. All files are 0600.",
+		Use: "init CLUSTER", Short: "Create a cluster's CA: ca.crt and ca.key",
+		Long:    "Create a certificate authority (CA) for the nodes of CLUSTER. Existing files are not overwritten.\nAll files have mode 0600.",
 		Example: "  replctl certs init shop --dir ca",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -62,30 +64,30 @@ func (a *app) certsInitCmd(dir *string) *cobra.Command {
 		},
 	}
 	certsFlags(cmd, &r, certs.CAValid, true)
-	cmd.Flags().BoolVar(&r.Clients, "clients", false, "make the authority of the cluster's clients (client.tls_ca): what issue makes with it is for a client")
+	cmd.Flags().BoolVar(&r.Clients, "clients", false, "create the CA for clients (client.tls_ca); certs issue then creates client certificates with it")
 	return cmd
 }
 
 func (a *app) certsIssueCmd(dir *string) *cobra.Command {
 	var r certs.Request
 	cmd := &cobra.Command{
-		Use: "issue NODE...", Short: "Make key and certificate of nodes: NODE.key and NODE.crt",
-		Long:    "Make a key and a certificate for each NODE, signed by the authority in --dir. Files that are there are not replaced: see renew.",
+		Use: "issue NODE...", Short: "Issue node keys and certificates: NODE.key and NODE.crt",
+		Long:    "Create a key and a certificate for each NODE, signed by the CA in --dir. Existing files are not\noverwritten; use certs renew to replace a certificate.",
 		Example: "  replctl certs issue a b c --dir ca\n  replctl certs issue d --dir ca --valid 2160h --host db4.example.com --host 192.0.2.14",
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    func(_ *cobra.Command, args []string) error { return a.eachNode(r, *dir, args, certs.Issue) },
 	}
 	certsFlags(cmd, &r, certs.NodeValid, true)
-	cmd.Flags().StringSliceVar(&r.Hosts, "host", nil, "name or `address` under which clients reach the node, for those that check it; may be given again")
+	cmd.Flags().StringSliceVar(&r.Hosts, "host", nil, "host name or `address` at which clients reach the node, for host name verification; repeatable")
 	return cmd
 }
 
 func (a *app) certsRenewCmd(dir *string) *cobra.Command {
 	var r certs.Request
 	cmd := &cobra.Command{
-		Use: "renew NODE...", Short: "Replace certificates of nodes by ones with a new lifetime, for the same keys",
-		Long: `Replace NODE.crt by a certificate with a new lifetime for the key that is there. The file is replaced at once or not at all. A running node takes a
-changed file within seconds, at once on SIGHUP; its sessions go on.`,
+		Use: "renew NODE...", Short: "Renew node certificates, keeping their keys",
+		Long: `Atomically replace NODE.crt with a new certificate for the existing key. A running node reloads a
+changed file within seconds, or immediately on SIGHUP. Its connections stay open.`,
 		Example: "  replctl certs renew a --dir ca",
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    func(_ *cobra.Command, args []string) error { return a.eachNode(r, *dir, args, certs.Renew) },
@@ -109,9 +111,9 @@ func (a *app) eachNode(r certs.Request, dir string, nodes []string, do func(cert
 
 func (a *app) certsListCmd(dir *string) *cobra.Command {
 	return &cobra.Command{
-		Use: "list [FILE...]", Short: "Show certificates, whom they name, and when they end",
-		Long: `Show the certificates of FILEs, or all *.crt in --dir. Exit code 0: all are good for another 30 days; 3: one ends within 30 days or
-has ended; 1: a file cannot be read.`,
+		Use: "list [FILE...]", Short: "List certificates with their names and expiry dates",
+		Long: `List the certificates in the given files, or all *.crt in --dir. The exit code is 0 if all are valid
+for another 30 days, 3 if one expires sooner or has expired, and 1 if a file cannot be read.`,
 		Example: "  replctl certs list --dir ca\n  replctl certs list /etc/repld/tls/a.crt -o json",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -192,6 +194,6 @@ func (a *app) made(rows []certRow) error {
 			}
 			cells = append(cells, []string{r.File, r.Kind, strings.Join(r.Names, " "), r.Key, r.NotAfter.Format(time.RFC3339), left})
 		}
-		table(w, []string{"FILE", "KIND", "NAMES", "KEY", "ENDS", "LEFT"}, cells)
+		table(w, []string{"FILE", "KIND", "NAMES", "KEY", "EXPIRES", "REMAINING"}, cells)
 	})
 }

@@ -15,12 +15,14 @@ func (a *app) checkpointsCmd() *cobra.Command {
 	var req admin.CheckpointsRequest
 	cmd := &cobra.Command{
 		Use:   "checkpoints [NODE]",
-		Short: "List the recent checkpoints that a node keeps of its state",
-		Long: `List the checkpoints of NODE (default: the node that is asked), the newest first. They are made of links, so they take space only for what the state
-has replaced since; how often and how many is said in checkpoints of the configuration.
+		Short: "List a node's local checkpoints",
+		Long: `List the checkpoints of NODE (default: the local node), newest first. They consist of hard links, so
+they use space only for data that has since been replaced. The checkpoints section of the
+configuration sets their interval and number.
 
-  REWIND  yes: the log reaches back to it, so the node can be rewound to it when it has to give records up, instead of being seeded anew
-  DIGEST  of the rows at that position, as verify and backup show it; -: it is being computed`,
+  REWIND  yes: the log still covers it, so a node that must discard records can rewind to it
+          instead of being reseeded
+  DIGEST  hash of the data at that position, as in verify and backup; -: still being computed`,
 		Example: "  replctl checkpoints b\n  replctl checkpoints --create",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -36,7 +38,7 @@ has replaced since; how often and how many is said in checkpoints of the configu
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&req.Create, "create", false, "make one now, unless the newest is as new as the state")
+	cmd.Flags().BoolVar(&req.Create, "create", false, "create a checkpoint now, unless the newest one is up to date")
 	return cmd
 }
 
@@ -53,5 +55,5 @@ func checkpointsTable(w io.Writer, out admin.CheckpointsResult) {
 		rows = append(rows, []string{c.ID, c.Created.UTC().Format(time.RFC3339), fmt.Sprint(c.Position.Epoch), fmt.Sprint(c.Position.LSN), fmt.Sprint(c.Files), bytesText(c.Bytes), digest, rewind})
 	}
 	table(w, []string{"ID", "CREATED", ">EPOCH", ">LSN", ">FILES", ">BYTES", "DIGEST", "REWIND"}, rows)
-	fmt.Fprintf(w, "\n%s keeps %s; beyond the state itself they take %s\n", out.Node, plural(uint64(len(out.Checkpoints)), "checkpoint"), bytesText(out.Extra))
+	fmt.Fprintf(w, "\n%s keeps %s, using %s of additional disk space\n", out.Node, plural(uint64(len(out.Checkpoints)), "checkpoint"), bytesText(out.Extra))
 }

@@ -23,9 +23,10 @@ import (
 func (a *app) divergedCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "diverged",
-		Short: "List and export log that the history does not contain",
-		Long: `When a node rejoins after a take-over, records that only it had are not part of the new history. They were
-never acknowledged, unless a person consented to data loss; they are set aside before the log is cut, for a look.`,
+		Short: "List and export writes discarded by a failover or rollback",
+		Long: `When a node rejoins after a failover, records that only it had are not part of the new history. They
+were never acknowledged, unless an operator allowed data loss. The node quarantines them for
+inspection before it truncates its log.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -35,7 +36,7 @@ never acknowledged, unless a person consented to data loss; they are set aside b
 
 func (a *app) divergedListCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "list [DIR]", Short: "List what was set aside, by a running node or in a data directory",
+		Use: "list [DIR]", Short: "List the quarantined log ranges of a running node or a data directory",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			all, err := a.findDiverged(cmd.Context(), args)
@@ -50,12 +51,13 @@ func (a *app) divergedListCmd() *cobra.Command {
 func (a *app) divergedExportCmd() *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
-		Use: "export NAME [DIR]", Short: "Print the effects of one piece",
-		Long: `Print what the records of NAME did, to look at it or to write it again. The files of the node are read, so run it on its host.
+		Use: "export NAME [DIR]", Short: "Print the writes in a quarantined log range",
+		Long: `Print the effects of the records in NAME, to inspect or reapply them. The command reads the node's
+files, so run it on the node's host.
 
-  --format ndjson   one JSON object a record, as log dump -o json
+  --format ndjson   one JSON object per record, as in log dump -o json
   --format resp     Redis commands, for: redis-cli -s SOCKET --pipe
-                    A removal of all keys (FLUSHALL) is left out, and said on standard error.
+                    FLUSHALL is skipped, and reported on standard error.
                     So is each key whose change no commands describe; then the exit code is 3.`,
 		Example: "  replctl diverged export NAME > lost.ndjson\n  replctl diverged export NAME --format resp | redis-cli -s client.sock --pipe",
 		Args:    cobra.RangeArgs(1, 2),
@@ -77,7 +79,7 @@ func (a *app) divergedExportCmd() *cobra.Command {
 					return write(d)
 				}
 			}
-			return usageError("nothing called %s was set aside, see: replctl diverged list", args[0])
+			return usageError("no quarantined log range is named %s; see replctl diverged list", args[0])
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "ndjson", "ndjson or resp")
@@ -114,7 +116,7 @@ func (a *app) findDiverged(ctx context.Context, args []string) ([]admin.Diverged
 
 func divergedTable(w io.Writer, all []admin.Diverged) {
 	if len(all) == 0 {
-		fmt.Fprintln(w, "nothing was set aside")
+		fmt.Fprintln(w, "no quarantined records")
 		return
 	}
 	rows := make([][]string, 0, len(all))
@@ -122,7 +124,7 @@ func divergedTable(w io.Writer, all []admin.Diverged) {
 		rows = append(rows, []string{d.Name, dash(d.Node), fmt.Sprint(d.To.Epoch), fmt.Sprint(d.From.LSN + 1), fmt.Sprint(d.To.LSN), fmt.Sprint(d.Records), bytesText(d.Bytes),
 			d.Time.UTC().Format(time.RFC3339), d.Reason})
 	}
-	table(w, []string{"NAME", "NODE", ">EPOCH", ">FROM", ">TO", ">RECORDS", ">BYTES", "SET ASIDE", "REASON"}, rows)
+	table(w, []string{"NAME", "NODE", ">EPOCH", ">FROM", ">TO", ">RECORDS", ">BYTES", "QUARANTINED", "REASON"}, rows)
 }
 
 // eachDiverged reads the frames of the piece at path.
@@ -179,7 +181,7 @@ func (a *app) respPipe(d admin.Diverged) error {
 		return err
 	}
 	if report.Flushes > 0 {
-		fmt.Fprintf(a.err, "%s of all keys left out: never done again\n", plural(report.Flushes, "removal"))
+		fmt.Fprintf(a.err, "%s of all keys (FLUSHALL or FLUSHDB) skipped\n", plural(report.Flushes, "removal"))
 	}
 	for _, key := range slices.Sorted(maps.Keys(report.Groups)) {
 		fmt.Fprintf(a.err, "key %q: changes of its consumer groups are left out\n", key)

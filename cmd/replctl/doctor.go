@@ -31,14 +31,17 @@ type diagnosis struct {
 
 func (a *app) doctorCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "doctor", Short: "Look at all nodes and between them, and say what to mend before it does harm",
-		Long: `Have every node look at itself, its host and its ways to the others, and say what is wrong, each with its cure: versions, settings that differ, clocks, round trips and losses,
-addresses that refuse or drop, the disk, limits, hooks, the archive, certificates that end within 30 days, and whether somebody would take over now.
+		Use: "doctor", Short: "Check all nodes and their links for problems, and suggest fixes",
+		Long: `Check every node, its host and its links to the other nodes, and print each problem with its fix.
+The checks cover versions, mismatched settings, clocks, latency and packet loss, unreachable
+addresses, disks, limits, hooks, the archive, certificates that expire within 30 days, and whether
+failover would succeed now.
 
-Any node may be asked, a witness too, while others are down. Where no node runs, it looks at the configuration and whether the others can be reached. Nothing is changed, but for a
-small object that is put into the archive and removed.
+Run it on any node, including a witness, even while others are down. If the local node is not
+running, it checks the configuration and whether the other nodes are reachable. It changes nothing,
+except that it writes and deletes a small test object in the archive.
 
-The exit code is 0, or 3 when there is something to mend.`,
+The exit code is 0, or 3 if problems were found.`,
 		Example: "  replctl doctor\n  replctl doctor -o json | jq -r '.findings[].cure'",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -91,11 +94,11 @@ func (a *app) beforeStart(ctx context.Context) (diagnosis, error) {
 	if c == nil {
 		return diagnosis{}, err
 	}
-	d := diagnosis{Cluster: c.Cluster, Findings: []admin.Finding{{Node: c.Node, About: "silent", Says: "it does not run here", Cure: "systemctl enable --now repld; if it ends again: journalctl -u repld -n 30"}}}
+	d := diagnosis{Cluster: c.Cluster, Findings: []admin.Finding{{Node: c.Node, About: "silent", Says: "repld is not running on this host", Cure: "systemctl enable --now repld; if it exits again: journalctl -u repld -n 30"}}}
 	var wrong *config.Error
 	if errors.As(err, &wrong) {
 		for _, p := range wrong.Problems {
-			d.Findings = append(d.Findings, admin.Finding{Node: c.Node, About: "configuration", Says: p.String(), Cure: "mend it, then: repld check-config --config " + a.config})
+			d.Findings = append(d.Findings, admin.Finding{Node: c.Node, About: "configuration", Says: p.String(), Cure: "fix the setting, then: repld check-config --config " + a.config})
 		}
 	} else if err != nil {
 		return diagnosis{}, err
@@ -106,7 +109,7 @@ func (a *app) beforeStart(ctx context.Context) (diagnosis, error) {
 			_ = conn.Close()
 			continue
 		}
-		f := admin.Finding{About: "way", Says: fmt.Sprintf("%s cannot connect to %s at %s: nobody listens there", c.Node, p.Name, p.Addr), Cure: fmt.Sprintf("on %s: systemctl enable --now repld", p.Name)}
+		f := admin.Finding{About: "way", Says: fmt.Sprintf("%s cannot connect to %s at %s: nothing is listening there", c.Node, p.Name, p.Addr), Cure: fmt.Sprintf("on %s: systemctl enable --now repld", p.Name)}
 		if !errors.Is(err, syscall.ECONNREFUSED) {
 			f.Says, f.Cure = fmt.Sprintf("%s cannot connect to %s at %s: %v", c.Node, p.Name, p.Addr, err), doctor.LetThrough(p.Name, p.Addr)
 		}
@@ -128,10 +131,10 @@ func diagnosisText(w io.Writer, d diagnosis) {
 	}
 	var end []string
 	if len(d.Findings) == 0 {
-		end = append(end, "nothing to mend")
+		end = append(end, "no problems found")
 	}
 	if len(d.Heirs) > 0 {
-		end = append(end, fmt.Sprintf("if %s died now, %s would take over", d.Active, strings.Join(d.Heirs, " or ")))
+		end = append(end, fmt.Sprintf("if %s failed now, %s would take over", d.Active, strings.Join(d.Heirs, " or ")))
 	}
 	if len(end) > 0 {
 		fmt.Fprintln(w, strings.Join(end, "; "))
@@ -160,10 +163,10 @@ func figures(w io.Writer, all []admin.Checkup) {
 			}
 		}
 	}
-	table(w, []string{"NODE", "DISK", ">SYNC", ">FILES"}, nodes)
+	table(w, []string{"NODE", "FILE SYSTEM", ">FSYNC", ">FILE LIMIT"}, nodes)
 	fmt.Fprintln(w)
 	if len(ways) > 0 {
-		table(w, []string{"WAY", ">ROUND TRIP", ">LOST", ">CLOCKS"}, ways)
+		table(w, []string{"LINK", ">ROUND TRIP", ">PACKET LOSS", ">CLOCK SKEW"}, ways)
 		fmt.Fprintln(w)
 	}
 }

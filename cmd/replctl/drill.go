@@ -14,14 +14,17 @@ import (
 func (a *app) drillCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "drill [NODE]",
-		Short: "Promote a fork of a standby in a sandbox and measure how long that takes",
-		Long: `Have NODE (default: the node that is asked if it is a standby, else one that is connected) fork its state and log, promote the fork in a sandbox (own directory, own
-socket, another cluster name, no peers), write and read a key there, run drill.command if there is one, and remove it all. The live data is linked and read, never written.
+		Short: "Rehearse a failover on a sandboxed copy of a standby, and measure it",
+		Long: `Fork the state and log of NODE (default: the local node if it is a standby, otherwise a connected
+standby) and promote the fork in a sandbox with its own directory, socket and cluster name and no
+peers. Then write and read a key, run drill.command if it is set, and delete the sandbox. The live
+data is hard-linked and read, but never written.
 
-Measured are RTO, the time from the loss of the active to the first answer (with heartbeat.suspect in automatic mode; a person's time is not counted), and RPO, what the
-active had committed and this node did not have. Both are held against objectives.rto and objectives.rpo.
+RTO is the time from losing the active to the first reply. It includes heartbeat.suspect in
+automatic mode, but no operator reaction time. RPO covers the writes that the active had committed
+and this node lacked. They are compared with objectives.rto and objectives.rpo.
 
-The exit code is 0, 3 (an objective was missed) or 1 (the drill did not come to its end).`,
+The exit code is 0, 3 (an objective was missed) or 1 (the drill did not complete).`,
 		Example: "  replctl drill\n  replctl drill b -o json | jq .rto",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -55,13 +58,13 @@ func drillTable(w io.Writer, r admin.DrillResult) {
 	}
 	rate := "nothing to replay"
 	if r.Records > 0 {
-		rate = fmt.Sprintf("%d records in %.3f s, %.0f a second", r.Records, r.ReplaySeconds, r.ReplayRate)
+		rate = fmt.Sprintf("%d records in %.3f s, %.0f per second", r.Records, r.ReplaySeconds, r.ReplayRate)
 	}
 	rpo := fmt.Sprintf("%.3f s (%s)", r.RPO, plural(r.RPORecords, "record"))
 	table(w, []string{"MEASURED", "VALUE", "OBJECTIVE"}, [][]string{
 		{"RTO", fmt.Sprintf("%.3f s", r.RTO), objective(r.ObjectiveRTO, r.ObjectiveRTO == 0)},
-		{"  noticing", fmt.Sprintf("%.3f s", r.DetectSeconds), ""},
-		{"  to serve", fmt.Sprintf("%.3f s", r.ServeSeconds), ""},
+		{"  detection", fmt.Sprintf("%.3f s", r.DetectSeconds), ""},
+		{"  takeover", fmt.Sprintf("%.3f s", r.ServeSeconds), ""},
 		{"RPO", rpo, objective(r.ObjectiveRPO, r.ObjectiveRPO < 0)},
 		{"fork", fmt.Sprintf("%.3f s", r.ForkSeconds), ""},
 		{"open", fmt.Sprintf("%.3f s", r.OpenSeconds), ""},

@@ -126,7 +126,7 @@ func (e effect) keyText(width int) string {
 	line := fmt.Sprintf("set %s %s%s", strconv.Quote(e.key()), strconv.Quote(v), more)
 	switch {
 	case e.Bytes > 0:
-		line = fmt.Sprintf("set %s to %d bytes that were written before", strconv.Quote(e.key()), e.Bytes)
+		line = fmt.Sprintf("set %s to %d bytes stored in earlier records", strconv.Quote(e.key()), e.Bytes)
 	case e.Element != "":
 		line = fmt.Sprintf("set %s of %s %s %s%s", strconv.Quote(e.Element), e.Type, strconv.Quote(e.key()), strconv.Quote(v), more)
 	case e.Type != kv.TypeString.String():

@@ -24,11 +24,14 @@ func (a *app) eventsCmd() *cobra.Command {
 	var kinds []string
 	var dir string
 	cmd := &cobra.Command{
-		Use: "events", Short: "Show what happened on a node, from its journal",
-		Long: `Show the events of one node: changes of role, epochs, sync-set changes, alarms, refusals, repairs, what people did, hooks, start and stop. Other nodes have
-journals of their own. The journal is bounded; the newest events are kept over restarts. -o json prints one object a line, -o yaml one document an event.
+		Use: "events", Short: "Show a node's event journal",
+		Long: `Show the events of one node: role changes, epochs, sync set changes, alarms, refusals, repairs,
+operator actions, hooks, starts and stops. Each node has its own journal, which is limited in size
+and keeps the newest events across restarts. -o json prints one object per line, and -o yaml one
+document per event.
 
-With --dir the files of a node that does not run are read. Exit code 0, 1 when the node cannot be reached, or 6 when lines of the files are damaged: the others are shown.`,
+Use --dir to read the files of a stopped node. The exit code is 0, 1 if the node is unreachable, or
+6 if some lines are damaged (the other lines are still shown).`,
 		Example: "  replctl events\n  replctl events --follow --kind alarm,alarm-cleared,role\n  replctl events --kind audit --limit 0 -o json\n  replctl events --dir /var/lib/repld/events",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -63,10 +66,10 @@ With --dir the files of a node that does not run are read. Exit code 0, 1 when t
 			})
 		},
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on showing events as they happen, until interrupted")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep showing new events until interrupted")
 	cmd.Flags().IntVar(&limit, "limit", 100, "the newest `n` events; 0: all that the node has")
 	cmd.Flags().StringSliceVar(&kinds, "kind", nil, "only events of these `kinds`")
-	cmd.Flags().StringVar(&dir, "dir", "", "read the journal in this `folder` (DATA/events) instead of asking a node")
+	cmd.Flags().StringVar(&dir, "dir", "", "read the journal from this `directory` (DATA/events) instead of a running node")
 	return cmd
 }
 
@@ -156,12 +159,14 @@ func attrsText(attrs map[string]any) string {
 
 func (a *app) historyCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "history", Short: "Show all epochs: who was active, since when, why, from where, and what was given up",
-		Long: `Show the epochs that are known: from the logs of all nodes that answer, from the epochs that they promised, and from their journals. An epoch without a
-START was granted but nothing of it is in a log: a promotion that did not come through, or one that is older than the log. A note names the nodes that did not answer.
+		Use: "history", Short: "Show the failover history: each epoch's active, start, reason and data loss",
+		Long: `Show the epochs found in the logs, epoch files and journals of all reachable nodes. An epoch without
+a START was granted but has no record in any log: the promotion did not complete, or it is older
+than the log. A note lists the unreachable nodes.
 
-FROM is the last record of the log that the epoch continues, LOST the records that a person or the policy consented to give up, TOOK the time
-from the first step of the promotion until clients were accepted. Exit code 0, or 1 when the node cannot be reached.`,
+FROM is the last record before the epoch. LOST is the range of records that an operator or the
+policy allowed to be discarded. TOOK is the time from the start of the promotion until clients were
+accepted. The exit code is 0, or 1 if the node is unreachable.`,
 		Example: "  replctl history\n  replctl history -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -180,7 +185,7 @@ from the first step of the promotion until clients were accepted. Exit code 0, o
 
 func historyTable(w io.Writer, all []admin.Epoch) {
 	if len(all) == 0 {
-		fmt.Fprintln(w, "there was no active yet, as far as the nodes know that answer")
+		fmt.Fprintln(w, "no node has been active yet, according to the reachable nodes")
 		return
 	}
 	rows := make([][]string, 0, len(all))

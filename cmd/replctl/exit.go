@@ -19,11 +19,11 @@ const (
 )
 
 const exitHelp = `Exit codes:
-  0  done, and all is well
-  1  error: it did not work, or the node cannot be reached
-  2  usage: the command line is wrong
-  3  degraded: fewer copies than promised, an alarm, or a node that does not answer
-  4  no active: nobody may write
+  0  success
+  1  error: the operation failed, or the node is unreachable
+  2  usage: the command line is invalid
+  3  degraded: too few synchronous standbys, an alarm, or an unreachable node
+  4  no active node: writes are refused
   5  refused by a safety check; nothing was changed
   6  verify found a difference or damage`
 

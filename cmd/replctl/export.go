@@ -16,12 +16,14 @@ import (
 func (a *app) exportCmd() *cobra.Command {
 	reader := "7.0"
 	cmd := &cobra.Command{
-		Use: "export FILE.rdb", Short: "Write the state into a file that Redis and Valkey load",
-		Long: `Write all keys, as they are at one moment, into an RDB file, while clients go on. The node that is asked writes its own state: a standby spares the active the work, a lagged one
-shows an earlier moment. FILE appears when it is whole, and must not exist.
+		Use: "export FILE.rdb", Short: "Export all data to an RDB file for Redis or Valkey",
+		Long: `Write a consistent snapshot of all keys to an RDB file without stopping clients. The local node
+exports its own state: use a standby to keep the load off the active, or a lagged standby to export
+an earlier state. FILE must not exist, and appears only when it is complete.
 
-Redis and Valkey from 7.0 on load the file: stop the server, put the file in the place of its dump.rdb, turn appendonly off, start it.
-Hashes of which fields expire are known from Redis 7.4 on: where there are any, the export is refused without --for 7.4.`,
+Redis and Valkey 7.0 and later can load the file: stop the server, replace its dump.rdb with the
+file, turn appendonly off, and start it.
+Hash field TTLs need Redis 7.4 or later. If there are any, the export requires --for 7.4.`,
 		Example: "  replctl export /var/tmp/shop.rdb\n  replctl export --for 7.4 shop.rdb",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -33,13 +35,13 @@ Hashes of which fields expire are known from Redis 7.4 on: where there are any, 
 			})
 		},
 	}
-	cmd.Flags().StringVar(&reader, "for", reader, "the oldest `version` of Redis that is to load it: 7.0 or 7.4")
+	cmd.Flags().StringVar(&reader, "for", reader, "oldest Redis `version` that must load the file: 7.0 or 7.4")
 	return cmd
 }
 
 func (a *app) export(ctx context.Context, c *admin.Client, name string, req admin.ExportRequest) (err error) {
 	if _, err := os.Lstat(name); err == nil {
-		return usageError("%s exists: give another name, or remove it", name)
+		return usageError("%s exists: choose another name, or remove it", name)
 	}
 	file, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".part-*")
 	if err != nil {

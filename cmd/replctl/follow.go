@@ -15,7 +15,7 @@ import (
 // followRedis has the active follow a Redis, and shows how that goes until it is close.
 func (a *app) followRedis(ctx context.Context, address string, o importing) error {
 	if o.merge || o.leaveOut || o.check {
-		return usageError("--check, --merge and --leave-out are for files: have the Redis write one (redis-cli SAVE), and check that")
+		return usageError("--check, --merge and --leave-out apply only to files: create one with redis-cli SAVE, and check that")
 	}
 	s, err := psync.Parse(address)
 	if err != nil {
@@ -48,7 +48,7 @@ func (a *app) followRedis(ctx context.Context, address string, o importing) erro
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
-				return fmt.Errorf("%w: the active goes on by itself, see replctl import --status", context.Cause(ctx))
+				return fmt.Errorf("%w: the import continues in the background; see replctl import --status", context.Cause(ctx))
 			}
 			next, err := c.Follow(ctx, admin.FollowRequest{Do: admin.FollowStatus}, nil)
 			var fault *admin.Error
@@ -77,7 +77,7 @@ const closeBytes = 1 << 20
 
 func followEvent(r admin.FollowResult, now time.Time) admin.Event {
 	if !r.Loading {
-		return admin.Event{Message: fmt.Sprintf("%s is followed, %s behind", r.Source, bytesText(r.Behind))}
+		return admin.Event{Message: fmt.Sprintf("replicating from %s, %s behind", r.Source, bytesText(r.Behind))}
 	}
 	rate := float64(r.Read) / max(now.Sub(r.Since).Seconds(), 0.001)
 	if r.Size == 0 || rate == 0 {
@@ -94,13 +94,13 @@ func followText(w io.Writer, r admin.FollowResult) {
 	case r.HandedBack:
 		fmt.Fprintf(w, "this cluster refuses writes: they are handed back to %s\n", r.Source)
 	case r.Linked && r.Behind >= 0:
-		fmt.Fprintf(w, "%s is followed, %s behind. Clients may read here. When it suits: replctl import --cut-over\n", r.Source, bytesText(r.Behind))
+		fmt.Fprintf(w, "replicating from %s, %s behind. Clients can read from this cluster. To move writes here, run replctl import --cut-over\n", r.Source, bytesText(r.Behind))
 	case r.Linked:
-		fmt.Fprintf(w, "%s is followed\n", r.Source)
+		fmt.Fprintf(w, "replicating from %s\n", r.Source)
 	case r.Loading:
-		fmt.Fprintf(w, "what %s holds is being loaded: %s so far\n", r.Source, bytesText(r.Read))
+		fmt.Fprintf(w, "loading the snapshot of %s: %s so far\n", r.Source, bytesText(r.Read))
 	default:
-		fmt.Fprintf(w, "%s is looked for\n", r.Source)
+		fmt.Fprintf(w, "connecting to %s\n", r.Source)
 	}
 }
 
@@ -114,14 +114,14 @@ func (a *app) followDo(ctx context.Context, req admin.FollowRequest) error {
 		return a.emit(r, func(w io.Writer) {
 			switch {
 			case req.Do == admin.FollowCutOver:
-				fmt.Fprintln(w, "clients write here now, and the old server refuses writes")
+				fmt.Fprintln(w, "cut-over complete: this cluster accepts writes, and the old server refuses writes")
 			case r.Done && r.HandedBack:
-				fmt.Fprintln(w, "clients may write here again; what they have written to the Redis since it got the writes is not here")
+				fmt.Fprintln(w, "this cluster accepts writes again; it does not have the writes made to Redis since the hand-back")
 			case req.Do == admin.FollowForceAbort:
 				fmt.Fprintln(w, "the imported keys are removed, except those of a --merge; "+
 					"if the old server refuses writes, send it REPLICAOF NO ONE")
 			case req.Do == admin.FollowAbort:
-				fmt.Fprintln(w, "nothing is followed any more, and what came from there is removed; the old server is as before")
+				fmt.Fprintln(w, "live import aborted: the imported keys are removed, and the old server is unchanged")
 			default:
 				followText(w, r)
 			}

@@ -45,7 +45,7 @@ func healthy() admin.ClusterStatus {
 			{Node: "c", Role: "standby", Mode: "lagged", ApplyDelay: time.Minute, Epoch: 2, Durable: at(2, 1190), Committed: 1190, Applied: at(2, 800), Source: "a", Link: "stream",
 				Voter: true, Lag: admin.Lag{Records: 14, Bytes: 3000, Seconds: 0.2, ApplyRecords: 390, ApplySeconds: 60}},
 		},
-		AtRisk: admin.AtRisk{Lossless: []string{"b"}, Known: true, Statement: "nothing would be lost: b has every acknowledged write"},
+		AtRisk: admin.AtRisk{Lossless: []string{"b"}, Known: true, Statement: "none"},
 	}
 }
 

@@ -142,7 +142,7 @@ func (a *app) isOff(ctx context.Context, c *admin.Client, node string) (bool, er
 	case err != nil, st.Active == node, st.Active == "":
 		return false, err
 	case !slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Node == node }):
-		return false, usageError("node %q is none of this cluster: replctl node list", node)
+		return false, usageError("node %q is not a member of this cluster; see replctl node list", node)
 	}
-	return true, a.emit(admin.PromoteResult{Node: st.Active, Epoch: st.Epoch, Already: true}, func(w io.Writer) { fmt.Fprintf(w, "%s is the active, and stays it\n", st.Active) })
+	return true, a.emit(admin.PromoteResult{Node: st.Active, Epoch: st.Epoch, Already: true}, func(w io.Writer) { fmt.Fprintf(w, "%s is the active; no switchover is needed\n", st.Active) })
 }

@@ -16,26 +16,28 @@ func (a *app) holdCmd() *cobra.Command {
 	var req admin.HoldRequest
 	cmd := &cobra.Command{
 		Use:   "hold [NODE]",
-		Short: "Stop a standby from applying anything, at once, until it is released or promoted",
-		Long: `Make NODE (default: the node that is asked) apply nothing more: its state stays where it is while a person decides what to do about a
-mistake. It goes on receiving, fsyncing and acknowledging the log, so it counts for durability as before. The hold outlives a restart.
+		Short: "Pause log replay on a standby until it is released or promoted",
+		Long: `Immediately stop NODE (default: the local node) from applying the log, so that its state is
+preserved while you decide how to undo a mistake. It still receives, fsyncs and acknowledges the
+log, so it still counts for durability. The hold survives a restart.
 
-A node that is held can be promoted to a moment (promote --before, --to-lsn, --to-time), not otherwise. Its log grows until then.`,
+A held node can be promoted only to a point in time (promote --before, --to-lsn or --to-time). Its
+log keeps growing while it is held.`,
 		Example: "  replctl hold c --reason 'bad release at 14:02'\n  replctl promote c --before 'DEL user:*' --plan\n  replctl release c",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.hold(cmd.Context(), req, args)
 		},
 	}
-	cmd.Flags().StringVar(&req.Reason, "reason", "", "why, for status and the log")
+	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to show in status and in the log")
 	return cmd
 }
 
 func (a *app) releaseCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:     "release [NODE]",
-		Short:   "Let a standby that is held apply again",
-		Long:    "Let NODE (default: the node that is asked) go on applying. A lagged standby goes on with its delay: what is due already is applied at once, the mistake included.",
+		Short:   "Resume log replay on a held standby",
+		Long:    "Resume log replay on NODE (default: the local node). A lagged standby keeps its delay: it\nimmediately applies all records that are due, including any mistake among them.",
 		Example: "  replctl release c",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -59,7 +61,7 @@ func (a *app) hold(ctx context.Context, req admin.HoldRequest, args []string) er
 
 func holdText(w io.Writer, out admin.HoldResult) {
 	if out.Hold == nil {
-		fmt.Fprintf(w, "%s applies again; its state is at LSN %d, its log ends at LSN %d\n", out.Node, out.Applied.LSN, out.Durable.LSN)
+		fmt.Fprintf(w, "%s has resumed replay; its state is at LSN %d, its log ends at LSN %d\n", out.Node, out.Applied.LSN, out.Durable.LSN)
 		return
 	}
 	fmt.Fprintf(w, "%s is held since %s (%s)\n  its state stays at LSN %d; its log ends at LSN %d\n", out.Node, out.Hold.Since.UTC().Format(time.RFC3339), escape.Line(out.Hold.Reason), out.Applied.LSN, out.Durable.LSN)

@@ -21,24 +21,29 @@ import (
 func (a *app) importCmd() *cobra.Command {
 	var o importing
 	cmd := &cobra.Command{
-		Use: "import FILE.rdb | redis://[USER@]HOST[:PORT]", Short: "Take in what a Redis or Valkey has saved, or follow one that runs",
-		Long: `Bring the keys of a Redis or Valkey into the cluster: all types, databases, times to live and functions.
+		Use: "import FILE.rdb | redis://[USER@]HOST[:PORT]", Short: "Import data from an RDB file or a running Redis or Valkey",
+		Long: `Import the data of a Redis or Valkey server: all types, databases, TTLs and functions.
 
-FILE.rdb, as Redis 5 to 8 and Valkey 7 to 9 write it, is read twice. The first time nothing is changed: whatever cannot be kept here is listed, and then the import is refused. With --check
-that is all that is done. While the file is loaded clients can neither read nor write. An import that fails, or is broken off by a crash, leaves the empty state that it began with: do it
-again. A state that has keys already is refused, unless --merge is given: then keys of the file take the place of those with the same names, and what was loaded before a failure stays.
+FILE.rdb may come from Redis 5 to 8 or Valkey 7 to 9. A first pass changes nothing; if it finds
+unsupported data, it lists it and refuses the import. --check stops there. Clients can neither read
+nor write while the file loads. If the import fails or crashes, the cluster is empty again and you
+can retry. A non-empty cluster needs --merge: keys in the file then replace existing keys of the
+same name, and keys loaded before a failure remain.
 
-redis://… (rediss:// with TLS) is a server that runs, and goes on serving its clients. The active loads what it has, and follows each change from then on, over crashes and failovers. Clients
-may read here meanwhile. Then, whenever it suits:
+redis://… (rediss:// for TLS) starts a live import from a server that keeps serving its clients. The
+active loads its data and then replicates every change, across crashes and failovers. Clients can
+read from this cluster meanwhile. Then use:
 
-  --status    how far it is
-  --cut-over  writes pause on the old server, the last ones arrive, the numbers of keys are compared, the old server refuses writes for good, and clients may write here
-  --abort     end it, and remove what came from there. The old server is as before
+  --status    show the progress
+  --cut-over  pause writes on the old server, catch up, compare key counts, make the old server
+              permanently read-only, and accept writes here
+  --abort     stop, and delete the imported data; the old server is unchanged
 
-With --cut-over --way-back the old server follows this cluster afterwards, and --hand-back gives it the writes again, none lost. An import that is begun with --sentinel is cut over by
-SENTINEL FAILOVER at the old Sentinels, which move the clients, too.
+With --cut-over --way-back, the old server then replicates from this cluster, and --hand-back
+returns writes to it without loss. If you start with --sentinel, cut over by sending SENTINEL
+FAILOVER to the old Sentinels, which also redirect the clients.
 
-The files of --password-file and --ca are read by whichever node is the active: have them on all nodes, under the same name.`,
+The active reads the --password-file and --ca files, so put them at the same path on all nodes.`,
 		Example: `  replctl import --check /var/lib/redis/dump.rdb
   replctl import /var/lib/redis/dump.rdb
   replctl import redis://old.example:6379 --password-file /etc/repld/old-redis
@@ -49,24 +54,24 @@ The files of --password-file and --ca are read by whichever node is the active: 
 			do := ""
 			for name, is := range map[string]bool{admin.FollowStatus: o.status, admin.FollowCutOver: o.cutOver, admin.FollowAbort: o.abort} {
 				if is && (do != "" || len(args) > 0) {
-					return usageError("--%s stands alone", name)
+					return usageError("--%s cannot be combined with a source or another action", name)
 				} else if is {
 					do = name
 				}
 			}
 			switch {
 			case o.wayBack != "" && !o.cutOver:
-				return usageError("--way-back belongs to --cut-over")
+				return usageError("--way-back requires --cut-over")
 			case (o.handBack || o.sentinel != "") && (len(args) == 0 || !strings.Contains(args[0], "://")):
 				return usageError("--hand-back and --sentinel need redis://HOST:PORT")
 			case o.force && !o.abort:
-				return usageError("--force belongs to --abort")
+				return usageError("--force requires --abort")
 			case o.force:
 				return a.followDo(cmd.Context(), admin.FollowRequest{Do: admin.FollowForceAbort})
 			case do != "":
 				return a.followDo(cmd.Context(), admin.FollowRequest{Do: do, Announce: o.wayBack})
 			case len(args) == 0:
-				return usageError("import what? give FILE.rdb or redis://HOST:PORT")
+				return usageError("no source specified: give FILE.rdb or redis://HOST:PORT")
 			case strings.Contains(args[0], "://"):
 				return a.followRedis(cmd.Context(), args[0], o)
 			}
@@ -75,17 +80,17 @@ The files of --password-file and --ca are read by whichever node is the active: 
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&o.check, "check", false, "only say what the file holds, and what cannot be kept")
-	f.BoolVar(&o.merge, "merge", false, "a file into a state that has keys")
-	f.BoolVar(&o.leaveOut, "leave-out", false, "a file without the keys that cannot be kept")
+	f.BoolVar(&o.check, "check", false, "only summarize the file and list unsupported data")
+	f.BoolVar(&o.merge, "merge", false, "allow importing a file into a cluster that already has keys")
+	f.BoolVar(&o.leaveOut, "leave-out", false, "skip unsupported keys in the file")
 	f.StringVar(&o.password, "password-file", "", "`file` with the password of the Redis, mode 0600")
-	f.StringVar(&o.ca, "ca", "", "`file` with the authority of its certificate (default: those of the system)")
-	f.BoolVar(&o.status, "status", false, "say how far the Redis is followed")
-	f.BoolVar(&o.cutOver, "cut-over", false, "have clients write here, and no more there")
-	f.StringVar(&o.wayBack, "way-back", "", "with --cut-over: the old server follows the active, at this `host:port`")
-	f.StringVar(&o.sentinel, "sentinel", "", "the old Sentinels may cut over, and find the active at this `host:port`")
-	f.BoolVar(&o.handBack, "hand-back", false, "have clients write to the Redis, which follows the active, and no more here")
-	f.BoolVar(&o.abort, "abort", false, "end following, and remove what came from there")
+	f.StringVar(&o.ca, "ca", "", "CA `file` for the Redis server's certificate (default: the system's CAs)")
+	f.BoolVar(&o.status, "status", false, "show the progress of the live import")
+	f.BoolVar(&o.cutOver, "cut-over", false, "move writes from the old server to this cluster")
+	f.StringVar(&o.wayBack, "way-back", "", "with --cut-over: make the old server replicate from the active at this `host:port`")
+	f.StringVar(&o.sentinel, "sentinel", "", "let the old Sentinels cut over; they reach the active at this `host:port`")
+	f.BoolVar(&o.handBack, "hand-back", false, "move writes back to the Redis that replicates from the active")
+	f.BoolVar(&o.abort, "abort", false, "stop the live import and delete the imported data")
 	f.BoolVar(&o.force, "force", false, "with --abort: even if the Redis is unreachable or already takes writes")
 	return cmd
 }
@@ -141,7 +146,7 @@ func (a *app) importFile(ctx context.Context, o importing) error {
 		return &codeError{exitDifference, fmt.Errorf("%s is one file of an appendonlydir, and %w", o.name, rdb.ErrAppendOnly)}
 	}
 	if !info.Mode().IsRegular() {
-		return usageError("%s is no file", o.name)
+		return usageError("%s is not a regular file", o.name)
 	}
 	content, err := lookThrough(a.measured(ctx, file, info.Size(), "checked"), a.now())
 	if err != nil {
@@ -154,7 +159,7 @@ func (a *app) importFile(ctx context.Context, o importing) error {
 			return err
 		}
 		if refused && !o.check {
-			return &codeError{exitRefused, errors.New("nothing was imported: not everything can be kept. To go on without, give --leave-out")}
+			return &codeError{exitRefused, errors.New("nothing was imported: the file contains unsupported data; use --leave-out to skip it")}
 		}
 		if refused {
 			return silent(exitRefused)
@@ -175,7 +180,7 @@ func (a *app) importFile(ctx context.Context, o importing) error {
 			for _, more := range []struct {
 				n    int64
 				text string
-			}{{out.Libraries, "libraries of functions"}, {out.Expired, "keys had expired"}, {out.LeftOut, "keys were left out"}} {
+			}{{out.Libraries, "function libraries"}, {out.Expired, "keys had expired"}, {out.LeftOut, "keys were left out"}} {
 				if more.n > 0 {
 					fmt.Fprintf(w, "  %d %s\n", more.n, more.text)
 				}
@@ -206,7 +211,7 @@ func aofFiles(dir string) (names []string) {
 func importHint(err error) error {
 	var fault *admin.Error
 	if errors.As(err, &fault) && fault.Code == admin.CodeRefused && strings.Contains(fault.Message, "not empty") {
-		return fmt.Errorf("%w. Nothing was changed: to import into it all the same, give --merge", err)
+		return fmt.Errorf("%w. Nothing was changed: to import anyway, use --merge", err)
 	}
 	return err
 }
@@ -267,10 +272,10 @@ func (c *fileContent) misfit(why string, p *rdb.Part) {
 func contentTable(w io.Writer, c *fileContent) {
 	fmt.Fprintf(w, "%s: %s, %s, %d keys", c.File, c.Format, bytesText(c.Bytes), c.Keys)
 	if c.Expiring > 0 {
-		fmt.Fprintf(w, ", %d of them with a time to live (over: %d)", c.Expiring, c.Expired)
+		fmt.Fprintf(w, ", %d of them with a TTL (%d already expired)", c.Expiring, c.Expired)
 	}
 	if c.Libraries > 0 {
-		fmt.Fprintf(w, ", %d libraries of functions", c.Libraries)
+		fmt.Fprintf(w, ", %d function libraries", c.Libraries)
 	}
 	fmt.Fprintln(w)
 	for db := range 1 << 10 {
@@ -287,7 +292,7 @@ func contentTable(w io.Writer, c *fileContent) {
 		fmt.Fprintln(w, "all of it can be imported")
 		return
 	}
-	fmt.Fprintln(w, "\ncannot be kept here:")
+	fmt.Fprintln(w, "\ncannot be imported:")
 	rows := [][]string{}
 	for _, m := range c.Misfits {
 		rows = append(rows, []string{fmt.Sprint(m.Keys), m.Why, strings.Join(m.Examples, " ")})

@@ -17,11 +17,14 @@ func (a *app) initCmd() *cobra.Command {
 	var users []string
 	var add string
 	cmd := &cobra.Command{
-		Use: "init CLUSTER NAME=HOST...", Short: "Write what the nodes of a new cluster need: configurations, certificates, first users",
-		Long: `Write a folder for each node of a new cluster, which goes to /etc/repld of its machine, and below "` + setup.UsersDir + `" one for each user, with the certificate and the password of a service.
-The folders "` + setup.AuthorityDir + `" and "` + setup.ClientAuthorityDir + `" go to no node: whoever has them can make a node, or a client's certificate. HOST is how the other nodes and clients reach the machine.
+		Use: "init CLUSTER NAME=HOST...", Short: "Generate the configuration, certificates and initial users of a new cluster",
+		Long: `Create a folder for each node of a new cluster, to be copied to /etc/repld on its machine.
+The folder "` + setup.UsersDir + `" holds the certificate and password of each user (service).
+Keep the folders "` + setup.AuthorityDir + `" and "` + setup.ClientAuthorityDir + `" off the nodes: anyone who has them can issue node or client
+certificates. HOST is the address at which other nodes and clients reach the machine.
 
-Two machines with data and a small third one that only votes (HOST:witness) are enough for a failover by itself. No node is asked, and nothing that exists is replaced.
+Two data nodes and a small third machine that only votes (HOST:witness) are enough for automatic
+failover. The command contacts no node and overwrites no file.
 
 With --add, write the folder of one more node beside those of an earlier init. It gets their ports,
 password, users and archive, and joins the running cluster with replctl node add.`,
@@ -59,12 +62,12 @@ password, users and archive, and joins the running cluster with replctl node add
 	f := cmd.Flags()
 	f.StringVar(&c.Dir, "dir", "", "`folder` to write to (default: the cluster's name)")
 	f.StringSliceVar(&users, "user", []string{"app", "report:read"}, "`names` of the first users; NAME:read may only read")
-	f.StringVar(&c.Address, "address", "", "free `address` of the nodes' network that moves with the active, with its prefix length: 192.0.2.50/24")
-	f.StringSliceVar(&c.Also, "also", nil, "further `names` under which clients reach the active, for the certificates")
+	f.StringVar(&c.Address, "address", "", "virtual IP: an unused `address` in the nodes' network that moves with the active, with prefix length, like 192.0.2.50/24")
+	f.StringSliceVar(&c.Also, "also", nil, "additional host `names` of the active to include in the certificates")
 	f.StringVar(&c.Archive, "archive", "", "`URL` that backups and the log go to: file:///backup/repld, or s3://bucket/prefix?endpoint=host:port")
-	f.IntVar(&c.Port, "port", 7600, "where nodes reach each other")
-	f.IntVar(&c.ClientPort, "client-port", 6379, "where clients connect, with TLS")
-	f.IntVar(&c.SentinelPort, "sentinel-port", 26379, "where Redis clients ask for the active")
+	f.IntVar(&c.Port, "port", 7600, "port for traffic between nodes")
+	f.IntVar(&c.ClientPort, "client-port", 6379, "port for clients (TLS)")
+	f.IntVar(&c.SentinelPort, "sentinel-port", 26379, "port of the Sentinel API, where Redis clients discover the active")
 	f.StringVar(&add, "add", "", "write only the folder of a node that joins: `NAME=HOST`, or NAME=HOST:witness")
 	for _, inherited := range []string{"user", "address", "also", "archive", "port", "client-port", "sentinel-port"} {
 		cmd.MarkFlagsMutuallyExclusive("add", inherited)
@@ -96,7 +99,7 @@ func (a *app) initAdd(cluster, dir, node string) error {
 %[3]s
 
   scp %[1]s/* root@%[4]s:/etc/repld/
-  chown -R repld: /etc/repld && systemctl enable --now %[5]s   # there
+  chown -R repld: /etc/repld && systemctl enable --now %[5]s   # on that node
   replctl node add %[2]s %[6]s   # on a data node of the cluster
   replctl doctor
 `, filepath.Join(dir, n.Name), n.Name, reminder, n.Host, units, flags)
@@ -114,10 +117,10 @@ func (a *app) sayNext(c *setup.Cluster) error {
 		units = "repld repld-address"
 	}
 	_, err := fmt.Fprintf(a.out, `
-  chown -R repld: /etc/repld && systemctl enable --now %s   # there
-  replctl doctor                                               # on any of them: what is left to mend
+  chown -R repld: /etc/repld && systemctl enable --now %s   # on that node
+  replctl doctor                                               # on any node, to check the setup
 
-Each service gets a folder of %s: certificate and password. The operator's password is /etc/repld/%s.
+Give each service its folder from %s (certificate and password). The operator's password is in /etc/repld/%s.
 Keep %s and %s in a safe place, away from the nodes.
 `, units, filepath.Join(c.Dir, setup.UsersDir), setup.PasswordFile, filepath.Join(c.Dir, setup.AuthorityDir), filepath.Join(c.Dir, setup.ClientAuthorityDir))
 	return err

@@ -28,12 +28,12 @@ func (a *app) logCmd() *cobra.Command {
 	return cmd
 }
 
-const logHelp = `The log is read from the files of DIR (a data or group directory), or of the node that --config names; nothing is changed,
-and the node may be running. One line an effect:
+const logHelp = `The log is read from DIR (a data or group directory), or from the data directory of --config.
+Nothing is changed, and the node may be running. The output has one line per effect:
 
   EPOCH  LSN  TIME  KIND  EFFECT
 
-Values longer than --width are cut in the table; -o json prints them whole, one object a record.`
+The table truncates values to --width. -o json prints full values, one object per record.`
 
 func (a *app) dumpCmd() *cobra.Command {
 	q := &query{}
@@ -44,15 +44,15 @@ func (a *app) dumpCmd() *cobra.Command {
 		RunE:    func(_ *cobra.Command, args []string) error { return a.readLog(args, q) },
 	}
 	q.flags(cmd)
-	cmd.Flags().StringVar(&q.key, "key", "", "only effects on keys like this `pattern` (* and ?)")
+	cmd.Flags().StringVar(&q.key, "key", "", "only effects on keys matching this `pattern` (* and ?)")
 	return cmd
 }
 
 func (a *app) grepCmd() *cobra.Command {
 	q := &query{}
 	cmd := &cobra.Command{
-		Use: "grep PATTERN [DIR]", Short: "Print the records that touched keys like PATTERN",
-		Long:    "Print the effects on keys like PATTERN: * is any text, ? any byte, \\ takes the next byte as it is.\n\n" + logHelp,
+		Use: "grep PATTERN [DIR]", Short: "Print the records that changed keys matching PATTERN",
+		Long:    "Print the effects on keys matching PATTERN: * matches any text, ? any byte, and \\ escapes.\n\n" + logHelp,
 		Example: "  replctl log grep 'cart:*' /var/lib/repld --since 1h\n  replctl --config repld.yml log grep user:17",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -82,7 +82,7 @@ func (q *query) flags(cmd *cobra.Command) {
 	f.Uint64Var(&q.epoch, "epoch", 0, "only this epoch")
 	f.StringVar(&q.since, "since", "", "written at or after this `time`: RFC 3339, or a duration before now like 10m")
 	f.StringVar(&q.until, "until", "", "written before this `time`, like --since")
-	f.IntVar(&q.width, "width", 60, "longest value in the table")
+	f.IntVar(&q.width, "width", 60, "truncate values in the table to this many bytes")
 }
 
 func (q *query) times(now time.Time) error {

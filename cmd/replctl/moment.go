@@ -28,11 +28,11 @@ type momentFlags struct {
 
 func (m *momentFlags) add(f *pflag.FlagSet) {
 	m.flags = f
-	f.Uint64Var(&m.lsn, "to-lsn", 0, "end the history behind this `LSN`; what comes after is set aside")
-	f.StringVar(&m.time, "to-time", "", "end it behind what was written by this `time`: RFC 3339, or a duration before now like 10m")
-	f.StringVar(&m.before, "before", "", "end it before the first record with such an `effect`: 'DEL user:*', 'SET price:*', 'ANY tmp:*', CLEAR")
-	f.Uint64Var(&m.after, "after", 0, "--before looks behind this `LSN` only")
-	f.StringVar(&m.since, "since", "", "--before looks from this `time` on, like --to-time")
+	f.Uint64Var(&m.lsn, "to-lsn", 0, "roll back to this `LSN`; later records are quarantined")
+	f.StringVar(&m.time, "to-time", "", "roll back to this `time`: RFC 3339, or a duration before now like 10m")
+	f.StringVar(&m.before, "before", "", "roll back to just before the first record with a matching `effect`: 'DEL user:*', 'SET price:*', 'ANY tmp:*', CLEAR")
+	f.Uint64Var(&m.after, "after", 0, "with --before: search only after this `LSN`")
+	f.StringVar(&m.since, "since", "", "with --before: search only from this `time`; same format as --to-time")
 }
 
 // into fills in the request.
@@ -65,10 +65,10 @@ func (m *momentFlags) into(req *admin.PromoteRequest, now time.Time) error {
 		}
 	}
 	if given > 1 {
-		return usageError("--to-lsn, --to-time and --before: give one of them")
+		return usageError("--to-lsn, --to-time and --before: use only one of them")
 	}
 	if m.before == "" && (m.after != 0 || m.since != "") {
-		return usageError("--after and --since say where --before looks")
+		return usageError("--after and --since require --before")
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func (a *app) promoteToMoment(ctx context.Context, c *admin.Client, req admin.Pr
 		err = a.promoted("promote", out, fault)
 	}
 	if err != nil {
-		fmt.Fprintf(a.err, "%s is held and applies nothing until it is promoted, or released: replctl release %[1]s\n", held.Node)
+		fmt.Fprintf(a.err, "%s is held: replay stays paused until you promote it or run replctl release %[1]s\n", held.Node)
 	}
 	return err
 }
@@ -100,7 +100,7 @@ func (a *app) confirmCut(ctx context.Context, c *admin.Client, req admin.Promote
 		return req, err
 	}
 	if out.Moment == nil {
-		return req, fmt.Errorf("the node at %s does not know of promotions to a moment", out.Node)
+		return req, fmt.Errorf("the node at %s does not support point-in-time promotion", out.Node)
 	}
 	if !out.Allowed {
 		planText(a.err, out)
@@ -112,15 +112,15 @@ func (a *app) confirmCut(ctx context.Context, c *admin.Client, req admin.Promote
 		return req, nil
 	}
 	planText(a.err, out)
-	fmt.Fprintf(a.err, "%s that were acknowledged leave the history. Type the last LSN that is kept, %d, to go on:\n", plural(out.Moment.Aside, "record"), out.Moment.LSN)
+	fmt.Fprintf(a.err, "This discards %s that clients saw acknowledged. To continue, type the last LSN to keep, %d:\n", plural(out.Moment.Aside, "record"), out.Moment.LSN)
 	answer, err := bufio.NewReader(a.in).ReadString('\n')
 	if strings.TrimSpace(answer) == strconv.FormatUint(uint64(out.Moment.LSN), 10) {
 		return req, nil
 	}
 	if errors.Is(err, io.EOF) && answer == "" {
-		return req, usageError("a promotion to a moment needs a person's confirmation, or --yes")
+		return req, usageError("a point-in-time promotion needs interactive confirmation, or --yes")
 	}
-	return req, usageError("not confirmed, nobody was promoted")
+	return req, usageError("not confirmed, no node was promoted")
 }
 
 // momentText shows the records around the cut.
@@ -130,18 +130,18 @@ func momentText(w io.Writer, m *admin.Moment) {
 	}
 	fmt.Fprintf(w, "  the history ends at LSN %d, written at %s (%s)\n", m.LSN, m.Time.UTC().Format("2006-01-02T15:04:05.000Z"), m.Why)
 	for _, r := range m.Around {
-		mark := "keep "
+		mark := "keep   "
 		if !r.Kept {
-			mark = "ASIDE"
+			mark = "DISCARD"
 		}
 		fmt.Fprintf(w, "    %s  %d  %s  %s\n", mark, r.LSN, r.Time.UTC().Format("15:04:05.000"), strings.Join(append([]string{r.Kind}, r.Effects...), "  "))
 	}
-	fmt.Fprintf(w, "  set aside: %s of this node's log", plural(m.Aside, "record"))
+	fmt.Fprintf(w, "  to be quarantined: %s of this node's log", plural(m.Aside, "record"))
 	if m.Matched > 0 {
-		fmt.Fprintf(w, ", %d of them with %s that are meant", m.Matched, plural(m.MatchedEffects, "effect"))
+		fmt.Fprintf(w, ", of which %d match --before (%s)", m.Matched, plural(m.MatchedEffects, "effect"))
 	}
 	fmt.Fprintln(w)
 	if !m.Held {
-		fmt.Fprintf(w, "  the state is at LSN %d and goes on: replctl hold keeps it there while you decide\n", m.Applied.LSN)
+		fmt.Fprintf(w, "  replay is at LSN %d and still running; pause it with replctl hold while you decide\n", m.Applied.LSN)
 	}
 }

@@ -15,10 +15,10 @@ import (
 func (a *app) nodeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node",
-		Short: "Show who belongs to the cluster, and change that while it works",
-		Long: `Show who belongs to the cluster, and change that while it works.
+		Short: "List, add, remove and replace cluster members",
+		Long: `Show the cluster membership, or change it without downtime.
 
-Each command is for all groups of the node, one after the other, unless --group names one.`,
+Each command applies to all groups of the node in turn, unless --group selects one.`,
 		Example: "  replctl node list\n  replctl node add d --addr 192.0.2.14:7600\n  replctl node remove c",
 	}
 	cmd.AddCommand(a.nodeListCmd(), a.nodeRemoveCmd(), a.nodeAddCmd(), a.nodeReplaceCmd(), a.nodeAddressCmd())
@@ -40,10 +40,10 @@ func (a *app) nodeListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "List the nodes: role, vote, address, incarnation, state",
-		Long: `List the nodes of the cluster as the asked node knows them.
+		Long: `List the nodes of the cluster as the local node knows them.
 
-  VOTE         yes: it counts when the nodes decide who is active
-  INCARNATION  identity of its data directory: another one after the disk was replaced
+  VOTE         yes: the node votes in elections
+  INCARNATION  id of its data directory; it changes when the disk is replaced
   STATE        member; leaving: replctl node remove is under way; left: it was removed;
                joining: replctl node add is under way`,
 		Example: "  replctl node list\n  replctl node list -o json",
@@ -86,7 +86,7 @@ func nodeTable(w io.Writer, nodes []nodeRow) {
 			vote = "yes"
 		}
 		if n.Error != "" {
-			role = "? (does not answer)"
+			role = "? (unreachable)"
 		}
 		rows = append(rows, []string{n.Node, role, vote, dash(n.Address), dash(n.Incarnation), n.State})
 	}
@@ -97,16 +97,18 @@ func (a *app) nodeRemoveCmd() *cobra.Command {
 	var req admin.RemoveRequest
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Take a node out of the cluster for good, dead or alive, while clients write",
-		Long: `Take NODE out of the cluster, whether it runs or not. Clients of the other nodes notice nothing.
+		Short: "Permanently remove a running or failed node, without downtime",
+		Long: `Remove NODE, whether or not it is running. Clients of the other nodes are not affected.
 
-Writes wait for its copy no more, then it loses its vote, then it has left: it stops, serves nobody, and is refused should it come back. Its data stays where it is.
-The configuration of the other nodes may go on naming it.
+NODE first leaves the sync set, then loses its vote, and finally stops. It serves no clients after
+that and is rejected if it returns. Its data is not deleted.
+The configuration of the other nodes may continue to list it.
 
-The command may be repeated, and ended: the active goes on with what was begun, and so does the next one.
+You can interrupt or repeat the command. The active, or its successor, completes the removal.
 
-Refused (exit code 5) for the active, while another node leaves or too few answer, and when nobody could take over afterwards though somebody can now.`,
-		Example: "  replctl node remove c --plan\n  replctl node remove c\n  replctl node remove b --without-failover     # the last one goes on alone",
+The removal is refused (exit code 5) if NODE is the active, another node is leaving, too few nodes
+are reachable, or the cluster would lose its ability to fail over.`,
+		Example: "  replctl node remove c --plan\n  replctl node remove c\n  replctl node remove b --without-failover     # leaves a single node",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node = args[0]
@@ -119,8 +121,8 @@ Refused (exit code 5) for the active, while another node leaves or too few answe
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&req.Plan, "plan", false, "say what would follow, and change nothing")
-	cmd.Flags().BoolVar(&req.WithoutFailover, "without-failover", false, "go on although nobody could take over afterwards")
+	cmd.Flags().BoolVar(&req.Plan, "plan", false, "dry run: show what would happen")
+	cmd.Flags().BoolVar(&req.WithoutFailover, "without-failover", false, "remove the node even if no node could take over afterwards")
 	return cmd
 }
 
@@ -145,16 +147,16 @@ func removeText(w io.Writer, out admin.RemoveResult) {
 	case out.Plan:
 		fmt.Fprintf(w, "%s would be removed\n", out.Node)
 	default:
-		fmt.Fprintf(w, "%s has left the cluster; its data stays where it is\n", out.Node)
+		fmt.Fprintf(w, "%s has left the cluster; its data was not deleted\n", out.Node)
 	}
 	fmt.Fprintf(w, "  nodes afterwards: %s\n", list(out.Stay))
-	fmt.Fprintf(w, "  copies that a write needs besides the active's: %d (now %d)\n", out.Sync.K, out.SyncWas.K)
+	fmt.Fprintf(w, "  synchronous standbys required: %d (before: %d)\n", out.Sync.K, out.SyncWas.K)
 	if len(out.Heirs) > 0 {
 		fmt.Fprintf(w, "  could take over from the active: %s\n", list(out.Heirs))
 	} else {
-		fmt.Fprintln(w, "  NOBODY could take over from the active")
+		fmt.Fprintln(w, "  WARNING: no node could take over from the active")
 	}
 	if !out.Told {
-		fmt.Fprintf(w, "  %s does not answer: it is refused when it comes back, and stops then\n", out.Node)
+		fmt.Fprintf(w, "  %s is unreachable; if it returns, it will be rejected and will stop\n", out.Node)
 	}
 }

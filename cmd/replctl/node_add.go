@@ -14,12 +14,14 @@ import (
 func (a *app) nodeAddCmd() *cobra.Command {
 	return a.adding(&cobra.Command{
 		Use:   "add NODE",
-		Short: "Add a node while clients write",
-		Long: `Add NODE, a new one or one that was removed. Start it before or after this command, with an empty data directory, its certificate (replctl certs), and join
-in the place of peers. No file of another node changes.
+		Short: "Add a node without downtime",
+		Long: `Add NODE, which may be new or previously removed. Start it before or after this command, with an
+empty data directory, its certificate (replctl certs), and join instead of peers in its
+configuration. No file changes on the other nodes.
 
-It is filled, then writes count on its copy, then it gets its vote. The command ends when it has. It may be ended and repeated; replctl node remove takes it back.`,
-		Example: "  replctl node add d --addr 192.0.2.14:7600 --plan\n  replctl node add w --addr 192.0.2.15:7600 --witness\n  replctl node add c     # back where it was",
+NODE is seeded, joins the sync set, and finally gets its vote, at which point the command returns.
+You can interrupt or repeat the command. To undo it, run replctl node remove.`,
+		Example: "  replctl node add d --addr 192.0.2.14:7600 --plan\n  replctl node add w --addr 192.0.2.15:7600 --witness\n  replctl node add c     # at its previous address",
 		Args:    cobra.ExactArgs(1),
 	})
 }
@@ -27,9 +29,9 @@ It is filled, then writes count on its copy, then it gets its vote. The command 
 func (a *app) nodeReplaceCmd() *cobra.Command {
 	return a.adding(&cobra.Command{
 		Use:   "replace OLD NEW",
-		Short: "Put a new node in the place of another one, dead or alive",
-		Long: `Add NEW as replctl node add does, and remove OLD once NEW has a copy: no write has fewer copies than before. A witness is replaced by a witness. NEW may have the
-address of OLD, if that is stopped.
+		Short: "Replace a running or failed node with a new one",
+		Long: `Add NEW as replctl node add does, and remove OLD once NEW has the data, so that redundancy never
+drops. A witness is replaced by a witness. NEW may use the address of OLD if OLD is stopped.
 
 If the active changes meanwhile, repeat the command.`,
 		Example: "  replctl node replace c d --addr 192.0.2.14:7600",
@@ -54,8 +56,8 @@ func (a *app) adding(cmd *cobra.Command) *cobra.Command {
 		})
 	}
 	cmd.Flags().StringSliceVar(&req.Addrs, "addr", nil, "`host:port` where the other nodes reach it; one for each network")
-	cmd.Flags().BoolVar(&req.Witness, "witness", false, "it votes, and holds no data")
-	cmd.Flags().BoolVar(&req.Plan, "plan", false, "say what would follow, and change nothing")
+	cmd.Flags().BoolVar(&req.Witness, "witness", false, "add the node as a witness, which votes but holds no data")
+	cmd.Flags().BoolVar(&req.Plan, "plan", false, "dry run: show what would happen")
 	return cmd
 }
 
@@ -65,7 +67,7 @@ func addText(w io.Writer, out admin.AddResult) {
 		place = " as a witness"
 	}
 	if out.Replaces != "" {
-		place += " in the place of " + out.Replaces
+		place += " in place of " + out.Replaces
 	}
 	switch {
 	case out.Already:
@@ -76,11 +78,11 @@ func addText(w io.Writer, out admin.AddResult) {
 	default:
 		fmt.Fprintf(w, "%s is a member%s, and votes\n", out.Node, place)
 	}
-	fmt.Fprintf(w, "  nodes afterwards: %s; %d of them are a majority\n", list(out.Nodes), len(out.Nodes)/2+1)
+	fmt.Fprintf(w, "  nodes afterwards: %s; a majority is %d\n", list(out.Nodes), len(out.Nodes)/2+1)
 	if s := out.Sync; s.K > 0 {
 		fmt.Fprintf(w, "  standbys: %s; a write needs %d of them, a failover %d\n", list(s.Members), s.K, len(s.Members)-s.K+1)
 	} else {
-		fmt.Fprintln(w, "  a write is answered when the active alone has it: sync.k is 0")
+		fmt.Fprintln(w, "  writes are acknowledged without a synchronous standby: sync.k is 0")
 	}
 }
 
@@ -88,10 +90,12 @@ func (a *app) nodeAddressCmd() *cobra.Command {
 	var req admin.AddressRequest
 	cmd := &cobra.Command{
 		Use:   "set-address NODE HOST:PORT...",
-		Short: "Have all nodes look for one of them at another address",
-		Long: `Have all nodes look for NODE at another address, one for each network. Its data stays. Write the address into listen in its own configuration; no other file changes.
+		Short: "Change the address at which other nodes reach a node",
+		Long: `Change the addresses of NODE, one for each network. The node keeps its data. Also set listen in its
+own configuration; no other file needs to change.
 
-Refused (exit code 5) for the active, and for a node that runs and does not answer there.`,
+The change is refused (exit code 5) for the active, and for a running node that is unreachable at
+the new address.`,
 		Example: "  replctl node set-address c 192.0.2.33:7600",
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -114,6 +118,6 @@ Refused (exit code 5) for the active, and for a node that runs and does not answ
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&req.Plan, "plan", false, "say what would follow, and change nothing")
+	cmd.Flags().BoolVar(&req.Plan, "plan", false, "dry run: show what would happen")
 	return cmd
 }

@@ -303,7 +303,7 @@ func TestConfigWithoutSecrets(t *testing.T) {
 	if err := os.WriteFile(path, []byte("{cluster: shop, node: a, data: d, client: {password_file: none, acl_file: none}}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, errOut, code := replctl(t, "status", "--config", path); code != exitError || !strings.Contains(errOut, "ask the node at "+dir+"/d/admin.sock") {
+	if _, errOut, code := replctl(t, "status", "--config", path); code != exitError || !strings.Contains(errOut, "cannot reach the node at "+dir+"/d/admin.sock") {
 		t.Fatalf("exit %d: %s", code, errOut)
 	}
 }

@@ -16,24 +16,26 @@ func (a *app) pauseCmd() *cobra.Command {
 	var req admin.PauseRequest
 	cmd := &cobra.Command{
 		Use:   "pause",
-		Short: "Keep all nodes from promoting or stepping down by themselves, for maintenance",
-		Long: `Pause automatic failover: no node promotes itself, none steps down for want of a lease, SIGTERM hands nothing over. promote, switchover and
-demote work as ever. Each node keeps it on disk and tells the others; it lasts until resume, restarts included.
+		Short: "Pause automatic failover for maintenance",
+		Long: `Pause automatic failover: no node promotes itself or steps down after losing its lease, and SIGTERM
+does not trigger a switchover. promote, switchover and demote still work. Each node persists the
+pause and passes it on. It lasts until replctl resume, even across restarts.
 
-Exit code 3 when a node could not be told: it follows when it is reached, and until then still votes. While a majority knows, nobody is elected.`,
+The exit code is 3 if a node could not be notified. That node still votes until it is reached, but
+no election can succeed while a majority is paused.`,
 		Example: "  replctl pause --reason 'switch replacement, rack 2'\n  replctl resume",
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.pause(cmd.Context(), req) },
 	}
-	cmd.Flags().StringVar(&req.Reason, "reason", "", "why, for status and the log of all nodes")
+	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to show in status and in the log of all nodes")
 	return cmd
 }
 
 func (a *app) resumeCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:     "resume",
-		Short:   "End pause: automatic failover goes on",
-		Long:    "Let automatic failover go on. When there is no active, the nodes elect one at once.",
+		Short:   "Resume automatic failover",
+		Long:    "Resume automatic failover. If there is no active, the nodes elect one immediately.",
 		Example: "  replctl resume",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -64,12 +66,12 @@ func pauseText(w io.Writer, out admin.PauseResult) {
 	} else {
 		fmt.Fprintln(w, "automatic failover is not paused")
 	}
-	fmt.Fprintf(w, "  on disk at: %s\n", list(out.Knows))
+	fmt.Fprintf(w, "  confirmed by: %s\n", list(out.Knows))
 	if len(out.Silent) > 0 {
-		fmt.Fprintf(w, "  NOT told yet: %s; they follow when they are reached\n", list(out.Silent))
+		fmt.Fprintf(w, "  NOT confirmed by: %s; they are updated once they are reachable\n", list(out.Silent))
 	}
 	if out.Mode == "manual" {
-		fmt.Fprintln(w, "  failover.mode is manual here: nothing happens by itself anyway")
+		fmt.Fprintln(w, "  failover.mode is manual on this node, so there is no automatic failover anyway")
 	}
 }
 
@@ -92,7 +94,7 @@ func failoverText(w io.Writer, st admin.ClusterStatus) {
 			fmt.Fprintf(w, ", PAUSED since %s%s", f.Paused.Since.UTC().Format(time.RFC3339), reasonText(f.Paused.Reason))
 		}
 		if f.Lease != "" {
-			fmt.Fprintf(w, "; lease for reads: %s", f.Lease)
+			fmt.Fprintf(w, "; read lease: %s", f.Lease)
 		}
 		fmt.Fprintln(w)
 		if s := f.Scheduled; s != nil {
@@ -111,13 +113,13 @@ func failoverNotes(st admin.ClusterStatus) []string {
 			continue
 		}
 		if len(f.Suspects) > 0 {
-			out = append(out, fmt.Sprintf("%s does not hear %s", n.Node, list(f.Suspects)))
+			out = append(out, fmt.Sprintf("%s receives no heartbeats from %s", n.Node, list(f.Suspects)))
 		}
 		if f.Waiting != "" && st.Active == "" {
-			out = append(out, fmt.Sprintf("%s does not take over: %s", n.Node, f.Waiting))
+			out = append(out, fmt.Sprintf("%s is not taking over: %s", n.Node, f.Waiting))
 		}
 		if f.Sick != "" {
-			out = append(out, fmt.Sprintf("%s: its application does not answer: %s", n.Node, f.Sick))
+			out = append(out, fmt.Sprintf("%s: the application health check is failing: %s", n.Node, f.Sick))
 		}
 	}
 	return out

@@ -12,9 +12,10 @@ import (
 func (a *app) podRoleCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "pod-role [ROLE]",
-		Short: "In Kubernetes: write the node's role on its pod, for a Service that leads to the active",
-		Long: `Set the label ` + kube.Label + ` of the pod in which this runs. Without ROLE it is a program for hooks.on_role_change: it reads the event from standard input. The pod's service account
-needs the right to patch pods. See deploy/kubernetes.yaml.`,
+		Short: "Label the Kubernetes pod with the node's role, so a Service can select the active",
+		Long: `Set the label ` + kube.Label + ` on the current pod. Without ROLE, the command acts as a
+hooks.on_role_change program and reads the event from standard input. The pod's service account
+needs permission to patch pods. See deploy/kubernetes.yaml.`,
 		Example: "  replctl pod-role standby\n  hooks: {on_role_change: [/usr/local/bin/replctl, pod-role]}",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -29,10 +30,10 @@ needs the right to patch pods. See deploy/kubernetes.yaml.`,
 			if len(args) > 0 {
 				*role = args[0]
 			} else if err := json.NewDecoder(a.in).Decode(&event); err != nil {
-				return fmt.Errorf("read the event of the hook: %w", err)
+				return fmt.Errorf("read hook event: %w", err)
 			}
 			if *role == "" {
-				return usageError("pod-role: no role is named")
+				return usageError("pod-role: no role specified")
 			}
 			pod, err := kube.Here()
 			if err != nil {

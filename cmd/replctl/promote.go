@@ -22,18 +22,20 @@ func (a *app) promoteCmd() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "promote [NODE]",
-		Short: "Make a standby the active after the old one died or was cut off",
-		Long: `Make NODE (default: the node that is asked) the active, in a new epoch. The old active, if it still runs, is fenced: none of
-its later writes is accepted. Use switchover when the old active is well.
+		Short: "Make a standby the active after the active failed or became unreachable",
+		Long: `Make NODE (default: the local node) the active in a new epoch. If the old active is still running,
+it is fenced: none of its later writes is accepted. If it is healthy, use switchover instead.
 
-Enough nodes have to answer to show that no acknowledged write can be missing: the last active, or all but k-1 of
-the sync set. Otherwise it is refused with exit code 5. --allow-data-loss overrides that, asks for confirmation (or --yes), and says and
-records what was given up.
+To prove that no acknowledged write is missing, either the last active or all but k-1 members of the
+sync set must be reachable. Otherwise the promotion is refused with exit code 5. --allow-data-loss
+overrides this after confirmation (or --yes), and prints and records the loss.
 
-To undo a mistake, promote a standby whose state has not reached it yet (a lagged one) to a moment: --to-lsn, --to-time or --before. Its history
-ends there (the node is held from then on); what comes after is set aside on each node that has it, for: replctl salvage. --plan shows the records around the cut. It asks for
-confirmation (or --yes). The other nodes are rebuilt from the new active; until then the new epoch promises no copies (--sync 0), then as many as
-configured. --before looks at the effects of records: DEL (which a removal of all keys is, too), SET, CLEAR, or ANY, on keys like the pattern.`,
+To undo a mistake, promote a lagged standby that has not applied it yet to a point in time, with
+--to-lsn, --to-time or --before. This holds the node and asks for confirmation (or --yes); --plan
+shows the records around the target. Every node quarantines the later records for replctl salvage.
+The other nodes are rebuilt from the new active, which requires no synchronous standby (--sync 0)
+until they are ready. --before matches effects on keys by pattern: SET, CLEAR, ANY, or DEL (which
+also matches deleting all keys).`,
 		Example: "  replctl promote b --plan\n  replctl promote b\n  replctl promote c --before 'DEL user:*' --plan\n  replctl promote b --allow-data-loss --reason 'rack 2 burnt down'",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -61,12 +63,12 @@ configured. --before looks at the effects of records: DEL (which a removal of al
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&req.Plan, "plan", false, "say what would happen, change nothing")
+	f.BoolVar(&req.Plan, "plan", false, "dry run: show what would happen")
 	f.BoolVar(&req.AllowDataLoss, "allow-data-loss", false, "promote although acknowledged writes may be lost")
-	f.BoolVar(&req.Bootstrap, "bootstrap", false, "first start of a cluster although not all nodes answer")
-	f.IntVar(&k, "sync", 0, "acknowledgements a commit of the new epoch needs (default: as configured)")
-	f.StringVar(&req.Reason, "reason", "", "why, for the log of all nodes")
-	f.BoolVar(&yes, "yes", false, "do not ask for confirmation of --allow-data-loss or of a moment")
+	f.BoolVar(&req.Bootstrap, "bootstrap", false, "start a new cluster even if some nodes are unreachable")
+	f.IntVar(&k, "sync", 0, "number of synchronous standbys that the new epoch requires (default: as configured)")
+	f.StringVar(&req.Reason, "reason", "", "reason to record in the log of all nodes")
+	f.BoolVar(&yes, "yes", false, "skip the confirmation for --allow-data-loss or a point-in-time promotion")
 	moment.add(f)
 	return cmd
 }
@@ -77,13 +79,15 @@ func (a *app) switchoverCmd() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "switchover [TO]",
-		Short: "Hand the activity over to a standby, with the old active's help",
-		Long: `Hand over to TO (default: the best standby): the active pauses writes, TO catches up to its last record, takes over in a new
-epoch, and writes resume there. No acknowledged write is lost; if TO does not catch up in time, or fails meanwhile, the old active resumes.
+		Short: "Move the active role to a standby without data loss",
+		Long: `Switch over to TO (default: the best standby). The active pauses writes, TO catches up and takes
+over in a new epoch, and writes resume there. No acknowledged write is lost. If TO fails or does not
+catch up in time, the old active resumes.
 
---at schedules it: a time of day (15:04), or a moment (2006-01-02T15:04:05Z), within a week. The active keeps it on disk, over restarts, shows it in status, and checks
-again then; what is not possible yet it tries for another minute. It is off when another node became the active before. Said twice it is scheduled once; another
-time is refused until --cancel.`,
+--at schedules the switchover for a time of day (15:04) or a timestamp (2006-01-02T15:04:05Z) within
+a week. The active keeps the schedule across restarts and shows it in status. When it is due, the
+active checks again and retries for up to a minute. It is dropped if another node becomes active
+first. Repeating the command is harmless; to change the time, use --cancel first.`,
 		Example: "  replctl switchover\n  replctl switchover c --plan\n  replctl switchover c --at 03:30\n  replctl switchover --cancel\n  replctl switchover --all --off a     # before maintenance of a",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -91,7 +95,7 @@ time is refused until --cancel.`,
 				req.To = args[0]
 			}
 			if req.Cancel && (req.Plan || at != "") {
-				return usageError("--cancel goes with neither --plan nor --at")
+				return usageError("--cancel cannot be combined with --plan or --at")
 			}
 			if at != "" {
 				t, err := momentOf(at, a.now())
@@ -101,7 +105,7 @@ time is refused until --cancel.`,
 				req.At = t
 			}
 			if all && a.group != "" || off != "" && off == req.To {
-				return usageError("--all goes without --group, and --off names another node than TO")
+				return usageError("--all cannot be combined with --group, and --off must differ from TO")
 			}
 			ask := a.ask
 			if all {
@@ -122,12 +126,12 @@ time is refused until --cancel.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&req.Plan, "plan", false, "say what would happen, change nothing")
-	cmd.Flags().StringVar(&req.Reason, "reason", "", "why, for the log of all nodes")
-	cmd.Flags().BoolVar(&all, "all", false, "each group, one after the other")
-	cmd.Flags().StringVar(&off, "off", "", "only where this `node` is the active")
-	cmd.Flags().StringVar(&at, "at", "", "begin at this `time`, not now")
-	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "forget a scheduled switchover")
+	cmd.Flags().BoolVar(&req.Plan, "plan", false, "dry run: show what would happen")
+	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to record in the log of all nodes")
+	cmd.Flags().BoolVar(&all, "all", false, "switch over every group, one at a time")
+	cmd.Flags().StringVar(&off, "off", "", "switch over only if this `node` is the active")
+	cmd.Flags().StringVar(&at, "at", "", "schedule the switchover for this `time`")
+	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "cancel a scheduled switchover")
 	return cmd
 }
 
@@ -136,7 +140,7 @@ func scheduledText(w io.Writer, out admin.PromoteResult) {
 	if out.Already {
 		already = " already"
 	}
-	fmt.Fprintf(w, "scheduled%s: %s hands over to %s at %s; see replctl status, or take it back with --cancel\n", already, s.From, s.Whom(), s.At.UTC().Format(time.RFC3339))
+	fmt.Fprintf(w, "scheduled%s: %s hands over to %s at %s; see replctl status, or cancel it with --cancel\n", already, s.From, s.Whom(), s.At.UTC().Format(time.RFC3339))
 }
 
 func cancelText(w io.Writer, old *admin.Scheduled) {
@@ -182,12 +186,12 @@ func (a *app) demoteCmd() *cobra.Command {
 					return err
 				}
 				return a.emit(map[string]bool{"demoted": true}, func(w io.Writer) {
-					fmt.Fprintln(w, "demoted: nobody may write until a node is promoted")
+					fmt.Fprintln(w, "demoted: writes are refused until a node is promoted")
 				})
 			})
 		},
 	}
-	cmd.Flags().StringVar(&req.Reason, "reason", "", "why, for the log of all nodes")
+	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to record in the log of all nodes")
 	return cmd
 }
 
@@ -205,13 +209,13 @@ func (a *app) confirmLoss(ctx context.Context, c *admin.Client, req admin.Promot
 		return err
 	}
 	planText(a.err, out)
-	fmt.Fprintf(a.err, "type the cluster's name, %s, to go on:\n", st.Cluster)
+	fmt.Fprintf(a.err, "type the cluster's name, %s, to continue:\n", st.Cluster)
 	answer, err := bufio.NewReader(a.in).ReadString('\n')
 	if strings.TrimSpace(answer) == st.Cluster {
 		return nil
 	}
 	if errors.Is(err, io.EOF) && answer == "" {
-		return usageError("--allow-data-loss needs a person's confirmation, or --yes")
+		return usageError("--allow-data-loss needs interactive confirmation, or --yes")
 	}
 	return usageError("not confirmed, nothing was changed")
 }
@@ -256,32 +260,32 @@ func promiseText(w io.Writer, out admin.PromoteResult) {
 	if out.Plan {
 		stays = "would stay"
 	}
-	fmt.Fprintf(w, "%s %s the active at epoch %d\n  sync set: %s besides the active (before: %s); it grows back by itself when the standbys are here again\n", out.Node, stays, out.Epoch, out.Sync, *out.SyncWas)
+	fmt.Fprintf(w, "%s %s the active at epoch %d\n  synchronous standbys: %s (before: %s); restored automatically when the standbys return\n", out.Node, stays, out.Epoch, out.Sync, *out.SyncWas)
 }
 
 // givenUpText names the voters that the token goes on without.
 func givenUpText(w io.Writer, out admin.PromoteResult) {
 	if len(out.GivenUp) > 0 {
-		fmt.Fprintf(w, "  given up: %s; the token goes on with %s alone. Never run them where they cannot reach %s; otherwise they rejoin by themselves\n", strings.Join(out.GivenUp, ", "), out.Node, out.Node)
+		fmt.Fprintf(w, "  excluded voters: %s; %s is now the only voter. Never run them where they cannot reach %s. If they can, they rejoin automatically\n", strings.Join(out.GivenUp, ", "), out.Node, out.Node)
 	}
 }
 
 func resultText(w io.Writer, out admin.PromoteResult) {
 	fmt.Fprintf(w, "%s is active at epoch %d (before: %d), after %.0f ms\n", out.Node, out.Epoch, out.Previous, out.Millis)
 	fmt.Fprintf(w, "  continues at LSN %d%s; replayed %s in %.2f s\n", out.From.LSN, source(out), plural(out.Replay, "record"), out.ReplaySec)
-	fmt.Fprintf(w, "  sync set: %s besides the active\n", out.Sync)
+	fmt.Fprintf(w, "  synchronous standbys: %s\n", out.Sync)
 	lossText(w, out)
 	givenUpText(w, out)
 	if m := out.Moment; m != nil {
-		fmt.Fprintf(w, "  the history ends at LSN %d (%s); %s set aside here: replctl salvage list\n", m.LSN, m.Why, plural(m.Aside, "record"))
+		fmt.Fprintf(w, "  the history ends at LSN %d (%s); %s quarantined on this node; see replctl salvage list\n", m.LSN, m.Why, plural(m.Aside, "record"))
 	}
 }
 
 func planText(w io.Writer, out admin.PromoteResult) {
 	fmt.Fprintf(w, "plan: %s would become active at epoch %d (now: %d)\n", out.Node, out.Epoch, out.Previous)
 	fmt.Fprintf(w, "  continues at LSN %d%s; replays %s, about %.2f s\n", out.From.LSN, source(out), plural(out.Replay, "record"), out.ReplaySec)
-	fmt.Fprintf(w, "  sync set: %s besides the active\n", out.Sync)
-	fmt.Fprintf(w, "  answered: %s; missing: %s\n", list(out.Have), list(out.Missing))
+	fmt.Fprintf(w, "  synchronous standbys: %s\n", out.Sync)
+	fmt.Fprintf(w, "  responded: %s; missing: %s\n", list(out.Have), list(out.Missing))
 	momentText(w, out.Moment)
 	lossText(w, out)
 	givenUpText(w, out)
@@ -309,11 +313,11 @@ func source(out admin.PromoteResult) string {
 func lossText(w io.Writer, out admin.PromoteResult) {
 	switch {
 	case out.LossSaid != "":
-		fmt.Fprintf(w, "  lost: %s\n", out.LossSaid)
+		fmt.Fprintf(w, "  data loss: %s\n", out.LossSaid)
 	case out.LostTo > 0:
-		fmt.Fprintf(w, "  lost: LSN %d to %d\n", out.LostFrom, out.LostTo)
+		fmt.Fprintf(w, "  data loss: LSN %d to %d\n", out.LostFrom, out.LostTo)
 	case out.Allowed:
-		fmt.Fprintln(w, "  lost: nothing that was acknowledged")
+		fmt.Fprintln(w, "  data loss: none")
 	}
 }
 
@@ -330,18 +334,18 @@ func refusalText(w io.Writer, verb string, out admin.PromoteResult, err error) {
 		fmt.Fprintf(w, "  - %s\n", r)
 	}
 	if len(out.Have)+len(out.Missing) > 0 {
-		fmt.Fprintf(w, "answered: %s; missing: %s\n", list(out.Have), list(out.Missing))
+		fmt.Fprintf(w, "responded: %s; missing: %s\n", list(out.Have), list(out.Missing))
 	}
 	fmt.Fprintln(w, "What to do:")
 	if len(out.Missing) > 0 {
-		fmt.Fprintln(w, "  - start or reconnect what is missing, then try again")
+		fmt.Fprintln(w, "  - start or reconnect the missing nodes, then try again")
 	}
 	if slices.ContainsFunc(out.Reasons, aboutSync) {
-		fmt.Fprintln(w, "  - or let the new epoch promise fewer copies: replctl promote NODE --sync N")
+		fmt.Fprintln(w, "  - or require fewer synchronous standbys: replctl promote NODE --sync N")
 	}
 	if verb == "promote" && !(len(out.Reasons) > 0 && aboutSync(out.Reasons[0])) {
-		fmt.Fprintln(w, "  - see what would be lost: replctl promote NODE --allow-data-loss --plan; then decide without --plan")
+		fmt.Fprintln(w, "  - see what would be lost: replctl promote NODE --allow-data-loss --plan; to accept the loss, repeat without --plan")
 	} else if verb != "promote" {
-		fmt.Fprintln(w, "  - see replctl status; if the active is dead use replctl promote")
+		fmt.Fprintln(w, "  - see replctl status; if the active has failed, use replctl promote")
 	}
 }

@@ -19,9 +19,9 @@ func proofText(w io.Writer, st admin.ClusterStatus) {
 	if last == nil {
 		return
 	}
-	how := "at a person's word"
+	how := "on request"
 	if last.Self {
-		how = "by itself"
+		how = "on schedule"
 	}
 	fmt.Fprintf(w, "last verified: %s, %s: %s\n", last.At.Format(time.DateTime), how, last.Said)
 }

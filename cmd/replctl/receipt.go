@@ -15,18 +15,20 @@ import (
 func (a *app) receiptCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "receipt", Short: "Check durability receipts", Args: cobra.NoArgs,
-		Long: "A receipt, EPOCH/LSN/HASH, is what a client gets with a write when it asks for one: REPLD.RECEIPT SET key value, or REPLD.RECEIPTS ON for all writes of a connection.",
+		Long: "A receipt (EPOCH/LSN/HASH) identifies a committed write. A client requests one with\nREPLD.RECEIPT SET key value, or with REPLD.RECEIPTS ON for all writes of a connection.",
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(&cobra.Command{
-		Use: "check RECEIPT", Short: "Say whether a write is in the history of each node", Args: cobra.ExactArgs(1),
-		Long: `Ask all nodes whether the write that RECEIPT was given for is in their log: the same record of the same epoch with the same chain hash, which covers everything before it.
+		Use: "check RECEIPT", Short: "Check whether a write is in the history of each node", Args: cobra.ExactArgs(1),
+		Long: `Ask all nodes whether their log contains the write identified by RECEIPT: the same record, in the
+same epoch, with the same chain hash, which covers all earlier records.
 
-  in       it is, and so is all that was written before it
-  not-in   the history holds something else there: the write was given up in a promotion with loss or to a moment (replctl diverged list)
-  unknown  the log does not reach there: it was trimmed, or has not come so far
+  in       the log contains the write and all earlier writes
+  not-in   the log has a different record there: a promotion with data loss or a rollback
+           discarded the write (see replctl diverged list)
+  unknown  the log does not cover that LSN: it was trimmed, or has not reached it yet
 
-The exit code is 0 when it is in every node's history, 6 when it is not in that of a node, 1 when nobody says not-in but somebody does not know.`,
+The exit code is 0 if all nodes report in, 6 if any node reports not-in, and 1 otherwise.`,
 		Example: "  replctl receipt check 3/1042/9f86d081884c7d65",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := wal.ParsePosition(args[0]); err != nil {

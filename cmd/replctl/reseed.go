@@ -15,16 +15,20 @@ func (a *app) reseedCmd() *cobra.Command {
 	var req admin.ReseedRequest
 	cmd := &cobra.Command{
 		Use:   "reseed [NODE]",
-		Short: "Give a standby a new state, from the active or from the archive",
-		Long: `Replace the state of NODE (default: the node that is asked), a standby that runs.
+		Short: "Rebuild a standby's state from the active or the archive",
+		Long: `Replace the state of NODE (default: the local node), which must be a running standby.
 
 From the active (the default): NODE keeps its state until a snapshot of the active is complete, and
 acknowledges no writes meanwhile. If the active fails first, NODE can still be promoted.
 
---from-archive: the newest backup that fits NODE's log is fetched, with archived log if NODE's own does not reach back to it. The active is not read for it. NODE keeps its log, its acks and its vote, and
-serves its present state until the new one is whole. If the archive is damaged, behind, or cannot be reached, that is said, and the state is taken from the active; with --only nothing is changed then (exit code 5).
+With --from-archive, NODE fetches the newest backup that matches its log, plus archived log if its
+own log starts later. This puts no load on the active. NODE keeps its log and its vote, acknowledges
+writes, and serves its current state until the new one is complete. If the archive is damaged,
+outdated or unreachable, NODE reports that and reseeds from the active. With --only, it changes
+nothing instead (exit code 5).
 
-A lagged standby does not get ahead of its delay by --from-archive. A node with an empty data directory seeds itself: from the archive if archive.seed says so.`,
+--from-archive respects the delay of a lagged standby. A node with an empty data directory seeds
+itself automatically, from the source set in archive.seed.`,
 		Example: "  replctl reseed c --from-archive\n  replctl reseed c --from-archive --only --reason 'verify: differs'\n  replctl reseed c",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -43,9 +47,9 @@ A lagged standby does not get ahead of its delay by --from-archive. A node with 
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&req.Archive, "from-archive", false, "make the state from the newest backup in the archive")
+	cmd.Flags().BoolVar(&req.Archive, "from-archive", false, "rebuild the state from the newest backup in the archive")
 	cmd.Flags().BoolVar(&req.Only, "only", false, "with --from-archive: if the archive cannot be used, change nothing")
-	cmd.Flags().StringVar(&req.Reason, "reason", "", "why, for the log and the journal")
+	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to record in the log and the journal")
 	return cmd
 }
 
@@ -54,7 +58,7 @@ func reseedText(w io.Writer, out admin.ReseedResult) {
 	if out.Backup != "" {
 		backup = ", backup " + out.Backup
 	}
-	fmt.Fprintf(w, "%s has a new state from %s%s: it began at LSN %d and is at LSN %d now, %.1f s\n", out.Node, theSource(out.From), backup, out.Position.LSN, out.Applied.LSN, out.Seconds)
+	fmt.Fprintf(w, "%s was reseeded from %s%s: restored at LSN %d, now at LSN %d, in %.1f s\n", out.Node, theSource(out.From), backup, out.Position.LSN, out.Applied.LSN, out.Seconds)
 	if out.Note != "" {
 		fmt.Fprintf(w, "note: %s\n", escape.Line(out.Note))
 	}

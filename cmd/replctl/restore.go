@@ -23,12 +23,14 @@ func (a *app) restoreCmd() *cobra.Command {
 	latest := false
 	cmd := &cobra.Command{
 		Use:   "restore DIR",
-		Short: "Make a data directory from an archive, as it was at a moment",
-		Long: `Restore the newest backup before a moment into DIR, which must be empty (a new volume is), and replay the archived log from there to the moment. The result is the one node of a
-new cluster: it needs another cluster name (--as), so that it cannot join the old cluster, nor the old nodes it, by mistake. Start it with a configuration of that name; its
-epochs are above those of the old cluster. Add blank nodes to it as to any cluster.
+		Short: "Restore a data directory from an archive to a point in time",
+		Long: `Restore the newest backup before the recovery target into DIR, and replay the archived log up to the
+target. DIR must be empty or a new volume. The result is a new single-node cluster. It needs a
+different cluster name (--as), so that old and new nodes cannot join each other by mistake. Start it
+with that name in its configuration; its epochs are higher than those of the old cluster. You can
+then add empty nodes as usual.
 
-It may be interrupted and run again. A node does not start in a directory that is not whole.
+You can interrupt and repeat the command. A node does not start in a partly restored directory.
 
 ` + archiveHelp,
 		Example: `  replctl restore /var/lib/repld --from file:///backup/repld --of shop --as shop-2 --node a --latest
@@ -51,13 +53,13 @@ It may be interrupted and run again. A node does not start in a directory that i
 				}
 			}
 			if given != 1 {
-				return usageError("to which moment? give one of --to-lsn, --to-time and --latest")
+				return usageError("specify the recovery target with exactly one of --to-lsn, --to-time and --latest")
 			}
 			if o.Node == "" && c != nil {
 				o.Node = c.Node
 			}
 			if o.Cluster == "" || o.Cluster == o.Of || o.Node == "" {
-				return usageError("give --as NAME, another cluster name than %q, and --node NAME", o.Of)
+				return usageError("specify --as NAME (a cluster name other than %q) and --node NAME", o.Of)
 			}
 			ctx, cancel := a.bounded(cmd.Context())
 			defer cancel()
@@ -80,12 +82,12 @@ It may be interrupted and run again. A node does not start in a directory that i
 	f.add(cmd)
 	p := cmd.Flags()
 	p.StringVar(&o.Cluster, "as", "", "`name` of the new cluster")
-	p.StringVar(&o.Node, "node", "", "`name` of the new node (default: that of --config)")
-	p.Uint64Var(&lsn, "to-lsn", 0, "the last record that is restored")
-	p.StringVar(&at, "to-time", "", "what was written by this `time`: RFC 3339, or a duration before now like 10m")
-	p.BoolVar(&latest, "latest", false, "everything that is archived")
-	p.Uint64Var(&epoch, "epoch", 0, "of several histories, that of this `epoch` (default: the newest)")
-	p.BoolVar(&o.Force, "force", false, "move what is in DIR aside, into DIR.before-TIME, or DIR/before-TIME if DIR is a volume")
+	p.StringVar(&o.Node, "node", "", "`name` of the new node (default: from --config)")
+	p.Uint64Var(&lsn, "to-lsn", 0, "restore up to and including this LSN")
+	p.StringVar(&at, "to-time", "", "restore up to this `time`: RFC 3339, or a duration before now like 10m")
+	p.BoolVar(&latest, "latest", false, "restore everything in the archive")
+	p.Uint64Var(&epoch, "epoch", 0, "if the archive has several histories, use the one with this `epoch` (default: the newest)")
+	p.BoolVar(&o.Force, "force", false, "move existing contents of DIR to DIR.before-TIME, or to DIR/before-TIME if DIR is a volume")
 	return cmd
 }
 
@@ -94,13 +96,13 @@ func restoreText(w io.Writer, r restore.Result) {
 	if !r.Time.IsZero() {
 		fmt.Fprintf(w, ", written at %s", r.Time.UTC().Format(time.RFC3339Nano))
 	}
-	fmt.Fprintf(w, "\n  backup %s at LSN %d, %s replayed at %.0f a second, %.1f s in all\n", r.Backup, r.From.LSN, plural(r.Replayed, "record"), r.Rate, r.Seconds)
+	fmt.Fprintf(w, "\n  backup %s at LSN %d, %s replayed at %.0f per second, %.1f s in total\n", r.Backup, r.From.LSN, plural(r.Replayed, "record"), r.Rate, r.Seconds)
 	fmt.Fprintf(w, "  %d keys, digest %s\n", r.Keys, r.Digest.Hash)
 	if !r.Ends.IsZero() {
-		fmt.Fprintf(w, "  WARNING: the archive ends before the moment, with what was written at %s: whatever was written later is missing\n", r.Ends.UTC().Format(time.RFC3339Nano))
+		fmt.Fprintf(w, "  WARNING: the archive ends at %s, before the target time; any later writes are missing\n", r.Ends.UTC().Format(time.RFC3339Nano))
 	}
 	if r.Aside != "" {
-		fmt.Fprintf(w, "  what was there is in %s\n", r.Aside)
+		fmt.Fprintf(w, "  the previous contents were moved to %s\n", r.Aside)
 	}
-	fmt.Fprintf(w, "  it is node %s of the new cluster %s: start it with a configuration of these names\n", r.Node, r.Cluster)
+	fmt.Fprintf(w, "  it is node %s of the new cluster %s: use these names in its configuration\n", r.Node, r.Cluster)
 }

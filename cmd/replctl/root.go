@@ -66,9 +66,11 @@ func newRoot(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "replctl",
 		Short: "Operate a repld cluster",
-		Long: `replctl shows and steers a repld cluster through the admin socket of one of its nodes; any node will do.
+		Long: `replctl inspects and controls a repld cluster through the admin socket of any of its nodes. The help
+calls that node the local node.
 
-The socket is found by --socket, else REPLD_ADMIN_SOCKET, else in the node's configuration (--config or REPLD_CONFIG, else ` + defaultConfig + `).
+The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's configuration
+(--config, REPLD_CONFIG, or ` + defaultConfig + `).
 
 ` + exitHelp,
 		Version: buildVersion(),
@@ -92,9 +94,9 @@ The socket is found by --socket, else REPLD_ADMIN_SOCKET, else in the node's con
 	f := root.PersistentFlags()
 	f.StringVar(&a.config, "config", os.Getenv("REPLD_CONFIG"), "configuration `file` of a node, to find its socket or data")
 	f.StringVar(&a.socket, "socket", os.Getenv("REPLD_ADMIN_SOCKET"), "admin socket `path` of a node")
-	f.StringVar(&a.group, "group", "", "`name` of the group, where a node has several (default: the group default, or the only one)")
+	f.StringVar(&a.group, "group", "", "`name` of the group, if the node has several (default: the only group, or the one named default)")
 	f.StringVarP(&a.format, "output", "o", formatTable, "table, json or yaml")
-	f.DurationVar(&a.timeout, "timeout", 0, "give up after so long; what a node has begun goes on (default: as long as the node works)")
+	f.DurationVar(&a.timeout, "timeout", 0, "stop waiting after this time; an operation that the node has started continues (default: no limit)")
 	task := func(title string, commands ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 		for _, cmd := range commands {
@@ -149,7 +151,7 @@ func (a *app) client() (*admin.Client, error) {
 		path = c.Admin.Socket
 	}
 	if path == "" {
-		return nil, usageError("which node? give --config FILE or --socket PATH, or set REPLD_ADMIN_SOCKET")
+		return nil, usageError("no node specified: use --config FILE or --socket PATH, or set REPLD_ADMIN_SOCKET")
 	}
 	return admin.NewClient(path), nil
 }
@@ -160,7 +162,7 @@ func (a *app) dataDir(args []string) (string, error) {
 		return args[0], nil
 	}
 	if a.config == "" {
-		return "", usageError("which data? give DIR or --config FILE")
+		return "", usageError("no data directory specified: give DIR or --config FILE")
 	}
 	c, err := a.settings()
 	if err != nil {
@@ -176,7 +178,7 @@ func (a *app) settings() (*config.Config, error) {
 		return c, err
 	}
 	if c, err = c.Of(a.group); err != nil {
-		return nil, usageError("%v: give --group NAME", err)
+		return nil, usageError("%v (use --group NAME)", err)
 	}
 	return c, nil
 }

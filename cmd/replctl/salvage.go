@@ -10,14 +10,16 @@ import (
 	"repld/internal/operate/admin"
 )
 
-const salvageHelp = `Salvage writes records again that left the history: those behind a promotion to a moment, or those that only an old active had.
+const salvageHelp = `Salvage reapplies quarantined writes: those rolled back by a point-in-time promotion, and those that
+only a former active had.
 
-Of all effects on a key only the last one counts. It is written again, as an ordinary write on the active, if nothing has changed the key in the new
-history since the two parted. Otherwise it is a conflict: listed, and left for a person. A removal of all keys (FLUSHALL) is never done again.`
+Only the last write to each key is considered. It is reapplied as an ordinary write on the active if
+the key has not changed since the histories diverged. Otherwise it is listed as a conflict for you
+to resolve. FLUSHALL is never reapplied.`
 
 func (a *app) salvageCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "salvage", Short: "Write records again that left the history, where nothing has changed since",
+		Use: "salvage", Short: "Reapply writes discarded by a failover or rollback",
 		Long: salvageHelp,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -28,7 +30,7 @@ func (a *app) salvageCmd() *cobra.Command {
 
 func (a *app) salvageListCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List what the node that is asked has set aside",
+		Use: "list", Short: "List the quarantined log ranges of the local node",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := a.findDiverged(cmd.Context(), nil)
@@ -43,15 +45,15 @@ func (a *app) salvageListCmd() *cobra.Command {
 func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 	req := admin.SalvageRequest{Apply: apply}
 	cmd := &cobra.Command{
-		Use: "show NAME", Short: "Say what would be written again, and what is in conflict",
+		Use: "show NAME", Short: "Show which writes would be reapplied and which conflict",
 		Example: "  replctl salvage show NAME --node c --except 'DEL user:*'",
 		Args:    cobra.ExactArgs(1),
 	}
 	if apply {
-		cmd.Use, cmd.Short = "apply NAME", "Write again what nothing has changed since"
+		cmd.Use, cmd.Short = "apply NAME", "Reapply the writes that do not conflict"
 		cmd.Example = "  replctl salvage apply NAME --node c --except 'DEL user:*'\n  replctl salvage apply NAME --keys 'order:*'"
 	}
-	cmd.Long = cmd.Short + ".\n\n" + salvageHelp + "\n\nThe exit code is 3 when conflicts were left, or a SWAPDB, which is never repeated."
+	cmd.Long = cmd.Short + ".\n\n" + salvageHelp + "\n\nThe exit code is 3 if there are conflicts, or a SWAPDB, which is never repeated."
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		req.Name = args[0]
 		return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
@@ -66,10 +68,10 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 		})
 	}
 	f := cmd.Flags()
-	f.StringVar(&req.Node, "node", "", "`node` that set it aside (default: the one that is asked)")
-	f.StringVar(&req.Keys, "keys", "*", "only keys like this `pattern`")
-	f.StringVar(&req.Except, "except", "", "leave such `effects` out, as if they had never been: 'DEL user:*'")
-	f.IntVar(&req.Limit, "limit", 100, "list at most so many keys")
+	f.StringVar(&req.Node, "node", "", "`node` that has the quarantined records (default: the local node)")
+	f.StringVar(&req.Keys, "keys", "*", "only keys matching this `pattern`")
+	f.StringVar(&req.Except, "except", "", "ignore matching `effects`, such as 'DEL user:*'")
+	f.IntVar(&req.Limit, "limit", 100, "maximum number of keys to list")
 	return cmd
 }
 
@@ -85,19 +87,19 @@ func salvageText(w io.Writer, r admin.SalvageResult) {
 		}
 		fmt.Fprintln(w)
 	}
-	fmt.Fprintf(w, "%s of %s, LSN %d to %d: %s, %s on these keys", r.Name, r.Node, r.From.LSN+1, r.To.LSN, plural(r.Records, "record"), plural(r.Effects, "effect"))
+	fmt.Fprintf(w, "%s of %s, LSN %d to %d: %s, %s on the selected keys", r.Name, r.Node, r.From.LSN+1, r.To.LSN, plural(r.Records, "record"), plural(r.Effects, "effect"))
 	if r.Excepted > 0 {
-		fmt.Fprintf(w, ", %d left out", r.Excepted)
+		fmt.Fprintf(w, ", %d excluded", r.Excepted)
 	}
-	done := "would be written again"
+	done := "would be reapplied"
 	if r.Applied {
-		done = "written again"
+		done = "reapplied"
 	}
-	fmt.Fprintf(w, "\n  %s: %d %s, %d in conflict and left, %d there already, %d expired\n", plural(r.Keys, "key"), r.Apply, done, r.Conflicts, r.Same, r.Expired)
+	fmt.Fprintf(w, "\n  %s: %d %s, %d skipped as conflicts, %d already up to date, %d expired\n", plural(r.Keys, "key"), r.Apply, done, r.Conflicts, r.Same, r.Expired)
 	if r.Swaps > 0 {
 		fmt.Fprintf(w, "  %s of databases: not repeated; see replctl diverged export\n", plural(r.Swaps, "swap"))
 	}
 	if r.Clears > 0 {
-		fmt.Fprintf(w, "  %s of all keys: never done again\n", plural(r.Clears, "removal"))
+		fmt.Fprintf(w, "  %s of all keys (FLUSHALL or FLUSHDB) skipped\n", plural(r.Clears, "removal"))
 	}
 }

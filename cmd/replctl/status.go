@@ -20,19 +20,20 @@ func (a *app) statusCmd() *cobra.Command {
 	var local bool
 	cmd := &cobra.Command{
 		Use:   "status [GROUP]",
-		Short: "Show every node, the sync set, and what would be lost if the active died now",
-		Long: `Show every node of the cluster as the asked node sees it. Where it has several groups: a line for each, or all of GROUP.
+		Short: "Show roles, replication lag, alarms and failover readiness",
+		Long: `Show all nodes of the cluster as the local node sees them. With several groups, show one line per
+group, or the details of GROUP.
 
   EPOCH      epoch that the node follows or holds
   DURABLE    last LSN on its disk
-  COMMITTED  last LSN that it knows to be durable where the sync policy demands
-  APPLIED    last LSN in its state
-  LAG        what its disk lacks of the active's log: records, bytes, seconds; then what it has but did not apply
-  LINK       how it gets the log: connecting, probe, stream, snapshot
-  SYNC       yes: its acknowledgements count now; no: they should, but do not; -: not in the sync set
+  COMMITTED  last LSN that it knows to be durable on enough nodes
+  APPLIED    last LSN applied to its state
+  LAG        replication lag in records, bytes and seconds; then records received but not applied
+  LINK       replication state: connecting, probe, stream, snapshot
+  SYNC       yes: synchronous standby; no: in the sync set but not in sync; -: not in the sync set
 
-The exit code is 0, 3 (degraded: also when nobody would take over by itself although somebody is to) or 4 (no active).
-A log-shipping standby needs no active: it ends with 0 while it follows its archive.`,
+The exit code is 0, 3 (degraded, including when automatic failover is blocked) or 4 (no active).
+A log-shipping standby needs no active: the exit code is 0 while it follows its archive.`,
 		Example: "  replctl status\n  replctl status --watch 2\n  replctl status -o json | jq .at_risk",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -46,8 +47,8 @@ A log-shipping standby needs no active: it ends with 0 while it follows its arch
 			})
 		},
 	}
-	cmd.Flags().IntVarP(&every, "watch", "w", 0, "repeat every so many `seconds` until interrupted")
-	cmd.Flags().BoolVar(&local, "local", false, "only the asked node, without asking its peers")
+	cmd.Flags().IntVarP(&every, "watch", "w", 0, "refresh at this interval in `seconds` until interrupted")
+	cmd.Flags().BoolVar(&local, "local", false, "show only the local node, without contacting its peers")
 	return cmd
 }
 
@@ -90,14 +91,14 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	active := dash(st.Active)
 	switch {
 	case st.LacksActive():
-		active = "none: nobody may write"
+		active = "none: writes are refused"
 	case st.Active == "":
 		active = "none: it follows the archive of " + st.Ships()
 	}
 	if st.Group != "" {
 		fmt.Fprintf(w, "group %s of ", st.Group)
 	}
-	fmt.Fprintf(w, "cluster %s, epoch %d, active %s (asked %s)\n\n", st.Cluster, st.Epoch, active, st.Asked)
+	fmt.Fprintf(w, "cluster %s, epoch %d, active %s (reported by %s)\n\n", st.Cluster, st.Epoch, active, st.Asked)
 	rows := make([][]string, 0, len(st.Nodes))
 	for _, n := range st.Nodes {
 		rows = append(rows, statusRow(st, n))
@@ -105,16 +106,16 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	table(w, []string{"NODE", "ROLE", "MODE", ">EPOCH", ">DURABLE", ">COMMITTED", ">APPLIED", "LAG", "LINK", "SYNC"}, rows)
 	fmt.Fprintln(w)
 	if len(st.Sync.Members) > 0 || st.Sync.K > 0 {
-		fmt.Fprintf(w, "sync set: %s besides the active (version %d)\n", st.Sync, st.Sync.Version)
+		fmt.Fprintf(w, "synchronous standbys: %s (version %d)\n", st.Sync, st.Sync.Version)
 	} else {
-		fmt.Fprintln(w, "sync set: none, a write is answered when the active alone has it")
+		fmt.Fprintln(w, "synchronous standbys: none; writes are acknowledged once the active has them")
 	}
 	failoverText(w, st)
 	proofText(w, st)
 	copiesText(w, st)
 	drillText(w, st)
 	if st.AtRisk.Statement != "" {
-		fmt.Fprintf(w, "if the active died now: %s\n", st.AtRisk.Statement)
+		fmt.Fprintf(w, "data loss on failover: %s\n", st.AtRisk.Statement)
 	}
 	takeOverText(w, st)
 	for _, text := range alarms(st) {
@@ -129,12 +130,12 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 func takeOverText(w io.Writer, st admin.ClusterStatus) {
 	t := st.TakeOver
 	if t != nil && st.Active != "" && len(t.Heirs) > 0 {
-		fmt.Fprintf(w, "would take over by itself: %s\n", strings.Join(t.Heirs, " or "))
+		fmt.Fprintf(w, "would take over automatically: %s\n", strings.Join(t.Heirs, " or "))
 	}
 	if who := st.AtRisk.Promotable; len(who) > 0 {
-		fmt.Fprintf(w, "may be promoted without loss: %s\n", strings.Join(who, ", "))
+		fmt.Fprintf(w, "can be promoted without data loss: %s\n", strings.Join(who, ", "))
 	} else if t != nil && len(t.Why) > 0 && (st.Active == "" || !t.Meant) {
-		fmt.Fprintf(w, "may be promoted without loss: nobody: %s\n", strings.Join(t.Why, "; "))
+		fmt.Fprintf(w, "can be promoted without data loss: none (%s)\n", strings.Join(t.Why, "; "))
 	}
 }
 
@@ -152,7 +153,7 @@ func statusRow(st admin.ClusterStatus, n admin.NodeStatus) []string {
 	}
 	role := n.Role
 	if n.Blank {
-		role += " (blank)"
+		role += " (empty)"
 	}
 	num := func(v uint64) string { return fmt.Sprint(v) }
 	return []string{n.Node, role, mode, num(uint64(n.Epoch)), num(uint64(n.Durable.LSN)), num(uint64(n.Committed)), num(uint64(n.Applied.LSN)),
@@ -206,10 +207,10 @@ func notes(st admin.ClusterStatus) []string {
 	out := failoverNotes(st)
 	for _, n := range st.Nodes {
 		if len(n.Waiting) > 0 {
-			out = append(out, fmt.Sprintf("%s: changed settings wait for a restart: %s", n.Node, strings.Join(n.Waiting, ", ")))
+			out = append(out, fmt.Sprintf("%s: changed settings need a restart: %s", n.Node, strings.Join(n.Waiting, ", ")))
 		}
 		if n.Diverged > 0 {
-			out = append(out, fmt.Sprintf("%s: %s set aside that the history does not contain; ask that node: replctl diverged list", n.Node, plural(uint64(n.Diverged), "piece")+" of log"))
+			out = append(out, fmt.Sprintf("%s: %s quarantined after a failover or rollback; on that node, run replctl diverged list", n.Node, plural(uint64(n.Diverged), "log range")))
 		}
 	}
 	return out

@@ -13,7 +13,7 @@ import (
 func copiesText(w io.Writer, st admin.ClusterStatus) {
 	for _, n := range st.Nodes {
 		if h := n.Hold; h != nil {
-			fmt.Fprintf(w, "hold: %s applies nothing since %s%s\n", n.Node, h.Since.UTC().Format(time.RFC3339), because(h.Reason))
+			fmt.Fprintf(w, "hold: replay on %s is paused since %s%s\n", n.Node, h.Since.UTC().Format(time.RFC3339), because(h.Reason))
 		}
 	}
 	for _, n := range st.Nodes {
@@ -22,7 +22,7 @@ func copiesText(w io.Writer, st admin.ClusterStatus) {
 		}
 	}
 	if b := st.LastBackup(); !b.Created.IsZero() {
-		fmt.Fprintf(w, "backup: the newest is at LSN %d, made by %s %s\n", b.LSN, escape.Line(b.Node), b.Created.UTC().Format(time.RFC3339))
+		fmt.Fprintf(w, "backup: the newest is at LSN %d, taken by %s at %s\n", b.LSN, escape.Line(b.Node), b.Created.UTC().Format(time.RFC3339))
 	}
 	for _, n := range st.Nodes {
 		if s := n.Seed; s != nil {
@@ -31,7 +31,7 @@ func copiesText(w io.Writer, st admin.ClusterStatus) {
 	}
 	for _, n := range st.Nodes {
 		if c := n.Checkpoints; c != nil && c.Count > 0 {
-			fmt.Fprintf(w, "checkpoints: %s has %d, the newest at LSN %d, made %s; beyond the state they take %s\n", n.Node, c.Count, c.Newest.LSN, c.Created.UTC().Format(time.RFC3339), bytesText(c.Extra))
+			fmt.Fprintf(w, "checkpoints: %s has %d, the newest at LSN %d, created %s; they use %s of additional disk space\n", n.Node, c.Count, c.Newest.LSN, c.Created.UTC().Format(time.RFC3339), bytesText(c.Extra))
 		}
 	}
 }
@@ -46,9 +46,9 @@ func seedText(node string, s admin.SeedStatus) string {
 	case s.From == "":
 		return node + ": " + s.Note
 	case s.Archived > 0:
-		text = fmt.Sprintf("%s took its state at LSN %d (%s) and the log up to LSN %d from the archive", node, s.Position.LSN, s.Snapshot, s.Archived)
+		text = fmt.Sprintf("%s received its state at LSN %d (%s) and the log up to LSN %d from the archive", node, s.Position.LSN, s.Snapshot, s.Archived)
 	default:
-		text = fmt.Sprintf("%s took its state at LSN %d (%s) from %s", node, s.Position.LSN, s.Snapshot, theSource(s.From))
+		text = fmt.Sprintf("%s received its state at LSN %d (%s) from %s", node, s.Position.LSN, s.Snapshot, theSource(s.From))
 	}
 	if s.Note != "" {
 		text += "; " + s.Note
@@ -76,14 +76,14 @@ func archiveText(node string, a admin.ArchiveStatus) string {
 	text := fmt.Sprintf("%s has archived up to LSN %d to %s", node, a.Archived.LSN, a.URL)
 	switch {
 	case a.Error != "":
-		text += fmt.Sprintf("; NOT since %s", a.Since.UTC().Format(time.RFC3339))
+		text += fmt.Sprintf("; FAILING since %s", a.Since.UTC().Format(time.RFC3339))
 	case a.LagRecords > 0:
 		text += fmt.Sprintf("; %d rec, %.1f s behind", a.LagRecords, a.LagSeconds)
 	default:
-		text += "; nothing is missing"
+		text += "; up to date"
 	}
 	if a.Gap != 0 {
-		text += fmt.Sprintf("; it misses records up to LSN %d until a backup is made", a.Gap)
+		text += fmt.Sprintf("; the archive has a gap up to LSN %d until the next backup", a.Gap)
 	}
 	return text
 }

@@ -19,14 +19,18 @@ func (a *app) tortureCmd() *cobra.Command {
 	var list, verbose bool
 	cmd := &cobra.Command{
 		Use:   "torture DIR",
-		Short: "Hurt nodes of its own below DIR, on this machine, and prove that nothing acknowledged is lost",
-		Long: `Start real repld processes below DIR, which should lie on the disk that is to be proven, write to them with concurrent clients, hurt them (kill, freeze, power cuts,
-partitions, bad links, failing system calls, full disks, an operator's mistakes), and check that every acknowledged write is there, that no two nodes were active at once, that every
-reply fits into one history, and that the copies agree at the end. No running cluster is touched.
+		Short: "Run fault-injection tests on a temporary cluster in DIR",
+		Long: `Start real repld processes in DIR, which should be on the disk that you want to test. Concurrent
+clients write to them while faults are injected: kills, freezes, power cuts, partitions, bad links,
+failing system calls, full disks and operator mistakes. The run checks that no acknowledged write is
+lost, no two nodes were active at once, all replies fit one history, and all nodes end with the same
+data. It does not touch any running cluster.
 
-Some scenarios need root, a loop device, nftables or strace; where that is missing the report says "skipped" and why, and does not count the rows of the fault catalogue as covered.
+Some scenarios need root, a loop device, nftables or strace. Without them, the report shows
+"skipped" with the reason, and does not count those rows of the fault catalogue as covered.
 
-Exit code: 0 nothing failed, 6 a scenario failed (its logs and data are kept below DIR), 1 or 2 the run did not work.`,
+The exit code is 0 if nothing failed, 6 if a scenario failed (its logs and data are kept in DIR),
+and 1 or 2 if the tests could not run.`,
 		Example: "  replctl torture /var/tmp/torture\n  sudo replctl torture /mnt/newdisk/torture --budget 10m\n  replctl torture /tmp/t --scenario kill,freeze -o json\n  replctl torture --list",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -34,7 +38,7 @@ Exit code: 0 nothing failed, 6 a scenario failed (its logs and data are kept bel
 				return a.tortureList()
 			}
 			if len(args) == 0 {
-				return usageError("torture: which folder? give DIR")
+				return usageError("torture: no directory specified: give DIR")
 			}
 			o.Dir = args[0]
 			if o.Repld == "" {
@@ -60,14 +64,14 @@ Exit code: 0 nothing failed, 6 a scenario failed (its logs and data are kept bel
 		},
 	}
 	f := cmd.Flags()
-	f.DurationVar(&o.Budget, "budget", 0, "time for all scenarios together; last rounds and checks come on top (default: 2m)")
-	f.StringSliceVar(&o.Scenarios, "scenario", nil, "only these, separated by commas (see --list)")
-	f.StringVar(&o.Repld, "repld", "", "the repld `binary` (default: beside this one)")
+	f.DurationVar(&o.Budget, "budget", 0, "total time for all scenarios, excluding final rounds and checks (default: 2m)")
+	f.StringSliceVar(&o.Scenarios, "scenario", nil, "comma-separated scenarios to run (see --list)")
+	f.StringVar(&o.Repld, "repld", "", "the repld `binary` (default: in the directory of this program)")
 	f.StringVar(&o.Failpoints, "failpoints", "", "a repld `binary` built with -tags failpoints")
-	f.Uint64Var(&o.Seed, "seed", 0, "what is done when (default: from the clock)")
-	f.BoolVar(&o.Keep, "keep", false, "leave the folders of scenarios that passed")
+	f.Uint64Var(&o.Seed, "seed", 0, "random seed of the fault schedule (default: from the clock)")
+	f.BoolVar(&o.Keep, "keep", false, "keep the directories of scenarios that passed")
 	f.BoolVar(&list, "list", false, "list the scenarios")
-	f.BoolVar(&verbose, "verbose", false, "say what is done")
+	f.BoolVar(&verbose, "verbose", false, "log each step")
 	return cmd
 }
 

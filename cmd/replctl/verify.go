@@ -20,27 +20,31 @@ func (a *app) verifyCmd() *cobra.Command {
 	var f archiveFlags
 	cmd := &cobra.Command{
 		Use:   "verify [DIR|URL]",
-		Short: "Prove that the copies agree, or that a data directory, checkpoint or archive is whole",
-		Long: `Without DIR: a mark is written to the log; every node digests its state at exactly that point, without stopping, and chain heads and
-digests are compared. A lagged standby answers when it has reached the mark.
+		Short: "Check that all nodes have the same data, or that a directory or archive is intact",
+		Long: `Without DIR, a marker is written to the log, every node hashes its state at exactly that point while
+it keeps running, and the log and state hashes are compared. A lagged standby responds once it
+reaches the marker.
 
-On a difference the key ranges are named, and with --keys the rows in them and how they differ. --repair-from NODE gives standbys whose state differs a whole new one: NODE
-has to be equal to the active, whose snapshot they take. The active itself is never repaired: switch over to a node that is right first.
+Key ranges that differ are listed; --keys also lists the rows and how they differ. --repair-from
+NODE reseeds the differing standbys from the active, which must match NODE. The active is never
+repaired: switch over to a correct node first.
 
 Each node also checks that the rows of every key agree with each other, and names the keys where they
 do not. --repair-keys, run on the active, rebuilds these keys from the elements that remain and
 removes rows that belong to no key.
 
-With DIR, the data directory of a node (or a copy of it): every segment, checksum, chain, epoch order and LSN of the log; every file and
-row of the state; snapshots that wait for installation; identity and epoch slots. If the log reaches back to the first record the
-state is rebuilt from it in a temporary folder and compared. Nothing is changed; the log of a running node can be
-verified too, its state only when it is stopped.
+With DIR, a node's data directory or a copy of it, verify checks the log (segments, checksums, hash
+chain, epochs and LSNs), every file and row of the state, pending snapshots, and the identity and
+epoch files. If the log starts at the first record, the state is rebuilt from it in a temporary
+directory and compared. Nothing is changed. For a running node, only the log can be verified, not
+the state.
 
-DIR may also be a checkpoint or snapshot (with its manifest: every file by its hash), a bare state, or the folder of an archive; URL is an archive's (file:///path,
-s3://bucket/prefix?endpoint=host:port): every object of every backup and all archived log is read back. Without --of all clusters that are found there are checked.
+DIR may also be a checkpoint or snapshot (checked against its manifest), a bare state, or an
+archive. URL is an archive (file:///path or s3://bucket/prefix?endpoint=host:port). All its backups
+and log are read, for every cluster unless --of selects one.
 
 The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
-		Example: "  replctl verify\n  replctl verify --wait 2h        # for a standby that lags by an hour\n  replctl verify --keys 100       # and which keys differ\n  replctl verify --repair-from a  # and give those that differ the state of the active\n  replctl verify /var/lib/repld -o json\n  replctl verify file:///backup/repld",
+		Example: "  replctl verify\n  replctl verify --wait 2h        # for a standby that lags by an hour\n  replctl verify --keys 100       # list the keys that differ\n  replctl verify --repair-from a  # reseed the standbys that differ\n  replctl verify /var/lib/repld -o json\n  replctl verify file:///backup/repld",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 && req.RepairKeys {
@@ -69,12 +73,12 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&wait, "wait", 0, "how long nodes may take to reach the mark (default: the largest apply_delay and 30 s)")
-	cmd.Flags().StringVar(&rate, "rate", "", "bytes a second that each node reads at most, like 50MiB (default: as fast as clients let it)")
-	cmd.Flags().IntVar(&req.Keys, "keys", 0, "name so many `rows` that differ, at most 10000 (a key has a row, and one more when it expires)")
-	cmd.Flags().StringVar(&req.RepairFrom, "repair-from", "", "give standbys that differ from this `node` the active's state, which has to be equal to its own")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for nodes to reach the marker (default: the largest apply_delay plus 30s)")
+	cmd.Flags().StringVar(&rate, "rate", "", "read rate limit for each node in bytes per second, like 50MiB (default: adapt to client load)")
+	cmd.Flags().IntVar(&req.Keys, "keys", 0, "number of differing `rows` to list, at most 10000 (a key has one row, plus one if it has a TTL)")
+	cmd.Flags().StringVar(&req.RepairFrom, "repair-from", "", "reseed the standbys that differ from this `node`, which must match the active")
 	cmd.Flags().BoolVar(&req.RepairKeys, "repair-keys", false, "rebuild inconsistent keys from the elements that remain")
-	cmd.Flags().StringVar(&f.cluster, "of", "", "with an archive: only that of this `cluster`")
+	cmd.Flags().StringVar(&f.cluster, "of", "", "with an archive: check only this `cluster`")
 	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "with an encrypted archive: its key `file`")
 	cmd.Flags().BoolVar(&noReplay, "no-replay", false, "with DIR: do not rebuild the state from the log")
 	return cmd

@@ -59,9 +59,9 @@ func verifyStateCopy(ctx context.Context, g *groupReport, dir string) {
 			g.fault("manifest", err)
 			return
 		}
-		g.add("manifest", verdictOK, "%s at %s of cluster %s, group %s: %d files of %s, each as its hash says", m.ID, m.Position, m.Cluster, m.Group, len(m.Files), bytesText(m.Bytes()))
+		g.add("manifest", verdictOK, "%s at %s of cluster %s, group %s: %d files, %s, all hashes match", m.ID, m.Position, m.Cluster, m.Group, len(m.Files), bytesText(m.Bytes()))
 	case errors.Is(err, fs.ErrNotExist):
-		g.add("manifest", verdictSkipped, "there is none: tables are checked by the checksums of their blocks")
+		g.add("manifest", verdictSkipped, "no manifest: tables are verified by their block checksums")
 	default:
 		g.fault("manifest", err)
 		return
@@ -86,7 +86,7 @@ func stateText(rep kv.VerifyReport, manifest bool) string {
 	text := fmt.Sprintf("applied up to %s, %d keys (%d expire), %d files of %s, %d rows of %s, digest %s", d.Position, rep.Keys, rep.Expiring,
 		rep.Tables, bytesText(rep.TableBytes), d.Rows, bytesText(d.Bytes), d.Hash)
 	if len(rep.Ignored) > 0 && !manifest {
-		text += "; not part of it, not looked at: " + strings.Join(rep.Ignored, ", ")
+		text += "; ignored, not part of the state: " + strings.Join(rep.Ignored, ", ")
 	}
 	return text
 }
@@ -144,7 +144,7 @@ func (a *app) verifyArchive(ctx context.Context, g *groupReport, f archiveFlags,
 		g.add("archive", verdictDamaged, "%s", text)
 	}
 	if len(rep.Problems) == 0 {
-		g.add("archive", verdictOK, "%d backups of %d objects, %s; %d pieces of log; every moment from LSN %d to LSN %d can be restored", rep.Backups, rep.Objects, bytesText(rep.Bytes), rep.Chunks, rep.From.LSN, rep.To.LSN)
+		g.add("archive", verdictOK, "%d backups with %d objects, %s; %d log chunks; any point from LSN %d to LSN %d can be restored", rep.Backups, rep.Objects, bytesText(rep.Bytes), rep.Chunks, rep.From.LSN, rep.To.LSN)
 	}
 	return nil
 }

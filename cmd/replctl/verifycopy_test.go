@@ -71,7 +71,7 @@ func TestVerifyFindsFlips(t *testing.T) {
 	if out, _, code := replctl(t, "verify", g.dir); code != exitOK || !strings.Contains(out, "checkpoints/one manifest") {
 		t.Fatalf("exit %d\n%s", code, out)
 	}
-	if out, _, code := replctl(t, "verify", dir); code != exitOK || !strings.Contains(out, "each as its hash says") {
+	if out, _, code := replctl(t, "verify", dir); code != exitOK || !strings.Contains(out, "all hashes match") {
 		t.Fatalf("a checkpoint: exit %d\n%s", code, out)
 	}
 	step := 40
@@ -151,7 +151,7 @@ func TestVerifyArchiveAndState(t *testing.T) {
 		t.Fatal("verifying made a folder")
 	}
 	// A bare state says what was not looked at.
-	if out, _, code := replctl(t, "verify", filepath.Join(g.path, "state")); code != exitOK || !strings.Contains(out, "not part of it") {
+	if out, _, code := replctl(t, "verify", filepath.Join(g.path, "state")); code != exitOK || !strings.Contains(out, "not part of the state") {
 		t.Fatalf("exit %d\n%s", code, out)
 	}
 }

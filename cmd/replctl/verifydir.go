@@ -128,7 +128,7 @@ func groupDirs(dir, only string) ([]string, error) {
 		return out, nil
 	}
 	if _, err := os.ReadDir(filepath.Join(dir, datadir.Groups)); err != nil && only == "" {
-		return nil, fmt.Errorf("%s is no data directory of repld: %w", dir, err)
+		return nil, fmt.Errorf("%s is not a repld data directory: %w", dir, err)
 	}
 	return nil, errors.New(strings.TrimSpace(dir + " holds no group " + only))
 }
@@ -147,7 +147,7 @@ func verifyGroup(ctx context.Context, dir string, replay bool) groupReport {
 func verifyIdentity(g *groupReport, dir string) {
 	who, err := datadir.CheckIdentity(vfs.Default, dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		g.add("identity", verdictSkipped, "there is none: no node has run here")
+		g.add("identity", verdictSkipped, "no identity file: no node has run here")
 		return
 	}
 	if err != nil {
@@ -259,7 +259,7 @@ func dirTable(w io.Writer, r dirReport) {
 	case exitOK:
 		fmt.Fprintln(w, "\nverify: ok")
 	case exitError:
-		fmt.Fprintln(w, "\nverify: INCOMPLETE, not everything could be looked at")
+		fmt.Fprintln(w, "\nverify: INCOMPLETE, some checks could not run")
 	default:
 		fmt.Fprintln(w, "\nverify: FAILED, see above")
 	}

@@ -52,7 +52,7 @@ func compareState(g *groupReport, rep wal.Report, state kv.Digest, found bool) {
 	case found:
 		g.add("state in log", verdictOK, "%s", plural(uint64(rep.End.LSN-at.LSN), "record")+" of the log not applied")
 	case at.LSN > rep.End.LSN:
-		g.add("state in log", verdictDamaged, "the state is at %s, behind the log's end %s: records are missing (R8)", at, rep.End)
+		g.add("state in log", verdictDamaged, "the state is at %s, past the log's end %s: records are missing (R8)", at, rep.End)
 	case at.LSN < rep.Start.LSN:
 		g.add("state in log", verdictDamaged, "the state is at %s, but the log begins at %s: records between them are missing", at, rep.Start)
 	default:
@@ -82,7 +82,7 @@ func (w *logWalk) open(g *groupReport) {
 		w.store, err = kv.Open(kv.Options{Dir: filepath.Join(dir, "state"), CacheBytes: 8 << 20, MemTableBytes: 8 << 20, StallLimit: 2 * time.Minute})
 	}
 	if err != nil {
-		g.add("replay", verdictUnknown, "no room for a rebuild: %v", err)
+		g.add("replay", verdictUnknown, "cannot create a temporary state for the rebuild: %v", err)
 	}
 }
 
@@ -128,7 +128,7 @@ func (w *logWalk) compare(g *groupReport, rep wal.Report, state kv.Digest) {
 		return
 	}
 	if rep.Start != (wal.Position{}) {
-		g.add("replay", verdictSkipped, "the log begins at LSN %d: its head was cut, or the node was seeded", rep.Start.LSN+1)
+		g.add("replay", verdictSkipped, "the log begins at LSN %d: older records were trimmed, or the node was seeded", rep.Start.LSN+1)
 		return
 	}
 	w.flush()
@@ -139,7 +139,7 @@ func (w *logWalk) compare(g *groupReport, rep wal.Report, state kv.Digest) {
 	case d.Position != state.Position:
 		g.add("replay", verdictDamaged, "rebuilt up to %s, the state is at %s", d.Position, state.Position)
 	case d.Hash != state.Hash:
-		g.add("replay", verdictDamaged, "the log makes digest %s with %d rows, the state has %s with %d rows", d.Hash, d.Rows, state.Hash, state.Rows)
+		g.add("replay", verdictDamaged, "replaying the log gives digest %s with %d rows, the state has %s with %d rows", d.Hash, d.Rows, state.Hash, state.Rows)
 	default:
 		g.add("replay", verdictOK, "a state rebuilt from the log has the same digest %s", d.Hash)
 	}

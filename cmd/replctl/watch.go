@@ -29,14 +29,18 @@ type watching struct {
 func (a *app) watchCmd() *cobra.Command {
 	q := &watching{}
 	cmd := &cobra.Command{
-		Use: "watch [PATTERN]", Short: "Print every committed change of keys like PATTERN, as it happens",
-		Long: `Print each committed change of keys like PATTERN (default: all), once and in order, until interrupted. While the node is away, watch waits for it and goes on behind the last change.
+		Use: "watch [PATTERN]", Short: "Stream committed changes to keys matching PATTERN",
+		Long: `Print each committed change to keys matching PATTERN (default: all), once and in order, until
+interrupted. If the node becomes unreachable, watch waits and resumes after the last change.
 
-The node is asked as by any client, over its client socket (client.socket of --config) or at --url. The password is taken from REDISCLI_AUTH, or from the URL.
+watch connects as an ordinary client, to client.socket of --config or to --url. It takes the
+password from REDISCLI_AUTH or from the URL.
 
-One line a change: ID  TIME  CHANGE. -o json prints one object a line, with whole values; its id is where --from goes on. There an entry with "op":"mark" only moves the id on.
+Each line shows ID, TIME and CHANGE. -o json prints one object per line with full values; pass its
+id to --from to resume. An object with "op":"mark" only advances the id.
 
-Exit code 1 when what follows --from is no longer in the log, or was given up: the message names the id from which one can go on.`,
+The exit code is 1 if the changes after --from were trimmed from the log or discarded. The error
+message gives an id to resume from.`,
 		Example: "  replctl watch 'cart:*'\n  replctl watch 'cart:*' --from 320737-8589934592 -o json | while read -r change; do …; done\n  REDISCLI_AUTH=… replctl watch --url rediss://shop@192.0.2.11:6379 --db '*'",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,9 +52,9 @@ Exit code 1 when what follows --from is no longer in the log, or was given up: t
 	}
 	f := cmd.Flags()
 	f.StringVar(&q.url, "url", "", "address of a node for clients: redis://HOST:PORT, rediss:// with TLS, unix:///PATH")
-	f.StringVar(&q.from, "from", "$", "go on behind this `id`, or begin with this LSN (default: now)")
+	f.StringVar(&q.from, "from", "$", "resume after this `id`, or start at this LSN; $ means now")
 	f.StringVar(&q.db, "db", "0", "`number` of the database, * for all")
-	f.IntVar(&q.width, "width", 60, "longest value in the table")
+	f.IntVar(&q.width, "width", 60, "truncate values in the table to this many bytes")
 	return cmd
 }
 
@@ -59,7 +63,7 @@ func (q *watching) options(a *app) (*redis.Options, error) {
 	address := q.url
 	if address == "" {
 		if a.config == "" {
-			return nil, usageError("which node? give --config FILE or --url URL")
+			return nil, usageError("no node specified: use --config FILE or --url URL")
 		}
 		c, err := a.settings()
 		if err != nil {
@@ -111,7 +115,7 @@ func (a *app) followChanges(ctx context.Context, q *watching) error {
 			return err
 		case err != nil:
 			if !away {
-				fmt.Fprintf(a.err, "replctl: %s does not answer (%v): trying again, from %s on\n", o.Addr, err, id)
+				fmt.Fprintf(a.err, "replctl: %s is unreachable (%v); retrying from %s\n", o.Addr, err, id)
 			}
 			away = true
 			time.Sleep(watchRetry)
@@ -251,7 +255,7 @@ func (c *change) text(width int) string {
 		}
 	}
 	if c.Omitted != "" {
-		line += " (" + c.Omitted + " not told)"
+		line += " (" + c.Omitted + " omitted)"
 	}
 	if c.ExpiresMs != nil && *c.ExpiresMs != 0 {
 		line += " expires " + time.UnixMilli(*c.ExpiresMs).UTC().Format(time.RFC3339)

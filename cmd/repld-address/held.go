@@ -30,7 +30,7 @@ var _ address.Interface = (*held)(nil)
 func newHeld(cidr, link string, logger *slog.Logger) (*held, error) {
 	ip, network, err := net.ParseCIDR(cidr)
 	if err != nil {
-		return nil, fmt.Errorf("%q is no address with a prefix length, like 192.0.2.50/24", cidr)
+		return nil, fmt.Errorf("%q is not an address with a prefix length, like 192.0.2.50/24", cidr)
 	}
 	if link == "" {
 		if link, err = linkOf(ip, network); err != nil {
@@ -109,7 +109,7 @@ func (h *held) Drop() error {
 func (h *held) announce(ctx context.Context) {
 	for n := 0; ; n++ {
 		if err := announce(h.link, h.addr.IP); err != nil && n == 0 {
-			h.logger.Warn("address not announced: machines that know the former active find this one late", "error", err)
+			h.logger.Warn("cannot announce the address; hosts that cached the former active will be slow to find this one", "error", err)
 		}
 		wait := 30 * time.Second
 		switch {

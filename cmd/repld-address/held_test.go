@@ -9,7 +9,7 @@ import (
 // What cannot work is said before anything is held.
 func TestWrongArguments(t *testing.T) {
 	for what, args := range map[string]string{
-		"no address with a prefix length": "--address 192.0.2.50 --interface lo --user 0",
+		"not an address with a prefix length": "--address 192.0.2.50 --interface lo --user 0",
 		"name one with --interface":       "--address 203.0.113.50/32 --user 0",
 		"interface nosuch0":               "--address 192.0.2.50/24 --interface nosuch0 --user 0",
 		"unknown user":                    "--address 192.0.2.50/24 --interface lo --user no.such.user",

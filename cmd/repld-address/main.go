@@ -22,11 +22,11 @@ import (
 
 var version = "dev"
 
-const usage = `repld-address holds an address on an interface while the repld node of this machine is the active.
+const usage = `repld-address assigns a virtual IP address to this host while its repld node is the active.
 
   repld-address --address 192.0.2.50/24
 
-Give the socket to the node: address.socket: /run/repld-address/socket
+In the node's configuration, set client: {address_from: /run/repld-address/socket}
 
 `
 
@@ -43,10 +43,10 @@ func run(ctx context.Context, args []string, out io.Writer) int {
 	f.SetOutput(out)
 	f.Usage = func() { fmt.Fprint(out, usage); f.PrintDefaults() }
 	cidr := f.String("address", "", "address and prefix length, like 192.0.2.50/24 or 2001:db8::50/64")
-	link := f.String("interface", "", "interface that gets it (default: the one that is in its network)")
-	socket := f.String("socket", "/run/repld-address/socket", "where the node asks")
-	owner := f.String("user", "repld", "user as which the node runs: nobody else may ask")
-	about := f.Bool("version", false, "say the version and exit")
+	link := f.String("interface", "", "network interface for the address (default: the one in the same network)")
+	socket := f.String("socket", "/run/repld-address/socket", "unix socket that the node connects to")
+	owner := f.String("user", "repld", "user that runs the node; connections from other users are rejected")
+	about := f.Bool("version", false, "print the version and exit")
 	switch err := f.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
 		return 0
@@ -60,17 +60,17 @@ func run(ctx context.Context, args []string, out io.Writer) int {
 	logger := slog.New(slog.NewTextHandler(out, nil))
 	uid, err := userID(*owner)
 	if err != nil {
-		logger.Error("wrong --user", "error", err)
+		logger.Error("invalid --user", "error", err)
 		return 2
 	}
 	held, err := newHeld(*cidr, *link, logger)
 	if err != nil {
-		logger.Error("wrong --address or --interface", "error", err)
+		logger.Error("invalid --address or --interface", "error", err)
 		return 2
 	}
 	l, err := unixsocket.Listen(*socket, 0o666) // who may ask is decided by user
 	if err != nil {
-		logger.Error("not started", "error", err)
+		logger.Error("cannot listen on the socket", "error", err)
 		return 1
 	}
 	allowed := func(c net.Conn) error {
@@ -82,7 +82,7 @@ func run(ctx context.Context, args []string, out io.Writer) int {
 	}
 	logger.Info("waiting for the node", "address", *cidr, "interface", held.link, "socket", *socket)
 	if err := address.Serve(ctx, l, held, allowed, logger); err != nil {
-		logger.Error("ended", "error", err)
+		logger.Error("stopped after an error", "error", err)
 		return 1
 	}
 	return 0

@@ -55,7 +55,7 @@ func (d *daemon) restrict(l net.Listener, socket, text string, users, groups []s
 		return nil, errors.Join(fmt.Errorf("%s socket: %w", socket, err), l.Close())
 	}
 	return admin.Restrict(l, a, text, func(who admin.Caller) {
-		d.node.Notes().Say(fmt.Sprint(socket, who.UID), "connection of a process refused", slog.String("at", socket+" socket"), slog.Int("uid", who.UID), slog.Int("gid", who.GID), slog.Int("pid", who.PID))
+		d.node.Notes().Say(fmt.Sprint(socket, who.UID), "connection refused: the local user is not allowed", slog.String("at", socket+" socket"), slog.Int("uid", who.UID), slog.Int("gid", who.GID), slog.Int("pid", who.PID))
 	}), nil
 }
 
@@ -72,7 +72,7 @@ func (d *daemon) clients(c *config.Config) int {
 	if c.Client.MaxClients <= connections {
 		return c.Client.MaxClients
 	}
-	d.logger.Warn("fewer clients than client.max_clients: the process may not open more files", "max_clients", connections, "configured", c.Client.MaxClients, "kept_for_log_state_and_peers", reserved)
+	d.logger.Warn("client.max_clients is capped by the open file limit; raise the limit (ulimit -n, LimitNOFILE)", "max_clients", connections, "configured", c.Client.MaxClients, "kept_for_log_state_and_peers", reserved)
 	return connections
 }
 

@@ -7,9 +7,11 @@ package main
 #include <stdlib.h>
 #include <unistd.h>
 
-// By itself glibc makes up to eight pools of memory (arenas) a processor, and what Pebble's cache gives back to one of them is of no use to the others: a fifth of all memory lay idle so. One for four processors
-// is enough, as only what is not in a cache needs them, unless the environment says another number. And what is as large as a memtable is to be given back at once, not kept in pieces. See mallopt(3). It has
-// to be said before there are threads, and so before Go begins.
+// By default glibc creates up to eight malloc arenas per processor. Memory that Pebble's cache
+// frees in one arena cannot be reused by the others, which wasted a fifth of all memory.
+// One arena per four processors is enough, because only cache misses allocate. Blocks as large as
+// a memtable are returned to the system immediately, to avoid fragmentation. The environment can
+// override both; see mallopt(3). This must run before any thread exists, and so before Go starts.
 __attribute__((constructor)) static void limit_arenas(void) {
 #ifdef M_ARENA_MAX // not in other C libraries
 	if (getenv("GLIBC_TUNABLES"))

@@ -121,7 +121,7 @@ func (d *daemon) start(ctx context.Context) error {
 				_ = d.node.Close()
 			}
 		}()
-		return fmt.Errorf("%w: told to stop during the start", errUnclean)
+		return fmt.Errorf("%w: a stop was requested during the start", errUnclean)
 	}
 }
 
@@ -231,7 +231,7 @@ func (d *daemon) tell(ctx context.Context) {
 	if d.runs != nil {
 		d.runs()
 	}
-	d.logger.Info("node runs", "clients", d.config.Client.Socket, "admin", d.config.Admin.Socket)
+	d.logger.Info("node is running", "clients", d.config.Client.Socket, "admin", d.config.Admin.Socket)
 	d.notify.send("READY=1")
 	if !d.notify.enabled() || d.one == nil {
 		return

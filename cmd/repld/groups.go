@@ -99,13 +99,13 @@ func (g *groups) keep(ctx context.Context, name string, tried func(), rests func
 			tried()
 		}
 		if c.HasToJoin() {
-			g.Down(name, errors.New("it waits to join: replctl node add"))
+			g.Down(name, errors.New("it is waiting to join: run replctl node add"))
 			tried()
 		}
 		c = nil
 		return d.run(ctx)
 	}, func(why error) {
-		logger.Error("group does not run", "error", why)
+		logger.Error("group is not running", "error", why)
 		g.Down(name, why)
 		tried()
 		if resting = errors.Is(why, node.ErrRemoved) || mayStillWrite(why); resting {

@@ -18,7 +18,7 @@ const webTimeout = 30 * time.Second
 // httpService serves h to at most so many connections. timeout bounds each answer; 0: none, for answers that go on as long as what they tell of.
 func (d *daemon) httpService(name string, l net.Listener, h http.Handler, most int, timeout time.Duration) service {
 	door := admit.New(admit.Options{Max: most, Files: d.files, Keep: 2, TurnedOut: func(c net.Conn, why error) {
-		d.node.Notes().Say(name+admit.Host(c), "http client turned away", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+		d.node.Notes().Say(name+admit.Host(c), "http connection rejected", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}})
 	ctx, stop := context.WithCancel(context.Background())
 	s := &http.Server{Handler: h, ConnContext: admin.WithCaller, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, WriteTimeout: timeout, MaxHeaderBytes: 64 << 10,

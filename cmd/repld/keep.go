@@ -19,7 +19,7 @@ func (p *program) keep(ctx context.Context, run func() error, down func(error)) 
 			return err
 		}
 		if mayStillWrite(err) {
-			down(fmt.Errorf("%w; it is not opened again before repld is restarted", err))
+			down(fmt.Errorf("%w; restart repld to reopen it", err))
 			return err
 		}
 		if time.Since(began) > time.Minute {
@@ -27,7 +27,7 @@ func (p *program) keep(ctx context.Context, run func() error, down func(error)) 
 		}
 		told := p.reread() // before anybody can have read why
 		if errors.Is(err, node.ErrRemoved) {
-			down(fmt.Errorf("%w; it is opened again at SIGHUP", err))
+			down(fmt.Errorf("%w; send SIGHUP to reopen it", err))
 			select {
 			case <-told:
 				continue

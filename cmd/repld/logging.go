@@ -21,7 +21,7 @@ func newLogger(w io.Writer, c config.Log, level *slog.LevelVar) (*slog.Logger, *
 	if c.Format == "json" {
 		logger = slog.New(slog.NewJSONHandler(escape.Writer(pipe), o)) // the text handler quotes by itself
 	}
-	pipe.OnLost(func(lines uint64) { logger.Warn("lines of this log were dropped: nobody read them", "lines", lines) })
+	pipe.OnLost(func(lines uint64) { logger.Warn("log lines were dropped because the log's reader is too slow", "lines", lines) })
 	return logger, pipe
 }
 

@@ -38,7 +38,7 @@ func (n notifier) send(lines ...string) {
 		return
 	}
 	if err := n.write(strings.Join(lines, "\n")); err != nil {
-		n.logger.Warn("service manager not told", "error", err)
+		n.logger.Warn("could not notify the service manager", "error", err)
 	}
 }
 

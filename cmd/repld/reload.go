@@ -19,7 +19,7 @@ func (d *daemon) reload() {
 		return
 	}
 	if !slices.Equal(next.GroupNames(), d.config.GroupNames()) || len(next.Groups) != len(d.config.Groups) {
-		d.logger.Warn("the list of groups was changed, and waits for a restart")
+		d.logger.Warn("the list of groups has changed; restart repld to apply it")
 		return
 	}
 	if d.one == nil {
@@ -44,7 +44,7 @@ func (d *daemon) reload() {
 		}
 		limits := node.Limits{Clients: d.clients(now), Idle: now.Client.IdleTimeout, Script: now.Limits.Script, BulkRate: int64(now.Limits.BulkRate)}
 		if err := d.data.SetLimits(limits); err != nil {
-			d.logger.Error("limits of clients not reloaded", "error", err)
+			d.logger.Error("client limits not reloaded", "error", err)
 		}
 	}
 	if now.Limits.Processors != before.Limits.Processors {
@@ -61,7 +61,7 @@ func (d *daemon) reload() {
 	d.waiting.Set(waiting)         // last: who sees it finds the rest in force
 	d.logger.Info("configuration reloaded", "log_level", now.Log.Level)
 	if len(waiting) > 0 {
-		d.logger.Warn("settings that were changed wait for a restart", "settings", strings.Join(waiting, ", "))
+		d.logger.Warn("some changed settings take effect only after a restart", "settings", strings.Join(waiting, ", "))
 	}
 }
 

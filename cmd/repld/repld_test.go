@@ -47,10 +47,10 @@ func TestVerbs(t *testing.T) {
 		{"check-config --config " + good, 0, "ok: node a of cluster shop"},
 		{"check-config --config " + good + " --log-level loud", 2, "--log-level: log.level: \"loud\" is not one of"},
 		{"check-config --config " + bad, 2, "unknown key"},
-		{"check-config --config " + bad, 2, "sync.k: 3 standbys can never answer"},
+		{"check-config --config " + bad, 2, "sync.k: 3 standbys can never acknowledge"},
 		{"--config " + bad, 2, "2 problems"},
 		{"check-config --config " + absent, 2, "c.crt: no such file"},
-		{"check-config --sync-k 3 --config " + absent, 2, "sync.k: 3 standbys can never answer"}, // all at once
+		{"check-config --sync-k 3 --config " + absent, 2, "sync.k: 3 standbys can never acknowledge"}, // all at once
 		{"check-config --sync-k 3 --config " + absent, 2, "c.crt: no such file"},
 		{"check-config --config " + absent, 2, "s.crt: no such file"},
 		{"check-config --config " + absent, 2, `user "no-such-user"`},

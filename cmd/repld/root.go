@@ -56,14 +56,17 @@ func execute(args []string, out, errOut io.Writer) int {
 func newRoot(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "repld --config FILE",
-		Short: "A replicated state engine behind a Redis-protocol socket",
-		Long: `repld is one node of a failover cluster for the state of services. Services use it through the Redis protocol; every write goes
-to a log that standbys copy; replctl shows and steers the cluster.
+		Short: "A Redis-compatible, disk-based database with automatic failover",
+		Long: `repld runs one node of a Redis-compatible, disk-based database with synchronous replication and
+automatic failover. Connect with any Redis client. Use replctl to inspect and manage the cluster.
 
-Settings come from flags, REPLD_… environment variables, the file and defaults, in that order. Exit codes: 0 stopped as
-asked, 1 the node stopped for a reason that it logged, 2 the command line or the configuration is wrong.`,
+Settings come from flags, REPLD_… environment variables, the configuration file and the defaults,
+in that order of precedence.
+
+Exit codes: 0 stopped on request, 1 the node failed (see its log), 2 invalid command line or
+configuration.`,
 		Example: `  repld --config /etc/repld/repld.yml
-  repld --cluster dev --node a --data ./data        # a node that stands alone
+  repld --cluster dev --node a --data ./data        # a single node
   repld check-config --config /etc/repld/repld.yml`,
 		Version: buildVersion(),
 		Args:    cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
@@ -74,14 +77,15 @@ asked, 1 the node stopped for a reason that it logged, 2 the command line or the
 	root.PersistentFlags().StringVar(&a.file, "config", os.Getenv("REPLD_CONFIG"), "YAML `file` with the settings (REPLD_CONFIG)")
 	config.Flags(root.PersistentFlags())
 	root.AddCommand(
-		&cobra.Command{Use: "run", Short: "Run the node (the same as no verb)", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return a.run(cmd) }},
-		&cobra.Command{Use: "check-config", Short: "Say everything that is wrong with the settings", Args: cobra.NoArgs,
-			Long: `Load the settings as a start would, say everything that is wrong at once, and start nothing. Exit code 0 or 2.
+		&cobra.Command{Use: "run", Short: "Run the node (the default command)", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return a.run(cmd) }},
+		&cobra.Command{Use: "check-config", Short: "Validate the configuration", Args: cobra.NoArgs,
+			Long: `Load the configuration and report all problems, without starting the node. The exit code is 0 if
+the configuration is valid and 2 if it is not.
 
-Refused is also what a start goes on with after a warning: settings without effect, and what could not do its work when it is needed. Run by systemd
-before a start (ExecStartPre), it warns of that, too, so that no node stays down for it.`,
+The check is stricter than a start: it also rejects settings that have no effect or would fail when
+needed. Under systemd (ExecStartPre) these are only warnings, so that they do not keep a node down.`,
 			RunE: func(cmd *cobra.Command, _ []string) error { return a.check(cmd, !toJournal(os.Stderr)) }},
-		&cobra.Command{Use: "print-config", Short: "Print the settings in force and where each came from", Args: cobra.NoArgs,
+		&cobra.Command{Use: "print-config", Short: "Print the effective settings and the source of each", Args: cobra.NoArgs,
 			RunE: func(cmd *cobra.Command, _ []string) error {
 				c, err := a.load(cmd)
 				if err != nil {

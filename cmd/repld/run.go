@@ -34,7 +34,7 @@ func (a *app) run(cmd *cobra.Command) error {
 
 func warn(to *slog.Logger, c *config.Config) {
 	for _, w := range c.Warnings {
-		to.Warn("odd configuration", "what", w)
+		to.Warn("configuration warning", "what", w)
 	}
 }
 

@@ -17,10 +17,13 @@ import (
 
 func (a *app) witnessCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "witness DIR", Short: "Be the witness of many clusters in one process", Args: cobra.ExactArgs(1),
-		Long: `Run a witness for each file DIR/*.yml. Each is the configuration that the witness would have by itself, with its own data directory, port and certificates.
+		Use: "witness DIR", Short: "Run the witnesses of many clusters in one process", Args: cobra.ExactArgs(1),
+		Long: `Run a witness for each file DIR/*.yml. Each file is the complete configuration of one witness, with
+its own data directory, port and certificates.
 
-One that is wrong or fails is logged and tried again; the others go on. SIGHUP starts those of new files, stops those whose files are gone, and has the others read theirs again; one that was removed from its cluster is tried again.`,
+A witness that is misconfigured or fails is logged and retried without affecting the others. SIGHUP
+starts witnesses for new files, stops those whose files are gone, reloads the others, and retries
+those that were removed from their clusters.`,
 		Example: "  repld witness /etc/repld/clusters\n  replctl --config /etc/repld/clusters/shop.yml status",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files, err := witnessFiles(args[0])
@@ -28,7 +31,7 @@ One that is wrong or fails is logged and tried again; the others go on. SIGHUP s
 				return err
 			}
 			if len(files) == 0 {
-				return fmt.Errorf("%s has no file *.yml", args[0])
+				return fmt.Errorf("%s contains no *.yml file", args[0])
 			}
 			own, err := config.Load(config.LoadOptions{Flags: cmd.Flags()}) // for the log; that it names no node does not matter
 			if own == nil {
@@ -40,7 +43,7 @@ One that is wrong or fails is logged and tried again; the others go on. SIGHUP s
 				crew.Keep(ctx, func() ([]string, <-chan struct{}) {
 					again := p.reread()
 					if now, err := witnessFiles(args[0]); err != nil {
-						p.log.Error("the witnesses stay as they are", "error", err)
+						p.log.Error("could not read the configuration directory; keeping the current witnesses", "error", err)
 					} else {
 						files = now
 					}
@@ -74,10 +77,10 @@ func (p *program) witness(ctx context.Context, from config.LoadOptions) {
 			return err
 		}
 		if c.Role != config.RoleWitness {
-			return errors.New("it does not say role: witness")
+			return errors.New("the file does not set role: witness")
 		}
 		warn(logger, c)
 		return (&daemon{program: p, config: c, load: load, logger: logger}).run(ctx)
-	}, func(why error) { logger.Error("witness does not run", "error", why) })
+	}, func(why error) { logger.Error("witness is not running", "error", why) })
 	logger.Info("witness ended", "error", err)
 }

@@ -26,7 +26,7 @@ func (s *Store) Writable(ctx context.Context) error {
 		if err == nil {
 			return refuses(st.Errors) // every member knows the alarms of all
 		}
-		silent = append(silent, s.explain(ctx, "ask "+e, err))
+		silent = append(silent, s.explain(ctx, "query "+e, err))
 	}
 	return errors.Join(silent...)
 }
@@ -41,7 +41,7 @@ func status(ctx context.Context, client *clientv3.Client, endpoint string, left 
 	return client.Status(ctx, endpoint)
 }
 
-var errRefuses = errors.New("etcd takes no writes")
+var errRefuses = errors.New("etcd rejects writes")
 
 // refuses finds the alarms that stop writes among those that a member tells.
 func refuses(alarms []string) error {

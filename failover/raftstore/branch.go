@@ -59,7 +59,7 @@ func (s *Store) BeginAnew(ctx context.Context, first failover.Record) error {
 	if next.Snapshot, err = beginning(address(s.o.Node, id), tokenState{Record: first, Index: 1}); err != nil {
 		return err
 	}
-	s.o.Logger.Warn("the token log begins anew with this voter alone", "branch", next.Branch, "epoch", first.Epoch)
+	s.o.Logger.Warn("quorum recovery: starting a new token log with this node as its only voter", "branch", next.Branch, "epoch", first.Epoch)
 	return s.turnTo(ctx, next)
 }
 
@@ -88,9 +88,9 @@ func (s *Store) adopt(ctx context.Context, b branch) error {
 	case slices.Equal(b, own):
 		return nil
 	case !b.follows(own):
-		return fmt.Errorf("%w: the token log was begun anew on both sides: %s there, %s here", failover.ErrInvalid, b, own)
+		return fmt.Errorf("%w: quorum recovery was run on both sides: the token log is on branch %s there and %s here", failover.ErrInvalid, b, own)
 	}
-	s.o.Logger.Warn("the token log was begun anew without this voter: the old one is given up", "branch", b)
+	s.o.Logger.Warn("another node has run a quorum recovery; discarding the old token log", "branch", b)
 	return s.turnTo(ctx, state{ID: newID(), Branch: b})
 }
 
@@ -181,7 +181,7 @@ func (s *Store) fetch(ctx context.Context) {
 				defer mu.Unlock()
 				if err != nil && ctx.Err() == nil && said[v] != err.Error() {
 					said[v] = err.Error()
-					s.o.Logger.Warn("a voter does not give up the old token log: stop it, remove its directory token/raft and start it again", "voter", v, "error", err)
+					s.o.Logger.Warn("a voter cannot switch to the recovered token log: stop it, remove its directory token/raft and start it again", "voter", v, "error", err)
 				}
 			})
 		}

@@ -67,10 +67,10 @@ func (s *Store) call(ctx context.Context, voter string, q question) (answer, err
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	var a answer
 	if err := writeDoc(c, q); err != nil {
-		return answer{}, fmt.Errorf("ask %s: %w", voter, errors.Join(err, ctx.Err()))
+		return answer{}, fmt.Errorf("request to %s: %w", voter, errors.Join(err, ctx.Err()))
 	}
 	if err := readDoc(c, &a); err != nil {
-		return answer{}, fmt.Errorf("answer of %s: %w", voter, errors.Join(err, ctx.Err()))
+		return answer{}, fmt.Errorf("response from %s: %w", voter, errors.Join(err, ctx.Err()))
 	}
 	return a, nil
 }

@@ -106,7 +106,7 @@ func (s *Store) stand(r *raft.Raft) error {
 	if r.State() != raft.Follower {
 		return nil // it is one already
 	}
-	s.o.Logger.Info("standing for leader of the token log: the one before is gone")
+	s.o.Logger.Info("the leader of the token log is gone; starting an election")
 	self := s.address()
 	trans := s.trans.Load()
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: trans.EncodePeer(raft.ServerID(self), raft.ServerAddress(self))}
@@ -120,7 +120,7 @@ func (s *Store) elect(g Gone) error {
 		return errRetry
 	}
 	if !s.isGone(r, g) {
-		return fmt.Errorf("%w: %s is not gone as far as this voter knows, or leads no more", errRetry, g.Voter)
+		return fmt.Errorf("%w: this voter sees %s as alive, or as no longer the leader", errRetry, g.Voter)
 	}
 	return s.stand(r)
 }

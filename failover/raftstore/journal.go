@@ -107,7 +107,7 @@ func (j *journal) recover() (state, int, error) {
 		return state{}, 0, j.corrupt(fmt.Errorf("%s ends at change %d, %s has at least %d: %w", fileNames[good], f[good].last.seq, fileNames[bad], f[bad].last.seq, f[bad].damage))
 	}
 	if f[bad].damage != nil {
-		j.o.Logger.Warn("token journal damaged or torn, the other one is used", "file", fileNames[bad], "error", f[bad].damage)
+		j.o.Logger.Warn("one token journal file is damaged or torn; using the other", "file", fileNames[bad], "error", f[bad].damage)
 	} else if a.last.seq == b.last.seq && !a.state.equal(b.state) {
 		return state{}, 0, j.corrupt(fmt.Errorf("%s and %s differ after change %d", fileNames[0], fileNames[1], a.last.seq))
 	}
@@ -115,7 +115,7 @@ func (j *journal) recover() (state, int, error) {
 }
 
 func (j *journal) corrupt(why error) error {
-	return fmt.Errorf("%w; empty %s to have this voter join anew", &failover.CorruptError{File: j.o.Dir, Reason: "token journal: " + why.Error()}, j.o.Dir)
+	return fmt.Errorf("%w; empty %s to make this voter rejoin", &failover.CorruptError{File: j.o.Dir, Reason: "token journal: " + why.Error()}, j.o.Dir)
 }
 
 func (j *journal) path(i int) string { return j.o.FS.PathJoin(j.o.Dir, fileNames[i]) }

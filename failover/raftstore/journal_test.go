@@ -260,7 +260,7 @@ func TestJournalRot(t *testing.T) {
 		d := l.disk.Copy()
 		d.Flip("raft/"+fileNames[0], bit)
 		d.Flip("raft/"+fileNames[1], bit+1)
-		if _, err := journalOn(d); !errors.Is(err, failover.ErrCorrupt) || !strings.Contains(err.Error(), "join anew") {
+		if _, err := journalOn(d); !errors.Is(err, failover.ErrCorrupt) || !strings.Contains(err.Error(), "this voter rejoin") {
 			t.Fatalf("bits %d and %d of both files: %v", bit, bit+1, err)
 		}
 	}

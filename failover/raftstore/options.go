@@ -98,7 +98,7 @@ func (o *Options) Validate() error {
 	case !slices.Contains(o.Voters, o.Node):
 		return fmt.Errorf("raft store: node %s is not among the voters %v: %w", o.Node, o.Voters, failover.ErrInvalid)
 	case len(o.Voters) > 1 && o.Dial == nil:
-		return fmt.Errorf("raft store: voters %v without a way to reach them: %w", o.Voters, failover.ErrInvalid)
+		return fmt.Errorf("raft store: voters %v require the Dial option: %w", o.Voters, failover.ErrInvalid)
 	case o.Election < 10*time.Millisecond || o.Timeout <= 0 || o.MaxJournal <= 0:
 		return fmt.Errorf("raft store: election %s, timeout %s, journal of %d bytes: %w", o.Election, o.Timeout, o.MaxJournal, failover.ErrInvalid)
 	}

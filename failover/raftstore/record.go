@@ -70,7 +70,7 @@ func decodeRecord(b []byte, prev chain) (int, chain, change, error) {
 		return bad("hash %016x, expected %016x", got, want)
 	}
 	if b[3] < recordMagic[3] || b[3] > newestVersion {
-		return 0, prev, change{}, fmt.Errorf("token journal: %w: found %q, know %q to %c", failover.ErrVersion, b[:4], recordMagic, newestVersion)
+		return 0, prev, change{}, fmt.Errorf("token journal: %w: found %q, supported %q to %c", failover.ErrVersion, b[:4], recordMagic, newestVersion)
 	}
 	next := chain{seq: binary.LittleEndian.Uint64(b[8:]), hash: binary.LittleEndian.Uint64(b[16:])}
 	var c change

@@ -85,7 +85,7 @@ func (s *Store) start(servers []raft.Server) error {
 			err = term.store()
 		}
 		if err != nil {
-			return errors.Join(fmt.Errorf("begin the token log: %w", err), trans.Close())
+			return errors.Join(fmt.Errorf("bootstrap the token log: %w", err), trans.Close())
 		}
 	}
 	r, err := raft.NewRaft(c, s.token, log, log, snaps, trans)
@@ -171,7 +171,7 @@ func (s *Store) join(ctx context.Context) error {
 		d := decideJoin(s.o.Node, s.address(), s.voters(), answers)
 		switch d.step {
 		case stepBegin:
-			s.o.Logger.Info("token log begins", "voters", d.voters)
+			s.o.Logger.Info("bootstrapping the token log", "voters", d.voters)
 			var servers []raft.Server
 			for _, v := range d.voters {
 				servers = append(servers, raft.Server{ID: raft.ServerID(v), Address: raft.ServerAddress(v)})
@@ -184,7 +184,7 @@ func (s *Store) join(ctx context.Context) error {
 		}
 		if *s.state.Load() != d.why {
 			s.waitsFor(d.why)
-			s.o.Logger.Info("this voter does not take part in the token log yet", "why", d.why)
+			s.o.Logger.Info("this node has not joined the token log yet", "why", d.why)
 		}
 		select {
 		case <-t.C:
@@ -239,16 +239,16 @@ func decideJoin(self, own string, voters []string, answers map[string]answer) jo
 	case len(started) > 0:
 		for _, a := range started {
 			if a.Leader != "" {
-				return joinDecision{step: stepAsk, leader: a.Leader, why: "waits to be taken in by the leader, " + a.Leader}
+				return joinDecision{step: stepAsk, leader: a.Leader, why: "waiting to be admitted by the leader, " + a.Leader}
 			}
 		}
-		return joinDecision{why: "this voter's disk is new, and the other voters have no leader that could take it in"}
+		return joinDecision{why: "this voter has a new disk, and the other voters have no leader that could admit it"}
 	case len(silent) > 0:
-		return joinDecision{why: "the first start needs every voter once; silent: " + strings.Join(silent, ", ")}
+		return joinDecision{why: "all voters must be up for the first start; waiting for " + strings.Join(silent, ", ")}
 	case voterName(all[0]) == self:
 		return joinDecision{step: stepBegin, voters: all}
 	}
-	return joinDecision{why: "waits for " + voterName(all[0]) + " to begin"}
+	return joinDecision{why: "waiting for " + voterName(all[0]) + " to bootstrap the token log"}
 }
 
 // askAll asks every other voter what it knows, at once.
@@ -285,7 +285,7 @@ func (s *Store) askToJoin(ctx context.Context, leader string) {
 		err = a.err(leader)
 	}
 	if err != nil && ctx.Err() == nil {
-		s.o.Logger.Info("not taken in as a voter of the token log yet", "leader", leader, "error", err)
+		s.o.Logger.Info("not admitted as a voter of the token log yet", "leader", leader, "error", err)
 	}
 }
 
@@ -328,7 +328,7 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 		return fmt.Errorf("voter %q cannot join as %q: %w", name, addr, failover.ErrInvalid)
 	}
 	if !s.admitting.TryLock() { // raft changes one voter at a time, and a wait for the lock would have no bound (R12)
-		return fmt.Errorf("%w: another voter is being taken in", errRetry)
+		return fmt.Errorf("%w: another voter is being admitted", errRetry)
 	}
 	defer s.admitting.Unlock()
 	for _, v := range s.servers(r) {
@@ -336,7 +336,7 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 			continue
 		}
 		if voterName(string(v.ID)) == name {
-			s.o.Logger.Warn("voter of the token log has a new disk: its old self is removed", "voter", name)
+			s.o.Logger.Warn("a voter of the token log has a new disk; removing its previous identity", "voter", name)
 			if err := s.remove(ctx, r, v.ID); err != nil {
 				return fmt.Errorf("%w: remove %s: %w", errRetry, v.ID, err)
 			}
@@ -347,7 +347,7 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 	if err := s.await(ctx, r, func() raft.Future { return r.AddVoter(raft.ServerID(addr), raft.ServerAddress(addr), 0, s.o.Timeout) }); err != nil {
 		return fmt.Errorf("%w: add %s: %w", errRetry, addr, err)
 	}
-	s.o.Logger.Info("voter of the token log taken in", "voter", name)
+	s.o.Logger.Info("voter added to the token log", "voter", name)
 	return nil
 }
 
@@ -375,7 +375,7 @@ func (s *Store) lead(ctx context.Context) {
 			continue
 		}
 		if err := s.transfer(ctx, to); err != nil {
-			s.o.Logger.Debug("leadership of the token log not handed on", "to", to, "error", err)
+			s.o.Logger.Debug("could not transfer leadership of the token log", "to", to, "error", err)
 			rest = time.Now().Add(2 * s.o.Election)
 		}
 	}
@@ -423,7 +423,7 @@ func (s *Store) leave() {
 	}
 	if to := s.other(r); to != "" {
 		if err := s.transfer(context.Background(), to); err != nil {
-			s.o.Logger.Debug("leadership of the token log not handed on", "to", to, "error", err)
+			s.o.Logger.Debug("could not transfer leadership of the token log", "to", to, "error", err)
 		}
 	}
 }

@@ -195,7 +195,7 @@ func (s *Store) tryUntil(ctx context.Context, changed <-chan struct{}, q questio
 func (s *Store) try(ctx context.Context, q question) (failover.Record, error) {
 	r := s.raft.Load()
 	if r == nil {
-		return failover.Record{}, fmt.Errorf("this voter does not take part yet: %s: %w", *s.state.Load(), errRetry)
+		return failover.Record{}, fmt.Errorf("this node has not joined the token log yet: %s: %w", *s.state.Load(), errRetry)
 	}
 	_, id := r.LeaderWithID()
 	switch leader := voterName(string(id)); leader {

@@ -36,13 +36,13 @@ func (s *Store) keepVoters(ctx context.Context) {
 		answers[s.o.Node] = s.hello()
 		var err error
 		if out := surplus(names, answers[s.o.Node].Voters, answers); out != "" {
-			s.o.Logger.Warn("voter of the token log is no node of the cluster any more: it is removed", "voter", voterName(out))
+			s.o.Logger.Warn("removing a voter from the token log because it is no longer a node of the cluster", "voter", voterName(out))
 			err = s.remove(ctx, r, raft.ServerID(out))
 		} else if back := missing(names, answers[s.o.Node], answers, s.Away()); back != "" {
 			err = s.admit(ctx, voterName(back), back)
 		}
 		if err != nil && ctx.Err() == nil {
-			s.o.Logger.Info("the voters of the token log stay as they are", "error", err)
+			s.o.Logger.Info("could not update the voters of the token log", "error", err)
 		}
 	}
 }

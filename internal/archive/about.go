@@ -53,13 +53,13 @@ func (a *Archive) openAbout(ctx context.Context, fingerprint string) error {
 	}
 	switch {
 	case have.Format != Format:
-		return fmt.Errorf("%w: %d, this program knows %d", ErrVersion, have.Format, Format)
+		return fmt.Errorf("%w: found %d, this version supports %d", ErrVersion, have.Format, Format)
 	case have.Cluster != o.Cluster || have.Group != o.Group:
-		return fmt.Errorf("about.json of the archive: %w: it is of cluster %q, group %q", ErrDamaged, have.Cluster, have.Group)
+		return fmt.Errorf("about.json of the archive: %w: it belongs to cluster %q, group %q", ErrDamaged, have.Cluster, have.Group)
 	case have.Key != "" && fingerprint == "":
 		return fmt.Errorf("%w: the archive is encrypted with key %s, and no key file is given", ErrKey, have.Key)
 	case have.Key != fingerprint:
-		return fmt.Errorf("%w: the archive is of key %q, the key file holds %q", ErrKey, have.Key, fingerprint)
+		return fmt.Errorf("%w: the archive uses key %q, but the key file holds %q", ErrKey, have.Key, fingerprint)
 	}
 	a.about, err = encode(have)
 	return err
@@ -82,7 +82,7 @@ func (a *Archive) keepAbout(ctx context.Context) error {
 			return leftErr
 		}
 		if !there && !bucket {
-			return fmt.Errorf("the archive that was there is not (a disk that is not mounted?): %w", err)
+			return fmt.Errorf("the archive has disappeared; check that its disk is mounted: %w", err)
 		}
 	} else if err != nil {
 		return err
@@ -116,7 +116,7 @@ func (a *Archive) left(ctx context.Context) (bool, error) {
 func (a *Archive) keyFits(ctx context.Context, name string) error {
 	c, err := a.get(ctx, name)
 	if errors.Is(err, ErrDamaged) {
-		return fmt.Errorf("%w: the archive is of another one: %w", ErrKey, err)
+		return fmt.Errorf("%w: the archive was not encrypted with this key: %w", ErrKey, err)
 	}
 	if err != nil {
 		return err

@@ -199,7 +199,7 @@ func TestPathToBeforeAGap(t *testing.T) {
 		if len(path) != tc.steps || (tc.steps == 0) != errors.Is(err, ErrGap) {
 			t.Errorf("%s: %d steps, %v", tc.name, len(path), err)
 		}
-		if tc.name == "a newer epoch behind it" && (err == nil || !strings.Contains(err.Error(), "say --epoch 1")) {
+		if tc.name == "a newer epoch behind it" && (err == nil || !strings.Contains(err.Error(), "use --epoch 1")) {
 			t.Errorf("%s: %v", tc.name, err)
 		}
 	}

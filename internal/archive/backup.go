@@ -188,7 +188,7 @@ func (a *Archive) send(ctx context.Context, fs vfs.FS, path string, f *File) (in
 		return 0, err
 	}
 	if got := sumOf(h); got != f.Object { // the disk gave other bytes than before
-		return 0, errors.Join(fmt.Errorf("%w: read %s, then %s", ErrDamaged, f.Object, got), a.store.Delete(ctx, a.key(objectName(f.Object))))
+		return 0, errors.Join(fmt.Errorf("%w: the file's hash changed from %s to %s between two reads", ErrDamaged, f.Object, got), a.store.Delete(ctx, a.key(objectName(f.Object))))
 	}
 	return f.Size, nil
 }
@@ -277,9 +277,9 @@ func (a *Archive) backup(ctx context.Context, name string) (Backup, error) {
 	}
 	switch {
 	case b.Format != Format:
-		return b, fmt.Errorf("%w: backup of format %d, this program knows %d", ErrVersion, b.Format, Format)
+		return b, fmt.Errorf("%w: the backup has format %d, this version supports %d", ErrVersion, b.Format, Format)
 	case b.Cluster != a.o.Cluster || b.Group != a.o.Group || b.name() != name:
-		return b, fmt.Errorf("%w: it is %s of cluster %s", ErrDamaged, b.name(), b.Cluster)
+		return b, fmt.Errorf("%w: the manifest describes %s of cluster %s", ErrDamaged, b.name(), b.Cluster)
 	}
 	for _, f := range b.Files {
 		raw, err := hex.DecodeString(f.Object)
@@ -342,7 +342,7 @@ func (a *Archive) checkObject(ctx context.Context, f File, w io.Writer) error {
 		return fmt.Errorf("%s: %w", f.Object, err)
 	}
 	if got := sumOf(h); got != f.Object || n != f.Size {
-		return fmt.Errorf("%w: object %s holds %d bytes of %s, want %d", ErrDamaged, f.Object, n, got, f.Size)
+		return fmt.Errorf("%w: object %s has %d bytes with hash %s, want %d bytes", ErrDamaged, f.Object, n, got, f.Size)
 	}
 	return nil
 }

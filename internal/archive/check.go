@@ -69,7 +69,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 		total += c.Size
 	}
 	if _, err := a.store.Stat(ctx, a.key(aboutName)); err != nil {
-		problem(fmt.Errorf("about.json, which the next piece of log or backup puts there again: %w", err))
+		problem(fmt.Errorf("about.json is unavailable (the next log upload or backup recreates it): %w", err))
 	}
 	var sent atomic.Int64
 	report := meter(len(objects)+len(chunks), total, &sent, progress)
@@ -130,7 +130,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 		}
 		switch {
 		case err != nil && newest:
-			problem(fmt.Errorf("the newest backup, %s at %s, cannot be followed by the log: %w", b.ID, b.Position, err))
+			problem(fmt.Errorf("the archived log does not continue from the newest backup, %s at %s: %w", b.ID, b.Position, err))
 		case err != nil:
 			problem(fmt.Errorf("backup %s at %s: %w", b.ID, b.Position, err))
 		case len(path) > 0 && path[len(path)-1].End.Ahead(r.To):
@@ -143,7 +143,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	if len(all) == 0 {
 		problem(errors.New("there is no backup, so nothing can be restored: run replctl backup create"))
 	} else if r.To == (wal.Position{}) {
-		problem(fmt.Errorf("%w: all backups are of one that was given up: make a new one", ErrHistory))
+		problem(fmt.Errorf("%w: every backup holds records that a promotion discarded: run replctl backup create", ErrHistory))
 	}
 	slices.Sort(r.Problems)
 	if len(r.Problems) > 0 {

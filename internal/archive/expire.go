@@ -34,7 +34,7 @@ type Expired struct {
 func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
 	var out Expired
 	if p.Keep < 1 {
-		return out, errors.New("expire: at least one backup is kept")
+		return out, errors.New("expire: at least one backup must be kept")
 	}
 	if p.Grace == 0 {
 		p.Grace = 24 * time.Hour
@@ -113,7 +113,7 @@ func (a *Archive) unharmed(ctx context.Context, gone map[string]bool) error {
 				continue
 			}
 			if _, err := a.store.Stat(ctx, a.key(objectName(f.Object))); err != nil {
-				return fmt.Errorf("backup %s was made at the same time and lacks an object now, make another one: %w", b.ID, err)
+				return fmt.Errorf("backup %s ran during the expiry and now lacks an object, so run replctl backup create again: %w", b.ID, err)
 			}
 		}
 	}

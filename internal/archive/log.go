@@ -33,10 +33,10 @@ func parseChunk(name string, size int64) (Chunk, error) {
 	text := strings.ReplaceAll(strings.TrimPrefix(name, "log/"), "-", " ")
 	var prev, end string
 	if _, err := fmt.Sscanf(text, "%d %d %d %s %s", &c.First, &c.End.LSN, &c.End.Epoch, &prev, &end); err != nil {
-		return c, fmt.Errorf("%w: piece of log called %q", ErrDamaged, name)
+		return c, fmt.Errorf("%w: invalid log chunk name %q", ErrDamaged, name)
 	}
 	if err := errors.Join(c.Prev.UnmarshalText([]byte(prev)), c.End.Hash.UnmarshalText([]byte(end))); err != nil || c.name() != name || c.First == 0 || c.End.LSN < c.First {
-		return c, fmt.Errorf("%w: piece of log called %q", ErrDamaged, name)
+		return c, fmt.Errorf("%w: invalid log chunk name %q", ErrDamaged, name)
 	}
 	return c, nil
 }
@@ -84,7 +84,7 @@ func (a *Archive) ReadChunk(ctx context.Context, c Chunk, fn func(*wal.Frame) er
 	for lsn != c.End.LSN {
 		f, err := wal.ReadFrame(r, wal.MaxFrameBytes)
 		if err == nil && (f.First != lsn+1 || f.Prev != hash || f.Last() > c.End.LSN) {
-			err = fmt.Errorf("%w: frame of LSN %d behind %d", ErrDamaged, f.First, lsn)
+			err = fmt.Errorf("%w: frame of LSN %d does not continue LSN %d", ErrDamaged, f.First, lsn)
 		}
 		if r.err != nil { // the store's, not the frame's
 			err = r.err
@@ -103,7 +103,7 @@ func (a *Archive) ReadChunk(ctx context.Context, c Chunk, fn func(*wal.Frame) er
 	if n, err := io.Copy(io.Discard, r); r.err != nil {
 		return fmt.Errorf("%s: %w", c.name(), r.err)
 	} else if n != 0 || err != nil {
-		return fmt.Errorf("%s: %w: %d bytes behind its last frame (%v)", c.name(), ErrDamaged, n, err)
+		return fmt.Errorf("%s: %w: %d bytes after its last frame (%v)", c.name(), ErrDamaged, n, err)
 	}
 	if end != c.End {
 		return fmt.Errorf("%s: %w: it ends at %s", c.name(), ErrDamaged, end)
@@ -144,7 +144,7 @@ func back(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
 	case from == last.End || from.Ahead(last.End): // an older epoch may have gone on beyond from
 		return nil, nil
 	case last.End.LSN <= from.LSN:
-		return nil, fmt.Errorf("%w: epoch %d went on without %s", ErrHistory, last.End.Epoch, from)
+		return nil, fmt.Errorf("%w: epoch %d does not include position %s", ErrHistory, last.End.Epoch, from)
 	}
 	var path []Step
 	for at := (Step{last, last.End.LSN}); ; {
@@ -153,14 +153,14 @@ func back(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
 		if lsn <= from.LSN {
 			slices.Reverse(path)
 			if lsn == from.LSN && hash != from.Hash {
-				return nil, fmt.Errorf("%w: what is archived behind LSN %d does not continue %s", ErrHistory, lsn, from)
+				return nil, fmt.Errorf("%w: the archived log after LSN %d does not continue %s", ErrHistory, lsn, from)
 			}
 			return path, nil
 		}
 		next, ok := before(chunks, byEnd[lsn], at, epoch)
 		if !ok {
 			slices.Reverse(path)
-			return path, fmt.Errorf("%w: nothing is archived that ends at LSN %d, hash %s", ErrGap, lsn, hash)
+			return path, fmt.Errorf("%w: no archived chunk ends at LSN %d, hash %s", ErrGap, lsn, hash)
 		}
 		at = Step{next, lsn}
 	}
@@ -199,7 +199,7 @@ func PathTo(chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]S
 	} else if n := len(short); shortErr != nil || n == 0 || short[n-1].End.LSN < to {
 		return nil, err
 	} else if last := short[n-1].End.Epoch; last != newest || path[0].To != path[0].End.LSN {
-		return nil, fmt.Errorf("%w; before the gap there is a history of epoch %d up to LSN %d, of which it is not known whether epoch %d gave it up: say --epoch %d to have it", err, last, short[n-1].End.LSN, newest, last)
+		return nil, fmt.Errorf("%w; before the gap the archive has epoch %d up to LSN %d, but epoch %d may have discarded those records: use --epoch %d to restore them anyway", err, last, short[n-1].End.LSN, newest, last)
 	}
 	return short, nil
 }
@@ -221,7 +221,7 @@ func (a *Archive) Follow(ctx context.Context, chunks []Chunk, from wal.Position,
 		return nil, err
 	}
 	if at != from {
-		return nil, fmt.Errorf("%w: it has %s, not %s", ErrHistory, at, from)
+		return nil, fmt.Errorf("%w: the archived log has %s instead of %s", ErrHistory, at, from)
 	}
 	return path, nil
 }

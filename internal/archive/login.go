@@ -59,7 +59,7 @@ func (l *login) RetrieveWithCredContext(cc *credentials.CredContext) (credential
 		}
 		why = append(why, fmt.Sprintf("%s: %v", p.name, err))
 	}
-	l.why = fmt.Errorf("the request was not signed, for there are no credentials (%s)", strings.Join(why, "; "))
+	l.why = fmt.Errorf("the request was not signed because there are no credentials (%s)", strings.Join(why, "; "))
 	return credentials.Value{SignerType: credentials.SignatureAnonymous}, nil
 }
 

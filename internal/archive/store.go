@@ -93,7 +93,7 @@ func OpenStore(text string) (Store, error) {
 // CheckURL says what can never work in a URL. It asks no store.
 func CheckURL(text string) error {
 	if u, err := url.Parse(text); err == nil && u.User != nil {
-		return errors.New("archive url: it has a user, which is not used: credentials of S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+		return errors.New("archive url: a user in the URL is not supported: S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
 	_, err := OpenStore(text)
 	return err

@@ -26,7 +26,7 @@ func Try(ctx context.Context, text, node string) error {
 		return err
 	}
 	if err := s.Delete(ctx, key); err != nil && !errors.Is(err, ErrNotFound) {
-		return fmt.Errorf("%s was written and cannot be removed, as expired backups will have to be: %w", key, err)
+		return fmt.Errorf("%s was written but cannot be removed, so expiring backups would fail: %w", key, err)
 	}
 	return nil
 }

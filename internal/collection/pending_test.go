@@ -72,7 +72,7 @@ func TestVerifyRecountsPending(t *testing.T) {
 	}{
 		{"sound", "", false, nil},
 		{"sound, deleted and not swept", "", true, nil},
-		{"the group's counter", "other numbers of pending", false, func(g *Group, _ *Consumer) error { g.Pending++; return nil }},
+		{"the group's counter", "count of pending entries", false, func(g *Group, _ *Consumer) error { g.Pending++; return nil }},
 		{"a consumer's counter", "its consumers", false, func(_ *Group, c *Consumer) error { c.Pending--; return nil }},
 		{"an entry that its consumer lacks", "its consumers", false, func(g *Group, c *Consumer) error { return g.delete(g.deliveredRow(c.number, first)) }},
 	} {

@@ -35,7 +35,7 @@ type accord struct {
 // promote promotes this node by the rule R5, and with the consent of max_loss when that is not met.
 func (a *accord) promote(ctx context.Context, m failover.Promote) error {
 	if a.urged.Load() > 0 {
-		return errors.New("a person promotes this node")
+		return errors.New("a manual promotion of this node is in progress")
 	}
 	say := func(text string) { a.logger.Info("promotion", "progress", text) }
 	opts := failover.PromoteOptions{Reason: m.Reason, Vacant: true, Shrink: a.shrinks()}
@@ -51,13 +51,13 @@ func (a *accord) promote(ctx context.Context, m failover.Promote) error {
 		return err
 	}
 	if old := a.voter.PausedStill(); old != "" {
-		return fmt.Errorf("%w; max_loss does not consent: node %s is cut off since before maintenance ended, so it may serve without an end: promote by hand if it is stopped", err, old)
+		return fmt.Errorf("%w; max_loss does not apply: node %s has been unreachable since before maintenance ended and may still be serving; stop it, then run replctl promote", err, old)
 	}
 	said, ok := a.consents(refused.Plan)
 	if !ok {
-		return fmt.Errorf("%w; max_loss does not consent: %s", err, said)
+		return fmt.Errorf("%w; max_loss does not allow the loss: %s", err, said)
 	}
-	a.logger.Warn("promotion with the consent of max_loss", "loss", said)
+	a.logger.Warn("promoting with data loss allowed by max_loss", "loss", said)
 	a.consented.Store(true)
 	defer a.consented.Store(false)
 	opts.Reason, opts.AllowDataLoss = m.Reason+"; max_loss consents: "+said, true
@@ -72,7 +72,7 @@ func (a *accord) promote(ctx context.Context, m failover.Promote) error {
 func (a *accord) consents(p failover.Plan) (said string, ok bool) {
 	m, now := a.o.Failover.MaxLoss, a.o.Clock()
 	if a.exposure.Seen() == 0 {
-		return "this node has not heard the old active since it started, so nobody knows how much is missing", false
+		return "the loss is unknown, because this node has received no heartbeat from the old active since it started", false
 	}
 	records, age := a.exposure.Beyond(p.Target.LSN, now)
 	perRecord := 0.0
@@ -80,7 +80,7 @@ func (a *accord) consents(p failover.Plan) (said string, ok bool) {
 		perRecord = float64(a.log.Bytes()) / float64(n)
 	}
 	bytes := int64(min(float64(records)*perRecord, math.MaxInt64/2))
-	said = fmt.Sprintf("%d records known to be missing, about %d bytes; everything was here %s ago", records, bytes, age.Round(time.Millisecond))
+	said = fmt.Sprintf("%d records known to be missing, about %d bytes; last fully caught up %s ago", records, bytes, age.Round(time.Millisecond))
 	ok = (m.Records == 0 || records <= m.Records) && (m.Bytes == 0 || bytes <= m.Bytes) && (m.Time == 0 || age <= m.Time)
 	return said, ok
 }
@@ -116,5 +116,5 @@ func (a *accord) askForVotes(ctx context.Context, vacant failover.Mono, opts fai
 		return nil
 	}
 	w.until[kind] = now + 3*failover.Mono(took) + hookKeeps
-	return fmt.Errorf("the hook pre_promote allows it, after %s: the voters are asked again", took.Round(time.Millisecond))
+	return fmt.Errorf("the pre_promote hook approved after %s; the votes have expired, so the election is repeated", took.Round(time.Millisecond))
 }

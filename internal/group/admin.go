@@ -105,7 +105,7 @@ func (a API) promoteAllowed(ctx context.Context, opts failover.PromoteOptions, e
 	}()
 	previous, applied := a.Fence.Epoch(), a.State.Applied().LSN
 	if end := a.Group.Log.Durable().LSN; end > applied {
-		lines <- fmt.Sprintf("%d records of this node's log are to be replayed, about %.1f s", end-applied, a.Store.ReplayTime(applied, end).Seconds())
+		lines <- fmt.Sprintf("replaying %d records from the local log will take about %.1f s", end-applied, a.Store.ReplayTime(applied, end).Seconds())
 	}
 	res, err := tryPromote(ctx, a.Runner, opts, func(line string) {
 		select {
@@ -181,7 +181,7 @@ func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit f
 	if !a.Active() {
 		active := a.OtherHolder()
 		if active == "" {
-			return admin.PromoteResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "there is no active to hand over from: use promote"}
+			return admin.PromoteResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot switch over: there is no active node; use replctl promote"}
 		}
 		end, err := a.forward(ctx, active, admin.PathSwitchover, req, emit)
 		return admin.Value(end.Promote), err
@@ -235,9 +235,9 @@ func (g *Group) Ready() error {
 	case g.Active():
 		return nil
 	case !r.Running:
-		return fmt.Errorf("node %s is %s and follows nobody", g.o.Name, g.Runner.Role())
+		return fmt.Errorf("node %s is %s and is not replicating from any node", g.o.Name, g.Runner.Role())
 	case r.State != replicate.StateStream || !g.Fence.State().Voter:
-		return fmt.Errorf("node %s is still being filled and does not count yet", g.o.Name)
+		return fmt.Errorf("node %s is still catching up and is not an in-sync standby yet", g.o.Name)
 	}
 	return nil
 }
@@ -293,7 +293,7 @@ func (a API) Salvage(ctx context.Context, req admin.SalvageRequest, emit func(ad
 	}
 	active := a.OtherHolder()
 	if active == "" {
-		return admin.SalvageResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "there is no active to write to"}
+		return admin.SalvageResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot salvage: there is no active node; see replctl status"}
 	}
 	req.Node = cmp.Or(req.Node, a.o.Name)
 	end, err := a.forward(ctx, active, admin.PathSalvage, req, emit)
@@ -319,7 +319,7 @@ func (a API) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(admi
 		return admin.Value(end.Reseed), err
 	}
 	if a.ship != nil {
-		return admin.ReseedResult{Node: a.o.Name}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("nothing was changed: node %s lives from another cluster's archive: to seed it anew, stop it and empty its data directory", a.o.Name)}
+		return admin.ReseedResult{Node: a.o.Name}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("nothing was changed: node %s is a log-shipping standby; to reseed it, stop it and empty its data directory", a.o.Name)}
 	}
 	return a.seeder.Reseed(ctx, req, emit)
 }

@@ -25,8 +25,8 @@ const alarmAside = "diverged-no-room"
 func (a *aside) diverged(d wal.Diverged) {
 	a.alarms.Clear(alarmAside)
 	a.note(d)
-	a.logger.Warn("records that the new history does not have are set aside", "path", d.Path, "from", d.From, "to", d.To, "records", d.Records)
-	a.events.Record(events.Diverged, "suffix of the log set aside", slog.Uint64("from", uint64(d.From.LSN+1)), slog.Uint64("to", uint64(d.To.LSN)),
+	a.logger.Warn("quarantined records that are not in the new history", "path", d.Path, "from", d.From, "to", d.To, "records", d.Records)
+	a.events.Record(events.Diverged, "diverged log records quarantined", slog.Uint64("from", uint64(d.From.LSN+1)), slog.Uint64("to", uint64(d.To.LSN)),
 		slog.Uint64("records", d.Records), slog.String("path", d.Path), slog.String("reason", d.Reason))
 }
 

@@ -206,10 +206,10 @@ func (g *Group) HandOverAtStop(limit time.Duration) {
 	defer cancel()
 	r, err := g.Handover.Run(ctx, "", "node "+g.o.Name+" is stopping", nil)
 	if err != nil {
-		g.logger.Warn("not handed over before the stop", "error", err)
+		g.logger.Warn("switchover before shutdown failed", "error", err)
 		return
 	}
-	g.logger.Info("handed over before the stop", "to", r.Node, "epoch", r.Epoch)
+	g.logger.Info("switched over before shutdown", "to", r.Node, "epoch", r.Epoch)
 }
 
 // Found implements election.Candidate: the journal has what the voter found out and decided.
@@ -218,9 +218,9 @@ func (g *ballot) Found(m failover.Measure) {
 	case failover.Suspected:
 		g.events.Record(events.Suspicion, "node suspected", slog.String("peer", m.Node), slog.String("evidence", m.Evidence), slog.Bool("proof", m.Proof))
 	case failover.Recovered:
-		g.events.Record(events.Suspicion, "node heard again", slog.String("peer", m.Node))
+		g.events.Record(events.Suspicion, "node reachable again", slog.String("peer", m.Node))
 	case failover.AskVotes:
-		g.events.Record(events.Vote, "asking for support", slog.Uint64("round", m.Round), slog.Uint64("epoch", uint64(m.Poll.Epoch)))
+		g.events.Record(events.Vote, "requesting votes", slog.Uint64("round", m.Round), slog.Uint64("epoch", uint64(m.Poll.Epoch)))
 	case failover.Promote:
 		g.events.Record(events.Promotion, "taking over", slog.String("reason", m.Reason))
 	case failover.GiveUp:
@@ -234,5 +234,5 @@ func (g *ballot) Found(m failover.Measure) {
 
 // Voted implements election.Candidate: the journal has how this node answered.
 func (g *ballot) Voted(p failover.Poll, v failover.Vote) {
-	g.events.Record(events.Vote, "candidate answered", slog.String("candidate", p.Candidate), slog.Uint64("epoch", uint64(p.Epoch)), slog.Bool("support", v.Support), slog.String("reason", v.Reason))
+	g.events.Record(events.Vote, "vote request answered", slog.String("candidate", p.Candidate), slog.Uint64("epoch", uint64(p.Epoch)), slog.Bool("support", v.Support), slog.String("reason", v.Reason))
 }

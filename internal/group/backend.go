@@ -259,7 +259,7 @@ func (g *Group) setting(name string) (value string, ok bool) {
 	v := st.View(time.Now())
 	value, ok, err = v.Setting(name)
 	if err = errors.Join(err, v.Close()); err != nil {
-		g.logger.Warn("setting not read", "name", name, "error", err)
+		g.logger.Warn("failed to read a replicated setting", "name", name, "error", err)
 	}
 	return value, ok && err == nil
 }

@@ -55,14 +55,14 @@ func GatherCheckups(ctx context.Context, o *Options, own func(context.Context) a
 
 func askCheckup(ctx context.Context, others *peers.Others, peer string) admin.Checkup {
 	if peers.Connected(others.Mesh, peer) && !others.Mesh.Speaks(peer, speaksCheckup) {
-		return admin.Checkup{Node: peer, Error: "it is of an older version, which cannot be examined"}
+		return admin.Checkup{Node: peer, Error: "the node runs an older version that does not support diagnostics"}
 	}
 	var c []admin.Checkup
 	if err := others.Call(ctx, peer, peers.PathAdmin+admin.PathCheckup+"?local=1", nil, &c); err != nil {
 		return admin.Checkup{Node: peer, Error: err.Error()}
 	}
 	if len(c) != 1 {
-		return admin.Checkup{Node: peer, Error: "it answered for other nodes than itself"}
+		return admin.Checkup{Node: peer, Error: "invalid response: expected the diagnostics of exactly one node"}
 	}
 	c[0].Node = peer
 	return c[0]

@@ -19,10 +19,10 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 		}
 	}
 	if n != 1 {
-		return admin.PromoteResult{}, admin.Usage("say one of an LSN, a time, and what the history is to end before")
+		return admin.PromoteResult{}, admin.Usage("specify exactly one recovery target: --to-lsn, --to-time or --before")
 	}
 	if a.Active() {
-		return admin.PromoteResult{}, admin.Usage("node %s is the active and has applied all that it acknowledged: promote a standby that is behind, or restore a backup", a.o.Name)
+		return admin.PromoteResult{}, admin.Usage("node %s is the active and has already applied every acknowledged write; promote a lagged standby or restore a backup", a.o.Name)
 	}
 	if req.Before != "" {
 		if _, err := predicate.Parse(req.Before); err != nil { // nothing is held for a word that is misspelt
@@ -53,7 +53,7 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 	case !plan.Allowed:
 		return r, &admin.Error{Code: admin.CodeRefused, Message: (&failover.RefusedError{Plan: plan, Phase: "survey"}).Error()}
 	case !req.AcceptCut:
-		return r, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("%d records behind LSN %d would leave the history: that needs a person's consent", m.Aside, m.LSN)}
+		return r, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("%d records after LSN %d would be removed from the history; confirmation is required", m.Aside, m.LSN)}
 	}
 	r, err = a.promote(ctx, opts, emit)
 	r.Moment = &m.Moment
@@ -64,7 +64,7 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 		return r, err
 	}
 	r.Replay = uint64(m.LSN - min(m.Applied.LSN, m.LSN))
-	emit(admin.Event{Message: "the other nodes are rebuilt from this one; until then the new epoch promises no copies, then as many as configured"})
+	emit(admin.Event{Message: "the other nodes are being rebuilt from this one; until they have caught up, writes are acknowledged without a synchronous standby"})
 	return r, nil
 }
 
@@ -77,9 +77,9 @@ func (g *Group) cutLog(start wal.EpochStart) ([]wal.Record, error) {
 	}
 	d, err := g.Store.EndAt(start.Previous, wal.SaveOptions{Reason: fmt.Sprintf("cut %s by the promotion of %s to epoch %d: %s", start.Cut, g.o.Name, start.Epoch, start.Reason)})
 	if err != nil {
-		return nil, fmt.Errorf("end the history at %s: %w", start.Previous, err)
+		return nil, fmt.Errorf("truncate the history at %s: %w", start.Previous, err)
 	}
-	g.logger.Warn("history cut by a person's word", "at", start.CutAt, "cut", start.Cut, "epoch", start.Epoch, "saved", d.Path, "records", d.Records, "carried", len(carried))
+	g.logger.Warn("history truncated at the operator's request", "at", start.CutAt, "cut", start.Cut, "epoch", start.Epoch, "saved", d.Path, "records", d.Records, "carried", len(carried))
 	return carried, nil
 }
 
@@ -93,7 +93,7 @@ func carriedBy(log *wal.Log, start wal.EpochStart) (out []wal.Record, err error)
 		return nil, err
 	}
 	if f.First != start.Previous.LSN+1 || f.Prev != start.Previous.Hash {
-		return nil, fmt.Errorf("%w: LSN %d is not in the frame behind %s", wal.ErrDiverged, start.CutAt, start.Previous)
+		return nil, fmt.Errorf("%w: LSN %d is not in the frame after %s", wal.ErrDiverged, start.CutAt, start.Previous)
 	}
 	err = f.Each(func(r wal.Record) error {
 		if r.LSN <= start.CutAt && r.Kind.Effects() {

@@ -18,7 +18,7 @@ func (a API) Drill(ctx context.Context, req admin.DrillRequest, emit func(admin.
 			}
 		}
 		if node == "" && len(a.o.Peers) > 0 {
-			return admin.DrillResult{}, &admin.Error{Code: admin.CodeFailed, Message: "no standby is connected that could drill"}
+			return admin.DrillResult{}, &admin.Error{Code: admin.CodeFailed, Message: "cannot run a drill: no standby is connected; see replctl status"}
 		}
 	}
 	if node != "" && node != a.o.Name {

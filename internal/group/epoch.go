@@ -34,7 +34,7 @@ func (g *Group) StreamEnded(err error) {
 	}
 	switch {
 	case errors.Is(err, wal.ErrNotSaved):
-		g.Alarms.Raise(alarmAside, fmt.Sprintf("this node does not follow %s: its log holds records that are not in the history there, and they cannot be set aside (%v): make room on the disk", g.Follower.Target(), err))
+		g.Alarms.Raise(alarmAside, fmt.Sprintf("this node cannot replicate from %s: its log has diverged records that cannot be quarantined (%v); free up disk space", g.Follower.Target(), err))
 	case errors.Is(err, wal.ErrFailed):
 		g.node.Fail(fmt.Errorf("log: %w", err))
 	case errors.Is(err, failover.ErrFailed):
@@ -68,12 +68,12 @@ func (g *Group) observe(from string, s peers.NodeState) {
 		if g.hasGivenUp(s.Epoch, rival) && g.Runner.Role() == failover.RoleStandby {
 			g.Follower.follow(s.Holder)
 		} else if g.Active() && from != "" {
-			g.Alarms.Raise(conflict, fmt.Sprintf("%s obeys %s in epoch %d, which this node holds: if that lasts, demote this node and promote it again, so that the epoch rises", from, s.Holder, s.Epoch))
+			g.Alarms.Raise(conflict, fmt.Sprintf("%s recognizes %s as the active of epoch %d, which this node holds; if this persists, run replctl demote and replctl promote on this node to start a new epoch", from, s.Holder, s.Epoch))
 		}
 	case errors.Is(err, failover.ErrFailed):
 		g.node.Fail(fmt.Errorf("epoch file: %w", err))
 	case err != nil && !errors.Is(err, failover.ErrStaleEpoch):
-		g.logger.Warn("epoch not noted", "epoch", s.Epoch, "holder", s.Holder, "error", err)
+		g.logger.Warn("failed to record epoch", "epoch", s.Epoch, "holder", s.Holder, "error", err)
 	}
 }
 

@@ -55,7 +55,7 @@ func (h *hold) open() error {
 	}
 	said := admin.Hold{}
 	if err := json.Unmarshal(b, &said); err != nil {
-		said.Reason = "by a file that cannot be read"
+		said.Reason = "reason unknown: the hold file is damaged"
 	}
 	h.stopApplier(said)
 	return nil
@@ -65,7 +65,7 @@ func (h *hold) open() error {
 func (h *hold) stopApplier(said admin.Hold) {
 	h.since.Store(&said)
 	h.store.Applier.Hold(true)
-	h.alarms.Raise(alarmHeld, fmt.Sprintf("%s is held since %s (%s): it applies nothing, and its log grows until it is released or promoted", h.node, said.Since.UTC().Format(time.RFC3339), said.Reason))
+	h.alarms.Raise(alarmHeld, fmt.Sprintf("%s is held since %s (%s): it applies no records, and its log grows until you run replctl release or replctl promote", h.node, said.Since.UTC().Format(time.RFC3339), said.Reason))
 }
 
 // Since says since when and why nothing is applied, nil if that is not so.
@@ -76,7 +76,7 @@ func (h *hold) Since() *admin.Hold {
 // Begin stops the applier first, then makes that durable. Called again it changes nothing.
 func (h *hold) Begin(reason string) error {
 	if h.active() {
-		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("node %s is the active: its state holds every write that it answered", h.node)}
+		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("node %s is the active and must apply every write that it acknowledges; only a standby can be held", h.node)}
 	}
 	h.write.Lock()
 	defer h.write.Unlock()
@@ -94,9 +94,9 @@ func (h *hold) Begin(reason string) error {
 		err = durable.ReplaceFile(h.fs, h.path(), b)
 	}
 	if err != nil {
-		return fmt.Errorf("the node is held, but would not be after a restart: %w", err)
+		return fmt.Errorf("the node is held, but the hold could not be saved and will not survive a restart: %w", err)
 	}
-	h.logger.Warn("held: nothing more is applied", "applied", h.store.State.Applied(), "reason", reason)
+	h.logger.Warn("hold started: log replay is paused", "applied", h.store.State.Applied(), "reason", reason)
 	return reseedErr
 }
 
@@ -117,7 +117,7 @@ func (h *hold) Release() error {
 	h.since.Store(nil)
 	h.alarms.Clear(alarmHeld)
 	h.store.Applier.Hold(false)
-	h.logger.Warn("released: the state goes on following the log", "applied", h.store.State.Applied())
+	h.logger.Warn("hold released: log replay resumes", "applied", h.store.State.Applied())
 	return nil
 }
 

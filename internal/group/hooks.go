@@ -24,14 +24,14 @@ func (p *prePromote) ask(ctx context.Context, opts failover.PromoteOptions, prog
 	if !p.hooks.Asks() || p.active() {
 		return nil
 	}
-	progress("hook pre_promote is asked")
+	progress("running the pre_promote hook")
 	in := hooks.Input{Epoch: p.fence.Epoch(), Holder: p.fence.Holder(), Reason: opts.Reason, MayLose: opts.AllowDataLoss, Position: fmt.Sprint(p.log.Durable())}
 	err := p.hooks.Ask(ctx, in)
 	if err != nil && ctx.Err() != nil {
 		err = errors.Join(err, context.Cause(ctx))
 	}
 	if err != nil {
-		err = &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("the operator's hook does not allow this promotion: %v", err)}
+		err = &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("the pre_promote hook rejected this promotion: %v", err)}
 	}
 	return err
 }

@@ -253,7 +253,7 @@ func (h host) StopWriter(ctx context.Context) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("log writer does not end: %w", context.Cause(ctx))
+		return fmt.Errorf("log writer did not stop: %w", context.Cause(ctx))
 	}
 }
 

@@ -41,12 +41,12 @@ func (l *leases) outlastOlder(ctx context.Context) error {
 	limit := readWait*l.o.Failover.Lease - time.Since(began)
 	if l.elected() && !l.lease.Wait(ctx, limit, func() bool { return l.runner.Role() == failover.RoleCandidate }) {
 		if l.consented.Load() {
-			return errors.New("no majority of the voters supports this node any more")
+			return errors.New("this node has lost the support of a majority of the voters")
 		}
 		l.logger.Warn("promoted without a lease: too few voters support this node")
 	}
 	if took := time.Since(began); took > 10*time.Millisecond {
-		l.logger.Info("waited for the end of an older lease, or for ours", "took", took)
+		l.logger.Info("waited for an older lease to expire or for a new lease", "took", took)
 	}
 	return nil
 }
@@ -87,5 +87,5 @@ func (g *Group) Renew() {
 
 // errNoLease refuses a read on an active that may not be the active any more.
 func (l *leases) errNoLease() error {
-	return resp.Errorf("MASTERDOWN", "This node is active in epoch %d, but too few voters have confirmed that lately, so another one may be by now. (reads: linearizable)", l.fence.Epoch())
+	return resp.Errorf("MASTERDOWN", "This node is active in epoch %d, but its lease has expired because too few voters confirmed it. Another node may be active now. (reads: linearizable)", l.fence.Epoch())
 }

@@ -30,7 +30,7 @@ func (m *maintenance) adopt(next failover.Maintenance) {
 func (m *maintenance) change(next failover.Maintenance) error {
 	changed, err := m.Set(next)
 	if err != nil {
-		m.logger.Warn("maintenance not noted", "error", err)
+		m.logger.Warn("failed to save maintenance mode", "error", err)
 		return err
 	}
 	if changed {

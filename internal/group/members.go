@@ -62,7 +62,7 @@ func (a API) SetAddress(ctx context.Context, req admin.AddressRequest, emit func
 func (a API) changeAtActive(ctx context.Context, path string, req any, emit func(admin.Event)) (admin.Event, error) {
 	active := a.OtherHolder()
 	if active == "" {
-		return admin.Event{}, &admin.Error{Code: admin.CodeNoActive, Message: "there is no active, and only the active changes who belongs to the cluster: promote one first"}
+		return admin.Event{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot change the membership: there is no active node; run replctl promote first"}
 	}
 	return a.forward(ctx, active, path, req, emit)
 }

@@ -60,7 +60,7 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 		gauge("log_shipping", "1 on a log-shipping standby, whose cluster needs no active; absent elsewhere", 1)
 	}
 	gauge("voter", "1 while this node's log counts in promotions", flag(s.Voter))
-	gauge("epoch", "highest epoch that this node has promised to obey", float64(s.Epoch))
+	gauge("epoch", "highest epoch that this node has accepted", float64(s.Epoch))
 	gauge("durable_lsn", "last LSN that is fsynced in this node's log", float64(s.Durable.LSN))
 	gauge("committed_lsn", "last LSN known to be committed", float64(s.Committed))
 	gauge("applied_lsn", "last LSN applied to this node's state", float64(s.Applied.LSN))
@@ -68,30 +68,30 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	gauge("lag_seconds", "age of the newest durable record while records are missing", s.Lag.Seconds)
 	gauge("apply_lag_records", "records that are durable here and not applied", float64(s.Lag.ApplyRecords))
 	gauge("apply_lag_seconds", "age of the oldest record that is not applied", s.Lag.ApplySeconds)
-	gauge("sync_k", "acks that a commit needs besides the active", float64(s.Sync.K))
+	gauge("sync_k", "standby acknowledgements required for a commit", float64(s.Sync.K))
 	if o := m.outlook.Load(); o != nil && o.Meant && m.active() {
-		gauge("would_take_over", "on the active: 1 while a standby would take over by itself if it died now; absent when a person is to", flag(!o.Stuck()))
+		gauge("would_take_over", "on the active: 1 while a standby would take over automatically if the active failed now; absent with manual failover", flag(!o.Stuck()))
 	}
-	gauge("degraded", "1 while fewer copies are promised than configured", flag(s.Degraded != ""))
+	gauge("degraded", "1 while the sync set is smaller than configured", flag(s.Degraded != ""))
 	scrub := m.scrub.Status()
-	count("scrub_rounds_total", "scrubs of log and state that came to their end", float64(scrub.Rounds))
-	count("scrub_found_total", "damaged places that the scrub found", float64(scrub.Found))
-	count("scrub_repaired_total", "of these, places repaired from a peer", float64(scrub.Repaired))
-	gauge("scrub_bytes", "bytes that the present or the last scrub has read", float64(scrub.Bytes))
+	count("scrub_rounds_total", "completed scrubs of the log and state", float64(scrub.Rounds))
+	count("scrub_found_total", "damaged regions found by the scrub", float64(scrub.Found))
+	count("scrub_repaired_total", "damaged regions that the scrub repaired from a peer", float64(scrub.Repaired))
+	gauge("scrub_bytes", "bytes read by the current or last scrub", float64(scrub.Bytes))
 	if !scrub.Finished.IsZero() {
 		gauge("scrub_finished_timestamp_seconds", "when the last scrub ended", float64(scrub.Finished.Unix()))
 	}
 	verifiedMetrics(s.Verified, func(name, help string, v float64) { gauge(name, help, v) })
 	drillMetrics(s.Drill, func(name, help string, v float64) { gauge(name, help, v) })
-	count("log_repairs_total", "damaged places of the log that were repaired, at start or by the scrub", float64(m.repairs.Count()))
+	count("log_repairs_total", "damaged log regions repaired at startup or by the scrub", float64(m.repairs.Count()))
 	gauge("alarms", "alarms raised", float64(m.alarms.Count()))
 	apart, _ := m.clocks.Apart(s.Node)
-	gauge("clock_difference_seconds", "by how much the wall clock of another node is ahead of this node's: the largest difference, negative if it is behind", apart.Seconds())
+	gauge("clock_difference_seconds", "largest wall clock offset of another node from this node; negative if the other clock is behind", apart.Seconds())
 	if end := s.CertificateEnd; !end.IsZero() {
-		gauge("certificate_expiry_timestamp_seconds", "when the certificate that peers see, or its authority, ends", float64(end.Unix()))
+		gauge("certificate_expiry_timestamp_seconds", "when the peer certificate or its CA expires", float64(end.Unix()))
 	}
 	count("events_lost_total", "events that the journal could not write", float64(m.events.Lost()))
-	gauge("diverged", "suffixes saved aside", float64(s.Diverged))
+	gauge("diverged", "quarantined log ranges", float64(s.Diverged))
 	gauge("log_bytes", "size of the log on disk", float64(s.LogBytes))
 	gauge("state_bytes", "size of the state on disk", float64(s.StateBytes))
 	gauge("keys", "keys in the state", float64(s.Keys))
@@ -102,11 +102,11 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 		gauge("archive_lag_seconds", "age of the oldest committed record that is not archived", a.LagSeconds)
 		gauge("archive_failed", "1 while the archive cannot be written", flag(a.Error != ""))
 	}
-	gauge("held", "1 while this node applies nothing, at a person's word", flag(s.Hold != nil))
+	gauge("held", "1 while log replay is paused by replctl hold", flag(s.Hold != nil))
 	if c := s.Checkpoints; c != nil {
 		gauge("checkpoints", "checkpoints that this node keeps", float64(c.Count))
 		gauge("checkpoint_lsn", "position of the newest checkpoint", float64(c.Newest.LSN))
-		gauge("checkpoint_extra_bytes", "what the checkpoints take beyond the state itself", float64(c.Extra))
+		gauge("checkpoint_extra_bytes", "disk space used by checkpoints in addition to the state", float64(c.Extra))
 	}
 	for _, p := range s.Standbys {
 		gauge("standby_durable_lsn", "last LSN durable on a standby", float64(p.Durable), p.Node)
@@ -147,7 +147,7 @@ func drillMetrics(r *admin.DrillResult, gauge func(name, help string, v float64)
 		ok = 1
 	}
 	gauge("drill_ok", "1 when the last drill met its objectives", ok)
-	gauge("drill_rto_seconds", "time to serve that the last drill measured, with the time to notice", r.RTO)
-	gauge("drill_rpo_seconds", "age of what was missing in the last drill", r.RPO)
+	gauge("drill_rto_seconds", "recovery time measured by the last drill, including failure detection", r.RTO)
+	gauge("drill_rpo_seconds", "period of writes that was missing in the last drill", r.RPO)
 	gauge("drill_timestamp_seconds", "when the last drill began", float64(r.At.Unix()))
 }

@@ -22,7 +22,7 @@ func (a API) Import(ctx context.Context, req admin.ImportRequest, file io.Reader
 	if !a.Active() {
 		active := a.OtherHolder()
 		if active == "" {
-			return admin.ImportResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "there is no active to import into"}
+			return admin.ImportResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot import: there is no active node; see replctl status"}
 		}
 		end, err := a.Peers.ForwardBody(ctx, active, req.Path(), file, func(admin.Event) {})
 		return admin.Value(end.Import), err
@@ -83,7 +83,7 @@ func (g *Group) roomFor(bytes int64) error {
 		return err
 	}
 	if least := uint64(2*g.o.DiskReserve + 64<<20); free.AvailBytes < least {
-		return fmt.Errorf("the disk has %d MiB left, and %d MiB of what the source has sent wait there: make room", free.AvailBytes>>20, bytes>>20)
+		return fmt.Errorf("only %d MiB of disk space is free, with %d MiB of data from the source buffered on disk; free up disk space", free.AvailBytes>>20, bytes>>20)
 	}
 	return nil
 }
@@ -93,7 +93,7 @@ func (a API) Follow(ctx context.Context, req admin.FollowRequest, emit func(admi
 	if !a.Active() {
 		active := a.OtherHolder()
 		if active == "" {
-			return out, &admin.Error{Code: admin.CodeNoActive, Message: "there is no active that could follow a Redis"}
+			return out, &admin.Error{Code: admin.CodeNoActive, Message: "cannot run a live import: there is no active node; see replctl status"}
 		}
 		end, err := a.forward(ctx, active, admin.PathFollow, req, emit)
 		return admin.Value(end.Follow), err
@@ -120,7 +120,7 @@ func (a API) Follow(ctx context.Context, req admin.FollowRequest, emit func(admi
 		}
 	case admin.FollowStatus:
 	default:
-		return out, admin.Usage("do %q: want begin, status, cut-over, hand-back, abort or force-abort", req.Do)
+		return out, admin.Usage("unknown action %q: want begin, status, cut-over, hand-back, abort or force-abort", req.Do)
 	}
 	if err == nil {
 		var s intake.Following

@@ -22,11 +22,11 @@ func (r readers) allowNewRecords() error {
 		if spoke >= newRecords {
 			continue
 		}
-		why := "was not there since this node started"
+		why := "has not connected since this node started"
 		if spoke > 0 {
-			why = "runs a program that does not: start the new one there"
+			why = "runs an older version and must be upgraded"
 		}
-		return resp.Errorf("ERR", "lists, hashes, sets, sorted sets and databases other than 0 can be written once all data nodes know them, and node %s %s. Nothing was done", peer, why)
+		return resp.Errorf("ERR", "lists, hashes, sets, sorted sets and databases other than 0 can be written only when all data nodes support them, but node %s %s. Nothing was done", peer, why)
 	}
 	r.requireNewRecords()
 	return nil

@@ -44,7 +44,7 @@ func (o *obstacles) seeHook() {
 	unfit := ""
 	if command := o.hooks.Options().PrePromote; len(command) > 0 {
 		if _, err := exec.LookPath(command[0]); err != nil {
-			unfit = fmt.Sprintf("its hook pre_promote cannot be run (%v); mend hooks.pre_promote there", err)
+			unfit = fmt.Sprintf("its pre_promote hook cannot be run (%v); fix hooks.pre_promote on that node", err)
 		}
 	}
 	o.unfit.Store(&unfit)

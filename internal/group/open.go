@@ -59,7 +59,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 	}
 	g.hooks = hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, node.Events, g.logger)
 	if len(o.Peers) == 0 && len(o.Others()) > 0 {
-		return nil, fmt.Errorf("this node has no peers in its configuration, and its cluster has the nodes %v: write peers or join, or remove them first", o.PeerNames())
+		return nil, fmt.Errorf("this node has no peers in its configuration, but its cluster includes the nodes %v; set peers or join, or remove those nodes first with replctl node remove", o.PeerNames())
 	}
 	if len(o.Peers) == 0 && o.Joined {
 		return nil, errors.New("this node has not joined its cluster yet: run replctl node add on a member")
@@ -101,7 +101,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 	}
 	pieces, err := wal.ListDiverged(o.FS, g.Path(store.DivergedDir))
 	if err != nil {
-		g.logger.Warn("what was set aside is not all known", "error", err)
+		g.logger.Warn("failed to list all quarantined log ranges", "error", err)
 	}
 	g.aside = &aside{alarms: g.Alarms, events: g.events, logger: g.logger}
 	g.aside.note(pieces...)
@@ -147,7 +147,7 @@ func (g *Group) openFence(fresh bool, mesh *replicate.Mesh) error {
 		return fmt.Errorf("open epoch file: %w", err)
 	}
 	for _, bad := range rec.Bad {
-		g.logger.Warn("epoch slot damaged, the other one is used", "error", bad)
+		g.logger.Warn("one slot of the epoch file is damaged; using the other", "error", bad)
 	}
 	g.Fence = failover.NewFence(slots)
 	return g.openToken(mesh)
@@ -174,7 +174,7 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 	}
 	g.Log, g.State = g.Store.Log, g.Store.State
 	if g.Store.Recovery.Doubt && len(o.Peers) > 0 && g.Fence.Voter() {
-		g.logger.Warn("log tail was damaged and cut: this node does not vote for data until a peer has shown it that nothing is missing", "end", g.Log.End())
+		g.logger.Warn("damaged log tail was truncated; this node's log does not count in commits or promotions until a peer confirms that nothing is missing", "end", g.Log.End())
 		return g.Fence.SetVoter(false)
 	}
 	return nil
@@ -263,7 +263,7 @@ func (g *Group) Close() error {
 func (g *Group) keepJournal() {
 	g.Runner.Subscribe((&roleWatch{events: g.events}).changed)
 	g.Fence.OnRise(func(e wal.Epoch, holder string) {
-		g.events.Record(events.Epoch, "epoch promised", slog.Uint64("epoch", uint64(e)), slog.String("holder", holder))
+		g.events.Record(events.Epoch, "epoch accepted", slog.Uint64("epoch", uint64(e)), slog.String("holder", holder))
 	})
 }
 
@@ -274,7 +274,7 @@ func (g *Group) began() {
 		slog.Uint64("epoch", uint64(g.Fence.Epoch())), slog.String("holder", g.Holder()), slog.Any("log_end", g.Log.End()),
 		slog.Uint64("applied", uint64(g.State.Applied().LSN)), slog.Bool("clean", g.Store.Recovery.Clean))
 	if g.Store.Recovery.Doubt {
-		g.events.Record(events.Repair, "damaged tail of the log was cut", slog.Any("log_end", g.Log.End()))
+		g.events.Record(events.Repair, "damaged log tail was truncated", slog.Any("log_end", g.Log.End()))
 	}
 }
 

@@ -207,7 +207,7 @@ func (o *Options) Validate() error {
 		bad("node options: sync k=%d of %d members besides this node", o.Sync.K, n)
 	}
 	if o.Ship.On() && (len(o.Peers) > 0 || o.Ship.Of == "" || o.Ship.Of == o.Cluster) {
-		bad("node options: a log-shipping standby has no peers, and a cluster name other than that of its archive, %q", o.Ship.Of)
+		bad("node options: a log-shipping standby must have no peers, and its cluster name must differ from that of its archive, %q", o.Ship.Of)
 	}
 	o.validateFailover(bad)
 	if (o.Mode == ModeLagged) != (o.ApplyDelay > 0) {

@@ -64,19 +64,19 @@ func (o *Options) validateFailover(bad func(string, ...any)) {
 	f := &o.Failover
 	switch {
 	case f.Mode != FailoverManual && f.Mode != FailoverAutomatic:
-		bad("node options: failover mode %q", f.Mode)
+		bad("node options: unknown failover mode %q", f.Mode)
 	case f.Lease <= 0 || f.Lease < 3*o.Heartbeat:
 		bad("node options: lease %s is less than three heartbeats of %s: one lost packet would end it", f.Lease, o.Heartbeat)
 	case f.Suspect < 3*o.Heartbeat:
-		bad("node options: suspicion after %s is less than three heartbeats of %s: one lost packet would cause a failover", f.Suspect, o.Heartbeat)
+		bad("node options: suspect timeout %s is less than three heartbeats of %s: one lost packet would cause a failover", f.Suspect, o.Heartbeat)
 	case f.Lease > f.Suspect:
-		bad("node options: lease %s is longer than the silence of %s that makes suspicious: voters could not support a candidate when it asks", f.Lease, f.Suspect)
+		bad("node options: lease %s is longer than the suspect timeout %s: voters would still be bound by the lease when an election starts", f.Lease, f.Suspect)
 	}
 	if f.Mode != FailoverAutomatic {
 		return
 	}
 	if len(o.Peers) > 0 && len(o.Peers)+1 < 3 && !o.Joined {
-		bad("node options: automatic failover with two voters: the one that is left is no majority; add a witness or a third node")
+		bad("node options: automatic failover with two voters has no majority after one fails; add a witness or a third node")
 	}
 	if len(o.Peers) > 0 && !o.TokenShared() {
 		bad("node options: automatic failover needs a token store that all nodes share")

@@ -126,7 +126,7 @@ func (o *Options) MeshPeers() (all []replicate.Peer) {
 func (o *Options) FollowRoster(ctx context.Context, mesh *replicate.Mesh) error {
 	if m := o.record(); m.Roster != nil && !o.Joined {
 		if idle := o.Peers.Without(m.Roster.Names()...); len(idle) > 0 {
-			o.Logger.Warn("peers names nodes that the cluster's roster does not, and so they take no part: replctl node add", "nodes", idle.Names())
+			o.Logger.Warn("ignoring configured peers that are not cluster members; add them with replctl node add", "nodes", idle.Names())
 		}
 	}
 	for {

@@ -47,7 +47,7 @@ func (g *Group) recoverOrigin() error {
 // applies is called before frames are applied to the state.
 func (g *Group) applies(from wal.Position, frames []*wal.Frame) {
 	if err := g.node.Origin.NoteFrames(from, frames); err != nil {
-		g.logger.Warn("consent to data loss not recorded: a node that returns after the log is "+
+		g.logger.Warn("failed to record that data loss was allowed: a node that returns after the log is "+
 			"trimmed must be reseeded by hand", "error", err)
 	}
 	g.o.Observer.Applied(from, frames)

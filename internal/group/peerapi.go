@@ -54,7 +54,7 @@ func (g *Group) grant(ctx context.Context, r peers.FenceRequest) (failover.Answe
 		return failover.Answer{}, err
 	}
 	if err := g.Follower.settled(ctx); err != nil {
-		return failover.Answer{}, fmt.Errorf("stream of an older epoch does not end: %w", err)
+		return failover.Answer{}, fmt.Errorf("log stream of an older epoch did not stop: %w", err)
 	}
 	g.logger.Info("epoch granted", "epoch", r.Epoch, "candidate", r.Candidate)
 	return g.Answer(), nil

@@ -36,7 +36,7 @@ type minority struct {
 }
 
 func (m minority) String() string {
-	return fmt.Sprintf("%d of %d voters of the token answer (%s), a majority is needed; missing: %s", len(m.here), m.voters, strings.Join(m.here, ", "), strings.Join(m.missing, ", "))
+	return fmt.Sprintf("quorum lost: %d of %d voters are reachable (%s), but a majority is needed; missing: %s", len(m.here), m.voters, strings.Join(m.here, ", "), strings.Join(m.missing, ", "))
 }
 
 // lostMajority looks whether the token log has lost its majority, by what is heard of the voters.

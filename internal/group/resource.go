@@ -48,7 +48,7 @@ func (h *holding) renew(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, resourceWithin)
 	defer cancel()
 	if err := h.resource.Take(ctx); err != nil {
-		h.alarms.Raise(alarmResource, fmt.Sprintf("this node is the active, and its machine does not have the address for clients: %v: is repld-address running?", err))
+		h.alarms.Raise(alarmResource, fmt.Sprintf("this node is the active but could not acquire the virtual IP address: %v; check that repld-address is running", err))
 		return
 	}
 	h.held.Store(true)
@@ -97,6 +97,6 @@ func (h *holding) drop() {
 	ctx, cancel := context.WithTimeout(context.Background(), resourceWithin)
 	defer cancel()
 	if err := h.resource.Give(ctx); err != nil {
-		h.logger.Warn("the address for clients is not given up: it ends by itself", "error", err)
+		h.logger.Warn("failed to release the virtual IP address; it will expire automatically", "error", err)
 	}
 }

@@ -34,8 +34,8 @@ func (g *Group) Parts() (role, services []Part) {
 		{Name: "gossip", Run: g.Gossip.run},
 		{Name: "roster", Run: g.Roster.Run},
 		{Name: "expiry", Run: g.expirer.Run},
-		{Name: "intake", Run: g.Intake.Run},
-		{Name: "room of what is gone", Run: disk.GiveBack},
+		{Name: "import", Run: g.Intake.Run},
+		{Name: "disk space reclamation", Run: disk.GiveBack},
 		{Name: "log trimming", Run: g.Store.Trim},
 		{Name: "scrub", Run: g.Scrub.Run},
 		{Name: "disk space", Run: disk.Run},
@@ -44,7 +44,7 @@ func (g *Group) Parts() (role, services []Part) {
 		{Name: "drills", Run: g.Driller.Run},
 		{Name: "hooks", Run: g.hooks.Run},
 		{Name: "watchdog", Run: func(ctx context.Context) error { return store.Watchdog(ctx, g.Log, g.o.StallLimit, g.o.bell) }},
-		{Name: "answer bound", Run: func(ctx context.Context) error { return g.Seq.Sweep(ctx, g.o.CommitTimeout) }},
+		{Name: "commit timeout", Run: func(ctx context.Context) error { return g.Seq.Sweep(ctx, g.o.CommitTimeout) }},
 	}
 	switch {
 	case g.ship != nil:
@@ -64,16 +64,16 @@ func (g *Group) Parts() (role, services []Part) {
 		{Name: "self-verification", Run: g.verifier.Run},
 		{Name: "sync set", Run: g.syncSet.Run},
 		{Name: "peers", Run: func(ctx context.Context) error { return g.o.FollowRoster(ctx, g.Peers.Mesh) }},
-		{Name: "nodes that leave or join", Run: g.membership.Run},
+		{Name: "membership changes", Run: g.membership.Run},
 		{Name: "scheduled switchover", Run: g.Schedule.Run},
 		{Name: "application probe", Run: g.probe.Run},
-		{Name: "sightings", Run: g.Sightings.Run},
-		{Name: "strangers", Run: g.strangers},
-		{Name: "obstacles", Run: g.obstacles.run},
+		{Name: "peer positions", Run: g.Sightings.Run},
+		{Name: "peer identities", Run: g.strangers},
+		{Name: "promotion blockers", Run: g.obstacles.run},
 		{Name: "failure detector", Run: g.Voter.Run},
 		{Name: "heartbeats", Run: g.Voter.Beating},
 		{Name: "paths", Run: func(ctx context.Context) error { return g.Voter.Route(ctx, g.Alarms) }},
-		{Name: "watchman", Run: watchman.Run},
+		{Name: "cluster monitor", Run: watchman.Run},
 	}...)
 }
 

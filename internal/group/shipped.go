@@ -20,7 +20,7 @@ func (a API) promoteShipped(ctx context.Context, req admin.PromoteRequest, opts 
 		written = fmt.Sprintf("%s, %s ago", t.UTC().Format(time.RFC3339), time.Since(t).Round(time.Second))
 	}
 	r := admin.PromoteResult{Node: a.o.Name, Plan: req.Plan, Epoch: end.Epoch + 1, Previous: a.Fence.Epoch(), From: end, Source: secret.URL(url), Allowed: req.AllowDataLoss,
-		LossSaid: fmt.Sprintf("whatever %s acknowledged behind LSN %d (written %s), the end of what this node has from the archive", of, end.LSN, written),
+		LossSaid: fmt.Sprintf("any writes that %s acknowledged after LSN %d (written %s), the last record received from the archive", of, end.LSN, written),
 		Reasons:  []string{fmt.Sprintf("%s may still be running and cannot be fenced from here: stop its nodes, or its clients, first", of)}}
 	warning := fmt.Sprintf("%s is a log-shipping standby: it lacks %s; %s", a.o.Name, r.LossSaid, r.Reasons[0])
 	switch {
@@ -30,7 +30,7 @@ func (a API) promoteShipped(ctx context.Context, req admin.PromoteRequest, opts 
 	case req.Plan:
 		return r, nil
 	case !req.AllowDataLoss:
-		return r, &admin.Error{Code: admin.CodeRefused, Message: warning + "; then say --allow-data-loss"}
+		return r, &admin.Error{Code: admin.CodeRefused, Message: warning + "; then repeat the command with --allow-data-loss"}
 	}
 	emit(admin.Event{Message: warning})
 	if err := a.prePromote.ask(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil { // while nothing is changed

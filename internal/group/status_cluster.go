@@ -66,7 +66,7 @@ func summarize(c *admin.ClusterStatus) {
 		}
 	}
 	if c.LacksActive() {
-		c.Raise("no-active", "no node that answers is active: writes are refused")
+		c.Raise("no-active", "no reachable node is active: writes are refused")
 	}
 	c.AtRisk = atRisk(*c)
 }
@@ -75,7 +75,7 @@ func summarize(c *admin.ClusterStatus) {
 func atRisk(c admin.ClusterStatus) admin.AtRisk {
 	var r admin.AtRisk
 	if of := c.Ships(); of != "" {
-		r.Statement = fmt.Sprintf("whatever %s acknowledged behind LSN %d, the end of what this node has from the archive", of, c.Nodes[0].Durable.LSN)
+		r.Statement = fmt.Sprintf("any writes that %s acknowledged after LSN %d, the last record received from the archive", of, c.Nodes[0].Durable.LSN)
 		return r
 	}
 	var promised wal.LSN // committed as far as anybody knows
@@ -104,20 +104,20 @@ func atRisk(c admin.ClusterStatus) admin.AtRisk {
 	enough := c.Sync.K > 0 && members >= len(c.Sync.Members)-c.Sync.K+1
 	switch {
 	case c.Active == "" && len(r.Lossless) == 0:
-		r.Statement = "there is no active, and no standby that answers is known to have every acked write"
+		r.Statement = "unknown (there is no active, and no reachable standby is known to have every acknowledged write)"
 	case c.Active == "":
-		r.Statement = "there is no active; as far as the answering nodes know, " + strings.Join(r.Lossless, ", ") + " has every acked write"
+		r.Statement = "none known (there is no active; all writes known to be acknowledged are on " + strings.Join(r.Lossless, ", ") + ")"
 	case voters == 0:
-		r.Statement = "that cannot be told: no standby that answers has a log that counts"
+		r.Statement = "unknown (no in-sync standby is reachable)"
 	case c.Sync.K == 0:
-		r.Statement = fmt.Sprintf("acked writes that no standby has yet (now %d): sync is 0, so an ack promises one disk only", r.Records)
+		r.Statement = fmt.Sprintf("writes that no standby has yet (now %d records); sync is 0, so writes are acknowledged without a synchronous standby", r.Records)
 	case !enough:
-		r.Statement = fmt.Sprintf("no acked write, but too few standbys answer (%d of the %d that rule R5 needs) to prove it: a promotion would be refused without --allow-data-loss",
+		r.Statement = fmt.Sprintf("none expected, but too few standbys are reachable to prove it (%d of %d required); a promotion would need --allow-data-loss",
 			members, len(c.Sync.Members)-c.Sync.K+1)
 	default:
-		r.Statement = "nothing that was acked"
+		r.Statement = "none"
 		if len(r.Lossless) == 0 {
-			r.Statement = "nothing that was acked: the standbys that answer hold it together"
+			r.Statement = "none (the reachable standbys together have every acknowledged write)"
 		}
 	}
 	return r

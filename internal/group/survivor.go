@@ -18,7 +18,7 @@ import (
 // errMinority says what to do about a lost majority.
 func (a API) errMinority(m *minority) error {
 	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(
-		"%v: start or reconnect one of them; if they are gone for good: replctl promote %s --sync 0 --allow-data-loss", m, a.o.Name)}
+		"%v; start or reconnect one of them, or, if they are permanently lost, run replctl promote %s --sync 0 --allow-data-loss", m, a.o.Name)}
 }
 
 // anew is the token's record with which the log would begin anew.
@@ -59,16 +59,16 @@ func (a API) promoteSurvivor(ctx context.Context, m *minority, req admin.Promote
 	}
 	for _, v := range m.missing {
 		if a.answers(ctx, v) {
-			return plan, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("%s answers, so it is not gone: try again in a moment, or stop it first", v)}
+			return plan, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("%s is still reachable, so it cannot be excluded; try again in a moment, or stop it first", v)}
 		}
 	}
 	emit(admin.Event{Message: m.String()})
-	emit(admin.Event{Message: fmt.Sprintf("the token begins anew with %s alone; given up until they reach this node again: %s", a.o.Name, strings.Join(m.missing, ", "))})
+	emit(admin.Event{Message: fmt.Sprintf("reinitializing the token store with %s as the only voter; excluded until they reconnect: %s", a.o.Name, strings.Join(m.missing, ", "))})
 	if err := a.Raft.BeginAnew(ctx, a.anew(opts)); err != nil {
-		return plan, fmt.Errorf("begin the token anew: %w", err)
+		return plan, fmt.Errorf("reinitialize the token store: %w", err)
 	}
 	// It may be active in an epoch that the old token gave it, or wait for that one's answer.
-	if err := a.Runner.Demote(ctx, "the token begins anew"); err != nil {
+	if err := a.Runner.Demote(ctx, "the token store was reinitialized"); err != nil {
 		return plan, asAdmin(err)
 	}
 	r, err := a.promote(ctx, opts, emit)

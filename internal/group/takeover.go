@@ -33,7 +33,7 @@ func (a API) promotePlan(ctx context.Context, opts failover.PromoteOptions) (adm
 	r.Plan, r.Already = true, a.Active()
 	if holder := a.OtherHolder(); holder != "" && r.Allowed && !opts.AllowDataLoss {
 		if why := failover.Unable(a.prospect(ctx, holder), a.o.Name); why != "" {
-			r.WithoutActive = fmt.Sprintf("it would be refused if %s did not answer: %s", holder, why)
+			r.WithoutActive = fmt.Sprintf("the promotion would be refused if %s did not answer: %s", holder, why)
 		}
 	}
 	return r, asAdmin(err)
@@ -82,7 +82,7 @@ func Voteless(t *admin.TokenVoter) string {
 	if t == nil || t.Started {
 		return ""
 	}
-	return "it waits: " + t.Waits
+	return "not voting yet: " + t.Waits
 }
 
 // Prospect gathers what decides on a take-over (R18): the survey of a promotion, put to witnesses too, and the token. answer is this node's.
@@ -145,7 +145,7 @@ func (g *Group) surveyed() Surveyed {
 // AddOutlook completes a status by who would follow the active, and who may be promoted.
 func AddOutlook(c *admin.ClusterStatus, p failover.Prospect) failover.Outlook {
 	if p.Unread != "" {
-		c.Raise("no-token", "the token store does not answer, so nobody can be promoted: "+p.Unread)
+		c.Raise("no-token", "the token store does not answer, so no node can be promoted: "+p.Unread)
 	}
 	o := failover.TakeOver(p)
 	c.AtRisk.Promotable = append([]string{}, o.Able...)
@@ -163,7 +163,7 @@ func AddOutlook(c *admin.ClusterStatus, p failover.Prospect) failover.Outlook {
 
 // noHeirs says that nobody would take over from active, and why.
 func noHeirs(active string, o failover.Outlook) string {
-	return fmt.Sprintf("if %s died now, nobody would take over: %s", active, strings.Join(o.Why, "; "))
+	return fmt.Sprintf("if %s failed now, no node would take over: %s", active, strings.Join(o.Why, "; "))
 }
 
 // prospect gathers the facts of a take-over from the node that is taken to be gone.

@@ -41,7 +41,7 @@ const alarmFormer = "former-voters"
 // tellFormer says for whom this active waits.
 func (t *terms) tellFormer() {
 	if m := t.members.Get(); t.active() && m.Holder == t.o.Name && len(m.Former) > 0 && !t.lease.Live() {
-		t.alarms.Raise(alarmFormer, fmt.Sprintf("this node serves nobody before a majority of the former voters %v knows its terms, for those might elect another active: start them; if they are gone for good, replctl pause, and resume once it serves", m.Former[0]))
+		t.alarms.Raise(alarmFormer, fmt.Sprintf("this node cannot serve clients until a majority of the former voters %v has the new voter configuration, because they could elect another active; start them, or, if they are permanently lost, run replctl pause and then replctl resume once this node serves", m.Former[0]))
 		return
 	}
 	t.alarms.Clear(alarmFormer)

@@ -87,7 +87,7 @@ func TokenMetrics(t *admin.TokenVoter, gauge func(name, help string, v float64))
 	if t.Leader != "" {
 		led = 1
 	}
-	gauge("token_voters", "voters of the token log", float64(len(t.Voters)))
-	gauge("token_leader_known", "1 while this node knows a leader of the token log", led)
-	gauge("token_revision", "revision of the token as this node has it", float64(t.Rev))
+	gauge("token_voters", "voters in the token's Raft log", float64(len(t.Voters)))
+	gauge("token_leader_known", "1 while this node knows the leader of the token's Raft log", led)
+	gauge("token_revision", "revision of the token on this node", float64(t.Rev))
 }

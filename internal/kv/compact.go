@@ -19,7 +19,7 @@ type orders struct {
 	cancel context.CancelFunc // once no compaction is permitted any more
 }
 
-var errNoRoom = errors.New("the disk has no room for a compaction")
+var errNoRoom = errors.New("not enough disk space for a compaction")
 
 func newOrders() *orders {
 	o := &orders{open: turn.New(), noRoom: make(chan struct{}, 1)}

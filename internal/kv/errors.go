@@ -24,7 +24,7 @@ var (
 	// ErrGap means that a frame does not follow the applied position; nothing of it was applied.
 	ErrGap = errors.New("frame does not follow the applied position")
 	// ErrDiverged means that a frame's history is not the applied one: equal LSNs, different chain hashes.
-	ErrDiverged = errors.New("frame is of another history than the applied one")
+	ErrDiverged = errors.New("frame belongs to a different history than the applied state")
 	// ErrClosed is returned by everything after Close.
 	ErrClosed = errors.New("state is closed")
 	// ErrFailed is in errors after OnFatal: the state accepts nothing more until it is opened again (R10).
@@ -34,7 +34,7 @@ var (
 	// ErrBusy means that Close gave up waiting for readers.
 	ErrBusy = errors.New("state is still in use")
 	// ErrParked is in errors of Open and Close that leave Pebble where it failed: it holds the directory until the process ends.
-	ErrParked = errors.New("state stays open")
+	ErrParked = errors.New("state stays locked until the process exits")
 	// ErrInUse means that another process, or another Store, has the directory open.
 	ErrInUse = errors.New("state directory is in use")
 	// ErrNotExist means that the directory holds no state.

@@ -64,7 +64,7 @@ func (f *fieldTimes) end() string {
 	if f.keys == f.rows && f.sum == 0 {
 		return ""
 	}
-	return fmt.Sprintf("index of fields that expire: %d rows for %d hashes, or other ones", f.rows, f.keys)
+	return fmt.Sprintf("field expiry index does not match the hashes: %d index rows, %d hashes with field TTLs", f.rows, f.keys)
 }
 
 // FieldsExpire reports whether a field of any hash has a time to live. It pins the view.

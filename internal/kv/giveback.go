@@ -51,7 +51,7 @@ func (s *Store) GiveBack(ctx context.Context) error {
 			err = s.compactRows(ctx, id)
 		}
 		if err != nil {
-			return fmt.Errorf("give back the room of collection %d: %w", id, err)
+			return fmt.Errorf("reclaim disk space of collection %d: %w", id, err)
 		}
 	}
 	return s.clearLitter(ctx)

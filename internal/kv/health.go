@@ -176,7 +176,7 @@ func (h *health) backgroundError(err error) {
 	if h.mu.window != nil || h.mu.closed {
 		return
 	}
-	h.logger.Warn("state background work failed", "error", err)
+	h.logger.Warn("state flush or compaction failed", "error", err)
 	h.mu.window = time.AfterFunc(h.limit, h.judge)
 }
 
@@ -187,7 +187,7 @@ func (h *health) flushEnded(err error) {
 	defer h.mu.Unlock()
 	if err == nil && h.mu.window != nil && errors.Is(h.mu.err, syscall.ENOSPC) && h.mu.window.Stop() {
 		h.mu.window = nil
-		h.logger.Info("state background work goes on")
+		h.logger.Info("state flushes and compactions have recovered")
 	}
 }
 
@@ -201,9 +201,9 @@ func (h *health) judge() {
 	switch {
 	case closed:
 	case quiet > h.limit/2:
-		h.logger.Info("state background work goes on", "quiet", quiet)
+		h.logger.Info("state flushes and compactions have recovered", "quiet", quiet)
 	default:
-		h.fatal(fmt.Errorf("%w: background work has failed for %v: %w", ErrStalled, h.limit, err))
+		h.fatal(fmt.Errorf("%w: flushes or compactions have been failing for %v: %w", ErrStalled, h.limit, err))
 	}
 }
 

@@ -73,7 +73,7 @@ func (s *Store) clearLitter(ctx context.Context) error {
 		return err
 	}
 	if err := s.compactRows(ctx, id); err != nil {
-		return fmt.Errorf("clear what was removed from collection %d: %w", id, err)
+		return fmt.Errorf("compact deleted rows of collection %d: %w", id, err)
 	}
 	return nil
 }

@@ -141,7 +141,7 @@ func LongLen(body []byte) (int, error) {
 	chunks, n := binary.Uvarint(rest)
 	last, m := binary.Uvarint(rest[max(n, 0):])
 	if !ok || n <= 0 || m != len(rest)-n || chunks == 0 || chunks > MaxValueBytes/chunkBytes || last == 0 || last > chunkBytes {
-		return 0, fmt.Errorf("meta row of a long string: %w: % x", ErrCorrupt, body)
+		return 0, fmt.Errorf("meta row of a large string: %w: % x", ErrCorrupt, body)
 	}
 	return int((chunks-1)*chunkBytes + last), nil
 }
@@ -167,7 +167,7 @@ func (scan scanRows) whole(e Entry, buf []byte) (_ Entry, ok bool, err error) {
 	return Entry{Type: TypeString, Value: buf[:len(buf):len(buf)], ExpireAt: e.ExpireAt}, len(buf) == n, err
 }
 
-var errChunks = fmt.Errorf("%w: chunks of a long string are missing; set the key again or delete it", ErrInconsistent)
+var errChunks = fmt.Errorf("%w: chunks of a large string are missing; set the key again or delete it", ErrInconsistent)
 
 // long puts together what Get answers.
 func (t *Txn) long(e Entry) (Entry, bool, error) {

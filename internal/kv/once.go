@@ -87,7 +87,7 @@ func (t *Txn) Result(id []byte) (r Result, ok bool, err error) {
 		return Result{}, false, nil
 	}
 	if err != nil {
-		return Result{}, false, t.fail(readError("read result of an id", err))
+		return Result{}, false, t.fail(readError("read result of an idempotent write", err))
 	}
 	r, err = layout.DecodeResult(value)
 	r.Reply = append([]byte(nil), r.Reply...)

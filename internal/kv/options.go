@@ -95,9 +95,9 @@ func (o *Options) Validate() error {
 	case o.MemTableBytes < 64<<10 || o.MemTableBytes > 1<<30:
 		return fmt.Errorf("state options: memtable of %d bytes is not within 64 KiB and 1 GiB", o.MemTableBytes)
 	case o.MemTables < 2:
-		return fmt.Errorf("state options: %d memtables: one is written while another is flushed", o.MemTables)
+		return fmt.Errorf("state options: %d memtables is too few; at least 2 are needed, so that writes continue during a flush", o.MemTables)
 	case o.MaxRecordBytes < 0:
-		return fmt.Errorf("state options: records of %d bytes are negative", o.MaxRecordBytes)
+		return fmt.Errorf("state options: record size limit of %d bytes is negative", o.MaxRecordBytes)
 	case o.StallLimit < 0:
 		return fmt.Errorf("state options: stall limit %v is negative", o.StallLimit)
 	}

@@ -143,11 +143,11 @@ type RangeDiff struct {
 // Check says whether r is what a node may answer to a question for [from, to): another node's word is not believed.
 func (r Ranges) Check(from, to []byte) error {
 	if !bytes.Equal(r.From, from) || !bytes.Equal(r.To, to) || len(r.List) == 0 || len(r.List) > MaxRanges || r.Level < 0 || r.Level > 64 || !bytes.Equal(r.List[0].From, from) {
-		return errors.New("digest of ranges: not what was asked for")
+		return errors.New("range digests do not match the request")
 	}
 	for i := 1; i < len(r.List); i++ {
 		if bytes.Compare(r.List[i].From, r.List[i-1].From) < 0 || (i > 1 && bytes.Equal(r.List[i].From, r.List[i-1].From)) {
-			return errors.New("digest of ranges: out of order")
+			return errors.New("range digests are out of order")
 		}
 	}
 	return nil
@@ -273,7 +273,7 @@ func DescribeRow(key []byte) string {
 		case layout.CountRow:
 			return "the number of keys"
 		case layout.PlacesRow:
-			return "where databases stand"
+			return "the mapping of databases to keyspaces"
 		case layout.NextIDRow:
 			return "the number of collections"
 		}
@@ -281,7 +281,7 @@ func DescribeRow(key []byte) string {
 		return fmt.Sprintf("key %q", key[1:])
 	case layout.RowOtherKey:
 		if len(key) > 1 {
-			return fmt.Sprintf("key %q in space %d", key[2:], key[1])
+			return fmt.Sprintf("key %q in keyspace %d", key[2:], key[1])
 		}
 	case layout.RowExpiry:
 		if len(key) >= layout.ExpiryHead {
@@ -291,12 +291,12 @@ func DescribeRow(key []byte) string {
 	case layout.RowFieldExpiry:
 		if len(key) > layout.ExpiryHead {
 			at, name := layout.SplitExpiryRow(key)
-			return fmt.Sprintf("expiry at %d of a field of key %q in space %d", at, name[1:], name[0])
+			return fmt.Sprintf("expiry at %d of a field of key %q in keyspace %d", at, name[1:], name[0])
 		}
 	case layout.RowOtherExpiry:
 		if len(key) > layout.ExpiryHead {
 			at, name := layout.SplitExpiryRow(key)
-			return fmt.Sprintf("expiry at %d of key %q in space %d", at, name[1:], name[0])
+			return fmt.Sprintf("expiry at %d of key %q in keyspace %d", at, name[1:], name[0])
 		}
 	case layout.RowOnce:
 		return fmt.Sprintf("result of id %q", key[1:])

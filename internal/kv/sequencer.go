@@ -135,16 +135,16 @@ func (q *Sequencer) due(x *expiryIndex, now time.Time, limit int, flying func([]
 		return nil, nil
 	}
 	if err := q.s.enter(); err != nil {
-		return nil, fmt.Errorf("what has expired: %w", err)
+		return nil, fmt.Errorf("scan expiry index: %w", err)
 	}
 	defer q.s.gate.leave()
 	if err := q.s.settle(); err != nil {
-		return nil, fmt.Errorf("what has expired: %w", err)
+		return nil, fmt.Errorf("scan expiry index: %w", err)
 	}
 	row := func(at int64) []byte { return binary.BigEndian.AppendUint64([]byte{byte(x.index)}, uint64(at)) }
 	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: row(x.soonest), UpperBound: row(nowMs + dueAhead)})
 	if err != nil {
-		return nil, readError("what has expired", err)
+		return nil, readError("scan expiry index", err)
 	}
 	var names [][]byte
 	x.soonest = nowMs + dueAhead
@@ -160,7 +160,7 @@ func (q *Sequencer) due(x *expiryIndex, now time.Time, limit int, flying func([]
 	}
 	if err := it.Close(); err != nil {
 		x.soonest = 0
-		return nil, readError("what has expired", err)
+		return nil, readError("scan expiry index", err)
 	}
 	return names, nil
 }

@@ -209,10 +209,10 @@ func (q *Sequencer) Abandoned(_ time.Time, limit int) (rows [][]byte, err error)
 		return nil, nil
 	}
 	if err := q.s.settle(); err != nil {
-		return nil, fmt.Errorf("abandoned keys: %w", err)
+		return nil, fmt.Errorf("scan keys of a flushed database: %w", err)
 	}
 	if err := q.s.enter(); err != nil {
-		return nil, fmt.Errorf("abandoned keys: %w", err)
+		return nil, fmt.Errorf("scan keys of a flushed database: %w", err)
 	}
 	defer q.s.gate.leave()
 	lower, upper, _ := RangeOptions{}.bounds(s)
@@ -221,7 +221,7 @@ func (q *Sequencer) Abandoned(_ time.Time, limit int) (rows [][]byte, err error)
 	}
 	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
-		return nil, readError("abandoned keys", err)
+		return nil, readError("scan keys of a flushed database", err)
 	}
 	for ok := it.First(); ok && len(rows) < limit; ok = it.Next() {
 		if !q.flying(it.Key()) {
@@ -232,7 +232,7 @@ func (q *Sequencer) Abandoned(_ time.Time, limit int) (rows [][]byte, err error)
 		q.swept = rows[limit-1]
 	}
 	if err := it.Close(); err != nil {
-		return nil, readError("abandoned keys", err)
+		return nil, readError("scan keys of a flushed database", err)
 	}
 	return rows, nil
 }

@@ -152,7 +152,7 @@ func (t *Txn) SetRow(key []byte, id ID, name, value []byte) error {
 		return err
 	}
 	if len(t.payload.Buf)+len(name)+len(value) > t.q.s.o.MaxRecordBytes {
-		return t.fail(fmt.Errorf("record of %d bytes and more: %w: limit %d", len(t.payload.Buf)+len(name)+len(value), ErrTooLarge, t.q.s.o.MaxRecordBytes))
+		return t.fail(fmt.Errorf("record of at least %d bytes: %w: limit %d", len(t.payload.Buf)+len(name)+len(value), ErrTooLarge, t.q.s.o.MaxRecordBytes))
 	}
 	t.row = layout.AppendRow(t.row[:0], id, name)
 	k, v := t.payload.SetRow(t.row, value)

@@ -77,7 +77,7 @@ func (t *Txn) checkSizes(row, value []byte, expireAt int64) error {
 	case len(value) > MaxValueBytes:
 		return t.fail(fmt.Errorf("value of %d bytes: %w: limit %d", len(value), ErrTooLarge, MaxValueBytes))
 	case len(t.payload.Buf)+len(key)+len(value) > t.q.s.o.MaxRecordBytes:
-		return t.fail(fmt.Errorf("record of %d bytes and more: %w: limit %d", len(t.payload.Buf)+len(key)+len(value), ErrTooLarge, t.q.s.o.MaxRecordBytes))
+		return t.fail(fmt.Errorf("record of at least %d bytes: %w: limit %d", len(t.payload.Buf)+len(key)+len(value), ErrTooLarge, t.q.s.o.MaxRecordBytes))
 	case expireAt < 0:
 		return t.fail(errors.New("expiry is before 1970"))
 	}

@@ -226,14 +226,14 @@ func (v *verifier) rows() error {
 		}
 	}
 	if v.indexed != v.report.Expiring || v.indexSum != v.keysSum {
-		v.problem("expiry index: %d rows for %d keys that expire, or other ones", v.indexed, v.report.Expiring)
+		v.problem("expiry index does not match the keys: %d index rows, %d keys with a TTL", v.indexed, v.report.Expiring)
 	}
 	v.inconsistent = checker.end()
 	if problem := v.fields.end(); problem != "" {
 		v.problem("%s", problem)
 	}
 	if v.ids != v.idRows || v.idSum != v.idIndex {
-		v.problem("expiry index of results by id: %d rows for %d results, or other ones", v.idRows, v.ids)
+		v.problem("expiry index of idempotent writes does not match their results: %d index rows, %d results", v.idRows, v.ids)
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func (v *verifier) manifest(name string) error {
 			n, rerr := f.ReadAt(rest, at)
 			for i, b := range rest[:n] {
 				if b != 0 {
-					return fmt.Errorf("cannot be read behind byte %d of %d (byte %d): %w. Pebble would take what is before for all; after a power failure, a start of the node settles it", good, info.Size(),
+					return fmt.Errorf("unreadable after byte %d of %d (unexpected data at byte %d): %w; Pebble would ignore the rest of the file; if this follows a power failure, start the node to recover", good, info.Size(),
 						at+int64(i), err)
 				}
 			}

@@ -41,7 +41,7 @@ func (p *groupRecount) problem(expected expectedGroup) string {
 	case p.stream != expected.stream:
 		return "a consumer group belongs to another stream"
 	case p.entries != expected.pending:
-		return "the stream counts other numbers of pending entries than its consumer groups store"
+		return "the stream's count of pending entries does not match its consumer groups"
 	}
 	return ""
 }

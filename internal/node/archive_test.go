@@ -250,7 +250,7 @@ func testArchiveGap(t *testing.T) {
 		}
 		return nil
 	})
-	if alarm := a.alarm(copies.AlarmArchive); !strings.Contains(alarm, "not archived since") {
+	if alarm := a.alarm(copies.AlarmArchive); !strings.Contains(alarm, "archiving has been failing since") {
 		t.Errorf("no alarm while the archive is out of order: %q", alarm)
 	}
 	until(t, func() error {
@@ -262,7 +262,7 @@ func testArchiveGap(t *testing.T) {
 	gone := a.logStart().LSN
 	f.down.Store(false)
 	until(t, func() error {
-		if !strings.Contains(a.alarm(copies.AlarmArchive), "misses records") {
+		if !strings.Contains(a.alarm(copies.AlarmArchive), "is missing records") {
 			return fmt.Errorf("no alarm of the gap: %q", a.alarm(copies.AlarmArchive))
 		}
 		return nil
@@ -286,7 +286,7 @@ func testArchiveGap(t *testing.T) {
 	c.start("a")
 	a = c.nodes["a"]
 	until(t, func() error {
-		if s := a.group.Archiver.Status(); s.Gap < gone || !strings.Contains(a.alarm(copies.AlarmArchive), "misses records") {
+		if s := a.group.Archiver.Status(); s.Gap < gone || !strings.Contains(a.alarm(copies.AlarmArchive), "is missing records") {
 			return fmt.Errorf("the gap is forgotten after a restart: %+v", s)
 		}
 		return nil

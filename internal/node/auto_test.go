@@ -449,8 +449,8 @@ func testFailoverOptions(t *testing.T) {
 		"token store":              func(o *Options) { o.Token = nil },
 		"not a data node":          func(o *Options) { o.Failover.Preferred = "z" },
 		"lease 100ms":              func(o *Options) { o.Failover.Lease = 100 * time.Millisecond },
-		"longer than the silence":  func(o *Options) { o.Failover.Lease = time.Hour },
-		"suspicion after 120ms is": func(o *Options) { o.Failover.Suspect = 120 * time.Millisecond },
+		"longer than the suspect":  func(o *Options) { o.Failover.Lease = time.Hour },
+		"suspect timeout 120ms is": func(o *Options) { o.Failover.Suspect = 120 * time.Millisecond },
 	} {
 		c, _ := automatic(t, nil)
 		o := c.options("a")

@@ -38,8 +38,8 @@ func (n *Node) closes() {
 	n.notes.Close()
 	select {
 	case <-n.failed:
-		n.events.Record(events.Stop, "node stops because it failed", slog.Any("error", n.failure))
+		n.events.Record(events.Stop, "node stopping after a failure", slog.Any("error", n.failure))
 	default:
-		n.events.Record(events.Stop, "node stops as asked")
+		n.events.Record(events.Stop, "node stopping on request")
 	}
 }

@@ -115,7 +115,7 @@ func (f *forwarder) Open(ctx context.Context) (net.Conn, link.Version, error) {
 	case !ok:
 		return nil, 0, fmt.Errorf("no active is known: epoch %d is held by %q", f.Fence.Epoch(), f.Holder())
 	case m.Node == f.node || m.Epoch < f.Fence.Epoch():
-		return nil, 0, fmt.Errorf("the active changes: epoch %d is held by %q", f.Fence.Epoch(), f.Holder())
+		return nil, 0, fmt.Errorf("the active is changing: epoch %d is held by %q", f.Fence.Epoch(), f.Holder())
 	}
 	if !f.Peers.Mesh.Speaks(m.Node, outcomesSince) && f.links.count() >= maxOldLinks {
 		return nil, 0, fmt.Errorf("all %d links to %s are in use", maxOldLinks, m.Node)
@@ -133,7 +133,7 @@ func (f *forwarder) Open(ctx context.Context) (net.Conn, link.Version, error) {
 	f.links.Unlock()
 	if now, ok := f.Roster.Active(); ok && now.Node != m.Node { // run may have looked before this link was among them
 		_ = l.Close()
-		return nil, 0, fmt.Errorf("the active changes: epoch %d is held by %q", now.Epoch, now.Node)
+		return nil, 0, fmt.Errorf("the active is changing: epoch %d is held by %q", now.Epoch, now.Node)
 	}
 	return l, linkVersion(c.(*replicate.Stream).Peer().Version), nil
 }
@@ -192,6 +192,6 @@ func (n *Node) serveForwarded(peer replicate.PeerInfo, name string, s net.Conn) 
 		n.warnOfOldStandby(peer.Node)
 	}
 	if err := n.server.ServeForwarded(s, peer.Node, linkVersion(peer.Version)); err != nil {
-		n.logger.Debug("link of a standby's clients ended", "peer", peer.Node, "error", err)
+		n.logger.Debug("forwarding link from a standby closed", "peer", peer.Node, "error", err)
 	}
 }

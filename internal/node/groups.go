@@ -75,7 +75,7 @@ func (g *Groups) Up(name string, h Hosted) {
 
 // Down has them answered with the reason.
 func (g *Groups) Down(name string, why error) {
-	down := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("group %s does not run on node %s: %v", name, g.o.Node, why)}
+	down := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("group %s is not running on node %s: %v", name, g.o.Node, why)}
 	g.places[name].Store(&place{
 		down: down, left: errors.Is(why, ErrRemoved),
 		admin: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { peers.Fail(w, http.StatusServiceUnavailable, down) }),
@@ -102,7 +102,7 @@ func (g *Groups) Handler() http.Handler {
 func (g *Groups) route(to func(*place) http.Handler) *http.ServeMux {
 	mux := http.NewServeMux()
 	var rest http.Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		peers.Fail(w, http.StatusNotFound, admin.Usage("which group? this node has %s: give --group NAME, or ask below %sNAME/", strings.Join(g.o.Names, ", "), admin.GroupPrefix))
+		peers.Fail(w, http.StatusNotFound, admin.Usage("no valid group was given; this node has %s: use --group NAME, or a path under %sNAME/", strings.Join(g.o.Names, ", "), admin.GroupPrefix))
 	})
 	mux.Handle(admin.GroupPrefix, rest)
 	for name, p := range g.places {

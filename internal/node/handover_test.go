@@ -59,7 +59,7 @@ func TestSwitchoverPreparesFirst(t *testing.T) {
 		err := <-done
 		var fault *admin.Error
 		switch {
-		case answer == "yes" && err != nil && again > 0 && strings.Contains(err.Error(), "0 of them answer"):
+		case answer == "yes" && err != nil && again > 0 && strings.Contains(err.Error(), "0 of its members respond"):
 			again--
 			t.Logf("again, the machine is busy: %v", err)
 			continue

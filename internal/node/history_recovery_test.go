@@ -27,7 +27,7 @@ func TestHistoryConflictPromotion(t *testing.T) {
 		c.nodes["b"].mustPromote(admin.PromoteRequest{Sync: new(0)})
 		c.start("a")
 		a, b := c.nodes["a"], c.nodes["b"]
-		a.says("nobody consented")
+		a.says("data loss was not allowed")
 		epoch := b.epoch()
 		for _, consent := range []bool{false, true} {
 			_, err := a.promote(admin.PromoteRequest{AllowDataLoss: consent})

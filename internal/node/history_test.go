@@ -276,7 +276,7 @@ func TestHistoryKeepsCommittedRecords(t *testing.T) {
 		c.start("b")
 		c.nodes["b"].mustPromote(admin.PromoteRequest{Sync: new(0)})
 		c.start("a")
-		c.nodes["a"].says("nobody consented")
+		c.nodes["a"].says("data loss was not allowed")
 		c.nodes["a"].mustHave("committed")
 		if plan := c.nodes["b"].mustPromote(admin.PromoteRequest{Plan: true}); plan.LossSaid == "" {
 			t.Errorf("the plan reports no loss: %+v", plan)

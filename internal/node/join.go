@@ -37,7 +37,7 @@ func (n *Node) invite(peer replicate.PeerInfo, c net.Conn) {
 		_ = c.SetDeadline(time.Now().Add(knockTimeout))
 		err = json.NewEncoder(c).Encode(string(text))
 	}
-	n.logger.Info("a node that joins asked for its peers", "peer", peer.Node, "error", err)
+	n.logger.Info("a joining node requested its peer list", "peer", peer.Node, "error", err)
 }
 
 // Join asks the nodes at addrs until one of them tells its Options.Invitation, or ctx ends. Of o it needs the names and TLS.
@@ -63,7 +63,7 @@ func Join(ctx context.Context, o Options, addrs []string, check func([]byte) err
 				return []byte(text), nil
 			}
 			if round%60 == 0 {
-				o.Logger.Warn("this node waits to join its cluster", "asked", addr, "answer", err)
+				o.Logger.Warn("waiting to join the cluster", "asked", addr, "answer", err)
 			}
 		}
 		select {
@@ -82,7 +82,7 @@ func knock(ctx context.Context, mesh *replicate.Mesh, addr string) (text string,
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(knockTimeout))
 	if err := json.NewDecoder(io.LimitReader(c, maxInvitation)).Decode(&text); err != nil {
-		return "", fmt.Errorf("no invitation: only the active and the standbys that follow it invite: %w", err)
+		return "", fmt.Errorf("no invitation received: only the active and its connected standbys send one: %w", err)
 	}
 	return text, nil
 }

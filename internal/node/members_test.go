@@ -46,10 +46,10 @@ func testClonedStandby(t *testing.T) {
 	defer func() { c.end("a", out) }()
 
 	b := c.nodes["b"]
-	b.says("two processes are node a")
+	b.says("two processes claim to be node a")
 	until(t, func() error {
 		for _, m := range []*member{here, out} {
-			if all := m.alarmList(); strings.Contains(strings.Join(all, "\n"), "node b refuses this node: two processes are node a") {
+			if all := m.alarmList(); strings.Contains(strings.Join(all, "\n"), "node b refuses this node: two processes claim to be node a") {
 				if m == here { // it did not answer for a moment, and the twin was faster
 					here, out, original = out, here, copied
 				}
@@ -102,7 +102,7 @@ func testCloneThatWasFirst(t *testing.T) {
 
 	c.disks["a"], elsewhere = original, false
 	c.start("a")
-	b.says("two processes are node a")
+	b.says("two processes claim to be node a")
 	until(t, func() error {
 		if c.nodes["a"].votes() || clone.votes() {
 			return errors.New("a log counts, though the other process may have acked more")
@@ -159,8 +159,8 @@ func testReplacedDiskReturns(t *testing.T) {
 	c.stop("b")
 	c.disks["c"] = old
 	c.start("c")
-	c.nodes["c"].says("was replaced by another one")
-	c.nodes["a"].says("was replaced by another one")
+	c.nodes["c"].says("was replaced by incarnation")
+	c.nodes["a"].says("was replaced by incarnation")
 	if err := c.nodes["a"].set("three", "three"); err == nil {
 		t.Error("R1: a write was acknowledged with the old machine's disk")
 	}

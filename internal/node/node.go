@@ -81,7 +81,7 @@ func Open(o Options) (_ *Node, err error) {
 	}
 	// What was held in reserve is for the start too. It is taken anew, as large as it is to be now, when the node runs (space).
 	if err := o.FS.Remove(o.FS.PathJoin(o.Dir, datadir.Reserve)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("give back the disk's reserve: %w", err)
+		return nil, fmt.Errorf("remove the disk reserve file: %w", err)
 	}
 	if durable.Exists(o.FS, o.FS.PathJoin(o.Dir, datadir.Restoring)) {
 		return nil, fmt.Errorf("%s: %w: run replctl restore again, or empty the directory", o.Dir, restore.ErrUnfinished)
@@ -171,7 +171,7 @@ func (n *Node) load() (clients int, commands uint64) {
 // fail stops the node with the reason: what is on disk decides when it is started again (R10).
 func (n *Node) fail(err error) {
 	n.once.Do(func() {
-		n.logger.Error("node stops", "error", err)
+		n.logger.Error("stopping the node after a fatal error", "error", err)
 		n.failure = err
 		close(n.failed)
 	})
@@ -320,7 +320,7 @@ func end(all []running) (errs []error) {
 		select {
 		case <-all[i].done:
 		case <-time.After(stopTimeout):
-			errs = append(errs, fmt.Errorf("%w: %s does not stop", ErrStuck, all[i].Name))
+			errs = append(errs, fmt.Errorf("%w: task %q did not stop", ErrStuck, all[i].Name))
 		}
 	}
 	return errs
@@ -335,7 +335,7 @@ func (n *Node) stopClients() {
 	ctx, cancel := context.WithTimeout(context.Background(), n.o.StallLimit)
 	defer cancel()
 	if err := n.server.Shutdown(ctx); err != nil {
-		n.logger.Warn("clients did not finish", "error", err)
+		n.logger.Warn("client requests did not finish before shutdown", "error", err)
 	}
 	n.group.Shut(resp.Errorf("LOADING", "node %s is shutting down", n.o.Name))
 }

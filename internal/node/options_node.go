@@ -50,7 +50,7 @@ func (o *Options) EnsureDefaults() {
 func (o *Options) Validate() error {
 	var err error
 	if len(o.Peers) > 0 && o.Listen == nil {
-		err = errors.New("node options: peers without a listener for them")
+		err = errors.New("node options: peers are configured, but no peer listener")
 	}
 	return errors.Join(o.Options.Validate(), err)
 }

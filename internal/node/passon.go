@@ -39,7 +39,7 @@ func (w *Witness) dataNode() (string, error) {
 	if node := cmp.Or(linked...); node != "" {
 		return node, nil
 	}
-	return "", &admin.Error{Code: admin.CodeFailed, Message: "node " + w.o.Name + " is a witness, and no node with data is connected that could answer"}
+	return "", &admin.Error{Code: admin.CodeFailed, Message: "node " + w.o.Name + " is a witness, and no data node is connected to handle this request"}
 }
 
 var _ admin.Journal = witnessAPI{}

@@ -54,7 +54,7 @@ func TestPromiseFewerCopies(t *testing.T) {
 				t.Fatalf("the plan: %+v, %v, in force %s", r, err, a.rule())
 			}
 			if !shared {
-				if _, err := a.promote(admin.PromoteRequest{Sync: &none}); err == nil || !strings.Contains(err.Error(), "b cannot be told") || !strings.Contains(err.Error(), "--allow-data-loss") {
+				if _, err := a.promote(admin.PromoteRequest{Sync: &none}); err == nil || !strings.Contains(err.Error(), "cannot be sent to b") || !strings.Contains(err.Error(), "--allow-data-loss") {
 					t.Fatalf("without consent: %v", err)
 				}
 			}

@@ -35,7 +35,7 @@ func holdToRole(m *replicate.MeshOptions, o *Options, notes *admit.Notes) {
 		if slices.Contains(witnessStreams, kind) || o.holdsData(peer) {
 			return nil
 		}
-		return fmt.Errorf("node %s is a witness: a stream of kind %s is for nodes that hold data", peer, kind)
+		return fmt.Errorf("node %s is a witness: streams of kind %s are restricted to data nodes", peer, kind)
 	}
 	m.MayAsk = may
 	m.MayOpen = func(peer replicate.PeerInfo, kind string) error {
@@ -52,7 +52,7 @@ func onlyFor(o *Options, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from := admin.CallerOf(r.Context()).Node
 		if !slices.Contains(witnessCalls, r.URL.Path) && !o.holdsData(from) {
-			peers.Fail(w, http.StatusForbidden, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is a witness: %s is for nodes that hold data", from, strings.TrimPrefix(r.URL.Path, peers.PathAdmin))})
+			peers.Fail(w, http.StatusForbidden, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is a witness: %s is restricted to data nodes", from, strings.TrimPrefix(r.URL.Path, peers.PathAdmin))})
 			return
 		}
 		next.ServeHTTP(w, r)

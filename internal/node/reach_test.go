@@ -94,7 +94,7 @@ func testWitnessGivesNoDataRole(t *testing.T) {
 		wrong.Roster = failover.Roster{{Name: "a", Addr: "a"}, {Name: "b", Addr: "b"}, {Name: "w", Addr: "w"}, {Name: "x", Addr: "x"}}
 		return &wrong
 	}))
-	c.nodes["a"].says("only a witness says that node w holds data")
+	c.nodes["a"].says("only a witness reports node w as a data node")
 	reachesNoData(t, w)
 	if s, err := c.nodes["a"].mesh.Open(t.Context(), "w", peers.StreamLog, "default"); err == nil {
 		t.Errorf("a would take a log from the witness: %v", s.Close())
@@ -102,7 +102,7 @@ func testWitnessGivesNoDataRole(t *testing.T) {
 	c.stop("b")
 	c.start("b")
 	for _, n := range []string{"a", "b"} {
-		c.nodes[n].says("only a witness says that node x holds data")
+		c.nodes[n].says("only a witness reports node x as a data node")
 		if data := c.nodes[n].o.DataPeers(); len(data) != 1 {
 			t.Errorf("%s has the data peers %v", n, data)
 		}

@@ -146,8 +146,8 @@ func TestSeedFallsBack(t *testing.T) {
 		{"damaged files", "a", "object is damaged", each("objects", flip)},
 		{"files are missing", "a", "no such object", remove("objects")},
 		{"damaged manifest", "a", "checksum does not match", each("backups", flip)},
-		{"no log", "a", "the active's log begins behind LSN|gap in the archived log", remove("log")},
-		{"damaged log", "a", "the archived log could be taken up to LSN", each("log", flip)},
+		{"no log", "a", "the active's log starts after LSN|gap in the archived log", remove("log")},
+		{"damaged log", "a", "the archived log was usable only up to LSN", each("log", flip)},
 		{"out of order", "a", "out of order", func(_ *testing.T, _ string, f *faulty) { f.down.Store(true) }},
 	} {
 		bubble.Run(t, tc.name, func(t *testing.T) {

@@ -49,7 +49,7 @@ func promoteBesideSetBack(t *testing.T, candidate string, req admin.PromoteReque
 			return err
 		}
 	})
-	if c.forget("a"); end == nil || !strings.Contains(end.Error(), "set back") {
+	if c.forget("a"); end == nil || !strings.Contains(end.Error(), "rolled back") {
 		t.Fatalf("a ends with %v", end)
 	}
 	again := c.open("a")

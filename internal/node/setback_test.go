@@ -27,7 +27,7 @@ func testActiveSetBack(t *testing.T) {
 	a := c.forget("a")
 	defer a.cancel()
 	c.start("b")
-	if err := soon(t, a.ended, "the end of a"); err == nil || !strings.Contains(err.Error(), "set back") {
+	if err := soon(t, a.ended, "the end of a"); err == nil || !strings.Contains(err.Error(), "rolled back") {
 		t.Fatalf("a ends with %v", err)
 	}
 	c.start("a")

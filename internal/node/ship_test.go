@@ -68,7 +68,7 @@ func testLogShipping(t *testing.T) {
 		}
 	}
 	plan, err := z.promote(admin.PromoteRequest{Plan: true})
-	if err != nil || plan.Allowed || !strings.Contains(plan.LossSaid, "shop acknowledged behind LSN") {
+	if err != nil || plan.Allowed || !strings.Contains(plan.LossSaid, "shop acknowledged after LSN") {
 		t.Fatalf("plan %+v, %v", plan, err)
 	}
 	if _, err := z.promote(admin.PromoteRequest{}); !refused(err) || !strings.Contains(err.Error(), "cannot be fenced") {

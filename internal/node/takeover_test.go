@@ -53,7 +53,7 @@ func testWitnessDown(t *testing.T) {
 	stop()
 	for _, n := range []string{active, standby} {
 		s := heirs(t, ask(n))
-		if said := strings.Join(s.Alarms, "\n"); !strings.Contains(said, "nobody would take over") || !strings.Contains(said, "start w") || len(s.AtRisk.Promotable) > 0 {
+		if said := strings.Join(s.Alarms, "\n"); !strings.Contains(said, "no node would take over") || !strings.Contains(said, "start w") || len(s.AtRisk.Promotable) > 0 {
 			t.Errorf("%s says %v, and that %v may be promoted", n, s.Alarms, s.AtRisk.Promotable)
 		}
 	}

@@ -48,7 +48,7 @@ func testModeChangedNodeByNode(t *testing.T) {
 	epoch := c.nodes["a"].epoch()
 	f.isolate("a", "b", "c")
 	for _, n := range []string{"b", "c"} {
-		c.nodes[n].waitsFor("promote by hand once it is stopped")
+		c.nodes[n].waitsFor("stop it, then run replctl promote")
 	}
 	c.nodes["a"].mustSet("two")
 	c.stop("b")
@@ -117,7 +117,7 @@ func testPeersChangedNodeByNode(t *testing.T) {
 	})
 	epoch := c.nodes["a"].epoch()
 	f.isolate("c", "a", "b")
-	c.nodes["c"].waitsFor("not supported")
+	c.nodes["c"].waitsFor("not elected")
 	if a := c.nodes["a"]; a.epoch() != epoch || !a.active() {
 		t.Fatalf("a serves no more: %s", c)
 	}
@@ -162,7 +162,7 @@ func testFormerVotersAreAsked(t *testing.T) {
 		_, err := a.promote(admin.PromoteRequest{AllowDataLoss: true})
 		return err
 	})
-	a.says("serves nobody before a majority of the former voters [a b c]")
+	a.says("cannot serve clients until a majority of the former voters [a b c]")
 	if _, err := a.view("x"); err == nil {
 		t.Error("R2: it serves, and the others may elect")
 	}

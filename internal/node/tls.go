@@ -62,7 +62,7 @@ func (c *certificate) run(ctx context.Context) error {
 
 func (c *certificate) look(now time.Time) {
 	if end := c.id.NotAfter(); c.told.Swap(end.UnixNano()) != end.UnixNano() {
-		c.events.Record(events.Security, "certificate in force", slog.Time("not_after", end))
+		c.events.Record(events.Security, "certificate loaded", slog.Time("not_after", end))
 	}
 	if text := c.id.Problem(now); text != "" {
 		c.alarms.Raise(alarmCertificate, text)

@@ -104,7 +104,7 @@ func (o *Options) validateWitness() error {
 	case data == 0:
 		return errors.New("witness options: no peer holds data")
 	case !o.TokenShared():
-		return errors.New("witness options: the token store is one that a witness has no part in")
+		return errors.New("witness options: a witness requires a token store that all nodes share")
 	}
 	return nil
 }
@@ -262,7 +262,7 @@ func (w *Witness) observe(s peers.NodeState) {
 	case errors.Is(err, failover.ErrFailed):
 		w.fail(fmt.Errorf("epoch file: %w", err))
 	case err != nil && !errors.Is(err, failover.ErrStaleEpoch) && !errors.Is(err, failover.ErrConflict):
-		w.logger.Warn("epoch not noted", "epoch", s.Epoch, "holder", s.Holder, "error", err)
+		w.logger.Warn("could not record the epoch", "epoch", s.Epoch, "holder", s.Holder, "error", err)
 	}
 }
 
@@ -272,7 +272,7 @@ func (w *Witness) adopt(next failover.Maintenance) {
 		return
 	}
 	if _, err := w.maintenance.Set(next); err != nil {
-		w.logger.Warn("maintenance not noted", "error", err) // the next heartbeat brings it again
+		w.logger.Warn("could not record the maintenance setting", "error", err) // the next heartbeat brings it again
 	}
 }
 
@@ -343,13 +343,13 @@ func (w *Witness) parts() []group.Part {
 		{Name: "peers", Run: func(ctx context.Context) error { return w.o.FollowRoster(ctx, w.mesh) }},
 		{Name: "roster", Run: w.roster.Run},
 		w.guiding,
-		{Name: "sightings", Run: w.sightings.Run},
+		{Name: "peer positions", Run: w.sightings.Run},
 		{Name: "failure detector", Run: w.voter.Run},
 		{Name: "heartbeats", Run: w.voter.Beating},
 		{Name: "paths", Run: func(ctx context.Context) error { return w.voter.Route(ctx, w.alarms) }},
 		{Name: "hooks", Run: w.hooks.Run},
-		{Name: "watchman", Run: alarms.NewWatchman(w.o.Name, w.alarms, func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }, w.voter.Silent, w.o.Bell()).Run},
-		{Name: "strangers", Run: func(ctx context.Context) error {
+		{Name: "cluster monitor", Run: alarms.NewWatchman(w.o.Name, w.alarms, func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }, w.voter.Silent, w.o.Bell()).Run},
+		{Name: "unknown nodes", Run: func(ctx context.Context) error {
 			return w.members.Strangers(ctx, w.mesh, w.alarms, w.o.Bell(), func() {}, func() {})
 		}},
 	}
@@ -369,9 +369,9 @@ func (w *Witness) Run(ctx context.Context) error {
 	defer w.notes.Close()
 	select {
 	case <-ctx.Done():
-		w.events.Record(events.Stop, "witness stops as asked")
+		w.events.Record(events.Stop, "witness stopping on request")
 	case <-w.failed:
-		w.events.Record(events.Stop, "witness stops because it failed", slog.Any("error", w.failure))
+		w.events.Record(events.Stop, "witness stopping after a failure", slog.Any("error", w.failure))
 	}
 	return w.close(end(all))
 }
@@ -379,7 +379,7 @@ func (w *Witness) Run(ctx context.Context) error {
 // fail stops the witness with the reason (R10).
 func (w *Witness) fail(err error) {
 	w.once.Do(func() {
-		w.logger.Error("witness stops", "error", err)
+		w.logger.Error("stopping the witness after a fatal error", "error", err)
 		w.failure = err
 		close(w.failed)
 	})

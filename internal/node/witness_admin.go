@@ -94,7 +94,7 @@ func (a witnessAPI) Diverged(context.Context) ([]admin.Diverged, error) { return
 
 // Log implements admin.Handler.
 func (a witnessAPI) Log(context.Context, wal.LSN, wal.LSN) ([]admin.LogFrame, error) {
-	return nil, a.noData("ask another node")
+	return nil, a.noData("run the command on a data node")
 }
 
 // Ready implements admin.Handler: it takes part in the token log and sees its leader.
@@ -148,7 +148,7 @@ func (m witnessMetrics) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(group.Desc(name, help), prometheus.GaugeValue, v)
 	}
 	out <- prometheus.MustNewConstMetric(group.Desc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, 1, admin.RoleWitness)
-	gauge("epoch", "highest epoch that this node has promised to obey", float64(s.Epoch))
+	gauge("epoch", "highest epoch that this node has accepted", float64(s.Epoch))
 	gauge("alarms", "alarms raised", float64(m.w.alarms.Count()))
 	group.TokenMetrics(s.Token, gauge)
 }

@@ -60,7 +60,7 @@ func (d *disk) attach() error {
 			return err
 		}
 		if time.Since(began) > heldAtMost {
-			return fmt.Errorf("%s cannot be mounted anew, because another mount namespace (of ip netns exec, a container) holds it: %w", d.mount, err)
+			return fmt.Errorf("cannot remount %s: another mount namespace, such as a container or ip netns exec, still uses it: %w", d.mount, err)
 		}
 		if err := d.detach(); err != nil {
 			return err
@@ -129,7 +129,7 @@ func missing(tools ...string) string {
 // noRoot says so.
 func noRoot() string {
 	if os.Geteuid() != 0 {
-		return "it takes root"
+		return "requires root"
 	}
 	return ""
 }
@@ -149,11 +149,11 @@ var noDisk = sync.OnceValue(func() string {
 	defer os.RemoveAll(dir)
 	d, err := newDisk(dir, "probe", 16<<20)
 	if err != nil {
-		return "no ext4 on a loop device: " + err.Error()
+		return "cannot mount ext4 on a loop device: " + err.Error()
 	}
 	err = d.cut()
 	if err = errors.Join(err, d.remove()); err != nil {
-		return "no FS_IOC_SHUTDOWN: " + err.Error()
+		return "cannot simulate a power loss with FS_IOC_SHUTDOWN: " + err.Error()
 	}
 	return ""
 })

@@ -181,7 +181,7 @@ func (f *fleet) others(name string) (list []*node) {
 // start starts the node without waiting for it to answer.
 func (n *node) start(bin string, env ...string) error {
 	if n.proc.alive() {
-		return fmt.Errorf("node %s runs already", n.name)
+		return fmt.Errorf("node %s is already running", n.name)
 	}
 	args := append(append([]string{}, n.wrap...), bin, "--config", n.config)
 	p, err := launch(n.log, env, args...)
@@ -236,9 +236,9 @@ func (f *fleet) stop() error {
 			continue
 		}
 		if err := n.proc.ended(60 * time.Second); err != nil {
-			errs = append(errs, fmt.Errorf("clean stop of %s: %w", name, err))
+			errs = append(errs, fmt.Errorf("node %s did not shut down cleanly: %w", name, err))
 		} else if !n.proc.cmd.ProcessState.Success() {
-			errs = append(errs, fmt.Errorf("clean stop of %s: it ended with %v", name, n.proc.cmd.ProcessState))
+			errs = append(errs, fmt.Errorf("node %s did not shut down cleanly: %v", name, n.proc.cmd.ProcessState))
 		}
 	}
 	return errors.Join(errs...)

@@ -66,7 +66,7 @@ func (p *play) twoActives(whole *history.Log) error {
 		txs = append(txs, l.order.All()...)
 	}
 	r := p.tenures.Check(whole, txs)
-	p.log.Info("no two actives at a time", "acked", r.Placed, "epochs", r.Epochs, "before_the_log", r.Before, "violations", len(r.Bad))
+	p.log.Info("checked for split brain", "acked", r.Placed, "epochs", r.Epochs, "before_the_log", r.Before, "violations", len(r.Bad))
 	var errs []error
 	for _, bad := range r.Bad {
 		errs = append(errs, errors.New(bad))
@@ -90,7 +90,7 @@ func (p *play) readBack() error {
 		errs = append(errs, err, elements.Err())
 		p.row.Lost += len(keys.Lost) + len(elements.Lost)
 		p.row.Checked += l.elements.Len()
-		p.log.Info("elements of collections, and jobs", "acked", elements.Acked, "unknown", elements.Unknown, "of_them_there", elements.Survived, "popped_unseen", elements.Unseen)
+		p.log.Info("checked collection elements and jobs", "acked", elements.Acked, "unknown", elements.Unknown, "of_them_there", elements.Survived, "popped_unseen", elements.Unseen)
 	}
 	return errors.Join(errs...)
 }
@@ -109,7 +109,7 @@ func (p *play) verify() error {
 		return fmt.Errorf("verify: %w", err)
 	}
 	if !v.OK {
-		return fmt.Errorf("verify: the copies differ: %v %+v", v.Notes, v.Nodes)
+		return fmt.Errorf("verify: replicas differ: %v %+v", v.Notes, v.Nodes)
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (p *play) histories(l *load, whole *history.Log) error {
 		errs = append(errs, fmt.Errorf("not linearizable: %s", bad))
 	}
 	if len(v.Undecided) > 0 {
-		errs = append(errs, fmt.Errorf("histories of %d keys could not be judged in %v each: %s", len(v.Undecided), porcupineLimit, few(v.Undecided)))
+		errs = append(errs, fmt.Errorf("linearizability check timed out for %d keys after %v each: %s", len(v.Undecided), porcupineLimit, few(v.Undecided)))
 	}
 	r := l.order.Check(whole)
 	p.row.Checked += r.Replayed
@@ -131,7 +131,7 @@ func (p *play) histories(l *load, whole *history.Log) error {
 		errs = append(errs, errors.New(bad))
 	}
 	if r.Before > 0 {
-		p.note("%d transactions are before the beginning of the log (%v) and were not replayed", r.Before, whole.Start)
+		p.note("%d transactions were not replayed because they precede the start of the log (%v)", r.Before, whole.Start)
 	}
 	return errors.Join(errs...)
 }
@@ -156,7 +156,7 @@ func invariants(l *load, whole *history.Log) error {
 		}
 		e := whole.EpochOf(t.LSN)
 		if holder := whole.Holders[e]; holder != t.Where {
-			c.Fail("R2", "%s acked %s as LSN %d, which is of epoch %d of %q", t.Where, t.Token, t.LSN, e, holder)
+			c.Fail("R2", "%s acked %s as LSN %d, which is in epoch %d, held by %q", t.Where, t.Token, t.LSN, e, holder)
 		}
 		c.Acked(t.Where, e, t.LSN, number(t.Token))
 	}

@@ -51,13 +51,13 @@ func (o *Options) Validate() error {
 	case o.Repld == "":
 		return errors.New("torture: no repld binary given")
 	case o.Dir == "":
-		return errors.New("torture: no folder given")
+		return errors.New("torture: no work directory given")
 	case o.Budget < 0:
 		return fmt.Errorf("torture: budget %v is negative", o.Budget)
 	}
 	for _, name := range o.Scenarios {
 		if _, ok := find(name); !ok {
-			return fmt.Errorf("torture: no scenario %q; there are %v", name, Names())
+			return fmt.Errorf("torture: unknown scenario %q; available scenarios: %v", name, Names())
 		}
 	}
 	for _, bin := range []string{o.Repld, o.Failpoints} {

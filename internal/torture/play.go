@@ -78,7 +78,7 @@ func (p *play) until(limit time.Duration, what string, ok func() error) error {
 			return nil
 		}
 		if p.ctx.Err() != nil || errors.Is(err, errDied) || time.Now().After(deadline) {
-			return fmt.Errorf("%s: not within %v: %w", what, limit, err)
+			return fmt.Errorf("condition %q was not met within %v: %w", what, limit, err)
 		}
 		select {
 		case <-p.ctx.Done():
@@ -115,7 +115,7 @@ func (p *play) build(l layout) (err error) {
 	if len(l.nodes) == 1 {
 		return p.writable(p.active)
 	}
-	err = p.awaitProgress(60*time.Second, "the nodes see each other", func() error {
+	err = p.awaitProgress(60*time.Second, "all nodes are connected", func() error {
 		for _, name := range l.nodes {
 			ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 			st, err := p.fleet.nodes[name].admin.Status(ctx, false)
@@ -125,7 +125,7 @@ func (p *play) build(l layout) (err error) {
 			}
 			for _, row := range st.Nodes {
 				if row.Error != "" {
-					return fmt.Errorf("%s does not reach %s: %s", name, row.Node, row.Error)
+					return fmt.Errorf("%s cannot reach %s: %s", name, row.Node, row.Error)
 				}
 			}
 		}
@@ -161,9 +161,9 @@ func (p *play) begin(reads bool) {
 // acks waits until n more commands are acked.
 func (p *play) acks(n int) error {
 	from := p.load.acked.Load()
-	return p.awaitProgress(60*time.Second, "acknowledged writes", func() error {
+	return p.awaitProgress(60*time.Second, "writes are acknowledged", func() error {
 		if got := p.load.acked.Load() - from; got < int64(n) {
-			return fmt.Errorf("%d acked by %s, want %d", got, p.load.target.Load().name, n)
+			return fmt.Errorf("%d commands were acknowledged by %s, expected %d", got, p.load.target.Load().name, n)
 		}
 		return nil
 	})
@@ -199,11 +199,11 @@ func (p *play) died(n *node) error {
 	return fmt.Errorf("node %s %w (%v): %s", n.name, errDied, n.proc.cmd.ProcessState, lastLine(n.log))
 }
 
-var errDied = errors.New("does not run")
+var errDied = errors.New("exited unexpectedly")
 
 // writable waits until a node takes a write.
 func (p *play) writable(n *node) error {
-	return p.awaitProgress(60*time.Second, n.name+" takes a write", func() error {
+	return p.awaitProgress(60*time.Second, n.name+" accepts writes", func() error {
 		if !n.proc.alive() {
 			return p.died(n)
 		}
@@ -216,7 +216,7 @@ func (p *play) writable(n *node) error {
 // caughtUp waits until every node follows the active, votes, and has applied what was committed when this began.
 func (p *play) caughtUp() error {
 	var target admin.NodeStatus
-	err := p.awaitProgress(60*time.Second, "status of the active", func() (err error) {
+	err := p.awaitProgress(60*time.Second, "the active reports its status", func() (err error) {
 		target, err = p.active.status(p.ctx)
 		return err
 	})
@@ -246,7 +246,7 @@ func (p *play) settle(next *node) error {
 		if err == nil || !errors.Is(err, errDeposed) || tries == 5 {
 			return err
 		}
-		p.log.Info("deposed by an epoch that was granted before", "node", next.name, "error", err)
+		p.log.Info("active was deposed by an epoch from an interrupted promotion; retrying", "node", next.name, "error", err)
 	}
 }
 
@@ -255,7 +255,7 @@ var errDeposed = errors.New("no longer the active")
 
 func (p *play) followsAt(n *node, target admin.NodeStatus) error {
 	var deposed error
-	err := p.awaitProgress(90*time.Second, n.name+" follows again", func() error {
+	err := p.awaitProgress(90*time.Second, n.name+" has caught up", func() error {
 		if !n.proc.alive() {
 			return p.died(n)
 		}
@@ -314,7 +314,7 @@ func (p *play) close(passed bool) error {
 	}
 	if !passed && p.fleet != nil {
 		for _, name := range p.fleet.order {
-			p.note("last line of %s: %s", name, lastLine(p.fleet.nodes[name].log))
+			p.note("last log line of %s: %s", name, lastLine(p.fleet.nodes[name].log))
 		}
 	}
 	errs := []error{p.fleet.close()}

@@ -56,7 +56,7 @@ func (p *process) alive() bool {
 func (p *process) signal(s syscall.Signal) error {
 	err := p.cmd.Process.Signal(s)
 	if errors.Is(err, os.ErrProcessDone) {
-		return fmt.Errorf("process %d has ended by itself: %v", p.pid(), p.cmd.ProcessState)
+		return fmt.Errorf("process %d exited unexpectedly: %v", p.pid(), p.cmd.ProcessState)
 	}
 	return err
 }
@@ -88,7 +88,7 @@ func (p *process) ended(limit time.Duration) error {
 	case <-p.done:
 		return nil
 	case <-t.C:
-		return fmt.Errorf("process %d has not ended within %v", p.pid(), limit)
+		return fmt.Errorf("process %d did not exit within %v", p.pid(), limit)
 	}
 }
 

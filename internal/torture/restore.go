@@ -59,9 +59,9 @@ func (s *store) start() (err error) {
 
 func (s *store) kind() string {
 	if s.proc == nil {
-		return "a folder"
+		return "local directory"
 	}
-	return "a process that serves S3"
+	return "local S3 server"
 }
 
 // back restores the cluster that is gone in all three ways, each by processes that are killed at random moments, and compares the digests. It returns the directory to go on with.
@@ -81,10 +81,10 @@ func (c *copies) back(next string) (string, error) {
 		dir := filepath.Join(c.dir, fmt.Sprintf("a-%d-%s", c.round, w.name))
 		r, err := c.restore(dir, append([]string{"--from", c.store.url, "--of", c.cluster, "--as", next, "--node", "a"}, w.args...))
 		if err != nil {
-			return "", fmt.Errorf("to %s: %w", w.name, err)
+			return "", fmt.Errorf("recovery target %s: %w", w.name, err)
 		}
 		if r.Digest.Hash != w.m.digest || (w.name == "lsn" && r.Position.LSN != w.m.at.LSN) {
-			return "", fmt.Errorf("to %s: restored LSN %d with digest %s, recorded was LSN %d with %s", w.name, r.Position.LSN, r.Digest.Hash, w.m.at.LSN, w.m.digest)
+			return "", fmt.Errorf("recovery target %s: restored LSN %d with digest %s, expected LSN %d with digest %s", w.name, r.Position.LSN, r.Digest.Hash, w.m.at.LSN, w.m.digest)
 		}
 		c.restores++
 		if i == on {
@@ -100,7 +100,7 @@ func (c *copies) back(next string) (string, error) {
 func (c *copies) restore(dir string, args []string) (r restored, err error) {
 	for try := 0; ; try++ {
 		if try > 20 || c.ctx.Err() != nil {
-			return r, fmt.Errorf("it does not come to its end: %w", errors.Join(err, c.ctx.Err()))
+			return r, fmt.Errorf("the restore did not complete: %w", errors.Join(err, c.ctx.Err()))
 		}
 		var out, said bytes.Buffer
 		cmd := exec.Command(beside(c.o, "replctl"), append([]string{"restore", dir, "-o", "json"}, args...)...)

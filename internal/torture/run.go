@@ -112,7 +112,7 @@ func one(ctx context.Context, o Options, s scenario, base string, share time.Dur
 	p.row.Took = time.Since(began)
 	p.count()
 	if err != nil {
-		row.Result, row.Why = Failed, fmt.Sprintf("%v (logs and data: %s; again with -seed %d -scenarios %s)", err, p.dir, o.Seed, s.name)
+		row.Result, row.Why = Failed, fmt.Sprintf("%v (logs and data are in %s; to repeat, run replctl torture with --seed %d --scenario %s)", err, p.dir, o.Seed, s.name)
 		row.timedOut = errors.Is(err, errNoProgress) && closeErr == nil && row.Lost == 0
 		return row
 	}

@@ -16,7 +16,7 @@ import (
 func automaticScenario() scenario {
 	return scenario{
 		name: "automatic", share: 4, kills: true, rows: []string{"P1", "P3"},
-		about: "SIGKILL and SIGSTOP of the active with automatic failover: nobody promotes, reads have to be linearizable all the time",
+		about: "kill or freeze the active with automatic failover; reads must stay linearizable",
 		run:   func(_ context.Context, p *play) error { return p.automatic("") },
 	}
 }
@@ -24,7 +24,7 @@ func automaticScenario() scenario {
 func automaticFileScenario() scenario {
 	return scenario{
 		name: "automatic-file", share: 2, kills: true, rows: []string{"P1", "P3"},
-		about: "the same with the token in a folder that all nodes share",
+		about: "like automatic, with the token in a shared directory",
 		run: func(_ context.Context, p *play) error {
 			dir := filepath.Join(p.dir, "token")
 			if err := os.Mkdir(dir, 0o700); err != nil {
@@ -38,7 +38,7 @@ func automaticFileScenario() scenario {
 func automaticEtcdScenario() scenario {
 	return scenario{
 		name: "automatic-etcd", share: 2, kills: true, rows: []string{"P1", "P3"}, needs: func(Options) string { return missing("etcd") },
-		about: "the same with the token in a real etcd",
+		about: "like automatic, with the token in etcd",
 		run: func(_ context.Context, p *play) error {
 			url, err := p.etcd()
 			if err != nil {
@@ -123,7 +123,7 @@ func (p *play) automatic(token string) error {
 
 // findActive waits until a node, not but, is active in an epoch above one, and makes it the play's.
 func (p *play) findActive(above wal.Epoch, but *node) (found *node, epoch wal.Epoch, err error) {
-	err = p.awaitProgress(90*time.Second, "an active", func() error {
+	err = p.awaitProgress(90*time.Second, "a node is active", func() error {
 		found = nil
 		said := ""
 		for _, name := range p.fleet.order {
@@ -145,7 +145,7 @@ func (p *play) findActive(above wal.Epoch, but *node) (found *node, epoch wal.Ep
 		}
 		if found == nil {
 			epoch = 0
-			return fmt.Errorf("none above epoch %d%s", above, said)
+			return fmt.Errorf("no node is active in an epoch above %d%s", above, said)
 		}
 		return nil
 	})

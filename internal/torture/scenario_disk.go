@@ -17,7 +17,7 @@ import (
 func straceScenario() scenario {
 	return scenario{
 		name: "strace", share: 3, rows: []string{"D4", "D5", "D17"}, needs: func(Options) string { return noStrace() },
-		about: "system calls of the active that fail (EIO of a sync, ENOSPC of a write) or do not return, by strace",
+		about: "use strace to make the active's system calls fail (EIO on sync, ENOSPC on write) or hang",
 		run:   runStrace,
 	}
 }
@@ -60,7 +60,7 @@ func attach(pid int, logPath string, inject ...string) (*process, error) {
 		}
 		if !s.alive() || time.Now().After(deadline) {
 			s.kill()
-			return nil, fmt.Errorf("strace does not attach to process %d: ptrace is not allowed here", pid)
+			return nil, fmt.Errorf("strace cannot attach to process %d: ptrace is not permitted on this machine", pid)
 		}
 	}
 }
@@ -82,11 +82,11 @@ func runStrace(_ context.Context, p *play) error {
 	}{
 		{"sync fails (D4)", []string{"io_submit:error=EIO:when=3+7", "fdatasync:error=EIO:when=3"}},
 		{"no space for the log (D5)", []string{"io_submit:error=ENOSPC:when=5+", "pwrite64:error=ENOSPC:when=5+"}},
-		{"sync does not return (D17)", []string{"io_getevents:retval=0:when=3+", "fdatasync:delay_enter=60000000:when=3+"}},
+		{"sync hangs (D17)", []string{"io_getevents:retval=0:when=3+", "fdatasync:delay_enter=60000000:when=3+"}},
 	}
 	for i := 0; p.more() || i < len(kinds) && p.ctx.Err() == nil; i++ {
 		k := kinds[i%len(kinds)]
-		p.log.Info("system call", "fault", k.name)
+		p.log.Info("injecting system call fault", "fault", k.name)
 		if err := p.acks(30); err != nil {
 			return err
 		}
@@ -123,12 +123,12 @@ func (p *play) tamper(inject []string) error {
 // silent waits until the active has acked no write for a while: the fault has struck. Reads may go on.
 func (p *play) silent() error {
 	last, since := p.load.highest(p.active.name), time.Now()
-	return p.until(60*time.Second, "the active stops to ack", func() error {
+	return p.until(60*time.Second, "the active stops acknowledging writes", func() error {
 		if now := p.load.highest(p.active.name); now != last {
 			last, since = now, time.Now()
 		}
 		if time.Since(since) < 300*time.Millisecond {
-			return errors.New("it acks")
+			return errors.New("writes are still being acknowledged")
 		}
 		return nil
 	})
@@ -150,7 +150,7 @@ func (p *play) replaced(old *node, tampering *process) error {
 		return p.caughtUp() // it bore it: steps down and follows
 	}
 	if old.proc.killed() || old.proc.cmd.ProcessState.ExitCode() != 1 {
-		return fmt.Errorf("node %s ended with %v, not with exit code 1 and its reason: %s", old.name, old.proc.cmd.ProcessState, lastLine(old.log))
+		return fmt.Errorf("node %s ended with %v, expected exit code 1 and an error message: %s", old.name, old.proc.cmd.ProcessState, lastLine(old.log))
 	}
 	if err := p.up(old); err != nil {
 		return err
@@ -161,7 +161,7 @@ func (p *play) replaced(old *node, tampering *process) error {
 func fullScenario() scenario {
 	return scenario{
 		name: "full-disk", share: 2, rows: []string{"D3", "D5", "D6", "D18"}, needs: needsDisk,
-		about: "a tmpfs that is full, with writes cut short at its end; an ext4 that is aborted to read-only under the node",
+		about: "fill the active's disk (tmpfs), causing short writes; force its file system (ext4) read-only",
 		run:   runFull,
 	}
 }
@@ -237,7 +237,7 @@ func (p *play) fill(n *node, dir string) error {
 	full := errors.Is(err, syscall.ENOSPC)
 	if closeErr := f.Close(); closeErr != nil || !full {
 		err = errors.Join(err, closeErr)
-		return fmt.Errorf("the disk does not fill: %w", err)
+		return fmt.Errorf("could not fill the disk: %w", err)
 	}
 	// Only prepared segments and memory are left to it now. More load, to have it meet the end.
 	stop := p.pressure(n)
@@ -293,7 +293,7 @@ func (p *play) pressure(n *node) (stop func()) {
 func (p *play) silentFor(n *node) error {
 	if err := p.silent(); err != nil {
 		s, statusErr := n.status(p.ctx)
-		return fmt.Errorf("%s goes on although its disk is full: %w (%v, %v)", n.name, err, s.Alarms, statusErr)
+		return fmt.Errorf("%s still acknowledges writes although its disk is full: %w (%v, %v)", n.name, err, s.Alarms, statusErr)
 	}
 	return nil
 }
@@ -318,7 +318,7 @@ func (p *play) abort(n *node, d *disk) error {
 		return err
 	}
 	if err := n.proc.ended(60 * time.Second); err != nil {
-		return fmt.Errorf("the disk of %s is read-only (D18): %w", n.name, err)
+		return fmt.Errorf("%s did not exit after its disk became read-only (D18): %w", n.name, err)
 	}
 	if n.proc.cmd.ProcessState.ExitCode() != 1 {
 		return fmt.Errorf("node %s ended with %v on a read-only disk (D18): %s", n.name, n.proc.cmd.ProcessState, lastLine(n.log))

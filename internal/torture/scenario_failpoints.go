@@ -17,10 +17,10 @@ import (
 func failpointScenario() scenario {
 	return scenario{
 		name: "failpoints", share: 4, kills: true, rows: []string{"P1", "P2"},
-		about: "SIGKILL at each named step of the write path, a promotion and recovery, on active and standby",
+		about: "kill the active or a standby at each failpoint in writes, promotion and recovery",
 		needs: func(o Options) string {
 			if o.Failpoints == "" && !strings.Contains(mustVersion(o.Repld), "+failpoints") {
-				return "this repld was built without -tags failpoints, as every one that is installed should be"
+				return "requires a repld built with -tags failpoints; production builds deliberately omit them"
 			}
 			return ""
 		},

@@ -14,7 +14,7 @@ import (
 func freezeScenario() scenario {
 	return scenario{
 		name: "freeze", share: 3, rows: []string{"P3", "H9"},
-		about: "SIGSTOP of the active, promotion of another node, SIGCONT while clients still trust it; then a switchover under load",
+		about: "freeze the active, promote another node, resume the old active with clients still connected, then switch over under load",
 		run:   runFreeze,
 	}
 }
@@ -63,9 +63,9 @@ func (p *play) freezeActive() error {
 	// Clients that stay with the frozen node, whatever happens: their writes and reads are judged with all the others.
 	loyal := p.startLoad(fmt.Sprintf("loyal%d", len(p.loads)), 4, true, old)
 	defer loyal.stopIt()
-	if err := p.awaitProgress(20*time.Second, "loyal clients write", func() error {
+	if err := p.awaitProgress(20*time.Second, "clients pinned to the active can write", func() error {
 		if loyal.acked.Load() < 10 {
-			return errors.New("not yet")
+			return errors.New("too few commands were acknowledged")
 		}
 		return nil
 	}); err != nil {

@@ -8,7 +8,7 @@ import (
 func killScenario() scenario {
 	return scenario{
 		name: "kill", share: 5, kills: true, rows: []string{"P1", "P2", "P5"},
-		about: "SIGKILL of the active, a standby, or all at random moments under load, and again while they recover",
+		about: "kill the active, a standby or all nodes at random times under load, and again during recovery",
 		run:   runKill,
 	}
 }

@@ -13,7 +13,7 @@ import (
 func lossyScenario() scenario {
 	return scenario{
 		name: "lossy", share: 3, cuts: true, rows: []string{"D2", "D4", "D16"}, needs: func(Options) string { return lossyfs.Available() },
-		about: "a FUSE file system: power cuts that keep unsynced writes in any order, a sync that fails and drops its pages, slow syncs",
+		about: "use FUSE to simulate power losses that reorder unsynced writes, failed syncs that drop data, and slow syncs",
 		run:   runLossy,
 	}
 }
@@ -64,7 +64,7 @@ func runLossy(_ context.Context, p *play) error {
 		p.row.Rounds = max(p.row.Rounds, i+1)
 	}
 	s := fs.Stats()
-	p.note("%d syncs, %d of them failed; %d unsynced writes were lost, %d were on the disk all the same", s.Syncs, s.Failed, s.Lost, s.Kept)
+	p.note("%d syncs (%d failed); %d unsynced writes were lost and %d survived", s.Syncs, s.Failed, s.Lost, s.Kept)
 	return p.judge()
 }
 

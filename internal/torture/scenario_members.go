@@ -14,7 +14,7 @@ import (
 func membersScenario() scenario {
 	return scenario{
 		name: "members", share: 2, rows: []string{"M1", "M2"}, needs: func(Options) string { return noNet() },
-		about: "a node is replaced in two groups while one is killed and two are cut apart",
+		about: "replace a node in two groups while one node is killed and two are partitioned",
 		run:   runMembers,
 	}
 }

@@ -18,7 +18,7 @@ import (
 func operatorScenario() scenario {
 	return scenario{
 		name: "operator", share: 3, rows: []string{"H2", "H3", "H10", "D23", "P7", "P8"},
-		about: "a node restored from an old copy, a wiped one, another node's directory, two daemons on one directory, no descriptors left, a panic in a command",
+		about: "start nodes on an outdated, empty, wrong or locked data directory; exhaust file descriptors; panic in a command",
 		run:   runOperator,
 	}
 }
@@ -36,10 +36,10 @@ func runOperator(_ context.Context, p *play) error {
 	kinds := []struct {
 		name string
 		do   func() error
-	}{{"restored from an old copy (H2)", p.oldCopy}, {"wiped (D23)", p.wipe}, {"two daemons (H10)", p.twice}, {"wrong directory (H3)", p.wrongDir}, {"no descriptors (P7)", p.descriptors}, {"a panic in a command (P8)", p.panics}}
+	}{{"restored from an old copy (H2)", p.oldCopy}, {"wiped (D23)", p.wipe}, {"two daemons (H10)", p.twice}, {"wrong directory (H3)", p.wrongDir}, {"out of file descriptors (P7)", p.descriptors}, {"a panic in a command (P8)", p.panics}}
 	for i := 0; p.more() || i < len(kinds) && p.ctx.Err() == nil; i++ {
 		k := kinds[i%len(kinds)]
-		p.log.Info("operator", "fault", k.name)
+		p.log.Info("injecting operational fault", "fault", k.name)
 		if err := p.acks(30); err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func (p *play) refusedStart(config, want string) error {
 	}
 	said := tailFrom(log, before)
 	if code := x.cmd.ProcessState.ExitCode(); code == 0 || !strings.Contains(said, want) {
-		return fmt.Errorf("exit code %d, want another one and %q; it said: %s", code, want, said)
+		return fmt.Errorf("exit code %d, expected a failure with the message %q; output: %s", code, want, said)
 	}
 	return nil
 }
@@ -213,7 +213,7 @@ func (p *play) descriptors() error {
 	}
 	most := len(have) + 24
 	if why := missing("prlimit"); why != "" {
-		p.note("no descriptors (P7) was left out: %s", why)
+		p.note("skipped the file descriptor test (P7): %s", why)
 		return nil
 	}
 	set := func(soft int) error {
@@ -247,7 +247,7 @@ func (p *play) descriptors() error {
 // panics has a command of the active panic while it is evaluated. Its connection ends, and nothing else: the node stays the active and goes on to ack.
 func (p *play) panics() error {
 	if p.o.Failpoints == "" {
-		p.note("a panic in a command (P8) was left out: this repld was built without -tags failpoints")
+		p.note("skipped the command panic test (P8): requires a repld built with -tags failpoints")
 		return nil
 	}
 	n := p.any(p.active)
@@ -268,7 +268,7 @@ func (p *play) panics() error {
 		return err
 	}
 	if said := tailFrom(n.log, before); !n.proc.alive() || !strings.Contains(said, "failpoint "+failpoint.Command+":") {
-		return fmt.Errorf("the panic ended the process, or did not come: %v: %s", n.proc.cmd.ProcessState, lastLine(n.log))
+		return fmt.Errorf("the injected panic killed the process or was not triggered: %v: %s", n.proc.cmd.ProcessState, lastLine(n.log))
 	}
 	return p.writable(n)
 }
@@ -284,7 +284,7 @@ func softLimit(pid int) (int, error) {
 			return strconv.Atoi(strings.Fields(rest)[0])
 		}
 	}
-	return 0, errors.New("no limit of open files is known")
+	return 0, errors.New("cannot find the open file limit in /proc")
 }
 
 // copyDir copies a directory of files.

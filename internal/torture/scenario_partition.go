@@ -15,7 +15,7 @@ import (
 func partitionScenario() scenario {
 	return scenario{
 		name: "partition", share: 4, rows: []string{"W1", "W2", "W5", "H8"}, needs: func(Options) string { return noNet() },
-		about: "network namespaces with nftables: partitions, one way too, loss; promotion on both sides",
+		about: "use nftables for full and one-way network partitions and packet loss; promote on both sides",
 		run:   runPartition,
 	}
 }
@@ -110,11 +110,11 @@ var noNet = sync.OnceValue(func() string {
 	}
 	x, err := newNets("p", "q")
 	if err != nil {
-		return "no network namespaces: " + err.Error()
+		return "cannot create network namespaces: " + err.Error()
 	}
 	err = errors.Join(x.rule("p", "numgen random mod 100 < 5 drop"), x.apart("p", "q"), x.apartFor(time.Second, "p", "q"), x.heal())
 	if err = errors.Join(err, x.close()); err != nil {
-		return "no nftables: " + err.Error()
+		return "cannot use nftables: " + err.Error()
 	}
 	return ""
 })
@@ -134,10 +134,10 @@ func runPartition(_ context.Context, p *play) error {
 	kinds := []struct {
 		name string
 		do   func(x *nets) error
-	}{{"partition, promotion on both sides (W1, H8)", p.bothSides}, {"one way (W2)", p.oneWay}, {"loss (W5)", p.loss}, {"standby cut off (W1)", p.standbyOff}}
+	}{{"partition, promotion on both sides (W1, H8)", p.bothSides}, {"one-way partition (W2)", p.oneWay}, {"packet loss (W5)", p.loss}, {"standby cut off (W1)", p.standbyOff}}
 	for i := 0; p.more() || i < len(kinds) && p.ctx.Err() == nil; i++ {
 		k := kinds[i%len(kinds)]
-		p.log.Info("network", "fault", k.name)
+		p.log.Info("injecting network fault", "fault", k.name)
 		if err := p.acks(30); err != nil {
 			return err
 		}
@@ -171,7 +171,7 @@ func (p *play) bothSides(x *nets) error {
 	go func() {
 		r, err := old.admin.Promote(ctx, promoteRequest, nil)
 		if err == nil && !r.Already {
-			err = fmt.Errorf("%s, which is cut off, was promoted to epoch %d (H8)", old.name, r.Epoch)
+			err = fmt.Errorf("isolated node %s was promoted to epoch %d (H8)", old.name, r.Epoch)
 			alone <- err
 			return
 		}
@@ -213,17 +213,17 @@ func (p *play) standbyOff(x *nets) error {
 	r, err := victim.admin.Promote(ctx, promoteRequest, nil)
 	var refused *admin.Error
 	if err == nil {
-		return fmt.Errorf("%s, which is cut off, was promoted to epoch %d (H8)", victim.name, r.Epoch)
+		return fmt.Errorf("isolated node %s was promoted to epoch %d (H8)", victim.name, r.Epoch)
 	}
 	if !errors.As(err, &refused) || refused.Code != admin.CodeRefused {
-		return fmt.Errorf("promotion of %s, which is cut off: %w, want a refusal", victim.name, err)
+		return fmt.Errorf("promotion of isolated node %s: expected a refusal, got: %w", victim.name, err)
 	}
 	return p.acks(60)
 }
 
 // seesDown waits until the active has noticed that a standby does not answer.
 func (p *play) seesDown(victim *node) error {
-	return p.until(60*time.Second, "the active notices that "+victim.name+" is half-dead (W2)", func() error {
+	return p.until(60*time.Second, "the active notices that "+victim.name+" is reachable in only one direction (W2)", func() error {
 		s, err := p.active.status(p.ctx)
 		if err != nil {
 			return err

@@ -19,7 +19,7 @@ func needsDisk(Options) string { return noDisk() }
 func powerAloneScenario() scenario {
 	return scenario{
 		name: "power-alone", share: 3, cuts: true, rows: []string{"D2", "D21"}, needs: needsDisk,
-		about: "power cuts of a node that stands alone, on a real ext4: all that it acked is on its one disk",
+		about: "simulate power losses of a single node on ext4; every acknowledged write must be on its disk",
 		run:   runPowerAlone,
 	}
 }
@@ -49,7 +49,7 @@ func runPowerAlone(_ context.Context, p *play) error {
 func powerScenario() scenario {
 	return scenario{
 		name: "power", share: 4, cuts: true, rows: []string{"D2", "D21", "D22"}, needs: needsDisk,
-		about: "power cuts of one of three nodes, active, standby or in the middle of its promotion, on a real ext4",
+		about: "simulate power losses on ext4 for one of three nodes: as active, as standby or during its promotion",
 		run:   runPower,
 	}
 }
@@ -239,7 +239,7 @@ func (c *cutter) cutOnce() error {
 	}
 	rep, err := wal.Verify(vfs.Default, filepath.Join(c.onDisk, "groups", "default", "wal"), wal.VerifyOptions{})
 	if rep.End.LSN < acked {
-		return fmt.Errorf("after power cut %d the log of %s ends at %v, it had acked LSN %d (R1, D2): %w", p.row.Cuts, n.name, rep.End, acked, errors.Join(err, errLost))
+		return fmt.Errorf("after power cut %d, the log of %s ends at %v, but the node had acknowledged LSN %d (R1, D2): %w", p.row.Cuts, n.name, rep.End, acked, errors.Join(err, errLost))
 	}
 	if epoch == 0 {
 		return nil
@@ -249,12 +249,12 @@ func (c *cutter) cutOnce() error {
 		return fmt.Errorf("epoch file after power cut %d: %w", p.row.Cuts, err)
 	}
 	if have < epoch {
-		return fmt.Errorf("after power cut %d the epoch file of %s says %d, others have granted it %d (R3, D22)", p.row.Cuts, n.name, have, epoch)
+		return fmt.Errorf("after power cut %d, the epoch file of %s has epoch %d, but its peers had granted it epoch %d (R3, D22)", p.row.Cuts, n.name, have, epoch)
 	}
 	return nil
 }
 
-var errLost = errors.New("acked records are lost")
+var errLost = errors.New("acknowledged records were lost")
 
 // promised is the highest LSN that the frozen node has vouched for: to clients, if it was the active, or to the active.
 func (c *cutter) promised() (wal.LSN, error) {

@@ -9,7 +9,7 @@ import (
 func restartScenario() scenario {
 	return scenario{
 		name: "restart-loop", share: 2, kills: true, rows: []string{"P2", "P6"},
-		about: "a standby, then the active, crash again and again right after their start: no epoch is used up, no file grows without end",
+		about: "put a standby and then the active in a crash loop; the epoch must not change and disk usage must stay bounded",
 		run:   runRestart,
 	}
 }
@@ -98,7 +98,7 @@ func (p *play) loopActive() error {
 		return err
 	}
 	if after != uint64(before) {
-		return fmt.Errorf("the epoch went from %d to %d while the active %s crashed %d times and nobody was promoted (P6)", before, after, n.name, crashes)
+		return fmt.Errorf("the epoch went from %d to %d while the active %s crashed %d times without a promotion (P6)", before, after, n.name, crashes)
 	}
 	if err := bounded(n, size, 0); err != nil {
 		return err

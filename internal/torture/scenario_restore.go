@@ -18,10 +18,10 @@ import (
 func restoreScenario() scenario {
 	return scenario{
 		name: "restore", share: 3, kills: true, rows: []string{"P1", "P2", "D23"},
-		about: "backups and the archived log while the nodes that make them and the object store are killed; all nodes wiped; restored to an LSN, to a time and to the end by processes that are killed, too",
+		about: "kill nodes and the object store during backups, wipe all nodes, then restore to an LSN, a time and the latest state while killing the restore",
 		needs: func(o Options) string {
 			if _, err := os.Stat(beside(o, "replctl")); err != nil {
-				return "there is no replctl beside repld"
+				return "requires replctl in the same directory as repld"
 			}
 			return ""
 		},
@@ -71,7 +71,7 @@ func runRestore(_ context.Context, p *play) error {
 		}
 		c.cluster = next
 	}
-	p.note("kill -9: %d of nodes making a backup, %d of the object store (%s), %d of restoring processes; %d restores had the digest that was recorded at their moment", c.backupKills, c.storeKills, c.store.kind(), c.restoreKills,
+	p.note("kills: %d of nodes during a backup, %d of the object store (%s), %d of restore processes; %d restores matched the expected digest", c.backupKills, c.storeKills, c.store.kind(), c.restoreKills,
 		c.restores)
 	return nil
 }
@@ -227,7 +227,7 @@ func (c *copies) quiet() {
 // mark notes the digest at this moment. Nothing is being written; what was, and got no answer, is decided before the mark in the log.
 func (c *copies) mark() error {
 	var m mark
-	err := c.until(60*time.Second, "a digest", func() error {
+	err := c.until(60*time.Second, "the active reports its digest", func() error {
 		ctx, cancel := context.WithTimeout(c.ctx, 30*time.Second)
 		defer cancel()
 		v, err := c.active.admin.Verify(ctx, admin.VerifyRequest{}, nil)
@@ -291,7 +291,7 @@ func (c *copies) backup(faults bool) error {
 	if err := <-made; err == nil {
 		return nil
 	}
-	return c.until(60*time.Second, "a backup", func() error {
+	return c.until(60*time.Second, "a backup succeeds", func() error {
 		_, err := n.admin.Backup(ctx, admin.BackupRequest{Note: "torture, again"}, nil)
 		return err
 	})

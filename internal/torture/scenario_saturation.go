@@ -13,7 +13,7 @@ import (
 func saturationScenario() scenario {
 	return scenario{
 		name: "saturation", share: 3, rows: []string{"P4", "W5"}, needs: func(Options) string { return noNet() },
-		about: "CPU and disk saturated, 20 % of all packets lost, links that flap: automatic failover with the defaults, and no failover happens",
+		about: "saturate CPU and disk, drop 20% of packets and flap links; the default settings must not trigger a failover",
 		run:   runSaturation,
 	}
 }
@@ -46,7 +46,7 @@ func runSaturation(_ context.Context, p *play) error {
 		if err := p.acks(30); err != nil {
 			return err
 		}
-		p.log.Info("saturation", "what", k.name, "lasts", lasts)
+		p.log.Info("starting overload", "what", k.name, "lasts", lasts)
 		p.row.Faults++
 		p.row.Rounds++
 		if err := errors.Join(k.do(lasts), x.heal()); err != nil {
@@ -57,10 +57,10 @@ func runSaturation(_ context.Context, p *play) error {
 		case err != nil:
 			return err
 		case now != active || epoch != before:
-			return fmt.Errorf("false failover: %s for %v, and %s is active in epoch %d, before it was %s in %d", k.name, lasts, now.name, epoch, active.name, before)
+			return fmt.Errorf("spurious failover (%s for %v): %s is active in epoch %d, but %s was active in epoch %d before", k.name, lasts, now.name, epoch, active.name, before)
 		}
 	}
-	p.note("%v of each: no failover", lasts)
+	p.note("no failover during %v of each kind of overload", lasts)
 	if err := p.caughtUp(); err != nil {
 		return err
 	}

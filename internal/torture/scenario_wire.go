@@ -11,7 +11,7 @@ import (
 func wireScenario() scenario {
 	return scenario{
 		name: "wire", share: 4, rows: []string{"W1", "W2", "W4", "W6", "W7", "W8", "W11"},
-		about: "delay, trickle, flipped bits, half-open and one-way links, flapping, through a proxy between each pair of nodes",
+		about: "use proxies between nodes to inject latency, throttling, bit flips, and half-open, one-way and flapping links",
 		run:   runWire,
 	}
 }
@@ -59,13 +59,13 @@ func runWire(_ context.Context, p *play) error {
 		name string
 		do   func() error
 	}{
-		{"delay (W6)", w.delay}, {"trickle (W7)", w.trickle}, {"flipped bits (W11)", w.flip}, {"half-open (W8)", w.halfOpen}, {"one way (W2)", w.oneWay},
+		{"delay (W6)", w.delay}, {"throttled link (W7)", w.trickle}, {"flipped bits (W11)", w.flip}, {"half-open (W8)", w.halfOpen}, {"one way (W2)", w.oneWay},
 		{"flapping (W4)", w.flap}, {"active cut off (W1)", w.cutOff},
 	}
 	p.rnd.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	for i := 0; p.more() || i < len(kinds) && p.ctx.Err() == nil; i++ {
 		k := kinds[i%len(kinds)]
-		p.log.Info("link", "fault", k.name)
+		p.log.Info("injecting link fault", "fault", k.name)
 		if err := p.acks(30); err != nil {
 			return err
 		}
@@ -208,7 +208,7 @@ func (p *play) replaceCutOff(old, next *node, heal func()) error {
 		return err
 	}
 	if n := loyal.acked.Load(); n != acked {
-		return fmt.Errorf("%s, which is cut off, acked %d commands after %s had been promoted (R2)", old.name, n-acked, next.name)
+		return fmt.Errorf("isolated node %s acknowledged %d commands after %s was promoted (R2)", old.name, n-acked, next.name)
 	}
 	heal()
 	if err := p.refuses(old); err != nil {

@@ -101,7 +101,7 @@ func (p *pair) takeOver(first string) (active string, err error) {
 		voters := slices.DeleteFunc(slices.Clone(full), func(name string) bool { return !p.hosts[name].status().Voter })
 		switch {
 		case refused < 20:
-		case strings.Contains(failed.Error(), "use --bootstrap to begin anew"):
+		case strings.Contains(failed.Error(), "use --bootstrap to start with no data"):
 			req.Bootstrap, p.way = true, "--bootstrap"
 		case len(voters) == 1:
 			req.AllowDataLoss, p.way, order = true, "--allow-data-loss", voters

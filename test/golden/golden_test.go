@@ -278,7 +278,7 @@ func TestNewerIsRefused(t *testing.T) {
 				}
 				return b
 			})
-		}, open, nil, "format 2, this program knows 1"},
+		}, open, nil, "format 2 is not supported; this version supports format 1"},
 		{"state", "node", func(t *testing.T, dir string) {
 			from := only(t, dir+"/groups/default/state/marker.format-version.*")
 			must(t, os.Rename(from, from[:len(from)-3]+"999"))
@@ -296,7 +296,7 @@ func TestNewerIsRefused(t *testing.T) {
 				must(t, err)
 				return b
 			})
-		}, func(dir string) error { _, err := snapshot.ReadManifest(vfs.Default, dir); return err }, snapshot.ErrManifest, "format 2, known 1"},
+		}, func(dir string) error { _, err := snapshot.ReadManifest(vfs.Default, dir); return err }, snapshot.ErrManifest, "format 2 is not supported: want 1"},
 		{"archive", "archive", func(t *testing.T, dir string) {
 			patch(t, dir+"/golden/default/about.json", func(b []byte) []byte {
 				_, body, _ := bytes.Cut(b, []byte("\n"))
@@ -322,7 +322,7 @@ func TestNewerIsRefused(t *testing.T) {
 			}
 			_, err = ar.Backups(context.Background())
 			return err
-		}, archive.ErrVersion, "backup of format 2, this program knows 1"},
+		}, archive.ErrVersion, "backup has format 2, this version supports 1"},
 	} {
 		t.Run(x.what, func(t *testing.T) {
 			dir, _ := copied(t, x.name)

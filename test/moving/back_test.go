@@ -56,11 +56,11 @@ func TestHandBack(t *testing.T) {
 	}
 	url := "redis://" + old.addr
 	fill(t, old.Client, 200)
-	must("no replica of this node", url, "--hand-back")
-	must("is followed", url)
+	must("not a replica of this node", url, "--hand-back")
+	must("replicating from", url)
 	must("want the HOST:PORT", "--cut-over", "--way-back", "here")
 	ask(old.Client, "CONFIG SET replica-read-only no")
-	must("takes writes as a replica", "--cut-over")
+	must("accepts writes even as a replica", "--cut-over")
 	ask(old.Client, "CONFIG SET replica-read-only yes")
 	cluster.Until(t, time.Minute, func() error { // when it is followed again
 		_, err := replctl(t, a, "import", "--cut-over", "--way-back", a.TCP)
@@ -69,7 +69,7 @@ func TestHandBack(t *testing.T) {
 	old.reach(a)
 
 	ask(old.Client, "ACL SETUSER default -replicaof")
-	must("Clients write here as before", url, "--hand-back")
+	must("This cluster still accepts writes", url, "--hand-back")
 	ask(old.Client, "ACL SETUSER default +replicaof")
 
 	end := count(t, a.Redis())
@@ -95,7 +95,7 @@ func TestHandBack(t *testing.T) {
 		t.Errorf("a Redis that is made a replica again would lose its writes: %v", err)
 	}
 	must("import --abort --force", "--abort")
-	must("clients may write here again", "--abort", "--force")
+	must("this cluster accepts writes again", "--abort", "--force")
 	if n, err := a.Redis().Incr(ctx, "counted").Result(); n != acked+1 {
 		t.Errorf("the cluster counts %d, %v; want %d", n, err, acked+1)
 	}
@@ -106,7 +106,7 @@ func TestOldSentinelCutsOver(t *testing.T) {
 	a, old, ctx := active(t), newServer(t), t.Context()
 	host, port, _ := net.SplitHostPort(old.addr)
 	for _, args := range [][]any{{"REPLICAOF", host, port}, {"REPLICAOF", "NO", "ONE"}} {
-		if err := a.Redis().Do(ctx, args...).Err(); err == nil || !strings.Contains(err.Error(), "operator's choice") {
+		if err := a.Redis().Do(ctx, args...).Err(); err == nil || !strings.Contains(err.Error(), "only an operator") {
 			t.Errorf("%v by a client: %v", args, err)
 		}
 	}

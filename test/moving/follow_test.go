@@ -332,7 +332,7 @@ func TestAnotherStream(t *testing.T) {
 	if r, err := operator.Follow(t.Context(), admin.FollowRequest{Do: admin.FollowStatus}, nil); err != nil || r.Behind >= 0 {
 		t.Errorf("the distance to another stream: %+v, %v", r, err)
 	}
-	if out, err := replctl(t, a, "import", "--cut-over"); err == nil || !strings.Contains(out+err.Error(), "another stream") {
+	if out, err := replctl(t, a, "import", "--cut-over"); err == nil || !strings.Contains(out+err.Error(), "new replication ID") {
 		t.Fatalf("cut-over: %s, %v", out, err)
 	}
 	if err := old.Set(t.Context(), "goes on", 1, 0).Err(); err != nil {

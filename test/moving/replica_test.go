@@ -221,7 +221,7 @@ func TestFieldsExpireOnReplica(t *testing.T) {
 	if at, err := s.HPExpireTime(t.Context(), "h", "late").Result(); err == nil && !slices.Equal(at, a.Redis().HPExpireTime(t.Context(), "h", "late").Val()) {
 		t.Errorf("the field expires at %v", at)
 	} else if err != nil {
-		if _, err := replctl(t, a, "import", "redis://"+s.addr, "--hand-back"); err == nil || !strings.Contains(err.Error(), "has refused") {
+		if _, err := replctl(t, a, "import", "redis://"+s.addr, "--hand-back"); err == nil || !strings.Contains(err.Error(), "has rejected") {
 			t.Errorf("writes are handed to a Redis on which the field would stay for ever: %v", err)
 		}
 	}

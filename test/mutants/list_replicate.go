@@ -40,7 +40,7 @@ var replicateMutants = []Mutant{
 	{Name: "send-after-newer-epoch", Hangs: true, Rule: "R4", Critical: true, File: "replicate/served.go",
 		Find:    "e != st.epoch {",
 		Replace: "e < st.epoch {", Layers: layers(replicateTests.only("TestStreamEndsWithNewerEpochAtActive"))},
-	{Name: "send-to-who-knows-better", Rule: "R15", Critical: false, File: "replicate/served.go",
+	{Name: "send-to-standby-with-newer-epoch", Rule: "R15", Critical: false, File: "replicate/served.go",
 		Find:    "case h.Epoch > st.epoch:",
 		Replace: "case h.Epoch > st.epoch+1:", Layers: layers(replicateTests)},
 	{Name: "snapshot-hash-unchecked", Rule: "W11", Critical: true, File: "snapshot/receiver.go",

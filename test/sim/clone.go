@@ -34,7 +34,7 @@ func (l *life) clone(h *host, d time.Duration) {
 	l.all.Go(func() { _ = p.node.Run(ctx) })
 	l.sleep(d)
 	for _, other := range l.others(h) {
-		if q := other.running(); q != nil && q.alarmed("two processes are node "+h.name) {
+		if q := other.running(); q != nil && q.alarmed("two processes claim to be node "+h.name) {
 			l.count(func(s *Stats) { s.Clones++ })
 			break
 		}

@@ -31,9 +31,9 @@ const boundLog = 128 << 20
 
 func boundMain(args []string) error {
 	f := flag.NewFlagSet(boundCommand, flag.ContinueOnError)
-	client := f.String("client", "", "socket for clients: be the active")
+	client := f.String("client", "", "run as the active and serve clients on this socket")
 	peer := f.String("peer", "", "address of the standby")
-	standby := f.String("standby", "", "address to listen at: be the standby")
+	standby := f.String("standby", "", "run as the standby and listen on this address")
 	path := f.String("log", "", "log file")
 	if err := f.Parse(args); err != nil {
 		return err

@@ -20,11 +20,11 @@ import (
 
 func main() {
 	b := &bench{}
-	flag.StringVar(&b.bin, "bin", "bin", "folder with repld and replctl")
-	flag.StringVar(&b.dir, "dir", "", "folder to work in, made and removed (default: one in .bench)")
-	flag.IntVar(&b.mib, "mib", 512, "data in the state")
-	flag.IntVar(&b.sampled, "flips", 8, "single bytes of the archive that are flipped, one at a time, in files drawn by their size; each costs a backup check")
-	flag.Uint64Var(&b.seed, "seed", 1, "of values and of what is changed")
+	flag.StringVar(&b.bin, "bin", "bin", "directory with repld and replctl")
+	flag.StringVar(&b.dir, "dir", "", "working directory, removed after the run (default: a new one in .bench)")
+	flag.IntVar(&b.mib, "mib", 512, "amount of data to load, in MiB")
+	flag.IntVar(&b.sampled, "flips", 8, "number of random archive bytes to corrupt, one at a time; each needs one backup check")
+	flag.Uint64Var(&b.seed, "seed", 1, "random seed for values and changes")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	ok, err := b.all(ctx)

@@ -42,7 +42,7 @@ func (d *demo) show(text string) {
 
 // begin starts three blank nodes and makes a the first active.
 func (d *demo) begin(ctx context.Context) error {
-	d.title(fmt.Sprintf("Three nodes: a and b apply at once, c receives at once and applies %s later", d.delay))
+	d.title(fmt.Sprintf("Three nodes: a and b apply writes immediately; c is a delayed standby that applies them %s later", d.delay))
 	for _, name := range names {
 		if err := d.cluster.start(name); err != nil {
 			return err
@@ -76,7 +76,7 @@ func (d *demo) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.say("started; nobody is active yet, because who may write is a person's decision here")
+	d.say("all nodes started; none is active yet, because this demo uses manual promotion")
 	took, err := d.promoteNode(ctx, "a", "first start")
 	if err != nil {
 		return err
@@ -97,11 +97,11 @@ func (d *demo) write(ctx context.Context) error {
 
 // killActive kills a in mid-traffic and promotes b.
 func (d *demo) killActive(ctx context.Context) error {
-	d.title("The active dies: SIGKILL in mid-traffic")
+	d.title("The active crashes: SIGKILL under load")
 	before := d.writers.acked.Load()
 	died := time.Now()
 	d.nodes["a"].proc.kill()
-	d.say("a is dead after %d acknowledged writes; promoting b", before)
+	d.say("a was killed after %d acknowledged writes; promoting b", before)
 	took, err := d.promoteNode(ctx, "b", "a was killed")
 	if err != nil {
 		return err
@@ -110,13 +110,13 @@ func (d *demo) killActive(ctx context.Context) error {
 	if err := d.moveWriters(ctx, "b"); err != nil {
 		return err
 	}
-	d.say("replctl promote b: took %d ms; from the death to the first write acknowledged by b: %d ms", took.Milliseconds(), d.firstAck().Sub(died).Milliseconds())
+	d.say("replctl promote b: took %d ms; write downtime from the crash until b acknowledged a write: %d ms", took.Milliseconds(), d.firstAck().Sub(died).Milliseconds())
 	return d.progress(ctx, 3*time.Second)
 }
 
 // returnOfA restarts the old active: it has to learn the new epoch, refuse writes and follow.
 func (d *demo) returnOfA(ctx context.Context) error {
-	d.title("The old active comes back")
+	d.title("The old active restarts")
 	a := d.nodes["a"]
 	old, err := a.epochOnDisk()
 	if err != nil {
@@ -125,7 +125,7 @@ func (d *demo) returnOfA(ctx context.Context) error {
 	if old >= d.epoch {
 		return fmt.Errorf("a's epoch on disk is %d, b was promoted to %d", old, d.epoch)
 	}
-	d.say("a's disk still says epoch %d, the cluster is at %d; starting it again", old, d.epoch)
+	d.say("a still has epoch %d on disk, and the cluster is at epoch %d; restarting a", old, d.epoch)
 	if err := d.cluster.start("a"); err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (d *demo) returnOfA(ctx context.Context) error {
 
 // freezeActive stops b without killing it and promotes a: b does not know that it was replaced.
 func (d *demo) freezeActive(ctx context.Context) error {
-	d.title("The active freezes: SIGSTOP in mid-traffic, as a stalled machine would")
+	d.title("The active freezes: SIGSTOP under load, like a stalled machine")
 	b := d.nodes["b"]
 	var err error
 	if d.loyal, err = startLoyal(ctx, b); err != nil {
@@ -168,11 +168,11 @@ func (d *demo) freezeActive(ctx context.Context) error {
 
 // returnOfB wakes b with clients that still trust it: it must not acknowledge one more write.
 func (d *demo) returnOfB(ctx context.Context) error {
-	d.title("The frozen active wakes up and does not know yet")
+	d.title("The frozen active resumes, unaware that it was replaced")
 	b := d.nodes["b"]
 	loyal := d.loyal
 	loyal.mark()
-	d.say("%d clients still wait at b for the answers to their writes; SIGCONT", len(loyal.conns))
+	d.say("%d clients are still waiting for b to answer their writes; sending SIGCONT", len(loyal.conns))
 	if err := b.proc.signal(syscall.SIGCONT); err != nil {
 		return err
 	}
@@ -186,14 +186,14 @@ func (d *demo) returnOfB(ctx context.Context) error {
 	if n := loyal.stale.Load(); n > 0 {
 		return fmt.Errorf("b acknowledged %d writes that it got after it was replaced (R2)", n)
 	}
-	d.say("b acknowledged nothing that it got since: %d refused, -READONLY, and %d with an unknown outcome", loyal.refused.Load(), loyal.unknown.Load())
+	d.say("b acknowledged no new write: %d were rejected with -READONLY, and %d had an unknown outcome", loyal.refused.Load(), loyal.unknown.Load())
 	if n := loyal.late.Load(); n > 0 {
-		d.say("%d answers had been on their way when it froze; these writes have to be in the history, and are counted below", n)
+		d.say("%d acknowledgements were already in flight when b froze; those writes must survive and are checked below", n)
 	}
 	if text, err := d.replctl(ctx, "--config", b.config, "diverged", "list"); err != nil {
 		return err
-	} else if !strings.Contains(text, "nothing") {
-		d.say("what only b had is not part of the history; it was set aside, not thrown away:")
+	} else if !strings.Contains(text, "no quarantined records") {
+		d.say("unacknowledged writes that only b had were quarantined, not deleted:")
 		d.show(text)
 	}
 	return d.progress(ctx, time.Second)
@@ -232,13 +232,13 @@ func (d *demo) count(ctx context.Context) error {
 	if len(lost) > 0 {
 		return fmt.Errorf("%d of %d acknowledged writes are missing, the first is %s (R1)", len(lost), total, lost[0])
 	}
-	d.say("every acknowledged write is there")
+	d.say("no acknowledged write was lost")
 	return d.showStatus(ctx, "a")
 }
 
 // prove compares the running copies, stops all, and verifies each data directory.
 func (d *demo) prove(ctx context.Context) error {
-	d.title("Are the copies equal, and is every byte on disk what it should be?")
+	d.title("Do all nodes hold the same data, and are their files intact?")
 	text, err := d.replctl(ctx, "--config", d.nodes["a"].config, "verify")
 	if err != nil {
 		return err
@@ -254,7 +254,7 @@ func (d *demo) prove(ctx context.Context) error {
 			return fmt.Errorf("clean stop of %s: %w", name, err)
 		}
 	}
-	d.say("all stopped; verifying each node's files")
+	d.say("all nodes stopped; verifying their files")
 	for _, name := range names {
 		text, err := d.replctl(ctx, "verify", d.nodes[name].data)
 		if err != nil {
@@ -327,7 +327,7 @@ func (d *demo) rejoined(ctx context.Context, n *node) error {
 	if err != nil {
 		return err
 	}
-	d.say("%s raised its epoch to %d and follows %s as a standby again, without anyone's help", n.name, st.Epoch, dash(st.Source))
+	d.say("%s moved to epoch %d and automatically rejoined as a standby of %s", n.name, st.Epoch, dash(st.Source))
 	return nil
 }
 

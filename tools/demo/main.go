@@ -26,10 +26,10 @@ import (
 const limit = 3 * time.Minute
 
 func main() {
-	bin := flag.String("bin", "bin", "folder with repld and replctl")
-	dir := flag.String("dir", ".demo", "folder to work in; removed before and after")
-	travel := flag.Bool("timetravel", false, "play the undoing of a bad DEL instead")
-	keep := flag.Bool("keep", false, "leave the folder, with logs and data, for a look")
+	bin := flag.String("bin", "bin", "directory with repld and replctl")
+	dir := flag.String("dir", ".demo", "working directory; removed before and after the run")
+	travel := flag.Bool("timetravel", false, "demonstrate point-in-time recovery from an accidental DEL instead")
+	keep := flag.Bool("keep", false, "keep the working directory, with its logs and data")
 	flag.Parse()
 	// Children die with the thread that started them (see process.go): main starts them all, from a thread that lasts as long as it.
 	runtime.LockOSThread()

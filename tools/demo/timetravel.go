@@ -60,7 +60,7 @@ func orderKey(i int) string { return fmt.Sprintf("order:%04d", i) }
 
 // fill writes the keys, many with one command.
 func (d *demo) fill(ctx context.Context) error {
-	d.title(fmt.Sprintf("%d keys, %d of them users", fillKeys, userKeys))
+	d.title(fmt.Sprintf("Loading %d keys, of which %d are users", fillKeys, userKeys))
 	c := patient(d.nodes["a"])
 	defer c.Close()
 	const perSet, perTrip = 500, 20
@@ -89,13 +89,13 @@ func (d *demo) fill(ctx context.Context) error {
 	if err != nil || n != fillKeys {
 		return fmt.Errorf("%d keys after the fill, want %d: %w", n, fillKeys, err)
 	}
-	d.say("filled in %.1f s; c has them on disk, and none in its state yet", time.Since(begin).Seconds())
+	d.say("loaded in %.1f s; c has the keys in its log but has not applied them yet", time.Since(begin).Seconds())
 	return nil
 }
 
 // mistake deletes the users in mid-traffic, and goes on with good writes.
 func (d *demo) mistake(ctx context.Context) error {
-	d.title("16 clients write; then somebody runs SCAN user:* and DEL on what it finds")
+	d.title("While 16 clients write, an operator accidentally deletes all keys that match user:*")
 	d.writers.start(ctx, d.nodes["a"])
 	if err := d.progress(ctx, 2*time.Second); err != nil {
 		return err
@@ -122,7 +122,7 @@ func (d *demo) mistake(ctx context.Context) error {
 	if deleted != userKeys {
 		return fmt.Errorf("%d users deleted, want %d", deleted, userKeys)
 	}
-	d.say("%d users are gone, on a and b at once", deleted)
+	d.say("%d users were deleted on both a and b", deleted)
 	_, err := c.Pipelined(ctx, func(p redis.Pipeliner) error {
 		for i := range orderKeys {
 			p.Set(ctx, orderKey(i), "good", 0)
@@ -132,13 +132,13 @@ func (d *demo) mistake(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("write the orders: %w", err)
 	}
-	d.say("%d orders written after that: good writes", orderKeys)
+	d.say("%d valid orders were written after the deletion", orderKeys)
 	return d.progress(ctx, time.Second)
 }
 
 // undo holds c, looks, and promotes it to just before the mistake, with the writers running.
 func (d *demo) undo(ctx context.Context) error {
-	d.title("The mistake is noticed: hold c, find the moment, promote c to just before it")
+	d.title("Recovery: pause replay on c, find the deletion, and promote c to the point just before it")
 	c := d.nodes["c"]
 	text, err := d.replctl(ctx, "--config", c.config, "hold", "c", "--reason", "users deleted")
 	if err != nil {
@@ -162,12 +162,12 @@ func (d *demo) undo(ctx context.Context) error {
 	if err := d.moveWriters(ctx, "c"); err != nil {
 		return err
 	}
-	d.say("c is active in epoch %d after %d ms: history ends at LSN %d, %d records replayed, %d set aside; clients write to c", out.Epoch, d.promote.Milliseconds(), out.Moment.LSN, out.Replay, out.Moment.Aside)
+	d.say("c is active in epoch %d after %d ms: history ends at LSN %d, %d records replayed, %d quarantined; clients write to c", out.Epoch, d.promote.Milliseconds(), out.Moment.LSN, out.Replay, out.Moment.Aside)
 	back, err := d.present(ctx, userKeys, userKey, func(key string) string { return "value of " + key })
 	if err != nil {
 		return err
 	}
-	d.say("%d of %d users are back", back, userKeys)
+	d.say("%d of %d users are restored", back, userKeys)
 	if back != userKeys {
 		return fmt.Errorf("%d users after the promotion, want %d", back, userKeys)
 	}
@@ -203,7 +203,7 @@ func (d *demo) present(ctx context.Context, n int, name func(int) string, want f
 
 // salvageAll writes the good writes of after the mistake again, first from c's suffix, then from that of the old active, which may reach further.
 func (d *demo) salvageAll(ctx context.Context) (salvaged, conflicts uint64, err error) {
-	d.title(fmt.Sprintf("Salvage: what came after, without the mistake; %d orders were changed meanwhile", changedAfter))
+	d.title(fmt.Sprintf("Salvage: reapply the later writes without the deletion; %d orders have changed in the meantime", changedAfter))
 	c := patient(d.nodes["c"])
 	defer c.Close()
 	for i := range changedAfter {
@@ -221,13 +221,13 @@ func (d *demo) salvageAll(ctx context.Context) (salvaged, conflicts uint64, err 
 	if err != nil {
 		return 0, 0, err
 	}
-	d.say("writers stopped after %d acknowledged writes, %d of them only in what was set aside", total, len(gone))
+	d.say("writers stopped after %d acknowledged writes, of which %d exist only in quarantined records", total, len(gone))
 	for _, name := range []string{"c", "a"} {
 		r, err := d.salvage(ctx, name)
 		if err != nil {
 			return 0, 0, err
 		}
-		d.say("salvage of what %s set aside: %d keys written again, %d in conflict and left, %d there already, %d effects of the mistake left out", name, r.Apply, r.Conflicts, r.Same, r.Excepted)
+		d.say("salvage from %s: %d keys reapplied, %d skipped as conflicts, %d already present, %d accidental deletions excluded", name, r.Apply, r.Conflicts, r.Same, r.Excepted)
 		salvaged += r.Apply
 		if r.Excepted != userKeys || r.Conflicts != changedAfter {
 			return 0, 0, fmt.Errorf("salvage from %s: %d conflicts and %d left out, want %d and %d", name, r.Conflicts, r.Excepted, changedAfter, userKeys)
@@ -262,7 +262,7 @@ func (d *demo) salvage(ctx context.Context, name string) (admin.SalvageResult, e
 
 // countTravel reads everything back and compares the copies.
 func (d *demo) countTravel(ctx context.Context) error {
-	d.title("Is everything as it should be?")
+	d.title("Is the recovered data complete?")
 	total, lost, err := d.writers.missing(ctx, d.nodes["c"])
 	if err != nil {
 		return err
@@ -278,19 +278,19 @@ func (d *demo) countTravel(ctx context.Context) error {
 		want func(string) string
 	}{
 		{"users", userKeys, userKey, func(key string) string { return "value of " + key }},
-		{"orders that were changed since, unharmed", changedAfter, orderKey, func(string) string { return "changed since" }},
+		{"orders changed after the promotion", changedAfter, orderKey, func(string) string { return "changed since" }},
 		{"other orders", orderKeys - changedAfter, func(i int) string { return orderKey(i + changedAfter) }, func(string) string { return "good" }},
 	} {
 		n, err := d.present(ctx, check.n, check.name, check.want)
 		if err != nil {
 			return err
 		}
-		d.say("%d of %d %s", n, check.n, check.what)
+		d.say("found %d of %d %s", n, check.n, check.what)
 		if n != check.n {
 			return fmt.Errorf("%d of %d %s", n, check.n, check.what)
 		}
 	}
-	d.say("%d of %d acknowledged writes of the traffic", total, total)
+	d.say("found %d of %d acknowledged client writes", total, total)
 	for _, name := range []string{"a", "b"} {
 		if err := d.rejoined(ctx, d.nodes[name]); err != nil {
 			return err

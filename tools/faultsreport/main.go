@@ -19,12 +19,12 @@ import (
 )
 
 func main() {
-	root := flag.String("root", ".", "the module's folder")
-	out := flag.String("o", "docs/faults.md", "file whose report is replaced; what stands outside of its marks is kept")
-	list := flag.Bool("list", false, "only print which tests assert which row; run nothing")
+	root := flag.String("root", ".", "root directory of the module")
+	out := flag.String("o", "docs/faults.md", "file to update; text outside the report markers is kept")
+	list := flag.Bool("list", false, "list the tests for each fault without running them")
 	short := flag.Bool("short", false, "run the tests with -short")
-	packages := flag.String("packages", "", "run only the tests of folders that match this; the others keep the results that the report has")
-	timeout := flag.Duration("timeout", 10*time.Minute, "bound for the tests of one package")
+	packages := flag.String("packages", "", "run only the tests in directories that match this regular expression; the others keep their previous results")
+	timeout := flag.Duration("timeout", 10*time.Minute, "timeout for the tests of one package")
 	flag.Parse()
 	if err := run(*root, *out, *packages, *list, *short, *timeout); err != nil {
 		fmt.Fprintf(os.Stderr, "faultsreport: %v\n", err)

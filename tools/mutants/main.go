@@ -35,14 +35,14 @@ type options struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.run, "run", "", "plant only those whose name matches")
-	flag.StringVar(&o.part, "part", "", "I/N: plant only the I-th of N parts")
-	flag.StringVar(&o.out, "o", "", "document with the table that is to be brought up to date")
-	flag.StringVar(&o.root, "root", ".", "the repository")
-	flag.DurationVar(&o.layer, "layer", 60*time.Second, "time for the tests of one layer")
-	flag.DurationVar(&o.enough, "for", 0, "begin no further one after so long, and take them in an order of -seed; 0: all of them, in theirs")
-	flag.Uint64Var(&o.seed, "seed", uint64(time.Now().Unix()/(24*3600)), "of the order with -for; the default changes each day")
-	flag.BoolVar(&o.missed, "missed", false, "leave out those that the document calls caught")
+	flag.StringVar(&o.run, "run", "", "run only the mutants whose names match this regular expression")
+	flag.StringVar(&o.part, "part", "", "run only shard I of N, given as I/N")
+	flag.StringVar(&o.out, "o", "", "Markdown file whose mutant table is updated")
+	flag.StringVar(&o.root, "root", ".", "root directory of the repository")
+	flag.DurationVar(&o.layer, "layer", 60*time.Second, "timeout for the tests of one layer")
+	flag.DurationVar(&o.enough, "for", 0, "run mutants in random order and start none after this time; 0 runs all of them in order")
+	flag.Uint64Var(&o.seed, "seed", uint64(time.Now().Unix()/(24*3600)), "random seed for the order with -for; the default changes daily")
+	flag.BoolVar(&o.missed, "missed", false, "skip the mutants that the -o file lists as caught")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	code, err := run(ctx, o)

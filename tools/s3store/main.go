@@ -30,8 +30,8 @@ import (
 
 func main() {
 	listen := flag.String("listen", "127.0.0.1:0", "address to listen on")
-	dir := flag.String("dir", "", "folder for the objects")
-	bucket := flag.String("bucket", "copies", "bucket that there is")
+	dir := flag.String("dir", "", "directory for the objects")
+	bucket := flag.String("bucket", "copies", "name of the bucket to create")
 	flag.Parse()
 	if err := run(*listen, *dir, *bucket); err != nil {
 		fmt.Fprintln(os.Stderr, "s3store:", err)

@@ -68,7 +68,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		r.Progress = func(string, float64) {}
 	}
 	if r.Cluster == r.Of || r.Cluster == "" || r.Node == "" {
-		return r.result, fmt.Errorf("a restored cluster needs a name of its own, other than %q, so that none of its nodes can join the old one by mistake, and a node name", r.Of)
+		return r.result, fmt.Errorf("a restore needs a node name and a cluster name other than %q, so that the restored node cannot join the old cluster by mistake", r.Of)
 	}
 	r.result = Result{Cluster: r.Cluster, Node: r.Node, Dir: r.Dir}
 	lock, err := r.prepare()
@@ -159,7 +159,7 @@ func (r *restoring) choose(ctx context.Context) ([]archive.Step, error) {
 			}
 		})
 	}
-	return nil, errors.Join(fmt.Errorf("%w: no backup of cluster %s lies before the moment and can be followed to it", archive.ErrNotFound, r.Of), why)
+	return nil, errors.Join(fmt.Errorf("%w: no backup of cluster %s can be restored to the target: it is before the earliest recovery point, or the archived log does not lead to it (see replctl backup list)", archive.ErrNotFound, r.Of), why)
 }
 
 // A restore may run beside a node, so it takes less than a node: two memtables. (Smaller ones take more: below 32 MiB the C library keeps the room of freed ones in pieces.)
@@ -270,7 +270,7 @@ func (r *restoring) finish(ctx context.Context, id datadir.Identity) error {
 	if err := r.store.Flush(); err != nil {
 		return err
 	}
-	r.Progress("digest of the restored state", 0)
+	r.Progress("computing the digest of the restored state", 0)
 	sn, err := r.store.Snapshot()
 	if err != nil {
 		return err

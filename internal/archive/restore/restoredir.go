@@ -33,7 +33,7 @@ const (
 )
 
 // ErrUnfinished refuses to open a directory in which a restore was broken off.
-var ErrUnfinished = errors.New("a restore was broken off here")
+var ErrUnfinished = errors.New("a restore into this directory was interrupted")
 
 // ErrNotEmpty refuses to restore over data.
 var ErrNotEmpty = errors.New("directory is not empty")
@@ -71,7 +71,7 @@ func (r *restoring) createStaging() error {
 			return err
 		}
 	case !r.Force && !durable.Exists(fs, r.path(datadir.Restoring)):
-		return fmt.Errorf("%s: %w: it has %s; restore into an empty one, or move what is there aside with --force", r.Dir, ErrNotEmpty, existing[0])
+		return fmt.Errorf("%s: %w: it contains %s; restore into an empty directory, or use --force to move the existing data aside", r.Dir, ErrNotEmpty, existing[0])
 	}
 	if err := os.RemoveAll(r.path(datadir.Staging)); err != nil {
 		return err

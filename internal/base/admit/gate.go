@@ -14,7 +14,7 @@ var ErrFull = errors.New("too many connections")
 
 // Why a stranger was turned out.
 var (
-	ErrFlood = errors.New("too many connections that do not say who they are")
+	ErrFlood = errors.New("too many unauthenticated connections")
 	ErrLate  = errors.New("no login in time")
 )
 

@@ -101,7 +101,7 @@ func (s *syncer) run(submit aio.Call, r aio.Request) (int, error) {
 	}
 	switch {
 	case s.err != nil:
-		return 0, fmt.Errorf("the end of a write or sync is not told: %w", s.err)
+		return 0, fmt.Errorf("wait for completion of an asynchronous write or sync: %w", s.err)
 	case s.event[0].Res < 0:
 		return 0, unix.Errno(-s.event[0].Res)
 	}

@@ -44,7 +44,7 @@ func ExplainOwner(err error, dir string) error {
 	}
 	st, ok := system.FileOf(info)
 	if own := os.Geteuid(); ok && st.UID != own {
-		return fmt.Errorf("%w: the file belongs to %s and this process runs as %s, as if it had been started as another user once: chown -R %s %s", err, userName(st.UID), userName(own), userName(own), dir)
+		return fmt.Errorf("%w: the file belongs to %s but this process runs as %s; the node was probably started as another user before; run chown -R %s %s", err, userName(st.UID), userName(own), userName(own), dir)
 	}
 	return err
 }
@@ -68,7 +68,7 @@ func Stay(ctx context.Context, disk vfs.FS, dir string) error {
 			return nil
 		}
 		if _, err := disk.Stat(disk.PathJoin(dir, lockFile)); errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s was removed while this node runs: what it writes is lost with the process. Put the directory back from a backup, or start the node with an empty one, which the others fill", dir)
+			return fmt.Errorf("%s was removed while this node was running, so its writes would be lost when the process exits; restore the directory from a backup, or start the node with an empty one to seed it from the other nodes", dir)
 		}
 	}
 }

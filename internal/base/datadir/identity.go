@@ -135,14 +135,14 @@ func decodeIdentity(raw []byte) (Identity, error) {
 			return Identity{}, fmt.Errorf("%w: %v", ErrIdentity, err)
 		}
 		if id.Format != identityFormat {
-			return Identity{}, fmt.Errorf("%w: format %d, this program knows %d", ErrIdentity, id.Format, identityFormat)
+			return Identity{}, fmt.Errorf("%w: format %d is not supported; this version supports format %d", ErrIdentity, id.Format, identityFormat)
 		}
 		if b, err := hex.DecodeString(id.Incarnation); err != nil || len(b) != 16 {
 			return Identity{}, fmt.Errorf("%w: incarnation %q", ErrIdentity, id.Incarnation)
 		}
 		return id, nil
 	}
-	return Identity{}, fmt.Errorf("%w: no slot is readable: restore this file from a copy, or empty the directory to let the node be seeded anew", ErrIdentity)
+	return Identity{}, fmt.Errorf("%w: both copies in the file are corrupt; restore the file from a backup, or empty the directory so that the node is seeded again", ErrIdentity)
 }
 
 // WriteIdentity makes the file durable under its name, whole or not at all.

@@ -43,7 +43,7 @@ func parseAction(text string) (*point, error) {
 	case "kill", "stop", "panic":
 	case "sleep":
 		if len(parts) == 0 {
-			return nil, fmt.Errorf("sleep for how long?")
+			return nil, fmt.Errorf("sleep needs a duration, as in sleep:200ms")
 		}
 		var err error
 		if p.wait, err = time.ParseDuration(parts[0]); err != nil {
@@ -59,7 +59,7 @@ func parseAction(text string) (*point, error) {
 	if len(parts) == 1 {
 		var err error
 		if p.at, err = strconv.ParseUint(parts[0], 10, 64); err != nil || p.at == 0 {
-			return nil, fmt.Errorf("which hit is %q?", parts[0])
+			return nil, fmt.Errorf("invalid hit number %q: want 1 or more", parts[0])
 		}
 	}
 	return p, nil

@@ -21,5 +21,5 @@ func Private(path string, info fs.FileInfo) error {
 	case !system.Modes, open == 0, ok && st.UID == 0 && open == 0o040 && (st.GID != 0 || os.Geteuid() != 0):
 		return nil
 	}
-	return fmt.Errorf("%s has to be a file with mode 0600 (or root's with 0640, for a group), found %v: others can read it", path, info.Mode())
+	return fmt.Errorf("%s has to be a file with mode 0600 (or 0640 if root owns it), found %v: others can read it", path, info.Mode())
 }

@@ -97,7 +97,7 @@ func removeStale(path string) error {
 		return fmt.Errorf("socket %s: %w", path, err)
 	}
 	if st.Mode()&fs.ModeSocket == 0 {
-		return fmt.Errorf("%w: %s is there and is no socket (%s)", ErrInUse, path, st.Mode())
+		return fmt.Errorf("%w: %s exists and is not a socket (%s)", ErrInUse, path, st.Mode())
 	}
 	conn, err := net.DialTimeout("unix", path, probeTimeout)
 	if err == nil {

@@ -145,7 +145,7 @@ func (c *Nodes) Apart(self string) (most time.Duration, text string) {
 		}
 		which = strings.Join(off, ", ")
 	}
-	return most, which + ": set it right, because keys with a time to live and the delay of lagged standbys go by the clocks"
+	return most, which + ": synchronize the clocks, because key expiry and the delay of lagged standbys depend on them"
 }
 
 const alarmClocks = "clocks-differ"

@@ -138,16 +138,16 @@ func (a *Archiver) note(err error) {
 	switch {
 	case err != nil && a.mu.failed == nil:
 		a.mu.since = time.Now()
-		a.o.Logger.Warn("log not archived", "error", err)
+		a.o.Logger.Warn("log archiving failed", "error", err)
 	case err == nil && a.mu.failed != nil:
-		a.o.Logger.Info("archiving again", "at", a.mu.at)
+		a.o.Logger.Info("log archiving resumed", "at", a.mu.at)
 	}
 	a.mu.failed = err
 	switch {
 	case err != nil:
-		a.o.Alarms.Raise(AlarmArchive, fmt.Sprintf("the log is not archived since %s: %v", a.mu.since.UTC().Format(time.RFC3339), err))
+		a.o.Alarms.Raise(AlarmArchive, fmt.Sprintf("log archiving has been failing since %s: %v", a.mu.since.UTC().Format(time.RFC3339), err))
 	case a.mu.gap != 0:
-		a.o.Alarms.Raise(AlarmArchive, fmt.Sprintf("the archive misses records up to LSN %d: a moment behind them cannot be restored until a backup is made (replctl backup create)", a.mu.gap))
+		a.o.Alarms.Raise(AlarmArchive, fmt.Sprintf("the archive is missing records up to LSN %d, so later points in time cannot be restored; run replctl backup create", a.mu.gap))
 	default:
 		a.o.Alarms.Clear(AlarmArchive)
 	}
@@ -341,7 +341,7 @@ func (a *Archiver) chunks(ctx context.Context, ar *archive.Archive, backups []ar
 	}
 	epoch := a.o.Fence.Epoch()
 	if foreign || a.o.Host.Active() && (newest.Epoch > epoch || newest.Epoch == epoch && newest.LSN >= a.o.Store.Log.Start().LSN && !a.o.Store.Ours(newest)) {
-		return nil, fmt.Errorf("the archive holds another history of a cluster %s, up to %s, and this one is in epoch %d: give it another archive.url, or move the old archive away", a.o.Cluster, newest, epoch)
+		return nil, fmt.Errorf("the archive holds another history of a cluster named %s, up to %s, while this cluster is in epoch %d; set a different archive.url, or move the old archive away", a.o.Cluster, newest, epoch)
 	}
 	return all, nil
 }
@@ -397,7 +397,7 @@ func (a *Archiver) lookForBackup(ctx context.Context) {
 	defer cancel()
 	all, err := ar.Backups(ctx)
 	if err != nil {
-		a.o.Logger.Info("backups not listed", "error", err)
+		a.o.Logger.Info("failed to list backups", "error", err)
 	}
 	a.saw(all...)
 	a.backedUp(a.newestBackup(all))

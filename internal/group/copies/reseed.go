@@ -40,11 +40,11 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 	active := s.o.Host.OtherHolder()
 	switch {
 	case s.o.Host.Active() || s.o.Host.Role() != failover.RoleStandby:
-		return refused("node %s is %s: only a standby's state is replaced; switch over first", s.o.Node, s.o.Host.Role())
+		return refused("node %s is %s, and only a standby can be reseeded; run replctl switchover first", s.o.Node, s.o.Host.Role())
 	case s.o.Host.Held():
-		return refused("node %s is held: its state is what the hold keeps; release it first", s.o.Node)
+		return refused("node %s is held, and reseeding would discard the held state; run replctl release first", s.o.Node)
 	case s.o.Store.Blank():
-		return refused("node %s is blank: it is seeded by itself", s.o.Node)
+		return refused("node %s has no data and will be seeded automatically", s.o.Node)
 	case req.Archive && !s.o.Archive.On():
 		return admin.ReseedResult{Node: s.o.Node}, admin.Usage("node %s has no archive: set archive.url in its configuration", s.o.Node)
 	case active == "":
@@ -63,7 +63,7 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 			return refused("the archive cannot be used: %v", err)
 		default:
 			out.Note = fmt.Sprintf("the archive cannot be used: %v", err)
-			emit(admin.Event{Message: out.Note + "; the state is taken from " + active})
+			emit(admin.Event{Message: out.Note + "; copying the state from " + active})
 		}
 	}
 	if out.From != SeedArchive {
@@ -79,7 +79,7 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 
 // awaitApplied waits until the state is where the log was, or the delay lets it be, when it was replaced.
 func (s *Seeder) awaitApplied(ctx context.Context, emit func(admin.Event)) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceLimit, fmt.Errorf("the log is not applied within %s", store.ReplaceLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceLimit, fmt.Errorf("log replay did not finish within %s", store.ReplaceLimit))
 	defer cancel()
 	end := s.o.Committed.LSN()
 	if s.o.ApplyDelay > 0 {
@@ -142,7 +142,7 @@ func (s *Seeder) reseedLimit() (wal.LSN, error) {
 	case s.o.ApplyDelay == 0:
 		return s.o.Committed.LSN(), nil
 	case s.o.Store.State.Lacking() != "":
-		return 0, errors.New("this lagged standby has no state, so that it is not known how far it may be")
+		return 0, errors.New("this lagged standby has no state, so the LSN that its delay allows is unknown")
 	}
 	return s.o.Store.State.Applied().LSN, nil
 }
@@ -189,9 +189,9 @@ func (s *Seeder) stateFrom(ctx context.Context, ar *archive.Archive, b archive.B
 	err = s.o.Store.PutBack(part, func() error {
 		switch { // a cut lowers the committed LSN before it waits for those who are here: so what is above the cut is seen here, or by the cut
 		case !s.o.Store.Ours(at) || at.LSN > s.o.Committed.LSN():
-			return fmt.Errorf("the state that it gives, at %s, does not lie on this node's log, which begins behind LSN %d and ends at %s", at, s.o.Store.Log.Start().LSN, s.o.Store.Log.End())
+			return fmt.Errorf("the restored state at %s is not in this node's log, which starts after LSN %d and ends at %s", at, s.o.Store.Log.Start().LSN, s.o.Store.Log.End())
 		case s.o.Host.Role() != failover.RoleStandby || s.o.Host.Held():
-			return fmt.Errorf("node %s is %s or held by now", s.o.Node, s.o.Host.Role())
+			return fmt.Errorf("node %s changed its role (now %s) or was put on hold during the reseed", s.o.Node, s.o.Host.Role())
 		}
 		return nil
 	})
@@ -212,10 +212,10 @@ func (s *Seeder) reseedPath(b archive.Backup, chunks []archive.Chunk, limit wal.
 	start := s.o.Store.Log.Start()
 	switch {
 	case b.Position.LSN > limit:
-		return nil, fmt.Errorf("it is at LSN %d, this node may have a state of up to LSN %d", b.Position.LSN, limit)
+		return nil, fmt.Errorf("it is at LSN %d, but this node's state must not be past LSN %d", b.Position.LSN, limit)
 	case b.Position.LSN >= start.LSN:
 		if !s.o.Store.Ours(b.Position) {
-			return nil, fmt.Errorf("it is at %s, which is not of this node's history", b.Position)
+			return nil, fmt.Errorf("it is at %s, which is not in this node's history", b.Position)
 		}
 		return nil, nil
 	}
@@ -244,7 +244,7 @@ func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive
 		return at, nil
 	}
 	st, err := kv.Open(kv.Options{FS: s.o.FS, Dir: dir, CacheBytes: 16 << 20, MemTableBytes: 16 << 20, StallLimit: rollStall, Logger: s.o.Logger,
-		OnFatal: func(err error) { s.o.Logger.Error("state from the archive failed", "error", err) }})
+		OnFatal: func(err error) { s.o.Logger.Error("failed to build the state from the archive", "error", err) }})
 	if err != nil {
 		return at, err
 	}
@@ -274,7 +274,7 @@ func (s *Seeder) roomFor(bytes int64) error {
 		return err
 	}
 	if free := int64(u.AvailBytes); s.o.Store.IsShort() || free < bytes+bytes/4+s.o.Reserve {
-		return fmt.Errorf("the disk has %d MiB free: the state takes %d MiB beside the present one", free>>20, bytes>>20)
+		return fmt.Errorf("not enough disk space: %d MiB free, and the new state needs %d MiB in addition to the current one", free>>20, bytes>>20)
 	}
 	return nil
 }

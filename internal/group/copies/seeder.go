@@ -62,8 +62,8 @@ var (
 	// errSeedLater: nobody serves the log now, so that it is not known what is wanted.
 	errSeedLater = fmt.Errorf("seeding from the archive waits for the active: %w", replicate.ErrNotConnected)
 	// errSeedNotNow: a candidate serves its log, whose epoch begins only once it is acked. It may need this node for that, with whatever it can send.
-	errSeedNotNow = errors.New("a candidate is served before the archive is asked")
-	errSeedStall  = fmt.Errorf("the archive gave nothing for %s", seedStall)
+	errSeedNotNow = errors.New("seeding from the archive was skipped to replicate from a candidate")
+	errSeedStall  = fmt.Errorf("no data received from the archive for %s", seedStall)
 )
 
 // Before is what goes before a log stream: it returns nil when the stream may begin.
@@ -104,7 +104,7 @@ func (s *Seeder) try(ctx context.Context, active string) (err error) {
 				return err
 			}
 		}
-		s.o.Logger.Warn("archive cannot be read now", "attempt", attempt, "error", err)
+		s.o.Logger.Warn("failed to read the archive; retrying", "attempt", attempt, "error", err)
 		select {
 		case <-time.After(seedAgain):
 		case <-ctx.Done():
@@ -115,7 +115,7 @@ func (s *Seeder) try(ctx context.Context, active string) (err error) {
 // end notes how it came out: nothing is left to do for the archive.
 func (s *Seeder) end(err error) {
 	if rmErr := s.o.FS.RemoveAll(s.o.Store.Path(seedNote)); rmErr != nil {
-		s.o.Logger.Warn("note of a seeding not removed", "error", rmErr)
+		s.o.Logger.Warn("failed to remove the seed marker file", "error", rmErr)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,13 +132,13 @@ func (s *Seeder) end(err error) {
 		s.o.Logger.Info("seeded from the archive", "snapshot", done.Snapshot, "position", done.Position.String(), "archived", done.Archived)
 		s.o.Events.Record(events.Snapshot, "seeded from the archive", slog.String("snapshot", done.Snapshot), slog.Any("position", done.Position), slog.Any("archived", done.Archived))
 	case whole:
-		done.Note = fmt.Sprintf("the archived log could be taken up to LSN %d only: %v; the active sends the rest", done.Archived, err)
+		done.Note = fmt.Sprintf("the archived log was usable only up to LSN %d: %v; the active sends the rest", done.Archived, err)
 	default:
 		done = admin.SeedStatus{Note: fmt.Sprintf("not seeded from the archive: %v; the active seeds this node", err)}
 	}
 	if err != nil {
-		s.o.Logger.Warn("archive not used for all of the seeding", "note", done.Note)
-		s.o.Events.Record(events.Snapshot, "archive not used for all of the seeding", slog.String("note", done.Note))
+		s.o.Logger.Warn("seeding from the archive was incomplete", "note", done.Note)
+		s.o.Events.Record(events.Snapshot, "seeding from the archive was incomplete", slog.String("note", done.Note))
 	}
 	s.mu.last = &done
 }
@@ -306,7 +306,7 @@ func usable(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks [
 		end = path[n-1].End.LSN
 	}
 	if start := active.Start.LSN; end < start {
-		return fmt.Errorf("with backup %s the archive reaches to LSN %d, the active's log begins behind LSN %d", b.ID, end, start)
+		return fmt.Errorf("with backup %s the archive reaches only LSN %d, but the active's log starts after LSN %d", b.ID, end, start)
 	}
 	return nil
 }

@@ -100,8 +100,8 @@ func (s *Shipper) note(err error) {
 		s.o.Alarms.Clear(AlarmShip)
 		return
 	}
-	s.o.Logger.Warn("archive not followed", "error", err)
-	text := fmt.Sprintf("the archive of %s is not followed: %v", s.from.Of, err)
+	s.o.Logger.Warn("log shipping failed", "error", err)
+	text := fmt.Sprintf("log shipping from the archive of %s is failing: %v", s.from.Of, err)
 	if errors.Is(err, archive.ErrGap) {
 		text += " (empty the data directory to have this node seeded from the newest backup)"
 	}
@@ -198,7 +198,7 @@ func (s *Shipper) Status(out *admin.NodeStatus) {
 func (s *Shipper) End(ctx context.Context, epoch wal.Epoch) (err error) {
 	defer func() {
 		if err != nil {
-			s.o.Alarms.Raise(AlarmShip, fmt.Sprintf("the archive of %s is not followed, because a promotion was broken off: promote this node again, or restart it to have it followed (%v)", s.from.Of, err))
+			s.o.Alarms.Raise(AlarmShip, fmt.Sprintf("log shipping from the archive of %s has stopped because a promotion was interrupted; promote this node again, or restart it to resume log shipping (%v)", s.from.Of, err))
 		} else {
 			s.o.Alarms.Clear(AlarmShip)
 		}

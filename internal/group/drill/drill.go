@@ -112,18 +112,18 @@ func Clean(fs vfs.FS, dir string) error {
 		return nil
 	}
 	if err := fs.RemoveAll(path); err != nil {
-		return fmt.Errorf("remove what a drill left in %s: %w", path, err)
+		return fmt.Errorf("remove leftover drill files in %s: %w", path, err)
 	}
 	return durable.SyncDir(fs, dir)
 }
 
 // errDrilling refuses a second drill.
-var errDrilling = &admin.Error{Code: admin.CodeRefused, Message: "a drill is going on on this node already"}
+var errDrilling = &admin.Error{Code: admin.CodeRefused, Message: "a drill is already running on this node"}
 
 // Drill runs one drill on this node. An error is a drill that could not be carried through; objectives that are missed are in the result.
 func (g *Driller) Drill(ctx context.Context, scheduled bool, emit func(string)) (admin.DrillResult, error) {
 	if g.o.Host.Active() && g.o.Others > 0 {
-		return admin.DrillResult{}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is the active: a drill is for a standby", g.o.Node)}
+		return admin.DrillResult{}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is the active; run the drill on a standby", g.o.Node)}
 	}
 	if why := g.o.Store.State.Lacking(); why != "" {
 		return admin.DrillResult{}, &admin.Error{Code: admin.CodeRefused, Message: "this node has no state now: " + why}
@@ -185,7 +185,7 @@ func (d *drill) exposure(ctx context.Context) {
 	have := d.o.Store.Log.Durable()
 	switch {
 	case s.Error != "":
-		d.out.Unknown = append(d.out.Unknown, fmt.Sprintf("the active, %s, was not heard (%s): what it has that this node lacks is not known", holder, s.Error))
+		d.out.Unknown = append(d.out.Unknown, fmt.Sprintf("the active, %s, is unreachable (%s), so the data loss is unknown", holder, s.Error))
 	case s.Committed > have.LSN:
 		d.out.RPORecords, d.out.RPO = uint64(s.Committed-have.LSN), max(d.o.Store.Age(have.LSN), 1e-3)
 	}
@@ -194,7 +194,7 @@ func (d *drill) exposure(ctx context.Context) {
 // fork makes the sandbox's files.
 func (d *drill) fork(ctx context.Context) (at, end wal.Position, err error) {
 	if usage, err := d.o.FS.GetDiskUsage(d.o.Dir); err == nil && usage.AvailBytes < uint64(2*d.o.Store.Log.Bytes()+d.o.Reserve) {
-		return at, end, fmt.Errorf("%d bytes free on the disk are too few for a copy of the log", usage.AvailBytes)
+		return at, end, fmt.Errorf("not enough disk space for a copy of the log: %d bytes free", usage.AvailBytes)
 	}
 	home := d.fs.PathJoin(d.dir, "groups", d.o.Group)
 	if err := durable.MakeDir(d.fs, d.fs.PathJoin(home, "state")); err != nil {
@@ -354,7 +354,7 @@ func (d *drill) judge() {
 	out.RTO = out.DetectSeconds + out.ServeSeconds
 	out.Took = time.Since(out.At).Seconds()
 	if out.Error != "" {
-		out.Missed = append(out.Missed, "the drill did not come to its end")
+		out.Missed = append(out.Missed, "the drill did not finish")
 	} else if rto := o.RTO.Seconds(); rto > 0 && out.RTO > rto {
 		out.Missed = append(out.Missed, fmt.Sprintf("RTO: %.3f s, the objective is %.3f s", out.RTO, rto))
 	}
@@ -366,7 +366,7 @@ func (d *drill) judge() {
 	case len(out.Unknown) > 0:
 		out.Missed = append(out.Missed, "RPO: not known")
 	case out.RPO > rpo:
-		out.Missed = append(out.Missed, fmt.Sprintf("RPO: %d committed records of %.3f s were missing, the objective is %.3f s", out.RPORecords, out.RPO, rpo))
+		out.Missed = append(out.Missed, fmt.Sprintf("RPO: %d committed records covering %.3f s were missing, the objective is %.3f s", out.RPORecords, out.RPO, rpo))
 	}
 	out.OK = len(out.Missed) == 0
 	slices.Sort(out.Missed)

@@ -13,7 +13,7 @@ import (
 // linkedFS keeps everybody from writing into a table, which may be a link to one of the live state.
 type linkedFS struct{ vfs.FS }
 
-var errLinked = errors.New("tables of a fork are links to live ones and are not written to")
+var errLinked = errors.New("a drill's tables are hard links to live tables and must not be written")
 
 // OpenReadWrite implements vfs.FS.
 func (f linkedFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {

@@ -77,7 +77,7 @@ func (d *drill) probe(ctx context.Context, socket string, ended <-chan struct{})
 		select {
 		case <-retry.C:
 		case <-ended:
-			return fmt.Errorf("the fork ended while it was to take over; its last answer was %q", answer)
+			return fmt.Errorf("the fork exited during its promotion; its last reply was %q", answer)
 		case <-ctx.Done():
 			return fmt.Errorf("probe: the fork still answers %q: %w", answer, context.Cause(ctx))
 		}
@@ -143,7 +143,7 @@ func (g *Driller) Run(ctx context.Context) error {
 			continue
 		}
 		if _, err := g.Drill(ctx, true, func(string) {}); err != nil && ctx.Err() == nil {
-			g.o.Logger.Warn("drill did not come to its end", "error", err)
+			g.o.Logger.Warn("drill did not finish", "error", err)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func (h *Maintenance) Open(files vfs.FS, dir string) error {
 		err = json.Unmarshal(text, said)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("read %s: %w: remove it if nothing is to be paused", h.path(), err)
+		return fmt.Errorf("read %s: %w; remove the file if failover should not be paused", h.path(), err)
 	}
 	h.value.Store(said)
 	return nil

@@ -40,7 +40,7 @@ func OpenMembers(files vfs.FS, dir, node, incarnation string, logger *slog.Logge
 	m := &Members{fs: files, dir: dir, node: node, incarnation: incarnation, run: rand.Text(), logger: logger, fail: fail}
 	record, err := failover.ReadMembers(m.fs, m.dir)
 	if err != nil {
-		return nil, fmt.Errorf("record of members: %w", err)
+		return nil, fmt.Errorf("membership record: %w", err)
 	}
 	m.record.Store(record)
 	m.changed.Store(new(make(chan struct{})))
@@ -54,7 +54,7 @@ func OpenMembers(files vfs.FS, dir, node, incarnation string, logger *slog.Logge
 var ErrRemoved = errors.New("this node was removed from the cluster")
 
 func (m *Members) errRemoved() error {
-	return fmt.Errorf("%w: it serves nobody any more, and its data stays where it is. To use the machine for another node, give that another name and an empty data directory", ErrRemoved)
+	return fmt.Errorf("%w: it no longer serves clients, and its data is left in place. To reuse the machine, start a node with a new name and an empty data directory", ErrRemoved)
 }
 
 // Dismiss notes that another node says that this one was removed, and stops it.
@@ -77,7 +77,7 @@ func (m *Members) Change(next func(*failover.Members) *failover.Members) error {
 		return nil
 	}
 	if err := failover.WriteMembers(m.fs, m.dir, now); err != nil {
-		err = fmt.Errorf("record of members: %w", err)
+		err = fmt.Errorf("membership record: %w", err)
 		m.fail(err)
 		return err
 	}
@@ -87,7 +87,7 @@ func (m *Members) Change(next func(*failover.Members) *failover.Members) error {
 		m.fail(m.errRemoved())
 	}
 	if now.Newer(was) {
-		m.logger.Info("terms of the active changed", "epoch", now.Epoch, "change", now.Change, "holder", now.Holder, "voters", now.Voters, "leased", now.Leased, "former", now.Former)
+		m.logger.Info("voter configuration changed", "epoch", now.Epoch, "change", now.Change, "holder", now.Holder, "voters", now.Voters, "leased", now.Leased, "former", now.Former)
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func (m *Members) admit(node, incarnation string) error {
 		return &replicate.HandshakeError{Code: code, Message: fmt.Sprintf("node %s was removed from the cluster", node)}
 	}
 	if l := m.Get().Incarnations[node]; slices.Contains(l.Replaced, incarnation) {
-		return fmt.Errorf("the disk of node %s with incarnation %s was replaced by another one, %s, and counts no more: empty the data directory, and the node is seeded anew", node, incarnation, l.Present)
+		return fmt.Errorf("the data directory of node %s (incarnation %s) was replaced by incarnation %s and is no longer valid; empty the data directory to reseed the node", node, incarnation, l.Present)
 	}
 	return nil
 }
@@ -244,8 +244,8 @@ func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *a
 			identity := r.Code == replicate.RefuseTwin || r.Code == replicate.RefuseIncarnation || r.Code == replicate.RefuseCluster
 			switch {
 			case slices.Contains(hearsay, p.Name) && slices.Contains(before, p.Name):
-				alarms.Raise(name, fmt.Sprintf("only a witness says that node %[1]s holds data, so this node exchanges none with it. If you added it as a data node, say so on this node: replctl node add %[1]s; "+
-					"if nobody did, the key of a witness is in other hands (docs/operating/security.md)", p.Name))
+				alarms.Raise(name, fmt.Sprintf("only a witness reports node %[1]s as a data node, so this node exchanges no data with it. If you added it as a data node, confirm that on this node with replctl node add %[1]s; "+
+					"otherwise, a witness's key is compromised (docs/operating/security.md)", p.Name))
 				continue
 			case !identity || time.Since(r.At) > refusalLasts:
 				alarms.Clear(name)

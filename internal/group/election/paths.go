@@ -103,7 +103,7 @@ func (v *Voter) route(ctx context.Context, peer *replicate.Peer, board *alarms.B
 		watched := ctx.Err() == nil && !v.o.Members.Get().IsOut(peer.Name)
 		for i, p := range r.paths[:len(addrs)-len(peer.Spare)] {
 			if name := fmt.Sprint(alarmPath, peer.Name, " ", i+1); watched && p.down && now-p.since >= pathAlarmAfter {
-				board.Raise(name, fmt.Sprintf("node %s does not answer at %s, but at %s: look at that network", peer.Name, addrs[i], addrs[r.now]))
+				board.Raise(name, fmt.Sprintf("node %s does not answer at %s, but does at %s; check the network of the first address", peer.Name, addrs[i], addrs[r.now]))
 			} else {
 				board.Clear(name)
 			}

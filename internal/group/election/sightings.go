@@ -54,7 +54,7 @@ func (s *Sightings) Open(files vfs.FS, dir string, logger *slog.Logger) {
 	s.fs, s.dir, s.logger = files, dir, logger
 	by, err := readSeen(files, s.path())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		logger.Warn("what was seen of the peers is not known any more", "error", err)
+		logger.Warn("failed to read the saved peer positions; ignoring them", "error", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,7 +75,7 @@ func readSeen(files vfs.FS, path string) (map[string]failover.Sighting, error) {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
 	if sum := crc32.Checksum(r.Peers, castagnoli); sum != r.Sum {
-		return nil, fmt.Errorf("read %s: checksum %08x, not %08x as it says", path, sum, r.Sum)
+		return nil, fmt.Errorf("read %s: checksum is %08x, expected %08x", path, sum, r.Sum)
 	}
 	var by map[string]failover.Sighting
 	if err := json.Unmarshal(r.Peers, &by); err != nil {
@@ -129,7 +129,7 @@ func (s *Sightings) save() {
 		return
 	}
 	if err := writeSeen(s.fs, s.dir, by); err != nil {
-		s.logger.Warn("what was seen of the peers is not written", "error", err)
+		s.logger.Warn("failed to save peer positions", "error", err)
 		s.mu.Lock()
 		s.mu.changed = true
 		s.mu.Unlock()

@@ -204,7 +204,7 @@ func (v *Voter) note(m failover.Measure) {
 			v.promise.Unlock()
 		}
 	case failover.Recovered:
-		v.o.Logger.Info("node heard again", "peer", m.Node)
+		v.o.Logger.Info("node reachable again", "peer", m.Node)
 		v.promise.Lock()
 		v.promise.Alive(m.Node)
 		v.promise.Unlock()
@@ -212,7 +212,7 @@ func (v *Voter) note(m failover.Measure) {
 		v.o.Logger.Info("no failover yet", "reason", m.Reason)
 		v.waits.Store(&m.Reason)
 	case failover.AskVotes:
-		v.o.Logger.Info("asking for support", "round", m.Round, "epoch", m.Poll.Epoch)
+		v.o.Logger.Info("requesting votes", "round", m.Round, "epoch", m.Poll.Epoch)
 	case failover.Promote:
 		v.o.Logger.Warn("taking over", "reason", m.Reason)
 		v.waits.Store(new(string))
@@ -329,10 +329,10 @@ func (v *Voter) ack(b failover.Beat) heartbeat.Ack {
 func (v *Voter) backward(b failover.Beat) string {
 	m := v.o.Members
 	if !m.mayVote(v.o.Detector.Automatic) {
-		return "its disk is new, and too few others know it yet"
+		return "its data directory is new, and too few other nodes know it yet"
 	}
 	if own := m.Get(); b.Members != nil && own.Newer(b.Members) {
-		return fmt.Sprintf("newer terms are known here, of epoch %d", own.Epoch)
+		return fmt.Sprintf("it has a newer voter configuration, from epoch %d", own.Epoch)
 	}
 	return ""
 }

@@ -156,7 +156,7 @@ func (e *Expirer) dropAbandoned(ctx context.Context) (n int, held time.Duration)
 // dropped is what writes.Expire returned; why nothing was removed is no news.
 func (e *Expirer) dropped(n int, held time.Duration, err error) (int, time.Duration) {
 	if err != nil {
-		e.o.Logger.Debug("what is due was not removed", "error", err)
+		e.o.Logger.Debug("failed to delete expired data", "error", err)
 	}
 	return n, held
 }

@@ -92,7 +92,7 @@ func (h *History) findBefore(ctx context.Context, bad predicate.Effects, req adm
 	case err != nil:
 		return 0, err
 	}
-	return 0, admin.Usage("no record behind LSN %d, which the state of %s has applied, is %q: look for it with 'replctl log grep'; if it is applied here already, use another node or restore a backup",
+	return 0, admin.Usage("no record after LSN %d, the applied position of %s, matches %q; search with replctl log grep, and if the record is already applied here, use another node or restore a backup",
 		h.o.Applied().LSN, h.o.Node, req.Before)
 }
 
@@ -111,7 +111,7 @@ func (h *History) findTime(ctx context.Context, t time.Time) (wal.LSN, error) {
 	}
 	if first, e := h.o.Log.TimeOf(h.o.Applied().LSN + 1); at == h.o.Applied().LSN && e == nil && first.After(t) {
 		if last, e := h.o.Log.TimeOf(at); at > 0 && e == nil && last.After(t) {
-			return 0, admin.Usage("the state of %s has applied records up to %s, after %s", h.o.Node, last.UTC().Format(time.RFC3339Nano), t.UTC().Format(time.RFC3339Nano))
+			return 0, admin.Usage("%s has already applied records up to %s, which is after the target time %s", h.o.Node, last.UTC().Format(time.RFC3339Nano), t.UTC().Format(time.RFC3339Nano))
 		}
 	}
 	return at, nil
@@ -129,7 +129,7 @@ func (h *History) describeMoment(ctx context.Context, m *moment, counted bool, b
 	lsn := m.LSN
 	switch {
 	case lsn < m.Applied.LSN:
-		return admin.Usage("LSN %d is applied at %s already, which is at LSN %d: effects are never undone; use a node that is further behind, or restore a backup", lsn, h.o.Node, m.Applied.LSN)
+		return admin.Usage("LSN %d is before the applied position of %s (LSN %d), and applied records cannot be undone; use a node that is further behind, or restore a backup", lsn, h.o.Node, m.Applied.LSN)
 	case lsn > end.LSN:
 		return admin.Usage("the log of %s ends at LSN %d, before LSN %d", h.o.Node, end.LSN, lsn)
 	}

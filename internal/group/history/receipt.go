@@ -29,26 +29,26 @@ func (h *History) InHistory(p wal.Position) (backend.Verdict, string) {
 	start, end := h.o.Log.Start(), h.o.Log.Durable()
 	switch {
 	case p.LSN == 0:
-		return backend.VerdictUnknown, "a receipt of no record"
+		return backend.VerdictUnknown, "the receipt refers to no record"
 	case p.LSN <= start.LSN:
-		return backend.VerdictUnknown, fmt.Sprintf("the log of %s begins behind LSN %d: it was trimmed", h.o.Node, start.LSN)
+		return backend.VerdictUnknown, fmt.Sprintf("the log of %s was trimmed and starts after LSN %d", h.o.Node, start.LSN)
 	case p.LSN > end.LSN && end.Epoch > p.Epoch:
-		return backend.VerdictNotIn, fmt.Sprintf("the log of %s went on in epoch %d and ends at LSN %d: the record is not in it", h.o.Node, end.Epoch, end.LSN)
+		return backend.VerdictNotIn, fmt.Sprintf("the log of %s continued in epoch %d without the record and ends at LSN %d", h.o.Node, end.Epoch, end.LSN)
 	case p.LSN > end.LSN:
-		return backend.VerdictUnknown, fmt.Sprintf("the log of %s ends at LSN %d of epoch %d: it has not come so far", h.o.Node, end.LSN, end.Epoch)
+		return backend.VerdictUnknown, fmt.Sprintf("the log of %s ends at LSN %d of epoch %d and has not reached the record", h.o.Node, end.LSN, end.Epoch)
 	}
 	f, err := h.o.Log.FrameAt(p.LSN)
 	switch {
 	case errors.Is(err, wal.ErrTrimmed):
-		return backend.VerdictUnknown, fmt.Sprintf("the log of %s begins behind LSN %d: it was trimmed", h.o.Node, h.o.Log.Start().LSN)
+		return backend.VerdictUnknown, fmt.Sprintf("the log of %s was trimmed and starts after LSN %d", h.o.Node, h.o.Log.Start().LSN)
 	case err != nil:
 		return backend.VerdictUnknown, fmt.Sprintf("the log of %s could not be read: %v", h.o.Node, err)
 	}
 	here := wal.Position{Epoch: f.Epoch, LSN: p.LSN, Hash: f.End().Hash}
 	if here != p {
-		return backend.VerdictNotIn, fmt.Sprintf("%s has %s there", h.o.Node, here)
+		return backend.VerdictNotIn, fmt.Sprintf("%s has a different record at that LSN: %s", h.o.Node, here)
 	}
-	return backend.VerdictIn, fmt.Sprintf("%s has it in a frame of %s, up to LSN %d", h.o.Node, f.Time.UTC().Format("2006-01-02T15:04:05.000Z"), f.Last())
+	return backend.VerdictIn, fmt.Sprintf("%s has the record in a frame written at %s that ends at LSN %d", h.o.Node, f.Time.UTC().Format("2006-01-02T15:04:05.000Z"), f.Last())
 }
 
 // receiptHere answers for this node.

@@ -68,12 +68,12 @@ func (s *salvage) run(ctx context.Context, emit func(admin.Event)) error {
 	}
 	from := s.result.From
 	if at, err := s.o.Log.PositionAt(from.LSN); errors.Is(err, wal.ErrTrimmed) {
-		return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("the log of %s begins behind LSN %d, where the histories part: whether a key was changed since cannot be told; export the suffix and look at it by hand",
+		return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("cannot detect conflicts: the log of %s starts after LSN %d, where the histories diverged; inspect the records with replctl diverged export",
 			s.o.Node, from.LSN)}
 	} else if err != nil {
 		return err
 	} else if at != from {
-		return admin.Usage("suffix %s begins at %s, which is not in the history of %s", s.req.Name, from, s.o.Node)
+		return admin.Usage("quarantined range %s starts at %s, which is not in the history of %s", s.req.Name, from, s.o.Node)
 	}
 	if err := s.findSources(ctx); err != nil {
 		return err
@@ -166,7 +166,7 @@ func (s *salvage) write(ctx context.Context, seen *touches, batch []unit) error 
 			return err
 		}
 	}
-	return fmt.Errorf("keys like %q change all the time: nothing of this batch was written", batch[0][0].Key)
+	return fmt.Errorf("the batch that includes key %q was not written, because clients keep modifying its keys", batch[0][0].Key)
 }
 
 func (s *salvage) attempt(ctx context.Context, seen *touches, batch []unit, w *backend.Watcher) (bool, error) {

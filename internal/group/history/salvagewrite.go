@@ -15,7 +15,7 @@ const (
 	reasonTouched    = "changed in the new history"
 	reasonSwapped    = "its database was swapped"
 	reasonStream     = "streams are not salvaged" // their consumers may have moved on
-	reasonExcepted   = "depends on an excepted change"
+	reasonExcepted   = "depends on a change excluded by --except"
 	reasonRows       = "its older elements are not available"
 	reasonUnselected = "not selected by --keys"
 )

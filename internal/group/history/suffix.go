@@ -40,11 +40,11 @@ func (h *History) openSuffix(ctx context.Context, node, name string) (*suffix, e
 	}
 	resp, err := h.o.Peers.Get(ctx, node, PeerSuffix+url.PathEscape(name))
 	if err != nil {
-		return nil, fmt.Errorf("ask %s for what it set aside: %w", node, err)
+		return nil, fmt.Errorf("fetch quarantined records from %s: %w", node, err)
 	}
 	s := &suffix{close: resp.Body.Close}
 	if err := json.Unmarshal([]byte(resp.Header.Get(suffixAbout)), &s.about); err != nil {
-		return nil, errors.Join(fmt.Errorf("suffix %s of %s: %w", name, node, err), s.close())
+		return nil, errors.Join(fmt.Errorf("quarantined range %s of %s: %w", name, node, err), s.close())
 	}
 	pos := s.about.From
 	s.next = func() (*wal.Frame, error) {
@@ -53,10 +53,10 @@ func (h *History) openSuffix(ctx context.Context, node, name string) (*suffix, e
 		}
 		f, err := wal.ReadFrame(resp.Body, wal.MaxFrameBytes)
 		if err == nil && (f.First != pos.LSN+1 || f.Prev != pos.Hash) {
-			err = fmt.Errorf("%w: frame of LSN %d behind %s", wal.ErrCorrupt, f.First, pos)
+			err = fmt.Errorf("%w: frame of LSN %d after %s", wal.ErrCorrupt, f.First, pos)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("suffix %s of %s behind LSN %d: %w", name, node, pos.LSN, err)
+			return nil, fmt.Errorf("quarantined range %s of %s after LSN %d: %w", name, node, pos.LSN, err)
 		}
 		pos = f.End()
 		return f, nil
@@ -77,7 +77,7 @@ func (h *History) ownSuffix(name string) (*suffix, error) {
 		}
 		return &suffix{about: d, next: r.Next, close: r.Close}, nil
 	}
-	return nil, errors.Join(admin.Usage("node %s has set nothing aside that is called %q: see replctl salvage list", h.o.Node, name), listErr)
+	return nil, errors.Join(admin.Usage("node %s has no quarantined log range named %q; see replctl salvage list", h.o.Node, name), listErr)
 }
 
 // serveSuffix answers a peer that wants to salvage.
@@ -100,7 +100,7 @@ func (h *History) serveSuffix(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		if err != nil { // the reader finds that frames are missing
-			h.o.Logger.Error("suffix not served", "name", r.PathValue("name"), "error", err)
+			h.o.Logger.Error("failed to send quarantined records", "name", r.PathValue("name"), "error", err)
 			return
 		}
 		if _, err := w.Write(f.Bytes); err != nil {

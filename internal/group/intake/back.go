@@ -22,7 +22,7 @@ func mayFollow(c *psync.Conn, to string) error {
 	r, err := c.Info("server")
 	major, _, _ := strings.Cut(r["redis_version"], ".")
 	if n, _ := strconv.Atoi(major); err == nil && n < 7 {
-		err = fmt.Errorf("it is Redis %s, and only 7.0 and later can follow this cluster: go on without --way-back and --sentinel", r["redis_version"])
+		err = fmt.Errorf("it runs Redis %s, but only 7.0 and later can replicate from this cluster; omit --way-back and --sentinel", r["redis_version"])
 	}
 	return err
 }
@@ -55,7 +55,7 @@ func lead(ctx context.Context, c *psync.Conn, to string) error {
 		select {
 		case <-look.C:
 		case <-ctx.Done():
-			return fmt.Errorf("it does not get in at %s, and goes on trying. Its log says why; a password is its masterauth, TLS its tls-replication", to)
+			return fmt.Errorf("it cannot connect to %s and keeps retrying. Check its log, and its masterauth and tls-replication settings", to)
 		}
 	}
 }
@@ -99,9 +99,9 @@ func (i *Intake) HandBack(ctx context.Context, to psync.Source, say func(string)
 		}
 		m := i.newOperation(mark{Back: &to, Merge: true, Place: psync.Place{ID: r["master_replid"]}})
 		if err := i.drain(ctx, m); err != nil && begun {
-			return fmt.Errorf("%w. If it takes no writes, let clients write here again (replctl import --abort --force), and begin anew", err)
+			return fmt.Errorf("%w. If Redis does not accept writes, make this cluster writable again with replctl import --abort --force, and start over", err)
 		} else if err != nil {
-			return fmt.Errorf("%w. Nothing was changed: it has to follow the active closely (REPLICAOF there, INFO replication here)", err)
+			return fmt.Errorf("%w. Nothing was changed: Redis must be a caught-up replica of the active (run REPLICAOF on Redis, then check INFO replication here)", err)
 		}
 		tm.shut(true, m)
 		if err := tm.record(ctx, c.guard(func(t *kv.Txn) error { return keepMark(t, m) })); err != nil {
@@ -112,7 +112,7 @@ func (i *Intake) HandBack(ctx context.Context, to psync.Source, say func(string)
 			return tm.confirmHandBack(ctx, m)
 		}
 		if sure && !begun && tm.undo(context.WithoutCancel(ctx), m) == nil {
-			return fmt.Errorf("%w. Clients write here as before", err)
+			return fmt.Errorf("%w. This cluster still accepts writes", err)
 		}
 		return fmt.Errorf("%w. This cluster refuses writes: repeat the command", err)
 	})
@@ -164,7 +164,7 @@ func (i *Intake) release(ctx context.Context, c control, m mark, say func(string
 	if err := errors.Join(readOnly(c.Conn), obeyed(c.Conn), i.compare(c.Conn)); err != nil {
 		return true, fmt.Errorf("%s: %w", m.Back, err)
 	}
-	say(fmt.Sprintf("this cluster refuses writes, and %s has all of them", m.Back))
+	say(fmt.Sprintf("this cluster now refuses writes, and %s has caught up", m.Back))
 	_, err = c.Ask("REPLICAOF", "NO", "ONE")
 	return errors.As(err, new(psync.Error)), err
 }
@@ -173,7 +173,7 @@ func (i *Intake) release(ctx context.Context, c control, m mark, say func(string
 func obeyed(c *psync.Conn) error {
 	r, err := c.Info("stats")
 	if n := r["unexpected_error_replies"]; err == nil && n != "0" {
-		err = fmt.Errorf("it has refused %s commands of its master, which its log names (times of fields need Redis 7.4); to go on without them: CONFIG RESETSTAT there", n)
+		err = fmt.Errorf("it has rejected %s replicated commands; see its log (hash field TTLs need Redis 7.4). To continue without them, run CONFIG RESETSTAT on Redis", n)
 	}
 	return err
 }

@@ -44,7 +44,7 @@ func (i *Intake) CutOver(ctx context.Context, wayBack string, say func(string)) 
 	case !ok || m.Source == nil:
 		return ErrNothing
 	case m.ID == "" || !i.state.linked.Load():
-		return errors.New("the source is not followed closely yet: see replctl import --status")
+		return errors.New("the import has not caught up with the source yet; see replctl import --status")
 	}
 	return psync.Once(ctx, *m.Source, func(c *psync.Conn) error {
 		to := cmp.Or(wayBack, m.Source.Announce)
@@ -54,9 +54,9 @@ func (i *Intake) CutOver(ctx context.Context, wayBack string, say func(string)) 
 		err := tm.cutOver(ctx, c, m, say)
 		if err == nil && to != "" {
 			if err := lead(ctx, c, to); err != nil {
-				say(fmt.Sprintf("%s does not follow this cluster yet: %v", m.Source, err))
+				say(fmt.Sprintf("%s does not replicate from this cluster yet: %v", m.Source, err))
 			} else {
-				say(fmt.Sprintf("%s follows this cluster. The way back: replctl import %[1]s --hand-back", m.Source))
+				say(fmt.Sprintf("%s now replicates from this cluster. To switch back, run replctl import %[1]s --hand-back", m.Source))
 			}
 		}
 		return err
@@ -65,7 +65,7 @@ func (i *Intake) CutOver(ctx context.Context, wayBack string, say func(string)) 
 
 func (tm *term) cutOver(ctx context.Context, conn *psync.Conn, m mark, say func(string)) error {
 	if r, err := conn.Info("replication"); err != nil || r["role"] != "master" {
-		return cmp.Or(err, errors.New("the source is a replica, and its master would go on taking writes: nothing was changed. Make it the master first"))
+		return cmp.Or(err, errors.New("the source is a replica, and its master would keep accepting writes; nothing was changed. Make the source a master first"))
 	}
 	c, err := tm.takeControl(ctx, conn)
 	if err != nil {
@@ -75,7 +75,7 @@ func (tm *term) cutOver(ctx context.Context, conn *psync.Conn, m mark, say func(
 	if err != nil {
 		return tm.failCutOver(ctx, c, m, err)
 	}
-	say(fmt.Sprintf("writes on %s are paused, and all of them are here", m.Source))
+	say(fmt.Sprintf("writes on %s are paused, and this cluster has caught up", m.Source))
 	tm.hold(true) // the fence breaks the link
 	defer tm.hold(false)
 	if !tm.lockSoon(ctx) {
@@ -83,7 +83,7 @@ func (tm *term) cutOver(ctx context.Context, conn *psync.Conn, m mark, say func(
 	}
 	defer tm.busy.Unlock()
 	if err := c.demote(m.ID, end); err != nil {
-		return tm.failCutOver(ctx, c, m, fmt.Errorf("%s was not made to refuse writes: %w", m.Source, err))
+		return tm.failCutOver(ctx, c, m, fmt.Errorf("failed to make %s read-only: %w", m.Source, err))
 	}
 	say(fmt.Sprintf("%s refuses writes from now on", m.Source))
 	err = tm.record(ctx, m.guard(c.guard(func(t *kv.Txn) error {
@@ -93,7 +93,7 @@ func (tm *term) cutOver(ctx context.Context, conn *psync.Conn, m mark, say func(
 		return dropMark(t)
 	})))
 	if errors.Is(err, backend.ErrUnknown) || err != nil && ctx.Err() != nil {
-		return fmt.Errorf("it is not known yet whether clients may write here: replctl import --status says so soon. %w", err)
+		return fmt.Errorf("the outcome of the cut-over is not known yet; check replctl import --status shortly: %w", err)
 	}
 	if err != nil {
 		return tm.failCutOver(ctx, c, m, err)
@@ -114,7 +114,7 @@ func (tm *term) pauseAndDrain(ctx context.Context, c control, m mark) (end int64
 		return 0, err
 	}
 	if err := c.pause(); err != nil {
-		return 0, fmt.Errorf("pause writes on %s (Redis can from 6.2 on): %w", m.Source, err)
+		return 0, fmt.Errorf("pause writes on %s (needs Redis 6.2 or later): %w", m.Source, err)
 	}
 	if end, err = c.Offset(m.ID); err != nil {
 		return 0, err
@@ -123,7 +123,7 @@ func (tm *term) pauseAndDrain(ctx context.Context, c control, m mark) (end int64
 		return 0, err
 	}
 	if err := tm.compare(c.Conn); err != nil {
-		return 0, fmt.Errorf("%w. Nothing was changed. Begin anew: replctl import --abort, then import again", err)
+		return 0, fmt.Errorf("%w. Nothing was changed. Run replctl import --abort, then import again", err)
 	}
 	return end, nil
 }
@@ -181,7 +181,7 @@ func (tm *term) rollBack(ctx context.Context, c control, m mark) error {
 func readOnly(c *psync.Conn) error {
 	r, err := c.Info("replication")
 	if err == nil && r["slave_read_only"] != "1" {
-		err = errors.New("it takes writes as a replica, too (CONFIG SET replica-read-only yes)")
+		err = errors.New("it accepts writes even as a replica; run CONFIG SET replica-read-only yes on it")
 	}
 	return err
 }
@@ -196,7 +196,7 @@ func (i *Intake) drained(ctx context.Context, end int64) error {
 		select {
 		case <-look.C:
 		case <-late.C:
-			return fmt.Errorf("this cluster is %d bytes behind after %v: nothing was changed; try again when it follows closely", end-i.state.committed.Load(), drainTime)
+			return fmt.Errorf("this cluster is still %d bytes behind after %v: nothing was changed; try again when it has caught up", end-i.state.committed.Load(), drainTime)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

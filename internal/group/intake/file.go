@@ -29,7 +29,7 @@ type Loaded struct {
 
 // Errors of Load.
 var (
-	ErrBusy     = errors.New("another import is going on")
+	ErrBusy     = errors.New("another import is in progress")
 	ErrNotEmpty = errors.New("the state is not empty")
 )
 
@@ -155,7 +155,7 @@ func (l *loading) take(p *rdb.Part) error {
 	if why := transfer.Misfit(p); why != "" {
 		if !l.req.LeaveOut || !p.First {
 			l.wrong = true
-			return fmt.Errorf("key %.100q of database %d cannot be kept: %s", p.Key, p.DB, why)
+			return fmt.Errorf("key %.100q of database %d cannot be imported: %s", p.Key, p.DB, why)
 		}
 		l.done.LeftOut++
 		l.pass = true
@@ -256,7 +256,7 @@ func (l *loading) long(p rdb.Part) error {
 			return err
 		}
 		if u.Left() == before {
-			return errors.Join(errors.New("a long string was not written"), l.wait())
+			return errors.Join(errors.New("failed to write a large value"), l.wait())
 		}
 	}
 	return l.write(func(t *kv.Txn) error { t.Uploaded(u); return l.loader.Load(t, &p) })

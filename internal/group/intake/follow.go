@@ -44,7 +44,7 @@ type Following struct {
 }
 
 // ErrNothing is returned where no source is followed.
-var ErrNothing = errors.New("no Redis is followed")
+var ErrNothing = errors.New("no live import is running; start one with replctl import redis://HOST:PORT")
 
 // Follow begins to follow a source, if the state is empty. One that is followed already goes on.
 func (i *Intake) Follow(ctx context.Context, s psync.Source) error {
@@ -53,7 +53,7 @@ func (i *Intake) Follow(ctx context.Context, s psync.Source) error {
 			return ErrBusy
 		}
 		if m.Source.Announce != s.Announce {
-			return fmt.Errorf("%w: it was begun with --sentinel %q. To change that, begin anew: replctl import --abort", ErrBusy, m.Source.Announce)
+			return fmt.Errorf("%w: it was started with --sentinel %q. To change that, run replctl import --abort and start over", ErrBusy, m.Source.Announce)
 		}
 		i.state.broken.Store(false)
 		i.wake()
@@ -125,16 +125,16 @@ func (tm *term) follow(ctx context.Context, m mark) {
 	if err == nil || ctx.Err() != nil || !tm.o.Active() {
 		return
 	}
-	text := fmt.Sprintf("%s is not followed: %v", m.Source, err)
+	text := fmt.Sprintf("live import from %s failed: %v", m.Source, err)
 	var refused *resp.Error
 	var final *finalError
 	if errors.As(err, &final) && !errors.As(err, &refused) && !errors.Is(err, backend.ErrUnknown) {
 		tm.state.broken.Store(true)
-		text += ". It is not tried again: repeat the import when that is mended, or give it up with replctl import --abort"
+		text += ". It will not be retried: fix the cause and repeat the import, or cancel it with replctl import --abort"
 	}
 	tm.state.problem.Store(&text)
 	tm.o.Alarm(text)
-	tm.o.Logger.Warn("source is not followed", "source", m.Source.Addr, "error", err)
+	tm.o.Logger.Warn("live import failed", "source", m.Source.Addr, "error", err)
 }
 
 // finalError would come again.
@@ -176,7 +176,7 @@ func (tm *term) followOnce(ctx context.Context, m mark) error {
 	tm.state.linked.Store(true)
 	tm.state.problem.Store(nil)
 	tm.o.Alarm("")
-	tm.o.Logger.Info("source is followed", "source", m.Source.Addr, "offset", m.Offset)
+	tm.o.Logger.Info("replicating from the import source", "source", m.Source.Addr, "offset", m.Offset)
 	acks := make(chan struct{})
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
@@ -291,7 +291,7 @@ func (f *following) take(args [][]byte) error {
 	case "select":
 		db, ok := commands.Database(args[len(args)-1])
 		if !ok {
-			return &finalError{fmt.Errorf("the source uses database %.20q: there are %d", args[len(args)-1], kv.Databases)}
+			return &finalError{fmt.Errorf("the source uses database %.20q, but only %d databases are supported", args[len(args)-1], kv.Databases)}
 		}
 		f.m.DB = db
 	case "multi":
@@ -301,7 +301,7 @@ func (f *following) take(args [][]byte) error {
 	case "ping", "replconf", "publish", "spublish", "pfcount": // change nothing
 	default:
 		if f.m.DB >= kv.Databases { // selected by the snapshot
-			return &finalError{fmt.Errorf("the source uses database %d: there are %d", f.m.DB, kv.Databases)}
+			return &finalError{fmt.Errorf("the source uses database %d, but only %d databases are supported", f.m.DB, kv.Databases)}
 		}
 		args = absolute(name, args, time.Now())
 		name = strings.ToLower(string(args[0]))
@@ -334,14 +334,14 @@ func (f *following) write(batch []command, uploaded *kv.Upload) error {
 			return err
 		}
 		if now.ID != was.ID || now.Offset > was.Offset {
-			return errors.New("somebody else has followed the source meanwhile")
+			return errors.New("another link to the source has advanced the import concurrently")
 		}
 		if uploaded != nil {
 			t.Uploaded(uploaded)
 		}
 		for _, c := range batch {
 			if err := f.loader.Do(t, c.db, c.args); err != nil {
-				return &finalError{fmt.Errorf("what the source has done cannot be done here: %w", err)}
+				return &finalError{fmt.Errorf("cannot execute a command from the source: %w", err)}
 			}
 		}
 		return keepMark(t, is)
@@ -368,7 +368,7 @@ func (f *following) long(c command, at int) error {
 			return err
 		}
 		if u.Left() == before {
-			return errors.Join(errors.New("a long string was not written"), f.wait())
+			return errors.Join(errors.New("failed to write a large value"), f.wait())
 		}
 	}
 	return f.write([]command{c}, u)
@@ -440,5 +440,5 @@ func differs(there, here map[int]int64) string {
 	if maps.Equal(there, here) {
 		return ""
 	}
-	return fmt.Sprintf("keys by database: %v there, %v here", there, here)
+	return fmt.Sprintf("keys by database: %v in Redis, %v in this cluster", there, here)
 }

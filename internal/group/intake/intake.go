@@ -118,9 +118,9 @@ func (tm *term) shut(yes bool, m mark) {
 	case m.Source == nil:
 		tm.o.Keep(resp.Errorf("LOADING", "The file %.100q is being imported. Nothing was written", m.File))
 	case m.ID == "":
-		tm.o.Keep(resp.Errorf("LOADING", "What %s holds is being loaded. Nothing was written", m.Source))
+		tm.o.Keep(resp.Errorf("LOADING", "The dataset of %s is being imported. Nothing was written", m.Source))
 	default:
-		tm.o.Keep(resp.Errorf("READONLY", "This cluster follows %s: write there, until the operator cuts over (replctl import --cut-over)", m.Source))
+		tm.o.Keep(resp.Errorf("READONLY", "This cluster replicates from %s: write there until the operator cuts over (replctl import --cut-over)", m.Source))
 	}
 	tm.loading.Store(m.partial())
 }
@@ -184,7 +184,7 @@ func (i *Intake) settle(ctx context.Context) bool {
 		return true
 	}
 	if err = tm.undo(ctx, m); err != nil {
-		i.o.Logger.Warn("import that was broken off is not removed yet", "error", err)
+		i.o.Logger.Warn("failed to remove an interrupted import", "error", err)
 	}
 	return err != nil
 }
@@ -202,7 +202,7 @@ func (i *Intake) restoredMerge(m mark) bool {
 func (tm *term) forget(ctx context.Context, m mark) error {
 	err := tm.record(ctx, m.guard(dropMark))
 	if err == nil {
-		tm.o.Logger.Warn("this state is a copy of a cluster's that was importing: it is kept as it is", "cluster", m.Cluster, "source", m.Source)
+		tm.o.Logger.Warn("this state was copied from a cluster during an import; keeping the data without resuming the import", "cluster", m.Cluster, "source", m.Source)
 		tm.shut(false, m)
 	}
 	return err
@@ -218,7 +218,7 @@ func (tm *term) undo(ctx context.Context, m mark) error {
 		return dropMark(t)
 	}))
 	if err == nil {
-		tm.o.Logger.Warn("import was broken off", "file", m.File, "removed", !m.Merge)
+		tm.o.Logger.Warn("import was aborted", "file", m.File, "removed", !m.Merge)
 		tm.shut(false, m)
 	}
 	return err

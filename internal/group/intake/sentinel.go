@@ -32,6 +32,6 @@ func (i *Intake) obey(ctx context.Context) {
 			return
 		}
 		done := i.o.Audit("REPLICAOF NO ONE: cut-over")
-		done(i.CutOver(ctx, "", func(step string) { i.o.Logger.Info("cut-over goes on", "step", step) }))
+		done(i.CutOver(ctx, "", func(step string) { i.o.Logger.Info("cut-over progress", "step", step) }))
 	}
 }

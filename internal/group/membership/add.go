@@ -70,13 +70,13 @@ func (c *Changes) planAdd(m *failover.Members, req admin.AddRequest) (r admin.Ad
 	inside, same := known && !m.IsOut(p.Name), slices.Equal(was.Addrs(), p.Addrs()) && was.Witness == p.Witness
 	switch {
 	case req.Replaces != "" && p.Witness && !c.isWitness(req.Replaces):
-		no.add("%[1]s holds data and %[2]s would hold none, so a copy would be lost: replace %[1]s by a data node, or for fewer copies add the witness and then replctl node remove %[1]s", req.Replaces, p.Name)
+		no.add("%[1]s is a data node and %[2]s would be a witness, so a copy would be lost; replace %[1]s with a data node, or add the witness and then run replctl node remove %[1]s", req.Replaces, p.Name)
 	case req.Replaces == c.Node:
-		no.add("%s is the active: replctl switchover first", c.Node)
+		no.add("%s is the active; run replctl switchover first", c.Node)
 	case inside && !same:
-		no.add("%s is there already, at %s: replctl node set-address, or remove it first", p.Name, was.Addr)
+		no.add("%s is already a member, at %s; use replctl node set-address, or remove it first", p.Name, was.Addr)
 	case m.Leaving.Node != "" && !m.Leaves(req.Replaces), m.Joining.Node != "" && !m.Joins(p.Name):
-		no.add("%s is leaving or joining: one node at a time", moving(m))
+		no.add("%s is still leaving or joining; change one node at a time", moving(m))
 	case inside:
 		joined := !m.Joins(p.Name) && (!slices.Contains(m.Voters, p.Name) || c.inTokenLog(p.Name))
 		r.Already, no = joined && (req.Replaces == "" || m.IsOut(req.Replaces)), nil
@@ -104,11 +104,11 @@ func newcomer(all failover.Roster, req admin.AddRequest) (failover.Peer, error) 
 	old, replaces := all.Find(req.Replaces)
 	switch {
 	case !certs.NodeName(req.Node):
-		return was, admin.Usage("%q is not a name (%s)", req.Node, certs.NodeNames)
+		return was, admin.Usage("%q is not a valid node name (%s)", req.Node, certs.NodeNames)
 	case req.Replaces == req.Node:
-		return was, admin.Usage("a node keeps its name on another disk by itself: start %s with an empty data directory", req.Node)
+		return was, admin.Usage("a node cannot replace itself; to replace its disk, start %s with an empty data directory", req.Node)
 	case req.Replaces != "" && !replaces:
-		return was, admin.Usage("node %q is none of this cluster: replctl node list", req.Replaces)
+		return was, admin.Usage("node %q is not a member of this cluster; see replctl node list", req.Replaces)
 	case known && len(req.Addrs) == 0:
 		was.Witness = was.Witness || req.Witness
 		return was, nil

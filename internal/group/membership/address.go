@@ -20,7 +20,7 @@ func (c *Changes) SetAddress(ctx context.Context, req admin.AddressRequest, emit
 	m, all := c.settled(ctx), c.Named()
 	was, known := all.Without(m.Left...).Find(req.Node)
 	if !known {
-		return r, admin.Usage("node %q is none of this cluster: replctl node list", req.Node)
+		return r, admin.Usage("node %q is not a member of this cluster; see replctl node list", req.Node)
 	}
 	p, err := placed(failover.Peer{Name: was.Name, Witness: was.Witness}, req.Addrs)
 	if err != nil {
@@ -33,11 +33,11 @@ func (c *Changes) SetAddress(ctx context.Context, req admin.AddressRequest, emit
 	case slices.Equal(r.Was, r.Addrs):
 		r.Already, p = true, was // written all the same: it may be this node's file alone that says so
 	case p.Name == c.Node:
-		no.add("%s is the active: replctl switchover first", p.Name)
+		no.add("%s is the active; run replctl switchover first", p.Name)
 	case c.answers(p.Name):
 		for _, at := range c.Mesh.ReachAt(ctx, p.Name, p.Addrs(), reachWithin) {
 			if at.Err != nil {
-				no.add("%s runs, and does not answer at %s (%v): stop it first, or have it listen there", p.Name, at.Addr, at.Err)
+				no.add("%s is running but does not answer at %s (%v); stop it first, or make it listen on that address", p.Name, at.Addr, at.Err)
 			}
 		}
 	}
@@ -67,13 +67,13 @@ func (c *Changes) SetAddress(ctx context.Context, req admin.AddressRequest, emit
 // placed returns p at addresses that a person gave.
 func placed(p failover.Peer, addrs []string) (failover.Peer, error) {
 	if len(addrs) == 0 {
-		return p, admin.Usage("where do the others reach %s? give --addr HOST:PORT", p.Name)
+		return p, admin.Usage("the address of %s is required; use --addr HOST:PORT", p.Name)
 	}
 	for i, addr := range addrs {
 		host, port, _ := net.SplitHostPort(addr) // which leaves both empty
 		n, err := strconv.ParseUint(port, 10, 16)
 		if err != nil || n == 0 || host == "" || net.ParseIP(host).IsUnspecified() || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' }) {
-			return p, admin.Usage("%q is not host:port as another machine would dial it", addr)
+			return p, admin.Usage("%q is not a HOST:PORT address that other machines can connect to", addr)
 		}
 		if slices.Contains(addrs[:i], addr) {
 			return p, admin.Usage("%s is given twice", addr)

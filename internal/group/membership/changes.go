@@ -63,7 +63,7 @@ func (c *Changes) Run(ctx context.Context) error {
 			why, pause = err.Error(), 10*lookEvery
 		}
 		if why != last && why != "" {
-			c.Logger.Info("a node that leaves or joins waits", "for", why)
+			c.Logger.Info("membership change is waiting", "for", why)
 		}
 		last = why
 		c.waits.Store(&why)
@@ -121,7 +121,7 @@ func (c *Changes) write(was, next *failover.Members) error {
 		return err
 	}
 	if !written {
-		return &admin.Error{Code: admin.CodeFailed, Message: "nothing was changed: the terms of the active changed at that moment; try again"}
+		return &admin.Error{Code: admin.CodeFailed, Message: "nothing was changed: the membership changed concurrently; try again"}
 	}
 	c.Lease.Ask(next.Asked(c.Node))
 	c.Lease.Changed()
@@ -141,7 +141,7 @@ func (c *Changes) barrier(ctx context.Context, reason string) error {
 		return err
 	}
 	if rec.Epoch != c.Fence.Epoch() || rec.Holder != c.Node {
-		return fmt.Errorf("it is at epoch %d of %s", rec.Epoch, rec.Holder)
+		return fmt.Errorf("the token is at epoch %d, held by %s", rec.Epoch, rec.Holder)
 	}
 	next := rec
 	next.Reason, next.Time = reason, time.Now()

@@ -25,19 +25,19 @@ func refused(why []string) error {
 func (c *Changes) object(m *failover.Members, leaving string) (no objections) {
 	switch {
 	case len(c.Named()) == 1:
-		no.add("this node has no peers, and listens for none: write peers into its file, and restart it")
+		no.add("this node has no peers and does not listen for any; add peers to its configuration and restart it")
 	case !c.Token.Shared():
-		no.add("each node keeps the token in a file of its own, and so would not know who may be promoted; change peers in the files, node by node (docs/operating/members.md)")
+		no.add("online membership changes need a shared token store, but each node has its own token file; edit peers in the configuration files, node by node (docs/operating/members.md)")
 	case !c.writesTerms(m):
-		no.add("this active has not begun its terms yet; try again in a moment")
+		no.add("the active has not written its voter configuration yet; try again in a moment")
 	}
 	for _, n := range c.others() {
 		if b, ok := c.Voter.Last(n); n != leaving && ok && b.Members == nil {
-			no.add("%s runs a program that knows no changes of members: start the new one there", n)
+			no.add("%s runs a version that does not support membership changes; upgrade it", n)
 		}
 	}
 	if why := m.Unspread(c.Spread()); why != "" && len(no) == 0 && !m.Leaves(leaving) {
-		no.add("too few nodes would learn of it: %s; start them%s", why, c.fewerCopies(m))
+		no.add("too few nodes would learn of the change: %s; start them%s", why, c.fewerCopies(m))
 	}
 	return no
 }
@@ -49,7 +49,7 @@ func (c *Changes) fewerCopies(m *failover.Members) string {
 	if s.Sets = nil; m.Unspread(s) != "" {
 		return ""
 	}
-	return fmt.Sprintf(", or have writes go on with fewer copies first: replctl promote %s --sync %d", c.Node, k)
+	return fmt.Sprintf(", or first require fewer synchronous standbys with replctl promote %s --sync %d", c.Node, k)
 }
 
 // settled returns the record, once what was written a moment ago is spread and done with: one command may follow another at once.
@@ -78,7 +78,7 @@ func (c *Changes) watch(ctx context.Context, node string, emit func(admin.Event)
 			return nil
 		}
 		if !c.Active() {
-			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("%s is not the active any more, and the next one goes on; say it again to see how", c.Node)}
+			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("%s is no longer the active; the next active continues the change, so repeat the command to follow its progress", c.Node)}
 		}
 		if !on {
 			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf(
@@ -89,7 +89,7 @@ func (c *Changes) watch(ctx context.Context, node string, emit func(admin.Event)
 		} else if why != "" && !reported[why] && looks >= 3 { // most waits are over before anybody has read of them
 			reported[why] = true
 			quiet.Reset(changeWithin)
-			emit(admin.Event{Message: "waits: " + why})
+			emit(admin.Event{Message: "waiting: " + why})
 		}
 		select {
 		case <-t.C:
@@ -119,7 +119,7 @@ func (c *Changes) stallCause(node, wait string) string {
 func (c *Changes) seeding(node string) string {
 	for _, p := range c.Sender.Standbys() {
 		if s := p.Seeding; p.Name == node && s != nil && s.Total > 0 {
-			return fmt.Sprintf("it has %d %% of %d MiB", 20*s.Done/s.Total*5, s.Total>>20)
+			return fmt.Sprintf("the node has received %d %% of %d MiB", 20*s.Done/s.Total*5, s.Total>>20)
 		}
 	}
 	return ""

@@ -30,7 +30,7 @@ func (c *Changes) Remove(ctx context.Context, req admin.RemoveRequest, emit func
 			return r, err
 		}
 	}
-	emit(admin.Event{Message: req.Node + " is leaving; this goes on by itself, also if this command ends"})
+	emit(admin.Event{Message: req.Node + " is leaving; the removal continues even if this command is interrupted"})
 	return r, c.watch(ctx, req.Node, emit, func(m *failover.Members) (done, on bool) { return m.IsOut(req.Node), m.Leaves(req.Node) })
 }
 
@@ -39,7 +39,7 @@ func (c *Changes) planRemoval(ctx context.Context, m *failover.Members, req admi
 	node := req.Node
 	r = admin.RemoveResult{Node: node, Plan: req.Plan, Told: c.answers(node)}
 	if !slices.Contains(c.Named().Names(), node) {
-		return r, admin.Usage("node %q is none of this cluster: replctl node list", node)
+		return r, admin.Usage("node %q is not a member of this cluster; see replctl node list", node)
 	}
 	if m.IsOut(node) {
 		r.Allowed, r.Already = true, true
@@ -57,9 +57,9 @@ func (c *Changes) planRemoval(ctx context.Context, m *failover.Members, req admi
 	no := c.object(m, node)
 	switch {
 	case node == c.Node:
-		no.add("%s is the active: replctl switchover first", node)
+		no.add("%s is the active; run replctl switchover first", node)
 	case m.Leaving.Node != "" && !m.Leaves(node):
-		no.add("%s is leaving: one node at a time", m.Leaving.Node)
+		no.add("%s is still leaving; change one node at a time", m.Leaving.Node)
 	case len(no) == 0 && !m.Leaves(node):
 		c.outlookWithout(ctx, req, &r, no.add)
 	}
@@ -97,7 +97,7 @@ func (c *Changes) outlookWithout(ctx context.Context, req admin.RemoveRequest, r
 	after, why := heirs(p)
 	r.Heirs = after
 	if len(after) == 0 && len(before) > 0 && !req.WithoutFailover {
-		no("if %s died afterwards, nobody could take over, and now %s could: %s; to go on all the same: --without-failover", c.Node, strings.Join(before, " or "), strings.Join(why, "; "))
+		no("after the removal, no node could take over from %s (currently %s can): %s; to remove the node anyway, use --without-failover", c.Node, strings.Join(before, " or "), strings.Join(why, "; "))
 	}
 }
 

@@ -38,7 +38,7 @@ func CheckDiscard(own, next History, committed, common wal.LSN) error {
 		return nil
 	}
 	return fmt.Errorf("node %s keeps its data and does not follow %s: that node lacks the "+
-		"committed records %d to %d, and nobody consented to their loss. %s",
+		"committed records %d to %d, and data loss was not allowed. %s",
 		a, b, common+1, committed, reseedAdvice)
 }
 

@@ -51,7 +51,7 @@ func (t *Token) Check(ctx context.Context) error {
 	}
 	return fmt.Errorf("%w: the token store belongs to %s (history %s), and this node to %s "+
 		"(history %s): check the data directory, or set token.path or token.etcd.prefix to an "+
-		"unused place", failover.ErrRefused, owner.Name, owner.History, t.name, cmp.Or(own.ID.ID, "without id"))
+		"unused location", failover.ErrRefused, owner.Name, owner.History, t.name, cmp.Or(own.ID.ID, "without id"))
 }
 
 // Own records this node's history as the owner. The caller holds the token.

@@ -31,7 +31,7 @@ func (p *Others) ForwardBody(ctx context.Context, peer, path string, body io.Rea
 	admin.Forward(ctx, r)
 	resp, err := p.http.Do(r)
 	if err != nil {
-		return admin.Event{}, fmt.Errorf("node %s cannot be asked: %w", peer, trimURL(err))
+		return admin.Event{}, fmt.Errorf("cannot reach node %s: %w", peer, trimURL(err))
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
@@ -44,7 +44,7 @@ func (p *Others) ForwardBody(ctx context.Context, peer, path string, body io.Rea
 	for lines.Scan() {
 		var e admin.Event
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
-			return admin.Event{}, fmt.Errorf("answer of node %s: %w", peer, err)
+			return admin.Event{}, fmt.Errorf("invalid response from node %s: %w", peer, err)
 		}
 		if !e.Done {
 			emit(e)
@@ -55,5 +55,5 @@ func (p *Others) ForwardBody(ctx context.Context, peer, path string, body io.Rea
 		}
 		return e, nil
 	}
-	return admin.Event{}, fmt.Errorf("answer of node %s ended early: %w", peer, errors.Join(lines.Err(), context.Cause(ctx)))
+	return admin.Event{}, fmt.Errorf("response from node %s ended early: %w", peer, errors.Join(lines.Err(), context.Cause(ctx)))
 }

@@ -44,7 +44,7 @@ func ServeFrames(log *wal.Log, logger *slog.Logger) http.HandlerFunc {
 		for reader.Position().LSN < to && r.Context().Err() == nil {
 			f, err := reader.TryNext()
 			if err != nil || f == nil {
-				logger.Warn("frames for a repair not sent", "after", reader.Position(), "error", err)
+				logger.Warn("failed to send frames for a peer's log repair", "after", reader.Position(), "error", err)
 				return // the reader notices that the frames end early
 			}
 			for b := f.Bytes; len(b) > 0; {
@@ -93,7 +93,7 @@ func framesAfter(log *wal.Log, from wal.Position, to wal.LSN) (*wal.Reader, erro
 // Frames asks a peer for the frames between from and to. The stream ends with an error when it stands still, or drips.
 func (p *Others) Frames(ctx context.Context, peer string, from wal.Position, to wal.LSN) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	idle := time.AfterFunc(FramesIdle, func() { cancel(errors.New("the frames do not come")) })
+	idle := time.AfterFunc(FramesIdle, func() { cancel(errors.New("timed out waiting for frames")) })
 	query := url.Values{"lsn": {fmt.Sprint(uint64(from.LSN))}, "hash": {fmt.Sprintf("%x", uint64(from.Hash))}, "to": {fmt.Sprint(uint64(to))}}
 	resp, err := p.Get(ctx, peer, PathFrames+"?"+query.Encode())
 	if err != nil {

@@ -29,7 +29,7 @@ func (p *Others) Pass(w http.ResponseWriter, r *http.Request, peer string) {
 			admin.Forward(x.In.Context(), x.Out)
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			Fail(w, http.StatusBadGateway, fmt.Errorf("node %s cannot be asked: %w", peer, trimURL(err)))
+			Fail(w, http.StatusBadGateway, fmt.Errorf("cannot reach node %s: %w", peer, trimURL(err)))
 		},
 	}
 	proxy.ServeHTTP(w, r)

@@ -141,7 +141,7 @@ func (p *Others) Call(ctx context.Context, peer, path string, in, out any) error
 	defer resp.Body.Close()
 	limited := io.LimitReader(resp.Body, maxPeerBody)
 	if err := json.NewDecoder(limited).Decode(out); err != nil {
-		return fmt.Errorf("answer of node %s: %w", peer, err)
+		return fmt.Errorf("invalid response from node %s: %w", peer, err)
 	}
 	return nil
 }
@@ -320,7 +320,7 @@ func giveUpAfter(ctx context.Context, others <-chan struct{}, cancel context.Can
 		defer t.Stop()
 		select {
 		case <-t.C:
-			cancel(errors.New("suspected to be gone, and no answer"))
+			cancel(errors.New("no answer from a node that is suspected to be down"))
 		case <-ctx.Done():
 		}
 	}()

@@ -76,14 +76,14 @@ func (p *Probe) Run(ctx context.Context) error {
 			return nil
 		case err == nil:
 			if p.Sick() != "" {
-				p.logger.Info("application answers again")
+				p.logger.Info("application health check recovered")
 			}
 			failures = 0
 			p.why.Store(nil)
 		default:
 			if failures++; failures >= p.o.Failures {
 				if p.Sick() == "" {
-					p.logger.Warn("application does not answer", "failures", failures, "error", err)
+					p.logger.Warn("application health check failed", "failures", failures, "error", err)
 				}
 				why := err.Error()
 				p.why.Store(&why)

@@ -29,7 +29,7 @@ func (r *Ledger) Count() uint64 { return r.n.Load() }
 func (r *Ledger) repaired(hole wal.Hole, peer string) {
 	r.n.Add(1)
 	r.logger.Warn("damaged log repaired", "hole", hole.String(), "found", hole.Found, "peer", peer)
-	r.raise(fmt.Sprintf("the log was damaged and has been repaired (%s): look after the disk", hole))
+	r.raise(fmt.Sprintf("the log was damaged and has been repaired (%s); check the disk", hole))
 }
 
 func (r *Ledger) raise(text string) { r.alarms.Raise(AlarmLog, text) }

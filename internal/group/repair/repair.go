@@ -121,7 +121,7 @@ func (r *Repairer) ask(o wal.Options, damage *wal.CorruptError, hole wal.Hole, h
 	tick := time.NewTicker(repairPoll)
 	defer tick.Stop()
 	for {
-		r.say("repairs its log: %s", hole)
+		r.say("is repairing its log: %s", hole)
 		if holeErr == nil && r.fillFromPeers(ctx, o, hole, said) {
 			return nil
 		}
@@ -153,7 +153,7 @@ func (r *Repairer) fillFromPeers(ctx context.Context, o wal.Options, hole wal.Ho
 		case errors.As(err, &refused) && refused.Status == http.StatusConflict, errors.Is(err, wal.ErrDiverged):
 			said[p.Name] = err
 		default:
-			r.o.Logger.Warn("frames not had", "peer", p.Name, "error", err)
+			r.o.Logger.Warn("failed to fetch frames from a peer", "peer", p.Name, "error", err)
 		}
 	}
 	return false
@@ -182,11 +182,11 @@ func (r *Repairer) fill(o wal.Options, hole wal.Hole, peer string, frames func(w
 // giveUp lets go what cannot be repaired: another node is active, so its history is the one that counts. Everything is kept aside (R9), and before anything is changed this node
 // ceases to be a voter, durably (R11).
 func (r *Repairer) giveUp(o wal.Options, damage *wal.CorruptError, known wal.Position, active string, why error) error {
-	r.o.Logger.Warn("log cannot be repaired in place; this node does not count until it has caught up with the active", "active", active, "reason", why)
+	r.o.Logger.Warn("log cannot be repaired in place; this node does not count in commits or promotions until it has caught up with the active", "active", active, "reason", why)
 	if err := r.o.Fence.SetVoter(false); err != nil {
 		return err
 	}
-	r.o.Ledger.raise("the log was damaged and could not be repaired in place: this node is filled anew from the active; look after the disk")
+	r.o.Ledger.raise("the log was damaged and could not be repaired in place, so this node is resynchronizing from the active; check the disk")
 	if damage.Good.LSN > 0 && damage.Good.LSN >= known.LSN {
 		if _, err := wal.Salvage(o, damage, r.o.Aside); err == nil || !errors.Is(err, wal.ErrCorrupt) {
 			return err
@@ -242,7 +242,7 @@ func (r *Repairer) connect() error {
 	running.Go(func() { _ = peers.Serve(ctx, answer, listener) }) // it ends with ctx
 	running.Go(func() {
 		if err := mesh.Run(ctx); err != nil && ctx.Err() == nil {
-			r.o.Logger.Warn("peers not reached for a repair", "error", err)
+			r.o.Logger.Warn("failed to connect to peers for log repair", "error", err)
 		}
 	})
 	r.peers = peers.New(mesh, func() []string { return r.o.Others })
@@ -250,7 +250,7 @@ func (r *Repairer) connect() error {
 		r.peers.Close()
 		cancel()
 		if err := mesh.Close(); err != nil {
-			r.o.Logger.Warn("sessions not closed", "error", err)
+			r.o.Logger.Warn("failed to close peer sessions", "error", err)
 		}
 		running.Wait()
 		r.peers, r.stop = nil, func() {}

@@ -23,7 +23,7 @@ func (w *Watcher) GiveBack(ctx context.Context) error {
 			continue // it is being replaced
 		}
 		if err := st.GiveBack(ctx); err != nil && ctx.Err() == nil {
-			w.o.Logger.Warn("removed collections do not give their room back", "error", err)
+			w.o.Logger.Warn("failed to reclaim the disk space of deleted collections", "error", err)
 		}
 		w.o.Store.State.Release()
 	}

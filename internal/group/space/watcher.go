@@ -89,7 +89,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 		}
 		if err != nil && err.Error() != said {
 			said = err.Error()
-			w.o.Logger.Warn("space of the disk not looked after", "error", err)
+			w.o.Logger.Warn("disk space check failed", "error", err)
 		}
 		select {
 		case <-t.C:
@@ -108,7 +108,7 @@ func (w *Watcher) look(ctx context.Context, first bool) error {
 	free := int64(u.AvailBytes)
 	if w.o.Store.Short(free < w.o.Reserve); free < w.o.Reserve {
 		if n := w.o.Store.Ring.Clear(); n > 0 { // before anything that somebody needs
-			w.o.Logger.Warn("checkpoints dropped, because the disk is short", "checkpoints", n, "free", free)
+			w.o.Logger.Warn("checkpoints deleted because disk space is low", "checkpoints", n, "free", free)
 			return nil // look again
 		}
 	}
@@ -153,11 +153,11 @@ func (w *Watcher) refuse(free int64, inodes uint64) error {
 
 // say tells clients and people what is short.
 func (w *Watcher) say(free int64, inodes uint64) {
-	what := fmt.Sprintf("%d MiB free of %d MiB that have to be", free>>20, w.wanted()>>20)
+	what := fmt.Sprintf("%d MiB free, %d MiB required", free>>20, w.wanted()>>20)
 	if inodes < fewInodes {
-		what = fmt.Sprintf("%d inodes free of %d that have to be", inodes, fewInodes)
+		what = fmt.Sprintf("%d inodes free, %d required", inodes, fewInodes)
 	}
-	text := fmt.Sprintf("the disk is nearly full (%s): writes are refused but for DEL, FLUSHALL and the like, reads go on; make room, writes are taken again by themselves", what)
+	text := fmt.Sprintf("the disk is nearly full (%s): only reads and deletions such as DEL and FLUSHALL are accepted; free up disk space, and writes resume automatically", what)
 	if w.o.Alarms.Get(Alarm) != text {
 		w.o.Alarms.Raise(Alarm, text)
 		w.o.Seq.Short(resp.Errorf("OOM", "command not allowed: %s", text))
@@ -187,7 +187,7 @@ func (w *Watcher) makeRoom(ctx context.Context, free int64) {
 		}
 		defer w.o.Store.State.Release()
 		if err := st.Reclaim(ctx, free/2); err != nil && ctx.Err() == nil {
-			w.o.Logger.Warn("removed keys do not give their room back", "error", err)
+			w.o.Logger.Warn("failed to reclaim the disk space of deleted keys", "error", err)
 		}
 	}()
 }
@@ -200,7 +200,7 @@ func (w *Watcher) accept() error {
 	w.o.Seq.Short(nil)
 	w.o.HoldStream(false)
 	if w.short {
-		w.o.Logger.Info("disk has room again")
+		w.o.Logger.Info("disk space recovered; writes resume")
 	}
 	w.short = false
 	w.o.Alarms.Clear(Alarm)
@@ -234,7 +234,7 @@ func (w *Watcher) holds() bool {
 
 // write fills the reserve with what no file system can compress.
 func (w *Watcher) write(f vfs.File) error {
-	w.o.Logger.Info("this file system holds no blocks that were not written: the disk's reserve is written", "bytes", w.o.Reserve)
+	w.o.Logger.Info("the file system does not support preallocation; writing the disk reserve file", "bytes", w.o.Reserve)
 	noise, buf := rand.NewChaCha8([32]byte{1}), make([]byte, 1<<20)
 	for left := w.o.Reserve; left > 0; left -= int64(len(buf)) {
 		_, _ = noise.Read(buf) // never fails

@@ -42,8 +42,8 @@ func (s *Store) keepState(d wal.Diverged) error {
 		return err
 	}
 	if err := fs.Rename(from, to); err != nil {
-		return fmt.Errorf("set the state aside: %w", err)
+		return fmt.Errorf("quarantine the state: %w", err)
 	}
-	s.o.Logger.Warn("the state is kept, too: the log did not reach back to where the histories part", "path", to)
+	s.o.Logger.Warn("state quarantined as well, because the histories diverged before the start of the log", "path", to)
 	return durable.SyncDir(fs, d.Path)
 }

@@ -37,7 +37,7 @@ func (s *Store) open() error {
 		}
 		m, err := snapshot.ReadManifest(o.FS, s.Path("state.new"))
 		if err != nil {
-			o.Logger.Warn("the whole log is saved aside, because nothing says what of it is in the new history", "error", err)
+			o.Logger.Warn("quarantining the whole log, because it is unknown which part is in the new history", "error", err)
 		}
 		return s.resetLog(at, min(m.Known, s.Log.End().LSN))
 	})
@@ -64,7 +64,7 @@ func (s *Store) fitState(at wal.Position) error {
 	}
 	reason := s.State.Lacking()
 	if reason == "" {
-		reason = fmt.Sprintf("state at %s is not on the history of the log, which has %s there (%v): %s is damaged, or of another copy than the log", at, have, err, s.Path("state"))
+		reason = fmt.Sprintf("state at %s does not match the log, which has %s at that LSN (%v): %s is damaged or comes from a different copy than the log", at, have, err, s.Path("state"))
 	}
 	return s.rebuild(errors.New(reason))
 }

@@ -38,7 +38,7 @@ func (s *Store) openState(prepare func(wal.Position) error) error {
 		if err := setAside(s.o.FS, s.Path("state.new")); err != nil {
 			return err
 		}
-		s.o.Logger.Error("a snapshot that was being installed is damaged, it is set aside", "error", err)
+		s.o.Logger.Error("the snapshot being installed is damaged and was quarantined", "error", err)
 		if err = s.State.open(s.Path("state.new"), prepare); !damagedState(err) {
 			return err
 		}
@@ -73,9 +73,9 @@ func (s *Store) dropState(why error) error {
 func (s *Store) rebuild(why error) error {
 	start := s.Log.Start().LSN
 	if s.o.Alone && start > 0 {
-		err := fmt.Errorf("%w; the log begins behind LSN %d and there is no peer: restore the data directory from a copy", why, start)
+		err := fmt.Errorf("%w; it cannot be rebuilt, because the log starts after LSN %d and there is no peer: restore the data directory from a backup", why, start)
 		if damaged := s.Path("state" + damagedSuffix); durable.Exists(s.o.FS, damaged) {
-			err = fmt.Errorf("%w, and keep %s until then: what was damaged is in there, and may be all that is left", err, damaged)
+			err = fmt.Errorf("%w, and keep %s until then: it holds the damaged state, which may be the only remaining copy", err, damaged)
 		}
 		return err
 	}
@@ -87,12 +87,12 @@ func (s *Store) rebuild(why error) error {
 			return err
 		}
 	}
-	s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state was damaged and is being built anew (%v): look after the disk", why))
+	s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state was damaged and is being rebuilt (%v); check the disk", why))
 	if start == 0 {
-		s.o.Logger.Warn("state is built anew from the log", "end", s.Log.End())
+		s.o.Logger.Warn("rebuilding the state from the log", "end", s.Log.End())
 		return s.State.open(s.Path("state.new"), func(wal.Position) error { return nil })
 	}
-	s.o.Logger.Warn("state will be built anew from a peer's snapshot, because the log does not reach back to the beginning", "start", start)
+	s.o.Logger.Warn("the state will be rebuilt from a peer's snapshot, because the log has been trimmed", "start", start)
 	return nil
 }
 
@@ -101,7 +101,7 @@ func (s *Store) rebuilt() {
 	for _, name := range []string{"state", "state.new"} {
 		if path := s.Path(name + damagedSuffix); durable.Exists(s.o.FS, path) {
 			if err := s.o.FS.RemoveAll(path); err != nil {
-				s.o.Logger.Warn("damaged state not removed", "path", path, "error", err)
+				s.o.Logger.Warn("failed to remove the damaged state", "path", path, "error", err)
 			}
 		}
 	}
@@ -112,7 +112,7 @@ func (s *Store) rebuilt() {
 func (s *Store) stateFailed(err error) {
 	if errors.Is(err, kv.ErrCorrupt) {
 		if err := s.Suspect(err); err != nil {
-			s.o.Logger.Error("suspicion of the state not noted", "error", err)
+			s.o.Logger.Error("failed to mark the state for verification", "error", err)
 		}
 	}
 	s.o.Fatal(fmt.Errorf("state: %w", err))
@@ -125,14 +125,14 @@ func (s *Store) Suspect(why error) error {
 
 // Damaged is told of damage that was found by reading. Where the state can be built anew the node ends, to do so at its next start; elsewhere it goes on with what can be read.
 func (s *Store) Damaged(err error) {
-	s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state is damaged (%v): look after the disk", err))
+	s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state is damaged (%v); check the disk", err))
 	if s.o.Alone && s.Log.Start().LSN > 0 {
 		return
 	}
 	if noted := s.Suspect(err); noted != nil {
-		s.o.Logger.Error("suspicion of the state not noted", "error", noted)
+		s.o.Logger.Error("failed to mark the state for verification", "error", noted)
 	}
-	s.o.Fatal(fmt.Errorf("state is damaged and is built anew at the next start: %w", err))
+	s.o.Fatal(fmt.Errorf("state is damaged and will be rebuilt at the next start: %w", err))
 }
 
 // checkSuspect verifies a state that is suspected, and sets it aside if it is damaged and can be built anew.
@@ -141,7 +141,7 @@ func (s *Store) checkSuspect() error {
 	if !durable.Exists(fs, note) {
 		return nil
 	}
-	s.o.Logger.Warn("state is suspected to be damaged and is checked", "note", note)
+	s.o.Logger.Warn("verifying the state because it may be damaged", "note", note)
 	if durable.Exists(fs, s.Path("state")) {
 		_, err := kv.VerifyDir(context.Background(), fs, s.Path("state"), nil)
 		switch {
@@ -149,14 +149,14 @@ func (s *Store) checkSuspect() error {
 		case !damagedState(err):
 			return err
 		case s.o.Alone && !s.logWhole():
-			s.o.Logger.Error("state is damaged, and there is nothing to build it from: what can be read of it is served", "error", err)
-			s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state is damaged (%v), and there is nothing to build it from: restore the data directory from a copy, and look after the disk", err))
+			s.o.Logger.Error("state is damaged and cannot be rebuilt; serving the data that is still readable", "error", err)
+			s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state is damaged (%v) and cannot be rebuilt from the log or a peer; restore the data directory from a backup, and check the disk", err))
 		default:
 			if err := setAside(fs, s.Path("state")); err != nil {
 				return err
 			}
 			s.o.Logger.Error("state is damaged", "error", err)
-			s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state was damaged and is being built anew (%v): look after the disk", err))
+			s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state was damaged and is being rebuilt (%v); check the disk", err))
 		}
 	}
 	if err := fs.Remove(note); err != nil {
@@ -181,7 +181,7 @@ func setAside(fs vfs.FS, path string) error {
 		return fmt.Errorf("remove %s: %w", to, err)
 	}
 	if err := fs.Rename(path, to); err != nil {
-		return fmt.Errorf("set %s aside: %w", path, err)
+		return fmt.Errorf("quarantine %s: %w", path, err)
 	}
 	return durable.SyncDir(fs, fs.PathDir(path))
 }

@@ -66,7 +66,7 @@ func (s *Store) newSnapshots() {
 	defer s.snapshots.Unlock()
 	if s.snapshots.m != nil {
 		if err := s.snapshots.m.Close(); err != nil {
-			s.o.Logger.Warn("checkpoints not removed", "error", err)
+			s.o.Logger.Warn("failed to remove checkpoints", "error", err)
 		}
 	}
 	s.snapshots.m = snapshot.NewManager(snapshot.ManagerOptions{
@@ -136,7 +136,7 @@ func (s *Store) SetAside(why error) error {
 		err = s.dropState(why)
 	}
 	if err != nil {
-		err = fmt.Errorf("set the state aside: %w", err)
+		err = fmt.Errorf("quarantine the state: %w", err)
 		s.o.Fatal(err) // it serves nobody any more, and was not replaced: the next start opens it as it is
 		return err
 	}
@@ -147,7 +147,7 @@ func (s *Store) SetAside(why error) error {
 // EndAt ends the log at a position that the state has not passed. What comes after is saved first (R9).
 func (s *Store) EndAt(to wal.Position, save wal.SaveOptions) (wal.Diverged, error) {
 	if applied := s.stopApplying(to); applied.LSN > to.LSN {
-		return wal.Diverged{}, fmt.Errorf("the state holds LSN %d, the history is to end at %d", applied.LSN, to.LSN)
+		return wal.Diverged{}, fmt.Errorf("the state is at LSN %d, past the truncation point %d", applied.LSN, to.LSN)
 	}
 	save.Dir = s.Path(DivergedDir)
 	return s.Log.TruncateTail(to, save)
@@ -163,7 +163,7 @@ func (s *Store) AwaitState(ctx context.Context) error {
 
 // Await is AwaitState for another node's state.
 func Await(ctx context.Context, there func(context.Context) bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, ReplaceLimit, fmt.Errorf("no state within %s", ReplaceLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, ReplaceLimit, fmt.Errorf("no new state was installed within %s", ReplaceLimit))
 	defer cancel()
 	for !there(ctx) {
 		select {

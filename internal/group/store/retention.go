@@ -37,7 +37,7 @@ func (r *retention) run(ctx context.Context) error {
 		select {
 		case <-t.C:
 			if err := r.trim(); err != nil {
-				r.logger.Warn("log not trimmed", "error", err)
+				r.logger.Warn("failed to trim the log", "error", err)
 			}
 		case <-ctx.Done():
 			return nil

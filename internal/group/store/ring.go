@@ -83,7 +83,7 @@ func (s *Store) KeepCheckpoints(ctx context.Context) error {
 		// Without a state, or room, there is none; both are said elsewhere.
 		if s.State.Lacking() == "" && !s.tight.Load() {
 			if _, err := s.Ring.Take(ctx); err != nil && ctx.Err() == nil {
-				s.o.Logger.Warn("no checkpoint made", "error", err)
+				s.o.Logger.Warn("failed to create a checkpoint", "error", err)
 			}
 		}
 		s.Ring.Trim(time.Now())
@@ -113,7 +113,7 @@ func (s *Store) rewindState(to wal.Position) (wal.Position, error) {
 		}
 		err := s.RewindTo(held)
 		if err != nil {
-			s.o.Logger.Warn("checkpoint not used for rewinding", "id", held.Manifest().ID, "error", err)
+			s.o.Logger.Warn("failed to rewind to a checkpoint", "id", held.Manifest().ID, "error", err)
 			held.Drop()
 		}
 		held.Release()
@@ -128,7 +128,7 @@ func (s *Store) rewindState(to wal.Position) (wal.Position, error) {
 }
 
 // ErrRewind is in errors behind the point of no return: the node stops, and its next start finishes the work.
-var ErrRewind = errors.New("state not replaced by a checkpoint")
+var ErrRewind = errors.New("state replacement did not finish")
 
 // RewindTo has a checkpoint replace the state.
 func (s *Store) RewindTo(held *snapshot.Held) error {
@@ -160,7 +160,7 @@ func (s *Store) RewindTo(held *snapshot.Held) error {
 // reaches says whether the log goes on from a position.
 func (s *Store) reaches(at wal.Position) error {
 	if !s.Ours(at) {
-		return fmt.Errorf("%s does not lie on this node's log, which begins behind LSN %d and ends at %s", at, s.Log.Start().LSN, s.Log.End())
+		return fmt.Errorf("%s is not in this node's log, which starts after LSN %d and ends at %s", at, s.Log.Start().LSN, s.Log.End())
 	}
 	return nil
 }
@@ -213,7 +213,7 @@ func (s *Store) finishRewind() error {
 		return fmt.Errorf("remove old state: %w", err)
 	}
 	if err := fs.Rename(back, s.Path("state")); err != nil {
-		return fmt.Errorf("put checkpoint in the state's place: %w", err)
+		return fmt.Errorf("replace the state with a checkpoint: %w", err)
 	}
 	return durable.SyncDir(fs, s.o.Dir)
 }

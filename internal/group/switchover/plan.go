@@ -57,7 +57,7 @@ func (s *plan) open(files vfs.FS, path string) (bad, err error) {
 	}
 	next := new(admin.Scheduled)
 	if err := json.Unmarshal(text, next); err != nil || next.At.IsZero() {
-		return fmt.Errorf("%s: %q is no scheduled switchover", path, text[:min(len(text), 100)]), nil
+		return fmt.Errorf("%s: invalid switchover schedule %q", path, text[:min(len(text), 100)]), nil
 	}
 	s.mu.next = next
 	return nil, nil
@@ -135,7 +135,7 @@ func (s *plan) forgetLocked() (old *admin.Scheduled, err error) {
 	old, s.mu.next = s.mu.next, nil
 	s.kick()
 	if err != nil {
-		err = fmt.Errorf("the scheduled switchover is off, but would be on again after a restart: %w", err)
+		err = fmt.Errorf("the scheduled switchover was canceled, but its file could not be removed and a restart would restore it: %w", err)
 	}
 	return old, err
 }

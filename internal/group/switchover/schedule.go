@@ -34,7 +34,7 @@ func (h *Source) OpenSchedule(o ScheduleOptions) (*Schedule, error) {
 	s := &Schedule{o: o, source: h}
 	bad, err := s.plan.open(o.FS, o.FS.PathJoin(o.Dir, ScheduleFile))
 	if bad != nil {
-		h.o.Logger.Warn("nothing is scheduled", "error", bad)
+		h.o.Logger.Warn("ignoring an invalid switchover schedule", "error", bad)
 	}
 	return s, err
 }
@@ -92,14 +92,14 @@ func (s *Schedule) Run(ctx context.Context) error {
 			reason = not.Error()
 		}
 		if outcome == "" && late > ScheduleGrace {
-			outcome = fmt.Sprintf("off, %s late: %s", late.Round(time.Second), cmp.Or(reason, "its time passed while the node did not run"))
+			outcome = fmt.Sprintf("abandoned, %s late: %s", late.Round(time.Second), cmp.Or(reason, "the node was not running at the scheduled time"))
 		}
 		if outcome != "" {
 			reason = ""
 			s.o.Events.Record(events.Promotion, "scheduled switchover ended", slog.String("to", next.To), slog.Time("at", next.At), slog.String("outcome", outcome))
 			s.source.o.Logger.Info("scheduled switchover ended", "to", next.Whom(), "at", next.At, "outcome", outcome)
 			if err := s.plan.end(next); err != nil {
-				s.source.o.Logger.Error("schedule not forgotten", "error", err)
+				s.source.o.Logger.Error("failed to clear the switchover schedule", "error", err)
 			}
 			continue
 		}
@@ -119,7 +119,7 @@ func (s *Schedule) Run(ctx context.Context) error {
 // until the grace is over. A hand-over that failed is not: it has held writes up once.
 func (s *Schedule) scheduled(ctx context.Context, next *admin.Scheduled) (outcome string, not error) {
 	if holder := s.source.o.Fence.Holder(); holder != "" && holder != s.source.o.Node {
-		return fmt.Sprintf("off: %s holds epoch %d by now", holder, s.source.o.Fence.Epoch()), nil
+		return fmt.Sprintf("abandoned: %s holds epoch %d now", holder, s.source.o.Fence.Epoch()), nil
 	}
 	if late := time.Since(next.At); late < 0 || late > ScheduleGrace {
 		return "", nil

@@ -81,7 +81,7 @@ func (h *Source) handOver(ctx context.Context, r admin.PromoteResult, reason str
 			emit(admin.Event{Message: fmt.Sprintf(format, args...)})
 		}
 	}
-	say("writes pause; %s catches up and takes over", r.Node)
+	say("pausing writes while %s catches up and takes over", r.Node)
 	epoch, err := h.o.Runner.Switchover(ctx, r.Node, h.reason(reason), func(line string) { say("%s", line) })
 	if err != nil {
 		return r, fmt.Errorf("switchover to %s: %w (node %s is %s)", r.Node, err, h.o.Node, h.o.Runner.Role())
@@ -120,15 +120,15 @@ func (h *Source) Plan(to string) (admin.PromoteResult, error) {
 		maps.DeleteFunc(preferred, func(name string, _ replicate.StandbyStatus) bool { return h.o.SecondChoice(name) })
 		to = cmp.Or(bestStandby(preferred), bestStandby(streams))
 		if to == "" {
-			return refuse("no standby follows the log and counts: see replctl status")
+			return refuse("no standby is connected and in sync; see replctl status")
 		}
 	}
 	s, ok := streams[to]
 	switch {
 	case !ok:
-		return refuse("node %s does not follow this node: see replctl status", to)
+		return refuse("node %s is not replicating from this node; see replctl status", to)
 	case s.State != replicate.StateStream || !s.Counts:
-		return refuse("node %s is not ready: %s, counts=%t: wait until it has caught up", to, s.State, s.Counts)
+		return refuse("node %s is not ready (state: %s, in sync: %t); wait until it has caught up", to, s.State, s.Counts)
 	}
 	end := h.o.Store.Log.End()
 	r := admin.PromoteResult{
@@ -175,7 +175,7 @@ const prepareLimit = 10 * time.Second
 func (h *Source) prepareOther(ctx context.Context, to, reason string) error {
 	ctx, cancel := h.WhileWell(ctx, to)
 	defer cancel()
-	ctx, late := context.WithTimeoutCause(ctx, prepareLimit+h.o.Hooks.Options().Timeout, errors.New("it does not answer in time"))
+	ctx, late := context.WithTimeoutCause(ctx, prepareLimit+h.o.Hooks.Options().Timeout, errors.New("the target did not respond in time"))
 	defer late()
 	err := h.o.Peers.Call(ctx, to, peers.PathPrepare, prepareRequest{Epoch: h.o.Fence.Epoch(), Reason: reason}, new(struct{}))
 	var fault *peers.Error

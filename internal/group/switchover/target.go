@@ -75,7 +75,7 @@ type prepareRequest struct {
 // prepare does what of a promotion can be done ahead. It changes nothing that lasts: a switchover that is not carried out leaves nothing to be undone.
 func (t *Target) prepare(ctx context.Context, r prepareRequest) (struct{}, error) {
 	if at := t.o.Fence.Epoch(); at != r.Epoch {
-		return struct{}{}, fmt.Errorf("node %s obeys epoch %d, not %d", t.o.Node, at, r.Epoch)
+		return struct{}{}, fmt.Errorf("node %s is in epoch %d, not %d", t.o.Node, at, r.Epoch)
 	}
 	opts := failover.PromoteOptions{Reason: r.Reason}
 	if err := t.o.Ask(ctx, opts, func(text string) { t.o.Logger.Info("promotion", "progress", text) }); err != nil {

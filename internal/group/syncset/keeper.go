@@ -79,7 +79,7 @@ func (s *Keeper) Run(ctx context.Context) error {
 				continue
 			}
 			if err := s.look(ctx); err != nil {
-				s.o.Logger.Warn("sync set not changed", "error", err)
+				s.o.Logger.Warn("failed to change the sync set", "error", err)
 			}
 		case <-ctx.Done():
 			return nil
@@ -104,7 +104,7 @@ func (s *Keeper) look(ctx context.Context) error {
 	if whole {
 		s.o.Alarms.Clear(AlarmDegraded)
 	} else {
-		s.o.Alarms.Raise(AlarmDegraded, fmt.Sprintf("sync is %s, configured is %s: fewer copies are promised", current, full))
+		s.o.Alarms.Raise(AlarmDegraded, fmt.Sprintf("degraded: fewer synchronous standbys than configured (now %s, configured %s); start or reconnect the missing standbys", current, full))
 	}
 	if !whole || parts {
 		s.o.Bell.Ring()
@@ -192,7 +192,7 @@ func (s *Keeper) change(ctx context.Context, to wal.SyncSet, recorded func(*repl
 	if err := s.until(ctx, (*replicate.CommitRule).Covered); err != nil {
 		s.o.Commit.Update((*replicate.CommitRule).Abandon)
 		s.o.Lease.Changed()
-		return fmt.Errorf("sync set %s does not have what is committed: %w", to, err)
+		return fmt.Errorf("sync set %s does not have all committed records: %w", to, err)
 	}
 	return s.settle(ctx, to, recorded)
 }
@@ -274,8 +274,8 @@ func (s *Keeper) record(ctx context.Context, to wal.SyncSet) error {
 		return err
 	}
 	if rec.Epoch != s.o.Fence.Epoch() || rec.Holder != s.o.Node {
-		err := fmt.Errorf("the token is at epoch %d of %s", rec.Epoch, rec.Holder)
-		s.o.Alarms.Raise(AlarmToken, fmt.Sprintf("%v, which never began here: the sync set cannot change until a node is promoted (replctl switchover, or demote and promote this one)", err))
+		err := fmt.Errorf("the token is at epoch %d, held by %s", rec.Epoch, rec.Holder)
+		s.o.Alarms.Raise(AlarmToken, fmt.Sprintf("%v, but this node never saw that epoch start, so the sync set cannot change; run replctl switchover, or replctl demote and replctl promote on this node", err))
 		return err
 	}
 	s.o.Alarms.Clear(AlarmToken)

@@ -33,7 +33,7 @@ func (s *Keeper) Promise(ctx context.Context, k int, req admin.PromoteRequest) (
 	if here := s.present(was.Members, 0); !s.o.Token.Shared() && len(here) < was.K && !req.AllowDataLoss {
 		gone := slices.DeleteFunc(slices.Clone(was.Members), func(m string) bool { return slices.Contains(here, m) })
 		r.Allowed, r.Have, r.Missing = false, append([]string{s.o.Node}, here...), gone
-		r.Reasons = []string{fmt.Sprintf("%[1]s cannot be told that a write needs fewer copies now: promoted while %[2]s is away, it would lack what %[2]s acknowledged alone and not know it. To accept that: replctl promote %[2]s --sync %[3]d --allow-data-loss",
+		r.Reasons = []string{fmt.Sprintf("the change cannot be sent to %[1]s: if such a standby is promoted while %[2]s is down, writes that only %[2]s has are silently lost. To accept that, run replctl promote %[2]s --sync %[3]d --allow-data-loss",
 			strings.Join(gone, ", "), s.o.Node, k)}
 		if req.Plan {
 			return r, nil

@@ -29,7 +29,7 @@ const (
 )
 
 // errStateNotKept says that the snapshot of a mark was let go.
-var errStateNotKept = errors.New("the state at that mark is not kept any more")
+var errStateNotKept = errors.New("the snapshot for this verification has been released")
 
 // keepState takes over the mark's snapshot. One that the state's replacement has made useless is closed.
 func (d *Digests) keepState(m waitingMark, r kv.Ranges) {

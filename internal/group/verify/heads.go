@@ -53,8 +53,8 @@ func (v *Verifier) compareHead(peer string, theirs wal.Position) {
 		return
 	}
 	if v.o.Alarms.Get(alarm) == "" {
-		v.o.Logger.Error("chain heads differ", "peer", peer, "theirs", theirs, "ours", ours)
-		v.o.Events.Record(events.Verified, "chain heads differ", slog.String("peer", peer), slog.Any("theirs", theirs), slog.Any("ours", ours), slog.Bool("ok", false))
+		v.o.Logger.Error("log hash differs from a peer's at the same position", "peer", peer, "theirs", theirs, "ours", ours)
+		v.o.Events.Record(events.Verified, "log hash differs from a peer's at the same position", slog.String("peer", peer), slog.Any("theirs", theirs), slog.Any("ours", ours), slog.Bool("ok", false))
 	}
-	v.o.Alarms.Raise(alarm, fmt.Sprintf("%s has another history than this node: %s there, %s here. Keep both data directories: replctl verify DIR says which is damaged", peer, theirs, ours))
+	v.o.Alarms.Raise(alarm, fmt.Sprintf("the log of %s differs from this node's: %s there, %s here. Keep both data directories, and run replctl verify DIR on each to find the damaged one", peer, theirs, ours))
 }

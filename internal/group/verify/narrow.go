@@ -48,7 +48,7 @@ func (v *Verifier) rangesOf(ctx context.Context, node string, r rangesRequest) (
 	if node == v.o.Node {
 		return v.ranges(ctx, r)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, verifySlack, fmt.Errorf("no ranges of %s within %s", node, verifySlack))
+	ctx, cancel := context.WithTimeoutCause(ctx, verifySlack, fmt.Errorf("%s returned no range digests within %s", node, verifySlack))
 	defer cancel()
 	if err := v.o.Peers.Call(ctx, node, peerRanges, r, &out); err != nil {
 		return out, err
@@ -64,10 +64,10 @@ func (v *Verifier) narrow(ctx context.Context, id string, keys int, out *admin.V
 		}
 		n := narrowing{v: v, id: id, ref: out.Reference, node: d.Node, keys: min(keys, admin.MaxVerifyKeys)}
 		if err := n.step(ctx, rangesRequest{ID: id, Whole: true}, 0); err != nil {
-			out.Notes = append(out.Notes, fmt.Sprintf("where %s differs could not be told completely: %v", d.Node, err))
+			out.Notes = append(out.Notes, fmt.Sprintf("could not locate all differences on %s: %v", d.Node, err))
 		}
 		if n.more > 0 {
-			out.Notes = append(out.Notes, fmt.Sprintf("%s differs in more ranges than are listed: %d", d.Node, n.more))
+			out.Notes = append(out.Notes, fmt.Sprintf("%s differs in %d more ranges that are not listed", d.Node, n.more))
 		}
 		out.Differences = append(out.Differences, n.found...)
 	}

@@ -30,7 +30,7 @@ func (v *Verifier) checkVerify(req admin.VerifyRequest) error {
 		return &admin.Error{Code: admin.CodeRefused, Message: v.o.Node + " is not the active: run replctl verify --repair-keys on the active"}
 	}
 	if req.Keys < 0 || req.Keys > admin.MaxVerifyKeys {
-		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("keys %d: 0 to %d", req.Keys, admin.MaxVerifyKeys)}
+		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("the number of keys to list is %d, but must be between 0 and %d", req.Keys, admin.MaxVerifyKeys)}
 	}
 	return nil
 }
@@ -52,11 +52,11 @@ func repairable(v admin.VerifyResult, node, active string) ([]string, error) {
 	}
 	switch {
 	case from == nil || from.Error != "":
-		return refused("%s gave no digest", node)
+		return refused("%s returned no digest", node)
 	case act == nil || act.Error != "":
-		return refused("the active gave no digest")
+		return refused("the active returned no digest")
 	case from.Position != act.Position:
-		return refused("the log of %s is not the active's: see the runbook of rejoining", node)
+		return refused("the log of %s differs from the active's; see docs/operating/rejoin-and-reseed.md", node)
 	case !sameState(*from, *act):
 		return refused("%s differs from the active, %s. The active is never repaired: if %s is right, switch over to it, then repair %s from it", node, active, node, active)
 	}
@@ -80,7 +80,7 @@ func (v *Verifier) repairStates(ctx context.Context, from string, found admin.Ve
 		return nil, err
 	}
 	for _, node := range names {
-		emit(admin.Event{Message: fmt.Sprintf("%s: its state is set aside and taken from %s", node, active)})
+		emit(admin.Event{Message: fmt.Sprintf("%s: quarantining its state and copying a new one from %s", node, active)})
 		reason := fmt.Sprintf("it differs from %s at lsn %d", from, found.Mark.LSN)
 		if node == v.o.Node {
 			err = v.o.Group.ReplaceState(ctx, reason, v.o.Node)
@@ -93,7 +93,7 @@ func (v *Verifier) repairStates(ctx context.Context, from string, found admin.Ve
 		if err != nil {
 			return nil, fmt.Errorf("repair %s: %w", node, err)
 		}
-		emit(admin.Event{Message: fmt.Sprintf("%s: has a state again, comparing", node)})
+		emit(admin.Event{Message: fmt.Sprintf("%s: new state installed; verifying again", node)})
 	}
 	return names, nil
 }

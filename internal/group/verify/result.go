@@ -67,7 +67,7 @@ func (v *Verifier) tellVerified(ctx context.Context, found admin.Verification) {
 	for _, peer := range v.o.Others() {
 		var none struct{}
 		if err := v.o.Peers.Call(ctx, peer, peerVerified, found, &none); err != nil {
-			v.o.Logger.Info("result of a verification not told", "peer", peer, "error", err)
+			v.o.Logger.Info("failed to send the verification result to a peer", "peer", peer, "error", err)
 		}
 	}
 }
@@ -130,7 +130,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 		}
 		req := admin.VerifyRequest{BytesPerSec: max(0, o.Rate), WaitSeconds: v.selfVerifyWait(o.Rate).Seconds()}
 		if _, err := v.verifyOnce(ctx, req, true, func(admin.Event) {}); err != nil && ctx.Err() == nil {
-			v.o.Logger.Warn("copies not compared", "error", err)
+			v.o.Logger.Warn("periodic verification failed", "error", err)
 		}
 		due = time.Now().Add(o.Every)
 	}

@@ -108,7 +108,7 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, self
 		active = v.o.Group.OtherHolder()
 	}
 	if active == "" {
-		return admin.VerifyResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "no active: a mark cannot be written"}
+		return admin.VerifyResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot verify: there is no active node; see replctl status"}
 	}
 	began := time.Now()
 	id := fmt.Sprintf("verify/%s/%d/%d", v.o.Node, began.UnixNano(), v.marks.Add(1))
@@ -119,7 +119,7 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, self
 	if err != nil {
 		return admin.VerifyResult{}, fmt.Errorf("append digest mark on %s: %w", active, err)
 	}
-	emit(admin.Event{Message: fmt.Sprintf("mark at lsn %d written by %s; each node digests its state there", at, active)})
+	emit(admin.Event{Message: fmt.Sprintf("verification marker at lsn %d written by %s; each node computes a digest of its state at that position", at, active)})
 	var mu sync.Mutex
 	results := make([]admin.NodeDigest, len(v.nodes()))
 	waiting := slices.Clone(v.nodes())

@@ -35,7 +35,7 @@ func (s *Sequencer) admit(ctx context.Context) error {
 		select {
 		case <-resumed:
 		case <-ctx.Done():
-			return resp.Errorf("TRYAGAIN", "writes are paused for a hand-over, nothing was written: %v", context.Cause(ctx))
+			return resp.Errorf("TRYAGAIN", "writes are paused for a switchover, nothing was written: %v", context.Cause(ctx))
 		}
 	}
 }
@@ -86,5 +86,5 @@ func notAdmitted(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return resp.Errorf("TRYAGAIN", "the log's queue is full, nothing was written: %v", context.Cause(ctx))
 	}
-	return resp.Errorf("MASTERDOWN", "the log takes no records: %v", err)
+	return resp.Errorf("MASTERDOWN", "the log is not accepting writes: %v", err)
 }

@@ -46,7 +46,7 @@ func NewPhases() *Phases {
 	p := new(Phases)
 	for i := range p.of {
 		p.of[i] = prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "repld_write_phase_seconds", Help: "parts of a write's way, on the active: queue, encode, fsync, replicate, apply once a frame, reply once a batch of a connection",
+			Name: "repld_write_phase_seconds", Help: "duration of each write phase on the active: queue, encode, fsync, replicate and apply per frame, reply per batch of a connection",
 			ConstLabels: prometheus.Labels{"phase": phaseNames[i]}, Buckets: prometheus.ExponentialBuckets(10e-6, 2, 20), // to 5 s
 		})
 	}

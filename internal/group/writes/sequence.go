@@ -69,7 +69,7 @@ func (b *sequence) append(kind wal.Kind, payload []byte) (wal.LSN, error) {
 	case errors.Is(err, wal.ErrTooLarge):
 		return 0, resp.Errorf("ERR", "%v", err)
 	case err != nil:
-		b.err = resp.Errorf("MASTERDOWN", "the log takes no records: %v", err)
+		b.err = resp.Errorf("MASTERDOWN", "the log is not accepting writes: %v", err)
 		return 0, b.err
 	case lsn != b.s.turn.last+1:
 		panic(fmt.Sprintf("node: record got lsn %d after %d", lsn, b.s.turn.last))

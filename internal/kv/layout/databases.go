@@ -42,11 +42,11 @@ func (p *Places) Database(s Space) int { return slices.Index(p[:], s) }
 func DecodePlaces(b []byte) (p Places, err error) {
 	seen := [Spaces]bool{}
 	if len(b) != len(p) {
-		return p, fmt.Errorf("places of databases: %w: % x", ErrCorrupt, b)
+		return p, fmt.Errorf("database mapping: %w: % x", ErrCorrupt, b)
 	}
 	for n, s := range b {
 		if s >= Spaces || seen[s] {
-			return p, fmt.Errorf("places of databases: %w: % x", ErrCorrupt, b)
+			return p, fmt.Errorf("database mapping: %w: % x", ErrCorrupt, b)
 		}
 		p[n], seen[s] = Space(s), true
 	}
@@ -102,7 +102,7 @@ func ExpiringRow(index Row, name []byte) []byte {
 // checkOther accepts the rows of spaces other than 0, of which head bytes stand before the space.
 func (op Operation) checkOther(head int, then func(Operation, int) error) error {
 	if len(op.Key) <= head || op.Key[head] == 0 || op.Key[head] >= Spaces {
-		return badEffects("bad space of a key")
+		return badEffects("invalid keyspace ID")
 	}
 	return then(op, head+1)
 }

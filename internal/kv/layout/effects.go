@@ -27,14 +27,14 @@ func NextOperation(b []byte) (op Operation, rest []byte, err error) {
 	op.Kind = b[0]
 	var ok bool
 	if op.Key, rest, ok = nextString(b[1:]); !ok {
-		return op, nil, badEffects("key is cut off")
+		return op, nil, badEffects("key is truncated")
 	}
 	switch op.Kind {
 	case KindDelete:
 		return op, rest, nil
 	case KindSet, KindRangeDelete:
 		if op.Value, rest, ok = nextString(rest); !ok {
-			return op, nil, badEffects("value is cut off")
+			return op, nil, badEffects("value is truncated")
 		}
 		return op, rest, nil
 	}
@@ -107,7 +107,7 @@ func ParseEffects(payload []byte) (parsed, error) {
 			return p, err
 		}
 		if Row(op.Key[0]) == RowKey && op.Kind == KindSet && Type(op.Value[0]) != TypeString {
-			return p, badEffects("a collection in a record of strings")
+			return p, badEffects("collection in a record format that supports only strings")
 		}
 		p.N++
 		p.Clears = p.Clears || op.Kind == KindRangeDelete
@@ -137,7 +137,7 @@ func checkCount(op Operation) (int64, error) {
 func (op Operation) Check() error {
 	if op.Kind == KindRangeDelete {
 		if string(op.Key) != clearFrom || string(op.Value) != clearTo {
-			return badEffects("range delete of other than everything")
+			return badEffects("range deletion does not cover exactly all keys")
 		}
 		return nil
 	}

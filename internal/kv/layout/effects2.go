@@ -109,7 +109,7 @@ func parseEffects2(payload []byte) (parsed, error) {
 	for n > 0 && len(rest) > 0 && rest[0] == kindNote {
 		note, after, ok := nextString(rest[1:])
 		if !ok || len(note) == 0 {
-			return p, badEffects("note is cut off")
+			return p, badEffects("annotation is truncated")
 		}
 		rest = after
 		n--
@@ -132,9 +132,9 @@ func parseEffects2(payload []byte) (parsed, error) {
 		}
 		switch {
 		case p.Nexts || p.Counts || len(p.Others) > 0:
-			return p, badEffects("a row stands behind the system rows")
+			return p, badEffects("data row after the system rows")
 		case op.Kind == KindRangeDelete && last != nil:
-			return p, badEffects("a range stands behind rows")
+			return p, badEffects("range deletion after data rows")
 		case op.Kind == KindRangeDelete:
 			switch {
 			case isCollection(op.Key, op.Value):
@@ -143,7 +143,7 @@ func parseEffects2(payload []byte) (parsed, error) {
 			case slices.Contains(clearRanges, [2]string{string(op.Key), string(op.Value)}):
 				p.Clears = true
 			default:
-				return p, badEffects("range delete of neither everything nor one collection")
+				return p, badEffects("range deletion covers neither all keys nor one collection")
 			}
 		default:
 			if last != nil && bytes.Compare(last, op.Key) >= 0 {
@@ -177,7 +177,7 @@ func (p *parsed) system(op Operation) (err error) {
 	case op.Kind == KindSet && len(op.Key) == len(CountRow)+1 && string(op.Key[:len(CountRow)]) == CountRow:
 		s := op.Key[len(CountRow)]
 		if s == 0 || s >= Spaces || len(p.Others) > 0 && p.Others[len(p.Others)-1].Space >= Space(s) {
-			return badEffects("numbers of keys are not in order")
+			return badEffects("key counts are out of order")
 		}
 		keys, err := DecodeCount(op.Value)
 		if err != nil {
@@ -186,7 +186,7 @@ func (p *parsed) system(op Operation) (err error) {
 		p.Others = append(p.Others, Counted{Space(s), keys})
 		return nil
 	case len(p.Others) > 0:
-		return badEffects("numbers of keys are not in order")
+		return badEffects("key counts are out of order")
 	case op.Kind == KindSet && string(op.Key) == NextIDRow && !p.Nexts && !p.Counts:
 		p.Nexts = true
 		if p.Next, err = DecodeNextID(op.Value); err != nil {
@@ -194,7 +194,7 @@ func (p *parsed) system(op Operation) (err error) {
 		}
 		return nil
 	case p.Counts:
-		return badEffects("two numbers of keys")
+		return badEffects("duplicate key count")
 	}
 	p.Counts = true
 	p.Count, err = checkCount(op)
@@ -209,7 +209,7 @@ func (op Operation) Check2() error {
 	switch Row(op.Key[0]) {
 	case RowSystem: // where databases stand
 		if _, err := DecodePlaces(op.Value); err != nil || op.Kind != KindSet {
-			return badEffects("bad places of databases")
+			return badEffects("invalid database mapping")
 		}
 		return nil
 	case RowOtherKey:

@@ -9,7 +9,7 @@ import (
 func fieldsTime(b []byte) (int64, error) {
 	_, n := binary.Uvarint(b)
 	if n <= 0 || len(b) < n+8 || b[n]&0x80 != 0 {
-		return 0, fmt.Errorf("meta row of a hash: %w: no time of its fields", ErrCorrupt)
+		return 0, fmt.Errorf("meta row of a hash: %w: field expiry time is missing", ErrCorrupt)
 	}
 	return int64(binary.BigEndian.Uint64(b[n:])), nil
 }
@@ -37,7 +37,7 @@ func (p *Payload) MoveFieldExpiry(row []byte, was, is int64) {
 
 func (op Operation) checkFieldExpiry() error {
 	if n := len(op.Key); n <= ExpiryHead || n > ExpiryHead+1+MaxKeyBytes || op.Key[1]&0x80 != 0 || op.Key[ExpiryHead] >= Spaces || len(op.Value) > 0 {
-		return badEffects("bad row of the index of fields that expire")
+		return badEffects("invalid row in the field expiry index")
 	}
 	return nil
 }

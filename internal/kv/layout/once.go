@@ -51,9 +51,9 @@ func AppendResult(b []byte, r Result) []byte {
 func DecodeResult(b []byte) (Result, error) {
 	switch {
 	case len(b) > 0 && b[0] != resultVersion:
-		return Result{}, fmt.Errorf("result of an id: %w: version %d, known %d", ErrVersion, b[0], resultVersion)
+		return Result{}, fmt.Errorf("result of an idempotent write: %w: version %d, known %d", ErrVersion, b[0], resultVersion)
 	case len(b) < resultHead || len(b) > resultHead+MaxReplyBytes || b[1]&0x80 != 0:
-		return Result{}, fmt.Errorf("result of an id: %w: %d bytes", ErrCorrupt, len(b))
+		return Result{}, fmt.Errorf("result of an idempotent write: %w: %d bytes", ErrCorrupt, len(b))
 	}
 	return Result{ExpireAt: int64(binary.BigEndian.Uint64(b[1:])), Hash: binary.BigEndian.Uint64(b[9:]), Reply: b[resultHead:]}, nil
 }
@@ -69,7 +69,7 @@ func (op Operation) CheckOnce() error {
 	}
 	if head == ExpiryHead {
 		if op.Key[1]&0x80 != 0 || len(op.Value) > 0 {
-			return badEffects("bad expiry row of an id")
+			return badEffects("invalid expiry row of an idempotent write")
 		}
 		return nil
 	}

@@ -69,7 +69,7 @@ func (c *Client) ask(ctx context.Context, word string) (err error) {
 	if c.mu.conn == nil {
 		conn, err := new(net.Dialer).DialContext(ctx, "unix", c.path)
 		if err != nil {
-			return fmt.Errorf("ask repld-address: %w", err)
+			return fmt.Errorf("request to repld-address: %w", err)
 		}
 		c.mu.conn, c.mu.in = conn, bufio.NewReaderSize(conn, maxLine)
 	}
@@ -81,7 +81,7 @@ func (c *Client) ask(ctx context.Context, word string) (err error) {
 		}
 		if err != nil && !errors.Is(err, ErrRefused) {
 			c.hangUp()
-			err = fmt.Errorf("ask repld-address: %w", err)
+			err = fmt.Errorf("request to repld-address: %w", err)
 		}
 	}()
 	if _, err := fmt.Fprintln(conn, word); err != nil {
@@ -96,7 +96,7 @@ func (c *Client) ask(ctx context.Context, word string) (err error) {
 		return fmt.Errorf("%w: %s", ErrRefused, why)
 	}
 	if answer != wordOK {
-		return fmt.Errorf("it answers %q", answer)
+		return fmt.Errorf("unexpected reply %q", answer)
 	}
 	return nil
 }

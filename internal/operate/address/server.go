@@ -89,7 +89,7 @@ func (s *server) do(conn net.Conn, word string) error {
 		return err
 	}
 	if s.mu.owner == nil {
-		s.logger.Info("address taken")
+		s.logger.Info("address acquired")
 	}
 	s.mu.owner = conn
 	return nil
@@ -104,7 +104,7 @@ func (s *server) drop() error {
 		return err // it ends by itself
 	}
 	s.mu.owner = nil
-	s.logger.Info("address given up")
+	s.logger.Info("address released")
 	return nil
 }
 
@@ -115,7 +115,7 @@ func (s *server) leave(conn net.Conn) {
 		return
 	}
 	if err := s.drop(); err != nil {
-		s.logger.Warn("address not removed: it ends by itself", "within", Life, "error", err)
+		s.logger.Warn("cannot remove the address; it will expire automatically", "within", Life, "error", err)
 		s.mu.owner = nil
 	}
 }

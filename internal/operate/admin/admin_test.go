@@ -129,7 +129,7 @@ func TestStreamEndsEarly(t *testing.T) {
 	defer c.Close()
 	_, err := c.Promote(t.Context(), admin.PromoteRequest{}, nil)
 	var fault *admin.Error
-	if !errors.As(err, &fault) || fault.Code != admin.CodeFailed || !strings.Contains(fault.Message, "before the node said") {
+	if !errors.As(err, &fault) || fault.Code != admin.CodeFailed || !strings.Contains(fault.Message, "before the node reported") {
 		t.Fatalf("error %v", err)
 	}
 }

@@ -84,7 +84,7 @@ func (c *Client) Verify(ctx context.Context, req VerifyRequest, on func(Event)) 
 	end, err := c.stream(ctx, PathVerify, req, on)
 	if end.Verify == nil {
 		if err == nil {
-			err = &Error{Code: CodeFailed, Message: c.name + " ended without a result"}
+			err = &Error{Code: CodeFailed, Message: c.name + " returned no result"}
 		}
 		return VerifyResult{}, err
 	}
@@ -111,7 +111,7 @@ func (c *Client) Salvage(ctx context.Context, req SalvageRequest, on func(Event)
 
 func noResult(name string, err error) error {
 	if err == nil {
-		err = &Error{Code: CodeFailed, Message: name + " ended without a result"}
+		err = &Error{Code: CodeFailed, Message: name + " returned no result"}
 	}
 	return err
 }
@@ -135,7 +135,7 @@ func (c *Client) Ready(ctx context.Context) error { return c.get(ctx, PathReady,
 func promoteResult(end Event, err error) (PromoteResult, error) {
 	if end.Promote == nil {
 		if err == nil {
-			err = &Error{Code: CodeFailed, Message: "the node ended without a result"}
+			err = &Error{Code: CodeFailed, Message: "the node returned no result"}
 		}
 		return PromoteResult{}, err
 	}
@@ -158,7 +158,7 @@ func (c *Client) get(ctx context.Context, path string, into any) error {
 func (c *Client) open(ctx context.Context, path string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://repld"+c.prefix+path, nil)
 	if err != nil {
-		return nil, fmt.Errorf("ask %s: %w", c.name, err)
+		return nil, fmt.Errorf("request to %s: %w", c.name, err)
 	}
 	resp, err := c.do(req)
 	if err != nil {
@@ -176,7 +176,7 @@ func (c *Client) stream(ctx context.Context, path string, body any, on func(Even
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://repld"+c.prefix+path, bytes.NewReader(text))
 	if err != nil {
-		return Event{}, fmt.Errorf("ask %s: %w", c.name, err)
+		return Event{}, fmt.Errorf("request to %s: %w", c.name, err)
 	}
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := c.do(req)
@@ -194,7 +194,7 @@ func (c *Client) do(req *http.Request) (*http.Response, error) {
 		if errors.As(err, &ue) {
 			err = ue.Err // the URL says nothing: the socket does
 		}
-		return nil, fmt.Errorf("ask the node at %s: %w", c.name, err)
+		return nil, fmt.Errorf("cannot reach the node at %s: %w", c.name, err)
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp, nil

@@ -20,7 +20,7 @@ func readEvents(r io.Reader, on func(Event)) (Event, error) {
 		}
 		var e Event
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
-			return Event{}, &Error{Code: CodeFailed, Message: fmt.Sprintf("the node sent a line that is no event: %v", err)}
+			return Event{}, &Error{Code: CodeFailed, Message: fmt.Sprintf("the node sent an invalid event: %v", err)}
 		}
 		if e.Done {
 			return e, eventError(e)
@@ -34,7 +34,7 @@ func readEvents(r io.Reader, on func(Event)) (Event, error) {
 		cause = io.ErrUnexpectedEOF
 	}
 	return Event{}, &Error{Code: CodeFailed,
-		Message: fmt.Sprintf("the connection ended before the node said how it came out (see replctl status): %v", cause)}
+		Message: fmt.Sprintf("the connection closed before the node reported the outcome (check replctl status): %v", cause)}
 }
 
 func eventError(e Event) error {

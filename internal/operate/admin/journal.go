@@ -147,7 +147,7 @@ func (c *Client) Events(ctx context.Context, q EventsRequest, on func(events.Eve
 	for lines.Scan() {
 		var e events.Event
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
-			return &Error{Code: CodeFailed, Message: fmt.Sprintf("the node sent a line that is no event: %v", err)}
+			return &Error{Code: CodeFailed, Message: fmt.Sprintf("the node sent an invalid event: %v", err)}
 		}
 		if err := on(e); err != nil {
 			return err

@@ -48,14 +48,14 @@ func removeStale(path string) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		return fmt.Errorf("look at admin socket: %w", err)
+		return fmt.Errorf("stat admin socket: %w", err)
 	case info.Mode().Type() != fs.ModeSocket:
-		return fmt.Errorf("admin socket %s: a file that is not a socket is in the way", path)
+		return fmt.Errorf("admin socket %s: the file exists and is not a socket", path)
 	}
 	c, err := net.DialTimeout("unix", path, time.Second)
 	if err == nil {
 		c.Close()
-		return fmt.Errorf("admin socket %s: another process answers on it", path)
+		return fmt.Errorf("admin socket %s: in use by another process", path)
 	}
 	// Only a refused connection proves that nobody listens; a timeout may be a stopped process.
 	if !errors.Is(err, syscall.ECONNREFUSED) {

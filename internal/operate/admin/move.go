@@ -194,7 +194,7 @@ func importOf(q url.Values) (r ImportRequest, err error) {
 func (c *Client) Import(ctx context.Context, req ImportRequest, file io.Reader) (ImportResult, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://repld"+c.prefix+req.Path(), io.NopCloser(file))
 	if err != nil {
-		return ImportResult{}, fmt.Errorf("ask %s: %w", c.name, err)
+		return ImportResult{}, fmt.Errorf("request to %s: %w", c.name, err)
 	}
 	resp, err := c.do(r)
 	if err != nil {
@@ -225,7 +225,7 @@ func (c *Client) Export(ctx context.Context, req ExportRequest, file io.Writer) 
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://repld"+c.prefix+path, nil)
 	if err != nil {
-		return out, fmt.Errorf("ask %s: %w", c.name, err)
+		return out, fmt.Errorf("request to %s: %w", c.name, err)
 	}
 	resp, err := c.do(r)
 	if err != nil {
@@ -233,14 +233,14 @@ func (c *Client) Export(ctx context.Context, req ExportRequest, file io.Writer) 
 	}
 	defer resp.Body.Close()
 	if _, err := io.Copy(file, resp.Body); err != nil {
-		return out, fmt.Errorf("the file is not whole: %w", err)
+		return out, fmt.Errorf("the exported file is incomplete: %w", err)
 	}
 	text, err := url.QueryUnescape(resp.Trailer.Get(trailerExport))
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &out)
 	}
 	if err != nil {
-		return out, fmt.Errorf("the file is not whole: the node at %s ended early", c.name)
+		return out, fmt.Errorf("the exported file is incomplete: the response from the node at %s ended early", c.name)
 	}
 	if out.Error != "" {
 		return out, &Error{Code: CodeFailed, Message: out.Error}

@@ -13,7 +13,7 @@ import (
 )
 
 // errNotHere is a TCP connection from another host, or one that is over.
-var errNotHere = errors.New("the other end is not a process of this host")
+var errNotHere = errors.New("the peer is not a process on this host")
 
 // tcpOwner is the user, and his primary group, whose process on this host is at the other end of a TCP connection.
 func tcpOwner(c net.Conn) (uid, gid int, err error) {

@@ -139,7 +139,7 @@ func work[R any](s *service, detach bool, do func(ctx context.Context, req R, em
 		}
 		events := newEventWriter(w)
 		if detach && (events.failed || r.Context().Err() != nil) {
-			s.logger.Warn("admin request not carried out: who asked has left", "path", r.URL.Path, "request", requestText(req))
+			s.logger.Warn("admin request not executed: the client has disconnected", "path", r.URL.Path, "request", requestText(req))
 			return // it may be old: this process stood still, say, and another node was asked since
 		}
 		if q, ok := any(req).(interface{ asks() bool }); ok && q.asks() {
@@ -192,7 +192,7 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, into any) error {
 		return fmt.Errorf("decode request: %w", err)
 	}
 	if n := len(given.Reason); n > maxReasonBytes {
-		return fmt.Errorf("reason of %d bytes: at most %d are kept", n, maxReasonBytes)
+		return fmt.Errorf("reason of %d bytes is too long: at most %d are allowed", n, maxReasonBytes)
 	}
 	return nil
 }
@@ -257,7 +257,7 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 
 func decode(r io.Reader, into any) error {
 	if err := json.NewDecoder(r).Decode(into); err != nil {
-		return &Error{Code: CodeFailed, Message: fmt.Sprintf("the node sent an answer that cannot be read: %v", err)}
+		return &Error{Code: CodeFailed, Message: fmt.Sprintf("the node sent an invalid response: %v", err)}
 	}
 	return nil
 }

@@ -113,8 +113,8 @@ func TestLoadRefuses(t *testing.T) {
 	foreign := files(dir, "a")
 	foreign.CA = filepath.Join(other, CACert)
 	for what, o := range map[string]Options{
-		"do not belong together": {Files: mixed, Cluster: "shop", Node: "a"},
-		"not of the authority":   {Files: foreign, Cluster: "shop", Node: "a"},
+		"the key does not match": {Files: mixed, Cluster: "shop", Node: "a"},
+		"not signed by the CA":   {Files: foreign, Cluster: "shop", Node: "a"},
 		"another node":           {Files: files(dir, "b"), Cluster: "shop", Node: "a"},
 		"wanted depot/a":         {Files: files(dir, "a"), Cluster: "depot", Node: "a"},
 		"no such file":           {Files: files(dir, "c"), Cluster: "shop", Node: "c"},
@@ -175,7 +175,7 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	id.look()
-	if p := id.Problem(now); !strings.Contains(p, "stay in force") || !id.NotAfter().Equal(end) {
+	if p := id.Problem(now); !strings.Contains(p, "remain in use") || !id.NotAfter().Equal(end) {
 		t.Errorf("after damage: %q, ends %v", p, id.NotAfter())
 	}
 }

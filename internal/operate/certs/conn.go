@@ -24,7 +24,7 @@ func (c *Conn) Close() error { return c.Conn.NetConn().Close() }
 func (c *Conn) Verify(node string) error {
 	certs := c.ConnectionState().PeerCertificates
 	if len(certs) == 0 {
-		return errors.New("no certificate was shown")
+		return errors.New("the peer presented no certificate")
 	}
 	return checkName(certs[0], c.cluster, node)
 }
@@ -76,7 +76,7 @@ func (i *Identity) config() *tls.Config {
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if len(s.PeerCertificates) == 0 {
-				return errors.New("no certificate was shown")
+				return errors.New("the peer presented no certificate")
 			}
 			if err := verify(m.roots, s.PeerCertificates, time.Now()); err != nil {
 				return explain(err, s.PeerCertificates[0])

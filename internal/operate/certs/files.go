@@ -29,7 +29,7 @@ func certPEM(der []byte) []byte {
 
 func makeFolder(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("folder for certificates: %w", err)
+		return fmt.Errorf("create certificate directory: %w", err)
 	}
 	return nil
 }
@@ -102,7 +102,7 @@ func readFile(path string) ([]byte, fs.FileInfo, error) {
 		return nil, nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, nil, fmt.Errorf("%s is no file but %v", path, info.Mode().Type())
+		return nil, nil, fmt.Errorf("%s is not a regular file (type %v)", path, info.Mode().Type())
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))
 	if err == nil && len(b) > maxFile {

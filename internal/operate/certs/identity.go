@@ -121,7 +121,7 @@ func read(o Options) (m material, err error) {
 		at = m.leaf.NotBefore
 	}
 	if err := verify(m.roots, chain, at); err != nil {
-		return m, fmt.Errorf("%s is not of the authority in %s: %w", o.Cert, o.CA, err)
+		return m, fmt.Errorf("%s is not signed by the CA in %s: %w", o.Cert, o.CA, err)
 	}
 	return m, nil
 }
@@ -129,7 +129,7 @@ func read(o Options) (m material, err error) {
 // belongs reports whether key is the certificate's.
 func belongs(key crypto.Signer, c *x509.Certificate) error {
 	if p, ok := key.Public().(interface{ Equal(x crypto.PublicKey) bool }); !ok || !p.Equal(c.PublicKey) {
-		return errors.New("they do not belong together")
+		return errors.New("the key does not match the certificate")
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func (i *Identity) Reload() error {
 	i.mu.Unlock()
 	i.o.OnReload(err)
 	if err != nil {
-		i.o.Logger.Error("certificates not reloaded, the old ones stay in force", "error", err)
+		i.o.Logger.Error("certificates not reloaded; the previous ones remain in use", "error", err)
 		return err
 	}
 	i.o.Logger.Info("certificates reloaded", "not_after", m.leaf.NotAfter.UTC())
@@ -221,11 +221,11 @@ func (i *Identity) Problem(now time.Time) string {
 	i.mu.Unlock()
 	switch {
 	case !now.Before(end):
-		return fmt.Sprintf("the certificate of this node expired at %s: no node talks to it any more once it reconnects; renew it", at)
+		return fmt.Sprintf("the certificate of this node expired at %s, so other nodes reject new connections; renew it", at)
 	case end.Sub(now) < i.o.Soon:
 		return fmt.Sprintf("the certificate of this node expires at %s, in %.1f days: renew it", at, end.Sub(now).Hours()/24)
 	case err != nil:
-		return fmt.Sprintf("the certificate files were changed and do not fit, the old ones stay in force: %v", err)
+		return fmt.Sprintf("the changed certificate files are invalid, so the previous ones remain in use: %v", err)
 	}
 	return ""
 }

@@ -87,7 +87,7 @@ func NodeName(name string) bool { return len(name) <= 63 && nodePattern.MatchStr
 func InitCA(r Request) (*x509.Certificate, error) {
 	r.defaults(CAValid)
 	if !clusterPattern.MatchString(r.Cluster) {
-		return nil, fmt.Errorf("%q is not the name of a cluster (a-z, 0-9 and -, at most 32 characters)", r.Cluster)
+		return nil, fmt.Errorf("%q is not a valid cluster name (a-z, 0-9 and -, at most 32 characters)", r.Cluster)
 	}
 	if err := makeFolder(r.Dir); err != nil {
 		return nil, err
@@ -179,7 +179,7 @@ func hostsOf(path string) (hosts []string) {
 // authority reads the CA that signs. The cluster is the one that the CA was made for.
 func (r *Request) authority() (*x509.Certificate, crypto.Signer, error) {
 	if !NodeName(r.Node) || r.Node == "ca" {
-		return nil, nil, fmt.Errorf("%q is not the name of a node here (%s, not ca)", r.Node, NodeNames)
+		return nil, nil, fmt.Errorf("%q is not a valid node name (%s, not ca)", r.Node, NodeNames)
 	}
 	all, err := ReadCerts(filepath.Join(r.Dir, CACert))
 	if err != nil {
@@ -199,13 +199,13 @@ func (r *Request) authority() (*x509.Certificate, crypto.Signer, error) {
 		}
 	}
 	if r.Cluster == "" {
-		return nil, nil, fmt.Errorf("%s does not say of which cluster it is: it was not made by replctl certs init", CACert)
+		return nil, nil, fmt.Errorf("%s does not name a cluster: it was not created by replctl certs init", CACert)
 	}
 	if end := r.Now.Add(r.Valid); end.After(ca.NotAfter) {
 		r.Valid = ca.NotAfter.Sub(r.Now) // no certificate outlives its authority
 	}
 	if r.Valid <= 0 {
-		return nil, nil, fmt.Errorf("the authority in %s expired at %s", r.Dir, ca.NotAfter.UTC().Format(time.RFC3339))
+		return nil, nil, fmt.Errorf("the CA in %s expired at %s", r.Dir, ca.NotAfter.UTC().Format(time.RFC3339))
 	}
 	return ca, key, nil
 }
@@ -244,7 +244,7 @@ func (r Request) nameNode(t *x509.Certificate) {
 func template(r Request) (*x509.Certificate, error) {
 	serial, err := rand.Int(r.Rand, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
-		return nil, fmt.Errorf("draw serial number: %w", err)
+		return nil, fmt.Errorf("generate serial number: %w", err)
 	}
 	return &x509.Certificate{SerialNumber: serial, NotBefore: r.Now.Add(-backdate), NotAfter: r.Now.Add(r.Valid), BasicConstraintsValid: true}, nil
 }

@@ -138,7 +138,7 @@ func TestRefused(t *testing.T) {
 	}{
 		{"wrong CA", blind(load(t, foreign, "a"), nil), "unknown authority"},
 		{"expired", blind(expired, nil), "expired"},
-		{"another node", blind(load(t, good, "c"), nil), "certificate is of another node"},
+		{"another node", blind(load(t, good, "c"), nil), "certificate belongs to another node"},
 		{"no certificate", blind(nil, nil), "didn't provide a certificate"},
 		{"TLS 1.2", blind(load(t, good, "a"), func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }), "unsupported versions"},
 		{"plain text", func(o *replicate.MeshOptions) { o.WrapClient, o.Authenticate = nil, nil }, "does not look like a TLS handshake"},
@@ -159,7 +159,7 @@ func TestRefused(t *testing.T) {
 // Faults: W10 (an impostor at a peer's address), H1 (certificate of another node)
 func TestDialerRefuses(t *testing.T) {
 	good, foreign := authority(t, "shop", Ed25519, "a", "b", "c"), authority(t, "shop", Ed25519, "b")
-	for says, id := range map[string]*Identity{"certificate is of another node": load(t, good, "c"), "unknown authority": load(t, foreign, "b")} {
+	for says, id := range map[string]*Identity{"certificate belongs to another node": load(t, good, "c"), "unknown authority": load(t, foreign, "b")} {
 		b := run(t, "b", "a", "nowhere", id, nil)
 		a := run(t, "a", "b", b.addr, load(t, good, "a"), nil)
 		until(t, "a says: "+says, func() bool { return strings.Contains(a.Peers()[0].LastError, says) })
@@ -227,7 +227,7 @@ func TestFlood(t *testing.T) {
 	until(t, "a good peer gets in", func() bool { return a.connected() && b.connected() })
 }
 
-const errFloodText = "too many connections"
+const errFloodText = "too many unauthenticated"
 
 // A new authority is brought in without a stop: first believed beside the old one, then the certificates change, then the old one goes.
 func TestNewAuthority(t *testing.T) {

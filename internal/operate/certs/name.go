@@ -10,7 +10,7 @@ import (
 )
 
 // ErrWrongNode is matched when a certificate does not name the node that it should.
-var ErrWrongNode = errors.New("certificate is of another node")
+var ErrWrongNode = errors.New("certificate belongs to another node")
 
 // scheme of the URI that pins a node's name.
 const scheme = "repld"

@@ -67,7 +67,7 @@ func NewServer(l net.Listener, o ServerOptions) (*Server, error) {
 	}
 	s := &Server{Listener: l, o: o, ready: make(chan net.Conn), ended: make(chan struct{})}
 	s.door = admit.New(admit.Options{Max: o.Max, Brief: true, Files: o.Files, Keep: 1, TurnedOut: func(c net.Conn, why error) {
-		o.Notes.Say(admit.Host(c), "tls handshake ended", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+		o.Notes.Say(admit.Host(c), "tls handshake aborted", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}})
 	s.mu.tried = stamp(s.files())
 	config, err := s.read()
@@ -120,7 +120,7 @@ func (s *Server) current() *tls.Config {
 		s.mu.tried = now
 		config, err := s.read()
 		if err != nil {
-			s.o.Logger.Error("certificates for clients not reloaded, the old ones stay in force", "error", err)
+			s.o.Logger.Error("certificates for clients not reloaded; the previous ones remain in use", "error", err)
 		} else {
 			s.mu.config = config
 			s.o.Logger.Info("certificates for clients reloaded")

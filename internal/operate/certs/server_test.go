@@ -128,7 +128,7 @@ func TestServer(t *testing.T) {
 			t.Errorf("certificate of %s: %v", from, err)
 		}
 	}
-	if _, err := NewServer(nil, ServerOptions{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "cli.key")}); err == nil || !strings.Contains(err.Error(), "belong") {
+	if _, err := NewServer(nil, ServerOptions{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "cli.key")}); err == nil || !strings.Contains(err.Error(), "does not match") {
 		t.Errorf("key of another certificate: %v", err)
 	}
 }

@@ -119,11 +119,11 @@ func (c *Config) checkShip(p *problems) {
 		c.wrong(p, "ship.of", "has no effect without ship.url")
 	case c.Ship.URL == "":
 	case c.Ship.Of == "":
-		c.wrong(p, "ship.of", "has to be set: the cluster that the archive is of")
+		c.wrong(p, "ship.of", "has to be set to the name of the cluster that writes the archive")
 	case c.Ship.Of == c.Cluster:
-		c.wrong(p, "ship.of", "is this node's own cluster, %s: a log-shipping standby needs a cluster name of its own, so that the two are never taken for one", c.Cluster)
+		c.wrong(p, "ship.of", "is this node's own cluster, %s: a log-shipping standby needs a different cluster name, so that the two cannot be confused", c.Cluster)
 	case len(c.Peers) > 0:
-		c.wrong(p, "ship.url", "is for a node without peers")
+		c.wrong(p, "ship.url", "cannot be used on a node with peers")
 	}
 }
 
@@ -157,13 +157,13 @@ func (c *Config) checkNames(p *problems) {
 	case c.Cluster == "":
 		c.missing(p, "cluster")
 	case !clusterPattern.MatchString(c.Cluster):
-		c.wrong(p, "cluster", "%q is not a name (a-z, 0-9 and -, at most 32 characters)", c.Cluster)
+		c.wrong(p, "cluster", "%q is not a valid name (a-z, 0-9 and -, at most 32 characters)", c.Cluster)
 	}
 	switch {
 	case c.Node == "":
 		c.missing(p, "node")
 	case !certs.NodeName(c.Node):
-		c.wrong(p, "node", "%q is not a name (%s)", c.Node, certs.NodeNames)
+		c.wrong(p, "node", "%q is not a valid name (%s)", c.Node, certs.NodeNames)
 	}
 	if c.Data == "" {
 		c.missing(p, "data")
@@ -201,7 +201,7 @@ func (c *Config) checkPeers(p *problems) {
 	for i, peer := range c.Peers {
 		switch {
 		case !certs.NodeName(peer.Name):
-			c.wrong(p, "peers", "entry %d: name %q is not a name (%s)", i+1, peer.Name, certs.NodeNames)
+			c.wrong(p, "peers", "entry %d: name %q is not a valid name (%s)", i+1, peer.Name, certs.NodeNames)
 		case names[peer.Name] > 0:
 			c.wrong(p, "peers", "entries %d and %d have the same name %s", names[peer.Name], i+1, peer.Name)
 		default:
@@ -217,7 +217,7 @@ func (c *Config) checkPeers(p *problems) {
 			}
 		}
 		if len(peer.More) > 0 && peer.Heartbeat != "" {
-			c.wrong(p, "peers", "%s has several addresses, which all carry heartbeats: leave its heartbeat out", peer.Name)
+			c.wrong(p, "peers", "%s has several addresses, which all carry heartbeats: remove its heartbeat key", peer.Name)
 		}
 	}
 	if c.Node != "" && names[c.Node] == 0 {
@@ -227,10 +227,10 @@ func (c *Config) checkPeers(p *problems) {
 		c.wrong(p, "peers", "says that the role of %s is %s, but role is %s", c.Node, cmp.Or(own.Role, RoleData), c.Role)
 	}
 	if len(c.Self().More) > 0 && !anyHost(c.Listen) {
-		c.wrong(p, "listen", "this node has several addresses in peers, and would take connections at %s only: write listen: \":PORT\"", c.Listen)
+		c.wrong(p, "listen", "this node has several addresses in peers, but would listen only on %s: set listen: \":PORT\"", c.Listen)
 	}
 	if len(c.DataNodes()) == 0 {
-		c.wrong(p, "peers", "all of them are witnesses: nobody would hold the data")
+		c.wrong(p, "peers", "all nodes are witnesses: at least one must hold data")
 	}
 	if own := c.Self(); names[c.Node] > 0 && own.Mode != "" && own.Mode != c.Mode {
 		c.wrong(p, "peers", "says that %s is %s, but mode is %s", c.Node, own.Mode, c.Mode)
@@ -248,16 +248,16 @@ func (c *Config) checkTLS(p *problems) {
 	case c.TLS.Set() && c.Insecure:
 		c.wrong(p, "insecure", "contradicts tls: traffic between nodes is either encrypted or in plain text")
 	case len(c.Peers)+len(c.Join) > 0 && !c.TLS.Set() && !c.Insecure && !p.unread["insecure"]:
-		c.wrong(p, "tls", "has to be set: nodes show each other certificates, see replctl certs; or write `insecure: true` to have their traffic in plain text on a trusted network")
+		c.wrong(p, "tls", "has to be set: nodes authenticate each other with certificates (see replctl certs); or set `insecure: true` to use plain text on a trusted network")
 	}
 }
 
 func (c *Config) checkMode(p *problems) {
 	if c.Mode == ModeLagged && c.ApplyDelay == 0 && !p.unread["apply_delay"] {
-		c.wrong(p, "mode", "lagged needs apply_delay, more than zero")
+		c.wrong(p, "mode", "lagged needs apply_delay greater than zero")
 	}
 	if c.Mode == ModeHot && c.ApplyDelay > 0 {
-		c.wrong(p, "apply_delay", "%v contradicts mode hot: a hot node applies at once; write mode: lagged", c.ApplyDelay)
+		c.wrong(p, "apply_delay", "%v contradicts mode hot, which applies writes immediately: set mode: lagged", c.ApplyDelay)
 	}
 }
 
@@ -285,10 +285,10 @@ func (c *Config) checkSync(p *problems) {
 	case c.Sync.K < 0:
 		c.wrong(p, "sync.k", "%d is negative", c.Sync.K)
 	case c.Sync.K > most:
-		c.wrong(p, "sync.k", "%d standbys can never answer: the active does not count, which leaves %d of the %d members", c.Sync.K, most, len(members))
+		c.wrong(p, "sync.k", "%d standbys can never acknowledge a write: the active does not count, which leaves %d of the %d members", c.Sync.K, most, len(members))
 	}
 	if c.Sync.Policy == PolicyShrink && !c.Token.EveryNodeSees() {
-		c.wrong(p, "sync.policy", "shrink needs token.store raft or etcd, or token.shared: true: without a token that all nodes see, a reduced sync set cannot be made known to those who promote (R6)")
+		c.wrong(p, "sync.policy", "shrink needs token.store raft or etcd, or token.shared: true: without a shared token store, a node being promoted cannot know that the sync set was reduced (R6)")
 	}
 	if c.SyncPolicy() == PolicyBlock && c.sources["sync.shrink_after"].kind != "default" {
 		c.wrong(p, "sync.shrink_after", "has no effect with sync.policy block")
@@ -318,7 +318,7 @@ func (c *Config) checkSockets(p *problems) {
 
 func (c *Config) checkClient(p *problems) {
 	if strings.Trim(c.Client.Events, "KEg$lshzxetdnmA") != "" {
-		c.wrong(p, "client.events", "%q has other letters than KEg$lshzxetdnmA", c.Client.Events)
+		c.wrong(p, "client.events", "%q may contain only the letters KEg$lshzxetdnmA", c.Client.Events)
 	}
 	if c.Client.MaxClients <= 0 {
 		c.wrong(p, "client.max_clients", "%d has to be more than zero", c.Client.MaxClients)
@@ -345,7 +345,7 @@ func (c *Config) checkAccess(p *problems) {
 		c.wrong(p, "client.insecure", "contradicts client.tls_cert: clients over TCP are either encrypted or in plain text")
 	}
 	if cl.TCP != "" && cl.TLSCert == "" && !cl.Insecure && !loopback(cl.TCP) {
-		c.wrong(p, "client.tcp", "%s can be reached from other hosts: set client.tls_cert and client.tls_key, or write `insecure: true` in client to have passwords and data in plain text on a trusted network", cl.TCP)
+		c.wrong(p, "client.tcp", "%s can be reached from other hosts: set client.tls_cert and client.tls_key, or set `insecure: true` in client to send passwords and data in plain text on a trusted network", cl.TCP)
 	}
 	for _, x := range c.Programs() {
 		if !filepath.IsAbs(x.Path) {
@@ -388,7 +388,7 @@ func (c *Config) checkPrograms(p *problems) {
 // checkServerTLS: the certificate of a listener for clients, by the keys tls_cert, tls_key and tls_ca of section.
 func checkServerTLS(c *Config, p *problems, section, cert, key, ca string) {
 	if (cert == "") != (key == "") {
-		c.wrong(p, section+".tls_cert", "%s.tls_cert and %[1]s.tls_key go together", section)
+		c.wrong(p, section+".tls_cert", "%s.tls_cert and %[1]s.tls_key must be set together", section)
 	}
 	if ca != "" && cert == "" {
 		c.wrong(p, section+".tls_ca", "has no effect without %s.tls_cert", section)

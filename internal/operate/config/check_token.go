@@ -16,11 +16,11 @@ func (c *Config) checkToken(p *problems) {
 	set := func(key string) bool { return c.sources[key].kind != "default" }
 	for key, on := range map[string]bool{"token.path": c.Token.Path != "", "token.shared": c.Token.Shared} {
 		if set(key) && on && c.Token.Store != StoreFile {
-			c.wrong(p, key, "is for token.store file, which is %s", c.Token.Store)
+			c.wrong(p, key, "requires token.store file, but the store is %s", c.Token.Store)
 		}
 	}
 	if c.Token.Store == StoreFile && c.Token.Shared && c.Token.Path == "" {
-		c.wrong(p, "token.shared", "needs token.path, the folder that all nodes share")
+		c.wrong(p, "token.shared", "needs token.path, the directory that all nodes share")
 	}
 	c.checkEtcd(p)
 	if c.Token.Store != StoreRaft {
@@ -28,11 +28,11 @@ func (c *Config) checkToken(p *problems) {
 	}
 	switch n := len(c.Voters()); {
 	case len(c.Peers) == 0:
-		c.wrong(p, "token.store", "raft needs peers: a node that stands alone keeps its token in a file")
+		c.wrong(p, "token.store", "raft needs peers: a single node uses store file")
 	case n < 3:
-		c.wrong(p, "token.store", "raft with %d voters cannot outlive any of them: add a witness, or use file and promote by hand", n)
+		c.wrong(p, "token.store", "raft with %d voters cannot tolerate a node failure: add a witness, or use file and promote manually", n)
 	case c.Token.Election < minElection:
-		c.wrong(p, "token.election", "%v is less than %v: the leader would be given up for every hiccup", c.Token.Election, minElection)
+		c.wrong(p, "token.election", "%v is less than %v: any brief delay would trigger a leader election", c.Token.Election, minElection)
 	}
 }
 
@@ -41,7 +41,7 @@ func (c *Config) checkEtcd(p *problems) {
 	e := &c.Token.Etcd
 	if c.Token.Store != StoreEtcd {
 		if len(e.Endpoints) > 0 {
-			c.wrong(p, "token.etcd.endpoints", "is for token.store etcd, which is %s", c.Token.Store)
+			c.wrong(p, "token.etcd.endpoints", "requires token.store etcd, but the store is %s", c.Token.Store)
 		}
 		return
 	}
@@ -55,22 +55,22 @@ func (c *Config) checkEtcd(p *problems) {
 			secure = true
 		case strings.HasPrefix(u, "http://"):
 			if host := strings.TrimPrefix(u, "http://"); !loopback(host) && e.User != "" {
-				c.wrong(p, "token.etcd.endpoints", "%s is in plain text, and the password would be, too: write https://", secret.URL(u))
+				c.wrong(p, "token.etcd.endpoints", "%s would send the password in plain text: use https://", secret.URL(u))
 			} else if !loopback(host) {
-				c.Warnings = append(c.Warnings, fmt.Sprintf("token.etcd.endpoints: %s is in plain text: whoever reaches it can give the token away", secret.URL(u)))
+				c.Warnings = append(c.Warnings, fmt.Sprintf("token.etcd.endpoints: %s is in plain text: anyone who can reach it can reassign the leader lock", secret.URL(u)))
 			}
 		default:
 			c.wrong(p, "token.etcd.endpoints", "%q begins with neither http:// nor https://", secret.URL(u))
 		}
 	}
 	if (e.Cert == "") != (e.Key == "") {
-		c.wrong(p, "token.etcd.cert", "cert and key go together")
+		c.wrong(p, "token.etcd.cert", "cert and key must be set together")
 	}
 	if (e.CA != "" || e.Cert != "") && !secure && len(e.Endpoints) > 0 {
 		c.wrong(p, "token.etcd.ca", "has no effect: none of the endpoints is https://")
 	}
 	if (e.User == "") != (e.PasswordFile == "") {
-		c.wrong(p, "token.etcd.user", "user and password_file go together")
+		c.wrong(p, "token.etcd.user", "user and password_file must be set together")
 	}
 }
 
@@ -83,7 +83,7 @@ func (c *Config) checkRole(p *problems) {
 		c.wrong(p, "role", "a witness needs peers")
 	}
 	if c.Token.Store == StoreFile {
-		c.wrong(p, "role", "a witness votes on a token of store raft, or on who is alive for one of store etcd; with store file it has nothing to do")
+		c.wrong(p, "role", "a witness needs token.store raft or etcd; with store file it has nothing to vote on")
 	}
 	for _, key := range []string{"client.socket", "client.tcp", "client.password_file", "client.acl_file", "apply_delay"} {
 		if c.sources[key].kind != "default" {

@@ -337,7 +337,7 @@ func TestSavedSecrets(t *testing.T) {
 		if string(c.Client.Password) != want || !strings.HasPrefix(string(c.Client.ACL), "user a") {
 			t.Errorf("%q is read as %q, users %q", saved, string(c.Client.Password), string(c.Client.ACL))
 		}
-		if told := strings.Contains(strings.Join(c.Warnings, ""), "blank"); told != strings.HasSuffix(want, " ") {
+		if told := strings.Contains(strings.Join(c.Warnings, ""), "white space"); told != strings.HasSuffix(want, " ") {
 			t.Errorf("%q: warnings %q", saved, c.Warnings)
 		}
 	}

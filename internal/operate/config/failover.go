@@ -10,16 +10,16 @@ func (c *Config) checkFailover(p *problems) {
 	f := &c.Failover
 	beats := func(key string, d, least int64) {
 		if d < least*int64(c.Heartbeat.Interval) {
-			c.wrong(p, key, "is less than %d heartbeats of %v: one lost packet would do", least, c.Heartbeat.Interval)
+			c.wrong(p, key, "is less than %d heartbeats of %v: one lost packet could cause a timeout", least, c.Heartbeat.Interval)
 		}
 	}
 	beats("heartbeat.suspect", int64(c.Heartbeat.Suspect), 3)
 	beats("failover.lease", int64(f.Lease), 3)
 	if f.Lease > c.Heartbeat.Suspect {
-		c.wrong(p, "failover.lease", "%v is longer than heartbeat.suspect %v: the others could not support a candidate when it asks", f.Lease, c.Heartbeat.Suspect)
+		c.wrong(p, "failover.lease", "%v is longer than heartbeat.suspect %v: the other nodes could not vote yet when an election starts", f.Lease, c.Heartbeat.Suspect)
 	}
 	if d := c.Heartbeat.Doze; d != 0 && d < 2*time.Second {
-		c.wrong(p, "heartbeat.doze", "%v is too short for all parts of a group to look once more: write 2s or more, or 0 for never", d)
+		c.wrong(p, "heartbeat.doze", "%v is too short for a group's periodic checks to run once more: use 2s or more, or 0 for never", d)
 	}
 	c.checkPreferred(p)
 	c.checkProbe(p)
@@ -32,7 +32,7 @@ func (c *Config) checkFailover(p *problems) {
 		}
 	}
 	if own := c.Self(); own.Heartbeat != "" && c.Heartbeat.Listen == "" {
-		c.wrong(p, "peers", "says that %s takes heartbeats at %s, but heartbeat.listen is not set", c.Node, own.Heartbeat)
+		c.wrong(p, "peers", "says that %s receives heartbeats at %s, but heartbeat.listen is not set", c.Node, own.Heartbeat)
 	}
 	if f.MaxLossRecords < 0 {
 		c.wrong(p, "failover.max_loss_records", "%d is negative", f.MaxLossRecords)
@@ -42,11 +42,11 @@ func (c *Config) checkFailover(p *problems) {
 	}
 	switch n := len(c.Peers); {
 	case n == 0:
-		c.wrong(p, "failover.mode", "automatic needs peers: a node that stands alone has nobody to take over")
+		c.wrong(p, "failover.mode", "automatic needs peers: a single node has no standby to fail over to")
 	case n == 2:
-		c.wrong(p, "failover.mode", "automatic with two voters: the one that is left would be no majority, so nobody could ever take over; add a witness or a third node, or write manual")
+		c.wrong(p, "failover.mode", "automatic with two voters cannot fail over, because the surviving node is not a majority; add a witness or a third node, or use manual")
 	case !c.Token.EveryNodeSees():
-		c.wrong(p, "failover.mode", "automatic needs a token that all nodes see (token.store raft, or token.shared: true): otherwise two of them could take over at once")
+		c.wrong(p, "failover.mode", "automatic needs a shared token store (token.store raft, or token.shared: true): otherwise two nodes could take over at once")
 	}
 }
 

@@ -62,7 +62,7 @@ func parseFile(name string, text []byte, known []field, p *problems) *file {
 			}
 			at.line++
 		}
-		p.add("", at, "has a letter that is not in UTF-8: save the file in that encoding")
+		p.add("", at, "has a character that is not valid UTF-8: save the file in that encoding")
 		f.broken = true
 		return f
 	}
@@ -157,7 +157,7 @@ func describe(n *yaml.Node) string {
 	}
 	switch n.Tag {
 	case "!!null":
-		return "nothing; ~ stands for the default"
+		return "an empty value; use ~ for the default"
 	case "!!str":
 		return fmt.Sprintf("the text %q", n.Value)
 	case "!!bool":

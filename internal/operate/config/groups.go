@@ -68,7 +68,7 @@ func (c *Config) Of(group string) (*Config, error) {
 			return g, nil
 		}
 	}
-	return nil, fmt.Errorf("which group? the configuration has %s", strings.Join(c.GroupNames(), ", "))
+	return nil, fmt.Errorf("specify one of the configured groups: %s", strings.Join(c.GroupNames(), ", "))
 }
 
 // loadGroups makes the settings of each group: c as it was read, with those of its entry on top.
@@ -114,14 +114,14 @@ func readEntries(in *file, p *problems) (all []entry) {
 		}
 		for key, n := range e.file.nodes {
 			if among(key, ofProcess) {
-				p.add(key, in.at(n), "is the same for all groups: write it outside of groups")
+				p.add(key, in.at(n), "is the same for all groups: set it outside of groups")
 			}
 		}
 		switch {
 		case e.file.groups != nil:
-			p.add("groups", in.at(item), "a group has no groups")
+			p.add("groups", in.at(item), "groups cannot be nested")
 		case !clusterPattern.MatchString(e.Name):
-			p.add("groups", in.at(item), "name %q is not a name (a-z, 0-9 and -, at most 32 characters)", e.Name)
+			p.add("groups", in.at(item), "name %q is not a valid name (a-z, 0-9 and -, at most 32 characters)", e.Name)
 		case slices.ContainsFunc(all, func(x entry) bool { return x.Name == e.Name }):
 			p.add("groups", in.at(item), "%s is listed twice", e.Name)
 		default:
@@ -220,11 +220,11 @@ func (c *Config) checkGroups(at source, p *problems) {
 		return
 	}
 	if _, err := os.Stat(filepath.Join(c.Data, "groups", DefaultGroup)); err == nil {
-		p.add("groups", at, "%s holds the group default, which nobody would serve: list it too, as {name: default}", c.Data)
+		p.add("groups", at, "%s holds the group default, which would not be served: add {name: default} to the list", c.Data)
 	}
 	for _, key := range []string{"client.tcp", "client.address_from", "sentinel.name", "token.path"} {
 		if c.sources[key].kind != "default" {
-			c.wrong(p, key, "is for one group: write it into its entry")
+			c.wrong(p, key, "applies to a single group: move it into that group's entry")
 		}
 	}
 }

@@ -52,14 +52,14 @@ func TestGroupsRefused(t *testing.T) {
 	for text, want := range map[string]string{
 		"[]":                            "list of 1 to 64",
 		"[orders]":                      "has to be a mapping",
-		"[{name: ../x}]":                "is not a name",
+		"[{name: ../x}]":                "is not a valid name",
 		"[{name: x}, {name: x}]":        "listed twice",
 		"[{name: x, nodes: [q, a, b]}]": `"q" is not among`,
 		"[{name: x, listen: 'h:1'}]":    "same for all groups",
 		"[{name: x, synk: {k: 1}}]":     "did you mean sync?",
 		"[{name: x, data: e}, {name: z, data: e}]":  "groups x and z both have",
-		"[{name: x}, {name: z}]\nsync: {k: 7}":      "can never answer",
-		"[{name: x}]\nclient: {tcp: '127.0.0.1:1'}": "write it into its entry",
+		"[{name: x}, {name: z}]\nsync: {k: 7}":      "can never acknowledge",
+		"[{name: x}]\nclient: {tcp: '127.0.0.1:1'}": "move it into that group's entry",
 		"[{name: x}]": "holds the group default",
 	} {
 		file := write(t, threeNodes+"groups: "+text)

@@ -14,10 +14,10 @@ var ineffective = []struct {
 	keys []string
 }{
 	{func(c *Config) bool { return c.Role == RoleWitness }, "a witness holds no data and serves no clients", ofData},
-	{func(c *Config) bool { return len(c.Peers) == 0 }, "this node stands alone, without peers", []string{
+	{func(c *Config) bool { return len(c.Peers) == 0 }, "this node has no peers", []string{
 		"tls.", "sync.policy", "sync.members", "failover.", "heartbeat.listen", "heartbeat.suspect", "client.forward",
 	}},
-	{func(c *Config) bool { return c.Failover.Mode != "automatic" }, "failover.mode is manual, so that only a person promotes", []string{
+	{func(c *Config) bool { return c.Failover.Mode != "automatic" }, "failover.mode is manual, so only an operator promotes", []string{
 		"failover.step_down", "failover.startup", "failover.backoff", "failover.priority", "failover.prefer_zone", "failover.preferred", "failover.take_back", "failover.max_loss_",
 	}},
 	{func(c *Config) bool { return c.Token.Store != StoreRaft }, "it is for token.store raft", []string{"token.election"}},

@@ -37,7 +37,7 @@ func (c *Config) Invitation(node string, peers []Peer) ([]byte, error) {
 			theirs.Sync.Members = append(theirs.Sync.Members, p.Name)
 		}
 	}
-	root := &yaml.Node{Kind: yaml.MappingNode, HeadComment: "As node " + c.Node + " told it. The configuration of this node goes before it; remove this file to have it asked for anew."}
+	root := &yaml.Node{Kind: yaml.MappingNode, HeadComment: "Received from node " + c.Node + ". This node's own configuration takes precedence. Delete this file to fetch it again."}
 	for _, f := range fields(&theirs) {
 		if f.key == "sync.policy" && c.SyncPolicy() == PolicyAuto {
 			continue // it follows the roster there, too
@@ -61,7 +61,7 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 		}
 	}
 	if len(c.Peers) > 0 && len(c.Join) > 0 {
-		c.wrong(p, "join", "is instead of peers: leave one of them out")
+		c.wrong(p, "join", "cannot be combined with peers: remove one of them")
 		return
 	}
 	in, err := readFile(c.JoinedFile(), fields(c), &problems{}) // a later program may tell more than this one knows
@@ -77,7 +77,7 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 	case ok:
 		*c = joined
 	case len(c.Join) > 0 || o.WithoutSecrets:
-		c.Warnings = append(c.Warnings, c.JoinedFile()+" is damaged, or another node's: with join it is asked for anew")
+		c.Warnings = append(c.Warnings, c.JoinedFile()+" is damaged or belongs to another node; it is fetched again if join is set")
 		return
 	default: // the defaults could give this node another role or token store than its cluster has
 		c.wrong(p, "join", "%s is damaged or belongs to another node: set join instead of peers, "+
@@ -85,7 +85,7 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 		return
 	}
 	if role := cmp.Or(c.Self().Role, RoleData); role != c.Role {
-		p.add("role", c.sources["role"], "is %s, and the cluster has this node as %s", c.Role, role)
+		p.add("role", c.sources["role"], "is %s, but this node's role in the cluster is %s", c.Role, role)
 	}
 }
 

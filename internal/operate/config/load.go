@@ -159,7 +159,7 @@ func (c *Config) set(f field, text string, from source, in *file, p *problems) {
 	}
 	if f.path && f.value.String() != "" {
 		if s := f.value.String(); strings.HasPrefix(s, "~") || strings.Contains(s, "$") {
-			c.unwise(p, f.key, "%s is taken as it stands: neither ~ nor $ means anything here; write the whole path", s)
+			c.unwise(p, f.key, "%s is used literally, because ~ and $ are not expanded: use the full path", s)
 		}
 		f.value.SetString(c.absolute(f.value.String(), from))
 	}
@@ -179,7 +179,7 @@ func (c *Config) take(in *file, wanted func(key string) bool, p *problems) {
 func (c *Config) checkUnit(f field, text string, from source, p *problems) {
 	usual, err := ParseSize(f.def)
 	if n, bare := strconv.Atoi(text); from.kind != "default" && bare == nil && err == nil && usual >= 1<<20 && n > 0 && n < 64<<10 {
-		c.unwise(p, f.key, "%s is that many bytes: write %sMiB if those are meant", text, text)
+		c.unwise(p, f.key, "%s has no unit and means bytes; did you mean %sMiB?", text, text)
 	}
 }
 
@@ -207,7 +207,7 @@ func unknownEnv(all []field) []string {
 	for _, kv := range os.Environ() {
 		name, _, _ := strings.Cut(kv, "=")
 		if strings.HasPrefix(name, envPrefix+"_") && !slices.Contains(known, name) {
-			out = append(out, "environment variable "+name+" sets nothing")
+			out = append(out, "environment variable "+name+" matches no setting")
 		}
 	}
 	slices.Sort(out)

@@ -20,12 +20,12 @@ func (c *Config) checkSafety(p *problems) {
 	if cl.TCP != "" && cl.PasswordFile == "" && cl.ACLFile == "" && cl.TLSCA == "" {
 		for key, list := range map[string][]string{"client.users": cl.Users, "client.groups": cl.Groups} {
 			if len(list) > 0 {
-				c.unwise(p, key, "is for the unix socket, and nobody has to log in at client.tcp %s: set client.password_file or client.acl_file, too", cl.TCP)
+				c.unwise(p, key, "restricts only the unix socket, and client.tcp %s requires no login: also set client.password_file or client.acl_file", cl.TCP)
 			}
 		}
 	}
 	if s.Listen != "" && !loopback(s.Listen) && s.Failover && s.PasswordFile == "" && s.TLSCA == "" {
-		c.unsafe(p, "sentinel.failover", "lets whoever reaches sentinel.listen %s hand the group over: set sentinel.password_file or sentinel.tls_ca, or leave sentinel.failover out", s.Listen)
+		c.unsafe(p, "sentinel.failover", "lets anyone who can reach sentinel.listen %s start a switchover: set sentinel.password_file or sentinel.tls_ca, or remove sentinel.failover", s.Listen)
 	}
 }
 

@@ -38,7 +38,7 @@ func (c *Config) readSecrets(p *problems) {
 			c.wrong(p, key, "%v", err)
 		}
 		if strings.TrimSpace(text) != text {
-			c.Warnings = append(c.Warnings, key+": the password in "+path+" begins or ends with a blank, which clients have to send, too")
+			c.Warnings = append(c.Warnings, key+": the password in "+path+" begins or ends with white space, which clients must also send")
 		}
 		return text
 	}

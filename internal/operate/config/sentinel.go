@@ -19,7 +19,7 @@ func (c *Config) checkSentinel(p *problems) {
 		return
 	}
 	if strings.ContainsAny(s.Name, " \t\r\n") {
-		c.wrong(p, "sentinel.name", "%q has a space: clients take the name apart there", s.Name)
+		c.wrong(p, "sentinel.name", "%q contains white space, at which clients would split the name", s.Name)
 	}
 	if anyHost(s.Listen) && s.Announce == "" {
 		c.wrong(p, "sentinel.announce", "has to be set, because sentinel.listen %s names no host", s.Listen)

@@ -41,7 +41,7 @@ func ParseSize(text string) (Size, error) {
 	case m[1] == "-":
 		return 0, fmt.Errorf("size %q is negative", text)
 	case !n.IsInt():
-		return 0, fmt.Errorf("size %q is no whole number of bytes", text)
+		return 0, fmt.Errorf("size %q is not a whole number of bytes", text)
 	case !n.Num().IsInt64():
 		return 0, fmt.Errorf("size %q is too large", text)
 	}

@@ -9,29 +9,29 @@ type Kind struct {
 }
 
 var kinds = []Kind{
-	{"archive", "The log is not archived.", "Look whether the archive can be written: replctl status says the error."},
-	{"certificate", "A certificate ends soon, or has ended.", "Issue a new one and reload the node."},
-	{"clocks-differ", "The clocks of the nodes differ.", "Set them right: timedatectl set-ntp true."},
-	{"copies-differ", "Copies of the data differ.", "replctl verify --keys 100 names the keys; --repair-from mends a standby."},
-	{"degraded", "Fewer copies are promised than configured.", "Bring the missing standby back. The sync set grows back by itself."},
-	{"disk-full", "The disk is nearly full: writes are refused.", "Make room. Deleting keys is allowed."},
-	{"drill", "The last drill missed its objectives.", "replctl drill shows where the time goes."},
-	{"epoch-conflict", "Two nodes were promised one epoch.", "If it lasts, demote the active and promote it again."},
-	{"event-journal", "The event journal cannot be written.", "Look after the disk of that node."},
-	{"held", "The node applies nothing, at a person's word.", "replctl release ends it."},
+	{"archive", "Log archiving is failing.", "Check that the archive is writable; replctl status shows the error."},
+	{"certificate", "A certificate has expired or expires soon.", "Issue a new one and reload the node."},
+	{"clocks-differ", "The clocks of the nodes differ.", "Synchronize them: timedatectl set-ntp true."},
+	{"copies-differ", "The data differs between nodes.", "replctl verify --keys 100 lists the keys; --repair-from repairs a standby."},
+	{"degraded", "Writes are acknowledged with fewer synchronous standbys than configured.", "Bring the missing standby back. It rejoins the sync set automatically."},
+	{"disk-full", "The disk is nearly full: writes are refused.", "Free up disk space. Deleting keys is still allowed."},
+	{"drill", "The last failover drill missed its objectives.", "replctl drill shows the duration of each step."},
+	{"epoch-conflict", "The same epoch was granted to two nodes.", "If this persists, demote the active and promote it again."},
+	{"event-journal", "The event journal cannot be written.", "Check the disk of that node."},
+	{"held", "An operator has paused log replay on the node.", "Resume it with replctl release."},
 	{"history-conflict", "A node keeps committed records that the active lacks.", "Choose which data to keep: docs/operating/histories.md."},
 	{"history-differs", "Two nodes have different histories.", "Keep both data directories, and run replctl verify on them."},
-	{"log-repaired", "The log was damaged.", "Look after the disk: replctl status says what was done."},
-	{"log-shipping", "The archive of the other cluster is not followed.", "replctl status says why."},
-	{"no-active", "Nobody is active: writes are refused.", "replctl status says why nobody takes over."},
-	{"no-answer", "A node does not answer.", "Start it, or look after its network."},
-	{"no-take-over", "Nobody would take over if the active died.", "replctl status says why, and what to do."},
-	{"no-token", "The token cannot be read: nobody can be promoted.", "Start the voters that are missing, or look after the token's store."},
-	{"scrub", "Log or state could not be read through.", "Look after the disk."},
+	{"log-repaired", "The log was damaged.", "Check the disk; replctl status shows what was repaired."},
+	{"log-shipping", "Log shipping from the other cluster's archive has stopped.", "replctl status shows the cause."},
+	{"no-active", "There is no active node: writes are refused.", "replctl status shows what blocks the failover."},
+	{"no-answer", "A node does not answer.", "Start it, or check its network."},
+	{"no-take-over", "No node would take over if the active failed.", "replctl status shows the cause and the fix."},
+	{"no-token", "The token (leader lock) cannot be read, so no node can be promoted.", "Start the missing voters, or check the token store."},
+	{"scrub", "The corruption scan could not read all of the log or state.", "Check the disk."},
 	{"service-differs", "A failover can lock clients out or stop the archive.", "Give all data nodes the same client and archive settings."},
-	{"state-damaged", "The state is damaged, or being replaced.", "Look after the disk: replctl status says what is done."},
-	{"token-taken", "The token was taken by a node that never began.", "Switch over, or demote and promote the active."},
-	{"unsafe-settings", "Settings let strangers in.", "repld check-config names them."},
+	{"state-damaged", "The state is damaged or is being replaced.", "Check the disk; replctl status shows the progress of the repair."},
+	{"token-taken", "The token (leader lock) was taken by a node that never became active.", "Switch over, or demote and promote the active."},
+	{"unsafe-settings", "Some settings allow unauthorized access.", "repld check-config lists them."},
 }
 
 // KindOf returns the kind of the alarm called name.
@@ -41,5 +41,5 @@ func KindOf(name string) Kind {
 			return k
 		}
 	}
-	return Kind{Prefix: name, Says: "An alarm was raised: " + name + ".", Cure: "replctl status says what it is about."}
+	return Kind{Prefix: name, Says: "An alarm was raised: " + name + ".", Cure: "replctl status shows the details."}
 }

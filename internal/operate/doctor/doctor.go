@@ -40,7 +40,7 @@ func Examine(st admin.ClusterStatus, all []admin.Checkup) []admin.Finding {
 	e.alarms()
 	for _, n := range st.Nodes {
 		if len(n.Waiting) > 0 {
-			e.add(n.Node, "restart", "replctl switchover if it is the active, then: systemctl restart repld", "changed settings wait for a restart: %s", strings.Join(n.Waiting, ", "))
+			e.add(n.Node, "restart", "replctl switchover if it is the active, then: systemctl restart repld", "changed settings need a restart: %s", strings.Join(n.Waiting, ", "))
 		}
 	}
 	e.takeOver()
@@ -66,7 +66,7 @@ func (e *exam) silence() {
 		if n.Error == "" {
 			continue
 		}
-		const start = "start it: systemctl start repld; if it ends again: journalctl -u repld -n 30"
+		const start = "start it: systemctl start repld; if it exits again: journalctl -u repld -n 30"
 		why, cure := n.Error, start
 		for _, c := range e.all {
 			for _, w := range c.Ways {
@@ -76,21 +76,21 @@ func (e *exam) silence() {
 				b := w.Blocked[0]
 				switch b.How {
 				case admin.HowRefused:
-					why = fmt.Sprintf("nobody listens at %s", b.Address)
-					cure = start + "; if it runs, mend its addr in peers, or its listen"
+					why = fmt.Sprintf("nothing is listening at %s", b.Address)
+					cure = start + "; if it is running, correct its addr in peers or its listen setting"
 				case admin.HowSilent:
-					why = fmt.Sprintf("nothing comes back from %s: its machine is off, or a firewall drops what is sent", b.Address)
+					why = fmt.Sprintf("no response from %s: the host is down, or a firewall drops the packets", b.Address)
 					cure = LetThrough(n.Node, b.Address)
 				default:
-					why, cure = b.Error, "the logs of both nodes say more: journalctl -u repld -n 30"
+					why, cure = b.Error, "check the logs of both nodes: journalctl -u repld -n 30"
 				}
 			}
 		}
-		e.add(n.Node, "silent", cure, "it does not answer: %s", why)
+		e.add(n.Node, "silent", cure, "node is unreachable: %s", why)
 	}
 	for _, c := range e.all {
 		if c.Error != "" && !e.silent(c.Node) {
-			e.add(c.Node, "not-examined", "install the package there that the others have", "it could not be examined: %s", c.Error)
+			e.add(c.Node, "not-examined", "install the same version as on the other nodes", "diagnostics could not be collected: %s", c.Error)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func (e *exam) versions() {
 		}
 	}
 	if len(by) > 1 {
-		e.add("", "version", "install the newest on all, standbys first: docs/operating/upgrade.md", "the versions differ: %s", spread(by))
+		e.add("", "version", "upgrade all nodes, standbys first: docs/operating/upgrade.md", "the versions differ: %s", spread(by))
 	}
 }
 
@@ -117,7 +117,7 @@ func (e *exam) versions() {
 func spread(by map[string][]string) string {
 	var parts []string
 	for _, v := range byCount(by) {
-		parts = append(parts, fmt.Sprintf("%s on %s", cmp.Or(v, "nothing"), names(by[v])))
+		parts = append(parts, fmt.Sprintf("%s on %s", cmp.Or(v, "not set"), names(by[v])))
 	}
 	return strings.Join(parts, ", ")
 }
@@ -173,14 +173,14 @@ func (e *exam) settings() {
 		peer, isPeer := strings.CutPrefix(key, PeerSetting)
 		switch {
 		case isPeer:
-			e.add("", "settings", "write the same list of peers on every node, then on each that had another one: systemctl restart repld", "the entry of %s in peers differs: %s", peer, spread(values))
+			e.add("", "settings", "use the same list of peers on every node, then on each changed node: systemctl restart repld", "the entry of %s in peers differs: %s", peer, spread(values))
 		case strings.HasPrefix(most, SecretSetting) || strings.HasPrefix(order[1], SecretSetting):
-			e.add("", "settings", fmt.Sprintf("copy the file of %s to %s, then: systemctl reload repld", values[most][0], names(odd)),
-				"%s: the file is another one on %s than on %s: what one node takes the other refuses after a failover", key, names(odd), names(values[most]))
+			e.add("", "settings", fmt.Sprintf("copy the file from %s to %s, then: systemctl reload repld", values[most][0], names(odd)),
+				"%s: the file on %s differs from %s: logins or archive access may fail after a failover", key, names(odd), names(values[most]))
 		case tie:
-			e.add("", "settings", fmt.Sprintf("write the same %s on both, then: systemctl restart repld", key), "%s differs: %s", key, spread(values))
+			e.add("", "settings", fmt.Sprintf("set the same %s on all nodes, then: systemctl restart repld", key), "%s differs: %s", key, spread(values))
 		default:
-			e.add("", "settings", fmt.Sprintf("%s on %s, then: systemctl restart repld", line(key, most), names(odd)), "%s differs: %s", key, spread(values))
+			e.add("", "settings", fmt.Sprintf("set %s on %s, then: systemctl restart repld", line(key, most), names(odd)), "%s differs: %s", key, spread(values))
 		}
 	}
 }
@@ -208,7 +208,7 @@ func (e *exam) ways() {
 			pair := [2]string{min(c.Node, w.To), max(c.Node, w.To)}
 			if !w.Connected && len(w.Blocked) == 0 && !said[pair] {
 				said[pair] = true
-				e.add("", "way", "the logs of both nodes say more: journalctl -u repld -n 30", "%s and %s have no session with each other: %s", c.Node, w.To, cmp.Or(w.Session, "it has just ended"))
+				e.add("", "way", "check the logs of both nodes: journalctl -u repld -n 30", "%s and %s are not connected: %s", c.Node, w.To, cmp.Or(w.Session, "the connection has just closed"))
 			}
 			if w.Connected && !said[pair] {
 				said[pair] = true
@@ -222,24 +222,24 @@ func (e *exam) blocked(from, to string, b admin.Blocked) {
 	cure := ""
 	switch b.How {
 	case admin.HowRefused:
-		cure = fmt.Sprintf("mend the addr of %s in peers on %s, or its listen: %s", to, from, b.Address)
+		cure = fmt.Sprintf("correct the addr of %s in peers on %s, or its listen setting: %s", to, from, b.Address)
 	case admin.HowSilent:
 		cure = LetThrough(to, b.Address)
 	default:
-		cure = "the logs of both nodes say more: journalctl -u repld -n 30"
+		cure = "check the logs of both nodes: journalctl -u repld -n 30"
 	}
-	says := map[string]string{admin.HowRefused: "nobody listens there", admin.HowSilent: "nothing comes back, as when a firewall drops what is sent"}[b.How]
+	says := map[string]string{admin.HowRefused: "nothing is listening there", admin.HowSilent: "no response; a firewall may be dropping the packets"}[b.How]
 	e.add("", "way", cure, "%s cannot connect to %s at %s: %s", from, to, b.Address, cmp.Or(says, b.Error))
 }
 
 func (e *exam) quality(c admin.Checkup, w admin.Way) {
 	if suspect, err := time.ParseDuration(c.Settings["heartbeat.suspect"]); err == nil && w.RTTMillis*3 > float64(suspect.Milliseconds()) {
 		longer := (time.Duration(w.RTTMillis*5) * time.Millisecond).Round(100 * time.Millisecond)
-		e.add("", "round-trip", fmt.Sprintf("heartbeat: {suspect: %v} and failover: {lease: %[1]v} on every node", longer),
-			"a round trip between %s and %s takes %.0f ms, and a node that is silent for %v counts as gone", c.Node, w.To, w.RTTMillis, suspect)
+		e.add("", "round-trip", fmt.Sprintf("set heartbeat: {suspect: %v} and failover: {lease: %[1]v} on every node", longer),
+			"a round trip between %s and %s takes %.0f ms, too close to the failure detection timeout of %v", c.Node, w.To, w.RTTMillis, suspect)
 	}
 	if w.Sent >= lossEnough && float64(w.Resent)*100 > lossPercent*float64(w.Sent) {
-		e.add("", "loss", fmt.Sprintf("look for it with: mtr -T -P PORT %s, and at cables, duplex and MTU", w.To), "between %s and %s %.1f %% of what was sent was lost or late", c.Node, w.To, float64(w.Resent)*100/float64(w.Sent))
+		e.add("", "loss", fmt.Sprintf("locate the loss with mtr -T -P PORT %s, and check cables, duplex and MTU", w.To), "between %s and %s, %.1f %% of the packets were lost or delayed", c.Node, w.To, float64(w.Resent)*100/float64(w.Sent))
 	}
 }
 
@@ -271,13 +271,13 @@ func (e *exam) clocks() {
 		if d < 0 {
 			way = "behind"
 		}
-		e.add(node, "clock", "timedatectl set-ntp true", "its clock is %v %s that of the others: keys expire by the clock that most nodes agree on, as long as there is one", d.Abs().Round(100*time.Millisecond), way)
+		e.add(node, "clock", "timedatectl set-ntp true", "its clock is %v %s the other nodes; key expiry follows the majority's clock only while a majority agrees", d.Abs().Round(100*time.Millisecond), way)
 	}
 }
 
 func (e *exam) disk(c admin.Checkup) {
 	if c.Syncs >= syncsEnough && c.SyncMillis > syncSlow {
-		e.add(c.Node, "sync-time", "data: FOLDER, on an SSD, best on one that keeps its cache without power", "a sync of its log takes %.0f ms on average, and each write waits for one", c.SyncMillis)
+		e.add(c.Node, "sync-time", "move the data directory to an SSD, preferably one with power-loss protection", "an fsync of the log takes %.0f ms on average, and every write waits for one", c.SyncMillis)
 	}
 }
 
@@ -304,16 +304,16 @@ func (e *exam) takeOver() {
 	switch {
 	case len(e.st.Nodes) < 2 && e.st.Active != "" || t == nil:
 	case e.st.Active == "" && len(e.st.AtRisk.Promotable) > 0:
-		e.add("", "no-active", "replctl promote "+e.st.AtRisk.Promotable[0], "nobody is active, so that writes are refused")
+		e.add("", "no-active", "replctl promote "+e.st.AtRisk.Promotable[0], "there is no active node, so writes are refused")
 	case e.st.Active == "":
-		e.because("no-active", "nobody is active, so that writes are refused", t.Why)
+		e.because("no-active", "there is no active node, so writes are refused", t.Why)
 	case t.Stuck():
-		e.because("take-over", fmt.Sprintf("if %s died now, nobody would take over", e.st.Active), t.Why)
+		e.because("take-over", fmt.Sprintf("if %s failed now, no node would take over", e.st.Active), t.Why)
 	case !t.Meant && len(e.st.AtRisk.Promotable) == 0:
-		e.because("take-over", fmt.Sprintf("if %s died now, nobody could be promoted without loss", e.st.Active), t.Why)
+		e.because("take-over", fmt.Sprintf("if %s failed now, no node could be promoted without data loss", e.st.Active), t.Why)
 	}
 	for _, mismatch := range admin.Value(t).Mismatches {
-		e.add("", "service-differs", "copy the settings, then: systemctl restart repld",
+		e.add("", "service-differs", "use the same settings on all data nodes, then: systemctl restart repld",
 			"a failover can lock clients out or stop the archive: %s", mismatch)
 	}
 	for _, n := range e.st.Nodes {

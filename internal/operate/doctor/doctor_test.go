@@ -33,24 +33,24 @@ func TestExamine(t *testing.T) {
 		cure              string
 	}{
 		"version": {func(st *admin.ClusterStatus, _ []admin.Checkup) { st.Nodes[b].Version = "1.1 go1.26" },
-			"", "version", "1.2 on a and c, 1.1 on b", "install the newest on all"},
+			"", "version", "1.2 on a and c, 1.1 on b", "upgrade all nodes"},
 		"older version": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[b] = admin.Checkup{Node: "b", Error: "too old"} },
-			"b", "not-examined", "too old", "install the package"},
+			"b", "not-examined", "too old", "install the same version"},
 		"setting": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[b].Settings["sync.k"] = "0" },
 			"", "settings", "sync.k differs: 1 on a and c, 0 on b", "sync: {k: 1} on b, then: systemctl restart repld"},
 		"peer left out": {func(_ *admin.ClusterStatus, all []admin.Checkup) { delete(all[b].Settings, "peers.a") },
-			"", "settings", "the entry of a in peers differs: 192.0.2.1:7600 on a and c, nothing on b", "write the same list"},
+			"", "settings", "the entry of a in peers differs: 192.0.2.1:7600 on a and c, not set on b", "use the same list"},
 		"users": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
 			all[b].Settings["client.acl_file"] = "fingerprint bbbb"
-		}, "", "settings", "client.acl_file: the file is another one on b than on a and c", "copy the file of a to b"},
+		}, "", "settings", "client.acl_file: the file on b differs from a and c", "copy the file from a to b"},
 		"clock": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
 			all[0].Ways[0].ClockAhead, all[2].Ways[1].ClockAhead = -7, -7
 			all[b].Ways[0].ClockAhead, all[b].Ways[1].ClockAhead = 7, 7
-		}, "b", "clock", "its clock is 7s behind that of the others", "timedatectl set-ntp true"},
+		}, "b", "clock", "its clock is 7s behind the other nodes", "timedatectl set-ntp true"},
 		"far away": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[0].Ways[0].RTTMillis = 210 },
 			"", "round-trip", "between a and b takes 210 ms", "heartbeat: {suspect: 1.1s}"},
 		"loss": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[0].Ways[0].Resent = 80 },
-			"", "loss", "between a and b 8.0 %", "mtr"},
+			"", "loss", "between a and b, 8.0 %", "mtr"},
 		"slow disk": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[b].SyncMillis = 140 },
 			"b", "sync-time", "140 ms", "SSD"},
 		"dropped one way": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
@@ -59,10 +59,10 @@ func TestExamine(t *testing.T) {
 		"no session": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
 			all[0].Ways[0] = admin.Way{To: "b", Session: "refused: another cluster"}
 			all[b].Ways[0] = admin.Way{To: "a"}
-		}, "", "way", "a and b have no session with each other: refused: another cluster", "journalctl"},
+		}, "", "way", "a and b are not connected: refused: another cluster", "journalctl"},
 		"nobody would follow": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
 			st.TakeOver = &admin.TakeOver{Meant: true, Why: []string{"b is blank; wait", "c is blank; wait"}}
-		}, "", "take-over", "if a died now, nobody would take over: b is blank; c is blank; wait", "wait"},
+		}, "", "take-over", "if a failed now, no node would take over: b is blank; c is blank; wait", "wait"},
 		"nobody is active": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
 			st.Active, st.AtRisk.Promotable = "", []string{"b"}
 		}, "", "no-active", "writes are refused", "replctl promote b"},
@@ -71,7 +71,7 @@ func TestExamine(t *testing.T) {
 		}, "", "paused", "new switch", "replctl resume"},
 		"an alarm": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
 			st.Nodes[b].AlarmNames, st.Nodes[b].Alarms = []string{"disk-full"}, []string{"4 MiB are left"}
-		}, "b", "alarm disk-full", "4 MiB are left", "Make room"},
+		}, "b", "alarm disk-full", "4 MiB are left", "Free up disk space"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			st, all := healthy()

@@ -95,7 +95,7 @@ func Open(o Options) (*Log, error) {
 		for _, name := range []string{j.old, j.now} {
 			content, err := j.read(name)
 			if err != nil {
-				o.Logger.Warn("event journal not read", "error", err)
+				o.Logger.Warn("cannot read the event journal", "error", err)
 			}
 			some, bad := parse(content)
 			all, damaged = append(all, some...), damaged+bad
@@ -219,7 +219,7 @@ func (l *Log) Run(ctx context.Context) error {
 			l.o.Logger.Error("event journal cannot be written, events are kept in memory only", "error", err)
 			l.o.OnTrouble(err)
 		case err == nil && trouble != nil:
-			l.o.Logger.Info("event journal is written again")
+			l.o.Logger.Info("event journal is writable again")
 			l.o.OnTrouble(nil)
 		}
 		trouble = err

@@ -41,7 +41,7 @@ func (p Pod) SetRole(ctx context.Context, role string) error {
 	for _, name := range []string{"token", "namespace", "ca.crt"} {
 		b, err := os.ReadFile(filepath.Join(p.Account, name))
 		if err != nil {
-			return fmt.Errorf("the service account of this pod: %w", err)
+			return fmt.Errorf("read the service account of this pod: %w", err)
 		}
 		account[name] = strings.TrimSpace(string(b))
 	}

@@ -49,7 +49,7 @@ func Add(cluster, dir string, n Node) (Added, error) {
 		}
 	}
 	if len(data) == 0 {
-		return Added{}, fmt.Errorf("%s holds no data node with peers: give --dir the folder that replctl init wrote for a cluster of several nodes", dir)
+		return Added{}, fmt.Errorf("%s holds no data node with peers: set --dir to the folder that replctl init wrote for a cluster of several nodes", dir)
 	}
 	model := data[0]
 	c, err := model.cluster()
@@ -87,7 +87,7 @@ type folder struct {
 func readFolders(cluster, dir string) (all []folder, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("give --dir the folder that replctl init wrote: %w", err)
+		return nil, fmt.Errorf("set --dir to the folder that replctl init wrote: %w", err)
 	}
 	for _, e := range entries {
 		if !e.IsDir() || checkName(e.Name()) != nil {
@@ -136,7 +136,7 @@ func (f folder) cluster() (*Cluster, error) {
 	_, c.ClientPort = splitAddr(f.Client.TCP)
 	_, c.SentinelPort = splitAddr(f.Sentinel.Listen)
 	if c.Port == 0 || c.ClientPort == 0 || c.SentinelPort == 0 {
-		return nil, fmt.Errorf("the configuration in %s lacks a port in peers, client.tcp or sentinel.listen: write the new node's by hand", f.dir)
+		return nil, fmt.Errorf("the configuration in %s lacks a port in peers, client.tcp or sentinel.listen: write the new node's configuration by hand", f.dir)
 	}
 	env, err := os.ReadFile(filepath.Join(f.dir, AddressFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -62,7 +62,7 @@ func ParseNode(s string) (n Node, err error) {
 		host = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
 	}
 	if !ok || name == "" || host == "" || strings.ContainsAny(host, " /\"'{}[]") || strings.Contains(host, ":") && net.ParseIP(host) == nil {
-		return n, fmt.Errorf("%q: want NAME=HOST, or NAME=HOST:witness, HOST being how the other nodes reach it", s)
+		return n, fmt.Errorf("%q: want NAME=HOST or NAME=HOST:witness, where HOST is the address that other nodes connect to", s)
 	}
 	n.Name, n.Host = name, host
 	return n, nil
@@ -71,9 +71,9 @@ func ParseNode(s string) (n Node, err error) {
 func checkName(name string) error {
 	switch {
 	case !certs.NodeName(name):
-		return fmt.Errorf("%q is not the name of a node (%s)", name, certs.NodeNames)
+		return fmt.Errorf("%q is not a valid node name (%s)", name, certs.NodeNames)
 	case name == AuthorityDir || name == ClientAuthorityDir || name == UsersDir:
-		return fmt.Errorf("no node can be named %s: that is the name of another folder", name)
+		return fmt.Errorf("no node can be named %s: the name is reserved for another folder", name)
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func (c *Cluster) Check() error {
 		case names[n.Name]:
 			return fmt.Errorf("two nodes are named %s", n.Name)
 		case other != "":
-			return fmt.Errorf("%s and %s are both at %s: what breaks that machine would break both", other, n.Name, n.Host)
+			return fmt.Errorf("%s and %s are both at %s: a failure of that machine would take down both", other, n.Name, n.Host)
 		}
 		names[n.Name], hosts[n.Host] = true, n.Name
 		if !n.Witness {
@@ -105,9 +105,9 @@ func (c *Cluster) Check() error {
 	case data == 0:
 		return errors.New("no node holds data: name at least one without :witness")
 	case len(c.Nodes) == 2:
-		return errors.New("two nodes cannot know which of them is cut off: add a small third machine that votes and holds no data, as w=HOST:witness")
+		return errors.New("two nodes cannot keep a majority when one fails: add a small third machine that votes and holds no data, as w=HOST:witness")
 	case data == 1 && len(c.Nodes) > 1:
-		return errors.New("a single node with data has nobody to take over: add one, or leave the witnesses out")
+		return errors.New("a single data node has no standby to fail over to: add a data node, or remove the witnesses")
 	}
 	return checkUsers(c.Users)
 }

@@ -105,10 +105,10 @@ func TestCheck(t *testing.T) {
 		"two nodes are named a":     {"a=192.0.2.11", "a=192.0.2.12", "b=192.0.2.13"},
 		"both at 192.0.2.11":        {"a=192.0.2.11", "b=192.0.2.11", "c=192.0.2.13"},
 		"another folder":            {"users=192.0.2.11"},
-		"not the name of a node":    {"../a=192.0.2.11"},
+		"not a valid node name":    {"../a=192.0.2.11"},
 		"no node holds data":        {"a=192.0.2.11:witness"},
-		"nobody to take over":       {"a=192.0.2.11", "v=192.0.2.12:witness", "w=192.0.2.13:witness"},
-		"what breaks that machine ": {"a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.12:witness"},
+		"no standby to fail over":       {"a=192.0.2.11", "v=192.0.2.12:witness", "w=192.0.2.13:witness"},
+		"a failure of that machine": {"a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.12:witness"},
 	} {
 		if err := cluster(t, nodes...).Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %q", nodes, err, want)

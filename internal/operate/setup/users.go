@@ -55,7 +55,7 @@ func (c *Cluster) writeUsers() (files, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := []byte("# Who may do what, the same on every node; after a change: systemctl reload repld. Behind # stands the SHA-256 of a password.\n")
+	list := []byte("# Users and permissions. Keep this file the same on every node; after a change, run systemctl reload repld. The value after # is the SHA-256 of a password.\n")
 	for _, u := range c.Users {
 		password, err := c.drawPassword()
 		if err != nil {
@@ -75,7 +75,7 @@ func (c *Cluster) writeUsers() (files, error) {
 func (c *Cluster) drawPassword() (string, error) {
 	b := make([]byte, 16)
 	if _, err := io.ReadFull(c.Rand, b); err != nil {
-		return "", fmt.Errorf("draw a password: %w", err)
+		return "", fmt.Errorf("generate password: %w", err)
 	}
 	return fmt.Sprintf("%x", b), nil
 }

@@ -97,7 +97,7 @@ func clock(t time.Time) string {
 func (p *page) guarded(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !p.known(r.Host) {
-			http.Error(w, "This page is served under the node's address, not under this name.", http.StatusMisdirectedRequest)
+			http.Error(w, "Unknown host name. Open this page by the node's address.", http.StatusMisdirectedRequest)
 			return
 		}
 		h := w.Header()
@@ -124,7 +124,7 @@ func (p *page) known(host string) bool {
 func (p *page) html(w http.ResponseWriter, r *http.Request) {
 	var b bytes.Buffer
 	if err := tmpl.Execute(&b, p.look(r.Context())); err != nil {
-		http.Error(w, "The page cannot be made.", http.StatusInternalServerError)
+		http.Error(w, "The page could not be rendered.", http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

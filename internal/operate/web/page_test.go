@@ -75,7 +75,7 @@ func TestPageTellsNoSecrets(t *testing.T) {
 		if w.Code != 200 || strings.Contains(text, "S3CRET") {
 			t.Errorf("%s answers %d:\n%s", path, w.Code, text)
 		}
-		for _, want := range []string{"shop", "Copies of the data differ.", "12 records behind", "standby → active", "node stops because it failed"} {
+		for _, want := range []string{"shop", "The data differs between nodes.", "12 records behind", "standby → active", "node stops because it failed"} {
 			if !strings.Contains(text, want) {
 				t.Errorf("%s does not say %q", path, want)
 			}
@@ -133,12 +133,12 @@ func TestVerdict(t *testing.T) {
 	}{
 		"well":              {func(s *admin.ClusterStatus) {}, OK, "b or c would have every acknowledged write"},
 		"nobody":            {func(s *admin.ClusterStatus) { s.Active = "" }, Bad, "writes are refused"},
-		"no heir":           {func(s *admin.ClusterStatus) { s.AtRisk.Promotable = nil }, Bad, "nobody would take over"},
-		"no heir by itself": {func(s *admin.ClusterStatus) { s.TakeOver = &admin.TakeOver{Meant: true} }, Bad, "nobody would take over"},
+		"no heir":           {func(s *admin.ClusterStatus) { s.AtRisk.Promotable = nil }, Bad, "no node would take over"},
+		"no heir by itself": {func(s *admin.ClusterStatus) { s.TakeOver = &admin.TakeOver{Meant: true} }, Bad, "no node would take over"},
 		"one silent":        {func(s *admin.ClusterStatus) { s.Nodes[2].Error = secret }, Warn, "1 node does not answer"},
-		"an alarm":          {func(s *admin.ClusterStatus) { s.Nodes[1].AlarmNames = []string{"disk-full"} }, Warn, "1 alarm needs a look"},
+		"an alarm":          {func(s *admin.ClusterStatus) { s.Nodes[1].AlarmNames = []string{"disk-full"} }, Warn, "1 alarm needs attention"},
 		"log shipping":      {func(s *admin.ClusterStatus) { s.Active, s.Nodes = "", []admin.NodeStatus{{Ships: "shop"}} }, OK, "follows the archive"},
-		"a node only":       {func(s *admin.ClusterStatus) { s.Nodes, s.AtRisk.Promotable = s.Nodes[:1], nil }, OK, "nobody else has a copy"},
+		"a node only":       {func(s *admin.ClusterStatus) { s.Nodes, s.AtRisk.Promotable = s.Nodes[:1], nil }, OK, "the data is not replicated"},
 	} {
 		s := three().status
 		for i := range s.Nodes {

@@ -131,21 +131,21 @@ func verdict(s admin.ClusterStatus, v View) (Level, string, string) {
 	others := len(v.Nodes) > 1
 	switch who := s.AtRisk.Promotable; {
 	case s.LacksActive():
-		return Bad, "Nobody is active: writes are refused.", "Run replctl status on a node: it says who could take over, and what to do."
+		return Bad, "There is no active node: writes are refused.", "Run replctl status on a node to see which node can take over, and how."
 	case s.Active == "" && len(v.Alarms) > 0:
-		return Warn, "A log-shipping standby. " + count(len(v.Alarms), "alarm needs", "alarms need") + " a look.", "The cures stand below."
+		return Warn, "This is a log-shipping standby. " + count(len(v.Alarms), "alarm needs", "alarms need") + " attention.", "The fixes are listed below."
 	case s.Active == "":
-		return OK, "All is well.", "This node follows the archive of another cluster, and takes no writes."
+		return OK, "Healthy.", "This node follows the archive of another cluster and accepts no writes."
 	case others && (len(who) == 0 || s.TakeOver.Stuck()):
-		return Bad, "Writes work. If " + s.Active + " died now, nobody would take over.", "Run replctl status on a node: it says why, and what to do."
+		return Bad, "Writes work. If " + s.Active + " failed now, no node would take over.", "Run replctl status on a node to see the cause and the fix."
 	case silent > 0:
-		return Warn, "Writes work, but " + count(silent, "node does", "nodes do") + " not answer.", "If " + s.Active + " died now, " + either(who) + " would have every acknowledged write."
+		return Warn, "Writes work, but " + count(silent, "node does", "nodes do") + " not answer.", "If " + s.Active + " failed now, " + either(who) + " would have every acknowledged write."
 	case len(v.Alarms) > 0:
-		return Warn, "Writes work. " + count(len(v.Alarms), "alarm needs", "alarms need") + " a look.", "The cures stand below."
+		return Warn, "Writes work. " + count(len(v.Alarms), "alarm needs", "alarms need") + " attention.", "The fixes are listed below."
 	case !others:
-		return OK, "All is well.", "This cluster has one node: nobody else has a copy."
+		return OK, "Healthy.", "This cluster has one node, so the data is not replicated."
 	default:
-		return OK, "All is well.", "If " + s.Active + " died now, " + either(who) + " would have every acknowledged write."
+		return OK, "Healthy.", "If " + s.Active + " failed now, " + either(who) + " would have every acknowledged write."
 	}
 }
 
@@ -168,38 +168,38 @@ func row(s admin.ClusterStatus, n admin.NodeStatus) Node {
 	}
 	switch {
 	case n.Error != "":
-		r.Role, r.Level, r.Copy = roleSilent, Bad, "does not answer"
+		r.Role, r.Level, r.Copy = roleSilent, Bad, "unreachable"
 	case n.Role == admin.RoleWitness:
-		r.Copy = "votes, holds no data"
+		r.Copy = "voting, holds no data"
 	case n.Role == admin.RoleActive:
-		r.Copy = "takes the writes"
+		r.Copy = "accepting writes"
 	case n.Role != admin.RoleStandby:
-		r.Level, r.Copy = Warn, "changes its role"
+		r.Level, r.Copy = Warn, "changing role"
 	case n.Hold != nil:
-		r.Level, r.Copy = Warn, "held: applies nothing"
+		r.Level, r.Copy = Warn, "on hold: replay is paused"
 	case n.Link == "archive":
-		r.Copy = "follows the archive"
+		r.Copy = "replaying the archive"
 	case n.Link != "stream":
-		r.Level, r.Copy = Warn, "has no log stream yet"
+		r.Level, r.Copy = Warn, "not replicating yet"
 	case !n.Voter:
-		r.Level, r.Copy = Warn, "catches up, and does not count yet"
+		r.Level, r.Copy = Warn, "catching up, not voting yet"
 	case n.Lag.Records > 0 && n.Lag.Seconds > 1:
 		r.Level, r.Copy = Warn, fmt.Sprintf("%d records behind", n.Lag.Records)
 	case n.ApplyDelay > 0:
-		r.Copy = "has all, applies " + n.ApplyDelay.String() + " later"
+		r.Copy = "in sync, replay delayed by " + n.ApplyDelay.String()
 	case s.Sync.Has(n.Node):
-		r.Copy = "has all, and its word counts"
+		r.Copy = "in sync, voting"
 	default:
-		r.Copy = "has all"
+		r.Copy = "caught up, asynchronous"
 	}
 	return r
 }
 
 func checks(n admin.NodeStatus) (all []Check) {
 	if v := n.Verified; v != nil {
-		c := Check{Name: "Copies", Level: OK, Text: "compared, and equal", At: v.At}
+		c := Check{Name: "Consistency", Level: OK, Text: "all nodes match", At: v.At}
 		if !v.OK {
-			c.Level, c.Text = Bad, "they differ: replctl verify --keys 100"
+			c.Level, c.Text = Bad, "data differs between nodes; run replctl verify --keys 100"
 		}
 		if v.Inconsistent > 0 && !v.Difference() {
 			c.Text = "inconsistent keys: replctl verify --repair-keys"
@@ -207,16 +207,16 @@ func checks(n admin.NodeStatus) (all []Check) {
 		all = append(all, c)
 	}
 	if d := n.Drill; d != nil {
-		c := Check{Name: "Drill of " + d.Node, Level: OK, Text: fmt.Sprintf("a failover would take %.2f s", d.RTO), At: d.At}
+		c := Check{Name: "Failover drill on " + d.Node, Level: OK, Text: fmt.Sprintf("a failover would take %.2f s", d.RTO), At: d.At}
 		if !d.OK {
-			c.Level, c.Text = Warn, "missed its objectives: replctl drill "+d.Node
+			c.Level, c.Text = Warn, "missed its objectives; run replctl drill "+d.Node
 		}
 		all = append(all, c)
 	}
 	if a := n.Archive; a != nil && a.Archives {
 		c := Check{Name: "Archive", Level: OK, Text: fmt.Sprintf("%.0f s behind", a.LagSeconds), At: a.Since}
 		if a.Error != "" {
-			c.Level, c.Text = Bad, "the log is not archived: replctl status says why"
+			c.Level, c.Text = Bad, "log archiving is failing; replctl status shows the cause"
 		}
 		all = append(all, c)
 	}
@@ -226,10 +226,10 @@ func checks(n admin.NodeStatus) (all []Check) {
 // backup tells of the newest backup. That there is none is said once a node has reached the archive.
 func backup(s admin.ClusterStatus) []Check {
 	if b := s.LastBackup(); !b.Created.IsZero() {
-		return []Check{{Name: "Backup", Level: OK, Text: "the newest was made by " + b.Node, At: b.Created}}
+		return []Check{{Name: "Backup", Level: OK, Text: "last taken by " + b.Node, At: b.Created}}
 	}
 	if slices.ContainsFunc(s.Nodes, func(n admin.NodeStatus) bool { return n.Archive != nil && n.Archive.Archived.LSN > 0 }) {
-		return []Check{{Name: "Backup", Level: Warn, Text: "none is known: replctl backup create"}}
+		return []Check{{Name: "Backup", Level: Warn, Text: "no backup found; run replctl backup create"}}
 	}
 	return nil
 }
@@ -240,9 +240,9 @@ func said(e events.Event) string {
 	case events.Role:
 		return e.Text("old") + " → " + e.Text("new")
 	case events.Alarm:
-		return "began: " + doctor.KindOf(e.Text("alarm")).Says
+		return "raised: " + doctor.KindOf(e.Text("alarm")).Says
 	case events.Cleared:
-		return "over: " + doctor.KindOf(e.Text("alarm")).Says
+		return "cleared: " + doctor.KindOf(e.Text("alarm")).Says
 	case events.Start, events.Stop, events.Epoch, events.SyncSet, events.Promotion, events.Repair, events.Diverged, events.Snapshot, events.Verified, events.Drill, events.Suspicion:
 		text := e.Msg
 		for _, name := range []string{"epoch", "holder", "peer", "to"} {

@@ -61,7 +61,7 @@ func Parse(t *commands.Table, text string) (*List, error) {
 		}
 		u, err := parseUser(t, words)
 		if err == nil && seen[u.Name] {
-			err = fmt.Errorf("user %s is there twice", u.Name)
+			err = fmt.Errorf("user %s is defined twice", u.Name)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%w: line %d: %w", ErrFile, i+1, err)
@@ -74,14 +74,14 @@ func Parse(t *commands.Table, text string) (*List, error) {
 		a.Names = append(a.Names, u.Name)
 	}
 	if len(seen) == 0 {
-		return nil, fmt.Errorf("%w: no user is in it", ErrFile)
+		return nil, fmt.Errorf("%w: the file defines no users", ErrFile)
 	}
 	return a, nil
 }
 
 func parseUser(t *commands.Table, words []string) (*User, error) {
 	if words[0] != "user" || len(words) < 2 || !commands.NameOK([]byte(words[1])) || len(words[1]) > longestUser {
-		return nil, fmt.Errorf("a line is: user NAME rule …; a name has up to %d characters", longestUser)
+		return nil, fmt.Errorf("expected: user NAME RULE..., where NAME has at most %d characters", longestUser)
 	}
 	u := &User{Name: words[1], Commands: map[string]bool{}}
 	said := []string{"user", u.Name}
@@ -95,10 +95,10 @@ func parseUser(t *commands.Table, words []string) (*User, error) {
 		said = append(said, rule)
 	}
 	if u.open = u.isOpen(t); u.On && u.nopass && !u.open {
-		return nil, fmt.Errorf("user %s: nopass: a user without a password is not to be had, but for a default that may do everything; the socket's permissions are for that", u.Name)
+		return nil, fmt.Errorf("user %s: nopass is only allowed for a default user with all permissions; set a password, or use the unix socket's file permissions for access without one", u.Name)
 	}
 	if u.On && len(u.Passwords) == 0 && !u.nopass {
-		return nil, fmt.Errorf("user %s is on and has no password: anybody could be it", u.Name)
+		return nil, fmt.Errorf("user %s is enabled but has no password; add one with >PASSWORD", u.Name)
 	}
 	u.Rules = strings.Join(said, " ")
 	u.rights, u.scriptsRestricted = rightsOf(words), u.restrictsScripts(t)
@@ -140,13 +140,13 @@ func (u *User) apply(t *commands.Table, rule string) error {
 	switch rule[0] {
 	case '>':
 		if rest == "" {
-			return errors.New("an empty password")
+			return errors.New("empty password")
 		}
 		u.nopass, u.Passwords = false, append(u.Passwords, sha256.Sum256([]byte(rest)))
 	case '#':
 		b, err := hex.DecodeString(rest)
 		if err != nil || len(b) != sha256.Size {
-			return errors.New("# is followed by 64 hexadecimal digits, the SHA-256 of a password")
+			return errors.New("# must be followed by 64 hexadecimal digits, the SHA-256 of a password")
 		}
 		u.nopass, u.Passwords = false, append(u.Passwords, [sha256.Size]byte(b))
 	case '~':
@@ -155,7 +155,7 @@ func (u *User) apply(t *commands.Table, rule string) error {
 		mode, glob, ok := strings.Cut(rest, "~")
 		mode = strings.ToUpper(mode)
 		if !ok || mode == "" || strings.Trim(mode, "RW") != "" {
-			return errors.New("is none of %R~pattern, %W~pattern, %RW~pattern")
+			return errors.New("invalid key permission: expected %R~pattern, %W~pattern or %RW~pattern")
 		}
 		u.addKeys(aclPattern{glob: []byte(glob), read: strings.Contains(mode, "R"), write: strings.Contains(mode, "W")})
 	case '+', '-':
@@ -163,9 +163,9 @@ func (u *User) apply(t *commands.Table, rule string) error {
 	case '&':
 		u.channels = append(u.channels, []byte(rest))
 	case '(':
-		return errors.New("selectors are not known here: give these rights to a user of their own")
+		return errors.New("selectors are not supported; give these permissions to a separate user")
 	default:
-		return errors.New("is not known here; a password begins with >")
+		return errors.New("unknown rule; a password must begin with >")
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func (u *User) allow(t *commands.Table, what string, yes bool) error {
 		}
 	})
 	if !found && !slices.Contains(foreign, what) {
-		return errors.New("names no command or category")
+		return errors.New("unknown command or category")
 	}
 	return nil
 }

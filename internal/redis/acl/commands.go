@@ -14,16 +14,16 @@ func Commands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
 	const admin = base | commands.Admin
 	refused := func(name string, arity int) *commands.Command {
-		return &commands.Command{Name: name, Arity: arity, Flags: admin, Doc: "Refused: the ACL file is the operator's.", Do: cmdACLRefused}
+		return &commands.Command{Name: name, Arity: arity, Flags: admin, Doc: "Not supported: edit the ACL file instead.", Do: cmdACLRefused}
 	}
 	return commands.InGroup("server", []*commands.Command{
-		{Name: "acl", Arity: -2, Flags: commands.NoCats, Since: "6.0.0", Doc: "Users and what they may do.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "acl", Arity: -2, Flags: commands.NoCats, Since: "6.0.0", Doc: "Inspects users and their permissions.", Do: commands.Container, Subs: []*commands.Command{
 			{Name: "whoami", Arity: 2, Flags: base, Doc: "Returns the user of the connection.", Do: cmdACLWhoAmI},
-			{Name: "users", Arity: 2, Flags: admin, Doc: "Names the users.", Do: cmdACLUsers},
+			{Name: "users", Arity: 2, Flags: admin, Doc: "Lists the users.", Do: cmdACLUsers},
 			{Name: "list", Arity: 2, Flags: admin, Doc: "Returns the rules of each user, passwords hidden.", Do: cmdACLList},
-			{Name: "cat", Arity: -2, Flags: base, Doc: "Names the categories, or the commands of one.", Do: cmdACLCat},
+			{Name: "cat", Arity: -2, Flags: base, Doc: "Lists the categories, or the commands in a category.", Do: cmdACLCat},
 			{Name: "getuser", Arity: 3, Flags: admin, Doc: "Describes a user, passwords hidden.", Do: cmdACLGetUser},
-			{Name: "dryrun", Arity: -4, Flags: admin, Doc: "Says whether a user may execute a command.", Do: cmdACLDryRun},
+			{Name: "dryrun", Arity: -4, Flags: admin, Doc: "Checks whether a user may execute a command.", Do: cmdACLDryRun},
 			{Name: "genpass", Arity: -2, Flags: base, Doc: "Returns a random password.", Do: cmdACLGenPass},
 			refused("setuser", -3), refused("deluser", -3), refused("load", 2), refused("save", 2),
 			commands.Help("server"),
@@ -181,5 +181,5 @@ func cmdACLGenPass(c *commands.Call) error {
 }
 
 func cmdACLRefused(c *commands.Call) error {
-	return c.Fail("ERR users are not changed by clients: the operator edits client.acl_file and has the node read it again")
+	return c.Fail("ERR clients cannot change ACL users: edit client.acl_file and send SIGHUP to the node")
 }

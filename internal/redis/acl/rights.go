@@ -46,7 +46,7 @@ func (c *RightsCache) User(t *commands.Table, rights string) (*User, error) {
 	}
 	words := strings.Fields(rights)
 	if len(words) == 0 {
-		return nil, errors.New("no user is named")
+		return nil, errors.New("missing user name")
 	}
 	u, err := parseUser(t, words)
 	if err != nil {

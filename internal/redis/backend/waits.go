@@ -24,10 +24,10 @@ type Waiter struct {
 }
 
 // ErrLeft tells a Waiter that it waits no more, for a reason of its session's.
-var ErrLeft = errors.New("waits no more")
+var ErrLeft = errors.New("wait canceled")
 
 // ErrMoved tells a Waiter that the node is not the active any more. Nothing was executed.
-var ErrMoved = errors.New("the node is not the active any more")
+var ErrMoved = errors.New("the node is no longer the active")
 
 // Waits are the commands that wait for keys, for Backends: Sequence.Wait calls Add, kv.Sequencer.Touched is given Touch, and after each record Serve is called. All of it happens under the
 // sequencer lock: looking for something, and waiting because there is nothing, are one step, so no wake-up is lost.

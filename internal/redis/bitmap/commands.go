@@ -13,10 +13,10 @@ import (
 // Commands are those on the bits of strings.
 func Commands() []*commands.Command {
 	return commands.InGroup("bitmap", []*commands.Command{
-		{Name: "setbit", Arity: 4, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW access update", Since: "2.2.0", Doc: "Sets a bit and returns what it was.", Do: cmdSetBit},
+		{Name: "setbit", Arity: 4, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW access update", Since: "2.2.0", Doc: "Sets a bit and returns its previous value.", Do: cmdSetBit},
 		{Name: "getbit", Arity: 3, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO access", Since: "2.2.0", Doc: "Returns a bit.", Do: cmdGetBit},
 		{Name: "bitcount", Arity: -2, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "2.6.0", Doc: "Counts the bits that are set.", Do: cmdBitCount},
-		{Name: "bitpos", Arity: -3, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "2.8.7", Doc: "Finds the first bit that is set, or not.", Do: cmdBitPos},
+		{Name: "bitpos", Arity: -3, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "2.8.7", Doc: "Finds the first set or clear bit.", Do: cmdBitPos},
 		{Name: "bitop", Arity: -4, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeyRange{First: 2, Last: -1, Step: 1}, Specs: "OW update @2|RO access @3:-1", Since: "2.6.0", Doc: "Stores the AND, OR, XOR or NOT of strings.", Do: cmdBitOp},
 		{Name: "bitfield", Arity: -2, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW access update variable_flags", Access: fieldAccess, Since: "3.2.0", Doc: "Reads and changes integers of any width.", Do: cmdBitField},
 		{Name: "bitfield_ro", Arity: -2, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO access", Since: "6.0.0", Doc: "Reads integers of any width.", Do: cmdBitField},

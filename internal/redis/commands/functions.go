@@ -21,14 +21,14 @@ func Functions() []*Command {
 		{Name: "fcall", Arity: -3, Flags: call | Write | Unsaid, Specs: "RW access update @2#", Since: "7.0.0", Doc: "Calls a function.", Do: cmdFCall},
 		{Name: "fcall_ro", Arity: -3, Flags: call | Read, Specs: "RO access @2#", Since: "7.0.0", Doc: "Calls a function that only reads.", Do: cmdFCall},
 		{Name: "function", Arity: -2, Flags: NoCats, Since: "7.0.0", Doc: "Libraries of functions.", Do: Container, Subs: []*Command{
-			{Name: "load", Arity: -3, Flags: NoScript | Write | DenyOOM, Tips: all, Doc: "Loads a library. With REPLACE there may be one of its name.", Do: cmdFunctionLoad},
+			{Name: "load", Arity: -3, Flags: NoScript | Write | DenyOOM, Tips: all, Doc: "Loads a library. REPLACE overwrites a library of the same name.", Do: cmdFunctionLoad},
 			{Name: "delete", Arity: 3, Flags: NoScript | Write, Tips: all, Doc: "Deletes a library.", Do: cmdFunctionDelete},
 			{Name: "flush", Arity: -2, Flags: NoScript | Write, Tips: all, Doc: "Deletes all libraries.", Do: cmdFunctionFlush},
-			{Name: "list", Arity: -2, Flags: NoScript | Read | Unsaid, Tips: "nondeterministic_output_order", Doc: "Lists libraries: LIBRARYNAME pattern chooses, WITHCODE shows their sources.", Do: cmdFunctionList},
-			{Name: "dump", Arity: 2, Flags: NoScript | Read | Unsaid, Doc: "Returns all libraries in the format of Redis' snapshots.", Do: cmdFunctionDump},
-			{Name: "restore", Arity: -3, Flags: NoScript | Write | DenyOOM, Tips: all, Doc: "Loads what FUNCTION DUMP has returned, here or in Redis: APPEND to the libraries that there are, which is the default, REPLACE those of the same names, or FLUSH all before.", Do: cmdFunctionRestore},
-			{Name: "stats", Arity: 2, Flags: NoScript | AllowBusy | Read | Unsaid, Tips: tip + " request_policy:all_shards response_policy:special", Doc: "Tells which function runs, and how many there are.", Do: cmdFunctionStats},
-			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Ends the function that runs. Nothing that it wrote is kept.", Do: cmdFunctionKill},
+			{Name: "list", Arity: -2, Flags: NoScript | Read | Unsaid, Tips: "nondeterministic_output_order", Doc: "Lists libraries. LIBRARYNAME filters by pattern, and WITHCODE includes the source code.", Do: cmdFunctionList},
+			{Name: "dump", Arity: 2, Flags: NoScript | Read | Unsaid, Doc: "Returns all libraries in the RDB format.", Do: cmdFunctionDump},
+			{Name: "restore", Arity: -3, Flags: NoScript | Write | DenyOOM, Tips: all, Doc: "Restores libraries from a FUNCTION DUMP payload of repld or Redis. APPEND (the default) adds them, REPLACE overwrites libraries of the same name, and FLUSH deletes all libraries first.", Do: cmdFunctionRestore},
+			{Name: "stats", Arity: 2, Flags: NoScript | AllowBusy | Read | Unsaid, Tips: tip + " request_policy:all_shards response_policy:special", Doc: "Returns the running function and the number of libraries and functions.", Do: cmdFunctionStats},
+			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Stops the running function and discards its writes.", Do: cmdFunctionKill},
 			Help(""),
 		}},
 	})
@@ -51,7 +51,7 @@ func cmdFCall(c *Call) error {
 	}
 	f := b.Function(name)
 	if f == nil {
-		return fmt.Errorf("function %s: %w: library %s has none of that name", name, kv.ErrCorrupt, b.Name)
+		return fmt.Errorf("function %s: %w: library %s does not define it", name, kv.ErrCorrupt, b.Name)
 	}
 	keys, args, err := c.keysAndArgs("ERR Bad number of keys provided")
 	if err != nil {
@@ -67,7 +67,7 @@ func (c *Call) loadLibrary(name string, sha [sha1.Size]byte) (*script.Library, e
 	b, err := c.Home.Scripts.loadLibrary(sha, func() ([]byte, error) {
 		source, ok, err := c.View.Library(name)
 		if err == nil && (!ok || sha1.Sum(source) != sha) {
-			err = fmt.Errorf("library %s: %w: it is not what its functions say", name, kv.ErrCorrupt)
+			err = fmt.Errorf("library %s: %w: its source is missing or does not match the recorded SHA-1", name, kv.ErrCorrupt)
 		}
 		return source, err
 	})

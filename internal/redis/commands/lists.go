@@ -17,11 +17,11 @@ func Lists() []*Command {
 		return &Command{Name: name, Arity: -2, Flags: Write | Fast, Keys: Key1, Specs: "RW access delete", Since: "1.0.0", Doc: doc, Do: cmdPop}
 	}
 	return InGroup("list", []*Command{
-		push("rpush", "1.0.0", "Adds elements behind the last one."),
-		push("lpush", "1.0.0", "Adds elements before the first one."),
-		push("rpushx", "2.2.0", "Adds elements behind the last one, if the list exists."),
-		push("lpushx", "2.2.0", "Adds elements before the first one, if the list exists."),
-		{Name: "linsert", Arity: 5, Flags: Write | DenyOOM, Keys: Key1, Specs: "RW insert", Since: "2.2.0", Doc: "Adds an element before or behind another one.", Do: cmdLInsert},
+		push("rpush", "1.0.0", "Appends elements to a list."),
+		push("lpush", "1.0.0", "Prepends elements to a list."),
+		push("rpushx", "2.2.0", "Appends elements to a list if it exists."),
+		push("lpushx", "2.2.0", "Prepends elements to a list if it exists."),
+		{Name: "linsert", Arity: 5, Flags: Write | DenyOOM, Keys: Key1, Specs: "RW insert", Since: "2.2.0", Doc: "Inserts an element before or after another element.", Do: cmdLInsert},
 		pop("rpop", "Removes the last elements and returns them."),
 		pop("lpop", "Removes the first elements and returns them."),
 		{Name: "lmpop", Arity: -4, Flags: Write | Movable, Specs: "RW access delete @1#", Since: "7.0.0", Doc: "Pops from the first of several lists that has elements.", Do: cmdLMPop},
@@ -30,10 +30,10 @@ func Lists() []*Command {
 		{Name: "lset", Arity: 4, Flags: Write | DenyOOM, Keys: Key1, Specs: "RW update", Since: "1.0.0", Doc: "Replaces the element at an index.", Do: cmdLSet},
 		{Name: "lrange", Arity: 4, Flags: Read, Keys: Key1, Specs: "RO access", Since: "1.0.0", Doc: "Returns the elements between two indexes.", Do: cmdLRange},
 		{Name: "ltrim", Arity: 4, Flags: Write, Keys: Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Keeps the elements between two indexes.", Do: cmdLTrim},
-		{Name: "lpos", Arity: -3, Flags: Read, Keys: Key1, Specs: "RO access", Since: "6.0.6", Doc: "Returns where an element stands.", Do: cmdLPos},
-		{Name: "lrem", Arity: 4, Flags: Write, Keys: Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Removes elements that are equal to one.", Do: cmdLRem},
-		{Name: "rpoplpush", Arity: 3, Flags: Write | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Since: "1.2.0", Doc: "Moves the last element of a list before the first one of another.", Do: cmdLMove},
-		{Name: "lmove", Arity: 5, Flags: Write | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Since: "6.2.0", Doc: "Moves an element from one end of a list to one of another.", Do: cmdLMove},
+		{Name: "lpos", Arity: -3, Flags: Read, Keys: Key1, Specs: "RO access", Since: "6.0.6", Doc: "Returns the indexes of matching elements.", Do: cmdLPos},
+		{Name: "lrem", Arity: 4, Flags: Write, Keys: Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Removes elements that are equal to a value.", Do: cmdLRem},
+		{Name: "rpoplpush", Arity: 3, Flags: Write | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Since: "1.2.0", Doc: "Moves the last element of a list to the front of another list.", Do: cmdLMove},
+		{Name: "lmove", Arity: 5, Flags: Write | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Since: "6.2.0", Doc: "Pops an element from one list and pushes it to another.", Do: cmdLMove},
 	})
 }
 

@@ -6,9 +6,9 @@ import "time"
 func Saving() []*Command {
 	const flags = Admin | NoScript | NoAsync
 	return InGroup("server", []*Command{
-		{Name: "save", Arity: 1, Flags: flags | NoMulti, Since: "1.0.0", Doc: "Answers OK: all that was acknowledged is on disk. Files are made by replctl export and replctl backup.", Do: OK},
-		{Name: "bgsave", Arity: -1, Flags: flags, Since: "1.0.0", Doc: "As SAVE.", Do: cmdBgSave},
-		{Name: "lastsave", Arity: 1, Flags: Loading | Stale | Fast, Cats: "@admin @dangerous", Tips: "nondeterministic_output", Since: "1.0.0", Doc: "Returns the time: all that was acknowledged until now is on disk.", Do: cmdLastSave},
+		{Name: "save", Arity: 1, Flags: flags | NoMulti, Since: "1.0.0", Doc: "Replies OK, because every acknowledged write is already on disk. To create a file, use replctl export or replctl backup.", Do: OK},
+		{Name: "bgsave", Arity: -1, Flags: flags, Since: "1.0.0", Doc: "Does nothing, like SAVE.", Do: cmdBgSave},
+		{Name: "lastsave", Arity: 1, Flags: Loading | Stale | Fast, Cats: "@admin @dangerous", Tips: "nondeterministic_output", Since: "1.0.0", Doc: "Returns the current time, because every acknowledged write is already on disk.", Do: cmdLastSave},
 	})
 }
 

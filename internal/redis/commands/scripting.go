@@ -18,14 +18,14 @@ func Scripting() []*Command {
 	const writes, reads = "RW access update", "RO access"
 	return InGroup("scripting", []*Command{
 		eval("eval", "2.6.0", Write|Unsaid, writes, "Runs a script."),
-		eval("evalsha", "2.6.0", Write|Unsaid, writes, "Runs a script that is known, by its SHA-1."),
+		eval("evalsha", "2.6.0", Write|Unsaid, writes, "Runs a loaded script by its SHA-1."),
 		eval("eval_ro", "7.0.0", Read, reads, "Runs a script that only reads."),
-		eval("evalsha_ro", "7.0.0", Read, reads, "Runs a script that is known and only reads, by its SHA-1."),
-		{Name: "script", Arity: -2, Flags: NoCats, Since: "2.6.0", Doc: "Scripts that are known.", Do: Container, Subs: []*Command{
-			{Name: "load", Arity: 3, Flags: NoScript | Stale | Write | Unsaid, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Makes a script known, for good.", Do: cmdScriptLoad},
-			{Name: "exists", Arity: -3, Flags: NoScript | Read | Unsaid, Tips: "request_policy:all_shards response_policy:agg_logical_and", Doc: "Says which scripts are known.", Do: cmdScriptExists},
-			{Name: "flush", Arity: -2, Flags: NoScript | Write | Unsaid, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Forgets all scripts.", Do: cmdScriptFlush},
-			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Ends the script that runs. Nothing that it wrote is kept.", Do: cmdScriptKill},
+		eval("evalsha_ro", "7.0.0", Read, reads, "Runs a loaded read-only script by its SHA-1."),
+		{Name: "script", Arity: -2, Flags: NoCats, Since: "2.6.0", Doc: "Manages loaded scripts.", Do: Container, Subs: []*Command{
+			{Name: "load", Arity: 3, Flags: NoScript | Stale | Write | Unsaid, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Loads a script and stores it permanently.", Do: cmdScriptLoad},
+			{Name: "exists", Arity: -3, Flags: NoScript | Read | Unsaid, Tips: "request_policy:all_shards response_policy:agg_logical_and", Doc: "Returns whether each script is loaded.", Do: cmdScriptExists},
+			{Name: "flush", Arity: -2, Flags: NoScript | Write | Unsaid, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Removes all loaded scripts.", Do: cmdScriptFlush},
+			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Stops the running script and discards its writes.", Do: cmdScriptKill},
 			Help(""),
 		}},
 	})

@@ -105,7 +105,7 @@ func (c *Call) keysAndArgs(notInt string) (keys, args [][]byte, err error) {
 }
 
 // ErrOverrun ends a script that takes longer than the caller may be held up. Nothing of it was done: it is to be executed again where it may take its time.
-var ErrOverrun = errors.New("the script takes longer than may be waited for")
+var ErrOverrun = errors.New("the script exceeded its time budget")
 
 // within makes c the call of the commands of a script that outer runs.
 func (c *Call) within(outer *Call) {

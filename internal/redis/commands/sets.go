@@ -20,22 +20,22 @@ func Sets() []*Command {
 	}
 	return InGroup("set", []*Command{
 		{Name: "sadd", Arity: -3, Flags: Write | DenyOOM | Fast, Keys: Key1, Specs: "RW insert", Since: "1.0.0", Doc: "Adds members to a set.", Do: cmdSAdd},
-		{Name: "srem", Arity: -3, Flags: Write | Fast, Keys: Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Removes members, and the set with the last one.", Do: cmdSRem},
+		{Name: "srem", Arity: -3, Flags: Write | Fast, Keys: Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Removes members. Deletes the set if no members remain.", Do: cmdSRem},
 		{Name: "smove", Arity: 4, Flags: Write | Fast, Keys: KeyPair, Specs: "RW access delete|RW insert", Since: "1.0.0", Doc: "Moves a member to another set.", Do: cmdSMove},
-		{Name: "sismember", Arity: 3, Flags: Read | Fast, Keys: Key1, Specs: "RO", Since: "1.0.0", Doc: "Says whether a set has a member.", Do: cmdSIsMember},
-		{Name: "smismember", Arity: -3, Flags: Read | Fast, Keys: Key1, Specs: "RO access", Since: "6.2.0", Doc: "Says which of several members a set has.", Do: cmdSMIsMember},
+		{Name: "sismember", Arity: 3, Flags: Read | Fast, Keys: Key1, Specs: "RO", Since: "1.0.0", Doc: "Returns whether a member belongs to a set.", Do: cmdSIsMember},
+		{Name: "smismember", Arity: -3, Flags: Read | Fast, Keys: Key1, Specs: "RO access", Since: "6.2.0", Doc: "Returns whether each of several members belongs to a set.", Do: cmdSMIsMember},
 		{Name: "scard", Arity: 2, Flags: Read | Fast, Keys: Key1, Specs: "RO", Since: "1.0.0", Doc: "Counts the members.", Do: cmdSCard},
 		{Name: "spop", Arity: -2, Flags: Write | Fast, Keys: Key1, Specs: "RW access delete", Tips: "nondeterministic_output", Since: "1.0.0", Doc: "Removes random members and returns them.", Do: cmdSPop},
 		{Name: "srandmember", Arity: -2, Flags: Read, Keys: Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "1.0.0", Doc: "Returns random members.", Do: cmdSRandMember},
-		combine("sinter", "Returns the members that all sets have.", cmdSInter),
-		{Name: "sintercard", Arity: -3, Flags: Read | Pin | Movable, Specs: "RO access @1#", Since: "7.0.0", Doc: "Counts the members that all sets have.", Do: cmdSInterCard},
-		store("sinterstore", "RW", "Stores the members that all sets have.", cmdSInter),
-		combine("sunion", "Returns the members that any set has.", cmdSUnion),
-		store("sunionstore", "OW", "Stores the members that any set has.", cmdSUnion),
-		combine("sdiff", "Returns the members that only the first set has.", cmdSDiff),
-		store("sdiffstore", "OW", "Stores the members that only the first set has.", cmdSDiff),
+		combine("sinter", "Returns the intersection of sets.", cmdSInter),
+		{Name: "sintercard", Arity: -3, Flags: Read | Pin | Movable, Specs: "RO access @1#", Since: "7.0.0", Doc: "Counts the members of the intersection of sets.", Do: cmdSInterCard},
+		store("sinterstore", "RW", "Stores the intersection of sets.", cmdSInter),
+		combine("sunion", "Returns the union of sets.", cmdSUnion),
+		store("sunionstore", "OW", "Stores the union of sets.", cmdSUnion),
+		combine("sdiff", "Returns the difference between the first set and the others.", cmdSDiff),
+		store("sdiffstore", "OW", "Stores the difference between the first set and the others.", cmdSDiff),
 		{Name: "smembers", Arity: 2, Flags: Read, Keys: Key1, Specs: "RO access", Tips: order, Since: "1.0.0", Doc: "Returns all members.", Do: cmdSMembers},
-		{Name: "sscan", Arity: -3, Flags: Read, Keys: Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "2.8.0", Doc: "Walks the members in steps.", Do: cmdSScan},
+		{Name: "sscan", Arity: -3, Flags: Read, Keys: Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "2.8.0", Doc: "Iterates over the members of a set.", Do: cmdSScan},
 	})
 }
 

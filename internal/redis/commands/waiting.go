@@ -97,11 +97,11 @@ func Blockers() []*Command {
 	const list = Write | NoScript | Waits
 	many := KeyRange{1, -2, 1}
 	return InGroup("list", []*Command{
-		{Name: "blpop", Arity: -3, Flags: list, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the first element of a list, and waits for one.", Do: cmdBPop},
-		{Name: "brpop", Arity: -3, Flags: list, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the last element of a list, and waits for one.", Do: cmdBPop},
-		{Name: "blmpop", Arity: -5, Flags: Write | Waits | Movable, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first of several lists that has elements, and waits for one.", Do: cmdBLMPop},
-		{Name: "brpoplpush", Arity: 4, Flags: list | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Timeout: -1, Since: "2.2.0", Doc: "Moves the last element of a list before the first one of another, and waits for one.", Do: cmdBLMove},
-		{Name: "blmove", Arity: 6, Flags: list | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Timeout: -1, Since: "6.2.0", Doc: "Moves an element from one end of a list to one of another, and waits for one.", Do: cmdBLMove},
+		{Name: "blpop", Arity: -3, Flags: list, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the first element of a list. Blocks until one is available.", Do: cmdBPop},
+		{Name: "brpop", Arity: -3, Flags: list, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the last element of a list. Blocks until one is available.", Do: cmdBPop},
+		{Name: "blmpop", Arity: -5, Flags: Write | Waits | Movable, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first non-empty list. Blocks until an element is available.", Do: cmdBLMPop},
+		{Name: "brpoplpush", Arity: 4, Flags: list | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Timeout: -1, Since: "2.2.0", Doc: "Moves the last element of a list to the front of another list. Blocks until one is available.", Do: cmdBLMove},
+		{Name: "blmove", Arity: 6, Flags: list | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Timeout: -1, Since: "6.2.0", Doc: "Pops an element from one list and pushes it to another. Blocks until one is available.", Do: cmdBLMove},
 	})
 }
 

@@ -54,7 +54,7 @@ func Failover(ctx context.Context, c *commands.Call, b backend.Backend) error {
 	case o.abort:
 		return c.Fail("ERR No failover in progress.")
 	case o.force:
-		return c.Fail("ERR FAILOVER FORCE could lose writes and is not done here: see replctl promote")
+		return c.Fail("ERR FAILOVER FORCE is not supported because it could lose writes: see replctl promote")
 	case st.Role != backend.RoleActive:
 		return c.Fail("ERR FAILOVER is not valid when server is a replica.")
 	case len(st.Standbys) == 0:

@@ -18,9 +18,9 @@ type LostError struct {
 // Error implements error.
 func (e *LostError) Error() string {
 	if e.GivenUp {
-		return fmt.Sprintf("GIVENUP %s is where this history goes on: changes behind it that you have read, up to %s, were taken back by a promotion. Copy the keys anew, then follow", e.Begin, e.ID)
+		return fmt.Sprintf("GIVENUP %s is the id to resume from: a promotion discarded the later changes that you have read, up to %s. Copy the keys again, then resume the feed", e.Begin, e.ID)
 	}
-	return fmt.Sprintf("TRIMMED %s is the oldest id from which this node can go on: changes behind %s are no longer in its log (wal.retain). Copy the keys anew, then follow", e.Begin, e.ID)
+	return fmt.Sprintf("TRIMMED %s is the oldest id from which this node can resume: changes after %s are no longer in its log (wal.retain). Copy the keys again, then resume the feed", e.Begin, e.ID)
 }
 
 // walk is the way of one question through the log.

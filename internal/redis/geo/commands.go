@@ -22,16 +22,16 @@ func Commands() []*commands.Command {
 			Specs: "RO access|OW update @STORE:0:" + from + "|OW update @STOREDIST:0:" + from}
 	}
 	return commands.InGroup("geo", []*commands.Command{
-		{Name: "geoadd", Arity: -5, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW update", Since: "3.2.0", Doc: "Adds places, or moves them.", Do: cmdGeoAdd},
-		read("geodist", -4, "3.2.0", "Returns the distance between two places.", cmdGeoDist),
-		read("geohash", -2, "3.2.0", "Returns places in the letters of geohash.org.", cmdGeoHash),
-		read("geopos", -2, "3.2.0", "Returns the longitudes and latitudes of places.", cmdGeoPos),
-		read("geosearch", -7, "6.2.0", "Returns the places in a circle or a box.", cmdGeoSearch),
-		{Name: "geosearchstore", Arity: -8, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeyPair, Specs: "OW update|RO access", Since: "6.2.0", Doc: "Stores the places in a circle or a box.", Do: cmdGeoSearch},
-		radius("georadius", -6, "6", "Returns or stores the places in a circle around a point."),
-		radius("georadiusbymember", -5, "5", "Returns or stores the places in a circle around one of them."),
-		read("georadius_ro", -6, "3.2.10", "Returns the places in a circle around a point.", cmdGeoSearch),
-		read("georadiusbymember_ro", -5, "3.2.10", "Returns the places in a circle around one of them.", cmdGeoSearch),
+		{Name: "geoadd", Arity: -5, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW update", Since: "3.2.0", Doc: "Adds members to a geospatial index or updates their coordinates.", Do: cmdGeoAdd},
+		read("geodist", -4, "3.2.0", "Returns the distance between two members.", cmdGeoDist),
+		read("geohash", -2, "3.2.0", "Returns the geohash strings of members.", cmdGeoHash),
+		read("geopos", -2, "3.2.0", "Returns the longitudes and latitudes of members.", cmdGeoPos),
+		read("geosearch", -7, "6.2.0", "Returns the members within a circle or a box.", cmdGeoSearch),
+		{Name: "geosearchstore", Arity: -8, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeyPair, Specs: "OW update|RO access", Since: "6.2.0", Doc: "Stores the members within a circle or a box.", Do: cmdGeoSearch},
+		radius("georadius", -6, "6", "Returns or stores the members within a radius of a point."),
+		radius("georadiusbymember", -5, "5", "Returns or stores the members within a radius of a member."),
+		read("georadius_ro", -6, "3.2.10", "Returns the members within a radius of a point.", cmdGeoSearch),
+		read("georadiusbymember_ro", -5, "3.2.10", "Returns the members within a radius of a member.", cmdGeoSearch),
 	})
 }
 

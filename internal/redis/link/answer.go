@@ -54,14 +54,14 @@ func (l *Link) ReceiveHead() (a Answer, err error) {
 			l.stamp = max(l.stamp, wal.LSN(d.uint(8)))
 		}
 		if kind != kindAnswer {
-			return a, fmt.Errorf("answer of kind %d", kind)
+			return a, fmt.Errorf("answer has unknown kind %d", kind)
 		}
 		a.Written = wal.LSN(d.uint(8))
 	}
 	a.Last.LSN = wal.LSN(d.uint(8))
 	n := d.uint(4)
 	if n > MaxForwarded {
-		return a, fmt.Errorf("answer for %d commands", n)
+		return a, fmt.Errorf("answer has too many replies: %d", n)
 	}
 	if l.Version >= Epochs {
 		a.Last.Epoch = wal.Epoch(d.uint(8))

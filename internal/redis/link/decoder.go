@@ -25,7 +25,7 @@ func (d *decoder) uint(size int) uint64 {
 // text reads a string of n bytes, unless n exceeds limit.
 func (d *decoder) text(n, limit uint64) string {
 	if n > limit {
-		d.err = fmt.Errorf("a text of %d bytes, at most %d", n, limit)
+		d.err = fmt.Errorf("string of %d bytes exceeds the limit of %d", n, limit)
 		return ""
 	}
 	b := make([]byte, n)

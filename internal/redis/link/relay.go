@@ -100,7 +100,7 @@ func (r *Relay) run() {
 			if r.setLive(older); older { // nobody need wait for it
 				pause = relayOlder
 			}
-			r.logger.Debug("messages of the active interrupted", "error", err)
+			r.logger.Debug("pub/sub relay from the active interrupted", "error", err)
 		}
 		retry := time.NewTimer(pause)
 		select {
@@ -161,7 +161,7 @@ func (r *Relay) fetch(ctx context.Context, l *Link) error {
 		}
 		next, err := strconv.ParseUint(string(reply[1]), 10, 64)
 		if err != nil || len(reply)%3 != 2 {
-			return fmt.Errorf("messages of the active: %d parts: %w", len(reply), err)
+			return fmt.Errorf("pub/sub relay: malformed reply with %d elements: %w", len(reply), err)
 		}
 		var list []*pubsub.Message
 		for part := reply[2:]; len(part) > 0; part = part[3:] {
@@ -171,7 +171,7 @@ func (r *Relay) fetch(ctx context.Context, l *Link) error {
 			case ShardMark:
 				m.Kind = pubsub.Shard
 			default:
-				return fmt.Errorf("messages of the active: unknown kind %q", part[0])
+				return fmt.Errorf("pub/sub relay: unknown message kind %q", part[0])
 			}
 			list = append(list, m)
 		}

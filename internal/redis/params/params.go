@@ -53,14 +53,14 @@ type Param struct {
 
 // Why values are refused, and what to do instead.
 const (
-	noEviction = "nothing is evicted here, the disk is the limit: give keys a time to live"
-	noDumps    = "no RDB file is written here, and each write is on disk before its answer: for files there are replctl backup and replctl export"
-	noMonitor  = "no latency events are recorded here: there are LATENCY HISTOGRAM, SLOWLOG and the metrics"
-	bySync     = "how many standbys a write needs is sync.k in the node's file"
-	byOutput   = "what a client may leave unread is client.output_limit in the node's file"
-	byPriority = "who takes over is failover.priority in the node's file"
-	byReads    = "whether standbys answer reads is client.standby_reads in the node's file"
-	readOnly   = "a standby takes no writes: client.forward in the node's file passes them on"
+	noEviction = "eviction is not supported, because data is stored on disk: set a TTL on keys instead"
+	noDumps    = "RDB snapshots are not supported, because every write is on disk before it is acknowledged: use replctl backup or replctl export"
+	noMonitor  = "the latency monitor is not supported: use LATENCY HISTOGRAM, SLOWLOG or the metrics"
+	bySync     = "set the number of synchronous standbys with sync.k in the configuration file"
+	byOutput   = "set the output buffer limit with client.output_limit in the configuration file"
+	byPriority = "set the failover priority with failover.priority in the configuration file"
+	byReads    = "allow or forbid reads on standbys with client.standby_reads in the configuration file"
+	readOnly   = "standbys are always read-only: set client.forward in the configuration file to forward writes to the active"
 )
 
 // only is p with no other value than its first.

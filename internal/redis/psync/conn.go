@@ -98,7 +98,7 @@ func (c *Conn) ask(words ...string) (string, error) {
 	return line[1:], nil
 }
 
-var errReply = errors.New("the source has sent what cannot be understood")
+var errReply = errors.New("the source sent an invalid reply")
 
 func (c *Conn) line() (string, error) {
 	b, err := c.r.ReadSlice('\n')
@@ -259,7 +259,7 @@ func (c *Conn) Offset(id string) (int64, error) {
 		return 0, err
 	}
 	if now := r["master_replid"]; now != "" && now != id {
-		return 0, errors.New("the source has begun another stream, as after a restart, which is not followed yet: see replctl import --status")
+		return 0, errors.New("the source has a new replication ID, as after a restart, and the import has not resynchronized yet: see replctl import --status")
 	}
 	return strconv.ParseInt(r["master_repl_offset"], 10, 64)
 }

@@ -16,7 +16,7 @@ import (
 func TestParse(t *testing.T) {
 	for text, want := range map[string]string{
 		"redis://old": "redis://old:6379", "rediss://ann@[::1]:7": "rediss://[::1]:7", "redis://old:1/": "redis://old:1", "http://old": "want redis", "redis://a:b@old": "--password-file", "redis://old/3": "all databases", "redis://": "want redis",
-		"redis://%zz": "cannot be read",
+		"redis://%zz": "invalid Redis address",
 	} {
 		s, err := Parse(text)
 		if got := s.String(); err != nil && !strings.Contains(err.Error(), want) || err == nil && got != want {

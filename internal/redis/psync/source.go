@@ -29,16 +29,16 @@ type Source struct {
 func Parse(text string) (s Source, err error) {
 	u, err := url.Parse(text)
 	if err != nil {
-		return s, errors.New("the address of the Redis cannot be read: want redis://HOST:PORT")
+		return s, errors.New("invalid Redis address: want redis://HOST:PORT")
 	}
 	_, password := u.User.Password()
 	switch {
 	case u.Scheme != "redis" && u.Scheme != "rediss" || u.Hostname() == "":
 		return s, errors.New("want redis://HOST:PORT, or rediss://HOST:PORT for TLS")
 	case password:
-		return s, errors.New("a password in the address is seen by others: write it into a file with mode 0600, and give --password-file")
+		return s, errors.New("a password in the address is visible to other users: put it in a file with mode 0600 and pass --password-file")
 	case u.Path != "" && u.Path != "/" || u.RawQuery != "":
-		return s, errors.New("all databases are followed: want nothing behind HOST:PORT")
+		return s, errors.New("an import always includes all databases: remove everything after HOST:PORT")
 	}
 	port := u.Port()
 	if port == "" {

@@ -141,9 +141,9 @@ func (f *File) Each(fn func(*Part) error) error {
 				f.give(&Part{Library: source, First: true, Last: true})
 			}
 		case opSlotImport:
-			return f.wrong("it was written while slots of a cluster moved, or modules have notes on keys: write it again without")
+			return f.wrong("the file contains a cluster slot migration or module metadata for keys; save it again without them")
 		case opLibraryEarly:
-			return f.wrong("it has functions of a Redis 7.0 before its release")
+			return f.wrong("the file contains functions in the format of a Redis 7.0 pre-release")
 		default:
 			if f.err == nil {
 				f.value(op)
@@ -172,7 +172,7 @@ func (f *File) problem() error {
 	case f.left != nil:
 		return f.left
 	case errors.Is(f.err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("the file is not whole: it ends at byte %d: %w", f.Position(), f.err)
+		return fmt.Errorf("the file is truncated: it ends at byte %d: %w", f.Position(), f.err)
 	case f.err != nil:
 		return fmt.Errorf("byte %d, key %.100q of database %d: %w", f.Position(), f.part.Key, f.part.DB, f.err)
 	}
@@ -191,7 +191,7 @@ func (f *File) value(kind byte) {
 			f.emit(nil, true)
 		}
 	case typeModuleOld:
-		f.left = f.wrong(fmt.Sprintf("key %.100q holds a value of a module in a form that cannot be passed over", f.part.Key))
+		f.left = f.wrong(fmt.Sprintf("key %.100q holds a module value in an old format that cannot be skipped", f.part.Key))
 		f.fail()
 	default:
 		if !f.knows(kind) {

@@ -88,10 +88,10 @@ func (h *Hub) Serve(ctx context.Context, conn net.Conn, w Wish) error {
 	}
 	l.log.to, l.log.touched = l.holds.at, newTouched()
 	h.Syncs.Add(1)
-	h.Logger.Info("replica is sent the state", "addr", w.Addr, "lsn", l.holds.at.LSN, "follows", !w.FileOnly)
+	h.Logger.Info("full sync to a Redis replica started", "addr", w.Addr, "lsn", l.holds.at.LSN, "follows", !w.FileOnly)
 	_ = conn.SetDeadline(time.Time{}) // those of a client
 	err = l.run(ctx)
-	h.Logger.Info("link of a replica has ended", "addr", w.Addr, "reason", errors.Join(err, l.holds.Close()))
+	h.Logger.Info("Redis replica disconnected", "addr", w.Addr, "reason", errors.Join(err, l.holds.Close()))
 	return nil
 }
 
@@ -128,7 +128,7 @@ func (h *Hub) List() (list []Status) {
 }
 
 // ErrNoLink says that a replica does not follow this node.
-var ErrNoLink = errors.New("it is no replica of this node")
+var ErrNoLink = errors.New("it is not a replica of this node")
 
 // Drain waits until a replica, named by its master_replid, holds all that is visible now.
 func (h *Hub) Drain(ctx context.Context, id string) error {

@@ -31,8 +31,8 @@ const (
 )
 
 var (
-	errBehind  = fmt.Errorf("the replica is too far behind: the names of what it lacks take more than %d MiB", behindBytes>>20)
-	errHistory = errors.New("the history of this node is another one now")
+	errBehind  = fmt.Errorf("the replica is too far behind: its list of pending changes exceeds %d MiB", behindBytes>>20)
+	errHistory = errors.New("the log history of this node has changed")
 )
 
 func newTouched() *touched {

@@ -80,7 +80,7 @@ var commands = map[string]handler{
 	"psubscribe":   {2, func(c *conn, args [][]byte) { c.subscribe("psubscribe", args[1:]) }},
 	"unsubscribe":  {1, func(c *conn, args [][]byte) { c.unsubscribe("unsubscribe", args[1:]) }},
 	"punsubscribe": {1, func(c *conn, args [][]byte) { c.unsubscribe("punsubscribe", args[1:]) }},
-	"shutdown":     {1, func(c *conn, _ [][]byte) { c.fail("ERR this is a part of a repld node: stop the node") }},
+	"shutdown":     {1, func(c *conn, _ [][]byte) { c.fail("ERR this Sentinel is part of a repld node: stop the node instead") }},
 }
 
 func (c *conn) fail(text string) { c.reply(func(w *resp.Writer) { w.Error(text) }) }

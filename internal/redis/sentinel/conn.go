@@ -114,7 +114,7 @@ func (c *conn) queueLocked(b []byte) {
 		return
 	}
 	if len(c.mu.out)+len(b) > c.s.opts.MaxOutputBytes {
-		c.s.opts.Logger.Warn("sentinel client closed: it does not take its replies", "client", c.id)
+		c.s.opts.Logger.Warn("sentinel client disconnected: it is not reading its replies", "client", c.id)
 		_ = c.nc.Close() // readLoop ends by the error
 		return
 	}

@@ -14,7 +14,7 @@ import (
 // openDoor makes the gate. Where no password is asked for, a stranger is who has not sent a command yet; it may stay as long as there is room.
 func (s *Server) openDoor() {
 	o := admit.Options{Max: s.opts.MaxClients, Files: s.opts.Files, Keep: 2, TurnedOut: func(c net.Conn, why error) {
-		s.opts.Notes.Say(admit.Host(c), "sentinel client turned away", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+		s.opts.Notes.Say(admit.Host(c), "sentinel client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}}
 	if s.opts.Password != "" {
 		o.Login = s.opts.LoginTimeout

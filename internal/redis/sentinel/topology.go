@@ -13,7 +13,7 @@ import (
 
 const (
 	errNoSuchMaster = "ERR No such master with that name"
-	errCutOff       = "ERR No such master with that name is known at this node: it hears too few nodes to tell who is active. Ask another one."
+	errCutOff       = "ERR No such master with that name is known at this node: it cannot reach enough nodes to confirm the active. Try another node."
 )
 
 // field is one name and value of a description. All values are strings, because clients parse them as such.
@@ -50,7 +50,7 @@ func cmdSentinel(c *conn, args [][]byte) {
 		c.addr(&p)
 		return
 	case "set", "remove", "monitor", "reset", "config", "flushconfig", "simulate-failure", "is-master-down-by-addr", "pending-scripts", "info-cache", "debug":
-		c.fail("NOPERM nothing is changed through the Sentinel port: see replctl on the node's admin socket")
+		c.fail("NOPERM the configuration cannot be changed through the Sentinel port: use replctl on the node's admin socket")
 		return
 	}
 	switch {
@@ -142,7 +142,7 @@ func (c *conn) failover(p *Picture) {
 	case !open:
 		c.fail("INPROG Failover already in progress")
 	case do == nil:
-		c.fail("NOPERM a fail-over is an administrator's act: replctl switchover on a node's admin socket, or set sentinel.failover: true")
+		c.fail("NOPERM SENTINEL FAILOVER is disabled: run replctl switchover on a node's admin socket, or set sentinel.failover: true")
 	default:
 		ctx, cancel := context.WithTimeout(context.Background(), failoverTime)
 		defer cancel()

@@ -90,7 +90,7 @@ func TestACLBesideDefault(t *testing.T) {
 		t.Fatal(got)
 	}
 	for _, x := range []struct{ send, want string }{
-		{"AUTH d", "+OK"}, {"ACL WHOAMI", `"default"`}, {"ACL USERS", `["default" "shop" "report" "root" "gone"]`}, {"ACL SETUSER x on", "-ERR users are not changed by clients: the operator edits client.acl_file and has the node read it again"},
+		{"AUTH d", "+OK"}, {"ACL WHOAMI", `"default"`}, {"ACL USERS", `["default" "shop" "report" "root" "gone"]`}, {"ACL SETUSER x on", "-ERR clients cannot change ACL users: edit client.acl_file and send SIGHUP to the node"},
 		{"ACL CAT nosuch", "-ERR Unknown category 'nosuch'"}, {"ACL CAT transaction", `["multi" "exec" "discard" "watch" "unwatch"]`},
 		{"CLIENT KILL USER nobody", "-ERR No such user 'nobody'"}, {"CLIENT KILL USER report", ":0"}, {"CLIENT KILL USER shop", ":1"}, {"SET any 1", "+OK"}, {"FLUSHALL", "+OK"},
 	} {
@@ -138,22 +138,22 @@ func TestACLReadAgain(t *testing.T) {
 func TestParseACL(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                          "no user",
-		"user":                      "a line is",
-		"usr a on >x":               "a line is",
+		"user":                      "expected: user NAME",
+		"usr a on >x":               "expected: user NAME",
 		"user a on":                 "no password",
 		"user a on nopass +@all":    "nopass",
-		"user a on >x +@nosuch":     "no command or category",
-		"user a on >x +nosuch":      "no command or category",
-		"user a on >x +get|x":       "no command or category",
+		"user a on >x +@nosuch":     "unknown command or category",
+		"user a on >x +nosuch":      "unknown command or category",
+		"user a on >x +get|x":       "unknown command or category",
 		"user a on >":               "empty password",
 		"user a on #12":             "SHA-256",
-		"user a on >x %~a":          "none of",
-		"user a on >x %X~a":         "none of",
-		"user a on >x (~a +get)":    "not known here",
-		"user a on >x clearselect":  "not known here",
-		"user a off\nuser a off":    "line 2: user a is there twice",
-		"user \x01 off":             "a line is",
-		"user " + longName + " off": "a line is",
+		"user a on >x %~a":          "invalid key permission",
+		"user a on >x %X~a":         "invalid key permission",
+		"user a on >x (~a +get)":    "selectors are not supported",
+		"user a on >x clearselect":  "unknown rule",
+		"user a off\nuser a off":    "line 2: user a is defined twice",
+		"user \x01 off":             "expected: user NAME",
+		"user " + longName + " off": "expected: user NAME",
 	} {
 		if a, err := ParseACL(text); !errors.Is(err, acl.ErrFile) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, %v; want %q", text, a, err, want)

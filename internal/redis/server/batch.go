@@ -145,7 +145,7 @@ var errHTTP = errors.New("an HTTP request")
 func (s *Session) spoilt() State {
 	s.srv.stats.ProtocolErrors.Add(1)
 	if s.protoErr == errHTTP {
-		s.srv.opts.Notes.Say(s.host(), "client closed: it sends HTTP requests, a web page may be behind it", slog.String("from", s.host()))
+		s.srv.opts.Notes.Say(s.host(), "client disconnected: it sent an HTTP request, possibly a cross-protocol attack from a web page", slog.String("from", s.host()))
 	} else {
 		s.out.Error("ERR " + s.protoErr.Error())
 	}

@@ -46,7 +46,7 @@ func cmdDebug(c *call) error {
 	}
 	d, ok := all[name]
 	if !ok || n < d.min || n > d.max {
-		return c.Fail("ERR DEBUG command not allowed. DEBUG HELP tells which subcommands are known here.")
+		return c.Fail("ERR DEBUG command not allowed. DEBUG HELP lists the supported subcommands.")
 	}
 	return d.do(&c.Call)
 }

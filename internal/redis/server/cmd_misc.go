@@ -26,7 +26,7 @@ func cmdShutdown(c *call) error {
 	case c.s.srv.opts.OnShutdown == nil:
 		return c.Fail("ERR SHUTDOWN is disabled here: stop the service instead")
 	}
-	c.s.srv.opts.Logger.Info("shutdown asked for by a client", "client", c.s.info.ID, "addr", c.s.info.Addr)
+	c.s.srv.opts.Logger.Info("shutdown requested by a client", "client", c.s.info.ID, "addr", c.s.info.Addr)
 	go c.s.srv.opts.OnShutdown()
 	c.s.closing = true
 	return nil

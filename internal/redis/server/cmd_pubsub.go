@@ -30,20 +30,20 @@ func messageCommands() []*commands.Command {
 		return &commands.Command{Name: name, Arity: arity, Flags: quiet | commands.ByActive, Doc: doc, Do: own(do)}
 	}
 	return commands.InGroup("pubsub", []*commands.Command{
-		channels("subscribe", -2, "2.0.0", "", "Listens to channels.", cmdSubscribe),
-		channels("unsubscribe", -1, "2.0.0", "", "Ends listening to channels, to all without a name.", cmdUnsubscribe),
-		channels("psubscribe", -2, "2.0.0", "", "Listens to all channels whose names match a pattern.", cmdSubscribe),
-		channels("punsubscribe", -1, "2.0.0", "", "Ends listening to patterns.", cmdUnsubscribe),
-		channels("ssubscribe", -2, "7.0.0", "not_key", "Listens to shard channels.", cmdSubscribe),
-		channels("sunsubscribe", -1, "7.0.0", "not_key", "Ends listening to shard channels.", cmdUnsubscribe),
-		{Name: "publish", Arity: 3, Flags: quiet | commands.Fast | commands.ByActive | commands.NotTwice, Since: "2.0.0", Doc: "Sends a message to those who listen to a channel, on all nodes.", Do: own(cmdPublish)},
+		channels("subscribe", -2, "2.0.0", "", "Subscribes to channels.", cmdSubscribe),
+		channels("unsubscribe", -1, "2.0.0", "", "Unsubscribes from the given channels, or from all.", cmdUnsubscribe),
+		channels("psubscribe", -2, "2.0.0", "", "Subscribes to channels that match patterns.", cmdSubscribe),
+		channels("punsubscribe", -1, "2.0.0", "", "Unsubscribes from patterns.", cmdUnsubscribe),
+		channels("ssubscribe", -2, "7.0.0", "not_key", "Subscribes to shard channels.", cmdSubscribe),
+		channels("sunsubscribe", -1, "7.0.0", "not_key", "Unsubscribes from shard channels.", cmdUnsubscribe),
+		{Name: "publish", Arity: 3, Flags: quiet | commands.Fast | commands.ByActive | commands.NotTwice, Since: "2.0.0", Doc: "Sends a message to a channel's subscribers on all nodes.", Do: own(cmdPublish)},
 		{Name: "spublish", Arity: 3, Flags: quiet | commands.Fast | commands.ByActive | commands.NotTwice, Keys: commands.Key1, Specs: "not_key", Since: "7.0.0", Doc: "Sends a message to a shard channel.", Do: own(cmdPublish)},
-		{Name: "pubsub", Arity: -2, Flags: commands.NoCats, Since: "2.8.0", Doc: "Tells who listens.", Do: commands.Container, Subs: []*commands.Command{
-			tell("channels", -2, "Lists the channels that anybody listens to.", cmdPubSubChannels),
-			tell("numsub", -2, "Counts the listeners of channels.", cmdPubSubNumSub),
-			tell("numpat", 2, "Counts the patterns that anybody listens to.", cmdPubSubNumPat),
-			tell("shardchannels", -2, "Lists the shard channels that anybody listens to.", cmdPubSubChannels),
-			tell("shardnumsub", -2, "Counts the listeners of shard channels.", cmdPubSubNumSub),
+		{Name: "pubsub", Arity: -2, Flags: commands.NoCats, Since: "2.8.0", Doc: "Inspects subscriptions.", Do: commands.Container, Subs: []*commands.Command{
+			tell("channels", -2, "Lists the channels that have subscribers.", cmdPubSubChannels),
+			tell("numsub", -2, "Counts the subscribers of channels.", cmdPubSubNumSub),
+			tell("numpat", 2, "Counts the patterns that have subscribers.", cmdPubSubNumPat),
+			tell("shardchannels", -2, "Lists the shard channels that have subscribers.", cmdPubSubChannels),
+			tell("shardnumsub", -2, "Counts the subscribers of shard channels.", cmdPubSubNumSub),
 			commands.Help("server"),
 		}},
 	})

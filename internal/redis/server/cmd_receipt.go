@@ -22,13 +22,13 @@ func cmdReceipt(c *call) error {
 	_, can := c.s.srv.opts.Backend.(backend.Historian)
 	switch {
 	case !can:
-		return c.Fail("ERR this server gives no receipts")
+		return c.Fail("ERR this server does not support receipts")
 	case cmd == nil:
 		return c.Fail(unknownCommand(args))
 	case !cmd.ArityOK(len(args)):
 		return c.Fail("ERR wrong number of arguments for '" + cmd.Full + "' command")
 	case !cmd.Has(commands.Write) || cmd.Has(commands.Control|commands.Alone|commands.Blocking|commands.Waits) || cmd.Do == nil || cmd.Name == "repld.receipt" || (cmd.Has(commands.NoMulti) && cmd.Name != "repld.once"):
-		return c.Fail("ERR REPLD.RECEIPT executes commands that write; '" + cmd.Full + "' is none that it may")
+		return c.Fail("ERR REPLD.RECEIPT requires a write command and does not support '" + cmd.Full + "'")
 	}
 	c.s.current.receipt = true
 	outer, outerArgs := c.Cmd, c.Args
@@ -44,11 +44,11 @@ func cmdReceipts(c *call) error {
 	on := c.Is(1, "on")
 	switch {
 	case !can:
-		return c.Fail("ERR this server gives no receipts")
+		return c.Fail("ERR this server does not support receipts")
 	case !on && !c.Is(1, "off"):
 		return c.Fail("ERR syntax error: REPLD.RECEIPTS ON or OFF")
 	case on && c.s.srv.opts.Forward != nil:
-		return c.Fail("ERR REPLD.RECEIPTS is not known to the node that commands may be forwarded to: put REPLD.RECEIPT before each command")
+		return c.Fail("ERR REPLD.RECEIPTS is not supported on a node that forwards commands: put REPLD.RECEIPT before each command")
 	}
 	c.s.receipts = on
 	c.W.OK()
@@ -59,7 +59,7 @@ func cmdReceipts(c *call) error {
 func cmdHistory(c *call) error {
 	h, can := c.s.srv.opts.Backend.(backend.Historian)
 	if !can {
-		return c.Fail("ERR this server knows no receipts")
+		return c.Fail("ERR this server does not support receipts")
 	}
 	p, err := wal.ParsePosition(string(c.Args[1]))
 	if err != nil {
@@ -88,7 +88,7 @@ func (s *Session) addReceipts() {
 	}
 	at, err := h.Receipt(lsn)
 	if err != nil {
-		s.srv.opts.Logger.Warn("no receipt", "client", s.info.ID, "lsn", lsn, "error", err)
+		s.srv.opts.Logger.Warn("failed to create a receipt", "client", s.info.ID, "lsn", lsn, "error", err)
 	}
 	replies := append([]byte(nil), s.out.Bytes()[s.base:]...)
 	s.out.Truncate(s.base)

@@ -48,7 +48,7 @@ const longestOnce = 7 * 24 * 3600 * 1000
 func cmdOnce(c *call) error {
 	id := c.Args[1]
 	if len(id) == 0 || len(id) > kv.MaxIDBytes {
-		return c.Fail("ERR an id has 1 to " + resp.FormatInt(kv.MaxIDBytes) + " bytes")
+		return c.Fail("ERR the id must have 1 to " + resp.FormatInt(kv.MaxIDBytes) + " bytes")
 	}
 	if kv.ReservedID(id) {
 		return c.Fail("ERR this id is reserved for the server")
@@ -79,7 +79,7 @@ func (c *call) onceCommand() (*commands.Command, [][]byte, error) {
 	case !cmd.ArityOK(len(args)):
 		return nil, nil, c.Fail("ERR wrong number of arguments for '" + cmd.Full + "' command")
 	case !cmd.Has(commands.Write) || cmd.Has(commands.Control|commands.Alone|commands.Blocking|commands.NoMulti) || cmd.Do == nil:
-		return nil, nil, c.Fail("ERR REPLD.ONCE executes commands that write; '" + cmd.Full + "' is none that it may")
+		return nil, nil, c.Fail("ERR REPLD.ONCE requires a write command and does not support '" + cmd.Full + "'")
 	}
 	return cmd, args, nil
 }

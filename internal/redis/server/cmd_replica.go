@@ -15,11 +15,11 @@ func replicaCommands() []*commands.Command {
 	const sync = admin | commands.NoAsync | commands.NoMulti | commands.Blocking | commands.Alone
 	const of = admin | commands.NoAsync | commands.Stale
 	return commands.InGroup("server", []*commands.Command{
-		{Name: "replconf", Arity: -1, Flags: admin | commands.Loading | commands.Stale | commands.AllowBusy, Since: "3.0.0", Doc: "Tells what a Redis replica wants to be sent.", Do: own(cmdReplconf)},
+		{Name: "replconf", Arity: -1, Flags: admin | commands.Loading | commands.Stale | commands.AllowBusy, Since: "3.0.0", Doc: "Configures the replication stream of a Redis replica.", Do: own(cmdReplconf)},
 		{Name: "psync", Arity: -3, Flags: sync, Since: "2.8.0", Doc: "Sends a Redis replica the whole state, then its changes.", Do: own(cmdSync)},
-		{Name: "sync", Arity: 1, Flags: sync, Since: "1.0.0", Doc: "As PSYNC, without offsets.", Do: own(cmdSync)},
-		{Name: "replicaof", Arity: 3, Flags: of, Since: "5.0.0", Doc: "NO ONE cuts an import over that was begun with --sentinel. A source is named by replctl import only.", Do: own(cmdReplicaOf)},
-		{Name: "slaveof", Arity: 3, Flags: of, Since: "1.0.0", Doc: "As REPLICAOF.", Do: own(cmdReplicaOf)},
+		{Name: "sync", Arity: 1, Flags: sync, Since: "1.0.0", Doc: "Like PSYNC, without offsets.", Do: own(cmdSync)},
+		{Name: "replicaof", Arity: 3, Flags: of, Since: "5.0.0", Doc: "NO ONE cuts over an import that was started with --sentinel. Only replctl import can set a source.", Do: own(cmdReplicaOf)},
+		{Name: "slaveof", Arity: 3, Flags: of, Since: "1.0.0", Doc: "Same as REPLICAOF.", Do: own(cmdReplicaOf)},
 	})
 }
 
@@ -35,11 +35,11 @@ func cmdSync(c *call) error {
 	s := c.s
 	switch {
 	case s.user != nil && !s.user.MayReadAll():
-		return c.Fail("NOPERM a replica is sent all keys: its user needs %R~*")
+		return c.Fail("NOPERM a replica receives all keys, so its user needs %R~*")
 	case s.surrender == nil || s.listens():
-		return c.Fail("ERR a replica needs a connection of its own")
+		return c.Fail("ERR a replica needs a dedicated connection")
 	case len(c.Args) > 3:
-		return c.Fail("ERR PSYNC FAILOVER is not done here: see replctl import --cut-over")
+		return c.Fail("ERR PSYNC FAILOVER is not supported: see replctl import --cut-over")
 	}
 	s.wish.Addr, s.wish.Offsets = s.info.Addr, c.Cmd.Name == "psync"
 	s.info.Replica.Store(true)
@@ -64,9 +64,9 @@ func cmdReplicaOf(c *call) error {
 	case nobody && watched:
 		c.s.srv.opts.Backend.(backend.Importer).BeginCutOver()
 	case nobody:
-		return c.Fail("ERR who takes writes is the operator's choice: see replctl promote, and replctl import --cut-over")
+		return c.Fail("ERR only an operator can choose which node accepts writes: see replctl promote and replctl import --cut-over")
 	case !watched || up.Addr != net.JoinHostPort(string(c.Args[1]), string(c.Args[2])):
-		return c.Fail("ERR which Redis is followed is the operator's choice: replctl import redis://HOST:PORT")
+		return c.Fail("ERR only an operator can set the replication source: use replctl import redis://HOST:PORT")
 	}
 	c.W.OK()
 	return nil

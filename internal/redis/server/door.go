@@ -39,7 +39,7 @@ func (d *doors) of(c net.Conn) *admit.Gate {
 // turnedOut says who was not let in, or had to leave without a login.
 func (s *Server) turnedOut(c net.Conn, why error) {
 	s.stats.Rejected.Add(1)
-	s.opts.Notes.Say(admit.Host(c), "client turned away", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+	s.opts.Notes.Say(admit.Host(c), "client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 }
 
 // refuse tells a client that there are too many. The socket's buffer is empty, so that the write does not wait.

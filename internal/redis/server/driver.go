@@ -205,7 +205,7 @@ func (d *driver) makeKept() {
 	if d.kept == nil {
 		d.kept = outbox.New(d.conn, d.srv.opts.MaxOutputBytes, d.srv.opts.WriteTimeout, func(n int) { d.srv.stats.NetOutput.Add(uint64(n)) }, func(left int) {
 			d.srv.stats.WriteTimeouts.Add(1)
-			d.srv.opts.Logger.Warn("client closed: it does not take its replies", "client", d.session.info.ID, "unsent", left, "limit", d.srv.opts.MaxOutputBytes)
+			d.srv.opts.Logger.Warn("client disconnected: it is not reading its replies", "client", d.session.info.ID, "unsent", left, "limit", d.srv.opts.MaxOutputBytes)
 		})
 	}
 }
@@ -318,9 +318,9 @@ func (d *driver) partialDue() time.Time {
 func (d *driver) timedOut() {
 	if d.begun.IsZero() {
 		d.srv.stats.Idle.Add(1)
-		d.srv.opts.Logger.Debug("client closed: idle", "client", d.session.info.ID)
+		d.srv.opts.Logger.Debug("client disconnected: idle timeout", "client", d.session.info.ID)
 		return
 	}
 	d.srv.stats.Partial.Add(1)
-	d.srv.opts.Notes.Say(admit.Host(d.conn), "client closed: its request does not come to an end", slog.Int64("client", d.session.info.ID), slog.Int("received", d.received))
+	d.srv.opts.Notes.Say(admit.Host(d.conn), "client disconnected: timed out waiting for the rest of a request", slog.Int64("client", d.session.info.ID), slog.Int("received", d.received))
 }

@@ -188,7 +188,7 @@ func (s *Session) reply(from int, err error) {
 		s.out.Error(coded.Error())
 		return
 	}
-	s.srv.opts.Logger.Error("command failed inside", "command", s.call.Cmd.Full, "error", err)
+	s.srv.opts.Logger.Error("command failed with an internal error", "command", s.call.Cmd.Full, "error", err)
 	s.out.Error("ERR " + err.Error())
 }
 

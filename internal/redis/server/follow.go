@@ -70,7 +70,7 @@ func (c *call) answerChanges(name []byte, changes []feed.Change, err error) erro
 		return backend.Loading()
 	case errors.Is(err, context.Canceled): // the client has gone, or is to go
 		c.s.closing = true
-		return c.Fail("ERR this connection is closed. Go on from the last id, here or on another node")
+		return c.Fail("ERR this connection is closed. Continue from the last id, here or on another node")
 	case err != nil:
 		return err
 	case len(changes) == 0 && c.s.srv.contact.feedStale.Load():

@@ -16,7 +16,7 @@ import (
 
 // ErrNotSent is returned by the Write of a link for a request that the active will never have whole, and so does not execute. It is an error of its own because
 // others, net.ErrClosed too, may come from below, for bytes that arrive.
-var ErrNotSent = errors.New("the link is closed: not all was sent")
+var ErrNotSent = errors.New("the link closed before the whole request was sent")
 
 // forwarding is the part of a session that belongs to commands which the active executes, while this node is a standby. Connection state (protocol, name, the
 // queue of MULTI) stays here; the active only ever sees whole commands and whole transactions, and the keys of WATCH.

@@ -18,7 +18,7 @@ const (
 	largeRecord = wal.DefaultMaxFrameBytes
 )
 
-const errLargeRecord = "ERR this write is larger than a record may be, 513 MiB. Nothing was done: write it in parts"
+const errLargeRecord = "ERR this write exceeds the maximum record size of 513 MiB. Nothing was done: split it into smaller writes"
 
 // largeKeys remembers hashes of keys, the newest in each place.
 type largeKeys struct {

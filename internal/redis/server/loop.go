@@ -32,7 +32,7 @@ func (s *Server) startLoops() {
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
 		p, err := sockio.NewPoller()
 		if err != nil {
-			s.opts.Logger.Warn("clients are served by a goroutine each", "error", err)
+			s.opts.Logger.Warn("cannot start an event loop; without one, each client is served by its own goroutine", "error", err)
 			break
 		}
 		l := &loop{srv: s, poll: p, news: make(chan struct{}, 1)}
@@ -56,7 +56,7 @@ func (s *Server) stopLoops() {
 	close(s.loopsEnd)
 	for _, l := range s.loops {
 		if err := l.poll.Close(); err != nil {
-			s.opts.Logger.Warn("close poller", "error", err)
+			s.opts.Logger.Warn("failed to close the poller", "error", err)
 		}
 	}
 	s.loopsDone.Wait()
@@ -96,7 +96,7 @@ func (l *loop) add(d *driver) {
 	l.mu.drivers[id] = d
 	l.mu.Unlock()
 	if err := l.poll.Add(d.raw, id); err != nil {
-		l.srv.opts.Logger.Warn("client closed: it cannot be watched", "client", id, "error", err)
+		l.srv.opts.Logger.Warn("client disconnected: cannot add its socket to the poller", "client", id, "error", err)
 		d.end()
 	}
 }
@@ -136,7 +136,7 @@ func (l *loop) read() {
 			select {
 			case <-l.srv.loopsEnd:
 			default:
-				l.srv.opts.Logger.Error("no connection can be served any more", "error", err)
+				l.srv.opts.Logger.Error("event loop failed; its connections are no longer served", "error", err)
 			}
 			return
 		}

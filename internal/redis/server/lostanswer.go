@@ -13,7 +13,7 @@ import (
 
 var (
 	errNoSavedReply = errors.New("the active has no saved reply")
-	errNoQueries    = errors.New("the active runs an older version, which cannot be asked")
+	errNoQueries    = errors.New("the active runs an older version that does not support outcome queries")
 )
 
 // wantsSavedReply reports whether the active saves the replies of a request that contains e. Job

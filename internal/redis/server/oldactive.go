@@ -10,7 +10,7 @@ import (
 // This file is what cannot be forwarded between versions during a rolling upgrade.
 
 const (
-	errOldActive       = "ERR the active runs a program that knows no databases but 0. Nothing was done"
+	errOldActive       = "ERR the active runs an older version that supports only database 0. Nothing was done"
 	errUncheckedScript = "NOPERM the active runs an older version, which does not apply this user's " +
 		"ACL rules to a forwarded script. Make an upgraded node the active: replctl switchover"
 )

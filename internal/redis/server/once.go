@@ -62,7 +62,7 @@ func (c *call) once(id []byte, ttl int64, cmd *commands.Command, args [][]byte, 
 	case forwarded, cmd.Has(commands.Waits): // refused, a large job would stay in its queue forever
 		reply = nil // a repetition is told that the outcome is unknown
 	default:
-		return resp.Errorf("ERR", "a reply of %d bytes cannot be kept for an id: at most %d. Nothing was written", len(reply), kv.MaxReplyBytes-1)
+		return resp.Errorf("ERR", "a reply of %d bytes is too large to store for an id: the limit is %d. Nothing was written", len(reply), kv.MaxReplyBytes-1)
 	}
 	return c.Txn.PutResult(id, kv.Result{ExpireAt: c.NowMs + ttl, Hash: hash, Reply: append([]byte{byte(c.W.Proto())}, reply...)})
 }
@@ -77,7 +77,7 @@ func (c *call) replay(kept kv.Result, hash uint64) error {
 	case len(kept.Reply) == 1:
 		return c.Fail(unknownWrite)
 	case int(kept.Reply[0]) != c.W.Proto() && kept.Reply[1] != ':' && kept.Reply[1] != '+' && kept.Reply[1] != '$':
-		return c.Fail("ERR the result of this id was answered with RESP" + resp.FormatInt(int64(kept.Reply[0])) + ": ask with that protocol")
+		return c.Fail("ERR the result of this id is stored in RESP" + resp.FormatInt(int64(kept.Reply[0])) + ": retry with that protocol")
 	}
 	c.W.Raw(kept.Reply[1:])
 	return nil

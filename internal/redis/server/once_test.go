@@ -33,8 +33,8 @@ func TestOnce(t *testing.T) {
 		{"REPLD.ONCE e 60000 INCR word", "-ERR value is not an integer or out of range"}, // nothing happened: it may be tried again
 		{"SET word 7", "+OK"},
 		{"REPLD.ONCE e 60000 INCR word", ":8"},
-		{"REPLD.ONCE x 60000 GET word", "-ERR REPLD.ONCE executes commands that write; 'get' is none that it may"},
-		{"REPLD.ONCE x 60000 REPLD.ONCE y 1 INCR n", "-ERR REPLD.ONCE executes commands that write; 'repld.once' is none that it may"},
+		{"REPLD.ONCE x 60000 GET word", "-ERR REPLD.ONCE requires a write command and does not support 'get'"},
+		{"REPLD.ONCE x 60000 REPLD.ONCE y 1 INCR n", "-ERR REPLD.ONCE requires a write command and does not support 'repld.once'"},
 		{"REPLD.ONCE x 60000 NONSENSE", "-ERR unknown command 'NONSENSE', with args beginning with:"},
 		{"REPLD.ONCE x 60000 INCR", "-ERR wrong number of arguments for 'incr' command"},
 		{"REPLD.ONCE x 0 INCR n", "-ERR value is out of range, value must between 1 and 604800000"},
@@ -56,7 +56,7 @@ func TestOnce(t *testing.T) {
 	}
 	p.do("DISCARD")
 	id := strings.Repeat("i", kv.MaxIDBytes+1)
-	if got := p.do("REPLD.ONCE " + id + " 1 INCR n"); got != "-ERR an id has 1 to 256 bytes" {
+	if got := p.do("REPLD.ONCE " + id + " 1 INCR n"); got != "-ERR the id must have 1 to 256 bytes" {
 		t.Error(got)
 	}
 }

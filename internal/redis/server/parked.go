@@ -28,7 +28,7 @@ type parked struct {
 
 // Reasons that end a Waiter's waiting.
 var (
-	errTimeOver  = errors.New("its time is over")
+	errTimeOver  = errors.New("blocking command timed out")
 	errUnblocked = errors.New("unblocked by another client")
 )
 

@@ -31,7 +31,7 @@ func (s *Session) list() State {
 	}
 	s.listing = nil
 	if err := l.End(); err != nil || l.Left > 0 {
-		s.srv.opts.Logger.Error("client closed: its reply cannot be read to the end", "client", s.info.ID, "missing", l.Left, "error", err)
+		s.srv.opts.Logger.Error("client disconnected: failed to read the data for the rest of its reply", "client", s.info.ID, "missing", l.Left, "error", err)
 		s.closing = true
 	}
 	s.batch[len(s.batch)-1].to = s.out.Len()

@@ -30,6 +30,6 @@ func (s *Session) bar(e *entry) {
 		return
 	}
 	if code, ok := repeatable(s.out.Bytes()[e.from:e.to]); ok {
-		s.barred = resp.Errorf(code, "A command before this one was refused, so this one is, too. Nothing was done: send it again, on a new connection.")
+		s.barred = resp.Errorf(code, "This command was refused because an earlier one on this connection was refused. Nothing was done: send it again, on a new connection.")
 	}
 }

@@ -15,15 +15,15 @@ import (
 func relayCommands() []*commands.Command {
 	const flags = commands.Admin | commands.NoScript | commands.NoMulti | commands.Alone
 	return commands.InGroup("repld", []*commands.Command{
-		{Name: "repld.messages", Arity: 3, Flags: flags | commands.Blocking, Since: "1.1.0", Doc: "For standbys: returns what was published behind a place.", Do: own(cmdMessages)},
-		{Name: "repld.listeners", Arity: -1, Flags: flags, Since: "1.1.0", Doc: "For standbys: tells who listens there.", Do: own(cmdListeners)},
+		{Name: "repld.messages", Arity: 3, Flags: flags | commands.Blocking, Since: "1.1.0", Doc: "Internal, for standbys: returns the messages published after a cursor.", Do: own(cmdMessages)},
+		{Name: "repld.listeners", Arity: -1, Flags: flags, Since: "1.1.0", Doc: "Internal, for standbys: reports their subscription counts.", Do: own(cmdListeners)},
 	})
 }
 
 // relayPoll is how long until the active answers that there is nothing.
 const relayPoll = 10 * time.Second
 
-const errForStandbys = "ERR only standbys of the group may ask this"
+const errForStandbys = "ERR only standbys of the group may use this command"
 
 func cmdMessages(c *call) error {
 	next, ok := resp.ParseInt(c.Args[2])

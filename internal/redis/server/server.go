@@ -125,7 +125,7 @@ func New(o Options) (*Server, error) {
 // scriptLog takes what scripts say with redis.log.
 func (s *Server) scriptLog(level int, line string) {
 	levels := [...]slog.Level{slog.LevelDebug, slog.LevelDebug, slog.LevelInfo, slog.LevelWarn}
-	s.opts.Logger.Log(s.ctx, levels[min(max(level, 0), len(levels)-1)], "script says", "text", commands.Short([]byte(line)))
+	s.opts.Logger.Log(s.ctx, levels[min(max(level, 0), len(levels)-1)], "script log message", "text", commands.Short([]byte(line)))
 }
 
 // Serve accepts connections from l until Shutdown or Close, then returns ErrClosed; another error is l's. It closes l in

@@ -504,7 +504,7 @@ func (s *Session) finish() {
 func (s *Session) closeView() {
 	if s.view != nil {
 		if err := s.view.Close(); err != nil {
-			s.srv.opts.Logger.Warn("view not closed cleanly", "error", err)
+			s.srv.opts.Logger.Warn("failed to close a read view", "error", err)
 		}
 	}
 	s.view, s.viewErr = nil, nil

@@ -57,6 +57,6 @@ func (c *call) share(name, value string) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("%s was not kept in time: %w", name, context.Cause(ctx))
+		return fmt.Errorf("%s was not committed in time: %w", name, context.Cause(ctx))
 	}
 }

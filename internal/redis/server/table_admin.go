@@ -23,13 +23,13 @@ func allCommands() *commands.Table {
 func connectionCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale | commands.Fast | commands.NoAuth | commands.AllowBusy
 	return commands.InGroup("connection", []*commands.Command{
-		{Name: "hello", Arity: -1, Flags: base | commands.Alone | commands.Own, Since: "6.0.0", Doc: "Chooses the protocol, authenticates, names the connection.", Do: own(cmdHello)},
+		{Name: "hello", Arity: -1, Flags: base | commands.Alone | commands.Own, Since: "6.0.0", Doc: "Selects the protocol version, and optionally authenticates and names the connection.", Do: own(cmdHello)},
 		{Name: "auth", Arity: -2, Flags: base | commands.Own, Since: "1.0.0", Doc: "Authenticates.", Do: own(cmdAuth)},
-		{Name: "ping", Arity: -1, Flags: commands.Fast, Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "1.0.0", Doc: "Answers PONG.", Do: own(cmdPing)},
-		{Name: "echo", Arity: 2, Flags: commands.Loading | commands.Stale | commands.Fast, Since: "1.0.0", Doc: "Answers its argument.", Do: own(cmdEcho)},
+		{Name: "ping", Arity: -1, Flags: commands.Fast, Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "1.0.0", Doc: "Returns PONG.", Do: own(cmdPing)},
+		{Name: "echo", Arity: 2, Flags: commands.Loading | commands.Stale | commands.Fast, Since: "1.0.0", Doc: "Returns its argument.", Do: own(cmdEcho)},
 		{Name: "quit", Arity: -1, Flags: base | commands.Control | commands.Alone, Since: "1.0.0", Doc: "Closes the connection.", Do: own(cmdQuit)},
-		{Name: "reset", Arity: 1, Flags: base | commands.Control | commands.Alone, Since: "6.2.0", Doc: "Makes the connection as new.", Do: own(cmdReset)},
-		{Name: "select", Arity: 2, Flags: commands.Loading | commands.Stale | commands.Fast, Since: "1.0.0", Doc: "Chooses one of 16 databases.", Do: commands.CmdSelect},
+		{Name: "reset", Arity: 1, Flags: base | commands.Control | commands.Alone, Since: "6.2.0", Doc: "Resets the connection to its initial state.", Do: own(cmdReset)},
+		{Name: "select", Arity: 2, Flags: commands.Loading | commands.Stale | commands.Fast, Since: "1.0.0", Doc: "Selects one of 16 databases.", Do: commands.CmdSelect},
 	})
 }
 
@@ -38,21 +38,21 @@ func clientCommands() []*commands.Command {
 	const admin = base | commands.Admin
 	return commands.InGroup("connection", []*commands.Command{
 		{Name: "client", Arity: -2, Flags: commands.NoCats, Since: "2.4.0", Doc: "Client connections.", Do: commands.Container, Subs: []*commands.Command{
-			{Name: "id", Arity: 2, Flags: base, Doc: "Returns the connection's number.", Do: own(cmdClientID)},
+			{Name: "id", Arity: 2, Flags: base, Doc: "Returns the connection's ID.", Do: own(cmdClientID)},
 			{Name: "info", Arity: 2, Flags: base, Tips: "nondeterministic_output", Doc: "Describes the connection.", Do: own(cmdClientInfo)},
 			{Name: "list", Arity: -2, Flags: admin, Tips: "nondeterministic_output", Doc: "Describes all connections.", Do: own(cmdClientList)},
 			{Name: "kill", Arity: -3, Flags: admin | commands.Own, Doc: "Closes connections.", Do: own(cmdClientKill)},
-			{Name: "unblock", Arity: -3, Flags: admin, Doc: "Ends the waiting of another connection.", Do: own(cmdClientUnblock)},
-			{Name: "pause", Arity: -3, Flags: admin, Doc: "Holds up the writes of this node's clients, or all that they send, for some milliseconds.", Do: own(cmdClientPause)},
+			{Name: "unblock", Arity: -3, Flags: admin, Doc: "Unblocks a blocked connection.", Do: own(cmdClientUnblock)},
+			{Name: "pause", Arity: -3, Flags: admin, Doc: "Suspends the writes or all commands of this node's clients for a number of milliseconds.", Do: own(cmdClientPause)},
 			{Name: "unpause", Arity: 2, Flags: admin, Doc: "Ends CLIENT PAUSE.", Do: own(cmdClientUnpause)},
 			{Name: "setname", Arity: 3, Flags: base | commands.Own, Doc: "Names the connection.", Do: own(cmdClientSetName)},
 			{Name: "getname", Arity: 2, Flags: base, Doc: "Returns the connection's name.", Do: own(cmdClientGetName)},
-			{Name: "setinfo", Arity: 4, Flags: base | commands.Own, Since: "7.2.0", Doc: "Tells the client library's name or version.", Do: own(cmdClientSetInfo)},
+			{Name: "setinfo", Arity: 4, Flags: base | commands.Own, Since: "7.2.0", Doc: "Sets the client library's name or version.", Do: own(cmdClientSetInfo)},
 			{Name: "reply", Arity: 3, Flags: base | commands.Own, Doc: "Turns replies off, on, or skips one.", Do: own(cmdClientReply)},
-			{Name: "tracking", Arity: -3, Flags: base | commands.Own | commands.Alone, Since: "6.0.0", Doc: "Has the client told which values that it keeps are old.", Do: own(cmdClientTracking)},
-			{Name: "caching", Arity: 3, Flags: base | commands.Own, Since: "6.0.0", Doc: "Says whether the client keeps what the next command reads.", Do: own(cmdClientCaching)},
-			{Name: "trackinginfo", Arity: 2, Flags: base, Since: "6.2.0", Doc: "Describes how the client is told.", Do: own(cmdClientTrackingInfo)},
-			{Name: "getredir", Arity: 2, Flags: base, Since: "6.0.0", Doc: "Returns the connection that is told instead of this one.", Do: own(cmdClientGetRedir)},
+			{Name: "tracking", Arity: -3, Flags: base | commands.Own | commands.Alone, Since: "6.0.0", Doc: "Turns invalidation messages for client-side caching on or off.", Do: own(cmdClientTracking)},
+			{Name: "caching", Arity: 3, Flags: base | commands.Own, Since: "6.0.0", Doc: "Sets whether the keys that the next command reads are tracked.", Do: own(cmdClientCaching)},
+			{Name: "trackinginfo", Arity: 2, Flags: base, Since: "6.2.0", Doc: "Returns the connection's tracking settings.", Do: own(cmdClientTrackingInfo)},
+			{Name: "getredir", Arity: 2, Flags: base, Since: "6.0.0", Doc: "Returns the ID of the connection that receives this one's invalidation messages.", Do: own(cmdClientGetRedir)},
 			{Name: "no-evict", Arity: 3, Flags: admin, Doc: "Accepted; nothing is evicted.", Do: own(cmdClientNoEvict)},
 			{Name: "no-touch", Arity: 3, Flags: base, Since: "7.2.0", Doc: "Accepted; nothing is evicted.", Do: own(cmdClientNoTouch)},
 			commands.Help(""),
@@ -68,16 +68,16 @@ func serverCommands() []*commands.Command {
 		{Name: "info", Arity: -1, Flags: quiet | commands.Dangerous | commands.Alone, Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Since: "1.0.0", Doc: "Describes the server.", Do: own(cmdInfo)},
 		{Name: "config", Arity: -2, Flags: commands.NoCats, Since: "2.0.0", Doc: "Settings.", Do: commands.Container, Subs: []*commands.Command{
 			{Name: "get", Arity: -3, Flags: admin, Doc: "Returns settings.", Do: own(cmdConfigGet)},
-			{Name: "set", Arity: -4, Flags: admin | commands.Blocking | commands.Alone, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Changes settings until the next start; notify-keyspace-events for good, on all nodes.", Do: own(cmdConfigSet)},
+			{Name: "set", Arity: -4, Flags: admin | commands.Blocking | commands.Alone, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Changes settings until the next restart. notify-keyspace-events is persistent and applies to all nodes.", Do: own(cmdConfigSet)},
 			{Name: "resetstat", Arity: 2, Flags: admin, Doc: "Sets counters to zero.", Do: own(cmdConfigResetStat)},
-			{Name: "rewrite", Arity: 2, Flags: admin, Doc: "Refused: the configuration file is the operator's.", Do: cmdConfigRewrite},
+			{Name: "rewrite", Arity: 2, Flags: admin, Doc: "Not supported: edit the configuration file instead.", Do: cmdConfigRewrite},
 			commands.Help("server"),
 		}},
-		{Name: "time", Arity: 1, Flags: quiet | commands.Fast, Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns the wall clock.", Do: commands.Time},
+		{Name: "time", Arity: 1, Flags: quiet | commands.Fast, Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns the server time.", Do: commands.Time},
 		{Name: "shutdown", Arity: -1, Flags: admin | commands.NoMulti | commands.AllowBusy | commands.Blocking | commands.Alone, Since: "1.0.0", Doc: "Stops the node.", Do: own(cmdShutdown)},
 		{Name: "memory", Arity: -2, Flags: commands.NoCats, Since: "4.0.0", Doc: "Memory use.", Do: commands.Container, Subs: []*commands.Command{
-			{Name: "usage", Arity: -3, Flags: commands.Read, Keys: commands.Key2, Specs: "RO", Doc: "Estimates the bytes of a key.", Do: commands.MemoryUsage},
-			{Name: "purge", Arity: 2, Doc: "Accepted; the runtime gives memory back by itself.", Tips: "request_policy:all_shards response_policy:all_succeeded", Do: commands.OK},
+			{Name: "usage", Arity: -3, Flags: commands.Read, Keys: commands.Key2, Specs: "RO", Doc: "Estimates the size of a key in bytes.", Do: commands.MemoryUsage},
+			{Name: "purge", Arity: 2, Doc: "Accepted; the Go runtime releases memory automatically.", Tips: "request_policy:all_shards response_policy:all_succeeded", Do: commands.OK},
 			commands.Help("server"),
 		}},
 	})
@@ -86,17 +86,17 @@ func serverCommands() []*commands.Command {
 func clusterCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
 	refused := func(name string, arity int, tips string) *commands.Command {
-		return &commands.Command{Name: name, Arity: arity, Flags: commands.Stale, Tips: tips, Doc: "Refused: not a Redis Cluster.", Do: commands.NoCluster}
+		return &commands.Command{Name: name, Arity: arity, Flags: commands.Stale, Tips: tips, Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.NoCluster}
 	}
 	const tip = "nondeterministic_output"
 	return commands.InGroup("cluster", []*commands.Command{
 		{Name: "role", Arity: 1, Flags: base | commands.Fast | commands.Alone, Group: "server", Cats: "@admin @dangerous", Since: "2.8.12", Doc: "Returns the node's role in the group.", Do: own(cmdRole)},
 		{Name: "wait", Arity: 3, Flags: commands.NoScript | commands.Blocking | commands.Alone, Group: "generic", Cats: "@connection", Tips: "request_policy:all_shards response_policy:agg_min", Since: "3.0.0", Doc: "Waits until standbys hold this connection's writes durably.", Do: own(cmdWait)},
 		{Name: "waitaof", Arity: 4, Flags: commands.NoScript | commands.Blocking | commands.Alone, Group: "generic", Cats: "@connection", Since: "7.2.0", Doc: "Waits until this node and standbys hold this connection's writes durably.", Do: own(cmdWaitAOF)},
-		{Name: "failover", Arity: -1, Flags: commands.Admin | commands.NoScript | commands.Stale | commands.NoMulti | commands.Blocking | commands.Alone, Group: "server", Since: "6.2.0", Doc: "Hands the group over to a standby.", Do: own(cmdFailover)},
-		{Name: "readonly", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, Cats: "@connection", Since: "3.0.0", Doc: "Refused: not a Redis Cluster.", Do: commands.NoCluster},
-		{Name: "readwrite", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, Cats: "@connection", Since: "3.0.0", Doc: "Refused: not a Redis Cluster.", Do: commands.NoCluster},
-		{Name: "cluster", Arity: -2, Flags: commands.NoCats, Since: "3.0.0", Doc: "Refused: not a Redis Cluster.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "failover", Arity: -1, Flags: commands.Admin | commands.NoScript | commands.Stale | commands.NoMulti | commands.Blocking | commands.Alone, Group: "server", Since: "6.2.0", Doc: "Performs a switchover to a standby.", Do: own(cmdFailover)},
+		{Name: "readonly", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, Cats: "@connection", Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.NoCluster},
+		{Name: "readwrite", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, Cats: "@connection", Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.NoCluster},
+		{Name: "cluster", Arity: -2, Flags: commands.NoCats, Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.Container, Subs: []*commands.Command{
 			refused("info", 2, tip), refused("nodes", 2, tip), refused("slots", 2, tip), refused("shards", 2, tip),
 			refused("myid", 2, ""), refused("keyslot", 3, ""), refused("links", 2, tip), refused("countkeysinslot", 3, ""),
 			commands.Help(""),
@@ -115,18 +115,18 @@ func diagnosticCommands() []*commands.Command {
 			{Name: "list", Arity: 2, Flags: commands.Admin | commands.NoScript, Tips: "nondeterministic_output_order", Doc: "Returns no modules.", Do: commands.EmptyArray},
 			commands.Help("server"),
 		}},
-		{Name: "debug", Arity: -2, Flags: admin | commands.NoMulti | commands.Blocking | commands.Alone, Since: "1.0.0", Doc: "For tests: HELP tells what is known.", Do: own(cmdDebug)},
+		{Name: "debug", Arity: -2, Flags: admin | commands.NoMulti | commands.Blocking | commands.Alone, Since: "1.0.0", Doc: "For tests. DEBUG HELP lists the supported subcommands.", Do: own(cmdDebug)},
 		{Name: "slowlog", Arity: -2, Flags: commands.NoCats, Since: "2.2.12", Doc: "Slow commands.", Do: commands.Container, Subs: []*commands.Command{
 			{Name: "get", Arity: -2, Flags: slow, Tips: nodes + " " + tip, Doc: "Returns the latest slow commands.", Do: own(cmdSlowlogGet)},
-			{Name: "len", Arity: 2, Flags: slow, Tips: nodes + " response_policy:agg_sum " + tip, Doc: "Counts the slow commands kept.", Do: own(cmdSlowlogLen)},
-			{Name: "reset", Arity: 2, Flags: slow, Tips: nodes + " response_policy:all_succeeded", Doc: "Forgets the slow commands.", Do: own(cmdSlowlogReset)},
+			{Name: "len", Arity: 2, Flags: slow, Tips: nodes + " response_policy:agg_sum " + tip, Doc: "Returns the number of slow log entries.", Do: own(cmdSlowlogLen)},
+			{Name: "reset", Arity: 2, Flags: slow, Tips: nodes + " response_policy:all_succeeded", Doc: "Clears the slow log.", Do: own(cmdSlowlogReset)},
 			commands.Help("server"),
 		}},
 		{Name: "latency", Arity: -2, Flags: commands.NoCats, Since: "2.8.13", Doc: "Latency events; none are kept.", Do: commands.Container, Subs: []*commands.Command{
 			{Name: "latest", Arity: 2, Flags: admin, Tips: special, Doc: "Returns no events.", Do: commands.EmptyArray},
 			{Name: "history", Arity: 3, Flags: admin, Tips: special, Doc: "Returns no samples.", Do: commands.EmptyArray},
 			{Name: "reset", Arity: -2, Flags: admin, Tips: nodes + " response_policy:all_succeeded", Doc: "Returns 0.", Do: commands.Zero},
-			{Name: "histogram", Arity: -2, Flags: admin, Tips: special, Doc: "Tells how long commands took.", Do: commands.LatencyHistogram},
+			{Name: "histogram", Arity: -2, Flags: admin, Tips: special, Doc: "Returns latency histograms of commands.", Do: commands.LatencyHistogram},
 			commands.Help("server"),
 		}},
 	})
@@ -137,7 +137,7 @@ func transactionCommands() []*commands.Command {
 	return commands.InGroup("transactions", []*commands.Command{
 		{Name: "multi", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "1.2.0", Doc: "Begins a transaction.", Do: own(cmdMulti)},
 		{Name: "exec", Arity: 1, Flags: base | commands.SkipSlowlog | commands.Control, Since: "1.2.0", Doc: "Executes the transaction as one record.", Do: nil}, // by Session.exec
-		{Name: "discard", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "2.0.0", Doc: "Gives the transaction up.", Do: own(cmdDiscard)},
+		{Name: "discard", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "2.0.0", Doc: "Discards the transaction.", Do: own(cmdDiscard)},
 		{Name: "watch", Arity: -2, Flags: base | commands.Fast | commands.AllowBusy | commands.Control | commands.Sequence, Keys: commands.KeysAll, Specs: "RO", Since: "2.2.0", Doc: "Makes EXEC fail if a key changes before it.", Do: own(cmdWatch)},
 		{Name: "unwatch", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy, Since: "2.2.0", Doc: "Forgets the watched keys.", Do: own(cmdUnwatch)},
 	})

@@ -16,12 +16,12 @@ func Commands() []*commands.Command {
 	return commands.InGroup("stream", append([]*commands.Command{
 		{Name: "xadd", Arity: -5, Flags: add, Keys: commands.Key1, Specs: "RW update", Tips: "nondeterministic_output", Since: "5.0.0", Doc: "Adds an entry.", Do: cmdXAdd},
 		{Name: "xrange", Arity: -4, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "5.0.0", Doc: "Returns the entries between two ids.", Do: cmdXRange},
-		{Name: "xrevrange", Arity: -4, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "5.0.0", Doc: "Returns the entries between two ids, the last one first.", Do: cmdXRange},
+		{Name: "xrevrange", Arity: -4, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "5.0.0", Doc: "Returns the entries between two ids, in reverse order.", Do: cmdXRange},
 		{Name: "xlen", Arity: 2, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO", Since: "5.0.0", Doc: "Counts the entries.", Do: cmdXLen},
-		{Name: "xread", Arity: -4, Flags: commands.Read | commands.Waits | commands.Movable, Specs: "RO access @STREAMS:2", TimeoutWord: "block", Since: "5.0.0", Doc: "Returns the entries behind an id of several streams, and may wait for some.", Do: cmdXRead},
+		{Name: "xread", Arity: -4, Flags: commands.Read | commands.Waits | commands.Movable, Specs: "RO access @STREAMS:2", TimeoutWord: "block", Since: "5.0.0", Doc: "Returns the entries after given ids from several streams. Can block until one is available.", Do: cmdXRead},
 		{Name: "xsetid", Arity: -3, Flags: add, Keys: commands.Key1, Specs: "RW update", Since: "5.0.0", Doc: "Sets the last id of a stream.", Do: cmdXSetID},
 		{Name: "xdel", Arity: -3, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Since: "5.0.0", Doc: "Deletes entries.", Do: cmdXDel},
-		{Name: "xtrim", Arity: -4, Flags: commands.Write, Keys: commands.Key1, Specs: "RW delete", Tips: "nondeterministic_output", Since: "5.0.0", Doc: "Deletes the first entries, down to a number or up to an id.", Do: cmdXTrim},
+		{Name: "xtrim", Arity: -4, Flags: commands.Write, Keys: commands.Key1, Specs: "RW delete", Tips: "nondeterministic_output", Since: "5.0.0", Doc: "Deletes the oldest entries, by maximum length or minimum id.", Do: cmdXTrim},
 	}, streamGroups()...))
 }
 

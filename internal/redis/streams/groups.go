@@ -14,19 +14,19 @@ func streamGroups() []*commands.Command {
 	consumers := sub("consumers", 4, commands.Read, "RO access", "Lists the consumers of a group.", cmdXInfoConsumers)
 	consumers.Tips = tip
 	return []*commands.Command{
-		{Name: "xreadgroup", Arity: -7, Flags: commands.Write | commands.Waits | commands.Movable, Specs: "RO access @STREAMS:2:4", TimeoutWord: "block", Since: "5.0.0", Doc: "Gives entries to a consumer of a group, and may wait for some.", Do: cmdXReadGroup},
+		{Name: "xreadgroup", Arity: -7, Flags: commands.Write | commands.Waits | commands.Movable, Specs: "RO access @STREAMS:2:4", TimeoutWord: "block", Since: "5.0.0", Doc: "Delivers entries to a consumer of a group. Can block until one is available.", Do: cmdXReadGroup},
 		{Name: "xgroup", Arity: -2, Flags: commands.NoCats, Since: "5.0.0", Doc: "Manages consumer groups.", Do: commands.Container, Subs: []*commands.Command{
 			sub("create", -5, commands.Write|commands.DenyOOM, "RW insert", "Creates a group.", cmdXGroupCreate),
-			sub("setid", -5, commands.Write, "RW update", "Sets up to which entry a group has read.", cmdXGroupSetID),
+			sub("setid", -5, commands.Write, "RW update", "Sets the last delivered id of a group.", cmdXGroupSetID),
 			sub("destroy", 4, commands.Write, "RW delete", "Removes a group.", cmdXGroupDestroy),
 			sub("createconsumer", 5, commands.Write|commands.DenyOOM, "RW insert", "Creates a consumer in a group.", cmdXGroupCreateConsumer),
 			sub("delconsumer", 5, commands.Write, "RW delete", "Removes a consumer from a group.", cmdXGroupDelConsumer),
 			commands.Help("stream"),
 		}},
-		{Name: "xack", Arity: -4, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update", Since: "5.0.0", Doc: "Confirms entries that a group was given.", Do: cmdXAck},
-		{Name: "xpending", Arity: -3, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Tips: tip, Since: "5.0.0", Doc: "Lists what a group was given and has not confirmed.", Do: cmdXPending},
-		{Name: "xclaim", Arity: -6, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update", Tips: tip, Since: "5.0.0", Doc: "Gives entries that are not confirmed to another consumer.", Do: cmdXClaim},
-		{Name: "xautoclaim", Arity: -6, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Tips: tip, Since: "6.2.0", Doc: "Gives the entries that are not confirmed for long to another consumer.", Do: cmdXAutoClaim},
+		{Name: "xack", Arity: -4, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update", Since: "5.0.0", Doc: "Acknowledges entries that were delivered to a group.", Do: cmdXAck},
+		{Name: "xpending", Arity: -3, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Tips: tip, Since: "5.0.0", Doc: "Lists the entries that were delivered to a group but not acknowledged.", Do: cmdXPending},
+		{Name: "xclaim", Arity: -6, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update", Tips: tip, Since: "5.0.0", Doc: "Transfers pending entries to another consumer.", Do: cmdXClaim},
+		{Name: "xautoclaim", Arity: -6, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Tips: tip, Since: "6.2.0", Doc: "Transfers pending entries that have been idle too long to another consumer.", Do: cmdXAutoClaim},
 		{Name: "xinfo", Arity: -2, Flags: commands.NoCats, Since: "5.0.0", Doc: "Describes streams.", Do: commands.Container, Subs: []*commands.Command{
 			sub("stream", -3, commands.Read, "RO access", "Describes a stream.", cmdXInfoStream),
 			sub("groups", 3, commands.Read, "RO access", "Lists the consumer groups of a stream.", cmdXInfoGroups),

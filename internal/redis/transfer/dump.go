@@ -15,8 +15,8 @@ import (
 // Commands are DUMP and RESTORE.
 func Commands() []*commands.Command {
 	return commands.InGroup("generic", []*commands.Command{
-		{Name: "dump", Arity: 2, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns what a key holds in the format of Redis' snapshots.", Do: with(cmdDump)},
-		{Name: "restore", Arity: -4, Flags: commands.Write | commands.DenyOOM | commands.Dangerous, Keys: commands.Key1, Specs: "OW update", Since: "2.6.0", Doc: "Makes a key hold what DUMP has returned, here or in Redis.", Do: with(cmdRestore)},
+		{Name: "dump", Arity: 2, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns the value of a key in the RDB format.", Do: with(cmdDump)},
+		{Name: "restore", Arity: -4, Flags: commands.Write | commands.DenyOOM | commands.Dangerous, Keys: commands.Key1, Specs: "OW update", Since: "2.6.0", Doc: "Creates a key from a DUMP payload of repld or Redis.", Do: with(cmdRestore)},
 	})
 }
 

@@ -68,7 +68,7 @@ func (l *Loader) Do(t *kv.Txn, db int, args [][]byte) error {
 	c := l.begin(t, db)
 	cmd, _ := c.Home.Table.Lookup(args)
 	if cmd == nil || !cmd.Has(commands.Write) || cmd.Do == nil || !cmd.ArityOK(len(args)) {
-		return fmt.Errorf("command %.100q with %d arguments is not known, or writes nothing", args[0], len(args)-1)
+		return fmt.Errorf("command %.100q with %d arguments is unknown or is not a write command", args[0], len(args)-1)
 	}
 	c.Cmd, c.Args = cmd, args
 	if err := cmd.Do(c.Call); err != nil && !errors.Is(err, commands.ErrReplied) {
@@ -88,11 +88,11 @@ func Misfit(p *rdb.Part) string {
 	case p.Unknown != "":
 		return p.Unknown
 	case p.DB >= kv.Databases:
-		return fmt.Sprintf("database %d: there are %d", p.DB, kv.Databases)
+		return fmt.Sprintf("database %d: only %d databases exist", p.DB, kv.Databases)
 	case len(p.Key) > kv.MaxKeyBytes:
-		return fmt.Sprintf("key of %d bytes: at most %d", len(p.Key), kv.MaxKeyBytes)
+		return fmt.Sprintf("key of %d bytes: the limit is %d", len(p.Key), kv.MaxKeyBytes)
 	case len(p.Text) > kv.MaxValueBytes:
-		return fmt.Sprintf("string of %d bytes: at most %d", len(p.Text), kv.MaxValueBytes)
+		return fmt.Sprintf("string of %d bytes: the limit is %d", len(p.Text), kv.MaxValueBytes)
 	}
 	step := 1
 	switch p.Type {
@@ -103,12 +103,12 @@ func Misfit(p *rdb.Part) string {
 	}
 	for i := 0; i < len(p.Items); i += step {
 		if n := len(p.Items[i]); n > collection.MaxMember {
-			return fmt.Sprintf("field or member of %d bytes: at most %d", n, collection.MaxMember)
+			return fmt.Sprintf("field or member of %d bytes: the limit is %d", n, collection.MaxMember)
 		}
 	}
 	for _, score := range p.Scores {
 		if math.IsNaN(score) {
-			return "score that is no number"
+			return "score that is not a number"
 		}
 	}
 	return ""

@@ -106,7 +106,7 @@ func (c *call) saveHash(f *rdb.Writer, key []byte, e kv.Entry) error {
 }
 
 // ErrTimes is returned for a hash of which fields expire, where the file is for a Redis that does not know that.
-var ErrTimes = fmt.Errorf("fields of this hash expire, which Redis knows from 7.4 on")
+var ErrTimes = fmt.Errorf("this hash has expiring fields, which require Redis 7.4 or later")
 
 func (c *call) saveStream(f *rdb.Writer, key []byte, e kv.Entry) error {
 	s := &c.stream

@@ -35,38 +35,38 @@ func Commands() []*commands.Command {
 	}
 	card, random := fast("zcard", 2, "1.2.0", "Counts the members.", cmdZCard), read("zrandmember", -2, "6.2.0", "Returns random members.", cmdZRandMember)
 	card.Specs, random.Tips = "RO", "nondeterministic_output"
-	scan := read("zscan", -3, "2.8.0", "Walks the members in steps.", cmdZScan)
+	scan := read("zscan", -3, "2.8.0", "Iterates over the members of a sorted set.", cmdZScan)
 	scan.Tips = "nondeterministic_output"
-	interCard := combine("zintercard", cmdZInterCard, "Counts the members that all have.")
+	interCard := combine("zintercard", cmdZInterCard, "Counts the members of the intersection of sorted sets.")
 	interCard.Since = "7.0.0"
 	return commands.InGroup("sorted-set", []*commands.Command{
-		{Name: "zadd", Arity: -4, Flags: add, Keys: commands.Key1, Specs: "RW update", Since: "1.2.0", Doc: "Adds members with their scores, or changes these.", Do: Add},
-		{Name: "zincrby", Arity: 4, Flags: add, Keys: commands.Key1, Specs: "RW access update", Since: "1.2.0", Doc: "Adds to the score of a member.", Do: Add},
+		{Name: "zadd", Arity: -4, Flags: add, Keys: commands.Key1, Specs: "RW update", Since: "1.2.0", Doc: "Adds members or updates their scores.", Do: Add},
+		{Name: "zincrby", Arity: 4, Flags: add, Keys: commands.Key1, Specs: "RW access update", Since: "1.2.0", Doc: "Increments the score of a member.", Do: Add},
 		{Name: "zrem", Arity: -3, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Since: "1.2.0", Doc: "Removes members.", Do: cmdZRem},
 		remove("zremrangebyscore", "1.2.0", "Removes the members within a range of scores."),
 		remove("zremrangebyrank", "2.0.0", "Removes the members between two ranks."),
-		remove("zremrangebylex", "2.8.9", "Removes the members between two names; all have one score."),
-		store("zunionstore", "2.0.0", cmdZUnion, "Stores the members that any has."),
-		store("zinterstore", "2.0.0", cmdZInter, "Stores the members that all have."),
-		store("zdiffstore", "6.2.0", cmdZDiff, "Stores the members that only the first has."),
-		combine("zunion", cmdZUnion, "Returns the members that any has."),
-		combine("zinter", cmdZInter, "Returns the members that all have."),
+		remove("zremrangebylex", "2.8.9", "Removes the members within a lexicographical range. All scores should be equal."),
+		store("zunionstore", "2.0.0", cmdZUnion, "Stores the union of sorted sets."),
+		store("zinterstore", "2.0.0", cmdZInter, "Stores the intersection of sorted sets."),
+		store("zdiffstore", "6.2.0", cmdZDiff, "Stores the difference between the first sorted set and the others."),
+		combine("zunion", cmdZUnion, "Returns the union of sorted sets."),
+		combine("zinter", cmdZInter, "Returns the intersection of sorted sets."),
 		interCard,
-		combine("zdiff", cmdZDiff, "Returns the members that only the first has."),
-		read("zrange", -4, "1.2.0", "Returns the members within a range of ranks, scores or names.", cmdZRange),
+		combine("zdiff", cmdZDiff, "Returns the difference between the first sorted set and the others."),
+		read("zrange", -4, "1.2.0", "Returns a range of members by rank, score or lexicographical order.", cmdZRange),
 		{Name: "zrangestore", Arity: -5, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeyPair, Specs: "OW update|RO access", Since: "6.2.0", Doc: "Stores the members within a range.", Do: cmdZRange},
 		read("zrangebyscore", -4, "1.0.5", "Returns the members within a range of scores.", cmdZRange),
-		read("zrevrangebyscore", -4, "2.2.0", "Returns the members within a range of scores, the last one first.", cmdZRange),
-		read("zrangebylex", -4, "2.8.9", "Returns the members between two names; all have one score.", cmdZRange),
-		read("zrevrangebylex", -4, "2.8.9", "Returns the members between two names, the last one first.", cmdZRange),
-		read("zrevrange", -4, "1.2.0", "Returns the members between two ranks, the last one first.", cmdZRange),
+		read("zrevrangebyscore", -4, "2.2.0", "Returns the members within a range of scores, in reverse order.", cmdZRange),
+		read("zrangebylex", -4, "2.8.9", "Returns the members within a lexicographical range. All scores should be equal.", cmdZRange),
+		read("zrevrangebylex", -4, "2.8.9", "Returns the members within a lexicographical range, in reverse order.", cmdZRange),
+		read("zrevrange", -4, "1.2.0", "Returns the members between two ranks, in reverse order.", cmdZRange),
 		fast("zcount", 4, "2.0.0", "Counts the members within a range of scores.", cmdZCount),
-		fast("zlexcount", 4, "2.8.9", "Counts the members between two names.", cmdZCount),
+		fast("zlexcount", 4, "2.8.9", "Counts the members within a lexicographical range.", cmdZCount),
 		card,
 		fast("zscore", 3, "1.2.0", "Returns the score of a member.", cmdZScore),
 		fast("zmscore", -3, "6.2.0", "Returns the scores of several members.", cmdZMScore),
-		fast("zrank", -3, "2.0.0", "Returns the rank of a member; WITHSCORE its score, too.", cmdZRank),
-		fast("zrevrank", -3, "2.0.0", "Returns the rank of a member, counted from the last one.", cmdZRank),
+		fast("zrank", -3, "2.0.0", "Returns the rank of a member. WITHSCORE includes its score.", cmdZRank),
+		fast("zrevrank", -3, "2.0.0", "Returns the rank of a member, counted from the highest score.", cmdZRank),
 		pop("zpopmin", "Removes the members with the lowest scores and returns them."),
 		pop("zpopmax", "Removes the members with the highest scores and returns them."),
 		{Name: "zmpop", Arity: -4, Flags: commands.Write | commands.Movable, Specs: "RW access delete @1#", Since: "7.0.0", Doc: "Pops from the first of several sorted sets that has members.", Do: cmdZMPop},

@@ -10,9 +10,9 @@ func Blockers() []*commands.Command {
 	const flags = commands.Write | commands.NoScript | commands.Waits | commands.Fast
 	many := commands.KeyRange{First: 1, Last: -2, Step: 1}
 	return commands.InGroup("sorted-set", []*commands.Command{
-		{Name: "bzpopmin", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the lowest score, and waits for one.", Do: cmdBZPop},
-		{Name: "bzpopmax", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the highest score, and waits for one.", Do: cmdBZPop},
-		{Name: "bzmpop", Arity: -5, Flags: commands.Write | commands.Waits | commands.Movable, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first of several sorted sets that has members, and waits for one.", Do: cmdBZMPop},
+		{Name: "bzpopmin", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the lowest score. Blocks until one is available.", Do: cmdBZPop},
+		{Name: "bzpopmax", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the highest score. Blocks until one is available.", Do: cmdBZPop},
+		{Name: "bzmpop", Arity: -5, Flags: commands.Write | commands.Waits | commands.Movable, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first non-empty sorted set. Blocks until a member is available.", Do: cmdBZMPop},
 	})
 }
 

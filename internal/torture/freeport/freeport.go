@@ -34,7 +34,7 @@ func Listen() (net.Listener, error) {
 func listen(port int) (net.Listener, error) {
 	mark, err := net.Listen("unix", fmt.Sprintf("@repld-port-%d", port))
 	if err != nil {
-		return nil, fmt.Errorf("port %d was found for another process: %w", port, err)
+		return nil, fmt.Errorf("port %d is reserved for another process: %w", port, err)
 	}
 	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {

@@ -19,7 +19,7 @@ func Wait(pid int, limit time.Duration) error {
 			return err
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("process %d does not stand still within %v", pid, limit)
+			return fmt.Errorf("process %d did not stop within %v", pid, limit)
 		}
 	}
 }

@@ -123,7 +123,7 @@ func (s *shelf) judge(loss *Loss, in string, found []string) {
 	count := map[string]int{}
 	for _, it := range found {
 		if count[it]++; s.elements[it] == nil {
-			loss.Ghosts = append(loss.Ghosts, fmt.Sprintf("%s in %s (nobody put it there)", it, in))
+			loss.Ghosts = append(loss.Ghosts, fmt.Sprintf("%s in %s (never added)", it, in))
 		}
 	}
 	var missing []string
@@ -133,7 +133,7 @@ func (s *shelf) judge(loss *Loss, in string, found []string) {
 		name := fmt.Sprintf("%s in %s (%s by %s)", it, in, e.put, e.where)
 		switch {
 		case n+e.taken > 1:
-			loss.Twice = append(loss.Twice, fmt.Sprintf("%s: taken %d times and there %d times", name, e.taken, n))
+			loss.Twice = append(loss.Twice, fmt.Sprintf("%s: removed %d times and present %d times", name, e.taken, n))
 		case e.put == Refused && n+e.taken > 0:
 			loss.Ghosts = append(loss.Ghosts, name)
 		case e.put == OK && n+e.taken+e.maybe == 0:
@@ -159,7 +159,7 @@ func (s *shelf) order(loss *Loss, in string, found []string) {
 			continue
 		}
 		if first != nil && first.answer < e.call {
-			loss.Lost = append(loss.Lost, fmt.Sprintf("the order of %s: %s was acked before %s was begun, and stands behind it", in, name, it))
+			loss.Lost = append(loss.Lost, fmt.Sprintf("wrong order in %s: %s was acknowledged before %s was sent, but comes after it", in, name, it))
 			return
 		}
 		if e.put == OK && (first == nil || e.answer < first.answer) {

@@ -53,7 +53,7 @@ func (x *Loss) Err() error {
 		what string
 		list []string
 	}{
-		{fmt.Sprintf("of %d acked writes are lost (R1)", x.Acked), x.Lost}, {"writes were refused and are there (R13)", x.Ghosts}, {"elements are there twice (R1)", x.Twice},
+		{fmt.Sprintf("of %d acked writes are lost (R1)", x.Acked), x.Lost}, {"refused writes were applied (R13)", x.Ghosts}, {"elements are duplicated (R1)", x.Twice},
 	} {
 		if n := len(bad.list); n > 0 {
 			errs = append(errs, fmt.Errorf("%d %s: %s", n, bad.what, strings.Join(bad.list[:min(5, n)], "; ")))
@@ -79,7 +79,7 @@ func (l *Ledger) Check(read func(keys []string) ([]any, error)) (Loss, error) {
 		}
 		values, err := read(keys)
 		if err != nil {
-			return loss, fmt.Errorf("read back %d keys from %s on: %w", len(keys), keys[0], err)
+			return loss, fmt.Errorf("read back %d keys starting at %s: %w", len(keys), keys[0], err)
 		}
 		if len(values) != len(keys) {
 			return loss, fmt.Errorf("read back %d keys, got %d values", len(keys), len(values))

@@ -195,11 +195,11 @@ func (c *orderCheck) compare(t *Tx, rec Record, own bool) {
 		replies = append(replies, evaluate(c.state, changes, cmd))
 	}
 	if t.Outcome == OK && strings.Join(replies, "\n") != strings.Join(t.Replies, "\n") {
-		c.r.bad("%s at LSN %d through %s: %v answered %q, the log says %q", t.Token, rec.LSN, t.Where, t.Cmds, t.Replies, replies)
+		c.r.bad("%s at LSN %d on %s: %v answered %q, but replaying the log gives %q", t.Token, rec.LSN, t.Where, t.Cmds, t.Replies, replies)
 	}
 	if !own {
 		if len(changes) > 0 {
-			c.r.bad("%s through %s saw LSN %d and wrote nothing; on that state it writes", t.Token, t.Where, rec.LSN)
+			c.r.bad("%s on %s observed LSN %d and wrote nothing, but should have written in that state", t.Token, t.Where, rec.LSN)
 		}
 		return
 	}
@@ -312,7 +312,7 @@ func (c *orderCheck) settle(t *Tx, l *Log) {
 	case t.Own && !c.found[t]:
 		c.r.bad("%s was acked by %s as LSN %d and is not in the log, which ends at %v (R1)", t.Token, t.Where, t.LSN, l.End())
 	case t.LSN > l.End().LSN:
-		c.r.bad("%s was answered by %s with what LSN %d held; the log ends at %v (R1)", t.Token, t.Where, t.LSN, l.End())
+		c.r.bad("%s was answered by %s from the state at LSN %d, but the log ends at %v (R1)", t.Token, t.Where, t.LSN, l.End())
 	}
 }
 

@@ -103,7 +103,7 @@ func (w *Worker) Rest(do Do) error {
 		last := w.sure
 		switch n, out := w.Work(do); {
 		case out != OK:
-			return errors.New("a worker's command is " + out.String())
+			return errors.New("a worker command failed with outcome " + out.String())
 		case last && n == 0:
 			return nil
 		}

@@ -113,7 +113,7 @@ func (r *Registers) Check(limit time.Duration) Verdict {
 const shownOps = 40
 
 func describe(key string, ops []Op) string {
-	text := fmt.Sprintf("%s: no order explains its %d operations:", key, len(ops))
+	text := fmt.Sprintf("%s: its %d operations have no valid order:", key, len(ops))
 	for i, o := range ops {
 		if i == shownOps {
 			return text + "\n  …"

@@ -87,7 +87,7 @@ func (f *FS) Close() (err error) {
 // Available says why no such file system can be mounted here, "" if it can: tried once.
 var Available = sync.OnceValue(func() string {
 	if os.Geteuid() != 0 {
-		return "it takes root"
+		return "requires root"
 	}
 	dir, err := os.MkdirTemp("", "rtfuse")
 	if err != nil {
@@ -121,7 +121,7 @@ func (f *FS) Cut(rnd *rand.Rand) error {
 				w.data = w.data[:len(w.data)&^511*rnd.IntN(8)/8&^511]
 			}
 			if _, err := syscall.Pwrite(x.fd, w.data, w.off); err != nil {
-				return fmt.Errorf("write below: %w", err)
+				return fmt.Errorf("write to the backing file: %w", err)
 			}
 		}
 		if err := syscall.Close(x.fd); err != nil {

@@ -80,7 +80,7 @@ func (l *looker) add(about, cure, format string, args ...any) {
 func (l *looker) disk(c *admin.Checkup) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(l.o.Data, &st); err != nil {
-		l.add("file-system", "mount the disk that "+l.o.Data+" is on", "its data %s cannot be looked at: %v", l.o.Data, err)
+		l.add("file-system", "mount the disk that "+l.o.Data+" is on", "cannot inspect the data directory %s: %v", l.o.Data, err)
 		return
 	}
 	k, known := kinds[int64(st.Type)]
@@ -88,7 +88,7 @@ func (l *looker) disk(c *admin.Checkup) {
 		k.name = fmt.Sprintf("%#x", st.Type)
 	}
 	if c.FileSystem = k.name; k.harm != "" {
-		l.add("file-system", "data: FOLDER, on a disk of this machine (ext4, xfs)", "its data %s is on %s: %s", l.o.Data, k.name, k.harm)
+		l.add("file-system", "move the data directory to a local disk (ext4, xfs)", "the data directory %s is on %s: %s", l.o.Data, k.name, k.harm)
 	}
 }
 
@@ -100,8 +100,8 @@ func (l *looker) files(c *admin.Checkup) {
 	}
 	c.Files = limit.Cur
 	if need := l.o.Clients + l.o.Reserved; l.o.Clients > 0 && limit.Cur < uint64(need) {
-		l.add("descriptors", fmt.Sprintf("LimitNOFILE=%d in the section [Service] of its unit, or client: {max_clients: %d}", max(65536, need), max(int(limit.Cur)-l.o.Reserved, 1)),
-			"it may have %d files open, and client.max_clients %d needs %d: later clients are turned away", limit.Cur, l.o.Clients, need)
+		l.add("descriptors", fmt.Sprintf("set LimitNOFILE=%d in the [Service] section of its unit, or client: {max_clients: %d}", max(65536, need), max(int(limit.Cur)-l.o.Reserved, 1)),
+			"the open file limit is %d, but client.max_clients %d needs %d: excess clients will be rejected", limit.Cur, l.o.Clients, need)
 	}
 }
 
@@ -111,7 +111,7 @@ func (l *looker) programs() {
 		if err == nil {
 			continue
 		}
-		cure := fmt.Sprintf("put the program there, or take %s out of the configuration", p.Key)
+		cure := fmt.Sprintf("install the program, or remove %s from the configuration", p.Key)
 		if errors.Is(err, fs.ErrPermission) {
 			cure = "chmod 755 " + p.Path
 		}
@@ -128,7 +128,7 @@ func (l *looker) certificates() {
 		seen[f.Path] = true
 		all, err := certs.ReadCerts(f.Path)
 		if err != nil {
-			l.add("certificate", "replctl certs list "+f.Path+" says what is wrong with it", "%s: %v", f.Key, err)
+			l.add("certificate", "replctl certs list "+f.Path+" shows the problem", "%s: %v", f.Key, err)
 			continue
 		}
 		end := all[0].NotAfter
@@ -141,13 +141,13 @@ func (l *looker) certificates() {
 		if left >= soon {
 			continue
 		}
-		cure := fmt.Sprintf("replctl certs renew %s --dir FOLDER_OF_THE_AUTHORITY, then copy %s.crt to %s; it is taken without a restart", l.o.Node, l.o.Node, f.Path)
+		cure := fmt.Sprintf("replctl certs renew %s --dir CA_DIRECTORY, then copy %s.crt to %s; no restart is needed", l.o.Node, l.o.Node, f.Path)
 		if all[0].IsCA {
-			cure = "make a new authority beside the old one: docs/operating/security.md, Renew"
+			cure = "rotate the CA: docs/operating/security.md, Renew"
 		}
-		when := fmt.Sprintf("ends in %.0f days", left.Hours()/24)
+		when := fmt.Sprintf("expires in %.0f days", left.Hours()/24)
 		if left <= 0 {
-			when = "has ended at " + end.UTC().Format(time.RFC3339)
+			when = "expired at " + end.UTC().Format(time.RFC3339)
 		}
 		l.add("certificate", cure, "the certificate %s (%s) %s", f.Path, f.Key, when)
 	}
@@ -158,11 +158,11 @@ func (l *looker) archive(ctx context.Context, a Archive) admin.Finding {
 	if err == nil {
 		return admin.Finding{}
 	}
-	cure := "give its credentials the right to put objects there; repld reads AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+	cure := "grant its credentials permission to write objects there; repld reads AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
 	if dir, ok := strings.CutPrefix(a.URL, "file://"); ok {
-		cure = fmt.Sprintf("mount the storage that all nodes share at %s, owned by the user that repld runs as; under systemd name it in ReadWritePaths=", dir)
+		cure = fmt.Sprintf("mount the shared storage at %s, owned by the user that runs repld; under systemd, add it to ReadWritePaths=", dir)
 		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-			cure = fmt.Sprintf("mount the storage that all nodes share, then: install -d -o repld -g repld -m 700 %s", dir)
+			cure = fmt.Sprintf("mount the shared storage, then: install -d -o repld -g repld -m 700 %s", dir)
 		}
 	}
 	return admin.Finding{Node: l.o.Node, About: "archive", Says: fmt.Sprintf("%s cannot be written: %v", a.Key, err), Cure: cure}

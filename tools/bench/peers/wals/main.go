@@ -44,11 +44,11 @@ type part struct {
 }
 
 func main() {
-	dir := flag.String("dir", ".bench", "folder to work in, on the disk to measure; its subfolder wals is removed before and after")
-	seconds := flag.Float64("seconds", 3, "length of each measurement")
-	rounds := flag.Int("rounds", 3, "rounds, in which all take turns; medians are shown, and those of the ratios of each round")
+	dir := flag.String("dir", ".bench", "working directory on the disk to measure; its subdirectory wals is removed before and after the run")
+	seconds := flag.Float64("seconds", 3, "duration of each measurement in seconds")
+	rounds := flag.Int("rounds", 3, "number of rounds; the medians of the rates and of the per-round ratios are reported")
 	file := flag.String("json", "", "also write the results to this `file`")
-	only := flag.Int("callers", 0, "only with so many callers, not 1, 64 and 256")
+	only := flag.Int("callers", 0, "measure only this number of callers instead of 1, 64 and 256")
 	flag.Parse()
 	callers := []int{1, 64, 256}
 	if *only > 0 {
