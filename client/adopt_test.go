@@ -7,9 +7,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// R15: an active of an epoch that is over is not adopted, whatever it says and whether or not it could know better; one of the same epoch or a later one is.
+// An active with an older epoch than the client has seen is never adopted, whatever it reports. One
+// with the same or a later epoch is (R15).
 func TestAdoptOnlyTheNewestEpoch(t *testing.T) {
-	c := newClient(t, Options{Addrs: []string{"127.0.0.1:1"}}) // nobody is connected to
+	c := newClient(t, Options{Addrs: []string{"127.0.0.1:1"}}) // never dialed
 	c.mu.epoch = 2
 	of := func(epoch int64) target {
 		return target{addr: "127.0.0.1:1", epoch: epoch, pool: &pool{client: redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})}}

@@ -13,22 +13,22 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Client finds the active of one group. It may be used by many goroutines.
+// Client sends commands to the active node of one group. It is safe for concurrent use.
 type Client struct {
 	o Options
 
 	finding chan struct{} // capacity 1: one search at a time
-	settle  time.Duration // how long a search waits for a higher epoch once it has an active: nodes that are well answer within a moment
+	settle  time.Duration // discoveryGrace is how long find waits for a higher epoch after it has found an active. Healthy nodes reply within that time.
 
 	mu struct {
 		sync.Mutex
 		closed bool
 		epoch  int64  // the highest seen
-		at     target // the active, as last found; nil pool: look for it
+		at     target // the last known active; a nil pool triggers discovery
 	}
 }
 
-// target is a node that said it is the active, or that it forwards to it.
+// target is a node that reported that it is the active or forwards to it.
 type target struct {
 	addr     string
 	epoch    int64
@@ -36,8 +36,8 @@ type target struct {
 	*pool
 }
 
-// pool is the connections to one node. It is closed once it was dropped and no command is under way on it: a command must not lose its answer because
-// another one was refused.
+// pool holds the connections to one node. A dropped pool is closed only after its commands in
+// flight have finished, so that one refused command does not make others lose their replies.
 type pool struct {
 	client *redis.Client
 	mu     struct {
@@ -47,7 +47,7 @@ type pool struct {
 	}
 }
 
-// use begins a command; false if the pool is closed or about to be.
+// acquire registers a command in flight. It returns false if the pool has been dropped.
 func (p *pool) use() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -65,7 +65,7 @@ func (p *pool) done() {
 	p.closeLocked()
 }
 
-// drop lets commands under way end and takes no new ones.
+// drop rejects new commands, and closes the pool once those in flight have finished.
 func (p *pool) drop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,11 +77,11 @@ func (p *pool) drop() {
 
 func (p *pool) closeLocked() {
 	if p.mu.dropped && p.mu.users == 0 {
-		_ = p.client.Close() // nobody uses it any more
+		_ = p.client.Close() // no commands are in flight
 	}
 }
 
-// New makes a Client. It connects when it is used.
+// New returns a Client. It connects on first use.
 func New(o Options) (*Client, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -90,7 +90,7 @@ func New(o Options) (*Client, error) {
 	return &Client{o: o, finding: make(chan struct{}, 1), settle: 20 * time.Millisecond}, nil
 }
 
-// Close ends all connections. Calls that are under way end with an error.
+// Close closes all connections. Calls in progress return an error.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,22 +102,26 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// NewID makes an id that nobody else has.
+// NewID returns a random, unique idempotency key for Do.
 func NewID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
 }
 
-// Epoch is the highest epoch that this client has seen, 0 before the first call.
+// Epoch returns the highest epoch that this client has seen, or 0 before the first command.
 func (c *Client) Epoch() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.epoch
 }
 
-// Do executes a write at most once and returns its result, retrying over crashes and changes of the active until ctx or Options.Timeout ends: then the error is
-// ErrUnknown, and the same id may be used again within Options.Retention. id is up to 256 bytes and belongs to this command alone.
+// Do executes a write at most once and returns its result. id is an idempotency key of up to 256
+// bytes that must be unique to this command.
+//
+// Do retries across crashes and failovers until ctx is done or Options.Timeout expires. If the
+// write may have been executed by then, it returns ErrUnknown, and the caller can retry with the
+// same id within Options.Retention.
 func (c *Client) Do(ctx context.Context, id string, args ...any) (any, error) {
 	if id == "" || len(args) == 0 {
 		return nil, errors.New("client: Do needs an id and a command")
@@ -126,22 +130,24 @@ func (c *Client) Do(ctx context.Context, id string, args ...any) (any, error) {
 	return c.call(ctx, line, func(outcome) bool { return true })
 }
 
-// Write executes a command that must not be executed twice. It is retried only while it surely was not executed.
+// Write executes a command that must not be executed twice. It retries only if the command was
+// certainly not executed.
 func (c *Client) Write(ctx context.Context, args ...any) (any, error) {
 	return c.call(ctx, args, func(o outcome) bool { return o == refused })
 }
 
-// Read executes a command that changes nothing, or that may be executed several times.
+// Read executes a command that is read-only, or otherwise safe to execute several times.
 func (c *Client) Read(ctx context.Context, args ...any) (any, error) {
 	return c.call(ctx, args, func(outcome) bool { return true })
 }
 
-// call tries until the outcome is known, again says no, or the time is over.
+// call retries a command until it gets a final reply, shouldRetry returns false, or the deadline
+// expires.
 func (c *Client) call(ctx context.Context, args []any, again func(outcome) bool) (any, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.o.Timeout, fmt.Errorf("client timeout %s", c.o.Timeout))
 	defer cancel()
 	pause := c.o.MinRetry
-	sent := refused // what is known of all tries so far
+	sent := refused // combined outcome of all attempts so far
 	for {
 		value, err := c.try(ctx, args)
 		o := judge(err)
@@ -187,7 +193,7 @@ func (c *Client) try(ctx context.Context, args []any) (any, error) {
 	return value, err
 }
 
-// active returns the node to send to, looking for it if need be.
+// active returns the node to send commands to, discovering it if necessary.
 func (c *Client) active(ctx context.Context) (target, error) {
 	if at, err := c.known(); err != nil || at.pool != nil {
 		return at, err
@@ -213,7 +219,7 @@ func (c *Client) known() (target, error) {
 	return c.mu.at, nil
 }
 
-// forget makes the next call look for the active, unless that has been done since.
+// invalidate makes the next call rediscover the active, unless at has already been replaced.
 func (c *Client) forget(at target) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -229,7 +235,7 @@ func (c *Client) dropLocked() {
 	c.mu.at = target{}
 }
 
-// adopt makes a node the one to send to, unless a higher epoch was seen meanwhile.
+// adopt makes t the target for commands, unless a higher epoch has been seen in the meantime.
 func (c *Client) adopt(t target) (target, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,7 +15,8 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// fakeNode answers REPLD.EPOCH as a node with this role and epoch does, and commands by answer: "" closes the connection without one.
+// fakeNode answers REPLD.EPOCH with its role and epoch. A callback supplies the replies to other
+// commands; "" closes the connection without a reply.
 type fakeNode struct {
 	addr string
 	mu   sync.Mutex
@@ -139,14 +140,14 @@ func (f *fakeNode) commands() []string {
 
 func fine(string) string { return "+OK" }
 
-// TestStaleActiveIsRefused: of two nodes that both say that they are the active only the one with the higher epoch is written to, and once that epoch was seen
-// the other one never again, also when nobody else is left.
+// TestStaleActiveIsRefused checks that if two nodes claim to be the active, writes go only to the
+// one with the higher epoch. The other is never used again, even if it is the only node left.
 //
 // Faults: P3, W1 (as its clients see it)
 func TestStaleActiveIsRefused(t *testing.T) {
 	stale, fresh := startFake(t, "active", 1, fine), startFake(t, "active", 2, fine)
 	c := newClient(t, Options{Addrs: []string{stale.addr, fresh.addr}, Timeout: 20 * time.Second, Probe: 20 * time.Second})
-	c.settle = time.Minute // both answer, on a busy machine perhaps not within a moment of each other
+	c.settle = time.Minute // wait for both replies, even on a busy machine
 	if _, err := c.Write(context.Background(), "SET", "a", "1"); err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +165,8 @@ func TestStaleActiveIsRefused(t *testing.T) {
 	}
 }
 
-// TestWriteIsNotRepeated: a write whose connection breaks is not sent again and is unknown; one that is refused is.
+// TestWriteIsNotRepeated checks that Write returns ErrUnknown without a retry if the connection
+// breaks, but retries a refused write.
 func TestWriteIsNotRepeated(t *testing.T) {
 	left := 2
 	f := startFake(t, "active", 1, func(cmd string) string {
@@ -194,7 +196,8 @@ func TestWriteIsNotRepeated(t *testing.T) {
 	}
 }
 
-// TestDoIsRepeated: with an id the same command is sent until it is answered, and an error of the command is not retried.
+// TestDoIsRepeated checks that Do resends the same command until it gets a reply, and does not
+// retry a command error.
 //
 // Faults: R6 (connection broken, -UNKNOWN, refused, then answered)
 func TestDoIsRepeated(t *testing.T) {
@@ -220,7 +223,7 @@ func TestDoIsRepeated(t *testing.T) {
 	}
 }
 
-// TestReceipt: the prefix, what comes with it, and what a node says of it.
+// TestReceipt checks the REPLD.RECEIPT prefix, the returned receipt, and CheckReceipt.
 func TestReceipt(t *testing.T) {
 	const receipt = "3/7/00000000000000ab"
 	node := startFake(t, "active", 3, func(cmd string) string {

@@ -13,7 +13,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// nodeConfig is what a client has to know of a node's configuration file. Everything else in it is not its business.
+// nodeConfig is the part of a node's configuration file that a client needs. Other settings are
+// ignored.
 type nodeConfig struct {
 	Cluster string
 	Data    string
@@ -32,9 +33,13 @@ type nodeConfig struct {
 	}
 }
 
-// FromConfig reads where the nodes are from the configuration file of one of them, usually the one on this host: its client socket, the addresses for clients of all nodes, and its
-// Sentinel endpoint. The password is taken from client.password_file if this process may read it; applications with a user of their own set User and Password afterwards. Where the nodes
-// show clients a certificate, TLS and SentinelTLS believe the authorities of the system: set their RootCAs for another one. Flags and REPLD_ variables of the node are not seen.
+// FromConfig builds Options from the configuration file of a node, usually the one on this host. It
+// reads that node's client socket and Sentinel endpoint, and the client addresses of all nodes. It
+// does not see the node's flags or REPLD_ environment variables.
+//
+// The password is read from client.password_file if this process has permission. An application
+// with its own user should set User and Password afterwards. If the nodes use TLS, the TLS and
+// SentinelTLS options trust the system's CAs; set their RootCAs to use another CA.
 func FromConfig(path string) (Options, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -81,7 +86,8 @@ func FromConfig(path string) (Options, error) {
 	return o, nil
 }
 
-// addrs are the node's socket and where clients reach each node over TCP: as peers says, else at the port of this node, which is usually the same on all.
+// addrs returns this node's socket and the TCP client address of each node. A peer without a
+// configured client address is assumed to use the same port as this node.
 func (c *nodeConfig) addrs(in func(string) string) (out []string) {
 	add := func(a string) {
 		if a != "" {
@@ -117,7 +123,7 @@ func loopback(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// reachable is the first address that is set, this host's for one that listens everywhere.
+// firstDialable returns the first valid address, with a wildcard host replaced by 127.0.0.1.
 func reachable(addrs ...string) string {
 	for _, a := range addrs {
 		host, port, err := net.SplitHostPort(a)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// What a client finds in the configuration file of a node on its host.
+// FromConfig derives the client's options from a local node's configuration file.
 func TestFromConfig(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {

@@ -1,24 +1,31 @@
-// Package client is a Go client of repld that finds the active by itself and retries what is safe.
+// Package client is a Go client for repld. It discovers the active node, follows failovers, and
+// retries commands when that is safe.
 //
-//	             addresses (unix, TCP)   Sentinel endpoints
-//	                       └─────────┬──────────┘
-//	Read ─┐                          ▼
-//	Write ─┼──► find: ask all, REPLD.EPOCH ──► the active with the highest epoch ──► command ──► answer
-//	Do ────┘         ▲                                                                  │
-//	                 └── refused, unreachable: nothing was executed ── retry ◄──────────┤
-//	                                                    outcome unknown ◄───────────────┘
+//	         node addresses (unix, TCP)   Sentinel endpoints
+//	                    └───────────┬──────────┘
+//	Read ──┐                        ▼
+//	Write ─┼─► REPLD.EPOCH to all nodes ─► active with highest epoch ─► command ─► reply
+//	Do ────┘      ▲                                                        │
+//	              ├── always retry ◄── refused or unreachable ◄────────────┤
+//	              └── Read and Do retry ◄── outcome unknown ◄──────────────┘
 //
 // # Guarantees
 //
-//   - A command is sent only to a node that says it is the active in an epoch not below the highest that this Client has seen, and each connection tells the
-//     node that epoch: a stale active, which others have replaced already, is refused by its own clients.
-//   - Read may be sent several times; Write is sent again only when it is sure that the first try was not executed: the node refused it, or could not be
-//     reached. Otherwise it ends with ErrUnknown: never with success, never with an error that means "not done".
-//   - Do executes a write at most once, whatever it takes to have it answered: the node keeps the result under the id in the same record as the effects, for
-//     Options.Retention, and a repetition on any later active is answered from there. ErrUnknown comes only when the context or the retention ends first.
-//   - Every call ends with its context, or after Options.Timeout.
+//   - A command is sent only to a node that is the active, or forwards to it, in the highest epoch
+//     that this Client has seen or a later one. Each connection reports that epoch to the node, so
+//     an active that is known to have been replaced executes none of the Client's commands.
+//   - Read may send a command several times.
+//   - Write retries only if the command was certainly not executed, because the node refused it or
+//     was unreachable. If the outcome is uncertain, it returns ErrUnknown: never success, and never
+//     an error that means "not executed".
+//   - Do executes a write at most once, however often it retries. The node stores the result under
+//     an idempotency key, in the same log record as the write, for Options.Retention. Any later
+//     active answers a retry with the stored result. Do returns ErrUnknown only if the context or
+//     the retention expires first.
+//   - Every call returns when its context is done, or after Options.Timeout.
 //
 // # Assumptions
 //
-// Ids are unique (NewID makes such) and belong to one command. The clock of the active is about right: the retention is counted on it.
+// Each idempotency key is unique (see [NewID]) and is used for only one command. The active's clock
+// is roughly correct, because it measures the retention.
 package client

@@ -10,11 +10,13 @@ import (
 )
 
 var (
-	// ErrUnknown says that a write may or may not have been executed. Repeat it with its id (Do), or read before writing again.
+	// ErrUnknown means that a write may or may not have been executed. Retry Do with the same id,
+	// or read the data before writing again.
 	ErrUnknown = errors.New("the outcome is unknown")
-	// ErrNoActive says that no node that could be reached is the active. Nothing was executed.
+	// ErrNoActive means that none of the reachable nodes is the active. The command was not
+	// executed.
 	ErrNoActive = errors.New("no active found")
-	// ErrNil is the answer of a command that found nothing.
+	// ErrNil is returned for a nil reply, such as for a missing key.
 	ErrNil = redis.Nil
 	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("client is closed")
@@ -24,21 +26,21 @@ var (
 // If it comes wrapped together with ErrUnknown, an earlier try may have been executed.
 type ServerError struct {
 	Code    string // such as WRONGTYPE, ERR
-	Message string // the whole answer
+	Message string // the full reply, including the code
 }
 
 func (e *ServerError) Error() string { return e.Message }
 
-// outcome is what is known of a command after a try.
+// outcome is what is known about a command after an attempt.
 type outcome uint8
 
 const (
-	answered outcome = iota // executed, or at fault for good
-	refused                 // surely not executed: try again
-	unknown                 // perhaps executed
+	answered outcome = iota // executed, or failed permanently
+	refused                 // certainly not executed; safe to retry
+	unknown                 // possibly executed
 )
 
-// judge says what is known after err. sent is false if the connection was not even made.
+// classify returns the outcome of an attempt that ended with err.
 func judge(err error) outcome {
 	var reply redis.Error
 	var op *net.OpError
@@ -74,10 +76,10 @@ func rejectedEarly(err error) bool {
 	return code == "BUSY" || code == "NOAUTH" || code == "WRONGPASS" || code == "NOPERM"
 }
 
-// errNotSent marks errors before a command was sent.
+// errNotSent marks errors that occurred before the command was sent.
 var errNotSent = errors.New("not sent")
 
-// final turns the last error into what the caller gets.
+// callerError converts the last attempt's error into the one returned to the caller.
 func final(err error, o outcome, why error) error {
 	var reply redis.Error
 	switch {

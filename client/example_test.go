@@ -23,14 +23,14 @@ func ExampleNew() {
 	defer remote.Close()
 }
 
-// A payment must be counted once, whatever happens to the nodes while it is.
+// A payment must be counted exactly once, even if nodes fail while it is processed.
 func ExampleClient_Do() {
 	c, err := client.New(client.Options{Addrs: []string{"192.0.2.11:6379", "192.0.2.12:6379"}})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer c.Close()
-	id := client.NewID() // or the payment's own number: keep it until the answer is known
+	id := client.NewID() // or the payment's own ID; keep it until the outcome is known
 	total, err := c.Do(context.Background(), id, "INCRBY", "account:7", 250)
 	switch {
 	case errors.Is(err, client.ErrUnknown):

@@ -13,8 +13,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// find asks all nodes at the same time and takes the active with the highest epoch. It does not wait for silent nodes once one says that it is active in an
-// epoch not below the highest seen: a stale one cannot know that epoch. A node that forwards the commands of this connection will do where the active itself is not reached.
+// find probes all nodes concurrently and selects the active with the highest epoch. Once a node
+// reports that it is active in the highest epoch seen or a later one, which a known-stale active
+// cannot do, find waits only briefly for the others. If the active is unreachable, it uses a node
+// that forwards commands to it.
 func (c *Client) find(ctx context.Context) (target, error) {
 	addrs := slices.Clone(c.o.Addrs)
 	errs := []error{ErrNoActive}
@@ -59,7 +61,7 @@ func (c *Client) find(ctx context.Context) (target, error) {
 		case <-late:
 		case <-ctx.Done():
 		}
-		go func(n int) { // those that answer later are not needed
+		go func(n int) { // discard late replies
 			for range n {
 				if a := <-answers; a.err == nil {
 					a.t.drop()
@@ -78,7 +80,7 @@ func (c *Client) find(ctx context.Context) (target, error) {
 func (c *Client) probe(ctx context.Context, addr string) (target, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.o.Probe)
 	defer cancel()
-	first, err := c.dial(ctx, network(addr), addr) // here and not by go-redis, which would log each failure to standard error
+	first, err := c.dial(ctx, network(addr), addr) // dial here, as go-redis would log failures to stderr
 	if err != nil {
 		return target{}, fmt.Errorf("%s: %w", addr, err)
 	}
@@ -108,13 +110,15 @@ func parseEpoch(addr string, reply any) (target, error) {
 	return target{addr: addr, epoch: epoch, forwards: role != "active"}, nil
 }
 
-// better: a higher epoch, or the active itself instead of a node that forwards to it.
+// better reports whether t is preferable: it has a higher epoch, or is the active itself rather
+// than a forwarding node.
 func (t target) better(than target) bool {
 	return t.epoch > than.epoch || t.epoch == than.epoch && than.forwards && !t.forwards
 }
 
-// redisOptions are those of one node: no retries of its own, and each new connection tells the node the highest epoch that was seen, so that one that is stale
-// ends it instead of answering. first is the first connection, which go-redis uses for the first command.
+// redisOptions returns the go-redis options for one node, with retries disabled. Each new
+// connection sends the highest epoch seen, so that a stale node rejects it. first is an established
+// connection, which is used for the first command.
 func (c *Client) redisOptions(addr string, first net.Conn) *redis.Options {
 	dialed := make(chan net.Conn, 1)
 	dialed <- first
@@ -138,7 +142,7 @@ func (c *Client) redisOptions(addr string, first net.Conn) *redis.Options {
 	}
 }
 
-// dial marks errors as being before anything was sent.
+// dial connects to a node. Its errors wrap errNotSent.
 func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := c.o.Dial(ctx, network, addr)
 	if err != nil {
@@ -154,14 +158,15 @@ func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, erro
 	return secured, nil
 }
 
-// secure puts TLS on a connection to addr, unless config is nil. It closes the connection when that fails.
+// wrapTLS performs a TLS handshake on a connection to addr, unless config is nil. It closes the
+// connection on failure.
 func secure(ctx context.Context, conn net.Conn, addr string, config *tls.Config) (net.Conn, error) {
 	if config == nil {
 		return conn, nil
 	}
 	config = config.Clone()
 	if config.ServerName == "" {
-		config.ServerName, _, _ = net.SplitHostPort(addr) // an address without a port was not dialled
+		config.ServerName, _, _ = net.SplitHostPort(addr) // the dial succeeded, so addr has a port
 	}
 	secured := tls.Client(conn, config)
 	if err := secured.HandshakeContext(ctx); err != nil {
@@ -170,7 +175,8 @@ func secure(ctx context.Context, conn net.Conn, addr string, config *tls.Config)
 	return secured, nil
 }
 
-// named asks the Sentinels, all at the same time, whom they name.
+// querySentinels queries all Sentinels concurrently and returns the addresses that they report for
+// the active.
 func (c *Client) named(ctx context.Context) []string {
 	var (
 		all   sync.WaitGroup
@@ -181,7 +187,7 @@ func (c *Client) named(ctx context.Context) []string {
 	defer cancel()
 	for _, s := range c.o.Sentinels {
 		all.Go(func() {
-			conn, err := c.o.Dial(ctx, "tcp", s) // here and not by go-redis, which would log each failure
+			conn, err := c.o.Dial(ctx, "tcp", s) // dial here, as go-redis would log failures
 			if err == nil {
 				conn, err = secure(ctx, conn, s, c.o.SentinelTLS)
 			}
@@ -196,7 +202,7 @@ func (c *Client) named(ctx context.Context) []string {
 			defer r.Close()
 			a, err := r.GetMasterAddrByName(ctx, c.o.Name).Result()
 			if err != nil || len(a) != 2 {
-				return // silent, or cut off: another one knows
+				return // unresponsive or partitioned; rely on the others
 			}
 			mu.Lock()
 			defer mu.Unlock()

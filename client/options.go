@@ -9,37 +9,43 @@ import (
 	"time"
 )
 
-// Options say where the nodes are. The zero value of a field means its default.
+// Options configure a Client. The zero value of a field selects its default.
 type Options struct {
-	// Addrs are the nodes: host:port, or the path of a unix socket. A socket of a node that forwards is enough.
+	// Addrs lists the nodes, each as host:port or the path of a unix socket. One socket is enough
+	// if its node forwards commands to the active.
 	Addrs []string
-	// Sentinels are Sentinel endpoints, host:port; the nodes that they name are added to Addrs.
+	// Sentinels lists Sentinel endpoints as host:port. The nodes that they report are tried in
+	// addition to Addrs.
 	Sentinels []string
 	// Name is the group's name at the Sentinels. Required with Sentinels.
 	Name string
-	// User is whom to log in as, with Password. Default: the user "default".
+	// User is the user to authenticate as, with Password. Default: the user "default".
 	User string
-	// Password is given to nodes that ask for one; "" to none.
+	// Password authenticates the client to the nodes; "" means no authentication.
 	Password string
-	// Database is the one that commands are about, 0 to 15. Default 0.
+	// Database is the database to select, 0 to 15. Default 0.
 	Database int
-	// TLS is how to talk to nodes over TCP; unix sockets are used as they are. ServerName is the host of the address unless it is set. nil: plain text.
+	// TLS configures TLS for TCP connections to nodes; nil means plain text. Unix sockets never use
+	// TLS. ServerName defaults to the host of the address.
 	TLS *tls.Config
-	// SentinelTLS is the same for Sentinels.
+	// SentinelTLS is like TLS, for connections to Sentinels.
 	SentinelTLS *tls.Config
-	// SentinelPassword is given to Sentinels that ask for one.
+	// SentinelPassword authenticates the client to the Sentinels.
 	SentinelPassword string
 	// Timeout ends a call whose context has no earlier deadline. Default 30 s.
 	Timeout time.Duration
-	// Retention is how long the active keeps the result of Do. Longer than the longest Timeout, at most 7 days. Default 10 min.
+	// Retention is how long the active keeps the result of Do. It must be at least Timeout and at
+	// most 7 days. Default 10 min.
 	Retention time.Duration
-	// Attempt bounds one try: connecting, and waiting for an answer. It must be longer than the node's commit_timeout. Default 15 s.
+	// Attempt is the timeout of one attempt, including connecting and waiting for the reply. It
+	// must be longer than the node's commit_timeout. Default 15 s.
 	Attempt time.Duration
-	// Probe bounds the question who is active, to one node. Default 1 s.
+	// Probe is the timeout for asking one node whether it is the active. Default 1 s.
 	Probe time.Duration
-	// MinRetry and MaxRetry are the pause between two tries, doubled each time. Default 2 ms and 250 ms.
+	// MinRetry and MaxRetry bound the exponential backoff between attempts. Default 2 ms and 250
+	// ms.
 	MinRetry, MaxRetry time.Duration
-	// PoolSize is how many connections there may be to the active. Default 16.
+	// PoolSize is the maximum number of connections to the active. Default 16.
 	PoolSize int
 	// Dial opens a connection. Default: a net.Dialer.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -68,7 +74,7 @@ func (o *Options) EnsureDefaults() {
 
 const maxRetention = 7 * 24 * time.Hour
 
-// Validate reports everything that cannot be worked with.
+// Validate returns an error that lists all invalid options.
 func (o *Options) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("client options: "+format, args...)) }

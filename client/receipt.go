@@ -6,21 +6,23 @@ import (
 	"fmt"
 )
 
-// Receipt is the proof of a write, EPOCH/LSN/HASH: the epoch and the chain hash of the frame of the log that holds it. The hash covers all of the log before it. Keep it as text, and ask
-// any node later whether its history still is the one with that write in it: CheckReceipt, REPLD.HISTORY, or replctl receipt check.
+// Receipt identifies a write in the log. It has the form EPOCH/LSN/HASH, with the epoch and chain
+// hash of the frame that contains the write. The hash covers the entire log before it. Store it as
+// text to check later, on any node, that the write is still in the history: use CheckReceipt,
+// REPLD.HISTORY or "replctl receipt check".
 type Receipt string
 
-// Verdict is what a node says of a Receipt.
+// Verdict is the result of checking a Receipt.
 type Verdict string
 
 // Verdicts.
 const (
 	In      Verdict = "in"
-	NotIn   Verdict = "not-in"  // the history holds something else there: the write was given up
-	Unknown Verdict = "unknown" // the node's log does not reach there any more, or not yet
+	NotIn   Verdict = "not-in"  // the history has a different record there: the write was discarded
+	Unknown Verdict = "unknown" // the node has trimmed that LSN or not yet received it
 )
 
-// DoReceipt is Do, with the receipt of the write.
+// DoReceipt is like Do, but also returns the write's receipt.
 func (c *Client) DoReceipt(ctx context.Context, id string, args ...any) (any, Receipt, error) {
 	if id == "" || len(args) == 0 {
 		return nil, "", errors.New("client: DoReceipt needs an id and a command")
@@ -29,7 +31,7 @@ func (c *Client) DoReceipt(ctx context.Context, id string, args ...any) (any, Re
 	return split(c.call(ctx, line, func(outcome) bool { return true }))
 }
 
-// WriteReceipt is Write, with the receipt of the write.
+// WriteReceipt is like Write, but also returns the write's receipt.
 func (c *Client) WriteReceipt(ctx context.Context, args ...any) (any, Receipt, error) {
 	line := append([]any{"REPLD.RECEIPT"}, args...)
 	return split(c.call(ctx, line, func(o outcome) bool { return o == refused }))
@@ -43,11 +45,12 @@ func split(value any, err error) (any, Receipt, error) {
 	if !ok || len(pair) != 2 {
 		return nil, "", fmt.Errorf("client: the write was executed, but its reply %v contains no receipt", value)
 	}
-	text, _ := pair[1].(string) // nil: the log could not be asked
+	text, _ := pair[1].(string) // nil if the node could not read its log
 	return pair[0], Receipt(text), nil
 }
 
-// CheckReceipt asks the active whether a write is in its history, and why it says so.
+// CheckReceipt asks the active whether a write is in its history. It returns the verdict and an
+// explanation.
 func (c *Client) CheckReceipt(ctx context.Context, r Receipt) (Verdict, string, error) {
 	value, err := c.Read(ctx, "REPLD.HISTORY", string(r))
 	if err != nil {

@@ -2,7 +2,8 @@ package failover
 
 import "testing"
 
-// R2: the next epoch is above the token's too: a candidate that won it and died before it told anybody has used it up.
+// R2: the next epoch exceeds the token's too. A candidate that won an epoch and died before fencing
+// any node has still used it up.
 func TestDecideAboveTheToken(t *testing.T) {
 	s := three(1)
 	if e := Decide(s).Epoch; e != 2 {

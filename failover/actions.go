@@ -2,12 +2,13 @@ package failover
 
 import "repld/wal"
 
-// Action is what the machine wants done. Those with an attempt number are answered by the event of the same number.
+// Action is an output of the Machine that the caller must execute. An action with an attempt number
+// is completed by an event with the same number.
 type Action interface{ action() }
 
-// Actions that take time.
+// Asynchronous actions.
 type (
-	// Survey asks all data nodes, changing nothing.
+	// Survey queries the state of all data nodes. It has no side effects.
 	Survey struct{ Attempt uint64 }
 	// AcquireToken replaces the token if its revision is still Rev, then grants the epoch to this node (R3).
 	AcquireToken struct {
@@ -15,13 +16,13 @@ type (
 		Rev     uint64
 		Record  Record
 	}
-	// FencePeers stops following and has every peer grant the epoch.
+	// FencePeers stops following the active and asks every peer to grant the epoch.
 	FencePeers struct {
 		Attempt uint64
 		Epoch   wal.Epoch
 		Next    wal.SyncSet
 	}
-	// FastForward copies the rest of the most advanced log.
+	// FastForward copies the missing records from the most advanced log.
 	FastForward struct {
 		Attempt uint64
 		From    string
@@ -32,57 +33,57 @@ type (
 		Attempt uint64
 		Start   wal.EpochStart
 	}
-	// Replay applies what is committed and not yet applied.
+	// Replay applies the committed records that have not been applied yet.
 	Replay struct{ Attempt uint64 }
 	// Drain waits until all writes are committed and durable on To.
 	Drain struct {
 		Attempt uint64
 		To      string
 	}
-	// HandOver has To promote itself.
+	// HandOver asks node To to promote itself.
 	HandOver struct {
 		Attempt uint64
 		To      string
 		At      wal.Position
 		Reason  string
 	}
-	// StopWriter ends the log writer.
+	// StopWriter stops the log writer.
 	StopWriter struct{ Attempt uint64 }
-	// Cancel ends whatever of the attempt is running.
+	// Cancel cancels all running actions of the attempt.
 	Cancel struct{ Attempt uint64 }
 )
 
-// Actions done at once.
+// Synchronous actions.
 type (
 	// OpenClients lets clients write.
 	OpenClients struct{ Epoch wal.Epoch }
-	// CloseClients refuses them, and answers writes in flight as unknown (R13).
+	// CloseClients rejects new writes and reports the outcome of in-flight writes as unknown (R13).
 	CloseClients struct{ Reason string }
 	// PauseWrites makes new writes wait.
 	PauseWrites struct{}
 	// ResumeWrites ends PauseWrites.
 	ResumeWrites struct{}
-	// FollowActive makes this node a standby of Node; "" means nobody is known to be active.
+	// FollowActive makes this node a standby of Node. An empty Node means that no active is known.
 	FollowActive struct {
 		Node  string
 		Epoch wal.Epoch
 	}
-	// Exit ends the node: its storage failed (R10).
+	// Exit terminates the node after a storage failure (R10).
 	Exit struct{ Err error }
-	// Report answers the request ID.
+	// Report delivers the result of the request with the given ID.
 	Report struct {
 		ID     uint64
 		Result Result
 		Err    error
 	}
-	// Tell shows the requester how far it is.
+	// Tell sends a progress message to the requester.
 	Tell struct {
 		ID   uint64
 		Text string
 	}
 	// RoleChanged is logged and published.
 	RoleChanged struct{ RoleChange }
-	// Ignored is an event that was dropped, and why; logged.
+	// Ignored logs that an event was dropped, and why.
 	Ignored struct {
 		Event  Event
 		Reason string

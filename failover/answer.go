@@ -7,11 +7,12 @@ import (
 	"repld/wal"
 )
 
-// Role is what a node is in a group.
+// Role is the role of a node in a group.
 type Role string
 
-// The roles of DESIGN section 2. A fenced node was active or candidate, has lost its epoch or its disk, and is
-// putting its writer away; a witness holds no data and is never promoted.
+// The roles are described in docs/architecture.md. A fenced node is a former active or candidate
+// that has lost its epoch or its disk and is stopping its writer. A witness holds no data and is
+// never promoted.
 const (
 	RoleStandby   Role = "standby"
 	RoleCandidate Role = "candidate"
@@ -20,8 +21,8 @@ const (
 	RoleWitness   Role = "witness"
 )
 
-// Answer is what one data node says of itself in a survey, or after it granted a candidate's epoch. A node that
-// could not be asked has Reachable false and Err set.
+// Answer is the state that a data node reports in a survey, or after granting a candidate's epoch.
+// For an unreachable node, Reachable is false and Err is set.
 type Answer struct {
 	Node        string      `json:"node"`
 	Reachable   bool        `json:"reachable"`
@@ -29,32 +30,36 @@ type Answer struct {
 	Incarnation string      `json:"incarnation,omitempty"`
 	Role        Role        `json:"role,omitempty"`
 	Epoch       wal.Epoch   `json:"epoch"`  // highest epoch persisted
-	Holder      string      `json:"holder"` // of Epoch; the candidate itself once it was granted
-	Sync        wal.SyncSet `json:"sync"`   // recorded for Epoch
-	// Tenures and Forgotten: State's fields; State.Answer fills them.
+	Holder      string      `json:"holder"` // Holder is the holder of Epoch. After a grant it is the candidate.
+	Sync        wal.SyncSet `json:"sync"`   // sync set recorded for Epoch
+	// Tenures and Forgotten are copied from State by State.Answer.
 	Tenures   []Tenure     `json:"tenures,omitempty"`
 	Forgotten wal.Epoch    `json:"forgotten,omitempty"`
-	Position  wal.Position `json:"position"` // durable end of the log, read after the epoch was persisted
-	// SetAside is how far the log reached before its end was cut, because the history went on without it, and set aside (R9). Zero: it never was.
+	Position  wal.Position `json:"position"` // Position is the durable end of the log, read after the epoch was persisted.
+	// SetAside is where the log ended before a diverged suffix was quarantined (R9). It is zero if
+	// that never happened.
 	SetAside  wal.Position `json:"set_aside,omitzero"`
 	Committed wal.LSN      `json:"committed"`
 	Applied   wal.LSN      `json:"applied"`
 	Voter     bool         `json:"voter"`
-	// Doubt: not a voter only because recovery cut a damaged tail that may have been durable (R8). What the node promised, and the rest
-	// of its log, are whole.
+	// Doubt is set if the node is a non-voter only because recovery truncated a damaged tail that
+	// may have been durable (R8). Its grants and the rest of its log are intact.
 	Doubt bool `json:"doubt,omitempty"`
-	Blank bool `json:"blank"` // the log holds nothing: neither records nor a snapshot's position
-	// Held: a person told this node to apply nothing more, so that its state stays where it is. It may only be promoted to a moment (Cut).
+	Blank bool `json:"blank"` // the log has neither records nor a snapshot position
+	// Held is set if an operator has paused applying on this node to freeze its state. Only a
+	// point-in-time promotion (Cut) is then allowed.
 	Held bool `json:"held,omitempty"`
-	// LeaseLeft is for how much longer an active of an epoch below Epoch may answer reads by this node's word, and LeaseOf its name, "" if there may be
-	// several (R14).
+	// LeaseLeft is how much longer this node's promise lets an active of an epoch below Epoch serve
+	// reads (R14). LeaseOf names that active, or is empty if there may be several.
 	LeaseLeft Mono   `json:"lease_left_ns,omitempty"`
 	LeaseOf   string `json:"lease_of,omitempty"`
-	// Stateless says why the node has no state to serve (it is damaged and being built anew), "" if it has one. Its log counts, but it cannot become active.
+	// Stateless is the reason why the node has no state to serve (it is damaged and being rebuilt),
+	// or empty. The log of a stateless node counts for R5, but the node cannot become active.
 	Stateless string `json:"stateless,omitempty"`
-	// Seen is how far this node saw the logs of the others, by node.
+	// Seen maps each peer to the log position that this node has observed for it.
 	Seen map[string]Sighting `json:"seen,omitempty"`
-	// Members is the record that this node knows, once a node has left or is leaving: a candidate takes over the newest one before it begins its epoch.
+	// Members is this node's membership record. It is set once a node has left or is leaving. A
+	// candidate adopts the newest record before it starts its epoch.
 	Members *Members `json:"members,omitempty"`
 	// Earlier is a blank node's evidence that the group has had data, "" if it has none (R11).
 	Earlier string `json:"earlier,omitempty"`
@@ -66,46 +71,47 @@ type Answer struct {
 	SharedUntil wal.Epoch `json:"shared_until,omitempty"`
 }
 
-// Sighting is how far a node's log was seen to be durable, by its own word.
+// ObservedPosition is a durable log position that a peer has reported.
 type Sighting struct {
 	Incarnation string       `json:"incarnation"`
 	Position    wal.Position `json:"position"`
 }
 
-// Situation is everything the promotion rule looks at.
+// DecisionInput is the complete input of the promotion rule.
 type Situation struct {
 	Candidate string
-	Nodes     []string // all configured data nodes, the candidate among them
-	Answers   []Answer // the candidate's own among them
+	Nodes     []string // all configured data nodes, including the candidate
+	Answers   []Answer // includes the candidate's own answer
 	Token     Record   // the token as read; zero if there is none
-	Shared    bool     // the token store is one for all nodes, so it alone makes an epoch's holder unique
+	Shared    bool     // all nodes share the token store, so it guarantees one holder per epoch
 	Next      wal.SyncSet
-	Vacant    bool // the active is thought to be gone: if it answers, nobody takes its place
-	Shrink    bool // k may be smaller than Next says, if fewer members can ack soon
-	// Fenced is the epoch won, when the answers are those of the fence: then only answers that granted it count.
-	// 0 for a survey.
+	Vacant    bool // the active is presumed dead; refuse the promotion if it responds
+	Shrink    bool // k may be lowered below Next.K if too few members can ack soon
+	// Fenced is 0 for a survey. In the fence phase it is the epoch that the candidate won, and only
+	// nodes that granted this epoch count.
 	Fenced        wal.Epoch
-	AllowDataLoss bool // a person consented to lose what R5 cannot show to be safe
-	Bootstrap     bool // a person said that this is a new cluster
-	Cut           *Cut // a person wants the history to end there
+	AllowDataLoss bool // an operator accepts the loss of writes that R5 cannot prove safe
+	Bootstrap     bool // an operator has declared this a new cluster
+	Cut           *Cut // target of a point-in-time promotion, or nil
 }
 
-// Cut is a person's consent to end the history at a moment, although acked writes come after it: what they wrote was the mistake. The
-// records behind it are saved (R9), never thrown away.
+// Cut is the target of a point-in-time promotion. An operator uses it to roll back acknowledged
+// writes that were made by mistake. The records after the target are quarantined (R9), never
+// deleted.
 type Cut struct {
 	At  wal.Position `json:"at"`  // end of the last frame that is kept whole
-	LSN wal.LSN      `json:"lsn"` // the last record kept; those behind At are written again, first thing in the new epoch
-	Why string       `json:"why"` // in the person's words: "before DEL user:*"
+	LSN wal.LSN      `json:"lsn"` // LSN is the last record kept. The kept records after At are appended again at the start of the new epoch.
+	Why string       `json:"why"` // the operator's description, such as "before DEL user:*"
 }
 
-// Loss is what a promotion gives up, LSNs inclusive. The zero Loss is none.
+// Loss is the inclusive range of LSNs that a promotion discards. The zero value means no loss.
 type Loss struct {
 	From    wal.LSN `json:"from,omitempty"` // first LSN that may be lost
 	To      wal.LSN `json:"to,omitempty"`   // last LSN known to be lost, 0 when none is known
-	Unknown bool    `json:"unknown"`        // more than is known may be lost
+	Unknown bool    `json:"unknown"`        // records beyond the known range may be lost too
 }
 
-// String describes the range for a person.
+// String returns a human-readable description of the range.
 func (l Loss) String() string {
 	switch {
 	case l.From == 0:
@@ -118,25 +124,26 @@ func (l Loss) String() string {
 	return fmt.Sprintf("LSN %d to %d", l.From, l.To)
 }
 
-// Plan is the promotion rule's verdict, in a form that can be shown to a person before anything is changed.
+// Plan is the result of the promotion rule. It can be shown to an operator before anything is
+// changed.
 type Plan struct {
 	Allowed   bool         `json:"allowed"`
 	Consented bool         `json:"consented"` // allowed only because data loss was consented to
 	Bootstrap bool         `json:"bootstrap"` // the first epoch of a cluster without data
-	Epoch     wal.Epoch    `json:"epoch"`     // to be used
-	Needed    string       `json:"needed"`    // who had to answer, as a sentence
+	Epoch     wal.Epoch    `json:"epoch"`     // epoch that the candidate will start
+	Needed    string       `json:"needed"`    // describes which nodes must respond
 	Have      []string     `json:"have"`      // nodes whose answers count
 	Missing   []string     `json:"missing"`   // nodes that did not answer or do not count, with the reason
 	Source    string       `json:"source"`    // node with the most advanced log among those that count
-	Target    wal.Position `json:"target"`    // its durable end: what the new epoch continues
-	Sync      wal.SyncSet  `json:"sync"`      // newest set recorded
-	Next      wal.SyncSet  `json:"next"`      // set that the new epoch records
+	Target    wal.Position `json:"target"`    // durable end of Source's log, where the new epoch starts
+	Sync      wal.SyncSet  `json:"sync"`      // newest recorded sync set
+	Next      wal.SyncSet  `json:"next"`      // sync set of the new epoch
 	// History and Forgotten go into the token record of the new epoch.
 	History   []Tenure  `json:"history,omitempty"`
 	Forgotten wal.Epoch `json:"forgotten,omitempty"`
 	Loss      Loss      `json:"loss"`
-	Cut       *Cut      `json:"cut,omitempty"` // where the history ends, if a person said so
-	Reasons   []string  `json:"reasons"`       // why it is refused, or what the person should know
+	Cut       *Cut      `json:"cut,omitempty"` // point-in-time target, if any
+	Reasons   []string  `json:"reasons"`       // reasons for a refusal, or warnings
 	// Disputed lists the nodes that keep committed records which an earlier promotion left out.
 	Disputed []string `json:"disputed,omitempty"`
 }

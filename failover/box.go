@@ -8,11 +8,12 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// boxHeader is the size of a box before its document. A box is how this package stores a small JSON document; doc.go
-// draws it.
+// envelopeHeaderSize is the size of an envelope's header. An envelope is the checksummed container
+// in which this package stores a small JSON document. See doc.go for the layout.
 const boxHeader = 24
 
-// boxMagic tells the kinds of box apart, so that a token file copied over an epoch file is not read as one.
+// envelopeMagic identifies the kind of an envelope, so that a token file copied over an epoch file
+// is rejected.
 type boxMagic [4]byte
 
 var (
@@ -22,7 +23,8 @@ var (
 	ownerMagic   = boxMagic{'R', 'P', 'O', '1'}
 )
 
-// errBox is the reason part of a CorruptError or the cause below ErrVersion.
+// errBadEnvelope marks an envelope that cannot be decoded. It supplies the reason of a
+// CorruptError.
 var errBox = errors.New("damaged")
 
 // encodeBox returns the stored form of doc.
@@ -36,9 +38,12 @@ func encodeBox(magic boxMagic, number uint64, doc []byte) []byte {
 	return b
 }
 
-// decodeBox returns number and document (aliasing b) of a box at the start of b. Trailing bytes are ignored, because
-// a slot is larger than its box. The error is ErrVersion for this kind in another version, else errBox with why. The
-// hash is checked before the version, so that a rotten version byte is taken for damage; later versions keep this header.
+// decodeEnvelope returns the number and the document of the envelope at the start of b. The
+// document aliases b. Trailing bytes are ignored, because a slot is larger than its envelope.
+//
+// The error wraps ErrVersion for another version of the same kind, and errBadEnvelope otherwise.
+// The hash is checked before the version, so a corrupt version byte is reported as damage. Later
+// versions must keep this header.
 func decodeBox(magic boxMagic, b []byte) (number uint64, doc []byte, err error) {
 	if len(b) < boxHeader {
 		return 0, nil, fmt.Errorf("%w: %d bytes, header needs %d", errBox, len(b), boxHeader)

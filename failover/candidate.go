@@ -6,8 +6,9 @@ import (
 	"repld/wal"
 )
 
-// stepCandidate is the way of R5: survey, token, fence, fast-forward, epoch start, replay. Clients are opened only at its
-// end, when the epoch-start record is committed and the state holds everything before it (R7).
+// stepCandidate runs the stages of R5: survey, token, fence, fast-forward, epoch start and replay.
+// Clients are admitted only at the end, when the epoch-start record is committed and everything
+// before it is applied (R7).
 func (m *Machine) stepCandidate(ev Event) {
 	switch ev := ev.(type) {
 	case SurveyDone:
@@ -16,7 +17,7 @@ func (m *Machine) stepCandidate(ev Event) {
 		m.tokenWon(ev)
 	case TokenLost:
 		if m.expects(m.wait, stageToken, ev.Attempt, ev) {
-			m.waitFor(stageSurvey) // nothing was granted: as undisturbed as after the survey
+			m.waitFor(stageSurvey) // nothing was granted, so fail without side effects
 			m.promotionFailed(fmt.Errorf("could not acquire the token for epoch %d: %w", m.promotion.plan.Epoch, ev.Err))
 		}
 	case FenceDone:
@@ -109,8 +110,9 @@ func (m *Machine) fenceDone(ev FenceDone) {
 	m.emit(FastForward{Attempt: m.attempt, From: p.plan.Source, To: p.plan.Target})
 }
 
-// lateFence is the fence of an attempt that is over. Its job may have ended the following of the active after the machine had asked for that again: a job whose
-// turn comes late still runs. So it is asked for once more, unless a fence of the present attempt has ended it on purpose.
+// staleFenceDone handles the FenceDone of an attempt that has ended. A canceled job still runs, so
+// it may have stopped replication after the machine asked to resume it. The machine therefore
+// repeats its last FollowActive, unless the current attempt has stopped replication on purpose.
 func (m *Machine) lateFence(ev FenceDone) {
 	m.ignore(ev, fmt.Sprintf("attempt %d is over", ev.Attempt))
 	if m.role == RoleStandby || m.wait.stage == stageSurvey || m.wait.stage == stageToken {
@@ -167,7 +169,8 @@ func (m *Machine) replayDone(ev ReplayDone) {
 }
 
 func (m *Machine) higherWhileCandidate(ev HigherEpochSeen) {
-	// Its own grant may be told before the token is known to be won. A later one under its name is of a life that this node has forgotten.
+	// This node's own grant may be reported before TokenWon arrives. A later epoch in its own name
+	// belongs to a run that the node has no memory of.
 	if ev.Epoch <= m.epoch || ev.Holder == m.o.Node && m.epoch == 0 {
 		m.ignore(ev, "not above the epoch of this candidate")
 		return
@@ -178,8 +181,9 @@ func (m *Machine) higherWhileCandidate(ev HigherEpochSeen) {
 
 func (m *Machine) promotionFailed(err error) { m.abandon(err, down{epoch: m.epoch}) }
 
-// abandon answers the promotion with err and makes the node a standby again, by way of fenced when a writer may be
-// running. Before the token was won the node never stopped following, so it is left in peace, unless d names whom to follow.
+// abortPromotion fails the promotion with err and makes the node a standby again. It passes through
+// the fenced role if a writer may be running. Before winning the token the node has not stopped
+// following, so replication is left alone unless d names a node to follow.
 func (m *Machine) abandon(err error, d down) {
 	report := Report{ID: m.promotion.id, Result: Result{Epoch: m.epoch, Plan: m.promotion.plan}, Err: err}
 	if m.wait.stage == stageEpochStart || m.wait.stage == stageReplay {
@@ -187,7 +191,8 @@ func (m *Machine) abandon(err error, d down) {
 		m.becomeFenced("promotion failed: "+err.Error(), d)
 		return
 	}
-	// A token attempt that is cut off may have granted the epoch, which ends the old active's stream as well.
+	// An interrupted token stage may have granted the epoch, which also ends the old active's
+	// stream.
 	undisturbed := m.wait.stage == stageSurvey && d.follow == ""
 	m.becomeStandby("promotion failed: " + err.Error())
 	if !undisturbed {

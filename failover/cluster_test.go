@@ -12,12 +12,13 @@ import (
 	"repld/wal"
 )
 
-// memCluster is three nodes with real runners, fences and token files; only the log is reduced to its end.
+// memCluster is three nodes with real runners, fences and token files. Each log is modeled by its
+// end position.
 type memCluster struct {
 	t     *testing.T
 	mu    sync.Mutex
 	nodes map[string]*memNode
-	open  map[wal.Epoch]string // who ever let clients write in an epoch
+	open  map[wal.Epoch]string // node that admitted clients in each epoch
 	stop  []func()
 }
 
@@ -108,7 +109,7 @@ func (n *memNode) FastForward(_ context.Context, _ string, to wal.Position, _ fu
 	return nil
 }
 
-// StartEpoch appends one record and has the standbys that obey ack it.
+// StartEpoch appends one record, which the standbys that follow the epoch ack.
 func (n *memNode) StartEpoch(_ context.Context, s wal.EpochStart) (wal.LSN, error) {
 	end := wal.Position{Epoch: s.Epoch, LSN: s.Previous.LSN + 1, Hash: wal.Hash(s.Epoch)}
 	if err := n.fence.Observe(s.Epoch, n.name, s.Sync); err != nil {
@@ -143,7 +144,7 @@ func (n *memNode) OpenClients(e wal.Epoch) {
 	n.c.open[e] = n.name
 }
 
-// HandOver promotes the target as a node does that is asked over the network.
+// HandOver promotes the target, as a request over the network would.
 func (n *memNode) HandOver(ctx context.Context, to string, at wal.Position, reason string) (wal.Epoch, error) {
 	if got := n.c.nodes[to].answer().Position; got != at {
 		return 0, errors.New("not caught up")
@@ -170,7 +171,7 @@ func (c *memCluster) close() {
 	}
 }
 
-// active lists who is active.
+// active returns the active nodes.
 func (c *memCluster) active() []string {
 	synctest.Wait()
 	var out []string
@@ -182,7 +183,8 @@ func (c *memCluster) active() []string {
 	return out
 }
 
-// R2, R5, R11, R15 with real parts: a new cluster, a planned and an unplanned change, the return of the old active.
+// R2, R5, R11, R15 with real components: bootstrap, a switchover, a failover and the return of the
+// old active.
 func TestClusterLife(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -199,12 +201,12 @@ func TestClusterLife(t *testing.T) {
 				t.Fatalf("active: %v", got)
 			}
 			c.mu.Lock()
-			c.nodes["b"].down = true // cut off: it still believes to be active
+			c.nodes["b"].down = true // partitioned; b still considers itself active
 			c.mu.Unlock()
 			if res, err := c.nodes["c"].runner.Promote(ctx, PromoteOptions{Reason: "b is cut off"}, nil); err != nil || res.Epoch != 3 {
 				t.Fatalf("%+v, %v", res, err)
 			}
-			// b is told by the first frame of c that reaches it, and steps down.
+			// The first frame from c makes b step down.
 			if err := c.nodes["b"].fence.Observe(3, "c", c.nodes["c"].fence.State().Sync()); err != nil {
 				t.Fatal(err)
 			}
@@ -215,7 +217,7 @@ func TestClusterLife(t *testing.T) {
 	}
 }
 
-// H7, R2: promoted on two nodes at once, as often as it takes for the steps to fall in many orders.
+// H7, R2: two nodes are promoted concurrently, repeatedly, to cover many interleavings.
 // Faults: H7 (two candidates at once, their steps in many orders)
 func TestClusterPromotedTwiceAtOnce(t *testing.T) {
 	for round := range 40 {

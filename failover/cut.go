@@ -2,8 +2,9 @@ package failover
 
 import "fmt"
 
-// decideCut turns the plan into one that ends the history at the candidate's Cut. The rest of R5 stays: the old epoch has to be fenced by as many
-// nodes as ever (R2), or the old active would go on acking; only what the candidate continues from is another choice.
+// decideCut turns the plan into a point-in-time promotion to the candidate's Cut. Only the starting
+// position changes. The rest of R5 still applies: the same number of nodes must fence the old epoch
+// (R2), or the old active could keep acknowledging writes.
 func (q *inquiry) decideCut() {
 	self := q.answers[q.Candidate]
 	if q.Cut == nil {
@@ -26,7 +27,8 @@ func (q *inquiry) decideCut() {
 	p.Cut = &c
 }
 
-// concludeCut is the end of an allowed plan with a cut. What the other nodes hold behind the cut is given up as well, and saved by each of them.
+// concludeCut completes an allowed point-in-time plan. The loss includes the records that other
+// nodes have after the cut. Each node quarantines its own.
 func (q *inquiry) concludeCut() {
 	p := &q.plan
 	end := p.Target.LSN

@@ -7,7 +7,8 @@ import (
 	"repld/wal"
 )
 
-// cutSituation is a cluster of three: a held epoch 1 and ends at LSN 100, all have everything, c's state is at 40 and is to be cut at 60.
+// pointInTimeInput describes three nodes whose logs end at LSN 100 of a's epoch 1. Node c has
+// applied up to LSN 40, and the target is LSN 60.
 func cutSituation() Situation {
 	s := oneEpoch{n: 3, k: 1, acked: 7, answers: 7}.situation(2, false)
 	for i := range s.Answers {
@@ -21,7 +22,8 @@ func cutSituation() Situation {
 	return s
 }
 
-// A cut is a choice of what to continue from, with consent; the rest of R5, which fences the old epoch, is asked for as ever.
+// A point-in-time promotion changes only the starting position. R5 still requires the old epoch to
+// be fenced.
 func TestDecideCut(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
@@ -54,7 +56,8 @@ func TestDecideCut(t *testing.T) {
 	}
 }
 
-// With consent to data loss as well, whom nobody could ask may have had more behind the cut: that is said.
+// With consent to data loss, the plan reports that unreachable nodes may have more records after
+// the cut.
 func TestDecideCutWithDataLoss(t *testing.T) {
 	s := cutSituation()
 	s.Answers[0], s.AllowDataLoss = Answer{Node: "a"}, true

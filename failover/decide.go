@@ -10,44 +10,49 @@ import (
 	"repld/wal"
 )
 
-// Decide is the promotion rule R5 as a pure function: may the candidate begin an epoch, from whose log, and what would be lost.
-// It is asked twice, with the answers of a survey, which changed nothing, so that a refused promotion disturbs
-// nobody, and with the answers of the fence, which bind.
+// Decide implements the promotion rule R5 as a pure function. It determines whether the candidate
+// may start an epoch, whose log it continues, and what would be lost. It runs twice per promotion:
+// first on the answers to a survey, so that a refusal has no side effects, and then on the answers
+// to the fence, which are binding.
 //
+// For every tenure that may have writes that the answers do not show, Decide requires
 // For every tenure that may hold writes which the answers do not show, there must count
 //
 //	the holder of that epoch, or |V| − k + 1 members of its sync set (V, k),
 //
-// because an acked write is on the holder and on k of V. Such tenures are the newest one known and, downwards, all
-// those above the most advanced log that counts, and the one of that log itself: a log that reached an epoch began it from
-// everything committed before. A granted epoch counts as a tenure before its holder writes, which is what R6 asks: the rule is the
-// old one and the new one until the epoch-start record is committed.
+// because an acknowledged write is stored on the holder and on k members of V. These tenures range
+// from the newest one known down to that of the most advanced log that counts. Older ones do not
+// matter, because a log that has reached an epoch contains everything committed before it. A
+// granted epoch counts as a tenure even before its holder writes, so both the old and the new sync
+// set apply until the epoch-start record is committed (R6).
 //
-// Without a shared token store the grants themselves must make the holder of the next epoch unique (R2), so two
-// sets that suffice must intersect: then the holder needs k members beside it, and the members must also be a majority of V.
+// Without a shared token store, the grants alone must make the next holder unique (R2), so any two
+// sufficient sets must intersect. The holder then needs k members in addition, and a quorum of
+// members must also be a majority of V.
 //
-// Blank nodes and non-voters never count (R11), nor does one that others saw farther than it is. A cluster whose data nodes all answer and are all blank begins
+// Blank nodes and non-voters never count (R11). Neither does a node whose log is behind a position
+// that a peer has observed for it. If all data nodes respond and are blank, the cluster bootstraps
 // without consent.
 func Decide(s Situation) Plan { return rule{}.decide(s) }
 
-// rule holds what the test of the rule takes away, one clause at a time, to show that each is needed. The zero rule
-// is R5.
+// rule lets tests disable one clause of the promotion rule at a time, to show that each is needed.
+// The zero value is R5.
 type rule struct {
-	countBlank, countNonVoters  bool // R11 does not hold
-	countOutseen                bool // nor for a node that others saw ahead of where it is
-	fewerMembers                bool // |V| − k members do
+	countBlank, countNonVoters  bool // disable R11
+	countOutseen                bool // disable R11 for rolled-back nodes
+	fewerMembers                bool // accept |V| − k members
 	holderAlone, minorityGrants bool // grants need not intersect
-	newestTenureOnly            bool // the set before an unfinished promotion is forgotten
-	candidateSource             bool // continue from the candidate's log, whatever the others have
+	newestTenureOnly            bool // ignore sync sets before an unfinished promotion
+	candidateSource             bool // always continue from the candidate's log
 }
 
-// inquiry is one evaluation of the rule.
+// ruleEval holds the state of one evaluation of the promotion rule.
 type inquiry struct {
 	rule
 	Situation
 	plan    Plan
 	answers map[string]Answer
-	tenures []Tenure // falling order of epoch, without the one being granted
+	tenures []Tenure // by descending epoch, excluding the one being granted
 	hard    []string // reasons that no consent overrides
 	unmet   []string // reasons that consent to data loss overrides
 
@@ -75,9 +80,10 @@ func (r rule) decide(s Situation) Plan {
 	return q.plan
 }
 
-// collectTenures unites what the answers and the token remember: for each epoch the newest set. Two nodes that were promoted at the same time
-// may each have been granted the same epoch, by itself at least; at most one of them can have committed anything in it, and as it is not
-// known which, both count as tenures.
+// collectTenures merges the tenures of the answers and the token, keeping the newest sync set of
+// each. Two nodes that were promoted concurrently may both have been granted the same epoch, at
+// least by themselves. At most one of them can have committed in it, but it is unknown which, so
+// both count as tenures.
 func (q *inquiry) collectTenures() []Tenure {
 	type grant struct {
 		epoch  wal.Epoch
@@ -125,7 +131,8 @@ func (q *inquiry) checkStore() {
 	}
 }
 
-// planEpoch chooses the epoch above everything seen; in the fence phase it checks that nothing rose above the one won.
+// planEpoch chooses an epoch above all known ones. In the fence phase it checks that no higher
+// epoch has appeared.
 func (q *inquiry) planEpoch() {
 	seen, who := q.Token.Epoch, q.Token.Holder
 	for _, a := range q.Answers {
@@ -160,19 +167,23 @@ func (q *inquiry) planEpoch() {
 	}
 }
 
-// consentBlock is how many epochs in a row belong to a candidate that begins one with consent to data loss. Whom it could not ask goes on from the epoch that
-// it knows, one by one, and so do those who follow the candidate: without room between them, both would come to one number, and neither would be fenced
-// by the other (R2).
+// dataLossEpochBlock is the number of consecutive epochs reserved for a candidate that is promoted
+// with consent to data loss. The unreachable nodes keep incrementing the epoch that they know, as
+// do the candidate's successors. Without a gap, both sides could reach the same epoch and neither
+// would fence the other (R2).
 const consentBlock = 1000
 
-// rivals reports whether two nodes were granted the newest epoch: they were promoted at the same time, and may be again.
+// epochContested reports whether two nodes were granted the newest epoch. They were promoted
+// concurrently, and may collide again.
 func (q *inquiry) rivals() bool {
 	return len(q.tenures) > 1 && q.tenures[0].Epoch == q.tenures[1].Epoch
 }
 
-// ownEpoch is the beginning of the first block of epochs above seen that only candidate begins, one of the data nodes: each node has every n-th block, in the order of their names.
-// The next number is unique when the grants of two candidates must intersect. With consent to data loss they need not, and rivals who both took
-// it would do so again and again.
+// reservedEpoch returns the start of the first block of epochs above seen that is reserved for
+// candidate. Blocks are assigned to the data nodes round-robin, in name order.
+//
+// The epoch seen+1 is unique only if the grants of any two candidates intersect. With consent to
+// data loss they need not. Two candidates that have both chosen seen+1 would also keep colliding.
 func ownEpoch(candidate string, nodes []string, seen, block wal.Epoch) wal.Epoch {
 	nodes = slices.Sorted(slices.Values(nodes))
 	n, own := wal.Epoch(len(nodes)), wal.Epoch(slices.Index(nodes, candidate))
@@ -180,8 +191,8 @@ func ownEpoch(candidate string, nodes []string, seen, block wal.Epoch) wal.Epoch
 	return (b + (own+n-b%n)%n) * block
 }
 
-// planNext completes the set that the new epoch will record, and checks that the epoch could commit anything: if it
-// cannot, beginning it would only stop the cluster.
+// planNextSyncSet computes the sync set of the new epoch and checks that enough members are
+// reachable to commit. Starting an epoch that cannot commit would only stall the cluster.
 func (q *inquiry) planNext() {
 	next := q.Next
 	next.Members = slices.DeleteFunc(slices.Clone(next.Members), func(m string) bool { return m == q.Candidate })
@@ -192,7 +203,7 @@ func (q *inquiry) planNext() {
 	if q.Fenced == 0 || next.Version == 0 {
 		next.Version = version + 1
 	}
-	if q.Shrink && q.Fenced == 0 && !q.allBlank() { // what the fence's answers are for is recorded already (R6)
+	if q.Shrink && q.Fenced == 0 && !q.allBlank() { // In the fence phase the sync set is already recorded and must not shrink (R6).
 		next.K = min(next.K, q.near(next.Members))
 	}
 	q.plan.Next = next
@@ -210,8 +221,9 @@ func (q *inquiry) planNext() {
 	}
 }
 
-// near counts the members whose logs count and are not far behind: the others ack once they have been seeded, or have caught up, and an epoch that waits for them has no active
-// for as long.
+// countCaughtUp returns the number of members whose logs count and are not far behind. The others
+// can ack only after seeding or catching up, and waiting for them would leave the group without an
+// active.
 func (q *inquiry) near(members []string) (n int) {
 	_, target := q.mostAdvanced()
 	for _, m := range members {
@@ -255,16 +267,19 @@ func (q *inquiry) answered(node string) bool {
 	return q.Fenced == 0 || (a.Epoch == q.Fenced && a.Holder == q.Candidate)
 }
 
-// counts reports whether node's log counts for R5 (R11). A log in doubt counts when every data node answers: then nobody is left who could know
-// more (R8), and the most advanced log is the best there is.
+// logCounts reports whether node's log counts for R5 (R11). A log in doubt counts if every data
+// node responds, because no other node could then know more (R8) and the most advanced log is the
+// best available.
 func (q *inquiry) counts(node string) bool {
 	a := q.answers[node]
 	voter := a.Voter || q.countNonVoters || (a.Doubt && q.allAnswered())
 	return q.answered(node) && voter && (!a.Blank || q.countBlank) && (q.countOutseen || q.outseen(node) == "")
 }
 
-// outseen says who saw a node's log, of the same incarnation, ahead of where it is, "" if nobody did: the directory was put back from an older copy, which looks sound to itself and does not know
-// what it acked and promised since (R11). A node that was as far itself and has set the end of its log aside does know.
+// rollbackEvidence describes a peer that has observed the same incarnation of node at a later
+// position, or returns "" if there is none. Such a node was restored from an older copy: its
+// directory looks valid, but it has forgotten its later acks and grants (R11). A node that reached
+// the position and then quarantined the end of its log has forgotten nothing.
 func (q *inquiry) outseen(node string) string { return outseen(q.answers[node], q.Answers) }
 
 func outseen(a Answer, all []Answer) string {
@@ -285,7 +300,8 @@ func (q *inquiry) allAnswered() bool {
 	return true
 }
 
-// granted counts the nodes whose promises hold, whatever is missing at the end of their logs.
+// countGrants returns the number of nodes whose grants are valid, even if their log tails are in
+// doubt.
 func (q *inquiry) granted(nodes []string) int {
 	n := 0
 	for _, m := range nodes {
@@ -335,8 +351,8 @@ func (q *inquiry) conclude() {
 	}
 }
 
-// loss is the range given up when the rule is not met: nothing after the target is adopted, and what the silent nodes
-// acked cannot be known.
+// loss returns the range that is discarded if the rule is not met. Nothing after the target is
+// kept, and it is unknown what the unreachable nodes have acknowledged.
 func (q *inquiry) loss() Loss {
 	l := Loss{From: q.plan.Target.LSN + 1, Unknown: true}
 	for _, a := range q.Answers {
@@ -347,7 +363,7 @@ func (q *inquiry) loss() Loss {
 	return l
 }
 
-// missing says for each configured node that does not count why it does not.
+// missing lists the configured nodes that do not count, each with the reason.
 func (q *inquiry) missing() []string {
 	var out []string
 	for _, n := range q.Nodes {

@@ -33,8 +33,9 @@ func count(set int) int {
 	return n
 }
 
-// oneEpoch is a cluster in which "a" held epoch 1 with all others in V. LSN 2 is on a and on the nodes of acked, and committed if
-// those are k or more; an unacked suffix up to LSN 3 is on a alone.
+// oneEpoch is a cluster in which "a" held epoch 1 with all other nodes in V. LSN 2 is on a and on
+// the nodes in acked, and is committed if there are at least k of them. Only a has the unacked LSN
+// 3.
 type oneEpoch struct {
 	n, k                    int
 	acked, answers, nonVote int // bit sets over names
@@ -44,7 +45,7 @@ type oneEpoch struct {
 func (c oneEpoch) situation(candidate int, shared bool) Situation {
 	s := Situation{Candidate: names[candidate], Nodes: names[:c.n], Shared: shared}
 	if shared {
-		s.Token = Record{Rev: 1, Epoch: 1, Holder: "a"} // a store that holds nothing is trusted no more than one that is not shared
+		s.Token = Record{Rev: 1, Epoch: 1, Holder: "a"} // An empty store would be treated as not shared.
 	}
 	s.Next = wal.SyncSet{Members: others(c.n, s.Candidate)}
 	set := setOf(1, c.k, others(c.n, "a")...)
@@ -66,7 +67,7 @@ func (c oneEpoch) situation(candidate int, shared bool) Situation {
 func (c oneEpoch) end(i int) wal.LSN {
 	switch {
 	case in(c.blank|c.nonVote, i):
-		return 0 // whatever it acked before, it holds it no more: blank, or restored from an older copy
+		return 0 // blank or restored from an older copy, so its acked records are gone
 	case i == 0:
 		return 3
 	case in(c.acked, i):
@@ -75,8 +76,9 @@ func (c oneEpoch) end(i int) wal.LSN {
 	return 1
 }
 
-// eachOneEpoch visits every such cluster of up to four data nodes. At most one node of those that acked was wiped or restored, as
-// the policy k ≥ 1 covers (R1); with k = 0 only a holds the write, so a is not the one.
+// eachOneEpoch visits every such cluster of up to four data nodes. At most one acking node was
+// wiped or restored, which k ≥ 1 tolerates (R1). With k = 0 only a has the write, so a is never
+// wiped.
 func eachOneEpoch(fn func(c oneEpoch, committed bool)) {
 	for n := 1; n <= 4; n++ {
 		for k := 0; k < n; k++ {
@@ -100,7 +102,8 @@ func eachOneEpoch(fn func(c oneEpoch, committed bool)) {
 	}
 }
 
-// lost counts the situations in which the rule allows a promotion without consent whose adopted log misses the committed LSN.
+// countLostWrites counts the inputs for which the rule allows, without consent, a promotion that
+// loses the committed LSN.
 func (r rule) lost(shared bool) (lost, allowed int, first string) {
 	eachOneEpoch(func(c oneEpoch, committed bool) {
 		for candidate := range c.n {
@@ -120,8 +123,8 @@ func (r rule) lost(shared bool) (lost, allowed int, first string) {
 	return lost, allowed, first
 }
 
-// R1, R5, R11: exhaustive over all clusters of up to four data nodes, all k, all sets that acked and that answer: what was
-// acked is in the log that is adopted.
+// R1, R5, R11: the adopted log contains every acked write. The test is exhaustive over clusters of
+// up to four data nodes, all k, and all sets of acking and responding nodes.
 func TestDecideNeverLosesCommitted(t *testing.T) {
 	for _, shared := range []bool{true, false} {
 		lost, allowed, first := rule{}.lost(shared)
@@ -197,8 +200,9 @@ func TestDecideTable(t *testing.T) {
 		}, allowed: true, want: "LSN 3 to 9, unknown beyond"},
 		{name: "committed beyond every log", s: three(1), change: func(s *Situation) { s.Answers[2].Committed = 9 }, want: "LSN 9 was committed"},
 		{name: "two histories", s: silence(three(1), "a"), change: func(s *Situation) { s.Answers[2].Position.Hash = 77 }, want: "two histories of epoch 1"},
-		// b and c were promoted at the same time: each was granted epoch 2 by itself alone. Both grants count, and a's.
-		// After a power cut of all machines, tails are in doubt. The promises hold; the logs count when nobody is left who could know more (R8).
+		// b and c were promoted concurrently, and each granted epoch 2 to itself. Both grants
+		// count, as does a's. After a power cut of all machines, the log tails are in doubt. Grants
+		// stay valid, and the logs count once every node responds (R8).
 		{name: "standbys in doubt, the holder whole", s: three(1), change: doubt("b", "c"), allowed: true},
 		{name: "all in doubt, all answer", s: three(1), change: doubt("a", "b", "c"), allowed: true},
 		{name: "all in doubt, one does not answer", s: silence(three(1), "a"), change: doubt("b", "c"), want: "b is not a voter"},
@@ -221,7 +225,8 @@ func TestDecideTable(t *testing.T) {
 				s.Answers[i].Tenures = append([]Tenure(nil), Tenure{Epoch: 1, Holder: "a"})
 			}
 		}, want: "the sync set is not known"},
-		// An unfinished promotion of c to epoch 2: the rule is that of both epochs until its first record is found.
+		// After an unfinished promotion of c to epoch 2, both epochs apply until the first record
+		// of epoch 2 is found.
 		{name: "after an unfinished promotion, its holder gone", s: silence(three(0), "c"), change: unfinished("c", 0), want: "epoch 2: its active c"},
 		{name: "after an unfinished promotion, all there", s: three(0), change: unfinished("c", 0), allowed: true},
 		{name: "after an unfinished promotion, old holder gone", s: silence(three(0), "a"), change: unfinished("c", 0), want: "epoch 1: its active a"},
@@ -241,7 +246,7 @@ func TestDecideTable(t *testing.T) {
 	}
 }
 
-// unfinished has every node that answers remember that holder was granted epoch 2.
+// withUnfinishedPromotion records on every reachable node that holder was granted epoch 2.
 func unfinished(holder string, k int) func(*Situation) {
 	return func(s *Situation) {
 		set := setOf(2, k, others(3, holder)...)
@@ -254,7 +259,7 @@ func unfinished(holder string, k int) func(*Situation) {
 	}
 }
 
-// doubt has nodes be in doubt about a damaged tail (R8).
+// withDoubt marks the log tails of nodes as in doubt (R8).
 func doubt(nodes ...string) func(*Situation) {
 	return func(s *Situation) {
 		for i, a := range s.Answers {
@@ -265,7 +270,8 @@ func doubt(nodes ...string) func(*Situation) {
 	}
 }
 
-// Two candidates that could both begin an epoch, because a person consented or because they did so before, use numbers of their own.
+// Two candidates that could both start an epoch, with consent to data loss or after an earlier
+// collision, choose different epochs.
 func TestDecideOwnEpochs(t *testing.T) {
 	consent := func(candidate string) wal.Epoch {
 		s := silence(three(1), "a")
@@ -275,7 +281,8 @@ func TestDecideOwnEpochs(t *testing.T) {
 	if b, c := consent("b"), consent("c"); b == c || b < 2 || c < 2 {
 		t.Fatalf("with consent b takes epoch %d and c epoch %d", b, c)
 	}
-	// a and c, who do not know that b was promoted with consent, go on one by one: epochs 2, 3, 4, … must not be b's.
+	// a and c do not know of b's forced promotion and continue with epochs 2, 3, 4, …, so b must
+	// avoid those.
 	if b := consent("b"); b < 100 {
 		t.Fatalf("with consent b takes epoch %d, which others reach soon", b)
 	}
@@ -293,7 +300,7 @@ func TestDecideOwnEpochs(t *testing.T) {
 	}
 }
 
-// rivals has b and c each remember that it was granted epoch 2 itself.
+// withContestedEpoch makes b and c each record epoch 2 as its own.
 func rivals(s *Situation) {
 	for i, a := range s.Answers {
 		if a.Reachable && a.Node != "a" {
@@ -384,7 +391,8 @@ func TestDecideBlankVoter(t *testing.T) {
 	}
 }
 
-// R5: that a node knows a record to be committed which no log that counts has is a broken promise, by one record as by many.
+// R5: a promotion is refused if even one record that is known to be committed is missing from all
+// logs that count.
 func TestDecideKnownCommitIsMissing(t *testing.T) {
 	for committed, allowed := range map[wal.LSN]bool{2: true, 3: false, 9: false} {
 		s := oneEpoch{n: 3, k: 1, acked: 0b110, answers: 0b110}.situation(1, true)
@@ -395,8 +403,9 @@ func TestDecideKnownCommitIsMissing(t *testing.T) {
 	}
 }
 
-// R5: records of a were given up with consent when b began epoch 2, and b fails before a has come back. c has all that b ever had acknowledged: that a's log goes further, in a history that is over, is no
-// reason to refuse c. What a has heard to be committed beyond its own log is of the new history, and is one.
+// R5: b started epoch 2 with consent to lose records of a, and fails before a has rejoined. c has
+// everything that b acknowledged, so a's longer log from the old history does not block c. A commit
+// that a knows of beyond its own log belongs to the new history, and does.
 func TestDecideGivenUp(t *testing.T) {
 	set := setOf(2, 1, "a", "c")
 	tenures := []Tenure{{Epoch: 1, Holder: "a", Sync: setOf(1, 0, "b", "c")}, {Epoch: 2, Holder: "b", Sync: set}}
@@ -407,7 +416,7 @@ func TestDecideGivenUp(t *testing.T) {
 		name      string
 		a         Answer
 		allowed   bool
-		mayBeLost wal.LSN // known to be, if consented to
+		mayBeLost wal.LSN // known loss, given consent
 	}{
 		{"of the old history", answer("a", 1, 9, 9), true, 0},
 		{"heard of the new one", answer("a", 1, 9, 10), false, 10},
@@ -424,7 +433,8 @@ func TestDecideGivenUp(t *testing.T) {
 	}
 }
 
-// R11, fault row H2: b alone acked a write and lost it again, because its directory was put back from an older copy. It looks sound to itself, so only who saw it before can tell.
+// R11, fault H2: only b acked a write, and lost it when its directory was restored from an older
+// copy. The copy looks valid, so only a peer that saw b earlier can detect this.
 func TestDecideOlderCopy(t *testing.T) {
 	at := func(lsn wal.LSN) wal.Position { return wal.Position{Epoch: 1, LSN: lsn, Hash: wal.Hash(lsn)} }
 	// The holder a is gone, k = 1 of b and c, which both answer: both count.
@@ -461,7 +471,7 @@ func TestDecideOlderCopy(t *testing.T) {
 			t.Errorf("%s, without the clause: %q", c.name, p.Reasons)
 		}
 	}
-	// What b has set aside itself explains what was seen, and nothing beyond it.
+	// A suffix that b has quarantined explains observed positions only up to its end.
 	for end, allowed := range map[wal.LSN]bool{1: false, 2: true, 3: true} {
 		s := situation(Sighting{"of b", at(2)}, "c")
 		for i := range s.Answers {
@@ -473,7 +483,7 @@ func TestDecideOlderCopy(t *testing.T) {
 			t.Errorf("set aside up to %d: allowed %v, want %v: %q", end, p.Allowed, allowed, p.Reasons)
 		}
 	}
-	// A log in doubt does not count for it either, though all answer.
+	// A rolled-back log that is in doubt does not count either, even if all nodes respond.
 	s := oneEpoch{n: 3, k: 1, answers: 7}.situation(2, true)
 	for i, a := range s.Answers {
 		s.Answers[i].Voter, s.Answers[i].Doubt = false, true
@@ -486,7 +496,8 @@ func TestDecideOlderCopy(t *testing.T) {
 	}
 }
 
-// An epoch that may begin with fewer copies does so when the members are blank, do not count, or are far behind; what the fence answers to is recorded already.
+// With Shrink, k is lowered for members that are blank, do not count or are far behind. In the
+// fence phase the sync set is already recorded.
 func TestDecideShrinks(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -518,7 +529,8 @@ func TestDecideShrinks(t *testing.T) {
 	}
 }
 
-// A shared token store that is empty beside data was emptied, or is another one: it does not know whether somebody was promoted since. So the last holder alone is not enough.
+// If the nodes have data, an empty shared token store was wiped or replaced and may have missed a
+// promotion. The last holder alone then does not suffice.
 func TestDecideEmptiedStore(t *testing.T) {
 	s := oneEpoch{n: 3, k: 1, answers: 1}.situation(0, true)
 	if p := Decide(s); !p.Allowed {
@@ -530,7 +542,8 @@ func TestDecideEmptiedStore(t *testing.T) {
 	}
 }
 
-// R16: a node that was about to take over does not when the active answers after all. A person may have it take over, and one that was active in an older epoch does not count.
+// R16: an automatic failover is refused if the active responds after all. A manual promotion is
+// not, and an active of an older epoch is ignored.
 func TestDecideVacant(t *testing.T) {
 	for _, c := range []struct {
 		name          string

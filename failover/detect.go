@@ -8,93 +8,96 @@ import (
 	"repld/wal"
 )
 
-// DetectorOptions configures a Detector. All lengths are on the detector's clock.
+// DetectorOptions configures a Detector. All durations are measured on the detector's clock.
 type DetectorOptions struct {
 	Node      string
-	Nodes     []string // data nodes, this one among them unless it is a witness
+	Nodes     []string // data nodes, including this one unless it is a witness
 	Witnesses []string // voters without data
-	Automatic bool     // without it nothing but Suspected and Recovered comes out
+	Automatic bool     // if false, the detector emits only Suspected and Recovered
 
-	Interval Mono // of heartbeats
-	Suspect  Mono // silence after which a node counts as silent
-	Lease    Mono // how long a voter does not support a candidate after it heard the active (R14)
-	StepDown Mono // an active gives up after so long without its lease
-	Startup  Mono // how long a node that just started waits for the others before it becomes a candidate
-	Stagger  Mono // how much later the next best candidate tries
-	Backoff  Mono // most that a flapping cluster waits before another failover; 0: never
+	Interval Mono // time between heartbeats
+	Suspect  Mono // silence after which a node is suspected
+	Lease    Mono // how long after contact with the active a voter rejects candidates (R14)
+	StepDown Mono // time without a lease after which the active steps down
+	Startup  Mono // how long a starting node waits for its peers before it becomes a candidate
+	Stagger  Mono // delay between candidates of successive rank
+	Backoff  Mono // maximum extra failover delay in a flapping cluster; 0 disables it
 
-	Preferred  string // node that takes the activity back by a switchover, "" for none
-	TakeBack   Mono   // how long it must have been well before it does; 0: it does not
+	Preferred  string // node to fail back to by a switchover, or ""
+	TakeBack   Mono   // how long Preferred must be healthy before failback; 0 disables failback
 	PreferZone string // candidates in this zone go first
 }
 
-// Detector finds out that the active is gone, who should follow it, and asks the other voters whether they think so too; and it has an active that is alone
-// give up. It decides when a promotion is tried, never whether it is safe: that is R5's business, in the Machine.
+// Detector is the failure detector. It notices that the active is gone, ranks the successors and
+// polls the other voters. It also makes an isolated active step down. It decides only when a
+// promotion is attempted. The Machine decides whether the promotion is safe (R5).
 //
-// It is pure: observations and time in, measures out. One goroutine owns it.
+// Detector is a pure state machine that consumes events and time and returns actions. It is not
+// safe for concurrent use.
 type Detector struct {
 	o     DetectorOptions
-	now   Mono // advances with Clock, never by much at once
-	clock Mono // of the last Clock
+	now   Mono // advances by at most maxStep intervals per Clock event
+	clock Mono // time of the last Clock event
 	self  Self
 	peers map[string]*peerView
-	names DetectorOptions // as given
+	names DetectorOptions // options before membership changes
 	all   []string        // o.Nodes, then o.Witnesses
 
-	startup   Mono   // when this node may become a candidate although some have not been heard
-	vacant    Mono   // since when there has been no active, 0 while there is one
-	why       string // there is none
-	rises     []Mono // when the epoch rose, the last minute's
-	lost      Mono   // since when this active has no lease, 0 while it has
+	startup   Mono   // when this node stops waiting for peers that it has never seen
+	vacant    Mono   // 0 while there is an active
+	why       string // why there is no active
+	rises     []Mono // times of epoch increases within backoffWindow
+	lost      Mono   // when this active lost its lease; 0 while it holds one
 	leased    bool
-	barren    Mono     // since when this active could not commit and another node could, 0 while that is not so
-	supported struct { // whom this node supported last
+	barren    Mono     // isolatedSince is when this active became unable to commit while another node could, or 0.
+	supported struct { // the candidate that this node supported last
 		candidate string
 		until     Mono
 	}
 	election election
-	well     Mono   // since when another node should rather be active and could be, 0 while none is
-	handing  bool   // a hand-over that this detector began is under way
-	again    Mono   // no other one before
-	said     string // why nothing happens
+	well     Mono   // when a better active became available; 0 if there is none
+	handing  bool   // a switchover started by this detector is in progress
+	again    Mono   // earliest time of the next switchover
+	said     string // last reported reason for not taking over
 	saidAt   Mono
 
 	out []Measure
 }
 
-// peerView is another node as seen from here.
+// peerView is what the detector knows about a peer.
 type peerView struct {
 	heard     Mono // last sign of life
 	ever      bool
 	beat      Beat
 	lost      bool // a connection was reset since the last sign of life
-	lostAt    Mono // when
-	dead      bool // and a new one was refused: its process is gone
+	lostAt    Mono // time of that reset
+	dead      bool // reconnecting was refused, so the process is gone
 	suspected bool
-	proven    bool // suspected as dead
+	proven    bool // Suspected was emitted with Proof set
 }
 
-// election is a candidacy.
+// election is the state of this node's candidacy.
 type election struct {
 	round   uint64
 	polling bool
 	asked   Mono
 	votes   map[string]Vote
 	trying  bool // a promotion is under way
-	retry   Mono // not before
+	retry   Mono // earliest time of the next poll
 	fails   int
 }
 
-// maxStep is how many heartbeat intervals one Clock may advance the detector: less than the silence that makes suspicious.
+// maxStep is the maximum number of heartbeat intervals by which one Clock event advances the
+// detector. It is less than the silence after which a peer is suspected.
 const maxStep = 2
 
 const (
 	rememberRises Mono    = 60e9   // failovers of the last minute count for the back-off
-	freeRises     int     = 5      // so many of them are nothing strange
-	farBehind     wal.LSN = 10_000 // records that make a candidate a bad one
+	freeRises     int     = 5      // failovers in that window at which the back-off starts
+	farBehind     wal.LSN = 10_000 // lag in records above which a node is a poor candidate
 )
 
-// NewDetector returns a detector of a node that just started and has heard nobody.
+// NewDetector returns the detector of a node that has just started and has not seen any peer.
 func NewDetector(o DetectorOptions) *Detector {
 	d := &Detector{o: o, names: o, peers: map[string]*peerView{}, now: 1}
 	d.meet()
@@ -103,7 +106,7 @@ func NewDetector(o DetectorOptions) *Detector {
 	return d
 }
 
-// meet has the detector look after the nodes that are to be looked after, and no others.
+// updatePeers makes the set of monitored peers match the current membership.
 func (d *Detector) meet() {
 	m, data, witnesses := d.self.Members, d.names.Nodes, d.names.Witnesses
 	if m != nil && m.Roster != nil {
@@ -119,7 +122,7 @@ func (d *Detector) meet() {
 	}
 }
 
-// Step takes one observation and returns what is to be done, in order.
+// Step processes one event and returns the actions to execute, in order.
 func (d *Detector) Step(ob Observation) []Measure {
 	d.out = nil
 	switch ob := ob.(type) {
@@ -163,12 +166,13 @@ func (d *Detector) Step(ob Observation) []Measure {
 
 func (d *Detector) emit(m Measure) { d.out = append(d.out, m) }
 
-// advance lets time pass, at most maxStep intervals of it: what a process missed while it stood still it has not observed (P3, P4, C3).
+// advance moves the detector's time forward by at most maxStep intervals. A paused process cannot
+// receive heartbeats, so the pause must not count as silence (P3, P4, C3).
 func (d *Detector) advance(now Mono) {
 	if d.clock != 0 && now > d.clock {
 		before, step := d.now, min(now-d.clock, maxStep*d.o.Interval)
 		d.now += step
-		if step < now-d.clock { // whom it heard since it looked at the clock, it heard after it had stood still: that one's lease began then (R14)
+		if step < now-d.clock { // A peer seen since the last Clock event is treated as seen after the pause, because its lease began then (R14).
 			for _, p := range d.peers {
 				if p.heard == before {
 					p.heard = d.now
@@ -189,8 +193,10 @@ func (d *Detector) beatHeard(b Beat) {
 	d.alive(b.Node, p)
 }
 
-// alive notes a sign of life. One that is told just after the loss of a connection may have been read before it, by another goroutine, and is no reason to doubt
-// the loss: without that, the last words of a process that was killed took the proof of its death away, and its silence had to be waited for.
+// markAlive records a sign of life. A message that is reported just after a connection loss does
+// not clear the loss, because another goroutine may have read it earlier. Otherwise the last
+// message of a killed process would cancel the proof of its death, and failover would have to wait
+// for the timeout.
 func (d *Detector) alive(node string, p *peerView) {
 	p.heard, p.ever = d.now, true
 	if p.lost && d.now-p.lostAt < d.o.Interval {
@@ -215,7 +221,7 @@ func (d *Detector) selfChanged(s Self) {
 	}
 }
 
-// silent reports whether nothing of p was heard for so long that it counts as gone, and why.
+// silent reports whether p is dead or has timed out, and returns the evidence.
 func (d *Detector) silent(p *peerView) (bool, string) {
 	switch {
 	case p.dead:
@@ -226,7 +232,8 @@ func (d *Detector) silent(p *peerView) (bool, string) {
 	return false, ""
 }
 
-// suspect says whom this node suspects, once, and once more when there is proof: nobody has to wait then for the end of that node's lease.
+// updateSuspects emits Suspected once when a peer becomes suspected, and again when its death is
+// proven. With proof, no node has to wait for that peer's lease to expire.
 func (d *Detector) suspect() {
 	for _, n := range d.all {
 		p := d.peers[n]
@@ -240,7 +247,7 @@ func (d *Detector) suspect() {
 	}
 }
 
-// act is everything that only automatic mode does.
+// act makes the decisions that apply only in automatic mode.
 func (d *Detector) act() {
 	switch {
 	case d.isWitness():
@@ -262,7 +269,7 @@ func (d *Detector) standing() standing {
 
 func (d *Detector) isWitness() bool { return !slices.Contains(d.o.Nodes, d.o.Node) }
 
-// active says whether there is an active as far as this node can tell, and if not, why not.
+// active returns the active as seen by this node, or the reason why there is none.
 func (d *Detector) active() (node string, gone string) {
 	holder := d.self.Holder
 	for _, n := range d.o.Nodes {
@@ -270,7 +277,8 @@ func (d *Detector) active() (node string, gone string) {
 		if p == nil || !p.ever || (p.beat.Role != RoleActive && p.beat.Role != RoleCandidate) {
 			continue
 		}
-		// One of an older epoch does not count, unless it is the holder, whose newest word is still to come.
+		// A node in an older epoch does not count, unless it is the holder and its latest heartbeat
+		// has not arrived yet.
 		if quiet, _ := d.silent(p); !quiet && (p.beat.Epoch >= d.self.Epoch || n == holder) {
 			return n, ""
 		}
@@ -288,7 +296,7 @@ func (d *Detector) active() (node string, gone string) {
 		return "", fmt.Sprintf("%s: %s", holder, why)
 	}
 	if !p.ever {
-		return holder, "" // not heard yet, and not yet long enough
+		return holder, "" // not seen yet, but it has not timed out either
 	}
 	return "", fmt.Sprintf("%s is %s", holder, p.beat.Role)
 }
@@ -326,7 +334,8 @@ func (d *Detector) actStandby() {
 	}
 }
 
-// wait says why this node does not take over: when it begins, and then at most once a second, when there is something new to say.
+// reportWaiting reports why this node is not taking over. It reports the first reason immediately,
+// and a changed reason at most once a second.
 func (d *Detector) wait(reason string) {
 	if d.said == reason || (d.said != "" && d.now < d.saidAt+sayEvery) {
 		return
@@ -337,7 +346,7 @@ func (d *Detector) wait(reason string) {
 
 const sayEvery Mono = 1e9
 
-// unfit says why this node cannot be a candidate, "" if it can.
+// candidacyBlocker returns the reason why this node cannot be a candidate, or "" if it can.
 func (d *Detector) unfit() string {
 	if !d.heardAll() && d.now < d.startup {
 		return "this node has just started and is waiting for the other nodes"
@@ -362,7 +371,9 @@ func (d *Detector) unfit() string {
 	return d.unleased(d.o.Node)
 }
 
-// unleased says that the last active may serve on without a majority, as its terms allow, so that nobody can be elected beside it; "" if it cannot, or is seen not to (R16).
+// manualModeBlocker returns a reason if the membership settings let the last active keep serving
+// without a majority, so that no other node may be elected (R16). It returns "" if that active
+// needs a lease or is known to have stepped down.
 func (d *Detector) unleased(candidate string) string {
 	m := d.self.Members
 	if !m.unleased() || m.Holder == candidate || m.Holder == d.o.Node {
@@ -385,7 +396,8 @@ func (d *Detector) heardAll() bool {
 	return true
 }
 
-// freshCluster reports whether every data node was heard and holds nothing: then the first epoch may begin.
+// freshCluster reports whether every data node is reachable and blank, so that the first epoch may
+// start.
 func (d *Detector) freshCluster() bool {
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
@@ -399,7 +411,8 @@ func (d *Detector) freshCluster() bool {
 	return d.self.Blank
 }
 
-// delay is how long after the vacancy this node tries: the better ones first, and longer when the activity has moved often of late.
+// electionDelay returns how long this node waits after losing the active before it polls. Better
+// candidates go first, and the delay grows after frequent failovers.
 func (d *Detector) delay() Mono {
 	own, better := d.claim(), 0
 	for _, n := range d.o.Nodes {
@@ -408,7 +421,7 @@ func (d *Detector) delay() Mono {
 			continue
 		}
 		other := standingOf(p.beat)
-		if d.self.Blank { // all are, or this node would not stand
+		if d.self.Blank { // all nodes are blank, or this one would not be a candidate
 			other = other.founder()
 		}
 		if quiet, _ := d.silent(p); quiet || other.stands() != unbarred {
@@ -425,14 +438,15 @@ func (d *Detector) delay() Mono {
 	return wait
 }
 
-// actActive has an active that lost its lease give up, and hands over to the preferred node.
+// actActive steps down if the lease has been lost for too long, and switches over to a better node
+// if there is one.
 func (d *Detector) actActive() {
 	if d.leased {
 		d.lost = 0
 	} else if d.lost == 0 {
 		d.lost = d.now
 	} else if d.now-d.lost >= d.o.StepDown {
-		d.lost = d.now // once more, should it still be active after as long again
+		d.lost = d.now // repeat after another StepDown if still active
 		d.emit(GiveUp{Reason: fmt.Sprintf("no majority of the voters has responded for %d ms", d.o.StepDown.Milliseconds())})
 		return
 	}
@@ -449,10 +463,12 @@ func (d *Detector) actActive() {
 	}
 }
 
-// handOverPause is how long an active leaves a hand-over alone that did not work.
+// handOverPause is how long the active waits before it retries a failed switchover.
 const handOverPause Mono = 10e9
 
-// handOver names the node that should rather be active: the preferred one while it is as good as this one, any good one while this node's application does not answer.
+// handOverTarget returns the node to switch over to, if any. That is the preferred node once it is
+// healthy and caught up, or the best healthy standby while the local application fails its health
+// check.
 func (d *Detector) handOver() (node, reason string, after Mono) {
 	if !d.leased {
 		return "", "", 0
@@ -491,8 +507,8 @@ func (d *Detector) Suspects() (nodes []string) {
 	return nodes
 }
 
-// Exposure is what a promotion without the old active's log may lose, as far as this node knows: records that the active had when it was heard last and that
-// `have` does not reach.
+// Exposure returns the number of records that a promotion without the old active's log may lose, as
+// far as this node knows: those after have that the active had when it was last seen.
 func (d *Detector) Exposure(have wal.LSN) uint64 {
 	seen := max(d.self.Seen, have)
 	if p := d.peers[d.self.Holder]; p != nil {

@@ -1,17 +1,22 @@
 package failover
 
-// A group to which nothing happens dozes: its nodes beat seldom, and learn from the beats of other groups that each other's processes live. That word only puts a suspicion off. Suspicion, polls,
-// votes and step-down all happen awake, by the rules of any other group.
+// An idle group quiesces: its nodes send heartbeats rarely, and rely on the heartbeats of other
+// groups to learn that their peers' processes are alive. That information only postpones suspicion.
+// Suspicion, polls, votes and step-down happen only while the group is awake, under the usual
+// rules.
 
-// wakeSilence is the most silence, in intervals, with which a detector wakes. The rest of Suspect has to pass awake: the silence may be that of this very process.
+// maxSilenceOnWake caps the silence, in intervals, that a waking detector attributes to a peer. The
+// rest of Suspect must pass while awake, because this process itself may have been paused.
 const wakeSilence = maxStep + 1
 
-// MayDoze reports whether the times leave a group that wakes two intervals to hear its peers.
+// MayDoze reports whether the timeouts allow quiescing. They must leave a waking group two
+// intervals to hear from its peers.
 func (o DetectorOptions) MayDoze() bool {
 	return min(o.Suspect, o.Lease) >= (wakeSilence+2)*o.Interval
 }
 
-// dozed lets the time of a doze pass. What was heard only becomes later, so no candidate is supported sooner for it (R14).
+// advanceQuiesced accounts for the time spent quiesced. It only moves lastSeen forward, so it never
+// makes this node support a candidate earlier (R14).
 func (d *Detector) dozed(ob Dozed) {
 	if d.clock != 0 && ob.Now > d.clock {
 		d.now += ob.Now - d.clock
@@ -22,7 +27,8 @@ func (d *Detector) dozed(ob Dozed) {
 	}
 }
 
-// Calm reports whether there is nothing to find out and nothing to wait for: all are heard and linked, obey one active, and have all of its log.
+// Calm reports whether the group is stable enough to quiesce: nothing is pending, and all nodes are
+// alive, are connected, follow the same active and have its entire log.
 func (d *Detector) Calm() bool {
 	e := d.election
 	if e.polling || e.trying || d.handing || d.vacant != 0 || d.lost != 0 || d.barren != 0 || d.well != 0 || d.self.Role == RoleActive && !d.leased {
@@ -44,7 +50,7 @@ func (d *Detector) Calm() bool {
 	return active.Role == RoleActive && follows(&d.self.Beat)
 }
 
-// OthersWilling reports whether the newest beat of every peer says that it would doze.
+// OthersWilling reports whether every peer's latest heartbeat shows that it is ready to quiesce.
 func (d *Detector) OthersWilling() bool {
 	for _, p := range d.peers {
 		if !p.beat.Doze {

@@ -9,7 +9,8 @@ import (
 
 const tenth Mono = 100e6
 
-// calmPair is the detector of a node beside the active a, its standby b and the witness w, at the time 1 s. change alters what they say.
+// stableDetector returns node's detector at time 1 s, in a group with the active a, the standby b
+// and the witness w. change modifies their heartbeats.
 func calmPair(node string, change func(*Beat)) *Detector {
 	d := NewDetector(DetectorOptions{Node: node, Nodes: []string{"a", "b"}, Witnesses: []string{"w"}, Automatic: true, Interval: tenth, Suspect: 5 * tenth, Lease: 5 * tenth, StepDown: 50 * tenth})
 	d.Step(Clock{Now: 10 * tenth})
@@ -26,7 +27,7 @@ func calmPair(node string, change func(*Beat)) *Detector {
 	return d
 }
 
-// Each node finds a group calm only if all obey one active and have its log.
+// A node considers the group calm only if all nodes follow one active and have its log.
 func TestCalm(t *testing.T) {
 	of := func(node string, change func(*Beat)) func(*Beat) {
 		return func(b *Beat) {
@@ -59,8 +60,9 @@ func TestCalm(t *testing.T) {
 	}
 }
 
-// After a doze of any length a voter supports no candidate within the lease of the active's last beat (R14), nor within the suspicion of its process's last answer; it does as soon as both are over,
-// but for two intervals that it has to be awake.
+// However long it has been quiesced, a voter rejects candidates within Lease of the active's last
+// heartbeat (R14) and within Suspect of its process's last reply. It supports one as soon as both
+// have expired and it has been awake for two intervals.
 func TestDozed(t *testing.T) {
 	const tick = tenth / 5
 	r := rand.New(rand.NewPCG(1, 2))

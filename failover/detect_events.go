@@ -2,39 +2,41 @@ package failover
 
 import "repld/wal"
 
-// Beat is what a node says of itself with each heartbeat.
+// Beat is the state that a node reports in each heartbeat.
 type Beat struct {
 	Node     string       `json:"node"`
 	Inc      string       `json:"inc,omitempty"` // incarnation
-	Run      string       `json:"run,omitempty"` // life of the process: another one after each start
-	No       uint64       `json:"no,omitempty"`  // of the beat in Run, ever rising
+	Run      string       `json:"run,omitempty"` // process run id, new after each start
+	No       uint64       `json:"no,omitempty"`  // increasing sequence number within Run
 	At       int64        `json:"at,omitempty"`  // wall clock, in Unix nanoseconds
 	Role     Role         `json:"role"`
 	Epoch    wal.Epoch    `json:"epoch"`  // highest persisted
-	Holder   string       `json:"holder"` // of Epoch
+	Holder   string       `json:"holder"` // holder of Epoch
 	Sync     wal.SyncSet  `json:"sync,omitzero"`
 	Position wal.Position `json:"position"` // durable end of its log
-	End      wal.LSN      `json:"end"`      // on the active: what it has given to clients or is about to
+	End      wal.LSN      `json:"end"`      // End is set on the active. It is the last LSN that was or is about to be returned to clients.
 	Voter    bool         `json:"voter"`
 	Blank    bool         `json:"blank,omitempty"`
 	Lagged   bool         `json:"lagged,omitempty"`
-	Held     bool         `json:"held,omitempty"`  // a person told it to apply nothing
-	Unfit    string       `json:"unfit,omitempty"` // why a promotion would be refused there
+	Held     bool         `json:"held,omitempty"`  // an operator has paused applying
+	Unfit    string       `json:"unfit,omitempty"` // why the node cannot be promoted
 	Priority int          `json:"priority,omitempty"`
 	Zone     string       `json:"zone,omitempty"`
-	Sick     string       `json:"sick,omitempty"` // why its application does not answer, "" if it does or is not asked
+	Sick     string       `json:"sick,omitempty"` // Sick is why the application health check fails. It is empty if the check passes or there is none.
 	Paused   Maintenance  `json:"paused,omitzero"`
-	Full     bool         `json:"full,omitempty"`    // its disk is: from it come only records that make room
-	Linked   []string     `json:"linked,omitzero"`   // nodes with which it has a session; nil: it does not say
-	Members  *Members     `json:"members,omitempty"` // as this node has it on disk; nil: its program knows none
-	Doze     bool         `json:"doze,omitempty"`    // nothing has happened for a while: if all say so, they beat seldom
+	Full     bool         `json:"full,omitempty"`    // Full is set if the disk is full. The node then writes only records that free space.
+	Linked   []string     `json:"linked,omitzero"`   // Linked lists the peers with which the node has a replication session. It is nil if unknown.
+	Members  *Members     `json:"members,omitempty"` // Members is the persisted membership record. It is nil if the sender's version has none.
+	Doze     bool         `json:"doze,omitempty"`    // Doze is set if the node has been idle for a while. The group quiesces when all nodes set it.
 
 	Service *Service `json:"service,omitempty"` // nil: unknown
 	Limited bool     `json:"limited,omitempty"` // it lacks part of the last active's Service
 }
 
-// OlderThan reports whether b was said before o, of the same node. Beats travel on two connections, the sender's own and the one that carries its answers, so an older one may be read after a newer
-// one. Between two lives of a process, and for versions that do not number their beats, the epoch decides: no node forgets one that it has said.
+// OlderThan reports whether b was sent before o. Both must come from the same node. Heartbeats can
+// be reordered, because they travel on two connections: the sender's own, and the one that carries
+// its replies. Across process runs, and for versions without sequence numbers, the epoch decides,
+// because a node never forgets an epoch that it has reported.
 func (b Beat) OlderThan(o Beat) bool {
 	if b.Run != "" && b.Run == o.Run {
 		return b.No < o.No
@@ -42,24 +44,27 @@ func (b Beat) OlderThan(o Beat) bool {
 	return b.Inc == o.Inc && b.Epoch < o.Epoch
 }
 
-// Maintenance is the word of a person that nothing is to happen by itself (maintenance). The highest version is in force; nodes tell each other.
+// Maintenance is the maintenance mode setting, with which an operator suspends automatic actions.
+// Nodes gossip it, and the highest version wins.
 type Maintenance struct {
 	Version uint64 `json:"version,omitempty"`
 	On      bool   `json:"on,omitempty"`
 	Reason  string `json:"reason,omitempty"`
-	Node    string `json:"node,omitempty"` // where it was said
-	At      int64  `json:"at,omitempty"`   // Unix seconds, for people
+	Node    string `json:"node,omitempty"` // node on which it was set
+	At      int64  `json:"at,omitempty"`   // Unix seconds, for display only
 }
 
-// Newer reports whether h replaces o. Of two that were said at the same time on two nodes the name decides, on every node alike.
+// Newer reports whether h replaces o. The node name breaks ties between concurrent changes, so all
+// nodes agree.
 func (h Maintenance) Newer(o Maintenance) bool {
 	return h.Version > o.Version || h.Version == o.Version && h.Node > o.Node
 }
 
-// Poll is a candidate asking for support before it raises an epoch. Nothing is granted by an answer.
+// Poll is a candidate's request for support before it raises the epoch, like a pre-vote in Raft.
+// The reply grants nothing.
 type Poll struct {
 	Candidate string    `json:"candidate"`
-	Epoch     wal.Epoch `json:"epoch"` // the highest that the candidate knows: it would begin a later one
+	Epoch     wal.Epoch `json:"epoch"` // highest epoch known to the candidate
 	Lagged    bool      `json:"lagged,omitempty"`
 	Full      bool      `json:"full,omitempty"`
 	Limited   bool      `json:"limited,omitempty"`
@@ -74,46 +79,49 @@ type Poll struct {
 type Vote struct {
 	Support bool   `json:"support"`
 	Reason  string `json:"reason,omitempty"`
-	Wait    Mono   `json:"wait,omitempty"` // after which the voter would support the candidate, if nothing else happens; 0: not known
+	Wait    Mono   `json:"wait,omitempty"` // Wait is the time after which the voter would support the candidate if nothing changes, or 0 if unknown.
 }
 
-// Self is what the detector must know of its own node.
+// Self is the state of the local node, as the detector needs it.
 type Self struct {
 	Beat
-	// Seen is the highest LSN that the active is known to have given out, by its heartbeats or its log.
+	// Seen is the highest LSN that the active is known to have assigned, from its heartbeats or its
+	// log.
 	Seen wal.LSN
-	// Away are voters that a person gave up and that are not back yet: the others elect without them.
+	// Away lists the voters that an operator has declared lost and that have not returned.
+	// Elections do not count them.
 	Away []string
 }
 
-// Observation is what the detector is told.
+// DetectorEvent is an input of the Detector.
 type Observation interface{ observation() }
 
 type (
-	// Clock is the time. Between two of them no more than a few intervals pass for the detector, whatever the clock says: a process that stood
-	// still has heard nobody because it did not listen.
+	// Clock reports the current time. The detector advances by at most a few intervals per event,
+	// because a paused process cannot have received heartbeats.
 	Clock struct{ Now Mono }
-	// Dozed is the time, all of which has passed, and when the process of each peer last answered a beat of any group.
+	// Dozed reports the current time while the group is quiesced. Unlike with Clock, all elapsed
+	// time counts. Vouched returns when a peer's process last answered a heartbeat of any group.
 	Dozed struct {
 		Now     Mono
 		Vouched func(node string) Mono
 	}
-	// BeatHeard is a heartbeat, or an answer to one.
+	// BeatHeard reports a received heartbeat or heartbeat reply.
 	BeatHeard struct{ Beat Beat }
-	// TrafficHeard is any other message of a node that is active in Epoch, of its log stream for one.
+	// TrafficHeard reports any other message, such as log data, from the active of Epoch.
 	TrafficHeard struct {
 		Node  string
 		Epoch wal.Epoch
 	}
-	// LinkLost: a connection with Node ended by the other end's reset or close.
+	// LinkLost reports that Node reset or closed a connection.
 	LinkLost struct{ Node string }
-	// LinkRefused: Node's host answers that nobody listens there.
+	// LinkRefused reports that Node's host refused a connection.
 	LinkRefused struct{ Node string }
-	// SelfChanged is the node's own state.
+	// SelfChanged reports a change of the local node's state.
 	SelfChanged struct{ Self Self }
-	// LeaseChanged: whether this node, being active, has its lease.
+	// LeaseChanged reports whether this node, while active, holds its lease.
 	LeaseChanged struct{ Held bool }
-	// Voted is an answer to the poll of a round.
+	// Voted reports a reply to the poll of Round.
 	Voted struct {
 		Round uint64
 		Node  string
@@ -137,36 +145,37 @@ func (Voted) observation()          {}
 func (TriedPromotion) observation() {}
 func (TriedHandOver) observation()  {}
 
-// Measure is what the detector wants done.
+// DetectorAction is an output of the Detector that the caller must execute.
 type Measure interface{ measure() }
 
 type (
-	// Suspected: Node counts as silent or dead from now on.
+	// Suspected reports that Node has timed out or is dead.
 	Suspected struct {
 		Node     string
 		Evidence string
-		Proof    bool // its process is gone
+		Proof    bool // the process is known to be gone
 	}
-	// Recovered: Node was suspected and is heard again.
+	// Recovered reports that a suspected Node is responding again.
 	Recovered struct{ Node string }
 	// AskVotes polls all other voters.
 	AskVotes struct {
 		Round uint64
 		Poll  Poll
 	}
-	// Promote has this node take over. Whether it may is the promotion rule's business (R5).
+	// Promote starts a promotion of this node. The promotion rule may still refuse it (R5).
 	Promote struct {
-		Vacant Mono // since when there is no active
+		Vacant Mono // when the active was lost
 		Reason string
 	}
-	// GiveUp has this active step down: it has been without a lease for too long.
+	// GiveUp makes this active step down because it has been without a lease, or unable to commit,
+	// for too long.
 	GiveUp struct{ Reason string }
 	// HandOverTo begins a switchover.
 	HandOverTo struct {
 		Node   string
 		Reason string
 	}
-	// Waits says why nothing happens although there is no active.
+	// Waits reports why this node is not taking over although there is no active.
 	Waits struct{ Reason string }
 )
 

@@ -2,10 +2,13 @@ package failover
 
 import "slices"
 
-// Heartbeats may have a network of their own. Then an active whose data network died is heard by everybody, keeps its lease, and commits nothing any more, while its standbys are whole and could go on.
-// Each node says with whom it has sessions (Beat.Linked), so that such an active can tell whether somebody would take over, and makes room.
+// Heartbeats may use a separate network. An active whose data network has failed then keeps its
+// lease but cannot commit, although its standbys are healthy and could continue. Each node
+// therefore reports its replication sessions (Beat.Linked), and such an active steps down if
+// another node could take over.
 
-// relief names a standby that has the sessions to be promoted and to commit, when this node has not. "" if there is none, or if this node needs none.
+// betterConnectedPeer returns a standby that has enough sessions to be promoted and to commit. It
+// returns "" if there is none, or if this node has enough sessions itself.
 func (d *Detector) relief() string {
 	if d.self.Linked == nil || d.commits(d.self.Beat, "") && (d.self.Role == RoleActive || d.elects(d.self.Beat, "")) {
 		return ""
@@ -22,7 +25,8 @@ func (d *Detector) relief() string {
 	return ""
 }
 
-// commits reports whether a node has sessions with enough data nodes for a commit, not counting without.
+// canCommit reports whether a node has sessions with enough data nodes to commit, not counting
+// exclude.
 func (d *Detector) commits(b Beat, without string) bool {
 	copies := 0
 	for _, n := range b.Linked {
@@ -33,7 +37,8 @@ func (d *Detector) commits(b Beat, without string) bool {
 	return copies >= d.self.Sync.K
 }
 
-// elects reports whether a node has sessions with a majority of the voters, not counting without: the token, and the promises of the others, travel on them.
+// reachesMajority reports whether a node has sessions with a majority of the voters, not counting
+// exclude. Token updates and grants travel on those sessions.
 func (d *Detector) elects(b Beat, without string) bool {
 	reached := 1
 	for _, n := range b.Linked {
@@ -44,7 +49,8 @@ func (d *Detector) elects(b Beat, without string) bool {
 	return reached > (len(d.peers)+1)/2
 }
 
-// makeRoom has an active that cannot commit any more give up, once that has lasted, if somebody could.
+// stepDownIfIsolated makes the active step down once it has been unable to commit for StepDown,
+// provided that another node could commit.
 func (d *Detector) makeRoom() {
 	to := d.relief()
 	switch {
@@ -53,7 +59,7 @@ func (d *Detector) makeRoom() {
 	case d.barren == 0:
 		d.barren = d.now
 	case d.now-d.barren >= d.o.StepDown:
-		d.barren = d.now // once more, should it still be active after as long again
+		d.barren = d.now // repeat after another StepDown if still active
 		d.emit(GiveUp{Reason: "this node receives heartbeats but has too few replication connections to commit, while " + to + " has enough"})
 	}
 }

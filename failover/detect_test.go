@@ -167,7 +167,8 @@ func describeMeasure(m Measure) string {
 	return fmt.Sprintf("%+v", m)
 }
 
-// TestLease holds R14's arithmetic: a majority of all voters and k of the sync set, each counted from the sending of what it acked, margin given away.
+// TestLease checks the arithmetic of R14: the lease needs a majority of all voters and k of the
+// sync set, and each ack counts from the heartbeat's send time, less the margin.
 func TestLease(t *testing.T) {
 	sync := func(k int, members ...string) wal.SyncSet { return wal.SyncSet{Members: members, K: k, Version: 1} }
 	for _, c := range []struct {
@@ -213,8 +214,9 @@ func TestLease(t *testing.T) {
 	}
 }
 
-// TestLeaseAndPromise holds that a lease is over before the promises behind it are, for every sync set, every set of voters that acked, and every set of members that suffices for a
-// promotion (R5, R14): whoever is promoted without the old active hears from one of them how long to wait.
+// TestLeaseAndPromise checks that a lease expires before the promises that back it (R5, R14). For
+// every sync set, set of acking voters and promotion quorum, a candidate that cannot reach the old
+// active learns from some member how long to wait.
 func TestLeaseAndPromise(t *testing.T) {
 	nodes := []string{"b", "c", "d", "e"}
 	pick := func(bits int) (out []string) {
@@ -264,7 +266,8 @@ func TestLeaseAndPromise(t *testing.T) {
 	}
 }
 
-// TestPromise holds that a voter forgets no promise that may still be relied on: not when it supports another active, not when it starts, and that a proof of death ends it.
+// TestPromise checks that a voter keeps every live promise when it switches to another active or
+// restarts, and that proof of death ends a promise.
 func TestPromise(t *testing.T) {
 	p := Promise{Length: 500}
 	want := func(epoch wal.Epoch, now Mono, holder string, left Mono) {
@@ -274,7 +277,7 @@ func TestPromise(t *testing.T) {
 		}
 	}
 	want(1, 1000, "", 0)
-	p.Start("a", 3, 1000) // it may have granted 3 just before it died, and have supported anybody until then
+	p.Start("a", 3, 1000) // Just before it crashed, the voter may have granted epoch 3 and supported any node.
 	want(3, 1100, "", 400)
 	want(4, 1100, "", 400)
 	p.Heard("a", 3, 1200)
@@ -288,7 +291,7 @@ func TestPromise(t *testing.T) {
 	want(3, 1300, "", 0)
 	want(4, 1300, "a", 400)
 	p.Heard("b", 4, 1300)
-	want(4, 1350, "a", 350) // still owed to a, however often b is heard
+	want(4, 1350, "a", 350) // heartbeats from b do not end the promise to a
 	p.Heard("b", 4, 1400)
 	want(4, 1500, "a", 200)
 	want(5, 1500, "", 400) // a and b

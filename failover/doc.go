@@ -1,67 +1,78 @@
-// Package failover decides who may write in a group: the epoch, its holder, and how both change.
+// Package failover implements leader election, fencing and promotion for one replication group. It
+// decides which node holds the current epoch and may therefore accept writes. The rule numbers
+// refer to docs/architecture.md.
 //
 // # Guarantees
 //
-//   - R3: an epoch is in two checksummed slots, synced, before anything is answered under it (Slots, Fence). From
-//     then on every lower epoch is refused with the newer one.
-//   - R2: one epoch has one holder: a Fence grants it once, a token Store changes by compare-and-set, and without a
-//     shared store the sets of nodes that must grant an epoch intersect (Decide).
-//   - R5, R6, R11: a promotion continues a log that holds everything acked, by a rule that is a pure function
-//     (Decide), or says what it cannot show, and goes on only with consent, with the range given up in the plan and
-//     in the epoch-start record.
-//   - R10: after a failed write or sync nothing more is promised; the node steps down and leaves.
-//   - R12: every step has a bound; a step that may take long has one on the time without progress.
-//   - R14: a lease ends before the promises behind it, and whoever is promoted hears of one of them (Lease, Promise).
-//   - R15: a node that learns of a higher epoch steps down at once, in the middle of whatever it does, and follows
-//     the new holder.
+//   - R3: A node syncs an epoch to two checksummed slots before it answers any request in that
+//     epoch (StateFile, Fence). From then on it rejects every lower epoch and reports the newer
+//     one.
+//   - R2: Each epoch has one holder. A Fence grants an epoch only once, and a token Store changes
+//     only by compare-and-set. Without a shared store, any two sets of nodes that suffice to grant
+//     an epoch intersect (Decide).
+//   - R5, R6, R11: A promotion continues from a log that contains every acknowledged write, as
+//     determined by the pure function Decide. If that cannot be established, the promotion reports
+//     why and proceeds only with consent to data loss. The discarded range is recorded in the plan
+//     and in the epoch-start record.
+//   - R10: After a failed write or sync, the node makes no further promises, steps down and exits.
+//   - R12: Every step has a timeout. For long-running steps it limits the time without progress.
+//   - R14: A lease expires before the voters' promises that back it, and every promoted node learns
+//     of at least one of those promises (Lease, Promise).
+//   - R15: A node that learns of a higher epoch steps down immediately, even in the middle of
+//     another operation, and follows the new holder.
 //
 // # Assumptions
 //
-// The directory is this process's own and durable. Peers answer for the disk they have: a node whose disk was emptied
-// or set back says that it is no voter (R11). The host checks the epoch of every frame and ack against the Fence
-// (R4), and reads the position that it reports to a candidate after the grant is persisted. Without a shared token
-// store the data nodes that take part stay the same while epochs change hands.
+// The directory is durable and used only by this process. Peers report their disk state truthfully:
+// a node whose disk was wiped or rolled back reports that it is not a voter (R11). The host checks
+// the epoch of every frame and ack against the Fence (R4), and reads the position that it reports
+// to a candidate only after the grant is persisted. Without a shared token store, the set of data
+// nodes does not change during a promotion.
 //
 // # Roles
 //
-// The Machine is pure: events in, actions out. The Runner owns it, and does what it says through the Host.
+// Machine is a pure state machine that consumes events and returns actions. Runner owns it and
+// executes the actions through the Host.
 //
-//	           promote                     survey: refused, disturbing nobody
+//	           promote                     refused after the survey: no side effects
 //	standby ─────────────▶ candidate ──────────────────────────────────────────▶ standby
 //	   ▲                       │ survey ▸ token ▸ fence ▸ fast-forward ▸ epoch start ▸ replay
 //	   │                       ▼
 //	   │ writer stopped     active: clients write
 //	   │                       │ higher epoch, demote, handed over, storage failed
 //	   │                       ▼
-//	   └─────────────────── fenced: clients closed, writer stopping ─────▶ exit, when storage failed
+//	   └─────────────────── fenced: clients closed, writer stopping ──▶ exit if storage failed
 //
-// A candidate with a writer (from epoch start on) that fails goes by way of fenced too. A witness has no data and no
-// role machine.
+// A candidate that fails after it has started a writer (at epoch start or later) also passes
+// through the fenced role. A witness has no data and no Machine.
 //
 // # Automatic failover
 //
-// The Detector, pure as well, is one more source of PromoteRequested beside the person: it decides when a promotion is tried, from
-// heartbeats, resets and silence that was listened for, after a poll in which a majority of the voters agrees. Whether it may is R5's business as ever.
-// Lease and Promise are the two sides of R14: until when the active may answer reads, and what a voter still owes to an older one.
+// Detector, also a pure state machine, requests promotions just as an operator does. It watches
+// heartbeats, connection resets and timeouts, and attempts a promotion once a majority of the
+// voters agrees in a poll (a pre-vote). R5 still decides whether the promotion is safe. Lease and
+// Promise implement the two sides of R14: how long the active may serve reads, and how long a voter
+// remains bound to a previous active.
 //
 // # Tenures
 //
-// A Tenure is an epoch, its holder, and the sync set (V, k) that it began with or has now. Nodes and the token
-// remember the last ones. A grant is remembered as a tenure before its holder writes, so an unfinished promotion can
-// only make the next one ask more nodes, never fewer.
+// A Tenure consists of an epoch, its holder, and its initial or current sync set (V, k). Nodes and
+// the token store the most recent tenures. A grant is stored as a tenure before its holder writes,
+// so an unfinished promotion can only increase the number of nodes that the next one needs.
 //
 // # Files
 //
-// The epoch file holds two slots, 64 KiB apart, each one box; a revision of the token is a file of one box. Little
-// endian:
+// The epoch file has two slots, 64 KiB apart, that each contain one envelope. Each revision of the
+// token is a file that contains one envelope. An envelope has this little-endian layout:
 //
-//	 0  magic u32     "RPE1" (epoch), "RPT1" (token) or "RPM1" (members); the last byte is the version
-//	 4  length u32    of the document
-//	 8  number u64    generation (epoch), revision (token) or epoch (members)
-//	16  hash u64      xxhash64 of bytes 0..15 and the document
+//	 0  magic u32     "RPE1" (epoch), "RPT1" (token) or "RPM1" (members);
+//	                  the last byte is the version
 //	24  document      State, Record or Members in JSON
 //
 //	epoch                         both slots, rewritten one after the other
 //	members                       the same box twice, replaced as a whole
-//	token/00000000000000000007.token   the newest revision counts; older ones are pruned
+//
+//	epoch                              two slots, rewritten one after the other
+//	members                            two copies of one envelope, replaced atomically
+//	token/00000000000000000007.token   the newest revision is current; older ones are pruned
 package failover

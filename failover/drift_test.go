@@ -6,13 +6,14 @@ import (
 	"repld/wal"
 )
 
-// TestLeaseUnderDrift: whatever the clocks of active and voter run at within what the margin allows, the active's lease is over before the voter's promise is; each counts on its own
-// monotonic clock alone, which has another zero (R14).
+// TestLeaseUnderDrift checks that the active's lease expires before the voter's promise for any
+// clock drift within the margin (R14). Each side uses only its own monotonic clock, with a
+// different origin.
 // Faults: C2 (clocks of active and voter that run at different speeds, up to what the margin allows, and beyond it: that shows)
 func TestLeaseUnderDrift(t *testing.T) {
 	const length, margin, second = Mono(1000e6), Mono(100e6), 1e9
 	outlives := func(active, voter, delay float64) bool {
-		// Moments of true time, in nanoseconds; each clock is a line through another zero.
+		// Times are true nanoseconds. Each clock is a linear function with its own offset.
 		at := func(rate float64, zero, true float64) Mono { return Mono(zero + rate*true) }
 		lease := NewLease(LeaseOptions{Voters: []string{"v", "w"}, Majority: true, Length: length, Margin: margin})
 		lease.Reset(wal.SyncSet{Version: 1, Members: []string{"v"}, K: 1})

@@ -8,43 +8,48 @@ import (
 )
 
 var (
-	// ErrConflict: another node holds this epoch, or the token changed since it was read.
+	// ErrConflict means that another node holds the epoch, or that the token has changed since it
+	// was read.
 	ErrConflict = errors.New("conflict")
-	// ErrStaleEpoch: the epoch is lower than one this node has promised to obey. See StaleEpochError.
+	// ErrStaleEpoch means that an epoch is lower than the one this node has persisted. See
+	// StaleEpochError.
 	ErrStaleEpoch = errors.New("stale epoch")
-	// ErrCorrupt: a persisted state or token record does not match its checksum. See CorruptError.
+	// ErrCorrupt means that a persisted state or token record does not match its checksum. See
+	// CorruptError.
 	ErrCorrupt = errors.New("corrupt")
-	// ErrVersion: a file was written in a format that this program does not know.
+	// ErrVersion means that a file has an unsupported format version.
 	ErrVersion = errors.New("unknown format version")
-	// ErrMissing: the epoch file is absent although the caller says that this node has lived before.
+	// ErrMissing means that the epoch file is absent although, according to the caller, the node
+	// has run before.
 	ErrMissing = errors.New("epoch file missing")
-	// ErrFailed: an earlier write or sync failed; what is on disk is unknown, so nothing more is promised (R10).
+	// ErrFailed means that an earlier write or sync failed. The contents of the disk are unknown,
+	// so the node makes no further promises (R10).
 	ErrFailed = errors.New("storage failed")
-	// ErrInvalid: an argument that no correct caller passes.
+	// ErrInvalid means that an argument is invalid.
 	ErrInvalid = errors.New("invalid")
-	// ErrRefused: the promotion rule (R5) is not met. See RefusedError.
+	// ErrRefused means that the promotion rule (R5) is not met. See RefusedError.
 	ErrRefused = errors.New("promotion refused")
-	// ErrBusy: another promotion, demotion or switchover is under way.
+	// ErrBusy means that another promotion, demotion or switchover is in progress.
 	ErrBusy = errors.New("busy")
-	// ErrNotActive: the request is for the active, and this node is not.
+	// ErrNotActive means that a request for the active was sent to another node.
 	ErrNotActive = errors.New("not active")
-	// ErrFenced: this node lost its epoch, or failed, before the request was done.
+	// ErrFenced means that this node lost its epoch, or failed, before the request completed.
 	ErrFenced = errors.New("fenced")
-	// ErrTimeout: a step did not end, or did not progress, within its bound (R12).
+	// ErrTimeout means that a step did not finish or make progress in time (R12).
 	ErrTimeout = errors.New("timed out")
-	// ErrClosed: the runner or store was closed.
+	// ErrClosed means that the runner or store was closed.
 	ErrClosed = errors.New("closed")
 )
 
-// StaleEpochError refuses an epoch that is lower than one this node has persisted (R3). It tells the sender the
-// newer epoch and who holds it. errors.Is ErrStaleEpoch.
+// StaleEpochError rejects an epoch that is lower than the one this node has persisted (R3). It
+// carries the newer epoch and its holder for the sender. It matches ErrStaleEpoch.
 type StaleEpochError struct {
 	Seen   wal.Epoch // the epoch refused
-	Epoch  wal.Epoch // the epoch this node obeys
-	Holder string    // who holds Epoch
+	Epoch  wal.Epoch // the epoch that this node has persisted
+	Holder string    // holder of Epoch
 }
 
-// Error says both epochs.
+// Error returns a message that names both epochs.
 func (e *StaleEpochError) Error() string {
 	return fmt.Sprintf("stale epoch %d: epoch %d is held by %s", e.Seen, e.Epoch, e.Holder)
 }
@@ -52,14 +57,14 @@ func (e *StaleEpochError) Error() string {
 // Is reports whether target is ErrStaleEpoch.
 func (e *StaleEpochError) Is(target error) bool { return target == ErrStaleEpoch }
 
-// ConflictError refuses a second holder of one epoch (R2). errors.Is ErrConflict.
+// ConflictError rejects a second holder of an epoch (R2). It matches ErrConflict.
 type ConflictError struct {
 	Epoch  wal.Epoch
-	Holder string // who holds Epoch as far as this node promised
-	Other  string // who was refused
+	Holder string // the node to which this node has granted Epoch
+	Other  string // the rejected node
 }
 
-// Error names both.
+// Error returns a message that names both nodes.
 func (e *ConflictError) Error() string {
 	return fmt.Sprintf("epoch %d is held by %s, not by %s", e.Epoch, e.Holder, e.Other)
 }
@@ -67,14 +72,14 @@ func (e *ConflictError) Error() string {
 // Is reports whether target is ErrConflict.
 func (e *ConflictError) Is(target error) bool { return target == ErrConflict }
 
-// CorruptError names the file and offset that could not be trusted. errors.Is ErrCorrupt.
+// CorruptError identifies the file and offset of corrupt data. It matches ErrCorrupt.
 type CorruptError struct {
 	File   string
 	Offset int64 // bytes
 	Reason string
 }
 
-// Error says where and what.
+// Error returns the location of the corruption and the reason.
 func (e *CorruptError) Error() string {
 	return fmt.Sprintf("%s at offset %d: corrupt: %s", e.File, e.Offset, e.Reason)
 }
@@ -82,13 +87,14 @@ func (e *CorruptError) Error() string {
 // Is reports whether target is ErrCorrupt.
 func (e *CorruptError) Is(target error) bool { return target == ErrCorrupt }
 
-// RefusedError carries the plan that was refused, so that a caller can print who was needed. errors.Is ErrRefused.
+// RefusedError carries a refused plan, so that the caller can show which nodes were required. It
+// matches ErrRefused.
 type RefusedError struct {
 	Plan  Plan
 	Phase string // "survey": nothing was changed anywhere; "fence": the epoch is used up
 }
 
-// Error says the reasons in one line.
+// Error returns the reasons on one line.
 func (e *RefusedError) Error() string {
 	return fmt.Sprintf("promotion refused after the %s: %s", e.Phase, e.Plan.why())
 }

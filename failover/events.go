@@ -6,12 +6,13 @@ import (
 	"repld/wal"
 )
 
-// Event is what the machine is told. A completion carries the attempt number of the action that it completes.
+// Event is an input of the Machine. A completion event carries the attempt number of the action
+// that it completes.
 type Event interface{ event() }
 
 // Requests. ID comes back in the Report that answers them.
 type (
-	// Started is the first event: the epoch and holder that the fence remembers.
+	// Started is the first event. It carries the epoch and holder that the fence has persisted.
 	Started struct {
 		Epoch  wal.Epoch
 		Holder string
@@ -21,7 +22,7 @@ type (
 		ID      uint64
 		Options PromoteOptions
 		Next    wal.SyncSet
-		Nodes   []string // data nodes as they are now; nil: MachineOptions.Nodes
+		Nodes   []string // current data nodes; nil means MachineOptions.Nodes
 	}
 	// DemoteRequested asks this node to stop being active.
 	DemoteRequested struct {
@@ -33,22 +34,22 @@ type (
 		ID     uint64
 		To     string
 		Reason string
-		Nodes  []string // the data nodes now; nil: those of the options
+		Nodes  []string // current data nodes; nil means MachineOptions.Nodes
 	}
 )
 
-// Facts that need no request.
+// Notifications.
 type (
-	// HigherEpochSeen: the fence has persisted an epoch that another node holds.
+	// HigherEpochSeen reports that the fence has persisted an epoch that another node holds.
 	HigherEpochSeen struct {
 		Epoch  wal.Epoch
 		Holder string
 	}
-	// StoreFailed: the log, the state or the epoch file cannot be trusted any more (R10).
+	// StoreFailed reports that the log, the state or the epoch file can no longer be trusted (R10).
 	StoreFailed struct{ Err error }
-	// Tick is one unit of the bounds.
+	// Tick advances the step timeouts by one unit.
 	Tick struct{}
-	// Progressed extends the bound of the step that reports it.
+	// Progressed restarts the timeout of the step that reports it.
 	Progressed struct {
 		Attempt uint64
 		Text    string
@@ -57,7 +58,7 @@ type (
 
 // Completions.
 type (
-	// SurveyDone completes Survey. Err: the token could not be read.
+	// SurveyDone completes Survey. Err is set if the token could not be read.
 	SurveyDone struct {
 		Attempt uint64
 		Answers []Answer
@@ -66,7 +67,7 @@ type (
 	}
 	// TokenWon completes AcquireToken: the record is durable, and this node has granted itself the epoch.
 	TokenWon struct{ Attempt uint64 }
-	// TokenLost completes AcquireToken.
+	// TokenLost completes an AcquireToken that failed.
 	TokenLost struct {
 		Attempt uint64
 		Err     error
@@ -82,7 +83,8 @@ type (
 		Attempt uint64
 		Err     error
 	}
-	// EpochStarted completes StartEpoch: the epoch-start record is committed as LSN, or Err.
+	// EpochStarted completes StartEpoch. Unless Err is set, the epoch-start record is committed at
+	// LSN.
 	EpochStarted struct {
 		Attempt uint64
 		LSN     wal.LSN
@@ -99,7 +101,7 @@ type (
 		Position wal.Position
 		Err      error
 	}
-	// HandedOver completes HandOver: the other node is active in Epoch, or Err.
+	// HandedOver completes HandOver. Unless Err is set, the target node is active in Epoch.
 	HandedOver struct {
 		Attempt uint64
 		Epoch   wal.Epoch
@@ -131,8 +133,8 @@ func (Drained) event()             {}
 func (HandedOver) event()          {}
 func (WriterStopped) event()       {}
 
-// Bounds limit each step of a promotion or switchover (R12). For FastForward and Replay it is the time without
-// progress, for the others the time in all.
+// StepTimeouts limits each step of a promotion or switchover (R12). FastForward and Replay limit
+// the time without progress. The other fields limit the total time.
 type Bounds struct {
 	Survey      time.Duration // default 5 s
 	Token       time.Duration // default 10 s
@@ -145,7 +147,7 @@ type Bounds struct {
 	StopWriter  time.Duration // default 15 s
 }
 
-// EnsureDefaults fills what is unset.
+// EnsureDefaults sets unset fields to their defaults.
 func (b *Bounds) EnsureDefaults() {
 	set := func(d *time.Duration, seconds int) {
 		if *d == 0 {

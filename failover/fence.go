@@ -10,11 +10,12 @@ import (
 	"repld/wal"
 )
 
-// Fence is this node's promise about epochs (R3): no answer is given under an epoch that is not persisted, and
-// nothing is accepted from a lower one. It is safe for concurrent use; reading it never waits for the disk.
+// Fence enforces R3 on this node: an epoch is persisted before any request is answered in it, and
+// nothing is accepted from a lower epoch. It is safe for concurrent use, and reads never wait for
+// the disk.
 type Fence struct {
 	state  atomic.Pointer[State] // persisted; replaced under mu, never changed in place
-	failed atomic.Pointer[error] // why the slots failed: every promise is refused with it from then on (R10)
+	failed atomic.Pointer[error] // failed is the state file's error. Once it is set, every update fails with it (R10).
 
 	mu struct {
 		sync.Mutex
@@ -23,7 +24,7 @@ type Fence struct {
 	}
 }
 
-// NewFence returns the fence over slots, which it owns from now on.
+// NewFence returns a fence backed by slots, and takes ownership of slots.
 func NewFence(slots *Slots) *Fence {
 	f := &Fence{}
 	f.mu.slots = slots
@@ -32,27 +33,29 @@ func NewFence(slots *Slots) *Fence {
 	return f
 }
 
-// State returns what is persisted. The caller must not change it.
+// State returns the persisted state. The caller must not modify it.
 func (f *Fence) State() State { return *f.state.Load() }
 
 // Epoch returns the highest epoch persisted, 0 on a blank node.
 func (f *Fence) Epoch() wal.Epoch { return f.state.Load().Epoch() }
 
-// Holder returns who holds Epoch: the only node that this one accepts frames from.
+// Holder returns the holder of Epoch, which is the only node whose frames this node accepts.
 func (f *Fence) Holder() string { return f.state.Load().Holder() }
 
-// OnRise registers fn, called after each rise of the epoch is persisted and before Observe or Grant returns, in
-// order. fn must not block and must not call Observe, Grant, SetVoter or OnRise; it may read the fence.
+// OnRise registers fn to be called, in order, after each epoch increase is persisted and before
+// Observe or Grant returns. fn may read the fence, but must not block or call Observe, Grant,
+// SetVoter or OnRise.
 func (f *Fence) OnRise(fn func(epoch wal.Epoch, holder string)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.onRise = append(f.mu.onRise, fn)
 }
 
-// Observe notes that holder claims epoch e with the sync set given (zero if the caller does not know it). A higher
-// epoch, or a newer set of the same epoch, is durable when Observe returns. It returns *StaleEpochError when e is
-// lower than what is persisted, *ConflictError when e is held by another, ErrFailed when nothing can be promised.
-// Called for every frame, it is cheap when nothing is new.
+// Observe records that holder claims epoch e with the given sync set, which is zero if unknown. A
+// higher epoch, or a newer sync set of the same epoch, is durable when Observe returns. The error
+// is a *StaleEpochError if e is below the persisted epoch, a *ConflictError if another node holds
+// e, and ErrFailed after a storage failure. Observe is called for every frame and is cheap when
+// nothing has changed.
 func (f *Fence) Observe(e wal.Epoch, holder string, sync wal.SyncSet) error {
 	if err := f.failed.Load(); err != nil {
 		return *err
@@ -63,9 +66,11 @@ func (f *Fence) Observe(e wal.Epoch, holder string, sync wal.SyncSet) error {
 	return f.raise(Tenure{Epoch: e, Holder: holder, Sync: sync})
 }
 
-// Accept is Observe for the word of holder itself, who serves its log in epoch e and so has won it (R5). It differs when this node has granted e to a rival that lost:
-// the promise is replaced if gaveUp says of the rival that it will never write in e. That is this node itself, when it is neither candidate nor active, or one that has
-// persisted that it obeys another holder of e: it never goes back. Errors as for Observe.
+// Accept is like Observe, for a claim made by holder itself, which is serving its log in epoch e
+// and has therefore won it (R5). If this node has granted e to a rival that lost, Accept replaces
+// the grant, provided that gaveUp reports that the rival will never write in e. That holds for this
+// node itself when it is neither candidate nor active, and for a node that has persisted another
+// holder of e, which is irreversible. The errors are those of Observe.
 func (f *Fence) Accept(e wal.Epoch, holder string, gaveUp func(rival string) bool, sync wal.SyncSet) error {
 	err := f.Observe(e, holder, sync)
 	var conflict *ConflictError
@@ -76,7 +81,7 @@ func (f *Fence) Accept(e wal.Epoch, holder string, gaveUp func(rival string) boo
 	defer f.mu.Unlock()
 	cur := f.state.Load()
 	if cur.Epoch() != e || cur.Holder() != conflict.Holder {
-		return err // it rose meanwhile
+		return err // the epoch has changed concurrently
 	}
 	t := Tenure{Epoch: e, Holder: holder, Sync: sync}
 	if err := checkTenure(t); err != nil {
@@ -85,10 +90,12 @@ func (f *Fence) Accept(e wal.Epoch, holder string, gaveUp func(rival string) boo
 	return f.persistLocked(cur.with(t))
 }
 
-// Grant promises epoch e to candidate, who will write in it under the sync set next: durable on return, after which
-// no other node can be granted e and nothing of a lower epoch is accepted here. Granting twice to the same candidate
-// is safe. Errors as for Observe. The position reported to the candidate must be read after Grant returned, and
-// appends of lower epochs must be checked against the fence under the lock that orders them with that reading.
+// Grant durably grants epoch e to candidate, which will write under the sync set next. Afterwards
+// this node grants e to no other node and accepts nothing from a lower epoch. Repeating a grant is
+// safe. The errors are those of Observe.
+//
+// The caller must read the position that it reports to the candidate after Grant returns. It must
+// check appends of lower epochs against the fence under the lock that orders them with that read.
 func (f *Fence) Grant(e wal.Epoch, candidate string, next wal.SyncSet) error {
 	if next.Version == 0 {
 		return fmt.Errorf("grant epoch %d to %s: %w: sync set without a version", e, candidate, ErrInvalid)
@@ -111,10 +118,10 @@ func (f *Fence) SetVoter(v bool) error {
 	return f.persistLocked(next)
 }
 
-// Voter reports what SetVoter persisted.
+// Voter returns the value that SetVoter persisted.
 func (f *Fence) Voter() bool { return f.state.Load().Voter }
 
-// Close releases the slots. The fence can still be read.
+// Close closes the state file. The fence can still be read.
 func (f *Fence) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

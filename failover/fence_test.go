@@ -18,7 +18,7 @@ func newFence(t *testing.T) *Fence {
 	return f
 }
 
-// R3: a lower epoch is refused and told the newer one; R2: one epoch has one holder.
+// R3: a lower epoch is rejected with the newer one. R2: each epoch has one holder.
 func TestFenceObserve(t *testing.T) {
 	f := newFence(t)
 	var rises []string
@@ -124,7 +124,8 @@ func TestFenceVoter(t *testing.T) {
 	}
 }
 
-// R2: a node that granted an epoch to a rival which lost and has given up, itself for one, follows the winner when the winner itself says so, and nobody else.
+// R2: a node that granted an epoch to a candidate that lost and withdrew, possibly itself, follows
+// the winner, but only on the winner's own claim.
 func TestFenceAccept(t *testing.T) {
 	f := newFence(t)
 	gone := func(rival string) func(string) bool { return func(node string) bool { return node == rival } }
@@ -146,7 +147,8 @@ func TestFenceAccept(t *testing.T) {
 	}
 }
 
-// R10: after the epoch file failed, every promise is refused with the reason, so that the node ends with it whoever finds out first. (Found by test/sim, seed 3040.)
+// R10: after the epoch file fails, every call returns the original error, so the node exits with it
+// whichever caller notices first. (Found by test/sim, seed 3040.)
 func TestFenceFailureKeepsItsReason(t *testing.T) {
 	fs := faultfs.New(newGroupFS(t), 1)
 	s, _ := openMem(t, fs)

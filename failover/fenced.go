@@ -2,7 +2,8 @@ package failover
 
 import "fmt"
 
-// becomeFenced puts the writer away; d says what comes after. Clients are closed first, so that no write is taken in while the writer drains.
+// becomeFenced stops the writer; d describes what to do afterwards. Clients are closed first, so
+// that no write is accepted while the writer drains.
 func (m *Machine) becomeFenced(reason string, d down) {
 	m.become(RoleFenced, reason)
 	m.down = d
@@ -11,7 +12,8 @@ func (m *Machine) becomeFenced(reason string, d down) {
 	m.emit(CloseClients{Reason: reason}, StopWriter{Attempt: m.attempt})
 }
 
-// becomeFailed is the end of this process: after a failed sync nothing more is acked and nothing is retried (R10).
+// becomeFailed steps down and exits the process. After a failed sync, nothing may be acknowledged
+// or retried (R10).
 func (m *Machine) becomeFailed(err error, reports ...Report) {
 	for i := range reports {
 		reports[i].Err = fmt.Errorf("%w: %w", ErrFailed, err)
@@ -79,10 +81,11 @@ func (m *Machine) writerStopped(ev WriterStopped) {
 	}
 }
 
-// stopFailed: a writer that cannot be stopped may still write; only the end of the process is sure to stop it.
+// stopFailed exits the process, which is the only sure way to end a writer that could not be
+// stopped and may still write.
 func (m *Machine) stopFailed(err error) {
 	if m.down.failed != nil {
-		return // it is leaving already
+		return // already exiting
 	}
 	reports := append(m.down.reports, m.endSwitchover()...)
 	m.down = down{failed: err}

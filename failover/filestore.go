@@ -17,20 +17,20 @@ const (
 	tokenSuffix  = ".token"
 	tempPrefix   = "tmp-"
 	maxTokenSize = 64 << 10 // bytes of one stored record
-	listRetries  = 16       // a reader that is overtaken by pruning lists again
+	listRetries  = 16       // how often a reader lists again after racing with pruning
 )
 
-// FileStoreOptions says where the token files are.
+// FileStoreOptions configures a FileStore.
 type FileStoreOptions struct {
 	FS     vfs.FS        // default vfs.Default
-	Dir    string        // existing and itself durable; required. With Shared: on storage that all nodes mount
+	Dir    string        // Dir is required. It must exist and be durable. If Shared is set, all nodes must mount it.
 	Shared bool          // all nodes use this same directory
-	Poll   time.Duration // how often Watch looks for a change made by another process, default 500 ms
-	Keep   int           // newest revisions kept for the curious, default 16
+	Poll   time.Duration // how often Watch checks for external changes, default 500 ms
+	Keep   int           // number of revisions kept for inspection, default 16
 	Logger *slog.Logger  // default discards
 }
 
-// EnsureDefaults fills what is unset.
+// EnsureDefaults sets unset fields to their defaults.
 func (o *FileStoreOptions) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -46,7 +46,7 @@ func (o *FileStoreOptions) EnsureDefaults() {
 	}
 }
 
-// Validate reports the first option that cannot work.
+// Validate returns an error if an option is invalid.
 func (o *FileStoreOptions) Validate() error {
 	if o.Dir == "" || o.Poll < 0 || o.Keep < 1 {
 		return fmt.Errorf("file store: dir %q, poll %s, keep %d: %w", o.Dir, o.Poll, o.Keep, ErrInvalid)
@@ -54,13 +54,16 @@ func (o *FileStoreOptions) Validate() error {
 	return nil
 }
 
-// FileStore keeps the token as one file a revision, named by it. A revision is taken by linking a synced file to its
-// name, which only one of several callers can do, whatever process they are in. No lease and no lock file is involved (docs/decisions/promotion.md). It is for one node, for clusters
-// whose promotions a person orders, and for a directory on storage that every node mounts with coherent names
-// (link is exclusive, a listing shows what was linked before). Opened twice on one node at once it must be Shared.
+// FileStore stores each revision of the token in a file named after the revision. A caller claims a
+// revision by hard-linking a synced file to that name, which only one caller can do, even across
+// processes. It needs no lease and no lock file (docs/decisions/promotion.md).
+//
+// FileStore suits a single node, a cluster with manual promotion, or shared storage with a coherent
+// namespace: link must be exclusive, and a listing must show all earlier links. If a directory is
+// opened twice at the same time on one node, Shared must be set.
 type FileStore struct {
 	o    FileStoreOptions
-	turn chan struct{} // capacity 1, full while somebody is at the storage: one at a time a store
+	turn chan struct{} // capacity 1; serializes this store's file operations
 
 	mu struct {
 		sync.Mutex
@@ -71,8 +74,9 @@ type FileStore struct {
 
 var _ Store = (*FileStore)(nil)
 
-// OpenFileStore checks that the newest revision can be read. A damaged one is refused by name (D11): an older one
-// would name a node that has lost the token.
+// OpenFileStore opens a store and checks that the newest revision is readable. If it is damaged,
+// the error names the file (D11). There is no fallback, because an older revision would name a node
+// that has lost the token.
 func OpenFileStore(o FileStoreOptions) (*FileStore, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -92,7 +96,7 @@ func OpenFileStore(o FileStoreOptions) (*FileStore, error) {
 	return s, nil
 }
 
-// removeLeftovers removes what a crash left between creating and linking a file.
+// removeLeftovers removes temporary files left by a crash between creating and linking a file.
 func (s *FileStore) removeLeftovers() error {
 	names, err := s.o.FS.List(s.o.Dir)
 	if err != nil {
@@ -112,8 +116,9 @@ func (s *FileStore) removeLeftovers() error {
 // Shared implements Store.
 func (s *FileStore) Shared() bool { return s.o.Shared }
 
-// atStorage calls do when it is its turn. Shared storage may stand still for as long as its server is not reached, and nothing ends a system call: then the
-// caller leaves do behind when ctx ends (R12), and later ones wait for it no longer than that either.
+// withIOLock runs do while holding ioLock. Shared storage can hang while its server is unreachable,
+// and a system call cannot be canceled. withIOLock therefore returns when ctx ends and leaves do
+// running (R12). Later callers likewise wait only until their own contexts end.
 func (s *FileStore) atStorage(ctx context.Context, do func() (Record, error)) (Record, error) {
 	stands := func() error {
 		return fmt.Errorf("token files in %s: the storage does not answer: %w", s.o.Dir, context.Cause(ctx))
@@ -149,7 +154,7 @@ func (s *FileStore) Load(ctx context.Context) (Record, error) {
 	return s.atStorage(ctx, s.load)
 }
 
-// load is called at the storage.
+// load reads the newest revision. The caller must hold ioLock.
 func (s *FileStore) load() (Record, error) {
 	for range listRetries {
 		revs, err := s.list()
@@ -172,7 +177,7 @@ func (s *FileStore) CompareAndSet(ctx context.Context, rev uint64, next Record) 
 	return s.atStorage(ctx, func() (Record, error) { return s.compareAndSet(rev, next) })
 }
 
-// compareAndSet is called at the storage.
+// compareAndSet implements CompareAndSet. The caller must hold ioLock.
 func (s *FileStore) compareAndSet(rev uint64, next Record) (Record, error) {
 	if err := s.failed(); err != nil {
 		return Record{}, err
@@ -193,8 +198,9 @@ func (s *FileStore) compareAndSet(rev uint64, next Record) (Record, error) {
 	if err != nil {
 		return Record{}, err
 	}
-	// Even a caller whose link succeeded has not won when there is a later revision: either somebody has already taken the token
-	// on, or the name was free only because it was pruned while this caller slept.
+	// A successful link does not win if there is a later revision. Either another node has already
+	// replaced the token, or the name was free only because it was pruned while this caller was
+	// paused.
 	if !won || newest.Rev != next.Rev {
 		return newest, fmt.Errorf("token revision %d: %w: revision %d, epoch %d is held by %s", next.Rev, ErrConflict, newest.Rev, newest.Epoch, newest.Holder)
 	}
@@ -209,7 +215,7 @@ func (s *FileStore) failed() error {
 	return s.mu.err
 }
 
-// fail makes the first err the answer to every later CompareAndSet, and wakes the watchers.
+// fail records the first error, which every later CompareAndSet returns, and wakes the watchers.
 func (s *FileStore) fail(err error) error {
 	s.mu.Lock()
 	if s.mu.err == nil {
@@ -221,7 +227,7 @@ func (s *FileStore) fail(err error) error {
 	return err
 }
 
-// wake has the watchers look.
+// wake makes the watchers reload the token.
 func (s *FileStore) wake() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -253,8 +259,9 @@ func (s *FileStore) Watch(ctx context.Context, after uint64) (Record, error) {
 	}
 }
 
-// Close refuses everything but Load from now on, and ends every Watch. It does not wait for storage that stands still.
+// Close ends every Watch and makes later calls other than Load fail. It does not wait for hung
+// storage.
 func (s *FileStore) Close() error {
-	_ = s.fail(fmt.Errorf("token store: %w", ErrClosed)) // what failed before stays the reason
+	_ = s.fail(fmt.Errorf("token store: %w", ErrClosed)) // an earlier error takes precedence
 	return nil
 }

@@ -14,13 +14,14 @@ import (
 	"repld/test/crashmem"
 )
 
-// fileWorld is a directory on shared storage. Cut, a store's file operations stand still, as those of a network file system do whose server is not reached.
+// fileWorld is a directory on shared storage. After Cut, a store's file operations hang, as on a
+// network file system whose server is unreachable.
 type fileWorld struct {
 	t   *testing.T
 	rng *rand.Rand
 
 	mu     sync.Mutex
-	disk   *crashmem.FS // another one after each Crash
+	disk   *crashmem.FS // replaced by each Crash
 	stores []*failover.FileStore
 	cut    []chan struct{} // closed by Heal; nil while it is not cut off
 }
@@ -52,7 +53,7 @@ func (w *fileWorld) open() {
 			dead := w.disk != disk
 			w.mu.Unlock()
 			if dead {
-				return errorfs.ErrInjected // nobody may be told of what was not on the disk that outlived the crash
+				return errorfs.ErrInjected // do not report writes that the surviving disk lacks
 			}
 			return nil
 		})), Dir: "tok", Shared: true, Poll: 5 * time.Millisecond, Keep: 4})
@@ -101,12 +102,12 @@ func (w *fileWorld) Heal() {
 	}
 }
 
-// Crash goes on with what the storage has synced, and half of what it has not.
+// Crash keeps the synced data and half of the unsynced data.
 func (w *fileWorld) Crash() {
 	w.close()
 	w.mu.Lock()
 	old := w.disk
-	w.disk = nil // ends what is under way, before it is decided what is left of it
+	w.disk = nil // fail running operations before choosing what survives
 	w.mu.Unlock()
 	left := old.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: w.rng})
 	w.mu.Lock()

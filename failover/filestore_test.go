@@ -69,7 +69,7 @@ func newTokenFS(t *testing.T) *crashmem.FS {
 	return fs
 }
 
-// D11: a damaged token is refused by the name of its file, at every byte.
+// D11: damage to any byte of a token is rejected with an error that names the file.
 // Faults: D11 (every byte of the token changed)
 func TestFileStoreRefusesDamage(t *testing.T) {
 	fs := newTokenFS(t)
@@ -154,7 +154,7 @@ func TestFileStoreFailedWrites(t *testing.T) {
 			t.Fatalf("write operation %d failed unnoticed", n)
 		}
 		if err == nil {
-			return // more operations than there are
+			return // all operations have been covered
 		}
 		if _, again := broken.CompareAndSet(t.Context(), 1, tokentest.Next(2, "a")); !errors.Is(again, failover.ErrFailed) {
 			t.Fatalf("after a failure (%v) it went on: %v", err, again)

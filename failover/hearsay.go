@@ -2,10 +2,13 @@ package failover
 
 import "slices"
 
-// Terms spread through every voter, or a witness that alone has the newest ones would refuse all candidates. But a witness must not be able to say who gets the data. So a node takes the terms from
-// anybody, and notes beside them whose data role it has from no data node (Members.Hearsay). Such a node votes, and is given and believed no more than a witness.
+// A node accepts membership settings from any voter. Otherwise a witness that alone has the newest
+// settings would reject all candidates. But a witness must not decide who receives data. A data
+// role that no data node has reported is therefore unverified (Members.Hearsay): that node may
+// vote, but is trusted no more than a witness until a data node confirms the role.
 
-// KnownData lists the nodes that are known to hold data. configured are those of this one's configuration.
+// KnownData returns the nodes with a verified data role. configured is the list of nodes in the
+// local configuration.
 func (m *Members) KnownData(configured Roster) []string {
 	if m == nil {
 		m = new(Members)
@@ -13,7 +16,7 @@ func (m *Members) KnownData(configured Roster) []string {
 	return without(m.data(configured), m.Hearsay)
 }
 
-// data are the nodes that hold data by these terms, whoever told them.
+// dataNodes returns the data nodes of this record, whether verified or not.
 func (m *Members) data(configured Roster) []string {
 	if m.Roster != nil {
 		configured = m.Roster
@@ -22,7 +25,9 @@ func (m *Members) data(configured Roster) []string {
 	return m.Present(data)
 }
 
-// Hear is Merge for the data node self, of what the node from tells. A data role that is new to self is hearsay, until a known data node with terms as new knows it for sure.
+// Hear merges the record o, received from the node from, on the data node self. It is like Merge,
+// except that a new data role stays unverified until a verified data node with equally new settings
+// confirms it.
 func (m *Members) Hear(o *Members, from, self string, configured Roster) *Members {
 	next := m.Merge(o)
 	if o == nil || next == m && len(m.Hearsay) == 0 {
@@ -35,7 +40,8 @@ func (m *Members) Hear(o *Members, from, self string, configured Roster) *Member
 	return next.doubting(without(next.data(configured), known))
 }
 
-// Vouch returns the record once a person has said that a node holds data.
+// Vouch returns the record with node's data role marked as verified, after an operator has
+// confirmed it.
 func (m *Members) Vouch(node string) *Members { return m.doubting(without(m.Hearsay, []string{node})) }
 
 func (m *Members) doubting(nodes []string) *Members {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Who holds data is believed of data nodes only, also at second hand; the terms are taken from anybody (R16).
+// Membership settings are accepted from any node, but only data nodes can verify a data role, even
+// when it is relayed (R16).
 func TestHearsay(t *testing.T) {
 	file := Roster{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "w", Witness: true}}
 	first := new(Members).Begin(1, "a", file.Names(), true, time.Second).Without("c")

@@ -24,9 +24,9 @@ func NewHistory(files vfs.FS, dir string) (id string, err error) {
 	return id, WriteMembers(files, dir, &Members{Cluster: ClusterID{ID: id, Final: true}})
 }
 
-// Next draws the id of a history that begins in epoch on a node that knows c. If c is final, an
+// Next generates the id of a history that begins in epoch on a node that knows c. If c is final, an
 // operator is replacing that history. The new id then keeps the prefix of c, so that witnesses and
-// blank nodes can tell it from the id of an unrelated cluster.
+// blank nodes can distinguish it from the id of an unrelated cluster.
 func (c ClusterID) Next(epoch wal.Epoch) ClusterID {
 	if !c.Final {
 		return ClusterID{ID: rand.Text(), Drawn: epoch}

@@ -6,46 +6,52 @@ import (
 	"repld/wal"
 )
 
-// Host is the node as the runner drives it. Methods with a context may block until it ends; the runner calls at
-// most one of them at a time, never on the goroutine that owns the machine, and cancels the context when the step's
-// bound has passed or the attempt is over. The others must return at once.
+// Host is the interface through which the Runner controls the node. Methods that take a context may
+// block until it ends. The runner calls at most one of them at a time, never on the machine's
+// goroutine, and cancels the context when the step times out or the attempt ends. The other methods
+// must not block.
 type Host interface {
-	// Survey asks every configured data node, itself included, without changing anything anywhere. Nodes that do
-	// not answer are in the result with Reachable false.
+	// Survey queries every configured data node, including this one, without side effects. Nodes
+	// that do not respond are returned with Reachable false.
 	Survey(ctx context.Context) []Answer
 	// StopFollowing ends replication into this node's log. When it returns, nothing but FastForward and StartEpoch
 	// moves the log's end.
 	StopFollowing(ctx context.Context) error
-	// FencePeers has every other data node grant (epoch, candidate) with Fence.Grant, and returns what each reports
-	// afterwards, together with this node's own Answer (its grant is persisted before the call). A node that refused
-	// reports the epoch that it obeys instead.
+	// FencePeers asks every other data node to grant epoch to candidate with Fence.Grant. It
+	// returns each node's state after the grant, including that of this node, whose grant is
+	// persisted before the call. A node that refuses reports its own epoch instead.
 	FencePeers(ctx context.Context, epoch wal.Epoch, candidate string, next wal.SyncSet) []Answer
-	// FastForward copies the log from node until this node's log is durable at `to`. progress shows that it
-	// advances, which extends the bound. Not called when this node is the most advanced itself.
+	// FastForward copies records from the node from until the local log is durable up to the given
+	// position. Each call to progress restarts the timeout. FastForward is not called if this node
+	// has the most advanced log.
 	FastForward(ctx context.Context, from string, to wal.Position, progress func(string)) error
-	// StartEpoch starts the log writer in the epoch, appends the epoch-start record and returns its LSN when it
-	// is committed. With start.CutAt it first cuts the log behind start.Previous, having saved what comes after (R9), and appends the records
-	// from there up to CutAt again, behind the epoch-start record. On error the runner calls StopWriter.
+	// StartEpoch starts the log writer, appends the epoch-start record and returns its LSN once it
+	// is committed. If start.CutAt is set, it first quarantines (R9) and truncates the log after
+	// start.Previous, and appends the records up to CutAt again after the epoch-start record. On
+	// error the runner calls StopWriter.
 	StartEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, error)
 	// Replay applies everything up to the epoch-start record.
 	Replay(ctx context.Context, progress func(string)) error
 	// OpenClients lets clients write in epoch.
 	OpenClients(epoch wal.Epoch)
-	// CloseClients refuses writes from now on, and answers those in flight as unknown (R13).
+	// CloseClients rejects new writes and reports the outcome of in-flight writes as unknown (R13).
 	CloseClients(reason string)
 	// PauseWrites makes new writes wait.
 	PauseWrites()
 	// ResumeWrites lets waiting writes continue in the same epoch.
 	ResumeWrites()
-	// Drain waits, with writes paused, until all that was appended is committed and node `to` has it durable. It
-	// returns the log's end.
+	// Drain waits, with writes paused, until every appended record is committed and is durable on
+	// the target node. It returns the end of the log.
 	Drain(ctx context.Context, to string) (wal.Position, error)
-	// HandOver has node `to` promote itself, for reason, and returns the epoch in which it is active.
+	// HandOver asks the target node to promote itself, and returns the epoch in which it became
+	// active.
 	HandOver(ctx context.Context, to string, at wal.Position, reason string) (wal.Epoch, error)
-	// StopWriter ends the log writer, if there is one. Safe to call twice.
+	// StopWriter stops the log writer, if there is one. It is idempotent.
 	StopWriter(ctx context.Context) error
-	// Follow makes this node a standby of holder; "" means that nobody is known to be active: look for it.
+	// Follow makes this node a standby of holder. If holder is empty, no active is known and the
+	// host must discover it.
 	Follow(holder string, epoch wal.Epoch)
-	// Exit is told that storage failed: the node has stepped down and must leave with err (R10).
+	// Exit is called after a storage failure. The node has stepped down and must exit with err
+	// (R10).
 	Exit(err error)
 }

@@ -10,8 +10,8 @@ import (
 	"repld/internal/base/failpoint"
 )
 
-// jobs are the actions that take time. Those that touch the log run one at a time: a writer is stopped only after the step
-// that started it has returned.
+// jobs runs the asynchronous actions. Jobs that access the log run one at a time, so a writer is
+// stopped only after the step that started it has returned.
 type jobs struct {
 	r   *Runner
 	wg  sync.WaitGroup
@@ -23,7 +23,7 @@ type jobs struct {
 	}
 }
 
-// job is one action under way.
+// job is a running action.
 type job struct {
 	attempt uint64
 	cancel  context.CancelFunc
@@ -133,8 +133,9 @@ func (j *jobs) free(attempt uint64, fn func(ctx context.Context) Event) {
 	})
 }
 
-// onLog is free for jobs that touch the log. A job whose turn comes after it was cancelled still runs, with an ended context,
-// so that each action has its completion.
+// spawnWithLogLock is like spawn, for jobs that access the log. A job that is canceled while it
+// waits for the lock still runs, with a canceled context, so that every action produces a
+// completion event.
 func (j *jobs) onLog(attempt uint64, fn func(ctx context.Context) Event) {
 	j.free(attempt, func(ctx context.Context) Event {
 		j.log <- struct{}{}
@@ -154,8 +155,10 @@ func (j *jobs) progress(attempt uint64) func(string) {
 	return func(text string) { j.post(Progressed{Attempt: attempt, Text: text}) }
 }
 
-// survey loads the token and asks the nodes, at once: what it sees is only a reason to try. The token is taken against the revision that was loaded, and what binds
-// are the answers to the fence. It ends before the step's bound does: who is missing then says more than that the time is over.
+// survey loads the token and queries the nodes concurrently. The result is only advisory: the token
+// is acquired by compare-and-set on the loaded revision, and only the answers to the fence are
+// binding. survey returns before the step times out, because a list of missing nodes is more useful
+// than a timeout error.
 func (j *jobs) survey(ctx context.Context, a Survey) SurveyDone {
 	ctx, cancel := context.WithTimeout(ctx, j.r.o.Bounds.Survey*4/5)
 	defer cancel()
@@ -179,7 +182,8 @@ func (j *jobs) survey(ctx context.Context, a Survey) SurveyDone {
 	return SurveyDone{Attempt: a.Attempt, Answers: answers, Token: l.token}
 }
 
-// acquire takes the token and then has this node obey it: from here on it accepts nothing of a lower epoch (R3).
+// acquire takes the token and grants the epoch locally. From then on this node rejects lower epochs
+// (R3).
 func (j *jobs) acquire(ctx context.Context, a AcquireToken) Event {
 	o := j.r.o
 	a.Record.Time = o.Now()
@@ -189,7 +193,7 @@ func (j *jobs) acquire(ctx context.Context, a AcquireToken) Event {
 		err = o.Fence.Grant(a.Record.Epoch, o.Node, a.Record.Sync)
 	}
 	if errors.Is(err, ErrFailed) {
-		j.r.Failed(err) // neither promises anything again before a restart
+		j.r.Failed(err) // a failed store or fence stays unusable until a restart
 	}
 	if err != nil {
 		return TokenLost{Attempt: a.Attempt, Err: err}
@@ -197,8 +201,8 @@ func (j *jobs) acquire(ctx context.Context, a AcquireToken) Event {
 	return TokenWon{Attempt: a.Attempt}
 }
 
-// startEpoch makes this node a voter once its first record is committed: what its log holds is by definition what the
-// epoch continues, even on a node that was blank, or not known to be complete, before (R11).
+// startEpoch starts the epoch and makes this node a voter once the first record is committed. Its
+// log then defines the history, even if it was blank or possibly incomplete before (R11).
 func (j *jobs) startEpoch(ctx context.Context, a StartEpoch) Event {
 	lsn, err := j.r.o.Host.StartEpoch(ctx, a.Start)
 	if err == nil {

@@ -7,76 +7,82 @@ import (
 	"repld/wal"
 )
 
-// Mono is a moment, or a length of time, in nanoseconds on a clock that nobody sets and that goes on while the machine sleeps
-// (CLOCK_BOOTTIME). Moments of two nodes are never compared.
+// Mono is an instant or a duration in nanoseconds, on a monotonic clock that keeps running while
+// the machine is suspended (CLOCK_BOOTTIME). Instants from different nodes are never compared.
 type Mono int64
 
-// Forever is a moment that does not come.
+// Forever is an instant that is never reached.
 const Forever Mono = math.MaxInt64
 
-// Milliseconds is a length for messages.
+// Milliseconds returns the duration m in milliseconds.
 func (m Mono) Milliseconds() int64 { return int64(m) / 1e6 }
 
 // LeaseOptions configures a Lease.
 type LeaseOptions struct {
-	Voters []string // the others: data nodes and witnesses
-	// Majority: the lease needs a majority of all voters, the active itself among them. Without it, in manual mode, only members of the
-	// sync set matter, because nobody but a person promotes.
+	Voters []string // the other data nodes and witnesses
+	// Majority makes the lease require a majority of all voters, counting the active. It is false
+	// in manual mode, where only an operator promotes and so only the sync set matters.
 	Majority bool
-	Length   Mono // how long a voter keeps its promise, by its own clock, unless it says less
-	Margin   Mono // given away for clocks that run at different speeds
+	Length   Mono // duration of a voter's promise on its own clock, unless it reports less
+	Margin   Mono // subtracted from the lease to allow for clock drift
 }
 
-// Lease is the active's side of R14: until when it may answer linearizable reads. A voter that acks a heartbeat promises that for a length of its own from
-// then on no new active opens by its word; as it heard the heartbeat after it was sent, the active may count that length, less Margin, from the sending.
+// Lease tracks how long the active may serve linearizable reads (R14). A voter that acks a
+// heartbeat promises that, for a duration of its choice, it will not let a new active start
+// serving. The voter receives the heartbeat after it was sent, so the active may count that
+// duration, less Margin, from the send time.
 //
-// Needed are a majority of the voters, and k of the recorded sync set V: whoever is promoted without this node's own grant has the grant of |V| − k + 1
-// members of V (R5), so one of those who acked is among them, and tells the candidate how long to wait. With k = 0 such a promotion
-// is a consent to data loss, and only the majority protects reads.
+// The lease requires a majority of the voters and k members of the recorded sync set V. A node that
+// is promoted without this node's grant has grants from |V| − k + 1 members of V (R5). At least one
+// of those has acked, and reports how long the candidate must wait. With k = 0 such a promotion
+// requires consent to data loss, and only the majority protects reads.
 //
-// It is pure: no clock, no I/O.
+// Lease reads no clock and does no I/O.
 type Lease struct {
 	o     LeaseOptions
-	acked map[string]support // by voter, the newest
-	away  []string           // voters that a majority is counted without
+	acked map[string]support // latest ack of each voter
+	away  []string           // voters excluded from majorities
 	syncs []wal.SyncSet
-	asked []Electorate // besides, see Members.Asked
+	asked []Electorate // further required majorities; see Members.Asked
 	until Mono
 }
 
-// support is an ack of a heartbeat.
+// leaseAck is a voter's ack of a heartbeat.
 type support struct {
-	sent  Mono // the heartbeat was
-	until Mono // the active may count on it
+	sent  Mono // when the heartbeat was sent
+	until Mono // when the active must stop relying on the ack
 }
 
-// NewLease returns a lease that nobody has supported yet.
+// NewLease returns a lease without any acks.
 func NewLease(o LeaseOptions) *Lease {
 	l := &Lease{o: o}
 	l.Reset()
 	return l
 }
 
-// Reset begins the lease of a new epoch: what was acked under an older one does not count.
+// Reset starts the lease of a new epoch and discards all earlier acks.
 func (l *Lease) Reset(syncs ...wal.SyncSet) {
 	l.acked = make(map[string]support, len(l.o.Voters))
 	l.SetSync(syncs...)
 }
 
-// SetSync changes the sync sets whose members matter: the one in force and, while it is being changed (R6), the one to come.
+// SetSync sets the sync sets whose acks are required: the current one and, during a change (R6),
+// the next one.
 func (l *Lease) SetSync(syncs ...wal.SyncSet) {
 	l.syncs = syncs
 	l.update()
 }
 
-// Ask says who must support this node besides, until they know its terms (Members.Asked).
+// Ask sets the former voter sets whose majorities are also required until they have the current
+// membership settings (Members.Asked).
 func (l *Lease) Ask(former []Electorate) {
 	l.asked = former
 	l.update()
 }
 
-// Acked notes that voter acked the heartbeat that was sent at `sent`, and keeps its promise for length. That may be less than LeaseOptions.Length: nodes get a new configuration one after
-// the other.
+// Acked records that voter has acked the heartbeat sent at the given time, with a promise that
+// lasts for length. The length may be less than LeaseOptions.Length during a rolling configuration
+// change.
 func (l *Lease) Acked(voter string, sent, length Mono) {
 	if old, ok := l.acked[voter]; ok && old.sent >= sent {
 		return
@@ -85,10 +91,12 @@ func (l *Lease) Acked(voter string, sent, length Mono) {
 	l.update()
 }
 
-// Until returns the moment at which the lease ends: Forever when nobody's word is needed, 0 when too few have acked.
+// Until returns when the lease expires. It returns Forever if no acks are required, and 0 if too
+// few voters have acked.
 func (l *Lease) Until() Mono { return l.until }
 
-// Confirmed returns the moment at which the newest heartbeat was sent that so many have acked as the lease needs: then no other node was active yet. Forever and 0 as for Until.
+// Confirmed returns the send time of the latest heartbeat that the lease's quorum has acked. No
+// other node was active at that time. Forever and 0 have the same meaning as for Until.
 func (l *Lease) Confirmed() Mono {
 	c := *l
 	c.acked = make(map[string]support, len(l.acked))
@@ -112,13 +120,14 @@ func (l *Lease) update() {
 	}
 }
 
-// majority returns until when a majority of e supports this node. Those who are away are not counted.
+// majorityUntil returns when the support of a majority of e expires. Voters that are away are
+// excluded.
 func (l *Lease) majority(e Electorate) Mono {
 	e.Others = without(e.Others, l.away)
 	return l.newest(e.Others, e.need())
 }
 
-// newest returns until when `need` of the nodes support this one.
+// quorumUntil returns the time until which at least need of the nodes support this node.
 func (l *Lease) newest(nodes []string, need int) Mono {
 	if need <= 0 {
 		return Forever
@@ -136,7 +145,7 @@ func (l *Lease) newest(nodes []string, need int) Mono {
 	return until[len(until)-need]
 }
 
-// SetMajority changes LeaseOptions.Majority: maintenance suspends it.
+// SetMajority updates LeaseOptions.Majority. Maintenance mode turns it off.
 func (l *Lease) SetMajority(on bool) {
 	if l.o.Majority != on {
 		l.o.Majority = on
@@ -144,7 +153,7 @@ func (l *Lease) SetMajority(on bool) {
 	}
 }
 
-// SetVoters changes LeaseOptions.Voters: a node has left.
+// SetVoters updates LeaseOptions.Voters after a membership change.
 func (l *Lease) SetVoters(others []string) {
 	if !slices.Equal(l.o.Voters, others) {
 		l.o.Voters = others
@@ -152,7 +161,8 @@ func (l *Lease) SetVoters(others []string) {
 	}
 }
 
-// SetAway names the voters that a person gave up and that are not back yet: nobody is elected by them.
+// SetAway sets the voters that an operator has declared lost and that have not returned. They take
+// no part in elections.
 func (l *Lease) SetAway(names []string) {
 	if !slices.Equal(l.away, names) {
 		l.away = names
@@ -160,30 +170,33 @@ func (l *Lease) SetAway(names []string) {
 	}
 }
 
-// Promise is a voter's side of R14: which active it supports, and for how much longer an older one may still answer reads. The caller makes sure that
-// Heard is called only for an epoch that the fence obeys, under one lock with that check.
+// Promise is the voter's side of a lease (R14). It tracks which active the voter supports, and how
+// much longer a previous active may serve reads. The caller must call Heard only for an epoch that
+// the fence accepts, and must hold one lock across that check and the call.
 type Promise struct {
-	Length Mono // of the lease
+	Length Mono // lease duration
 
 	epoch  wal.Epoch
 	holder string
-	until  Mono // of the promise to holder
-	// old is the promise to an earlier active, "" when there were several.
+	until  Mono // when the promise to holder expires
+	// old is the previous active that still holds a promise, or "" if there may be several.
 	old      string
 	oldUntil Mono
 
 	gone map[string]bool // nodes whose process is known to be gone
 }
 
-// Start is called when the process starts: what it promised before is not known any more, so it counts as promised now, to the holder of the epoch that it obeys and to any
-// earlier one: it may have granted that epoch a moment before it died, to another node or, as a candidate, to itself.
+// Start must be called when the process starts. Promises are not persisted, so Start assumes a
+// fresh promise to the current holder and to every earlier one. The node may have granted the
+// current epoch, to itself or to another node, just before it crashed.
 func (p *Promise) Start(holder string, epoch wal.Epoch, now Mono) {
 	p.holder, p.epoch, p.until = holder, epoch, now+p.Length
 	p.old, p.oldUntil = "", p.until
 }
 
-// Heard notes a heartbeat of the active of epoch, and reports whether it may be acked: not to a process that is known to be gone, whose last words are answered late. Nobody
-// takes that ack, and the next active would wait for the end of a lease that nobody has.
+// Heard records a heartbeat from the active of epoch and reports whether it may be acked. A late
+// heartbeat from a process that is known to be dead is not acked, because the next active would
+// have to wait for a lease that no node holds.
 func (p *Promise) Heard(holder string, epoch wal.Epoch, now Mono) bool {
 	if p.gone[holder] {
 		return false
@@ -201,7 +214,7 @@ func (p *Promise) Heard(holder string, epoch wal.Epoch, now Mono) bool {
 	return true
 }
 
-// Dead notes the proof that holder's process is gone: it answers no reads any more.
+// Dead records that holder's process is proven to be gone and so no longer serves reads.
 func (p *Promise) Dead(holder string) {
 	if p.gone == nil {
 		p.gone = map[string]bool{}
@@ -218,11 +231,11 @@ func (p *Promise) Dead(holder string) {
 // Gone reports whether node's process is known to be gone.
 func (p *Promise) Gone(node string) bool { return p.gone[node] }
 
-// Alive notes that a node is there again.
+// Alive records that node is running again.
 func (p *Promise) Alive(node string) { delete(p.gone, node) }
 
-// Left returns for how much longer an active of an epoch below `epoch` may answer reads by this voter's word, and its name ("" if there may be
-// several).
+// Left returns how much longer this voter's promise lets an active of a lower epoch serve reads,
+// and the name of that active, or "" if there may be several.
 func (p *Promise) Left(epoch wal.Epoch, now Mono) (holder string, left Mono) {
 	if p.epoch >= epoch {
 		return p.old, max(0, p.oldUntil-now)

@@ -7,57 +7,63 @@ import (
 	"repld/wal"
 )
 
-// Nodes leave the cluster while it works, and join it. The Roster names them, or else each configuration; what Members says besides is taken away from them (Leaving, Left, Joining). The active writes every
-// change, one vote at a time, and each only once the one before is spread (Unspread): then any later promotion meets a node that knows it. docs/decisions/promotion.md says why that is enough.
+// This file implements online membership changes. The Roster, or else each node's configuration,
+// lists the nodes; Members.Leaving, Left and Joining record the exceptions. The active writes every
+// change. It changes one vote at a time, and only after the previous change has propagated
+// (Unspread), so that any later promotion reaches a node that knows it. docs/decisions/promotion.md
+// explains why that suffices.
 //
-//	Leave ─▶ in no sync set ─▶ no vote ─▶ former electorate knows ─▶ no voter of the token log ─▶ left
-//	Join ─▶ let in, and filled ─▶ in the sync set ─▶ vote ─▶ former electorate knows
+//	Leave ─▶ out of the sync sets ─▶ vote removed ─▶ former voters informed
+//	      ─▶ out of the token log ─▶ removed
+//	Join  ─▶ admitted and seeded ─▶ in the sync set ─▶ vote added ─▶ former voters informed
 //
-// The steps are found from the record alone (Advance). So whoever is active next goes on with them.
+// Advance derives each step from the record alone, so the next active can resume a change.
 
-// Leaving is the node that is on its way out. The zero value is none.
+// Leaving describes the node that is being removed. The zero value means none.
 type Leaving struct {
 	Node  string `json:"node,omitempty"`
-	Mute  bool   `json:"mute,omitempty"`  // its vote is off
-	Asked string `json:"asked,omitempty"` // by whom, for people
+	Mute  bool   `json:"mute,omitempty"`  // its vote has been removed
+	Asked string `json:"asked,omitempty"` // requester, for display only
 }
 
-// Joining is the node that is on its way in. It has no vote. The zero value is none.
+// Joining describes the node that is being added and cannot vote yet. The zero value means none.
 type Joining struct {
 	Node   string `json:"node,omitempty"`
-	Filled bool   `json:"filled,omitempty"` // it has a copy, on which writes may count
-	Asked  string `json:"asked,omitempty"`  // by whom, for people
+	Filled bool   `json:"filled,omitempty"` // it is seeded and may enter the sync set
+	Asked  string `json:"asked,omitempty"`  // requester, for display only
 }
 
-// Spread is what the active knows of how far its terms have come.
+// Propagation is the active's view of how far its membership settings have propagated.
 type Spread struct {
-	Knows func(node string) bool // has exactly these terms on disk, and obeys the epoch; not asked for the active itself
-	Sets  []wal.SyncSet          // in force: the recorded one and, while it is being changed, the one to come
+	Knows func(node string) bool // Knows reports whether node has persisted exactly these settings and follows the epoch. It is not called for the active.
+	Sets  []wal.SyncSet          // the recorded sync set and, during a change, the next one
 	Token []string               // voters of the token log; nil when the token is elsewhere
-	Away  []string               // voters that an operator gave up; as in an election, no majority counts them
+	Away  []string               // voters declared lost; excluded from majorities, as in an election
 
-	Filled func(node string) bool // it follows the active and its copy counts; a witness: it is there
-	Apart  func(node string) bool // it is meant for no sync set: a witness, or one that the configuration leaves out
+	Filled func(node string) bool // Filled reports whether node follows the active with a complete copy. A witness only has to be reachable.
+	Apart  func(node string) bool // Apart reports whether node is excluded from sync sets, as a witness or by configuration.
 }
 
 // IsOut reports whether a node was removed.
 func (m *Members) IsOut(node string) bool { return m != nil && slices.Contains(m.Left, node) }
 
-// Leaves reports whether a node is on its way out.
+// Leaves reports whether node is being removed.
 func (m *Members) Leaves(node string) bool { return m != nil && node != "" && m.Leaving.Node == node }
 
-// Parts reports whether the active is to go on with a node that leaves (Advance). It cannot while it is that node itself.
+// Parts reports whether a removal is in progress that the active can Advance. The active cannot
+// advance its own removal.
 func (m *Members) Parts() bool { return m.Leaving.Node != "" && m.Leaving.Node != m.Holder }
 
-// Joins reports whether a node is on its way in and has no vote yet.
+// Joins reports whether node is being added and cannot vote yet.
 func (m *Members) Joins(node string) bool { return m != nil && node != "" && m.Joining.Node == node }
 
-// MayCount reports whether a node's copy may be counted on in a sync set to come.
+// MayCount reports whether node may be a member of a future sync set.
 func (m *Members) MayCount(node string) bool {
 	return !m.IsOut(node) && !m.Leaves(node) && (!m.Joins(node) || m.Joining.Filled) && (m == nil || !slices.Contains(m.Hearsay, node))
 }
 
-// Told is the record as a node tells it to a candidate; nil until the first node leaves or joins: then the candidate's own configuration is as good.
+// Told returns the record to send to a candidate. It returns nil until the first membership change,
+// because the candidate's own configuration suffices until then.
 func (m *Members) Told() *Members {
 	if m == nil || !m.Moved {
 		return nil
@@ -65,7 +71,7 @@ func (m *Members) Told() *Members {
 	return m
 }
 
-// Present are those of the nodes that were not removed.
+// Present returns the given nodes that have not been removed.
 func (m *Members) Present(nodes []string) []string {
 	if m == nil {
 		return nodes
@@ -73,7 +79,7 @@ func (m *Members) Present(nodes []string) []string {
 	return without(nodes, m.Left)
 }
 
-// Voting are those of the nodes that have a vote.
+// Voting returns the given nodes that have a vote.
 func (m *Members) Voting(nodes []string) []string {
 	nodes = m.Present(nodes)
 	if m != nil && m.Leaving.Mute {
@@ -85,10 +91,10 @@ func (m *Members) Voting(nodes []string) []string {
 	return nodes
 }
 
-// Leave returns the record with node on its way out.
+// Leave returns a record in which the removal of node has started.
 func (m *Members) Leave(node, asked string) *Members {
 	if m.Leaves(node) || m.IsOut(node) {
-		return m // once more
+		return m // repeated request
 	}
 	next := *m
 	next.Change++
@@ -99,10 +105,10 @@ func (m *Members) Leave(node, asked string) *Members {
 	return &next
 }
 
-// Join returns the record with a node that had left on its way back.
+// Join returns a record in which a removed node has started to rejoin.
 func (m *Members) Join(node, asked string) *Members {
 	if !m.IsOut(node) {
-		return m // once more
+		return m // repeated request
 	}
 	next := *m
 	next.Change++
@@ -111,7 +117,8 @@ func (m *Members) Join(node, asked string) *Members {
 	return &next
 }
 
-// Without returns the record of a node that was told that it has left: for itself, as nobody hears of it any more.
+// Without returns the record with node marked as removed, at the same version. A node that learns
+// of its own removal uses it locally, since its peers no longer listen to it.
 func (m *Members) Without(node string) *Members {
 	if m.IsOut(node) {
 		return m
@@ -122,7 +129,9 @@ func (m *Members) Without(node string) *Members {
 	return &next
 }
 
-// Unspread says why what the active wrote last may still be unknown to a later promotion, "" if it is not: enough of every sync set in force and a majority of every electorate must know it.
+// Unspread returns the reason why a later promotion might miss the active's last change, or "" if
+// the change has propagated. The change must reach k members of every sync set in force and a
+// majority of every voter set.
 func (m *Members) Unspread(s Spread) string {
 	know := func(nodes []string) (n int, missing []string) {
 		for _, v := range nodes {
@@ -148,11 +157,14 @@ func (m *Members) Unspread(s Spread) string {
 	return ""
 }
 
-// Advance returns the next step of the node that leaves or joins, to be written by the active after a barrier: the token is written once more, so that whoever read it before cannot take it. Until there is one it says what
-// it waits for. Both are empty when there is none.
+// Advance returns the record for the next step of the membership change, or else what that step is
+// waiting for. Both results are empty if no change is in progress.
+//
+// The active must write the record after a barrier: it rewrites the token, so that a candidate that
+// read the token earlier cannot acquire it.
 func (m *Members) Advance(s Spread) (next *Members, waits string) {
 	node := m.Leaving.Node
-	if m.Joining.Node != "" && (node == "" || slices.Equal(m.Voters, []string{node})) { // it waits for one that leaves, unless that is the last voter
+	if m.Joining.Node != "" && (node == "" || slices.Equal(m.Voters, []string{node})) { // A join waits for a pending removal, unless the leaving node is the last voter.
 		return m.advanceJoining(s)
 	}
 	if node == "" {
@@ -186,7 +198,8 @@ func (m *Members) Advance(s Spread) (next *Members, waits string) {
 	return &step, ""
 }
 
-// advanceJoining is Advance for a node that joins. Its vote comes last: until then nobody waits for it.
+// advanceJoining implements Advance for a joining node. The vote is added last, so that no majority
+// depends on the node before it is ready.
 func (m *Members) advanceJoining(s Spread) (next *Members, waits string) {
 	node := m.Joining.Node
 	if why := m.Unspread(s); why != "" {
@@ -210,7 +223,7 @@ func (m *Members) advanceJoining(s Spread) (next *Members, waits string) {
 			here++
 		}
 	}
-	if len(voters) > 1 && 2*here <= len(voters)+1 { // the newcomer would be needed at once
+	if len(voters) > 1 && 2*here <= len(voters)+1 { // the majority would depend on the new node
 		return nil, "more of the existing voters must be reachable first"
 	}
 	step.Joining = Joining{}
@@ -219,8 +232,8 @@ func (m *Members) advanceJoining(s Spread) (next *Members, waits string) {
 	return &step, ""
 }
 
-// electoratesWithout returns the electorates without the voters that were given up. A node that
-// loses its vote is no longer reported as away, so a former electorate would wait for it forever.
+// voterSetsWithout returns the voter sets without the voters that were declared lost. A node that
+// loses its vote is no longer reported as away, so a former voter set would wait for it forever.
 func (m *Members) electoratesWithout(away []string) [][]string {
 	all := m.electorates()
 	for i, e := range all {

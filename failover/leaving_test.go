@@ -7,7 +7,8 @@ import (
 	"repld/wal"
 )
 
-// R16: a node leaves, and comes back, step by step. No step is written before the one before is known to a majority of all electorates and to k of each sync set.
+// R16: a node is removed and rejoins. Each step waits until the previous one has reached a majority
+// of every voter set and k members of each sync set.
 func TestLeaveAndJoin(t *testing.T) {
 	knows := map[string]bool{}
 	sets := []wal.SyncSet{{Version: 1, Members: []string{"b", "c"}, K: 1}}
@@ -30,7 +31,7 @@ func TestLeaveAndJoin(t *testing.T) {
 			t.Fatalf("it waits: %s", why)
 		}
 		m = next
-		knows = map[string]bool{} // nobody has heard of it yet
+		knows = map[string]bool{} // no node has the new record yet
 		waits("others know it")
 		knows["b"] = true
 	}

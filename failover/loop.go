@@ -8,8 +8,9 @@ import (
 	"repld/internal/base/doze"
 )
 
-// Run owns the machine until ctx ends. It begins by following whom the fence remembers. At its end clients are closed
-// and the writer is stopped; nothing of it is left running. Call it once.
+// Run drives the machine until ctx ends. It starts by following the holder that the fence has
+// persisted. Before returning, it closes clients and stops the writer and all jobs. It must be
+// called only once.
 func (r *Runner) Run(ctx context.Context) error {
 	ticker := r.o.Bell.Ticker(r.o.Tick, doze.Seldom)
 	defer ticker.Stop()
@@ -31,7 +32,8 @@ func (r *Runner) Run(ctx context.Context) error {
 	return r.shutdown()
 }
 
-// stepAfterUrgent lets a higher epoch or a failed disk go first, so that nothing is opened or answered after it was known.
+// stepAfterUrgent processes any pending higher epoch or storage failure before ev, so that the node
+// does not admit clients or answer requests on outdated state.
 func (r *Runner) stepAfterUrgent(ev Event) {
 	r.stepUrgent()
 	r.step(ev)
@@ -61,7 +63,7 @@ func (r *Runner) step(ev Event) {
 	}
 }
 
-// do carries out one action: at once, or as a job that answers with an event.
+// execute runs an action, either directly or as a job that completes with an event.
 func (r *Runner) do(a Action) {
 	switch a := a.(type) {
 	case OpenClients:
@@ -99,7 +101,7 @@ func (r *Runner) report(a Report) {
 	q.reply <- a
 }
 
-// tell drops what a slow caller does not take: it is only progress.
+// sendProgress forwards a progress message, or drops it if the caller is slow.
 func (r *Runner) tell(a Tell) {
 	q, ok := r.waiting[a.ID]
 	if !ok {
@@ -122,7 +124,7 @@ func (r *Runner) publish(c RoleChange) {
 	}
 }
 
-// shutdown leaves no writer and no goroutine behind, unless the host does not return in time.
+// shutdown stops the writer and all goroutines, unless the host fails to return in time.
 func (r *Runner) shutdown() error {
 	close(r.ended)
 	r.jobs.cancelAll()

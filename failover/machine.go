@@ -7,7 +7,7 @@ import (
 	"repld/wal"
 )
 
-// stage is what a machine waits for. Each has a bound in ticks (R12).
+// stage is a step whose completion the machine waits for. Each has a timeout in ticks (R12).
 type stage string
 
 const (
@@ -26,39 +26,40 @@ const (
 // MachineOptions configures a Machine.
 type MachineOptions struct {
 	Node   string   // this node
-	Nodes  []string // all configured data nodes, this one among them
+	Nodes  []string // all configured data nodes, including this one
 	Shared bool     // Store.Shared
-	// Bound is the number of ticks that a stage may last, by stage: survey, token, fence, fast-forward, "epoch start",
-	// replay, drain, hand-over, "stop of the writer".
+	// Bound returns the timeout of a stage in ticks. The stages are "survey", "token", "fence",
+	// "fast-forward", "epoch start", "replay", "drain", "hand-over" and "stop of the writer".
 	Bound func(stage string) int
 }
 
-// Machine is the role of one node in one group: events in, actions out, no I/O, no clock, no goroutine (drawing in
-// doc.go). One goroutine calls Step; the Runner is that goroutine.
+// Machine is the role state machine of one node in one group; see the diagram in the package
+// comment. It consumes events and returns actions, without I/O, clocks or goroutines. Only one
+// goroutine, normally the Runner's, may call Step.
 type Machine struct {
 	o       MachineOptions
 	role    Role
-	epoch   wal.Epoch // won by this node, while it is candidate, active or fenced; else 0
+	epoch   wal.Epoch // epoch won by this node while candidate, active or fenced; otherwise 0
 	attempt uint64    // numbers promotions, switchovers and step-downs; completions of earlier ones are stale
-	wait    wait      // what the role waits for
+	wait    wait      // stage in progress
 
-	promotion  promotion  // while candidate
-	switchover switchover // from the request until its report, which may come after the role changed
-	down       down       // while fenced
+	promotion  promotion  // valid while candidate
+	switchover switchover // valid from the request until its report, even across role changes
+	down       down       // valid while fenced
 
-	followed FollowActive // as last asked for
+	followed FollowActive // most recently emitted
 
 	out []Action
 }
 
-// wait is one stage with its age.
+// pendingStage is a stage in progress and its age in ticks.
 type wait struct {
 	stage   stage
 	attempt uint64
 	ticks   int
 }
 
-// promotion is what a candidate remembers from stage to stage.
+// promotion is the state that a candidate keeps across stages.
 type promotion struct {
 	id      uint64
 	options PromoteOptions
@@ -69,7 +70,7 @@ type promotion struct {
 	start   wal.LSN
 }
 
-// switchover is a hand-over under way.
+// switchover is the state of a switchover in progress.
 type switchover struct {
 	id     uint64
 	to     string
@@ -77,15 +78,15 @@ type switchover struct {
 	wait   wait
 }
 
-// down is what a fenced node does once its writer has stopped.
+// stepDownPlan describes what a fenced node does once its writer has stopped.
 type down struct {
 	follow  string
 	epoch   wal.Epoch
 	reports []Report // requests that are answered when the node is a standby
-	failed  error    // storage failed: it never leaves this role (R10)
+	failed  error    // storage error; if set, the node stays fenced (R10)
 }
 
-// NewMachine returns a standby.
+// NewMachine returns a machine in the standby role.
 func NewMachine(o MachineOptions) *Machine {
 	return &Machine{o: o, role: RoleStandby}
 }
@@ -96,12 +97,12 @@ func (m *Machine) Role() Role { return m.role }
 // Epoch returns the epoch that this node won, 0 for a standby.
 func (m *Machine) Epoch() wal.Epoch { return m.epoch }
 
-// Waits reports whether a stage is under way, whose ticks are counted.
+// Waits reports whether a stage is in progress, so that the machine needs ticks.
 func (m *Machine) Waits() bool {
 	return m.wait.stage != stageNone || m.switchover.wait.stage != stageNone
 }
 
-// Step takes one event and returns what is to be done, in order.
+// Step processes one event and returns the actions to execute, in order.
 func (m *Machine) Step(ev Event) []Action {
 	m.out = nil
 	switch ev := ev.(type) {
@@ -133,7 +134,8 @@ func (m *Machine) stepRole(ev Event) {
 	}
 }
 
-// assert holds what is true between events. A violation is our own bug.
+// checkInvariants panics if an invariant that holds between events is violated, which indicates a
+// bug in this package.
 func (m *Machine) assert() {
 	bad := (m.role == RoleStandby && (m.epoch != 0 || m.wait.stage != stageNone)) ||
 		(m.role == RoleActive && (m.epoch == 0 || m.wait.stage != stageNone)) ||
@@ -149,7 +151,7 @@ func (m *Machine) ignore(ev Event, reason string) { m.emit(Ignored{Event: ev, Re
 
 func (m *Machine) waitFor(s stage) { m.wait = wait{stage: s, attempt: m.attempt} }
 
-// expects reports whether a completion belongs to the stage that is waited for; otherwise it says why it is dropped.
+// expects reports whether a completion belongs to the pending stage. If not, it emits Ignored.
 func (m *Machine) expects(w wait, s stage, attempt uint64, ev Event) bool {
 	if w.stage == s && w.attempt == attempt {
 		return true
@@ -158,7 +160,7 @@ func (m *Machine) expects(w wait, s stage, attempt uint64, ev Event) bool {
 	return false
 }
 
-// become sets what every change of role sets, and cancels what the old role was doing.
+// become changes the role and cancels the pending stage of the old role.
 func (m *Machine) become(role Role, reason string) {
 	if m.wait.stage != stageNone {
 		m.emit(Cancel{Attempt: m.wait.attempt})
@@ -240,14 +242,14 @@ func (m *Machine) stepActive(ev Event) {
 }
 
 func (m *Machine) higherWhileActive(ev HigherEpochSeen) {
-	if ev.Epoch <= m.epoch { // a later one may be ours, too: this machine was set back with its memory
+	if ev.Epoch <= m.epoch { // A higher epoch is not ignored even if it names this node: the VM may have been rolled back with its memory.
 		m.ignore(ev, fmt.Sprintf("epoch %d is ours", m.epoch))
 		return
 	}
 	d := down{follow: ev.Holder, epoch: ev.Epoch}
 	reason := fmt.Sprintf("epoch %d is held by %s", ev.Epoch, ev.Holder)
 	if s := m.switchover; s.wait.stage == stageHandOver && s.to == ev.Holder {
-		reason = fmt.Sprintf("switchover to %s in epoch %d", ev.Holder, ev.Epoch) // answered when it says that it is active
+		reason = fmt.Sprintf("switchover to %s in epoch %d", ev.Holder, ev.Epoch) // The request is answered when the target reports that it is active.
 	} else if s.wait.stage != stageNone {
 		for _, r := range m.endSwitchover() {
 			r.Err = fmt.Errorf("%w: %s", ErrFenced, reason)
@@ -257,7 +259,7 @@ func (m *Machine) higherWhileActive(ev HigherEpochSeen) {
 	m.becomeFenced(reason, d)
 }
 
-// follow makes this node a standby of holder; after an epoch of its own nobody is active.
+// follow makes this node a standby of holder. If holder is this node, there is no active.
 func (m *Machine) follow(holder string, epoch wal.Epoch) {
 	if holder == m.o.Node {
 		holder = ""
@@ -266,7 +268,7 @@ func (m *Machine) follow(holder string, epoch wal.Epoch) {
 	m.emit(m.followed)
 }
 
-// tick ages what is waited for, and ends it at its bound.
+// tick ages the pending stages and fails those that time out.
 func (m *Machine) tick() {
 	if s := &m.switchover.wait; m.expired(s) {
 		m.switchoverFailed(timeout(s.stage))

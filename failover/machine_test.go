@@ -13,16 +13,18 @@ import (
 	"repld/wal"
 )
 
-// TestMachine replays transcripts: each command is an event, its output the actions, in order. They hold R2, R5, R7,
-// R10, R12 and R15 as the heading of each file says.
+// TestMachine replays transcripts. Each command is an event, and its output lists the resulting
+// actions in order. The files check R2, R5, R7, R10, R12 and R15, as their headings state.
 //
 //	init node=b nodes=(a,b,c) [shared]
 //	promote id=1 [reason=word] [allow-data-loss] [bootstrap] [k=0]
-//	survey attempt=1 / fence attempt=1    one answer a line: NAME [down] [active] [blank] [nonvoter] pos=EPOCH/LSN
-//	                                      [committed=LSN] [obeys=EPOCH:HOLDER:VERSION:K:MEMBERS ...]
-//	token-won, token-lost, fast-forwarded, started lsn=, replayed, drained lsn=, handed-over epoch=, writer-stopped,
-//	progress                              attempt=N [err=word]
-//	demote id= / switchover id= to= / higher epoch= holder= / store-failed err= / tick n= / role
+//	survey attempt=1 / fence attempt=1, followed by one answer per line:
+//	    NAME [down] [active] [blank] [nonvoter] pos=EPOCH/LSN [committed=LSN]
+//	    [obeys=EPOCH:HOLDER:VERSION:K:MEMBERS ...]
+//	token-won, token-lost, fast-forwarded, started lsn=, replayed, drained lsn=,
+//	    handed-over epoch=, writer-stopped, progress; each with attempt=N [err=word]
+//	demote id= / switchover id= to= / higher epoch= holder= / store-failed err=
+//	tick n= / role
 func TestMachine(t *testing.T) {
 	datadriven.Walk(t, "testdata/machine", func(t *testing.T, path string) {
 		var m *Machine
@@ -203,8 +205,8 @@ func describeReport(b *strings.Builder, r Report) {
 	fmt.Fprintf(b, "report id=%d ok epoch=%d already=%v start=%d loss=%s\n", r.ID, r.Result.Epoch, r.Result.Already, r.Result.Start, r.Result.Plan.Loss)
 }
 
-// R2, R7, R12: whatever order events come in, stale and fresh, the machine never panics, opens clients only after a replay, never stays
-// waiting without a bound, and answers every request.
+// R2, R7, R12: for any order of stale and fresh events, the machine never panics, admits clients
+// only after a replay, never waits without a timeout, and answers every request.
 func TestMachineRandomEvents(t *testing.T) {
 	for seed := range uint64(3000) {
 		runRandom(t, seed)

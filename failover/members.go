@@ -9,69 +9,80 @@ import (
 	"repld/wal"
 )
 
-// Members is the record of who votes in a group, and on which terms its active serves (R16). Nodes get a new configuration one after the other, so for a while their files differ: what counts
-// is this record, which every node keeps beside its token.
+// Members is the membership record of a group: who votes, and under which settings the active
+// serves (R16). Configuration files differ between nodes during a rolling change, so this record is
+// authoritative. Every node stores it beside its token.
 //
-// # Terms
+// # Settings
 //
-// The holder of an epoch, who is one, writes the terms of that epoch from its own configuration once its fence is through, before it serves; (Epoch, Change) orders them. Each heartbeat carries the
-// record, and whoever hears newer terms has them on disk before it answers.
+// The unique holder of an epoch writes that epoch's settings from its own configuration, after
+// fencing and before serving. Settings are ordered by (Epoch, Change). Every heartbeat carries the
+// record, and a node persists newer settings before it replies.
 //
-//   - A voter acks an active, and supports a candidate, only if their terms are not older than its own. So an ack says that the voter has the terms of that active.
-//   - An active serves only with the support of a majority of Voters if it is Leased, and, whatever its own terms are, only once it had a majority of each electorate in Former: those might
-//     elect another one until so many of them know better. Then it writes its terms again without Former.
-//   - Nobody is elected without a majority of Voters and of each electorate in Former, nor while the active of the record may serve without a lease: then only a person promotes.
+//   - A voter acks an active or supports a candidate only if that node's settings are not older
+//     than its own. An ack therefore proves that the voter has the active's settings.
+//   - If Leased is set, the active serves only while a majority of Voters supports it. In any case
+//     it first needs a majority of each voter set in Former, because those could elect another
+//     active until they have the new settings. It then rewrites the settings without Former.
+//   - An election needs a majority of Voters and of each voter set in Former. While the recorded
+//     active may serve without a lease, there are no elections and only an operator can promote.
 //
-// So a majority that an active serves by, and one that elects the next, share a voter when both go by the same terms, and that one makes the candidate wait for the end of its promise (R14). If they go by
-// different ones, somebody in the majority of the older terms has the newer ones, and refuses. Sync sets change in the same way (R6): nobody needs the same file at the same time, and
-// who holds an epoch is decided by the token alone.
+// Consider the majority that supports an active and the majority that elects the next. If both use
+// the same settings, they share a voter, which makes the candidate wait until its promise expires
+// (R14). Otherwise some voter in the majority of the older settings has the newer ones, and
+// refuses. Sync sets change in the same way (R6). Nodes never need identical files at the same
+// time, and the token alone decides who holds an epoch.
 //
-// A program that knows no record says none, and is believed to be configured like the node that hears it, as all were before there was one. So nodes can be exchanged one by one, and back.
+// A version that predates the record sends none, and is assumed to be configured like the receiver.
+// This allows rolling upgrades and downgrades.
 //
 // # Incarnations
 //
-// A name means one incarnation, the newest whose log counted: the machine that had the name before may still exist, and is let in nowhere any more. A new one votes once so many others know it that
-// the former one cannot make a majority with the rest. What nodes know of them is merged, as is the id of the cluster.
+// Each name is bound to one incarnation, the newest one whose log has counted. The machine that had
+// the name before may still exist, and is rejected everywhere. A new incarnation may vote once so
+// many nodes know it that the old one cannot form a majority with the rest. Nodes merge their
+// knowledge of incarnations and of the cluster id.
 type Members struct {
-	Epoch  wal.Epoch     `json:"epoch"`            // whose holder wrote the terms; 0: nobody has yet
-	Change uint64        `json:"change"`           // counts the terms of the epoch, from 1
-	Holder string        `json:"holder"`           // of Epoch
+	Epoch  wal.Epoch     `json:"epoch"`            // epoch of the settings; 0 if none were written yet
+	Change uint64        `json:"change"`           // version within the epoch, from 1
+	Holder string        `json:"holder"`           // holder of Epoch
 	Voters []string      `json:"voters,omitempty"` // data nodes and witnesses, sorted
-	Former [][]string    `json:"former,omitempty"` // electorates that may not have heard of these terms yet
-	Leased bool          `json:"leased"`           // the active serves by the support of a majority only
-	Lease  time.Duration `json:"lease_ns"`         // for which it counts on a voter's word
+	Former [][]string    `json:"former,omitempty"` // voter sets that may lack these settings
+	Leased bool          `json:"leased"`           // the active needs a majority lease to serve
+	Lease  time.Duration `json:"lease_ns"`         // how long the active relies on an ack
 
-	Roster  Roster   `json:"roster,omitempty"` // all nodes, those that have left too
+	Roster  Roster   `json:"roster,omitempty"` // all nodes, including removed ones
 	Leaving Leaving  `json:"leaving,omitzero"` // at most one node at a time
-	Joining Joining  `json:"joining,omitzero"` // and one on its way in
-	Moved   bool     `json:"moved,omitempty"`  // a node left or came at some time: the list of a configuration says no longer who votes
-	Left    []string `json:"left,omitempty"`   // nodes that were removed, sorted: they count nowhere, whatever a configuration says
+	Joining Joining  `json:"joining,omitzero"` // at most one node at a time
+	Moved   bool     `json:"moved,omitempty"`  // Moved is set once any node has joined or left. The configuration then no longer determines the voters.
+	Left    []string `json:"left,omitempty"`   // Left lists the removed nodes, sorted. They never count, whatever a configuration says.
 
-	Hearsay []string `json:"hearsay,omitempty"` // no part of the terms, each node has its own: those of whom only a witness says that they hold data (Hear)
+	Hearsay []string `json:"hearsay,omitempty"` // Hearsay lists the nodes whose data role only a witness has reported (see Hear). It is local to each node and not part of the settings.
 
 	Incarnations map[string]Lineage `json:"incarnations,omitempty"` // by name
 	Cluster      ClusterID          `json:"cluster,omitzero"`
 }
 
-// Lineage are the incarnations of one name.
+// Lineage records the incarnations of one node name.
 type Lineage struct {
-	Number   uint64   `json:"number"`             // of Present, from 1
-	Present  string   `json:"present"`            // the one that has the name
-	Replaced []string `json:"replaced,omitempty"` // the newest maxReplaced before it, the last one last: they are refused
-	Votes    bool     `json:"votes,omitempty"`    // enough others know Present
+	Number   uint64   `json:"number"`             // ordinal of Present, from 1
+	Present  string   `json:"present"`            // current incarnation
+	Replaced []string `json:"replaced,omitempty"` // Replaced lists the last maxReplaced earlier incarnations, oldest first. They are rejected.
+	Votes    bool     `json:"votes,omitempty"`    // enough nodes know Present for it to vote
 }
 
 // maxReplaced bounds Lineage.Replaced.
 const maxReplaced = 16
 
-// ClusterID tells clusters of one name apart. It is drawn by the first active that knows none.
+// ClusterID distinguishes clusters that have the same name. The first active that knows no id
+// generates one.
 type ClusterID struct {
 	ID    string    `json:"id"`
-	Drawn wal.Epoch `json:"drawn"`           // in which epoch
-	Final bool      `json:"final,omitempty"` // the history has data, and no node can draw another id for it
+	Drawn wal.Epoch `json:"drawn"`           // epoch in which ID was generated
+	Final bool      `json:"final,omitempty"` // the history has data, so its id cannot change
 }
 
-// Newer reports whether the terms of m are newer than those of o. Either may be nil: it knows none.
+// Newer reports whether the settings of m are newer than those of o. A nil record has no settings.
 func (m *Members) Newer(o *Members) bool {
 	switch {
 	case m == nil || m.Epoch == 0:
@@ -82,17 +93,18 @@ func (m *Members) Newer(o *Members) bool {
 	return cmp.Or(cmp.Compare(m.Epoch, o.Epoch), cmp.Compare(m.Change, o.Change), cmp.Compare(m.Holder, o.Holder)) > 0
 }
 
-// Begin returns the record with the terms of a new epoch. Its first active asks those who might elect by the terms before, until they know the new ones.
+// Begin returns a record with the settings of a new epoch. Voter sets that could still elect under
+// the previous settings are listed in Former until they have the new ones.
 func (m *Members) Begin(epoch wal.Epoch, holder string, voters []string, leased bool, lease time.Duration) *Members {
 	if m.Epoch == epoch && m.Holder == holder {
-		return m // once more
+		return m // repeated call
 	}
 	next := *m
 	next.Epoch, next.Change, next.Holder, next.Leased, next.Lease = epoch, 1, holder, leased, lease
 	next.Voters = slices.Sorted(slices.Values(m.Voting(voters)))
 	next.Former = nil
 	for _, e := range m.electorates() {
-		asked := leased && slices.Equal(e, next.Voters) // all the time, for the lease
+		asked := leased && slices.Equal(e, next.Voters) // the lease always requires this set
 		if !asked && !slices.Equal(e, []string{holder}) && !slices.ContainsFunc(next.Former, func(f []string) bool { return slices.Equal(f, e) }) {
 			next.Former = append(next.Former, e)
 		}
@@ -100,7 +112,7 @@ func (m *Members) Begin(epoch wal.Epoch, holder string, voters []string, leased 
 	return &next
 }
 
-// electorates are all that may elect an active by these terms.
+// voterSets returns all voter sets that may elect an active under these settings.
 func (m *Members) electorates() [][]string {
 	all := slices.Clone(m.Former)
 	if m.Leased {
@@ -109,7 +121,8 @@ func (m *Members) electorates() [][]string {
 	return all
 }
 
-// Known returns the record once a majority of each former electorate has these terms.
+// Known returns the next record, without Former. Call it once a majority of each former voter set
+// has these settings.
 func (m *Members) Known() *Members {
 	next := *m
 	next.Former = nil
@@ -117,7 +130,8 @@ func (m *Members) Known() *Members {
 	return &next
 }
 
-// Elects reports whether those who support a candidate are enough by these terms. Voters that a person gave up are away.
+// Elects reports whether a candidate's supporters form a majority of every voter set. away lists
+// the voters that an operator has declared lost.
 func (m *Members) Elects(away []string, supports func(node string) bool) bool {
 	if m == nil {
 		return true
@@ -136,18 +150,18 @@ func (m *Members) Elects(away []string, supports func(node string) bool) bool {
 	return true
 }
 
-// without returns the nodes that are not away.
+// without returns the nodes that are not in exclude.
 func without(nodes, away []string) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n string) bool { return slices.Contains(away, n) })
 }
 
-// Electorate is one of which an active needs a majority.
+// VoterSet is a set of voters of which the active needs a majority.
 type Electorate struct {
 	Others []string
-	Self   bool // the active is one of them, too
+	Self   bool // the active itself is in the set
 }
 
-// need is how many of the others make a majority.
+// acksNeeded returns how many of Others are needed for a majority.
 func (e Electorate) need() int {
 	if e.Self {
 		return (len(e.Others) + 1) / 2
@@ -155,7 +169,7 @@ func (e Electorate) need() int {
 	return len(e.Others)/2 + 1
 }
 
-// Asked are those that must know of these terms before the active serves.
+// Asked returns the former voter sets that must receive these settings before the active serves.
 func (m *Members) Asked(active string) (all []Electorate) {
 	for _, e := range m.Former {
 		all = append(all, Electorate{Others: without(e, []string{active}), Self: slices.Contains(e, active)})
@@ -163,7 +177,7 @@ func (m *Members) Asked(active string) (all []Electorate) {
 	return all
 }
 
-// Merge unites what two nodes know. It returns m itself if o says nothing new.
+// Merge combines two records. It returns m itself if o adds nothing.
 func (m *Members) Merge(o *Members) *Members {
 	if !m.learns(o) {
 		return m
@@ -184,7 +198,8 @@ func (m *Members) Merge(o *Members) *Members {
 	return &next
 }
 
-// learns reports whether o says anything new. It is asked for each heartbeat, and so copies nothing.
+// changedByMerge reports whether merging o would change m. It runs for every heartbeat, so it does
+// not copy the record.
 func (m *Members) learns(o *Members) bool {
 	if o == nil {
 		return false
@@ -197,7 +212,7 @@ func (m *Members) learns(o *Members) bool {
 	return o.Newer(m) || m.Cluster.merge(o.Cluster) != m.Cluster
 }
 
-// merge prefers a replacement, then a final id, then what was drawn last.
+// merge prefers a replacement, then a final id, then the most recently generated one.
 func (c ClusterID) merge(o ClusterID) ClusterID {
 	switch {
 	case c.ID == o.ID:
@@ -224,7 +239,8 @@ func (l Lineage) Next(incarnation string) Lineage {
 	return next
 }
 
-// merge keeps the incarnation with the higher number. Of two that were let in at the same time on two sides of a partition one has to go.
+// merge keeps the incarnation with the higher number. If two were admitted concurrently on
+// different sides of a partition, one is marked as replaced.
 func (l Lineage) merge(o Lineage) Lineage {
 	win, lose := l, o
 	if cmp.Or(cmp.Compare(o.Number, l.Number), cmp.Compare(o.Present, l.Present)) > 0 {
@@ -244,12 +260,13 @@ func (l Lineage) equal(o Lineage) bool {
 	return l.Number == o.Number && l.Present == o.Present && l.Votes == o.Votes && slices.Equal(l.Replaced, o.Replaced)
 }
 
-// MayVote reports whether an incarnation is one whose word counts.
+// MayVote reports whether incarnation is allowed to vote.
 func (l Lineage) MayVote(incarnation string) bool {
 	return l.Number == 0 || l.Present == incarnation && (l.Number == 1 || l.Votes)
 }
 
-// Settled reports whether no node leaves or joins, and no former voters have to be asked.
+// Settled reports whether no membership change is in progress and no former voter set is still
+// required.
 func (m *Members) Settled() bool {
 	return len(m.Former) == 0 && m.Leaving.Node == "" && m.Joining.Node == ""
 }

@@ -17,7 +17,7 @@ import (
 	"repld/wal"
 )
 
-// A record for the tests of its file and its decoder.
+// someMembers returns a sample record for the file and decoder tests.
 func someMembers() *Members {
 	m := new(Members).Begin(3, "a", []string{"b", "a", "c"}, true, 5e8)
 	m = m.Begin(5, "b", []string{"b", "a", "c", "d", "w"}, true, 6e8)
@@ -26,7 +26,8 @@ func someMembers() *Members {
 	return m
 }
 
-// Who might elect by the terms before is asked until it knows the new ones.
+// A voter set that could elect under the previous settings stays required until it has the new
+// ones.
 func TestTermsBegin(t *testing.T) {
 	three, five := []string{"a", "b", "c"}, []string{"a", "b", "c", "d", "e"}
 	for _, c := range []struct {
@@ -50,7 +51,7 @@ func TestTermsBegin(t *testing.T) {
 	}
 }
 
-// What two nodes know of a name, or of the cluster, becomes the same on both, whoever tells first, and telling it again changes nothing.
+// Merging incarnations and cluster ids is commutative and idempotent.
 func TestMembersMerge(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	pick := func(all ...string) string { return all[rng.IntN(len(all))] }
@@ -87,7 +88,8 @@ func TestMembersMerge(t *testing.T) {
 	}
 }
 
-// R2, R14, R16: a model of nodes whose configurations change one by one while they elect. Two that serve at a time share a voter, or one of them was promoted by a person.
+// R2, R14, R16: in a model of elections during a rolling configuration change, two nodes that serve
+// at the same time share a voter, unless one was promoted manually.
 func TestTermsKeepActivesApart(t *testing.T) {
 	for seed := range uint64(3000) {
 		m := newTermsModel(seed)
@@ -100,19 +102,21 @@ func TestTermsKeepActivesApart(t *testing.T) {
 	}
 }
 
-// termsModel has five nodes that are voters or not, by three lists of peers. A node that serves has the support of those in `by`, which it can renew only from who still obeys its epoch.
+// membersModel has five nodes, each configured with one of three voter lists. A serving node is
+// supported by the voters in its by field, and can renew its lease only with those that still
+// follow its epoch.
 type termsModel struct {
 	rng   *rand.Rand
 	nodes []string
-	file  map[string]int // the list that a node's configuration names
+	file  map[string]int // index of each node's configured list
 	known map[string]*Members
-	epoch wal.Epoch            // of the token
-	obeys map[string]wal.Epoch // what a voter supports
+	epoch wal.Epoch            // the token's epoch
+	obeys map[string]wal.Epoch // epoch that each voter supports
 	serve map[string]termsTenure
 	said  string
 }
 
-// termsTenure is the epoch in which a node serves, who may support it, and who did.
+// servingTenure holds the epoch in which a node serves, and its possible and actual supporters.
 type termsTenure struct {
 	epoch  wal.Epoch
 	voters []string
@@ -131,12 +135,13 @@ func newTermsModel(seed uint64) *termsModel {
 	return m
 }
 
-// step changes a configuration, or has a node try to be elected and to serve among those that it reaches.
+// step changes a configuration, or lets a node try to win an election and serve with the nodes that
+// it can reach.
 func (m *termsModel) step() {
 	x := m.nodes[m.rng.IntN(len(m.nodes))]
 	if m.rng.IntN(3) == 0 {
 		m.file[x] = m.rng.IntN(len(termsLists))
-		delete(m.serve, x) // it starts again
+		delete(m.serve, x) // the node restarts
 		return
 	}
 	voters := termsLists[m.file[x]]
@@ -150,7 +155,7 @@ func (m *termsModel) step() {
 		}
 	}
 	agree := slices.DeleteFunc(slices.Clone(reached), func(n string) bool { return m.known[n].Newer(m.known[x]) })
-	for _, n := range reached { // the refusal tells
+	for _, n := range reached { // a refusal carries the voter's record
 		m.known[x] = m.known[x].Merge(m.known[n])
 	}
 	if len(agree) < len(reached) || len(agree) <= len(voters)/2 || !m.known[x].Elects(nil, func(n string) bool { return slices.Contains(agree, n) }) {
@@ -160,7 +165,7 @@ func (m *termsModel) step() {
 	m.known[x] = m.known[x].Begin(m.epoch, x, voters, true, 1)
 	delete(m.serve, x)
 	m.said += fmt.Sprintf("epoch %d: %s by %v, list %v, former %v\n", m.epoch, x, agree, voters, m.known[x].Former)
-	// Some are cut off before they hear of it.
+	// Some nodes are partitioned before they receive the record.
 	var by []string
 	for _, n := range agree {
 		if n == x || m.rng.IntN(4) > 0 {
@@ -184,7 +189,7 @@ func (m *termsModel) step() {
 	}
 }
 
-// wrong looks for two actives that could both renew their leases.
+// findSplitBrain looks for two actives that could both renew their leases.
 func (m *termsModel) wrong() string {
 	lives := func(x string) bool {
 		n := 0
@@ -205,7 +210,8 @@ func (m *termsModel) wrong() string {
 	return ""
 }
 
-// D11: one damaged copy of the record does no harm; without both the node says what to do. A record that was never written is empty.
+// D11: one damaged copy of the record is tolerated. If both are damaged, the error gives the fix. A
+// missing record reads as empty.
 // Faults: D11 (record of members)
 func TestMembersFile(t *testing.T) {
 	fs := vfs.NewMem()
@@ -255,7 +261,7 @@ func FuzzDecodeMembers(f *testing.F) {
 		}
 		again, err := encodeMembers(m)
 		if err != nil {
-			return // longer than it was: escaped
+			return // escaping made the record too long
 		}
 		if twin, err := decodeMembers(again); err != nil || !twin.equal(m) {
 			t.Fatalf("%+v became %+v, %v", m, twin, err)
@@ -265,7 +271,7 @@ func FuzzDecodeMembers(f *testing.F) {
 
 var writeGolden = flag.Bool("write", false, "make the golden record anew; only for a version that adds one")
 
-// TestGoldenMembers: the record of version 1.1 is read, and holds what was written then.
+// TestGoldenMembers checks that a record written by version 1.1 is read correctly.
 func TestGoldenMembers(t *testing.T) {
 	listed := someMembers()
 	listed.Roster = Roster{{Name: "a", Addr: "a:1", More: []string{"a2:1"}, Client: "a:2"}, {Name: "w", Addr: "w:1", Heartbeat: "w:3", Witness: true}}
@@ -282,7 +288,7 @@ func TestGoldenMembers(t *testing.T) {
 	}
 }
 
-// R16: until the voters of before know the new terms, a candidate needs a majority of them, too.
+// R16: until the former voters have the new settings, a candidate needs a majority of them too.
 func TestTermsElect(t *testing.T) {
 	m := new(Members).Begin(3, "a", []string{"a", "b", "c"}, true, 5e8).Begin(4, "c", []string{"a", "b", "c", "d", "e"}, true, 5e8)
 	for _, x := range []struct {

@@ -12,13 +12,17 @@ import (
 	"repld/internal/base/strict"
 )
 
-// MembersFile is the name of the record in a group's directory: the same box (see doc.go) twice, each padded with zeros to membersSlot, replaced as a whole.
+// MembersFile is the name of the membership file in a group's directory. It holds two copies of one
+// envelope (see the package comment), each zero-padded to membersSlotSize, and is replaced
+// atomically.
 const MembersFile = "members"
 
-// membersSlot bounds a record in bytes: a heartbeat carries it.
+// membersSlotSize is the maximum size of a record in bytes. The record must fit in a heartbeat.
 const membersSlot = 16 << 10
 
-// ReadMembers reads the record in dir, an empty one if there is none. One copy that is damaged does no harm. Without both, this node would forget whose word it has to refuse.
+// ReadMembers reads the record in dir, or returns an empty one if there is none. It tolerates one
+// damaged copy. If both are damaged it fails, because the node would forget which peers it must
+// reject.
 func ReadMembers(files vfs.FS, dir string) (*Members, error) {
 	path := files.PathJoin(dir, MembersFile)
 	b, err := durable.ReadFile(files, path, 2*membersSlot)
@@ -39,7 +43,7 @@ func ReadMembers(files vfs.FS, dir string) (*Members, error) {
 	return second, nil
 }
 
-// WriteMembers makes the record durable, whole or not at all.
+// WriteMembers writes the record atomically and durably.
 func WriteMembers(files vfs.FS, dir string, m *Members) error {
 	b, err := encodeMembers(m)
 	if err != nil {

@@ -10,8 +10,9 @@ import (
 	"repld/wal"
 )
 
-// model is a cluster of up to four data nodes reduced to what the promotion rule and the commit rule depend on. Promotions stop at any
-// step, messages reach any subset, k changes from epoch to epoch, several nodes believe to be active.
+// model is a cluster of up to four data nodes, reduced to what the promotion and commit rules
+// depend on. Promotions may stop at any step, messages may reach any subset of nodes, k varies
+// between epochs, and several nodes may consider themselves active.
 type model struct {
 	rule      rule
 	shared    bool
@@ -32,7 +33,7 @@ type modelNode struct {
 	name   string
 	state  State
 	log    []entry
-	active Tenure // what it believes to hold; zero if it is no active
+	active Tenure // tenure that it believes it holds; zero if not active
 }
 
 func newModel(r rule, shared bool, seed uint64) *model {
@@ -93,7 +94,7 @@ func (m *model) situation(c *modelNode, reach []*modelNode, next wal.SyncSet, fe
 	return s
 }
 
-// observe is Fence.Observe and Fence.Grant.
+// observe models Fence.Observe and Fence.Grant.
 func (n *modelNode) observe(t Tenure) bool {
 	last := n.state.Last()
 	if t.Epoch < last.Epoch || (t.Epoch == last.Epoch && t.Holder != last.Holder) {
@@ -105,10 +106,10 @@ func (n *modelNode) observe(t Tenure) bool {
 	return true
 }
 
-// promote goes as far as the dice let it.
+// promote runs a promotion that may stop at a random step.
 func (m *model) promote(c *modelNode) error {
 	next := wal.SyncSet{Members: others(len(m.nodes), c.name), K: m.rng.IntN(len(m.nodes))}
-	token := m.token // as read before the survey; taking it on is a compare-and-set
+	token := m.token // read before the survey, for the compare-and-set
 	plan := m.rule.decide(m.situation(c, m.reach(), next, 0, token))
 	if !plan.Allowed {
 		return nil
@@ -169,7 +170,7 @@ func (m *model) write(h *modelNode) error {
 	return m.commit(h.log)
 }
 
-// commit holds R1, R2 and R5 at once: history only ever grows, whoever commits.
+// commit checks R1, R2 and R5: every commit, by any node, must extend the history.
 func (m *model) commit(log []entry) error {
 	if len(log) < len(m.committed) || !slices.Equal(log[:len(m.committed)], m.committed) {
 		return fmt.Errorf("committed %v does not extend %v", log, m.committed)
@@ -200,7 +201,8 @@ func nodeNames(ns []*modelNode) []string {
 	return out
 }
 
-// R1, R2, R5, R6: random lives of a cluster over many epochs, with promotions cut off anywhere and changes of k.
+// R1, R2, R5, R6: random simulation runs over many epochs, with interrupted promotions and changes
+// of k.
 func TestDecideManyEpochs(t *testing.T) {
 	for _, shared := range []bool{true, false} {
 		for seed := range uint64(8000) {
@@ -212,7 +214,7 @@ func TestDecideManyEpochs(t *testing.T) {
 	}
 }
 
-// Each clause about unfinished epochs and about who grants is needed: without it some life loses a write.
+// Each clause about unfinished epochs and grants is needed: without it some run loses a write.
 func TestDecideManyEpochsClausesAreNeeded(t *testing.T) {
 	for name, c := range map[string]struct {
 		rule   rule

@@ -6,13 +6,16 @@ import (
 	"repld/wal"
 )
 
-// The answers to a survey are of different moments. While logs grow, a late answer knows of records that an early one does not show, and the promotion rule would
-// take that for records that were lost (R11). What one node knows may be held against the log of another only if that one answered afterwards: so those who look as
-// if they had lost something are asked once more, and are judged by what was known before.
+// Nodes answer a survey at different times. While logs are growing, a late answer can refer to
+// records that an early answer does not show, which the promotion rule would mistake for lost
+// records (R11). One node's knowledge may be compared with another node's log only if the latter
+// answered afterwards. Nodes that appear to have lost records are therefore queried again, and
+// compared with the knowledge from the first round.
 
-// Overtaken lists the nodes whose answers fall short of what others know: how far their log was seen, or what is committed.
+// Overtaken returns the nodes to query again: those whose reported position is behind the position
+// that a peer has observed for them, or behind the committed LSN.
 func Overtaken(answers []Answer) (nodes []string) {
-	var committed, copied wal.LSN // copied: beside the active, which a take-over has to do without
+	var committed, copied wal.LSN // copied excludes the active, which a failover cannot use
 	for _, a := range answers {
 		committed = max(committed, a.Committed)
 		if a.Voter && a.Role != RoleActive {
@@ -27,7 +30,8 @@ func Overtaken(answers []Answer) (nodes []string) {
 	return nodes
 }
 
-// Renewed is answers with the later ones in their place, but for what they know of other logs: those may have grown again.
+// Renewed returns answers updated with the later ones. It keeps the original Seen and Committed,
+// because the other logs may have grown again.
 func Renewed(answers, later []Answer) []Answer {
 	all := slices.Clone(answers)
 	for i, first := range all {

@@ -7,10 +7,12 @@ import (
 	"repld/wal"
 )
 
-// A log that has only grown since its answer counts once it is asked again. One that has lost records does not, however often it is asked (R11).
+// A log that has merely grown since its answer counts after a second query. A log that has lost
+// records never does (R11).
 func TestOvertaken(t *testing.T) {
 	at := func(lsn wal.LSN) wal.Position { return wal.Position{Epoch: 1, LSN: lsn, Hash: wal.Hash(lsn)} }
-	// The holder a is gone, k = 1 of b and c, whose logs end at lsn. c knows what knows says.
+	// The holder a is gone, and k = 1 of b and c, whose logs end at lsn. knows sets what c has
+	// observed.
 	survey := func(lsn wal.LSN, knows func(*Answer)) Situation {
 		s := oneEpoch{n: 3, k: 1, answers: 6}.situation(2, true)
 		for i := range s.Answers {

@@ -6,38 +6,40 @@ import (
 	"repld/wal"
 )
 
-// ReadLease tells when the active may answer linearizable reads (R14): while it has its Lease, and not before those of older actives are over.
+// ReadLease determines when the active may serve linearizable reads (R14): while it holds its
+// Lease, and after the leases of previous actives have expired.
 //
-// It is pure: no clock, no I/O.
+// ReadLease reads no clock and does no I/O.
 type ReadLease struct {
 	lease *Lease
 	epoch wal.Epoch
-	began Mono  // epoch: acks of what was sent before do not count
-	debts Debts // to older actives
+	began Mono  // acks of heartbeats sent earlier do not count
+	debts Debts // leases of previous actives
 
 	from, until Mono
-	begun       bool // reads were answered in this epoch
+	begun       bool // reads have been allowed in this epoch
 }
 
-// Support is a voter's word in its ack of a heartbeat.
+// Support is the lease information in a voter's heartbeat ack.
 type Support struct {
-	Epoch wal.Epoch // that the voter obeys
+	Epoch wal.Epoch // the voter's current epoch
 	Sent  Mono      // when the heartbeat was sent, on the active's clock
-	For   Mono      // how long the voter keeps its promise; 0 if it does not say (of an older version): as long as this node would
-	Of    string    // an older active that the voter still owes something, "" if there may be several
-	Left  Mono      // for how much longer
+	For   Mono      // For is the duration of the voter's promise. Older versions send 0, which means this node's lease length.
+	Of    string    // previous active that still holds a promise; "" if there may be several
+	Left  Mono      // remaining duration of that promise
 }
 
 // NewReadLease returns the lease of a node that was never active.
 func NewReadLease(o LeaseOptions) *ReadLease { return &ReadLease{lease: NewLease(o)} }
 
-// Fenced begins the epoch that answers granted to candidate, this node. Nothing is leased before Begin.
+// Fenced starts the epoch that the answers have granted to candidate, which is this node. There is
+// no lease until Begin is called.
 func (l *ReadLease) Fenced(epoch wal.Epoch, candidate string, answers []Answer, now Mono) {
 	l.debts.Fenced(candidate, epoch, answers, now)
 	l.Begin(epoch, wal.SyncSet{K: 1}, now)
 }
 
-// Begin names the sync set of the epoch, before its first record.
+// Begin sets the sync set of the epoch. Call it before the epoch's first record.
 func (l *ReadLease) Begin(epoch wal.Epoch, sync wal.SyncSet, now Mono) {
 	l.epoch, l.began = epoch, now
 	l.from, l.until, l.begun = 0, 0, false
@@ -45,7 +47,7 @@ func (l *ReadLease) Begin(epoch wal.Epoch, sync wal.SyncSet, now Mono) {
 	l.settle(now)
 }
 
-// Acked takes a voter's support.
+// Acked records a voter's ack.
 func (l *ReadLease) Acked(voter string, s Support, now Mono) {
 	if s.Epoch != l.epoch || s.Sent < l.began {
 		return
@@ -58,16 +60,18 @@ func (l *ReadLease) Acked(voter string, s Support, now Mono) {
 	l.settle(now)
 }
 
-// Owes takes a voter's newest word on what it owes older actives, this node's own for one.
+// Owes records a voter's latest report of its promises to previous actives. The voter may be this
+// node.
 func (l *ReadLease) Owes(voter, of string, left, now Mono) {
 	l.debts.Heard(voter, of, left, now)
 	l.settle(now)
 }
 
-// Terms says whether a majority is needed, which maintenance suspends, and the sync sets in force, nil if they are the same.
+// Terms sets whether a majority is required, which it is not in maintenance mode, and the sync sets
+// in force. A nil sets leaves them unchanged.
 func (l *ReadLease) Terms(majority bool, sets []wal.SyncSet, now Mono) {
 	if majority && !l.lease.o.Majority {
-		l.begun, l.until = false, 0 // reads were answered by nobody's word, perhaps
+		l.begun, l.until = false, 0 // reads may have been served without any voter's support
 	}
 	l.lease.SetMajority(majority)
 	if sets != nil {
@@ -76,7 +80,8 @@ func (l *ReadLease) Terms(majority bool, sets []wal.SyncSet, now Mono) {
 	l.settle(now)
 }
 
-// Away names the voters that the lease does without (Lease.SetAway). One that is back may have supported another active meanwhile.
+// Away sets the voters that the lease excludes (Lease.SetAway). A returning voter may have
+// supported another active in the meantime.
 func (l *ReadLease) Away(names []string, now Mono) {
 	for _, was := range l.lease.away {
 		if !slices.Contains(names, was) {
@@ -87,29 +92,34 @@ func (l *ReadLease) Away(names []string, now Mono) {
 	l.settle(now)
 }
 
-// Voters is Lease.SetVoters.
+// Voters calls Lease.SetVoters and updates the span.
 func (l *ReadLease) Voters(others []string, now Mono) {
 	l.lease.SetVoters(others)
 	l.settle(now)
 }
 
-// Ask is Lease.Ask.
+// Ask calls Lease.Ask and updates the span.
 func (l *ReadLease) Ask(former []Electorate, now Mono) {
 	l.lease.Ask(former)
 	l.settle(now)
 }
 
-// Older returns the moment from which on no older active answers reads, as far as the voters that were heard know.
+// Older returns when the last lease of a previous active expires, according to the voters that have
+// responded.
 func (l *ReadLease) Older() Mono { return l.debts.Until() }
 
-// Span returns from when to when reads may be answered, if nothing else is heard. They end after the beginning, or there are none.
+// Span returns the interval in which reads may be served if no further ack arrives. It is empty
+// unless until is after from.
 func (l *ReadLease) Span() (from, until Mono) { return l.from, l.until }
 
-// Confirmed is Lease.Confirmed. A read that came before that moment may be answered whatever the clock did meanwhile.
+// Confirmed returns Lease.Confirmed. A read that arrived before that time may be served regardless
+// of how the clock has behaved since.
 func (l *ReadLease) Confirmed() Mono { return l.lease.Confirmed() }
 
-// settle finds the new span. The first one of an epoch waits for the end of what its voters owe older actives: a node that a person promoted without a lease hears from them only then.
-// Later ones need not: no voter of the first one has supported an older active since.
+// updateSpan recomputes the span. The first span of an epoch starts after its voters' promises to
+// previous actives expire; a node that was promoted manually without a lease learns of those
+// promises only now. Later spans need not wait, because no voter of the first span has supported a
+// previous active since.
 func (l *ReadLease) settle(now Mono) {
 	if l.begun = l.begun || l.from <= now && now < l.until; !l.begun {
 		l.from = l.debts.Until()
@@ -117,13 +127,14 @@ func (l *ReadLease) settle(now Mono) {
 	l.until = l.lease.Until()
 }
 
-// Debts are a candidate's view of the promises to older actives (R14): for how much longer one of them may answer reads, by the newest word of each voter. A voter's word may become less:
-// it learned that the older active's process is gone.
+// OutstandingLeases tracks how long previous actives may still serve reads (R14), based on each
+// voter's latest report to the candidate. A later report can shorten the time, if the voter has
+// learned that the previous active's process is gone.
 //
-// The zero value owes nobody anything.
+// The zero value has no outstanding leases.
 type Debts struct {
-	granted map[string]bool // nodes that granted the epoch to the candidate: what they held is over
-	words   map[string]debt // of voters
+	granted map[string]bool // nodes that granted the epoch, which ended their own leases
+	words   map[string]debt // latest report of each voter
 }
 
 type debt struct {
@@ -131,7 +142,8 @@ type debt struct {
 	until Mono
 }
 
-// Fenced takes the answers to the fence of epoch, which candidate asked for. What others said before still holds: a candidate that tries again may not reach them any more.
+// Fenced records the answers to candidate's fence of epoch. Earlier reports from other voters stay
+// valid, because a retrying candidate may no longer reach them.
 func (d *Debts) Fenced(candidate string, epoch wal.Epoch, answers []Answer, now Mono) {
 	for voter, w := range d.words {
 		if d.granted[w.of] || w.until <= now {
@@ -147,7 +159,7 @@ func (d *Debts) Fenced(candidate string, epoch wal.Epoch, answers []Answer, now 
 	}
 }
 
-// Heard takes what voter says now, after Promise.Left.
+// Heard records voter's current result of Promise.Left.
 func (d *Debts) Heard(voter, of string, left, now Mono) {
 	if d.words == nil {
 		d.words = map[string]debt{}
@@ -155,7 +167,8 @@ func (d *Debts) Heard(voter, of string, left, now Mono) {
 	d.words[voter] = debt{of, now + left}
 }
 
-// Until returns the moment from which on no older active answers reads, as far as the voters that were heard know.
+// Until returns when the last lease of a previous active expires, according to the voters that have
+// responded.
 func (d *Debts) Until() (until Mono) {
 	for _, w := range d.words {
 		if !d.granted[w.of] {

@@ -6,7 +6,8 @@ import (
 	"repld/wal"
 )
 
-// reads is the lease of a, in epoch 3, of which the voters b and c have granted what is given. It lasts 500, less 50.
+// newTestReadLease returns a's lease in epoch 3, given the fence answers of the voters b and c. The
+// length is 500 and the margin 50.
 func reads(majority bool, answers ...Answer) *ReadLease {
 	l := NewReadLease(LeaseOptions{Voters: []string{"b", "c"}, Majority: majority, Length: 500, Margin: 50})
 	for i := range answers {
@@ -23,7 +24,8 @@ func wantSpan(t *testing.T, l *ReadLease, when string, from, until Mono) {
 	}
 }
 
-// R14: a node that a person promoted without a lease gets one when it reaches the voters again, and hears only then that they owe an older active something.
+// R14: a node that was promoted manually without a lease gets one when it reaches the voters again.
+// Only then does it learn of their promises to a previous active.
 func TestLateLeaseWaitsForOlderOnes(t *testing.T) {
 	t.Parallel()
 	l := reads(true, Answer{Node: "a"})
@@ -37,7 +39,8 @@ func TestLateLeaseWaitsForOlderOnes(t *testing.T) {
 	wantSpan(t, l, "c was away and knows nothing", 2110, 2650)
 }
 
-// R14: in maintenance nobody's word is needed. The voters' word on older actives counts when it is needed again.
+// R14: maintenance mode needs no voter's support. Promises to previous actives apply again when it
+// ends.
 func TestLeaseAfterMaintenance(t *testing.T) {
 	t.Parallel()
 	l := reads(false, Answer{Node: "a"})
@@ -49,7 +52,8 @@ func TestLeaseAfterMaintenance(t *testing.T) {
 	wantSpan(t, l, "b owes c 400", 2410, 2450)
 }
 
-// R14: what a voter said it owes an older active holds for the next try of the candidate, too, which that voter may not answer.
+// R14: a voter's reported promise to a previous active also applies to the candidate's next
+// attempt, which that voter may not answer.
 func TestDebtsOutliveAnAttempt(t *testing.T) {
 	t.Parallel()
 	l := reads(false, Answer{Node: "a"}, Answer{Node: "b", LeaseOf: "c", LeaseLeft: 400})
@@ -67,7 +71,8 @@ func TestDebtsOutliveAnAttempt(t *testing.T) {
 	}
 }
 
-// R14: while nodes get a new configuration one after the other a voter may keep its promise for less than the active's configuration says, or for more.
+// R14: during a rolling configuration change, a voter's promise may be shorter or longer than the
+// active's configured lease.
 func TestVoterWithAnotherLease(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ says, until Mono }{{200, 2150}, {500, 2450}, {900, 2450}, {0, 2450}} {
@@ -80,7 +85,8 @@ func TestVoterWithAnotherLease(t *testing.T) {
 	}
 }
 
-// R14: voters that a person gave up are no part of the majority. One that is back is, and may have supported another active meanwhile.
+// R14: voters declared lost are excluded from the majority. A returning voter counts again, and may
+// have supported another active in the meantime.
 func TestLeaseWithoutVotersThatWereGivenUp(t *testing.T) {
 	t.Parallel()
 	l := reads(true, Answer{Node: "a"})

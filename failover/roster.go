@@ -7,28 +7,29 @@ import (
 	"slices"
 )
 
-// Peer is a node of the cluster, as a configuration or the roster names it.
+// Peer describes a node of the cluster in a configuration or roster.
 type Peer struct {
 	Name      string   `json:"name"`
 	Addr      string   `json:"addr"`                // host:port of its peer listener
-	More      []string `json:"more,omitempty"`      // the same on further networks
-	Client    string   `json:"client,omitempty"`    // host:port where its clients reach it; "": what it says itself
-	Heartbeat string   `json:"heartbeat,omitempty"` // where it takes heartbeats, "" for Addr
+	More      []string `json:"more,omitempty"`      // peer addresses on additional networks
+	Client    string   `json:"client,omitempty"`    // host:port for clients; "" to use the advertised one
+	Heartbeat string   `json:"heartbeat,omitempty"` // heartbeat address; "" to use Addr
 	Witness   bool     `json:"witness,omitempty"`   // it votes and holds no data
 }
 
-// Addrs are Addr and More.
+// Addrs returns Addr followed by More.
 func (p Peer) Addrs() []string { return append([]string{p.Addr}, p.More...) }
 
-// Roster lists nodes. That of Members is nil until a person adds a node or changes an address; from then on it stands for the peers of every configuration.
+// Roster is a list of nodes. Members.Roster is nil until an operator adds a node or changes an
+// address. From then on it overrides the peers in every configuration.
 type Roster []Peer
 
-// Find returns the node of a name.
+// Find returns the node with the given name.
 func (r Roster) Find(name string) (Peer, bool) {
 	return r.first(func(p Peer) bool { return p.Name == name })
 }
 
-// At returns the node that has an address.
+// At returns the node with the given address.
 func (r Roster) At(addr string) (Peer, bool) {
 	return r.first(func(p Peer) bool { return slices.Contains(p.Addrs(), addr) })
 }
@@ -40,12 +41,12 @@ func (r Roster) first(is func(Peer) bool) (Peer, bool) {
 	return Peer{}, false
 }
 
-// Without returns the others.
+// Without returns a copy of r without the named nodes.
 func (r Roster) Without(names ...string) Roster {
 	return slices.DeleteFunc(slices.Clone(r), func(p Peer) bool { return slices.Contains(names, p.Name) })
 }
 
-// Names lists all.
+// Names returns the names of all nodes.
 func (r Roster) Names() []string {
 	names := make([]string, len(r))
 	for i, p := range r {
@@ -54,7 +55,7 @@ func (r Roster) Names() []string {
 	return names
 }
 
-// Roles lists those with data, and those without.
+// Roles returns the names of the data nodes and of the witnesses.
 func (r Roster) Roles() (data, witnesses []string) {
 	for _, p := range r {
 		if p.Witness {
@@ -66,7 +67,8 @@ func (r Roster) Roles() (data, witnesses []string) {
 	return data, witnesses
 }
 
-// Enroll returns the record whose roster is all, the nodes as the active knows them now, with p in it. If p is new, or had left, it is on its way in.
+// Enroll returns a record whose roster is all, the nodes currently known to the active, with p
+// added or updated. If p is new or was removed, it starts joining.
 func (m *Members) Enroll(all Roster, p Peer, asked string) (*Members, error) {
 	next := *m
 	if _, known := all.Find(p.Name); !known || m.IsOut(p.Name) {
@@ -75,13 +77,15 @@ func (m *Members) Enroll(all Roster, p Peer, asked string) (*Members, error) {
 	next.Change, next.Moved = m.Change+1, true
 	next.Roster = append(all.Without(p.Name), p)
 	slices.SortFunc(next.Roster, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
-	if doc, _ := json.Marshal(&next); len(doc) > membersSlot*3/4 { // texts and numbers always can be; the rest is for the steps to come
+	if doc, _ := json.Marshal(&next); len(doc) > membersSlot*3/4 { // Marshaling strings and numbers cannot fail. A quarter of the slot is reserved for later steps.
 		return nil, fmt.Errorf("%w: the membership record is full with %d names: reuse the name of a removed node", ErrInvalid, len(all))
 	}
 	return &next, nil
 }
 
-// holders are the nodes that may hold data by the newest record among the answers: nodes, as the candidate knows them, may be older. One that joins has nothing of its own before it is filled.
+// possibleDataNodes returns the nodes that may hold data according to the newest membership record
+// in the answers, because the candidate's own list may be outdated. A joining node has no unique
+// data until it is seeded.
 func holders(nodes []string, candidate string, answers []Answer) []string {
 	var newest *Members
 	for _, a := range answers {

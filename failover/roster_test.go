@@ -16,10 +16,11 @@ func withNewcomer(t *testing.T) *Members {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return first.Merge(m) // as another node has it
+	return first.Merge(m) // the record as a peer would hold it
 }
 
-// A candidate that does not know a node yet has not heard all (R8), unless that one has no copy.
+// A node that the candidate does not know yet counts as not having responded (R8), unless it has no
+// data.
 func TestRosterOfTheAnswers(t *testing.T) {
 	for filled, want := range map[bool]bool{false: true, true: false} {
 		m := withNewcomer(t)
@@ -32,7 +33,7 @@ func TestRosterOfTheAnswers(t *testing.T) {
 	}
 }
 
-// A dead node leaves while its successor waits, one vote a step (R16).
+// A dead node is removed while its replacement waits, so each step changes one vote (R16).
 func TestRosterReplacesTheDead(t *testing.T) {
 	alive := func(n string) bool { return n != "b" }
 	s := Spread{Knows: alive, Filled: alive, Apart: func(string) bool { return false }, Sets: []wal.SyncSet{{Members: []string{"d"}, K: 1}}}

@@ -9,7 +9,7 @@ import (
 	"repld/wal"
 )
 
-// decideFresh is the rule for a cluster in which no node that answers holds anything.
+// decideBootstrap applies the rule when every reachable node is blank.
 func (q *inquiry) decideFresh() {
 	p := &q.plan
 	p.Needed = "every data node, all blank"
@@ -45,7 +45,7 @@ func (q *inquiry) decideFresh() {
 	}
 }
 
-// decideData is the rule for a cluster that holds data.
+// decideWithData applies the rule to a cluster that has data.
 func (q *inquiry) decideData() {
 	p := &q.plan
 	for _, n := range q.Nodes {
@@ -77,8 +77,9 @@ func (q *inquiry) decideData() {
 	q.checkHistory()
 }
 
-// mostAdvanced chooses the log to continue: the candidate's own among equals. With consent to data loss a log whose completeness is
-// in doubt may be used as well, because it can only lose less.
+// mostAdvanced chooses the log to continue from, preferring the candidate's own in a tie. With
+// consent to data loss it also considers possibly incomplete logs, because that can only reduce the
+// loss.
 func (q *inquiry) mostAdvanced() (string, wal.Position) {
 	if q.candidateSource {
 		return q.Candidate, q.answers[q.Candidate].Position
@@ -95,7 +96,7 @@ func (q *inquiry) mostAdvanced() (string, wal.Position) {
 	return source, best
 }
 
-// checkTenures asks the rule for each tenure that may hold writes the answers do not show.
+// checkTenures applies the rule to each tenure that may have writes that the answers do not show.
 func (q *inquiry) checkTenures() {
 	best := q.bestCounted()
 	var needed []string
@@ -138,7 +139,8 @@ func (q *inquiry) unsettled(t Tenure) (Tenure, bool) {
 	return Tenure{}, false
 }
 
-// bestCounted is the most advanced position that R5 may rely on, without any that only consent admits.
+// bestValidPosition returns the most advanced position that R5 may rely on. It excludes logs that
+// are usable only with consent to data loss.
 func (q *inquiry) bestCounted() wal.Position {
 	var best wal.Position
 	for _, n := range q.Nodes {
@@ -149,7 +151,7 @@ func (q *inquiry) bestCounted() wal.Position {
 	return best
 }
 
-// checkTenure is R5 for one tenure, and says in words who is needed.
+// checkTenure reports whether R5 is met for one tenure, and describes the required nodes.
 func (q *inquiry) checkTenure(t Tenure) (met bool, text string) {
 	holder := q.counts(t.Holder)
 	if t.Sync.Version == 0 {
@@ -182,8 +184,9 @@ func (q *inquiry) checkTenure(t Tenure) (met bool, text string) {
 	return (holder && q.granted(t.Sync.Members) >= beside) || members >= quorum, text
 }
 
-// checkHistory holds the answers against each other: a committed LSN that no log reaches, or two histories of one
-// epoch, show that a promise was broken somewhere (a disk restored from an older copy, a lost epoch file).
+// checkHistory cross-checks the answers. A committed LSN that no log contains, or two different
+// histories of one epoch, shows that a node has lost durable state, for example through a disk
+// restored from an older copy or a lost epoch file.
 func (q *inquiry) checkHistory() {
 	target := q.plan.Target
 	for _, a := range q.Answers {
@@ -203,8 +206,10 @@ func (q *inquiry) checkHistory() {
 	}
 }
 
-// ahead reports whether a node knows of a committed record that the target lacks. Positions are compared within one history only: what is committed by the log of an older epoch was there, or was given up
-// with consent, when the target's epoch began. The node checks that before it discards anything (R23).
+// committedBeyondTarget reports whether a node knows of a committed record that the target lacks.
+// Positions are comparable only within one history. Records committed in the log of an older epoch
+// were either adopted or discarded with consent when the target's epoch began. The node verifies
+// that before it discards anything (R23).
 func (q *inquiry) ahead(a Answer) bool {
 	target := q.plan.Target
 	over := a.Position.Epoch < target.Epoch && a.Committed <= a.Position.LSN

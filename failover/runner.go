@@ -16,20 +16,20 @@ import (
 // RunnerOptions configures a Runner. Node, Nodes, Host, Fence, Store and Next are required.
 type RunnerOptions struct {
 	Node   string             // this node's name
-	Nodes  []string           // all configured data nodes, this one among them
-	Among  func() []string    // the data nodes now; default: Nodes
-	Host   Host               // the node
-	Fence  *Fence             // this node's
-	Store  Store              // where the token lives
-	Next   func() wal.SyncSet // members and k that an epoch of this node starts with; Version and this node are ignored
-	Bounds Bounds             // of each step
-	Tick   time.Duration      // resolution of the bounds, default 100 ms
-	Bell   *doze.Bell         // of the group; default: it never dozes
-	Now    func() time.Time   // written into the token record, for people; default time.Now
+	Nodes  []string           // all configured data nodes, including this one
+	Among  func() []string    // returns the current data nodes; default Nodes
+	Host   Host               // executes the actions
+	Fence  *Fence             // this node's fence
+	Store  Store              // token store
+	Next   func() wal.SyncSet // Next returns the sync set with which this node starts an epoch. Its Version is ignored, as is this node if it is listed.
+	Bounds Bounds             // timeout of each step
+	Tick   time.Duration      // resolution of the timeouts, default 100 ms
+	Bell   *doze.Bell         // the group's activity signal; nil never quiesces
+	Now    func() time.Time   // timestamps the token for display; default time.Now
 	Logger *slog.Logger       // default discards
 }
 
-// EnsureDefaults fills what is unset.
+// EnsureDefaults sets unset fields to their defaults.
 func (o *RunnerOptions) EnsureDefaults() {
 	o.Bounds.EnsureDefaults()
 	if o.Tick == 0 {
@@ -46,7 +46,7 @@ func (o *RunnerOptions) EnsureDefaults() {
 	}
 }
 
-// Validate reports the first option that cannot work.
+// Validate returns an error if an option is invalid.
 func (o *RunnerOptions) Validate() error {
 	if o.Host == nil || o.Fence == nil || o.Store == nil || o.Next == nil || o.Tick < 0 {
 		return fmt.Errorf("runner: %w: host, fence, store and next are required", ErrInvalid)
@@ -57,26 +57,27 @@ func (o *RunnerOptions) Validate() error {
 	return nil
 }
 
-// PromoteOptions are the words of whoever asks for a promotion.
+// PromoteOptions are the parameters of a promotion request.
 type PromoteOptions struct {
 	Reason        string `json:"reason"`           // kept in the token and in the epoch-start record
-	AllowDataLoss bool   `json:"allow_data_loss"`  // consent to lose what R5 cannot show to be safe
+	AllowDataLoss bool   `json:"allow_data_loss"`  // AllowDataLoss accepts the loss of writes that R5 cannot prove safe.
 	Bootstrap     bool   `json:"bootstrap"`        // this is a new cluster
-	K             *int   `json:"k,omitempty"`      // start the epoch with this k instead of the configured one
-	Vacant        bool   `json:"vacant,omitempty"` // refuse it if the active answers after all
-	Shrink        bool   `json:"shrink,omitempty"` // or with a smaller one, if too few members can ack soon
-	Cut           *Cut   `json:"cut,omitempty"`    // end the history there: consent to give up what comes after
+	K             *int   `json:"k,omitempty"`      // overrides the configured k for the new epoch
+	Vacant        bool   `json:"vacant,omitempty"` // refuse if the active responds after all
+	Shrink        bool   `json:"shrink,omitempty"` // lower k if too few members can ack soon
+	Cut           *Cut   `json:"cut,omitempty"`    // Cut requests a point-in-time promotion and consents to discarding the later records.
 
-	// Surveyed is what Prepare saw, so that the promotion begins with the token. The token is taken against the revision seen, and what binds are the answers
-	// to the fence, so one that is out of date can only make the promotion fail.
+	// Surveyed is a result of Prepare, with which the promotion skips its survey. A stale result
+	// can only make the promotion fail, because the token is acquired by compare-and-set on the
+	// surveyed revision and only the answers to the fence are binding.
 	Surveyed *SurveyDone `json:"-"`
 }
 
-// Result of a promotion, or of a switchover (then only Epoch).
+// Result is the result of a promotion. A switchover sets only Epoch.
 type Result struct {
 	Epoch   wal.Epoch `json:"epoch"`
-	Already bool      `json:"already"` // the node was active before; nothing was done
-	Start   wal.LSN   `json:"start"`   // of the epoch-start record
+	Already bool      `json:"already"` // the node was already active; nothing was done
+	Start   wal.LSN   `json:"start"`   // LSN of the epoch-start record
 	Plan    Plan      `json:"plan"`
 }
 
@@ -88,22 +89,22 @@ type RoleChange struct {
 	Reason string    `json:"reason"`
 }
 
-// Runner owns the Machine of one group and carries out its actions on the Host. Its methods are safe for concurrent
-// use; those that ask for something need Run to be running.
+// Runner owns the Machine of one group and executes its actions on the Host. Its methods are safe
+// for concurrent use. Requests are processed only while Run is running.
 type Runner struct {
 	o      RunnerOptions
 	status atomic.Pointer[status]
 	lastID atomic.Uint64
-	ended  chan struct{} // closed when Run is over
+	ended  chan struct{} // closed when Run shuts down
 
 	requests    chan request // to the loop
 	completions chan Event   // from the jobs
 	urgent      chan struct{}
 
-	inbox struct { // facts that must not wait for the loop
+	inbox struct { // urgent events, posted without blocking
 		sync.Mutex
-		higher *HigherEpochSeen // the highest
-		failed *StoreFailed     // the first
+		higher *HigherEpochSeen // highest epoch reported
+		failed *StoreFailed     // first failure reported
 	}
 	subs struct {
 		sync.Mutex
@@ -117,13 +118,14 @@ type Runner struct {
 	jobs    jobs
 }
 
-// status is what other goroutines see of the machine.
+// status is a snapshot of the machine for other goroutines.
 type status struct {
 	role  Role
 	epoch wal.Epoch
 }
 
-// request is one call of Promote, Demote or Switchover. Its channels have room, so the loop never waits for a caller.
+// request is one call of Promote, Demote or Switchover. Its channels are buffered, so the loop
+// never waits for a caller.
 type request struct {
 	id    uint64
 	event Event
@@ -131,7 +133,7 @@ type request struct {
 	reply chan Report
 }
 
-// NewRunner returns a runner of a standby and subscribes it to the fence.
+// NewRunner returns a runner in the standby role and subscribes it to the fence.
 func NewRunner(o RunnerOptions) (*Runner, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -147,7 +149,8 @@ func NewRunner(o RunnerOptions) (*Runner, error) {
 	return r, nil
 }
 
-// bound returns a stage's bound in ticks, at least two so that one that begins between two ticks is not cut at once.
+// timeoutTicks returns a stage's timeout in ticks. The minimum is two, so that a stage that starts
+// just before a tick does not expire immediately.
 func (r *Runner) bound(s string) int {
 	b := r.o.Bounds
 	d := map[stage]time.Duration{stageSurvey: b.Survey, stageToken: b.Token, stageFence: b.Fence,
@@ -156,11 +159,12 @@ func (r *Runner) bound(s string) int {
 	return max(2, int(d/r.o.Tick))
 }
 
-// Role returns this node's role. A higher epoch that was persisted a moment ago may not show yet: what may be written
-// is for the Fence to say.
+// Role returns this node's role. It may not reflect a higher epoch that was just persisted, so use
+// the Fence to decide what may be written.
 func (r *Runner) Role() Role { return r.status.Load().role }
 
-// Epoch returns the epoch that this node holds as candidate, active or fenced node, else the one that it obeys.
+// Epoch returns the epoch that this node holds while candidate, active or fenced. Otherwise it
+// returns the fence's epoch.
 func (r *Runner) Epoch() wal.Epoch {
 	if s := r.status.Load(); s.epoch != 0 {
 		return s.epoch
@@ -168,8 +172,8 @@ func (r *Runner) Epoch() wal.Epoch {
 	return r.o.Fence.Epoch()
 }
 
-// Subscribe calls fn for each change of role, in order, on the runner's goroutine: fn must not block, nor call a
-// method of the runner that waits. cancel ends it.
+// Subscribe calls fn for each role change, in order, on the runner's goroutine. fn must not block
+// or call a blocking method of the runner. Call cancel to unsubscribe.
 func (r *Runner) Subscribe(fn func(RoleChange)) (cancel func()) {
 	r.subs.Lock()
 	defer r.subs.Unlock()
@@ -183,9 +187,12 @@ func (r *Runner) Subscribe(fn func(RoleChange)) (cancel func()) {
 	}
 }
 
-// Promote makes this node active, or says why not: *RefusedError when R5 is not met, ErrBusy, ErrFenced, ErrTimeout,
-// or what a step failed with. On a node that is active already it succeeds and says so. progress may be nil; it is
-// called on the caller's goroutine. When ctx ends the caller leaves, but a promotion under way goes on to its end.
+// Promote makes this node active. The error is a *RefusedError if R5 is not met, or else ErrBusy,
+// ErrFenced, ErrTimeout or the error of a step. On a node that is already active, Promote succeeds
+// and sets Result.Already.
+//
+// progress may be nil; it is called on the caller's goroutine. If ctx ends, Promote returns, but a
+// promotion in progress runs to completion.
 func (r *Runner) Promote(ctx context.Context, o PromoteOptions, progress func(string)) (Result, error) {
 	id := r.lastID.Add(1)
 	rep, err := r.ask(ctx, request{id: id, event: PromoteRequested{ID: id, Options: o, Next: r.next(o), Nodes: r.o.Among()}}, progress)
@@ -195,14 +202,14 @@ func (r *Runner) Promote(ctx context.Context, o PromoteOptions, progress func(st
 	return rep.Result, rep.Err
 }
 
-// Plan tells what Promote would decide now, and changes nothing.
+// Plan is a dry run of Promote. It returns the decision and has no side effects.
 func (r *Runner) Plan(ctx context.Context, o PromoteOptions) (Plan, error) {
 	plan, _, err := r.look(ctx, o)
 	return plan, err
 }
 
-// Prepare makes the first step of a promotion ahead, changing nothing: what it returns is for PromoteOptions.Surveyed, soon. *RefusedError says that Promote would
-// be refused now.
+// Prepare runs the survey of a promotion in advance, without side effects. Pass the result promptly
+// in PromoteOptions.Surveyed. A *RefusedError means that Promote would be refused now.
 func (r *Runner) Prepare(ctx context.Context, o PromoteOptions) (*SurveyDone, error) {
 	plan, seen, err := r.look(ctx, o)
 	if err == nil && !plan.Allowed {
@@ -222,8 +229,9 @@ func (r *Runner) look(ctx context.Context, o PromoteOptions) (Plan, SurveyDone, 
 		Shared: r.o.Store.Shared(), Next: r.next(o), AllowDataLoss: o.AllowDataLoss, Bootstrap: o.Bootstrap, Cut: o.Cut}), seen, nil
 }
 
-// Demote makes an active node a standby, and ends a promotion under way. Writes in flight are answered as unknown
-// unless they commit before the writer stops. On a standby it succeeds at once.
+// Demote makes an active node a standby, or aborts a promotion in progress. In-flight writes get an
+// unknown outcome unless they commit before the writer stops. On a standby, Demote succeeds
+// immediately.
 func (r *Runner) Demote(ctx context.Context, reason string) error {
 	id := r.lastID.Add(1)
 	rep, err := r.ask(ctx, request{id: id, event: DemoteRequested{ID: id, Reason: reason}}, nil)
@@ -233,8 +241,8 @@ func (r *Runner) Demote(ctx context.Context, reason string) error {
 	return rep.Err
 }
 
-// Switchover hands this node's epoch over to another node, for reason, and returns the epoch in which that one is active. On an
-// error other than ErrFenced this node is still active and writes go on.
+// Switchover transfers the active role to another node and returns that node's new epoch. After any
+// error other than ErrFenced, this node is still active and writes resume.
 func (r *Runner) Switchover(ctx context.Context, to, reason string, progress func(string)) (wal.Epoch, error) {
 	id := r.lastID.Add(1)
 	rep, err := r.ask(ctx, request{id: id, event: SwitchoverRequested{ID: id, To: to, Reason: reason, Nodes: r.o.Among()}}, progress)
@@ -244,7 +252,8 @@ func (r *Runner) Switchover(ctx context.Context, to, reason string, progress fun
 	return rep.Result.Epoch, rep.Err
 }
 
-// HigherEpoch tells that holder's epoch is persisted in the fence. It does not block; the fence calls it by itself.
+// HigherEpoch notifies the runner that the fence has persisted holder's epoch. It does not block.
+// The fence calls it automatically.
 func (r *Runner) HigherEpoch(epoch wal.Epoch, holder string) {
 	r.inbox.Lock()
 	if h := r.inbox.higher; h == nil || epoch > h.Epoch {
@@ -254,8 +263,8 @@ func (r *Runner) HigherEpoch(epoch wal.Epoch, holder string) {
 	r.wake()
 }
 
-// Failed tells that the log, the state or the epoch file failed (R10): the node steps down and exits. It does not
-// block, and only the first error counts.
+// Failed notifies the runner that the log, the state or the epoch file has failed. The node then
+// steps down and exits (R10). Failed does not block, and only the first error is kept.
 func (r *Runner) Failed(err error) {
 	r.inbox.Lock()
 	if r.inbox.failed == nil {
@@ -272,7 +281,7 @@ func (r *Runner) wake() {
 	}
 }
 
-// next is the configured set with the k that was asked for.
+// nextSyncSet returns the configured sync set with the requested k.
 func (r *Runner) next(o PromoteOptions) wal.SyncSet {
 	set := r.o.Next()
 	set.Version = 0
@@ -282,7 +291,7 @@ func (r *Runner) next(o PromoteOptions) wal.SyncSet {
 	return set
 }
 
-// ask hands a request to the loop and waits for its report.
+// submit sends a request to the loop and waits for its report.
 func (r *Runner) ask(ctx context.Context, q request, progress func(string)) (Report, error) {
 	q.tell, q.reply = make(chan string, 16), make(chan Report, 1)
 	select {
@@ -307,7 +316,7 @@ func (r *Runner) ask(ctx context.Context, q request, progress func(string)) (Rep
 	}
 }
 
-// drainTo shows what was said before the report.
+// flushProgress delivers the progress messages that were queued before the report.
 func drainTo(tell chan string, progress func(string)) {
 	for progress != nil {
 		select {

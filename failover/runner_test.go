@@ -17,13 +17,14 @@ import (
 	"repld/wal"
 )
 
-// fakeHost answers as a healthy node would, in memory, and records what it is told. A hook replaces one call.
+// fakeHost is an in-memory Host that behaves like a healthy node and records its calls. A hook
+// overrides one call.
 type fakeHost struct {
 	node string
 	mu   sync.Mutex
 	log  []string
 	hook map[string]func(ctx context.Context, progress func(string)) error
-	// answers of a survey and of the fence
+	// answers returns the result of a survey or fence.
 	answers func(fenced wal.Epoch, next wal.SyncSet) []Answer
 }
 
@@ -79,7 +80,7 @@ func (h *fakeHost) HandOver(ctx context.Context, _ string, _ wal.Position, _ str
 }
 func (h *fakeHost) StopWriter(ctx context.Context) error { return h.run(ctx, "stop-writer", nil) }
 
-// newFakeHost is node b of three; a held epoch 1 and has the most advanced log.
+// newFakeHost returns node b of three. Node a held epoch 1 and has the most advanced log.
 func newFakeHost() *fakeHost {
 	h := &fakeHost{node: "b", hook: make(map[string]func(context.Context, func(string)) error)}
 	old := Tenure{Epoch: 1, Holder: "a", Sync: setOf(1, 1, "b", "c")}
@@ -99,7 +100,7 @@ func newFakeHost() *fakeHost {
 	return h
 }
 
-// running is a runner in a synctest bubble with its surroundings.
+// runnerFixture is a runner and its dependencies in a synctest bubble.
 type running struct {
 	*Runner
 	host    *fakeHost
@@ -109,7 +110,7 @@ type running struct {
 	stop    func() error
 }
 
-// start runs a runner over h until the test ends. Not to be called outside a bubble.
+// start runs a runner on h until the test ends. It must be called in a synctest bubble.
 func start(t *testing.T, h *fakeHost, fs vfs.FS) *running {
 	t.Helper()
 	if err := fs.MkdirAll("g/token", 0o755); err != nil {
@@ -212,7 +213,7 @@ func TestRunnerPlanChangesNothing(t *testing.T) {
 	})
 }
 
-// R3, R15: a higher epoch ends a promotion at once, in the middle of any step, without waiting for its bound.
+// R3, R15: a higher epoch aborts a promotion in any step, without waiting for the step's timeout.
 func TestRunnerHigherEpochAtEachStep(t *testing.T) {
 	for _, step := range []string{"survey", "stop-following", "fence", "fast-forward", "start", "replay"} {
 		t.Run(step, func(t *testing.T) {
@@ -248,7 +249,7 @@ func TestRunnerHigherEpochAtEachStep(t *testing.T) {
 	}
 }
 
-// R2, R3, R15: an active node is told of a newer epoch by whoever observes it, and steps down.
+// R2, R3, R15: an active steps down when any caller of the fence observes a newer epoch.
 func TestRunnerHigherEpochWhileActive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, newFakeHost(), vfs.NewMem())
@@ -283,7 +284,7 @@ func TestRunnerBounds(t *testing.T) {
 	}
 }
 
-// slowStore is a token that too few voters answer for.
+// slowStore is a token store that has no quorum.
 type slowStore struct {
 	*FileStore
 	why error
@@ -294,7 +295,7 @@ func (s slowStore) Load(ctx context.Context) (Record, error) {
 	return Record{}, s.why
 }
 
-// A survey that some do not answer ends with what is known of them, not with the end of its time.
+// A survey with unresponsive nodes reports what it knows about them instead of timing out.
 func TestRunnerSurveyNamesTheSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, newFakeHost(), vfs.NewMem())
@@ -305,11 +306,11 @@ func TestRunnerSurveyNamesTheSilent(t *testing.T) {
 		}
 		r.o.Store = r.store
 		r.host.hook["survey"] = func(ctx context.Context, _ func(string)) error { <-ctx.Done(); return nil }
-		r.mustPromote(t) // by those that answered
+		r.mustPromote(t) // the responding nodes suffice
 	})
 }
 
-// R12: a long step that progresses is not cut off.
+// R12: a long step does not time out while it makes progress.
 func TestRunnerProgressExtends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newFakeHost()
@@ -354,7 +355,7 @@ func TestRunnerStuckWriter(t *testing.T) {
 	})
 }
 
-// R10: storage fails while active: clients are closed at once, and the node leaves.
+// R10: if storage fails on the active, clients are closed immediately and the node exits.
 func TestRunnerStorageFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, newFakeHost(), vfs.NewMem())
@@ -371,7 +372,7 @@ func TestRunnerStorageFails(t *testing.T) {
 	})
 }
 
-// R10, R3: the grant to itself cannot be persisted: no promotion, and the node leaves.
+// R10, R3: if the node cannot persist its own grant, the promotion fails and the node exits.
 func TestRunnerFenceFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, newFakeHost(), vfs.NewMem())
@@ -389,7 +390,7 @@ func TestRunnerFenceFails(t *testing.T) {
 	})
 }
 
-// R10: after a failed write the token store promises nothing more, so the node leaves: only a restart can make it promotable again.
+// R10: a failed write makes the token store unusable until a restart, so the node exits.
 func TestRunnerTokenFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, newFakeHost(), errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -408,7 +409,8 @@ func TestRunnerTokenFails(t *testing.T) {
 	})
 }
 
-// A caller that leaves does not stop a promotion half-way; the runner that ends does, and leaves no writer behind.
+// Canceling the caller does not abort a promotion. Shutting the runner down does, and stops the
+// writer.
 func TestRunnerCallerLeavesAndShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newFakeHost()
@@ -430,7 +432,7 @@ func TestRunnerCallerLeavesAndShutdown(t *testing.T) {
 		if _, err := r.Promote(t.Context(), PromoteOptions{}, nil); !errors.Is(err, ErrBusy) {
 			t.Fatalf("promoted twice: %v", err)
 		}
-		time.Sleep(5 * time.Second) // of the bubble's clock
+		time.Sleep(5 * time.Second) // simulated time
 		synctest.Wait()
 		if r.Role() != RoleActive {
 			t.Fatalf("still %s", r.Role())
@@ -469,7 +471,7 @@ func TestRunnerSwitchover(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantCalls(t, r.host, callsOfPromotion+", pause, drain, hand-over, resume")
-		// c asks this node for its grant before it says that it is active.
+		// c requests this node's grant before it reports that it is active.
 		r.host.hook["hand-over"] = func(context.Context, func(string)) error {
 			return r.fence.Grant(3, "c", setOf(9, 1, "a", "b"))
 		}
@@ -484,7 +486,8 @@ func TestRunnerSwitchover(t *testing.T) {
 	})
 }
 
-// What was surveyed ahead is not asked again; out of date, it makes the promotion fail at the token, with nothing changed, or at the fence (R5): never succeed wrongly.
+// A prepared survey is not repeated. A stale one makes the promotion fail at the token, without
+// side effects, or at the fence (R5), but never succeed wrongly.
 func TestRunnerPreparedPromotion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, newFakeHost(), vfs.NewMem())
@@ -518,7 +521,7 @@ func TestRunnerPreparedPromotion(t *testing.T) {
 	})
 }
 
-// A preparation says beforehand that the promotion would be refused.
+// Prepare reports in advance that a promotion would be refused.
 func TestRunnerPrepareRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newFakeHost()

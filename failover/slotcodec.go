@@ -10,7 +10,8 @@ import (
 	"repld/internal/base/strict"
 )
 
-// encodeState refuses what decodeState would refuse, and what does not fit a slot.
+// encodeState encodes s. It rejects a state that decodeState would reject or that does not fit in a
+// slot.
 func encodeState(s State) ([]byte, error) {
 	if err := s.validate(); err != nil {
 		return nil, fmt.Errorf("state: %w: %w", ErrInvalid, err)
@@ -65,7 +66,8 @@ func writeSlot(f vfs.File, i int, box []byte) error {
 	if _, err := f.WriteAt(b, int64(i)*slotBytes); err != nil {
 		return fmt.Errorf("write slot %d: %w", i, err)
 	}
-	// Both slots were made whole when the file was created: only what is in them changes, and no journal of a file system has to be waited for.
+	// Both slots were allocated when the file was created. Only data changes, so there is no need
+	// to wait for the file system's journal.
 	if err := f.SyncData(); err != nil {
 		return fmt.Errorf("sync slot %d: %w", i, err)
 	}

@@ -13,21 +13,21 @@ import (
 	"repld/internal/base/failpoint"
 )
 
-// slotBytes is the distance of the two slots: far more than a sector or page, so that a torn or misdirected write of one
-// does not reach the other.
+// slotBytes is the distance between the two slots. It is much larger than a sector or page, so a
+// torn or misdirected write to one slot does not reach the other.
 const slotBytes = 64 << 10
 
-// SlotsOptions says where a state is kept.
+// StateFileOptions configures a StateFile.
 type SlotsOptions struct {
 	FS   vfs.FS // default vfs.Default
-	Dir  string // existing and itself durable; required
-	Name string // of the file in Dir, default "epoch"
-	// Create makes a blank state when the file is missing. A node that has a log must not set it: a node that forgot its
-	// promises may break them (R3, R11).
+	Dir  string // required; must exist and be durable
+	Name string // file name in Dir, default "epoch"
+	// Create writes a blank state if the file is missing. A node that has a log must not set it,
+	// because it could violate grants that it has forgotten (R3, R11).
 	Create bool
 }
 
-// EnsureDefaults fills what is unset.
+// EnsureDefaults sets unset fields to their defaults.
 func (o *SlotsOptions) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -37,7 +37,7 @@ func (o *SlotsOptions) EnsureDefaults() {
 	}
 }
 
-// Validate reports the first option that cannot work.
+// Validate returns an error if an option is invalid.
 func (o *SlotsOptions) Validate() error {
 	if o.Dir == "" {
 		return fmt.Errorf("slots: Dir: %w: empty", ErrInvalid)
@@ -45,16 +45,17 @@ func (o *SlotsOptions) Validate() error {
 	return nil
 }
 
-// SlotsRecovery tells what OpenSlots found.
+// SlotsRecovery describes what OpenSlots found.
 type SlotsRecovery struct {
-	Created bool    // the file was missing and was made
-	Bad     []error // slots that were damaged, *CorruptError each; repaired from the other
-	Behind  bool    // one slot was older: a write was cut off, before or after it was answered
+	Created bool    // the file was missing and has been created
+	Bad     []error // a *CorruptError for each slot that was repaired from the other
+	Behind  bool    // one slot was older because a write was interrupted
 }
 
-// Slots keeps a State in two checksummed slots of one file. Each write goes to both, one after the other, each
-// synced: after Write returns, either slot alone still tells the newest state, so a bit that rots in one loses no
-// promise (D11); a write cut off in the middle leaves the other slot whole (D22). It is safe for concurrent use.
+// StateFile stores a State in two checksummed slots of one file. Write updates and syncs one slot
+// and then the other. Afterwards either slot alone has the newest state, so corruption of one loses
+// nothing (D11). An interrupted write leaves the other slot intact (D22). StateFile is safe for
+// concurrent use.
 type Slots struct {
 	path string
 
@@ -62,12 +63,13 @@ type Slots struct {
 		sync.Mutex
 		file  vfs.File
 		state State
-		err   error // sticky: why nothing more is written (R10)
+		err   error // sticky; fails all later writes (R10)
 	}
 }
 
-// OpenSlots reads the state, and repairs a slot that is damaged or behind from the other one. Both slots damaged, or
-// a version this program does not know, is an error: guessing an epoch could let a fenced node write.
+// OpenSlots opens a StateFile and repairs a damaged or outdated slot from the other one. It fails
+// if both slots are damaged or the version is unknown, because guessing an epoch could let a fenced
+// node write.
 func OpenSlots(o SlotsOptions) (*Slots, SlotsRecovery, error) {
 	o.EnsureDefaults()
 	var rec SlotsRecovery
@@ -104,8 +106,9 @@ func (s *Slots) State() State {
 	return s.mu.state
 }
 
-// Write makes next durable under a new generation and returns it as stored. After any failed write or sync it is not known
-// what a restart will read: every later Write is refused with ErrFailed, and nothing is retried (R10).
+// Write persists next under a new generation and returns it as stored. After a failed write or sync
+// the contents of the file are unknown, so nothing is retried and every later Write returns
+// ErrFailed (R10).
 func (s *Slots) Write(next State) (State, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,7 +149,7 @@ func (s *Slots) Close() error {
 	return err
 }
 
-// recover chooses the newest valid slot, and brings the other one up to it.
+// recover chooses the newest valid slot and updates the other one from it.
 func (s *Slots) recover(rec *SlotsRecovery) error {
 	var states [2]*State
 	for i := range states {
@@ -180,7 +183,7 @@ func (s *Slots) recover(rec *SlotsRecovery) error {
 	return nil
 }
 
-// chooseSlot returns the state to use, nil if there is none, and the slot to be rewritten, -1 if there is none.
+// chooseSlot returns the state to use, or nil, and the index of the slot to rewrite, or -1.
 func chooseSlot(s [2]*State) (best *State, repair int) {
 	switch {
 	case s[0] == nil && s[1] == nil:
@@ -197,7 +200,8 @@ func chooseSlot(s [2]*State) (best *State, repair int) {
 	return s[0], -1
 }
 
-// checkTwins refuses two different states of one generation: no write of ours leaves that behind.
+// checkSlotsEqual rejects two different states with the same generation, which Write never
+// produces.
 func (s *Slots) checkTwins(box []byte, states [2]*State) error {
 	twin, err := encodeState(*states[1])
 	if err != nil {
@@ -209,7 +213,8 @@ func (s *Slots) checkTwins(box []byte, states [2]*State) error {
 	return nil
 }
 
-// createSlots makes the file whole before it gets its name: a crash leaves no file or a valid one.
+// createStateFile writes a temporary file and renames it, so a crash leaves either no file or a
+// valid one.
 func createSlots(o SlotsOptions, path string) error {
 	box, err := encodeState(State{Generation: 1})
 	if err != nil {

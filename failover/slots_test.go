@@ -69,7 +69,8 @@ func TestSlotsRoundTrip(t *testing.T) {
 	}
 }
 
-// D11: any damage to one slot is told and repaired without losing a promise; damage to both is refused.
+// D11: damage to one slot is reported and repaired without losing a grant. Damage to both is an
+// error.
 // Faults: D11 (bytes of one slot, and of both, changed)
 func TestSlotsDamage(t *testing.T) {
 	fs := newGroupFS(t)
@@ -122,15 +123,15 @@ func TestSlotsVersion(t *testing.T) {
 	}
 }
 
-// R3, R11: a node that lived before does not start with forgotten promises.
+// R3, R11: a node that has run before does not start without its epoch file.
 func TestSlotsMissing(t *testing.T) {
 	if _, _, err := OpenSlots(SlotsOptions{FS: newGroupFS(t), Dir: "g"}); !errors.Is(err, ErrMissing) {
 		t.Fatalf("got %v", err)
 	}
 }
 
-// R3, D2, D22: whatever a power cut leaves at any operation of a life, the promise that was answered last, or the
-// one being written, is read, never an older one.
+// R3, D2, D22: after a power cut at any operation, recovery reads the last acknowledged state or
+// the one being written, never an older one.
 // Faults: D2, D22 (a power cut at each operation of a life)
 func TestSlotsCrashAtEveryOperation(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 7))
@@ -150,7 +151,8 @@ func TestSlotsCrashAtEveryOperation(t *testing.T) {
 	}
 }
 
-// lifeUntil opens slots and writes epochs 1 to 5; the write operation number stop and all later ones fail.
+// writeEpochsUntilFailure opens the state file and writes epochs 1 to 5. Write operation number
+// stop and all later ones fail.
 func lifeUntil(fs vfs.FS, stop int) (answered, began wal.Epoch) {
 	broken := faultfs.New(fs, 1)
 	broken.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpCreate, faultfs.OpWrite, faultfs.OpSync, faultfs.OpRename, faultfs.OpOpenDir}, After: stop, Fault: faultfs.Fail(syscall.EIO)})
@@ -168,7 +170,7 @@ func lifeUntil(fs vfs.FS, stop int) (answered, began wal.Epoch) {
 	return answered, began
 }
 
-// R10: after one failed sync nothing more is promised, although later syncs would succeed.
+// R10: after one failed sync all writes fail, even if later syncs would succeed.
 func TestSlotsFailureIsSticky(t *testing.T) {
 	fs := faultfs.New(newGroupFS(t), 1)
 	s, _, err := OpenSlots(SlotsOptions{FS: fs, Dir: "g", Create: true})
@@ -245,7 +247,8 @@ func FuzzDecodeRecord(f *testing.F) {
 	})
 }
 
-// Of two good slots the newer one holds, whichever it is: the older one is what a write that was cut off left, and its twin is repaired from the newer (D11, R3).
+// The newer of two valid slots wins, in either position. The older one was left by an interrupted
+// write and is repaired (D11, R3).
 func TestSlotsNewerHolds(t *testing.T) {
 	older, newer := State{Generation: 3}, State{Generation: 4}
 	for _, c := range []struct {

@@ -5,30 +5,33 @@ import (
 	"slices"
 )
 
-// The rules of an election that hang on no clock, each once (R18). The Detector applies them to what heartbeats say when the active is gone, TakeOver to the answers of a survey while it
-// lives. Only the words are their own.
+// This file holds the election rules that do not depend on time. Detector applies them to
+// heartbeats once the active is gone, and TakeOver applies them to a survey while it is alive. A
+// forecast therefore matches the real election (R18); only the messages differ.
 
-// standing is what these rules ask of one node.
+// eligibility holds the properties of a node that the election rules use.
 type standing struct {
 	automatic, paused bool
 	witness, lagged   bool
 	blank, held       bool
 	voter             bool // its log is known to be complete
-	unfit             bool // a promotion would be refused there, whatever the logs hold
+	unfit             bool // it cannot be promoted, whatever the logs contain
 }
 
-// standingOf is that of a data node by its heartbeat, which does not say the mode.
+// eligibilityOf derives a data node's eligibility from its heartbeat, which does not include the
+// failover mode.
 func standingOf(b Beat) standing {
 	return standing{paused: b.Paused.On, lagged: b.Lagged, blank: b.Blank, held: b.Held, voter: b.Voter, unfit: b.Unfit != ""}
 }
 
-// founder is the standing in a cluster whose nodes are all blank: no log can lack anything.
+// atBootstrap returns the eligibility in a cluster whose nodes are all blank, where no log can be
+// incomplete.
 func (s standing) founder() standing {
 	s.blank, s.voter = false, true
 	return s
 }
 
-// bar is the rule that keeps a node from standing, or from supporting another one.
+// ineligibleReason identifies the rule that prevents a node from being or supporting a candidate.
 type bar int
 
 const (
@@ -42,7 +45,7 @@ const (
 	barHot
 )
 
-// idle says why the node does nothing without a person.
+// checkAutomatic returns the reason, if any, why the node takes no automatic action.
 func (s standing) idle() bar {
 	switch {
 	case s.paused:
@@ -53,7 +56,7 @@ func (s standing) idle() bar {
 	return unbarred
 }
 
-// stands says why a data node is no candidate.
+// checkCandidacy returns the reason, if any, why a data node cannot be a candidate.
 func (s standing) stands() bar {
 	switch {
 	case s.blank:
@@ -68,7 +71,8 @@ func (s standing) stands() bar {
 	return unbarred
 }
 
-// supports says why the node is against a candidate, though no active is left.
+// checkSupport returns the reason, if any, why the node rejects a candidate even if there is no
+// active.
 func (s standing) supports(lagged bool) bar {
 	if lagged && !s.lagged && !s.witness && s.stands() == unbarred {
 		return cmp.Or(s.idle(), barHot)
@@ -76,20 +80,22 @@ func (s standing) supports(lagged bool) bar {
 	return s.idle()
 }
 
-// unleased reports whether the holder of these terms may serve on without a majority, so that nobody is elected beside it (R16).
+// servesWithoutLease reports whether the holder may keep serving without a majority, in which case
+// no other node may be elected (R16).
 func (m *Members) unleased() bool { return m != nil && m.Epoch > 0 && !m.Leased }
 
 // tally is the outcome of a poll.
 type tally struct {
-	voters  []string // besides the candidate
-	support int      // the candidate's own among it
+	voters  []string // excluding the candidate
+	support int      // votes in favor, including the candidate's own
 	won     bool
 }
 
-// need is how much support is a majority.
+// quorum returns the number of votes that form a majority.
 func (t tally) need() int { return (len(t.voters)+1)/2 + 1 }
 
-// tally counts the support for a candidate among nodes: it takes a majority of those that vote and are not away, and of each electorate of the terms.
+// tally counts the votes for candidate. Winning requires a majority of the voting nodes that are
+// not away, and a majority of each voter set in m.
 func (m *Members) tally(candidate string, nodes, away []string, supports func(node string) bool) tally {
 	t := tally{voters: without(m.Voting(nodes), append(slices.Clone(away), candidate)), support: 1}
 	for _, v := range t.voters {

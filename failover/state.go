@@ -11,8 +11,8 @@ import (
 // a promotion without consent (Answer.Forgotten).
 const MaxTenures = 32
 
-// Tenure is one grant of an epoch: who may write in it and under which sync set. It is recorded when the epoch is
-// granted, before its holder writes anything, so a tenure says "may have begun", not "has begun" (R6).
+// Tenure is one grant of an epoch: the node that may write in it, and its sync set. It is recorded
+// before the holder writes anything, so it means only that the epoch may have started (R6).
 type Tenure struct {
 	Epoch  wal.Epoch   `json:"epoch"`
 	Holder string      `json:"holder"`
@@ -24,19 +24,20 @@ func (t Tenure) String() string {
 	return fmt.Sprintf("epoch %d held by %s, sync %s", t.Epoch, t.Holder, t.Sync)
 }
 
-// State is what a node has promised about epochs (R3). The zero State is that of a blank node.
+// State is a node's persistent record of the epochs that it has accepted (R3). The zero State is
+// that of a blank node.
 type State struct {
-	// Tenures in rising order of epoch; the last one is the epoch that this node obeys.
+	// Tenures is in ascending epoch order. The last one is this node's current epoch.
 	Tenures []Tenure `json:"tenures,omitempty"`
 	// Forgotten is the highest epoch whose tenure was dropped because there were more than MaxTenures, 0 for none.
 	Forgotten wal.Epoch `json:"forgotten,omitempty"`
-	// Voter: this node's log counts in promotions and its acks count in commits (R11).
+	// Voter is set if this node's log counts in promotions and its acks count in commits (R11).
 	Voter bool `json:"voter"`
 	// Generation counts the writes of this state, from 1.
 	Generation uint64 `json:"generation"`
 }
 
-// Last returns the tenure that this node obeys; the zero Tenure on a blank node.
+// Last returns the current tenure, or the zero Tenure on a blank node.
 func (s State) Last() Tenure {
 	if len(s.Tenures) == 0 {
 		return Tenure{}
@@ -44,27 +45,30 @@ func (s State) Last() Tenure {
 	return s.Tenures[len(s.Tenures)-1]
 }
 
-// Epoch returns the highest epoch this node has promised to obey.
+// Epoch returns the highest epoch that this node has accepted.
 func (s State) Epoch() wal.Epoch { return s.Last().Epoch }
 
-// Holder returns who holds that epoch, "" at epoch 0.
+// Holder returns the holder of the current epoch, or "" at epoch 0.
 func (s State) Holder() string { return s.Last().Holder }
 
-// Sync returns the sync set recorded for that epoch.
+// Sync returns the sync set recorded for the current epoch.
 func (s State) Sync() wal.SyncSet { return s.Last().Sync }
 
-// WasActive reports whether node is remembered to have held epoch e with standbys. A restore names its node as the holder of an epoch that another one wrote, and gives it none.
+// WasActive reports whether node is recorded as having held epoch e with standbys. The condition on
+// standbys excludes restores, which record the restored node as the holder of an epoch that another
+// node wrote.
 func (s State) WasActive(node string, e wal.Epoch) bool {
 	return slices.ContainsFunc(s.Tenures, func(t Tenure) bool { return t.Epoch == e && t.Holder == node && len(t.Sync.Members) > 0 })
 }
 
-// Answer starts an Answer of node from what is persisted; the caller adds role, position and incarnation.
+// Answer returns an Answer for node with the persisted fields set. The caller adds the role,
+// position and incarnation.
 func (s State) Answer(node string) Answer {
 	return Answer{Node: node, Reachable: true, Epoch: s.Epoch(), Holder: s.Holder(), Sync: s.Sync(),
 		Tenures: slices.Clone(s.Tenures), Forgotten: s.Forgotten, Voter: s.Voter}
 }
 
-// with returns a copy of s that obeys t, which must not be older than s.Last().
+// withTenure returns a copy of s whose current tenure is t. t must not be older than s.Last().
 func (s State) with(t Tenure) State {
 	t.Sync.Members = slices.Clone(t.Sync.Members)
 	next := s
@@ -81,7 +85,7 @@ func (s State) with(t Tenure) State {
 	return next
 }
 
-// validate holds the invariants that a decoded state must have before anything relies on it.
+// validate checks the invariants that a decoded state must satisfy before it is used.
 func (s State) validate() error {
 	if len(s.Tenures) > MaxTenures {
 		return fmt.Errorf("%d tenures, at most %d", len(s.Tenures), MaxTenures)

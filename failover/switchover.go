@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// A switchover: writes wait, everything is committed and durable on the other node, which then promotes itself with this node's
-// help. Until this node has granted the higher epoch it can take the writes back, and does so on any failure.
+// A switchover pauses writes and waits until all records are committed and durable on the target.
+// The target then promotes itself with this node's grant. Until it has granted the higher epoch,
+// this node can resume writes, and does so on any failure.
 
 func (m *Machine) beginSwitchover(ev SwitchoverRequested) {
 	s := &m.switchover
@@ -40,7 +41,8 @@ func (m *Machine) drained(ev Drained) {
 		HandOver{Attempt: ev.Attempt, To: s.to, At: ev.Position, Reason: s.reason})
 }
 
-// handedOver may come after the higher epoch was seen, in any role.
+// handedOver completes a switchover. It may run in any role, because the higher epoch may have been
+// seen first.
 func (m *Machine) handedOver(ev HandedOver) {
 	s := m.switchover
 	if !m.expects(s.wait, stageHandOver, ev.Attempt, ev) {
@@ -62,8 +64,8 @@ func (m *Machine) handedOver(ev HandedOver) {
 	}
 }
 
-// switchoverFailed resumes writes if this node still holds its epoch. The other node may still be promoting itself: that is the same
-// as any promotion, and fences this node when it succeeds (R4).
+// switchoverFailed resumes writes if this node still holds its epoch. The target may still be
+// promoting itself. Like any promotion, that fences this node if it succeeds (R4).
 func (m *Machine) switchoverFailed(err error) {
 	s := m.switchover
 	m.switchover = switchover{}
@@ -76,7 +78,8 @@ func (m *Machine) switchoverFailed(err error) {
 	m.emit(Report{ID: s.id, Err: err})
 }
 
-// endSwitchover forgets a switchover and returns its report to be filled in.
+// endSwitchover cancels any switchover in progress and returns its report for the caller to fill
+// in.
 func (m *Machine) endSwitchover() []Report {
 	s := m.switchover
 	if s.wait.stage == stageNone {

@@ -10,18 +10,19 @@ import (
 	"repld/wal"
 )
 
-// Stand is what a node says of its part in a failover, besides what its log tells: how it is set up, and what is in its way.
+// FailoverStatus is what a node reports about its readiness for a failover, apart from its log: its
+// settings and anything that blocks it.
 type Stand struct {
-	Automatic bool        `json:"automatic"`           // it would take over, and support others, without a person
-	Paused    bool        `json:"paused,omitempty"`    // a person told the nodes to do nothing by themselves
-	Lagged    bool        `json:"lagged,omitempty"`    // it goes after hot standbys
-	Next      wal.SyncSet `json:"next,omitzero"`       // what an epoch of its own begins with
-	Shrink    bool        `json:"shrink,omitempty"`    // or with fewer copies, if too few members are left
-	Consents  string      `json:"consents,omitempty"`  // what may be lost now by the consent given beforehand, "" for nothing
-	Unfit     string      `json:"unfit,omitempty"`     // why a promotion would be refused there
-	Full      bool        `json:"full,omitempty"`      // its disk is: it would take no writes
-	Voteless  string      `json:"voteless,omitempty"`  // why its vote on the token does not count, when nodes keep that by majority
-	Unwritten string      `json:"unwritten,omitempty"` // why it could not write the token, when that is elsewhere
+	Automatic bool        `json:"automatic"`           // it takes over and votes without an operator
+	Paused    bool        `json:"paused,omitempty"`    // an operator has paused automatic failover
+	Lagged    bool        `json:"lagged,omitempty"`    // delayed replica; ranks after hot standbys
+	Next      wal.SyncSet `json:"next,omitzero"`       // sync set with which it would start an epoch
+	Shrink    bool        `json:"shrink,omitempty"`    // it lowers k if too few members are left
+	Consents  string      `json:"consents,omitempty"`  // Consents describes the data loss that the configuration currently allows. It is empty if none is allowed.
+	Unfit     string      `json:"unfit,omitempty"`     // why the node cannot be promoted
+	Full      bool        `json:"full,omitempty"`      // its disk is full, so it would reject writes
+	Voteless  string      `json:"voteless,omitempty"`  // Voteless is why the node's vote on the token does not count, if the nodes store the token by majority.
+	Unwritten string      `json:"unwritten,omitempty"` // Unwritten is why the node could not write to an external token store.
 
 	// Older releases leave these empty.
 	Service   *Service `json:"service,omitempty"`
@@ -29,41 +30,44 @@ type Stand struct {
 	Witnesses []string `json:"witnesses,omitempty"` // the other voters in its view
 }
 
-// acceptsCandidate reports whether the node takes candidate for a data node, as Detector.Judge does.
+// acceptsCandidate reports whether the node considers candidate a data node, as Detector.Judge
+// does.
 func (s Stand) acceptsCandidate(candidate string) bool {
 	return len(s.Nodes) == 0 || slices.Contains(s.Nodes, candidate)
 }
 
-// Prospect is everything that decides what follows on the death of the active. Facts are gathered by the caller.
+// TakeoverInput holds everything that determines what happens if the active fails. The caller
+// collects it.
 type Prospect struct {
-	Without   string           // the active, taken to be gone; "" when there is none
+	Without   string           // the active that is assumed to fail, or ""
 	Nodes     []string         // data nodes
 	Witnesses []string         // voters without data
-	Answers   []Answer         // of all of them, to a survey
-	Stands    map[string]Stand // of all that answered
+	Answers   []Answer         // survey answers of data nodes and witnesses
+	Stands    map[string]Stand // status of each node that responded
 	Token     Record
 	Unread    string   // why the token cannot be read now
-	Members   *Members // as recorded (R16); nil when nobody has
-	Away      []string // voters that a person gave up, until they are back
+	Members   *Members // recorded membership (R16), or nil
+	Away      []string // voters declared lost that have not returned
 	Shared    bool     // all nodes see the same token
 	Voted     bool     // the token is kept by the nodes and witnesses, by majority
 }
 
-// Outlook is what would follow.
+// TakeoverForecast describes what would happen if the active failed.
 type Outlook struct {
-	Meant bool     // nodes are to take over by themselves, and no person paused that
-	Heirs []string // nodes that would
-	Able  []string // nodes that a person could promote without consent to loss
-	Why   []string // there are no heirs: each sentence ends with what to do
+	Meant bool     // automatic failover is enabled and not paused
+	Heirs []string // nodes that would take over automatically
+	Able  []string // nodes that an operator could promote without data loss
+	Why   []string // why Heirs is empty; each entry has the form "reason; fix"
 
 	// Mismatches describes each standby whose Service differs from the active's.
 	Mismatches []string
 }
 
-// Stuck reports whether nobody would take over although somebody is to.
+// Stuck reports whether automatic failover is enabled but no node would take over.
 func (o *Outlook) Stuck() bool { return o != nil && o.Meant && len(o.Heirs) == 0 }
 
-// TakeOver says whether somebody would take over by itself if the active died now, and if not, why (R18). It grants nothing: what binds is asked again when it comes to that.
+// TakeOver forecasts whether a node would take over automatically if the active failed now, and if
+// not, why (R18). It grants nothing; a real failover repeats every check.
 func TakeOver(p Prospect) Outlook {
 	q := evaluate(p)
 	o := Outlook{Meant: p.Meant(), Mismatches: p.mismatches()}
@@ -86,7 +90,7 @@ func TakeOver(p Prospect) Outlook {
 			o.Heirs = append(o.Heirs, n)
 		}
 	}
-	for _, n := range p.Nodes { // whose promotion needs the consent that was given beforehand
+	for _, n := range p.Nodes { // add nodes that rely on configured consent to data loss
 		if s := p.Stands[n]; s.Consents != "" && !slices.Contains(o.Able, n) && q.fit(n) == "" && q.unwilling(n) == "" {
 			o.Heirs = append(o.Heirs, n)
 		}
@@ -119,7 +123,7 @@ func (p *Prospect) lacks(node, other string) string {
 	return fmt.Sprintf("%s lacks these settings of %s: %s", node, other, strings.Join(parts, ", "))
 }
 
-// Meant reports whether nodes are to take over by themselves, and no person paused that.
+// Meant reports whether automatic failover is enabled and not paused.
 func (p *Prospect) Meant() bool {
 	return !p.paused() && p.anyStand(func(s Stand) bool { return s.Automatic })
 }
@@ -130,7 +134,8 @@ func (p *Prospect) anyStand(is func(Stand) bool) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(p.Stands)), is)
 }
 
-// Unable says why node could not be promoted by a person without consent to loss if the active died now, "" if it could.
+// Unable returns the reason why an operator could not promote node without consent to data loss if
+// the active failed now, or "" if there is none.
 func Unable(p Prospect, node string) string {
 	q := evaluate(p)
 	return cmp.Or(q.tokenStuck(), q.unable(node))
@@ -146,18 +151,18 @@ func evaluate(p Prospect) *prospect {
 	return q
 }
 
-// prospect is one evaluation.
+// takeoverEval holds the state of one forecast.
 type prospect struct {
 	Prospect
-	answers map[string]Answer // of those that are left
+	answers map[string]Answer // answers of the surviving nodes
 }
 
-// voters are all that decide on who is alive and, when Voted, on the token.
+// voters returns the nodes that vote in elections and, if Voted is set, on the token.
 func (q *prospect) voters() []string {
 	return slices.DeleteFunc(slices.Concat(q.Nodes, q.Witnesses), func(n string) bool { return slices.Contains(q.Away, n) })
 }
 
-// tokenStuck says why the token could not be given to anybody, "" if it could.
+// tokenBlocker returns the reason why no node could acquire the token, or "".
 func (q *prospect) tokenStuck() string {
 	var left, missing []string
 	for _, n := range q.voters() {
@@ -180,7 +185,7 @@ func (q *prospect) tokenStuck() string {
 	return fmt.Sprintf("quorum would be lost: %d of %d voters left (%s), %d required; start %s", len(left), len(q.voters()), strings.Join(left, ", "), need, strings.Join(append(missing, q.Away...), ", "))
 }
 
-// fit says why node cannot be promoted whatever the others have, "" if it can.
+// nodeBlocker returns the reason why node cannot be promoted regardless of the other nodes, or "".
 func (q *prospect) fit(node string) string {
 	a, here := q.answers[node]
 	s := q.Stands[node]
@@ -200,10 +205,11 @@ func (q *prospect) fit(node string) string {
 	case barHeld:
 		return node + " is held: an operator has paused applying; replctl release"
 	}
-	return "" // a person may promote an incomplete log: it is filled first
+	return "" // an operator may promote an incomplete log, which is fast-forwarded first
 }
 
-// unable says why a promotion of node would be refused without consent to loss, "" if it would not. How many copies the next epoch promises is no matter: a person may ask for fewer.
+// promotionBlocker returns the reason why promoting node would require consent to data loss, or "".
+// It ignores the k of the next epoch, because an operator can lower it.
 func (q *prospect) unable(node string) string {
 	if why := q.fit(node); why != "" {
 		return why
@@ -214,7 +220,7 @@ func (q *prospect) unable(node string) string {
 	return ""
 }
 
-// situation is what the promotion rule (R5) would be asked.
+// decisionInput returns the input that the promotion rule (R5) would receive.
 func (q *prospect) situation(node string, next wal.SyncSet) Situation {
 	s := Situation{Candidate: node, Nodes: q.Nodes, Token: q.Token, Shared: q.Shared, Next: next}
 	for _, n := range q.Nodes {
@@ -224,7 +230,7 @@ func (q *prospect) situation(node string, next wal.SyncSet) Situation {
 		}
 		s.Answers = append(s.Answers, a)
 	}
-	for _, w := range q.Witnesses { // of them the rule takes only how far they saw the logs (R11)
+	for _, w := range q.Witnesses { // witnesses contribute only observed positions (R11)
 		if a, here := q.answers[w]; here {
 			s.Answers = append(s.Answers, Answer{Node: w, Reachable: true, Role: RoleWitness, Seen: a.Seen})
 		}
@@ -232,7 +238,8 @@ func (q *prospect) situation(node string, next wal.SyncSet) Situation {
 	return s
 }
 
-// standing is what the rules of an election ask of a node that answers. Maintenance spreads, so one node that knows of it stands for all.
+// eligibility returns the eligibility of a reachable node. Maintenance mode is gossiped, so it
+// applies to all nodes if any node reports it.
 func (q *prospect) standing(node string) standing {
 	a, s := q.answers[node], q.Stands[node]
 	return standing{
@@ -241,7 +248,8 @@ func (q *prospect) standing(node string) standing {
 	}
 }
 
-// unwilling says why node, which is fit, would not be promoted without a person, or could commit nothing then; "" if it would serve.
+// autoFailoverBlocker returns the reason why a promotable node would not take over automatically,
+// or could not commit afterwards. It returns "" if the node would serve.
 func (q *prospect) unwilling(node string) string {
 	s, own := q.Stands[node], q.standing(node)
 	switch {
@@ -267,7 +275,7 @@ func (q *prospect) unwilling(node string) string {
 	return ""
 }
 
-// unsupported says why the other voters would not elect node, "" if they would.
+// electionBlocker returns the reason why the other voters would not elect node, or "".
 func (q *prospect) unsupported(node string) string {
 	objects := func(v string) bar { return q.standing(v).supports(q.Stands[node].Lagged) }
 	voters := q.voters()

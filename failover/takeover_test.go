@@ -8,7 +8,8 @@ import (
 	"repld/wal"
 )
 
-// pair is two data nodes and a witness with k 1 and policy shrink; a holds epoch 3, and b has all that it has.
+// pair returns two data nodes and a witness, with k = 1 and policy shrink. Node a holds epoch 3,
+// and b is caught up.
 func pair() Prospect {
 	set := func(m string) wal.SyncSet { return wal.SyncSet{Version: 1, Members: []string{m}, K: 1} }
 	data := func(name string) Answer {
@@ -24,7 +25,8 @@ func pair() Prospect {
 	}
 }
 
-// R18: whatever keeps the next active from serving is known while the old one lives, and said with what to do.
+// R18: anything that would block a failover is reported, with a fix, while the active is still
+// alive.
 func TestTakeOver(t *testing.T) {
 	answer := func(p *Prospect, node string) *Answer {
 		return &p.Answers[slices.IndexFunc(p.Answers, func(a Answer) bool { return a.Node == node })]
@@ -45,7 +47,7 @@ func TestTakeOver(t *testing.T) {
 	for _, x := range []struct {
 		name   string
 		change func(p *Prospect)
-		heirs  string // "" when nobody would
+		heirs  string // "" if no node would take over
 		able   string
 		why    string // part of the reason
 	}{

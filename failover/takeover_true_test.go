@@ -12,7 +12,8 @@ import (
 	"repld/wal"
 )
 
-// R18: what TakeOver foretells comes true. Each seed draws a cluster with some things amiss. Then its active dies, and real detectors elect among themselves.
+// R18: the forecast of TakeOver matches the real election. Each seed generates a cluster with some
+// faults. Its active then dies, and real detectors hold an election.
 func TestTakeOverComesTrue(t *testing.T) {
 	reached := map[string]int{}
 	for seed := range uint64(2000) {
@@ -24,7 +25,7 @@ func TestTakeOverComesTrue(t *testing.T) {
 			reached["nobody"]++
 		case slices.Contains(o.Heirs, next):
 			reached["an heir"]++
-		case p.Stands[next].Full && !hot: // better than none: it answers reads, and takes what makes room
+		case p.Stands[next].Full && !hot: // A full node is better than no active: it serves reads, and writes that free space.
 			reached["a full node"]++
 		default:
 			t.Fatalf("seed %d: %q takes over, foretold was %+v\n%+v\nterms %+v", seed, next, o, p, p.Members)
@@ -42,7 +43,7 @@ func TestTakeOverComesTrue(t *testing.T) {
 	}
 }
 
-// drawProspect draws a cluster whose active is a, in epoch 3.
+// randomTakeoverInput generates a cluster in which a is active in epoch 3.
 func drawProspect(seed uint64) Prospect {
 	r := rand.New(rand.NewPCG(seed, 18))
 	rare := func() bool { return r.IntN(16) == 0 }
@@ -95,7 +96,8 @@ func drawProspect(seed uint64) Prospect {
 	return p
 }
 
-// successor has the nodes of p hear their active for a second and then no more. It returns who is promoted within 5 s, "" if nobody is.
+// runElection delivers the active's heartbeats to the nodes of p for one second and then stops. It
+// returns the node that is promoted within 5 s, or "".
 func successor(p Prospect) (active string) {
 	const interval Mono = 100e6
 	beats := []Beat{{Node: "a", Role: RoleActive, Epoch: 3, Holder: "a", Voter: true}}
@@ -142,7 +144,7 @@ func successor(p Prospect) (active string) {
 	return active
 }
 
-// afterElection is what follows: the token is written, and the promotion rule is asked.
+// afterElection models the rest of a failover: writing the token and applying the promotion rule.
 func afterElection(p Prospect, node string) error {
 	s, votes := p.Stands[node], 0
 	for _, o := range p.Stands {

@@ -10,8 +10,8 @@ import (
 	"repld/wal"
 )
 
-// Record is the content of the token: who holds which epoch. Rev counts its changes, from 1; the zero Record
-// (Rev 0) is that of a group that never had an active.
+// Record is the content of the token, the group's leader lock: the current epoch and its holder.
+// Rev counts changes from 1. The zero Record is that of a group that has never had an active.
 type Record struct {
 	Epoch  wal.Epoch   `json:"epoch"`
 	Holder string      `json:"holder"`
@@ -19,38 +19,43 @@ type Record struct {
 	Reason string      `json:"reason"`
 	Time   time.Time   `json:"time"`
 	Rev    uint64      `json:"rev"`
-	// History are the tenures before Epoch, rising, at most MaxTenures: a promotion that was cut off after it took the token must
-	// not hide from the next one under which sets older writes were acked (R6). Forgotten is the highest epoch left out.
+	// History lists up to MaxTenures tenures before Epoch, in ascending order. A promotion that is
+	// interrupted after taking the token thus cannot hide the sync sets of older writes from the
+	// next one (R6). Forgotten is the highest epoch that was dropped.
 	History   []Tenure  `json:"history,omitempty"`
 	Forgotten wal.Epoch `json:"forgotten,omitempty"`
 }
 
-// Anew is the record with which node begins a token store anew whose content is lost, where seen is the highest epoch that it knows. Others may have gone on from there,
-// so it takes a block of epochs that only node begins (R2). What the store knew of sync sets is forgotten: the next promotion needs consent to data loss (R5).
+// Anew returns the record with which node reinitializes a token store whose content is lost. seen
+// is the highest epoch that node knows. Other nodes may have advanced beyond it, so the record uses
+// a block of epochs reserved for node (R2). The earlier sync sets are unknown, so the next
+// promotion requires consent to data loss (R5).
 func Anew(node string, nodes []string, seen wal.Epoch, reason string, now time.Time) Record {
 	e := ownEpoch(node, nodes, seen, consentBlock)
 	return Record{Epoch: e, Holder: node, Reason: reason, Time: now, Forgotten: e - 1}
 }
 
-// Store is where the token lives. Implementations are safe for concurrent use, and behave the same whether the
-// callers share a Store or open the same place several times; tokentest.Run checks that.
+// Store stores the token. Implementations are safe for concurrent use, and behave the same whether
+// callers share one Store or open the same location several times. tokentest.Run checks that.
 type Store interface {
 	// Load returns the current record, the zero Record if there is none yet.
 	Load(ctx context.Context) (Record, error)
-	// CompareAndSet replaces the record whose revision is rev by next, durably, and returns it with its new Rev.
-	// When the current revision is another one, or next would lower the epoch or give it to a second holder, it
-	// returns the current record and an error that is ErrConflict. On any other error the outcome is unknown.
+	// CompareAndSet durably replaces the record at revision rev with next, and returns it with its
+	// new Rev. If the revision differs, or next would lower the epoch or give it a second holder,
+	// CompareAndSet returns the current record and an error that matches ErrConflict. After any
+	// other error the outcome is unknown.
 	CompareAndSet(ctx context.Context, rev uint64, next Record) (Record, error)
-	// Watch blocks until the revision is above after, and returns the newest record known here, which a Load may be ahead of
-	// for a moment.
+	// Watch blocks until the revision exceeds after, and returns the newest locally known record.
+	// The result may briefly lag behind Load.
 	Watch(ctx context.Context, after uint64) (Record, error)
 	// Shared reports whether all nodes of the cluster see the same token here.
 	Shared() bool
 }
 
-// Advance is the rule of CompareAndSet, which every Store applies where the record is changed: the revision is the one that was read,
-// epochs only rise, one epoch has one holder, and no tenure is forgotten by a caller who does not know it. It returns
-// next as it is to be stored, or ErrConflict or ErrInvalid.
+// Advance validates a CompareAndSet. Every Store must apply it at the point where the record
+// changes. It checks that the revision matches, the epoch does not decrease and the epoch keeps its
+// holder, and it preserves tenures that the caller does not know. It returns the record to store,
+// or ErrConflict or ErrInvalid.
 func Advance(cur Record, rev uint64, next Record) (Record, error) {
 	switch {
 	case cur.Rev != rev:
@@ -67,7 +72,8 @@ func Advance(cur Record, rev uint64, next Record) (Record, error) {
 	return next, nil
 }
 
-// mergeHistory unites both histories with cur's own tenure, below next's epoch: the newest set of each epoch and holder, rising.
+// mergeHistory merges both histories and cur's own tenure. It returns the tenures below next's
+// epoch in ascending order, each with its newest sync set.
 func mergeHistory(cur, next Record) ([]Tenure, wal.Epoch) {
 	all := slices.Concat(next.History, cur.History, []Tenure{{Epoch: cur.Epoch, Holder: cur.Holder, Sync: cur.Sync}})
 	all = slices.DeleteFunc(all, func(t Tenure) bool { return t.Epoch == 0 || t.Epoch >= next.Epoch })

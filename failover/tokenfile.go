@@ -19,9 +19,9 @@ import (
 	"repld/internal/base/system"
 )
 
-// link stores rec under its revision's name; false when the name was taken. Content is synced before the name
-// appears, the name before this returns. After a failed link or directory sync, or a failed write
-// to the node's own disk, nothing more is promised (R10).
+// link stores rec under its revision's name, and returns false if the name is taken. The content is
+// synced before the name appears, and the name before link returns. A failed link or directory
+// sync, or a failed write to the node's own disk, fails the store permanently (R10).
 func (s *FileStore) link(rec Record) (bool, error) {
 	doc, err := json.Marshal(rec)
 	if err != nil || len(doc) > maxTokenSize-boxHeader {
@@ -51,7 +51,8 @@ func (s *FileStore) link(rec Record) (bool, error) {
 	return !taken, nil
 }
 
-// same reports whether two names are one file. NFS may say that a name exists when the server has just made it and its answer was lost: link(2), BUGS.
+// sameFile reports whether two names refer to the same file. NFS can report that a name exists when
+// the server has just created it and the reply was lost; see BUGS in link(2).
 func (s *FileStore) same(a, b string) bool {
 	var files [2]system.File
 	for i, name := range []string{a, b} {
@@ -67,7 +68,7 @@ func (s *FileStore) same(a, b string) bool {
 	return files[0].Inode == files[1].Inode && files[0].Device == files[1].Device
 }
 
-// prune removes revisions that nobody needs. Failing to remove is no reason to fail.
+// prune removes old revisions. Errors are only logged.
 func (s *FileStore) prune(newest uint64) {
 	revs, err := s.list()
 	if err != nil {
@@ -84,7 +85,7 @@ func (s *FileStore) prune(newest uint64) {
 	}
 }
 
-// list returns the revisions in rising order. Names of another form are not ours and are left alone.
+// list returns the revisions in ascending order. It ignores unrelated files.
 func (s *FileStore) list() ([]uint64, error) {
 	names, err := s.o.FS.List(s.o.Dir)
 	if err != nil {
@@ -149,8 +150,9 @@ func decodeRecord(b []byte) (Record, error) {
 	return rec, nil
 }
 
-// Writable says why the token could not be written although it can be read: the folder is read-only, or its disk is full. A file of a record's size is written and removed; only a shared folder
-// is tried, each node's own disk is looked after by the node.
+// Writable returns an error if the token could not be written, for example because the directory is
+// read-only or full. It writes and removes a file of about a record's size. Only a shared directory
+// is probed, because each node monitors its own disk.
 func (s *FileStore) Writable(ctx context.Context) error {
 	if !s.o.Shared {
 		return nil

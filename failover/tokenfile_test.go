@@ -12,7 +12,8 @@ import (
 	"repld/failover/tokentest"
 )
 
-// forgetful is shared storage whose server makes a link, dies before it has said so, and is asked again.
+// lostReplyFS is shared storage whose server creates a link, crashes before replying, and receives
+// the request again.
 type forgetful struct{ vfs.FS }
 
 func (f forgetful) Link(old, name string) error {

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// How a candidate asks the others for support, and what this node answers when it is asked.
+// This file implements both sides of a poll (pre-vote): the candidate's and the voter's.
 
-// claimOf is what a node would say in a poll of its own.
+// pollOf returns the Poll that the sender of b would send as a candidate.
 func claimOf(b Beat) Poll {
 	return Poll{Candidate: b.Node, Epoch: b.Epoch, Lagged: b.Lagged, Full: b.Full, Limited: b.Limited, Sick: b.Sick, Priority: b.Priority, Zone: b.Zone, LSN: b.Position.LSN, Blank: b.Blank}
 }
@@ -19,9 +19,9 @@ func (d *Detector) claim() Poll {
 	return c
 }
 
-// better reports whether x should rather be active than y: a hot one before a lagged one, one with
-// room on its disk, one with the last active's Service, one whose application answers, one that is
-// not far behind, the preferred zone, the higher priority; then the name decides.
+// better reports whether x is a better candidate than y. The criteria are, in order: hot rather
+// than lagged, free disk space, the last active's Service, a healthy application, not far behind,
+// the preferred zone, higher priority, and name.
 func (d *Detector) better(x, y Poll) bool {
 	no := func(b bool) int {
 		if b {
@@ -59,7 +59,8 @@ func (d *Detector) voted(v Voted) {
 	d.count()
 }
 
-// count ends the poll when its outcome is clear. Nobody waits for the answer of a voter that is suspected itself, as the old active is.
+// countVotes ends the poll once the outcome is certain. It does not wait for suspected voters, such
+// as the old active.
 func (d *Detector) count() {
 	e := &d.election
 	t := d.self.Members.tally(d.o.Node, slices.Concat(d.o.Nodes, d.o.Witnesses), d.self.Away, func(n string) bool { return e.votes[n].Support })
@@ -90,7 +91,8 @@ func (d *Detector) count() {
 
 const noMajority = "no majority of the voters answered"
 
-// pollFailed tries again soon: whom another voter still hears it may cease to hear in a moment, at the latest after wait, if that is known.
+// pollFailed schedules an early retry, because the active may soon time out on the other voters
+// too. A nonzero wait caps the delay.
 func (d *Detector) pollFailed(reason string, wait Mono) {
 	e := &d.election
 	e.polling = false
@@ -115,7 +117,7 @@ func (d *Detector) tried(err error) {
 	d.wait("promotion failed: " + err.Error())
 }
 
-// Judge answers the poll of another node: would this voter have it take over? It grants nothing.
+// Judge returns this node's vote in another node's poll. The vote grants nothing.
 func (d *Detector) Judge(p Poll) Vote {
 	no := func(format string, args ...any) Vote { return Vote{Reason: fmt.Sprintf(format, args...)} }
 	against := d.standing().supports(p.Lagged)
@@ -155,7 +157,8 @@ func (d *Detector) Judge(p Poll) Vote {
 	return Vote{Support: true}
 }
 
-// hears names the active that this node has heard within the lease, unless its process is proven to be gone or it says itself that it is active no more.
+// liveActive returns the active that this node has seen within the lease, if any. It excludes a
+// node that is proven dead or has reported stepping down.
 func (d *Detector) hears(candidate string) (node string, age Mono) {
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// readAll is the reading goroutine of a served stream: acks are handled at once, answers are handed over.
+// readLoop is the stream's reading goroutine. It handles acks itself and passes responses to the
+// writing goroutine.
 func (st *served) readAll(r *msgReader) {
 	for {
 		t, b, err := r.next()
@@ -30,7 +31,7 @@ func (st *served) take(t msgType, b []byte) error {
 		}
 		return st.acked(a)
 	case msgReady:
-		// Taken here, because acks may follow at once.
+		// Handled on this goroutine, because acks may follow immediately.
 		m, err := decodeJSON[ready](b)
 		if err != nil {
 			return err
@@ -41,7 +42,7 @@ func (st *served) take(t msgType, b []byte) error {
 		}
 		return st.hand(answer{t: t, act: act})
 	case msgProbed, msgRebuild, msgWant, msgResumed:
-		return st.hand(answer{t: t, b: bytes.Clone(b)}) // short ones lie in the reader's memory
+		return st.hand(answer{t: t, b: bytes.Clone(b)}) // short payloads alias the reader's buffer
 	case msgReject:
 		rej, err := decodeJSON[reject](b)
 		if err != nil {
@@ -61,8 +62,8 @@ func (st *served) hand(a answer) error {
 	}
 }
 
-// rejected is told that the standby ends the stream. That it knows a newer epoch is how a stale active learns that it
-// is one (R4, R15).
+// handleReject handles the standby's rejection of the stream. A newer epoch in it is how a deposed
+// active learns that it is stale (R4, R15).
 func (st *served) rejected(r reject) error {
 	if r.Epoch > st.epoch {
 		st.o.OnStale(r.Epoch, r.Holder)

@@ -15,7 +15,7 @@ func BenchmarkStream(b *testing.B) {
 	_, a, s := pair(b, nil)
 	a.activate(1, set(1, 0))
 	noise := rand.NewChaCha8([32]byte{1})
-	payload := make([]byte, 1000) // does not shrink
+	payload := make([]byte, 1000) // incompressible
 	for range b.N {
 		for range 64 {
 			_, _ = noise.Read(payload)
@@ -38,7 +38,8 @@ func BenchmarkStream(b *testing.B) {
 	b.ReportMetric(float64(a.log.Stats().Frames)/sec, "frames/s")
 }
 
-// BenchmarkRoundTrip measures one record at a time: append, send, fsync there, ack, commit here (memory file systems).
+// BenchmarkRoundTrip measures the commit of one record at a time on in-memory file systems: append,
+// send, standby fsync, ack.
 func BenchmarkRoundTrip(b *testing.B) {
 	_, a, s := pair(b, nil)
 	committed := make(chan struct{}, 1)

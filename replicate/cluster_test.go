@@ -18,7 +18,7 @@ import (
 	"repld/wal"
 )
 
-// memFence is a Fence that forgets with the process.
+// memFence is an in-memory Fence.
 type memFence struct {
 	mu     sync.Mutex
 	epoch  wal.Epoch
@@ -51,7 +51,7 @@ func (f *memFence) Observe(e wal.Epoch, holder string, sync wal.SyncSet) error {
 	return nil
 }
 
-// testNode is one node: a real log on a memory file system, a real mesh, and a state that only counts.
+// testNode is a node with a real log on an in-memory file system, a real mesh, and a stub state.
 type testNode struct {
 	t        testing.TB
 	name     string
@@ -73,7 +73,7 @@ type testNode struct {
 	stale     []wal.Epoch
 	diverged  []wal.Diverged
 	installed []snapshot.Manifest
-	replaced  []snapshot.Manifest // of them the state alone
+	replaced  []snapshot.Manifest // snapshots that replaced only the state
 	committed atomic.Uint64       // on a standby
 }
 
@@ -244,7 +244,7 @@ func (n *testNode) waitDurable(lsn wal.LSN) {
 	eventually(n.t, fmt.Sprintf("%s durable at %d", n.name, lsn), func() bool { return n.log.Durable().LSN >= lsn })
 }
 
-// pair is an active a and a standby b on a real mesh.
+// pair returns an active, a, and a standby, b, connected by a real mesh.
 func pair(t testing.TB, change func(node string, s *SenderOptions, r *ReceiverOptions)) (*testNet, *testNode, *testNode) {
 	t.Helper()
 	net := newTestNet(t)
@@ -267,7 +267,7 @@ func pair(t testing.TB, change func(node string, s *SenderOptions, r *ReceiverOp
 	return net, nodes["a"], nodes["b"]
 }
 
-// follow runs b's receiver once against source and returns how it ended.
+// follow runs n's receiver once against source and returns its result.
 func (n *testNode) follow(ctx context.Context, source string, p Purpose, until wal.Position) error {
 	s, err := n.mesh.Open(ctx, source, KindLog, "g")
 	if err != nil {
@@ -276,7 +276,7 @@ func (n *testNode) follow(ctx context.Context, source string, p Purpose, until w
 	return n.receiver.Run(ctx, s, source, p, until)
 }
 
-// keepFollowing runs the receiver again and again until the test ends, and hands on every error.
+// keepFollowing reruns the receiver until the test ends, and passes every error to each.
 func (n *testNode) keepFollowing(source string, each func(error)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -324,7 +324,7 @@ func sameLog(t testing.TB, a, b *wal.Log) {
 	}
 }
 
-// flipConn flips one bit of what is read, once, after a number of bytes.
+// flipConn flips a single bit after a given number of bytes has been read.
 type flipConn struct {
 	net.Conn
 	after *atomic.Int64

@@ -7,29 +7,34 @@ import (
 	"repld/wal"
 )
 
-// CommitRule decides which records are committed: those that are durable here and acked by at least k of V (DESIGN
-// section 4). It is pure and not safe for concurrent use: one goroutine, or one lock, owns it. Acked counts only acks
-// whose Ack.Counts is true.
+// CommitRule decides which records are committed. A record is committed when it is durable locally
+// and acknowledged by at least k members of the sync set V (see docs/architecture.md). CommitRule
+// does no I/O and is not safe for concurrent use. Pass an ack to Acked only if its Ack.Counts is
+// true.
 //
-// Two conditions besides the count:
+// There are two further conditions:
 //
-//   - Nothing above what was known to be committed when the epoch opened commits before the epoch-start record
-//     does. Until then a later epoch could still be won by a log without those older records, because positions are
-//     compared by epoch first (R1, R5).
-//   - Only an ack that carries the version of the set in force, or a later one, counts: who acked has persisted the
-//     set, so whoever asks it during a promotion learns which set the records were committed under (R6).
+//   - Records that were not known to be committed when the epoch started commit only together with
+//     the epoch-start record. Until then, a log without them could still win a later epoch, because
+//     positions are compared by epoch first (R1, R5).
+//   - An ack counts only if it carries the current sync set version or a later one. The standby has
+//     then persisted the set, so a candidate that surveys it learns under which set the records
+//     were committed (R6).
 //
-// A change of the set goes through these calls, in this order; a crash after any of them leaves promotion and commit
-// intersecting (R6):
+// The sync set is changed in the following steps. After a crash at any step, the promotion quorum
+// and the commit quorum still intersect (R6).
 //
-//  1. SetRule(next): from now on a commit needs the current set and the next one. It only tightens.
-//  2. Wait until Covered: the next set alone would have committed everything that is committed. Before that, a
-//     promotion by the next set could miss records that the current one committed.
-//  3. Record the next set: compare-and-set in a shared token store, or Sender.SetSync where each node keeps the record.
-//  4. Wait until the store confirmed, or, without a shared store, until Recorded.
-//  5. Settle: from now on a commit needs the next set alone. This may loosen.
+//  1. Call SetRule(next). A commit now needs both the current set and the next, which is only
+//     stricter.
+//  2. Wait for Covered, which means that the next set alone would have committed all committed
+//     records. Before that, a promotion based on the next set could miss some of them.
+//  3. Record the next set, by compare-and-set in a shared token store, or with Sender.SetSync if
+//     each node keeps its own record.
+//  4. Wait until the store confirms it or, without a shared store, for Recorded.
+//  5. Call Settle. A commit now needs only the next set, which may be less strict.
 //
-// Abandon instead of step 3 goes back to the current set. After step 3 began there is no way back but a further change.
+// Before step 3, Abandon reverts to the current set. Once step 3 has started, reverting requires
+// another change.
 type CommitRule struct {
 	self      string
 	set       wal.SyncSet
@@ -46,19 +51,21 @@ type standbyAck struct {
 	sync uint64
 }
 
-// NewCommitRule starts the rule of an epoch. self never counts as a standby, though it may be named in the set. known
-// is the committed LSN known when the epoch opened, first the LSN of the epoch-start record.
+// NewCommitRule returns the rule for a new epoch. self never counts as a standby, even if it is in
+// the set. known is the committed LSN known at the start of the epoch, and first is the LSN of the
+// epoch-start record.
 func NewCommitRule(self string, set wal.SyncSet, known, first wal.LSN) *CommitRule {
 	return &CommitRule{self: self, set: cloneSet(set), first: first, committed: known, acks: map[string]standbyAck{}}
 }
 
-// Durable says that our own log is durable up to lsn.
+// Durable records that the local log is durable up to lsn.
 func (r *CommitRule) Durable(lsn wal.LSN) {
 	r.durable = max(r.durable, lsn)
 	r.advance()
 }
 
-// Acked says that standby has our log durable up to lsn, and has persisted the sync set of the given version.
+// Acked records that standby has the log durably up to lsn and has persisted the given sync set
+// version.
 func (r *CommitRule) Acked(standby string, lsn wal.LSN, sync uint64) {
 	a := r.acks[standby]
 	a.lsn = max(a.lsn, lsn)
@@ -67,13 +74,15 @@ func (r *CommitRule) Acked(standby string, lsn wal.LSN, sync uint64) {
 	r.advance()
 }
 
-// Forget drops what standby acked: it lost records or came back as another incarnation. What is committed stays so.
+// Forget drops the acks of a standby that has lost records or returned as another incarnation.
+// Committed records stay committed.
 func (r *CommitRule) Forget(standby string) { delete(r.acks, standby) }
 
-// Committed returns the highest committed LSN. It never falls.
+// Committed returns the highest committed LSN. It never decreases.
 func (r *CommitRule) Committed() wal.LSN { return r.committed }
 
-// AckedBy returns how many standbys, members or not, have acked lsn: what WAIT reports.
+// AckedBy returns how many standbys have acked lsn, whether or not they are in the sync set. The
+// WAIT command reports this number.
 func (r *CommitRule) AckedBy(lsn wal.LSN) int {
 	n := 0
 	for name, a := range r.acks {
@@ -87,8 +96,9 @@ func (r *CommitRule) AckedBy(lsn wal.LSN) int {
 // Knows reports whether standby has acknowledged the set in force.
 func (r *CommitRule) Knows(standby string) bool { return r.acks[standby].sync >= r.set.Version }
 
-// SetRule begins a change to next: commits need both sets until Settle. It fails with ErrChangePending while another
-// change is under way, and when next is not newer than the current set or could never be met.
+// SetRule starts a change to next. Commits need both sets until Settle. It returns ErrChangePending
+// if another change is in progress, and also fails if next is not newer than the current set or
+// cannot be satisfied.
 func (r *CommitRule) SetRule(next wal.SyncSet) error {
 	if r.next != nil {
 		return fmt.Errorf("%w: from version %d to %d", ErrChangePending, r.set.Version, r.next.Version)
@@ -110,8 +120,9 @@ func (r *CommitRule) Covered() bool {
 	return r.next != nil && r.ackedByAll(*r.next, 0) >= r.committed
 }
 
-// Recorded reports whether enough members of the current set have persisted the pending one for every promotion by the
-// current set to learn of it: k of V, any of which a promotion must ask.
+// Recorded reports whether k members of the current set have persisted the pending set. Any
+// promotion based on the current set must survey at least one of them, and so learns of the pending
+// set.
 func (r *CommitRule) Recorded() bool {
 	if r.next == nil {
 		return false
@@ -125,7 +136,8 @@ func (r *CommitRule) Recorded() bool {
 	return n >= r.set.K
 }
 
-// Settle puts the pending set in force alone. The caller made sure that the set is recorded: see the type.
+// Settle makes the pending set the current one. The caller must have recorded it first; see
+// [CommitRule].
 func (r *CommitRule) Settle() error {
 	if r.next == nil {
 		return fmt.Errorf("no change of the sync set is pending")
@@ -138,13 +150,13 @@ func (r *CommitRule) Settle() error {
 	return nil
 }
 
-// Abandon drops the pending set. Only allowed before it was recorded anywhere.
+// Abandon drops the pending set. It must not be called once the set has been recorded anywhere.
 func (r *CommitRule) Abandon() {
 	r.next = nil
 	r.advance()
 }
 
-// Rule returns the set in force and the pending one, nil if none is.
+// Rule returns the current set and the pending one, which is nil if there is none.
 func (r *CommitRule) Rule() (current wal.SyncSet, next *wal.SyncSet) {
 	if r.next != nil {
 		n := cloneSet(*r.next)
@@ -163,7 +175,8 @@ func (r *CommitRule) advance() {
 	}
 }
 
-// ackedByAll returns the highest LSN that k members of the set have acked at the version or a later one.
+// quorumLSN returns the highest LSN that k members of set have acked with at least the given sync
+// set version.
 func (r *CommitRule) ackedByAll(set wal.SyncSet, version uint64) wal.LSN {
 	if set.K <= 0 {
 		return ^wal.LSN(0)
@@ -182,7 +195,7 @@ func (r *CommitRule) ackedByAll(set wal.SyncSet, version uint64) wal.LSN {
 	return lsns[len(lsns)-set.K]
 }
 
-// members yields each member of the set once, without ourselves.
+// members yields each member of set once, excluding this node.
 func (r *CommitRule) members(set wal.SyncSet) func(func(int, string) bool) {
 	return func(yield func(int, string) bool) {
 		for i, m := range set.Members {

@@ -14,7 +14,7 @@ func set(version uint64, k int, members ...string) wal.SyncSet {
 	return wal.SyncSet{Version: version, Members: members, K: k}
 }
 
-// R1: what is committed is durable here and at k members of V.
+// A committed record is durable locally and on k members of the sync set (R1).
 func TestCommitRuleCounts(t *testing.T) {
 	type acks map[string]wal.LSN
 	for _, c := range []struct {
@@ -61,7 +61,7 @@ func TestCommitRuleWaitsForEpochStart(t *testing.T) {
 	}
 }
 
-// H2, R11: what was acked by a standby that lost it does not count again.
+// The acks of a standby that has lost the records no longer count (H2, R11).
 // Faults: H2 (acks of a standby that lost them)
 func TestCommitRuleForget(t *testing.T) {
 	r := NewCommitRule("a", set(1, 1, "b"), 0, 1)
@@ -78,7 +78,7 @@ func TestCommitRuleForget(t *testing.T) {
 	}
 }
 
-// R6: an ack counts only from a standby that has persisted the set in force.
+// An ack counts only if the standby has persisted the current sync set (R6).
 func TestCommitRuleNeedsRecordedSet(t *testing.T) {
 	r := NewCommitRule("a", set(3, 1, "b"), 0, 1)
 	r.Durable(10)
@@ -92,7 +92,7 @@ func TestCommitRuleNeedsRecordedSet(t *testing.T) {
 	}
 }
 
-// R6: the order of a change of the sync set.
+// The steps of a sync set change must happen in order (R6).
 func TestCommitRuleChange(t *testing.T) {
 	r := NewCommitRule("a", set(1, 1, "b"), 0, 1)
 	r.Durable(10)
@@ -143,7 +143,8 @@ func TestCommitRuleRefusesSets(t *testing.T) {
 	}
 }
 
-// R1, R6: random events; never above the definition, never falling, and never stuck below it.
+// Under random events, the committed LSN never decreases, and neither exceeds nor stays below the
+// value that the definition gives (R1, R6).
 func TestCommitRuleProperty(t *testing.T) {
 	for seed := range uint64(2000) {
 		if err := commitRuleRun(rand.New(rand.NewPCG(seed, 1))); err != nil {

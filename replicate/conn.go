@@ -10,16 +10,17 @@ import (
 	"time"
 )
 
-// liveConn is the connection below a yamux session. It ends the session when nothing arrives for idle, which a live
-// peer prevents by its pings; unlike a bound on a ping's round trip this holds on a congested link too, where bytes do
-// arrive (W6, W8). It also joins the header and body of yamux data frames into one write.
+// sessionConn is the connection underneath a yamux session. It ends the session if nothing arrives
+// for the idle timeout, which a live peer prevents by sending pings. Unlike a timeout on ping round
+// trips, this also works on a congested link, where bytes keep arriving (W6, W8). It also coalesces
+// the header and body of a yamux data frame into one write.
 type liveConn struct {
 	net.Conn
 	idle, write time.Duration
-	// reading goroutine
+	// Owned by the reading goroutine.
 	br      *bufio.Reader
 	armedAt time.Time
-	// writing goroutine
+	// Owned by the writing goroutine.
 	header  [yamuxHeader]byte
 	pending bool
 	joined  []byte
@@ -37,7 +38,7 @@ func newLiveConn(c net.Conn, idle, write time.Duration) *liveConn {
 	return l
 }
 
-// armedReader renews the deadline before it blocks.
+// deadlineReader extends the read deadline before it blocks.
 type armedReader liveConn
 
 func (r *armedReader) Read(b []byte) (int, error) {
@@ -52,7 +53,8 @@ func (r *armedReader) Read(b []byte) (int, error) {
 
 func (l *liveConn) Read(b []byte) (int, error) { return l.br.Read(b) }
 
-// Write keeps the header of a data frame back until its body comes, which yamux writes next. yamux has one writing goroutine.
+// Write buffers the header of a data frame until the body, which is always the next write because
+// yamux has a single writing goroutine.
 func (l *liveConn) Write(b []byte) (int, error) {
 	if !l.pending && len(b) == yamuxHeader && b[1] == 0 && binary.BigEndian.Uint32(b[8:]) > 0 {
 		copy(l.header[:], b)
@@ -79,7 +81,8 @@ func (l *liveConn) Write(b []byte) (int, error) {
 	return max(0, int(n)-yamuxHeader), err
 }
 
-// muxLogger passes what yamux has to say on to slog. Its errors are consequences of what we report ourselves.
+// muxLogger forwards yamux's log output to slog at debug level, because its errors only follow from
+// failures that the mesh reports itself.
 type muxLogger struct{ log *slog.Logger }
 
 // Print implements yamux.Logger.

@@ -28,7 +28,8 @@ func (m *Mesh) keepConnected(ctx context.Context, p *peerState) {
 		if ctx.Err() != nil {
 			return
 		}
-		// A session that lived a while earns an immediate retry; one that fell at once does not (W4).
+		// Retry immediately after a long-lived session, but back off after one that failed right
+		// away (W4).
 		if time.Since(began) > m.o.MaxBackoff && !errors.Is(err, errNoSession) {
 			failures = 0
 		}
@@ -39,10 +40,10 @@ func (m *Mesh) keepConnected(ctx context.Context, p *peerState) {
 	}
 }
 
-// errNoSession marks that no session came about.
+// errNoSession means that no session was established.
 var errNoSession = errors.New("not connected")
 
-// connect dials once and, if that leads to a session, runs it to its end.
+// connect dials once and, on success, runs the session until it ends.
 func (m *Mesh) connect(ctx context.Context, p *peerState) error {
 	addr, stay, done := p.take(ctx)
 	s, err := m.dial(stay, p, addr)
@@ -73,8 +74,9 @@ func (m *Mesh) dial(ctx context.Context, p *peerState, addr string) (*session, e
 	return m.newSession(c, info, true)
 }
 
-// backoff returns the wait after so many failures in a row: none, then MinBackoff doubled up to MaxBackoff, with
-// jitter of a half. What was refused by words is not hammered.
+// backoff returns the delay after the given number of consecutive failures. It is zero at first,
+// and then doubles from MinBackoff to MaxBackoff, reduced by up to half as jitter. An explicit
+// refusal always gets MaxBackoff.
 func (m *Mesh) backoff(failures int, err error) time.Duration {
 	if errors.Is(err, ErrRefused) {
 		failures = max(failures, 62)
@@ -100,7 +102,7 @@ func (m *Mesh) pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// accept takes inbound connections until ctx ends.
+// accept accepts inbound connections until ctx is done.
 func (m *Mesh) accept(ctx context.Context, l net.Listener) {
 	g := admit.New(admit.Options{Max: m.o.MaxHandshakes, Brief: true, TurnedOut: func(out net.Conn, err error) {
 		if m.said.rare("\x00flood", admit.Host(out), strangerEvery) {
@@ -116,7 +118,7 @@ func (m *Mesh) accept(ctx context.Context, l net.Listener) {
 			}
 			return
 		}
-		if err != nil { // out of files, for one: keep what is connected, try again
+		if err != nil { // for example, out of file descriptors: keep the sessions and retry
 			failures++
 			if m.said.fresh("\x00accept", err.Error()) {
 				m.log.Error("cannot accept peers", "err", err)
@@ -142,16 +144,17 @@ func (m *Mesh) accept(ctx context.Context, l net.Listener) {
 	}
 }
 
-// answered reports whether err is something that the other side did or said, as opposed to the network between.
+// causedByPeer reports whether err was caused by the peer rather than by the network.
 func answered(err error) bool {
 	var op *net.OpError
 	if errors.As(err, &op) {
-		return op.Op == "remote error" || op.Op == "local error" // crypto/tls names alerts so
+		return op.Op == "remote error" || op.Op == "local error" // crypto/tls uses these for alerts
 	}
 	return !errors.Is(err, context.DeadlineExceeded)
 }
 
-// reason is err without the port of the other end, which is another one with each connection.
+// errorWithoutAddr returns the text of err without network addresses, because the remote port
+// differs with each connection.
 func reason(err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) && op.Err != nil {
@@ -160,10 +163,10 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// errUnproven marks that a connection did not show who it is from.
+// errUnauthenticated means that the other end of a connection did not prove its identity.
 var errUnproven = errors.New("peer authentication failed")
 
-// inbound turns a connection into a session, or closes it.
+// handleInbound turns a connection into a session, or closes it.
 func (m *Mesh) inbound(ctx context.Context, g *admit.Gate, c net.Conn) *session {
 	info, s, err := m.welcome(ctx, g, c)
 	if err == nil {

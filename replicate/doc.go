@@ -1,86 +1,105 @@
-// Package replicate carries the log of a group from the node that serves it to the nodes that stand by: sessions between
-// nodes (Mesh), the stream of frames and acks (Sender, Receiver), the search for the place where two histories part
-// (Progress), seeding by snapshot, and the rule by which records count as committed (CommitRule).
+// Package replicate streams a group's log from the active node to its standbys.
+//
+//   - [Mesh] maintains the connections between nodes.
+//   - [Sender] and [Receiver] exchange frames and acks, and seed a standby from a snapshot.
+//   - [Progress] finds the position at which two logs diverge.
+//   - [CommitRule] decides which records are committed.
 //
 // # Guarantees
 //
-//   - A standby appends frames byte for byte as they lie in the sender's log, checked by checksum, chain, LSN and epoch,
-//     and acks an LSN only after it is durable (R1). Receive, fsync and ack happen on one goroutine.
-//   - Before a standby says anything under an epoch it has persisted it; it refuses streams, frames, heartbeats, sync sets
-//     and snapshots of an older one and names the newer; a sender that is told of a newer one reports it (R3, R4, R15).
-//   - After whatever happens to a connection, streaming resumes from what the standby's log holds: no gap, no duplicate.
-//   - A suffix that the sender's history does not contain is saved before it is cut (R9). If the state has applied some of
-//     it, the node is rebuilt from a snapshot; nothing is undone (R15).
-//   - A committed LSN is reported only up to what is durable here, and only when our log is a part of the sender's (R7).
-//   - A node that is blank, seeded, or has lost what it acked does not count for data before it has what the active had
-//     when it joined (R11).
-//   - Every wait has a deadline or a heartbeat, every length a limit that is checked before memory is taken (R12).
+//   - A standby appends the sender's frames byte for byte, after checking their checksum, hash
+//     chain, LSN and epoch. It acks an LSN only once it is durable (R1). Receive, fsync and ack
+//     happen on one goroutine.
+//   - A standby persists an epoch before it sends anything in that epoch. It rejects streams,
+//     frames, heartbeats, sync sets and snapshots of older epochs, and replies with the newer one.
+//     A sender that learns of a newer epoch reports it (R3, R4, R15).
+//   - After any connection failure, streaming resumes from the end of the standby's log, without
+//     gaps or duplicates.
+//   - A suffix that is not in the sender's history is saved before it is truncated (R9). If the
+//     state has applied part of it, the node is rebuilt from a snapshot; writes are never undone
+//     (R15).
+//   - A standby reports a committed LSN only up to its own durable LSN, and only while its log is a
+//     prefix of the sender's (R7).
+//   - A node that is empty, has been seeded, or has lost acknowledged records is not a data voter,
+//     so its log does not count for commits or promotions. It becomes one when it has everything
+//     that the active had when it joined (R11).
+//   - Every wait has a deadline or a heartbeat, and every length is checked against a limit before
+//     memory is allocated (R12).
 //
-// It assumes that wal orders and syncs as it says, that Fence persists before it returns, and that names and addresses of
-// the peers are configured alike on all nodes.
+// The package relies on the guarantees of package wal. It assumes that Fence.Observe persists
+// before it returns, and that all nodes are configured with the same peer names and addresses.
 //
 // # Sessions
 //
-// There is one yamux session for each pair of nodes. The node whose name sorts lower dials; both accept.
+// Each pair of nodes has one yamux session. The node whose name sorts first dials, but both accept
+// connections.
 //
 //	dialer                                    acceptor
-//	  TCP, and TLS if the hooks put it there
+//	  TCP, and TLS if WrapClient and WrapServer add it
 //	  preface: cluster, node, to, incarnation, versions, checksum ──►
 //	  ◄── preface, or a refusal
 //	  preface, or a refusal ──►
-//	  from here on, without TLS: records with a chained hash (sealedConn), so that no flipped bit is believed (W11)
-//	  yamux: streams, each begins with its kind and group
+//	  without TLS, all further data has chained checksums (checksumConn, W11)
+//	  yamux streams, each starting with its kind and group
 //
-// Programs before version 4 neither send nor verify the checksum of the preface.
+// Protocol versions before 4 neither send nor verify the checksum of the preface.
 //
-// Refused are another cluster, a name that is not expected, an incarnation other than that of the live session of the
-// same name, our own incarnation, and versions without overlap; both sides log the same words, once for each change. A
-// second session of the same incarnation takes the first one's place. Each side pings; a side to which nothing at all comes
-// for IdleTimeout closes. A failed write closes the session, because yamux reports failure for bytes that may still arrive.
+// A peer is refused if it belongs to another cluster, has an unexpected name, has no protocol
+// version in common, has this node's incarnation, or has a different incarnation than the live
+// session with the same name. Both sides log the same reason, once each time it changes. A second
+// session of the same incarnation replaces the first.
 //
-// # A log stream
+// Both sides send pings, and close the session if they receive nothing for IdleTimeout. A failed
+// write also closes the session, because yamux can report failure for bytes that still arrive.
 //
-// The standby opens a stream of kind "log". Every message is: type u8 | payload length u32 LE | payload. Control messages
-// are strict JSON of at most 64 KiB; frames, heartbeats, acks and file data are binary.
+// # Log streams
 //
-//	standby (Receiver)                        sender (Sender)
+// The standby opens a stream of kind "log". Each message consists of a type (u8), a payload length
+// (u32, little endian) and the payload. Control messages are strict JSON of at most 64 KiB; frames,
+// heartbeats, acks and file data are binary.
+//
+//	standby (Receiver)                    sender (Sender)
 //	  hello: group, node, epoch, start, end, applied, voter, purpose ──►
-//	                                          epoch and MayServe are checked
-//	  ◄── welcome: epoch, holder, sync set, committed, end        or ◄── reject: code, message, epoch, holder
+//	                                      check the epoch and MayServe
+//	  ◄── welcome: epoch, holder, sync set, committed, end
+//	      (or reject: code, message, epoch, holder)
 //	  Fence.Observe persists the epoch
-//	                                          does our log hold the standby's end (LSN, hash)?
-//	  ◄── probe: LSN                          no: binary search for the last common frame end
-//	  probed: position ──►                    …
+//	                                      is the standby's end (LSN, hash) in this log?
+//	  ◄── probe: LSN                      if not, binary search for the last common position
+//	  probed: position ──►                …
 //	  ◄── begin: from
-//	  the suffix after from is saved and cut  (or: rebuild ──►, and a snapshot follows)
+//	  save and truncate the suffix after from (or rebuild ──►, and a snapshot follows)
 //	  ready: at ──►
 //	  ack ──►
-//	  ◄── frame ◄── frame ◄── frame           as they are published, before the sender's own fsync
+//	  ◄── frame ◄── frame ◄── frame       sent when published, before the sender's fsync
 //	  one append, one fsync
 //	  ack: epoch, durable, applied, sync version, voter ──►
-//	  ◄── heartbeat: epoch, committed, end, wall clock     each 100 ms, and soon after the committed LSN rose
+//	  ◄── heartbeat: epoch, committed, end, wall clock
+//	                                      every 100 ms, and soon after a commit
 //	  ack ──►
-//	  ◄── sync: set                           Fence.Observe persists it
+//	  ◄── sync: set
+//	  Fence.Observe persists the set
 //	  ack ──►
 //
-// When the sender's log does not reach back far enough, or the standby must be rebuilt, a snapshot comes first, on the same
-// stream, while writes go on:
+// If the sender has trimmed the records that the standby needs, or the standby must be rebuilt, the
+// sender first sends a snapshot on the same stream. Writes continue in the meantime.
 //
 //	◄── manifest
-//	want: names of the files that are not here yet ──►
-//	◄── file: name, size ◄── data ◄── data …     heartbeats in between; throttled by BulkRate
-//	each file is verified when it is closed; then all, renamed, installed
-//	resumed: start, end, applied ──►        the search begins again from there
+//	want: names of the missing files ──►
+//	◄── file: name, size ◄── data ◄── data …    with heartbeats; throttled by BulkRate
+//	verify each file on close; then check the whole snapshot, rename and install it
+//	resumed: start, end, applied ──►            the search restarts from there
 //
-// Binary payloads, little endian:
+// The binary payloads are little endian:
 //
 //	heartbeat: epoch u64 | committed LSN u64 | end LSN u64 | unix ns i64
 //	ack:       epoch u64 | durable LSN u64 | applied LSN u64 | sync set version u64 | voter u8
 //
-// A fast-forward (R5) is the same stream from a peer that is not active: no sync set is taken, no ack counts, and it ends
-// once the log is durable at the position wanted.
+// A fast-forward (R5) uses the same protocol to copy the log of a peer that is not active. The
+// receiver adopts no sync set, its acks do not count, and the stream ends once its log is durable
+// at the target position.
 //
-// # States of a standby at its sender
+// # Standby states
 //
-// See Progress for the drawing; testdata/progress holds transcripts.
+// See [Progress] for the state diagram, and testdata/progress for example transcripts.
 package replicate

@@ -20,18 +20,18 @@ var (
 	ErrRefused = errors.New("refused by peer")
 	// ErrStale is matched by every *StaleEpochError.
 	ErrStale = errors.New("epoch is stale")
-	// ErrStopped is why a stream ends when its own side was told to stop serving.
+	// ErrStopped means that a stream ended because the local side was stopped.
 	ErrStopped = errors.New("stopped serving")
 	// ErrChangePending is returned by CommitRule.SetRule while an earlier change is not settled.
 	ErrChangePending = errors.New("a change of the sync set is pending")
 )
 
-// StaleEpochError says that the other side of a stream lives in an older epoch than ours, or we in an older one than
-// it does: Epoch and Holder name the newer one (R3, R4).
+// StaleEpochError means that one side of a stream has an older epoch than the other. Epoch and
+// Holder identify the newer one (R3, R4).
 type StaleEpochError struct {
 	Epoch  wal.Epoch // the newer epoch
 	Holder string    // its holder, "" if not known
-	Ours   bool      // the stale side is ourselves
+	Ours   bool      // this node is the stale side
 }
 
 // Error names the newer epoch and its holder.
@@ -46,14 +46,14 @@ func (e *StaleEpochError) Error() string {
 // Is matches ErrStale.
 func (e *StaleEpochError) Is(target error) bool { return target == ErrStale }
 
-// RefusedError says why a peer does not serve a log stream.
+// RefusedError describes why a peer refuses to serve a log stream.
 type RefusedError struct {
 	Peer    string
 	Code    string // one of the Code constants
 	Message string
 }
 
-// Error names the peer, the code and the peer's words.
+// Error returns the peer's name, the code and the peer's message.
 func (e *RefusedError) Error() string {
 	return fmt.Sprintf("%s refused: %s: %s", e.Peer, e.Code, e.Message)
 }
@@ -63,14 +63,14 @@ func (e *RefusedError) Is(target error) bool { return target == ErrRefused }
 
 // Codes of a refusal on a log stream.
 const (
-	CodeStale      = "stale-epoch"  // the refused side lives in an older epoch
-	CodeNotServing = "not-serving"  // MayServe said no
+	CodeStale      = "stale-epoch"  // the refused side has an older epoch
+	CodeNotServing = "not-serving"  // MayServe returned an error
 	CodeGroup      = "wrong-group"  // the stream was opened for another group
 	CodeNode       = "wrong-node"   // the name in hello is not the session's
-	CodeSnapshot   = "no-snapshot"  // a snapshot is needed and cannot be had
+	CodeSnapshot   = "no-snapshot"  // a snapshot is needed but unavailable
 	CodeProtocol   = "protocol"     // malformed or unexpected message
-	CodeInternal   = "internal"     // the other side failed; its log tells why
-	CodeStopped    = "stopped"      // the serving side stops
+	CodeInternal   = "internal"     // the other side failed; see its log
+	CodeStopped    = "stopped"      // the sender is stopping
 	CodeUnfenced   = "not-fenced"   // fast-forward from a node that has not seen the candidate's epoch
 	CodeUnrelated  = "wrong-sender" // the sender claims an epoch that it does not hold
 )

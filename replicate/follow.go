@@ -9,7 +9,8 @@ import (
 	"repld/wal"
 )
 
-// hello introduces this node and takes the answer: the epoch is persisted before anything else is said under it (R3).
+// hello sends the hello message and handles the response. The sender's epoch is persisted before
+// anything else is sent (R3).
 func (f *follow) hello() error {
 	log := f.o.Log
 	h := hello{
@@ -55,11 +56,13 @@ func (f *follow) welcomed(w welcome) error {
 		}
 		f.sync, f.target = w.Sync.Version, w.End
 	case FastForward:
-		// The source was fenced by us beforehand; a promotion must not adopt an epoch in passing.
+		// This node has already fenced the source. A promotion must not adopt another epoch as a
+		// side effect.
 		if w.Epoch != f.o.Fence.Epoch() {
 			return f.disown(fmt.Sprintf("%s is in epoch %d", w.Node, w.Epoch))
 		}
-		// It lost its disk after it had granted the epoch: what it would send now is behind our own log, and would replace that.
+		// The source lost its disk after granting the epoch. Its log is now older than ours and
+		// must not replace it.
 		if w.End < f.until.LSN {
 			return f.disown(fmt.Sprintf("the log of %s ends at LSN %d, but had previously reached %s", w.Node, w.End, f.until))
 		}
@@ -75,7 +78,8 @@ func (f *follow) welcomed(w welcome) error {
 	return nil
 }
 
-// disown refuses a sender that serves an epoch it does not hold.
+// rejectSender rejects a sender that is not a valid source, such as one that serves an epoch it
+// does not hold.
 func (f *follow) disown(message string) error {
 	f.reject(CodeUnrelated, message, f.o.Fence.Epoch(), f.o.Fence.Holder())
 	return &RefusedError{Peer: f.source, Code: CodeUnrelated, Message: message}
@@ -92,7 +96,8 @@ func (f *follow) rejected(b []byte) error {
 	return &RefusedError{Peer: f.source, Code: r.Code, Message: r.Message}
 }
 
-// frame collects frames; when no further one has arrived, or enough have, all are appended with one fsync.
+// handleFrame adds a frame to the batch. It appends the batch with one fsync when it is full or no
+// further frame has arrived.
 func (f *follow) frame(b []byte) error {
 	fr, err := wal.DecodePadded(b, f.o.MaxFrameBytes)
 	if err != nil {
@@ -109,8 +114,8 @@ func (f *follow) frame(b []byte) error {
 	return f.append()
 }
 
-// append makes the batch durable and acks it. The epoch was checked when the newest frame was taken (R4), and is
-// checked again before the ack: see Run.
+// append makes the batch durable and acks it. The epoch was checked when the last frame was
+// received (R4), and is checked again before the ack; see Receiver.Run.
 func (f *follow) append() error {
 	last := f.batch[len(f.batch)-1]
 	end, err := f.o.Log.AppendFrames(f.batch)
@@ -128,8 +133,8 @@ func (f *follow) append() error {
 	return f.progress(last.Committed, last.Time)
 }
 
-// appendFailed tells damage on the wire from trouble here: what does not continue our log was never sent so by an
-// honest sender.
+// appendError distinguishes protocol errors from local failures. A correct sender never sends
+// frames that do not continue our log.
 func (f *follow) appendFailed(err error) error {
 	for _, bad := range []error{wal.ErrGap, wal.ErrDiverged, wal.ErrStaleEpoch, wal.ErrCorrupt, wal.ErrTooLarge} {
 		if errors.Is(err, bad) {
@@ -139,7 +144,8 @@ func (f *follow) appendFailed(err error) error {
 	return fmt.Errorf("append frames from %s: %w", f.source, err)
 }
 
-// progress takes a committed LSN, becomes a voter when due, and acks.
+// reportProgress makes this node a voter if it has caught up, sends an ack, and reports the
+// committed LSN.
 func (f *follow) progress(committed wal.LSN, at time.Time) error {
 	durable := f.o.Log.Durable()
 	if err := f.vote(durable.LSN); err != nil {
@@ -153,7 +159,8 @@ func (f *follow) progress(committed wal.LSN, at time.Time) error {
 	return f.arrived(durable)
 }
 
-// vote makes this node a voter once it has what the sender had when it joined (R11). Persisted before the ack says so.
+// maybeBecomeVoter makes this node a data voter once it has everything that the sender had when it
+// joined (R11). The change is persisted before an ack reports it.
 func (f *follow) vote(durable wal.LSN) error {
 	if f.purpose != Follow || durable < f.target || f.o.Voter() {
 		return nil
@@ -173,8 +180,8 @@ func (f *follow) ack(durable wal.LSN) error {
 	return f.out.flush()
 }
 
-// commit reports the committed LSN. Only while streaming: before that our log may hold other records under the same
-// LSNs (R7).
+// reportCommitted reports the committed LSN. It must only be called while streaming, because before
+// that our log may have different records with the same LSNs (R7).
 func (f *follow) commit(committed wal.LSN, at time.Time, durable wal.LSN) {
 	if committed >= f.committed {
 		f.committed, f.at = committed, at
@@ -186,7 +193,8 @@ func (f *follow) commit(committed wal.LSN, at time.Time, durable wal.LSN) {
 	f.r.note(func(s *ReceiverStatus) { s.Committed, s.Heard = max(s.Committed, f.committed), time.Now() })
 }
 
-// arrived ends a fast-forward whose log is durable at the wanted position, and nowhere else.
+// maybeFinishFastForward ends a fast-forward once the log is durable up to the target LSN. It fails
+// if the log has a different position there.
 func (f *follow) arrived(durable wal.Position) error {
 	if f.purpose != FastForward || durable.LSN < f.until.LSN {
 		return nil
@@ -198,7 +206,7 @@ func (f *follow) arrived(durable wal.Position) error {
 	if at != f.until {
 		return fmt.Errorf("fast-forward from %s: wanted %v, its log has %v", f.source, f.until, at)
 	}
-	if f.revoked { // it was a voter, and has all that the most advanced log has again
+	if f.revoked { // it was a voter before, and has caught up with the most advanced log
 		if err := f.o.SetVoter(true); err != nil {
 			return fmt.Errorf("persist voter: %w", err)
 		}
@@ -222,7 +230,7 @@ func (f *follow) heartbeat(b []byte) error {
 	return f.progress(h.Committed, h.Wall)
 }
 
-// syncSet persists a new sync set before the next ack, which says so (R6).
+// handleSyncSet persists a new sync set before the next ack reports its version (R6).
 func (f *follow) syncSet(b []byte) error {
 	n, err := decodeJSON[syncNotice](b)
 	if err != nil {

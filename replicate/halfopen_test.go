@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// lossyConn is a connection whose outgoing bytes can be made to vanish.
+// lossyConn is a connection that can be set to drop outgoing bytes.
 type lossyConn struct {
 	net.Conn
 	cut atomic.Bool
@@ -27,8 +27,8 @@ func (c *lossyConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// alone runs the test in a process of its own: pools of yamux hand timers from one synctest bubble to goroutines of other
-// tests, which is fatal.
+// inOwnProcess runs the test in a separate process. yamux's pools would pass timers from a synctest
+// bubble to goroutines of other tests, which is fatal.
 func alone(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv("REPLD_TEST_ALONE") != "" {
@@ -42,7 +42,8 @@ func alone(t *testing.T) bool {
 	return false
 }
 
-// bubble runs fn on a fake clock. The collections keep channels of one bubble from reaching the next through those pools.
+// bubble runs fn on a fake clock. The garbage collections empty yamux's pools, so that no channel
+// leaks from one bubble into the next.
 func bubble(t *testing.T, fn func(t *testing.T)) {
 	runtime.GC()
 	runtime.GC()
@@ -51,7 +52,8 @@ func bubble(t *testing.T, fn func(t *testing.T)) {
 	runtime.GC()
 }
 
-// W2, W8: a link that loses both directions, or one, is noticed within 5 s on both sides; an idle one lives on.
+// Both sides detect within 5 s that a connection drops traffic in one or both directions. An idle
+// connection stays open (W2, W8).
 // Faults: W2, W8 (a link that loses one direction, or both)
 func TestHalfOpenIsNoticed(t *testing.T) {
 	if !alone(t) {
@@ -80,7 +82,7 @@ func TestHalfOpenIsNoticed(t *testing.T) {
 				go run(ma, sa)
 				go run(mb, sb)
 
-				time.Sleep(time.Hour) // fake: an idle link
+				time.Sleep(time.Hour) // stay idle, on the fake clock
 				if sa.mux.IsClosed() || sb.mux.IsClosed() {
 					t.Fatalf("the idle session ended: %v, %v", sa.reason(), sb.reason())
 				}

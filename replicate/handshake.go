@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// dialerHandshake runs the dialer's part on c. The caller has set no deadline; it is cleared on return.
-// kind is that of a link, "" for a session.
+// dialerHandshake performs the dialer's side of the handshake on c. It sets its own deadline and
+// clears it on return. kind is the link kind, or "" for a session.
 func (m *Mesh) dialerHandshake(c net.Conn, to, kind string) (PeerInfo, error) {
 	defer m.deadline(c)()
 	began, first := time.Now(), m.preface(cmp.Or(to, "?"))
@@ -40,14 +40,14 @@ func (m *Mesh) dialerHandshake(c net.Conn, to, kind string) (PeerInfo, error) {
 	return info, m.readVerdict(c)
 }
 
-// acceptorHandshake runs the acceptor's part on c.
+// acceptorHandshake performs the acceptor's side of the handshake on c.
 func (m *Mesh) acceptorHandshake(c net.Conn) (PeerInfo, error) {
 	defer m.deadline(c)()
 	p, err := readPreface(c)
 	if err != nil {
 		return PeerInfo{}, m.refuse(c, "?", err)
 	}
-	if p.Code != "" { // nothing was asked of it yet
+	if p.Code != "" { // a refusal, although we have not sent anything yet
 		return PeerInfo{}, &HandshakeError{Code: p.Code, Message: p.Refuse, Remote: true}
 	}
 	if p.Link == LinkJoin {
@@ -76,7 +76,7 @@ func (m *Mesh) acceptorHandshake(c net.Conn) (PeerInfo, error) {
 	return info, writePreface(c, m.preface(p.Node))
 }
 
-// readVerdict reads the acceptor's last word.
+// readFinalPreface reads the acceptor's final acceptance or refusal.
 func (m *Mesh) readVerdict(c net.Conn) error {
 	verdict, err := readPreface(c)
 	if err == nil && verdict.Code != "" {
@@ -97,7 +97,7 @@ func (m *Mesh) preface(to string) preface {
 	}
 }
 
-// introduce is preface with what a peer that speaks version understands.
+// versionedPreface is like preface, but adds the fields that the given protocol version supports.
 func (m *Mesh) introduce(to string, version int) preface {
 	p := m.preface(to)
 	if version >= 3 {
@@ -109,7 +109,8 @@ func (m *Mesh) introduce(to string, version int) preface {
 	return p
 }
 
-// refuse tells the other side why, so that both sides log the same words, and returns err.
+// refuse sends the reason for a refusal to the peer, so that both sides log the same message. It
+// returns err.
 func (m *Mesh) refuse(c net.Conn, to string, err error) error {
 	var h *HandshakeError
 	if !errors.As(err, &h) {
@@ -124,7 +125,8 @@ func (m *Mesh) refuse(c net.Conn, to string, err error) error {
 	return err
 }
 
-// judge checks what the other side says of itself. want is the peer that we dialed, "" when it dialed us.
+// checkPeer validates the peer's preface. want is the name that we dialed, or "" for an inbound
+// connection.
 func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 	info := PeerInfo{Node: p.Node, Incarnation: p.Incarnation, Version: min(p.Version, m.o.Version), Remote: remote(c), Link: p.Link}
 	own, known := hex.EncodeToString(m.o.Incarnation[:]), m.peer(p.Node)
@@ -144,7 +146,7 @@ func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 	case p.To != m.o.Node:
 		return info, refusal(RefuseNode, "node %s tried to connect to node %s, but this is node %s", p.Node, p.To, m.o.Node)
 	case known == nil:
-		if err := m.o.Admit(p.Node, p.Incarnation); err != nil { // it was one of them
+		if err := m.o.Admit(p.Node, p.Incarnation); err != nil { // a former member
 			return info, err
 		}
 		return info, refusal(RefuseNode, "node %s is not in the peer list of node %s", p.Node, m.o.Node)
@@ -168,7 +170,7 @@ func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 	return info, nil
 }
 
-// authenticate checks that the other side is the node that it says, and of this cluster.
+// authenticate checks that the peer is the node that it claims to be and belongs to this cluster.
 func (m *Mesh) authenticate(c net.Conn, p preface) error {
 	if m.o.Authenticate != nil {
 		if err := m.o.Authenticate(c, p.Node); err != nil {
@@ -181,7 +183,8 @@ func (m *Mesh) authenticate(c net.Conn, p preface) error {
 	return nil
 }
 
-// judgeLife checks what the other side says only once it knows that we understand it.
+// checkIDs checks the peer's cluster ID and run ID, which it sends only once it knows that we
+// support them.
 func (m *Mesh) judgeLife(info *PeerInfo, p preface, dialed time.Time) error {
 	if err := m.judgeHistory(info.Node, p); err != nil {
 		return err

@@ -5,10 +5,12 @@ import (
 	"net"
 )
 
-// LinkJoin is the kind of link of a node that knows nothing of its cluster but an address. It has no incarnation yet, so the handshake is two prefaces that show names and no more.
+// LinkJoin is the link kind used by a joining node, which knows only one address of its cluster. It
+// has no incarnation yet, so the handshake consists of two prefaces and checks only names.
 const LinkJoin = "join"
 
-// Knock connects such a link to whichever node is at addr. That one takes it if this node is among its peers.
+// Knock dials a LinkJoin link to whichever node listens at addr. That node accepts it if this node
+// is in its peer list.
 func (m *Mesh) Knock(ctx context.Context, addr string) (net.Conn, error) {
 	return m.DialAt(ctx, "", LinkJoin, addr)
 }

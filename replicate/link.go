@@ -7,9 +7,9 @@ import (
 	"net"
 )
 
-// A link is a small connection of its own beside the session with a peer, so that what travels on it does not wait behind bulk traffic: heartbeats. It has the
-// same wrapping (TLS) and the same handshake as a session; the preface names its kind. Both sides may dial. Links may have a listener of
-// their own.
+// A link is a separate connection to a peer, used for heartbeats so that they do not queue behind
+// bulk traffic on the session. It uses the same TLS wrapping and handshake as a session, and its
+// preface carries its kind. Either side may dial. Links may have their own listener.
 
 var errNoLinks = errors.New("this node does not accept links of this kind")
 
@@ -24,7 +24,7 @@ func (m *Mesh) HandleLink(kind string, fn func(peer PeerInfo, c net.Conn)) {
 	m.links[kind] = fn
 }
 
-// DialLink connects a link of a kind to a peer. The caller closes it.
+// DialLink opens a link of the given kind to a peer. The caller must close it.
 func (m *Mesh) DialLink(ctx context.Context, peer, kind string) (net.Conn, error) {
 	p := m.peer(peer)
 	if p == nil {
@@ -33,13 +33,13 @@ func (m *Mesh) DialLink(ctx context.Context, peer, kind string) (net.Conn, error
 	return m.DialAt(ctx, peer, kind, p.at.Load().Links()[0])
 }
 
-// DialAt is DialLink at an address.
+// DialAt is like DialLink, but dials the given address.
 func (m *Mesh) DialAt(ctx context.Context, peer, kind, addr string) (net.Conn, error) {
 	c, _, err := m.dialConn(ctx, addr, peer, kind)
 	return c, err
 }
 
-// dialConn dials, wraps and introduces us. kind is "" for a session.
+// dialConn dials addr, wraps the connection and performs the handshake. kind is "" for a session.
 func (m *Mesh) dialConn(ctx context.Context, addr, peer, kind string) (net.Conn, PeerInfo, error) {
 	dctx, cancel := context.WithTimeout(ctx, m.o.HandshakeTimeout)
 	defer cancel()
@@ -68,7 +68,7 @@ func (m *Mesh) dialConn(ctx context.Context, addr, peer, kind string) (net.Conn,
 // serveLink runs the handler of an inbound link.
 func (m *Mesh) serveLink(ctx context.Context, peer PeerInfo, c net.Conn) {
 	defer c.Close()
-	defer context.AfterFunc(ctx, func() { _ = c.Close() })() // not by a deadline, which fn may set anew
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })() // not a deadline, which fn could reset
 	m.mu.Lock()
 	fn := m.links[peer.Link]
 	m.mu.Unlock()
@@ -80,7 +80,7 @@ func (m *Mesh) serveLink(ctx context.Context, peer PeerInfo, c net.Conn) {
 	}
 	if p := m.peer(peer.Node); p != nil {
 		defer p.noteLink(peer.Run, c)()
-		if p.isTwin(peer.Run) { // since its handshake
+		if p.isTwin(peer.Run) { // detected as a clone since the handshake
 			return
 		}
 	}

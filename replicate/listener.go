@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// streamListener hands inbound streams of one kind to whoever accepts them.
+// streamListener is a net.Listener for inbound streams of one kind.
 type streamListener struct {
 	m    *Mesh
 	kind string
@@ -17,8 +17,9 @@ type streamListener struct {
 // acceptBacklog bounds the streams that wait for Accept.
 const acceptBacklog = 64
 
-// Listener returns inbound streams of a kind as a listener, for an http.Server. The connections that it accepts are
-// *Stream. Streams that nobody accepts in time are closed. It takes the place of a Handle for the kind.
+// Listener returns a listener for inbound streams of the given kind, for use with an http.Server.
+// It replaces any handler for that kind. Accepted connections have type *Stream. Streams that
+// exceed the backlog are closed.
 func (m *Mesh) Listener(kind string) net.Listener {
 	l := &streamListener{m: m, kind: kind, ch: make(chan *Stream, acceptBacklog), done: make(chan struct{})}
 	m.handle(kind, l.offer)

@@ -14,20 +14,22 @@ import (
 	"repld/internal/base/crew"
 )
 
-// Mesh keeps one session with each peer and gives and takes streams on them. The node whose name sorts lower dials.
+// Mesh maintains one session with each peer, and opens and accepts streams on these sessions. Of
+// two nodes, the one whose name sorts first dials.
 type Mesh struct {
 	o     MeshOptions
 	log   *slog.Logger
-	peers atomic.Pointer[peerList] // replaced under order
+	peers atomic.Pointer[peerList] // replaced while holding sessionMu
 
-	// order serializes changes of sessions with the calls of OnPeer that tell them. Taken before any peerState.mu.
+	// sessionMu serializes session changes and the OnPeer calls that report them. It is acquired
+	// before any peerState.mu.
 	order sync.Mutex
 
 	mu       sync.Mutex
 	handlers map[string]func(*Stream)
-	required map[string]int // versions of the protocol, by peer; nil: none are
+	required map[string]int // minimum protocol version by peer; may be nil
 	links    map[string]func(PeerInfo, net.Conn)
-	stop     context.CancelFunc // of Run
+	stop     context.CancelFunc // cancels Run
 	finished chan struct{}      // closed when Run has returned
 	closed   bool
 
@@ -36,20 +38,20 @@ type Mesh struct {
 	running sync.WaitGroup
 }
 
-// peerState is what the mesh knows of one peer.
+// peerState is the mesh's state for one peer.
 type peerState struct {
 	Name        string
 	at          atomic.Pointer[Peer]
 	mu          sync.Mutex
 	session     *session
-	since       time.Time // of the session, or of its loss
+	since       time.Time // when the session was established or lost
 	incarnation string    // last seen
-	version     int       // of the protocol, last spoken; 0: never
+	version     int       // protocol version of the last session; 0 if none
 	lastError   string
 	refusal     Refusal // the last one
 	twins       twins
-	path        int                     // that is dialed
-	leave       context.CancelCauseFunc // ends the attempt or the session on it
+	path        int                     // index of the address to dial
+	leave       context.CancelCauseFunc // cancels the dial or the session on that path
 }
 
 // PeerStatus describes the session with one peer.
@@ -57,14 +59,14 @@ type PeerStatus struct {
 	Name        string        `json:"name"`
 	Addr        string        `json:"addr"`
 	Connected   bool          `json:"connected"`
-	Since       time.Time     `json:"since"` // of the session, or of its loss; zero if there never was one
+	Since       time.Time     `json:"since"` // when the session was established or lost; zero if there never was one
 	Incarnation string        `json:"incarnation,omitempty"`
 	LastError   string        `json:"last_error,omitempty"`
-	RTT         time.Duration `json:"rtt_ns"`           // of the last answered ping, 0 if none
-	Refusal     Refusal       `json:"refusal,omitzero"` // the last time that one of both refused the other, or another process of its name
+	RTT         time.Duration `json:"rtt_ns"`           // from the last answered ping; 0 if none
+	Refusal     Refusal       `json:"refusal,omitzero"` // the last refusal by either side, including that of another process with the peer's name
 }
 
-// Refusal is a session or link that was refused.
+// Refusal describes a refused session or link.
 type Refusal struct {
 	At      time.Time `json:"at"`
 	Code    string    `json:"code"` // one of the Refuse constants
@@ -72,7 +74,8 @@ type Refusal struct {
 	Remote  bool      `json:"remote"` // the peer refused this node
 }
 
-// NewMesh checks the options. Nothing happens on the network before Run.
+// NewMesh validates the options and returns a Mesh. It does not use the network until Run is
+// called.
 func NewMesh(o MeshOptions) (*Mesh, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -133,7 +136,8 @@ func (m *Mesh) Open(ctx context.Context, peer, kind, group string) (net.Conn, er
 	return st, nil
 }
 
-// Speaks reports whether there is a session with peer in which both ends speak a version of the protocol, or a later one.
+// Speaks reports whether there is a session with peer that uses at least the given protocol
+// version.
 func (m *Mesh) Speaks(peer string, version int) bool {
 	p := m.peer(peer)
 	if p == nil {
@@ -143,7 +147,8 @@ func (m *Mesh) Speaks(peer string, version int) bool {
 	return s != nil && s.peer.Version >= version
 }
 
-// Spoke is the version of the protocol that was last spoken with a peer, 0 if there was no session yet.
+// Spoke returns the protocol version of the most recent session with peer, or 0 if there has been
+// none.
 func (m *Mesh) Spoke(peer string) int {
 	p := m.peer(peer)
 	if p == nil {
@@ -154,7 +159,8 @@ func (m *Mesh) Spoke(peer string) int {
 	return p.version
 }
 
-// Require refuses a peer from now on that speaks no such version of the protocol: it could not read what it would be sent. A session that it has stays.
+// Require sets the minimum protocol version for new connections with peer, because an older one
+// could not read the data it would be sent. An existing session is not affected.
 func (m *Mesh) Require(peer string, version int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -170,7 +176,7 @@ func (m *Mesh) requires(peer string) int {
 	return m.required[peer]
 }
 
-// Peers returns the status of all peers, in the order in which they were named.
+// Peers returns the status of all peers, in the configured order.
 func (m *Mesh) Peers() []PeerStatus {
 	all := m.peers.Load().all
 	out := make([]PeerStatus, 0, len(all))
@@ -189,8 +195,9 @@ func (m *Mesh) Drop(peer string, why error) {
 	}
 }
 
-// Run listens, dials and serves until ctx ends or Close is called; then all sessions are closed and all that it
-// started has ended. It fails only if it cannot listen. It may be called once.
+// Run listens, dials and serves until ctx is done or Close is called. It closes all sessions and
+// waits for its goroutines before it returns. It fails only if it cannot listen, and may be called
+// only once.
 func (m *Mesh) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -238,7 +245,7 @@ func (m *Mesh) Close() error {
 
 func (m *Mesh) closeSessions() {
 	var open []*session
-	m.order.Lock() // adopt has set its session, or sees that all ends
+	m.order.Lock() // runSession has either set its session or will see the cancellation
 	for _, p := range m.peers.Load().all {
 		if s := p.current(); s != nil {
 			open = append(open, s)
@@ -250,7 +257,8 @@ func (m *Mesh) closeSessions() {
 	}
 }
 
-// adopt makes s the session with its peer, newest first (W9), and runs it to its end.
+// runSession makes s the session with its peer, replacing any older one (W9), and runs it until it
+// ends.
 func (m *Mesh) adopt(ctx context.Context, s *session) error {
 	m.order.Lock()
 	p := m.peer(s.peer.Node)
@@ -333,7 +341,7 @@ func (p *peerState) status() PeerStatus {
 	return st
 }
 
-// changes lets a repeated message through once for each change.
+// logDeduper suppresses a log message if it is the same as the previous one with the same key.
 type changes struct {
 	mu   sync.Mutex
 	last map[string]change
@@ -346,17 +354,19 @@ type change struct {
 
 const (
 	maxChanges = 256
-	// strangerEvery is how often the same host is mentioned that does not prove who it is: what it says may be another thing each time.
+	// unknownHostLogInterval limits logging for each unauthenticated host, which can cause a
+	// different message with every attempt.
 	strangerEvery = 10 * time.Second
 )
 
 func (c *changes) fresh(about, text string) bool { return c.rare(about, text, 0) }
 
-// rare is fresh for what may change all the time: it lets one message through in every.
+// allowEvery reports whether text should be logged: it differs from the last message for key, and
+// at least every has elapsed since that one.
 func (c *changes) rare(about, text string, every time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.last == nil || len(c.last) > maxChanges { // strangers may come under any name
+	if c.last == nil || len(c.last) > maxChanges { // unknown nodes can use arbitrary names
 		c.last = map[string]change{}
 	}
 	if was := c.last[about]; was.text == text || time.Since(was.at) < every {
@@ -366,10 +376,11 @@ func (c *changes) rare(about, text string, every time.Duration) bool {
 	return true
 }
 
-// mostStrangers is how many hosts are told apart that do not prove who they are: a flood comes from anywhere. All others are mentioned as one.
+// maxUnknownHosts is how many unauthenticated hosts are logged separately. All others share one
+// key, because a flood can come from any number of hosts.
 const mostStrangers = 8
 
-// stranger is what rare is to be asked about for a host that does not prove who it is.
+// unknownHostKey returns the allowEvery key for an unauthenticated host.
 func (c *changes) stranger(host string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -37,14 +37,14 @@ func (l *logBuffer) count(text string) int {
 
 func (l *logBuffer) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
 
-// W10, H1, H3: who may not talk is refused, with the same words on both sides.
+// An invalid peer is refused, with the same message on both sides (W10, H1, H3).
 // Faults: W10, H1, H3 (prefaces of another cluster, name, incarnation)
 func TestHandshake(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(a, b *MeshOptions) // a dials b
 		to     string
-		code   string // "" when the session comes about
+		code   string // "" if the handshake succeeds
 		words  string
 	}{
 		{name: "good", change: func(a, b *MeshOptions) {}},
@@ -116,7 +116,7 @@ func tcpPair(t testing.TB) (net.Conn, net.Conn) {
 	return a, b
 }
 
-// W12: what is not a preface, or claims to be a long one, is refused without being read.
+// A malformed or oversized preface is refused without reading its body (W12).
 // Faults: W12 (junk and long prefaces)
 func TestHandshakeMalformed(t *testing.T) {
 	for _, bytes := range []string{"GET / HTTP/1.1\r\n", prefaceMagic + "\xff\xff", prefaceMagic + "\x02\x00{}", prefaceMagic + "\x01\x00{", prefaceMagic + "\x01\x00}"} {
@@ -133,7 +133,7 @@ func TestHandshakeMalformed(t *testing.T) {
 	}
 }
 
-// A peer that says nothing holds a place for a bounded time only.
+// The handshake with a silent peer times out.
 func TestHandshakeDeadline(t *testing.T) {
 	o := meshOptions("b", "a")
 	o.HandshakeTimeout = 20 * time.Millisecond
@@ -231,7 +231,7 @@ func TestMeshServesHTTP(t *testing.T) {
 	<-served
 }
 
-// W4: sessions come back by themselves; OnPeer tells each change in order.
+// Sessions reconnect automatically, and OnPeer reports each change in order (W4).
 // Faults: W4 (sessions cut again and again)
 func TestMeshReconnects(t *testing.T) {
 	n := newTestNet(t)
@@ -297,7 +297,8 @@ func TestRefusalIsLoggedOnce(t *testing.T) {
 	}
 }
 
-// Whoever shows another certificate each time is mentioned once in a while: else he could have the journal forget what matters.
+// A host that presents a different certificate on each attempt is logged only once per interval.
+// Otherwise it could push important events out of the journal.
 func TestStrangerIsMentionedRarely(t *testing.T) {
 	var c changes
 	said := 0
@@ -311,7 +312,7 @@ func TestStrangerIsMentionedRarely(t *testing.T) {
 	}
 }
 
-// session makes a session from node "a" to m by hand, with the given incarnation.
+// dialByHand opens a session from node "a" to the given node, with the given incarnation.
 func dialByHand(t testing.TB, n *testNet, to string, incarnation byte) (*Mesh, *session, error) {
 	t.Helper()
 	return dialAs(t, n, to, incarnation, "one process")
@@ -361,11 +362,12 @@ func TestDuplicateSessions(t *testing.T) {
 	second.close(ErrClosed)
 	eventually(t, "the end of the session", func() bool { return !connected(b, "a") })
 	_, _, err = dialByHand(t, n, "b", 2)
-	must(t, err) // nobody is in its way now
+	must(t, err) // the old session is gone now
 	eventually(t, "the new incarnation", func() bool { return connected(b, "a") })
 }
 
-// What is new is sent only to a peer that speaks it: nodes are exchanged one by one, and older programs decode strictly.
+// New messages are sent only to peers that support them, because nodes are upgraded one at a time
+// and older versions decode strictly.
 func TestSpeaks(t *testing.T) {
 	n := newTestNet(t)
 	n.change = func(o *MeshOptions) {
@@ -416,7 +418,8 @@ func TestStuckReaderLosesSession(t *testing.T) {
 	}
 }
 
-// W12, FAULTS section 4: a peer opens no more streams at a time than it may, those beyond are closed at once, those that do not say what they are after a while, and the session outlives both.
+// Streams beyond a peer's limit are closed immediately, and streams without a preface time out. The
+// session survives both (W12, docs/faults.md).
 // Faults: W12 (a flood of streams, streams without a preface)
 func TestStreamFlood(t *testing.T) {
 	const most = 8
@@ -440,7 +443,7 @@ func TestStreamFlood(t *testing.T) {
 	first := open()
 	session := first.(*Stream).session
 	<-served
-	for range most - 1 { // they hold a place each without saying a word
+	for range most - 1 { // each occupies a slot without sending a preface
 		c, err := session.mux.OpenStream()
 		must(t, err)
 		t.Cleanup(func() { _ = c.Close() })

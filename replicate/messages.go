@@ -8,7 +8,7 @@ import (
 	"repld/wal"
 )
 
-// hello opens a log stream: who asks, for what, and where its log stands.
+// hello opens a log stream. It carries the standby's identity, purpose and log positions.
 type hello struct {
 	Group   string       `json:"group"`
 	Node    string       `json:"node"`
@@ -18,10 +18,10 @@ type hello struct {
 	Applied wal.Position `json:"applied"`
 	Voter   bool         `json:"voter"`
 	Purpose Purpose      `json:"purpose"`
-	Until   wal.Position `json:"until,omitzero"` // of a fast-forward, for the log only
+	Until   wal.Position `json:"until,omitzero"` // target of a fast-forward; informational
 }
 
-// welcome says under which epoch the stream runs.
+// welcome accepts a stream and sets its epoch.
 type welcome struct {
 	Node      string      `json:"node"`
 	Epoch     wal.Epoch   `json:"epoch"`
@@ -45,11 +45,11 @@ type probe struct {
 
 type probed struct {
 	At wal.Position `json:"at"`
-	OK bool         `json:"ok"` // false: the log does not reach back that far any more
+	OK bool         `json:"ok"` // false if the LSN has been trimmed
 }
 
-// begin says after which position frames will follow. Revoke says that the standby lost records that it had acked: it
-// must not count as a voter until it has Target (R11, H2).
+// begin announces the position after which frames will be sent. Revoke means that the standby has
+// lost acknowledged records, and must not be a voter until it reaches Target (R11, H2).
 type begin struct {
 	From   wal.Position `json:"from"`
 	Revoke bool         `json:"revoke"`
@@ -92,7 +92,8 @@ func encodeJSON(v any) ([]byte, error) {
 	return b, nil
 }
 
-// decodeJSON is strict: one object, no unknown fields, nothing behind it. Sizes were limited before b was read.
+// decodeJSON decodes exactly one object, and rejects unknown fields and trailing data. The size of
+// b was checked before it was read.
 func decodeJSON[T any](b []byte) (T, error) {
 	var v T
 	if err := strict.Decode(b, &v); err != nil {

@@ -11,7 +11,7 @@ import (
 	"repld/wal"
 )
 
-// script plays a sender by hand.
+// scriptedSender lets a test act as the sender, one message at a time.
 type script struct {
 	t *testing.T
 	w *msgWriter
@@ -44,7 +44,8 @@ func (s *script) streaming() {
 	s.expect(msgAck)
 }
 
-// What a sender may not say ends the stream, and changes neither log nor epoch beyond what was in order (R3, R4, R7).
+// An invalid message from the sender ends the stream, and changes neither the log nor the epoch
+// (R3, R4, R7).
 func TestReceiverRefusesNonsense(t *testing.T) {
 	frame := func(epoch wal.Epoch, prev wal.Position) *wal.Frame {
 		f, err := wal.EncodeFrame(prev, wal.FrameOptions{Epoch: epoch, Codec: wal.CodecNone, Time: time.Unix(1, 0)},
@@ -127,7 +128,8 @@ func TestReceiverRefusesNonsense(t *testing.T) {
 	}
 }
 
-// The committed LSN is told soon after it rose, without a frame or a heartbeat being due (DESIGN section 4, step 6).
+// A new committed LSN is sent promptly, even if no frame or heartbeat is due (see the write path in
+// docs/architecture.md).
 func TestCommittedIsToldSoon(t *testing.T) {
 	_, a, b := pair(t, func(_ string, s *SenderOptions, _ *ReceiverOptions) { s.Heartbeat = time.Hour })
 	a.activate(1, set(1, 1, "b"))
@@ -138,7 +140,8 @@ func TestCommittedIsToldSoon(t *testing.T) {
 	}
 }
 
-// R7: while the logs are being compared, a committed LSN says nothing about our records.
+// A committed LSN is ignored while the logs are still being compared, because our records may
+// differ (R7).
 func TestCommittedIsNotTakenBeforeBegin(t *testing.T) {
 	b := newTestNode(t, "b", nil)
 	b.extend(1, 10, "own")

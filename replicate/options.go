@@ -17,7 +17,7 @@ import (
 // session uses the lower version of its two ends, from oldestVersion on. Older programs decode
 // strictly, so a new message is sent only if Mesh.Speaks or PeerInfo.Version allows it.
 //
-//	2  connections without TLS are sealed (see sealedConn)
+//	2  connections without TLS have checksums (see checksumConn)
 //	3  membership, run and cluster ids, and further kinds of messages
 //	4  history checks (R23), and further kinds of messages
 const MaxProtocolVersion = 4
@@ -26,29 +26,30 @@ const MaxProtocolVersion = 4
 // default of a Mesh is MaxProtocolVersion.
 const ProtocolVersion = 3
 
-// oldestVersion is the oldest that this program still speaks, so that nodes can be exchanged one by one.
+// oldestVersion is the oldest protocol version that this program supports, to allow rolling
+// upgrades.
 const oldestVersion = 2
 
 // Peer is another node of the cluster.
 type Peer struct {
 	Name string
 	Addr string // host:port, as Dial understands it
-	// More are its addresses on further paths, the better ones first: see Mesh.Prefer.
+	// More holds the peer's addresses on other networks, in order of preference. See Mesh.Prefer.
 	More []string
-	// Spare are tried after them, and may well be out of date.
+	// Spare holds fallback addresses, which are tried last and may be out of date.
 	Spare []string
-	// LinkAddr is where the peer takes links; "" means Addr.
+	// LinkAddr is the address at which the peer accepts links; "" means Addr.
 	LinkAddr string
 }
 
-// PeerInfo says who is at the other end of a session; the preface exchange established it.
+// PeerInfo identifies the other end of a connection, as established by the handshake.
 type PeerInfo struct {
 	Node        string
 	Incarnation string // 32 hex digits
-	Run         string // life of its process; "" if the peer does not say
-	Version     int    // of the protocol as agreed
+	Run         string // ID of the peer's process run; "" if not sent
+	Version     int    // negotiated protocol version
 	Remote      string // network address, for logs
-	Link        string // kind of link that the connection is, "" for a session
+	Link        string // link kind; "" for a session
 }
 
 // MeshOptions configures a Mesh.
@@ -57,28 +58,31 @@ type MeshOptions struct {
 	Cluster string
 	// Node is our own name.
 	Node string
-	// Incarnation was drawn when our data directory was made.
+	// Incarnation is the random ID generated when this node's data directory was created.
 	Incarnation [16]byte
-	// Run tells this life of the process from any other one (default: drawn at random).
+	// Run uniquely identifies this run of the process (default: random).
 	Run string
-	// ClusterID returns the random id of the cluster, "" while there is none: two clusters may have one name. It must not block.
+	// ClusterID returns the cluster's random ID, or "" if it has none yet. It distinguishes
+	// clusters with the same name. It must not block.
 	ClusterID func() string
 	// History describes this node's history to peers of version 4 or later, in at most 1 KiB.
 	History func() string
 	// AdmitHistory says why a peer's history is refused, nil if it is not. It replaces the
 	// comparison of cluster ids. Arguments that an older peer does not send are "".
 	AdmitHistory func(node, clusterID, history string) error
-	// Admit says why an incarnation of a peer is not to be let in, nil if it is. It must not block.
+	// Admit returns an error if this incarnation of a peer must be refused. It must not block.
 	Admit func(node, incarnation string) error
 	// Version is the protocol version that we speak (default MaxProtocolVersion).
 	Version int
 	// MinVersion is the oldest version that we still speak (default oldestVersion).
 	MinVersion int
-	// Peers are all other nodes, until SetPeers. We dial those whose name sorts after ours.
+	// Peers is the initial list of all other nodes; see SetPeers. This node dials those whose name
+	// sorts after its own.
 	Peers []Peer
 	// Listen opens the listener; it is called once, by Run. nil: inbound sessions are not accepted.
 	Listen func() (net.Listener, error)
-	// LinkListen opens another listener, meant for links; called once, by Run. nil: links come in by Listen's.
+	// LinkListen opens a separate listener for links. Run calls it once. If it is nil, links use
+	// the listener from Listen.
 	LinkListen func() (net.Listener, error)
 	// Dial connects to a peer's address (default: TCP).
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
@@ -86,27 +90,32 @@ type MeshOptions struct {
 	// reach, "" for any. They must honour ctx.
 	WrapServer func(ctx context.Context, c net.Conn) (net.Conn, error)
 	WrapClient func(ctx context.Context, c net.Conn, peer string) (net.Conn, error)
-	// Authenticate reports whether the other end of a connection that was wrapped may call itself node, on both sides,
-	// before anything else is believed of its preface. nil: the preface is believed.
+	// Authenticate returns an error unless the other end of a wrapped connection is entitled to the
+	// name node. Both sides call it before they trust the rest of the preface. If it is nil, the
+	// preface is trusted.
 	Authenticate func(c net.Conn, node string) error
-	// OnPeer is told of each session that comes up or goes away. It must not block.
+	// OnPeer is called when a session is established or lost. It must not block.
 	OnPeer func(name string, up bool)
-	// OnRefused is told of connections that were refused, by either side, once for each change of the reason: peer is
-	// the node that was dialed or what a stranger calls itself, "" if it said nothing. It must not block.
+	// OnRefused is called when either side refuses a connection, once each time the reason changes.
+	// peer is the name that was dialed or that the remote node claims, or "" if it sent none. It
+	// must not block.
 	OnRefused func(peer, addr string, err error)
 
-	// MayOpen reports why a peer may not open a stream of a kind, nil if it may. nil: all may.
+	// MayOpen returns an error if peer may not open a stream of this kind. If it is nil, all
+	// streams are allowed.
 	MayOpen func(peer PeerInfo, kind string) error
-	// MayAsk is the same for a stream that this node opens to a peer.
+	// MayAsk is like MayOpen, for streams that this node opens.
 	MayAsk func(peer, kind string) error
 
-	// HandshakeTimeout bounds dialing, wrapping and the preface, each (default 3 s).
+	// HandshakeTimeout applies separately to connection setup (dialing and wrapping) and to the
+	// preface exchange (default 3 s).
 	HandshakeTimeout time.Duration
-	// IdleTimeout is how long nothing at all may arrive before a session counts as dead (default 4.5 s).
+	// IdleTimeout closes a session on which nothing has arrived for this long (default 4.5 s).
 	IdleTimeout time.Duration
 	// PingInterval is how often each side sends a ping (default 1 s).
 	PingInterval time.Duration
-	// Bell is that of the group: while it dozes, pings are half as many (default: it never does).
+	// Bell is the group's activity signal. Pings are sent half as often while the group is quiesced
+	// (default: never quiesced).
 	Bell *doze.Bell
 	// WriteTimeout bounds each write of up to 256 KiB to the connection (default 10 s).
 	WriteTimeout time.Duration
@@ -115,8 +124,8 @@ type MeshOptions struct {
 	MinBackoff, MaxBackoff time.Duration
 	// MaxStreams bounds the inbound streams of one session that are open at a time (default 256).
 	MaxStreams int
-	// MaxHandshakes bounds the inbound connections that have not finished their preface (default 32). One more turns the
-	// oldest of the host with the most out.
+	// MaxHandshakes limits the inbound connections that have not finished the handshake (default
+	// 32). Beyond that, the oldest connection of the host that has the most is closed.
 	MaxHandshakes int
 	// WindowBytes is the receive window of each stream (default 4 MiB, at least 256 KiB).
 	WindowBytes uint32
@@ -124,7 +133,7 @@ type MeshOptions struct {
 	Logger *slog.Logger
 }
 
-// EnsureDefaults fills what was left out.
+// EnsureDefaults sets unset options to their defaults.
 func (o *MeshOptions) EnsureDefaults() {
 	def(&o.Version, MaxProtocolVersion)
 	def(&o.MinVersion, min(o.Version, oldestVersion))
@@ -163,7 +172,7 @@ func (o *MeshOptions) EnsureDefaults() {
 	}
 }
 
-// Validate names the first option that cannot be.
+// Validate returns an error for the first invalid option.
 func (o *MeshOptions) Validate() error {
 	if err := checkNames(o.Cluster, o.Node); err != nil {
 		return err

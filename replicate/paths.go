@@ -7,13 +7,14 @@ import (
 	"slices"
 )
 
-// A peer may be reached on several paths, each an address on another network. There is one session all the same, so frames keep their order. Which paths work is known to who sends heartbeats
-// on all of them, and says so with Prefer; without that, each failed attempt to connect goes on to the next path.
+// A peer may have several paths, each an address on a different network. There is still only one
+// session, so frames stay in order. The component that sends heartbeats on all paths knows which
+// ones work, and selects one with Prefer. Otherwise each failed dial moves on to the next path.
 
-// Paths are the addresses of a peer, the best one first.
+// Paths returns the peer's addresses in order of preference.
 func (p Peer) Paths() []string { return slices.Concat([]string{p.Addr}, p.More, p.Spare) }
 
-// Links are where it takes links, one for each of its Paths.
+// Links returns the addresses at which the peer accepts links, one for each of its Paths.
 func (p Peer) Links() []string {
 	all := p.Paths()
 	all[0] = cmp.Or(p.LinkAddr, p.Addr)
@@ -31,7 +32,7 @@ func (m *Mesh) Prefer(peer string, path int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if path >= len(p.paths()) {
-		return // it has got other addresses meanwhile
+		return // the peer's addresses have changed in the meantime
 	}
 	if p.path != path && p.leave != nil {
 		p.leave(fmt.Errorf("switching the session to address %s", p.paths()[path]))
@@ -39,7 +40,8 @@ func (m *Mesh) Prefer(peer string, path int) {
 	p.path = path
 }
 
-// take returns the address to dial, and a context that ends when another path is preferred. done is told whether the path has failed.
+// currentPath returns the address to dial, and a context that is canceled when Prefer selects
+// another path. The caller must report to done whether the path failed.
 func (p *peerState) take(ctx context.Context) (addr string, stay context.Context, done func(failed bool)) {
 	stay, leave := context.WithCancelCause(ctx)
 	p.mu.Lock()

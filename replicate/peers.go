@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// peerList is never changed in place.
+// peerList is an immutable list of peers.
 type peerList struct {
 	all     []*peerState
 	named   []Peer
@@ -22,19 +22,21 @@ func (m *Mesh) peer(name string) *peerState {
 	return nil
 }
 
-// Named returns the peers, which the caller must not change, and a channel that is closed when they are others.
+// Named returns the configured peers, and a channel that is closed when the list changes. The
+// caller must not modify the list.
 func (m *Mesh) Named() ([]Peer, <-chan struct{}) {
 	l := m.peers.Load()
 	return l.named, l.changed
 }
 
-// dialed is Named for those that this node dials.
+// peersToDial is like Named, but returns only the peers that this node dials.
 func (m *Mesh) dialed() ([]*peerState, <-chan struct{}) {
 	l := m.peers.Load()
 	return slices.DeleteFunc(slices.Clone(l.all), func(p *peerState) bool { return p.Name < m.o.Node }), l.changed
 }
 
-// SetPeers replaces the peers. Sessions with those that stay go on, at whatever address they began.
+// SetPeers replaces the peer list. Sessions with remaining peers continue, even if their addresses
+// have changed.
 func (m *Mesh) SetPeers(peers []Peer) {
 	m.order.Lock()
 	defer m.order.Unlock()
@@ -62,7 +64,7 @@ func (m *Mesh) SetPeers(peers []Peer) {
 	}
 }
 
-// Names is Named for who needs no addresses.
+// Names is like Named, but returns only the names.
 func (m *Mesh) Names() (names []string, changed <-chan struct{}) {
 	all, changed := m.Named()
 	for _, p := range all {

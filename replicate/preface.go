@@ -15,8 +15,9 @@ import (
 //
 //	"RPL" format u8 | length u16 LE | JSON | checksum
 //
-// dialer → acceptor: who I am and whom I want; acceptor → dialer: who I am, or why not; dialer → acceptor: agreed, or why not. From version 3 on the second and the third message have
-// Run and ClusterID, and the acceptor has the last word: agreed, or why not.
+// The dialer sends its identity and the name it expects. The acceptor replies with its own identity
+// or a refusal, and the dialer then accepts or refuses. From version 3 on, the second and third
+// messages include Run and ClusterID, and the acceptor sends a final acceptance or refusal.
 //
 // A preface is used before the connection has checksums, so it carries its own (W11): a line feed
 // and the 64 bits of the JSON's xxhash64, lowest first, with a space for 0 and a tab for 1. The
@@ -28,19 +29,19 @@ const (
 	prefaceLimit = 4 << 10
 )
 
-// preface is one of these messages.
+// preface is a handshake message.
 type preface struct {
 	Version     int    `json:"version"`
 	MinVersion  int    `json:"min_version"`
 	Cluster     string `json:"cluster"`
 	Node        string `json:"node"`
-	To          string `json:"to"` // the node that the sender of this message believes to talk to
+	To          string `json:"to"` // the node that the sender expects to reach
 	Incarnation string `json:"incarnation"`
-	Link        string `json:"link,omitempty"` // this connection is a link of a kind, not a session
-	Run         string `json:"run,omitempty"`  // life of the sender's process
+	Link        string `json:"link,omitempty"` // link kind; "" for a session
+	Run         string `json:"run,omitempty"`  // ID of the sender's process run
 	ClusterID   string `json:"cluster_id,omitempty"`
 	History     string `json:"history,omitempty"` // from version 4; see MeshOptions.History
-	Code        string `json:"code,omitempty"`    // refused, and why; the session ends
+	Code        string `json:"code,omitempty"`    // set in a refusal, which ends the connection
 	Refuse      string `json:"refuse,omitempty"`
 }
 
@@ -56,14 +57,15 @@ const (
 	RefuseTwin        = "twin"    // another process with that incarnation is connected
 )
 
-// HandshakeError says why a session was refused, by us or by the peer. Both sides get the same words.
+// HandshakeError describes why this node or the peer refused a session. Both sides get the same
+// message.
 type HandshakeError struct {
 	Code    string // one of the Refuse constants
 	Message string
 	Remote  bool // the other side refused
 }
 
-// Error says who refused and why.
+// Error returns the refusing side and the reason.
 func (e *HandshakeError) Error() string {
 	if e.Remote {
 		return "peer refused the session: " + e.Message

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// garbling changes a word in what is written.
+// corruptingConn replaces a string in the data that is written.
 type garbling struct {
 	net.Conn
 	from, to string

@@ -21,7 +21,7 @@ func TestPrefaceEveryBit(t *testing.T) {
 		var sent bytes.Buffer
 		must(t, writePreface(&sent, p))
 		size := sent.Len()
-		for _, behind := range []string{"", " ", "}"} { // a length that has grown reads on
+		for _, behind := range []string{"", " ", "}"} { // an increased length reads these trailing bytes
 			whole := slices.Concat(sent.Bytes(), bytes.Repeat([]byte(behind), prefaceLimit))
 			if got, err := readPreface(bytes.NewReader(whole)); err != nil || got != p {
 				t.Fatalf("read %+v, %v; want %+v", got, err, p)
@@ -45,7 +45,7 @@ func withoutSum(t testing.TB, p preface) []byte {
 	return append(binary.LittleEndian.AppendUint16([]byte(prefaceMagic), uint16(len(bare))), bare...)
 }
 
-// Programs of protocol 2 send bare JSON, and decode all of a preface as JSON.
+// Nodes with protocol version 2 send no checksum, and decode the entire preface as JSON.
 func TestPrefaceOfProtocol2(t *testing.T) {
 	want := preface{Version: 2, MinVersion: 2, Cluster: "c", Node: "a", To: "b", Incarnation: wholePreface.Incarnation}
 	if got, err := readPreface(bytes.NewReader(withoutSum(t, want))); err != nil || got != want {

@@ -7,27 +7,28 @@ import (
 	"repld/wal"
 )
 
-// ProgressState is what a sender is doing for a standby.
+// ProgressState is the replication state of a standby, as tracked by its sender.
 type ProgressState string
 
 const (
-	// StateProbe: the common position of both logs is being looked for.
+	// StateProbe means that the sender is searching for the last position common to both logs.
 	StateProbe ProgressState = "probe"
-	// StateStream: the standby's log is a prefix of ours, and frames follow.
+	// StateStream means that the standby's log is a prefix of the sender's, and frames are being
+	// sent.
 	StateStream ProgressState = "stream"
-	// StateSnapshot: the standby is seeded, because our log does not reach back far enough or its state holds what the
-	// new history does not.
+	// StateSnapshot means that the standby is being seeded, because the records it needs have been
+	// trimmed or its state contains writes that are not in the new history.
 	StateSnapshot ProgressState = "snapshot"
 )
 
-// History is what Progress asks of our own log; *wal.Log is one.
+// History is the view of the local log that Progress needs. *wal.Log implements it.
 type History interface {
 	Start() wal.Position
 	End() wal.Position
 	PositionAt(lsn wal.LSN) (wal.Position, error)
 }
 
-// Op is what Progress wants done next.
+// Op is the next operation that the sender must perform.
 type Op string
 
 // The operations of an Action.
@@ -38,15 +39,15 @@ const (
 	OpSnapshot Op = "snapshot" // seed the standby, then Join again
 )
 
-// Action is one thing to do for a standby.
+// Action is the sender's next step for a standby.
 type Action struct {
 	Op     Op
-	LSN    wal.LSN // of a probe; of a snapshot: one below it is of no use
+	LSN    wal.LSN // OpProbe: the LSN to probe; OpSnapshot: the minimum snapshot LSN
 	From   wal.Position
-	Reason string // of a snapshot
+	Reason string // why a snapshot is needed
 }
 
-// String is the action as the transcripts write it.
+// String formats the action as in the test transcripts.
 func (a Action) String() string {
 	switch a.Op {
 	case OpProbe:
@@ -57,8 +58,8 @@ func (a Action) String() string {
 	return fmt.Sprintf("%s from=%v", a.Op, a.From)
 }
 
-// Progress is the state of one standby as its sender sees it (model: etcd-io/raft tracker.Progress). It is pure but
-// for the questions it asks of History, and owned by one goroutine.
+// Progress is the sender's state machine for one standby, modeled on tracker.Progress in
+// etcd-io/raft. It does no I/O except through History, and is not safe for concurrent use.
 //
 //	         Join                      Probed, Joined at the end
 //	────────────────────► StateProbe ───────────── begin/ready ───────────► StateStream
@@ -67,22 +68,23 @@ func (a Action) String() string {
 //	                       │      ▼                                            │
 //	                     StateSnapshot ◄───────────────────────────────────────┘
 //
-// The search: positions of frame ends with equal (LSN, hash) have equal histories before them (chain hash), so "common"
-// is monotone in the LSN, and a binary search over LSNs finds the last common frame end in about log2 questions.
+// Because of the hash chain, two logs that share a position (LSN, hash) also share everything
+// before it. A binary search over LSNs therefore finds the last common frame end in about log2(n)
+// probes.
 type Progress struct {
 	h     History
 	state ProgressState
-	// The search: low is the greatest LSN known to be common (best its position, known says whether there is one),
-	// high the greatest that may be.
-	start     wal.LSN // of the standby's log
+	// State of the binary search. low is the highest LSN known to be common, and high is the
+	// highest that may be. If known is true, best is the last common position found.
+	start     wal.LSN // start of the standby's log
 	end       wal.LSN
 	best      wal.Position
 	known     bool
 	low, high wal.LSN
 	asked     wal.LSN
 	begun     *wal.Position
-	astray    wal.Epoch // that the standby's log ends in, if that end is not in ours
-	// Streaming: sent and durable are ends of what was sent and acked.
+	astray    wal.Epoch // epoch of the standby's end, if that end is not in our log
+	// While streaming, sent and durable are the ends of the frames sent and acked.
 	sent    wal.Position
 	durable wal.LSN
 }
@@ -93,13 +95,14 @@ func NewProgress(h History) *Progress { return &Progress{h: h, state: StateProbe
 // State returns the state.
 func (p *Progress) State() ProgressState { return p.state }
 
-// Sent returns the end of what was sent.
+// Sent returns the end of the last frame sent.
 func (p *Progress) Sent() wal.Position { return p.sent }
 
-// Durable returns what the standby acked on this stream.
+// Durable returns the highest LSN that the standby has acked on this stream.
 func (p *Progress) Durable() wal.LSN { return p.durable }
 
-// Join starts over with the ends of the standby's log: at the beginning, and after a snapshot was installed.
+// Join restarts the search with the given bounds of the standby's log. It is called when a stream
+// opens and after a snapshot has been installed.
 func (p *Progress) Join(start, end wal.Position) (Action, error) {
 	*p = Progress{h: p.h, state: StateProbe, start: start.LSN, end: end.LSN}
 	own := p.h.Start()
@@ -125,16 +128,19 @@ func (p *Progress) Join(start, end wal.Position) (Action, error) {
 	return p.step()
 }
 
-// Forgot reports whether next, if it is carried out, takes records from the standby that this very active of epoch wrote. A process that starts begins a new epoch, so it was set back
-// together with its memory, and the standby may hold the only copy of what was acked since.
+// Forgot reports whether performing next would remove records from the standby that this node wrote
+// as the active of epoch. A restarted process always starts a new epoch, so this means that its VM
+// was rolled back, memory included. The standby may then have the only copy of acknowledged writes.
 //
-// The number of the epoch is no proof: a promotion on an older disk may use it again. That the logs share a record of it is one, and that the standby had acked in it before it joined.
+// An equal epoch number is not sufficient, because a promotion from an older disk can reuse it. The
+// logs must also share a record of that epoch, or the standby must have acked in it before it
+// joined.
 func (p *Progress) Forgot(next Action, epoch wal.Epoch, acked bool) bool {
 	return p.astray == epoch && (acked || next.Op == OpBegin && next.From.Epoch == epoch)
 }
 
-// Probed takes the standby's answer: its greatest frame end at or below the LSN asked for, or not ok when its log does
-// not reach back that far.
+// Probed handles the response to a probe. at is the standby's last frame end at or before the
+// probed LSN; ok is false if the standby has trimmed that LSN.
 func (p *Progress) Probed(at wal.Position, ok bool) (Action, error) {
 	if p.state != StateProbe || p.begun != nil {
 		return Action{}, fmt.Errorf("%w: probe answered in state %s", ErrProtocol, p.state)
@@ -155,10 +161,10 @@ func (p *Progress) Probed(at wal.Position, ok bool) (Action, error) {
 		return Action{}, err
 	}
 	if own == at {
-		// No frame of the standby ends in (at.LSN, asked], so no common one does.
+		// No frame of the standby ends in (at.LSN, probeLSN], so no common one does.
 		p.best, p.known, p.low = at, true, p.asked
 	} else if at.LSN <= p.low {
-		// Even the lowest that both retain, or the end of a frame over it, differs.
+		// The logs differ even at the lowest LSN that both retain, or at the frame that spans it.
 		if !p.known {
 			return p.snapshot("no common position is retained"), nil
 		}
@@ -177,7 +183,7 @@ func (p *Progress) step() (Action, error) {
 		}
 		return p.begin(p.best), nil
 	case !p.known:
-		p.asked = p.low // is the lowest that both retain common?
+		p.asked = p.low // first check the lowest LSN that both retain
 	case p.low == p.high:
 		return p.begin(p.best), nil
 	default:
@@ -186,7 +192,7 @@ func (p *Progress) step() (Action, error) {
 	return Action{Op: OpProbe, LSN: p.asked}, nil
 }
 
-// Ready says that the standby's log ends at the position that begin named.
+// Ready handles the standby's confirmation that its log ends at the position sent in begin.
 func (p *Progress) Ready(at wal.Position) (Action, error) {
 	if p.state != StateProbe || p.begun == nil || *p.begun != at {
 		return Action{}, fmt.Errorf("%w: ready at %v in state %s", ErrProtocol, at, p.state)
@@ -195,8 +201,9 @@ func (p *Progress) Ready(at wal.Position) (Action, error) {
 	return Action{Op: OpStream, From: at}, nil
 }
 
-// Rebuild says that the standby cannot begin where it was told to: its state holds effects beyond that (R15), or it has none. Its log stays if the snapshot
-// lies on it, so that must not be older than the log.
+// Rebuild handles a standby that cannot start at the common position, because its state has applied
+// later writes (R15) or it has no state. The standby keeps its log if that contains the snapshot's
+// position, so the snapshot must not be older than the log's start.
 func (p *Progress) Rebuild(reason string) (Action, error) {
 	if p.state != StateProbe || p.begun == nil {
 		return Action{}, fmt.Errorf("%w: rebuild in state %s", ErrProtocol, p.state)
@@ -204,12 +211,12 @@ func (p *Progress) Rebuild(reason string) (Action, error) {
 	return p.snapshotFrom(p.start, reason), nil
 }
 
-// Trimmed says that our log does not hold the frame after Sent any more.
+// Trimmed handles the case that the local log no longer has the frame after Sent.
 func (p *Progress) Trimmed() Action {
 	return p.snapshotFrom(p.sent.LSN+1, "log was trimmed below the stream")
 }
 
-// SentFrame notes a frame as sent. It must continue what was sent before.
+// SentFrame records a frame as sent. It must follow the previous one.
 func (p *Progress) SentFrame(prev wal.Hash, end wal.Position, first wal.LSN) error {
 	if p.state != StateStream || prev != p.sent.Hash || first != p.sent.LSN+1 {
 		return fmt.Errorf("frame %d..%d does not continue %v in state %s", first, end.LSN, p.sent, p.state)
@@ -218,7 +225,7 @@ func (p *Progress) SentFrame(prev wal.Hash, end wal.Position, first wal.LSN) err
 	return nil
 }
 
-// Acked notes the standby's durable LSN. It must lie between what it was before and what was sent.
+// Acked records the standby's durable LSN, which must be between its previous ack and Sent.
 func (p *Progress) Acked(lsn wal.LSN) error {
 	if p.state != StateStream || lsn > p.sent.LSN || lsn < p.durable {
 		return fmt.Errorf("%w: ack of %d in state %s, sent %d, acked before %d", ErrProtocol, lsn, p.state, p.sent.LSN, p.durable)
@@ -234,7 +241,7 @@ func (p *Progress) begin(at wal.Position) Action {
 
 func (p *Progress) snapshot(reason string) Action { return p.snapshotFrom(0, reason) }
 
-// snapshotFrom asks for a snapshot of from or later.
+// snapshotFrom requests a snapshot at LSN from or later.
 func (p *Progress) snapshotFrom(from wal.LSN, reason string) Action {
 	p.state, p.begun = StateSnapshot, nil
 	return Action{Op: OpSnapshot, LSN: from, Reason: reason}

@@ -53,7 +53,8 @@ func (c *chainLog) cut(lsn wal.LSN) {
 	}
 }
 
-// TestProgress runs transcripts (R9, R15: what is common is found by LSN and chain hash; what is not is cut or rebuilt).
+// TestProgress runs data-driven transcripts. The common prefix is found by LSN and chain hash, and
+// the rest is truncated or rebuilt (R9, R15).
 //
 //	log NAME [like=NAME upto=LSN] [trim=LSN]   then one line for each epoch: e2 5 10 15
 //	join SENDER STANDBY                        the whole exchange until begin or snapshot
@@ -146,7 +147,7 @@ func makeLog(t *testing.T, d *datadriven.TestData, logs map[string]*chainLog) st
 	return fmt.Sprintf("%d..%d", l.Start().LSN, l.End().LSN)
 }
 
-// The search finds exactly the last common frame end, in about log2 questions, for every place where logs may part.
+// The search finds the last common frame end in about log2(n) probes, wherever the logs diverge.
 func TestProgressSearch(t *testing.T) {
 	const frames = 300
 	for part := 0; part <= frames; part += 7 {
@@ -181,7 +182,8 @@ type damagedLog struct{ chainLog }
 
 func (d *damagedLog) PositionAt(wal.LSN) (wal.Position, error) { return wal.Position{}, wal.ErrCorrupt }
 
-// R12: a standby that ends where the sender's log is damaged is given a state: both might wait for ever for a frame that nobody has any more. (Found by test/sim, seed 46019.)
+// A standby whose log ends where the sender's is corrupt gets a snapshot. Otherwise both could wait
+// forever for a frame that no node has (R12). Found by test/sim with seed 46019.
 func TestProgressOverDamage(t *testing.T) {
 	own := &damagedLog{chainLog{ends: []wal.Position{{}}}}
 	own.add(1, 10, "")

@@ -6,7 +6,7 @@ import (
 	"repld/wal"
 )
 
-// Purpose says why a standby opens a log stream.
+// StreamPurpose is the reason why a standby opens a log stream.
 type Purpose string
 
 const (
@@ -16,7 +16,7 @@ const (
 	FastForward Purpose = "fast-forward"
 )
 
-// Fence knows and keeps the highest epoch that this node has seen.
+// Fence tracks and persists the highest epoch that this node has seen.
 type Fence interface {
 	// Epoch returns the highest epoch seen.
 	Epoch() wal.Epoch
@@ -27,25 +27,25 @@ type Fence interface {
 	Observe(e wal.Epoch, holder string, sync wal.SyncSet) error
 }
 
-// Ack is what a standby says of itself.
+// Ack is a standby's report of its progress.
 type Ack struct {
-	// Durable is the end of the standby's log as fsynced, in records.
+	// Durable is the last LSN that the standby has fsynced.
 	Durable wal.LSN
-	// Applied is the end of what the standby has applied to its state.
+	// Applied is the last LSN that the standby has applied to its state.
 	Applied wal.LSN
 	// Sync is the version of the newest sync set that the standby has persisted.
 	Sync uint64
-	// Voter is false while the standby must not count for data (R11).
+	// Voter is false while the standby's log must not count for commits or promotions (R11).
 	Voter bool
 	// Counts is true when Durable may be given to CommitRule.Acked: the standby follows this epoch, is a voter, shares
 	// our history up to Durable, and has not lost records that it acked before.
 	Counts bool
 }
 
-// Regress tells that records which a standby acked earlier in this epoch cannot be relied on any more (H2, R11).
+// AckRetraction reports that a standby's earlier acks in this epoch are no longer valid (H2, R11).
 type Regress struct {
-	Had    wal.LSN // acked before
-	Has    wal.LSN // has now
+	Had    wal.LSN // LSN that it had acked
+	Has    wal.LSN // LSN that it has now
 	Reason string
 }
 
@@ -61,15 +61,16 @@ type StandbyStatus struct {
 	Durable     wal.LSN       `json:"durable"`
 	Applied     wal.LSN       `json:"applied"`
 	Sync        uint64        `json:"sync_version"`
-	BytesBehind int64         `json:"bytes_behind"` // estimate: records not yet durable there, at the stream's average size
+	BytesBehind int64         `json:"bytes_behind"` // estimated from the unacknowledged records and their average size
 	BytesSent   int64         `json:"bytes_sent"`
 	Since       time.Time     `json:"since"`
-	LastAck     time.Time     `json:"last_ack"` // zero before the first
+	LastAck     time.Time     `json:"last_ack"` // zero before the first ack
 	Regressed   wal.LSN       `json:"regressed,omitempty"`
 	Seeding     *SeedStatus   `json:"seeding,omitempty"`
 }
 
-// SeedStatus tells how far the transfer of a snapshot is, in bytes of what had to be sent on this stream.
+// SeedStatus is the progress of a snapshot transfer in bytes. It counts only the files that must be
+// sent on this stream.
 type SeedStatus struct {
 	ID    string `json:"id"`
 	Done  int64  `json:"done"`
@@ -83,9 +84,9 @@ type ReceiverStatus struct {
 	Source    string        `json:"source"`
 	State     ProgressState `json:"state"`
 	Epoch     wal.Epoch     `json:"epoch"`
-	Committed wal.LSN       `json:"committed"` // as told by the source, not capped by what is durable here
-	End       wal.LSN       `json:"end"`       // end of the source's log when it last said so
-	At        time.Time     `json:"at"`        // the source's wall clock when it last said so
-	Heard     time.Time     `json:"heard"`     // our clock at the last message
+	Committed wal.LSN       `json:"committed"` // as reported by the source; may exceed the local durable LSN
+	End       wal.LSN       `json:"end"`       // last reported end of the source's log
+	At        time.Time     `json:"at"`        // the source's wall clock in that report
+	Heard     time.Time     `json:"heard"`     // local time of the last message
 	Seeding   *SeedStatus   `json:"seeding,omitempty"`
 }

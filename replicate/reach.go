@@ -8,26 +8,28 @@ import (
 	"time"
 )
 
-// linkReach is the kind of links that only show that they come about.
+// linkReach is the link kind for connectivity checks. Such a link only performs the handshake.
 const linkReach = "reach"
 
-// Reached is how one address of a peer could be connected to.
+// DialResult is the result of connecting to one address of a peer.
 type Reached struct {
 	Addr string
-	Err  error // nil: the whole way, with certificates and names
+	Err  error // nil if the handshake succeeded, including certificate and name checks
 }
 
-// Refused reports whether the peer's host says that nobody listens there.
+// Refused reports whether the host refused the connection, meaning that nothing listens there.
 func (r Reached) Refused() bool { return errors.Is(r.Err, syscall.ECONNREFUSED) }
 
-// Silent reports whether nothing came back at all: the host is off, or something on the way drops what is sent.
+// Silent reports whether the dial timed out or the host was unreachable: it is down, or packets are
+// being dropped.
 func (r Reached) Silent() bool {
 	var t interface{ Timeout() bool }
 	return errors.Is(r.Err, context.DeadlineExceeded) || errors.As(r.Err, &t) && t.Timeout() || errors.Is(r.Err, syscall.EHOSTUNREACH) || errors.Is(r.Err, syscall.ENETUNREACH)
 }
 
-// Reach connects to each address of a peer, that of sessions first, and closes again. Sessions come about in one direction only, so that a way that is blocked in the other is noticed by nobody before
-// the roles change. Each attempt may take so long.
+// Reach tests the connection to each address of a peer, starting with its session address. Sessions
+// are dialed in one direction only, so a block in the other direction would otherwise go unnoticed
+// until the roles change. each is the timeout per attempt.
 func (m *Mesh) Reach(ctx context.Context, peer string, each time.Duration) ([]Reached, error) {
 	p := m.peer(peer)
 	if p == nil {
@@ -41,7 +43,7 @@ func (m *Mesh) Reach(ctx context.Context, peer string, each time.Duration) ([]Re
 	return m.ReachAt(ctx, peer, addrs, each), nil
 }
 
-// ReachAt is Reach at other addresses.
+// ReachAt is like Reach for the given addresses.
 func (m *Mesh) ReachAt(ctx context.Context, peer string, addrs []string, each time.Duration) (all []Reached) {
 	for _, addr := range addrs {
 		dctx, cancel := context.WithTimeout(ctx, each)
@@ -55,13 +57,14 @@ func (m *Mesh) ReachAt(ctx context.Context, peer string, addrs []string, each ti
 	return all
 }
 
-// Wire is what the kernel has measured on the connection of a session. The zero value: nothing.
+// TCPStats holds the kernel's statistics for a session's connection. It is zero if none are
+// available.
 type Wire struct {
 	RTT          time.Duration
-	Sent, Resent uint32 // segments; those that were sent again were lost, or late
+	Sent, Resent uint32 // TCP segments sent, and retransmitted because they were lost or late
 }
 
-// Wire tells how the way to a peer is, as long as there is a session.
+// Wire returns the TCP statistics of the session with peer, or zero if there is no session.
 func (m *Mesh) Wire(peer string) Wire {
 	if p := m.peer(peer); p != nil {
 		if s := p.current(); s != nil {

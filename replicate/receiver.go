@@ -14,7 +14,8 @@ import (
 	"repld/wal"
 )
 
-// Receiver takes the log of one group from a sender. Run may be called again and again, for one stream at a time.
+// Receiver receives the log of one group from a sender. Run may be called repeatedly, for one
+// stream at a time.
 type Receiver struct {
 	o       ReceiverOptions
 	running sync.Mutex
@@ -23,7 +24,7 @@ type Receiver struct {
 	status ReceiverStatus
 }
 
-// NewReceiver checks the options.
+// NewReceiver validates the options and returns a Receiver.
 func NewReceiver(o ReceiverOptions) (*Receiver, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -32,7 +33,7 @@ func NewReceiver(o ReceiverOptions) (*Receiver, error) {
 	return &Receiver{o: o}, nil
 }
 
-// Status describes the present stream, or the last one.
+// Status describes the current stream, or else the last one.
 func (r *Receiver) Status() ReceiverStatus {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -44,14 +45,16 @@ func (r *Receiver) Status() ReceiverStatus {
 	return s
 }
 
-// Run receives on a stream that was opened to source, and closes it. It returns when ctx ends, with the first error
-// (*StaleEpochError, *RefusedError, …), or with nil once a fast-forward is durable at until. For Follow, until is not
-// used. The log must have no open Writer.
+// Run receives the log on a stream opened to source, and then closes the stream. It returns when
+// ctx is done or on the first error, such as *StaleEpochError or *RefusedError. A fast-forward
+// returns nil once the log is durable at until; Follow ignores until. The log must have no open
+// Writer.
 //
-// Everything (receive, append, fsync, ack) happens on the caller's goroutine, so no ack can overtake its fsync. On a
-// survey by a candidate this gives the order that R3 needs without a lock: the node persists the new epoch and then
-// reads the end of the log, while Run appends and then reads the epoch before it acks. Either the survey's answer
-// holds the record or the ack is not sent.
+// Receive, append, fsync and ack all happen on the caller's goroutine, so an ack never precedes its
+// fsync. This also provides the ordering that R3 needs without a lock. When a candidate surveys
+// this node, the node persists the new epoch and then reads the end of the log, whereas Run appends
+// and then reads the epoch before it acks. So either the survey response includes a record, or the
+// record is not acked.
 func (r *Receiver) Run(ctx context.Context, stream net.Conn, source string, purpose Purpose, until wal.Position) error {
 	if !r.running.TryLock() {
 		_ = stream.Close()
@@ -89,7 +92,7 @@ func (r *Receiver) note(change func(*ReceiverStatus)) {
 	change(&r.status)
 }
 
-// follow is one stream of a Receiver. Its goroutine owns all of it.
+// receiverStream is the state of one Receiver.Run call. That call's goroutine owns all fields.
 type follow struct {
 	r       *Receiver
 	o       *ReceiverOptions
@@ -104,31 +107,33 @@ type follow struct {
 	epoch   wal.Epoch
 	holder  string
 	sync    uint64  // version of the sync set that is persisted
-	target  wal.LSN // once durable here, this node is a voter
+	target  wal.LSN // this node becomes a voter once this LSN is durable
 	revoked bool    // this stream made it a non-voter
 	known   wal.LSN // up to here our log is part of the sender's history
 	state   ProgressState
-	done    bool // a fast-forward has arrived
+	done    bool // a fast-forward has reached its target
 
 	batch      []*wal.Frame
 	batchBytes int
-	committed  wal.LSN   // as told
-	at         time.Time // by the source's wall clock
-	reported   wal.LSN   // through OnCommitted
+	committed  wal.LSN   // as reported by the source
+	at         time.Time // the source's wall clock in that report
+	reported   wal.LSN   // last LSN passed to OnCommitted
 	scratch    [ackSize]byte
 
-	// seeding
+	// State of a snapshot transfer.
 	snap     *snapshot.Receiver
 	manifest snapshot.Manifest
-	epochs   wal.Epochs       // of the sender's history, as far as it told them
-	shared   wal.LSN          // up to here our log is surely part of it: the rest was saved
+	epochs   wal.Epochs       // the sender's epoch history, if it provided one
+	shared   wal.LSN          // end of the proven common prefix; later records were saved
 	missing  map[string]int64 // files still to come, with their sizes
 	file     io.WriteCloser
-	left     int64 // bytes of file still to come
-	calm     func()
+	left     int64 // bytes of the current file not yet received
+	// endBusy ends the maxprocs.Busy period of the transfer.
+	calm func()
 }
 
-// receiveBuffers serve stream after stream, and go when there is none: a group that is active here keeps none.
+// receiveBuffers reuses read buffers across streams. Unused ones are garbage collected, so a group
+// that is active on this node holds none.
 var receiveBuffers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 1<<20) }}
 
 func newFollow(r *Receiver, stream net.Conn, source string, purpose Purpose, until wal.Position) *follow {
@@ -141,7 +146,7 @@ func newFollow(r *Receiver, stream net.Conn, source string, purpose Purpose, unt
 	}
 }
 
-// run says hello and handles messages until an error or the end of a fast-forward.
+// run sends hello and handles messages until an error occurs or a fast-forward completes.
 func (f *follow) run(ctx context.Context) error {
 	if err := f.hello(); err != nil {
 		return err
@@ -161,7 +166,7 @@ func (f *follow) run(ctx context.Context) error {
 	return nil
 }
 
-// fenced returns an error, after having told the sender, when this node has seen a newer epoch (R3, R4).
+// checkEpoch rejects the stream and returns an error if this node has seen a newer epoch (R3, R4).
 func (f *follow) fenced() error {
 	e := f.o.Fence.Epoch()
 	if e == f.epoch {
@@ -211,7 +216,8 @@ func (f *follow) setState(s ProgressState) {
 	f.r.note(func(st *ReceiverStatus) { st.State = s })
 }
 
-// end closes the stream; when what arrived on it was damaged, the session too (W11).
+// end closes the stream. After a protocol error it also closes the session, whose data may be
+// corrupt (W11).
 func (f *follow) end(err error) {
 	if f.file != nil {
 		_ = f.file.Close()

@@ -20,47 +20,55 @@ type ReceiverOptions struct {
 	Fence Fence
 	// Applied returns the position of the state. Required; must be cheap.
 	Applied func() wal.Position
-	// Voter tells whether this node counts for data; SetVoter persists it before it returns (R11). Required.
+	// Voter reports whether this node is a data voter, whose log counts for commits and promotions.
+	// SetVoter must persist the value before it returns (R11). Both are required.
 	Voter    func() bool
 	SetVoter func(bool) error
-	// OnCommitted is told the committed LSN, never above what is durable here, never falling on one stream, only when
-	// our log is a part of the source's. at is the source's wall clock when it said so. It must not block.
+	// OnCommitted is called with the committed LSN, and only while the local log is a prefix of the
+	// source's. The LSN never exceeds the local durable LSN and never decreases on one stream. at
+	// is the source's wall clock when it reported the LSN. It must not block.
 	OnCommitted func(lsn wal.LSN, at time.Time)
-	// OnAppended is told the end of our log after each append, durable. It must not block.
+	// OnAppended is called with the durable end of the log after each append. It must not block.
 	OnAppended func(end wal.Position)
-	// OnDiverged is told of each suffix that was saved aside and cut (R9).
+	// OnDiverged is called for each suffix that is saved for removal from the log (R9).
 	OnDiverged func(d wal.Diverged)
-	// DivergedDir is where suffixes are saved, as long as the disk has DiskReserve bytes free besides. Without room nothing is cut or replaced: Run ends with wal.ErrNotSaved.
+	// DivergedDir is where suffixes are saved. If a copy would leave fewer than DiskReserve bytes
+	// free, the log is neither truncated nor replaced, and Run fails with wal.ErrNotSaved.
 	DivergedDir string
 	DiskReserve int64
 
-	// FS, IncomingDir and StagedDir are where a snapshot is received, and where it is renamed to once complete.
+	// A snapshot is received into IncomingDir on FS, and renamed to StagedDir when it is complete.
 	FS          vfs.FS
 	IncomingDir string
 	StagedDir   string
-	// Install makes the snapshot that lies in dir the state of this node and resets the log to m.Position, saving what
-	// the new history may not contain: records up to known are in it (wal.SaveOptions.Known, R9). On return Log.End()
-	// is m.Position. nil: snapshots are refused.
+	// Install replaces this node's state with the snapshot in dir, and resets the log so that
+	// Log.End() is m.Position. It must save the records after known, which the new history may lack
+	// (wal.SaveOptions.Known, R9). If it is nil, snapshots are refused.
 	Install func(ctx context.Context, m snapshot.Manifest, dir string, known wal.LSN) error
-	// ReplaceState is Install for a snapshot that lies on the log, which is common with the source's up to known: only the state is replaced, by
-	// the snapshot that lies in StateDir. Required with Install.
+	// ReplaceState is used instead of Install if the log contains the snapshot's position. It
+	// replaces only the state, with the snapshot in StateDir. The log matches the source's up to
+	// known. It is required if Install is set.
 	ReplaceState func(m snapshot.Manifest, known wal.LSN) error
 	StateDir     string
-	// Epochs asks a source for the history of epochs of its log (wal.Log.Epochs), which tells what of ours it surely has where neither log reaches back to a common position. nil, or an
-	// error: unknown, and then the whole log is saved before a snapshot replaces it.
+	// Epochs fetches the epoch history of a source (wal.Log.Epochs). It proves a common prefix even
+	// if the logs no longer contain a common position. If it is nil or fails, the whole log is then
+	// saved before a snapshot replaces it.
 	Epochs func(ctx context.Context, source string) (wal.Epochs, error)
 	// MayDiscard is called before the log is cut or replaced, and before each stream begins. common
 	// is the last LSN found in the source's log too, 0 if none was. An error ends the stream and
 	// leaves log and state unchanged (R23). nil: everything may be discarded.
 	MayDiscard func(ctx context.Context, source string, common wal.LSN) error
-	// Rewind is called before the log's tail is cut: the node is to apply nothing above to from now on, whatever
-	// OnCommitted said earlier, and returns what is applied once nothing is being applied any more. nil: Applied is used.
+	// Rewind is called before the log is truncated. The node must apply nothing after to from then
+	// on, regardless of earlier OnCommitted calls. Rewind waits for applies in progress and returns
+	// the applied position. If it is nil, Applied is used.
 	Rewind func(to wal.Position) (applied wal.Position, err error)
 
-	// Rebuild says why this node needs a snapshot although its log is whole (its state is damaged), "" if it does not. nil: never.
+	// Rebuild returns why this node needs a snapshot although its log is intact (its state is
+	// corrupt), or "" if it does not. It may be nil.
 	Rebuild func() string
 
-	// IdleTimeout is how long the source may say nothing, in the middle of a message too (default 10 s).
+	// IdleTimeout is how long the source may send nothing, even in the middle of a message (default
+	// 10 s).
 	IdleTimeout time.Duration
 	// WriteTimeout bounds each write (default 10 s).
 	WriteTimeout time.Duration
@@ -72,7 +80,7 @@ type ReceiverOptions struct {
 	Logger *slog.Logger
 }
 
-// EnsureDefaults fills what was left out.
+// EnsureDefaults sets unset options to their defaults.
 func (o *ReceiverOptions) EnsureDefaults() {
 	def(&o.IdleTimeout, 10*time.Second)
 	def(&o.WriteTimeout, 10*time.Second)
@@ -104,7 +112,7 @@ func (o *ReceiverOptions) EnsureDefaults() {
 	}
 }
 
-// Validate names the first option that is missing.
+// Validate returns an error for the first missing option.
 func (o *ReceiverOptions) Validate() error {
 	if err := checkNames(o.Group, o.Node); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"repld/wal"
 )
 
-// probe answers the sender's search for the last common position.
+// handleProbe answers one step of the sender's search for the last common position.
 func (f *follow) probe(b []byte) error {
 	p, err := decodeJSON[probe](b)
 	if err != nil {
@@ -23,7 +23,8 @@ func (f *follow) probe(b []byte) error {
 	return f.out.send(msgProbed, probed{At: at, OK: err == nil})
 }
 
-// begin makes our log end at the common position: nothing to do, or cut the suffix (R9), or ask for a snapshot (R15).
+// handleBegin makes our log end at the common position. If necessary, it truncates the suffix (R9)
+// or requests a snapshot (R15).
 func (f *follow) begin(ctx context.Context, b []byte) error {
 	m, err := decodeJSON[begin](b)
 	if err != nil {
@@ -58,7 +59,8 @@ func (f *follow) begin(ctx context.Context, b []byte) error {
 	}
 	f.setState(StateStream)
 	if f.o.Install != nil && f.purpose == Follow {
-		// A seeding that was broken off is not gone on with: the log reaches back to here.
+		// Streaming can continue from here, so an interrupted snapshot transfer will not be
+		// resumed.
 		if err := snapshot.Discard(f.o.FS, f.o.IncomingDir); err != nil {
 			f.o.Logger.Warn("cannot remove a partly received snapshot", "error", err)
 		}
@@ -66,8 +68,8 @@ func (f *follow) begin(ctx context.Context, b []byte) error {
 	return f.progress(0, f.at)
 }
 
-// cut saves and removes the suffix that the sender's history does not contain. If our state has applied some of it,
-// only a snapshot helps: effects are never undone.
+// truncateDiverged saves and removes the suffix that is not in the sender's history. If the state
+// has applied part of it, it requests a snapshot instead, because writes are never undone.
 func (f *follow) cut(to wal.Position) (rebuilding bool, err error) {
 	applied := f.o.Applied()
 	if f.o.Rewind != nil {
@@ -104,8 +106,10 @@ func (f *follow) revoke(target wal.LSN, reason string) error {
 	return nil
 }
 
-// seed begins to receive a snapshot. Until that replaces the log, the log holds what this node acked, and counts as before: a transfer that is broken off, by the
-// end of the active say, must not leave a cluster without the voter that a promotion needs (R5).
+// handleManifest starts receiving a snapshot. Until the snapshot replaces the log, the log still
+// has everything that this node acked, so the node stays a voter. Otherwise an interrupted
+// transfer, as when the active dies, could leave the cluster without a voter that the promotion
+// needs (R5).
 func (f *follow) seed(ctx context.Context, b []byte) error {
 	if f.o.Install == nil {
 		f.reject(CodeSnapshot, "this node does not support installing snapshots", f.o.Fence.Epoch(), f.o.Fence.Holder())
@@ -183,7 +187,8 @@ func (f *follow) fileData(ctx context.Context, b []byte) error {
 	return f.fileEnded(ctx)
 }
 
-// fileEnded closes the file when all of it has come, and installs the snapshot when all files have.
+// maybeFinishFile closes the current file if it is complete, and installs the snapshot if all files
+// are.
 func (f *follow) fileEnded(ctx context.Context) error {
 	if f.file != nil && f.left == 0 {
 		err := f.file.Close() // verifies size and hash
@@ -212,7 +217,8 @@ func (f *follow) install(ctx context.Context) error {
 	if f.onLog(m) {
 		return f.replaceState()
 	}
-	// Before the snapshot has its final name: from then on a restart installs it (R11).
+	// Stop voting before the snapshot gets its final name, because from then on a restart installs
+	// it (R11).
 	if err := f.revoke(max(f.target, m.Position.LSN), "its state is replaced by a snapshot"); err != nil {
 		return err
 	}
@@ -234,20 +240,23 @@ func (f *follow) install(ctx context.Context) error {
 	return f.resume()
 }
 
-// onLog reports whether a snapshot lies on the part of our log that the sender has too.
+// inCommonPrefix reports whether the snapshot's position is in the part of our log that the sender
+// shares.
 func (f *follow) onLog(m snapshot.Manifest) bool {
 	at, err := f.o.Log.PositionAt(m.Position.LSN)
 	return err == nil && at == m.Position && at.LSN <= f.known
 }
 
-// keep saves what the log holds and the new history may not contain, before a snapshot comes that will replace it (R9). Only a common position proves that records are in both: one that the search has found, or that the
-// epochs of both histories tell. That they were applied here does not: they may have been given up since.
+// saveBeforeSnapshot saves the records that the new history may lack, before receiving a snapshot
+// that will replace the log (R9). Only a common position, found by the search or from the two epoch
+// histories, proves that records are in both logs. Having applied them does not, because the
+// cluster may have discarded them since.
 func (f *follow) keep(ctx context.Context, m snapshot.Manifest) error {
 	if f.onLog(m) {
 		return nil
 	}
 	var err error
-	if f.epochs, err = f.o.Epochs(ctx, f.source); err != nil { // a node of an earlier version, say
+	if f.epochs, err = f.o.Epochs(ctx, f.source); err != nil { // for example, an older version
 		f.o.Logger.Info("cannot get the epoch history from the source", "source", f.source, "error", err)
 	}
 	if f.shared = f.known; f.shared == 0 {
@@ -271,7 +280,8 @@ func (f *follow) keep(ctx context.Context, m snapshot.Manifest) error {
 	return nil
 }
 
-// replaceState installs a snapshot that lies on the part of our log that the sender has too: the log stays, and with it all that this node has acked, and its vote (R1, R11).
+// replaceState installs a snapshot whose position is in the common prefix. The log is kept, so this
+// node retains everything it has acked and stays a voter (R1, R11).
 func (f *follow) replaceState() error {
 	m := f.manifest
 	if err := f.snap.Complete(f.o.StateDir); err != nil {
@@ -283,7 +293,8 @@ func (f *follow) replaceState() error {
 	return f.resume()
 }
 
-// resume has the sender look for the common position again, after a snapshot was installed.
+// resume asks the sender to restart the search for the common position after a snapshot has been
+// installed.
 func (f *follow) resume() error {
 	f.calm()
 	f.o.Logger.Info("snapshot is installed", "snapshot", f.manifest.ID, "position", f.manifest.Position.String(), "log_end", f.o.Log.End().String())

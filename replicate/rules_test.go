@@ -12,9 +12,11 @@ import (
 	"repld/wal"
 )
 
-// These tests play the active by hand, step by step: what a standby may do with one message is decided without anything else going on.
+// These tests script the active step by step, to check the standby's reaction to each message in
+// isolation.
 
-// played starts b's receiver against a script; end hangs up and returns how the receiver ended.
+// startScripted runs b's receiver against a scriptedSender. end closes the stream and returns the
+// receiver's result.
 func played(t *testing.T, b *testNode) (s *script, end func() error) {
 	t.Helper()
 	ca, cb := tcpPair(t)
@@ -29,7 +31,7 @@ func played(t *testing.T, b *testNode) (s *script, end func() error) {
 	return &script{t, newMsgWriter(l, 1024), newMsgReader(l, 1024, 1<<20)}, end
 }
 
-// one is a frame of one record after prev.
+// singleRecordFrame returns a frame of one record that follows prev.
 func one(t *testing.T, epoch wal.Epoch, prev wal.Position, committed wal.LSN) *wal.Frame {
 	t.Helper()
 	f, err := wal.EncodeFrame(prev, wal.FrameOptions{Epoch: epoch, Committed: committed, Codec: wal.CodecNone, Time: time.Unix(1, 0)},
@@ -50,7 +52,8 @@ func (s *script) ack() ack {
 	return a
 }
 
-// R1, R11: an ack says what is durable, not more, and counts for data only with the last record that the active had when this node joined: not one earlier.
+// An ack covers only durable records. The standby becomes a voter exactly when it has the last
+// record that the active had when it joined (R1, R11).
 func TestVoterWithTheLastRecordOnly(t *testing.T) {
 	const last = 3
 	b := newTestNode(t, "b", nil)
@@ -74,7 +77,7 @@ func TestVoterWithTheLastRecordOnly(t *testing.T) {
 	}
 }
 
-// R7: what a standby has is not what is committed: it is told, by a frame or a heartbeat.
+// A standby treats a durable record as committed only once a frame or heartbeat reports that (R7).
 func TestDurableIsNotCommitted(t *testing.T) {
 	b := newTestNode(t, "b", nil)
 	s, _ := played(t, b)
@@ -89,7 +92,8 @@ func TestDurableIsNotCommitted(t *testing.T) {
 		s.frame(f)
 		s.ack()
 		prev = f.End()
-		// The standby takes a message after it has done with the one before: its answer shows that.
+		// The standby handles messages in order, so its reply shows that it has finished the
+		// previous one.
 		must(t, s.w.put(msgHeartbeat, heartbeat{Epoch: 1, Committed: committed, End: prev.LSN}.encode(nil)))
 		must(t, s.w.flush())
 		s.ack()
@@ -99,7 +103,8 @@ func TestDurableIsNotCommitted(t *testing.T) {
 	}
 }
 
-// R3, R4: with a newer epoch persisted, whatever arrives under the older one is refused, naming the newer one; a frame does not reach the log, and nothing is acked.
+// Once a newer epoch is persisted, every message of the older one is rejected with the newer epoch.
+// Nothing is appended or acked (R3, R4).
 func TestOlderEpochIsRefusedWhateverArrives(t *testing.T) {
 	for name, send := range map[string]func(*script){
 		"frame": func(s *script) { s.frame(one(s.t, 1, wal.Position{}, 0)) },
@@ -136,7 +141,8 @@ func TestOlderEpochIsRefusedWhateverArrives(t *testing.T) {
 	}
 }
 
-// R3: an epoch that is persisted between the append of a frame and its ack keeps the ack back: the candidate's survey may have read the log before.
+// If a newer epoch is persisted between an append and its ack, the ack is not sent, because the
+// candidate's survey may have read the log before the append (R3).
 func TestNoAckAfterNewerEpoch(t *testing.T) {
 	b := newTestNode(t, "b", nil)
 	b.receiver.o.OnAppended = func(wal.Position) { must(t, b.fence.Observe(2, "c", wal.SyncSet{})) }
@@ -153,7 +159,8 @@ func TestNoAckAfterNewerEpoch(t *testing.T) {
 	}
 }
 
-// R15: one applied record outside the new history is enough to need a snapshot; the log is not touched before that. With none, the suffix is cut.
+// A single applied record outside the new history requires a snapshot, and the log is unchanged
+// until then. If none was applied, the suffix is truncated (R15).
 func TestOneAppliedRecordMustNotBeCut(t *testing.T) {
 	for name, c := range map[string]struct {
 		applied wal.LSN

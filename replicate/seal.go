@@ -8,26 +8,29 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// sealedConn is a connection without TLS below a session or a link. Frames carry checksums of their own; acks, heartbeats, orders to fence and yamux' own headers do not, and one flipped
-// bit in an ack would count as durable what is not (W11, R1). So everything travels in records that are checked before a byte of them is believed:
+// checksumConn adds checksums to a session or link that does not use TLS. Frames have their own
+// checksums, but acks, heartbeats, fence requests and yamux headers do not, and one flipped bit in
+// an ack could report records as durable that are not (W11, R1). All data is therefore sent in
+// records, which are verified before any of their bytes are returned:
 //
 //	length u32 LE | hash u64 LE | bytes
 //
-// The hash is xxhash64 over length and bytes, seeded with the hash of the record before it in this direction, so that a record that is lost, repeated or swapped is found as well. It is
-// no protection against people: that is what TLS is for, whose records do the same.
+// The hash is the xxhash64 of length and bytes, seeded with the hash of the previous record in the
+// same direction, so lost, duplicated and reordered records are detected too. It does not protect
+// against attackers. That requires TLS, which also detects these errors.
 type sealedConn struct {
 	net.Conn
 
-	in struct { // the reading goroutine's
+	in struct { // owned by the reading goroutine
 		seed uint64
 		hash xxhash.Digest
-		buf  []byte // what has arrived: head and bytes of a record, and perhaps of the next ones
+		buf  []byte // received data: one record, and possibly more
 		have int
-		used int    // of buf: the record that was checked last
-		out  []byte // bytes that were checked and not read
+		used int    // length of the last verified record in buf
+		out  []byte // verified bytes that have not been read yet
 		err  error  // sticky
 	}
-	out struct { // the writing goroutine's
+	out struct { // owned by the writing goroutine
 		seed  uint64
 		hash  xxhash.Digest
 		heads []byte
@@ -38,9 +41,9 @@ type sealedConn struct {
 
 const (
 	sealHead   = 12
-	sealRecord = 64 << 10 // most bytes of one record, so that little is held back until it is complete
-	sealJoin   = 64 << 10 // up to here head and bytes are joined into one piece
-	sealAhead  = 4 << 10  // read with a head, as most records are small
+	sealRecord = 64 << 10 // small, because a record is buffered until it is complete
+	sealJoin   = 64 << 10 // up to this size, header and data are copied into one buffer
+	sealAhead  = 4 << 10  // size of the first read, which covers most records
 )
 
 func newSealedConn(c net.Conn) *sealedConn {
@@ -49,10 +52,10 @@ func newSealedConn(c net.Conn) *sealedConn {
 	return s
 }
 
-// NetConn is the connection below.
+// NetConn returns the underlying connection.
 func (c *sealedConn) NetConn() net.Conn { return c.Conn }
 
-// seal wraps a connection whose handshake is done, unless it has a better protection.
+// withChecksums wraps c after the handshake, unless TLS already protects it.
 func (m *Mesh) seal(c net.Conn) net.Conn {
 	if m.o.Authenticate != nil {
 		return c
@@ -67,7 +70,8 @@ func sealHash(d *xxhash.Digest, seed uint64, length, b []byte) uint64 {
 	return d.Sum64()
 }
 
-// Read returns bytes of complete records only. A deadline that passes in the middle of one loses nothing.
+// Read returns only bytes of complete, verified records. A timeout in the middle of a record loses
+// no data.
 func (s *sealedConn) Read(b []byte) (int, error) {
 	for len(s.in.out) == 0 {
 		if s.in.err == nil {
@@ -85,7 +89,7 @@ func (s *sealedConn) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// fill reads on until a record is complete.
+// fill reads and verifies the next record.
 func (s *sealedConn) fill() error {
 	in := &s.in
 	in.have, in.used = copy(in.buf, in.buf[in.used:in.have]), 0
@@ -122,7 +126,8 @@ func (s *sealedConn) fill() error {
 	return nil
 }
 
-// Write sends b in as many records as it takes, with as few writes as possible. After an error the connection is of no use any more.
+// Write splits b into records and sends them with as few writes as possible. After an error, the
+// connection is unusable.
 func (s *sealedConn) Write(b []byte) (int, error) {
 	o := &s.out
 	if len(b) == 0 {
@@ -137,7 +142,7 @@ func (s *sealedConn) Write(b []byte) (int, error) {
 	}
 	records := (len(b) + sealRecord - 1) / sealRecord
 	if cap(o.heads) < records*sealHead {
-		o.heads = make([]byte, 0, records*sealHead) // whole at once: the pieces below alias it
+		o.heads = make([]byte, 0, records*sealHead) // allocate once, because o.bufs aliases it
 	}
 	o.heads, o.bufs = o.heads[:0], o.bufs[:0]
 	for rest := b; len(rest) > 0; {
@@ -154,7 +159,7 @@ func (s *sealedConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// head appends the head of the next record.
+// appendHeader appends the header of the record that carries b.
 func (s *sealedConn) head(to, b []byte) []byte {
 	at := len(to)
 	to = binary.LittleEndian.AppendUint32(to, uint32(len(b)))

@@ -24,7 +24,7 @@ type memConn struct {
 func (c *memConn) Read(b []byte) (int, error)  { return c.in.Read(b) }
 func (c *memConn) Write(b []byte) (int, error) { return c.out.Write(b) }
 
-// sealedBytes is what travels when pieces are written, one after the other.
+// wireBytes returns the bytes that a checksumConn sends for the given writes.
 func sealedBytes(t *testing.T, pieces ...[]byte) []byte {
 	t.Helper()
 	m := &memConn{}
@@ -37,7 +37,8 @@ func sealedBytes(t *testing.T, pieces ...[]byte) []byte {
 	return m.out.Bytes()
 }
 
-// TestSealedConnCarries any sizes, however the network cuts them.
+// TestChecksumConnRoundTrip checks that writes of any size arrive intact, however the network
+// splits them.
 func TestSealedConnCarries(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	var want []byte
@@ -72,7 +73,8 @@ func (r *slowReader) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// TestSealedConnEveryBit holds W11: whichever bit flips, nothing of the record, nor of what follows, is believed. Nor is a record that is repeated, left out or swapped.
+// TestChecksumConnEveryBit checks that after any flipped bit, neither that record nor a later one
+// is returned. The same applies to duplicated, dropped and reordered records (W11).
 // Faults: W11 (every bit of the connection below a session without TLS; records repeated, lost and swapped)
 func TestSealedConnEveryBit(t *testing.T) {
 	first, second := []byte("an ack: durable up to 4711"), []byte("a heartbeat: committed up to 4700")
@@ -111,7 +113,7 @@ func TestSealedConnEveryBit(t *testing.T) {
 	damaged("swapped", append(bytes.Clone(whole[one:]), whole[:one]...), nil)
 }
 
-// TestSealedConnDeadline: a deadline in the middle of a record loses nothing of it.
+// TestChecksumConnDeadline checks that a timeout in the middle of a record loses no data.
 func TestSealedConnDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
@@ -139,7 +141,8 @@ func TestSealedConnDeadline(t *testing.T) {
 	})
 }
 
-// FuzzSealedConn: no bytes make it panic, or hold more than what arrived and one record.
+// FuzzSealedConn checks that no input makes a checksumConn panic, or buffer more than the input
+// plus one record.
 func FuzzSealedConn(f *testing.F) {
 	m := &memConn{}
 	c := newSealedConn(m)

@@ -9,8 +9,9 @@ import (
 	"repld/wal"
 )
 
-// seed sends a snapshot, of from or later, and starts over with the log that the standby has then. Writes go on meanwhile; what they
-// append is streamed afterwards, and Needs holds the log from the snapshot's position on.
+// seed sends a snapshot at LSN from or later, and then restarts the search with the standby's new
+// log. Writes continue in the meantime and are streamed afterwards; Sender.Needs retains the log
+// from the snapshot's position on.
 func (st *served) seed(from wal.LSN, reason string) (Action, error) {
 	st.log.Info("standby needs a snapshot", "reason", reason)
 	if st.o.Snapshots == nil {
@@ -41,7 +42,8 @@ func (st *served) seed(from wal.LSN, reason string) (Action, error) {
 	return st.advance(func(p *Progress) (Action, error) { return p.Join(r.Start, r.End) })
 }
 
-// acquire takes the snapshot in its own goroutine, because that may last and heartbeats must go on.
+// acquireSnapshot gets the snapshot on a separate goroutine, because that can be slow and
+// heartbeats must continue.
 func (st *served) acquire(from wal.LSN) (*snapshot.Snapshot, error) {
 	type result struct {
 		snap *snapshot.Snapshot
@@ -153,7 +155,8 @@ func (st *served) sendFile(snap *snapshot.Snapshot, f snapshot.File, buf []byte)
 	return nil
 }
 
-// between does what is due between two pieces of bulk.
+// afterChunk runs after each chunk of n bytes. It checks for cancellation, sends a heartbeat if one
+// is due, and throttles.
 func (st *served) between(n int) error {
 	select {
 	case <-st.done:

@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// trim writes until the head of a's log can be cut, and cuts it.
+// trim writes until a's log has a segment to trim, and trims it.
 func trim(t *testing.T, a *testNode) {
 	t.Helper()
 	for a.log.Start().LSN == 0 {

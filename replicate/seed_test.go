@@ -18,7 +18,7 @@ import (
 	"repld/wal"
 )
 
-// seeded is a pair whose active can make snapshots, with its log trimmed.
+// snapshotPair is like pair, but the active can create snapshots and its log is trimmed.
 func seeded(t *testing.T, files, size int, change func(*SenderOptions)) (*testNet, *testNode, *testNode) {
 	t.Helper()
 	var manager *snapshot.Manager
@@ -45,7 +45,8 @@ func seeded(t *testing.T, files, size int, change func(*SenderOptions)) (*testNe
 	return net, a, b
 }
 
-// R11, R15: a standby whose log is gone is seeded while writes go on, and counts only afterwards.
+// A standby that has lost its log is seeded while writes continue, and its acks count only
+// afterwards (R11, R15).
 func TestSeedWipedStandby(t *testing.T) {
 	_, a, b := seeded(t, 5, 300_000, nil)
 	b.voter = false
@@ -75,12 +76,12 @@ func TestSeedWipedStandby(t *testing.T) {
 	sameLog(t, a.log, b.log)
 }
 
-// A transfer that is interrupted goes on with the files that are missing.
+// An interrupted transfer resumes with the missing files.
 func TestSeedResumes(t *testing.T) {
-	const files, size = 24, 400_000 // what is missing at the cut is more than a stream's window holds: that would still be read
+	const files, size = 24, 400_000 // the remainder must exceed the stream window, which is still read after the disconnect
 	net, a, b := seeded(t, files, size, nil)
 	trim(t, a)
-	// How far a transfer is, is looked at as it writes: a poll may miss all of it.
+	// Observe the progress from the file writes, because polling could miss the whole transfer.
 	halfway, killed, resumed := make(chan SeedStatus, 1), make(chan struct{}), make(chan SeedStatus, 1)
 	var first SeedStatus
 	b.receiver.o.FS = errorfs.Wrap(b.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -105,7 +106,7 @@ func TestSeedResumes(t *testing.T) {
 	if first := <-halfway; first.Total != files*size {
 		t.Fatalf("first transfer: %+v", first)
 	}
-	eventually(t, "two files that are kept", func() bool { // a file that still waits for its sync at the cut is asked for again
+	eventually(t, "two files that are kept", func() bool { // files that are unsynced at the disconnect are requested again
 		names, err := b.fs.List(b.receiver.o.IncomingDir)
 		must(t, err)
 		return len(slices.DeleteFunc(names, func(n string) bool { return strings.HasSuffix(n, ".part") })) == 2
@@ -117,11 +118,11 @@ func TestSeedResumes(t *testing.T) {
 		t.Fatalf("first %+v, second %+v", first, second)
 	}
 	b.waitDurable(a.log.Durable().LSN)
-	eventually(t, "one installation", func() bool { return len(b.snapshotInstalls()) == 1 }) // told of a moment after the log is there
+	eventually(t, "one installation", func() bool { return len(b.snapshotInstalls()) == 1 }) // recorded shortly after the log is reset
 	sameLog(t, a.log, b.log)
 }
 
-// A rate that is lifted holds up no seeding, which would take days by it.
+// Removing the rate limit speeds up a running transfer that would otherwise take days.
 func TestSeedRateLifted(t *testing.T) {
 	_, a, b := seeded(t, 2, 400_000, func(s *SenderOptions) { s.BulkRate = 1 })
 	trim(t, a)
@@ -130,7 +131,8 @@ func TestSeedRateLifted(t *testing.T) {
 	b.waitDurable(a.log.Durable().LSN)
 }
 
-// What came of a seeding goes when the log turns out to be enough, as that of another active may be.
+// A partly received snapshot is removed if streaming becomes possible, for example from a new
+// active.
 func TestSeedNotGoneOnWith(t *testing.T) {
 	_, a, b := pair(t, nil)
 	a.activate(1, set(1, 1, "b"))
@@ -147,17 +149,18 @@ func TestSeedNotGoneOnWith(t *testing.T) {
 	})
 }
 
-// R5, R11: when all has come and the disk refuses the last file, nothing was replaced: the node counts on, and asks for that file again.
+// If syncing the last file fails, nothing is replaced. The node stays a voter and requests that
+// file again (R5, R11).
 func TestSeedLastFileFails(t *testing.T) {
 	const files = 3
 	_, a, b := seeded(t, files, 100_000, nil)
 	trim(t, a)
 	var synced atomic.Int32
-	var voted []bool // whether b counted as a transfer began
+	var voted []bool // whether b was a voter at the start of each transfer
 	b.receiver.o.FS = errorfs.Wrap(b.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		switch {
 		case op.Kind == errorfs.OpList && op.Path == b.receiver.o.IncomingDir:
-			voted = append(voted, b.votes()) // by the one goroutine that receives
+			voted = append(voted, b.votes()) // only the receiving goroutine gets here
 		case op.Kind == errorfs.OpFileSync && strings.HasPrefix(op.Path, b.receiver.o.IncomingDir) && synced.Add(1) == files:
 			return errors.New("no space")
 		}
@@ -186,7 +189,8 @@ func (n *testNode) stateInstalls() []snapshot.Manifest {
 	return n.replaced
 }
 
-// R9, R15: a state that holds effects outside the new history is rebuilt from a snapshot, and the suffix is kept.
+// A state with writes outside the new history is rebuilt from a snapshot, and the diverged suffix
+// is saved (R9, R15).
 func TestRebuildOfAppliedSuffix(t *testing.T) {
 	_, a, b := seeded(t, 2, 1000, nil)
 	for range 5 {
@@ -207,9 +211,9 @@ func TestRebuildOfAppliedSuffix(t *testing.T) {
 	b.extend(1, 10, "applied, but of no history now")
 	b.applied = b.log.End()
 	must(t, a.writer.Close())
-	a.activate(2, set(2, 1, "b")) // one epoch has one history
+	a.activate(2, set(2, 1, "b")) // a different history needs a new epoch
 	b.keepFollowing("a", nil)
-	eventually(t, "installation", func() bool { return len(b.snapshotInstalls())+len(b.stateInstalls()) == 1 }) // the latter if the snapshot is no newer than what is common
+	eventually(t, "installation", func() bool { return len(b.snapshotInstalls())+len(b.stateInstalls()) == 1 }) // Only the state is installed if the snapshot is within the common prefix.
 	last := a.write(5)
 	eventually(t, "b to count", func() bool { return a.commit() == last })
 	sameLog(t, a.log, b.log)
@@ -220,8 +224,9 @@ func TestRebuildOfAppliedSuffix(t *testing.T) {
 	}
 }
 
-// R1, R11: a standby whose state is lost gets only that: a snapshot from before the end of its log costs neither what it has acked nor its vote. One that is older than its
-// log is of no use.
+// A standby that has lost only its state keeps its acked records and its vote when it installs a
+// snapshot from before the end of its log. A snapshot from before the start of its log is not used
+// (R1, R11).
 func TestSeedKeepsLog(t *testing.T) {
 	var manager *snapshot.Manager
 	var lost atomic.Bool

@@ -27,17 +27,18 @@ type Sender struct {
 	running  sync.WaitGroup
 }
 
-// standby is what outlives one stream of a standby: what it acked in this epoch (H2).
+// standby records what a standby has acked in this epoch. It persists across that standby's streams
+// (H2).
 type standby struct {
-	mu          sync.Mutex // held over OnAck and OnRegress; taken before served.mu
+	mu          sync.Mutex // held during OnAck and OnRegress; acquired before senderStream.mu
 	incarnation string
 	epoch       wal.Epoch
 	acked       wal.LSN // highest durable LSN that was reported through OnAck
-	regressed   wal.LSN // not zero: acks below it do not count
-	follow      *served // the stream that may ack, newest wins (W9)
+	regressed   wal.LSN // if not zero, acks below this LSN do not count
+	follow      *served // the newest stream, which is the only one that may ack (W9)
 }
 
-// NewSender checks the options.
+// NewSender validates the options and returns a Sender.
 func NewSender(o SenderOptions) (*Sender, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -48,7 +49,8 @@ func NewSender(o SenderOptions) (*Sender, error) {
 	return s, nil
 }
 
-// Serve serves one inbound log stream until it ends, and closes it. It fits Mesh.Handle.
+// Serve serves an inbound log stream until it ends, and then closes it. It can be passed to
+// Mesh.Handle.
 func (s *Sender) Serve(peer PeerInfo, group string, stream net.Conn) {
 	st := newServed(s, peer, group, stream)
 	if !s.add(st) {
@@ -62,8 +64,9 @@ func (s *Sender) Serve(peer PeerInfo, group string, stream net.Conn) {
 	st.end(err)
 }
 
-// SetSync sets the sync set that followers are told: new ones in their welcome, present ones at once. A standby
-// persists it before its next ack, which carries its version.
+// SetSync sets the sync set that is sent to followers: immediately to connected ones, and in the
+// welcome message to new ones. A standby persists it before its next ack, which carries the set's
+// version.
 func (s *Sender) SetSync(set wal.SyncSet) {
 	s.mu.Lock()
 	s.sync = cloneSet(set)
@@ -79,16 +82,16 @@ func (s *Sender) syncSet() wal.SyncSet {
 	return s.sync
 }
 
-// CommittedChanged says that Committed has risen. Standbys are told within CommitDelay, with a frame if one is due.
-// It is cheap and never blocks.
+// CommittedChanged notifies the Sender that the committed LSN has advanced. The new value is sent
+// to standbys within CommitDelay, together with a frame if possible. It is cheap and never blocks.
 func (s *Sender) CommittedChanged() {
 	for _, st := range *s.streams.Load() {
 		signal(st.commitCh)
 	}
 }
 
-// DropAll ends all streams now, with a reason for our log, and waits for nothing. New streams are
-// served as MayServe says.
+// DropAll stops all streams without waiting for them. reason is logged locally. New streams are
+// still served if MayServe allows it.
 func (s *Sender) DropAll(reason string) {
 	for _, st := range *s.streams.Load() {
 		st.stop(errors.New(reason))
@@ -117,7 +120,8 @@ func (s *Sender) Standbys() []StandbyStatus {
 	return out
 }
 
-// Needs returns the lowest LSN after which connected standbys still need our log, and whether there is any.
+// Needs returns the LSN after which the log must be retained for connected standbys, or false if
+// none needs it.
 func (s *Sender) Needs() (wal.LSN, bool) {
 	low, any := wal.LSN(0), false
 	for _, st := range *s.streams.Load() {
@@ -156,8 +160,8 @@ func (s *Sender) remove(st *served) {
 	}
 }
 
-// follows makes st the one stream of its standby that may ack, and ends the one before. Acks of another incarnation,
-// or of another epoch, are forgotten.
+// registerFollower makes st the only stream of its standby that may ack, and stops the previous
+// one. It discards acks from another incarnation or epoch.
 func (s *Sender) follows(st *served) *standby {
 	s.mu.Lock()
 	b := s.standbys[st.peer.Node]
@@ -185,7 +189,8 @@ func (s *Sender) follows(st *served) *standby {
 	return b
 }
 
-// seedOf returns the snapshot that was last sent to a standby; set replaces it unless empty.
+// lastSnapshotID returns the ID of the last snapshot sent to a standby. If set is not empty, it
+// first stores it as that ID.
 func (s *Sender) seedOf(standby, set string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -195,7 +200,7 @@ func (s *Sender) seedOf(standby, set string) string {
 	return s.seeds[standby]
 }
 
-// signal wakes whoever waits on a channel of capacity 1.
+// signal does a non-blocking send on a channel of capacity 1.
 func signal(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:

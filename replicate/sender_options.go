@@ -11,9 +11,10 @@ import (
 	"repld/wal"
 )
 
-// SnapshotSource gives snapshots to seed standbys from; *snapshot.Manager is one.
+// SnapshotSource provides snapshots for seeding standbys. *snapshot.Manager implements it.
 type SnapshotSource interface {
-	// AcquireID returns the snapshot called id if it is still there and of use, otherwise a fresh one. One below from is of no use.
+	// AcquireID returns the snapshot with the given id if it still exists and is not older than LSN
+	// from, and otherwise a recent one.
 	AcquireID(ctx context.Context, id string, from wal.LSN) (*snapshot.Snapshot, error)
 }
 
@@ -23,40 +24,48 @@ type SenderOptions struct {
 	Node  string
 	Log   *wal.Log
 	Fence Fence
-	// Snapshots seeds standbys that the log cannot reach. nil: such standbys are refused with CodeSnapshot.
+	// Snapshots seeds standbys that cannot catch up from the log. If it is nil, they are refused
+	// with CodeSnapshot.
 	Snapshots SnapshotSource
 	// Committed returns the committed LSN as known here. Required; must be cheap.
 	Committed func() wal.LSN
-	// MayServe returns why this node may not serve a stream of that purpose now, or nil. It is asked at the start of a
-	// stream and again with each heartbeat. Required; must be cheap.
+	// MayServe returns an error if this node must not serve a stream with that purpose now. It is
+	// called at the start of a stream and before each heartbeat. Required; must be cheap.
 	MayServe func(p Purpose) error
 	// OnAck is called from the stream's reading goroutine for each ack. It must not block.
 	OnAck func(standby string, a Ack)
-	// OnRegress is called when acks that OnAck reported cannot be relied on any more: CommitRule.Forget the standby.
-	// It is called before the stream's next OnAck. It must not block.
+	// OnRegress is called when acks reported through OnAck are no longer valid, before the stream's
+	// next OnAck. It should call CommitRule.Forget for the standby, and must not block.
 	OnRegress func(standby string, r Regress)
-	// OnStale is called when a peer says that it knows a newer epoch: this node is to step down (R15). It must not block.
+	// OnStale is called when a peer reports a newer epoch, so this node must step down (R15). It
+	// must not block.
 	OnStale func(e wal.Epoch, holder string)
-	// OnSetBack is called when a standby shows that this node has lost records of its own epoch (Progress.Forgot): it is to commit nothing more, and its log is not to count (R11).
+	// OnSetBack is called when a standby's log proves that this node has lost records of its own
+	// epoch in a VM rollback (see Progress.Forgot). The node must stop committing, and its log must
+	// no longer count (R11).
 	OnSetBack func(why error)
-	// WasActive reports whether this node was the active of an epoch, in this life or an earlier one. nil: of none. It must be cheap.
+	// WasActive reports whether this node was the active of epoch e, in this process run or an
+	// earlier one. It must be cheap. The default always returns false.
 	WasActive func(e wal.Epoch) bool
 
 	// Heartbeat is the interval between heartbeats (default 100 ms).
 	Heartbeat time.Duration
-	// Bell is that of the group: while it dozes, they are 2 s apart (default: it never does).
+	// Bell is the group's activity signal. Heartbeats are 2 s apart while the group is quiesced
+	// (default: never quiesced).
 	Bell *doze.Bell
-	// CommitDelay is how long a new committed LSN may wait for a frame to travel with (default 2 ms).
+	// CommitDelay is how long a new committed LSN may wait to be piggybacked on a frame (default 2
+	// ms).
 	CommitDelay time.Duration
 	// WriteTimeout bounds each write of up to 256 KiB (default 10 s). A standby that does not read that long loses
 	// its session.
 	WriteTimeout time.Duration
-	// AnswerTimeout bounds the wait for a standby's answer to a question of ours (default 30 s); an installation of a
-	// snapshot has InstallTimeout (default 30 min).
+	// AnswerTimeout limits the wait for a standby's response (default 30 s). InstallTimeout applies
+	// instead while it installs a snapshot (default 30 min).
 	AnswerTimeout, InstallTimeout time.Duration
 	// BatchBytes is how much is coalesced into one write (default 256 KiB).
 	BatchBytes int
-	// BulkRate throttles snapshots and catch-up over all streams of this Sender, in bytes/s (0: as fast as clients let it, and faster than they write).
+	// BulkRate limits snapshot and catch-up traffic across all streams, in bytes per second. With
+	// 0, the rate adapts: it yields to clients, but stays above their write rate.
 	BulkRate int64
 	// BulkBacklog is how far a standby must be behind for its frames to count as bulk, in bytes (default 8 MiB).
 	BulkBacklog int64
@@ -66,7 +75,7 @@ type SenderOptions struct {
 	Logger *slog.Logger
 }
 
-// EnsureDefaults fills what was left out.
+// EnsureDefaults sets unset options to their defaults.
 func (o *SenderOptions) EnsureDefaults() {
 	def(&o.Heartbeat, 100*time.Millisecond)
 	def(&o.CommitDelay, 2*time.Millisecond)
@@ -96,7 +105,7 @@ func (o *SenderOptions) EnsureDefaults() {
 	}
 }
 
-// Validate names the first option that is missing.
+// Validate returns an error for the first missing option.
 func (o *SenderOptions) Validate() error {
 	if err := checkNames(o.Group, o.Node); err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"repld/wal"
 )
 
-// serve drives the progress machine until the stream ends.
+// serve drives the Progress state machine until the stream ends.
 func (st *served) serve() error {
 	act, err := st.advance(func(p *Progress) (Action, error) { return p.Join(st.hello.Start, st.hello.End) })
 	for err == nil {
@@ -30,7 +30,7 @@ func (st *served) serve() error {
 	return err
 }
 
-// advance gives an event to the progress machine.
+// advance applies an event to the Progress state machine.
 func (st *served) advance(event func(*Progress) (Action, error)) (Action, error) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -75,8 +75,8 @@ func (st *served) begin(from wal.Position) (Action, error) {
 	return a.act, nil
 }
 
-// regress records that the standby's log, which shares our history up to at, lacks records that it acked earlier in
-// this epoch: it does not count until it has them again (H2).
+// retractLostAcks reports whether the standby, whose log matches ours up to at, has lost records
+// that it acked in this epoch. If so, its acks do not count until it has them again (H2).
 func (st *served) regress(at wal.LSN) bool {
 	if st.standby == nil {
 		return false
@@ -100,7 +100,8 @@ func (st *served) regressLocked(at wal.LSN) {
 	st.o.OnRegress(st.peer.Node, Regress{Had: b.acked, Has: at, Reason: "lost acked records"})
 }
 
-// stream sends the frames after from, and heartbeats, until the stream ends or our log does not hold the next frame.
+// stream sends heartbeats and the frames after from, until the stream ends or the next frame is
+// unavailable.
 func (st *served) stream(from wal.Position) (Action, error) {
 	r, err := st.o.Log.NewReader(from.LSN)
 	if st.lacks(err) {
@@ -111,7 +112,7 @@ func (st *served) stream(from wal.Position) (Action, error) {
 	}
 	defer r.Close()
 	st.told = 0
-	var due <-chan time.Time // a new committed LSN is to be told then
+	var due <-chan time.Time // fires when a new committed LSN must be sent
 	for {
 		sent, err := st.sendFrames(r)
 		if st.lacks(err) {
@@ -122,7 +123,7 @@ func (st *served) stream(from wal.Position) (Action, error) {
 		}
 		var wake <-chan struct{} = r.Notify()
 		if sent {
-			wake = awake // there may be more: only look at what else is due
+			wake = awake // there may be more frames, so do not block
 		}
 		select {
 		case <-st.done:
@@ -151,7 +152,8 @@ func (st *served) stream(from wal.Position) (Action, error) {
 	}
 }
 
-// lacks reports whether err means that our log does not have what the standby needs next: it is trimmed, or damaged here. Then the standby gets our state.
+// needsSnapshot reports whether err means that the next frame is trimmed or corrupt in our log, so
+// that the standby needs a snapshot.
 func (st *served) lacks(err error) bool {
 	if errors.Is(err, wal.ErrCorrupt) {
 		st.log.Error("log is damaged where a standby needs it", "error", err)
@@ -160,20 +162,21 @@ func (st *served) lacks(err error) bool {
 	return errors.Is(err, wal.ErrTrimmed)
 }
 
-// awake is always ready.
+// closedChan is always ready to receive from.
 var awake = func() <-chan struct{} {
 	ch := make(chan struct{})
 	close(ch)
 	return ch
 }()
 
-// sendFrames sends the frames that wait, up to BatchBytes, in as few writes as the buffer allows.
+// sendFrames sends the available frames, up to BatchBytes, in as few writes as the buffer allows.
+// It reports whether there were any.
 func (st *served) sendFrames(r *wal.Reader) (bool, error) {
 	bytes := 0
 	for bytes < st.o.BatchBytes {
 		f, err := r.TryNext()
 		if err != nil {
-			if bytes > 0 { // send what is in the buffer first; the error comes again
+			if bytes > 0 { // flush the buffer first; the next call gets the error again
 				break
 			}
 			return false, err
@@ -194,7 +197,7 @@ func (st *served) sendFrames(r *wal.Reader) (bool, error) {
 	if bytes == 0 {
 		return false, nil
 	}
-	if st.o.Committed() > st.told { // costs no write of its own
+	if st.o.Committed() > st.told { // piggybacks on the same write
 		if err := st.putHeartbeat(); err != nil {
 			return false, err
 		}
@@ -217,7 +220,7 @@ func (st *served) sendFrames(r *wal.Reader) (bool, error) {
 
 func (st *served) putFrame(f *wal.Frame) error {
 	st.mu.Lock()
-	// Noted before it is written, because the ack may come before the write returns.
+	// Record the frame before writing it, because the ack may arrive before the write returns.
 	err := st.progress.SentFrame(f.Prev, f.End(), f.First)
 	size := float64(len(f.Bytes)) / float64(max(1, f.Count))
 	if st.average == 0 {
@@ -243,7 +246,7 @@ func (st *served) backlog() int64 {
 	return int64(float64(end-sent) * st.average)
 }
 
-// pause waits, with heartbeats.
+// pause sleeps for d while sending heartbeats.
 func (st *served) pause(d time.Duration) error {
 	if d <= 0 {
 		return nil
@@ -264,7 +267,7 @@ func (st *served) pause(d time.Duration) error {
 	}
 }
 
-// await waits for one of the answers, with heartbeats, at most for the time given.
+// await waits up to limit for a response of one of the given types, while sending heartbeats.
 func (st *served) await(limit time.Duration, types ...msgType) (answer, error) {
 	t := time.NewTimer(limit)
 	defer t.Stop()
@@ -291,7 +294,7 @@ func (st *served) await(limit time.Duration, types ...msgType) (answer, error) {
 
 func (st *served) tellCommitted() error {
 	if st.o.Committed() <= st.told {
-		return nil // a frame took it along
+		return nil // already sent with a frame
 	}
 	if err := st.putHeartbeat(); err != nil {
 		return err
@@ -312,7 +315,7 @@ func (st *served) tellSync() error {
 	return st.w.send(msgSync, syncNotice{Epoch: st.epoch, Sync: set})
 }
 
-// heartbeat is due: check that we may still serve, and say where we are.
+// heartbeat checks that this node may still serve the stream, and sends a heartbeat.
 func (st *served) heartbeat() error {
 	if err := st.fenced(); err != nil {
 		return err

@@ -13,8 +13,8 @@ import (
 	"repld/wal"
 )
 
-// served is one log stream that a Sender serves. The goroutine of Serve is the only one that writes on it (run); a
-// second one reads (readAll) and hands answers over.
+// senderStream is one log stream served by a Sender. Only the goroutine of Serve writes to it
+// (run). A second goroutine reads from it (readLoop) and passes responses to the first.
 type served struct {
 	s     *Sender
 	o     *SenderOptions
@@ -25,44 +25,46 @@ type served struct {
 	log   *slog.Logger
 	began time.Time
 
-	// set by run before the reading goroutine starts, fixed afterwards
+	// Set by run before the reading goroutine starts, and immutable afterwards.
 	hello    hello
 	epoch    wal.Epoch
 	standby  *standby // nil when fast-forwarding
-	hadAcked bool     // the standby, in this epoch, before this stream
+	hadAcked bool     // the standby acked in this epoch on an earlier stream
 
-	// writing goroutine
+	// Owned by the writing goroutine.
 	w        *msgWriter
-	told     wal.LSN // committed LSN that the standby was told, by frame or heartbeat
+	told     wal.LSN // highest committed LSN sent in a frame or heartbeat
 	syncTold uint64
-	average  float64 // bytes of a record in a frame
+	average  float64 // moving average of frame bytes per record
 	beat     grid.Ticker
 	scratch  [heartbeatSize]byte
-	asked    time.Time // when the last rest between pieces of bulk began …
-	rested   time.Time // … when it ended …
-	seen     wal.LSN   // … and what was committed when it began
+	asked    time.Time // start of the last pause in bulk traffic
+	rested   time.Time // end of that pause
+	seen     wal.LSN   // committed LSN at pauseStart
 
-	// hand-over
-	answers  chan answer   // capacity 1: the standby answers one question at a time
+	// Signals to the writing goroutine.
+	answers  chan answer   // capacity 1, as only one request is outstanding
 	commitCh chan struct{} // capacity 1
 	syncCh   chan struct{} // capacity 1
 	done     chan struct{} // closed when the stream must end
 	reading  sync.WaitGroup
 
 	mu       sync.Mutex
-	why      error // first reason for the end
+	why      error // first error passed to stop
 	progress *Progress
 	status   StandbyStatus
 	ready    bool // hello was accepted
-	hold     wal.LSN
-	holding  bool
+	// While holding is true, the log must be retained after hold, the LSN of the snapshot being
+	// sent.
+	hold    wal.LSN
+	holding bool
 }
 
-// answer is a message of the standby that the writing goroutine waits for.
+// response is a message from the standby that the writing goroutine waits for.
 type answer struct {
 	t   msgType
 	b   []byte
-	act Action // of msgReady
+	act Action // set for msgReady
 }
 
 func newServed(s *Sender, peer PeerInfo, group string, conn net.Conn) *served {
@@ -93,7 +95,8 @@ func (st *served) reason() error {
 	return st.why
 }
 
-// dozingHeartbeat is well below the silence after which a receiver gives a stream up.
+// quiescedHeartbeat is the heartbeat interval of a quiesced group. It is well below the receiver's
+// IdleTimeout.
 const dozingHeartbeat = 2 * time.Second
 
 // run serves the stream and returns why it ended.
@@ -152,7 +155,7 @@ func (st *served) join(r *msgReader) error {
 	return st.w.send(msgWelcome, w)
 }
 
-// may decides whether the stream is served, and under which epoch.
+// checkHello sets the stream's epoch, and refuses the stream if it must not be served.
 func (st *served) may() error {
 	h := st.hello
 	st.epoch = st.o.Fence.Epoch()
@@ -174,7 +177,7 @@ func (st *served) may() error {
 	return nil
 }
 
-// refuse tells the standby why and returns the same as an error.
+// refuse sends a rejection to the standby and returns it as an error.
 func (st *served) refuse(code, message string) error {
 	st.reject(code, message)
 	return fmt.Errorf("stream was refused: %s: %s", code, message)
@@ -185,7 +188,7 @@ func (st *served) reject(code, message string) {
 	_ = st.w.send(msgReject, r) // best effort: the stream ends anyway
 }
 
-// fenced returns an error, after having told the standby, when this node may not serve the stream any more.
+// checkEpoch rejects the stream and returns an error if this node's epoch has changed.
 func (st *served) fenced() error {
 	if e := st.o.Fence.Epoch(); e != st.epoch {
 		st.reject(CodeStale, fmt.Sprintf("the sender is now in epoch %d", e))
@@ -194,7 +197,8 @@ func (st *served) fenced() error {
 	return nil
 }
 
-// end closes the stream; when its bytes cannot be trusted, the session too.
+// end closes the stream. After a protocol error it also closes the session, whose data cannot be
+// trusted.
 func (st *served) end(err error) {
 	if errors.Is(err, ErrProtocol) {
 		st.reject(CodeProtocol, err.Error())
@@ -212,7 +216,7 @@ func (st *served) end(err error) {
 	st.log.Warn("stream to standby ended", "purpose", st.hello.Purpose, "err", err)
 }
 
-// closeSession closes the session below a stream that came from a Mesh.
+// closeSession closes the session of c, if c is a Mesh stream.
 func closeSession(c net.Conn, why error) {
 	if s, ok := c.(interface{ CloseSession(error) }); ok {
 		s.CloseSession(why)

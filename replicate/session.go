@@ -17,15 +17,15 @@ type session struct {
 	mesh  *Mesh
 	peer  PeerInfo
 	mux   *yamux.Session
-	conn  net.Conn // below mux, for what the kernel knows of it
+	conn  net.Conn // underlying connection, for TCP statistics
 	since time.Time
-	done  chan struct{} // closed when the session is over and not the peer's session any more
+	done  chan struct{} // closed once the session has ended and been unregistered
 
-	contested atomic.Bool // by a twin
+	contested atomic.Bool // a clone appeared, and the peer's address was probed
 
 	rtt     atomic.Int64
 	streams chan struct{} // one token for each inbound stream that is open
-	pings   chan struct{} // one token for each ping under way
+	pings   chan struct{} // one token for each ping in flight
 
 	mu  sync.Mutex
 	why error // first reason for closing
@@ -34,7 +34,7 @@ type session struct {
 func (m *Mesh) newSession(c net.Conn, peer PeerInfo, dialed bool) (*session, error) {
 	cfg := yamux.DefaultConfig()
 	cfg.AcceptBacklog = m.o.MaxStreams
-	cfg.EnableKeepAlive = false // liveConn and ping do it
+	cfg.EnableKeepAlive = false // replaced by sessionConn and keepalive
 	cfg.ConnectionWriteTimeout = m.o.WriteTimeout
 	cfg.MaxStreamWindowSize = m.o.WindowBytes
 	cfg.StreamOpenTimeout = m.o.WriteTimeout
@@ -54,8 +54,8 @@ func (m *Mesh) newSession(c net.Conn, peer PeerInfo, dialed bool) (*session, err
 	return s, err
 }
 
-// run accepts streams and pings until the session is over, and returns why. The handlers of its streams may still be
-// running then; Mesh.Run waits for them.
+// run accepts streams and sends pings until the session ends, and returns the cause. Stream
+// handlers may still be running then; Mesh.Run waits for them.
 func (s *session) run() error {
 	s.mesh.running.Go(s.keepalive)
 	var err error
@@ -87,7 +87,7 @@ func (s *session) serve(c *yamux.Stream) {
 	_ = c.SetReadDeadline(time.Time{})
 	st.kind, st.group = kind, group
 	if err := s.mesh.o.MayOpen(s.peer, kind); err != nil {
-		s.mesh.log.Debug("stream of a peer was refused", "peer", s.peer.Node, "kind", kind, "err", err) // MayOpen has said it
+		s.mesh.log.Debug("stream of a peer was refused", "peer", s.peer.Node, "kind", kind, "err", err) // MayOpen has already reported it
 		_ = st.Close()
 		return
 	}
@@ -125,7 +125,7 @@ func (s *session) open(ctx context.Context, kind, group string) (*Stream, error)
 	return st, nil
 }
 
-// keepalive sends pings without waiting for answers: what counts for the other side is that something arrives.
+// keepalive sends pings without waiting for replies. The peer only needs to receive some traffic.
 func (s *session) keepalive() {
 	t := s.mesh.o.Bell.Ticker(s.mesh.o.PingInterval, min(2*s.mesh.o.PingInterval, s.mesh.o.IdleTimeout/2))
 	defer t.Stop()
@@ -138,7 +138,7 @@ func (s *session) keepalive() {
 				}
 				<-s.pings
 			})
-		default: // as many as the write timeout allows are under way
+		default: // too many pings are in flight; the write timeout ends them
 		}
 		select {
 		case <-t.C:

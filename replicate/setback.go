@@ -6,23 +6,32 @@ import (
 	"repld/wal"
 )
 
-// One process writes an epoch, and only appends to it: a process that starts begins another one, so what it sent and did not sync is lost, but never replaced within the epoch. Therefore, of two
-// logs that end in one epoch, one continues the other. Where they part instead, the holder's machine was set back with its memory. The holder's copy is then the later one, written without
-// knowledge of what was acked, and however long it is, it gives way (R1, R11).
+// This file detects VM rollbacks. Only one process writes an epoch, and it only appends. A
+// restarted process starts a new epoch, so frames that it sent but did not sync can be lost, but
+// are never replaced within the epoch. Of two logs that end in the same epoch, one is therefore a
+// prefix of the other.
 //
-// The holder finds that out from a standby that follows it, from a candidate that would copy its log, and as a candidate from the answers to its fence.
+// If they diverge instead, the epoch holder's machine was rolled back, memory included. The
+// holder's log was then written later, without the writes acknowledged before the rollback, so it
+// must be discarded however long it is (R1, R11).
+//
+// The holder detects this from a standby that follows it, from a candidate that tries to copy its
+// log, or, as a candidate, from the responses to its fence request.
 
-// Rewritten reports whether h ends in the epoch in which another log ends, reaches as far, and yet does not contain that end. The number of an epoch may have been used twice: see Progress.Forgot.
+// Rewritten reports whether h does not contain end, the end of another log, although it ends in the
+// same epoch and is at least as long. Note that an epoch number may have been reused; see
+// Progress.Forgot.
 func Rewritten(h History, end wal.Position) bool {
 	reaches := func() bool { own := h.End(); return own.Epoch == end.Epoch && own.LSN >= end.LSN }
 	if !reaches() {
 		return false
 	}
 	at, err := h.PositionAt(end.LSN)
-	return err == nil && at != end && reaches() // it may have been cut meanwhile
+	return err == nil && at != end && reaches() // h may have been truncated concurrently
 }
 
-// Compare holds the end of a standby's log against what this process wrote while that standby acked to it. If they part it calls OnSetBack, and returns why.
+// Compare checks the end of a standby's log against the records that this process wrote in an epoch
+// in which that standby acked. If they diverge, it calls OnSetBack and returns an error.
 func (s *Sender) Compare(standby string, end wal.Position) error {
 	if s.ackedIn(standby, end.Epoch) && Rewritten(s.o.Log, end) {
 		return s.setBack(standby, end)
@@ -49,8 +58,10 @@ func (s *Sender) setBack(standby string, end wal.Position) error {
 	return err
 }
 
-// forgot is Progress.Forgot for this stream. For a standby that follows it holds only while the stream's epoch lasts: what an earlier life sent and did not sync is rightly gone in the next one, which
-// may have begun while MayServe waited.
+// detectRollback applies Progress.Forgot to this stream. For a following standby, the result is
+// valid only while the stream's epoch is current. Frames that an earlier process run sent but did
+// not sync are legitimately missing in the next epoch, which may have started while MayServe was
+// waiting.
 func (st *served) forgot(next Action) bool {
 	if end := st.hello.End; st.standby == nil {
 		return st.o.WasActive(end.Epoch) && st.progress.Forgot(next, end.Epoch, st.s.ackedIn(st.peer.Node, end.Epoch)) && Rewritten(st.o.Log, end)

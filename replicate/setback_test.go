@@ -9,7 +9,8 @@ import (
 	"repld/wal"
 )
 
-// R1: an active takes itself for set back when a standby has records that it wrote itself, and for nothing that only looks so.
+// An active detects a VM rollback if a standby has records that the active wrote but no longer has.
+// Similar but harmless cases are not reported (R1).
 func TestSetBack(t *testing.T) {
 	for name, x := range map[string]struct {
 		shared    int  // records of epoch 2 that both have
@@ -57,12 +58,13 @@ func TestSetBack(t *testing.T) {
 	}
 }
 
-// R1, R5: a candidate gives up no record for one that the active of the same epoch wrote in its place, and copies every log that only looks so.
+// A candidate does not replace its records with ones that a rolled-back active rewrote in the same
+// epoch. In similar but harmless cases, it does copy the log (R1, R5).
 func TestFastForwardFromSetBack(t *testing.T) {
 	for name, x := range map[string]struct {
 		shared, own int       // records of epoch 2 that both have, and that only the candidate b has
-		goesOn      wal.Epoch // in which a has more
-		active      string    // of epoch 2
+		goesOn      wal.Epoch // epoch of a's additional records
+		active      string    // the active of epoch 2
 		setBack     bool
 	}{
 		"the logs part within the epoch":            {shared: 3, own: 2, goesOn: 2, active: "a", setBack: true},
@@ -96,7 +98,8 @@ func TestFastForwardFromSetBack(t *testing.T) {
 	}
 }
 
-// R1: a former active knows that it was set back by the end of a standby that acked to it, if its own log goes on otherwise in that epoch.
+// A former active detects a VM rollback if its log diverges, within one epoch, from that of a
+// standby that acked to it (R1).
 func TestCompare(t *testing.T) {
 	var setBack atomic.Bool
 	_, a, b := pair(t, func(_ string, s *SenderOptions, _ *ReceiverOptions) {

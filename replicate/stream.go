@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/yamux"
 )
 
-// Kinds of streams that the system uses; the assembly may add others.
+// Built-in stream kinds. Users of the Mesh may add others.
 const (
 	// KindLog carries frames and snapshots: Receiver on the side that opens it, Sender on the other.
 	KindLog = "log"
@@ -18,11 +18,11 @@ const (
 	KindAPI = "api"
 )
 
-// Stream is one stream of a session. One goroutine at a time may write on it.
+// Stream is one stream of a session. Only one goroutine may write to it at a time.
 //
-// A write that fails closes the whole session, because yamux reports failure for bytes that may still arrive; after
-// that only what the other side says it has counts (W14). Exempt are writes after our own Close, and after the other
-// side has reset the stream.
+// A failed write closes the whole session, because yamux can report failure for bytes that still
+// arrive. After that, only the peer's own report shows what it has received (W14). Writes that fail
+// because of a local Close or a reset by the peer do not close the session.
 type Stream struct {
 	net.Conn
 	session     *session
@@ -31,7 +31,7 @@ type Stream struct {
 	release     func()
 }
 
-// Peer says who is at the other end.
+// Peer returns the identity of the other end.
 func (s *Stream) Peer() PeerInfo { return s.session.peer }
 
 // Kind returns the kind that the stream was opened with.
@@ -49,7 +49,7 @@ func (s *Stream) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// CloseSession ends the session that the stream belongs to: what arrives on it cannot be trusted.
+// CloseSession closes the stream's whole session. Use it when the session's data cannot be trusted.
 func (s *Stream) CloseSession(why error) { s.session.close(why) }
 
 // Close ends this stream only.
@@ -113,5 +113,5 @@ func readName(r io.Reader) (string, error) {
 	return string(b[1 : 1+n]), err
 }
 
-// PeerNode is the name of the node at the other end.
+// PeerNode returns the name of the node at the other end.
 func (s *Stream) PeerNode() string { return s.Peer().Node }

@@ -15,7 +15,8 @@ import (
 	"repld/wal"
 )
 
-// W14, R1, R7: a stream that is cut again and again resumes by LSN: no gap, no duplicate, commits go on.
+// A repeatedly interrupted stream resumes by LSN without gaps or duplicates, and commits continue
+// (W14, R1, R7).
 // Faults: W14 (a stream cut at random places)
 func TestStreamSurvivesKilledSessions(t *testing.T) {
 	net, a, b := pair(t, nil)
@@ -40,7 +41,7 @@ func TestStreamSurvivesKilledSessions(t *testing.T) {
 	sameLog(t, a.log, b.log)
 }
 
-// W11: bytes that change on the wire close the session; nothing of it reaches the log.
+// Corruption on the wire closes the session and never reaches the log (W11).
 // Faults: W11 (bytes flipped below a session, sealed and, for the frames' own checks, not sealed)
 func TestStreamSurvivesCorruptedBytes(t *testing.T) {
 	t.Run("sealed", func(t *testing.T) { corruptedBytes(t, true) })
@@ -74,12 +75,12 @@ func corruptedBytes(t *testing.T, sealed bool) {
 		}
 	})
 	rnd := rand.New(rand.NewPCG(3, 3))
-	for round := 0; round < 30 || !sealed && !noticed.Load() && round < 300; round++ { // which byte is flipped depends on how the reads fall
+	for round := 0; round < 30 || !sealed && !noticed.Load() && round < 300; round++ { // which byte is flipped depends on the read boundaries
 		after.Store(rnd.Int64N(20_000))
 		last := a.write(300)
 		b.waitDurable(last)
 	}
-	if !noticed.Load() && !sealed { // what is sealed ends with its session, before the receiver sees it
+	if !noticed.Load() && !sealed { // with checksums, the session closes before the receiver sees the data
 		t.Error("no damage was noticed by the receiver")
 	}
 	if after.Load() > 0 && sealed {
@@ -88,7 +89,7 @@ func corruptedBytes(t *testing.T, sealed bool) {
 	sameLog(t, a.log, b.log)
 }
 
-// R9, R15, H9: an old active with a suffix of its own rejoins without a person; the suffix is saved aside.
+// A former active with a diverged suffix saves it and rejoins without an operator (R9, R15, H9).
 // Faults: H9 (an old active with a suffix of its own)
 func TestDivergedSuffixIsSavedAndCut(t *testing.T) {
 	_, a, b := pair(t, nil)
@@ -124,7 +125,8 @@ func mustPosition(t testing.TB, l *wal.Log, lsn wal.LSN) wal.Position {
 	return p
 }
 
-// R3, R4: a standby that has seen a newer epoch refuses the older active, and tells it.
+// A standby that has seen a newer epoch rejects the stale active and reports that epoch to it (R3,
+// R4).
 func TestStaleActiveIsRefused(t *testing.T) {
 	_, a, b := pair(t, nil)
 	a.activate(1, set(1, 1, "b"))
@@ -144,8 +146,8 @@ func TestStaleActiveIsRefused(t *testing.T) {
 	}
 }
 
-// R3, R4: the same in the middle of a stream: what comes after the standby has seen a newer epoch is neither taken
-// nor acked.
+// If the standby sees a newer epoch in the middle of a stream, later frames are neither appended
+// nor acked (R3, R4).
 func TestStreamEndsWithNewerEpochAtStandby(t *testing.T) {
 	_, a, b := pair(t, nil)
 	a.activate(1, set(1, 1, "b"))
@@ -182,7 +184,8 @@ func TestStreamEndsWithNewerEpochAtActive(t *testing.T) {
 	}
 }
 
-// A node that may not serve says so, at the start and in the middle of a stream, and DropAll ends streams at once.
+// A node that must not serve rejects a stream, at its start or in the middle. DropAll ends streams
+// immediately.
 func TestServingIsRefused(t *testing.T) {
 	_, a, b := pair(t, nil)
 	a.activate(1, set(1, 1, "b"))
@@ -226,12 +229,12 @@ func TestRegressDoesNotCount(t *testing.T) {
 	}
 	eventually(t, "commit", func() bool { return a.commit() == 100 })
 	stop()
-	_, err := b.log.TruncateTail(mustPosition(t, b.log, 50), wal.SaveOptions{Dir: "lost"}) // an older copy of its disk
+	_, err := b.log.TruncateTail(mustPosition(t, b.log, 50), wal.SaveOptions{Dir: "lost"}) // simulates restoring an older disk
 	must(t, err)
 	has := b.log.End().LSN
 	b.keepFollowing("a", nil)
 	b.waitDurable(100)
-	eventually(t, "b's vote", b.votes) // given a moment after the records are durable; a.acks may still be of the first stream
+	eventually(t, "b's vote", b.votes) // set shortly after the sync; a.acks may still be from the first stream
 	eventually(t, "b to count again", func() bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -247,7 +250,8 @@ func TestRegressDoesNotCount(t *testing.T) {
 	}
 }
 
-// R11: a blank standby is no voter, and does not count, before it has what the active had when it joined.
+// An empty standby is not a voter, and its acks do not count, until it has everything that the
+// active had when it joined (R11).
 func TestBlankStandbyBecomesVoter(t *testing.T) {
 	_, a, b := pair(t, nil)
 	b.voter = false
@@ -340,16 +344,17 @@ func TestFastForward(t *testing.T) {
 	}
 }
 
-// R1, R9: a peer that granted the epoch loses its disk before its log is copied. The candidate does not take the empty log for its own.
+// If a peer loses its disk after granting the epoch but before its log is copied, the candidate
+// does not adopt the empty log (R1, R9).
 func TestFastForwardFromAnEmptiedNode(t *testing.T) {
 	_, a, b := pair(t, nil)
 	b.extend(1, 40, "common")
 	had := b.log.End()
 	wanted := had
-	wanted.LSN += 20 // what a said before
+	wanted.LSN += 20 // the end that a reported earlier
 	must(t, a.fence.Observe(2, "b", wal.SyncSet{}))
 	must(t, b.fence.Observe(2, "b", wal.SyncSet{}))
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // it would wait for ever for what a said before
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // without the check, the receiver would wait forever
 	defer cancel()
 	err := b.follow(ctx, "a", FastForward, wanted)
 	var refused *RefusedError
@@ -361,7 +366,7 @@ func TestFastForwardFromAnEmptiedNode(t *testing.T) {
 	}
 }
 
-// W13: a standby that does not read is given up by the write deadline.
+// The write deadline disconnects a standby that does not read (W13).
 // Faults: W13 (a standby that does not read)
 func TestStuckStandbyIsGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -384,7 +389,7 @@ func TestStuckStandbyIsGivenUp(t *testing.T) {
 	})
 }
 
-// What a standby may not say ends its stream.
+// An invalid message from a standby ends its stream.
 func TestSenderRefusesNonsense(t *testing.T) {
 	a := newTestNode(t, "a", nil)
 	a.activate(1, set(1, 0))

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// dialAgain is how long an attempt to connect is waited for before another one begins beside it.
+// dialHedgeDelay is how long a dial may be pending before another one is started in parallel.
 const dialAgain = 200 * time.Millisecond
 
 // dialTCP connects to addr.
@@ -14,8 +14,9 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	return dialEager(ctx, func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", addr) })
 }
 
-// dialEager returns what the first attempt that ends comes to; the others are given up. Linux sends the first segment of a connection again only after a second: with one
-// attempt, a link that was cut when it was sent is silent for up to a second after it is whole again.
+// dialHedged starts a new attempt every dialHedgeDelay, returns the result of the first that
+// finishes, and cancels the others. Linux retransmits a SYN only after one second, so a single
+// attempt made during an outage could take up to a second longer than the outage.
 func dialEager(ctx context.Context, attempt func(context.Context) (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	type result struct {
@@ -30,7 +31,7 @@ func dialEager(ctx context.Context, attempt func(context.Context) (net.Conn, err
 			case results <- result{c, err}:
 			case <-ctx.Done():
 				if err == nil {
-					_ = c.Close() // another one was faster, or nobody waits
+					_ = c.Close() // another attempt won, or the caller gave up
 				}
 			}
 		}()
@@ -44,7 +45,7 @@ func dialEager(ctx context.Context, attempt func(context.Context) (net.Conn, err
 		case r := <-results:
 			return r.c, r.err
 		case <-again.C:
-			select { // after a standstill of this process both may be there: another attempt would only be given up
+			select { // after a process pause both may be ready; avoid a useless attempt
 			case r := <-results:
 				return r.c, r.err
 			default:

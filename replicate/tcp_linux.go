@@ -10,12 +10,16 @@ import (
 	"repld/internal/base/sockio"
 )
 
-// minRetransmit is how soon a lost segment is sent again at the earliest; Linux's own least is 200 ms.
+// minRetransmit is the minimum TCP retransmission timeout. The Linux default is 200 ms.
 const minRetransmit = 50 * time.Millisecond
 
-// tuned is c as sessions and links use it. Its reads and writes are those of package sockio, and the kernel sends a lost segment of a quiet stream again and again at short times, where it would double
-// its patience each time: a link that was cut for 200 ms would be silent for 600 ms otherwise, one that was cut for a second for up to three, and whoever listens would take that for the peer's silence.
-// It changes nothing for a stream that is full. What the kernel does not know is left out.
+// tuned returns c configured for a session or link. It does I/O through package sockio, and makes
+// the kernel retransmit on a low-traffic connection at short, constant intervals instead of with
+// exponential backoff.
+//
+// With backoff, a 200 ms outage would silence the connection for 600 ms, and a one-second outage
+// for up to three seconds, which would look like a failed peer. Busy connections are not affected.
+// Options that the kernel does not support are ignored.
 func tuned(c net.Conn) net.Conn {
 	t, ok := c.(*net.TCPConn)
 	if !ok {
@@ -32,7 +36,7 @@ func tuned(c net.Conn) net.Conn {
 	return sockio.Conn(c)
 }
 
-// wireOf looks for the socket below what wraps it.
+// wireOf unwraps c to its socket and returns the socket's statistics.
 func wireOf(c net.Conn) (w Wire) {
 	for {
 		if s, ok := c.(syscall.Conn); ok {

@@ -14,7 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestPersist: the kernel is told to send again without doubling its patience (W3, W5). That a link which was cut is heard again in time is held by the torture scenario saturation.
+// TestLinearRetransmit checks that sockets are set to retransmit without exponential backoff (W3,
+// W5). The torture scenario "saturation" checks that an interrupted link recovers in time.
 func TestPersist(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -35,7 +36,7 @@ func TestPersist(t *testing.T) {
 		if v, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_THIN_LINEAR_TIMEOUTS); err != nil || v != 1 {
 			t.Errorf("linear timeouts: %d, %v", v, err)
 		}
-		if v, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MIN_US); err == nil && (v < int(minRetransmit.Microseconds()) || v >= 200_000) { // in ticks of the kernel's clock
+		if v, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MIN_US); err == nil && (v < int(minRetransmit.Microseconds()) || v >= 200_000) { // rounded to kernel ticks
 			t.Errorf("least time of a retransmission: %d µs", v)
 		} else {
 			t.Logf("least time of a retransmission: %d µs, %v", v, err)
@@ -44,17 +45,19 @@ func TestPersist(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, b := net.Pipe()
-	tuned(a) // not TCP: nothing
+	tuned(a) // no effect, as a is not TCP
 	_, _ = a.Close(), b.Close()
 }
 
-// An attempt to connect whose first segment was lost is not waited for (W3, W5): the next one begins soon, the first that ends counts, and no connection is left behind.
+// A lost SYN does not delay a dial: another attempt starts soon, the first to finish wins, and no
+// connection leaks (W3, W5).
 func TestDialEager(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refused := errors.New("refused")
 		late, lateEnd := net.Pipe()
 		var begun atomic.Int32
-		// The link is cut for the first three attempts; the second one comes through all the same, but after the fourth.
+		// The network is down for the first three attempts. The second one still succeeds, but
+		// after the fourth.
 		attempt := func(ctx context.Context) (net.Conn, error) {
 			switch begun.Add(1) {
 			case 2:

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// throttle is a token bucket that may run into debt: take first, wait after, so that pieces larger than the bucket pass.
-// A rate of 0 is unlimited. Safe for concurrent use.
+// throttle is a token bucket whose balance may go negative. Callers take tokens first and wait
+// afterwards, so chunks larger than the bucket can pass. A rate of 0 is unlimited. It is safe for
+// concurrent use.
 type throttle struct {
 	mu          sync.Mutex
 	rate, burst float64 // bytes/s, bytes
@@ -32,10 +33,11 @@ func (t *throttle) limited() bool {
 	return t.rate > 0
 }
 
-// SetBulkRate puts another SenderOptions.BulkRate in force, from the next piece on of what is being sent.
+// SetBulkRate changes SenderOptions.BulkRate. Running transfers use the new rate from their next
+// chunk.
 func (s *Sender) SetBulkRate(rate int64) { s.bulk.set(rate) }
 
-// take takes n bytes at the time now and returns how long to wait before the next.
+// take consumes n bytes at time now, and returns how long to wait before sending more.
 func (t *throttle) take(n int, now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -56,12 +58,13 @@ func (t *throttle) take(n int, now time.Time) time.Duration {
 }
 
 const (
-	restFactor = 20                    // while clients write, bulk rests for so many times as long as it took …
-	gainFactor = 2                     // … as long as it sends at least so many times what they write
-	maxRest    = 50 * time.Millisecond // after a piece that took long for other reasons
+	restFactor = 20                    // ratio of pause time to send time while clients write
+	gainFactor = 2                     // minimum ratio of the bulk rate to the clients' write rate
+	maxRest    = 50 * time.Millisecond // caps the pause after a chunk that was slow for other reasons
 )
 
-// makeWay is called after n bytes of bulk: it lets clients have the disk and the processors, as BulkRate says or, without one, in proportion to what they write.
+// throttleBulk pauses after n bytes of bulk traffic, to leave disk and CPU time to clients. It
+// follows BulkRate if that is set, and otherwise adapts to the clients' write rate.
 func (st *served) makeWay(n int) error {
 	if st.s.bulk.limited() {
 		return st.pause(st.s.bulk.take(n, time.Now()))
@@ -69,7 +72,8 @@ func (st *served) makeWay(n int) error {
 	return st.pause(st.rest(n, time.Now()))
 }
 
-// letAck waits, while clients write, until the standby has acked the frames that were sent: its work on them counts as work.
+// waitForAcks waits, if clients are writing, until the standby has acked the frames sent. This
+// includes the standby's processing time in the send time that adaptivePause uses.
 func (st *served) letAck() error {
 	if st.s.bulk.limited() || st.o.Committed() == st.seen {
 		return nil
@@ -82,18 +86,18 @@ func (st *served) letAck() error {
 	return nil
 }
 
-// underway reports whether the standby has yet to ack frames that were sent.
+// hasUnacked reports whether any frames sent have not been acked yet.
 func (st *served) underway() bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	return st.progress.Durable() < st.progress.Sent().LSN
 }
 
-// rest is how long to make way after n bytes that were sent since the last rest.
+// adaptivePause returns how long to pause after sending n bytes since the last pause.
 func (st *served) rest(n int, now time.Time) (d time.Duration) {
 	committed, worked := st.o.Committed(), now.Sub(st.rested)
 	if written := float64(committed - st.seen); written > 0 && st.average > 0 {
-		took := float64(now.Sub(st.asked)) // with the last rest
+		took := float64(now.Sub(st.asked)) // includes the last pause
 		gains := time.Duration(float64(n) / st.average / gainFactor / written * took)
 		d = max(0, min(restFactor*worked, gains-worked, maxRest))
 	}

@@ -7,13 +7,14 @@ import (
 	"repld/wal"
 )
 
-// TestRest: bulk has all the time that clients do not want. While they write it rests most of the time, but never so long that they write more than half of what it sends.
+// TestAdaptivePause checks that bulk traffic runs at full speed while clients are idle. While they
+// write, it pauses most of the time, but still sends at least twice as fast as they write.
 func TestRest(t *testing.T) {
 	const record, piece = 100, 1 << 20 // bytes
 	var committed wal.LSN
 	st := &served{average: record, o: &SenderOptions{Committed: func() wal.LSN { return committed }}}
 	now := time.Now()
-	send := func(writes float64) (rest time.Duration) { // a second
+	send := func(writes float64) (rest time.Duration) { // writes per second
 		now = now.Add(2 * time.Millisecond)
 		rest = st.rest(piece, now)
 		now = now.Add(rest)

@@ -9,26 +9,33 @@ import (
 	"time"
 )
 
-// twins is what is known of the processes that call themselves one peer, by their runs: a machine that was cloned brings its name and its incarnation along, and its acks would count for the other
-// one's disk (R1, R11). Guarded by peerState.mu.
+// cloneDetector uses run IDs to detect two processes that claim the same peer name and incarnation,
+// as after a VM is cloned. Otherwise one clone's acks would count for the other's disk (R1, R11).
+// peerState.mu guards it.
 type twins struct {
-	refused map[string]time.Time // until when
-	links   map[net.Conn]string  // that they have dialed
-	atHome  []string             // the last ones that answered at an address of the peer
+	refused map[string]time.Time // when each banned run's ban expires
+	links   map[net.Conn]string  // run ID of each inbound link
+	atHome  []string             // most recent runs that answered at one of the peer's addresses
 }
 
 const (
 	maxTwins = 64
-	// twinLasts is how long a twin is refused after the other one has ended: by then it knows that its log does not count before it has followed an active again.
+	// cloneBanDuration is how long a clone is still refused after the other process has exited. By
+	// then the clone knows that its log does not count until it has followed an active again.
 	twinLasts = 10 * time.Second
 )
 
-// judgeRun refuses a process that is not the one whose session lives: which of the two has the records that were acked is not known any more when one of them ends. A process that was started again is
-// another run, too, but then the one before it does not answer.
+// checkProcessID refuses a process if another run of the same peer has a live session. Otherwise,
+// once one of the two exited, it would be unknown which has the acknowledged records. A restarted
+// process also has a new run ID, but then the old session does not respond.
 //
-// The first one keeps the session, unless only the other one answers at the peer's address, where heartbeats go: an active would have the acks of one process and need the lease of the other. Then both
-// are refused, so that both doubt their logs, and the one at the address is let in first. dialed is when this node asked at that address, zero if it was asked: an answer from before
-// the session may be the last word of a process that has ended.
+// The first process keeps the session, unless only the second answers at the peer's address, where
+// heartbeats are sent. An active would then get acks from one process and need the lease of the
+// other. In that case both are refused, so that both distrust their logs, and the one at the
+// address is readmitted first.
+//
+// dialed is when this node dialed the address, or zero for an inbound connection. A response to a
+// dial from before the session started may come from a process that has since exited.
 func (m *Mesh) judgeRun(info PeerInfo, dialed time.Time) error {
 	p := m.peer(info.Node)
 	if info.Run == "" || p == nil {
@@ -38,7 +45,7 @@ func (m *Mesh) judgeRun(info PeerInfo, dialed time.Time) error {
 		p.noteAtHome(info.Run)
 	}
 	if old := p.current(); old != nil && old.peer.Incarnation == info.Incarnation && old.peer.Run != "" && old.peer.Run != info.Run {
-		if old.alive(m.o.HandshakeTimeout * 2 / 3) { // the other side waits for as long as that, and a little longer
+		if old.alive(m.o.HandshakeTimeout * 2 / 3) { // a little less than the peer's handshake timeout
 			p.noteTwin(info.Run, twinLasts)
 			if dialed.After(old.since) && !p.isAtHome(old.peer.Run) {
 				p.noteTwin(old.peer.Run, 2*twinLasts)
@@ -54,7 +61,8 @@ func (m *Mesh) judgeRun(info PeerInfo, dialed time.Time) error {
 	return refusal(RefuseTwin, "two processes claim to be node %s with incarnation %s: a data directory was copied; stop the wrong one and empty its directory", info.Node, info.Incarnation)
 }
 
-// lookAtHome finds out who answers at the address of a peer that has a twin, once for each session: the links that would tell may be older than the session.
+// probePeerAddress checks, once per session, which process answers at the address of a cloned peer.
+// Existing links cannot show that, because they may be older than the session.
 func (m *Mesh) lookAtHome(ctx context.Context, p *peerState) {
 	if s := p.current(); s != nil && !s.contested.Swap(true) {
 		m.running.Go(func() { m.ReachAt(ctx, p.Name, p.paths()[:1], m.o.HandshakeTimeout) })
@@ -67,7 +75,8 @@ func (p *peerState) isTwin(run string) bool {
 	return time.Now().Before(p.twins.refused[run])
 }
 
-// noteTwin refuses a run for so long, and ends the links that it has: its heartbeats would be taken for the other one's.
+// banClone refuses a run for the given duration. It also closes that run's links, because its
+// heartbeats would be attributed to the other process.
 func (p *peerState) noteTwin(run string, lasts time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,7 +94,7 @@ func (p *peerState) noteTwin(run string, lasts time.Duration) {
 	}
 }
 
-// noteLink remembers whose a link is, until forget is called.
+// trackLink records which run a link belongs to, until forget is called.
 func (p *peerState) noteLink(run string, c net.Conn) (forget func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// R1, R11: a machine was cloned, and both run: one name, one incarnation. The second process is refused, also when the first one is away for a moment: its acks would count for the other one's
-// disk. A process that was started again is let in.
+// Two clones run with the same name and incarnation. The second is refused, even while the first is
+// briefly disconnected, because its acks would count for the other's disk. A restarted process is
+// accepted (R1, R11).
 // Faults: H1 (two processes with one incarnation)
 func TestTwinIsRefused(t *testing.T) {
 	n := newTestNet(t)
@@ -39,8 +40,9 @@ func TestTwinIsRefused(t *testing.T) {
 	eventually(t, "the node that was started again", func() bool { return connected(b, "a") })
 }
 
-// R1, R11: of two processes the one at the node's address is wanted. One that has never answered there loses its session and its links to it; one that has keeps them, or two that
-// hold one address each would drive each other out for ever.
+// Of two clones, the one at the node's address is preferred. A clone that has never answered there
+// loses its session and links. One that has answered there keeps them, or two clones with one
+// address each would evict each other forever (R1, R11).
 // Faults: H1 (the twin at the node's address)
 func TestTwinAtTheAddress(t *testing.T) {
 	for _, firstAtHome := range []bool{false, true} {
@@ -89,7 +91,8 @@ func TestTwinAtTheAddress(t *testing.T) {
 	}
 }
 
-// R1, R11: no link has to be dialed anew for that: a node that refuses a twin asks at the address by itself.
+// A node that refuses a clone probes the peer's address itself, without waiting for a link to be
+// redialed (R1, R11).
 func TestTwinIsLookedFor(t *testing.T) {
 	n := newTestNet(t)
 	n.change = func(o *MeshOptions) { o.Run = "at home" }
@@ -101,7 +104,8 @@ func TestTwinIsLookedFor(t *testing.T) {
 	eventually(t, "the end of the stray's session", func() bool { return b.peer("a").isTwin("stray") })
 }
 
-// R11: an answer that was asked for before a session began may be from the process before it, and drives nobody out.
+// A response to a dial from before the session started may come from the previous process, so it
+// does not evict the current one (R11).
 func TestLateAnswerIsNoTwin(t *testing.T) {
 	n := newTestNet(t)
 	b := n.start("b", "a", "b")
@@ -117,7 +121,8 @@ func TestLateAnswerIsNoTwin(t *testing.T) {
 	}
 }
 
-// R9: two clusters may have one name, when one was begun anew beside nodes that were down. They do not follow each other.
+// Two clusters can have the same name if one was reinitialized while some nodes were down. They
+// must not replicate from each other (R9).
 func TestOtherClusterOfTheSameName(t *testing.T) {
 	for _, c := range []struct {
 		a, b string

@@ -16,7 +16,8 @@ import (
 // msgType is the first byte of every message on a log stream.
 type msgType uint8
 
-// The messages; doc.go draws when each is sent.
+// The message types, with their encoding and the side that sends them. The package comment shows
+// their order.
 const (
 	msgHello     msgType = 1  // JSON, standby
 	msgWelcome   msgType = 2  // JSON, sender
@@ -42,11 +43,14 @@ const (
 	controlLimit = 64 << 10
 	listLimit    = 8 << 20 // manifest and want
 	dataLimit    = 256 << 10
-	// chunk is the most that is written under one deadline: yamux writes it as one piece, and pieces of other streams go between.
+	// writeChunkBytes is the maximum written under one deadline. yamux sends it as one unit, and
+	// interleaves other streams between chunks.
 	chunk = 256 << 10
-	// slowest is the rate below which a message that has begun to arrive counts as stuck, in bytes/s (W7).
+	// minReceiveRate is the rate, in bytes per second, below which a partly received message times
+	// out (W7).
 	slowest = 16 << 10
-	// growth is how much is allocated for a message before that many bytes have arrived (W12).
+	// initialAllocBytes limits how much is allocated for a message before its bytes have arrived
+	// (W12).
 	growth = 1 << 20
 )
 
@@ -69,26 +73,28 @@ func (t msgType) limit(maxFrame uint32) int64 {
 	return -1
 }
 
-// link is a stream with the deadlines of this package. One goroutine reads, one writes; cancel may come from any.
+// deadlineConn applies read and write deadlines to a stream. One goroutine may read and one may
+// write; any goroutine may call cancel.
 type link struct {
 	net.Conn
-	idle  time.Duration // between bytes that arrive; 0 is no limit between messages
-	write time.Duration // for a chunk that leaves, and on top of the slowest rate for a message that arrives
-	// whole is when the message being read must be complete; owned by the reading goroutine.
+	idle  time.Duration // timeout for each read; 0 means none between messages
+	write time.Duration // timeout for writing a chunk; also the base timeout for receiving a message
+	// msgDeadline is when the current message must be fully received. The reading goroutine owns
+	// it.
 	whole    time.Time
 	canceled atomic.Bool
 }
 
-// past makes blocked calls return.
+// expiredDeadline returns a deadline in the past, which interrupts blocked calls.
 func past() time.Time { return time.Unix(1, 0) }
 
-// cancel makes the reading and the writing goroutine return soon, for good.
+// cancel interrupts current and future reads and writes.
 func (l *link) cancel() {
 	l.canceled.Store(true)
 	_ = l.Conn.SetDeadline(past())
 }
 
-// Read waits at most idle, and not beyond whole.
+// Read blocks for at most l.idle, and not beyond l.msgDeadline.
 func (l *link) Read(b []byte) (int, error) {
 	d := time.Time{}
 	if l.idle > 0 {
@@ -133,7 +139,8 @@ func newMsgReader(l *link, size int, maxFrame uint32) *msgReader {
 	return &msgReader{l: l, br: bufio.NewReaderSize(l, size), maxFrame: maxFrame}
 }
 
-// next reads one message. Payloads of heartbeats, acks and file data are valid until the next call; all others are the caller's.
+// next reads one message. The caller owns the payload of a frame. File data and payloads that fit
+// in r.small, such as heartbeats and acks, are valid only until the next call.
 func (r *msgReader) next() (msgType, []byte, error) {
 	r.l.whole = time.Time{}
 	h, err := r.br.Peek(msgHeader)
@@ -202,7 +209,7 @@ func (r *msgReader) payload(t msgType, n int) ([]byte, error) {
 	return b, nil
 }
 
-// waiting returns the type and payload size of the next message if the whole of it has already arrived.
+// peekBuffered returns the type and payload size of the next message if it is completely buffered.
 func (r *msgReader) waiting() (msgType, int, bool) {
 	if r.br.Buffered() < msgHeader {
 		return 0, 0, false
@@ -231,7 +238,8 @@ func putHeader(b []byte, t msgType, payload int) {
 	binary.LittleEndian.PutUint32(b[1:], uint32(payload))
 }
 
-// sendWhole sends a message without a copy: b begins with room for its header.
+// sendInPlace sends a message without copying it. The first msgHeader bytes of b are reserved for
+// the header.
 func (w *msgWriter) sendWhole(t msgType, b []byte) error {
 	putHeader(b, t, len(b)-msgHeader)
 	if err := w.flush(); err != nil {
@@ -255,7 +263,7 @@ func (w *msgWriter) put(t msgType, payload []byte) error {
 
 func (w *msgWriter) flush() error { return w.bw.Flush() }
 
-// send puts a control message and flushes.
+// send writes a JSON control message and flushes.
 func (w *msgWriter) send(t msgType, v any) error {
 	b, err := encodeJSON(v)
 	if err != nil {
@@ -272,7 +280,7 @@ const (
 	ackSize       = 33
 )
 
-// heartbeat is what the sender says when it has nothing else to say, and when the committed LSN rose.
+// heartbeat is sent by the sender periodically, and when the committed LSN advances.
 type heartbeat struct {
 	Epoch     wal.Epoch
 	Committed wal.LSN
@@ -295,7 +303,7 @@ func decodeHeartbeat(b []byte) (heartbeat, error) {
 	return heartbeat{wal.Epoch(u(b)), wal.LSN(u(b[8:])), wal.LSN(u(b[16:])), time.Unix(0, int64(u(b[24:])))}, nil
 }
 
-// ack is what the standby says after each append and in answer to each heartbeat.
+// ack is sent by the standby after each append and in response to each heartbeat.
 type ack struct {
 	Epoch   wal.Epoch
 	Durable wal.LSN

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// W7: a message that drips in is given up, even if something comes all the time.
+// A message that arrives too slowly times out, even if bytes keep arriving (W7).
 // Faults: W7 (a byte at a time)
 func TestDrippingMessageIsGivenUp(t *testing.T) {
 	a, b := net.Pipe()

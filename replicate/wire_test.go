@@ -64,7 +64,7 @@ func TestControlMessagesAreStrict(t *testing.T) {
 	}
 }
 
-// W12: lengths are checked before anything is allocated, and memory follows the bytes that really come.
+// Lengths are checked before allocating, and memory grows only with the bytes received (W12).
 // Faults: W12 (lengths beyond the limits)
 func TestLengthsAreLimits(t *testing.T) {
 	header := func(t msgType, n uint32) []byte {
@@ -192,12 +192,12 @@ func decodeAny(t msgType, p []byte) {
 	}
 }
 
-// FuzzPreface: no bytes make the preface reader panic or accept what its own writer would not send again.
+// FuzzPreface checks that readPreface never panics, and that every accepted preface round-trips.
 func FuzzPreface(f *testing.F) {
 	var b bytes.Buffer
 	_ = writePreface(&b, preface{Version: 1, MinVersion: 1, Cluster: "c", Node: "a", To: "b", Incarnation: "00112233445566778899aabbccddeeff"})
 	chance.Add(f, b.Bytes())
-	chance.Add(f, withoutSum(f, wholePreface)) // changes of this one get past the sum
+	chance.Add(f, withoutSum(f, wholePreface)) // mutations of this seed are not stopped by the checksum
 	chance.Add(f, []byte(prefaceMagic+"\x02\x00{}"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, err := readPreface(bytes.NewReader(b))

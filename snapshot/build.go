@@ -13,7 +13,7 @@ import (
 	"repld/wal"
 )
 
-// build makes a snapshot and tells everybody who waits for it.
+// build creates a snapshot and wakes all callers that are waiting for it.
 func (m *Manager) build(b *build) {
 	defer m.work.Done()
 	s, err := m.create(b)
@@ -67,7 +67,8 @@ func newID() (string, error) {
 	return hex.EncodeToString(nonce[:]), err
 }
 
-// sweep removes, once, what an earlier process left: nobody knows what is complete there.
+// clearStaging empties the staging directory on first use, because what an earlier process left
+// there may be incomplete.
 func (m *Manager) sweep() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -84,7 +85,8 @@ func (m *Manager) sweep() error {
 	return nil
 }
 
-// describe hashes the files of a checkpoint into its manifest, but for those that are written once and were hashed before.
+// buildManifest hashes the files of a checkpoint and builds its manifest. It reuses the known
+// hashes of immutable files.
 func (m *Manager) describe(id, dir string, pos wal.Position, created time.Time) (*stored, error) {
 	files, total, err := listFiles(m.o.FS, dir)
 	if err != nil {
@@ -141,7 +143,7 @@ func listFiles(fs vfs.FS, dir string) (files []File, total int64, err error) {
 	return files, total, nil
 }
 
-// Snapshot is a snapshot on disk that its holder may read until Release.
+// Snapshot is a reference to a snapshot on disk. Its files can be read until Release is called.
 type Snapshot struct {
 	manager *Manager
 	stored  *stored
@@ -151,7 +153,8 @@ type Snapshot struct {
 // Manifest describes the snapshot. The caller must not change its Files.
 func (s *Snapshot) Manifest() Manifest { return s.stored.m }
 
-// Dir is where the files lie. They must not be changed, and are gone after Release.
+// Dir returns the directory of the snapshot's files. They must not be modified, or used after
+// Release.
 func (s *Snapshot) Dir() string { return s.stored.dir }
 
 // Open opens one of the manifest's files for reading.
@@ -166,7 +169,8 @@ func (s *Snapshot) Open(name string) (vfs.File, error) {
 	return fs.Open(fs.PathJoin(s.stored.dir, name), vfs.SequentialReadsOption)
 }
 
-// Release gives the snapshot back. It is kept for a while, for a receiver that resumes. A second call does nothing.
+// Release drops the reference. The snapshot is kept for a while, so that a receiver can resume.
+// Further calls do nothing.
 func (s *Snapshot) Release() {
 	if s.done {
 		return

@@ -12,7 +12,7 @@ import (
 	"repld/wal"
 )
 
-// growing is a state that has one table more at each checkpoint.
+// growingSource is a state that gains one table with each checkpoint.
 type growing struct {
 	fs     vfs.FS
 	tables []string

@@ -1,34 +1,46 @@
-// Package snapshot ships the state of a group, at one position, to a node whose log does not reach it: blank, too far
-// behind, or holding effects outside the history (R15).
+// Package snapshot transfers the state of a group, as of one log position, to a node that cannot
+// catch up from the log. Such a node has no data, is too far behind, or has applied writes that are
+// not in the current history (R15).
 //
-//	sender                                              receiver
+//	sender                                    receiver
 //
-//	Source.Checkpoint ─> staging/ID/ (hard links)
-//	   sizes and hashes ─> Manifest ────────────────────> Begin: incoming/ keeps what it has of these files
-//	                       Snapshot.Open ── each file ──> File: NAME.part, hashed, synced, read back, renamed to NAME
-//	   Release: kept for a while, then removed            Complete: all are there; renamed to state.new/
-//	                                                      then the node's: log.Reset(position), state.new -> state
+//	Source.Checkpoint: hard links in
+//	  staging/ID/
+//	Manifest: sizes and hashes ─────────────> Begin: keep matching files in incoming/
+//	Snapshot.Open, for each file ───────────> File: write NAME.part, hash, sync, read back,
+//	                                            rename to NAME
+//	Release: keep for a while, then remove    Complete: rename incoming/ to state.new/
+//	                                          the node: log.Reset(position), then rename
+//	                                            state.new/ to state/
 //
 // # Guarantees
 //
-//   - A snapshot's position is exact: its files hold the effects up to there and nothing else.
-//   - The target directory of Complete appears by one rename, whole and synced, with every byte checked as read back from the
-//     file system; at any crash it is either absent or complete (D22). So its presence alone tells to install it, and
-//     installing may be repeated.
-//   - A transfer resumes by file, across restarts of either side and across snapshots: files are kept if the new manifest
-//     names the same bytes (a state's files are written once, so most are).
-//   - Names come from the other side and are not trusted: pattern, length, no duplicates, no name of ours; sizes and counts
-//     have limits. Nothing is written outside the incoming directory, and nothing is followed.
-//   - Snapshots kept for resuming are few and expire: they hold disk space that compactions would free.
+//   - A snapshot's files contain exactly the writes up to its position.
+//   - Complete creates the target directory with a single rename, after every byte has been synced,
+//     read back and verified. After a crash, the directory is either absent or complete (D22). Its
+//     presence alone therefore means that it should be installed, and installing can be repeated.
+//   - A transfer resumes at file granularity, across restarts of either side and across snapshots.
+//     A file is kept if the new manifest lists the same contents. That is true of most files,
+//     because the state's files are immutable.
+//   - File names come from the peer and are not trusted. They are checked for pattern, length,
+//     duplicates and reserved names, and sizes and counts are limited. Nothing is written outside
+//     the incoming directory, and links are not followed.
+//   - Only a few snapshots are kept for resuming, and they expire, because they pin disk space that
+//     compactions would free.
 //
-// A Ring keeps recent checkpoints on the node itself, for rewinding:
+// # Local checkpoints
 //
-//	ring/making/         being made: files linked, synced, hashed; snapshot.json written; then renamed, so that a name below says that it is whole
-//	ring/LSN-EPOCH-ID/   a checkpoint; its digest is added later, by replacing snapshot.json
-//	ring/gone-…/         being removed
+// A [Ring] keeps recent checkpoints on the node itself, so that the state can be rewound:
 //
-// OpenRing removes what a crash left of the first and the last. What a checkpoint shares with the state takes no space of its own; count, age and bytes are bounded.
+//	ring/making/        being created; renamed once its files are linked, synced and hashed
+//	                    and snapshot.json is written
+//	ring/LSN-EPOCH-ID/  a complete checkpoint; snapshot.json is replaced to add the digest
+//	ring/gone-…/        being removed
 //
-// The Manager's staging directory must be on the state's file system, incoming and target on one file system. Neither
-// Manager nor Receiver limits its rate; the stream between them does.
+// OpenRing removes making/ and gone-…/ directories left by a crash. Files that a checkpoint shares
+// with the state use no additional space. The number, age and size of checkpoints are limited.
+//
+// The Manager's staging directory must be on the same file system as the state, and the incoming
+// and target directories must share a file system. Manager and Receiver do not limit their rate;
+// the stream between them does.
 package snapshot

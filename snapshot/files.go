@@ -14,16 +14,18 @@ import (
 	"repld/wal"
 )
 
-// lockName is the file by which Pebble locks a directory; it is not part of a state.
+// lockName is Pebble's directory lock file. It is not part of the state.
 const lockName = "LOCK"
 
-// copyStep is the size of reads: large enough for a disk, small enough for a processor's cache, and to be cancelled.
+// readBufferSize is large enough for efficient disk reads, and small enough to fit in the CPU cache
+// and allow prompt cancellation.
 const copyStep = 256 << 10
 
-// buffers are used again, because fresh memory costs more than what is done with it here.
+// buffers pools the read buffers, because allocating one costs more than processing its contents.
 var buffers = sync.Pool{New: func() any { return new([copyStep]byte) }}
 
-// hashFile reads a whole file; step, if not nil, is called with the bytes of each read.
+// hashFile returns the size and hash of a file. If step is not nil, it is called with the size of
+// each read.
 func hashFile(ctx context.Context, fs vfs.FS, path string, step func(n int)) (size int64, hash wal.Hash, err error) {
 	f, err := fs.Open(path, vfs.SequentialReadsOption)
 	if err != nil {
@@ -53,7 +55,7 @@ func hashFile(ctx context.Context, fs vfs.FS, path string, step func(n int)) (si
 	}
 }
 
-// checkFile compares a file with its entry, byte for byte.
+// checkFile verifies the size and hash of a file against its manifest entry.
 func checkFile(ctx context.Context, fs vfs.FS, dir string, want File) error {
 	size, hash, err := hashFile(ctx, fs, fs.PathJoin(dir, want.Name), nil)
 	switch {
@@ -71,8 +73,9 @@ func mismatch(want File, size int64, hash wal.Hash) error {
 	return fmt.Errorf("%w: %s: expected %d bytes with hash %s, found %d with %s", ErrCorrupt, want.Name, want.Size, want.Hash, size, hash)
 }
 
-// Check compares a directory with a manifest: every file, byte for byte, and no other file (a manifest beside them and a
-// lock file are ignored). It changes nothing. The errors are ErrCorrupt, ErrIncomplete and ErrUnknownFile, all of them joined.
+// Check verifies that dir contains exactly the files in m, with the right contents. It ignores the
+// manifest file and the lock file, and modifies nothing. The error joins all problems found, which
+// wrap ErrCorrupt, ErrIncomplete or ErrUnknownFile.
 func Check(fs vfs.FS, dir string, m Manifest) error {
 	if err := m.validate(); err != nil {
 		return err
@@ -107,14 +110,14 @@ func unknownFiles(fs vfs.FS, dir string, m Manifest) []error {
 	return errs
 }
 
-// pacer keeps a reader to a rate of bytes a second, 0 = none.
+// rateLimiter limits a reader to rate bytes per second. A rate of 0 means no limit.
 type pacer struct {
 	rate  int64
 	start time.Time
 	done  int64
 }
 
-// wait returns when n more bytes may have been read, or with ctx.
+// wait blocks until the rate allows n more bytes, or ctx is done.
 func (p *pacer) wait(ctx context.Context, n int) {
 	if p.rate <= 0 {
 		return

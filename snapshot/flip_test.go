@@ -11,7 +11,7 @@ import (
 	"repld/test/chance"
 )
 
-// kept makes a directory as Complete leaves it: files, and the manifest beside them.
+// writeSnapshotDir creates a directory with files and a manifest, as Complete would.
 func kept(t *testing.T, fs vfs.FS, p parts) (names []string) {
 	t.Helper()
 	r, have := begin(t, fs, p.manifest("x"))
@@ -36,7 +36,7 @@ func kept(t *testing.T, fs vfs.FS, p parts) (names []string) {
 	return append(names, ManifestName)
 }
 
-// sound reads a directory back: its manifest, then every file that it names.
+// verifySnapshotDir reads the manifest and verifies every file that it lists.
 func sound(fs vfs.FS) error {
 	m, err := ReadManifest(fs, "g/state.new")
 	if err != nil {
@@ -45,7 +45,8 @@ func sound(fs vfs.FS) error {
 	return Check(fs, "g/state.new", m)
 }
 
-// A single flipped byte in any file of a checkpoint, the manifest among them, is found: every byte of a small one, a sample of a large one.
+// A single flipped byte is detected in any file of a checkpoint, including the manifest. The test
+// covers every byte of a small checkpoint and a sample of a large one.
 func TestEveryFlippedByteIsFound(t *testing.T) {
 	t.Parallel()
 	seed := chance.Seed(t)

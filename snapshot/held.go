@@ -9,7 +9,8 @@ import (
 	"repld/internal/base/durable"
 )
 
-// Held is a checkpoint of a Ring that is not removed before Release.
+// PinnedCheckpoint is a reference to a checkpoint in a Ring. The checkpoint is not removed until
+// Release is called.
 type Held struct {
 	ring *Ring
 	e    *entry
@@ -17,7 +18,8 @@ type Held struct {
 	done bool
 }
 
-// Acquire returns the newest checkpoint that choose accepts, or false. It must be released.
+// Acquire pins and returns the newest checkpoint that choose accepts, or false if there is none.
+// The caller must release it.
 func (r *Ring) Acquire(choose func(Manifest) bool) (*Held, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -30,13 +32,14 @@ func (r *Ring) Acquire(choose func(Manifest) bool) (*Held, bool) {
 	return nil, false
 }
 
-// Manifest describes it.
+// Manifest returns the checkpoint's manifest.
 func (h *Held) Manifest() Manifest { return h.m }
 
-// Dir is where its files lie. They must not be changed.
+// Dir returns the directory of the checkpoint's files, which must not be modified.
 func (h *Held) Dir() string { return h.e.dir }
 
-// Check reads every file and compares it with the manifest. ErrCorrupt, ErrIncomplete, or the context's.
+// Check verifies every file against the manifest. The error wraps ErrCorrupt, ErrIncomplete or the
+// context's error.
 func (h *Held) Check(ctx context.Context) error {
 	for _, f := range h.m.Files {
 		if err := checkFile(ctx, h.ring.o.FS, h.e.dir, f); err != nil {
@@ -46,8 +49,9 @@ func (h *Held) Check(ctx context.Context) error {
 	return nil
 }
 
-// Fork makes dir, which must not exist, a state of its own with the checkpoint's content: files that are written once are linked, the others copied. All of it is durable on return, but
-// dir's entry in its parent.
+// Fork creates an independent state with the checkpoint's contents in dir, which must not exist.
+// Immutable files are hard-linked and the others are copied. On return, everything is durable
+// except dir's entry in its parent directory.
 func (h *Held) Fork(dir string) error {
 	fs := h.ring.o.FS
 	err := fs.MkdirAll(dir, 0o700)
@@ -59,7 +63,7 @@ func (h *Held) Fork(dir string) error {
 		if writtenOnce(f.Name) {
 			err = vfs.LinkOrCopy(fs, from, to)
 		} else {
-			err = vfs.Copy(fs, from, to) // synced
+			err = vfs.Copy(fs, from, to) // Copy syncs the file
 		}
 	}
 	if err == nil {
@@ -71,7 +75,7 @@ func (h *Held) Fork(dir string) error {
 	return nil
 }
 
-// Drop drops it: it was found to be damaged. It is removed with Release.
+// Drop removes a corrupt checkpoint from the ring. Its files are deleted once it is released.
 func (h *Held) Drop() {
 	h.ring.mu.Lock()
 	defer h.ring.mu.Unlock()
@@ -80,7 +84,7 @@ func (h *Held) Drop() {
 	}
 }
 
-// Release gives it back. A second call does nothing.
+// Release unpins the checkpoint. Further calls do nothing.
 func (h *Held) Release() {
 	if !h.done {
 		h.done = true

@@ -9,21 +9,23 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// keeper makes files durable while more are written: one after the other, because the sync of one has the file system commit the metadata of all that were written meanwhile, and that costs
-// more than their content.
+// fileSyncer makes received files durable in the background while more are written. It syncs them
+// one at a time, because each sync also commits the metadata of all files written in the meantime,
+// which costs more than their contents.
 type keeper struct {
 	fs     vfs.FS
 	dir    string
 	files  chan written
 	ended  chan struct{}
-	quit   atomic.Bool           // the rest is not wanted any more
-	failed atomic.Pointer[error] // the first that was not kept
+	quit   atomic.Bool           // skip the remaining files
+	failed atomic.Pointer[error] // the first error
 }
 
-// keptBehind bounds the files that wait to be kept, and so what a transfer that is broken off has to bring again.
+// maxUnsyncedFiles limits the queue of files to sync, and thus how many must be resent after an
+// interrupted transfer.
 const keptBehind = 16
 
-// written is a file as wanted, but for its name, which ends in partSuffix.
+// partFile is a completely written file whose name still ends in partSuffix.
 type written struct {
 	vfs.File
 	want File
@@ -35,7 +37,7 @@ func newKeeper(fs vfs.FS, dir string) *keeper {
 	return k
 }
 
-// end waits for the files and returns why one was not kept.
+// close waits for the queued files and returns the first error.
 func (k *keeper) end() error {
 	close(k.files)
 	<-k.ended
@@ -63,7 +65,8 @@ func (k *keeper) run() {
 	}
 }
 
-// keep syncs a file, reads it back, as a rule from the kernel's cache, and gives it its name.
+// finalize syncs a file, verifies it by reading it back (usually from the page cache), and renames
+// it to its final name.
 func (k *keeper) keep(f written) error {
 	part := f.want
 	part.Name += partSuffix

@@ -9,43 +9,44 @@ import (
 	"repld/wal"
 )
 
-// Manager makes snapshots of one group's state, hands them out to senders, and removes them.
+// Manager creates snapshots of one group's state, shares them between senders, and removes them.
 type Manager struct {
 	o      ManagerOptions
-	ctx    context.Context // ends with Close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
-	work   sync.WaitGroup  // builds
-	hashed map[string]File // tables of the newest snapshot, by name; the running build's
+	work   sync.WaitGroup  // running builds
+	hashed map[string]File // tables of the newest snapshot by name; owned by the running build
 
 	mu struct {
 		sync.Mutex
 		err      error // bad options
 		kept     []*stored
 		building *build
-		changed  chan struct{} // closed and replaced when a stored one is released or removed
+		changed  chan struct{} // closed and replaced when a snapshot is released or removed
 		swept    bool
 		closed   bool
 	}
 }
 
-// stored is a snapshot on disk; its fields but the first are guarded by the Manager's mutex.
+// storedSnapshot is a snapshot on disk. Manager.mu guards all fields except m.
 type stored struct {
 	m       Manifest
 	dir     string
 	refs    int
-	expires *time.Timer // runs while nobody uses it
+	expires *time.Timer // runs while refs is 0
 }
 
-// build is a snapshot being made. Its fields but done are guarded by the Manager's mutex.
+// build is a snapshot that is being created. Manager.mu guards all fields except done.
 type build struct {
 	done    chan struct{} // closed when s or err is set
 	waiters int           // each gets a reference to s
-	pos     wal.LSN       // once the checkpoint is made
+	pos     wal.LSN       // set once the checkpoint exists
 	s       *stored
 	err     error
 }
 
-// NewManager returns a Manager. It touches the disk at the first Acquire, which also reports bad options.
+// NewManager returns a Manager. It does not access the disk until the first Acquire, which also
+// reports invalid options.
 func NewManager(o ManagerOptions) *Manager {
 	o.EnsureDefaults()
 	m := &Manager{o: o}
@@ -55,17 +56,20 @@ func NewManager(o ManagerOptions) *Manager {
 	return m
 }
 
-// Acquire returns a fresh snapshot, making one if there is none. It may take as long as reading the whole state; ctx bounds the
-// wait, and the work goes on for the next caller. The snapshot must be released.
+// Acquire returns a recent snapshot, creating one if necessary, which may take as long as reading
+// the whole state. If ctx is done first, the work continues for the next caller. The caller must
+// release the snapshot.
 func (m *Manager) Acquire(ctx context.Context) (*Snapshot, error) { return m.AcquireID(ctx, "", 0) }
 
-// AcquireID is Acquire for a receiver that resumes: if the snapshot called id is still here and of use, whatever its age, it is
-// returned, otherwise a fresh one. What lies below from is of no use; only one that is being made at the moment may.
+// AcquireID is like Acquire, for a receiver that resumes a transfer. It returns the snapshot with
+// the given id, regardless of its age, if that still exists and is usable; otherwise it returns a
+// recent one. The result is never older than LSN from, unless it was already being created.
 func (m *Manager) AcquireID(ctx context.Context, id string, from wal.LSN) (*Snapshot, error) {
 	return m.acquire(ctx, func() *stored { return m.chooseLocked(id, max(from, m.o.LogStart())) })
 }
 
-// AcquireNew is Acquire of a snapshot that did not exist before the call, though it may have been in the making.
+// AcquireNew is like Acquire, but never returns an existing snapshot. It may return one that was
+// already being created.
 func (m *Manager) AcquireNew(ctx context.Context) (*Snapshot, error) {
 	return m.acquire(ctx, func() *stored { return nil })
 }
@@ -87,7 +91,8 @@ func (m *Manager) acquire(ctx context.Context, choose func() *stored) (*Snapshot
 	}
 }
 
-// take returns a snapshot; or a build to wait for, which it has started or found; or what is closed when there may be room for one.
+// tryAcquire returns one of three things: a snapshot, a channel that is closed when a slot may have
+// become free, or a new or running build to wait for.
 func (m *Manager) take(choose func() *stored) (*Snapshot, <-chan struct{}, *build, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -115,7 +120,7 @@ func (m *Manager) take(choose func() *stored) (*Snapshot, <-chan struct{}, *buil
 	return nil, nil, b, nil
 }
 
-// await returns the outcome of a build that take has entered the caller for.
+// await waits for a build for which tryAcquire has registered the caller.
 func (m *Manager) await(ctx context.Context, b *build) (*Snapshot, error) {
 	select {
 	case <-b.done:
@@ -125,7 +130,7 @@ func (m *Manager) await(ctx context.Context, b *build) (*Snapshot, error) {
 		s := b.s
 		m.mu.Unlock()
 		if s != nil {
-			m.release(s) // finished at the same moment, with a reference for us
+			m.release(s) // the build finished concurrently and counted this waiter
 		}
 		return nil, fmt.Errorf("acquire snapshot: %w", ctx.Err())
 	}
@@ -135,7 +140,8 @@ func (m *Manager) await(ctx context.Context, b *build) (*Snapshot, error) {
 	return &Snapshot{manager: m, stored: b.s}, nil
 }
 
-// chooseLocked returns the snapshot called id, or else the newest that is fresh, if it is not below from.
+// chooseLocked returns the snapshot with the given id, or else the newest one within the Fresh age.
+// It ignores snapshots before LSN from.
 func (m *Manager) chooseLocked(id string, from wal.LSN) *stored {
 	var best *stored
 	for _, s := range m.mu.kept {
@@ -152,7 +158,8 @@ func (m *Manager) chooseLocked(id string, from wal.LSN) *stored {
 	return best
 }
 
-// roomLocked makes room for one more by removing the oldest that nobody uses.
+// freeSlotLocked reports whether another snapshot can be kept, evicting the oldest unused one if
+// necessary.
 func (m *Manager) roomLocked() bool {
 	if len(m.mu.kept) < m.o.MaxKept {
 		return true
@@ -199,7 +206,7 @@ func (m *Manager) expireLocked(s *stored) {
 	})
 }
 
-// removeLocked forgets a snapshot and removes its files: links, so this does not take long.
+// removeLocked removes a snapshot and its files. This is fast, because they are hard links.
 func (m *Manager) removeLocked(s *stored) {
 	for i, k := range m.mu.kept {
 		if k == s {
@@ -221,8 +228,9 @@ func (m *Manager) changedLocked() {
 	m.mu.changed = make(chan struct{})
 }
 
-// Oldest is the lowest position of the snapshots in use or being made: the log must be kept from there, or their receivers could not go on by
-// streaming. False when none is in use.
+// Oldest returns the lowest LSN of the snapshots that are in use or being created, or false if
+// there are none. The log must be retained from there, so that their receivers can continue by
+// streaming.
 func (m *Manager) Oldest() (wal.LSN, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -239,7 +247,8 @@ func (m *Manager) Oldest() (wal.LSN, bool) {
 	return low, found
 }
 
-// Close ends the work in progress and removes the snapshots that nobody uses; the others go with their Release.
+// Close cancels any running build and removes the unused snapshots. The others are removed when
+// they are released.
 func (m *Manager) Close() error {
 	m.mu.Lock()
 	m.mu.closed = true

@@ -16,7 +16,7 @@ import (
 	"repld/wal"
 )
 
-// source writes checkpoints of two files; the position rises with each.
+// source writes checkpoints of two files, each at a higher position.
 type source struct {
 	fs    vfs.FS
 	made  atomic.Int64
@@ -26,7 +26,7 @@ type source struct {
 
 func (s *source) Checkpoint(dir string) (wal.Position, error) {
 	n := s.made.Add(1)
-	time.Sleep(s.delay) // of a bubble's clock
+	time.Sleep(s.delay) // on the synctest clock
 	if s.fail != nil {
 		return wal.Position{}, s.fail
 	}
@@ -63,7 +63,8 @@ func staged(t *testing.T, fs vfs.FS) int {
 	return len(names)
 }
 
-// TestManager: snapshots are shared, found again by id, replaced when old, few, and removed when unused for long.
+// TestManager checks that snapshots are shared, found by ID, replaced when old, limited in number,
+// and removed when they stay unused.
 func TestManager(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		src := &source{fs: vfs.NewMem(), delay: time.Second}
@@ -147,7 +148,7 @@ func TestManager(t *testing.T) {
 	})
 }
 
-// TestManagerLogStart: a snapshot from which streaming could not go on is not handed out.
+// TestManagerLogStart checks that a snapshot from before the start of the log is not returned.
 func TestManagerLogStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var start atomic.Uint64
@@ -182,7 +183,7 @@ func TestManagerFailures(t *testing.T) {
 		if _, err := m.Acquire(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("impatient caller: %v", err)
 		}
-		s := acquire(t, m, "") // the work went on
+		s := acquire(t, m, "") // the build has continued
 		if src.made.Load() != 2 {
 			t.Errorf("%d made", src.made.Load())
 		}

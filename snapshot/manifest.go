@@ -37,13 +37,13 @@ const (
 )
 
 var (
-	// ErrManifest is in errors about a manifest that is malformed, over a limit or of another format.
+	// ErrManifest means that a manifest is malformed, exceeds a limit or has an unknown format.
 	ErrManifest = errors.New("bad snapshot manifest")
-	// ErrCorrupt is in errors about files that are not what the manifest says.
+	// ErrCorrupt means that a file does not match the manifest.
 	ErrCorrupt = errors.New("snapshot file is damaged")
-	// ErrIncomplete is in errors about files that are not there.
+	// ErrIncomplete means that a file listed in the manifest is missing.
 	ErrIncomplete = errors.New("snapshot is incomplete")
-	// ErrUnknownFile is in errors about files that the manifest does not list.
+	// ErrUnknownFile means that a file is not listed in the manifest.
 	ErrUnknownFile = errors.New("file is not in the snapshot manifest")
 	// ErrClosed is returned after Close or Release.
 	ErrClosed = errors.New("snapshot is closed")
@@ -56,29 +56,31 @@ type File struct {
 	Hash wal.Hash `json:"hash"` // xxhash64 of the content
 }
 
-// Manifest says what a snapshot is and which files it consists of.
+// Manifest describes a snapshot and lists its files.
 type Manifest struct {
 	Format   int          `json:"format"`
 	Cluster  string       `json:"cluster"`
 	Group    string       `json:"group"`
-	ID       string       `json:"id"`       // of this snapshot, for logs and for resuming
+	ID       string       `json:"id"`       // used in logs and to resume a transfer
 	Position wal.Position `json:"position"` // the files hold exactly the effects up to here
 	Created  time.Time    `json:"created"`
-	// Digest and Keys are of the state's rows (kv.Digest), zero while nobody has computed them.
+	// Digest and Keys are the digest (kv.Digest) and the key count of the state. They are zero
+	// until computed.
 	Digest wal.Hash `json:"digest,omitempty"`
 	Keys   int64    `json:"keys,omitempty"`
-	// Known is up to where the log that the snapshot replaces is surely part of its history, 0 while nobody has said so (Receiver.Replaces).
+	// Known is the LSN up to which the log that this snapshot replaces is provably part of the
+	// snapshot's history. It is 0 unless set by Receiver.Replaces.
 	Known wal.LSN `json:"known,omitempty"`
 	Files []File  `json:"files"` // in name order
 }
 
-// envelope carries the manifest's own checksum: xxhash64 over the manifest's bytes as they stand.
+// envelope wraps an encoded manifest with the xxhash64 of its exact bytes.
 type envelope struct {
 	Hash     wal.Hash        `json:"hash"`
 	Manifest json.RawMessage `json:"manifest"`
 }
 
-// Bytes is the size of all files together.
+// Bytes returns the total size of the files.
 func (m Manifest) Bytes() int64 {
 	var n int64
 	for _, f := range m.Files {
@@ -87,7 +89,8 @@ func (m Manifest) Bytes() int64 {
 	return n
 }
 
-// Encode returns the manifest as JSON with its checksum. It refuses what DecodeManifest would.
+// Encode returns the manifest as JSON with its checksum. It rejects a manifest that DecodeManifest
+// would reject.
 func (m Manifest) Encode() ([]byte, error) {
 	if err := m.validate(); err != nil {
 		return nil, err
@@ -107,8 +110,9 @@ func (m Manifest) Encode() ([]byte, error) {
 	return b, nil
 }
 
-// DecodeManifest accepts exactly what Encode returns: anything that encodes otherwise (unknown or repeated fields, other
-// spellings, bytes behind the end) is ErrManifest. Afterwards all names are safe to use in one directory.
+// DecodeManifest decodes the canonical form that Encode produces. Any other form (unknown or
+// repeated fields, different spellings, trailing bytes) fails with ErrManifest. All file names in
+// the result are safe to use within one directory.
 func DecodeManifest(b []byte) (Manifest, error) {
 	if len(b) > MaxManifestBytes {
 		return Manifest{}, badManifest("%d bytes, limit %d", len(b), MaxManifestBytes)
@@ -173,7 +177,8 @@ func (m Manifest) file(name string) (File, error) {
 	return File{}, fmt.Errorf("%w: %q", ErrUnknownFile, name)
 }
 
-// fileName reports whether a snapshot may hold a file of that name: [A-Za-z0-9._-]+, not only dots, none of ours.
+// validFileName reports whether a snapshot may contain a file with this name. It must match
+// [A-Za-z0-9._-]+, not consist only of dots, and not be reserved by this package.
 func fileName(name string) bool {
 	if name == ManifestName || name == lockName {
 		return false

@@ -24,7 +24,7 @@ func sample() Manifest {
 	}
 }
 
-// seal wraps a manifest's JSON with its right checksum.
+// withChecksum wraps a manifest's JSON in an envelope with a valid checksum.
 func seal(inner string) []byte {
 	b, _ := json.Marshal(envelope{Hash: wal.Hash(xxhash.Sum64String(inner)), Manifest: json.RawMessage(inner)})
 	return b
@@ -92,7 +92,8 @@ func TestManifestRefuses(t *testing.T) {
 	}
 }
 
-// TestNames: what the other side calls a file cannot leave the directory, nor be mistaken for a file of ours.
+// TestNames checks that a file name from a peer can neither escape the directory nor match a
+// reserved name.
 func TestNames(t *testing.T) {
 	for _, name := range []string{
 		"", ".", "..", "...", "../x", "/etc/passwd", "a/b", `a\b`, "a b", "a\x00", "ä", "a\n", strings.Repeat("x", maxNameBytes+1),

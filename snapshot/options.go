@@ -11,13 +11,14 @@ import (
 	"repld/wal"
 )
 
-// Source makes checkpoints: a directory with the state at one exact position. internal/kv implements it.
+// Source creates checkpoints. A checkpoint is a directory with the state as of one exact position.
+// Package internal/kv implements Source.
 type Source interface {
 	// Checkpoint writes into dir, which does not exist yet, and returns the position of what it wrote.
 	Checkpoint(dir string) (wal.Position, error)
 }
 
-// Progress tells how far the hashing of a new snapshot is.
+// Progress reports how much of a new snapshot has been hashed.
 type Progress struct {
 	ID          string
 	Done, Total int64 // bytes
@@ -33,22 +34,25 @@ type ManagerOptions struct {
 	Cluster, Group string
 	// Source makes the checkpoints.
 	Source Source
-	// LogStart is the LSN just before the first record of the log. A snapshot below it is of no use to a receiver, because streaming
-	// could not go on from there; it is not handed out again. Nil: all are of use.
+	// LogStart returns the LSN just before the first record of the log. Older snapshots are no
+	// longer returned, because a receiver could not continue from them by streaming. If it is nil,
+	// all snapshots are usable.
 	LogStart func() wal.LSN
-	// Keep is for how long an unused snapshot stays, for a receiver to resume; default 10 min.
+	// Keep is how long an unused snapshot is kept so that a receiver can resume; default 10 min.
 	Keep time.Duration
-	// MaxKept bounds the snapshots on disk; when all of them are in use, Acquire of another waits. Default 2.
+	// MaxKept limits the number of snapshots on disk; default 2. If all are in use, an Acquire that
+	// needs another one waits.
 	MaxKept int
-	// Fresh is up to which age a snapshot is handed out to a receiver that did not ask for it; default 2 min.
+	// Fresh is the maximum age of a snapshot given to a receiver that did not request it by ID;
+	// default 2 min.
 	Fresh time.Duration
-	// OnProgress, if set, is called while a snapshot is made, about once a MiB, from its goroutine.
+	// OnProgress, if set, is called after each read by the goroutine that hashes a new snapshot.
 	OnProgress func(Progress)
 	// Logger defaults to discard.
 	Logger *slog.Logger
 }
 
-// EnsureDefaults fills in what was left zero.
+// EnsureDefaults sets unset options to their defaults.
 func (o *ManagerOptions) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -73,7 +77,7 @@ func (o *ManagerOptions) EnsureDefaults() {
 	}
 }
 
-// Validate reports the first option that cannot be.
+// Validate returns an error for the first invalid option.
 func (o *ManagerOptions) Validate() error {
 	switch {
 	case o.Dir == "" || o.Source == nil:

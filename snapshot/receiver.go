@@ -17,23 +17,25 @@ import (
 
 func isNotExist(err error) bool { return errors.Is(err, iofs.ErrNotExist) }
 
-// Receiver gathers the files of a snapshot in the incoming directory. It is for one goroutine. Files are synced and read back while the next ones come.
+// Receiver collects the files of a snapshot in the incoming directory. Files are synced and
+// verified in the background while the next ones arrive. A Receiver is not safe for concurrent use.
 type Receiver struct {
 	fs     vfs.FS
 	dir    string
-	m      Manifest // of the transfer in progress
+	m      Manifest // manifest of the current transfer
 	set    bool
-	keeper *keeper // of files that were written, if any since Wait
-	failed error   // of earlier ones
-	slow   bool    // the file system cannot begin to write without waiting for the end
+	keeper *keeper // nil if no file has been written since Wait
+	failed error   // first error from an earlier file
+	slow   bool    // the file system cannot start writeback without waiting for it
 }
 
-// NewReceiver returns a receiver into dir, which belongs to it alone and is created when needed.
+// NewReceiver returns a Receiver that has exclusive use of dir and creates it when needed.
 func NewReceiver(fs vfs.FS, dir string) *Receiver {
 	return &Receiver{fs: fs, dir: dir}
 }
 
-// Wait waits until all files that were closed are on the disk as they should be, and returns why one is not. Nobody else may use the directory before.
+// Wait blocks until all closed files are synced and verified, and returns the first error. Nothing
+// else may use the directory until then.
 func (r *Receiver) Wait() error {
 	if r.keeper != nil {
 		r.failed = cmp.Or(r.failed, r.keeper.end())
@@ -42,7 +44,8 @@ func (r *Receiver) Wait() error {
 	return r.failed
 }
 
-// Stop is Wait for who does not go on with the transfer: of the files that were closed last, some may not be kept, and Begin asks for them again.
+// Stop is like Wait, for a caller that abandons the transfer. The most recently closed files may be
+// dropped; the next Begin reports them as missing.
 func (r *Receiver) Stop() {
 	if r.keeper != nil {
 		r.keeper.quit.Store(true)
@@ -50,8 +53,8 @@ func (r *Receiver) Stop() {
 	_ = r.Wait()
 }
 
-// Begin starts or resumes the transfer of a snapshot and returns the sizes of the files that are here already: complete,
-// and with the manifest's hash. Everything else in the directory is removed.
+// Begin starts or resumes the transfer of a snapshot. It returns the sizes of the files that are
+// already complete and match the manifest, and removes everything else from the directory.
 func (r *Receiver) Begin(m Manifest) (have map[string]int64, err error) {
 	if err := m.validate(); err != nil {
 		return nil, err
@@ -87,23 +90,26 @@ func (r *Receiver) Begin(m Manifest) (have map[string]int64, err error) {
 	return have, nil
 }
 
-// Discard removes what came of a transfer into dir that is not wanted any more. The directory is free for another one at once; the files go in the background, as many may take a while.
+// Discard removes an abandoned transfer from dir, which can be reused immediately. The files are
+// deleted in the background, because there may be many.
 func Discard(fs vfs.FS, dir string) error {
 	gone := NewReceiver(fs, dir).replaced()
 	err := fs.Rename(dir, gone)
 	go func() { _ = fs.RemoveAll(gone) }()
-	if err == nil || isNotExist(err) || errors.Is(err, iofs.ErrExist) { // an earlier one still goes: the next Discard or Begin has dir go
+	if err == nil || isNotExist(err) || errors.Is(err, iofs.ErrExist) { // ErrExist means that an earlier removal is still running. The next Discard or Begin cleans up dir.
 		return nil
 	}
 	return fmt.Errorf("discard %s: %w", dir, err)
 }
 
-// replaced is where Complete puts a target that stood in its way, and Discard what it removes.
+// trashDir returns the path to which Complete and Discard move a directory before deleting it.
 func (r *Receiver) replaced() string { return r.dir + ".replaced" }
 
-// File opens a file of the snapshot for writing. The content counts only if Close returns nil, that is, if it had the manifest's
-// size and hash, and Wait after it: then it is synced, was read back and has its name. Writing more than the size fails at once. Unlike other writers, and as vfs.File,
-// it may change the bytes that it was given.
+// File opens a file of the snapshot for writing. Writing more than the size in the manifest fails
+// immediately, and Close fails unless size and hash match. The file is complete only when Wait has
+// also succeeded: it is then synced, verified and renamed.
+//
+// Like vfs.File and unlike most writers, the result may modify the slice passed to Write.
 func (r *Receiver) File(name string) (io.WriteCloser, error) {
 	if !r.set {
 		return nil, fmt.Errorf("snapshot file %q: %w", name, ErrClosed)
@@ -116,7 +122,7 @@ func (r *Receiver) File(name string) (io.WriteCloser, error) {
 		r.failed = cmp.Or(r.failed, r.keeper.err())
 	}
 	if r.failed != nil {
-		return nil, r.failed // the disk is full, say: no need to go on
+		return nil, r.failed // fail early, for example if the disk is full
 	}
 	part := r.fs.PathJoin(r.dir, name+partSuffix)
 	f, err := r.fs.Create(part, vfs.WriteCategoryUnspecified)
@@ -132,7 +138,7 @@ type fileWriter struct {
 	part string
 	want File
 	size int64
-	sent int64 // of size: on its way to the disk
+	sent int64 // offset up to which writeback has been started
 	hash *xxhash.Digest
 	err  error
 }
@@ -146,7 +152,7 @@ func (w *fileWriter) Write(b []byte) (int, error) {
 		w.err = fmt.Errorf("%w: %s: more than the expected %d bytes", ErrCorrupt, w.want.Name, w.want.Size)
 		return 0, w.err
 	}
-	_, _ = w.hash.Write(b) // before it is written: a vfs.File may change what it is given
+	_, _ = w.hash.Write(b) // hash first, because a vfs.File may modify b
 	n, err := w.f.Write(b)
 	w.size += int64(n)
 	if err == nil && w.size-w.sent >= writeBehind {
@@ -158,10 +164,10 @@ func (w *fileWriter) Write(b []byte) (int, error) {
 	return n, w.err
 }
 
-// writeBehind is how much of a file waits in memory before the disk is told to begin with it.
+// writebackBytes is how much of a file accumulates in the page cache before writeback is started.
 const writeBehind = 8 << 20
 
-// send has the disk begin with what was written, so that a sync finds little left to do.
+// startWriteback starts flushing the written data to disk, so that the later sync is fast.
 func (w *fileWriter) send() (err error) {
 	w.sent = w.size
 	if !w.r.slow {
@@ -179,7 +185,7 @@ func (w *fileWriter) Close() error {
 	if found := wal.Hash(w.hash.Sum64()); err == nil && (w.size != w.want.Size || found != w.want.Hash) {
 		err = mismatch(w.want, w.size, found)
 	}
-	if err == nil && w.sent == 0 { // once more would wait for what is on its way
+	if err == nil && w.sent == 0 { // a second call would wait for the running writeback
 		err = w.send()
 	}
 	f := w.f
@@ -196,11 +202,16 @@ func (w *fileWriter) Close() error {
 	return nil
 }
 
-// Replaces notes in the manifest up to where the log that the snapshot is to replace is part of the new history: whoever finishes the install after a crash reads it there. It is called before Complete.
+// Replaces records in the manifest the LSN up to which the log being replaced is part of the new
+// history. Recovery needs it to finish the install after a crash. Call it before Complete.
 func (r *Receiver) Replaces(known wal.LSN) { r.m.Known = known }
 
-// Complete waits for the files, makes all of it durable, and gives the directory its new name target, in place of a snapshot that was waiting there.
-// A file that was damaged on its way to the disk is not kept, so that Begin asks for it again; then the error is ErrCorrupt, and ErrIncomplete for one that is missing. On return target holds the files and the manifest (ReadManifest), durably.
+// Complete waits for all files, makes them durable, and renames the directory to target, replacing
+// any snapshot there. On return, target durably holds the files and the manifest (see
+// ReadManifest).
+//
+// It returns ErrIncomplete if a file is missing, and ErrCorrupt if a file was corrupted while being
+// written. A corrupt file is removed, so that the next Begin reports it as missing.
 func (r *Receiver) Complete(target string) error {
 	if !r.set {
 		return fmt.Errorf("complete snapshot: %w", ErrClosed)
@@ -219,7 +230,7 @@ func (r *Receiver) complete(target string) error {
 	if errs := unknownFiles(r.fs, r.dir, r.m); len(errs) > 0 {
 		return errors.Join(errs...)
 	}
-	for _, f := range r.m.Files { // each was read when it came, or by Begin
+	for _, f := range r.m.Files { // contents were verified on arrival or by Begin
 		info, err := r.fs.Stat(r.fs.PathJoin(r.dir, f.Name))
 		switch {
 		case isNotExist(err):
@@ -243,8 +254,8 @@ func (r *Receiver) complete(target string) error {
 	return r.install(target)
 }
 
-// install renames. A target in the way is renamed too before it is removed: half a directory of that name would be
-// taken for a snapshot.
+// install renames the incoming directory to target. An existing target is renamed before it is
+// deleted, because a partly deleted one would be mistaken for a snapshot.
 func (r *Receiver) install(target string) error {
 	_, err := r.fs.Stat(target)
 	switch {

@@ -18,7 +18,7 @@ import (
 	"repld/wal"
 )
 
-// parts is the content of a snapshot.
+// fileContents maps the file names of a snapshot to their contents.
 type parts map[string]string
 
 func (p parts) manifest(id string) Manifest {
@@ -139,12 +139,12 @@ func overwrite(t *testing.T, fs vfs.FS, name, content string) {
 	}
 }
 
-// TestCompleteReadsBack: what the file system has counts, not what was received.
+// TestCompleteReadsBack checks that files are verified as stored, not just as received.
 func TestCompleteReadsBack(t *testing.T) {
 	fs := vfs.NewMem()
 	m := abc.manifest("one")
 	r, _ := begin(t, spoilingFS{fs}, m)
-	for _, name := range []string{"b", "c.sst", "a"} { // behind a failure no file is taken
+	for _, name := range []string{"b", "c.sst", "a"} { // "a" is last, as no file is accepted after a failure
 		if err := send(r, name, abc[name]); err != nil {
 			t.Fatal(err)
 		}
@@ -186,7 +186,8 @@ func TestCompleteReadsBack(t *testing.T) {
 	checkTarget(t, fs, abc)
 }
 
-// TestStop: a transfer that is broken off does not wait for all that came, and the next one may use the directory at once.
+// TestStop checks that Stop does not wait for all received files, and that the next transfer can
+// use the directory immediately.
 func TestStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs, gate := vfs.NewMem(), make(chan struct{})
@@ -217,7 +218,7 @@ func TestStop(t *testing.T) {
 	})
 }
 
-// gatedFS syncs once gate is closed.
+// gatedFS blocks syncs until gate is closed.
 type gatedFS struct {
 	vfs.FS
 	gate chan struct{}
@@ -238,7 +239,7 @@ func (f gatedFile) Sync() error {
 	return f.File.Sync()
 }
 
-// spoilingFS changes a byte of file a on its way to the disk.
+// corruptingFS changes a byte of file "a" as it is written.
 type spoilingFS struct{ vfs.FS }
 
 func (fs spoilingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
@@ -283,8 +284,8 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// TestInstallCrash holds D22: wherever the power fails, the target is absent, or the old snapshot whole, or the new one whole; and the
-// transfer can be resumed.
+// TestInstallCrash checks that after a power failure at any point, the target is absent or holds
+// the complete old or new snapshot, and the transfer can be resumed (D22).
 // Faults: D22 (a power cut at each operation of an install)
 func TestInstallCrash(t *testing.T) {
 	old := parts{"a": "old", "z": "gone in the new one"}
@@ -338,9 +339,9 @@ func TestInstallCrash(t *testing.T) {
 	}
 }
 
-// crashingFS takes what a power cut would leave before each change of a name and each removal.
+// crashingFS records what a power failure would leave before each create, rename and removal.
 type crashingFS struct {
-	mu sync.Mutex // files are synced beside each other
+	mu sync.Mutex // files are synced concurrently
 	vfs.FS
 	mem    *crashmem.FS
 	rng    *rand.Rand

@@ -16,49 +16,51 @@ import (
 	"repld/wal"
 )
 
-// Names in the ring's directory. A checkpoint has its own name only while it is whole:
+// Names in the ring's directory. A checkpoint has its final name only while it is complete:
 //
-//	making/              one that is being made
-//	LSN-EPOCH-ID/        the files, and snapshot.json, the manifest
-//	gone-…/              one that is being removed
+//	making/        a checkpoint that is being created
+//	LSN-EPOCH-ID/  a checkpoint's files and its manifest, snapshot.json
+//	gone-…/        a checkpoint that is being removed
 const (
 	makingDir  = "making"
 	goneMark   = "gone-"
 	newMarkEnd = ".new" // a manifest that is about to replace the one without a digest
 )
 
-// Ring keeps the newest few checkpoints of a state on disk, each with its manifest: for rewinding a node whose state has gone past the history (R15), and for drills. They survive a
-// restart; of a crash, OpenRing removes what was not whole. A checkpoint consists of links, so it takes space only for what the state has replaced since.
+// Ring keeps the most recent checkpoints of a state on disk, each with its manifest. They are used
+// for drills, and to rewind a node that has applied writes outside the current history (R15). They
+// survive restarts; OpenRing removes those that a crash left incomplete. A checkpoint consists of
+// hard links, so it uses space only for files that the state has since replaced.
 type Ring struct {
 	o      RingOptions
-	ctx    context.Context // ends with Close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
-	making turn.Mutex // one at a time
+	making turn.Mutex // serializes Take
 
 	mu struct {
 		sync.Mutex
 		kept    []*entry        // oldest first
-		hashed  map[string]File // of the state as it is since the last Forget
+		hashed  map[string]File // known hashes of immutable files; cleared by Forget
 		forgets int
-		above   wal.LSN // of the last Forget
+		above   wal.LSN // argument of the last Forget
 	}
 }
 
-// entry is a checkpoint on disk. Its fields but dir are guarded by the ring's mutex.
+// entry is a checkpoint on disk. Ring.mu guards all fields except dir.
 type entry struct {
 	m    Manifest
 	dir  string
 	refs int
-	gone bool // forgotten, and removed with its last reference
+	gone bool // no longer listed; deleted when refs reaches 0
 }
 
-// Checkpoint describes one that is kept.
+// Checkpoint describes a checkpoint in a Ring.
 type Checkpoint struct {
 	Manifest
 	Dir string
 }
 
-// OpenRing opens the ring in o.Dir, removing what is not whole there.
+// OpenRing opens the ring in o.Dir and removes incomplete checkpoints.
 func OpenRing(o RingOptions) (*Ring, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -89,7 +91,8 @@ func OpenRing(o RingOptions) (*Ring, error) {
 	return r, nil
 }
 
-// load reads the manifest of a checkpoint and sees that its files are there. What is in them is looked at when they are used.
+// load reads the manifest of a checkpoint and checks that its files exist with the right sizes.
+// Their contents are verified when they are used.
 func (r *Ring) load(name, dir string) (Manifest, error) {
 	if name == makingDir || strings.HasPrefix(name, goneMark) {
 		return Manifest{}, ErrIncomplete
@@ -114,8 +117,9 @@ func entryName(m Manifest) string {
 	return fmt.Sprintf("%020d-%010d-%s", m.Position.LSN, m.Position.Epoch, m.ID)
 }
 
-// Take makes a checkpoint of the state as it is now, unless the newest one is that, and drops those that are too many then. The checkpoint counts, durably, as soon as its files are hashed;
-// its digest is added behind that.
+// Take creates a checkpoint of the current state, unless the newest one has the same position, and
+// then trims the ring. The checkpoint is durable and usable as soon as its files are hashed; its
+// digest is added afterwards.
 func (r *Ring) Take(ctx context.Context) (Checkpoint, error) {
 	r.making.Lock()
 	defer r.making.Unlock()
@@ -141,7 +145,7 @@ func (r *Ring) Take(ctx context.Context) (Checkpoint, error) {
 	return Checkpoint{e.m, e.dir}, nil
 }
 
-// make makes a checkpoint, or finds that the newest one is of the same position.
+// create creates a checkpoint, or returns the newest one if that has the same position.
 func (r *Ring) make(ctx context.Context) (*entry, error) {
 	fs, dir, start := r.o.FS, r.o.FS.PathJoin(r.o.Dir, makingDir), time.Now()
 	r.mu.Lock()
@@ -201,7 +205,8 @@ func (r *Ring) newest() *entry {
 	return nil
 }
 
-// describe hashes the files of a checkpoint. Tables are written once, so those that were hashed before are not read again: damage since then shows as a difference to the hash.
+// buildManifest hashes the files of a checkpoint. Tables are immutable, so their known hashes are
+// reused; any corruption since then shows up as a hash mismatch.
 func (r *Ring) describe(ctx context.Context, dir string, pos wal.Position, at time.Time, hashed map[string]File) (Manifest, error) {
 	id, err := newID()
 	if err != nil {
@@ -224,12 +229,13 @@ func (r *Ring) describe(ctx context.Context, dir string, pos wal.Position, at ti
 	return m, m.validate()
 }
 
-// writtenOnce reports whether a file of a state never changes under its name, so that it may be shared by a link.
+// isImmutable reports whether a state file with this name never changes, and so can be shared by a
+// hard link.
 func writtenOnce(name string) bool {
 	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".blob")
 }
 
-// digest adds the digest of the rows to a manifest that has none.
+// addDigest adds the digest of the rows to a manifest that has none.
 func (r *Ring) digest(ctx context.Context, e *entry) error {
 	r.mu.Lock()
 	m := e.m
@@ -279,7 +285,7 @@ func (r *Ring) List() []Checkpoint {
 	return out
 }
 
-// Extra is how many bytes the checkpoints take beyond what the state takes itself.
+// Extra returns the disk space, in bytes, that the checkpoints use in addition to the state.
 func (r *Ring) Extra() (int64, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -292,7 +298,7 @@ func (r *Ring) extraLocked() (int64, error) {
 	}
 	live := map[string]bool{}
 	names, err := r.o.FS.List(r.o.Live)
-	if err != nil && !isNotExist(err) { // no state: all of it is the ring's
+	if err != nil && !isNotExist(err) { // without a state, all files count as extra
 		return 0, fmt.Errorf("size of checkpoints: %w", err)
 	}
 	for _, name := range names {
@@ -311,7 +317,8 @@ func (r *Ring) extraLocked() (int64, error) {
 	return total, nil
 }
 
-// Trim drops the oldest checkpoints while they are too many, too old at now, or take too much.
+// Trim drops the oldest checkpoints until the ring is within its limits on count, size, and age as
+// of now.
 func (r *Ring) Trim(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -333,8 +340,10 @@ func (r *Ring) Trim(now time.Time) {
 	}
 }
 
-// Forget drops the checkpoints above lsn, one that is being made too, and what is known of the state's files: the state is, or was, replaced, and what comes above lsn is of another history.
-// It is to be called before that, in case of a crash, and after, because of what is made meanwhile.
+// Forget drops the checkpoints after lsn, including one that is being created, and clears the known
+// file hashes. It is used when the state is replaced and the records after lsn belong to a
+// different history. Call it before the replacement, in case of a crash, and again afterwards, for
+// checkpoints created in between.
 func (r *Ring) Forget(lsn wal.LSN) {
 	r.mu.Lock()
 	r.mu.forgets, r.mu.above, r.mu.hashed = r.mu.forgets+1, lsn, nil
@@ -345,7 +354,7 @@ func (r *Ring) Forget(lsn wal.LSN) {
 // Keep drops the checkpoints for which ok is false.
 func (r *Ring) Keep(ok func(Manifest) bool) { r.drop(func(m Manifest) bool { return !ok(m) }) }
 
-// Clear drops all of them, because the disk needs the space, and returns how many there were.
+// Clear drops all checkpoints to free disk space, and returns their number.
 func (r *Ring) Clear() int { return r.drop(func(Manifest) bool { return true }) }
 
 func (r *Ring) drop(which func(Manifest) bool) (n int) {
@@ -360,7 +369,7 @@ func (r *Ring) drop(which func(Manifest) bool) (n int) {
 	return n
 }
 
-// dropLocked forgets a checkpoint and removes it, unless it is being used.
+// dropLocked removes a checkpoint from the ring, and deletes its files unless it is pinned.
 func (r *Ring) dropLocked(e *entry) {
 	r.mu.kept = slices.DeleteFunc(r.mu.kept, func(x *entry) bool { return x == e })
 	e.gone = true
@@ -369,7 +378,8 @@ func (r *Ring) dropLocked(e *entry) {
 	}
 }
 
-// removeLocked renames before it removes: half a checkpoint must not have the name of a whole one.
+// removeLocked deletes a checkpoint. It renames the directory first, so that a partly deleted
+// checkpoint does not look complete.
 func (r *Ring) removeLocked(e *entry) {
 	fs := r.o.FS
 	gone := fs.PathJoin(r.o.Dir, goneMark+fs.PathBase(e.dir))
@@ -392,9 +402,9 @@ func (r *Ring) release(e *entry) {
 	}
 }
 
-// Close ends what Take is doing. What is kept stays on disk.
+// Close cancels a running Take and waits for it. The checkpoints stay on disk.
 func (r *Ring) Close() {
 	r.cancel()
-	r.making.Lock() // it has ended
+	r.making.Lock() // wait for Take to return
 	defer r.making.Unlock()
 }

@@ -18,27 +18,29 @@ type RingOptions struct {
 	FS vfs.FS
 	// Dir is the ring's directory, on the file system of the state. It belongs to the ring.
 	Dir string
-	// Live is the state's directory: what a checkpoint shares with it takes no space of its own. Required.
+	// Live is the state's directory. Files that a checkpoint shares with it do not count toward
+	// Bytes. Required.
 	Live string
 	// Cluster and Group are written into the manifests.
 	Cluster, Group string
 	// Source makes the checkpoints.
 	Source Source
-	// Digest digests the rows of the state in a directory and counts its keys. Nil: manifests have no digest.
+	// Digest computes the digest and the key count of the state in dir. If it is nil, manifests
+	// have no digest.
 	Digest func(ctx context.Context, dir string) (digest wal.Hash, keys int64, err error)
 	// Count is how many checkpoints are kept; default 3.
 	Count int
-	// Age is how old a checkpoint may get, the newest one excepted; 0 = any.
+	// Age is the maximum age of any checkpoint except the newest; 0 means no limit.
 	Age time.Duration
-	// Bytes bounds what the checkpoints take beyond what the state takes itself; 0 = no bound.
+	// Bytes limits the space that checkpoints use in addition to the state; 0 means no limit.
 	Bytes int64
-	// Rate is how many bytes a second are read to hash a new checkpoint's files; 0 = unlimited.
+	// Rate limits the reads that hash a new checkpoint, in bytes per second; 0 means no limit.
 	Rate int64
 	// Logger defaults to discard.
 	Logger *slog.Logger
 }
 
-// EnsureDefaults fills in what was left zero.
+// EnsureDefaults sets unset options to their defaults.
 func (o *RingOptions) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -51,7 +53,7 @@ func (o *RingOptions) EnsureDefaults() {
 	}
 }
 
-// Validate reports the first option that cannot be.
+// Validate returns an error for the first invalid option.
 func (o *RingOptions) Validate() error {
 	switch {
 	case o.Dir == "" || o.Live == "" || o.Source == nil:

@@ -51,7 +51,8 @@ func lsns(r *snapshot.Ring) (out []wal.LSN) {
 	return out
 }
 
-// TestRing: the newest few are kept, each with the digest of the state at its position, across a restart; a fork is a state of its own.
+// TestRing checks that the newest checkpoints survive a restart, that each has the digest of the
+// state at its position, and that a fork is an independent state.
 func TestRing(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openState(t, fs, "state")
@@ -96,7 +97,7 @@ func TestRing(t *testing.T) {
 	if d := stateDigest(t, fork); d.Position.LSN != 400 || d.Hash != want[400] {
 		t.Errorf("fork %+v, want %s", d, want[400])
 	}
-	(&history{t: t, s: fork, q: fork.NewSequencer(), end: d400(t, fork)}).write(50) // it is written to, and the state stays
+	(&history{t: t, s: fork, q: fork.NewSequencer(), end: d400(t, fork)}).write(50) // writes to the fork do not affect the state
 	if d := stateDigest(t, s); d.Position.LSN != 510 {
 		t.Errorf("state %+v", d)
 	}
@@ -104,7 +105,8 @@ func TestRing(t *testing.T) {
 
 func d400(t *testing.T, s *kv.Store) wal.Position { return stateDigest(t, s).Position }
 
-// TestRingBounds: age and bytes; the space that is counted is what the state does not use itself.
+// TestRingBounds checks the age and size limits. Only files that the state does not use count
+// toward the size.
 func TestRingBounds(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openState(t, fs, "state")
@@ -113,7 +115,7 @@ func TestRingBounds(t *testing.T) {
 	h.write(500)
 	first := take(t, r)
 	small, err := r.Extra()
-	compacted := small == first.Bytes() // Pebble may do so at any time
+	compacted := small == first.Bytes() // Pebble may compact at any time
 	if err != nil || small > first.Bytes() {
 		t.Fatalf("a checkpoint of the present state takes %d of its %d bytes: %v", small, first.Bytes(), err)
 	}
@@ -142,7 +144,8 @@ func TestRingBounds(t *testing.T) {
 	}
 }
 
-// TestRingDamage: every flipped byte of a checkpoint is found, in its manifest when it is opened, in its files when they are checked.
+// TestRingDamage checks that every flipped byte of a checkpoint is detected: by OpenRing in the
+// manifest, and by Check in the files.
 func TestRingDamage(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openState(t, fs, "state")
@@ -217,13 +220,14 @@ func writeAll(t *testing.T, fs vfs.FS, path string, b []byte) {
 	}
 }
 
-// TestRingCrash cuts the power before every operation of making one checkpoint and dropping another: what the ring has afterwards is whole, and nothing else is left.
+// TestRingCrash simulates a power failure before each operation of creating one checkpoint and
+// dropping another. The reopened ring must contain only complete checkpoints.
 func TestRingCrash(t *testing.T) {
 	mem := crashmem.New()
 	var clones []*crashmem.FS
 	on := false
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite && (strings.HasPrefix(op.Path, "ring") || op.Path == "") && on { // last: the goroutines of the state come by here, too
+		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite && (strings.HasPrefix(op.Path, "ring") || op.Path == "") && on { // Read on last, because the state's goroutines also get here.
 			clones = append(clones, mem.CrashClone(vfs.CrashCloneCfg{}))
 		}
 		return nil

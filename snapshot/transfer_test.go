@@ -113,8 +113,9 @@ func copyFile(s *snapshot.Snapshot, r *snapshot.Receiver, name string) error {
 	return errors.Join(err, out.Close(), in.Close())
 }
 
-// TestTransfer seeds a blank node with a state: it resumes by file after a break, in a newer snapshot, and continues from
-// the snapshot's position to the sender's state, while the sender goes on writing (R11, R15).
+// TestTransfer seeds an empty node while the sender keeps writing. After an interruption the
+// transfer resumes with a newer snapshot, and the node then catches up from that snapshot's
+// position (R11, R15).
 func TestTransfer(t *testing.T) {
 	fs, target := vfs.NewMem(), vfs.NewMem()
 	src := openState(t, fs, "g/state")

@@ -31,11 +31,11 @@ import (
 
 const sharedAddress = "10.77.0.50"
 
-// station is a machine with a node and the program that holds the address there.
+// vipHost is a machine that runs a node and repld-address.
 type station struct {
 	*hosts.Host
 	t            *testing.T
-	dir          string // of the whole cluster
+	dir          string // root directory of the cluster
 	node, holder *exec.Cmd
 }
 
@@ -67,7 +67,8 @@ func (s *station) startHolder() {
 	s.holder = s.run("repld-address", "--address", sharedAddress+"/24", "--user", strconv.Itoa(os.Getuid()), "--socket", filepath.Join(s.dir, s.Name+".address"))
 }
 
-// freeze returns when all threads of a program stand still: until then it may answer.
+// freeze suspends a program and waits until all its threads have stopped, because it may still
+// respond until then.
 func (s *station) freeze(cmd *exec.Cmd) {
 	s.t.Helper()
 	if err := errors.Join(cmd.Process.Signal(syscall.SIGSTOP), frozen.Wait(cmd.Process.Pid, waitLong)); err != nil {
@@ -82,7 +83,7 @@ func end(cmd *exec.Cmd) {
 	}
 }
 
-// has asks the kernel of the machine whether it has the shared address.
+// hasAddress reports whether the machine's kernel has the virtual IP address.
 func (s *station) has() (found bool, err error) {
 	err = s.Do(func() error {
 		addrs, err := netlink.AddrList(nil, netlink.FAMILY_V4)
@@ -92,8 +93,9 @@ func (s *station) has() (found bool, err error) {
 	return found, err
 }
 
-// TestSharedAddress: on machines of their own, clients that know nothing but one address find the active after it was killed, frozen, or killed together with the program that held the address; and
-// two machines never have it for longer than it lives. REPLD_ROUNDS sets how often.
+// TestSharedAddress checks that clients that know only the virtual IP address find the new active
+// after the old one is killed, frozen, or killed together with repld-address. Two machines must
+// never both hold the address for longer than its lifetime. REPLD_ROUNDS sets the number of rounds.
 func TestSharedAddress(t *testing.T) {
 	rounds := rounds(t, 4)
 	machines := hosts.New(t, "a", "b", "w", "client")
@@ -137,7 +139,8 @@ func TestSharedAddress(t *testing.T) {
 	}
 	authority := x509.NewCertPool()
 	authority.AppendCertsFromPEM(ca)
-	// write has a connection of its own each time: a library's pauses after errors would be measured as the address's.
+	// write opens a new connection each time, so that a client library's backoff is not measured as
+	// downtime.
 	write := func() error {
 		until := time.Now().Add(250 * time.Millisecond)
 		ctx, cancel := context.WithDeadline(t.Context(), until)
@@ -205,7 +208,7 @@ func TestSharedAddress(t *testing.T) {
 	}
 }
 
-// pains are what happens to the active's machine, and what is done about it later.
+// hostFaults lists the faults injected into the active's machine and how each is healed.
 var pains = []struct {
 	name       string
 	hurt, heal func(*station)
@@ -222,7 +225,7 @@ var pains = []struct {
 	}},
 }
 
-// caughtUp waits until somebody would take over if this active died.
+// waitFailoverReady waits until a standby could take over from this active.
 func caughtUp(t *testing.T, admin string) {
 	t.Helper()
 	cluster.Until(t, time.Minute, func() error {
@@ -234,7 +237,8 @@ func caughtUp(t *testing.T, admin string) {
 	})
 }
 
-// watchBoth looks all the time which machines have the address. Its result ends that, and returns the longest time for which both had it.
+// watchOverlap polls which machines hold the address. The returned function stops polling and
+// returns the longest time for which both held it.
 func watchBoth(t *testing.T, a, b *station) func() time.Duration {
 	stop := make(chan struct{})
 	var longest time.Duration
@@ -271,7 +275,8 @@ func watchBoth(t *testing.T, a, b *station) func() time.Duration {
 	})
 }
 
-// firstSuccess begins an attempt every 25 ms, for one that hangs must not hide the moment from which they succeed.
+// firstSuccess returns when try first succeeded. It starts an attempt every 25 ms, so that a hung
+// attempt does not delay the measurement.
 func firstSuccess(t *testing.T, try func() error) time.Time {
 	var all sync.WaitGroup
 	defer all.Wait()

@@ -14,7 +14,8 @@ import (
 	"repld/test/cluster"
 )
 
-// TestNobodyActivePages: the active is killed and nobody takes over. The hook on_alarm runs, and repld_alarms rises on each node that is left.
+// TestNoActiveRaisesAlarm kills the active while no node takes over. The on_alarm hook must run,
+// and repld_alarms must rise on each remaining node.
 func TestNobodyActivePages(t *testing.T) {
 	paged := filepath.Join(t.TempDir(), "paged")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Web: true, More: func(*cluster.Node) string {
@@ -35,11 +36,11 @@ func TestNobodyActivePages(t *testing.T) {
 		}
 	}
 	cluster.Until(t, time.Minute, counted("0"))
-	if err := os.WriteFile(paged, nil, 0o600); err != nil { // nobody was active at first, either
+	if err := os.WriteFile(paged, nil, 0o600); err != nil { // there was no active at startup either
 		t.Fatal(err)
 	}
 	a.Kill()
-	cluster.Until(t, time.Minute, counted("[2-9]")) // nobody is active, and a does not answer
+	cluster.Until(t, time.Minute, counted("[2-9]")) // no active, and a is unreachable
 	cluster.Until(t, time.Minute, func() error {
 		told, err := os.ReadFile(paged)
 		for event := range strings.SplitSeq(string(told), `{"hook":`) {

@@ -12,7 +12,8 @@ import (
 	"testing"
 )
 
-// TestAlertRules: the alerts of deploy/alert-rules.yml, the dashboard, and the manual's page on monitoring, speak of metrics that nodes have.
+// TestAlertRules checks that deploy/alert-rules.yml, the dashboard and the monitoring guide refer
+// only to metrics that nodes export.
 func TestAlertRules(t *testing.T) {
 	var files []string
 	for _, room := range []string{"../internal/node/*.go", "../internal/group/*.go", "../internal/group/*/*.go"} {
@@ -48,7 +49,8 @@ func TestAlertRules(t *testing.T) {
 	}
 }
 
-// TestAlertsFire: by Prometheus' own evaluation no alert fires for a cluster that is well, and each one for its trouble alone.
+// TestAlertsFire uses Prometheus's rule evaluation to check that no alert fires for a healthy
+// cluster and that each alert fires only for its own condition.
 func TestAlertsFire(t *testing.T) {
 	t.Parallel()
 	need(t, "promtool", "prometheus")

@@ -39,7 +39,8 @@ The cluster has TLS between its nodes and for clients over TCP, an ACL file with
 |---|---|---|---|
 `
 
-// TestAnswers asks each listener of a cluster what it answers to whom, and holds the manual's table to it.
+// TestAnswers probes every listener with each kind of credential and compares the responses with
+// the table in the manual.
 func TestAnswers(t *testing.T) {
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
@@ -89,7 +90,7 @@ func TestAnswers(t *testing.T) {
 	own := c.TLSDir()
 	for _, x := range []struct {
 		who, dir, file, name string
-		says                 string // in the error that the caller gets
+		says                 string // substring of the expected error
 	}{
 		{"a certificate of another authority, with the same names", in("other"), "a", "a", "unknown authority"},
 		{"the certificate of `c`, who says that it is `a`", own, "c", "a", "certificate"},
@@ -104,7 +105,7 @@ func TestAnswers(t *testing.T) {
 		t.Error("plain text is answered at the peer port")
 	}
 	row("`listen`", "plain text", "anything", "closed")
-	c.Node("a").Stop() // its files are in other hands now
+	c.Node("a").Stop() // the test now uses a's certificate
 	m, err := meshTo(t, b, own, "a", "a")
 	if err != nil {
 		t.Fatal(err)
@@ -114,9 +115,9 @@ func TestAnswers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wait := time.Minute // for a refusal
+		wait := time.Minute // a refusal is expected
 		if kind == raftstore.KindCall {
-			wait = time.Second // for none
+			wait = time.Second // no refusal is expected
 		}
 		_ = s.SetReadDeadline(time.Now().Add(wait))
 		_, err = s.Read(make([]byte, 1))
@@ -143,7 +144,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// authority makes an authority in dir, and certificates.
+// createCA creates a CA and node certificates in dir.
 func authority(t *testing.T, dir, name string, nodes ...string) {
 	t.Helper()
 	if _, err := certs.InitCA(certs.Request{Dir: dir, Cluster: name}); err != nil {
@@ -156,7 +157,8 @@ func authority(t *testing.T, dir, name string, nodes ...string) {
 	}
 }
 
-// answerTo is what a line is answered after a login ("" for none), in the words of the table.
+// classifyReply sends login, unless it is empty, and then line. It returns the reply as the table
+// words it.
 func answerTo(t *testing.T, dial func() (net.Conn, error), login, line string) string {
 	t.Helper()
 	send, lines := strings.ReplaceAll(line, `\r\n`, "\r\n")+"\r\n", 1
@@ -184,7 +186,8 @@ func answerTo(t *testing.T, dial func() (net.Conn, error), login, line string) s
 	return "an answer"
 }
 
-// answerOf is the first lines that come, or what comes until the end of the connection: then it has an error, too, if nothing came.
+// readReplyLines sends a request and returns the first lines of the reply, or fewer if the
+// connection closes. It returns an error if nothing was received.
 func answerOf(dial func() (net.Conn, error), send string, lines int) (string, error) {
 	c, err := dial()
 	if err != nil {
@@ -201,7 +204,7 @@ func answerOf(dial func() (net.Conn, error), send string, lines int) (string, er
 	}
 	all := ""
 	for range lines {
-		line, _ := r.ReadString('\n') // the end of the connection is an answer, too
+		line, _ := r.ReadString('\n') // EOF is also a valid response
 		all += line
 	}
 	return all, nil
@@ -221,7 +224,8 @@ func webAnswer(t *testing.T, method, url string) string {
 	return fmt.Sprint(resp.StatusCode)
 }
 
-// meshTo connects to a node's peer port as name, with the certificate FILE.crt of a folder, and returns why that does not come about.
+// meshTo connects to a node's peer port as name, using the certificate dir/file.crt. It returns an
+// error if no session is established.
 func meshTo(t *testing.T, to *cluster.Node, dir, file, name string) (*replicate.Mesh, error) {
 	t.Helper()
 	id, err := certs.Load(certs.Options{Files: certs.Files{CA: filepath.Join(dir, certs.CACert), Cert: filepath.Join(dir, file+".crt"), Key: filepath.Join(dir, file+".key")}, Cluster: "test", Node: file})

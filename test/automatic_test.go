@@ -10,8 +10,10 @@ import (
 	"repld/test/cluster"
 )
 
-// TestAutomaticKill holds R1, R2 and R5 without a person: the active is killed with SIGKILL at random moments under 16 writers with sync 1; a standby takes over by itself at the next
-// epoch, no acked write is missing, the old active rejoins. A new cluster, and one that was stopped as a whole, find an active by themselves too.
+// TestAutomaticKill checks R1, R2 and R5 with automatic failover. It kills the active at random
+// times under 16 writers with k = 1. A standby must take over in the next epoch, no acked write may
+// be lost, and the old active must rejoin. A new cluster and a fully restarted cluster must also
+// elect an active.
 //
 // Faults: P1, W1 (kill -9 of the active with automatic failover: acked present, one epoch a failover)
 func TestAutomaticKill(t *testing.T) {
@@ -57,10 +59,12 @@ func TestAutomaticKill(t *testing.T) {
 	writers.Check(active)
 }
 
-// suspectByDefault is for tests that are about the default.
+// defaultSuspectTimeout is the default of heartbeat.suspect, for tests that depend on it.
 const suspectByDefault = 500 * time.Millisecond
 
-// TestAutomaticFreeze: an active that stands still is followed without a person, and when it wakes it acks nothing of its epoch and rejoins (R2, R14, R15). SIGTERM hands over first.
+// TestAutomaticFreeze checks that a frozen active is replaced automatically, acks nothing in its
+// old epoch when it resumes, and rejoins (R2, R14, R15). SIGTERM causes a switchover before the
+// node exits.
 //
 // Faults: P3 (SIGSTOP of the active with automatic failover, SIGCONT after the new one serves)
 func TestAutomaticFreeze(t *testing.T) {

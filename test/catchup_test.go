@@ -15,7 +15,8 @@ import (
 	"repld/test/cluster"
 )
 
-// TestCatchUp brings back a standby that was wiped, one that is a million records behind, and one whose needed log is gone, each while 16 clients write.
+// TestCatchUp checks that a standby catches up while 16 clients write, after it was wiped or fell a
+// million records behind.
 func TestCatchUp(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Segment: 4 << 20, Retain: 1 << 30})
 	a, b := c.Node("a"), c.Node("b")
@@ -55,7 +56,8 @@ func TestCatchUp(t *testing.T) {
 	a.Verify()
 }
 
-// TestCatchUpBySnapshot seeds a standby whose needed log is gone, while 16 clients write.
+// TestCatchUpBySnapshot checks that a standby is seeded from a snapshot, while 16 clients write, if
+// the log that it needs has been trimmed.
 func TestCatchUpBySnapshot(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Segment: 128 << 10, Retain: 512 << 10})
 	a, b := c.Node("a"), c.Node("b")
@@ -86,7 +88,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	a.Verify()
 }
 
-// many is how much of something a test makes; less with -short.
+// scaledCount returns n, or a smaller number with -short.
 func many(n int) int {
 	if testing.Short() {
 		return n / 3
@@ -115,7 +117,8 @@ func fill(t *testing.T, n *cluster.Node, records int) uint64 {
 	return uint64(records)
 }
 
-// TestLagged holds the lagged standby: it acks at once, applies late, and a promotion replays the rest, after saying how much that is.
+// TestLagged checks that a lagged standby acks immediately and applies late. Promoting it reports
+// the backlog and then replays it.
 func TestLagged(t *testing.T) {
 	spec := cluster.Spec{Nodes: []cluster.NodeSpec{{Name: "a"}, {Name: "b", Delay: time.Hour}}, K: 1}
 	c := cluster.Processes(t, spec)

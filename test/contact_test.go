@@ -20,7 +20,7 @@ import (
 	"repld/test/testenv"
 )
 
-// machine is a host with a root of its own, and a folder /backup/repld that it shares with the others.
+// machine is a host with its own root file system. All machines share /backup/repld.
 type machine struct {
 	*hosts.Host
 	t    *testing.T
@@ -45,7 +45,7 @@ func newMachine(t *testing.T, h *hosts.Host, backup string) *machine {
 
 func (m *machine) in(path string) string { return filepath.Join(m.root, path) }
 
-// do has root's shell run a line there, and returns what it prints.
+// shell runs a command line as root on the machine and returns its output.
 func (m *machine) do(line string) (string, error) {
 	out, err := m.Command("chroot", m.root, "sh", "-c", line).CombinedOutput()
 	if err != nil {
@@ -61,7 +61,8 @@ func (m *machine) must(line string) {
 	}
 }
 
-// until repeats a line as long as it prints something else than want: a person types more slowly than a cluster acts.
+// until repeats a command until its output matches want. An operator types slowly enough for the
+// cluster to keep up; the test does not.
 func (m *machine) until(line, want string) (found []string) {
 	m.t.Helper()
 	cluster.Until(m.t, time.Minute, func() error {
@@ -92,7 +93,7 @@ func (m *machine) start(user, line string) *exec.Cmd {
 	return cmd
 }
 
-// startUnit does what systemd does by the unit that was installed.
+// startUnit starts the installed unit the way systemd would.
 func (m *machine) startUnit() {
 	unit := settingsOf(read(m.t, m.in("usr/lib/systemd/system/repld.service")))
 	m.must(fmt.Sprintf("install -d -o %s -g %s -m %s /run/%s", unit["User"], unit["Group"], unit["RuntimeDirectoryMode"], unit["RuntimeDirectory"]))
@@ -104,7 +105,7 @@ func (m *machine) startUnit() {
 	m.node = m.start(ids[2]+":"+ids[3], unit["ExecStart"])
 }
 
-// firstHour returns the lines that the manual's first page has somebody type, each with where.
+// installGuideCommands returns the commands in the installation guide, each with where to run it.
 func firstHour(t *testing.T) (lines [][2]string) {
 	_, block, _ := strings.Cut(read(t, "../docs/operating/install-and-configure.md"), "```sh\n")
 	block, _, _ = strings.Cut(block, "```")
@@ -118,7 +119,8 @@ func firstHour(t *testing.T) (lines [][2]string) {
 	return lines
 }
 
-// TestFirstHour types what the page "install and configure" says on three new machines: from the package to a cluster that has survived a dead active and gives back a backup.
+// TestInstallGuide follows the installation guide on three fresh machines, from installing the
+// package to a failover and a restore from backup.
 func TestFirstHour(t *testing.T) {
 	deb := built(t, "repld_*.deb")
 	testenv.Program(t, "dpkg")
@@ -137,7 +139,7 @@ func TestFirstHour(t *testing.T) {
 			switch {
 			case line == "apt install ./repld_*.deb redis-tools":
 				run(t, "dpkg", "--root="+m.root, "--force-depends", "--install", deb)
-				m.must("chown repld: /backup/repld") // as the page asks beforehand
+				m.must("chown repld: /backup/repld") // a prerequisite in the guide
 			case line == "scp shop/NODE/* root@HOST:/etc/repld/":
 				run(t, "sh", "-c", fmt.Sprintf("cp %s/* %s", a.in("shop/"+m.Name), m.in("etc/repld")))
 			case strings.HasSuffix(line, " && systemctl enable --now repld"):
@@ -147,7 +149,7 @@ func TestFirstHour(t *testing.T) {
 				if err := m.node.Process.Kill(); err != nil {
 					t.Fatal(err)
 				}
-			case line == "replctl doctor": // what it finds about this machine's disk is true, and no matter here
+			case line == "replctl doctor": // findings about the test machine's disk are ignored
 				who := m.until(line, `if ([ab]) failed now, ([ab]) would take over`)
 				places["the active"], places["the other"] = []*machine{named[who[1]]}, []*machine{named[who[2]]}
 			case strings.Contains(line, " SET "):

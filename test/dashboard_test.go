@@ -17,7 +17,8 @@ import (
 	"repld/test/cluster"
 )
 
-// TestDashboard: a real Prometheus that scrapes a cluster takes the alerts, and answers each question of the dashboard.
+// TestDashboard checks that a real Prometheus scraping a cluster loads the alert rules and returns
+// data for each dashboard query.
 func TestDashboard(t *testing.T) {
 	t.Parallel()
 	need(t, "prometheus", "prometheus")
@@ -63,7 +64,7 @@ func TestDashboard(t *testing.T) {
 		for _, panel := range board.Panels {
 			for _, target := range panel.Targets {
 				if strings.Contains(target.Expr, "archive") {
-					continue // there is none here
+					continue // this cluster has no such series
 				}
 				n, err := ask(addr, strings.NewReplacer("$cluster", "test", "$group", "").Replace(target.Expr))
 				if err == nil && n == 0 {
@@ -78,7 +79,7 @@ func TestDashboard(t *testing.T) {
 	})
 }
 
-// ask puts a question to Prometheus and returns how many series answer.
+// queryPrometheus runs a query and returns the number of resulting series.
 func ask(addr, question string) (int, error) {
 	r, err := http.Get("http://" + addr + "/api/v1/query?query=" + url.QueryEscape(question))
 	if err != nil {

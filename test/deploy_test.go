@@ -21,7 +21,8 @@ import (
 	"repld/test/cluster"
 )
 
-// The unit's restrictions hold for hooks, which may be any program, and what check-config finds does not keep a node from starting that would.
+// TestUnit checks that the systemd unit's sandboxing allows for hooks, which can be any program,
+// and that check-config findings do not block a node that could start.
 func TestUnit(t *testing.T) {
 	t.Parallel()
 	has := settingsOf(read(t, "../deploy/repld.service"))
@@ -36,7 +37,7 @@ func TestUnit(t *testing.T) {
 	}
 }
 
-// settingsOf a systemd unit, each with its last value.
+// parseUnit returns the last value of each setting in a systemd unit.
 func settingsOf(unit string) map[string]string {
 	has := map[string]string{}
 	for line := range strings.Lines(unit) {
@@ -47,7 +48,7 @@ func settingsOf(unit string) map[string]string {
 	return has
 }
 
-// adapted copies a file of deploy, with each old text replaced by the new one behind it.
+// copyDeployFile copies a file from deploy/ and applies the old, new replacement pairs.
 func adapted(t *testing.T, name string, oldNew ...string) string {
 	t.Helper()
 	text := read(t, filepath.Join("../deploy", name))
@@ -63,21 +64,23 @@ func adapted(t *testing.T, name string, oldNew ...string) string {
 	return path
 }
 
-// TestUnitsVerified: systemd has nothing to say about the units. What it does not understand is only a warning to it.
+// TestUnitsVerified checks that systemd-analyze prints nothing about the units. It reports unknown
+// settings only as warnings.
 func TestUnitsVerified(t *testing.T) {
 	t.Parallel()
 	need(t, "systemd-analyze", "systemd")
 	for _, name := range []string{"repld", "repld-address"} {
-		unit := adapted(t, name+".service", "/usr/local/bin/"+name, "/bin/true") // it has to be there
+		unit := adapted(t, name+".service", "/usr/local/bin/"+name, "/bin/true") // the binary must exist
 		for line := range strings.Lines(run(t, "systemd-analyze", "verify", unit)) {
-			if strings.Contains(line, "repld") { // it speaks of this machine's units, too
+			if strings.Contains(line, "repld") { // ignore the test machine's own units
 				t.Error(line)
 			}
 		}
 	}
 }
 
-// TestHAProxy: with deploy/haproxy.cfg writes reach the active, and connections to a node that is it no more are closed.
+// TestHAProxy checks that deploy/haproxy.cfg routes writes to the active and closes connections to
+// a former active.
 func TestHAProxy(t *testing.T) {
 	t.Parallel()
 	need(t, "haproxy", "haproxy")
@@ -105,7 +108,7 @@ func TestHAProxy(t *testing.T) {
 	defer client.Close()
 	cluster.Until(t, time.Minute, func() error { return client.Set(t.Context(), "before", 1, 0).Err() })
 	var idle net.Conn
-	cluster.Until(t, time.Minute, func() (err error) { // until its first check the proxy believes in both
+	cluster.Until(t, time.Minute, func() (err error) { // both backends count as up until the first health check
 		if idle, err = net.Dial("tcp", addr); err != nil {
 			return err
 		}
@@ -136,7 +139,8 @@ func switchTo(t *testing.T, from, to *cluster.Node) {
 	says(t, from, "", "switchover", to.Name)
 }
 
-// TestPointHere: with the example of a hook a provider's record follows the active, although the provider fails at first, and a hook that runs late leaves it alone.
+// TestPointHere checks that the example hook points a provider's record at the active, even if the
+// provider fails at first. A hook that runs late must not change the record.
 func TestPointHere(t *testing.T) {
 	t.Parallel()
 	need(t, "curl", "curl")
@@ -157,7 +161,7 @@ func TestPointHere(t *testing.T) {
 		t.Fatal("no files for the hook: ", err)
 	}
 	path := "PATH=" + filepath.Dir(cluster.Binary(t, "replctl")) + ":" + os.Getenv("PATH")
-	hook := func(n *cluster.Node) []string { // env stands for an installation, in which replctl finds its node by itself
+	hook := func(n *cluster.Node) []string { // env imitates an installation, where replctl finds its node without flags
 		return []string{"/usr/bin/env", path, "REPLD_ADMIN_SOCKET=" + n.AdminSocket(), script, provider.URL, "of-" + n.Name, header}
 	}
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, More: func(n *cluster.Node) string {

@@ -12,7 +12,8 @@ import (
 	"repld/test/cluster"
 )
 
-// TestDifferential compares a whole replicated node with a real redis-server, command by command: same replies.
+// TestDifferential checks that a replicated node and a real redis-server give the same reply to
+// each command.
 func TestDifferential(t *testing.T) {
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		needTool(t, "redis-server", "apt-get install redis-server")

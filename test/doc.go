@@ -1,2 +1,3 @@
-// Package test holds the suites that drive whole clusters, in process and with the real binaries, and the tests of the house rules.
+// Package test contains the end-to-end tests, which run whole clusters either in process or with
+// the real binaries.
 package test

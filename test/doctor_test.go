@@ -21,7 +21,7 @@ import (
 	"repld/test/testenv"
 )
 
-// doctor asks a node, and returns what is to be mended with the exit code.
+// doctor runs replctl doctor on a node and returns the findings and the exit code.
 func (s *shop) doctor(node string) (found []admin.Finding, code int, err error) {
 	out, err := exec.Command(cluster.Binary(s.t, "replctl"), "--socket", s.socket(node), "--timeout", "30s", "doctor", "-o", "json").Output()
 	var ended *exec.ExitError
@@ -39,7 +39,8 @@ func (s *shop) doctor(node string) (found []admin.Finding, code int, err error) 
 	return d.Findings, code, nil
 }
 
-// TestDoctorFindsNothing: a healthy cluster has nothing to mend, whoever is asked. How fast the machine of the test is, is its own matter.
+// TestDoctorFindsNothing checks that doctor finds no problems on any node of a healthy cluster.
+// Findings about the speed of the test machine are ignored.
 func TestDoctorFindsNothing(t *testing.T) {
 	s := newShop(t, "a", "db_2.example.com", "w:witness")
 	for _, name := range []string{"a", "db_2.example.com", "w"} {
@@ -59,7 +60,8 @@ func TestDoctorFindsNothing(t *testing.T) {
 	}
 }
 
-// TestDoctorFindsMistakes plants ten mistakes of set-up in one cluster, which works all the same. The witness is asked.
+// TestDoctorFindsMistakes introduces ten setup mistakes into a cluster that still works, and checks
+// that doctor on the witness finds them.
 func TestDoctorFindsMistakes(t *testing.T) {
 	s := newShop(t, "a", "b", "c", "w:witness")
 	folder := t.TempDir()
@@ -72,22 +74,22 @@ func TestDoctorFindsMistakes(t *testing.T) {
 	}
 	addr := func(node string) string { return net.JoinHostPort(s.hosts[node], s.ports["port"]) }
 
-	hook := write(filepath.Join(folder, "hook"), "#!/bin/sh\n", 0o600) // 1. it may not be run
+	hook := write(filepath.Join(folder, "hook"), "#!/bin/sh\n", 0o600) // 1. not executable
 	inMemory, err := os.MkdirTemp("/dev/shm", "repld")                 // 2. data in memory
 	if err != nil {
 		testenv.Missing(t, "shm", "%v", err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(inMemory) })
 	s.edit("a", "data: /var/lib/repld\n", "data: "+inMemory+"\n", "hooks: {on_alarm: ["+hook+"]}\n")
-	s.edit("a", addr("b")+`",`, addr("b")+`", heartbeat: "`+deaf(t)+`",`, "") // 3. heartbeats to b are dropped on the way
-	s.edit("b", "{mode: automatic}", "{mode: manual}",                        // 4. b waits for a person
-		"archive: {url: \"file://"+hook+"/archive\"}\n") // 5. nothing can be written there
+	s.edit("a", addr("b")+`",`, addr("b")+`", heartbeat: "`+deaf(t)+`",`, "") // 3. heartbeats to b are dropped
+	s.edit("b", "{mode: automatic}", "{mode: manual}",                        // 4. manual failover on b
+		"archive: {url: \"file://"+hook+"/archive\"}\n") // 5. archive not writable
 	write(s.file("b", "password"), "another one\n", 0o600) // 6. clients are refused after a failover
-	s.edit("w", addr("a"), cluster.FreeAddr(t), "")        // 7. nobody listens there
-	s.renew("w", "240h")                                   // 8. the certificate ends in ten days
+	s.edit("w", addr("a"), cluster.FreeAddr(t), "")        // 7. wrong peer address
+	s.renew("w", "240h")                                   // 8. certificate expires in ten days
 	s.start("a")
-	s.start("b", "sh", "-c", `ulimit -n 4096; exec "$@"`, "sh") // 9. fewer descriptors than clients may come
-	s.start("w")                                                // 10. nobody has started c
+	s.start("b", "sh", "-c", `ulimit -n 4096; exec "$@"`, "sh") // 9. descriptor limit below the client limit
+	s.start("w")                                                // 10. c is never started
 
 	want := map[string]func(admin.Finding) bool{
 		"hook":   func(f admin.Finding) bool { return f.Node == "a" && f.About == "hook" && f.Cure == "chmod 755 "+hook },
@@ -135,7 +137,7 @@ func TestDoctorFindsMistakes(t *testing.T) {
 	})
 }
 
-// renew gives a node a certificate that is valid for so long.
+// renew issues a node a certificate with the given validity period.
 func (s *shop) renew(node, valid string) {
 	s.t.Helper()
 	ca := filepath.Join(s.dir, "ca")
@@ -146,7 +148,8 @@ func (s *shop) renew(node, valid string) {
 	}
 }
 
-// deaf is an address of this test's own from which nothing comes back: its queue of connections is full, and the kernel drops what is sent there.
+// blackholeAddr returns an address, owned by this test, that never responds. Its accept queue is
+// full, so the kernel drops incoming packets.
 func deaf(t *testing.T) string {
 	t.Helper()
 	open := func() int {

@@ -19,7 +19,7 @@ import (
 	"repld/wal"
 )
 
-// rounds is how often a torture test goes round, from the environment.
+// rounds returns the number of rounds to run, which the environment can override.
 func rounds(t *testing.T, normal int) int {
 	if testing.Short() {
 		normal = min(normal, 5)
@@ -35,14 +35,15 @@ func rounds(t *testing.T, normal int) int {
 	return n
 }
 
-// seed draws the test's seed, or takes it from the environment, and says how to repeat it.
+// seed returns the test's random number generator and logs how to reproduce its seed.
 func seed(t *testing.T) *rand.Rand {
 	s := chance.Seed(t)
 	return rand.New(rand.NewPCG(s, s))
 }
 
-// TestKillActive holds R1, R2, R5 and R15 with real processes: the active is killed with SIGKILL at random moments under 16 writers with sync 1; no acked
-// write is missing, every promotion is at the next epoch, the old active rejoins by itself, and the copies agree at the end.
+// TestKillActive checks R1, R2, R5 and R15 with real processes. It kills the active at random times
+// under 16 writers with k = 1. No acked write may be lost, each promotion must use the next epoch,
+// the old active must rejoin automatically, and all replicas must match at the end.
 // Faults: P1 (SIGKILL of the active under writes)
 func TestKillActive(t *testing.T) {
 	rnd := seed(t)
@@ -74,11 +75,12 @@ func TestKillActive(t *testing.T) {
 	active.Verify()
 }
 
-// TestStoppedActive holds R2, R3, R9, R13 and R15: an active that stood still while another node was promoted acks nothing of its epoch any more, tells its
-// clients READONLY, rejoins by itself, and keeps the suffix that nobody else had.
+// TestStoppedActive checks R2, R3, R9, R13 and R15. An active that was frozen while another node
+// was promoted acks nothing more in its epoch, returns READONLY, rejoins automatically and saves
+// its diverged suffix.
 // Faults: P3 (SIGSTOP of the active, another one promoted, SIGCONT)
 func TestStoppedActive(t *testing.T) {
-	// The freeze is longer than the stall limit: waking up must not be taken for a stalled disk (P3).
+	// The freeze exceeds the stall limit, and must not be mistaken for a stalled disk (P3).
 	const stall = 3 * time.Second // longer than a sync on a busy disk
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Stall: stall})
 	a, b := c.Node("a"), c.Node("b")
@@ -87,7 +89,8 @@ func TestStoppedActive(t *testing.T) {
 	writers.WaitAcked(1000, 30*time.Second)
 	a.Pause()
 	longEnough := time.After(stall + stall/10)
-	// Whatever is acked from here on was acked by a before it stopped, and is only now read by its writer; once that is done nothing more may come.
+	// The writers may still read acks that a sent before it froze. Once those have drained, no more
+	// may arrive.
 	settled := writers.Acked()
 	cluster.MustConverge(t, 5*time.Second, func() error {
 		if now := writers.Acked(); now != settled {
@@ -113,8 +116,8 @@ func TestStoppedActive(t *testing.T) {
 		}
 		return nil
 	})
-	// An answer that was decided before the freeze may have been on its way to the socket when it came: at most one a writer, and Check shows below that
-	// each of them is in the new history.
+	// Each writer may get one reply that was decided, but not yet sent, before the freeze. Check
+	// verifies below that those writes are in the new history.
 	if late := writers.Acked() - before; late > 16 {
 		t.Fatalf("%d writes of the old epoch were acked after another node was promoted (R2)", late)
 	} else if late > 0 {
@@ -128,13 +131,14 @@ func TestStoppedActive(t *testing.T) {
 	b.Verify()
 }
 
-// TestDivergedSuffix holds R9: records that only the old active had are saved aside when it rejoins, listed, and exported.
+// TestDivergedSuffix checks R9: records that only the old active had are quarantined when it
+// rejoins, and can be listed and exported.
 func TestDivergedSuffix(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Commit: 500 * time.Millisecond})
 	a, b, d := c.Node("a"), c.Node("b"), c.Node("c")
 	a.MustPromote()
 	ctx := context.Background()
-	write(t, a, "kept") // a slow disk outlasts the commit timeout, too
+	write(t, a, "kept") // retried, as a slow disk can exceed the commit timeout
 	b.WaitCaughtUp(a, 30*time.Second)
 	d.WaitCaughtUp(a, 30*time.Second)
 	before, err := a.Status()
@@ -143,7 +147,7 @@ func TestDivergedSuffix(t *testing.T) {
 	}
 	b.Pause()
 	d.Pause()
-	// Nobody acks: these writes go into a's log only, and their outcome is unknown (R13).
+	// No standby acks, so these writes reach only a's log and their outcome is unknown (R13).
 	for i := range 3 {
 		err := a.Redis().Set(ctx, fmt.Sprintf("lost:%d", i), "x", 0).Err()
 		if err == nil || !strings.HasPrefix(err.Error(), "UNKNOWN") {
@@ -170,7 +174,8 @@ func TestDivergedSuffix(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(saved) == 0 {
-		// The frozen standbys may have had the frames in their sockets and acked them in the new epoch; then nothing was given up.
+		// The frames may have been in the frozen standbys' socket buffers and been acked in the new
+		// epoch. In that case nothing was discarded.
 		s, _ := b.Status()
 		if n, err := b.Redis().Exists(ctx, "lost:0", "lost:1", "lost:2").Result(); err != nil || n != 3 {
 			t.Fatalf("no suffix was saved and the records are not in the new history either: %d of 3 exist, %v, %+v", n, err, s)
@@ -181,7 +186,7 @@ func TestDivergedSuffix(t *testing.T) {
 		}
 		exportSuffix(t, a, saved[0].Name)
 	}
-	cluster.Until(t, time.Minute, func() error { // the mark is a write, and a slow disk outlasts the commit timeout
+	cluster.Until(t, time.Minute, func() error { // verify writes a record, which can time out on a slow disk
 		v, err := adm.Verify(ctx, admin.VerifyRequest{WaitSeconds: 60}, nil)
 		if err == nil && !v.OK {
 			t.Fatalf("copies differ: %v %+v", v.Notes, v.Nodes)
@@ -208,7 +213,8 @@ func exportSuffix(t *testing.T, n *cluster.Node, name string) {
 	}
 }
 
-// TestSwitchover hands over under 16 writers, several times and in a circle: no acked write is lost and nobody is told that an outcome is unknown.
+// TestSwitchover rotates the active role through the nodes under 16 writers. No acked write may be
+// lost, and no write may have an unknown outcome.
 func TestSwitchover(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
 	active := c.Node("a")
@@ -240,8 +246,8 @@ func TestSwitchover(t *testing.T) {
 	active.Verify()
 }
 
-// TestPromoteRefused holds R5: without the old active and with too few members of the sync set a promotion is refused with the reason, and consented
-// to it says what is given up.
+// TestPromoteRefused checks R5. Without the old active and enough sync set members, a promotion is
+// refused with a reason. If data loss is allowed, it reports what is discarded.
 // Faults: H6 (the active and one of two members killed, the other one told to be promoted)
 func TestPromoteRefused(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
@@ -273,7 +279,8 @@ func TestPromoteRefused(t *testing.T) {
 	}
 }
 
-// TestPromoteTwiceAtOnce holds R2 and H7: two nodes promoted at the same time end with one active in the highest epoch.
+// TestPromoteTwiceAtOnce checks R2 and H7: promoting two nodes concurrently leaves one active, in
+// the highest epoch.
 // Faults: H7 (two real nodes promoted at once)
 func TestPromoteTwiceAtOnce(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
@@ -291,7 +298,7 @@ func TestPromoteTwiceAtOnce(t *testing.T) {
 	}
 	if first, second := <-results, <-results; first != nil && second != nil {
 		t.Logf("each fenced the other: %v; %v", first, second)
-		c.Others("a")[0].MustPromote() // nobody is active, and the next word of a person is obeyed
+		c.Others("a")[0].MustPromote() // neither won, so the next promotion must succeed
 	}
 	cluster.Until(t, 20*time.Second, func() error {
 		var active []string

@@ -24,23 +24,24 @@ import (
 	"repld/test/cluster"
 )
 
-// follower reads the stream of changes from one node after the other, as their connections break or it likes, and makes of it what the keys hold.
+// feedReader rebuilds the keyspace from the change feed. It switches nodes at random and when a
+// connection breaks.
 type follower struct {
 	id      string
 	counter int                          // the last value of the key "n"
-	keys    map[string]map[string]string // elements, or the string as element ""; nil: it was not told
+	keys    map[string]map[string]string // elements by key (a string is element ""); nil if the feed omitted them
 	entries int
 	moves   int
 }
 
-// next asks one node once.
+// next reads one batch from a node.
 func (f *follower) next(ctx context.Context, n *cluster.Node, count int64) error {
 	res, err := n.Redis().XRead(ctx, &redis.XReadArgs{Streams: []string{"repld:log", f.id}, Count: count, Block: 100 * time.Millisecond}).Result()
 	if err != nil || len(res) == 0 {
 		if err != nil && (strings.HasPrefix(err.Error(), "TRIMMED") || strings.HasPrefix(err.Error(), "GIVENUP")) {
 			return err
 		}
-		return nil // the node is down, or there is nothing: the next one is asked
+		return nil // the node is down or has nothing new; try the next one
 	}
 	for _, m := range res[0].Messages {
 		if err := f.take(m); err != nil {
@@ -128,16 +129,17 @@ func randomWrite(ctx context.Context, c *redis.Client, rnd *rand.Rand) {
 		one(c, 14)
 		return
 	}
-	_, _ = c.TxPipelined(ctx, func(p redis.Pipeliner) error { // what became of it the feed tells
+	_, _ = c.TxPipelined(ctx, func(p redis.Pipeliner) error { // the feed shows the outcome
 		for range 1 + rnd.IntN(4) {
-			one(p, 10) // the counter not: a record tells a key once
+			one(p, 10) // skip the counter: a record reports each key only once
 		}
 		return nil
 	})
 }
 
-// TestFeedOverFailovers: readers of the stream of changes, each now at this node and now at that, have every committed change once and in order, and none that was not committed, while the active is
-// killed three times and hands over once.
+// TestFeedOverFailovers checks that change feed readers that switch between nodes see every
+// committed change once and in order, and no uncommitted change. The active is killed three times
+// and switched over once.
 //
 // Faults: P1 (the active dies while clients read its log)
 func TestFeedOverFailovers(t *testing.T) {
@@ -160,7 +162,7 @@ func TestFeedOverFailovers(t *testing.T) {
 			}
 		})
 	}
-	var end atomic.Int64 // of the counter, once it is known
+	var end atomic.Int64 // final counter value, once known
 	followers := make([]*follower, 4)
 	errs := make(chan error, len(followers))
 	for i := range followers {
@@ -220,7 +222,7 @@ func TestFeedOverFailovers(t *testing.T) {
 	default:
 	}
 	for i, f := range followers {
-		maps.DeleteFunc(f.keys, func(_ string, holds map[string]string) bool { return holds[""] == soonGone }) // one reader was told of its end, another not yet
+		maps.DeleteFunc(f.keys, func(_ string, holds map[string]string) bool { return holds[""] == soonGone }) // some readers may not have seen the expiry yet
 		if f.counter != int(n) {
 			t.Errorf("reader %d has counted to %d of %d", i, f.counter, n)
 		}
@@ -237,7 +239,7 @@ func TestFeedOverFailovers(t *testing.T) {
 	}())
 }
 
-// momentsOver fails while a key holds what was set for a moment.
+// checkKeysExpired returns an error while a short-lived key still exists.
 func momentsOver(ctx context.Context, c *redis.Client) error {
 	keys, err := c.Keys(ctx, "s*").Result()
 	if err != nil || len(keys) == 0 {
@@ -250,7 +252,7 @@ func momentsOver(ctx context.Context, c *redis.Client) error {
 	return err
 }
 
-// compare looks whether the keys hold what a reader has made of the changes.
+// compare checks that the database matches the keyspace that a reader rebuilt.
 func compare(t *testing.T, c *redis.Client, keys map[string]map[string]string) {
 	t.Helper()
 	ctx := t.Context()
@@ -294,7 +296,8 @@ func compare(t *testing.T, c *redis.Client, keys map[string]map[string]string) {
 	}
 }
 
-// replctl watch prints what happens, goes on when its node is back, and says from where one can go on.
+// TestWatch checks that replctl watch prints changes, resumes after its node restarts, and reports
+// the position to resume from.
 func TestWatch(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a")})
 	a := c.Node("a")
@@ -344,7 +347,8 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-// TestFeedUnblocked: CLIENT UNBLOCK ends the waiting of a reader, whose connection goes on.
+// TestFeedUnblocked checks that CLIENT UNBLOCK wakes a blocked feed reader and leaves its
+// connection usable.
 func TestFeedUnblocked(t *testing.T) {
 	a, ctx := cluster.InProcess(t, cluster.Spec{Nodes: cluster.Hot("a")}).Node("a"), t.Context()
 	waitWritable(t, a)
@@ -366,7 +370,8 @@ func TestFeedUnblocked(t *testing.T) {
 	}
 }
 
-// BenchmarkFeedDelay is the time from sending a write to reading its change at a standby, beside 16 writers.
+// BenchmarkFeedDelay measures the time from sending a write to reading it from a standby's change
+// feed, under 16 writers.
 func BenchmarkFeedDelay(b *testing.B) {
 	c := cluster.Processes(b, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
 	active, standby, ctx := c.Node("a"), c.Node("b"), b.Context()

@@ -10,7 +10,8 @@ import (
 	"repld/test/cluster"
 )
 
-// TestLibrariesFollow: a library of functions is where the state is: on a standby that serves reads, on the next active, and after all nodes were stopped.
+// TestFunctionLibrariesReplicate checks that a function library is available on a standby that
+// serves reads, on the next active, and after a full restart.
 func TestLibrariesFollow(t *testing.T) {
 	c := cluster.InProcess(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, StandbyReads: true})
 	a, b := c.Node("a"), c.Node("b")

@@ -74,7 +74,7 @@ func (g goldenCluster) start(name string) {
 		g.t.Fatal(err)
 	}
 	g.t.Cleanup(func() {
-		_ = cmd.Wait() // the end of the test has killed it
+		_ = cmd.Wait() // it was killed when the test ended
 		if g.t.Failed() {
 			g.t.Logf("log of %s:\n%s", name, &log)
 		}

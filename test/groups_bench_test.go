@@ -19,7 +19,9 @@ import (
 	"repld/test/cluster"
 )
 
-// idleCost is what processes take while nothing is asked of them: percent of a processor. It leaves out the first checkpoint, a minute after the start, and is long enough for a collection.
+// idleCost returns the CPU usage of idle processes, in percent of one core. The measurement
+// excludes the first checkpoint, a minute after startup, and is long enough to include a garbage
+// collection.
 func idleCost(b *testing.B, pids ...int) (percent []float64) {
 	hundredths := func(pid int) (sum float64) {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
@@ -44,8 +46,9 @@ func idleCost(b *testing.B, pids ...int) (percent []float64) {
 	return percent
 }
 
-// BenchmarkGroups compares 20 groups on two nodes and a witness with one: what the nodes cost while idle, and SETs a second, one at a time and 16. The same clients and
-// the same 100,000 keys are spread over the groups.
+// BenchmarkGroups compares 20 groups with one group, on two nodes and a witness. It measures the
+// idle cost and SET throughput at pipeline depths 1 and 16. The same clients and 100,000 keys are
+// spread over the groups.
 func BenchmarkGroups(b *testing.B) {
 	for _, groups := range []int{1, 20} {
 		b.Run(fmt.Sprint(groups), func(b *testing.B) {
@@ -100,7 +103,7 @@ func setRate(b *testing.B, sockets []string, clients, depth int) float64 {
 				for range depth {
 					out = fmt.Appendf(out, "SET key:%d %064d\r\n", rand.IntN(100_000/len(sockets)), i)
 				}
-				_, _ = c.Write(out) // the read fails, too
+				_, _ = c.Write(out) // an error also fails the read
 				if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, want) {
 					b.Errorf("%q, %v", got, err)
 					return
@@ -113,11 +116,11 @@ func setRate(b *testing.B, sockets []string, clients, depth int) float64 {
 	return float64(done.Load()) / time.Since(began).Seconds()
 }
 
-// BenchmarkSharedWitness is the cost of one process that is the witness of 50 clusters.
+// BenchmarkSharedWitness measures one process that is the witness for 50 clusters.
 func BenchmarkSharedWitness(b *testing.B) {
 	w := newSharedWitness(b)
 	spec := pairAndWitness()
-	spec.Token, spec.Failover = "{store: raft, election: 5s}", "  lease: 3s" // 100 more processes run beside it
+	spec.Token, spec.Failover = "{store: raft, election: 5s}", "  lease: 3s" // 100 other processes compete for the CPU
 	spec.More = func(*cluster.Node) string {
 		return "heartbeat: {interval: 1s, suspect: 3s, epochs: 2s, pause: 3s}\ndisk: {reserve: 0}\nwal: {segment_size: 1MiB}"
 	}

@@ -11,7 +11,8 @@ import (
 	"repld/test/cluster"
 )
 
-// TestActiveActive is make demo-groups: orders lives on a and carts on b. a is killed, b serves both, and a takes its group back when it returns (R1, R15).
+// TestActiveActive implements make demo-groups. Group orders is active on a, and carts on b. When a
+// is killed, b serves both, and a takes its group back when it returns (R1, R15).
 // Faults: M2 (SIGKILL of a process that is active in one group and stands by in another)
 func TestActiveActive(t *testing.T) {
 	say := func(format string, args ...any) {
@@ -22,7 +23,7 @@ func TestActiveActive(t *testing.T) {
 	spec := pairAndWitness()
 	spec.Group, spec.Shrink = "orders", 300*time.Millisecond
 	if testing.Verbose() {
-		spec.Suspect = suspectByDefault // the figures of the demo are those of the defaults
+		spec.Suspect = suspectByDefault // the demo reports figures for the defaults
 	}
 	spec.More = func(n *cluster.Node) string {
 		const entry = "- {name: %s, failover: {preferred: %s, take_back: 1s}, client: {socket: %s}}\n"

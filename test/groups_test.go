@@ -20,7 +20,9 @@ import (
 	"repld/test/cluster"
 )
 
-// TestGroups: of three machines, a and b each have a group and s stands by for both; all have the default one. Each group has its own data, Sentinel name and metrics, and fails over by itself.
+// TestGroups checks that each group has its own data, Sentinel name and metrics, and fails over
+// independently. Nodes a and b each host one group, s is the standby for both, and all three host
+// the default group.
 // Faults: M3 (moved away under writes)
 func TestGroups(t *testing.T) {
 	spec, ports := pairAndWitness(), map[string]string{}
@@ -64,12 +66,12 @@ func TestGroups(t *testing.T) {
 		t.Errorf("metrics:\n%.2000s", text)
 	}
 	says(t, s, "", "backup", "create", "--group", "orders")
-	other := filepath.Join(c.Dir, "restored", "group-other") // is in no restore's way
+	other := filepath.Join(c.Dir, "restored", "group-other") // must not block the restore
 	if err := os.MkdirAll(other, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	says(t, s, "", "restore", filepath.Dir(other), "--config", s.Config(), "--group", "orders", "--latest", "--as", "copy")
-	if out, _ := replctl(t, s, "drill", "--group", "carts", "-o", "json"); !strings.Contains(out, `"node": "s"`) { // whether it was in time is the machine's matter
+	if out, _ := replctl(t, s, "drill", "--group", "carts", "-o", "json"); !strings.Contains(out, `"node": "s"`) { // the drill's timing depends on the machine
 		t.Error("no drill")
 	}
 
@@ -80,7 +82,8 @@ func TestGroups(t *testing.T) {
 	says(t, c.Node("a"), "!repeat the command on b or s", "node", "remove", "b", "--group", "carts")
 	healthy(t, s)
 
-	// A group that loses its directory fails over, and is filled anew; the process and its other groups go on.
+	// A group that loses its directory fails over and is reseeded. The process and its other groups
+	// keep running.
 	writers := cluster.StartWriters(t, orders, 4, orders.Node("s"))
 	defer writers.Stop()
 	writers.WaitAcked(100, time.Minute)
@@ -105,7 +108,7 @@ func TestGroups(t *testing.T) {
 		t.Errorf("carts has %q, %v", got, err)
 	}
 
-	// Its successor holds what it held, and is a witness where it was one.
+	// The replacement node takes the same role, data or witness, in each group.
 	d := newcomer(t, c, "d")
 	for _, g := range []*cluster.Cluster{c, orders, carts} {
 		cluster.Until(t, time.Minute, func() error { return g.Node("s").Redis().Set(t.Context(), "k", 1, 0).Err() })
@@ -132,7 +135,8 @@ func webOf(t testing.TB, n *cluster.Node, path string) (int, string) {
 	return resp.StatusCode, string(text)
 }
 
-// listing has files list so many groups, the default one among them.
+// withGroups returns a Spec.More function that configures this many groups, including the default
+// group.
 func listing(groups int) func(*cluster.Node) string {
 	return func(n *cluster.Node) string {
 		text := "groups:\n- name: default\n"
@@ -143,7 +147,8 @@ func listing(groups int) func(*cluster.Node) string {
 	}
 }
 
-// TestGroupIsAdded: a cluster of one group gets a second by restarts one after the other, and keeps its data.
+// TestGroupIsAdded adds a second group with a rolling restart and checks that the existing data
+// survives.
 func TestGroupIsAdded(t *testing.T) {
 	c := cluster.Processes(t, pairAndWitness())
 	active, _ := activeAndStandby(c)
@@ -161,7 +166,8 @@ func TestGroupIsAdded(t *testing.T) {
 	write(t, c.Group("g1").Node("a"), "key")
 }
 
-// TestGroupComesBack: a group from which a node was removed is opened again at SIGHUP. The process ends when it is removed from all.
+// TestGroupReopensOnSIGHUP checks that SIGHUP reopens a group from which the node was removed. The
+// process exits once it is removed from all groups.
 func TestGroupComesBack(t *testing.T) {
 	spec := pairAndWitness()
 	spec.More = listing(2)
@@ -181,7 +187,8 @@ func TestGroupComesBack(t *testing.T) {
 	ended(t, b)
 }
 
-// TestGroupsDoze: groups without traffic doze, and one that does fails over when its active's process stands still, and when that is killed. The one that stood still answers nothing stale.
+// TestGroupsQuiesce checks that idle groups quiesce and still fail over when the active is frozen
+// or killed. The frozen node must not serve stale reads afterwards.
 func TestGroupsDoze(t *testing.T) {
 	spec := pairAndWitness()
 	spec.More = func(n *cluster.Node) string {

@@ -19,7 +19,8 @@ import (
 	"repld/test/cluster"
 )
 
-// The programs that people have beside a Redis work beside a node: redis-cli in its modes, redis-benchmark as it comes.
+// TestRedisTools checks that the modes of redis-cli and a default redis-benchmark run work against
+// a node.
 func TestToolsOfRedis(t *testing.T) {
 	for _, tool := range []string{"redis-cli", "redis-benchmark"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -67,13 +68,13 @@ func TestToolsOfRedis(t *testing.T) {
 			t.Errorf("redis-cli %s prints\n%.2000s\nwant %s", x.args, got, x.want)
 		}
 	}
-	if got := run("", time.Minute, "redis-cli", "--latency", "-i", "1"); len(strings.Fields(got)) != 4 { // for programs: least, most, average, number
+	if got := run("", time.Minute, "redis-cli", "--latency", "-i", "1"); len(strings.Fields(got)) != 4 { // raw output: min, max, average, count
 		t.Errorf("redis-cli --latency prints %q", got)
 	}
 	for args, want := range map[string]string{
 		"--stat -i 0.05":                     `(?m)^200\d +[\d.]+[KMG] +\d+ +0 +\d+ \(\+\d+\) +\d+`, // keys, memory, clients, blocked, requests, connections
 		"--latency-history -i 0.05 --no-raw": `samples\) -- [\d.]+ seconds range`,
-		"--hotkeys":                          "An LFU maxmemory policy is not selected", // as of a Redis that evicts nothing
+		"--hotkeys":                          "An LFU maxmemory policy is not selected", // same as Redis without eviction
 	} {
 		printsSoon(t, want, "redis-cli", append([]string{"-s", a.Socket}, strings.Fields(args)...)...)
 	}
@@ -88,7 +89,8 @@ func TestToolsOfRedis(t *testing.T) {
 	}
 }
 
-// printsSoon runs a program, which may have no end, until it has printed what the expression want matches.
+// waitForOutput runs a program, which may never exit, until its output matches the regular
+// expression want.
 func printsSoon(t *testing.T, want, tool string, args ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -107,7 +109,7 @@ func printsSoon(t *testing.T, want, tool string, args ...string) {
 	_ = cmd.Wait()
 }
 
-// What redis_exporter asks is answered.
+// TestRedisExporterCommands checks the commands that redis_exporter sends.
 func TestQuestionsOfExporter(t *testing.T) {
 	c := cluster.InProcess(t, cluster.Spec{Nodes: cluster.Hot("a")})
 	a := c.Node("a")

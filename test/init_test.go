@@ -14,7 +14,9 @@ import (
 	"repld/test/cluster"
 )
 
-// TestFirstContact: what `replctl init` writes starts as it is, on three machines (here: addresses), and goes on when the active is killed; clients find it as its first users.
+// TestInitCluster checks that the files from `replctl init` start a three-node cluster without
+// edits, that it survives the loss of the active, and that the generated users can connect.
+// Separate addresses stand in for machines.
 func TestFirstContact(t *testing.T) {
 	s := newShop(t, "a", "b", "w:witness")
 	var guides []string

@@ -25,7 +25,8 @@ import (
 
 var podNames = []string{"repld-0", "repld-1", "repld-2"}
 
-// manifest writes the configuration that the manifest gives each pod into dir/POD.yml, with the secrets that the page says how to make, and returns their environments.
+// manifest writes each pod's configuration from the manifest to dir/POD.yml, creates the secrets as
+// documented, and returns each pod's environment.
 func manifest(t *testing.T, dir string) map[string][]string {
 	t.Helper()
 	text, err := os.ReadFile("../deploy/kubernetes.yaml")
@@ -74,7 +75,7 @@ func manifest(t *testing.T, dir string) map[string][]string {
 	}
 	environments := map[string][]string{}
 	for _, pod := range podNames {
-		here := strings.NewReplacer("$(REPLD_NODE)", pod, "/secret", filepath.Join(dir, "shop", pod), "/data", filepath.Join(dir, pod), "/usr/local/bin/replctl", "/bin/true") // no API server takes a label
+		here := strings.NewReplacer("$(REPLD_NODE)", pod, "/secret", filepath.Join(dir, "shop", pod), "/data", filepath.Join(dir, pod), "/usr/local/bin/replctl", "/bin/true") // there is no API server to label the pod
 		if err := os.WriteFile(filepath.Join(dir, pod+".yml"), []byte(here.Replace(config)), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -86,7 +87,7 @@ func manifest(t *testing.T, dir string) map[string][]string {
 	return environments
 }
 
-// TestKubernetes: what the manifest gives each pod passes check-config.
+// TestKubernetes checks that each pod's configuration in the manifest passes check-config.
 func TestKubernetes(t *testing.T) {
 	dir := t.TempDir()
 	for pod, env := range manifest(t, dir) {
@@ -98,7 +99,8 @@ func TestKubernetes(t *testing.T) {
 	}
 }
 
-// pods run the manifest's nodes as Kubernetes does: each start is on another machine, and the name follows later.
+// pods runs the manifest's nodes as Kubernetes would: each start is on a different machine, and the
+// DNS name is updated later.
 type pods struct {
 	t        *testing.T
 	dir      string
@@ -113,7 +115,7 @@ func (p *pods) start(pod string) {
 	p.t.Helper()
 	p.on[pod] = p.machines.Host(strconv.Itoa(p.starts))
 	p.starts++
-	const own = `mount --bind "$0/hosts" /etc/hosts && mount --bind /dev/null /etc/resolv.conf && exec "$@"` // the pod's own view of names
+	const own = `mount --bind "$0/hosts" /etc/hosts && mount --bind /dev/null /etc/resolv.conf && exec "$@"` // private name resolution for the pod
 	cmd := p.on[pod].Command("unshare", "--mount", "sh", "-c", own, p.dir, cluster.Binary(p.t, "repld"), "--config", filepath.Join(p.dir, pod+".yml"))
 	cmd.Env, cmd.Stderr = p.env[pod], &strings.Builder{}
 	if err := cmd.Start(); err != nil {
@@ -128,7 +130,7 @@ func (p *pods) start(pod string) {
 	cluster.Until(p.t, waitLong, func() error { return p.probe(pod, "/livez") })
 }
 
-// publish lets the names of the pods lead to where they are now, and waits until all are ready.
+// publish points the pods' names at their current addresses and waits until all pods are ready.
 func (p *pods) publish() {
 	p.t.Helper()
 	var names []byte
@@ -156,7 +158,7 @@ func (p *pods) probe(pod, path string) error {
 	return nil
 }
 
-// add puts a number into a set at whichever pod is the active, which has to have all numbers before it.
+// add adds n to a set on the active pod and checks that all earlier numbers are present.
 func (p *pods) add(n int) (active string) {
 	p.t.Helper()
 	password, _ := os.ReadFile(filepath.Join(p.dir, "shop", podNames[0], "password"))
@@ -178,7 +180,8 @@ func (p *pods) add(n int) (active string) {
 	return active
 }
 
-// TestPods: names appear late; each pod is evicted and comes back with another address; the active loses its machine and its volume. Only /readyz is waited for, and no write is lost.
+// TestPods checks that no write is lost when names resolve late, each pod is evicted and returns
+// with a new address, and the active loses its machine and volume. It waits only for /readyz.
 func TestPods(t *testing.T) {
 	p := &pods{t: t, dir: t.TempDir(), machines: hosts.New(t, strings.Fields("0 1 2 3 4 5 6")...), on: map[string]*hosts.Host{}, process: map[string]*exec.Cmd{}}
 	p.env = manifest(t, p.dir)

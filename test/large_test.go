@@ -11,8 +11,9 @@ import (
 	"repld/test/cluster"
 )
 
-// TestLargeValueCostsNoRole holds that a value that is allowed is written, reaches the standbys and is read while others write, and nobody takes over. 32 MiB; with NIGHTLY=1, on a quiet
-// machine, 400 MiB and the default timeouts.
+// TestLargeValueCausesNoFailover writes, replicates and reads a large value under concurrent
+// writes, and checks that no failover occurs. It uses 32 MiB, or 400 MiB and the default timeouts
+// with NIGHTLY=1, which needs a quiet machine.
 func TestLargeValueCostsNoRole(t *testing.T) {
 	size, spec := 32<<20, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true}
 	if os.Getenv("NIGHTLY") == "1" {

@@ -13,7 +13,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes have much to say
+	redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes log a lot
 	code := m.Run()
 	cluster.Cleanup()
 	os.Exit(code)

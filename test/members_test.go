@@ -16,7 +16,7 @@ import (
 	"repld/test/cluster"
 )
 
-// replctl runs the tool at a node's socket.
+// replctl runs replctl against a node's admin socket.
 func replctl(t testing.TB, n *cluster.Node, args ...string) (string, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -29,8 +29,10 @@ func replctl(t testing.TB, n *cluster.Node, args ...string) (string, error) {
 	return out.String(), err
 }
 
-// TestNodeLeavesUnderWrites: of three data nodes and a witness, as real processes with the token in their own raft log, a data node is removed while 16 clients write at the socket of a standby. None of them
-// sees an error, and nothing that was acknowledged is lost; the two that are left fail over by themselves. The removed one ends, and does not start again (R1, R5, R6, R16).
+// TestNodeLeavesUnderWrites removes a data node from a Raft-backed cluster of three data nodes and
+// a witness, while 16 clients write through a standby. No client may see an error, no acked write
+// may be lost, and the remaining nodes must still fail over. The removed node exits and refuses to
+// restart (R1, R5, R6, R16).
 func TestNodeLeavesUnderWrites(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{
 		Nodes: append(cluster.Hot("a", "b", "c"), cluster.Witness("w")), K: 1, Automatic: true, Forward: true, Token: "{store: raft}", Shrink: time.Second, Failover: "  startup: 1s\n  backoff: 0s",

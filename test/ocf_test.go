@@ -18,7 +18,7 @@ import (
 	"repld/test/testenv"
 )
 
-// What an OCF agent answers.
+// Exit codes of an OCF agent.
 const (
 	ocfSuccess         = 0
 	ocfNotRunning      = 7
@@ -53,7 +53,7 @@ func newAgent(t *testing.T, name, config string, promotable bool) *agent {
 
 func (a *agent) file(name string) string { return filepath.Join(a.dir, name) }
 
-// environment is how Pacemaker tells the agent about the resource.
+// environment returns the variables through which Pacemaker describes the resource to the agent.
 func (a *agent) environment() []string {
 	a.t.Helper()
 	me, err := user.Current()
@@ -79,13 +79,13 @@ func (a *agent) expect(action string, want int) {
 	}
 }
 
-// TestPacemakerMovesANode: one node, whose data directory moves between hosts.
+// TestPacemakerMovesANode tests a single node whose data directory moves between hosts.
 func TestPacemakerMovesANode(t *testing.T) {
 	a := newAgent(t, "shop", "cluster: shop\nnode: a\ndata: DIR/data\nclient: {socket: DIR/client}\nadmin: {socket: DIR/admin}\n", false)
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: a.file("client")})
 	defer client.Close()
 	a.expect("monitor", ocfNotRunning)
-	a.expect("stop", ocfSuccess) // of what does not run
+	a.expect("stop", ocfSuccess) // already stopped
 	a.expect("start", ocfSuccess)
 	a.expect("start", ocfSuccess)
 	a.expect("monitor", ocfSuccess)
@@ -100,7 +100,7 @@ func TestPacemakerMovesANode(t *testing.T) {
 	}
 }
 
-// newPair are the agents of a promotable resource.
+// newPair returns the two agents of a promotable resource.
 func newPair(t *testing.T) (a, b *agent) {
 	addrs := fmt.Sprintf("peers:\n  - {name: a, addr: %q}\n  - {name: b, addr: %q}\n", cluster.FreeAddr(t), cluster.FreeAddr(t))
 	config := func(name string) string {
@@ -109,7 +109,7 @@ func newPair(t *testing.T) (a, b *agent) {
 	return newAgent(t, "a", config("a"), true), newAgent(t, "b", config("b"), true)
 }
 
-// TestPacemakerChoosesTheActive: a node on each host, and Pacemaker says who is the active.
+// TestPacemakerChoosesTheActive runs one node per host and lets Pacemaker choose the active.
 func TestPacemakerChoosesTheActive(t *testing.T) {
 	a, b := newPair(t)
 	a.expect("start", ocfSuccess)
@@ -136,14 +136,15 @@ func TestPacemakerChoosesTheActive(t *testing.T) {
 	write(b, "after")
 }
 
-// TestPacemakerTester: the agent passes the test that comes with the standard, as a promotable resource.
+// TestPacemakerTester checks that the agent passes the OCF conformance test as a promotable
+// resource.
 func TestPacemakerTester(t *testing.T) {
 	t.Parallel()
 	need(t, "ocf-tester", "resource-agents")
 	need(t, "xmllint", "libxml2-utils")
 	a, b := newPair(t)
 	b.expect("start", ocfSuccess)
-	public, err := os.MkdirTemp("", "ocf") // the tester has the user nobody ask the agent, too
+	public, err := os.MkdirTemp("", "ocf") // the tester also runs the agent as user "nobody"
 	if err != nil {
 		t.Fatal(err)
 	}

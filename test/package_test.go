@@ -20,7 +20,8 @@ import (
 	"repld/test/testenv"
 )
 
-// TestPackage installs the deb into a root of its own, in which there is nothing but what its scripts need, and runs a node from there.
+// TestPackage installs the deb into a root file system that has only what the package scripts need,
+// and runs a node from it.
 func TestPackage(t *testing.T) {
 	deb := built(t, "repld_*.deb")
 	testenv.Program(t, "dpkg")
@@ -79,7 +80,8 @@ func TestPackage(t *testing.T) {
 	}
 }
 
-// TestRPM: rpm itself finds the package sound, with the files of the deb, the same script, and what that needs.
+// TestRPM uses rpm to check that the package is valid, has the same files and script as the deb,
+// and declares the script's dependencies.
 func TestRPM(t *testing.T) {
 	t.Parallel()
 	rpm, deb := built(t, "repld-*.rpm"), built(t, "repld_*.deb")
@@ -102,7 +104,7 @@ func TestRPM(t *testing.T) {
 	}
 }
 
-// built is a package of make packages.
+// builtPackage returns the path of a package built by make packages.
 func built(t *testing.T, pattern string) string {
 	t.Helper()
 	found, _ := filepath.Glob("../bin/" + pattern)
@@ -112,7 +114,7 @@ func built(t *testing.T, pattern string) string {
 	return found[0]
 }
 
-// bare makes a root with a few programs of this machine and the libraries that they need.
+// makeMinimalRoot creates a root file system with the given host programs and their libraries.
 func bare(t *testing.T, root string, programs ...string) {
 	t.Helper()
 	files := []string{}

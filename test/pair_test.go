@@ -10,15 +10,16 @@ import (
 	"repld/test/cluster"
 )
 
-// TestPairWithDefaults: two data nodes and a witness, failover automatic and nothing else said. Whichever data node is killed, the other one goes on writing; the killed one catches up
-// when it is back, and counts again (R1, R6, R15).
+// TestPairWithDefaults runs two data nodes and a witness with automatic failover and default
+// settings. When either data node is killed, the other keeps accepting writes. The killed node then
+// catches up and rejoins the sync set (R1, R6, R15).
 //
 // Faults: P1 (kill -9 of the active, and of the only standby, of a pair with a witness)
 func TestPairWithDefaults(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: append(cluster.Hot("a", "b"), cluster.Witness("w")), K: 1, Automatic: true, Token: "{}", Commit: 4 * time.Second})
 	active, s := c.WaitActive(0, 30*time.Second)
 	standby := c.Node(map[string]string{"a": "b", "b": "a"}[active.Name])
-	counts := func(n *cluster.Node) { // the set is whole: a write is on both
+	counts := func(n *cluster.Node) { // waits until writes need both nodes again
 		t.Helper()
 		cluster.Until(t, 60*time.Second, func() error {
 			if s, err := n.Status(); err != nil || s.Sync.K != 1 || s.Degraded != "" {

@@ -20,7 +20,7 @@ import (
 	"repld/wal"
 )
 
-// local is what a node says of itself at its admin socket.
+// localStatus returns a node's own status from its admin socket.
 func local(ctx context.Context, socket string) (admin.NodeStatus, error) {
 	c := admin.NewClient(socket)
 	defer c.Close()
@@ -31,7 +31,8 @@ func local(ctx context.Context, socket string) (admin.NodeStatus, error) {
 	return s.Nodes[0], nil
 }
 
-// TestTwoNetworks: each of the active's two networks dies in turn. That is an alarm and no failover, and writes go on with two copies. When both are dead another node takes over.
+// TestTwoNetworks fails each of the active's two networks in turn. That must raise an alarm but
+// cause no failover, and writes keep two copies. When both networks fail, another node takes over.
 func TestTwoNetworks(t *testing.T) {
 	names, dir, ctx := []string{"a", "b", "c"}, t.TempDir(), t.Context()
 	machines := hosts.New(t, names...)

@@ -15,8 +15,9 @@ import (
 	"repld/test/cluster"
 )
 
-// TestQueueOverFailovers: workers wait for jobs on a node that has others execute their commands, while the active is killed and hands over in turn. They wait on, and each job whose enqueueing was
-// acknowledged is done once.
+// TestQueueOverFailovers has workers block for jobs on a forwarding node while the active is
+// alternately killed and switched over. The workers must keep waiting, and each acked job must run
+// once.
 //
 // Faults: P1 (the active dies while workers wait for jobs)
 func TestQueueOverFailovers(t *testing.T) {
@@ -26,7 +27,7 @@ func TestQueueOverFailovers(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: home.Socket, MaxRetries: -1, ReadTimeout: time.Minute, PoolSize: 40, ContextTimeoutEnabled: true, DisableIdentity: true})
-	defer client.Close() // again, if all went well
+	defer client.Close() // already closed if the test passes
 
 	var mu sync.Mutex
 	acked, done, failed := map[string]bool{}, map[string]int{}, 0
@@ -105,7 +106,7 @@ func TestQueueOverFailovers(t *testing.T) {
 		return nil
 	})
 	stop()
-	_ = client.Close() // ends what still waits
+	_ = client.Close() // unblocks the remaining workers
 	all.Wait()
 	for job, times := range done {
 		if times != 1 {

@@ -40,7 +40,7 @@ func TestGoRedis(t *testing.T) {
 	if d, err := rdb.TTL(ctx, "k").Result(); err != nil || d <= 0 || d > time.Hour {
 		t.Fatalf("ttl: %s, %v", d, err)
 	}
-	// An optimistic transaction sees a change in between and fails.
+	// An optimistic transaction fails after a concurrent change.
 	err := rdb.Watch(ctx, func(tx *redis.Tx) error {
 		if err := rdb.Set(ctx, "k", "changed", 0).Err(); err != nil {
 			return err
@@ -64,7 +64,8 @@ func TestGoRedis(t *testing.T) {
 	if n, err := rdb.Wait(ctx, 1, 5*time.Second).Result(); err != nil || n != 1 {
 		t.Fatalf("wait: %d, %v", n, err)
 	}
-	// The standby serves reads because it is told to, and refuses writes with the active's name.
+	// The standby serves reads as configured, and rejects writes with an error that names the
+	// active.
 	b.WaitCaughtUp(a, 20*time.Second)
 	if got, err := b.Redis().Get(ctx, "p").Result(); err != nil || got != "12" {
 		t.Fatalf("read on the standby: %q, %v", got, err)
@@ -116,7 +117,8 @@ func TestRedisCLI(t *testing.T) {
 	}
 }
 
-// TestRestart holds R1 for a node alone: what was acked is there after SIGKILL and after SIGTERM, expiry times included.
+// TestRestart checks R1 for a single node: acked writes and their expiry times survive SIGKILL and
+// SIGTERM.
 func TestRestart(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a")})
 	a := c.Node("a")

@@ -10,8 +10,9 @@ import (
 	"repld/test/cluster"
 )
 
-// TestUpgradeFromRelease replaces the nodes of a cluster of the newest release one by one, under writes, while it fails over by itself: in both directions between old and new nodes, and with all new. Nothing that an
-// old node does not understand reaches it, so one node can go a step back, too.
+// TestUpgradeFromRelease performs a rolling upgrade from the latest release under writes, with
+// automatic failovers from old to new, new to old and new to new nodes. An old node never receives
+// anything that it cannot understand, so a node can also be downgraded.
 func TestUpgradeFromRelease(t *testing.T) {
 	old, now := released(t, "c9e2632"), cluster.Binary(t, "repld")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Token: "{store: raft}", Failover: "  backoff: 0s\n"})
@@ -42,7 +43,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 		n.Start()
 		caughtUp()
 	}
-	// killed has the others elect, and starts the old active with another program.
+	// killed kills the active, waits for an election and restarts the old active with bin.
 	killed := func(bin string) {
 		t.Helper()
 		caughtUp()
@@ -54,8 +55,8 @@ func TestUpgradeFromRelease(t *testing.T) {
 		was.Start()
 		caughtUp()
 	}
-	replace(c.Others(active.Name)[0], now) // beside an old active and an old standby
-	killed(now)                            // one of each is left
+	replace(c.Others(active.Name)[0], now) // the active and the other standby stay old
+	killed(now)                            // one old and one new node survive
 	for _, n := range c.Nodes() {
 		if n != active {
 			replace(n, now)
@@ -64,7 +65,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	killed(now) // perhaps the last old one
 	killed(now)
 	back := c.Others(active.Name)[0]
-	replace(back, old) // a step back
+	replace(back, old) // downgrade
 	push := func() error { return active.Redis().LPush(t.Context(), "queue", "job").Err() }
 	if err := push(); err == nil || !strings.Contains(err.Error(), "node "+back.Name+" ") {
 		t.Fatalf("a list is written while node %s cannot read it, or the refusal does not name it: %v", back.Name, err)

@@ -19,7 +19,8 @@ import (
 	"repld/test/cluster"
 )
 
-// TestReload: SIGHUP puts passwords, limits and hooks in force at once, and the status names what waits for a restart. The old password ends with its connections.
+// TestReload checks that SIGHUP applies passwords, limits and hooks immediately, and that the
+// status lists the settings that need a restart. Connections that used the old password are closed.
 func TestReload(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string, mode os.FileMode) string {
@@ -40,7 +41,7 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = node.Process.Signal(syscall.SIGTERM) // a hook that runs is waited for
+		_ = node.Process.Signal(syscall.SIGTERM) // lets a running hook finish
 		_ = node.Wait()
 		if t.Failed() {
 			t.Log(node.Stderr)
@@ -61,7 +62,7 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster.Until(t, time.Minute, func() error { return after.Get(t.Context(), "k").Err() })
-	cluster.MustConverge(t, time.Minute, func() error { // its connection is closed after the new password is in force
+	cluster.MustConverge(t, time.Minute, func() error { // the connection closes only after the new password takes effect
 		if err := before.Get(t.Context(), "k").Err(); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
 			return fmt.Errorf("with the old password: %v", err)
 		}

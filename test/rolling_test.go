@@ -14,7 +14,8 @@ import (
 	"repld/test/cluster"
 )
 
-// TestRollingRestarts: all nodes are restarted, one after the other, while services write 500 times a second at the socket of a node that stays. They see no error, and each write is done once.
+// TestRollingRestarts restarts the nodes one at a time while clients send 500 writes per second
+// through a node that stays up. The clients must see no error, and each write must execute once.
 func TestRollingRestarts(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Forward: true, Token: "{store: raft}", Failover: "  startup: 1s\n  backoff: 0s"})
 	nodes := c.Nodes()

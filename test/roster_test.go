@@ -15,7 +15,9 @@ import (
 	"repld/test/cluster"
 )
 
-// says runs replctl, which has to say want; a refusal is wanted where that begins with "!". What may hold only for a moment is asked again: a status, and a refusal that is not wanted.
+// expectReplctl runs replctl and checks that it prints want. A leading "!" means that a refusal is
+// expected. Status commands and unexpected refusals are retried, because their results may be
+// transient.
 func says(t testing.TB, n *cluster.Node, want string, args ...string) {
 	t.Helper()
 	want, refusal := strings.CutPrefix(want, "!")
@@ -30,17 +32,17 @@ func says(t testing.TB, n *cluster.Node, want string, args ...string) {
 		if args[0] != "status" && (refusal || !errors.As(err, &exit) || exit.ExitCode() != refused) {
 			t.Fatal(wrong)
 		}
-		time.Sleep(100 * time.Millisecond) // not a wait for anything: each try starts a process, and the nodes need the processors
+		time.Sleep(100 * time.Millisecond) // back off: each attempt starts a process and takes CPU from the nodes
 		return wrong
 	})
 }
 
-// pairAndWitness is the set-up that is recommended most.
+// pairAndWitness returns the recommended topology: two data nodes and a witness.
 func pairAndWitness() cluster.Spec {
 	return cluster.Spec{Nodes: append(cluster.Hot("a", "b"), cluster.Witness("w")), K: 1, Automatic: true, Forward: true, Token: "{store: raft}", Shrink: 2 * time.Second, Failover: "  backoff: 0s"}
 }
 
-// activeAndStandby waits until a and b are that, in any order.
+// activeAndStandby waits until one of a and b is the active and the other its standby.
 func activeAndStandby(c *cluster.Cluster) (active, standby *cluster.Node) {
 	active, _ = c.WaitActive(0, time.Minute)
 	standby = c.Others(active.Name)[0]
@@ -66,7 +68,7 @@ func ended(t testing.TB, n *cluster.Node) {
 	})
 }
 
-// healthy waits until status has nothing to complain of.
+// waitHealthy waits until replctl status reports no problems.
 func healthy(t testing.TB, n *cluster.Node) {
 	t.Helper()
 	cluster.Until(t, time.Minute, func() error {
@@ -78,10 +80,13 @@ func healthy(t testing.TB, n *cluster.Node) {
 	})
 }
 
-// TestNodesJoinUnderWrites: a node that no file knows is added, replaced and removed while 16 clients write at a forwarding socket. None sees an error, and nothing is lost (R1, R6, R16).
+// TestNodesJoinUnderWrites adds, replaces and removes a node that no configuration lists, while 16
+// clients write through a forwarding socket. No client may see an error, and no write may be lost
+// (R1, R6, R16).
 func TestNodesJoinUnderWrites(t *testing.T) { joinUnderWrites(t, 500, func(string, time.Duration) {}) }
 
-// BenchmarkMembers reports the 99th percentile of writes during each change, as a multiple of that before the first.
+// BenchmarkMembers reports the p99 write latency during each membership change, relative to the
+// latency before the first change.
 func BenchmarkMembers(b *testing.B) {
 	var before time.Duration
 	joinUnderWrites(b, 30_000, func(change string, p99 time.Duration) {
@@ -118,7 +123,9 @@ func joinUnderWrites(t testing.TB, writes int, report func(change string, p99 ti
 	ended(t, fourth)
 }
 
-// TestClusterMoves: every machine is exchanged, one of them dead, and one gets another address. In the end no file names a node that runs; the cluster starts, fails over, and has its data.
+// TestReplaceAllNodes replaces every machine, including a dead one, and changes one node's address.
+// Afterwards no configuration lists a running node, yet the cluster must restart, fail over and
+// keep its data.
 // Faults: M5 (set-address of a running node)
 func TestClusterMoves(t *testing.T) {
 	c := cluster.Processes(t, pairAndWitness())
@@ -163,7 +170,8 @@ func TestClusterMoves(t *testing.T) {
 	writers.Check(next)
 }
 
-// TestOldCopyLearnsRoster: a node that is put back to a copy from before another one was added learns of that one, and follows it (R11, R16).
+// TestOldCopyLearnsMembership restores a node from a copy made before another node joined. It must
+// learn about the new node and follow it (R11, R16).
 // Faults: M4 (a copy of the directory put back)
 func TestOldCopyLearnsRoster(t *testing.T) {
 	c := cluster.Processes(t, pairAndWitness())

@@ -14,8 +14,9 @@ import (
 	"repld/test/cluster"
 )
 
-// TestSaturatedCPU holds that a host without CPU to spare causes no failover with the defaults: four busy processes for each core compete with the nodes and 16 writers, and the epoch
-// stays what it was. For 3 seconds; 10 minutes with NIGHTLY=1, or as long as SATURATE says.
+// TestSaturatedCPU checks that CPU starvation causes no failover with the default settings. Four
+// busy processes per core compete with the nodes and 16 writers, and the epoch must not change. It
+// runs for 3 seconds, for 10 minutes with NIGHTLY=1, or for the duration in SATURATE.
 //
 // Faults: P4 (starved hosts: no false failover)
 func TestSaturatedCPU(t *testing.T) {

@@ -21,8 +21,9 @@ import (
 	"repld/test/cluster"
 )
 
-// A node as a real process, with everything that is secret planted: what it writes is nobody else's to read, its sockets have the modes that they should, and no
-// log, journal or answer holds a secret, whatever clients with wrong and right passwords do.
+// TestNothingLeaks runs a real process with known secrets. Its files must be private, its sockets
+// must have the right modes, and no log, journal or reply may contain a secret, whether clients use
+// right or wrong passwords.
 func TestNothingLeaks(t *testing.T) {
 	const password, wrong, users = "planted-password-7f3a", "planted-guess-91cc", "planted-user-55d0"
 	dir, err := os.MkdirTemp("", "repldsec")
@@ -117,7 +118,7 @@ hooks: {on_role_change: [/bin/cat]}
 		t.Fatal(err)
 	}
 	_ = node.Process.Signal(syscall.SIGHUP)
-	cluster.MustConverge(t, 40*time.Second, func() error { // its connection is closed, and it is not let in again
+	cluster.MustConverge(t, 40*time.Second, func() error { // the connection is closed and cannot log in again
 		if err := reader.Get(ctx, "k").Err(); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
 			return fmt.Errorf("a user that was switched off: %v", err)
 		}
@@ -152,7 +153,7 @@ hooks: {on_role_change: [/bin/cat]}
 		t.Error(err)
 	}
 	var out []byte
-	cluster.Until(t, time.Minute, func() (err error) { // a hook is noted when it has ended
+	cluster.Until(t, time.Minute, func() (err error) { // a hook is recorded only after it exits
 		out, err = exec.Command(replctl, "--socket", in("run/admin.sock"), "events", "--limit", "0", "-o", "json").CombinedOutput()
 		if err != nil || !strings.Contains(string(out), `"kind":"audit"`) || !strings.Contains(string(out), `"kind":"hook"`) {
 			return fmt.Errorf("events: %v\n%s", err, out)

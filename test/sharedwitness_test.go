@@ -37,7 +37,7 @@ func (w *sharedWitness) file(c *cluster.Cluster) string {
 	return filepath.Join(w.dir, filepath.Base(c.Dir)+".yml")
 }
 
-// takeOver starts a cluster, and has its witness move into this process.
+// adoptCluster starts a cluster and moves its witness into the shared process.
 func (w *sharedWitness) takeOver(spec cluster.Spec) *cluster.Cluster {
 	c := cluster.Processes(w.t, spec)
 	own := c.Node("w")
@@ -49,7 +49,7 @@ func (w *sharedWitness) takeOver(spec cluster.Spec) *cluster.Cluster {
 	} else {
 		w.must(w.cmd.Process.Signal(syscall.SIGHUP))
 	}
-	w.t.Cleanup(func() { // before the directories of any cluster go
+	w.t.Cleanup(func() { // runs before any cluster directory is removed
 		if w.cmd.ProcessState == nil {
 			w.must(errors.Join(w.cmd.Process.Signal(syscall.SIGTERM), w.cmd.Wait()))
 		}
@@ -58,7 +58,9 @@ func (w *sharedWitness) takeOver(spec cluster.Spec) *cluster.Cluster {
 	return c
 }
 
-// TestSharedWitness: two clusters with the same names and other authorities fail over by one process. A wrong file is in nobody's way, and one that is taken away stops its witness alone.
+// TestSharedWitness checks that one witness process serves failovers in two clusters that have the
+// same names but different CAs. An invalid file affects no other witness, and removing a file stops
+// only its witness.
 func TestSharedWitness(t *testing.T) {
 	w := newSharedWitness(t)
 	w.must(os.WriteFile(filepath.Join(w.dir, "broken.yml"), []byte("role: [witness"), 0o600))
@@ -78,7 +80,7 @@ func TestSharedWitness(t *testing.T) {
 	}
 }
 
-// TestSharedWitnessComesBack: a witness that was removed from its cluster is opened again at SIGHUP.
+// TestSharedWitnessReopens checks that SIGHUP reopens a witness that was removed from its cluster.
 func TestSharedWitnessComesBack(t *testing.T) {
 	w := newSharedWitness(t)
 	c := w.takeOver(pairAndWitness())
@@ -89,7 +91,8 @@ func TestSharedWitnessComesBack(t *testing.T) {
 	says(t, active, "is a member", "node", "add", "w")
 }
 
-// comesBack empties the directory of a removed node whose process goes on, and has that opened again.
+// wipeAndReopen empties the directory of a removed node whose process is still running, and makes
+// the process reopen it.
 func comesBack(t *testing.T, n *cluster.Node, hangUp func() error) {
 	t.Helper()
 	cluster.Until(t, time.Minute, func() error {

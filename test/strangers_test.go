@@ -25,8 +25,10 @@ var (
 	strangersFor = flag.Duration("strangers-for", time.Second, "how long; longer than a second: latencies are held, too")
 )
 
-// TestStrangers: connections from many addresses that say nothing, begin a request and do not end it, or begin a handshake, at every port of the active: the service on its host goes on, nobody
-// else takes over, memory is bounded, and the log does not grow with them. The figures in docs/operating/security.md are from
+// TestStrangers floods every port of the active with unauthenticated connections from many
+// addresses. They stay silent, or leave a request or handshake unfinished. Local clients must keep
+// working, no failover may occur, and memory and log output must stay bounded. The figures in
+// docs/operating/security.md come from:
 //
 //	go test -tags e2e ./test -run TestStrangers -v -strangers 10000 -strangers-for 10s
 //
@@ -103,7 +105,8 @@ func TestStrangers(t *testing.T) {
 
 type latencies struct{ p50, p99 time.Duration }
 
-// serviceFor is a service on a node's host for a while: all that it writes is acknowledged.
+// measureWrites writes as a local client for d and returns the latencies. Every write must be
+// acked.
 func serviceFor(t *testing.T, n *cluster.Node, d time.Duration) latencies {
 	t.Helper()
 	var took []time.Duration
@@ -118,7 +121,8 @@ func serviceFor(t *testing.T, n *cluster.Node, d time.Duration) latencies {
 	return latencies{took[len(took)/2], took[len(took)*99/100]}
 }
 
-// resident is how much memory a process has, in bytes, without the pages of its program file: how many of those are mapped is the kernel's choice.
+// residentBytes returns a process's resident memory. It excludes pages of the executable, because
+// the kernel decides how many of those are mapped.
 func resident(t testing.TB, pid int) int64 {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
@@ -132,7 +136,8 @@ func resident(t testing.TB, pid int) int64 {
 	return (pages - shared) * int64(os.Getpagesize())
 }
 
-// logLines counts the lines of a node's log that are about strangers, by their addresses: a busy machine makes nodes suspect each other, which is another matter.
+// logLines counts the log lines that mention the flooding addresses. Other lines are ignored,
+// because nodes on a busy machine also log suspicions of each other.
 func logLines(t *testing.T, c *cluster.Cluster, n *cluster.Node) int {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(c.Dir, n.Name+".log"))

@@ -13,8 +13,10 @@ import (
 	"repld/test/cluster"
 )
 
-// TestLastSurvivor: of two data nodes and a witness one data node is left, as a real process. Without consent it says who is missing and what to do. With consent it serves alone, also after a
-// restart, and by itself. The others rejoin when they are back, whatever they had decided without it, and the cluster is whole again (R2, R5, R15).
+// TestLastSurvivor leaves one data node running out of two data nodes and a witness. Without
+// operator consent, it reports which nodes are missing and what to do. With consent it serves
+// alone, and resumes automatically after a restart. The other nodes rejoin when they return,
+// regardless of what they decided in the meantime (R2, R5, R15).
 // Faults: M6 (of two data nodes and a witness one data node is left)
 func TestLastSurvivor(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{
@@ -71,7 +73,7 @@ func TestLastSurvivor(t *testing.T) {
 	}
 }
 
-// write waits until a node has taken a write.
+// write retries a write until the node accepts it.
 func write(t *testing.T, n *cluster.Node, key string) {
 	t.Helper()
 	cluster.Until(t, 60*time.Second, func() error { return n.Redis().Set(t.Context(), key, key, 0).Err() })

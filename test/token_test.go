@@ -15,8 +15,9 @@ import (
 	"repld/test/testenv"
 )
 
-// TestRaftKillActive holds R1, R2, R5 and R15 with real processes and the token in the nodes' own raft log: the active is killed with SIGKILL under
-// writers, another node is promoted by hand, the old one comes back by itself, a standby that was wiped is taken in again as a voter.
+// TestRaftKillActive checks R1, R2, R5 and R15 with real processes and the embedded Raft token
+// store. The active is killed under writes and another node is promoted manually. The old active
+// must rejoin automatically, and a wiped standby must become a voter again.
 func TestRaftKillActive(t *testing.T) {
 	rnd := seed(t)
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Token: "{store: raft}"})
@@ -35,7 +36,7 @@ func TestRaftKillActive(t *testing.T) {
 		epoch = r.Epoch
 		writers.Move(next)
 		if rnd.IntN(2) == 0 {
-			active.Wipe() // its voter has a new disk too (R11)
+			active.Wipe() // also wipes its Raft state (R11)
 		}
 		active.Start()
 		active.WaitCaughtUp(next, 60*time.Second)
@@ -47,7 +48,7 @@ func TestRaftKillActive(t *testing.T) {
 	active.Verify()
 }
 
-// waitVoters waits until a node sees a leader and so many voters of the token log, itself among them.
+// waitVoters waits until a node sees a Raft leader and want voters, including itself.
 func waitVoters(t *testing.T, n *cluster.Node, want int) {
 	t.Helper()
 	cluster.Until(t, 60*time.Second, func() error {
@@ -62,9 +63,10 @@ func waitVoters(t *testing.T, n *cluster.Node, want int) {
 	})
 }
 
-// TestWitnessFailover: two data nodes and a witness as real processes. The active is killed, the other one takes over by itself with the witness's vote, goes on alone
-// once the smaller sync set is recorded in the token, and is caught up with when the killed one is back. Any node, the witness too, says who may be promoted
-// without loss, also while nobody is active. The witness is small.
+// TestWitnessFailover kills the active of two data nodes and a witness. The standby takes over with
+// the witness's vote and continues alone once the token records the smaller sync set. The killed
+// node catches up when it returns. Every node, including the witness, reports which nodes can be
+// promoted without loss, even while there is no active. The witness must have a small footprint.
 func TestWitnessFailover(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{
 		Nodes: append(cluster.Hot("a", "b"), cluster.Witness("w")), K: 1, Automatic: true, Token: "{store: raft}", Shrink: time.Second, Failover: "  startup: 1s",
@@ -76,12 +78,12 @@ func TestWitnessFailover(t *testing.T) {
 		writers.WaitAcked(50, 60*time.Second)
 		other := map[string]*cluster.Node{"a": c.Node("b"), "b": c.Node("a")}[active.Name]
 		other.WaitCaughtUp(active, 60*time.Second)
-		active.WaitSync(1) // the first epoch may begin alone, and a slow standby is dropped
+		active.WaitSync(1) // the first epoch may start with k = 0, and slow standbys are dropped
 		killed := active
 		killed.Kill()
 		active, status = c.WaitActive(status.Epoch, 60*time.Second, killed.Name)
 		writers.Move(active)
-		writers.WaitAcked(20, 60*time.Second) // alone, after the set was made smaller
+		writers.WaitAcked(20, 60*time.Second) // after the sync set has shrunk
 		if s, err := active.Status(); err != nil || s.Sync.K != 0 {
 			t.Fatalf("acked alone under %s, %v", s.Sync, err)
 		}
@@ -117,8 +119,8 @@ func clusterStatus(n *cluster.Node) (admin.ClusterStatus, error) {
 	return a.Status(ctx, false)
 }
 
-// TestEtcdToken: three data nodes whose token is in a real etcd. While etcd is away the active goes on and nobody is promoted (W15); when it is back, another node
-// is promoted and takes the token.
+// TestEtcdToken runs three data nodes with the token in a real etcd. While etcd is down, the active
+// keeps serving and no node can be promoted (W15). Once etcd is back, a promotion succeeds.
 func TestEtcdToken(t *testing.T) {
 	url, etcd := startEtcd(t)
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Token: fmt.Sprintf("{store: etcd, etcd: {endpoints: [%q]}}", url)})
@@ -146,7 +148,7 @@ func TestEtcdToken(t *testing.T) {
 	b.Verify()
 }
 
-// etcdProcess is a real etcd of one member.
+// etcdProcess is a single-member etcd cluster.
 type etcdProcess struct {
 	t    *testing.T
 	args []string

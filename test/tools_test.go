@@ -10,7 +10,7 @@ import (
 	"repld/test/testenv"
 )
 
-// waitLong bounds a wait that normally takes a moment.
+// waitLong is the timeout for operations that are normally quick.
 const waitLong = 60 * time.Second
 
 // needTool skips a test whose tool is not installed. In CI, which installs it, its absence is a failure.
@@ -19,7 +19,7 @@ func needTool(t *testing.T, tool, install string) {
 	testenv.Missing(t, tool, "%s", install)
 }
 
-// need is needTool for a program of a Debian package, unless it is there.
+// need calls needTool if a program from the given Debian package is not installed.
 func need(t *testing.T, tool, debian string) {
 	t.Helper()
 	if _, err := exec.LookPath(tool); err != nil {

@@ -17,8 +17,10 @@ import (
 	"repld/test/cluster"
 )
 
-// TestRollingUpgrade holds the promise of docs/operating/upgrade.md: real processes of this version and of a made-up next one, which speaks a newer protocol and this one, replicate with each other in
-// both directions, node after node is replaced under writes, and one step back is possible; a version that speaks none of ours is refused by name and harms nobody.
+// TestRollingUpgrade checks the guarantees in docs/operating/upgrade.md against a synthetic next
+// version that speaks both this protocol and a newer one. The versions replicate in both
+// directions, nodes are upgraded one at a time under writes, and a downgrade by one version works.
+// A version with no common protocol is rejected by name and does no harm.
 func TestRollingUpgrade(t *testing.T) {
 	next := version(t, "next", "MaxProtocolVersion = 4\n", "MaxProtocolVersion = 5\n")
 	foreign := version(t, "foreign", "MaxProtocolVersion = 4\n", "MaxProtocolVersion = 6\n", "oldestVersion = 2\n", "oldestVersion = 6\n")
@@ -56,7 +58,7 @@ func TestRollingUpgrade(t *testing.T) {
 	writers.Move(b)
 	a.WaitCaughtUp(b, time.Minute) // the old version follows the new one
 	replace(a, b, next)
-	replace(x, b, cluster.Binary(t, "repld")) // one step back
+	replace(x, b, cluster.Binary(t, "repld")) // downgrade
 	for name, want := range map[string]string{"a": "next", "b": "next"} {
 		if s, err := c.Node(name).Status(); err != nil || !strings.HasPrefix(s.Version, want+" ") {
 			t.Errorf("node %s runs version %q, %v; want %q", name, s.Version, err, want)
@@ -68,7 +70,8 @@ func TestRollingUpgrade(t *testing.T) {
 	writers.Check(b)
 }
 
-// version builds repld as a version of that name, in which pairs of texts of replicate/options.go are replaced.
+// buildVersion builds repld with the given version name, after applying the replacement pairs to
+// replicate/options.go.
 func version(t *testing.T, name string, pairs ...string) string {
 	t.Helper()
 	const file = "../replicate/options.go"

@@ -9,12 +9,15 @@ import (
 	"repld/internal/base/failpoint"
 )
 
-// groupBytes bounds what AppendFrames writes with one system call.
+// maxWriteBytes limits how much AppendFrames writes with one system call.
 const groupBytes = 4 << 20
 
-// AppendFrames appends frames as another node wrote them, in order, with one sync; they are durable on return. Readers see
-// them before the sync. Nothing is appended if one of them does not fit: ErrGap (not the next LSN), ErrDiverged (another history),
-// ErrStaleEpoch, ErrTooLarge, ErrCorrupt. After an I/O error the log has failed (ErrFailed, R10). It returns the durable end.
+// AppendFrames appends frames written by another node, in order and with one sync, and returns the
+// new durable end of the log. Readers see the frames before the sync.
+//
+// If any frame is rejected, none is appended, and the error is ErrGap (not the next LSN),
+// ErrDiverged (a different history), ErrStaleEpoch, ErrTooLarge or ErrCorrupt. An I/O error fails
+// the log (ErrFailed, R10).
 func (l *Log) AppendFrames(frames []*Frame) (Position, error) {
 	l.app.Lock()
 	defer l.app.Unlock()
@@ -30,7 +33,7 @@ func (l *Log) AppendFrames(frames []*Frame) (Position, error) {
 	return l.sync()
 }
 
-// admissible checks that frames continue the log. app is held.
+// checkAppend checks that frames are valid and continue the log. The caller must hold l.app.
 func (l *Log) admissible(frames []*Frame) error {
 	end := l.End()
 	for _, f := range frames {
@@ -50,8 +53,10 @@ func (l *Log) admissible(frames []*Frame) error {
 	return nil
 }
 
-// put writes frames behind the end and publishes them, each write with a zero terminator. Readers see a frame before its file has it: until the next sync it is in memory, see memoryTail.
-// It syncs only when a segment is full. app is held; the frames are admissible.
+// put publishes frames and writes them at the end of the log, ending each write with a zero
+// terminator. It syncs only when a segment is full. Readers see a frame before it is in the file;
+// tailCache holds it until the next sync. The caller must hold l.app, and the frames must satisfy
+// checkAppend.
 func (l *Log) put(frames []*Frame) error {
 	for len(frames) > 0 {
 		failpoint.Hit(failpoint.WALBeforeWrite)
@@ -67,13 +72,16 @@ func (l *Log) put(frames []*Frame) error {
 	return nil
 }
 
-// syncWriter is a vfs.File that writes and syncs with one request to the disk, as those of package aiofs do.
+// syncWriter is implemented by files that can write and sync with a single disk request, such as
+// those of package aiofs.
 type syncWriter interface {
 	// WriteSync returns when b is durable. Earlier writes need not be.
 	WriteSync(b []byte, off int64) error
 }
 
-// putGroup writes as many frames as go into one write: they fit in the segment and in groupBytes. All frames at once are held back until the sync if the file can do both in one.
+// putGroup writes as many frames as fit in the segment and in maxWriteBytes, and returns their
+// number. If they are all the unsynced frames and the file is a syncWriter, the write is deferred
+// and combined with the sync.
 func (l *Log) putGroup(frames []*Frame) (int, error) {
 	if !l.fits(frames[0]) {
 		if err := l.rotate(); err != nil {
@@ -96,7 +104,8 @@ func (l *Log) putGroup(frames []*Frame) (int, error) {
 	return n, nil
 }
 
-// join returns the bytes of as many frames as go into one write, and their number. It notes where each will be.
+// buildWrite returns the bytes of the next write and the number of frames in it. It records the
+// offset of each frame.
 func (l *Log) join(frames []*Frame) (b []byte, n int) {
 	a := &l.app
 	if f := frames[0]; a.unsynced == 0 && f.padded != nil && (len(frames) == 1 || len(f.padded) > groupBytes || !l.fitsAt(frames[1], a.off+f.Size())) {
@@ -125,14 +134,15 @@ func (l *Log) join(frames []*Frame) (b []byte, n int) {
 	return b, n
 }
 
-// fits reports whether the next write may begin with f. A frame larger than a segment gets a segment of its own, which grows.
+// fits reports whether f can start the next write in the current segment. A frame larger than a
+// segment gets its own segment, whose file grows as needed.
 func (l *Log) fits(f *Frame) bool { return l.app.off == segmentHeader || l.fitsAt(f, l.app.off) }
 
 func (l *Log) fitsAt(f *Frame, off int64) bool {
 	return off+joinSize(off)+f.Size()+HeaderSize <= l.app.size
 }
 
-// publish lets readers see frames. app is held.
+// publish makes frames visible to readers. The caller must hold l.app.
 func (l *Log) publish(frames []*Frame) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -146,7 +156,8 @@ func (l *Log) publish(frames []*Frame) {
 	l.wakeReaders()
 }
 
-// sync makes everything that was put durable. The error is the sticky one. app is held.
+// sync makes all frames passed to put durable. On failure it returns the log's sticky error. The
+// caller must hold l.app.
 func (l *Log) sync() (Position, error) {
 	end := l.End()
 	if l.app.unsynced != 0 {
@@ -165,7 +176,7 @@ func (l *Log) sync() (Position, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.failed != nil {
-		return Position{}, l.mu.failed // by Fail, while the sync ran: not acked (R10)
+		return Position{}, l.mu.failed // Fail was called during the sync: do not ack (R10)
 	}
 	l.app.settle()
 	l.mu.tail.trim()
@@ -173,10 +184,10 @@ func (l *Log) sync() (Position, error) {
 	return end, nil
 }
 
-// rotate begins the next segment. What is in the present one is made durable before: the header of a segment proves that.
-// app is held.
+// rotate starts the next segment. It syncs the current one first, because a segment header is proof
+// that everything before it is durable. The caller must hold l.app.
 func (l *Log) rotate() error {
-	// A disk that hangs while the next segment is prepared is as bad as one that hangs in a write (D17).
+	// A disk stall during preallocation must show in Busy, like a stalled write (D17).
 	l.busy.Store(time.Now().UnixNano())
 	defer l.busy.Store(0)
 	if _, err := l.sync(); err != nil {
@@ -212,7 +223,8 @@ func (l *Log) rotate() error {
 	return nil
 }
 
-// askNext asks for the next segment once a quarter of the present one is used. app is held.
+// requestNextSegment starts preallocating the next segment once a quarter of the current one is
+// used. The caller must hold l.app.
 func (l *Log) askNext() {
 	if !l.app.asked && l.app.off >= l.app.size/4 {
 		l.app.asked = true

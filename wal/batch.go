@@ -1,16 +1,17 @@
 package wal
 
-// Batches gathers frames for who takes many at a time: a state that applies them, a log that appends them.
+// Batches groups frames for a consumer that processes many at a time, such as a state that applies
+// them or a log that appends them.
 type Batches struct {
-	MaxBytes  int64                  // of records, before a batch is handed on
-	MaxFrames int                    // the same; 0: any
-	Take      func(b []*Frame) error // gets each batch, and may keep it
+	MaxBytes  int64                  // uncompressed size at which a batch is flushed
+	MaxFrames int                    // frame count at which a batch is flushed; 0 means no limit
+	Take      func(b []*Frame) error // receives each batch and may retain it
 
 	frames []*Frame
 	bytes  int64
 }
 
-// Add adds a frame, and hands the batch on if it is large enough.
+// Add adds a frame and flushes the batch if it has reached a limit.
 func (b *Batches) Add(f *Frame) error {
 	b.frames, b.bytes = append(b.frames, f), b.bytes+int64(f.Raw)
 	if b.bytes >= b.MaxBytes || b.MaxFrames > 0 && len(b.frames) >= b.MaxFrames {
@@ -19,7 +20,7 @@ func (b *Batches) Add(f *Frame) error {
 	return nil
 }
 
-// Flush hands on what is left. What Take refused is gone.
+// Flush passes the buffered frames to Take. They are dropped even if Take fails.
 func (b *Batches) Flush() error {
 	if len(b.frames) == 0 {
 		return nil

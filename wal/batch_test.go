@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Batches are handed on when they are large enough, in order, and an error of who takes them is told at once.
+// Batches are flushed in order when they reach a limit, and an error from Take is returned
+// immediately.
 func TestBatches(t *testing.T) {
 	var sizes []int
 	refused := errors.New("refused")

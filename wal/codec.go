@@ -10,20 +10,22 @@ import (
 	"repld/internal/base/bulk"
 )
 
-// Codec says how a frame's payload is compressed.
+// Codec identifies the compression of a frame's payload.
 type Codec uint8
 
-// Codecs. Zero is none of them, so that zeroed bytes and unset options are seen.
+// The supported codecs. Zero is not a valid codec, so that zeroed bytes and unset options are
+// detected.
 const (
 	CodecNone Codec = 1
 	CodecS2   Codec = 2
 	CodecZstd Codec = 3
 )
 
-// compressFrom is the raw size below which compression is not tried: measured, it saves too few bytes there for its time.
+// minCompressBytes is the smallest payload that is compressed. In measurements, compressing smaller
+// ones saved too few bytes to be worth the time.
 const compressFrom = 256
 
-// String returns the codec's name as configuration and dumps write it.
+// String returns the codec's name as used in the configuration and in dumps.
 func (c Codec) String() string {
 	switch c {
 	case CodecNone:
@@ -46,7 +48,7 @@ func ParseCodec(s string) (Codec, error) {
 	return 0, fmt.Errorf("codec %q: want none, s2 or zstd", s)
 }
 
-// compressor compresses frame payloads into its own scratch memory. One goroutine owns it.
+// compressor compresses frame payloads into a reusable buffer. It is not safe for concurrent use.
 type compressor struct {
 	codec   Codec
 	scratch []byte
@@ -66,8 +68,9 @@ func newCompressor(c Codec) (*compressor, error) {
 	return comp, nil
 }
 
-// compress returns raw itself (CodecNone) when it is small or does not shrink, or when recovery could take the compressed form for a torn write;
-// else scratch memory that is good until the next call.
+// compress returns the compressed payload, which is valid until the next call. It returns CodecNone
+// and raw itself if raw is small or does not shrink, or if recovery could mistake the compressed
+// form for a torn write.
 func (c *compressor) compress(raw []byte) (Codec, []byte) {
 	if c.codec == CodecNone || len(raw) < compressFrom {
 		return CodecNone, raw
@@ -90,8 +93,9 @@ func (c *compressor) compress(raw []byte) (Codec, []byte) {
 	return c.codec, out
 }
 
-// decoders keeps zstd decoders for the frames of one log. They belong to the log and not to the package, because one made
-// inside a synctest bubble must not be used outside. A nil *decoders makes a decoder for each frame.
+// decoderPool caches the zstd decoders of one log. The pool is not global, because a decoder
+// created inside a synctest bubble must not be used outside it. A nil pool creates a decoder for
+// each frame.
 type decoders struct{ pool sync.Pool }
 
 func (d *decoders) get() (*zstd.Decoder, error) {
@@ -111,8 +115,9 @@ func (d *decoders) put(dec *zstd.Decoder) {
 	}
 }
 
-// decompress returns the raw payload of a frame with a good checksum, in buf if that is large enough. It allocates what the header says, no more, and
-// only after the compressed form agrees with it.
+// decompress returns the raw payload of a frame whose checksum has been verified, reusing buf if it
+// is large enough. It allocates only the size given in the header, and only after checking that the
+// compressed data declares the same size.
 func decompress(h Header, stored []byte, d *decoders, buf []byte) ([]byte, error) {
 	switch h.Codec {
 	case CodecNone:
@@ -135,7 +140,7 @@ func decompress(h Header, stored []byte, d *decoders, buf []byte) ([]byte, error
 	return nil, fmt.Errorf("%w: codec %v", ErrVersion, h.Codec)
 }
 
-// sized returns room for the raw payload, in buf if that is large enough.
+// rawBuffer returns a buffer for the raw payload, reusing buf if it is large enough.
 func sized(buf []byte, h Header) []byte {
 	if cap(buf) < int(h.Raw) {
 		return make([]byte, h.Raw)

@@ -9,13 +9,18 @@ import (
 	"repld/internal/base/bulk"
 )
 
-// Package s2 takes a payload in one piece, and Go cannot stop it before the end: of 400 MB no other goroutine would run for a second. Its format needs no such thing: behind the length stand operations, one
-// behind the other, that refer to what they have made so far. So those of several pieces, each compressed by itself, are those of the whole, and any decoder reads them.
+// Package s2 processes a payload in one call that the Go runtime cannot preempt, so a 400 MB
+// payload would stall all other goroutines for a second. The format does not require that: a block
+// is a length followed by operations that refer only to earlier output. The operations of
+// independently compressed chunks can therefore be concatenated into one block that any S2 decoder
+// reads.
 
-// largePiece is what is compressed without a stop, in some 10 ms. What repeats itself from one piece to the next is not found.
+// compressChunkBytes is how much is compressed without preemption, which takes about 10 ms. Matches
+// across chunks are not found.
 const largePiece = 8 << 20
 
-// encodeLarge compresses a payload in pieces, nil as soon as it turns out that it hardly shrinks.
+// encodeLarge compresses a payload in chunks. It returns nil as soon as the payload turns out to be
+// nearly incompressible.
 func encodeLarge(raw []byte) []byte {
 	out := binary.AppendUvarint(make([]byte, 0, len(raw)), uint64(len(raw)))
 	scratch := make([]byte, s2.MaxEncodedLen(largePiece))
@@ -32,7 +37,8 @@ func encodeLarge(raw []byte) []byte {
 	return out
 }
 
-// decodeLarge is s2.Decode into raw, which has the right length, for payloads of any version.
+// decodeLarge is a preemptible s2.Decode. It reads payloads written by any version, chunked or not.
+// raw must have the decoded length.
 func decodeLarge(h Header, stored, raw []byte) ([]byte, error) {
 	_, n := binary.Uvarint(stored) // checked by s2.DecodedLen
 	if !decodeOperations(raw, stored[n:]) {
@@ -41,12 +47,16 @@ func decodeLarge(h Header, stored, raw []byte) ([]byte, error) {
 	return raw, nil
 }
 
-// decodeOperations fills dst by the operations of src: github.com/klauspost/compress/blob/master/s2/README.md#format. Numbers are little endian. The lower two bits of the first byte tell the kind:
+// decodeOperations executes the S2 operations in src and reports whether they fill dst exactly. See
+// github.com/klauspost/compress/blob/master/s2/README.md#format. Numbers are little endian. The low
+// two bits of an operation's first byte give its kind:
 //
-//	0  literal   length-1 in the upper six bits, or, if those are 60 to 63, in as many bytes less 59 that follow
-//	1  copy      offset: 3 bits and a byte; length-4 in 3 bits. Offset 0 repeats the last one, and then lengths of 5 to 7 say how many bytes, less 4, hold a longer one
-//	2  copy      length-1 in the upper six bits, offset in 2 bytes
-//	3  copy      the same, offset in 4 bytes
+//	0  literal  length-1 in the upper six bits; a value v of 60 to 63 means that length-1
+//	            is in the next v-59 bytes
+//	1  copy     offset in 3 bits and one byte, length-4 in 3 bits; offset 0 repeats the last
+//	            offset, and then a value v of 5 to 7 means a longer length in v-4 bytes
+//	2  copy     length-1 in the upper six bits, offset in 2 bytes
+//	3  copy     length-1 in the upper six bits, offset in 4 bytes
 func decodeOperations(dst, src []byte) bool {
 	number := func(bytes int) (v int, ok bool) {
 		if len(src) < bytes {
@@ -93,7 +103,7 @@ func decodeOperations(dst, src []byte) bool {
 		if !ok || offset <= 0 || offset > at || length > len(dst)-at {
 			return false
 		}
-		for from, end := at-offset, at+length; at < end; { // twice as much each time, where it overlaps
+		for from, end := at-offset, at+length; at < end; { // an overlapping copy doubles each time
 			at += copy(dst[at:end], dst[from:at])
 		}
 	}

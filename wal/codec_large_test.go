@@ -11,7 +11,7 @@ import (
 	"repld/test/chance"
 )
 
-// mixed is text that shrinks, noise that does not, and long repetitions, in turn.
+// mixedPayload returns alternating runs of compressible text, random bytes and long repetitions.
 func mixed(seed uint64, n int) []byte {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	b := make([]byte, 0, n)
@@ -36,7 +36,8 @@ func mixed(seed uint64, n int) []byte {
 	return b
 }
 
-// A large payload is compressed in pieces, and every decoder of the format reads it; this one reads what others have written in one piece.
+// The standard S2 decoder reads a payload that was compressed in chunks, and decodeLarge reads one
+// that was compressed in a single call.
 func TestLargePayloadIsOfTheSameFormat(t *testing.T) {
 	for seed := range uint64(6) {
 		raw := mixed(seed, bulk.Large+int(seed)*2_700_001)
@@ -59,7 +60,8 @@ func TestLargePayloadIsOfTheSameFormat(t *testing.T) {
 	}
 }
 
-// FuzzDecodeOperations holds that both decoders take the same, and give the same.
+// FuzzDecodeOperations checks that both decoders accept the same inputs and produce the same
+// output.
 func FuzzDecodeOperations(f *testing.F) {
 	for seed := range uint64(8) {
 		chance.Add(f, s2.Encode(nil, mixed(seed, 3000)))

@@ -13,8 +13,9 @@ import (
 	"repld/test/crashmem"
 )
 
-// crasher cuts the power before every operation that changes the disk, in several ways each: nothing unsynced survives, all
-// of it, or a random part. It checks what recovery makes of each remains.
+// crasher simulates a power failure before every operation that changes the disk, and checks
+// recovery from the result. It tries several outcomes: none, all or a random part of the unsynced
+// data survives.
 type crasher struct {
 	t   *testing.T
 	fs  *crashmem.FS
@@ -22,10 +23,10 @@ type crasher struct {
 	rng *rand.Rand
 
 	mu      sync.Mutex
-	history map[LSN]*Frame // by last LSN: what the log holds, or may hold
-	acked   Position       // durable by a call that returned
-	start   LSN            // the log may begin at or below
-	ends    []Position     // a cut or reset is under way: the log ends at one of these, the first being the old end
+	history map[LSN]*Frame // frames that the log holds or may hold, by last LSN
+	acked   Position       // reported as durable by a completed call
+	start   LSN            // upper bound on the start of the log
+	ends    []Position     // allowed ends during a truncation or reset; the first is the old end
 	points  int
 	clones  int
 }
@@ -51,7 +52,7 @@ func (c *crasher) before(op errorfs.Op) error {
 	c.points++
 	percents := []int{0, 100, 50}
 	if c.ends != nil {
-		percents = append(percents, 50, 50, 50, 50, 50, 50, 50) // one operation of a cut or reset that is kept without the others is what would harm
+		percents = append(percents, 50, 50, 50, 50, 50, 50, 50) // a truncation or reset is at risk when only some of its operations survive
 	}
 	for _, percent := range percents {
 		c.clones++
@@ -60,8 +61,8 @@ func (c *crasher) before(op errorfs.Op) error {
 	return nil
 }
 
-// apart checks on a goroutine of its own, because a failure ends the goroutine, and the one that does the operation may be the
-// log's.
+// checkOnGoroutine runs check on a separate goroutine. A test failure exits the calling goroutine,
+// which might otherwise be one of the log's.
 func (c *crasher) apart(fs *crashmem.FS, when string) {
 	if c.t.Failed() {
 		return
@@ -74,8 +75,9 @@ func (c *crasher) apart(fs *crashmem.FS, when string) {
 	<-done
 }
 
-// check opens what a crash left: never refused, nothing acked missing, nothing else than history; then it goes on writing,
-// and finds that again.
+// check recovers the log after a crash. Open must succeed, no acknowledged frame may be missing,
+// and every frame must be in history. check then appends more frames and verifies that they
+// persist.
 func (c *crasher) check(fs *crashmem.FS, when string) {
 	o := c.o
 	o.FS = fs
@@ -110,7 +112,8 @@ func (c *crasher) check(fs *crashmem.FS, when string) {
 	sameFrames(c.t, readAll(c.t, l2, rec2.Start.LSN), append(frames, more...))
 }
 
-// checkChange checks the remains of an interrupted cut or reset: it happened or it did not, and what is gone was saved (R9).
+// checkChange checks that an interrupted truncation or reset was atomic, and that the removed
+// frames were saved (R9).
 func (c *crasher) checkChange(fs *crashmem.FS, rec Recovery, when string) {
 	if !slices.Contains(c.ends, rec.End) {
 		c.t.Fatalf("%s (point %d): log ends at %v, not at one of %v", when, c.points, rec.End, c.ends)
@@ -141,8 +144,8 @@ func (c *crasher) append(l *Log, frames ...*Frame) {
 	c.set(func() { c.acked = l.Durable() })
 }
 
-// TestCrashEverywhere is one scripted life of a log with a power cut before each of its operations (P1, P2, D1, D2, D21, D22;
-// R1, R8, R9).
+// TestCrashEverywhere runs a scripted workload with a power failure before each disk operation (P1,
+// P2, D1, D2, D21, D22; R1, R8, R9).
 // Faults: P1, P2, D2, D21, D22 (a power cut before every operation of a scripted life)
 func TestCrashEverywhere(t *testing.T) {
 	c := newCrasher(t)
@@ -152,7 +155,7 @@ func TestCrashEverywhere(t *testing.T) {
 		c.append(l, chain(t, l.End(), 1+i%4, 1, 2500, FrameOptions{})...)
 	}
 	keep := l.End().LSN - 4
-	for !headIs(l, keep) { // recycle, and use what was recycled
+	for !headIs(l, keep) { // recycle segments and reuse them
 		c.set(func() { c.start = keep })
 		if _, err := l.TruncateHead(keep); err != nil {
 			t.Fatal(err)
@@ -177,7 +180,7 @@ func TestCrashEverywhere(t *testing.T) {
 
 func headIs(l *Log, keep LSN) bool { return l.Segments()[0].Last > keep }
 
-// cutAndReset cuts the tail, writes another history, resets, and writes on.
+// cutAndReset truncates the tail, writes a different history, resets the log, and writes more.
 func (c *crasher) cutAndReset(l *Log) {
 	end, to := l.End(), Position{}
 	to, err := l.PositionAt(end.LSN - 12)
@@ -207,8 +210,8 @@ func (c *crasher) cutAndReset(l *Log) {
 	}
 }
 
-// TestCrashUnderWriter cuts the power while callers write through a Writer (group commit, background preparation and trimming
-// included): whatever OnDurable had reported is there (R1).
+// TestCrashUnderWriter simulates power failures during group commit, background preallocation and
+// trimming. Everything that OnDurable reported must survive (R1).
 func TestCrashUnderWriter(t *testing.T) {
 	fs := crashmem.New()
 	o := testOptions(fs)

@@ -2,14 +2,14 @@ package wal
 
 import "fmt"
 
-// tail is what recovery saw at the place where the log seems to end.
+// tailEvidence is what recovery found at the apparent end of the log.
 type tail struct {
-	Good         Position  // end of the last good frame
-	Found        found     // what stands behind it; not foundFrame
-	NeverWhole   bool      // proof that the write there was never complete, see neverWhole
-	Later        *later    // a sound frame further on, if any
-	KnownDurable LSN       // what other records say is durable
-	Mark         *Position // clean-stop mark, if there is one
+	Good         Position  // end of the last valid frame
+	Found        found     // what follows Good; never foundFrame
+	NeverWhole   bool      // the write after Good never completed; see provablyTorn
+	Later        *later    // a valid frame further on, if any
+	KnownDurable LSN       // highest LSN that other sources prove durable
+	Mark         *Position // clean-shutdown marker, if any
 }
 
 // action is what recovery does with the tail.
@@ -17,8 +17,8 @@ type action uint8
 
 const (
 	actionKeep   action = iota // the log ends here and nothing is missing
-	actionCut                  // drop what is behind Good
-	actionRefuse               // do not start: something durable is damaged or missing
+	actionCut                  // truncate the log after Good
+	actionRefuse               // fail: durable data is corrupt or missing
 )
 
 func (a action) String() string { return [...]string{"keep", "cut", "refuse"}[a] }
@@ -26,11 +26,12 @@ func (a action) String() string { return [...]string{"keep", "cut", "refuse"}[a]
 // verdict is recovery's decision.
 type verdict struct {
 	Action action
-	Doubt  bool   // cut: what is dropped may have been durable; ask the peers before voting (R8)
-	Proof  string // refuse: why it cannot be a torn tail
+	Doubt  bool   // for actionCut: the tail may have been durable, so ask the peers before voting (R8)
+	Proof  string // for actionRefuse: why this cannot be a torn write
 }
 
-// decide is rule R8. It knows nothing but the facts in t, so that every case can be tested by name.
+// decide determines what to do with the tail of the log (R8). It is a pure function, so that every
+// case can be tested directly.
 func decide(t tail) verdict {
 	if t.Mark != nil && t.Mark.LSN >= t.Good.LSN && *t.Mark != t.Good {
 		return verdict{Action: actionRefuse, Proof: fmt.Sprintf("the clean-shutdown marker proves that the log was durable up to %v", *t.Mark)}
@@ -46,10 +47,10 @@ func decide(t tail) verdict {
 	case t.Found == foundZero && t.Later == nil:
 		return verdict{Action: actionKeep}
 	case t.Found == foundZero:
-		// The first sectors of a write are missing and later ones are there: it was never complete.
+		// The first sectors of a write are missing but later ones exist, so it never completed.
 		return verdict{Action: actionCut}
 	case t.Mark != nil && *t.Mark == t.Good:
-		// Stopped cleanly exactly here: nothing was ever written behind.
+		// The log was closed cleanly at this position, so nothing was written after it.
 		return verdict{Action: actionCut}
 	}
 	return verdict{Action: actionCut, Doubt: !t.NeverWhole}

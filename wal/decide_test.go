@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestDecide holds R8: recovery's decision, case by case, in testdata/decide.
+// TestDecide checks recovery's decision (R8) for each case in testdata/decide.
 func TestDecide(t *testing.T) {
 	datadriven.RunTest(t, "testdata/decide", func(t *testing.T, d *datadriven.TestData) string {
 		tl := tail{Good: Position{Epoch: 1, LSN: 10, Hash: 0xaa}, Found: foundBad}

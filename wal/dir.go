@@ -41,7 +41,7 @@ func openDirectory(fs vfs.FS, path string) (*directory, error) {
 
 func (d *directory) join(name string) string { return d.fs.PathJoin(d.path, name) }
 
-// sync makes created, renamed and removed names durable.
+// sync makes file creations, renames and removals durable.
 func (d *directory) sync() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -57,7 +57,7 @@ func (d *directory) close() error {
 	return d.mu.f.Close()
 }
 
-// remove removes a file and makes that durable; a missing one is no error.
+// remove durably removes a file. A missing file is not an error.
 func (d *directory) remove(name string) error {
 	if err := d.fs.Remove(d.join(name)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remove %s: %w", d.join(name), err)
@@ -65,7 +65,7 @@ func (d *directory) remove(name string) error {
 	return d.sync()
 }
 
-// listing is what is in the directory, by kind.
+// listing holds the files in the directory, grouped by kind.
 type listing struct {
 	segments []uint64 // ascending
 	spares   []uint64

@@ -16,28 +16,28 @@ import (
 	"repld/internal/base/strict"
 )
 
-// A saved suffix is a directory with the frames, one behind the other, and their description. It is made under another name
-// and renamed, so it is whole or not there.
+// A saved suffix is a directory with a file of concatenated frames and a metadata file. It is
+// created under a temporary name and renamed, so it appears atomically.
 const (
 	divergedFrames = "frames"
 	divergedAbout  = "about.json"
 	maxAbout       = 64 << 10
-	damagedPrefix  = "damaged-" // what Salvage and Fill save
+	damagedPrefix  = "damaged-" // directories created by Salvage and Fill
 )
 
-// Diverged describes a suffix that was cut from the log and saved (R9).
+// Diverged describes a suffix that was saved and then truncated from the log (R9).
 type Diverged struct {
-	Path    string    `json:"-"`       // its directory
-	Format  int       `json:"format"`  // 1
-	Cluster string    `json:"cluster"` //
-	Group   string    `json:"group"`   //
-	From    Position  `json:"from"`    // end of the frame before it
-	To      Position  `json:"to"`      // end of its last frame
-	Frames  uint64    `json:"frames"`  //
-	Records uint64    `json:"records"` //
-	Bytes   int64     `json:"bytes"`   // of the frames
-	Reason  string    `json:"reason"`  //
-	Time    time.Time `json:"time"`    // when it was saved
+	Path    string    `json:"-"`      // its directory
+	Format  int       `json:"format"` // always 1
+	Cluster string    `json:"cluster"`
+	Group   string    `json:"group"`
+	From    Position  `json:"from"` // end of the frame before it
+	To      Position  `json:"to"`   // end of its last frame
+	Frames  uint64    `json:"frames"`
+	Records uint64    `json:"records"`
+	Bytes   int64     `json:"bytes"` // total size of the frames
+	Reason  string    `json:"reason"`
+	Time    time.Time `json:"time"` // when it was saved
 }
 
 func (d Diverged) validate() error {
@@ -52,7 +52,7 @@ func (d Diverged) validate() error {
 	return nil
 }
 
-// decodeDiverged decodes a description. Errors wrap ErrCorrupt or ErrVersion.
+// decodeDiverged decodes the metadata of a saved suffix. Errors wrap ErrCorrupt or ErrVersion.
 func decodeDiverged(b []byte) (Diverged, error) {
 	var d Diverged
 	if err := strict.Decode(b, &d); err != nil {
@@ -61,8 +61,9 @@ func decodeDiverged(b []byte) (Diverged, error) {
 	return d, d.validate()
 }
 
-// save copies the frames behind from into o.Dir. The name tells the range and the last hash, so that saving the same suffix
-// twice finds the first copy. app is held. Errors: ErrNotSaved.
+// save copies the frames after from into o.Dir. The copy is named after its LSN range and last
+// hash, and saving the same suffix again returns the first copy. Errors wrap ErrNotSaved. The
+// caller must hold l.app.
 func (l *Log) save(from Position, o SaveOptions) (Diverged, error) {
 	d, err := l.saveFrames(from, o)
 	if err != nil {
@@ -77,10 +78,10 @@ func (l *Log) saveFrames(from Position, o SaveOptions) (_ Diverged, err error) {
 		return Diverged{}, err
 	}
 	path := fs.PathJoin(o.Dir, fmt.Sprintf("%d-%d-%v", from.LSN+1, to.LSN, to.Hash))
-	all, _ := ListDiverged(fs, o.Dir) // one that cannot be read is none
-	for _, d := range all {           // an earlier attempt may have saved more: the log's head may be cut between two
+	all, _ := ListDiverged(fs, o.Dir) // unreadable copies do not count
+	for _, d := range all {           // an earlier copy may be longer if the log has been trimmed since
 		if d.To == to && d.From.LSN <= from.LSN {
-			return d, durable.SyncDir(fs, fs.PathDir(path)) // it may have ended before this
+			return d, durable.SyncDir(fs, fs.PathDir(path)) // the earlier attempt may not have synced
 		}
 	}
 	tmp := path + tmpSuffix
@@ -95,7 +96,7 @@ func (l *Log) saveFrames(from Position, o SaveOptions) (_ Diverged, err error) {
 	}
 	defer func() {
 		if err != nil {
-			_ = fs.RemoveAll(tmp) // it takes room; the next attempt removes what stays
+			_ = fs.RemoveAll(tmp) // free the space; the next attempt removes any leftovers
 		}
 	}()
 	d := Diverged{Path: path, Format: 1, Cluster: l.o.Identity.Cluster, Group: l.o.Identity.Group, From: from, To: to, Reason: o.Reason, Time: time.Now().UTC()}
@@ -118,7 +119,7 @@ func (l *Log) saveFrames(from Position, o SaveOptions) (_ Diverged, err error) {
 	return d, durable.SyncDir(fs, o.Dir)
 }
 
-// roomFor checks that the disk has room for the frames behind from.
+// checkFreeSpace checks that the disk has enough free space for a copy of the frames after from.
 func (l *Log) roomFor(from Position, o SaveOptions) error {
 	u, err := l.o.FS.GetDiskUsage(o.Dir)
 	if o.Leave == 0 || errors.Is(err, vfs.ErrUnsupported) {
@@ -180,8 +181,8 @@ func readAbout(fs vfs.FS, path string) (Diverged, error) {
 	return d, nil
 }
 
-// ListDiverged lists the saved suffixes in dir by their first LSN. A missing directory is an empty one. Suffixes that
-// cannot be read are told in the error, beside the list of the others.
+// ListDiverged returns the saved suffixes in dir, ordered by first LSN. A missing directory is
+// treated as empty. If some suffixes cannot be read, it returns the others together with an error.
 func ListDiverged(fs vfs.FS, dir string) ([]Diverged, error) {
 	names, err := fs.List(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -217,7 +218,7 @@ type DivergedReader struct {
 	pos Position
 }
 
-// OpenDiverged opens the saved suffix in a directory that ListDiverged named.
+// OpenDiverged opens the saved suffix at a path returned by ListDiverged.
 func OpenDiverged(fs vfs.FS, path string) (*DivergedReader, error) {
 	d, err := readAbout(fs, path)
 	if err != nil {
@@ -230,7 +231,8 @@ func OpenDiverged(fs vfs.FS, path string) (*DivergedReader, error) {
 	return &DivergedReader{About: d, f: f, pos: d.From}, nil
 }
 
-// Next returns the next frame, io.EOF behind the last one. It checks each frame and the chain; damage wraps ErrCorrupt.
+// Next returns the next frame, or io.EOF after the last one. It verifies each frame and the hash
+// chain, and reports corruption with an error that wraps ErrCorrupt.
 func (r *DivergedReader) Next() (*Frame, error) {
 	if r.pos == r.About.To {
 		return nil, io.EOF

@@ -6,22 +6,25 @@ import (
 	"sort"
 )
 
-// Opening is where an epoch begins in a history. One node alone writes in an epoch (R2), so logs with an equal opening go on alike until one of them leaves the epoch.
+// EpochBoundary marks the start of an epoch in a history. Only one node writes in an epoch (R2), so
+// two logs that share a boundary are identical until the epoch ends in one of them.
 type Opening struct {
-	After Position `json:"after"` // where the epoch before ended: histories part here
+	After Position `json:"after"` // end of the previous epoch, where histories can diverge
 	First Position `json:"first"` // end of the epoch's first frame
 }
 
-// Epochs is the history of epochs up to End: the openings without a gap, the newest last. Older ones may be unknown.
+// Epochs is the epoch history up to End. List holds consecutive boundaries, newest last. Older
+// boundaries may be unknown.
 type Epochs struct {
 	End  Position  `json:"end"`
 	List []Opening `json:"list"`
 }
 
-// maxOpenings is how many openings are remembered, the newest.
+// maxEpochBoundaries is how many of the most recent boundaries are kept.
 const maxOpenings = 1000
 
-// Common returns up to where two histories are surely the same, 0 if nothing proves it.
+// Common returns the LSN up to which two histories are provably identical, or 0 if they share no
+// known boundary.
 func (e Epochs) Common(o Epochs) LSN {
 	for i, x := range slices.Backward(e.List) {
 		if j := slices.Index(o.List, x); j >= 0 {
@@ -31,7 +34,7 @@ func (e Epochs) Common(o Epochs) LSN {
 	return 0
 }
 
-// left is where the history leaves the epoch that List[i] opens.
+// epochEnd returns the last LSN of the epoch that starts at List[i].
 func (e Epochs) left(i int) LSN {
 	if i+1 < len(e.List) {
 		return e.List[i+1].After.LSN
@@ -39,7 +42,7 @@ func (e Epochs) left(i int) LSN {
 	return e.End.LSN
 }
 
-// until is the history up to a position that lies on it.
+// until returns the history up to end, which must be a position in it.
 func (e Epochs) until(end Position) Epochs {
 	n := len(e.List)
 	for n > 0 && e.List[n-1].First.LSN > end.LSN {
@@ -48,13 +51,14 @@ func (e Epochs) until(end Position) Epochs {
 	return Epochs{End: end, List: slices.Clone(e.List[max(0, n-maxOpenings):n])}
 }
 
-// Epochs returns the history of epochs up to the durable end of the log. It reaches back beyond the log's start: see keepEpochs.
+// Epochs returns the epoch history up to the durable end of the log. It includes epochs that have
+// been trimmed from the log; see persistEpochs.
 func (l *Log) Epochs() (Epochs, error) {
 	for {
 		l.mu.Lock()
 		known, start, end, cuts := l.mu.epochs, l.mu.segs[0].prev, l.mu.durable, l.mu.cuts
 		l.mu.Unlock()
-		if known.End.LSN < start.LSN { // what is between left the log without a note
+		if known.End.LSN < start.LSN { // the gap was trimmed without recording its epochs
 			known = Epochs{End: start}
 		}
 		e, err := l.epochsUntil(known, end)
@@ -73,7 +77,7 @@ func (l *Log) Epochs() (Epochs, error) {
 	}
 }
 
-// epochsUntil looks in the log for the epochs that began behind what is known.
+// epochsUntil extends known up to end by searching the log for newer epochs.
 func (l *Log) epochsUntil(known Epochs, end Position) (Epochs, error) {
 	at, list := known.End, slices.Clip(known.List)
 	for at.Epoch < end.Epoch {
@@ -86,7 +90,8 @@ func (l *Log) epochsUntil(known Epochs, end Position) (Epochs, error) {
 	return Epochs{End: end, List: list}.until(end), nil
 }
 
-// nextOpening finds the epoch that follows that of at. The durable log must have one.
+// nextBoundary returns the start of the first epoch after at.Epoch. The durable part of the log
+// must contain one.
 func (l *Log) nextOpening(at Position) (next Opening, err error) {
 	l.mu.Lock()
 	next, ok := l.mu.tail.opening(at)
@@ -102,7 +107,9 @@ func (l *Log) nextOpening(at Position) (next Opening, err error) {
 	return next, err
 }
 
-// lastKnownOf returns the last position in the epoch of at that is known without reading: epochs only rise along the log. The next epoch begins in the segment that goes on from there. Log.mu is held.
+// lastIndexedInEpoch returns the last position in at.Epoch that is known without reading a file. It
+// relies on epochs never decreasing along the log. The next epoch starts in the segment that
+// continues from the result. The caller must hold l.mu.
 func (l *Log) lastKnownOf(at Position) Position {
 	n := sort.Search(len(l.mu.segs), func(i int) bool { return l.mu.segs[i].prev.Epoch > at.Epoch })
 	if n == 0 {
@@ -115,8 +122,9 @@ func (l *Log) lastKnownOf(at Position) Position {
 	return known
 }
 
-// keepEpochs notes the history of epochs up to the log's next start: what the log forgets, the note keeps. Without it nothing is lost but proofs, and where there is none, a log that gives way to a
-// snapshot is saved as a whole.
+// persistEpochs writes the epoch history up to start, the log's start after the coming trim, to the
+// epochs marker. A failure loses no data, only the proof of a common prefix. Without that proof, a
+// log that is replaced by a snapshot is saved in full.
 func (l *Log) keepEpochs(start Position) {
 	e, err := l.Epochs()
 	if err == nil {
@@ -127,7 +135,8 @@ func (l *Log) keepEpochs(start Position) {
 	}
 }
 
-// Inherit takes over the history of epochs of another log, which holds this one's start: a snapshot from there has taken the place of what was here.
+// Inherit adopts the epoch history of another log after a snapshot from that log's node has been
+// installed. The other history must contain this log's start.
 func (l *Log) Inherit(e Epochs) error {
 	l.head.Lock()
 	defer l.head.Unlock()
@@ -138,7 +147,9 @@ func (l *Log) Inherit(e Epochs) error {
 	return l.dir.writeNote(noteEpochs, e)
 }
 
-// openEpochs reads the note, which counts if its end lies on this log: equal positions have equal histories. Another program may have cut or replaced the log without it.
+// openEpochs loads the epochs marker. Another program may have truncated or replaced the log
+// without updating it, so it is used only if its end is a position in this log (equal positions
+// imply equal histories).
 func (l *Log) openEpochs() error {
 	l.mu.epochs = Epochs{End: l.Start()}
 	var e Epochs

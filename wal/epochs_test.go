@@ -30,7 +30,7 @@ func epochsOf(t *testing.T, l *Log) Epochs {
 	return e
 }
 
-// The history of epochs outlives the part of the log that it is about, and a restart (R9).
+// The epoch history survives trimming and a restart (R9).
 func TestEpochsOutliveTheLog(t *testing.T) {
 	o := testOptions(vfs.NewMem())
 	l, _ := testOpen(t, o)
@@ -49,7 +49,7 @@ func TestEpochsOutliveTheLog(t *testing.T) {
 	if got := epochsOf(t, l); !slices.Equal(got.List, want) {
 		t.Fatalf("after a restart %+v, want %+v", got, want)
 	}
-	// What is cut off does not count any more.
+	// Truncated epochs are removed from the history.
 	if _, err := l.TruncateTail(want[4].After, SaveOptions{Dir: "diverged"}); err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,8 @@ func TestEpochsOutliveTheLog(t *testing.T) {
 	}
 }
 
-// A note that this log's history does not hold is of no worth: another program may have replaced the log without it.
+// An epochs marker from a different history is ignored, because another program may have replaced
+// the log without updating it.
 func TestEpochsOfAnotherHistory(t *testing.T) {
 	o := testOptions(vfs.NewMem())
 	l, _ := testOpen(t, o)
@@ -80,7 +81,8 @@ func TestEpochsOfAnotherHistory(t *testing.T) {
 	}
 }
 
-// What two logs surely share: up to where the first of them left the last epoch whose opening both know.
+// The common prefix of two logs extends to the earlier end of the last epoch whose boundary both
+// know.
 func TestEpochsCommon(t *testing.T) {
 	at := func(e Epoch, lsn LSN) Position { return Position{Epoch: e, LSN: lsn, Hash: Hash(e)<<32 | Hash(lsn)} }
 	open := func(e Epoch, after Position) Opening { return Opening{After: after, First: at(e, after.LSN+1)} }
@@ -106,7 +108,8 @@ func TestEpochsCommon(t *testing.T) {
 	}
 }
 
-// A log that begins with a snapshot takes over what the snapshot's source knows, up to there.
+// A log that starts with a snapshot inherits the source's epoch history up to the snapshot's
+// position.
 func TestEpochsInherited(t *testing.T) {
 	from, _ := testOpen(t, testOptions(vfs.NewMem()))
 	known := appendEpochs(t, from, 10, 1, 2, 3)
@@ -128,7 +131,7 @@ func TestEpochsInherited(t *testing.T) {
 	}
 }
 
-// The note as version 1 of its format has it: later versions read it.
+// Later versions must be able to read version 1 of the epochs marker.
 func TestEpochsFormat(t *testing.T) {
 	const golden = `repld-wal-note 1 0e117d020d13b133
 {"end":{"epoch":2,"lsn":12,"hash":"000000000000000c"},"list":[{"after":{"epoch":1,"lsn":10,"hash":"000000000000000a"},"first":{"epoch":2,"lsn":11,"hash":"000000000000000b"}}]}
@@ -140,7 +143,9 @@ func TestEpochsFormat(t *testing.T) {
 	}
 }
 
-// Finding the epochs reads no file while their frames are in memory. After a restart it reads the log at most once, and a little more for each epoch. One begins with a segment, many last for a frame, one is longer than a segment.
+// Epochs reads no file while the frames are cached. After a restart, it reads the log at most once,
+// plus a little per epoch. In this test one epoch starts at a segment boundary, many have a single
+// frame, and one is longer than a segment.
 func TestEpochsAreFoundInOneReading(t *testing.T) {
 	var reads atomic.Int64
 	o := testOptions(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {

@@ -6,44 +6,49 @@ import (
 	"strings"
 )
 
-// Errors that callers tell apart with errors.Is.
+// Sentinel errors, for use with errors.Is.
 var (
-	// ErrCorrupt: bytes that were durable are damaged or missing. The error is a *CorruptError.
+	// ErrCorrupt means that data that was durable is corrupt or missing. A *CorruptError gives the
+	// details.
 	ErrCorrupt = errors.New("log is damaged")
-	// ErrForeign: a segment belongs to another cluster, group or incarnation, or to another place in the log.
+	// ErrForeign means that a segment belongs to another cluster, group or incarnation, or to
+	// another position in the log.
 	ErrForeign = errors.New("foreign segment")
-	// ErrVersion: a format version that this build does not know.
+	// ErrVersion means that this build does not support the format version.
 	ErrVersion = errors.New("unknown format version")
-	// ErrTooLarge: a record or frame above its limit.
+	// ErrTooLarge means that a record or frame exceeds its size limit.
 	ErrTooLarge = errors.New("above the size limit")
-	// ErrTrimmed: the wanted LSN lies before the log's start.
+	// ErrTrimmed means that the requested LSN is before the start of the log.
 	ErrTrimmed = errors.New("no longer in the log")
-	// ErrGap: a frame does not follow the log's end, or an LSN is not the end of a frame.
+	// ErrGap means that a frame does not follow the end of the log, or that an LSN is not the end
+	// of a frame.
 	ErrGap = errors.New("not contiguous")
-	// ErrDiverged: the frame or reader belongs to another history than the log.
+	// ErrDiverged means that a frame or reader belongs to a different history than the log.
 	ErrDiverged = errors.New("history differs")
-	// ErrStaleEpoch: a frame or writer of a lower epoch than the log's end.
+	// ErrStaleEpoch means that a frame or writer has a lower epoch than the end of the log.
 	ErrStaleEpoch = errors.New("stale epoch")
-	// ErrClosed: the log, writer or reader was closed.
+	// ErrClosed means that the log, writer or reader has been closed.
 	ErrClosed = errors.New("closed")
-	// ErrFailed: an earlier write or sync failed; nothing more is appended or acked until the log is opened anew (R10).
+	// ErrFailed means that an earlier write or sync failed. Nothing more is appended or
+	// acknowledged until the log is reopened (R10).
 	ErrFailed = errors.New("log failed")
-	// ErrNotSaved: what was to leave the log could not be copied, so it stays (R9).
+	// ErrNotSaved means that frames could not be copied before their removal, so they remain in the
+	// log (R9).
 	ErrNotSaved = errors.New("cannot save the diverged records")
-	// ErrWriterOpen: the call is not allowed while a Writer is open.
+	// ErrWriterOpen means that the call is not allowed while a Writer is open.
 	ErrWriterOpen = errors.New("a writer is open")
 )
 
-// CorruptError says which bytes are wrong, what should have been there, and what to do. Offsets are in bytes.
+// CorruptError describes where the log is corrupt, what was expected there, and how to recover.
 type CorruptError struct {
 	Kind     error    // ErrCorrupt, ErrForeign or ErrVersion; nil means ErrCorrupt
-	File     string   // path of the segment or note
-	Offset   int64    // where in File
+	File     string   // path of the segment or marker file
+	Offset   int64    // byte offset in File
 	Expected string   // what should be there
 	Found    string   // what is there
 	Good     Position // end of the last intact frame before the damage
-	Proof    string   // why this cannot be a torn, never acked tail; empty if that is plain
-	Advice   string   // what a person can do
+	Proof    string   // why this cannot be a torn, unacknowledged write; empty if obvious
+	Advice   string   // what the operator can do
 }
 
 // Error implements error.
@@ -67,7 +72,7 @@ func (e *CorruptError) Unwrap() error {
 	return e.Kind
 }
 
-// reason is the text of an error that wraps ErrCorrupt or ErrVersion, without saying so again.
+// errorDetail returns the text of err without the ErrCorrupt or ErrVersion prefix.
 func reason(err error) string {
 	s := strings.TrimPrefix(err.Error(), ErrCorrupt.Error()+": ")
 	return strings.TrimPrefix(s, ErrVersion.Error()+": ")

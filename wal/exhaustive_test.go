@@ -10,7 +10,8 @@ import (
 	"repld/test/crashmem"
 )
 
-// small is a log of a few frames that was not stopped in order, one of its writes holding several frames.
+// smallLog returns a log of a few frames that was not closed cleanly. One of its writes has several
+// frames.
 func small(t *testing.T) (fs *crashmem.FS, o Options, frames []*Frame, end int) {
 	fs = crashmem.New()
 	o = testOptions(fs)
@@ -25,7 +26,8 @@ func small(t *testing.T) (fs *crashmem.FS, o Options, frames []*Frame, end int) 
 	return fs.CrashClone(vfs.CrashCloneCfg{}), o, frames, end
 }
 
-// reopen opens a changed copy of the log's only segment and checks that what is in it is a prefix of the frames.
+// reopen opens a modified copy of the log's only segment and checks that it contains a prefix of
+// frames.
 func reopen(t *testing.T, b []byte, o Options, frames []*Frame) (Recovery, error) {
 	t.Helper()
 	fs := vfs.NewMem()
@@ -47,8 +49,9 @@ func reopen(t *testing.T, b []byte, o Options, frames []*Frame) (Recovery, error
 	return rec, nil
 }
 
-// TestEveryCut: the file ends, or turns to zeros, at each byte. What is whole before stays; what is lost is told, except zeros
-// from a frame's end on, which only other records can tell from a shorter log (D1, D24; R8).
+// TestEveryCut truncates or zeroes the file from every byte offset. Complete frames before the
+// offset must survive, and any loss must be reported. The exception is zeros that start at a frame
+// boundary, which look like a shorter log unless another source proves otherwise (D1, D24; R8).
 // Faults: D1 (the file cut, or zeros, at each byte)
 func TestEveryCut(t *testing.T) {
 	fs, o, frames, end := small(t)
@@ -92,8 +95,9 @@ func frameEnds(t *testing.T, b []byte, n int) []int64 {
 	return ends
 }
 
-// TestEveryFlip: each bit of the file flips. The log is refused, or complete, or its last write is cut in doubt; if this
-// node knows that all was durable, or stopped in order, it is refused or complete (D8, D9, D12, D13; R8).
+// TestEveryFlip flips each bit of the file. Open must reject the log, recover all of it, or
+// truncate the last write and set Doubt. Truncation is not allowed if the whole log is known to be
+// durable or was closed cleanly (D8, D9, D12, D13; R8).
 // Faults: D8, D9, D12 (every bit of a log flipped, header and frames)
 func TestEveryFlip(t *testing.T) {
 	fs, o, frames, end := small(t)

@@ -13,7 +13,7 @@ import (
 	"repld/test/crashmem"
 )
 
-// faultyFS fails the operations of one kind while on.
+// faultyFS fails all operations of one kind while it is enabled.
 type faultyFS struct {
 	*errorfs.FS
 	mem  *crashmem.FS
@@ -66,7 +66,7 @@ func TestFailedSync(t *testing.T) {
 		for failures.Load() == 0 {
 			<-moved
 		}
-		fs.on.Store(false) // the disk works again: that changes nothing
+		fs.on.Store(false) // the log stays failed even though the disk works again
 		_, err1 := w.Append(KindEffects, nil)
 		err2 := w.Admit(t.Context())
 		err3 := w.Close()
@@ -107,8 +107,8 @@ func mustWrite(t *testing.T, w *Writer, n int) {
 	}
 }
 
-// TestRecoveryRewritesTail: after a failed sync the page cache may hold what the disk does not. Recovery writes the last write
-// again before it calls it durable (R10).
+// TestRecoveryRewritesTail checks that recovery rewrites the last write before reporting it as
+// durable. After a failed sync, it may exist only in the page cache (R10).
 func TestRecoveryRewritesTail(t *testing.T) {
 	fs := newFaultyFS(syscall.EIO)
 	o := testOptions(fs)
@@ -119,7 +119,7 @@ func TestRecoveryRewritesTail(t *testing.T) {
 	if _, err := l.AppendFrames(frames); !errors.Is(err, ErrFailed) {
 		t.Fatal(err)
 	}
-	_ = l.Close() // failed
+	_ = l.Close() // the log has failed
 	fs.on.Store(false)
 	written := map[int64]bool{}
 	o.FS = errorfs.Wrap(fs.mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -128,7 +128,7 @@ func TestRecoveryRewritesTail(t *testing.T) {
 		}
 		return nil
 	}))
-	begin := l.Segments()[0].Bytes // what was not synced does not count
+	begin := l.Segments()[0].Bytes // excludes unsynced data
 	l, rec := testOpen(t, o)
 	if rec.End.LSN != 5 || rec.Doubt {
 		t.Fatalf("%+v", rec)
@@ -145,13 +145,14 @@ func TestRecoveryRewritesTail(t *testing.T) {
 	}
 }
 
-// TestNoSpace: a full disk does not matter within prepared segments; then the log fails with the reason, and opens again (D5).
+// TestNoSpace checks that on a full disk, appends succeed until the preallocated segments are used
+// up. The log then fails with the cause and can be reopened (D5).
 // Faults: D5 (an ENOSPC of the file system under the log)
 func TestNoSpace(t *testing.T) {
 	fs := newFaultyFS(syscall.ENOSPC)
 	o := testOptions(fs)
 	l, _ := testOpen(t, o)
-	fs.fail(errorfs.OpFileSync) // no new files; within a segment only its data is synced
+	fs.fail(errorfs.OpFileSync) // blocks new files only; appends use SyncData
 	var err error
 	for err == nil {
 		_, err = l.AppendFrames(chain(t, l.End(), 1, 1, 1000, FrameOptions{}))
@@ -163,7 +164,7 @@ func TestNoSpace(t *testing.T) {
 	if durable.LSN < 10 || l.End() != durable {
 		t.Fatalf("durable %v, end %v", durable, l.End())
 	}
-	_ = l.Close() // failed
+	_ = l.Close() // the log has failed
 	fs.on.Store(false)
 	l, rec := testOpen(t, o)
 	if rec.End != durable || rec.Cut != nil {
@@ -172,7 +173,7 @@ func TestNoSpace(t *testing.T) {
 	appendChain(t, l, 30, 1000)
 }
 
-// TestPrepareRetries: a failure in the background is tried again when the segment is needed.
+// TestPrepareRetries checks that a failed preallocation is retried when the segment is needed.
 func TestPrepareRetries(t *testing.T) {
 	fs := newFaultyFS(syscall.EIO)
 	l, _ := testOpen(t, testOptions(fs))
@@ -190,7 +191,8 @@ func TestPrepareRetries(t *testing.T) {
 	}
 }
 
-// TestTruncateHeadFails: as long as the file of the oldest segment cannot be discarded, those behind it stay, so that a restart finds no gap (D19).
+// TestTruncateHeadFails checks that later segments are kept while the oldest cannot be removed, so
+// that a restart finds no gap (D19).
 func TestTruncateHeadFails(t *testing.T) {
 	for _, kind := range []errorfs.OpKind{errorfs.OpRename, errorfs.OpRemove, errorfs.OpFileSync} {
 		fs := newFaultyFS(syscall.EIO)
@@ -216,10 +218,11 @@ func TestTruncateHeadFails(t *testing.T) {
 	}
 }
 
-// TestSavedNameIsDurable: a copy that an earlier attempt left, its name not yet durable, is durable when the next attempt returns (R9).
+// TestSavedNameIsDurable checks that a retry syncs the directory entry of a copy that an earlier
+// attempt left unsynced (R9).
 func TestSavedNameIsDurable(t *testing.T) {
 	mem := crashmem.New()
-	var renamed atomic.Bool // in diverged: the sync that follows fails
+	var renamed atomic.Bool // set by a rename in diverged/; the next sync fails
 	o := testOptions(errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpRename && strings.HasPrefix(op.Path, "diverged") {
 			renamed.Store(true)
@@ -261,7 +264,7 @@ func TestSavedNameIsDurable(t *testing.T) {
 	twice(func() (string, error) { return Salvage(o, e, "diverged") })
 }
 
-// shortFS writes one byte too few, once, and does not say so.
+// shortFS makes one write fall short by one byte without returning an error.
 type shortFS struct {
 	vfs.FS
 	armed atomic.Bool
@@ -284,7 +287,8 @@ func (f *shortFile) WriteAt(b []byte, off int64) (int, error) {
 	return f.File.WriteAt(b, off)
 }
 
-// TestShortWrite: a write that wrote less fails the log; the half-written frame is cut at the next start (D3).
+// TestShortWrite checks that a short write fails the log, and that the next Open truncates the
+// partial frame (D3).
 // Faults: D3 (a write that wrote less)
 func TestShortWrite(t *testing.T) {
 	fs := &shortFS{FS: vfs.NewMem()}
@@ -298,7 +302,7 @@ func TestShortWrite(t *testing.T) {
 	if l.Durable().LSN != 3 {
 		t.Fatalf("durable %v", l.Durable())
 	}
-	_ = l.Close() // failed
+	_ = l.Close() // the log has failed
 	l, rec := testOpen(t, o)
 	if rec.End.LSN != 3 || rec.Cut == nil {
 		t.Fatalf("%+v", rec)
@@ -306,7 +310,7 @@ func TestShortWrite(t *testing.T) {
 	appendChain(t, l, 3, 500)
 }
 
-// stuckFS holds syncs until released.
+// stuckFS blocks syncs until it is released.
 type stuckFS struct {
 	vfs.FS
 	stuck   atomic.Bool
@@ -332,8 +336,8 @@ func (f *stuckFile) SyncData() error {
 	return f.File.SyncData()
 }
 
-// TestStuckSync: a watchdog sees the stuck sync and fails the log; callers are told at once, and the late completion is not
-// acked (D17, R10, R12).
+// TestStuckSync checks that when a watchdog fails the log during a stuck sync, callers get the
+// error immediately and the late completion is not acknowledged (D17, R10, R12).
 // Faults: D17 (a sync that does not return)
 func TestStuckSync(t *testing.T) {
 	fs := &stuckFS{FS: vfs.NewMem(), entered: make(chan struct{}, 1), release: make(chan struct{})}
@@ -414,7 +418,8 @@ func TestOpenFailsWithIO(t *testing.T) {
 	}
 }
 
-// TestLittleSpace: the log goes on in smaller segments where a whole one does not fit, and opens with all of them.
+// TestLittleSpace checks that the log falls back to smaller segments when a full-size one does not
+// fit, and can be reopened with them.
 // Faults: D5 (no room for a whole segment)
 func TestLittleSpace(t *testing.T) {
 	var short atomic.Bool

@@ -11,13 +11,19 @@ import (
 	"repld/internal/base/durable"
 )
 
-// stagedFrames is the file in which frames wait until all of them are known to be right.
+// stagedFrames is the file that holds a peer's frames until all of them have been verified.
 const stagedFrames = "repair" + tmpSuffix
 
-// Fill fills a hole that FindHole found, while nobody has the log open, with the frames that r delivers one after the other (a peer's). Before anything
-// of the log is changed they are all checked against the chain of hashes, from h.From to h.To, and what stood in the hole is copied to a file below saveDir.
-// The frames then go where they were, synced. A crash on the way leaves a hole, maybe a smaller one, at whose both ends nothing changed; it is found
-// and filled again. Errors: ErrDiverged if r is of another history or ends early, ErrRoom, ErrTooLarge, I/O errors.
+// Fill repairs a hole found by FindHole with a peer's frames, which it reads in order from r. The
+// log must not be open.
+//
+// Before it changes the log, Fill verifies the hash chain from h.From to h.To and copies the
+// corrupt bytes to a file under saveDir. It then writes the frames in place and syncs. A crash
+// leaves the same or a smaller hole and does not affect the data around it, so the repair can be
+// repeated.
+//
+// Fill returns ErrDiverged if r has a different history or ends early. It may also return ErrRoom,
+// ErrTooLarge or an I/O error.
 func Fill(o Options, h Hole, r io.Reader, saveDir string) error {
 	o.EnsureDefaults()
 	dir, err := openDirectory(o.FS, o.Dir)
@@ -36,7 +42,8 @@ func Fill(o Options, h Hole, r io.Reader, saveDir string) error {
 		return fmt.Errorf("save a copy of the damaged data: %w", err)
 	}
 	if h.Open {
-		// Before the log looks whole again: what may have stood behind is in doubt from then on, over restarts.
+		// Records after the hole may have been lost. Persist that before the log looks intact
+		// again.
 		if err := dir.writeNote(noteDoubt, Cut{File: h.File, Offset: h.off, After: h.To, Found: h.Found}); err != nil {
 			return err
 		}
@@ -52,7 +59,7 @@ func Fill(o Options, h Hole, r io.Reader, saveDir string) error {
 	return staged.drop(dir)
 }
 
-// openHole opens the file that has the hole, making it if it is missing.
+// openHole opens the file that contains the hole, creating it if it is missing.
 func openHole(d *directory, o Options, h Hole) (vfs.File, error) {
 	if _, err := d.fs.Stat(h.File); h.build && errors.Is(err, os.ErrNotExist) {
 		if _, err := makeSegment(d, o, h.Seq, h.From); err != nil {
@@ -66,15 +73,15 @@ func openHole(d *directory, o Options, h Hole) (vfs.File, error) {
 	return f, nil
 }
 
-// staged are the frames of a hole, checked, in a file of their own.
+// stagedRepair describes the verified frames in the stagedFrames file.
 type staged struct {
 	sizes []int64
 	first []LSN
 	total int64
-	joins []int64 // bytes of the join mark before each frame, and of the one before what follows
+	joins []int64 // size of the join mark before each frame, plus the one after the last frame
 }
 
-// stage takes all frames of the hole.
+// stage reads and verifies all frames of the hole and writes them to the stagedFrames file.
 func stage(d *directory, h Hole, r io.Reader, limit uint32) (s staged, err error) {
 	if h.Empty() {
 		if h.From.Hash != h.To.Hash {
@@ -96,7 +103,7 @@ func stage(d *directory, h Hole, r io.Reader, limit uint32) (s staged, err error
 	return s, errors.Join(err, out.Close())
 }
 
-// take reads one frame and checks that it continues the chain.
+// addFrame reads one frame, checks that it continues the hash chain, and writes it to out.
 func (s *staged) take(out io.Writer, h Hole, r io.Reader, pos Position, limit uint32) (Position, error) {
 	f, err := ReadFrame(r, limit)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -124,8 +131,8 @@ func (s staged) drop(d *directory) error {
 	return nil
 }
 
-// layOut parts the room that is left over between the frames: it is what join marks took. What follows the frames stays where it is (cont), so that
-// every offset that anybody knows stays right.
+// layOut distributes the hole's unused space, which join marks originally occupied, between the
+// frames. The data from h.cont on does not move, so that all known offsets stay valid.
 func (s *staged) layOut(h Hole) error {
 	s.joins = make([]int64, len(s.sizes)+1)
 	slots := len(s.joins)
@@ -141,7 +148,8 @@ func (s *staged) layOut(h Hole) error {
 	return nil
 }
 
-// fill writes the frames into their place and syncs. The header goes last: it says that all before it is there.
+// fill writes the frames into the hole and syncs. A rebuilt segment header is written last, because
+// it implies that the preceding writes are complete.
 func (s staged) fill(d *directory, f vfs.File, h Hole) error {
 	end, err := s.copyFrames(d, f, h)
 	if err != nil {
@@ -176,7 +184,7 @@ func (s staged) fill(d *directory, f vfs.File, h Hole) error {
 	return f.Sync()
 }
 
-// copyFrames copies the staged frames, each behind its join mark, and returns where they end.
+// copyFrames writes the staged frames, each after its join mark, and returns the end offset.
 func (s staged) copyFrames(d *directory, f vfs.File, h Hole) (end int64, err error) {
 	end = h.off
 	if len(s.sizes) == 0 {
@@ -206,7 +214,8 @@ func (s staged) copyFrames(d *directory, f vfs.File, h Hole) (end int64, err err
 	return end, nil
 }
 
-// spread parts room among join marks, none or one for each slot. A mark has 64 bytes, or 128 to 639.
+// distributeJoinMarks divides space into join marks, at most one per slot, and reports whether that
+// is possible. A mark is either 64 bytes or 128 to 639 bytes long.
 func spread(room int64, slots []int64) bool {
 	const most = 2*HeaderSize + sector - 1
 	for i := range slots {
@@ -225,7 +234,8 @@ func spread(room int64, slots []int64) bool {
 	return room == 0
 }
 
-// saveHole copies what stands in the hole, up to where sound frames go on, or all the rest of the file. What an earlier attempt saved is kept: it is the original.
+// saveHole copies the bytes in the hole, up to the next valid frame or the end of the file. It does
+// not overwrite the copy of an earlier attempt, which has the original bytes.
 func saveHole(fs vfs.FS, h Hole, saveDir string) error {
 	in, err := fs.Open(h.File)
 	if errors.Is(err, os.ErrNotExist) {

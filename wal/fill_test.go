@@ -16,7 +16,8 @@ import (
 	"repld/test/crashmem"
 )
 
-// whole is a closed log of several segments; some of its writes hold several frames, one segment was recycled.
+// intactLog returns a closed log of several segments. Some of its writes have several frames, and
+// one segment was recycled.
 func whole(t *testing.T) (fs *crashmem.FS, o Options, frames []*Frame, segments []SegmentInfo) {
 	t.Helper()
 	fs = crashmem.New()
@@ -38,7 +39,7 @@ func whole(t *testing.T) (fs *crashmem.FS, o Options, frames []*Frame, segments 
 	return fs, o, frames, segments
 }
 
-// peerOf serves what a hole lacks, as a peer with the same history would.
+// peerFrames returns the frames that are missing in h, as a peer with the same history would.
 func peerOf(frames []*Frame, h Hole) io.Reader {
 	var b bytes.Buffer
 	for _, f := range frames {
@@ -49,7 +50,8 @@ func peerOf(frames []*Frame, h Hole) io.Reader {
 	return &b
 }
 
-// repaired opens a damaged log, filling the holes that it is refused for. known is what the state says.
+// openAndRepair opens a corrupt log, filling holes until Open succeeds. known is the position of
+// the state.
 func repaired(t *testing.T, o Options, known Position, frames []*Frame) (*Log, Recovery, int) {
 	t.Helper()
 	o.KnownDurable = known.LSN
@@ -66,7 +68,7 @@ func repaired(t *testing.T, o Options, known Position, frames []*Frame) (*Log, R
 	}
 }
 
-// fillFrom fills a hole, or the one that takes in the frame behind it.
+// fillFrom fills a hole, extending it over the following frame if necessary.
 func fillFrom(t *testing.T, o Options, h Hole, frames []*Frame, fill func(Hole, io.Reader) error) {
 	t.Helper()
 	err := fill(h, peerOf(frames, h))
@@ -80,8 +82,8 @@ func fillFrom(t *testing.T, o Options, h Hole, frames []*Frame, fill func(Hole, 
 	}
 }
 
-// TestFill: whatever is done to the files of a closed log, frames of a peer make it what it was: the same bytes, no doubt, no
-// record less (R8).
+// TestFill checks that a peer's frames repair any corruption of a closed log. The result has the
+// same bytes, all records, and no Doubt (R8).
 // Faults: D8, D12 (bits flipped, bytes overwritten, zeroed, and moved in a closed log); D13, D14 (a frame over another, a write that never happened); D19 (segments removed)
 func TestFill(t *testing.T) {
 	mem, o, frames, segments := whole(t)
@@ -103,14 +105,16 @@ func TestFill(t *testing.T) {
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
-		// A join mark of which a reader needs no more is not mended, only told of.
+		// Corruption in a part of a join mark that readers do not need is reported but not
+		// repaired.
 		if _, err := Verify(fs, o.Dir, VerifyOptions{}); err != nil && !strings.Contains(err.Error(), "no record is missing") {
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
 }
 
-// harm damages the log in one of several ways. Only the first file is never removed: a log without it is a shorter one.
+// corruptLog corrupts the log in one of several ways. It never removes the first file, which would
+// only look like a trimmed log.
 func harm(t *testing.T, fs vfs.FS, segments []SegmentInfo, rng *rand.Rand, kind int) string {
 	s := segments[rng.IntN(len(segments))]
 	b := readRaw(t, fs, s.Path)
@@ -145,7 +149,8 @@ func harm(t *testing.T, fs vfs.FS, segments []SegmentInfo, rng *rand.Rand, kind 
 	return fmt.Sprintf("segment %d: %s", s.Seq, what)
 }
 
-// TestFillKnown: damage behind the last sound frame is repaired up to what the state proves; what may have followed stays in doubt.
+// TestFillKnown checks that corruption after the last valid frame is repaired up to the position of
+// the state. Doubt is set, because more records may have followed.
 // Faults: D9 (the last acked frames overwritten, the state proves one of them)
 func TestFillKnown(t *testing.T) {
 	mem, o, frames, segments := whole(t)
@@ -171,7 +176,8 @@ func TestFillKnown(t *testing.T) {
 	}
 }
 
-// TestFillForeign: frames of another history, or too few, change nothing.
+// TestFillForeign checks that Fill leaves the log unchanged if it gets too few frames, or frames of
+// a different history.
 func TestFillForeign(t *testing.T) {
 	mem, o, frames, segments := whole(t)
 	o.FS = mem
@@ -200,7 +206,8 @@ func TestFillForeign(t *testing.T) {
 	}
 }
 
-// TestFillCrash cuts the power before each operation of a repair: it is done again, or goes on, and ends with the same log.
+// TestFillCrash simulates a power failure before each operation of a repair. The repeated or
+// resumed repair must produce the same log.
 // Faults: D8, D19 (bytes overwritten, a segment removed), P2 (a power cut before each operation of the repair)
 func TestFillCrash(t *testing.T) {
 	mem, o, frames, segments := whole(t)
@@ -233,7 +240,7 @@ func TestFillCrash(t *testing.T) {
 	}
 }
 
-// fillCrasher is a repair with a power cut before each of its operations.
+// fillCrasher runs a repair with a simulated power failure before each operation.
 type fillCrasher struct {
 	t      *testing.T
 	fs     *crashmem.FS
@@ -307,7 +314,8 @@ func syncAll(t *testing.T, fs vfs.FS, dir string) {
 	}
 }
 
-// TestScrub: damage in an open log is found and repaired while readers and a writer work: nobody sees anything else than the right frames afterwards.
+// TestScrub checks that corruption in an open log is found and repaired while readers and a writer
+// are running, and that readers then see only the correct frames.
 // Faults: D25 (bytes changed under an open log)
 func TestScrub(t *testing.T) {
 	mem, o, written, segments := whole(t)
@@ -347,7 +355,8 @@ func TestScrub(t *testing.T) {
 	}
 }
 
-// TestFillSlowly: while a peer's frames are slow to come nobody waits for the log, and a hole that is gone by then is no error (R12).
+// TestFillSlowly checks that a slow peer does not block the log, and that it is not an error if the
+// hole is gone when the frames arrive (R12).
 func TestFillSlowly(t *testing.T) {
 	mem, o, frames, segments := whole(t)
 	o.FS = mem
@@ -385,7 +394,8 @@ func TestFillSlowly(t *testing.T) {
 	appendChain(t, l, 3, 100)
 }
 
-// TestScrubTail: what was well at the last look is not read again, everything newer is.
+// TestScrubTail checks that ScrubTail skips the data verified by the previous call and reads
+// everything newer.
 func TestScrubTail(t *testing.T) {
 	o := testOptions(vfs.NewMem())
 	o.SegmentBytes, o.MemoryBytes = 8<<20, 1
@@ -405,7 +415,7 @@ func TestScrubTail(t *testing.T) {
 		t.Fatalf("well up to %d of %d, damage %t", middle, l.End().LSN, bad)
 	}
 	newer := appendChain(t, l, 20, indexEvery/4)
-	flip(t, o.FS, path, segmentHeader+1000) // long before
+	flip(t, o.FS, path, segmentHeader+1000) // in data that was verified earlier
 	if well, bad := look(1<<30, 0); !bad || well != 0 {
 		t.Fatalf("damage at the start of a whole look: well up to %d, %t", well, bad)
 	}
@@ -415,13 +425,13 @@ func TestScrubTail(t *testing.T) {
 	if well, bad := look(1<<30, middle); bad || well != l.End().LSN {
 		t.Fatalf("behind the last look: well up to %d of %d, damage %t", well, l.End().LSN, bad)
 	}
-	flip(t, o.FS, path, l.Segments()[0].Bytes-newer[0].Size()*20+1000) // right behind the last look
+	flip(t, o.FS, path, l.Segments()[0].Bytes-newer[0].Size()*20+1000) // just after the end of the previous scrub
 	if well, bad := look(1<<30, middle); !bad || well != 0 {
 		t.Fatalf("damage behind the last look: well up to %d, %t", well, bad)
 	}
 }
 
-// inPlace damages bytes of an open log in place: the file stays the same one.
+// corruptInPlace corrupts bytes of an open log without replacing the file.
 func inPlace(t *testing.T, fs vfs.FS, segments []SegmentInfo, rng *rand.Rand) string {
 	s := segments[rng.IntN(len(segments))]
 	off := rng.Int64N(s.Bytes)
@@ -441,7 +451,7 @@ func inPlace(t *testing.T, fs vfs.FS, segments []SegmentInfo, rng *rand.Rand) st
 	return what
 }
 
-// scrubAll scrubs all segments, filling what it finds, and returns how many holes there were.
+// scrubAll scrubs all segments, fills the holes, and returns their number.
 func scrubAll(t *testing.T, l *Log, frames []*Frame) (holes int) {
 	t.Helper()
 	pace := func(context.Context, int) error { return nil }
@@ -463,7 +473,8 @@ func scrubAll(t *testing.T, l *Log, frames []*Frame) (holes int) {
 	return holes
 }
 
-// TestSpread: what join marks took can be parted among join marks again.
+// TestDistributeJoinMarks checks that space formerly used by join marks can be divided into join
+// marks again.
 func TestSpread(t *testing.T) {
 	rng := seed(t)
 	for range 20000 {
@@ -479,7 +490,7 @@ func TestSpread(t *testing.T) {
 		}
 		want := room
 		if !spread(room, slots) {
-			continue // a peer's frames then do not fill the hole; told, and nothing is changed
+			continue // Fill would return ErrRoom and change nothing
 		}
 		for _, s := range slots {
 			want -= s

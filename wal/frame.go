@@ -9,18 +9,19 @@ import (
 	"repld/internal/base/bulk"
 )
 
-// Frame is one or more records, compressed and checksummed as one: the same bytes on disk, on the wire and in the
-// archive. It is immutable once made and may be shared by goroutines; handle it as *Frame.
+// Frame holds one or more records that are compressed and checksummed together. It has the same
+// bytes on disk, on the wire and in the archive. A Frame is immutable and may be shared between
+// goroutines; pass it by pointer.
 type Frame struct {
 	Header
 	Bytes []byte // header and stored payload; never modified
 
-	padded  []byte    // Bytes and a zero terminator in one array, nil if there is no room for it
-	dec     *decoders // of the log it came through, may be nil
-	checked bool      // hash verified or made here
+	padded  []byte    // Bytes followed by a zero terminator in the same array, or nil
+	dec     *decoders // pool of the log that the frame came from; may be nil
+	checked bool      // the hash was verified or computed by this package
 }
 
-// FrameOptions say what EncodeFrame writes into the header beside the records.
+// FrameOptions holds the header fields for EncodeFrame.
 type FrameOptions struct {
 	Epoch     Epoch
 	Codec     Codec // default CodecS2
@@ -28,8 +29,8 @@ type FrameOptions struct {
 	Time      time.Time
 }
 
-// EncodeFrame builds the frame that follows prev, for tools and tests (a Writer builds its own). The records' LSNs are
-// not looked at: they are numbered from prev.LSN+1.
+// EncodeFrame builds the frame that follows prev. It is meant for tools and tests; a Writer builds
+// its own frames. It ignores the records' LSN fields and numbers them from prev.LSN+1.
 func EncodeFrame(prev Position, o FrameOptions, records []Record) (*Frame, error) {
 	if o.Codec == 0 {
 		o.Codec = CodecS2
@@ -53,18 +54,19 @@ func EncodeFrame(prev Position, o FrameOptions, records []Record) (*Frame, error
 	return f, nil
 }
 
-// appendRecord appends one record of the raw payload.
+// appendRecord appends the encoding of one record to b.
 func appendRecord(b []byte, kind Kind, payload []byte) []byte {
 	b = append(b, byte(kind))
 	b = binary.AppendUvarint(b, uint64(len(payload)))
 	return bulk.Append(b, payload)
 }
 
-// recordSize is what appendRecord appends, at most.
+// recordSize returns an upper bound on the encoded size of a record.
 func recordSize(payload []byte) int { return 1 + binary.MaxVarintLen32 + len(payload) }
 
-// seal makes a frame of buf: room for a header, then the raw payload. If the payload is stored raw the frame keeps buf
-// (kept is true), so that nothing is copied.
+// buildFrame builds a frame from buf, which holds HeaderSize reserved bytes followed by the raw
+// payload. If the payload is stored uncompressed, the frame takes ownership of buf to avoid a copy,
+// and kept is true.
 func seal(h Header, buf []byte, c *compressor) (f *Frame, kept bool) {
 	raw := buf[HeaderSize:]
 	if h.Time.IsZero() {
@@ -87,8 +89,9 @@ func seal(h Header, buf []byte, c *compressor) (f *Frame, kept bool) {
 	return &Frame{Header: h, Bytes: padded[:n:n], padded: padded, checked: true}, kept
 }
 
-// DecodeFrame checks a whole frame by itself: sizes against limit (bytes, stored and raw), then the hash. The frame
-// aliases b. Errors wrap ErrCorrupt, ErrVersion or ErrTooLarge.
+// DecodeFrame decodes a single frame. It checks the stored and raw sizes against limit (in bytes)
+// and then verifies the hash. The frame aliases b. Errors wrap ErrCorrupt, ErrVersion or
+// ErrTooLarge.
 func DecodeFrame(b []byte, limit uint32) (*Frame, error) {
 	h, err := DecodeHeader(b)
 	if err != nil {
@@ -106,7 +109,8 @@ func DecodeFrame(b []byte, limit uint32) (*Frame, error) {
 	return &Frame{Header: h, Bytes: b[:len(b):len(b)], checked: true}, nil
 }
 
-// DecodePadded is DecodeFrame for who gives b away, with HeaderSize zeros behind its end: what is written then needs no copy.
+// DecodePadded is like DecodeFrame, but takes ownership of b, whose array must have HeaderSize
+// zeros after len(b). The frame can then be written to the log without a copy.
 func DecodePadded(b []byte, limit uint32) (*Frame, error) {
 	f, err := DecodeFrame(b, limit)
 	if err == nil {
@@ -115,7 +119,7 @@ func DecodePadded(b []byte, limit uint32) (*Frame, error) {
 	return f, err
 }
 
-// readChunk bounds what ReadFrame allocates ahead of the bytes that arrived.
+// readChunk limits how much ReadFrame allocates before any of the payload has arrived.
 const readChunk = 1 << 20
 
 // ReadFrame reads one frame from a stream. Sizes are checked before anything is allocated, and memory grows with the
@@ -145,7 +149,8 @@ func ReadFrame(r io.Reader, limit uint32) (*Frame, error) {
 	return f, nil
 }
 
-// readGrowing returns head, n bytes of r and a zero terminator.
+// readGrowing returns head, followed by n bytes read from r and a zero terminator. The buffer grows
+// as data arrives.
 func readGrowing(r io.Reader, head []byte, n int) ([]byte, error) {
 	b := make([]byte, min(len(head)+n+HeaderSize, len(head)+readChunk))
 	got := copy(b, head)
@@ -169,7 +174,8 @@ func readGrowing(r io.Reader, head []byte, n int) ([]byte, error) {
 	return b, nil
 }
 
-// Payload returns the raw payload, decompressed anew each time: most frames are applied once, and stay in memory for longer than that. Errors wrap ErrCorrupt.
+// Payload returns the raw payload. It decompresses on every call instead of caching, because most
+// frames are applied once but stay in memory longer. Errors wrap ErrCorrupt.
 func (f *Frame) Payload() ([]byte, error) {
 	if f.Codec == CodecNone {
 		return f.Bytes[HeaderSize:], nil
@@ -177,8 +183,9 @@ func (f *Frame) Payload() ([]byte, error) {
 	return decompress(f.Header, f.Bytes[HeaderSize:], f.dec, nil)
 }
 
-// Each calls fn for each record in LSN order until it fails. Payloads alias the frame's memory and may be kept. An error of fn is
-// returned as it is; others wrap ErrCorrupt.
+// Each calls fn for each record in LSN order and stops at the first error. Payloads alias the
+// frame's memory and may be retained. An error from fn is returned unchanged; other errors wrap
+// ErrCorrupt.
 func (f *Frame) Each(fn func(Record) error) error {
 	b, err := f.Payload()
 	if err != nil {
@@ -187,7 +194,8 @@ func (f *Frame) Each(fn func(Record) error) error {
 	return f.each(b, fn)
 }
 
-// EachIn is Each for who keeps no payloads: they lie in buf, which grows as needed and is to be used again, if the frame is compressed.
+// EachIn is like Each, but decompresses into the reusable buffer *buf, which grows as needed. fn
+// must not retain the payloads.
 func (f *Frame) EachIn(buf *[]byte, fn func(Record) error) error {
 	if f.Codec == CodecNone {
 		return f.Each(fn)
@@ -221,10 +229,10 @@ func (f *Frame) each(b []byte, fn func(Record) error) error {
 	return nil
 }
 
-// cost is what the frame takes in memory.
+// memoryBytes returns the approximate memory usage of the frame.
 func (f *Frame) cost() int64 { return int64(cap(f.Bytes)) + 256 }
 
-// check verifies a frame that was not made by this package's decoders.
+// check enforces limit, and verifies the frame unless this package built or decoded it.
 func (f *Frame) check(limit uint32) error {
 	if f.checked {
 		return f.checkLimit(limit)

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// TestFrameGolden pins the format: a change of these bytes is a new version.
+// TestFrameGolden pins the frame format. Changing these bytes requires a new format version.
 func TestFrameGolden(t *testing.T) {
 	f, err := EncodeFrame(Position{Epoch: 2, LSN: 9, Hash: 0x0102030405060708}, FrameOptions{Epoch: 3, Codec: CodecNone, Committed: 7, Time: time.Unix(1, 5)},
 		[]Record{{Kind: KindEffects, Payload: []byte("ab")}, {Kind: KindMark, Payload: nil}})
@@ -75,7 +75,7 @@ func TestFrameRoundTrip(t *testing.T) {
 func checkRecords(t *testing.T, f *Frame, want []Record) {
 	t.Helper()
 	var got []Record
-	for range 2 { // the second pass comes from the cache
+	for range 2 { // a second pass must give the same records
 		got = nil
 		if err := f.Each(func(r Record) error { got = append(got, r); return nil }); err != nil {
 			t.Fatal(err)
@@ -91,7 +91,8 @@ func checkRecords(t *testing.T, f *Frame, want []Record) {
 	}
 }
 
-// TestCommittedDelta holds R7: a frame never claims more committed than there was, also when the distance does not fit.
+// TestCommittedDelta checks that a frame never overstates the committed LSN, even if the distance
+// does not fit in the header (R7).
 func TestCommittedDelta(t *testing.T) {
 	for _, c := range []struct{ first, committed, want LSN }{
 		{1, 0, 0}, {10, 0, 0}, {10, 9, 9}, {10, 3, 3}, {10, 10, 9}, {10, 99, 9},
@@ -144,7 +145,8 @@ func TestDecodeHeaderRefuses(t *testing.T) {
 	}
 }
 
-// TestEveryFlipOfAFrame: no flipped bit of a frame goes unnoticed, and none of its header gets as far as the payload's size.
+// TestEveryFlipOfAFrame checks that every flipped bit is detected, and that a corrupt header is
+// rejected before its payload size is used.
 func TestEveryFlipOfAFrame(t *testing.T) {
 	f := chain(t, Position{Epoch: 1, LSN: 5, Hash: 77}, 1, 3, 20, FrameOptions{})[0]
 	for i := range len(f.Bytes) * 8 {
@@ -193,7 +195,8 @@ func TestReadFrame(t *testing.T) {
 	}
 }
 
-// TestReadFrameAllocates: a header that promises a gigabyte costs no more memory than the bytes that arrive (W12).
+// TestReadFrameAllocates checks that memory usage follows the bytes received, even if the header
+// declares a gigabyte (W12).
 // Faults: W12 (a header that promises a gigabyte)
 func TestReadFrameAllocates(t *testing.T) {
 	h := Header{Codec: CodecNone, Stored: MaxFrameBytes, Raw: MaxFrameBytes, Count: 1, Epoch: 1, First: 1, Time: time.Unix(0, 0)}
@@ -213,7 +216,8 @@ func TestReadFrameAllocates(t *testing.T) {
 	}
 }
 
-// TestBombs: a payload that decompresses to something else than the header says is refused before memory is spent.
+// TestBombs checks that a payload whose decompressed size differs from the header is rejected
+// before memory is allocated for it.
 func TestBombs(t *testing.T) {
 	for _, codec := range []Codec{CodecS2, CodecZstd} {
 		f, err := EncodeFrame(Position{}, FrameOptions{Epoch: 1, Codec: codec}, []Record{{Kind: KindEffects, Payload: make([]byte, 1<<20)}})
@@ -263,7 +267,8 @@ func TestSegmentHead(t *testing.T) {
 	}
 }
 
-// TestJoinSector: a frame's header and the last 64 bytes of the mark before it lie in one sector, wherever the mark begins.
+// TestJoinSector checks that a frame header and the last 64 bytes of its join mark are in the same
+// sector, wherever the mark starts.
 func TestJoinSector(t *testing.T) {
 	for off := int64(segmentHeader); off < segmentHeader+2*sector; off++ {
 		j := joinMark{size: joinSize(off), begin: 5, next: 9}

@@ -22,7 +22,7 @@ func fuzzFrames(f *testing.F) [][]byte {
 	return out
 }
 
-// FuzzDecodeFrame: what decodes is whole, within the limit, and decodes to itself.
+// FuzzDecodeFrame checks that an accepted frame is complete, is within the limit, and round-trips.
 func FuzzDecodeFrame(f *testing.F) {
 	for _, b := range fuzzFrames(f) {
 		chance.Add(f, b)
@@ -43,7 +43,8 @@ func FuzzDecodeFrame(f *testing.F) {
 	})
 }
 
-// FuzzReadFrame: a stream is read as DecodeFrame decodes its first frame, and nothing behind it is touched.
+// FuzzReadFrame checks that ReadFrame agrees with DecodeFrame and does not read past the first
+// frame.
 func FuzzReadFrame(f *testing.F) {
 	for _, b := range fuzzFrames(f) {
 		chance.Add(f, b)
@@ -65,7 +66,7 @@ func FuzzReadFrame(f *testing.F) {
 	})
 }
 
-// FuzzSegmentHead: what decodes encodes to the same bytes.
+// FuzzSegmentHead checks that an accepted header encodes to the same bytes.
 func FuzzSegmentHead(f *testing.F) {
 	chance.Add(f, segmentHead{Identity: Identity{Cluster: "c", Group: "g"}, Seq: 1, Created: time.Unix(0, 1)}.encode())
 	chance.Add(f, make([]byte, segmentHeader))
@@ -81,7 +82,7 @@ func FuzzSegmentHead(f *testing.F) {
 	})
 }
 
-// FuzzDiverged: a description is refused or consistent.
+// FuzzDiverged checks that the metadata of a saved suffix is either rejected or consistent.
 func FuzzDiverged(f *testing.F) {
 	b, err := json.Marshal(Diverged{Format: 1, Cluster: "c", Group: "g", From: Position{1, 2, 3}, To: Position{1, 4, 5}, Frames: 1, Records: 2, Bytes: 100})
 	if err != nil {
@@ -96,7 +97,7 @@ func FuzzDiverged(f *testing.F) {
 	})
 }
 
-// FuzzNote: the small files beside the segments.
+// FuzzNote fuzzes the decoder of marker files.
 func FuzzNote(f *testing.F) {
 	chance.Add(f, []byte("repld-wal-note 1 0000000000000000\n{}\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -105,7 +106,7 @@ func FuzzNote(f *testing.F) {
 	})
 }
 
-// FuzzWalk: a walk over any bytes ends, and the search behind its end ends too.
+// FuzzWalk checks that the walker and the search for later frames terminate on any input.
 func FuzzWalk(f *testing.F) {
 	for _, b := range fuzzFrames(f) {
 		chance.Add(f, append(bytes.Clone(b), make([]byte, 200)...))

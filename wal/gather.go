@@ -2,18 +2,21 @@ package wal
 
 import "time"
 
-// gathering is what the Writer's goroutine remembers for WriterOptions.Gather.
+// groupCommitState is the state of the group-commit delay (WriterOptions.Gather). The writer
+// goroutine owns it.
 type gathering struct {
-	count  uint32 // records of the newest frame
-	misses int    // waits in a row that did not pay
-	skip   int    // frames not to wait for
+	count  uint32 // number of records in the previous frame
+	misses int    // consecutive waits that timed out
+	skip   int    // number of upcoming frames that skip the wait
 	timer  *time.Timer
 }
 
-// maxMisses: at worst one frame of 1 << maxMisses waits in vain.
+// maxMisses caps the backoff of the group-commit delay. When waiting does not help, only one frame
+// in 1<<maxMisses still waits.
 const maxMisses = 6
 
-// gather waits until as many records are there as the newest frame had, or Gather has passed.
+// waitForBatch waits until as many records are queued as the previous frame had, or until
+// WriterOptions.Gather has elapsed.
 func (w *Writer) gather() {
 	if w.o.Gather <= 0 || w.count < 2 {
 		return
@@ -45,7 +48,9 @@ func (w *Writer) gather() {
 	w.misses = 0
 }
 
-// want asks for a poke of pace once n records wait, 0 for none. It reports whether fewer do and nothing is urgent.
+// notifyAtCount requests a signal on w.pace once n records are queued; 0 cancels the request. It
+// reports whether the caller should wait: fewer records are queued, no frame is full, and the
+// writer is not stopping.
 func (w *Writer) want(n uint32) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

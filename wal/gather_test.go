@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// three appends three records that go into one frame.
+// appendThree appends three records that go into one frame.
 func three(t *testing.T, w *Writer) {
 	t.Helper()
 	r := Record{Kind: KindEffects, Payload: make([]byte, 1000)}
@@ -16,13 +16,13 @@ func three(t *testing.T, w *Writer) {
 	synctest.Wait()
 }
 
-// TestGather: a frame waits until as many records are there as the frame before had, and then no longer.
+// TestGather checks that a frame waits exactly until it has as many records as the previous frame.
 func TestGather(t *testing.T) {
 	inBubble(t, WriterOptions{Gather: time.Second}, func(l *Log, w *Writer, add func(int)) {
 		began := time.Now()
 		add(1)
 		durableAt(t, l, 1, began, 0)
-		three(t, w) // the frame before had one
+		three(t, w) // the previous frame had one record
 		durableAt(t, l, 4, began, 0)
 		for range 2 {
 			add(1)
@@ -32,7 +32,7 @@ func TestGather(t *testing.T) {
 		durableAt(t, l, 7, began, 0)
 		add(1)
 		durableAt(t, l, 7, began, 0)
-		if err := w.Close(); err != nil { // makes durable what waits, at once
+		if err := w.Close(); err != nil { // flushes the queued records immediately
 			t.Fatal(err)
 		}
 		durableAt(t, l, 8, began, 0)
@@ -43,7 +43,8 @@ func TestGather(t *testing.T) {
 	})
 }
 
-// TestGatherBound: nobody waits for longer than Gather, and after a wait in vain the next frames do not wait at all.
+// TestGatherBound checks that no wait exceeds Gather, and that the next frames do not wait after a
+// timeout.
 func TestGatherBound(t *testing.T) {
 	inBubble(t, WriterOptions{Gather: time.Second}, func(l *Log, w *Writer, add func(int)) {
 		began := time.Now()

@@ -11,11 +11,11 @@ import (
 	"repld/internal/base/bulk"
 )
 
-// HeaderSize is the length of a frame header and of the zero terminator behind the last frame.
+// HeaderSize is the length of a frame header, and of the zero terminator after the last frame.
 const HeaderSize = 64
 
-// Offsets in a frame header; all numbers are little endian. The places of magic, check and hash stay where they are in
-// every future version, so that an unknown version can be told from damage.
+// Offsets in a frame header. All numbers are little endian. The offsets of magic, check and hash
+// must never change, so that an unknown version can be distinguished from corruption.
 const (
 	offMagic     = 0  // "RPF" and the version digit
 	offCodec     = 4  // u8
@@ -28,7 +28,7 @@ const (
 	offEpoch     = 24 // u64
 	offFirst     = 32 // u64
 	offTime      = 40 // i64: unix nanoseconds
-	offPrev      = 48 // u64: hash of the frame before
+	offPrev      = 48 // u64: hash of the previous frame
 	offHash      = 56 // u64: xxhash64(seed = prev, bytes 0..55 and the stored payload)
 )
 
@@ -44,24 +44,24 @@ type Header struct {
 	Stored    uint32    // bytes of payload as stored
 	Raw       uint32    // bytes of payload decompressed
 	Count     uint32    // records, at least 1
-	Epoch     Epoch     // of the active that wrote it
-	First     LSN       // of the first record
+	Epoch     Epoch     // epoch of the active that wrote the frame
+	First     LSN       // LSN of the first record
 	Committed LSN       // committed LSN known when it was written; 0 is unknown
 	Time      time.Time // wall clock of the active when it was written
-	Prev      Hash      // chain hash of the frame before
+	Prev      Hash      // chain hash of the previous frame
 	Hash      Hash      // chain hash of this frame
 }
 
-// Last is the LSN of the frame's last record.
+// Last returns the LSN of the frame's last record.
 func (h Header) Last() LSN { return h.First + LSN(h.Count) - 1 }
 
-// End is the position at the frame's end.
+// End returns the position at the end of the frame.
 func (h Header) End() Position { return Position{Epoch: h.Epoch, LSN: h.Last(), Hash: h.Hash} }
 
-// Size is the length of the whole frame in bytes.
+// Size returns the length of the frame in bytes, including the header.
 func (h Header) Size() int64 { return HeaderSize + int64(h.Stored) }
 
-// encode writes the header but for its hash.
+// encode writes all header fields except the hash to b.
 func (h Header) encode(b []byte) {
 	copy(b[offMagic:], frameMagic)
 	b[3] = frameVersion
@@ -78,8 +78,8 @@ func (h Header) encode(b []byte) {
 	binary.LittleEndian.PutUint16(b[offCheck:], headerCheck(b))
 }
 
-// committedDelta encodes the committed LSN relative to the frame. A distance that does not fit becomes "unknown": a
-// header must never claim more committed than there was (R7).
+// committedDelta encodes the committed LSN relative to the frame's first LSN. A distance that does
+// not fit is encoded as unknown, because a header must never overstate the committed LSN (R7).
 func committedDelta(first, committed LSN) uint32 {
 	if committed == 0 {
 		return math.MaxUint32
@@ -93,8 +93,8 @@ func committedDelta(first, committed LSN) uint32 {
 	return math.MaxUint32
 }
 
-// DecodeHeader decodes and checks the header of a frame, all but the hash, which needs the payload. Errors wrap ErrCorrupt
-// or ErrVersion.
+// DecodeHeader decodes and validates a frame header. It does not verify the hash, which covers the
+// payload. Errors wrap ErrCorrupt or ErrVersion.
 func DecodeHeader(b []byte) (Header, error) {
 	if len(b) < HeaderSize {
 		return Header{}, fmt.Errorf("%w: frame header of %d bytes: want %d", ErrCorrupt, len(b), HeaderSize)
@@ -128,7 +128,7 @@ func DecodeHeader(b []byte) (Header, error) {
 	return h, h.validate()
 }
 
-// validate checks what holds in every header, before anything is allocated.
+// validate checks the invariants of a header. It runs before the payload is allocated.
 func (h Header) validate() error {
 	switch {
 	case h.Codec != CodecNone && h.Codec != CodecS2 && h.Codec != CodecZstd:
@@ -155,7 +155,8 @@ func (h Header) checkLimit(limit uint32) error {
 	return nil
 }
 
-// chainHash is the hash of a frame whose first HeaderSize bytes are head (its own hash field is not covered).
+// chainHash computes the hash of a frame from its header bytes, excluding the hash field, and its
+// stored payload.
 func chainHash(prev Hash, head, stored []byte) Hash {
 	var d xxhash.Digest
 	d.ResetWithSeed(uint64(prev))
@@ -167,8 +168,9 @@ func chainHash(prev Hash, head, stored []byte) Hash {
 	return Hash(d.Sum64())
 }
 
-// headerCheck lets a header be trusted apart from its payload: the length in it tells where a torn frame would have ended.
-// A CRC rather than bits of a hash, because it catches every flip of up to three bits and every burst of up to 16.
+// headerCheck computes the header's own checksum. It lets recovery trust the length field of a torn
+// frame, and so find where the frame would have ended. It is a CRC rather than a truncated hash,
+// because a CRC detects all errors of up to three bits and all bursts of up to 16.
 func headerCheck(b []byte) uint16 {
 	return crc16(crc16(0xffff, b[:offCheck]), b[offCheck+2:offHash])
 }

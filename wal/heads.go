@@ -7,26 +7,27 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// headState is what a segment file's first bytes are.
+// headState classifies the header of a segment file.
 type headState uint8
 
 const (
 	headGood headState = iota
-	headZero           // prepared, not yet in use
+	headZero           // preallocated, not yet in use
 	headBad
 )
 
-// segmentFile is a segment file as recovery and Verify find it.
+// segmentFile describes a segment file found by recovery or Verify.
 type segmentFile struct {
-	seq   uint64 // by its name
+	seq   uint64 // sequence number from the file name
 	path  string
 	size  int64
 	state headState
 	head  segmentHead
-	err   error // headBad: why
+	err   error // the cause if state is headBad
 }
 
-// readSegmentFile reads the header of a segment file. The error is an I/O error.
+// readSegmentFile reads the header of a segment file. It returns only I/O errors; an invalid header
+// is reported in the result.
 func readSegmentFile(fs vfs.FS, dir string, seq uint64) (segmentFile, error) {
 	s := segmentFile{seq: seq, path: fs.PathJoin(dir, segmentName(seq))}
 	f, err := fs.Open(s.path)
@@ -50,7 +51,7 @@ func readSegmentFile(fs vfs.FS, dir string, seq uint64) (segmentFile, error) {
 	return s, nil
 }
 
-// check compares a good header with the file's name and the log's identity (D20, H3).
+// check compares a valid header with the file name and the log's identity (D20, H3).
 func (s segmentFile) check(want *Identity) error {
 	refuse := func(expected, got string) error {
 		return &CorruptError{Kind: ErrForeign, File: s.path, Expected: expected, Found: got,
@@ -72,7 +73,7 @@ func (s segmentFile) check(want *Identity) error {
 	return nil
 }
 
-// unreadable is the error for a file whose header is not good where it has to be.
+// headerError returns the error for a segment that must have a valid header but does not.
 func (s segmentFile) unreadable(good Position, proof string) error {
 	e := &CorruptError{File: s.path, Expected: fmt.Sprintf("the header of segment %d", s.seq), Found: "zeros", Good: good, Proof: proof, Advice: adviseRepair}
 	if s.err != nil {
@@ -90,8 +91,9 @@ const (
 	adviseLimit   = "nothing was changed: raise the frame limit"
 )
 
-// arrange checks what segment files say of themselves and of their order, before any frame is read. It returns how many of
-// them are in use; the others hold no good header and are all behind those.
+// checkSegmentOrder checks the headers and the numbering of the segment files, before any frame is
+// read. It returns the number of files in use. The remaining files, files[used:], have no valid
+// header.
 func arrange(dir func(string) string, files []segmentFile, want *Identity) (used int, err error) {
 	for i, s := range files {
 		if i > 0 && s.seq != files[i-1].seq+1 {

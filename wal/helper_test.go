@@ -25,7 +25,7 @@ func testIdentity() Identity {
 	return Identity{Cluster: "test", Group: "default", Incarnation: [16]byte{1, 2, 3}}
 }
 
-// testOptions are those of a small log in memory.
+// testOptions returns the options for a small in-memory log.
 func testOptions(fs vfs.FS) Options {
 	return Options{FS: fs, Dir: "wal", Identity: testIdentity(), SegmentBytes: 16 << 10}
 }
@@ -38,7 +38,8 @@ func (fs blockFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.O
 	return &blockFile{File: f}, err
 }
 
-// blockFile keeps what it wrote last, so that bytes which another file changed meanwhile would come back.
+// blockFile caches its last write, so it would overwrite changes made through another handle with
+// stale bytes.
 type blockFile struct {
 	vfs.File
 	last []byte // up to offset end
@@ -78,8 +79,8 @@ func testOpen(t testing.TB, o Options) (*Log, Recovery) {
 	return l, rec
 }
 
-// chain builds n frames of count records each behind prev. Payloads are random, so that no two frames are alike, and size
-// bytes long.
+// chain builds n frames of count records each that follow prev. Each payload is size random bytes,
+// so all frames differ.
 func chain(t testing.TB, prev Position, n, count, size int, o FrameOptions) []*Frame {
 	t.Helper()
 	if o.Epoch == 0 {
@@ -109,7 +110,7 @@ func randomBytes(rng *rand.Rand, n int) []byte {
 	return b
 }
 
-// appendChain appends frames of one record, each with a sync of its own.
+// appendChain appends single-record frames, syncing after each.
 func appendChain(t testing.TB, l *Log, n, size int) []*Frame {
 	t.Helper()
 	frames := chain(t, l.End(), n, 1, size, FrameOptions{})
@@ -126,7 +127,7 @@ func mustAppend(t testing.TB, l *Log, frames ...*Frame) {
 	}
 }
 
-// readAll reads every frame behind the LSN that is there.
+// readAll reads all available frames after the given LSN.
 func readAll(t testing.TB, l *Log, after LSN) []*Frame {
 	t.Helper()
 	r, err := l.NewReader(after)
@@ -160,7 +161,7 @@ func sameFrames(t testing.TB, got, want []*Frame) {
 	}
 }
 
-// testContext ends when the test hangs.
+// testContext returns a context that expires if the test hangs.
 func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	t.Cleanup(cancel)
@@ -205,7 +206,7 @@ func sorted(s []string) []string {
 	return s
 }
 
-// reseal changes a segment header and gives it a good checksum again.
+// editSegmentHeader modifies a segment header and recomputes its checksum.
 func reseal(b []byte, change func(b []byte)) {
 	change(b)
 	binary.LittleEndian.PutUint64(b[248:], xxhash.Sum64(b[:248]))

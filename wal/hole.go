@@ -5,32 +5,36 @@ import (
 	"fmt"
 )
 
-// Hole is a part of the log that is damaged or missing and whose both ends are known: this node's own records say by which chain hash the
-// log goes on behind it. So whatever fills it exactly is what stood there, whoever sent it (R8).
+// Hole is a corrupt or missing range of the log whose start and end are both known. The chain hash
+// at its end comes from this node's own data, so frames that fill it exactly are the original ones,
+// whichever peer sent them (R8).
 type Hole struct {
-	From  Position // end of the last sound frame before it
-	To    Position // the last one that is missing ends here; Epoch 0: only LSN and hash are known
-	Seq   uint64   // segment
-	File  string   // its path
-	Found string   // what is there instead
+	From  Position // end of the last valid frame before the hole
+	To    Position // end of the last missing frame; Epoch is 0 if unknown
+	Seq   uint64   // sequence number of the segment
+	File  string   // path of the segment
+	Found string   // what was found instead of valid data
 	Proof string   // how To is known
-	// Open: behind To nothing of this log is left, and nothing proves that nothing was there. Filling it leaves a doubt (Recovery.Doubt).
+	// Open is true if nothing remains of the log after To, and there is no proof that it ended
+	// there. Filling such a hole sets Recovery.Doubt.
 	Open bool
 
-	off   int64 // where the missing frames begin in the file
-	cont  int64 // where sound frames go on, 0: nowhere in this file
-	build bool  // the file is missing or its header is damaged: it begins at From
-	made  segmentHead
+	off   int64 // file offset of the first missing frame
+	cont  int64 // offset where valid frames resume; 0 if not in this file
+	build bool  // the file is missing or its header is corrupt; it starts at From
+	// header is written to the file if rebuildHeader is set.
+	made segmentHead
 
-	last Position // where the segment is known to end, zero if that is not known …
-	end  int64    // … and at which offset, 0 if that is not known
-	cuts uint64   // of an open log: Log.mu.cuts when it was found
+	last Position // end position of the segment; zero if unknown
+	end  int64    // end offset of the segment; 0 if unknown
+	cuts uint64   // for an open log: Log.mu.cuts when the hole was found
 }
 
-// Empty reports whether no frame is missing: only a header or a mark between frames is damaged.
+// Empty reports whether no frame is missing, that is, only a segment header or a join mark is
+// corrupt.
 func (h Hole) Empty() bool { return h.From.LSN == h.To.LSN }
 
-// String says which records are missing, where.
+// String returns the missing LSN range and its location.
 func (h Hole) String() string {
 	if h.Empty() {
 		return fmt.Sprintf("%s at offset %d (no record is missing)", h.File, h.off)
@@ -38,16 +42,18 @@ func (h Hole) String() string {
 	return fmt.Sprintf("LSN %d to %d in %s at offset %d", h.From.LSN+1, h.To.LSN, h.File, h.off)
 }
 
-// ErrRoom says that a sound frame behind the hole is not where it belongs (a write that went astray, D13): what is missing before it does not take
-// the room that is there. Hole.Beyond is the hole that takes it in.
+// ErrRoom means that the missing frames do not match the size of the hole, because the valid frame
+// after it is at the wrong offset (a misdirected write, D13). Hole.Beyond extends the hole to
+// include that frame.
 var ErrRoom = errors.New("the frames do not match the size of the damaged range")
 
-// ErrNoHole says that a log which Open refuses has no hole that Fill could fill: it is not damaged in this way, or one end of the damage is
-// not known.
+// ErrNoHole means that Fill cannot repair a log that Open rejects. Either the damage is of another
+// kind, or its start or end is unknown.
 var ErrNoHole = errors.New("cannot be repaired in place")
 
-// FindHole looks, changing nothing, for the first hole of a log that Open refuses with ErrCorrupt. known is a position that other records (the
-// state) prove durable; its LSN is what Open was given as KnownDurable. Errors: ErrNoHole, I/O errors.
+// FindHole returns the first hole in a log that Open rejects with ErrCorrupt. It does not modify
+// the log. known is a position that another source (the state) proves durable; its LSN is the
+// KnownDurable that was passed to Open. The error is ErrNoHole or an I/O error.
 func FindHole(o Options, known Position) (Hole, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -61,7 +67,7 @@ func FindHole(o Options, known Position) (Hole, error) {
 	return s.find()
 }
 
-// searcher walks through a damaged log as recovery does, and goes on behind the damage.
+// holeScanner scans a corrupt log as recovery does, but continues past the corruption.
 type searcher struct {
 	recoverer
 	known Position
@@ -102,7 +108,7 @@ func (s *searcher) read() error {
 	return nil
 }
 
-// next returns the first segment behind seq that has a good header.
+// next returns the first segment after seq that has a valid header, or nil.
 func (s *searcher) next(seq uint64) *segmentFile {
 	for i := range s.files {
 		if s.files[i].seq > seq && s.files[i].state == headGood {
@@ -112,9 +118,9 @@ func (s *searcher) next(seq uint64) *segmentFile {
 	return nil
 }
 
-// find steps from segment to segment until something is wrong.
+// find scans the segments in order and returns the first hole.
 func (s *searcher) find() (Hole, error) {
-	// Segment 1 begins a log; with a damaged header its zero head says the same.
+	// Only segment 1 can have a corrupt header here, and it starts at the zero position.
 	pos, seq := s.files[0].head.Prev, s.files[0].seq
 	if s.files[0].state != headGood {
 		pos = Position{}
@@ -138,7 +144,8 @@ func (s *searcher) find() (Hole, error) {
 	}
 }
 
-// segment walks through one segment. It returns a hole, or where the segment ends and the next one has to begin.
+// segment scans one segment. It returns either a hole or the segment's end position, at which the
+// next segment must begin.
 func (s *searcher) segment(f segmentFile) (*Hole, Position, error) {
 	file, w, seg, err := s.open(f)
 	if err != nil {
@@ -170,19 +177,20 @@ func (s *searcher) segment(f segmentFile) (*Hole, Position, error) {
 		return h, Position{}, h.goesOn(&window{f: file, limit: f.size}, l)
 	}
 	if next.seq > f.seq+1 && st.found != foundBad {
-		return nil, w.pos, nil // this one is whole; what is between it and the next is not
+		return nil, w.pos, nil // this segment is intact; the hole is between it and next
 	}
 	h.toEnd()
 	return h, Position{}, nil
 }
 
-// toEnd makes the hole reach to the end of its segment.
+// extendToSegmentEnd extends the hole to the end of its segment.
 func (h *Hole) toEnd() {
 	h.To, h.cont, h.Proof = h.last, h.end, fmt.Sprintf("the next segment starts after %v", h.last)
 }
 
-// Beyond returns the hole that reaches over the sound frame behind h, to the one after that or to the end of the segment. Fill asked for it with ErrRoom.
-// Errors: ErrNoHole, I/O errors.
+// Beyond returns a larger hole that includes the valid frame after h and ends at the next valid
+// frame or at the end of the segment. Call it when Fill returns ErrRoom. The error is ErrNoHole or
+// an I/O error.
 func (h Hole) Beyond(o Options) (Hole, error) {
 	o.EnsureDefaults()
 	f, err := o.FS.Open(h.File)
@@ -216,7 +224,7 @@ func (h Hole) Beyond(o Options) (Hole, error) {
 	return h, nil
 }
 
-// goesOn makes a sound frame further on in the same file the hole's end.
+// endAtFrame ends the hole just before l, a valid frame later in the same file.
 func (h *Hole) goesOn(win *window, l *later) error {
 	b, err := win.bytes(l.Offset, HeaderSize)
 	if err != nil {
@@ -231,7 +239,8 @@ func (h *Hole) goesOn(win *window, l *later) error {
 	return nil
 }
 
-// lastHole is recovery's decision about the last segment in use, and where the log has to reach if that is to refuse it.
+// lastHole applies recovery's decision to the last segment in use. If recovery would reject the
+// log, it determines how far the log must be restored.
 func (s *searcher) lastHole(h *Hole, f segmentFile, w *walker, st step) (_ *Hole, end Position, err error) {
 	var behind []segmentFile
 	for _, b := range s.files {
@@ -248,7 +257,7 @@ func (s *searcher) lastHole(h *Hole, f segmentFile, w *walker, st step) (_ *Hole
 	}
 	v := decide(t)
 	if v.Action == actionKeep && len(behind) > 0 && behind[0].seq != f.seq+1 {
-		// The last segment is gone; what was in it is repaired, and a file that was prepared behind it is left.
+		// The last segment is missing. Rebuild it, and keep the preallocated file after it.
 		h, err := s.headless(f.seq+1, segmentFile{}, false, w.pos)
 		return &h, end, err
 	}
@@ -259,7 +268,7 @@ func (s *searcher) lastHole(h *Hole, f segmentFile, w *walker, st step) (_ *Hole
 	if l := t.Later; l != nil && l.File == f.path {
 		return h, end, h.goesOn(&window{f: w.win.f, limit: f.size}, l)
 	} else if l != nil && !l.SameWrite {
-		return nil, w.pos, nil // in the next file, whose header is damaged
+		return nil, w.pos, nil // the frame is in the next file, whose header is corrupt
 	}
 	if s.mark != nil && s.mark.LSN > w.pos.LSN {
 		h.To = *s.mark
@@ -274,7 +283,7 @@ func (s *searcher) lastHole(h *Hole, f segmentFile, w *walker, st step) (_ *Hole
 	return h, end, nil
 }
 
-// headless is a segment that is missing or whose header is damaged, behind pos.
+// headerHole returns the hole for the segment after pos, which is missing or has a corrupt header.
 func (s *searcher) headless(seq uint64, f segmentFile, there bool, pos Position) (Hole, error) {
 	h := Hole{From: pos, Seq: seq, File: s.dir.join(segmentName(seq)), Found: "no such file", off: segmentHeader, build: true,
 		made: segmentHead{Identity: s.o.Identity, Seq: seq, Prev: pos}}
@@ -302,7 +311,7 @@ func (s *searcher) headless(seq uint64, f segmentFile, there bool, pos Position)
 	}
 	next := s.next(seq)
 	if next == nil && !there {
-		h.To, h.Proof = pos, "a preallocated segment follows it" // an empty one
+		h.To, h.Proof = pos, "a preallocated segment follows it" // an empty hole
 		return h, nil
 	}
 	if next == nil || next.head.Prev.LSN < pos.LSN || next.head.Prev.LSN == pos.LSN && next.head.Prev != pos {

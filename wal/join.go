@@ -6,27 +6,32 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A join mark stands before a frame that was written together with the frames before it, without a sync between them (a
-// standby appends several frames at once). Only with it can recovery tell "damage before a durable frame" from "a write of
-// several frames of which the disk kept a later one": frames of one write prove nothing about each other.
+// A join mark precedes a frame that was written together with the previous frame, with no sync
+// between them, as when a standby appends several frames at once. Recovery needs it to distinguish
+// corruption before a durable frame from a torn write of which only a later frame reached the disk.
 //
-// The mark is a 64-byte header, padding, and the same header again. The padding brings the second copy and the frame's
-// header into one disk sector, so that a frame that is there has its mark.
+// The mark is a 64-byte header, followed if necessary by padding and a second copy of the header.
+// The padding puts the second copy in the same disk sector as the frame's header, so that a frame
+// never reaches the disk without its mark.
 //
-//	0 magic "RPJ1" · 4 length of the whole mark u32 · 8 first LSN of the write u64 · 16 first LSN of the frame behind u64
-//	24 zero [32] · 56 xxhash64 of bytes 0..55
+//	 0  magic "RPJ1"
+//	 4  length of the whole mark, u32
+//	 8  first LSN of the write, u64
+//	16  first LSN of the following frame, u64
+//	24  32 zero bytes
+//	56  xxhash64 of bytes 0..55
 const (
 	joinMagic = "RPJ1"
 	sector    = 512
 )
 
 type joinMark struct {
-	size  int64 // of the mark, padding included
+	size  int64 // length of the mark, including padding
 	begin LSN   // first LSN of the write
-	next  LSN   // first LSN of the frame behind the mark
+	next  LSN   // first LSN of the frame after the mark
 }
 
-// joinSize is the size of a mark at off.
+// joinSize returns the size of a mark that starts at off.
 func joinSize(off int64) int64 {
 	if off%sector+2*HeaderSize <= sector {
 		return HeaderSize

@@ -2,20 +2,23 @@ package wal
 
 import "bytes"
 
-// later is a sound frame behind the place where the log seems to end.
+// validFrameAfter describes a valid frame found after the apparent end of the log.
 type later struct {
 	File   string
 	Offset int64
 	First  LSN
 	Last   LSN
-	// SameWrite: it was written together with what is missing, so it does not prove that the missing part was durable.
+	// SameWrite is true if the frame was written together with the missing data. It then does not
+	// prove that the missing data was durable.
 	SameWrite bool
 }
 
-// findLater searches a file from off on for a sound frame with LSN ≥ expected, at any byte offset. Frames of lower LSNs
-// are what a recycled segment still holds of its former life; they are stepped over whole, so that nothing inside a
-// client's value is taken for a frame (see nested for the one that has lost its beginning). A frame of another write ends
-// the search; one of the same write is returned if there is no better.
+// findValidFrameAfter searches every byte offset from off on for a valid frame with LSN ≥ expected.
+// It returns the first such frame that belongs to another write, or else one of the same write.
+//
+// Frames with lower LSNs are stale data in a recycled segment. They are skipped entirely, so that
+// bytes in a client value are not mistaken for a frame. See hasNestedFrame for stale frames whose
+// start has been overwritten.
 func findLater(win *window, file string, off int64, expected LSN) (*later, error) {
 	var weak *later
 	for {
@@ -44,7 +47,8 @@ func findLater(win *window, file string, off int64, expected LSN) (*later, error
 	}
 }
 
-// nextHeader returns the next sound frame header from off on and where it is, -1 if there is none. Its payload was not looked at.
+// nextHeader returns the first valid frame header at or after off, and its offset, which is -1 if
+// there is none. It does not check the payload.
 func nextHeader(win *window, off int64) (h Header, at int64, err error) {
 	for {
 		b, err := win.ahead(off, HeaderSize)
@@ -67,7 +71,8 @@ func nextHeader(win *window, off int64) (h Header, at int64, err error) {
 	}
 }
 
-// soundFrame reports whether the frame with this header at off is sound by itself.
+// isValidFrame reports whether the frame at off is complete and matches the hash in its header h.
+// It does not check that the frame continues the chain.
 func soundFrame(win *window, off int64, h Header) (bool, error) {
 	if off+h.Size() > win.limit {
 		return false, nil
@@ -79,8 +84,9 @@ func soundFrame(win *window, off int64, h Header) (bool, error) {
 	return chainHash(h.Prev, b, b[HeaderSize:]) == h.Hash, nil
 }
 
-// nested reports whether a frame in a segment's file has the header of another one inside: a client may store such values. If that segment were recycled
-// and the outer frame lost its beginning to a new one, the inner frame could not be told from one that follows damage.
+// hasNestedFrame reports whether a frame in the segment contains another frame header, which a
+// client can store as a value. Such a segment must not be recycled: once the start of the outer
+// frame is overwritten, the inner one looks like a valid frame after corruption.
 func nested(win *window) (bool, error) {
 	end := int64(0)
 	for off := int64(segmentHeader); ; off++ {
@@ -95,7 +101,8 @@ func nested(win *window) (bool, error) {
 	}
 }
 
-// sameWrite reports whether the frame at off was written in one go with the record expected.
+// sameWrite reports whether the frame at off was part of the same write as the record with LSN
+// expected.
 func sameWrite(win *window, off int64, first, expected LSN) (bool, error) {
 	if off < segmentHeader+HeaderSize {
 		return false, nil
@@ -108,9 +115,9 @@ func sameWrite(win *window, off int64, first, expected LSN) (bool, error) {
 	return ok && j.next == first && j.begin <= expected, nil
 }
 
-// neverWhole reports whether the bytes at a damaged place prove that the write of the frame there never reached the disk
-// completely, so that it was never synced and never acked. It rests on two properties of disks: sectors of 512 bytes are
-// written whole or not at all, and bit rot does not turn a run of bytes into zeros.
+// provablyTorn reports whether the bytes of an invalid frame prove that its write never completely
+// reached the disk, and so was never synced or acknowledged. It relies on two properties of disks:
+// 512-byte sectors are written atomically, and bit rot does not turn a run of bytes into zeros.
 func neverWhole(win *window, s step) (bool, error) {
 	b, err := win.bytes(s.off, HeaderSize)
 	if err != nil || len(b) < HeaderSize {
@@ -127,30 +134,31 @@ func neverWhole(win *window, s step) (bool, error) {
 		return false, err
 	}
 	if len(b) == HeaderSize && !allZero(b) && !looksWritten(b) {
-		return true, nil // the terminator belongs to the write, and it is not there
+		return true, nil // the write's terminator is missing
 	}
 	if s.head.Codec == CodecNone {
-		return false, nil // zeros may be the client's own; elsewhere looksTorn saw to it that there are none
+		return false, nil // zeros may be client data; looksTorn rules that out only if compressed
 	}
 	return zeroSector(win, s.off+HeaderSize, end)
 }
 
-// tornHeader reports whether one of two sectors that share a header still holds the zero terminator that was there before.
+// tornHeader reports whether one part of a header that spans two sectors still holds the previous
+// write's zero terminator.
 func tornHeader(a, b []byte) bool {
-	const enough = 4 // bytes of the magic in front, of the hash at the end
+	const enough = 4 // bytes of the leading magic or the trailing hash
 	zeroA, zeroB := allZero(a), allZero(b)
 	return zeroA && !zeroB && len(a) >= enough || zeroB && !zeroA && len(b) >= enough
 }
 
-// looksWritten reports whether b begins what a following write would have put there.
+// looksWritten reports whether b starts with a frame header or a join mark, as a later write would.
 func looksWritten(b []byte) bool {
 	_, err := DecodeHeader(b)
 	_, ok := decodeJoin(b)
 	return err == nil || ok
 }
 
-// zeroSector reports whether the part of [off, end) in one of its sectors is nothing but zeros; parts too short to tell
-// are passed over.
+// hasZeroSector reports whether [off, end) is all zeros within any one sector. It ignores partial
+// sectors that are too short to be conclusive.
 func zeroSector(win *window, off, end int64) (bool, error) {
 	for off < end {
 		next := min(end, off-off%sector+sector)
@@ -166,11 +174,12 @@ func zeroSector(win *window, off, end int64) (bool, error) {
 	return false, nil
 }
 
-// looksTorn reports whether a compressed payload holds a client's zeros (compressors copy what they skip) where zeroSector could look: as many as a
-// sector has, or those of a header at the end. Wherever the payload comes to lie, zeros in it are no proof then.
+// looksTorn reports whether hasZeroSector could match a compressed payload at some file offset: the
+// payload contains a sector's worth of zeros, or ends in HeaderSize zeros. Such zeros can be client
+// data, because compressors copy the input that they skip, so they would not prove a torn write.
 func looksTorn(stored []byte) bool {
 	const zero = "\x00"
-	for i := sector - 1; i < len(stored); i += sector { // so many zeros cover one of these bytes
+	for i := sector - 1; i < len(stored); i += sector { // any such run covers one of these bytes
 		if stored[i] != 0 {
 			continue
 		}

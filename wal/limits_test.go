@@ -11,7 +11,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// allocated is how many bytes fn has allocated, at least.
+// allocated returns a lower bound on the bytes that fn allocates.
 func allocated(fn func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -20,7 +20,7 @@ func allocated(fn func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// claim is a frame that says to hold stored and raw bytes, with a good header check.
+// frameWithSizes returns a frame whose header declares the given sizes and has a valid checksum.
 func claim(t *testing.T, codec Codec, stored, raw uint32, payload []byte) []byte {
 	t.Helper()
 	f, err := EncodeFrame(Position{}, FrameOptions{Epoch: 1, Codec: CodecNone}, []Record{{Kind: KindEffects, Payload: []byte("x")}})
@@ -36,7 +36,8 @@ func claim(t *testing.T, codec Codec, stored, raw uint32, payload []byte) []byte
 	return b
 }
 
-// TestNoMemoryAhead: a frame takes memory as its bytes arrive, whatever its header says; sizes above the limit take none.
+// TestNoMemoryAhead checks that memory is allocated as bytes arrive, whatever the header declares,
+// and not at all for sizes above the limit.
 // Faults: W12 (a header that claims 500 MiB before 1 KiB)
 func TestNoMemoryAhead(t *testing.T) {
 	kib := bytes.Repeat([]byte{7}, 1<<10)
@@ -54,7 +55,8 @@ func TestNoMemoryAhead(t *testing.T) {
 	}
 }
 
-// TestBomb: what a kilobyte decompresses to is bounded by what its header says, and that by the frame limit.
+// TestBomb checks that decompression is bounded by the size in the header, which is in turn bounded
+// by the frame limit.
 // Faults: W12 (zstd of 64 MiB of zeros behind a header that claims less)
 func TestBomb(t *testing.T) {
 	var packed bytes.Buffer

@@ -13,32 +13,35 @@ import (
 	"repld/internal/base/turn"
 )
 
-// Log is one group's log in one directory. All methods are safe for concurrent use.
+// Log is the write-ahead log of one group, stored in one directory. All methods are safe for
+// concurrent use.
 //
-// Lock order: fills, app, head, then mu; the preparer's and a Writer's own locks are taken last and never held while another is taken.
+// The lock order is fills, app, head, mu. The locks of the preallocator and the Writer are acquired
+// last, and are never held while acquiring another lock.
 type Log struct {
 	o    Options
 	dir  *directory
 	prep *preparer
 	dec  decoders
 
-	// app is held by whoever changes the end of the log: AppendFrames, the Writer's goroutine, TruncateTail, Reset, Close. It
-	// is held during writes and syncs.
+	// app serializes changes to the end of the log: AppendFrames, the writer goroutine,
+	// TruncateTail, Reset and Close. It is held during writes and syncs.
 	app struct {
 		turn.Mutex
 		tip
 	}
 
-	// head serializes what changes the beginning of the log.
+	// head serializes changes to the start of the log.
 	head struct {
 		turn.Mutex
-		leaving *segment // no longer in the log; its file may still be there, and no later one may go before it
+		leaving *segment // leaving is a trimmed segment whose file may still exist. It must be removed before any later segment.
 	}
 
-	// fills is held by Fill, which has files of its own and waits for a peer before it takes head.
+	// fills serializes calls to Fill, which uses a staging file and waits for a peer before it
+	// acquires head.
 	fills turn.Mutex
 
-	// mu guards what readers see. It is held for moments only.
+	// mu guards the state that readers see. It is only held briefly.
 	mu struct {
 		sync.Mutex
 		segs    []*segment // ascending, never empty
@@ -46,23 +49,24 @@ type Log struct {
 		end     Position // end of the last published frame
 		durable Position // end of the last synced frame
 		readers map[*Reader]struct{}
-		writer  *Writer // the open one
+		writer  *Writer // the open Writer, if any
 		cuts    uint64  // counts TruncateTail and Reset
-		epochs  Epochs  // as far as somebody has asked; see Log.Epochs
-		filled  uint64  // counts Fill
+		epochs  Epochs  // extended on demand by Log.Epochs
+		filled  uint64  // changes with every Fill
 		failed  error   // wraps ErrFailed
 		closed  bool
 	}
 
-	busy  atomic.Int64 // unix ns when the present write or sync began, 0 if none
+	busy  atomic.Int64 // start of the current write or sync in Unix ns; 0 if none
 	stats struct {
 		frames, records, bytes, writes, syncs, syncTime, rotations atomic.Uint64
 	}
 }
 
-// Open recovers the log in o.Dir, or creates it, by the rules in the package comment. On return every frame up to
-// Recovery.End is durable and the clean-stop mark is gone. Errors: *CorruptError (ErrCorrupt, ErrForeign, ErrVersion; nothing was
-// changed), I/O errors.
+// Open recovers the log in o.Dir as described in the package comment, or creates it. On return,
+// every frame up to Recovery.End is durable and the clean-shutdown marker has been removed. The
+// error is an I/O error or a *CorruptError (ErrCorrupt, ErrForeign or ErrVersion); in the latter
+// case the log is unchanged.
 func Open(o Options) (*Log, Recovery, error) {
 	begin := time.Now()
 	o.EnsureDefaults()
@@ -88,7 +92,7 @@ func Open(o Options) (*Log, Recovery, error) {
 	return l, r.rec, nil
 }
 
-// start takes over what recovery found and starts the preparer.
+// start initializes the log from the result of recovery and starts the preallocator.
 func (l *Log) start(r *recoverer) error {
 	last := r.segs[len(r.segs)-1]
 	if err := l.openLast(last); err != nil {
@@ -107,7 +111,7 @@ func (l *Log) start(r *recoverer) error {
 	return nil
 }
 
-// openLast makes s the segment that is appended to. app is held, or nobody else knows the log yet.
+// openLast opens s for appending. The caller must hold l.app, unless the log is not shared yet.
 func (l *Log) openLast(s *segment) error {
 	f, err := l.o.FS.OpenReadWrite(s.path, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -117,7 +121,7 @@ func (l *Log) openLast(s *segment) error {
 	return nil
 }
 
-// closeLast closes the file that is appended to, once. app is held.
+// closeLast closes the current segment's file if it is open. The caller must hold l.app.
 func (l *Log) closeLast() error {
 	f := l.app.file
 	if l.app.file = nil; f == nil {
@@ -126,39 +130,41 @@ func (l *Log) closeLast() error {
 	return f.Close()
 }
 
-// Start is the position just before the first retained frame.
+// Start returns the position just before the first retained frame.
 func (l *Log) Start() Position {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.segs[0].prev
 }
 
-// End is the end of the last published frame. It may not be durable yet.
+// End returns the end of the last published frame, which may not be durable yet.
 func (l *Log) End() Position {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.end
 }
 
-// Durable is the end of the last synced frame.
+// Durable returns the end of the last synced frame.
 func (l *Log) Durable() Position {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.durable
 }
 
-// Failed returns the error (wrapping ErrFailed) after which nothing is appended or acked any more, nil while all is well.
+// Failed returns the error that failed the log, which wraps ErrFailed, or nil. A failed log appends
+// and acknowledges nothing.
 func (l *Log) Failed() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.failed
 }
 
-// Fail makes the log fail from outside: a watchdog over Busy calls it when a sync is stuck. A sync that completes later
-// does not move Durable (R10).
+// Fail marks the log as failed. A watchdog that polls Busy calls it when a sync is stuck. If the
+// sync completes later, it does not advance Durable (R10).
 func (l *Log) Fail(err error) { _ = l.fail(err) }
 
-// fail makes the failure sticky, wakes all who wait, and returns the error to hand on. The first failure wins.
+// fail records the failure, wakes all waiters, and returns the log's sticky error. Only the first
+// failure is recorded.
 func (l *Log) fail(err error) error {
 	l.mu.Lock()
 	if l.mu.failed == nil {
@@ -174,7 +180,8 @@ func (l *Log) fail(err error) error {
 	return failed
 }
 
-// usable reports why the end of the log must not be changed. app is held.
+// checkWritable returns an error if the end of the log must not be changed. The caller must hold
+// l.app.
 func (l *Log) usable(byWriter bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -189,12 +196,13 @@ func (l *Log) usable(byWriter bool) error {
 	return nil
 }
 
-// SettleDoubt durably forgets that a tail was cut whose records may have been durable (Recovery.Doubt). Call it once this
-// node's right to vote no longer depends on it: after "not a voter" was persisted, or the peers were asked (R8, R11).
+// SettleDoubt durably clears Recovery.Doubt, the record that a truncated tail may have been
+// durable. Call it once this node's right to vote no longer depends on it: after the node has
+// persisted that it is not a voter, or has asked its peers (R8, R11).
 func (l *Log) SettleDoubt() error { return l.dir.removeNote(noteDoubt) }
 
-// Close closes an open Writer, syncs, and writes the clean-stop mark. Readers get ErrClosed. A failed log gets no mark, and
-// its error is returned.
+// Close closes the Writer if one is open, syncs, and writes the clean-shutdown marker. Readers get
+// ErrClosed. If the log has failed, Close writes no marker and returns the failure.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	w := l.mu.writer
@@ -226,7 +234,7 @@ func (l *Log) Close() error {
 	return failed
 }
 
-// markClean syncs what is written and records that nothing follows.
+// markClean syncs the current segment and writes the clean-shutdown marker.
 func (l *Log) markClean() error {
 	if err := l.app.file.Sync(); err != nil {
 		return fmt.Errorf("sync segment %s: %w", l.app.seg.path, err)

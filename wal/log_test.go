@@ -137,7 +137,8 @@ func TestLookup(t *testing.T) {
 	}
 }
 
-// A segment goes only when all of it may: its last record is what somebody still needs until the caller says otherwise (D19).
+// A segment is trimmed only if all of its records, including the last, are at or below keepAfter
+// (D19).
 func TestTruncateHeadKeepsTheNeeded(t *testing.T) {
 	l, _ := testOpen(t, testOptions(vfs.NewMem()))
 	for len(l.Segments()) < 4 {
@@ -154,7 +155,8 @@ func TestTruncateHeadKeepsTheNeeded(t *testing.T) {
 	}
 }
 
-// TestTruncateHeadRecycles: files go round, a recycled file never yields an old frame, and the start survives a restart.
+// TestTruncateHeadRecycles checks that files are reused, that a recycled file never yields a stale
+// frame, and that the log's start survives a restart.
 func TestTruncateHeadRecycles(t *testing.T) {
 	fs := crashmem.New()
 	o := testOptions(fs)
@@ -181,7 +183,7 @@ func TestTruncateHeadRecycles(t *testing.T) {
 		if _, err := l.FrameAt(start.LSN); start.LSN > 0 && !errors.Is(err, ErrTrimmed) {
 			t.Fatalf("FrameAt below the start: %v", err)
 		}
-		if round%3 == 2 { // not closed in order, so that recovery has to look behind the end
+		if round%3 == 2 { // unclean shutdown, so that recovery searches past the end
 			clone := fs.CrashClone(vfs.CrashCloneCfg{})
 			co := o
 			co.FS = clone
@@ -278,7 +280,8 @@ func checkSaved(t *testing.T, fs vfs.FS, dir string, d Diverged, want []*Frame) 
 	sameFrames(t, got, want)
 }
 
-// R9: when a cut has returned, the suffix that it saved survives a power cut that loses everything which was not synced: content and name.
+// Once TruncateTail has returned, the saved suffix and its directory entry survive a power failure
+// that loses all unsynced data (R9).
 func TestSavedSuffixIsDurable(t *testing.T) {
 	fs := crashmem.New()
 	o := testOptions(fs)
@@ -322,7 +325,8 @@ func TestTruncateTailRefuses(t *testing.T) {
 	}
 }
 
-// A snapshot below what both histories share: the records in between are in the new history, and only those behind are saved.
+// If the snapshot is older than the end of the common prefix, Reset saves only the records after
+// that prefix. The others are in the new history.
 func TestResetBelowKnown(t *testing.T) {
 	fs := vfs.NewMem()
 	l, _ := testOpen(t, testOptions(fs))

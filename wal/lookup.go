@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// PositionAt returns the greatest frame end at or below lsn; the start and the end of the log count. Errors: ErrTrimmed below
-// the start.
+// PositionAt returns the last frame boundary at or before lsn, which may be the start or the end of
+// the log. It returns ErrTrimmed if lsn is before the start.
 func (l *Log) PositionAt(lsn LSN) (Position, error) {
 	for {
 		pos, err := l.positionAt(lsn)
@@ -48,7 +48,8 @@ func (l *Log) positionAt(lsn LSN) (Position, error) {
 	return pos, err
 }
 
-// FrameAt returns the frame that contains the record. Errors: ErrTrimmed, ErrGap behind the end.
+// FrameAt returns the frame that contains lsn. It returns ErrTrimmed if the record has been
+// trimmed, and ErrGap if it is past the end of the log.
 func (l *Log) FrameAt(lsn LSN) (f *Frame, err error) {
 	for {
 		if f, err = l.inMemory(lsn); f != nil || err != nil {
@@ -67,7 +68,8 @@ func (l *Log) FrameAt(lsn LSN) (f *Frame, err error) {
 	}
 }
 
-// TimeOf returns the wall-clock time of the frame that contains the record. Errors as FrameAt.
+// TimeOf returns the wall-clock time of the frame that contains lsn. It returns the same errors as
+// FrameAt.
 func (l *Log) TimeOf(lsn LSN) (time.Time, error) {
 	f, err := l.FrameAt(lsn)
 	if err != nil {
@@ -76,7 +78,8 @@ func (l *Log) TimeOf(lsn LSN) (time.Time, error) {
 	return f.Time, nil
 }
 
-// inMemory returns the frame that contains the record if it is in memory, nil if it is only on disk.
+// cachedFrame returns the frame that contains lsn from the tail cache, or nil if it is only on
+// disk.
 func (l *Log) inMemory(lsn LSN) (*Frame, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,17 +96,20 @@ func trimmed(lsn LSN, start Position) error {
 	return fmt.Errorf("%w: LSN %d, the log begins at %d", ErrTrimmed, lsn, start.LSN+1)
 }
 
-// segmentOf returns the segment that holds the record, else the last one. Log.mu is held.
+// segmentOf returns the segment that contains lsn, or else the last segment. The caller must hold
+// l.mu.
 func (l *Log) segmentOf(lsn LSN) *segment {
 	i := sort.Search(len(l.mu.segs), func(i int) bool { return l.mu.segs[i].last.LSN >= lsn })
 	return l.mu.segs[min(i, len(l.mu.segs)-1)]
 }
 
-// errInMemory says that no file has the record yet.
+// errInMemory means that the record is not in a segment file yet.
 var errInMemory = errors.New("the record is in memory")
 
-// scan walks through the segment of the record behind lsn until stop, from some frame at or before it. Behind the last frame
-// of the segment stop sees a step that is no frame. It starts again if the log was cut or trimmed meanwhile. Errors: errInMemory, if it was cut and grew again.
+// scan iterates over the segment that contains record lsn+1, starting at or before that record,
+// until stop returns true. After the segment's last frame, stop gets a step that is not a frame.
+// scan restarts if the log is truncated or trimmed concurrently, and returns errInMemory if the log
+// was truncated and has grown again.
 func (l *Log) scan(lsn LSN, stop func(*walker, step) bool) error {
 	for {
 		l.mu.Lock()

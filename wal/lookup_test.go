@@ -6,7 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestPlacesAreLearned: after a restart the log does not know where frames of its earlier life begin. Whoever looks one up leaves places behind, so that the next one reads a small part of the segment.
+// TestLookupExtendsIndex checks that a lookup in a segment without an index adds index entries, so
+// that the next lookup reads only a small part of the segment.
 func TestPlacesAreLearned(t *testing.T) {
 	o := testOptions(vfs.NewMem())
 	o.SegmentBytes = 64 * indexEvery
@@ -18,7 +19,7 @@ func TestPlacesAreLearned(t *testing.T) {
 	}
 	l, _ = testOpen(t, o)
 	s := l.mu.segs[0]
-	s.index = nil // as in a segment that was not written in this life
+	s.index = nil // simulate a segment that has no index yet
 	look := func(lsn LSN) {
 		t.Helper()
 		if f, err := l.FrameAt(lsn); err != nil || f.First != lsn {

@@ -2,12 +2,13 @@ package wal
 
 import "sort"
 
-// memoryTail keeps the newest frames for readers that follow the log closely, within a budget. Invariant: every published frame that is not yet in a segment, because it was not synced, is here, so that
-// nobody looks for it in a file. Log.mu guards it.
+// tailCache keeps the newest frames in memory, within a size limit, for readers near the end of the
+// log. It always holds every frame that is published but not yet synced, so readers never look for
+// those in a file. Log.mu guards it.
 type memoryTail struct {
 	limit  int64
 	cost   int64
-	frames []*Frame // from head on
+	frames []*Frame // the cached frames are frames[head:]
 	head   int
 }
 
@@ -17,7 +18,8 @@ func (t *memoryTail) push(f *Frame) {
 	t.cost += f.cost()
 }
 
-// trim forgets the oldest frames beyond the budget, never the newest one. It is called when all of them were synced.
+// trim evicts the oldest frames until the cache is within its limit, but never the newest frame.
+// All frames must have been synced.
 func (t *memoryTail) trim() {
 	for t.cost > t.limit && len(t.frames)-t.head > 1 {
 		t.cost -= t.frames[t.head].cost()
@@ -31,7 +33,8 @@ func (t *memoryTail) trim() {
 	}
 }
 
-// shed forgets the newest frame, too, if it is beyond the budget by itself.
+// evictOversized is like trim, but also evicts the newest frame if that alone exceeds the limit. It
+// returns that frame's size, or 0.
 func (t *memoryTail) shed() (bytes int64) {
 	t.trim()
 	if t.cost <= t.limit || len(t.frames) == t.head {
@@ -43,7 +46,7 @@ func (t *memoryTail) shed() (bytes int64) {
 	return bytes
 }
 
-// holding returns the frame that contains the LSN, nil if it is not in memory.
+// frameAt returns the frame that contains lsn, or nil if it is not cached.
 func (t *memoryTail) holding(lsn LSN) *Frame {
 	live := t.frames[t.head:]
 	if len(live) == 0 || lsn < live[0].First || lsn > live[len(live)-1].Last() {
@@ -52,7 +55,8 @@ func (t *memoryTail) holding(lsn LSN) *Frame {
 	return live[sort.Search(len(live), func(i int) bool { return live[i].Last() >= lsn })]
 }
 
-// opening returns where the epoch begins that follows that of at, if the frames in memory tell.
+// nextBoundary returns the start of the first epoch after at.Epoch, if the cached frames are enough
+// to determine it.
 func (t *memoryTail) opening(at Position) (Opening, bool) {
 	live := t.frames[t.head:]
 	i := sort.Search(len(live), func(i int) bool { return live[i].Epoch > at.Epoch })
@@ -65,7 +69,7 @@ func (t *memoryTail) opening(at Position) (Opening, bool) {
 	return Opening{After: at, First: live[i].End()}, true
 }
 
-// cut forgets all frames behind lsn.
+// truncate drops all frames after lsn.
 func (t *memoryTail) cut(lsn LSN) {
 	n := len(t.frames)
 	for n > t.head && t.frames[n-1].Last() > lsn {

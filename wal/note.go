@@ -13,24 +13,26 @@ import (
 	"repld/internal/base/strict"
 )
 
-// Notes are small files beside the segments: one line with a magic and a checksum, then JSON. They are written under
-// another name, synced and renamed, so they are whole or absent.
+// Markers are small files next to the segments. Each has one line with a magic string and a
+// checksum, followed by JSON. A marker is written under a temporary name, synced and renamed, so it
+// appears atomically.
 const (
 	noteMagic  = "repld-wal-note 1 "
-	noteClean  = "clean"  // cleanNote: the log was closed in order
-	noteIntent = "intent" // intentNote: a cut or reset is under way
-	noteDoubt  = "doubt"  // Cut: a tail was cut that may have been durable
-	noteEpochs = "epochs" // Epochs: up to the log's start, or what was that once
+	noteClean  = "clean"  // cleanMarker: the log was closed cleanly
+	noteIntent = "intent" // intentMarker: a truncation or reset is in progress
+	noteDoubt  = "doubt"  // Cut: a truncated tail may have been durable
+	noteEpochs = "epochs" // Epochs: the history up to the log's current or an earlier start
 	maxNote    = 512 << 10
 )
 
-// cleanNote is the clean-stop mark: nothing follows End.
+// cleanMarker is the clean-shutdown marker. It records that the log ends at End.
 type cleanNote struct {
 	End Position `json:"end"`
 	Seq uint64   `json:"seq"`
 }
 
-// intentNote makes a cut or reset, which change several files, atomic: whoever finds it does it again.
+// intentMarker makes a truncation or reset atomic although it changes several files: if recovery
+// finds the marker, it redoes the operation.
 type intentNote struct {
 	Op  string   `json:"op"`  // intentCut or intentReset
 	To  Position `json:"to"`  // the log ends here afterwards
@@ -42,7 +44,7 @@ const (
 	intentReset = "reset"
 )
 
-// writeNote makes a note durable, name and all.
+// writeMarker durably writes a marker file and its directory entry.
 func (d *directory) writeNote(name string, v any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -59,10 +61,11 @@ func (d *directory) writeNote(name string, v any) error {
 	return d.sync()
 }
 
-// removeNote removes a note durably; a missing one is no error.
+// removeMarker durably removes a marker. A missing marker is not an error.
 func (d *directory) removeNote(name string) error { return d.remove(name) }
 
-// readNote decodes a note into v. It reports false if there is none; a damaged note is a *CorruptError.
+// readMarker decodes a marker into v and reports whether it exists. It returns a *CorruptError if
+// the marker is corrupt.
 func readNote(fs vfs.FS, dir, name string, v any) (bool, error) {
 	path := fs.PathJoin(dir, name)
 	b, err := durable.ReadFile(fs, path, maxNote)

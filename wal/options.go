@@ -16,9 +16,9 @@ const (
 	DefaultMaxFrameBytes = 512<<20 + 1<<20
 	// DefaultSegmentBytes is the size of a segment file.
 	DefaultSegmentBytes = 64 << 20
-	// DefaultMemoryBytes is what the log keeps in memory for readers that follow it.
+	// DefaultMemoryBytes is the size of the cache of recent frames for readers.
 	DefaultMemoryBytes = 8 << 20
-	// DefaultQueueBytes is how much may wait for a Writer before Admit blocks.
+	// DefaultQueueBytes is how much data may be queued in a Writer before Admit blocks.
 	DefaultQueueBytes = 64 << 20
 	// DefaultFrameBytes is the raw size at which a Writer closes a frame.
 	DefaultFrameBytes = 1 << 20
@@ -28,11 +28,11 @@ const (
 	defaultSpares   = 2
 )
 
-// Identity names the log: a segment of another identity is refused (ErrForeign).
+// Identity identifies a log. A segment with a different identity is rejected with ErrForeign.
 type Identity struct {
 	Cluster     string   // 1 to 72 bytes
 	Group       string   // 1 to 72 bytes
-	Incarnation [16]byte // of the node that owns the directory
+	Incarnation [16]byte // incarnation of the node that owns the directory
 }
 
 func (id Identity) validate() error {
@@ -47,24 +47,25 @@ func (id Identity) validate() error {
 // Options configure a Log.
 type Options struct {
 	FS       vfs.FS   // all I/O goes through it; default vfs.Default
-	Dir      string   // directory of this log alone; created if missing
+	Dir      string   // used only by this log; created if missing
 	Identity Identity // must be the one that the directory was created with
 
 	// SegmentBytes is the size of segment files; default 64 MiB. Use 64 KiB or so on vfs.MemFS, whose sync copies whole files.
 	SegmentBytes int64
 	// MaxFrameBytes bounds the stored and the raw payload of a frame; default 513 MiB, at most 1 GiB.
 	MaxFrameBytes uint32
-	// MemoryBytes bounds the newest frames kept for readers; default 8 MiB.
+	// MemoryBytes limits the cache of recent frames for readers; default 8 MiB.
 	MemoryBytes int64
 	// Spares is how many trimmed segments are kept for reuse; default 2, negative for none.
 	Spares int
-	// KnownDurable is the highest LSN that other records (state, peers) prove durable here. Recovery never ends below it (R8).
+	// KnownDurable is the highest LSN that other sources (the state, peers) prove to have been
+	// durable in this log. Open fails if the log ends before it (R8).
 	KnownDurable LSN
-	// Logger gets what recovery and background work have to say; default: nothing is logged.
+	// Logger receives messages from recovery and background work. By default nothing is logged.
 	Logger *slog.Logger
 }
 
-// EnsureDefaults fills what is unset.
+// EnsureDefaults sets unset options to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -86,7 +87,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports the first setting that cannot work.
+// Validate returns an error for the first invalid option.
 func (o *Options) Validate() error {
 	if o.Dir == "" {
 		return fmt.Errorf("log directory is not set")
@@ -106,10 +107,10 @@ func (o *Options) Validate() error {
 	return nil
 }
 
-// FrameTimes is what a frame of a Writer took until it was durable here.
+// FrameTimes breaks down the time that a Writer took to make a frame durable locally.
 type FrameTimes struct {
 	Last    LSN
-	Queued  time.Duration // from its first record to the frame being made
+	Queued  time.Duration // from the first record's Append until encoding started
 	Encoded time.Duration // checksum and compression
 	Synced  time.Duration // write and sync
 }
@@ -118,24 +119,29 @@ type FrameTimes struct {
 type WriterOptions struct {
 	// Epoch goes into every frame; it must not be below the epoch of the log's end.
 	Epoch Epoch
-	// Codec compresses frames; default CodecS2. What does not shrink is stored raw.
+	// Codec compresses frames; default CodecS2. A payload that does not shrink is stored
+	// uncompressed.
 	Codec Codec
 	// Committed returns the committed LSN known now; it goes into the frame header. Default: always 0 (unknown).
 	Committed func() LSN
 	// OnDurable is called after each sync, from the writer goroutine, with the position that is durable now. It must not block.
 	OnDurable func(Position)
-	// OnFrame is called before OnDurable, from the writer goroutine, with what took how long. It must not block.
+	// OnFrame is called from the writer goroutine with each frame's timings, before OnDurable. It
+	// must not block.
 	OnFrame func(FrameTimes)
 	// OnError is called once, from the writer goroutine, when a write or sync failed (R10). It must not block.
 	OnError func(error)
-	// QueueBytes is how much may wait before Admit blocks; default 64 MiB.
+	// QueueBytes is how much data may be queued before Admit blocks; default 64 MiB.
 	QueueBytes int
-	// Pace is how long after a frame was begun the next one waits for that frame's records to be through (Writer.Progress), unless
-	// a whole frame has gathered. It makes few large frames out of many small ones while standbys sync; 0, the default, never waits.
+	// Pace delays a frame until the previous one is committed (see Writer.Progress), for at most
+	// this long after the previous one was started. A full frame is never delayed. This merges many
+	// small frames into a few large ones while the standbys sync. The default, 0, disables the
+	// delay.
 	Pace time.Duration
-	// Gather is how long a frame waits, at most, until as many records are there as the frame before had: callers that were told together come again
-	// together, and without it the first of them makes a frame alone that all others wait behind. While that does not pay, it is done seldom; 0, the
-	// default, never waits.
+	// Gather is the maximum group-commit delay: how long a frame waits to collect as many records
+	// as the previous frame had. Callers that were acknowledged together tend to write again
+	// together. Without the delay, the first of them gets its own frame and all the others wait for
+	// its sync. The Writer backs off while the delay does not help. The default, 0, disables it.
 	Gather time.Duration
 	// FrameBytes is the raw size at which a frame is closed; default 1 MiB. A larger record is a frame of its own.
 	FrameBytes int

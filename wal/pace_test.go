@@ -14,7 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// paced opens a log and a Writer with a Pace, in a bubble with its own clock, and closes the log at the end. Four records of 1000 bytes do not fit one frame.
+// withPacedWriter runs fn in a synctest bubble with a log and a Writer that has the given Pace, and
+// then closes the log. Four records of 1000 bytes do not fit in one frame.
 func paced(t *testing.T, pace time.Duration, fn func(l *Log, w *Writer, add func(n int))) {
 	t.Helper()
 	inBubble(t, WriterOptions{Pace: pace}, fn)
@@ -39,7 +40,7 @@ func inBubble(t *testing.T, o WriterOptions, fn func(l *Log, w *Writer, add func
 					t.Fatal(err)
 				}
 			}
-			synctest.Wait() // the writer has done all that it does without a further word
+			synctest.Wait() // until the writer is blocked
 		})
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
@@ -47,7 +48,7 @@ func inBubble(t *testing.T, o WriterOptions, fn func(l *Log, w *Writer, add func
 	})
 }
 
-// durableAt fails unless the log is durable up to lsn after so much time.
+// durableAt fails the test unless the log is durable up to lsn and the given time has passed.
 func durableAt(t *testing.T, l *Log, lsn LSN, began time.Time, passed time.Duration) {
 	t.Helper()
 	if got, took := l.Durable().LSN, time.Since(began); got != lsn || took != passed {
@@ -55,12 +56,13 @@ func durableAt(t *testing.T, l *Log, lsn LSN, began time.Time, passed time.Durat
 	}
 }
 
-// TestPaceProgress: a frame waits until the records of the one before it are through, all of them, and no longer.
+// TestPaceProgress checks that a frame waits exactly until all records of the previous frame are
+// committed.
 func TestPaceProgress(t *testing.T) {
 	paced(t, time.Hour, func(l *Log, w *Writer, add func(int)) {
 		began := time.Now()
 		add(1)
-		durableAt(t, l, 1, began, 0) // the first frame has none before it
+		durableAt(t, l, 1, began, 0) // the first frame does not wait
 		add(2)
 		durableAt(t, l, 1, began, 0)
 		w.Progress(1)
@@ -69,11 +71,11 @@ func TestPaceProgress(t *testing.T) {
 		add(1)
 		w.Progress(2)
 		synctest.Wait()
-		durableAt(t, l, 3, began, 0) // record 3 is of the same frame
+		durableAt(t, l, 3, began, 0) // record 3 is in the same frame
 		w.Progress(3)
 		synctest.Wait()
 		durableAt(t, l, 4, began, 0)
-		w.Progress(4) // before there is anything to wait
+		w.Progress(4) // before the next frame is queued
 		add(1)
 		durableAt(t, l, 5, began, 0)
 		if f := readAll(t, l, 1)[0]; f.Count != 2 {
@@ -82,7 +84,8 @@ func TestPaceProgress(t *testing.T) {
 	})
 }
 
-// TestPaceBound: nobody waits for longer than Pace after the frame before was begun, even if nothing is ever through (R12).
+// TestPaceBound checks that a frame waits at most Pace from the start of the previous frame, even
+// if nothing is ever committed (R12).
 func TestPaceBound(t *testing.T) {
 	paced(t, time.Second, func(l *Log, w *Writer, add func(int)) {
 		began := time.Now()
@@ -102,7 +105,7 @@ func TestPaceBound(t *testing.T) {
 	})
 }
 
-// TestPaceFull: a frame that is full does not wait, the one behind it does.
+// TestPaceFull checks that a full frame does not wait, but the next one does.
 func TestPaceFull(t *testing.T) {
 	paced(t, time.Hour, func(l *Log, w *Writer, add func(int)) {
 		began := time.Now()
@@ -118,7 +121,8 @@ func TestPaceFull(t *testing.T) {
 	})
 }
 
-// TestPaceClose: Close makes durable what waits, at once; a failure ends the wait too, without another write (R10).
+// TestPaceClose checks that Close flushes waiting records immediately, and that a failure ends the
+// wait without another write (R10).
 func TestPaceClose(t *testing.T) {
 	paced(t, time.Hour, func(l *Log, w *Writer, add func(int)) {
 		began := time.Now()
@@ -171,17 +175,18 @@ func TestPaceNone(t *testing.T) {
 	})
 }
 
-// TestPaceOrder: whatever is through when, every record is in the log once, under its LSN, in the order of Append.
+// TestPaceOrder checks that every record is logged once, with its LSN and in Append order,
+// regardless of when Progress is called.
 func TestPaceOrder(t *testing.T) {
 	o := testOptions(vfs.NewMem())
 	o.SegmentBytes = 64 << 10
 	l, _ := testOpen(t, o)
 	var w *Writer
 	ready := make(chan struct{})
-	var frames int // by the writer goroutine only
+	var frames int // accessed only by the writer goroutine
 	w, err := l.NewWriter(WriterOptions{Epoch: 1, FrameBytes: 4 << 10, Pace: 200 * time.Microsecond, OnDurable: func(p Position) {
 		<-ready
-		if frames++; frames%3 != 0 { // every third frame is never through
+		if frames++; frames%3 != 0 { // every third frame gets no Progress call
 			w.Progress(p.LSN)
 		}
 	}})
@@ -230,8 +235,8 @@ func TestPaceOrder(t *testing.T) {
 	}
 }
 
-// TestBusyPreparation: a disk that hangs while the next segment is prepared shows in Busy like one that hangs in a write (D17), and the Writer ends once the log
-// was failed for it (R12).
+// TestBusyPreparation checks that a disk stall during preallocation shows in Busy like a stalled
+// write (D17), and that the Writer stops once the log is failed (R12).
 // Faults: D17 (a hanging preparation)
 func TestBusyPreparation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -258,7 +263,7 @@ func TestBusyPreparation(t *testing.T) {
 				t.Fatal(err)
 			}
 			synctest.Wait()
-			time.Sleep(time.Nanosecond) // of this bubble's clock: Busy is 0 at the moment in which it begins
+			time.Sleep(time.Nanosecond) // advance the fake clock, or Busy would still be 0
 		}
 		waited := time.Since(began)
 		time.Sleep(7 * time.Second)

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// ParsePosition reads what Position.String writes: epoch/LSN/hash, the hash as 16 hexadecimal digits.
+// ParsePosition parses the format of Position.String: epoch/LSN/hash, with the hash as 16
+// hexadecimal digits.
 func ParsePosition(text string) (Position, error) {
 	bad := func() (Position, error) {
 		return Position{}, fmt.Errorf("%q is not a position: want EPOCH/LSN/HASH, like 3/1042/9f86d081884c7d65", text)

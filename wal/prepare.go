@@ -11,9 +11,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// preparer makes the next segment file ready ahead of need, in the background: a zero-filled file or a recycled one, synced,
-// under its final name, with zeros where the header will be. A write into such a file changes no metadata, which makes
-// its sync about twice as fast as that of a growing file.
+// preallocator creates the next segment file in the background, before it is needed. The file is
+// zero-filled or recycled, is synced, has its final name, and has a zero header. Writing to such a
+// file changes no metadata, so it syncs about twice as fast as a growing file.
 type preparer struct {
 	dir    *directory
 	size   int64
@@ -23,12 +23,12 @@ type preparer struct {
 	cond *sync.Cond // on mu
 	mu   struct {
 		sync.Mutex
-		want   uint64   // sequence number asked for, 0: none
-		ready  uint64   // sequence number of the file that is ready, 0: none
-		busy   bool     // making want
-		err    error    // why the last attempt failed
-		stop   bool     //
-		spares []uint64 // recycled files, by the sequence number they had
+		want   uint64 // requested sequence number; 0 if none
+		ready  uint64 // sequence number of the file that is ready, 0: none
+		busy   bool   // the file for want is being created
+		err    error  // why the last attempt failed
+		stop   bool
+		spares []uint64 // former sequence numbers of the recycled files
 	}
 }
 
@@ -38,7 +38,7 @@ func newPreparer(dir *directory, size int64, logger *slog.Logger) *preparer {
 	return p
 }
 
-// run is the preparer's goroutine.
+// run is the preallocator's goroutine.
 func (p *preparer) run() {
 	defer close(p.done)
 	p.mu.Lock()
@@ -54,7 +54,7 @@ func (p *preparer) run() {
 	}
 }
 
-// make prepares the wanted file. p.mu is held, but not during I/O.
+// allocate creates the requested file. The caller must hold p.mu, which is released during I/O.
 func (p *preparer) make() {
 	seq, spare := p.mu.want, uint64(0)
 	if n := len(p.mu.spares); n > 0 {
@@ -63,7 +63,8 @@ func (p *preparer) make() {
 	p.mu.busy = true
 	p.mu.Unlock()
 	err := prepareFile(p.dir, seq, spare, p.size)
-	// A disk without room for a whole segment may be far from full. A smaller one lets the node live until it refuses writes, and those that delete go on.
+	// A disk without space for a whole segment may be far from full. A smaller segment keeps the
+	// node running until it starts rejecting writes, and lets deletes continue.
 	for size := p.size / 8; errors.Is(err, syscall.ENOSPC) && size >= max(p.size/64, minSegmentBytes); size /= 8 {
 		err = prepareFile(p.dir, seq, 0, size)
 	}
@@ -77,7 +78,7 @@ func (p *preparer) make() {
 	p.cond.Broadcast()
 }
 
-// request asks for the file of a segment; it does not wait.
+// request starts preallocating segment seq. It does not block.
 func (p *preparer) request(seq uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,7 +92,8 @@ func (p *preparer) requestLocked(seq uint64) {
 	}
 }
 
-// take waits until the file of a segment is ready and hands it over. After a failure in the background it tries once more.
+// take waits until the file of segment seq is ready and transfers it to the caller. If the
+// background attempt failed, it retries once.
 func (p *preparer) take(seq uint64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,7 +113,8 @@ func (p *preparer) take(seq uint64) error {
 	return nil
 }
 
-// quiesce waits for work under way and removes the file that is ready. The caller keeps others from asking for one.
+// discardNext waits for any preallocation in progress and removes the preallocated file. The caller
+// must prevent concurrent requests.
 func (p *preparer) quiesce() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -136,29 +139,29 @@ func (p *preparer) close() {
 	<-p.done
 }
 
-// addSpare hands over a recycled file.
+// addSpare makes a recycled file available for reuse.
 func (p *preparer) addSpare(seq uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.spares = append(p.mu.spares, seq)
 }
 
-// spareCount is how many recycled files wait.
+// spareCount returns the number of recycled files available.
 func (p *preparer) spareCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.mu.spares)
 }
 
-// forgetSpares makes the preparer use no recycled file any more.
+// forgetSpares drops all recycled files from the list, so that none of them is reused.
 func (p *preparer) forgetSpares() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.spares = nil
 }
 
-// prepareFile makes NNN.seg: prewritten, with a zero header, name and contents durable. spare is the number of a recycled
-// file to use, 0 for none.
+// preallocateFile durably creates NNN.seg with all blocks written and a zero header. spare is the
+// number of a recycled file to reuse, or 0.
 func prepareFile(d *directory, seq, spare uint64, size int64) error {
 	from := d.join(segmentName(seq) + tmpSuffix)
 	if spare != 0 && clearSpare(d, spare, size) == nil {
@@ -172,9 +175,9 @@ func prepareFile(d *directory, seq, spare uint64, size int64) error {
 	return d.sync()
 }
 
-// clearSpare puts zeros where the header and the first frame's header of a recycled file are, durably. What follows are
-// frames of lower LSNs, which recovery knows for what they are. To be sure of that the file is read, which costs less than to write it twice. A file
-// that does not fit is removed.
+// clearSpare durably zeroes the segment header and the first frame header of a recycled file. The
+// rest holds frames with lower LSNs, which recovery recognizes as stale. clearSpare reads the file
+// to make sure of that, which is cheaper than zeroing it. It removes a file that is unsuitable.
 func clearSpare(d *directory, spare uint64, size int64) error {
 	path := d.join(spareName(spare))
 	f, err := d.fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
@@ -203,7 +206,8 @@ func clearSpare(d *directory, spare uint64, size int64) error {
 	return err
 }
 
-// zeroFile makes a file of zeros and syncs it, now and then on the way so that no burst of dirty pages delays the log's syncs.
+// zeroFile creates and syncs a zero-filled file. It also syncs at intervals, so that a burst of
+// dirty pages does not delay the log's own syncs.
 func zeroFile(d *directory, path string, size int64) error {
 	const syncEvery = 8 << 20
 	if err := d.fs.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -225,8 +229,8 @@ func zeroFile(d *directory, path string, size int64) error {
 	return nil
 }
 
-// beginSegment writes the header of a prepared file and syncs it, before any frame: a segment with a header proves that
-// everything before it was durable.
+// beginSegment writes and syncs the header of a preallocated file, before any frame is written to
+// it. A segment header proves that everything before the segment was durable.
 func beginSegment(f vfs.File, h segmentHead) error {
 	b := append(h.encode(), make([]byte, HeaderSize)...)
 	if err := writeAt(f, b, 0); err != nil {

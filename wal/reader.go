@@ -7,23 +7,25 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Reader follows the log from one position on: from memory what is still there, else from disk. A frame is delivered as soon
-// as it is published, which is before it is written and durable. One goroutine uses a Reader at a time; Close may come from any.
+// Reader tails the log from a given position. It reads from the tail cache if possible, and
+// otherwise from disk. It returns a frame as soon as the frame is published, which is before it is
+// written and durable. Only one goroutine may use a Reader at a time, but any goroutine may call
+// Close.
 type Reader struct {
 	l      *Log
 	notify chan struct{}
 
-	disk diskReader // owned by the goroutine that reads, or under Log.mu while reading is false
+	disk diskReader // owned by the reading goroutine; guarded by Log.mu while reading is false
 
 	// Written by the goroutine that reads, under Log.mu.
 	pos Position // end of the last frame delivered
 
 	// Guarded by Log.mu.
-	err     error // why nothing more is delivered
+	err     error // terminal error, if any
 	reading bool  // disk is in use outside the lock
 }
 
-// diskReader is a Reader's place in a segment file.
+// diskReader is a Reader's cursor in a segment file.
 type diskReader struct {
 	seg  *segment // nil when no file is open; counted in seg.refs
 	file vfs.File
@@ -31,8 +33,9 @@ type diskReader struct {
 	cuts uint64 // Log.mu.cuts when the walk began
 }
 
-// NewReader returns a reader of the frames behind the LSN, which has to be a frame's end (or the log's start). Errors: ErrTrimmed
-// below the start, ErrGap if it is no frame's end or beyond the log, ErrClosed.
+// NewReader returns a reader for the frames after the given LSN, which must be the end of a frame
+// or the start of the log. It returns ErrTrimmed if the LSN is before the start, ErrGap if it is
+// inside a frame or past the end, and ErrClosed if the log is closed.
 func (l *Log) NewReader(after LSN) (*Reader, error) {
 	pos, err := l.PositionAt(after)
 	if err != nil {
@@ -54,14 +57,16 @@ func (l *Log) NewReader(after LSN) (*Reader, error) {
 	return r, nil
 }
 
-// Position is the end of the last frame delivered, or where the reader began.
+// Position returns the end of the last frame read, or the reader's starting position.
 func (r *Reader) Position() Position { return r.pos }
 
-// Notify returns a channel that gets a value when TryNext may have something new to say: a frame, a cut, a failure, the
-// close. It holds one value at most, so call TryNext until it returns nil before waiting on it.
+// Notify returns a channel that is signaled when TryNext may have a new result: a frame was
+// published, or the log was truncated, failed or was closed. Signals are coalesced, so call TryNext
+// until it returns nil before waiting on the channel.
 func (r *Reader) Notify() <-chan struct{} { return r.notify }
 
-// Next returns the next frame and waits for it if need be. Errors: those of TryNext, and the context's.
+// Next returns the next frame, blocking until there is one. It returns the errors of TryNext or the
+// context's error.
 func (r *Reader) Next(ctx context.Context) (*Frame, error) {
 	for {
 		f, err := r.TryNext()
@@ -76,8 +81,9 @@ func (r *Reader) Next(ctx context.Context) (*Frame, error) {
 	}
 }
 
-// TryNext returns the next frame, or nil if there is none yet. Errors: ErrClosed; ErrTrimmed if the place was trimmed away;
-// ErrDiverged if the log was cut below it; ErrFailed at the end of a failed log; a *CorruptError for damage on disk.
+// TryNext returns the next frame, or nil if there is none yet. The error is ErrClosed; ErrTrimmed
+// if the reader's position has been trimmed; ErrDiverged if the log was truncated to before that
+// position; ErrFailed at the end of a failed log; or a *CorruptError for corruption on disk.
 func (r *Reader) TryNext() (*Frame, error) {
 	for {
 		f, again, err := r.attempt()
@@ -90,15 +96,16 @@ func (r *Reader) TryNext() (*Frame, error) {
 	}
 }
 
-// Err is the reason why nothing more will be delivered, nil while there is none. A caller that holds a frame back asks it before
-// using the frame: ErrDiverged means that the frame may have been cut since.
+// Err returns the error that stopped the reader, or nil. A caller that delays using a frame must
+// check Err first: ErrDiverged means that the frame may have been truncated since it was read.
 func (r *Reader) Err() error {
 	r.l.mu.Lock()
 	defer r.l.mu.Unlock()
 	return r.stateLocked()
 }
 
-// attempt looks once: in memory, then on disk. again is true if the log changed under the read.
+// readOnce tries to read the next frame, first from memory and then from disk. again is true if the
+// log was truncated during the read.
 func (r *Reader) attempt() (f *Frame, again bool, err error) {
 	l := r.l
 	l.mu.Lock()
@@ -130,7 +137,7 @@ func (r *Reader) attempt() (f *Frame, again bool, err error) {
 	}
 	if r.disk.cuts != l.mu.cuts {
 		r.disk.closeLocked()
-		return nil, true, nil // what was read may be part of what was cut
+		return nil, true, nil // the frame may have been truncated
 	}
 	if err != nil {
 		r.disk.closeLocked()
@@ -140,7 +147,7 @@ func (r *Reader) attempt() (f *Frame, again bool, err error) {
 	return f, false, nil
 }
 
-// stateLocked reports why the reader must stop. Log.mu is held.
+// errLocked returns an error if the reader must stop. The caller must hold Log.mu.
 func (r *Reader) stateLocked() error {
 	l := r.l
 	if r.err == nil && r.pos.LSN < l.mu.segs[0].prev.LSN {
@@ -152,7 +159,8 @@ func (r *Reader) stateLocked() error {
 	return r.err
 }
 
-// aimLocked chooses the segment that holds the frame behind pos. It reports whether its file has yet to be opened. Log.mu is held.
+// seekLocked selects the segment that contains the frame after pos, and reports whether its file
+// still has to be opened. The caller must hold Log.mu.
 func (d *diskReader) aimLocked(l *Log, pos Position) (open bool) {
 	s := l.segmentOf(pos.LSN + 1)
 	if d.seg == s && d.file != nil && d.cuts == l.mu.cuts && d.walk.pos == pos {
@@ -167,7 +175,7 @@ func (d *diskReader) aimLocked(l *Log, pos Position) (open bool) {
 	return true
 }
 
-// read returns the frame behind lsn. Log.mu is not held.
+// read returns the frame after lsn. The caller must not hold Log.mu.
 func (d *diskReader) read(l *Log, open bool, lsn LSN) (*Frame, error) {
 	if open {
 		f, err := l.o.FS.Open(d.seg.path)
@@ -193,18 +201,19 @@ func (d *diskReader) read(l *Log, open bool, lsn LSN) (*Frame, error) {
 	}
 }
 
-// closeLocked lets the segment go. Log.mu is held; closing a file that was only read does not block.
+// closeLocked releases the segment. The caller must hold Log.mu; closing a read-only file does not
+// block.
 func (d *diskReader) closeLocked() {
 	if d.seg != nil {
 		d.seg.refs--
 	}
 	if d.file != nil {
-		_ = d.file.Close() // only read
+		_ = d.file.Close() // read-only
 	}
 	*d = diskReader{}
 }
 
-// Close lets the reader's resources go and ends a Next that waits.
+// Close releases the reader's resources and unblocks a waiting Next.
 func (r *Reader) Close() {
 	l := r.l
 	l.mu.Lock()
@@ -227,14 +236,14 @@ func (r *Reader) wake() {
 	}
 }
 
-// wakeReaders tells all readers that something changed. Log.mu is held.
+// wakeReaders notifies all readers of a change. The caller must hold l.mu.
 func (l *Log) wakeReaders() {
 	for r := range l.mu.readers {
 		r.wake()
 	}
 }
 
-// isRead reports whether there are readers.
+// hasReaders reports whether any Reader is open.
 func (l *Log) isRead() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

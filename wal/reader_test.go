@@ -45,7 +45,8 @@ func TestReadersFollowWriter(t *testing.T) {
 	t.Run("from disk", func(t *testing.T) { testReadersFollowWriter(t, blockFS{vfs.NewMem()}, 1) })
 }
 
-// TestReadersAheadOfTheDisk: what is published and not in a file yet is read from memory, however little of that there is.
+// TestReadersAheadOfTheDisk checks that published frames that are not in a file yet are read from
+// memory, however small the tail cache is.
 func TestReadersAheadOfTheDisk(t *testing.T) {
 	o := testOptions(blockFS{vfs.NewMem()})
 	o.MemoryBytes = 1
@@ -102,8 +103,9 @@ func testReadersFollowWriter(t *testing.T, fs vfs.FS, memory int64) {
 	}
 }
 
-// TestReaderAndTruncation: a reader behind a cut gets ErrDiverged, one before it goes on with the new history; a trim below a
-// reader does not matter, above it gives ErrTrimmed.
+// TestReaderAndTruncation checks that a reader past the truncation point gets ErrDiverged, while an
+// earlier one continues with the new history. Trimming affects a reader only if it removes its
+// position (ErrTrimmed).
 func TestReaderAndTruncation(t *testing.T) {
 	for _, memory := range []int64{1, 1 << 20} {
 		o := testOptions(vfs.NewMem())
@@ -120,7 +122,7 @@ func TestReaderAndTruncation(t *testing.T) {
 			return r
 		}
 		behind, edge, before, old := at(41), at(40), at(30), at(2)
-		for _, r := range []*Reader{edge, before, old} { // open their files; edge is then behind the cut
+		for _, r := range []*Reader{edge, before, old} { // open their files and move edge past the truncation point
 			if _, err := r.TryNext(); err != nil {
 				t.Fatal(err)
 			}
@@ -164,7 +166,7 @@ func TestReaderAndTruncation(t *testing.T) {
 	}
 }
 
-// TestReadersUnderTruncation: readers run while the tail is cut and the head trimmed again and again.
+// TestReadersUnderTruncation runs readers while the log is repeatedly truncated and trimmed.
 func TestReadersUnderTruncation(t *testing.T) {
 	o := testOptions(vfs.NewMem())
 	o.MemoryBytes = 4 << 10
@@ -201,7 +203,8 @@ func TestReadersUnderTruncation(t *testing.T) {
 	wg.Wait()
 }
 
-// readWhile reads from the start to the end. Cuts and trims may stop it, damage may not.
+// readWhile reads the log from start to end. It tolerates errors from truncation and trimming, but
+// not corruption.
 func readWhile(t *testing.T, l *Log) {
 	r, err := l.NewReader(l.Start().LSN)
 	if errors.Is(err, ErrTrimmed) {
@@ -288,7 +291,8 @@ func TestReaderWaits(t *testing.T) {
 	})
 }
 
-// TestReaderSeesDamage: damage on disk under a running log is an error, not a wrong frame (D25).
+// TestReaderSeesDamage checks that corruption in an open log produces an error, not a wrong frame
+// (D25).
 // Faults: D25 (bytes changed under an open log)
 func TestReaderSeesDamage(t *testing.T) {
 	fs := vfs.NewMem()

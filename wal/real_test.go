@@ -12,7 +12,7 @@ import (
 	"repld/test/crashmem"
 )
 
-// TestRealFiles: the whole life of a log on the operating system's files.
+// TestRealFiles exercises the full lifecycle of a log on the real file system.
 func TestRealFiles(t *testing.T) {
 	dir := t.TempDir()
 	o := Options{Dir: filepath.Join(dir, "groups", "default", "wal"), Identity: testIdentity(), SegmentBytes: 64 << 10, MemoryBytes: 1}
@@ -54,7 +54,8 @@ func TestRealFiles(t *testing.T) {
 	appendChain(t, l, 3, 100)
 }
 
-// TestTailOfAnotherVersion: a sound frame of a newer format at the end is no torn tail (H5).
+// TestTailOfAnotherVersion checks that a valid final frame in a newer format is not treated as a
+// torn write (H5).
 // Faults: H5 (a frame of a newer version)
 func TestTailOfAnotherVersion(t *testing.T) {
 	fs, o, frames, end := small(t)
@@ -71,8 +72,8 @@ func TestTailOfAnotherVersion(t *testing.T) {
 	}
 }
 
-// TestFrameInsideAValue: a client may store the bytes of a frame as a value. When the frame around it is torn, that value is
-// no proof of anything.
+// TestFrameInsideAValue stores an encoded frame as a client value. If the enclosing frame is torn,
+// recovery must not take the value as proof of corruption.
 func TestFrameInsideAValue(t *testing.T) {
 	fs, o, frames, end := small(t)
 	b := readRaw(t, fs, o.Dir+"/"+segmentName(1))
@@ -89,8 +90,8 @@ func TestFrameInsideAValue(t *testing.T) {
 	}
 }
 
-// TestZerosInsideAValue: compressors copy what they do not find worth looking at, a client's zeros too. When a bit of such a frame rots, they are no proof
-// that it was never whole, and acked (R8).
+// TestZerosInsideAValue covers client zeros that a compressor copies verbatim. If a bit in such a
+// frame flips, recovery must not take the zeros as proof of a torn, unacknowledged write (R8).
 // Faults: D9 (a bit flipped in the last frame)
 func TestZerosInsideAValue(t *testing.T) {
 	fs, o, frames, end := small(t)
@@ -116,7 +117,8 @@ func TestZerosInsideAValue(t *testing.T) {
 	}
 }
 
-// TestFrameInsideARecycledValue: nor is such a value one when it lies, its frame's beginning overwritten, behind the end of a segment that was recycled.
+// TestFrameInsideARecycledValue is like TestFrameInsideAValue for a stale value in a recycled
+// segment, after the start of its enclosing frame has been overwritten.
 func TestFrameInsideARecycledValue(t *testing.T) {
 	fs := crashmem.New()
 	o := testOptions(fs)

@@ -8,17 +8,17 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Recovery tells how Open found the log.
+// Recovery describes the state in which Open found the log.
 type Recovery struct {
 	Start    Position      // just before the first frame
 	End      Position      // end of the last frame; durable
-	Segments int           // in use
-	Bytes    int64         // of all segments' used parts
-	Clean    bool          // the clean-stop mark was there and right
-	Cut      *Cut          // the tail that was cut, now or at an earlier start that nobody settled; nil if none
-	Doubt    bool          // Cut may have been durable: ask the peers before voting (R8). Stays, over restarts, until SettleDoubt
+	Segments int           // number of segments in use
+	Bytes    int64         // bytes in use in all segments
+	Clean    bool          // the clean-shutdown marker matched the end of the log
+	Cut      *Cut          // tail truncated now, or earlier and still in doubt; nil if none
+	Doubt    bool          // Doubt is true if Cut may have been durable, so the node must ask its peers before voting (R8). It persists across restarts until SettleDoubt.
 	Redone   string        // the operation that a crash had interrupted: "cut", "reset" or ""
-	Took     time.Duration // of the whole recovery
+	Took     time.Duration // duration of the recovery
 }
 
 // Cut describes a tail that recovery dropped.
@@ -26,13 +26,13 @@ type Cut struct {
 	File     string   `json:"file"`
 	Offset   int64    `json:"offset"`
 	After    Position `json:"after"`           // the log ends here now
-	First    LSN      `json:"first,omitempty"` // what was dropped, if its header could be trusted, else 0
+	First    LSN      `json:"first,omitempty"` // first dropped LSN; 0 if the header was invalid
 	Last     LSN      `json:"last,omitempty"`
-	Found    string   `json:"found"`    // what was there instead of a good frame
+	Found    string   `json:"found"`    // what was found instead of a valid frame
 	Harmless bool     `json:"harmless"` // proven never to have been synced
 }
 
-// recoverer is the I/O around decide.
+// recoverer performs the I/O of recovery. The decision about the tail is made by decide.
 type recoverer struct {
 	o    Options
 	dir  *directory
@@ -41,11 +41,12 @@ type recoverer struct {
 
 	segs   []*segment
 	spares []uint64
-	next   uint64 // a prepared segment that is not in use yet, 0 if none
+	next   uint64 // preallocated segment that is not in use yet; 0 if none
 }
 
-// run recovers the directory. It may be run again after a crash at any point of it (P2): until the decision it changes nothing
-// but leftovers; then the doubt is noted before the tail is cut; the clean-stop mark goes last.
+// run recovers the directory. It can be rerun after a crash at any point (P2): it only removes
+// leftovers until it has decided about the tail, writes the doubt marker before truncating, and
+// removes the clean-shutdown marker last.
 func (r *recoverer) run() error {
 	if err := r.redo(); err != nil {
 		return err
@@ -86,7 +87,7 @@ func (r *recoverer) readMark() error {
 	return err
 }
 
-// list reads the headers of all segment files and removes half-made files.
+// list reads the headers of all segment files and removes temporary files.
 func (r *recoverer) list() ([]segmentFile, error) {
 	l, err := listDir(r.o.FS, r.o.Dir)
 	if err != nil {
@@ -109,7 +110,8 @@ func (r *recoverer) list() ([]segmentFile, error) {
 	return files, nil
 }
 
-// blank makes the first segment of a new log. A crash while that was done before leaves one file with a zero header.
+// initIfEmpty creates the first segment if the log is new, and reports whether it did. A single
+// file with a zero header, left by a crash during an earlier attempt, also counts as new.
 func (r *recoverer) blank(files []segmentFile) (bool, error) {
 	if len(files) > 1 || len(files) == 1 && (files[0].seq != 1 || files[0].state != headZero) {
 		return false, nil
@@ -131,7 +133,8 @@ func (r *recoverer) blank(files []segmentFile) (bool, error) {
 	return true, r.finish()
 }
 
-// makeSegment creates a segment that is in use but empty, durably, over whatever has its name.
+// makeSegment durably creates an empty segment with a valid header, replacing any file of the same
+// name.
 func makeSegment(d *directory, o Options, seq uint64, prev Position) (*segment, error) {
 	if err := prepareFile(d, seq, 0, o.SegmentBytes); err != nil {
 		return nil, err
@@ -145,7 +148,7 @@ func makeSegment(d *directory, o Options, seq uint64, prev Position) (*segment, 
 	return s, errors.Join(err, f.Close())
 }
 
-// walk reads every frame of the segments in use and decides about the end.
+// walk reads every frame of the segments in use and recovers the tail.
 func (r *recoverer) walk(files []segmentFile, used int) error {
 	pos := files[0].head.Prev
 	for i, s := range files[:used] {
@@ -167,7 +170,7 @@ func (r *recoverer) walk(files []segmentFile, used int) error {
 	return nil
 }
 
-// open starts a walk through a segment.
+// open opens a segment and returns a walker at its first frame.
 func (r *recoverer) open(s segmentFile) (vfs.File, *walker, *segment, error) {
 	f, err := r.o.FS.OpenReadWrite(s.path, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -177,7 +180,7 @@ func (r *recoverer) open(s segmentFile) (vfs.File, *walker, *segment, error) {
 	return f, newWalker(f, s.size, segmentHeader, s.head.Prev, r.o.MaxFrameBytes), seg, nil
 }
 
-// frames steps over all good frames and returns what comes then.
+// scanFrames advances past all valid frames and returns what follows them.
 func (r *recoverer) frames(w *walker, seg *segment) (step, error) {
 	for {
 		st, err := w.look()
@@ -193,7 +196,8 @@ func (r *recoverer) frames(w *walker, seg *segment) (step, error) {
 	}
 }
 
-// full reads a segment that another one follows, whose header says where this one has to end.
+// scanFullSegment reads a segment other than the last. The header of next determines where it must
+// end.
 func (r *recoverer) full(s, next segmentFile) error {
 	f, w, seg, err := r.open(s)
 	if err != nil {
@@ -213,7 +217,7 @@ func (r *recoverer) full(s, next segmentFile) error {
 	return nil
 }
 
-// damage is the error for a place where a frame has to be.
+// corruptFrameError returns the error for an offset that must hold a valid frame but does not.
 func damage(path string, w *walker, st step, proof string) error {
 	e := &CorruptError{File: path, Offset: w.off, Expected: fmt.Sprintf("a frame from LSN %d that follows %v", w.pos.LSN+1, w.pos),
 		Found: st.why, Good: w.pos, Proof: proof, Advice: adviseRepair}
@@ -226,7 +230,8 @@ func damage(path string, w *walker, st step, proof string) error {
 	return e
 }
 
-// finish fills in the report and removes the clean-stop mark, durably, before anything is appended.
+// finish completes the Recovery report and durably removes the clean-shutdown marker, before
+// anything is appended.
 func (r *recoverer) finish() error {
 	r.rec.Segments = len(r.segs)
 	r.rec.Start, r.rec.End = r.segs[0].prev, r.segs[len(r.segs)-1].last

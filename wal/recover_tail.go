@@ -10,7 +10,8 @@ import (
 	"repld/internal/base/failpoint"
 )
 
-// last reads the last segment in use and decides about its end (R8). behind are files without a good header.
+// recoverLastSegment reads the last segment in use and keeps, truncates or rejects its tail (R8).
+// trailing holds the later files, which have no valid header.
 func (r *recoverer) last(s segmentFile, behind []segmentFile) error {
 	f, w, seg, err := r.open(s)
 	if err != nil {
@@ -53,14 +54,15 @@ func (r *recoverer) last(s segmentFile, behind []segmentFile) error {
 	return r.settle(behind)
 }
 
-// search looks for good frames behind the end. After a clean stop there is nothing to look for.
+// search looks for valid frames after the apparent end of the log. It skips the search after a
+// clean shutdown.
 func (r *recoverer) search(s segmentFile, w *walker, st step, behind []segmentFile) (*later, error) {
 	if r.mark != nil && *r.mark == w.pos && st.found == foundZero {
 		return nil, nil
 	}
-	from := w.off // a misplaced but sound frame right here counts
+	from := w.off // a valid but misplaced frame at this offset counts
 	if st.headOK {
-		from = st.off + st.head.Size() // what lies inside the damaged frame is a client's value
+		from = st.off + st.head.Size() // skip the corrupt frame's payload, which is client data
 	}
 	weak, err := findLater(&window{f: w.win.f, limit: s.size}, s.path, from, w.pos.LSN+1)
 	if err != nil || weak != nil && !weak.SameWrite {
@@ -77,7 +79,7 @@ func (r *recoverer) search(s segmentFile, w *walker, st step, behind []segmentFi
 func (r *recoverer) searchFile(s segmentFile, from int64, expected LSN) (*later, error) {
 	f, err := r.o.FS.Open(s.path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil // Verify beside a daemon that trims
+		return nil, nil // a running daemon trimmed the file during Verify
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open segment %s: %w", s.path, err)
@@ -90,7 +92,9 @@ func (r *recoverer) searchFile(s segmentFile, from int64, expected LSN) (*later,
 	return l, nil
 }
 
-// cut records what will be cut, and the doubt durably: a crash right after the cut must not turn it into a clean end.
+// recordCut records the tail that is about to be truncated. If the tail may have been durable, it
+// writes the doubt marker, so that a crash right after the truncation does not look like a clean
+// end.
 func (r *recoverer) cut(seg *segment, w *walker, st step, v verdict) error {
 	c := &Cut{File: seg.path, Offset: w.off, After: w.pos, Found: st.why, Harmless: !v.Doubt}
 	if st.headOK {
@@ -105,8 +109,9 @@ func (r *recoverer) cut(seg *segment, w *walker, st step, v verdict) error {
 	return r.dir.writeNote(noteDoubt, c)
 }
 
-// secure makes what was read durable. It may have come from the page cache after a failed or missing sync, and a sync of
-// clean pages proves nothing, so the last write is written again first (R10). What is behind it becomes zeros.
+// rewriteTail makes the recovered log durable and zeroes what follows it. After a failed or missing
+// sync, the last write may have been read from the page cache, and syncing clean pages has no
+// effect. It is therefore rewritten before the sync (R10).
 func (r *recoverer) secure(f vfs.File, w *walker, v verdict) error {
 	if r.rec.Clean {
 		return nil
@@ -138,7 +143,8 @@ func (r *recoverer) secure(f vfs.File, w *walker, v verdict) error {
 	return nil
 }
 
-// settle keeps the first prepared file behind the end and removes what else is there, the last first.
+// removeTrailing removes the files after the last segment in use, in reverse order. It keeps the
+// first one if it is a usable preallocated segment.
 func (r *recoverer) settle(behind []segmentFile) error {
 	for i := len(behind) - 1; i >= 0; i-- {
 		b := behind[i]

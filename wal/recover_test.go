@@ -12,17 +12,20 @@ import (
 	"repld/test/crashmem"
 )
 
-// TestRecover plays transcripts of a log's life, damage included, in testdata/recover (R8, R10; D1, D8, D9, D12–D15, D19, D20,
-// D24). Commands:
+// TestRecover runs the data-driven scripts in testdata/recover, which write, corrupt and recover a
+// log (R8, R10; D1, D8, D9, D12–D15, D19, D20, D24). The commands are:
 //
-//	new [segment=BYTES]              a new log
-//	append n=N [size=BYTES] [sync]   N frames of one record each, in one write, or with a sync after each
+//	new [segment=BYTES]             create a log
+//	append n=N [size=BYTES] [sync]  append N single-record frames in one write, or sync each
 //	trim lsn=N | cut lsn=N | reset lsn=N
-//	close | crash                    a clean stop, or only what was synced stays
-//	flip|zero|stale segment=S frame=F from=A to=B    change bytes A to B-1 of the F-th frame (counted from 0; "end": behind the last)
-//	shorten segment=S bytes=N | remove segment=S | swap a=S b=S | foreign segment=S | file name=NAME
-//	open [known=LSN]                 what recovery says
-//	settle                           Log.SettleDoubt
+//	close | crash                   shut down cleanly, or lose all unsynced data
+//	flip|zero|stale segment=S frame=F from=A to=B
+//	                                change bytes A to B-1 of frame F, counted from 0;
+//	                                frame=end means after the last frame
+//	shorten segment=S bytes=N | remove segment=S | swap a=S b=S
+//	foreign segment=S | file name=NAME
+//	open [known=LSN]                recover and print the result
+//	settle                          call Log.SettleDoubt
 //
 // Faults: D12, D13, D14, D15, D19, D20, D24 (transcripts of damage)
 func TestRecover(t *testing.T) {
@@ -101,7 +104,7 @@ func (p *player) play(d *datadriven.TestData) string {
 func (p *player) open() string {
 	l, rec, err := Open(p.o)
 	if err != nil {
-		sum := regexp.MustCompile(`checksum [0-9a-f]+: want [0-9a-f]+`) // of a time, among others
+		sum := regexp.MustCompile(`checksum [0-9a-f]+: want [0-9a-f]+`) // varies, as it covers a timestamp
 		return strings.ReplaceAll(sum.ReplaceAllString(err.Error(), "bad checksum"), "; ", ";\n  ") + "\n"
 	}
 	p.l = l
@@ -161,7 +164,7 @@ func (p *player) change(d *datadriven.TestData) string {
 	return fmt.Sprintf("start %d end %d segments %d\n", p.l.Start().LSN, p.l.End().LSN, len(p.l.Segments()))
 }
 
-// prepared waits until the next segment is ready if it was asked for.
+// waitPreallocated waits until the next segment is ready, if it has been requested.
 func prepared(l *Log) {
 	l.prep.mu.Lock()
 	defer l.prep.mu.Unlock()
@@ -170,7 +173,8 @@ func prepared(l *Log) {
 	}
 }
 
-// frameAt returns where the n-th frame of a segment begins; join marks are stepped over. -1 is the end.
+// frameAt returns the offset of the n-th frame of a segment, after its join mark. For n = -1 it
+// returns the end offset.
 func frameAt(t *testing.T, fs vfs.FS, path string, n int) int64 {
 	t.Helper()
 	f, err := fs.Open(path)

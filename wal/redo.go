@@ -7,7 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// redo finishes a cut or reset that a crash interrupted. Both change several files; the intent note makes them atomic.
+// redo finishes a truncation or reset that a crash interrupted. Both change several files; the
+// intent marker makes them atomic.
 func (r *recoverer) redo() error {
 	var note intentNote
 	ok, err := readNote(r.o.FS, r.o.Dir, noteIntent, &note)
@@ -30,8 +31,8 @@ func (r *recoverer) redo() error {
 	return r.dir.removeNote(noteIntent)
 }
 
-// redoCut removes everything behind note.To. It does not know how far the old log reached in the segment, so all of the
-// rest becomes zeros.
+// redoCut removes everything after note.To. The old end offset is unknown, so it zeroes the entire
+// rest of the segment.
 func redoCut(d *directory, o Options, note intentNote) error {
 	s, err := readSegmentFile(d.fs, d.path, note.Seq)
 	if err != nil {
@@ -55,7 +56,7 @@ func redoCut(d *directory, o Options, note intentNote) error {
 	return errors.Join(err, f.Close())
 }
 
-// walkTo steps to the frame that ends at to.
+// walkTo advances w until its position equals to.
 func walkTo(path string, w *walker, to Position) error {
 	for w.pos != to {
 		st, err := w.look()
@@ -70,8 +71,9 @@ func walkTo(path string, w *walker, to Position) error {
 	return nil
 }
 
-// cutFiles removes the segments behind seq and zeroes [from, to) of seq, all durable on return. The intent note is there
-// meanwhile, so the order does not matter. The removed files are not recycled: their frames have LSNs that the log will reach again.
+// truncateFiles durably removes the segments after seq and zeroes [from, to) in segment seq. The
+// order does not matter, because the intent marker exists throughout. The removed files are not
+// recycled, because the log will reuse the LSNs of their frames.
 func cutFiles(d *directory, f vfs.File, seq uint64, from, to int64) error {
 	l, err := listDir(d.fs, d.path)
 	if err != nil {
@@ -97,7 +99,8 @@ func cutFiles(d *directory, f vfs.File, seq uint64, from, to int64) error {
 	return nil
 }
 
-// redoReset removes all segments and recycled files (whose LSNs may come again) and makes an empty segment after note.To.
+// redoReset removes all segments and creates an empty one that starts after note.To. It also
+// removes the recycled files, because their LSNs may be reused.
 func redoReset(d *directory, o Options, note intentNote) (*segment, error) {
 	l, err := listDir(d.fs, d.path)
 	if err != nil {

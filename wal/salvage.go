@@ -12,11 +12,16 @@ import (
 	"repld/internal/base/durable"
 )
 
-// Salvage makes a log that Open refused with e open again, up to e.Good: the way to repair it from a peer, which then sends the
-// frames behind that once more (R8). All files from the damaged segment on are first copied into a new directory below
-// saveDir, synced, as they are (R9); what earlier salvages saved there stays. The doubt is noted: until it is settled, Recovery.Doubt says that durable records may be
-// missing, and the node must neither vote nor ack as if it had them. Open the log afterwards with a KnownDurable that it can
-// fulfil. It may be called again after a crash. Errors: e itself if it does not say up to where the log is good, I/O errors.
+// Salvage truncates a log that Open rejected with e to e.Good, so that it can be opened and a peer
+// can resend the later frames (R8). It first copies the corrupt segment and all later ones,
+// unchanged and synced, to a new directory under saveDir (R9). Copies from earlier calls are kept.
+//
+// Until SettleDoubt is called, Recovery.Doubt then reports that durable records may be missing, and
+// the node must not vote or acknowledge as if it had them. Reopen the log with a KnownDurable that
+// the shorter log satisfies.
+//
+// Salvage can be repeated after a crash. It returns e itself if e has no last valid position, or an
+// I/O error.
 func Salvage(o Options, e *CorruptError, saveDir string) (savedIn string, err error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -45,14 +50,14 @@ func Salvage(o Options, e *CorruptError, saveDir string) (savedIn string, err er
 	if err := dir.writeNote(noteDoubt, Cut{File: e.File, Offset: e.Offset, After: e.Good, Found: e.Found}); err != nil {
 		return savedIn, err
 	}
-	if err := dir.removeNote(noteClean); err != nil { // it vouches for what is given up
+	if err := dir.removeNote(noteClean); err != nil { // it covers the discarded frames
 		return savedIn, err
 	}
 	o.Logger.Warn("damaged log truncated for repair from a peer", "file", e.File, "offset", e.Offset, "lsn", uint64(e.Good.LSN), "saved", savedIn)
-	return savedIn, dir.writeNote(noteIntent, intentNote{Op: intentCut, To: e.Good, Seq: seq}) // Open does it
+	return savedIn, dir.writeNote(noteIntent, intentNote{Op: intentCut, To: e.Good, Seq: seq}) // Open performs the truncation.
 }
 
-// segmentBefore returns the last sound segment that begins at or before p.
+// segmentBefore returns the last valid segment that begins at or before p.
 func segmentBefore(o Options, segments []uint64, p Position) (seq uint64, err error) {
 	for _, s := range segments {
 		f, err := readSegmentFile(o.FS, o.Dir, s)
@@ -70,7 +75,8 @@ func segmentBefore(o Options, segments []uint64, p Position) (seq uint64, err er
 	return seq, nil
 }
 
-// saveFiles copies segments into a directory, which is whole or not there, and returns its name: path, or path-2 and so on if something else was saved there before.
+// saveFiles atomically copies segments into a new directory and returns its name. The name is path,
+// or path-2 and so on if path already has different contents.
 func saveFiles(d *directory, segments []uint64, path string) (string, error) {
 	for n, to := 2, path; ; n++ {
 		saved := true
@@ -84,7 +90,7 @@ func saveFiles(d *directory, segments []uint64, path string) (string, error) {
 			return "", err
 		}
 		if saved {
-			return to, durable.SyncDir(d.fs, d.fs.PathDir(to)) // an earlier attempt may have ended before this
+			return to, durable.SyncDir(d.fs, d.fs.PathDir(to)) // an earlier attempt may not have synced
 		}
 		to = fmt.Sprintf("%s-%d", path, n)
 	}
@@ -109,7 +115,7 @@ func copyFiles(d *directory, segments []uint64, to string) error {
 	return d.fs.Rename(tmp, to)
 }
 
-// holdsFiles reports whether a directory has copies of the segments as they are now.
+// hasCopies reports whether the directory at path has identical copies of the segments.
 func holdsFiles(d *directory, segments []uint64, path string) (bool, error) {
 	for _, s := range segments {
 		want, err := sumFile(d.fs, d.join(segmentName(s)))
@@ -117,7 +123,7 @@ func holdsFiles(d *directory, segments []uint64, path string) (bool, error) {
 			return false, err
 		}
 		if got, err := sumFile(d.fs, d.fs.PathJoin(path, segmentName(s))); err != nil || got != want {
-			return false, nil // a copy that cannot be read is none
+			return false, nil // an unreadable copy does not count
 		}
 	}
 	return true, nil
@@ -150,8 +156,9 @@ func copyFile(fs vfs.FS, from, to string) error {
 	return errors.Join(err, out.Close())
 }
 
-// Discard makes a log that cannot be repaired begin anew, empty, behind at (the position of the state): all its files are first linked, or copied, into a new
-// directory below saveDir (R9), and the doubt is noted, as by Salvage. It may be called again after a crash.
+// Discard replaces an unrepairable log with an empty one that starts after at, the position of the
+// state. It first hard-links or copies all segments into a new directory under saveDir (R9). Like
+// Salvage, it sets Recovery.Doubt and can be repeated after a crash.
 func Discard(o Options, at Position, why, saveDir string) (savedIn string, err error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -181,10 +188,10 @@ func Discard(o Options, at Position, why, saveDir string) (savedIn string, err e
 		return savedIn, err
 	}
 	o.Logger.Warn("damaged log quarantined", "lsn", uint64(at.LSN), "saved", savedIn, "why", why)
-	return savedIn, dir.writeNote(noteIntent, intentNote{Op: intentReset, To: at, Seq: last + 1}) // Open does it
+	return savedIn, dir.writeNote(noteIntent, intentNote{Op: intentReset, To: at, Seq: last + 1}) // Open performs the reset.
 }
 
-// linkFiles gives all segments a second name.
+// linkFiles hard-links the segments into the directory to, or copies them if linking fails.
 func linkFiles(d *directory, segments []uint64, to string) error {
 	if err := durable.MakeDir(d.fs, to); err != nil {
 		return err

@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestSalvage: a log with damage in the middle is cut there, its files saved, and completed by a peer: same LSNs, same hashes
-// (R8, R9; D8).
+// TestSalvage checks that a log with corruption in the middle is saved, truncated there, and
+// completed by a peer with the same LSNs and hashes (R8, R9; D8).
 // Faults: D8 (a bit flipped in the middle)
 func TestSalvage(t *testing.T) {
 	mem := vfs.NewMem()
@@ -56,7 +56,8 @@ func TestSalvage(t *testing.T) {
 	}
 }
 
-// TestSalvageAgain: what a salvage saved stays as it is when the same frame is damaged again after the repair (R9).
+// TestSalvageAgain checks that the first saved copy is preserved if the same frame is corrupted
+// again after the repair (R9).
 func TestSalvageAgain(t *testing.T) {
 	mem := vfs.NewMem()
 	o := testOptions(mem)
@@ -96,7 +97,8 @@ func TestSalvageAgain(t *testing.T) {
 	}
 }
 
-// TestSalvageRefuses: a log that says nothing about where it is good has to be seeded anew.
+// TestSalvageRefuses checks that Salvage fails if no valid position is known. Such a log has to be
+// re-seeded.
 func TestSalvageRefuses(t *testing.T) {
 	mem := vfs.NewMem()
 	o := testOptions(mem)
@@ -120,7 +122,8 @@ func TestSalvageRefuses(t *testing.T) {
 	}
 }
 
-// TestDiscard: a log of which nothing can be used begins anew at the state's position, with the doubt noted and its files kept (R8, R9, R11).
+// TestDiscard checks that an unusable log restarts at the position of the state, with Doubt set and
+// its files saved (R8, R9, R11).
 func TestDiscard(t *testing.T) {
 	mem := vfs.NewMem()
 	o := testOptions(mem)

@@ -11,16 +11,18 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Scrub reads a segment of an open log as recovery would, and returns the hole that it finds, nil if all is well or if the segment was trimmed, cut or
-// repaired meanwhile. Everything is read from the disk (or the page cache), nothing from memory. pace is called with the bytes read now and then, and may wait. Errors: the
-// context's, pace's, I/O errors.
+// Scrub checks a segment of an open log as recovery would, and returns the first hole in it. It
+// returns nil if the segment is intact or was concurrently trimmed, truncated or repaired. It reads
+// from the disk (or the page cache), never from the tail cache. pace is called periodically with
+// the number of bytes read, and may block. The error comes from the context, pace or I/O.
 func (l *Log) Scrub(ctx context.Context, seq uint64, pace func(context.Context, int) error) (*Hole, error) {
 	_, hole, err := l.scrubFrom(ctx, seq, 0, 0, pace)
 	return hole, err
 }
 
-// ScrubTail is Scrub for about the last bytes of the log that are durable, at most those of its last segment, but for what lies at or before since.
-// It returns the LSN up to which all is well, for the next call's since: 0 if it cannot tell.
+// ScrubTail is like Scrub for roughly the last bytes durable bytes of the log, within the last
+// segment. It skips records at or before since. It returns the LSN up to which the log is intact,
+// or 0 if that is unknown; pass it as since in the next call.
 func (l *Log) ScrubTail(ctx context.Context, bytes int64, since LSN) (LSN, *Hole, error) {
 	l.mu.Lock()
 	s := l.mu.segs[len(l.mu.segs)-1]
@@ -29,7 +31,8 @@ func (l *Log) ScrubTail(ctx context.Context, bytes int64, since LSN) (LSN, *Hole
 	return l.scrubFrom(ctx, seq, off, since, func(context.Context, int) error { return nil })
 }
 
-// scrubFrom scrubs a segment from the last frame on that is known to begin at or before off, or right behind since or earlier. It returns how far all is well.
+// scrubFrom scrubs a segment and returns the LSN up to which it is intact. It starts at the last
+// indexed frame that begins at or before offset off, or at or before LSN since+1.
 func (l *Log) scrubFrom(ctx context.Context, seq uint64, off int64, since LSN, pace func(context.Context, int) error) (LSN, *Hole, error) {
 	v, ok := l.view(seq)
 	if !ok {
@@ -43,7 +46,7 @@ func (l *Log) scrubFrom(ctx context.Context, seq uint64, off int64, since LSN, p
 	h, err := l.scrub(ctx, v, pace)
 	now, ok := l.view(seq)
 	if !ok || now.cuts != v.cuts || now.filled != v.filled {
-		return 0, nil, ctx.Err() // what was read is no longer the log
+		return 0, nil, ctx.Err() // the segment changed during the scrub
 	}
 	if h != nil || err != nil {
 		return 0, h, err
@@ -51,7 +54,7 @@ func (l *Log) scrubFrom(ctx context.Context, seq uint64, off int64, since LSN, p
 	return v.last.LSN, nil, nil
 }
 
-// segmentView is a segment as it was at one moment.
+// segmentView is a point-in-time copy of a segment's metadata.
 type segmentView struct {
 	segment
 	cuts, filled uint64
@@ -104,7 +107,8 @@ func (l *Log) scrub(ctx context.Context, v segmentView, pace func(context.Contex
 	return nil, nil
 }
 
-// liveHole is the damage at the walker's place: it ends at the next sound frame, at the latest where the log knows the segment to end.
+// liveHole returns the hole at the walker's offset in an open log. It ends at the next valid frame,
+// or else at the known end of the segment.
 func liveHole(v segmentView, w *walker, st step) (*Hole, error) {
 	h := &Hole{From: w.pos, To: v.last, Seq: v.seq, File: v.path, Found: st.why, Proof: fmt.Sprintf("the log was written up to offset %d", v.end), off: w.off,
 		cont: v.end, last: v.last, end: v.end, cuts: v.cuts}
@@ -123,22 +127,23 @@ func liveHole(v segmentView, w *walker, st step) (*Hole, error) {
 	return h, h.goesOn(win, l)
 }
 
-// Fill fills a hole that Scrub found, like Fill for a log that is not open, while readers go on; appends to the same segment wait for the writing. It is no error if the
-// segment was trimmed or cut meanwhile.
+// Fill repairs a hole found by Scrub, as the function [Fill] does for a closed log. Readers are not
+// blocked; appends to the same segment wait while the frames are written. It is not an error if the
+// segment has since been trimmed or truncated.
 func (l *Log) Fill(h Hole, r io.Reader, saveDir string) error {
 	l.fills.Lock()
 	defer l.fills.Unlock()
 	if !l.still(h) {
 		return nil
 	}
-	staged, err := stage(l.dir, h, r, MaxFrameBytes) // as slowly as r likes: nobody else waits
+	staged, err := stage(l.dir, h, r, MaxFrameBytes) // a slow r blocks no other operation
 	if err == nil {
 		err = staged.layOut(h)
 	}
 	if err != nil {
 		return errors.Join(err, staged.drop(l.dir))
 	}
-	l.head.Lock() // nothing is trimmed or cut
+	l.head.Lock() // prevents trimming and truncation
 	defer l.head.Unlock()
 	if !l.still(h) {
 		return staged.drop(l.dir)
@@ -153,7 +158,7 @@ func (l *Log) Fill(h Hole, r io.Reader, saveDir string) error {
 	if grows {
 		defer l.app.Unlock()
 	}
-	if !l.still(h) { // head was let go for a moment
+	if !l.still(h) { // blockAppends may have released head
 		return staged.drop(l.dir)
 	}
 	l.filling(h)
@@ -165,13 +170,16 @@ func (l *Log) Fill(h Hole, r io.Reader, saveDir string) error {
 	return staged.drop(l.dir)
 }
 
-// still reports whether the log is the one in which the hole was found, and has its segment.
+// holeIsCurrent reports whether h still applies: the log has not been truncated or reset since h
+// was found, and still has its segment.
 func (l *Log) still(h Hole) bool {
 	v, ok := l.view(h.Seq)
 	return ok && v.cuts == h.cuts && v.prev.LSN <= h.From.LSN && v.last.LSN >= h.To.LSN && v.path == h.File
 }
 
-// holdAppends takes app if the hole is in the segment that grows: its end may share a block with the next frame, which a syncWriter writes as a whole. head is held, and is let go for a moment then.
+// blockAppends acquires l.app if the hole is in the current segment, and reports whether it did.
+// The end of the hole may share a block with the next frame, and a syncWriter writes whole blocks.
+// The caller must hold l.head, which is released briefly to respect the lock order.
 func (l *Log) holdAppends(h Hole) bool {
 	l.mu.Lock()
 	grows := l.mu.segs[len(l.mu.segs)-1].seq == h.Seq
@@ -185,11 +193,12 @@ func (l *Log) holdAppends(h Hole) bool {
 	if l.app.file != nil && l.app.seg.seq == h.Seq {
 		return true
 	}
-	l.app.Unlock() // another one grows by now
+	l.app.Unlock() // the log has rotated in the meantime
 	return false
 }
 
-// write writes the staged frames. In the segment that grows a failure is the log's (R10): the file is the one that is appended to.
+// writeRepair writes the staged frames. If they go into the current segment (grows), an error fails
+// the log, because appends use the same file (R10).
 func (l *Log) write(h Hole, s staged, grows bool) error {
 	if grows {
 		if err := l.Failed(); err != nil {
@@ -209,7 +218,8 @@ func (l *Log) write(h Hole, s staged, grows bool) error {
 	return errors.Join(s.fill(l.dir, f, h), f.Close())
 }
 
-// filling forgets the places within a hole: frames may come to stand a few bytes from where they were. Nobody reads there: they are damaged.
+// invalidateIndex drops the index entries inside a hole, because the repair may shift frames by a
+// few bytes. No reader is positioned there, since those frames are corrupt.
 func (l *Log) filling(h Hole) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,12 +13,21 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A segment file begins with a header of segmentHeader bytes. It lies in one disk sector, so it is there or it is not.
+// A segment file begins with a header of segmentHeaderSize bytes. It fits in one disk sector, so it
+// is written atomically.
 //
-//	  0 magic "RPLS" · 4 version u16 · 6 zero u16 · 8 sequence u64 · 16 first LSN u64
-//	 24 position before it: epoch u64, LSN u64, hash u64 · 48 created, unix ns i64
-//	 56 incarnation [16] · 72 length of cluster u8, of group u8, zero [6] · 80 cluster [72] · 152 group [72] · 224 zero [24]
-//	248 xxhash64 of bytes 0..247, in every version
+//	  0  magic "RPLS"
+//	  4  version u16, zero u16
+//	  8  sequence number u64
+//	 16  first LSN u64
+//	 24  preceding position: epoch u64, LSN u64, hash u64
+//	 48  creation time in Unix ns, i64
+//	 56  incarnation [16]
+//	 72  length of cluster u8, length of group u8, zero [6]
+//	 80  cluster [72]
+//	152  group [72]
+//	224  zero [24]
+//	248  xxhash64 of bytes 0..247, in every version
 const (
 	segmentHeader  = 256
 	segmentMagic   = "RPLS"
@@ -91,13 +100,14 @@ func decodeSegmentHead(b []byte) (segmentHead, error) {
 	return h, h.Identity.validate()
 }
 
-// indexEntry says where a frame begins (with the join mark before it, if any).
+// indexEntry holds the offset of a frame, or of its join mark if it has one.
 type indexEntry struct {
-	prev Position // end of the frame before
+	prev Position // end of the previous frame
 	off  int64
 }
 
-// segment is what the log knows of a segment file. Log.mu guards it; seq, path, prev and created never change.
+// segment is the in-memory metadata of a segment file. Log.mu guards it; seq, path, prev and
+// created are immutable.
 type segment struct {
 	seq     uint64
 	path    string
@@ -105,13 +115,13 @@ type segment struct {
 	created time.Time
 
 	last  Position // end of its last frame; prev while empty
-	end   int64    // bytes in use, the terminator not counted
-	size  int64    // bytes in the file, at least
+	end   int64    // bytes in use, excluding the terminator
+	size  int64    // lower bound on the file size
 	index []indexEntry
-	refs  int // readers of the file: as long as there are any it must not be reused
+	refs  int // number of readers; the file must not be recycled while there are any
 }
 
-// add notes a frame that begins at off (join mark included) and ends at end.
+// add records a frame that occupies [off, end), including its join mark.
 func (s *segment) add(h Header, off, end int64) {
 	if n := len(s.index); n == 0 || off-s.index[n-1].off >= indexEvery {
 		s.index = append(s.index, indexEntry{prev: s.last, off: off})
@@ -119,14 +129,15 @@ func (s *segment) add(h Header, off, end int64) {
 	s.last, s.end = h.End(), end
 }
 
-// learn notes where frames begin that a reader has passed. A segment from before the start of the process has no other places than these.
+// addIndexEntries adds the frame offsets that a scan has passed to the index, so that later lookups
+// read less of the segment.
 func (s *segment) learn(passed []indexEntry) {
 	if len(passed) == 0 {
 		return
 	}
 	s.index = append(s.index, passed...)
 	slices.SortFunc(s.index, func(a, b indexEntry) int { return cmp.Compare(a.off, b.off) })
-	s.index = slices.CompactFunc(s.index, func(a, b indexEntry) bool { return a.off == b.off }) // two passed at once
+	s.index = slices.CompactFunc(s.index, func(a, b indexEntry) bool { return a.off == b.off }) // concurrent scans add duplicates
 }
 
 // seek returns the last index entry whose frame begins at or before the record after lsn.
@@ -134,7 +145,7 @@ func (s *segment) seek(lsn LSN) indexEntry {
 	return s.lastPlace(func(p Position) bool { return p.LSN <= lsn })
 }
 
-// lastPlace returns the last index entry that is early enough, else the segment's beginning.
+// lastEntry returns the last index entry that satisfies early, or else the start of the segment.
 func (s *segment) lastPlace(early func(Position) bool) indexEntry {
 	if n := sort.Search(len(s.index), func(i int) bool { return !early(s.index[i].prev) }); n > 0 {
 		return s.index[n-1]
@@ -142,7 +153,7 @@ func (s *segment) lastPlace(early func(Position) bool) indexEntry {
 	return indexEntry{prev: s.prev, off: segmentHeader}
 }
 
-// cut forgets everything behind to, which ends at offset end.
+// truncate drops everything after position to, which is at offset end.
 func (s *segment) cut(to Position, end int64) {
 	s.last, s.end = to, end
 	for n := len(s.index); n > 0 && s.index[n-1].off >= end; n-- {

@@ -2,7 +2,7 @@ package wal
 
 import "time"
 
-// Busy is for how long the present write or sync has been running, 0 if none is (D17).
+// Busy returns how long the current write or sync has been running, or 0 if there is none (D17).
 func (l *Log) Busy() time.Duration {
 	if since := l.busy.Load(); since != 0 {
 		return time.Since(time.Unix(0, since))
@@ -33,9 +33,9 @@ type SegmentInfo struct {
 	Path    string
 	First   LSN
 	Last    LSN       // First-1 while empty
-	Bytes   int64     // in use
-	Size    int64     // of the file
-	Created time.Time // when it was begun
+	Bytes   int64     // bytes in use
+	Size    int64     // file size
+	Created time.Time // when the segment was started
 }
 
 // Segments lists the segments, the oldest first.
@@ -49,7 +49,7 @@ func (l *Log) Segments() []SegmentInfo {
 	return out
 }
 
-// Bytes is the size of all segment files.
+// Bytes returns the total size of the segment files.
 func (l *Log) Bytes() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -2,35 +2,35 @@ package wal
 
 import "github.com/cockroachdb/pebble/v2/vfs"
 
-// tip is the place where the log grows. Log.app guards it.
+// appendState is the write position in the current segment. Log.app guards it.
 type tip struct {
 	seg     *segment
 	file    vfs.File // seg, open for writing; nil only after a failure
-	off     int64    // where the next frame goes: the terminator stands there
-	size    int64    // of the file
-	asked   bool     // the next segment was asked for
+	off     int64    // offset of the next frame, where the terminator is now
+	size    int64    // file size
+	asked   bool     // the next segment has been requested
 	scratch []byte   // for writes of several frames
 
-	// Since the last sync:
+	// These fields describe the frames appended since the last sync.
 	unsynced LSN     // first LSN, 0 if none
-	fresh    []place // where the frames are
-	held     []byte  // not written yet; then it is all there is
+	fresh    []place // their offsets
+	held     []byte  // write deferred until flush; if set, it holds all unsynced frames
 	heldAt   int64
 }
 
-// place says where a frame is, with the join mark before it.
+// framePos is the byte range of a frame, including its join mark.
 type place struct {
 	head     Header
 	off, end int64
 }
 
-// place notes that f comes next and ends at end.
+// addFrame records that f is the next frame and ends at offset end.
 func (t *tip) place(f *Frame, end int64) {
 	t.fresh = append(t.fresh, place{head: f.Header, off: t.off, end: end})
 	t.off, t.size = end, max(t.size, end+HeaderSize)
 }
 
-// flush syncs the file, with what was held back.
+// flush performs the deferred write, if any, and syncs the file.
 func (t *tip) flush() error {
 	if t.held == nil {
 		return t.file.SyncData()
@@ -40,7 +40,7 @@ func (t *tip) flush() error {
 	return t.file.(syncWriter).WriteSync(b, t.heldAt)
 }
 
-// settle is called after flush: what was put is in the segment now. Log.mu is held.
+// markSynced adds the flushed frames to the segment's metadata. The caller must hold Log.mu.
 func (t *tip) settle() {
 	for _, p := range t.fresh {
 		t.seg.add(p.head, p.off, p.end)

@@ -6,10 +6,13 @@ import (
 	"repld/internal/base/bulk"
 )
 
-// TruncateHead removes the oldest segments whose records are all at or below keepAfter and durable; never the one that is
-// appended to. Removed files are recycled up to Options.Spares. The log's start moves before the files go, one by one, the
-// oldest first, each step durable: a crash leaves a shorter log, never a gap (D19). It returns how many segments went. After an error
-// the next call goes on with the same file.
+// TruncateHead removes the oldest segments whose records are all durable and at or below keepAfter,
+// and returns their number. It never removes the current segment. Up to Options.Spares of the files
+// are recycled.
+//
+// The start of the log advances before a file is removed, and files are removed durably one by one,
+// oldest first. A crash therefore leaves a shorter log, never a gap (D19). After an error, the next
+// call retries the same file.
 func (l *Log) TruncateHead(keepAfter LSN) (removed int, err error) {
 	l.head.Lock()
 	defer l.head.Unlock()
@@ -33,7 +36,8 @@ func (l *Log) TruncateHead(keepAfter LSN) (removed int, err error) {
 	}
 }
 
-// Shed gives the memory of a large frame back once it was synced and everybody has had time to read it there. Who comes later reads the file.
+// Shed evicts an oversized frame from the tail cache if it has been synced. Call it once readers
+// have had time to read the frame from memory; later readers use the file.
 func (l *Log) Shed() {
 	l.mu.Lock()
 	var bytes int64
@@ -44,7 +48,8 @@ func (l *Log) Shed() {
 	bulk.Begin(int(bytes))()
 }
 
-// mayGo counts the oldest segments that may go. mu is held.
+// trimmableSegments returns how many of the oldest segments can be removed. The caller must hold
+// l.mu.
 func (l *Log) mayGo(keepAfter LSN) int {
 	if l.mu.closed {
 		return 0
@@ -57,8 +62,8 @@ func (l *Log) mayGo(keepAfter LSN) int {
 	return len(l.mu.segs) - 1
 }
 
-// popHead takes the oldest segment out of the log if it may go. busy tells that its file must not be used again: somebody reads it, or it could not
-// be discarded before.
+// popHead removes the oldest segment from the log if it can be trimmed. busy is true if its file
+// must not be recycled, because it has readers or an earlier attempt to discard it failed.
 func (l *Log) popHead(keepAfter LSN) (s *segment, busy bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -74,8 +79,8 @@ func (l *Log) popHead(keepAfter LSN) (s *segment, busy bool) {
 	return s, s.refs > 0
 }
 
-// discard recycles or removes the file of a segment that left the log. A file that is being read is only removed: its bytes
-// stay as they are until it is closed.
+// discard recycles or removes the file of a trimmed segment. A file that has readers is always
+// removed, so that its contents stay intact until they close it.
 func (l *Log) discard(s *segment, busy bool) error {
 	if busy || l.prep.spareCount() >= l.o.Spares {
 		return l.dir.remove(segmentName(s.seq))

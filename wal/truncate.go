@@ -2,18 +2,21 @@ package wal
 
 import "fmt"
 
-// SaveOptions say where a suffix goes before it is removed from the log (R9).
+// SaveOptions configure how a suffix is saved before it is removed from the log (R9).
 type SaveOptions struct {
-	Dir    string // directory of diverged suffixes; created if missing. Reset: empty saves nothing
-	Reason string // for the description
-	Known  LSN    // Reset: frames up to here are in the new history and need not be saved
-	Leave  int64  // bytes of the disk that the copy leaves free; 0 = any
+	Dir    string // directory for saved suffixes, created if missing; if empty, Reset saves nothing
+	Reason string // recorded in the metadata
+	Known  LSN    // for Reset: frames up to here are in the new history and need not be saved
+	Leave  int64  // bytes that must remain free after the copy; 0 disables the check
 }
 
-// TruncateTail cuts the log behind to, which has to be one of its frame ends. The suffix is first copied, byte for byte and
-// synced, into o.Dir (R9). Readers that got frames of it get ErrDiverged. A crash leaves the log as before or as after;
-// calling it again after a crash finds the saved copy. Cutting nothing is no error. Errors: ErrGap, ErrDiverged,
-// ErrTrimmed (to is no frame end of this log), ErrWriterOpen, ErrNotSaved, ErrFailed.
+// TruncateTail removes all frames after to, which must be the end of a frame in this log. It first
+// saves an exact, synced copy of them in o.Dir (R9). Readers that have read a removed frame get
+// ErrDiverged. The operation is atomic across crashes, and a repeated call reuses the saved copy.
+// It does nothing if to is the end of the log.
+//
+// It returns ErrGap, ErrDiverged or ErrTrimmed if to is not a frame end in this log. It may also
+// return ErrWriterOpen, ErrNotSaved or ErrFailed.
 func (l *Log) TruncateTail(to Position, o SaveOptions) (Diverged, error) {
 	l.app.Lock()
 	defer l.app.Unlock()
@@ -39,7 +42,7 @@ func (l *Log) TruncateTail(to Position, o SaveOptions) (Diverged, error) {
 	return d, nil
 }
 
-// has checks that a frame of the log ends at p.
+// checkPosition returns an error unless a frame of the log ends at p.
 func (l *Log) has(p Position) error {
 	got, err := l.PositionAt(p.LSN)
 	switch {
@@ -53,7 +56,7 @@ func (l *Log) has(p Position) error {
 	return nil
 }
 
-// cut removes what is behind to. app and head are held.
+// truncate removes all frames after to. The caller must hold l.app and l.head.
 func (l *Log) cut(to Position) error {
 	if err := l.prep.quiesce(); err != nil {
 		return err
@@ -80,7 +83,7 @@ func (l *Log) cut(to Position) error {
 	return l.dir.removeNote(noteIntent)
 }
 
-// placeOf returns where the frame that ends at to ends.
+// offsetOf returns the segment and the file offset of position to.
 func (l *Log) placeOf(to Position) (*segment, int64, error) {
 	l.mu.Lock()
 	s := l.mu.segs[0]
@@ -103,7 +106,8 @@ func (l *Log) placeOf(to Position) (*segment, int64, error) {
 	return s, w.off, nil
 }
 
-// forget makes to the end of what readers see and returns how far seg was used.
+// truncateInMemory moves the end of the log, as readers see it, back to position to. It returns the
+// previous end offset of seg.
 func (l *Log) forget(to Position, seg *segment, off int64) (used int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -127,9 +131,11 @@ func (l *Log) forget(to Position, seg *segment, off int64) (used int64) {
 	return used
 }
 
-// Reset forgets the whole log and starts anew behind to: a snapshot at to takes its place. If o.Dir is set, the frames that
-// the new history may not contain are saved before (R9): those behind o.Known, or behind to if the log holds to and that is further.
-// All readers get ErrDiverged. A crash leaves the log as before or as after; doing it again is no error.
+// Reset discards the whole log and restarts it after to, the position of a snapshot that replaces
+// it. All readers get ErrDiverged. Reset is idempotent, and atomic across crashes.
+//
+// If o.Dir is set, Reset first saves the frames that the new history may lack (R9). These are the
+// frames after o.Known, or after to if the log contains that position and it is later.
 func (l *Log) Reset(to Position, o SaveOptions) error {
 	l.app.Lock()
 	defer l.app.Unlock()
@@ -151,7 +157,9 @@ func (l *Log) Reset(to Position, o SaveOptions) error {
 	return nil
 }
 
-// Save does ahead what Reset saves, which finds the copy then: there the old log is still whole when the disk has no room for it. The zero Diverged says that there is nothing to save.
+// Save makes the copy that Reset would make; a later Reset reuses it. This lets the caller detect a
+// lack of disk space while the old log is still intact. It returns the zero Diverged if there is
+// nothing to save.
 func (l *Log) Save(to Position, o SaveOptions) (Diverged, error) {
 	l.app.Lock()
 	defer l.app.Unlock()
@@ -184,7 +192,7 @@ func (l *Log) saveForReset(to Position, o SaveOptions) (Diverged, error) {
 	return l.save(from, o)
 }
 
-// reset replaces all files by one empty segment. app and head are held.
+// reset replaces all files with one empty segment. The caller must hold l.app and l.head.
 func (l *Log) reset(to Position) error {
 	if err := l.prep.quiesce(); err != nil {
 		return err
@@ -209,7 +217,7 @@ func (l *Log) reset(to Position) error {
 	return l.dir.removeNote(noteIntent)
 }
 
-// restart makes an empty segment all that readers see.
+// resetInMemory replaces the log that readers see with the empty segment s.
 func (l *Log) restart(s *segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -6,10 +6,12 @@ import (
 	"strings"
 )
 
-// LSN numbers a record: from 1, without gaps, in one group. 0 means "before the first record".
+// LSN is a log sequence number. The records of a group are numbered consecutively from 1. Zero
+// means "before the first record".
 type LSN uint64
 
-// Epoch numbers a grant of the token: from 1, only ever rising. 0 means "no epoch yet".
+// Epoch identifies one grant of the token (the leader lock), like a Raft term. Epochs start at 1
+// and only increase. Zero means "no epoch yet".
 type Epoch uint64
 
 // Hash is a frame's chained xxhash64: equal (LSN, Hash) on two nodes means equal history up to that LSN.
@@ -52,7 +54,7 @@ func (p Position) Ahead(q Position) bool {
 	return p.LSN > q.LSN
 }
 
-// Kind says what a record is. A frame may hold records of several kinds.
+// Kind is the type of a record. A frame may hold records of several kinds.
 type Kind uint8
 
 const (
@@ -63,11 +65,11 @@ const (
 	// KindMark asks every node for a digest of its state at the end of the frame that holds it: the payload is
 	// an opaque identifier.
 	KindMark Kind = 3
-	// KindEffects2 changes state as KindEffects does, with rows that programs before 0.2 do not know.
+	// KindEffects2 is like KindEffects, but has row types that versions before 0.2 do not support.
 	KindEffects2 Kind = 4
 )
 
-// String returns the kind's name as logs and dumps write it.
+// String returns the kind's name as used in logs and dumps.
 func (k Kind) String() string {
 	switch k {
 	case KindEffects:
@@ -92,8 +94,9 @@ type Record struct {
 	Payload []byte
 }
 
-// SyncSet is (V, k): the standbys whose acks count, and how many of them a commit needs besides the active.
-// Version rises with each change within the cluster's life; (Epoch, Version) orders records of it.
+// SyncSet is the set of synchronous standbys, written (V, k). A commit needs acks from K of the
+// Members in addition to the active. Version increases with every change over the cluster's
+// lifetime, and recorded sets are ordered by (Epoch, Version).
 type SyncSet struct {
 	Version uint64   `json:"version"`
 	Members []string `json:"members"`
@@ -122,10 +125,11 @@ type EpochStart struct {
 	Sync     SyncSet  `json:"sync"`
 	Reason   string   `json:"reason"`
 	Previous Position `json:"previous"`            // end of the log that the epoch continues
-	LostFrom LSN      `json:"lost_from,omitempty"` // first LSN given up with consent, 0 if none is known
-	LostTo   LSN      `json:"lost_to,omitempty"`   // last LSN given up as far as known
-	// A person ended the history at CutAt, and Cut says how that was put. Carried is the number of records that follow this one and were written again,
-	// because they stood between Previous, a frame's end, and CutAt.
+	LostFrom LSN      `json:"lost_from,omitempty"` // first LSN of an approved data loss; 0 if none known
+	LostTo   LSN      `json:"lost_to,omitempty"`   // last LSN known to be lost
+	// CutAt is the LSN at which an operator ended the history in a point-in-time promotion, and Cut
+	// is the target as the operator specified it. The records between Previous, which is a frame
+	// boundary, and CutAt are rewritten right after this record; Carried is their number.
 	CutAt   LSN    `json:"cut_at,omitempty"`
 	Cut     string `json:"cut,omitempty"`
 	Carried uint64 `json:"carried,omitempty"`

@@ -10,28 +10,28 @@ import (
 
 // VerifyOptions configure Verify.
 type VerifyOptions struct {
-	Identity *Identity               // wanted; nil: whatever the first segment says
-	Progress func(done, total int64) // called now and then with bytes; may be nil
-	OnFrame  func(f *Frame) error    // sees every good frame in order, but those that a daemon trims meanwhile; an error ends Verify; may be nil
+	Identity *Identity               // expected identity; nil means that of the first segment
+	Progress func(done, total int64) // called periodically with byte counts; may be nil
+	OnFrame  func(f *Frame) error    // OnFrame, if set, is called in order for every valid frame, except those that a running daemon trims first. An error aborts Verify.
 }
 
-// Report is what Verify found.
+// Report is the result of Verify.
 type Report struct {
 	Identity   Identity
 	Start, End Position
 	Segments   []SegmentReport
 	Frames     uint64
 	Records    uint64
-	Bytes      int64   // read
+	Bytes      int64   // bytes read
 	Tail       string  // one of the Tail constants
-	Problems   []error // *CorruptError mostly; empty if all is well
+	Problems   []error // usually *CorruptError; empty if the log is intact
 }
 
-// What stands behind the last frame.
+// Values of Report.Tail, which describe what follows the last frame.
 const (
-	TailClean   = "clean"     // the clean-stop mark agrees
-	TailOpen    = "open"      // zeros: in use, or not stopped in order
-	TailLive    = "live tail" // a frame that is being written, or that a crash tore: no damage
+	TailClean   = "clean"     // the clean-shutdown marker matches
+	TailOpen    = "open"      // zeros: the log is in use, or was not closed cleanly
+	TailLive    = "live tail" // a frame being written or torn by a crash; not corruption
 	TailDamaged = "damaged"
 )
 
@@ -45,23 +45,24 @@ type SegmentReport struct {
 	LastEpoch  Epoch
 	Frames     uint64
 	Records    uint64
-	Bytes      int64  // in use
-	Size       int64  // of the file
+	Bytes      int64  // bytes in use
+	Size       int64  // file size
 	State      string // one of the state constants
 }
 
 // States of a segment in a report.
 const (
 	stateOK      = "ok"
-	stateNext    = "next"    // prepared, not in use
-	stateTrimmed = "trimmed" // went while we read
+	stateNext    = "next"    // preallocated, not in use
+	stateTrimmed = "trimmed" // removed during verification
 	stateDamaged = "damaged"
 )
 
-// verifyTries is how often a segment is read again before a problem is believed: a daemon may be writing, trimming or cutting.
+// verifyTries is how many times a segment is reread before a problem is reported, because a running
+// daemon may be writing, trimming or truncating it.
 const verifyTries = 3
 
-// verifier walks over a log that it does not own.
+// verifier checks a log that another process may be using.
 type verifier struct {
 	fs    vfs.FS
 	dir   string
@@ -69,12 +70,15 @@ type verifier struct {
 	mark  *Position
 	rep   Report
 	total int64
-	more  *segmentFile // begun by a daemon since we listed the files
+	more  *segmentFile // started by a running daemon after the files were listed
 }
 
-// Verify checks a log without changing it: every segment header, frame, checksum and record, the chain, LSN continuity, epoch
-// order. It may run beside a daemon that uses the log. The error is the first of Report.Problems, or an I/O error, or that of
-// OnFrame; the report holds what was seen until then. Frames behind a problem in a segment are not looked at.
+// Verify checks a log without modifying it: all segment headers, frames, checksums and records, the
+// hash chain, LSN continuity and epoch order. It can run while a daemon uses the log. After a
+// problem, it skips the rest of that segment.
+//
+// The error is the first of Report.Problems, an I/O error, or an error from OnFrame. The report
+// covers everything that was checked until then.
 func Verify(fs vfs.FS, dir string, o VerifyOptions) (Report, error) {
 	v := &verifier{fs: fs, dir: dir, o: o}
 	if v.o.Progress == nil {
@@ -111,12 +115,13 @@ func (v *verifier) run() error {
 		if trimmed, err := v.all(files, used); err != nil || !trimmed {
 			return err
 		}
-		// A daemon trims as fast as we read: go on with what is there now.
+		// A running daemon has trimmed all listed segments. Continue with the current ones.
 		after = v.rep.Segments[len(v.rep.Segments)-1].Seq
 	}
 }
 
-// all verifies the segments in use, and those that a daemon begins meanwhile. It reports whether the last of them was trimmed.
+// verifySegments verifies the segments in use, including those that a running daemon starts in the
+// meantime. It reports whether the last of them was trimmed.
 func (v *verifier) all(files []segmentFile, used int) (trimmed bool, err error) {
 	v.rep.Identity, v.rep.End = files[0].head.Identity, files[0].head.Prev
 	v.rep.Start = v.rep.End
@@ -144,7 +149,7 @@ func (v *verifier) all(files []segmentFile, used int) (trimmed bool, err error) 
 
 func (v *verifier) problem(err error) { v.rep.Problems = append(v.rep.Problems, err) }
 
-// files lists the segments behind a sequence number, again if the list changes under it.
+// files lists the segments after the given sequence number. It retries if they change concurrently.
 func (v *verifier) files(after uint64) (files []segmentFile, used int, err error) {
 	for range verifyTries {
 		if files, err = v.list(after); err != nil {
@@ -220,7 +225,8 @@ func (v *verifier) segment(s segmentFile, files []segmentFile, used, i int) erro
 	return err
 }
 
-// trimmed notes that a segment went while we looked: the log begins behind it now.
+// markTrimmed records that a segment was trimmed during verification, so the log now starts after
+// it.
 func (v *verifier) trimmed(row SegmentReport, files []segmentFile, used, i int) {
 	row.State = stateTrimmed
 	v.rep.Segments = append(v.rep.Segments, row)
@@ -229,7 +235,7 @@ func (v *verifier) trimmed(row SegmentReport, files []segmentFile, used, i int) 
 	}
 }
 
-// broken reports whether the end of the last row is a problem already.
+// previousDamaged reports whether the previous segment has already been reported as damaged.
 func (v *verifier) broken() bool {
 	n := len(v.rep.Segments)
 	return n > 0 && v.rep.Segments[n-1].State == stateDamaged

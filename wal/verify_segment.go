@@ -7,7 +7,8 @@ import (
 	"os"
 )
 
-// walk reads the frames of a segment. What stops it is looked at again before it counts, because a daemon may be writing.
+// walk reads the frames of a segment. It rereads invalid data before reporting it, because a
+// running daemon may be writing there.
 func (v *verifier) walk(w *walker, s segmentFile, row *SegmentReport, files []segmentFile, last bool) error {
 	base := v.rep.Bytes
 	for tries := 0; ; {
@@ -34,7 +35,7 @@ func (v *verifier) walk(w *walker, s segmentFile, row *SegmentReport, files []se
 	}
 }
 
-// frame checks the records of a good frame and steps over it.
+// frame checks the records of a valid frame and advances past it.
 func (v *verifier) frame(w *walker, st step, row *SegmentReport) error {
 	f := st.copyFrame(nil)
 	if err := f.Each(func(Record) error { return nil }); err != nil {
@@ -60,8 +61,9 @@ func (v *verifier) frame(w *walker, st step, row *SegmentReport) error {
 	return nil
 }
 
-// joinMark checks all of the mark before a frame. To follow the chain its first header is enough, so that recovery passes over damage in the rest; but the second one is what recovery
-// goes by when the first is damaged, so a disk that has lost it has lost something.
+// joinMark checks every byte of the join mark before a frame. Following the chain needs only the
+// mark's first header, so recovery ignores corruption in the rest. But recovery relies on the
+// second header if the first is corrupt, so its loss is reported.
 func (v *verifier) joinMark(w *walker, st step, row *SegmentReport) error {
 	if !st.joined {
 		return nil
@@ -85,7 +87,8 @@ func (v *verifier) joinMark(w *walker, st step, row *SegmentReport) error {
 	return nil
 }
 
-// stopped judges the place where no frame continues the chain. It reports false to have the place read again.
+// handleChainEnd evaluates an offset at which no frame continues the chain. It returns false if the
+// caller should reread that offset.
 func (v *verifier) stopped(w *walker, s segmentFile, st step, row *SegmentReport, files []segmentFile, last bool, tries int) (bool, error) {
 	bad, err := v.judge(w, s, st, files, last)
 	if err != nil || bad == nil {
@@ -106,7 +109,8 @@ func (v *verifier) stopped(w *walker, s segmentFile, st step, row *SegmentReport
 	return true, nil
 }
 
-// continued reports whether a daemon began the next segment at pos since we listed the files.
+// rotatedAt reports whether a running daemon has started segment seq at pos since the files were
+// listed.
 func (v *verifier) continued(seq uint64, pos Position) bool {
 	now, err := readSegmentFile(v.fs, v.dir, seq)
 	if err != nil || now.state != headGood || now.check(&v.rep.Identity) != nil || now.head.Prev != pos {
@@ -116,8 +120,8 @@ func (v *verifier) continued(seq uint64, pos Position) bool {
 	return true
 }
 
-// judge returns what is wrong at the end of a segment, nil if nothing is. For the last one it is recovery's decision, and sets
-// the report's tail.
+// checkSegmentEnd returns the problem at the end of a segment, if any. For the last segment, it
+// applies recovery's decision and sets Report.Tail.
 func (v *verifier) judge(w *walker, s segmentFile, st step, files []segmentFile, last bool) (problem, err error) {
 	if !last {
 		next := files[int(s.seq-files[0].seq)+1]

@@ -64,7 +64,8 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// TestVerifyFinds: damage is named with its file and place, and the other segments are still looked at.
+// TestVerifyFinds checks that corruption is reported with its file and offset, and that the other
+// segments are still verified.
 func TestVerifyFinds(t *testing.T) {
 	other := testIdentity()
 	other.Group = "other"
@@ -113,7 +114,8 @@ func flip(t *testing.T, fs vfs.FS, path string, off int64) {
 	writeRaw(t, fs, path, b)
 }
 
-// TestVerifyLive: Verify beside a daemon that writes, rotates and trims finds no problems that are none.
+// TestVerifyLive checks that Verify reports no false problems while a daemon writes, rotates and
+// trims.
 func TestVerifyLive(t *testing.T) {
 	fs := vfs.NewMem()
 	o := testOptions(fs)

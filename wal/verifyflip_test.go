@@ -9,14 +9,14 @@ import (
 	"repld/test/chance"
 )
 
-// noticed reports whether Verify says that a log is not what it was.
+// verifyDetectsChange reports whether Verify detects that the log was modified.
 func noticed(t *testing.T, fs vfs.FS, want Position) bool {
 	t.Helper()
 	rep, err := Verify(fs, "wal", VerifyOptions{})
 	return err != nil || len(rep.Problems) > 0 || rep.End != want
 }
 
-// flipped calls fn with the file changed in one bit of the byte at, and puts it back.
+// withFlippedBit flips one bit of the byte at offset at, calls fn, and restores the file.
 func flipped(t *testing.T, fs vfs.FS, path string, whole []byte, at int, fn func()) {
 	t.Helper()
 	b := append([]byte(nil), whole...)
@@ -26,7 +26,7 @@ func flipped(t *testing.T, fs vfs.FS, path string, whole []byte, at int, fn func
 	writeRaw(t, fs, path, whole)
 }
 
-// Every byte of a small log, header and frames, is one that Verify misses when it is flipped.
+// Verify detects a flipped bit in any byte of a small log, in the segment header and in the frames.
 func TestVerifyFindsEveryFlip(t *testing.T) {
 	t.Parallel()
 	crashed, o, frames, end := small(t)
@@ -50,7 +50,7 @@ func TestVerifyFindsEveryFlip(t *testing.T) {
 	}
 }
 
-// Sampled over a log of many segments.
+// Verify detects flipped bits at sampled offsets in a log of many segments.
 func TestVerifyFindsFlipsInLargeLog(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()

@@ -15,12 +15,13 @@ const readAhead = 256 << 10
 // window reads a file through a buffer, never beyond limit.
 type window struct {
 	f     io.ReaderAt
-	limit int64 // bytes of the file that may be looked at
-	off   int64 // of buf[0]
+	limit int64 // offset at which reading stops
+	off   int64 // file offset of buf[0]
 	buf   []byte
 }
 
-// bytes returns n bytes at off; they are good until the next call. Fewer are returned only if the limit or the file ends there.
+// bytes returns the n bytes at off, or fewer at the limit or the end of the file. They are valid
+// until the next call.
 func (w *window) bytes(off int64, n int) ([]byte, error) {
 	if n = int(max(0, min(int64(n), w.limit-off))); n == 0 {
 		return nil, nil
@@ -40,7 +41,7 @@ func (w *window) bytes(off int64, n int) ([]byte, error) {
 	return w.buf[:min(n, got)], nil
 }
 
-// ahead returns at least n bytes at off, as bytes does, and whatever else was read behind them.
+// ahead is like bytes, but also returns any buffered bytes that follow.
 func (w *window) ahead(off int64, n int) ([]byte, error) {
 	b, err := w.bytes(off, n)
 	if err != nil || len(b) == 0 {
@@ -49,31 +50,31 @@ func (w *window) ahead(off int64, n int) ([]byte, error) {
 	return w.buf[off-w.off:], nil
 }
 
-// drop forgets what was read, because the file changed.
+// invalidate discards the buffer. It is called when the file may have changed.
 func (w *window) drop() { w.buf = w.buf[:0] }
 
-// found is what stands at the place where the next frame is expected.
+// scanResult classifies the bytes at the offset where the next frame is expected.
 type found uint8
 
 const (
-	foundFrame found = iota // a good frame that continues the chain
+	foundFrame found = iota // a valid frame that continues the chain
 	foundZero               // zeros: the clean end
 	foundShort              // the file ends before a whole header
 	foundBad                // anything else
 )
 
-// step is one look at the place of the next frame.
+// step is the result of walker.peek.
 type step struct {
 	found  found
 	off    int64  // where the frame itself begins
-	size   int64  // from the walker's place to the frame's end
-	head   Header // of a frame; of a bad one if headOK
-	headOK bool   // the header is sound and continues the chain, whatever the payload is
-	valid  bool   // foundBad: a frame that is sound by itself but belongs elsewhere
+	size   int64  // bytes from the walker's offset to the end of the frame
+	head   Header // set for foundFrame, and for foundBad if headOK
+	headOK bool   // the header is valid and continues the chain; the payload may be bad
+	valid  bool   // for foundBad: the frame is intact but belongs elsewhere
 	joined bool
-	bytes  []byte // the frame; good until the next look
+	bytes  []byte // the frame; valid until the next peek
 	why    string // foundBad: what is wrong
-	refuse error  // foundBad: nothing is wrong but that this build or its limits cannot read it
+	refuse error  // for foundBad: not corrupt, but of an unknown version or too large
 }
 
 // walker follows the chain of frames through one segment.
@@ -90,7 +91,7 @@ func newWalker(f io.ReaderAt, limit int64, off int64, pos Position, maxFrame uin
 	return &walker{win: window{f: f, limit: limit}, maxFrame: maxFrame, off: off, pos: pos, begin: off, prev: pos}
 }
 
-// look examines the next place without stepping over it. The error is an I/O error.
+// peek examines the next frame without advancing. It returns only I/O errors.
 func (w *walker) look() (step, error) {
 	at, joined := w.off, false
 	b, err := w.win.bytes(at, HeaderSize)
@@ -115,7 +116,7 @@ func (w *walker) look() (step, error) {
 	return s, w.frame(&s, b)
 }
 
-// frame fills s from a place that is not empty.
+// frame decodes and checks the frame whose header is b, and stores the result in s.
 func (w *walker) frame(s *step, b []byte) error {
 	s.found = foundBad
 	h, err := DecodeHeader(b)
@@ -125,7 +126,7 @@ func (w *walker) frame(s *step, b []byte) error {
 	if err != nil {
 		s.why = reason(err)
 		if errors.Is(err, ErrVersion) || errors.Is(err, ErrTooLarge) {
-			s.refuse = err // its header check is good, so it is no garbage
+			s.refuse = err // the header checksum is valid, so this is not corruption
 		}
 		return nil
 	}
@@ -156,7 +157,7 @@ func (w *walker) frame(s *step, b []byte) error {
 	return nil
 }
 
-// breaks tells how a header fails to continue the chain; "" if it does.
+// chainMismatch describes why h does not continue the chain. It returns "" if it does.
 func (w *walker) breaks(h Header) string {
 	switch {
 	case h.First != w.pos.LSN+1:
@@ -169,7 +170,7 @@ func (w *walker) breaks(h Header) string {
 	return ""
 }
 
-// accept steps over a frame that look found.
+// advance moves past a frame returned by peek.
 func (w *walker) accept(s step) {
 	if !s.joined {
 		w.begin, w.prev = w.off, w.pos
@@ -177,7 +178,7 @@ func (w *walker) accept(s step) {
 	w.off, w.pos = w.off+s.size, s.head.End()
 }
 
-// copyFrame returns the frame of a step in memory of its own, with room for a terminator.
+// copyFrame returns a copy of the step's frame, with space for a terminator.
 func (s step) copyFrame(d *decoders) *Frame {
 	n := len(s.bytes)
 	padded := bulk.Append(make([]byte, 0, n+HeaderSize), s.bytes)[:n+HeaderSize]

@@ -10,56 +10,59 @@ import (
 	"repld/internal/base/bulk"
 )
 
-// Writer is group commit on the active: callers append records under a short lock, one goroutine makes frames of them.
-// While one frame is synced the next one fills. Two invariants:
+// Writer implements group commit on the active. Callers append records under a short lock, and a
+// single goroutine turns them into frames. While one frame is being synced, the next one fills.
+// There are two invariants:
 //
-//   - LSNs are given in the order of Append, and frames hold records in LSN order;
-//   - OnDurable(p) means that every record up to p.LSN is synced here, and nothing is ever said of a record behind a failure (R10).
+//   - LSNs are assigned in the order of the Append calls, and frames hold records in LSN order.
+//   - OnDurable(p) means that every record up to p.LSN is synced locally. No record is reported as
+//     durable after a failure (R10).
 //
-// Methods are safe for concurrent use.
+// All methods are safe for concurrent use.
 type Writer struct {
 	l    *Log
 	o    WriterOptions
 	comp *compressor
-	once sync.Once // OnError
+	once sync.Once // ensures that OnError is called once
 
-	wake    chan struct{} // capacity 1: there is work, or the end
-	pace    chan struct{} // capacity 1: see Progress, or the queue is long
-	done    chan struct{} // closed when the goroutine ended
+	wake    chan struct{} // capacity 1; signals new work or shutdown
+	pace    chan struct{} // capacity 1; signals Progress, or that enough records are queued
+	done    chan struct{} // closed when the goroutine exits
 	stopped chan struct{} // closed by the first failure
 
-	// progress is the LSN up to which nothing is waited for any more; last and began are of the newest frame.
+	// progress is the LSN last passed to Progress.
 	progress atomic.Uint64
-	last     LSN       // owned by the goroutine
-	began    time.Time // likewise
+	last     LSN       // last LSN of the newest frame; owned by the goroutine
+	began    time.Time // when that frame's write began; owned by the goroutine
 	gathering
 
-	tight atomic.Bool // mu.err is set or the queue is over its limit; changes with mu held, and spares most writes two turns at it
+	tight atomic.Bool // fullOrStopped is true if mu.err is set or the queue exceeds its limit. It is written with mu held, and saves most writes from locking mu two more times.
 
 	mu struct {
 		sync.Mutex
-		queue  []*chunk // frames to be; the last one still fills
+		queue  []*chunk // pending frames; the last one is still filling
 		free   []*chunk
-		next   LSN           // of the next record
-		guess  int           // memory that the last frame took
-		want   uint32        // poke pace when so many records fill the only chunk; 0: never
-		queued int           // room that is taken by what is not durable yet
-		room   chan struct{} // closed and replaced when the queue is below its limit again; nil if nobody waits
-		err    error         // ErrClosed or the log's failure: no more Append
+		next   LSN           // LSN of the next record
+		guess  int           // buffer size hint, taken from the last frame
+		want   uint32        // signal pace when the only chunk has this many records; 0 disables
+		queued int           // bytes of QueueBytes used by records that are not durable yet
+		room   chan struct{} // closed when the queue is back within its limit; nil if no waiters
+		err    error         // ErrClosed or the log's failure; once set, Append fails
 	}
 }
 
-// chunk is the raw payload of a frame to be, behind room for its header.
+// chunk is a pending frame. buf holds space for the header, followed by the raw payload.
 type chunk struct {
 	buf   []byte
 	first LSN
 	count uint32
-	since time.Time // of the first record
-	room  int       // that it takes of QueueBytes
+	since time.Time // when the first record was appended
+	room  int       // bytes charged against QueueBytes
 }
 
-// NewWriter starts the Writer of an epoch behind the log's end. There is one at a time (ErrWriterOpen), and while it is open
-// AppendFrames, TruncateTail and Reset are refused. Errors: ErrStaleEpoch, ErrFailed, ErrClosed.
+// NewWriter starts a Writer that appends to the log in o.Epoch. While it is open, NewWriter,
+// AppendFrames, TruncateTail and Reset return ErrWriterOpen. Other errors are ErrStaleEpoch,
+// ErrFailed and ErrClosed.
 func (l *Log) NewWriter(o WriterOptions) (*Writer, error) {
 	o.ensureDefaults()
 	o.FrameBytes = min(o.FrameBytes, int(l.o.MaxFrameBytes))
@@ -112,9 +115,9 @@ func (o *WriterOptions) ensureDefaults() {
 	}
 }
 
-// Append copies a record into the frame that fills and returns its LSN. It never waits for I/O: whoever feeds it without
-// bound calls Admit first. The record is durable once OnDurable said so. Errors: ErrTooLarge, ErrClosed, ErrFailed; then nothing was
-// appended.
+// Append copies a record into the current frame and returns its LSN. The record is durable once
+// OnDurable reports it. Append never waits for I/O, so callers with unbounded input must call Admit
+// first. On ErrTooLarge, ErrClosed or ErrFailed, nothing was appended.
 func (w *Writer) Append(kind Kind, payload []byte) (LSN, error) {
 	size := recordSize(payload)
 	if uint64(size) > uint64(w.l.o.MaxFrameBytes) {
@@ -132,8 +135,8 @@ func (w *Writer) Append(kind Kind, payload []byte) (LSN, error) {
 	return lsn, nil
 }
 
-// AppendAll is Append of several records that follow each other without another between them, and that share one frame if they fit in one. It returns the LSN of the
-// first one.
+// AppendAll is like Append for several records, and returns the LSN of the first. The records get
+// consecutive LSNs, and share a frame if they fit.
 func (w *Writer) AppendAll(records []Record) (first LSN, err error) {
 	for _, r := range records {
 		if size := recordSize(r.Payload); uint64(size) > uint64(w.l.o.MaxFrameBytes) {
@@ -156,7 +159,7 @@ func (w *Writer) AppendAll(records []Record) (first LSN, err error) {
 	return first, nil
 }
 
-// appendLocked puts a record into the chunk that fills. w.mu is held.
+// appendLocked adds a record to the current chunk. The caller must hold w.mu.
 func (w *Writer) appendLocked(kind Kind, payload []byte, size int) (lsn LSN, fresh, full bool) {
 	c, fresh := w.chunkFor(size)
 	before := len(c.buf)
@@ -173,7 +176,7 @@ func (w *Writer) appendLocked(kind Kind, payload []byte, size int) (lsn LSN, fre
 	return lsn, fresh, full
 }
 
-// appended wakes the goroutine after an append.
+// notifyAppend wakes the writer goroutine after an append.
 func (w *Writer) appended(fresh, full bool) {
 	if fresh {
 		w.signal()
@@ -183,7 +186,8 @@ func (w *Writer) appended(fresh, full bool) {
 	}
 }
 
-// chunkFor returns the chunk that fills, or a fresh one if it is full. w.mu is held.
+// chunkFor returns the current chunk, or a new one if size more bytes do not fit. The caller must
+// hold w.mu.
 func (w *Writer) chunkFor(size int) (c *chunk, fresh bool) {
 	if n := len(w.mu.queue); n > 0 {
 		c = w.mu.queue[n-1]
@@ -210,13 +214,15 @@ func poke(c chan struct{}) {
 	}
 }
 
-// Progress says that the records up to lsn are through: committed, as a rule. See WriterOptions.Pace.
+// Progress notifies the Writer that the records up to lsn are complete, which normally means
+// committed. See WriterOptions.Pace.
 func (w *Writer) Progress(lsn LSN) {
 	w.progress.Store(uint64(lsn))
 	poke(w.pace)
 }
 
-// Admit waits while more than QueueBytes wait to become durable. Errors: ErrClosed, ErrFailed, the context's.
+// Admit applies backpressure: it blocks while more than QueueBytes are not yet durable. The error
+// is ErrClosed, ErrFailed or the context's error.
 func (w *Writer) Admit(ctx context.Context) error {
 	for w.tight.Load() {
 		w.mu.Lock()
@@ -248,8 +254,8 @@ func (w *Writer) Full() bool {
 	return w.mu.err == nil && w.mu.queued > w.o.QueueBytes
 }
 
-// stop ends the writer after a failure: nothing more is appended or reported durable, and those who wait are told. It may be
-// called more than once.
+// stop shuts the writer down after a failure and wakes all waiters. Nothing more is appended or
+// reported as durable. It may be called more than once.
 func (w *Writer) stop(err error) {
 	w.once.Do(func() {
 		w.mu.Lock()
@@ -266,8 +272,8 @@ func (w *Writer) stop(err error) {
 	})
 }
 
-// Close makes durable what was appended, then ends the writer. It returns the failure if there was one. It does not wait for
-// a sync that hangs once the log was failed by Log.Fail.
+// Close makes all appended records durable and stops the writer. It returns the log's failure, if
+// any. Once Log.Fail has been called, it does not wait for a stuck sync.
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	if w.mu.err == nil {

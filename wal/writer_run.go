@@ -34,7 +34,8 @@ func (w *Writer) waiting() bool {
 	return len(w.mu.queue) > 0
 }
 
-// hold waits until the records of the newest frame are through, a whole frame waits behind it, or Pace has passed since it began.
+// waitForProgress waits until the previous frame is committed, a full frame is queued, or Pace has
+// elapsed since the previous frame was started.
 func (w *Writer) hold() {
 	if w.o.Pace <= 0 || LSN(w.progress.Load()) >= w.last {
 		return
@@ -54,14 +55,16 @@ func (w *Writer) hold() {
 	}
 }
 
-// urgent reports whether there is a reason not to wait: a frame is full, or the writer is to end.
+// urgent reports whether the writer must not wait, because a frame is full or the writer is
+// stopping.
 func (w *Writer) urgent() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.mu.queue) > 1 || w.mu.err != nil
 }
 
-// take removes the oldest chunk. end is true if there is none and there will be none.
+// dequeue removes and returns the oldest chunk. end is true if the queue is empty and the writer is
+// stopping.
 func (w *Writer) take() (c *chunk, end bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -76,7 +79,7 @@ func (w *Writer) take() (c *chunk, end bool) {
 	return c, false
 }
 
-// commit makes one frame durable. It reports whether the writer may go on.
+// commit makes one frame durable. It reports whether the writer can continue.
 func (w *Writer) commit(c *chunk) bool {
 	taken, end := time.Now(), w.l.End()
 	defer bulk.Begin(len(c.buf))()
@@ -94,8 +97,9 @@ func (w *Writer) commit(c *chunk) bool {
 	return true
 }
 
-// fewRecords is what a frame of few clients has. Such a frame goes to the standbys before it is written here: their disks begin sooner. With many clients the sync would wait
-// behind all that they are to be answered.
+// maxYieldRecords is the largest frame, in records, for which the writer yields before the local
+// sync. Yielding sends the frame to the standbys first, so that their disks start sooner. With many
+// clients, it would delay the sync until all their replies had been processed.
 const fewRecords = 16
 
 // commit appends and syncs the frame of the open Writer.
@@ -115,7 +119,8 @@ func (l *Log) commit(f *Frame) (Position, error) {
 	return l.sync()
 }
 
-// recycle takes a chunk back, unless its memory is a frame's now, and lets those in who wait for room.
+// recycle wakes callers that wait for queue space, and puts c on the free list unless a frame now
+// owns its buffer.
 func (w *Writer) recycle(c *chunk, kept bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestWriterOrder: concurrent callers get each LSN once, every record is in the log under its LSN, and what OnDurable said
-// only grows and covers everything in the end.
+// TestWriterOrder checks that concurrent callers get unique LSNs, that every record is logged with
+// its LSN, and that OnDurable advances monotonically until it covers all records.
 func TestWriterOrder(t *testing.T) {
 	for _, codec := range []Codec{CodecNone, CodecS2, CodecZstd} {
 		t.Run(codec.String(), func(t *testing.T) {
@@ -22,7 +22,7 @@ func TestWriterOrder(t *testing.T) {
 			o.SegmentBytes = 64 << 10
 			l, _ := testOpen(t, o)
 			mustAppend(t, l, chain(t, Position{}, 1, 5, 10, FrameOptions{Epoch: 2})...)
-			var durable []Position // by the writer goroutine only
+			var durable []Position // accessed only by the writer goroutine
 			committed := LSN(3)
 			w, err := l.NewWriter(WriterOptions{Epoch: 4, Codec: codec, FrameBytes: 4 << 10, Committed: func() LSN { return committed },
 				OnDurable: func(p Position) { durable = append(durable, p) }, Now: func() time.Time { return time.Unix(9, 9) }})
@@ -125,7 +125,7 @@ func TestWriterFrames(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i == 0 {
-			<-g.in // the first record is being written, the others gather
+			<-g.in // the first record is being written while the others queue up
 		}
 	}
 	if _, err := w.Append(KindEffects, make([]byte, 100_000)); !errors.Is(err, ErrTooLarge) {
@@ -144,10 +144,10 @@ func TestWriterFrames(t *testing.T) {
 	}
 }
 
-// gate holds the writer goroutine between two frames.
+// gate pauses the writer goroutine between two frames.
 type gate struct {
-	in  chan struct{} // the goroutine is held
-	out chan struct{} // closed: go on for good
+	in  chan struct{} // signals that the goroutine is paused
+	out chan struct{} // closed to release it permanently
 }
 
 func newGate() *gate { return &gate{in: make(chan struct{}, 1000), out: make(chan struct{})} }
@@ -160,7 +160,7 @@ func (g *gate) committed() LSN {
 
 func (g *gate) open() { close(g.out) }
 
-// TestAdmit: callers wait while too much waits to be written, and no longer (R12).
+// TestAdmit checks that Admit blocks exactly while the queue exceeds its limit (R12).
 func TestAdmit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _, err := Open(testOptions(vfs.NewMem()))
@@ -198,7 +198,8 @@ func TestAdmit(t *testing.T) {
 	})
 }
 
-// TestAppendAllocates: the hot path allocates a few times a frame and never a record.
+// TestAppendAllocates checks that the hot path allocates a few times per frame and never per
+// record.
 func TestAppendAllocates(t *testing.T) {
 	l, _ := testOpen(t, testOptions(vfs.NewMem()))
 	g := newGate()

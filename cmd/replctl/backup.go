@@ -20,7 +20,7 @@ from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`
 
 const whichArchive = "no archive specified: use --config FILE with archive.url, or --from URL and --of CLUSTER"
 
-// archiveFlags say which archive.
+// archiveFlags selects an archive.
 type archiveFlags struct{ url, cluster, group, keyFile string }
 
 func (f *archiveFlags) add(cmd *cobra.Command) {
@@ -30,7 +30,7 @@ func (f *archiveFlags) add(cmd *cobra.Command) {
 	p.StringVar(&f.keyFile, "key-file", "", "key `file` of an encrypted archive (default: archive.key_file of --config)")
 }
 
-// fill takes from --config what the flags leave open.
+// fillArchiveFlags takes the values of unset flags from --config.
 func (a *app) fill(f *archiveFlags) (*config.Config, error) {
 	var c *config.Config
 	f.group = cmp.Or(a.group, config.DefaultGroup)
@@ -191,7 +191,7 @@ func (a *app) backupKeygenCmd() *cobra.Command {
 	}
 }
 
-// damage gives an error the exit code of damage if it is that.
+// withDamageCode attaches exitDifference to an error that reports a damaged archive.
 func damage(err error) error {
 	if errors.Is(err, archive.ErrDamaged) {
 		return &codeError{code: exitDifference, err: err}

@@ -39,7 +39,7 @@ archive must also hold that cluster's current history.
 type groupCheck struct {
 	archive.Report
 	Group    string `json:"group"`
-	Compared bool   `json:"compared"` // with the running cluster
+	Compared bool   `json:"compared"` // the archive was compared with the running cluster
 }
 
 // checkBackups checks each group. A group that fails does not stop the others.
@@ -49,7 +49,7 @@ func (a *app) checkBackups(ctx context.Context, f archiveFlags, deep bool) error
 		return err
 	}
 	var out struct {
-		archive.Report              // of the default group, or else the first
+		archive.Report              // report of the default group, or else of the first
 		Groups         []groupCheck `json:"groups"`
 	}
 	code := exitOK
@@ -148,7 +148,8 @@ func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) 
 	return g, nil
 }
 
-// checkArchive runs archive.Check with a progress bar. Damage is in the report, and is no error.
+// checkArchive runs archive.Check with a progress bar. It returns damage in the report, not as an
+// error.
 func (a *app) checkArchive(ctx context.Context, ar *archive.Archive, deep bool) (archive.Report, error) {
 	last := a.now()
 	rep, err := ar.Check(ctx, deep, func(p archive.Progress) {

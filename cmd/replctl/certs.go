@@ -16,7 +16,7 @@ import (
 	"repld/internal/operate/certs"
 )
 
-// soon is how long before its end list says so.
+// certExpiryWarning is how long before expiry certs list warns about a certificate.
 const soon = 30 * 24 * time.Hour
 
 func (a *app) certsCmd() *cobra.Command {
@@ -39,7 +39,7 @@ node.`,
 	return cmd
 }
 
-// certsFlags are what init, issue and renew share.
+// certsFlags adds the flags that init, issue and renew share.
 func certsFlags(cmd *cobra.Command, r *certs.Request, valid time.Duration, key bool) {
 	cmd.Flags().DurationVar(&r.Valid, "valid", valid, "lifetime")
 	if key {

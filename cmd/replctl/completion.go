@@ -11,10 +11,11 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// completeWithin is how long whoever presses Tab may wait for a node.
+// completionTimeout limits how long shell completion waits for a node.
 const completeWithin = time.Second
 
-// completeNodes has every verb that takes a NODE complete the names of those that hold data. Authorities know names of their own.
+// completeNodes makes every command that takes a NODE complete the names of data nodes. It skips
+// certs, whose names are independent of the cluster.
 func (a *app) completeNodes(root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		if cmd.Name() == "certs" {
@@ -32,20 +33,21 @@ func (a *app) completeNodes(root *cobra.Command) {
 	}
 	for _, flag := range []string{"to", "repair-from"} {
 		if root.Flags().Lookup(flag) != nil {
-			_ = root.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) { // fails for flags that are not there
+			_ = root.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) { // fails only for an unknown flag
 				return a.dataNodes(cmd.Context()), cobra.ShellCompDirectiveNoFileComp
 			})
 		}
 	}
 }
 
-// dataNodes are those that the configuration names, else those that the node knows.
+// dataNodes returns the data nodes in the configuration or, failing that, those known to the
+// running node.
 func (a *app) dataNodes(ctx context.Context) (names []string) {
 	if _, err := os.Stat(defaultConfig); err == nil && a.config == "" && a.socket == "" {
 		a.config = defaultConfig
 	}
 	if a.config != "" {
-		if c, _ := a.settings(); c != nil { // wrong settings may name nodes all the same
+		if c, _ := a.settings(); c != nil { // an invalid configuration may still list nodes
 			for _, p := range c.DataNodes() {
 				names = append(names, p.Name)
 			}

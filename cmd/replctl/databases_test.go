@@ -7,7 +7,7 @@ import (
 	"repld/internal/kv"
 )
 
-// The log tells which database a key is of, and what was done to whole databases.
+// The log output shows each key's database, and operations on whole databases.
 func TestLogNamesDatabases(t *testing.T) {
 	g := newGroup(t)
 	in := func(db int, do func(*kv.Txn) error) func(*kv.Txn) error {

@@ -127,7 +127,7 @@ func divergedTable(w io.Writer, all []admin.Diverged) {
 	table(w, []string{"NAME", "NODE", ">EPOCH", ">FROM", ">TO", ">RECORDS", ">BYTES", "QUARANTINED", "REASON"}, rows)
 }
 
-// eachDiverged reads the frames of the piece at path.
+// eachDiverged calls fn for each frame of the quarantined suffix at path.
 func eachDiverged(path string, fn func(*wal.Frame) error) error {
 	r, err := wal.OpenDiverged(vfs.Default, path)
 	if err != nil {

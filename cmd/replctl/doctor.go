@@ -22,7 +22,7 @@ import (
 // diagnosis is what doctor prints.
 type diagnosis struct {
 	Cluster  string          `json:"cluster"`
-	Asked    string          `json:"asked,omitempty"` // the node that answered; empty: the one here does not run
+	Asked    string          `json:"asked,omitempty"` // the responding node; empty if the local node is not running
 	Active   string          `json:"active,omitempty"`
 	Heirs    []string        `json:"would_take_over,omitempty"`
 	Findings []admin.Finding `json:"findings"`
@@ -63,7 +63,7 @@ The exit code is 0, or 3 if problems were found.`,
 	}
 }
 
-// notRunning reports whether nobody listens at the admin socket.
+// notRunning reports whether err means that no process is listening on the admin socket.
 func notRunning(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT)
 }
@@ -85,10 +85,10 @@ func examined(ctx context.Context, c *admin.Client) (diagnosis, error) {
 	return d, nil
 }
 
-// connectTimeout is what another node's address may take to answer.
+// connectTimeout limits a connection attempt to another node.
 const connectTimeout = 3 * time.Second
 
-// beforeStart looks at what can be seen while the node here does not run.
+// diagnoseOffline runs the checks that are possible while the local node is not running.
 func (a *app) beforeStart(ctx context.Context) (diagnosis, error) {
 	c, err := config.Load(config.LoadOptions{File: a.config, Strict: true})
 	if c == nil {
@@ -141,7 +141,7 @@ func diagnosisText(w io.Writer, d diagnosis) {
 	}
 }
 
-// figures are what the nodes measured.
+// measurementTables prints the measurements of nodes and links.
 func figures(w io.Writer, all []admin.Checkup) {
 	var nodes, ways [][]string
 	for _, c := range all {

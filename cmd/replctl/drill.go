@@ -85,7 +85,7 @@ func drillTable(w io.Writer, r admin.DrillResult) {
 	fmt.Fprintf(w, "\ndrill: node %s does NOT meet the objectives\n", r.Node)
 }
 
-// drillText is one line of status.
+// drillText prints a status line for each node's last drill.
 func drillText(w io.Writer, st admin.ClusterStatus) {
 	for _, n := range st.Nodes {
 		if r := n.Drill; r != nil {

@@ -14,19 +14,20 @@ import (
 	"repld/internal/operate/escape"
 )
 
-// effect is what a record does to one user key. Rows of the expiry index and the key count follow from it and are left out.
+// effect is a record's change to one user key. Derived rows, such as the expiry index and the key
+// count, are omitted.
 type effect struct {
 	Op        string `json:"op"` // set, del, clear, swap
 	Database  int    `json:"database,omitempty"`
-	Other     int    `json:"other,omitempty"` // that it is swapped with
-	All       bool   `json:"all,omitempty"`   // databases are cleared
+	Other     int    `json:"other,omitempty"` // the other database of a swap
+	All       bool   `json:"all,omitempty"`   // all databases are cleared
 	Key       string `json:"key,omitempty"`
 	KeyB64    []byte `json:"key_base64,omitempty"`
 	Type      string `json:"type,omitempty"`
 	Element   string `json:"element,omitempty"` // field or member of a collection
 	Value     string `json:"value,omitempty"`
 	ValueB64  []byte `json:"value_base64,omitempty"`
-	Bytes     int    `json:"bytes,omitempty"`      // of a long string, which the records before have brought
+	Bytes     int    `json:"bytes,omitempty"`      // size of a large value, whose data is in earlier records
 	ExpiresMs int64  `json:"expires_ms,omitempty"` // unix milliseconds
 }
 
@@ -59,7 +60,7 @@ func effectOf(e layout.Effect) effect {
 	return out
 }
 
-// shown reports whether an effect says something to people; others follow from it.
+// isUserVisible reports whether an effect changes user data, as opposed to a derived row.
 func shown(e layout.Effect) bool {
 	if e.Row == layout.RowCollection && e.Key != nil {
 		_, ok := collection.ElementOf(e.Name, e.Value)
@@ -68,7 +69,7 @@ func shown(e layout.Effect) bool {
 	return e.Row == layout.RowKey
 }
 
-// textOr64 copies b as text if it is valid UTF-8, else as bytes.
+// textOrBytes copies b as a string if it is valid UTF-8, and as bytes otherwise.
 func textOr64(b []byte) (string, []byte) {
 	if utf8.Valid(b) {
 		return string(b), nil
@@ -90,7 +91,7 @@ func (e effect) value() string {
 	return e.Value
 }
 
-// inDatabase is what stands before a key of another database than 0.
+// databasePrefix returns the prefix displayed before a key in a database other than 0.
 func inDatabase(db int) string {
 	if db == 0 {
 		return ""
@@ -98,7 +99,7 @@ func inDatabase(db int) string {
 	return fmt.Sprintf("database %d: ", db)
 }
 
-// text is the effect in one line, its value cut to width bytes.
+// text formats the effect as one line, truncating its value to width bytes.
 func (e effect) text(width int) string {
 	switch {
 	case e.Op == layout.OpSwap.String():
@@ -154,7 +155,8 @@ func (a *app) emitLine(v any) error {
 	return err
 }
 
-// glob reports whether s is like pattern: * is any text, ? any byte, \ takes the next byte as it is. It takes at most len(pattern)·len(s) steps.
+// glob reports whether s matches pattern: * matches any text, ? matches any byte, and \ escapes the
+// next byte. It takes at most len(pattern)·len(s) steps.
 func glob(pattern, s string) bool {
 	p, i := 0, 0
 	star, mark := -1, 0

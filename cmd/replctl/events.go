@@ -49,7 +49,7 @@ Use --dir to read the files of a stopped node. The exit code is 0, 1 if the node
 			}
 			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				q := admin.EventsRequest{Limit: limit, Follow: follow}
-				if len(kinds) > 0 && limit > 0 { // the newest of these kinds, so the choice is made here
+				if len(kinds) > 0 && limit > 0 { // the limit applies after filtering by kind, which the node cannot do
 					all, err := collect(ctx, c, admin.EventsRequest{})
 					if err != nil {
 						return err
@@ -60,7 +60,7 @@ Use --dir to read the files of a stopped node. The exit code is 0, 1 if the node
 					if err := each(newest(all, limit, kinds), show); err != nil || !follow {
 						return err
 					}
-					q.Limit = 0 // what comes later is shown in full
+					q.Limit = 0 // the limit does not apply to new events
 				}
 				return c.Events(ctx, q, show)
 			})
@@ -95,7 +95,7 @@ func collect(ctx context.Context, c *admin.Client, q admin.EventsRequest) (all [
 	return all, err
 }
 
-// newest returns the last limit events of some kinds (none: all).
+// newestEvents returns the last limit events of the given kinds, or of any kind if kinds is empty.
 func newest(all []events.Event, limit int, kinds []string) []events.Event {
 	if len(kinds) > 0 {
 		all = slices.DeleteFunc(all, func(e events.Event) bool { return !slices.Contains(kinds, string(e.Kind)) })
@@ -115,7 +115,8 @@ func each(all []events.Event, show func(events.Event) error) error {
 	return nil
 }
 
-// showEvent prints one event at once: those that follow may be a long time coming.
+// showEvent prints one event without buffering, because the next one may not arrive for a long
+// time.
 func (a *app) showEvent(e events.Event) error {
 	if a.format == formatTable {
 		_, err := fmt.Fprintf(a.out, "%s  %6d  %-13s  %s%s\n", e.Time.UTC().Format("2006-01-02 15:04:05.000"), e.Seq, e.Kind, e.Msg, attrsText(e.Attrs))

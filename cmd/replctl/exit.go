@@ -10,10 +10,10 @@ import (
 // Exit codes. They are documented in the help and never change their meaning.
 const (
 	exitOK         = 0
-	exitError      = 1 // it was tried and did not work, or the node cannot be reached
+	exitError      = 1 // the operation failed, or the node is unreachable
 	exitUsage      = 2 // the command line or the request is wrong
-	exitDegraded   = 3 // there is an active, but fewer copies than promised, an alarm, or a node that does not answer
-	exitNoActive   = 4 // nobody may write
+	exitDegraded   = 3 // there is an active, but too few synchronous standbys, an alarm, or an unreachable node
+	exitNoActive   = 4 // there is no active, so writes are refused
 	exitRefused    = 5 // a safety check forbids it; nothing was changed
 	exitDifference = 6 // verify found a difference or damage
 )
@@ -27,7 +27,7 @@ const exitHelp = `Exit codes:
   5  refused by a safety check; nothing was changed
   6  verify found a difference or damage`
 
-// codeError carries an exit code. Its message may be empty when everything was said already.
+// codeError carries an exit code. err is nil if the command has already printed the outcome.
 type codeError struct {
 	code int
 	err  error
@@ -47,7 +47,7 @@ func usageError(format string, args ...any) error {
 	return &codeError{code: exitUsage, err: fmt.Errorf(format, args...)}
 }
 
-// silent ends with code without another word.
+// exitSilently returns an error that sets the exit code without printing a message.
 func silent(code int) error {
 	if code == exitOK {
 		return nil

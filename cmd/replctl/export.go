@@ -48,7 +48,7 @@ func (a *app) export(ctx context.Context, c *admin.Client, name string, req admi
 		return err
 	}
 	defer func() {
-		_ = file.Close() // again, or what is removed
+		_ = file.Close() // already closed, or about to be removed
 		_ = os.Remove(file.Name())
 	}()
 	out, err := c.Export(ctx, req, &growing{a: a, w: file, last: a.now()})
@@ -61,7 +61,7 @@ func (a *app) export(ctx context.Context, c *admin.Client, name string, req admi
 	if err := file.Close(); err != nil {
 		return err
 	}
-	if err := os.Link(file.Name(), name); err != nil { // unlike a rename it replaces nothing
+	if err := os.Link(file.Name(), name); err != nil { // unlike a rename, a link never overwrites
 		return err
 	}
 	return a.emit(out, func(w io.Writer) {
@@ -69,7 +69,7 @@ func (a *app) export(ctx context.Context, c *admin.Client, name string, req admi
 	})
 }
 
-// growing tells how much was written.
+// progressWriter reports the number of bytes written, once a second.
 type growing struct {
 	a    *app
 	w    io.Writer

@@ -12,7 +12,7 @@ import (
 	"repld/internal/redis/psync"
 )
 
-// followRedis has the active follow a Redis, and shows how that goes until it is close.
+// followRedis starts a live import and shows its progress until the active has nearly caught up.
 func (a *app) followRedis(ctx context.Context, address string, o importing) error {
 	if o.merge || o.leaveOut || o.check {
 		return usageError("--check, --merge and --leave-out apply only to files: create one with redis-cli SAVE, and check that")
@@ -72,7 +72,7 @@ func (a *app) followRedis(ctx context.Context, address string, o importing) erro
 	})
 }
 
-// closeBytes is how far behind a source somebody is who follows it closely.
+// caughtUpBytes is the replication lag below which a live import counts as caught up.
 const closeBytes = 1 << 20
 
 func followEvent(r admin.FollowResult, now time.Time) admin.Event {
@@ -104,7 +104,7 @@ func followText(w io.Writer, r admin.FollowResult) {
 	}
 }
 
-// followDo is --status, --cut-over, --hand-back and --abort.
+// sendFollowRequest implements --status, --cut-over, --hand-back and --abort.
 func (a *app) followDo(ctx context.Context, req admin.FollowRequest) error {
 	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
 		r, err := c.Follow(ctx, req, a.progress)

@@ -20,20 +20,20 @@ import (
 	"repld/wal"
 )
 
-// scene is a cluster that stands still: an admin.Handler whose answers the test sets by name.
+// fakeCluster is an admin.Handler with fixed responses. A transcript selects one by name.
 type scene struct {
 	status  admin.ClusterStatus
 	promote func(admin.PromoteRequest) (admin.PromoteResult, error)
 	verify  admin.VerifyResult
 
-	admin.Copies // of which only Hold answers
+	admin.Copies // only Hold is implemented
 }
 
 func at(epoch wal.Epoch, lsn wal.LSN) wal.Position {
 	return wal.Position{Epoch: epoch, LSN: lsn, Hash: wal.Hash(0xabc000 + uint64(lsn))}
 }
 
-// healthy is a cluster of three: a active, b in step, c a minute behind in its state.
+// healthy returns a three-node cluster: a is active, b is in sync, and c applies a minute late.
 func healthy() admin.ClusterStatus {
 	set := wal.SyncSet{Version: 3, Members: []string{"b", "c"}, K: 1}
 	return admin.ClusterStatus{
@@ -152,7 +152,7 @@ func (s *scene) Log(context.Context, wal.LSN, wal.LSN) ([]admin.LogFrame, error)
 }
 func (s *scene) Ready(context.Context) error { return nil }
 
-// Events are a role, three alarms and another role; nothing follows.
+// Events returns a role change, three alarms and another role change, and no later events.
 func (s *scene) Events(seq uint64, limit int) ([]events.Event, <-chan struct{}) {
 	all := []events.Event{{Seq: 1, Kind: "role", Msg: "standby"}, {Seq: 2, Kind: "alarm", Msg: "one"}, {Seq: 3, Kind: "alarm", Msg: "two"}, {Seq: 4, Kind: "alarm", Msg: "three"}, {Seq: 5, Kind: "role", Msg: "active"}}
 	all = all[min(int(seq), len(all)):]
@@ -162,12 +162,13 @@ func (s *scene) Events(seq uint64, limit int) ([]events.Event, <-chan struct{}) 
 	return all, nil
 }
 
-// History is one epoch, of which c was asked in vain.
+// History returns one epoch, with node c unreachable.
 func (s *scene) History(context.Context, bool) ([]admin.Epoch, error) {
 	return []admin.Epoch{{Epoch: 1, Holder: "a", Start: 1, Records: 7, Reason: "first", Source: "log", Unheard: []string{"c"}}}, nil
 }
 
-// Each transcript is a command line and all that a person sees. `scene=` chooses the cluster, `stdin=` what the person types.
+// Each transcript holds a command line and its full output. `scene=` selects the cluster, and
+// `stdin=` sets the operator's input.
 func TestGolden(t *testing.T) {
 	t.Setenv("REPLD_ADMIN_SOCKET", "")
 	t.Setenv("REPLD_CONFIG", "")

@@ -15,7 +15,7 @@ import (
 	"repld/wal"
 )
 
-// ofGroup narrows c to the group of --group.
+// groupClient returns a client for the group selected by --group.
 func (a *app) ofGroup(ctx context.Context, c *admin.Client) (*admin.Client, error) {
 	if a.group == "" {
 		return c, nil
@@ -30,7 +30,8 @@ func (a *app) ofGroup(ctx context.Context, c *admin.Client) (*admin.Client, erro
 	return c.Of(a.group), nil
 }
 
-// several returns the groups of a node whose configuration lists them, unless one is meant.
+// groupsToVisit returns the node's groups, or nil if --group selects one or the node has no groups
+// list.
 func (a *app) several(ctx context.Context, c *admin.Client) ([]string, error) {
 	if a.group != "" {
 		return nil, nil
@@ -42,7 +43,8 @@ func (a *app) several(ctx context.Context, c *admin.Client) ([]string, error) {
 	return names, nil
 }
 
-// askEach is ask for what concerns a machine: each group in turn, unless one is meant. One that fails does not hold up the others; the exit code is that of the first.
+// forEachGroup is like withClient, but calls fn for each group unless --group selects one. A
+// failure does not stop the other groups. The first failure determines the exit code.
 func (a *app) askEach(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {
 	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
 		names, err := a.several(ctx, c)
@@ -66,13 +68,14 @@ func (a *app) askEach(ctx context.Context, fn func(ctx context.Context, c *admin
 	})
 }
 
-// groupStatus is that of one group among several.
+// groupStatus is the status of one of several groups.
 type groupStatus struct {
 	admin.ClusterStatus
-	Error string `json:"error,omitempty"` // why the node cannot tell
+	Error string `json:"error,omitempty"` // why the status is unavailable
 }
 
-// overview shows a line for each group, and returns the exit code of the worst. For programs the default group stays where it is when it is alone.
+// overview prints one line per group and returns the worst exit code. In JSON and YAML, the default
+// group also appears at the top level, as it does when it is the only group.
 func (a *app) overview(ctx context.Context, c *admin.Client, names []string, local bool) (code int, err error) {
 	var out struct {
 		*admin.ClusterStatus
@@ -132,7 +135,8 @@ func overviewTable(w io.Writer, groups []groupStatus) {
 	}
 }
 
-// isOff reports, and says, that another node than this one is the active; false for "".
+// activeIsElsewhere reports whether a node other than node is the active, and prints that if so. It
+// returns false if node is "".
 func (a *app) isOff(ctx context.Context, c *admin.Client, node string) (bool, error) {
 	if node == "" {
 		return false, nil

@@ -104,23 +104,23 @@ type importing struct {
 	wayBack, sentinel      string
 }
 
-// fileContent is what a file holds.
+// rdbSummary describes the contents of an RDB file.
 type fileContent struct {
 	File      string           `json:"file"`
 	Format    string           `json:"format"`
 	Bytes     int64            `json:"bytes"`
 	Keys      int64            `json:"keys"`
-	Databases map[int]int64    `json:"databases"` // keys by number
-	Types     map[string]int64 `json:"types"`     // keys by type
+	Databases map[int]int64    `json:"databases"` // key count by database
+	Types     map[string]int64 `json:"types"`     // key count by type
 	Expiring  int64            `json:"expiring"`
 	Expired   int64            `json:"expired"`
-	Libraries int64            `json:"libraries"` // of functions
-	Misfits   []misfit         `json:"misfits"`   // what cannot be kept
+	Libraries int64            `json:"libraries"` // function libraries
+	Misfits   []misfit         `json:"misfits"`   // keys that cannot be imported
 
 	Import *admin.ImportResult `json:"import,omitempty"`
 }
 
-// misfit are keys that cannot be kept for one reason.
+// rejectedKeys counts the keys that cannot be imported for one reason.
 type misfit struct {
 	Why      string   `json:"why"`
 	Keys     int64    `json:"keys"`
@@ -207,7 +207,7 @@ func aofFiles(dir string) (names []string) {
 	return names
 }
 
-// importHint says what to do about a refusal.
+// importHint suggests --merge if the import was refused because the state is not empty.
 func importHint(err error) error {
 	var fault *admin.Error
 	if errors.As(err, &fault) && fault.Code == admin.CodeRefused && strings.Contains(fault.Message, "not empty") {
@@ -216,7 +216,7 @@ func importHint(err error) error {
 	return err
 }
 
-// lookThrough reads a file to its end.
+// scanRDB reads a whole RDB file and summarizes it.
 func lookThrough(r io.Reader, now time.Time) (*fileContent, error) {
 	out := &fileContent{Databases: map[int]int64{}, Types: map[string]int64{}, Misfits: []misfit{}}
 	f, err := rdb.Open(r)
@@ -300,7 +300,7 @@ func contentTable(w io.Writer, c *fileContent) {
 	table(w, []string{">KEYS", "WHY", "EXAMPLES"}, rows)
 }
 
-// measured reads r, which has so many bytes, and shows how far it is.
+// newProgressReader wraps r, which has size bytes, and reports the progress of reading it.
 func (a *app) measured(ctx context.Context, r io.Reader, size int64, verb string) io.Reader {
 	now := a.now()
 	return &measured{a: a, ctx: ctx, r: r, size: size, verb: verb, began: now, last: now}

@@ -106,7 +106,7 @@ func (a *app) initAdd(cluster, dir, node string) error {
 	return err
 }
 
-// sayNext names the steps that are left.
+// printNextSteps prints the remaining installation steps.
 func (a *app) sayNext(c *setup.Cluster) error {
 	fmt.Fprintf(a.out, "%s has a folder for each node. Next, for each of them:\n\n", c.Dir)
 	for _, n := range c.Nodes {

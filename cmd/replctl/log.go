@@ -110,7 +110,7 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 	return t, nil
 }
 
-// frame says whether any record of h can match.
+// matchesFrame reports whether any record of the frame can match.
 func (q *query) frame(h wal.Header) bool {
 	return uint64(h.Last()) >= q.from && (q.to == 0 || uint64(h.First) <= q.to) && (q.epoch == 0 || uint64(h.Epoch) == q.epoch) &&
 		(q.after.IsZero() || !h.Time.Before(q.after)) && (q.before.IsZero() || h.Time.Before(q.before))
@@ -130,7 +130,7 @@ func (a *app) readLog(args []string, q *query) error {
 		return err
 	}
 	groups, err := groupDirs(dir, a.group)
-	if len(groups) > 1 { // their records would be taken for one log
+	if len(groups) > 1 { // do not mix the records of several groups
 		if groups, err = groupDirs(dir, config.DefaultGroup); err != nil {
 			return usageError("%s holds several groups: give --group NAME", dir)
 		}
@@ -199,7 +199,8 @@ type logRecord struct {
 	Effects []effect  `json:"effects,omitempty"`
 }
 
-// describe decodes a record; with key only its effects on keys like it.
+// describe decodes a record. If key is set, it keeps only the effects on keys that match that
+// pattern.
 func describe(h wal.Header, r wal.Record, key string) (logRecord, error) {
 	rec := logRecord{Epoch: h.Epoch, LSN: r.LSN, Time: h.Time, Kind: r.Kind.String()}
 	if !r.Kind.Effects() {

@@ -1,5 +1,6 @@
-// Command replctl is the operator's tool for a repld cluster: it shows status, moves the activity between nodes, and proves that
-// copies agree. It talks to one node's admin socket, any node's, or reads a data directory when it is given one.
+// Command replctl administers a repld cluster: it shows status, moves the active role between
+// nodes, and verifies that all nodes hold the same data. It uses the admin socket of any node, or
+// reads a data directory if it is given one.
 package main
 
 import (
@@ -10,7 +11,8 @@ import (
 	"syscall"
 )
 
-// memoryLimit is what the garbage collector keeps the heap to, as far as it can: verify and restore run beside a node, on its host. Their caches and memtables, which are not the collector's, come on top.
+// memoryLimit is the soft limit of the Go heap. It is low because verify and restore run on the
+// same host as a node. Their caches and memtables are allocated outside the Go heap and add to it.
 const memoryLimit = 72 << 20
 
 func main() {

@@ -17,7 +17,7 @@ import (
 	"repld/wal"
 )
 
-// momentFlags are those of a promotion to a moment.
+// recoveryTargetFlags holds the flags of a point-in-time promotion.
 type momentFlags struct {
 	lsn, after uint64
 	time       string
@@ -35,7 +35,7 @@ func (m *momentFlags) add(f *pflag.FlagSet) {
 	f.StringVar(&m.since, "since", "", "with --before: search only from this `time`; same format as --to-time")
 }
 
-// into fills in the request.
+// fillRequest validates the flags and copies them to req.
 func (m *momentFlags) into(req *admin.PromoteRequest, now time.Time) error {
 	req.ToLSN, req.Before, req.After = wal.LSN(m.lsn), m.before, wal.LSN(m.after)
 	for _, t := range []struct {
@@ -53,7 +53,7 @@ func (m *momentFlags) into(req *admin.PromoteRequest, now time.Time) error {
 	if m.lsn == 0 && m.flags.Changed("to-lsn") {
 		return usageError("--to-lsn 0: the first record is 1")
 	}
-	if m.before != "" { // before the node is held for it
+	if m.before != "" { // validate before the node is put on hold
 		if _, err := predicate.Parse(m.before); err != nil {
 			return usageError("--before: %v", err)
 		}
@@ -73,8 +73,9 @@ func (m *momentFlags) into(req *admin.PromoteRequest, now time.Time) error {
 	return nil
 }
 
-// promoteToMoment holds the node, so that the delay does not run on during the decision, and promotes it once the cut is confirmed. If that does not come about the node
-// stays held, for another try, and its log grows: whatever the reason, that is said.
+// promoteToPointInTime holds the node, so that it applies no more records while the operator
+// decides, and promotes it after confirmation. After any failure the node stays on hold for another
+// attempt. Its log then keeps growing, so a reminder is printed.
 func (a *app) promoteToMoment(ctx context.Context, c *admin.Client, req admin.PromoteRequest, yes bool) error {
 	held, err := c.Hold(ctx, admin.HoldRequest{Node: req.Node, Reason: "promotion to a moment"})
 	if err != nil {
@@ -91,7 +92,8 @@ func (a *app) promoteToMoment(ctx context.Context, c *admin.Client, req admin.Pr
 	return err
 }
 
-// confirmCut shows the plan and wants the last LSN that is kept typed. It returns the request with the moment nailed down: what was shown is what is done.
+// confirmRollback shows the plan and asks the operator to type the last LSN to keep. It returns the
+// request pinned to that LSN, so that the promotion matches the plan.
 func (a *app) confirmCut(ctx context.Context, c *admin.Client, req admin.PromoteRequest, yes bool) (admin.PromoteRequest, error) {
 	plan := req
 	plan.Plan = true
@@ -123,7 +125,7 @@ func (a *app) confirmCut(ctx context.Context, c *admin.Client, req admin.Promote
 	return req, usageError("not confirmed, no node was promoted")
 }
 
-// momentText shows the records around the cut.
+// recoveryTargetText prints the records around the recovery target.
 func momentText(w io.Writer, m *admin.Moment) {
 	if m == nil {
 		return

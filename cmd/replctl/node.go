@@ -66,7 +66,7 @@ func nodeRows(st admin.ClusterStatus) []nodeRow {
 	members := st.Members
 	for _, n := range st.Nodes {
 		status[n.Node] = n
-		if st.Members == nil { // an older program
+		if st.Members == nil { // an older version does not report members
 			members = append(members, admin.Member{Node: n.Node, Stage: admin.StageMember, Vote: true})
 		}
 	}
@@ -126,7 +126,8 @@ are reachable, or the cluster would lose its ability to fail over.`,
 	return cmd
 }
 
-// changed shows the result of a change, or of its plan: text, unless there are reasons against it.
+// emitMembershipChange prints the result of a membership change or its dry run. It calls text, or
+// lists the reasons if the change is refused.
 func (a *app) changed(result any, refusal string, reasons []string, text func(io.Writer)) error {
 	if len(reasons) == 0 {
 		return a.emit(result, text)

@@ -39,7 +39,8 @@ If the active changes meanwhile, repeat the command.`,
 	})
 }
 
-// adding has cmd add its last argument, in the place of the one before it.
+// configureAddCmd makes cmd add the node named by its last argument. If there are two arguments,
+// that node replaces the first.
 func (a *app) adding(cmd *cobra.Command) *cobra.Command {
 	var req admin.AddRequest
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// Words that mean nothing are refused with what is wrong before a node is asked (there is none here: exit 1 would be its absence), and nothing is made or changed.
+// Invalid arguments are rejected with an explanation before a node is contacted, and nothing is
+// created or changed. No node is running, so contacting one would give exit code 1.
 func TestNonsense(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -47,7 +48,7 @@ func TestNonsense(t *testing.T) {
 			t.Errorf("%s: exit %d, want %d\n%s\nwant %q", tc.line, code, tc.code, said, tc.says)
 		}
 		if strings.HasPrefix(tc.line, "restore") {
-			_ = os.RemoveAll(nowhere) // its lock
+			_ = os.RemoveAll(nowhere) // remove the lock file
 		}
 		if _, err := os.Stat(nowhere); err == nil {
 			t.Fatalf("%s made %s", tc.line, nowhere)

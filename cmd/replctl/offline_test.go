@@ -18,11 +18,11 @@ import (
 	"repld/wal"
 )
 
-// group is a data directory as a node leaves it, made by hand.
+// group is a hand-built data directory like that of a stopped node.
 type group struct {
 	t     *testing.T
-	dir   string // of the node
-	path  string // of the group
+	dir   string // the node's directory
+	path  string // the group's directory
 	log   *wal.Log
 	store *kv.Store
 	seq   *kv.Sequencer
@@ -58,12 +58,12 @@ func (g *group) open() {
 }
 
 func (g *group) close() {
-	g.must(g.store.Flush()) // or the state would be as of the beginning: the log is what lasts
+	g.must(g.store.Flush()) // without a flush, only the log would be persisted
 	g.must(g.store.Close())
 	g.must(g.log.Close())
 }
 
-// write logs one record an edit, each a minute after the last, and applies them.
+// write logs one record per edit, a minute apart, and applies them.
 func (g *group) write(epoch wal.Epoch, edits ...func(*kv.Txn) error) {
 	g.t.Helper()
 	for _, edit := range edits {
@@ -134,7 +134,7 @@ func TestVerifyDir(t *testing.T) {
 	}
 }
 
-// A state that the log does not make is found although both are whole by themselves.
+// verify detects a state that does not match the log, even if both are intact.
 func TestVerifyDirStateDiffers(t *testing.T) {
 	g, other := sample(t), newGroup(t)
 	g.close()
@@ -151,7 +151,7 @@ func TestVerifyDirStateDiffers(t *testing.T) {
 	if code != exitOK {
 		t.Fatalf("the first record of both is the same, so this state is only behind: exit %d\n%s", code, out)
 	}
-	// Now of another history: same LSN, another chain hash.
+	// Now use a different history: the same LSN with another chain hash.
 	other = newGroup(t)
 	other.write(1, set("cart:1", "oranges"))
 	other.close()
@@ -166,7 +166,7 @@ func TestVerifyDirStateDiffers(t *testing.T) {
 	}
 }
 
-// Any flipped byte of the log or of the epoch file is found (DESIGN section 5).
+// verify detects a flipped byte in the log or the epoch file (docs/architecture.md).
 func TestVerifyDirDamage(t *testing.T) {
 	g := sample(t)
 	g.close()
@@ -203,7 +203,7 @@ func TestVerifyDirDamage(t *testing.T) {
 	}
 }
 
-// The log of a running node is read as it is.
+// The log can be read while the node is running.
 func TestLog(t *testing.T) {
 	g := sample(t)
 	defer g.close()
@@ -251,7 +251,8 @@ func TestLog(t *testing.T) {
 	}
 }
 
-// What was cut from the log stays readable and can be written again (R9), but for a removal of all keys: the cut may be there because of it.
+// Quarantined records can be read and reapplied (R9), except for a deletion of all keys, which may
+// be the reason for the rollback.
 func TestDiverged(t *testing.T) {
 	g := sample(t)
 	to, err := g.log.PositionAt(2)
@@ -277,7 +278,7 @@ func TestDiverged(t *testing.T) {
 	if code != 0 || strings.Count(out, "\n") != 4 {
 		t.Fatalf("ndjson: exit %d\n%s", code, out)
 	}
-	// The state is ahead of the log now: that is missing log, not a state that is behind (R8).
+	// The state is now ahead of the log, which must be reported as missing records (R8).
 	if out, _, code := replctl(t, "verify", g.dir); code != exitDifference || !strings.Contains(out, "records are missing") {
 		t.Fatalf("exit %d\n%s", code, out)
 	}
@@ -296,7 +297,7 @@ func TestVerifyDirTimeout(t *testing.T) {
 	}
 }
 
-// Whoever may use the admin socket need not be allowed to read the node's passwords.
+// A user of the admin socket does not need access to the node's password files.
 func TestConfigWithoutSecrets(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "repld.yml")

@@ -40,7 +40,8 @@ func (a *app) emit(v any, table func(w io.Writer)) error {
 	return err
 }
 
-// table writes rows in aligned columns, two blanks apart. Cells of columns whose heading begins with > are flush right.
+// table writes rows in aligned columns, two spaces apart. A column whose heading begins with > is
+// right-aligned.
 func table(w io.Writer, head []string, rows [][]string) {
 	right := make([]bool, len(head))
 	width := make([]int, len(head))
@@ -69,7 +70,7 @@ func table(w io.Writer, head []string, rows [][]string) {
 	}
 }
 
-// bytesText returns n with a unit a person reads at a glance.
+// bytesText formats n as a human-readable size.
 func bytesText(n int64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	v, u := float64(n), 0

@@ -82,7 +82,8 @@ func reasonText(reason string) string {
 	return " (" + escape.Line(reason) + ")"
 }
 
-// failoverText is what status says about failover; nothing for nodes that do not tell.
+// failoverText prints the failover lines of status. It prints nothing if no node reports its
+// failover state.
 func failoverText(w io.Writer, st admin.ClusterStatus) {
 	for _, n := range st.Nodes {
 		f := n.Failover
@@ -104,7 +105,7 @@ func failoverText(w io.Writer, st admin.ClusterStatus) {
 	}
 }
 
-// failoverNotes are suspicions, and why nobody takes over.
+// failoverNotes lists suspected failures and the reasons why nodes do not take over.
 func failoverNotes(st admin.ClusterStatus) []string {
 	var out []string
 	for _, n := range st.Nodes {

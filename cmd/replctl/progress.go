@@ -12,7 +12,8 @@ import (
 	"repld/internal/operate/escape"
 )
 
-// progress shows how far a long piece of work is: a bar that is drawn over again on a terminal, a line each time otherwise. It goes to standard error; results alone are on standard output.
+// progress shows the progress of a long-running operation: as a redrawn bar on a terminal, or else
+// as one line per event. It writes to standard error, so that standard output holds only results.
 func (a *app) progress(e admin.Event) {
 	e.Message = escape.Line(e.Message)
 	switch {
@@ -39,14 +40,15 @@ func (a *app) endBar() {
 
 const barCells = 24
 
-// barText is a bar with its message, no wider than the terminal: a line that wraps could not be drawn over.
+// barText formats a progress bar and its message. It truncates them to the terminal width, because
+// a wrapped line cannot be redrawn.
 func barText(message string, percent float64, columns int) string {
 	done := int(barCells * min(percent, 100) / 100)
 	text := []rune(fmt.Sprintf("  [%s%s] %3.0f %%  %s", strings.Repeat("#", done), strings.Repeat(".", barCells-done), percent, message))
 	return string(text[:min(len(text), max(columns-1, 0))])
 }
 
-// width is how many columns the terminal behind w has, 0 if it is none.
+// terminalWidth returns the number of columns of w, or 0 if w is not a terminal.
 func width(w io.Writer) int {
 	f, ok := w.(*os.File)
 	if !ok {
@@ -57,7 +59,7 @@ func width(w io.Writer) int {
 		return 0
 	}
 	if columns == 0 {
-		return 80 // a terminal that does not say
+		return 80 // the terminal does not report its size
 	}
 	return columns
 }

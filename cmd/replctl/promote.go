@@ -151,7 +151,7 @@ func cancelText(w io.Writer, old *admin.Scheduled) {
 	fmt.Fprintf(w, "cancelled: the switchover to %s at %s\n", old.Whom(), old.At.UTC().Format(time.RFC3339))
 }
 
-// momentOf reads a time of day, the next one, or a moment.
+// parseScheduleTime parses a timestamp, or a time of day, which means its next occurrence.
 func momentOf(text string, now time.Time) (time.Time, error) {
 	if t, err := time.Parse(time.RFC3339, text); err == nil {
 		return t, nil
@@ -195,7 +195,8 @@ func (a *app) demoteCmd() *cobra.Command {
 	return cmd
 }
 
-// confirmLoss shows the plan and wants the cluster's name typed. Without an answer nothing happens.
+// confirmLoss shows the plan and asks the operator to type the cluster name. It fails without that
+// confirmation.
 func (a *app) confirmLoss(ctx context.Context, c *admin.Client, req admin.PromoteRequest) error {
 	plan := req
 	plan.Plan = true
@@ -220,7 +221,7 @@ func (a *app) confirmLoss(ctx context.Context, c *admin.Client, req admin.Promot
 	return usageError("not confirmed, nothing was changed")
 }
 
-// promoted prints how a promotion, a switchover or a plan came out.
+// emitPromoteResult prints the outcome of a promotion, a switchover or a dry run.
 func (a *app) promoted(verb string, out admin.PromoteResult, err error) error {
 	var fault *admin.Error
 	if err != nil && (!errors.As(err, &fault) || fault.Code != admin.CodeRefused) {
@@ -254,7 +255,8 @@ func (a *app) promoted(verb string, out admin.PromoteResult, err error) error {
 	return nil
 }
 
-// promiseText is for an active that stays it, and needs another number of copies for a commit.
+// syncChangeText prints the result for a node that remains the active and changes only its sync
+// set.
 func promiseText(w io.Writer, out admin.PromoteResult) {
 	stays := "stays"
 	if out.Plan {
@@ -263,7 +265,7 @@ func promiseText(w io.Writer, out admin.PromoteResult) {
 	fmt.Fprintf(w, "%s %s the active at epoch %d\n  synchronous standbys: %s (before: %s); restored automatically when the standbys return\n", out.Node, stays, out.Epoch, out.Sync, *out.SyncWas)
 }
 
-// givenUpText names the voters that the token goes on without.
+// excludedVotersText prints the voters that were excluded from the token's quorum.
 func givenUpText(w io.Writer, out admin.PromoteResult) {
 	if len(out.GivenUp) > 0 {
 		fmt.Fprintf(w, "  excluded voters: %s; %s is now the only voter. Never run them where they cannot reach %s. If they can, they rejoin automatically\n", strings.Join(out.GivenUp, ", "), out.Node, out.Node)
@@ -321,7 +323,7 @@ func lossText(w io.Writer, out admin.PromoteResult) {
 	}
 }
 
-// aboutSync reports whether a reason can be met by a lower k.
+// suggestsSyncFlag reports whether a lower --sync would resolve a refusal reason.
 func aboutSync(reason string) bool { return strings.Contains(reason, "--sync") }
 
 func refusalText(w io.Writer, verb string, out admin.PromoteResult, err error) {

@@ -8,7 +8,7 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// proofText says how the last comparison of all copies came out, as the node that knows of the newest one says.
+// lastVerifyText prints the result of the most recent consistency check known to any node.
 func proofText(w io.Writer, st admin.ClusterStatus) {
 	var last *admin.Verification
 	for _, n := range st.Nodes {

@@ -63,7 +63,7 @@ func receiptTable(w io.Writer, out admin.ReceiptResult) {
 	}
 }
 
-// receiptCode: not-in weighs more than unknown.
+// receiptCode returns the exit code. not-in takes precedence over unknown.
 func receiptCode(out admin.ReceiptResult) int {
 	code := exitOK
 	for _, n := range out.Nodes {

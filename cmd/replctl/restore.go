@@ -68,7 +68,7 @@ You can interrupt and repeat the command. A node does not start in a partly rest
 			}
 			o.Progress = func(message string, percent float64) { a.progress(admin.Event{Message: message, Percent: percent}) }
 			o.Logger = slog.New(slog.DiscardHandler)
-			defer system.Umask(system.Umask(0o077)) // the data is nobody else's, whatever folder it is put into
+			defer system.Umask(system.Umask(0o077)) // keep the data private in any target directory
 			out, err := restore.Run(ctx, o)
 			if errors.Is(err, restore.ErrNotEmpty) {
 				return &codeError{code: exitRefused, err: err}

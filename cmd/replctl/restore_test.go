@@ -13,7 +13,8 @@ import (
 	"repld/internal/kv"
 )
 
-// What a restore writes can be read by its owner only, like all that a node writes, whatever the umask of the shell.
+// Restored files are readable only by their owner, like those that a node writes, regardless of the
+// umask.
 func TestRestoredModes(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o022))
 	state, store, dir := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "restored")

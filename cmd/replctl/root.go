@@ -18,16 +18,16 @@ import (
 	"repld/internal/operate/manpage"
 )
 
-// streams are the process's three.
+// streams holds standard input, output and error.
 type streams struct {
 	in       io.Reader
 	out, err io.Writer
 }
 
-// app is what all verbs share: the streams and the global flags.
+// app holds the state that all commands share: the streams and the global flags.
 type app struct {
-	streams            // text only: what a terminal would obey is escaped
-	bytes    io.Writer // standard output, for what is no text
+	streams            // for text; terminal control characters are escaped
+	bytes    io.Writer // unescaped standard output, for binary data
 	terminal io.Writer // standard error, for progress bars
 	config   string
 	socket   string
@@ -35,9 +35,9 @@ type app struct {
 	format   string
 	timeout  time.Duration
 	now      func() time.Time
-	byGroup  map[string]any // results for programs, while askEach gathers them
-	began    bool           // the command line was understood
-	bar      bool           // the cursor stands behind a progress bar
+	byGroup  map[string]any // JSON or YAML results that forEachGroup collects
+	began    bool           // the command line was parsed successfully
+	bar      bool           // the cursor is at the end of a progress bar
 }
 
 // execute runs one command line and returns the exit code.
@@ -47,12 +47,12 @@ func execute(ctx context.Context, s streams, args []string) int {
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if err != nil && !a.began {
-		err = usageError("%v", err) // cobra found fault with the command line
+		err = usageError("%v", err) // cobra rejected the command line
 	}
 	return a.complain(err)
 }
 
-// complain says what went wrong, if anything did, and returns the exit code for it.
+// reportError prints err, if it has a message, and returns its exit code.
 func (a *app) complain(err error) int {
 	a.endBar()
 	var coded *codeError
@@ -115,10 +115,11 @@ The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's conf
 	return root
 }
 
-// defaultConfig is where the packages and the systemd unit have a node's configuration.
+// defaultConfig is the configuration path used by the packages and the systemd unit.
 const defaultConfig = "/etc/repld/repld.yml"
 
-// notEmpty refuses flags that were given without a value, as by a variable of a script that is not set: promote --before "$EFFECT" must not be an ordinary promotion then.
+// rejectEmptyFlags rejects flags with an empty value, which usually comes from an unset shell
+// variable. For example, promote --before "$EFFECT" must not become an ordinary promotion.
 func notEmpty(flags *pflag.FlagSet) (err error) {
 	flags.Visit(func(f *pflag.Flag) {
 		if f.Value.Type() == "string" && f.Value.String() == "" && f.Name != "reason" && f.Name != "note" {
@@ -171,7 +172,7 @@ func (a *app) dataDir(args []string) (string, error) {
 	return c.Data, nil
 }
 
-// settings are those of the group that is meant.
+// groupConfig returns the settings of the selected group.
 func (a *app) settings() (*config.Config, error) {
 	c, err := a.file()
 	if err != nil {
@@ -183,7 +184,8 @@ func (a *app) settings() (*config.Config, error) {
 	return c, nil
 }
 
-// file has the settings of --config without the passwords: whoever may use the admin socket need not be allowed to read them.
+// loadConfig loads --config without the passwords, which a user of the admin socket may not be
+// allowed to read.
 func (a *app) file() (*config.Config, error) {
 	return config.Load(config.LoadOptions{File: a.config, WithoutSecrets: true})
 }
@@ -196,7 +198,7 @@ func (a *app) bounded(ctx context.Context) (context.Context, context.CancelFunc)
 	return context.WithTimeout(ctx, a.timeout)
 }
 
-// ask runs fn with a client and the bound of --timeout.
+// withClient calls fn with an admin client and a context limited by --timeout.
 func (a *app) ask(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {
 	c, err := a.client()
 	if err != nil {

@@ -52,7 +52,7 @@ A log-shipping standby needs no active: the exit code is 0 while it follows its 
 	return cmd
 }
 
-// status shows it once, and returns the exit code for it.
+// status prints the status once and returns its exit code.
 func (a *app) status(ctx context.Context, c *admin.Client, local bool) (int, error) {
 	names, err := a.several(ctx, c)
 	if err != nil {
@@ -68,7 +68,7 @@ func (a *app) status(ctx context.Context, c *admin.Client, local bool) (int, err
 	return statusCode(st), a.emit(st, func(w io.Writer) { statusTable(w, st) })
 }
 
-// watch repeats the table; a node that does not answer is said and asked again.
+// watch prints the status repeatedly. If the node is unreachable, it prints the error and retries.
 func (a *app) watch(ctx context.Context, c *admin.Client, local bool, every time.Duration) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -126,7 +126,8 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	}
 }
 
-// takeOverText says who would follow the active by itself, and whom a person may promote. That nobody would, although somebody is to, is an alarm.
+// takeOverText prints which nodes would take over automatically and which an operator can promote.
+// A blocked automatic failover is reported as an alarm instead.
 func takeOverText(w io.Writer, st admin.ClusterStatus) {
 	t := st.TakeOver
 	if t != nil && st.Active != "" && len(t.Heirs) > 0 {
@@ -171,7 +172,7 @@ func lagText(l admin.Lag) string {
 	return text
 }
 
-// syncText is what the active says of the node's acknowledgements.
+// syncText returns the SYNC column: whether the active counts the node's acknowledgements.
 func syncText(st admin.ClusterStatus, n admin.NodeStatus) string {
 	if n.Node == st.Active || !st.Sync.Has(n.Node) {
 		return "-"
@@ -202,7 +203,7 @@ func alarms(st admin.ClusterStatus) []string {
 	return out
 }
 
-// notes are worth a look, and no reason to worry.
+// notes returns informational messages that are not alarms.
 func notes(st admin.ClusterStatus) []string {
 	out := failoverNotes(st)
 	for _, n := range st.Nodes {

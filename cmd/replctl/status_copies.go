@@ -9,7 +9,7 @@ import (
 	"repld/internal/operate/escape"
 )
 
-// copiesText says how the copies in time stand: who is held, how far the log is archived, and which checkpoints there are.
+// recoveryText prints the status lines for holds, log archiving, backups, seeding and checkpoints.
 func copiesText(w io.Writer, st admin.ClusterStatus) {
 	for _, n := range st.Nodes {
 		if h := n.Hold; h != nil {
@@ -36,7 +36,7 @@ func copiesText(w io.Writer, st admin.ClusterStatus) {
 	}
 }
 
-// seedText is one line on where a node's state came from.
+// seedText describes in one line where a node's state came from.
 func seedText(node string, s admin.SeedStatus) string {
 	if s.Running {
 		return fmt.Sprintf("%s is being seeded from the archive: %s of %s", node, bytesText(s.Bytes), bytesText(s.Total))
@@ -71,7 +71,7 @@ func because(reason string) string {
 	return ": " + escape.Line(reason)
 }
 
-// archiveText is one line on how far a node has archived the log.
+// archiveText describes a node's archiving progress in one line.
 func archiveText(node string, a admin.ArchiveStatus) string {
 	text := fmt.Sprintf("%s has archived up to LSN %d to %s", node, a.Archived.LSN, a.URL)
 	switch {

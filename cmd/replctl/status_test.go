@@ -7,7 +7,7 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// A log-shipping standby is well without an active, as long as it follows its archive.
+// A log-shipping standby is healthy without an active, as long as it follows its archive.
 func TestStatusOfLogShipping(t *testing.T) {
 	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "z", Role: admin.RoleStandby, Ships: "shop"}}}
 	var out strings.Builder

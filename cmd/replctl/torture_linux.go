@@ -47,7 +47,7 @@ and 1 or 2 if the tests could not run.`,
 			if verbose {
 				o.Logger = slog.New(slog.NewTextHandler(a.err, nil))
 			}
-			redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes have much to say
+			redis.SetLogger(&logging.VoidLogger{}) // silence the clients' errors about killed nodes
 			ctx, cancel := a.bounded(cmd.Context())
 			defer cancel()
 			r, err := torture.Run(ctx, o)
@@ -90,7 +90,7 @@ func (a *app) tortureList() error {
 	return a.emit(rows, func(w io.Writer) { table(w, []string{"SCENARIO", "ROWS", "WHAT IT DOES"}, cells) })
 }
 
-// besideMe is the path of another program of this installation.
+// siblingBinary returns the path of a program in the same directory as this one.
 func besideMe(name string) string {
 	me, err := os.Executable()
 	if err != nil {

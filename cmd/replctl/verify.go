@@ -84,7 +84,8 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 	return cmd
 }
 
-// verifyCode: a difference weighs more than a node that gave no digest.
+// verifyCode returns the exit code. A mismatch takes precedence over a node that returned no
+// digest.
 func verifyCode(out admin.VerifyResult) int {
 	if out.OK {
 		return exitOK
@@ -121,7 +122,7 @@ func verifyTable(w io.Writer, out admin.VerifyResult) {
 	fmt.Fprintln(w, "\nverify: FAILED, see above")
 }
 
-// differencesText names what differs, and who was repaired.
+// differencesText prints the differing key ranges and the repaired nodes.
 func differencesText(w io.Writer, out admin.VerifyResult) {
 	for _, d := range out.Differences {
 		fmt.Fprintf(w, "%s differs from %s: from %s up to %s, %s there, %d on %s\n", d.Node, out.Reference, d.From, d.To, plural(uint64(d.Rows), "row"), d.RefRows, out.Reference)
@@ -146,7 +147,7 @@ func nodeVerdict(out admin.VerifyResult, n admin.NodeDigest) string {
 	return verdict
 }
 
-// differs compares a node with the reference.
+// digestVerdict compares a node with the reference and returns its VERDICT column.
 func differs(out admin.VerifyResult, n admin.NodeDigest) string {
 	for _, first := range out.Nodes {
 		switch {

@@ -17,13 +17,14 @@ import (
 	"repld/snapshot"
 )
 
-// What can be verified without a node is told by what it holds:
+// verifyCopy verifies an archive, a checkpoint or a bare state, and reports whether what is one of
+// those. It recognizes them as follows:
 //
-//	file://… or s3://…        an archive: every object of every backup, all of the archived log
-//	DIR/CLUSTER/GROUP/about.json   the same archive, by its folder
-//	DIR/snapshot.json         a checkpoint or snapshot with its manifest: every file by its hash, then the state in it
-//	DIR/marker.manifest…      a bare state
-//	DIR/groups, DIR/wal       the data directory of a node, or of one group
+//	file://… or s3://…            an archive: all backup objects and all archived log
+//	DIR/CLUSTER/GROUP/about.json  an archive, given by its directory
+//	DIR/snapshot.json             a checkpoint or snapshot: file hashes, then the state
+//	DIR/marker.manifest…          a bare state
+//	DIR/groups, DIR/wal           a node's or group's data directory, left to verifyDir
 func (a *app) verifyCopy(ctx context.Context, what string, f archiveFlags) (bool, error) {
 	if strings.Contains(what, "://") {
 		f.url = what
@@ -91,7 +92,7 @@ func stateText(rep kv.VerifyReport, manifest bool) string {
 	return text
 }
 
-// emitDir prints a report and ends with its exit code.
+// emitDir prints a report and returns an error that carries its exit code.
 func (a *app) emitDir(r dirReport) error {
 	r.OK = dirCode(r) == exitOK
 	if err := a.emit(r, func(w io.Writer) { dirTable(w, r) }); err != nil {
@@ -100,13 +101,13 @@ func (a *app) emitDir(r dirReport) error {
 	return silent(dirCode(r))
 }
 
-// verifyArchives reads back all that lies at a URL, of one cluster if that is said.
+// verifyArchives verifies all archives at a URL, or only those of f.cluster if it is set.
 func (a *app) verifyArchives(ctx context.Context, f archiveFlags) error {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
 	if path, local := strings.CutPrefix(f.url, "file://"); local {
 		if _, err := os.Stat(path); err != nil {
-			return err // opening a store would make its folder
+			return err // opening the store would create its directory
 		}
 	}
 	all := []archive.Place{{Cluster: f.cluster, Group: a.group}}
@@ -153,7 +154,7 @@ func (a *app) verifyArchive(ctx context.Context, g *groupReport, f archiveFlags,
 func verifyCheckpoints(ctx context.Context, g *groupReport, dir string) {
 	found, err := filepath.Glob(filepath.Join(dir, "*", "*", snapshot.ManifestName))
 	if err != nil {
-		return // the pattern is ours
+		return // Glob fails only for a malformed pattern
 	}
 	for _, path := range found {
 		copyDir := filepath.Dir(path)
@@ -162,7 +163,7 @@ func verifyCheckpoints(ctx context.Context, g *groupReport, dir string) {
 			continue // removed meanwhile
 		}
 		if base := filepath.Base(copyDir); base == "making" || strings.HasPrefix(base, "gone-") {
-			continue // of the ring of checkpoints: not whole yet, or not any more
+			continue // a checkpoint that is being created or deleted
 		}
 		var c groupReport
 		verifyStateCopy(ctx, &c, copyDir)

@@ -34,7 +34,8 @@ func (g *group) checkpoint(name string) (string, snapshot.Manifest) {
 	return dir, s.Manifest()
 }
 
-// flips calls check with every n-th byte of a file changed in one bit, and puts it back.
+// forEachBitFlip flips one bit in every n-th byte of a file in turn, calls check, and restores the
+// byte.
 func flips(t *testing.T, path string, size, first, n int, check func(at int) bool) (flipped int) {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -61,8 +62,9 @@ func flips(t *testing.T, path string, size, first, n int, check func(at int) boo
 	return flipped
 }
 
-// A flipped bit anywhere in a data directory's log, state, epoch file and identity, and in every file of a checkpoint, is found. Sampled; every byte with NIGHTLY=1. (Exhaustive in any
-// case: the state in internal/kv, the log in wal, the archive in internal/archive.)
+// verify detects a flipped bit anywhere in the log, state, epoch file, identity or a checkpoint.
+// The test samples bytes, or covers all with NIGHTLY=1. The tests in internal/kv, wal and
+// internal/archive always cover the state, log and archive exhaustively.
 func TestVerifyFindsFlips(t *testing.T) {
 	g := sample(t)
 	dir, _ := g.checkpoint("one")
@@ -88,11 +90,11 @@ func TestVerifyFindsFlips(t *testing.T) {
 	g.must(err)
 	text, err := os.ReadFile(logs[0])
 	g.must(err)
-	end = bytes.LastIndexFunc(text, func(r rune) bool { return r != 0 }) + 1 // zeros behind it are room, not log
+	end = bytes.LastIndexFunc(text, func(r rune) bool { return r != 0 }) + 1 // trailing zeros are preallocated space
 	n := flips(t, logs[0], end, rnd.IntN(step), step, damaged)
 	text, err = os.ReadFile(filepath.Join(g.path, "epoch"))
 	g.must(err)
-	slot := len(bytes.TrimRight(text[:len(text)/2], "\x00")) // the rest of a slot is room
+	slot := len(bytes.TrimRight(text[:len(text)/2], "\x00")) // the rest of a slot is padding
 	n += flips(t, filepath.Join(g.path, "epoch"), slot, rnd.IntN(slot), step, damaged)
 	for _, pattern := range []string{"*.sst", "MANIFEST-*"} {
 		files, err := filepath.Glob(filepath.Join(g.path, "state", pattern))
@@ -150,7 +152,7 @@ func TestVerifyArchiveAndState(t *testing.T) {
 	if _, err := os.Stat(folder + "/nothing"); err == nil {
 		t.Fatal("verifying made a folder")
 	}
-	// A bare state says what was not looked at.
+	// For a bare state, verify lists the files that it ignored.
 	if out, _, code := replctl(t, "verify", filepath.Join(g.path, "state")); code != exitOK || !strings.Contains(out, "not part of the state") {
 		t.Fatalf("exit %d\n%s", code, out)
 	}

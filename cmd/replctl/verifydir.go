@@ -27,11 +27,11 @@ import (
 const (
 	verdictOK      = "ok"
 	verdictDamaged = "DAMAGED"
-	verdictUnknown = "unknown" // could not be looked at
+	verdictUnknown = "unknown" // could not be checked
 	verdictSkipped = "skipped" // does not apply here
 )
 
-// check is one thing that was looked at.
+// check is the result of one verification step.
 type check struct {
 	What    string `json:"what"`
 	Verdict string `json:"verdict"`
@@ -57,7 +57,7 @@ func (g *groupReport) add(what, verdict, format string, args ...any) {
 	g.Checks = append(g.Checks, check{What: what, Verdict: verdict, Detail: fmt.Sprintf(format, args...)})
 }
 
-// fault adds err as damage, or as unknown when it says that nothing could be looked at.
+// addError records err as damage, or as unknown if it means that the check could not run.
 func (g *groupReport) fault(what string, err error) {
 	verdict := verdictDamaged
 	if errors.Is(err, kv.ErrInUse) || errors.Is(err, fs.ErrPermission) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
@@ -85,7 +85,7 @@ func (a *app) verifyDir(ctx context.Context, dir string, replay bool) error {
 	return a.emitDir(report)
 }
 
-// dirCode: damage weighs more than what could not be looked at.
+// dirCode returns the exit code. Damage takes precedence over an incomplete check.
 func dirCode(r dirReport) int {
 	code := exitOK
 	for _, g := range r.Groups {
@@ -101,14 +101,15 @@ func dirCode(r dirReport) int {
 	return code
 }
 
-// groupDirs finds the groups of a data directory, or only one; a directory with a log of its own is a group.
+// groupDirs returns the group directories in a data directory, or just the one named only. If dir
+// itself contains a log, it is the only group.
 func groupDirs(dir, only string) ([]string, error) {
 	if _, err := os.Stat(filepath.Join(dir, "wal")); err == nil {
 		return []string{dir}, nil
 	}
 	var out []string
 	for _, below := range []string{".", datadir.Other + "*"} {
-		found, _ := fs.Glob(os.DirFS(dir), path.Join(below, datadir.Groups, "*")) // the pattern is sound
+		found, _ := fs.Glob(os.DirFS(dir), path.Join(below, datadir.Groups, "*")) // the pattern is valid
 		for _, g := range found {
 			g = filepath.Join(dir, g)
 			if info, err := os.Stat(g); err == nil && info.IsDir() && (only == "" || info.Name() == only) {
@@ -116,7 +117,7 @@ func groupDirs(dir, only string) ([]string, error) {
 			}
 		}
 	}
-	logless := func(g string) bool { // as the node is its witness
+	logless := func(g string) bool { // true if the node is a witness of the group
 		_, log := os.Stat(filepath.Join(g, "wal"))
 		_, state := os.Stat(filepath.Join(g, "state"))
 		return errors.Is(log, fs.ErrNotExist) && errors.Is(state, fs.ErrNotExist)
@@ -157,7 +158,7 @@ func verifyIdentity(g *groupReport, dir string) {
 	g.add("identity", verdictOK, "%s", who)
 }
 
-// verifyEpoch opens a copy of the slots in memory, because opening repairs.
+// verifyEpoch checks an in-memory copy of the epoch file, because opening the file would repair it.
 func verifyEpoch(g *groupReport, dir string) {
 	text, err := os.ReadFile(filepath.Join(dir, "epoch"))
 	if err != nil {
@@ -227,7 +228,7 @@ func verifyIncoming(g *groupReport, dir string) {
 	g.add("snapshot", verdictOK, "%s at %s waits for installation, %d files, %s", m.ID, m.Position, len(m.Files), bytesText(m.Bytes()))
 }
 
-// verifyDiverged reads every frame that was set aside.
+// verifyDiverged reads every quarantined frame.
 func verifyDiverged(g *groupReport, dir string) {
 	all, err := wal.ListDiverged(vfs.Default, filepath.Join(dir, "diverged"))
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(all) == 0) {

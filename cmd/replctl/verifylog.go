@@ -16,7 +16,8 @@ import (
 // replayBatch is how many bytes of frames are applied at once.
 const replayBatch = 4 << 20
 
-// verifyLog reads the whole log, looks for the state's position in it, and rebuilds the state from it when it reaches back far enough.
+// verifyLog reads the whole log and looks for the state's position in it. If the log starts at the
+// first record, it also rebuilds the state for comparison.
 func verifyLog(ctx context.Context, g *groupReport, dir string, state kv.Digest, haveState, replay bool) {
 	w := &logWalk{ctx: ctx, want: state.Position, found: state.Position == wal.Position{}}
 	if haveState && replay {
@@ -45,7 +46,7 @@ func verifyLog(ctx context.Context, g *groupReport, dir string, state kv.Digest,
 	w.compare(g, rep, state)
 }
 
-// compareState: the state has to be a point of the log's history.
+// compareState checks that the state's position is part of the log's history.
 func compareState(g *groupReport, rep wal.Report, state kv.Digest, found bool) {
 	at := state.Position
 	switch {
@@ -60,7 +61,8 @@ func compareState(g *groupReport, rep wal.Report, state kv.Digest, found bool) {
 	}
 }
 
-// logWalk sees every frame of the log: it looks for one position and rebuilds the state up to it.
+// logWalk visits every frame of the log, looking for one position and rebuilding the state up to
+// it.
 type logWalk struct {
 	ctx   context.Context
 	want  wal.Position
@@ -71,8 +73,8 @@ type logWalk struct {
 	batch []*wal.Frame
 	bytes int
 	first bool  // a frame was seen
-	whole bool  // the first frame was the log's very first
-	err   error // of the rebuild, not of the log
+	whole bool  // the log starts at LSN 1
+	err   error // error from the rebuild, not from reading the log
 }
 
 func (w *logWalk) open(g *groupReport) {
@@ -122,7 +124,7 @@ func (w *logWalk) flush() {
 	w.batch, w.bytes = w.batch[:0], 0
 }
 
-// compare holds the rebuilt state against the stored one.
+// compare compares the rebuilt state with the stored one.
 func (w *logWalk) compare(g *groupReport, rep wal.Report, state kv.Digest) {
 	if w.store == nil {
 		return

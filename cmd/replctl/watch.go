@@ -17,7 +17,7 @@ import (
 	"repld/internal/operate/escape"
 )
 
-// watching is what replctl watch was asked for.
+// watchOptions holds the arguments of replctl watch.
 type watching struct {
 	url     string
 	from    string
@@ -58,7 +58,7 @@ message gives an id to resume from.`,
 	return cmd
 }
 
-// options are how the node is reached.
+// redisOptions returns the options for connecting to the node.
 func (q *watching) options(a *app) (*redis.Options, error) {
 	address := q.url
 	if address == "" {
@@ -93,11 +93,11 @@ func (a *app) followChanges(ctx context.Context, q *watching) error {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
 	o.ReadTimeout = 3 * watchBlock
-	redis.SetLogger(&logging.VoidLogger{}) // what matters is said below
+	redis.SetLogger(&logging.VoidLogger{}) // relevant errors are printed below
 	c := redis.NewClient(o)
-	defer context.AfterFunc(ctx, func() { _ = c.Close() })() // ends what waits; there is nobody to tell
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })() // interrupts a blocked read
 	stream, id, away := "repld:log@"+q.db+":"+cmp.Or(q.pattern, "*"), q.from, false
-	if id == "$" { // from now on, whenever the first change comes
+	if id == "$" { // fix the start position now, so that no change is missed
 		if id, err = c.Do(ctx, "REPLD.POSITION").Text(); err != nil {
 			return fmt.Errorf("%s: %w", o.Addr, err)
 		}
@@ -133,7 +133,8 @@ func (a *app) followChanges(ctx context.Context, q *watching) error {
 	return nil
 }
 
-// change is an entry of the stream of changes as -o json prints it. What is not text is in base64, in fields of its own.
+// change is an entry of the change stream as -o json prints it. Binary data is base64-encoded in
+// separate fields.
 type change struct {
 	ID        string          `json:"id"`
 	Op        string          `json:"op"`
@@ -146,7 +147,7 @@ type change struct {
 	Value     *string         `json:"value,omitempty"`
 	ValueB64  []byte          `json:"value_base64,omitempty"`
 	ExpiresMs *int64          `json:"expires_ms,omitempty"` // unix milliseconds, 0: never
-	Omitted   string          `json:"omitted,omitempty"`    // value or elements: read the key
+	Omitted   string          `json:"omitted,omitempty"`    // "value" or "elements" if omitted; read the key to get them
 	Elements  []changeElement `json:"elements,omitempty"`
 }
 
@@ -164,7 +165,7 @@ func changeOf(entry []any) (c change) {
 	fields := entry[1].([]any)
 	for i := 0; i+1 < len(fields); i += 2 {
 		name, value := fields[i].(string), fields[i+1].(string)
-		number, _ := strconv.ParseInt(value, 10, 64) // of a field that is one
+		number, _ := strconv.ParseInt(value, 10, 64) // used only for numeric fields
 		switch name {
 		case "op":
 			c.Op = value
@@ -194,11 +195,12 @@ func changeOf(entry []any) (c change) {
 	return c
 }
 
-// element takes a field that is about an element; others are of a later version.
+// element parses a field that describes a collection element. It ignores other fields, which come
+// from a newer version.
 func (c *change) element(name, value string, number int64) {
 	switch n := len(c.Elements); {
 	case name[0] == '~' && n > 0:
-		c.Elements[n-1].ExpiresMs = number // it stands behind its field
+		c.Elements[n-1].ExpiresMs = number // an expiry follows its element
 	case name[0] == '+', name[0] == '-':
 		e := changeElement{Gone: name[0] == '-'}
 		e.Name, e.NameB64 = textOr64([]byte(name[1:]))
@@ -218,7 +220,7 @@ func (a *app) showChange(c change, width int) error {
 	return err
 }
 
-// text is the change in one line, its values cut to width bytes.
+// text formats the change as one line, truncating values to width bytes.
 func (c *change) text(width int) string {
 	quote := func(text string, bytes []byte) string {
 		if bytes != nil {

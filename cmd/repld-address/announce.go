@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// announce says once to all machines on the link of an interface that ip is here: by a gratuitous ARP request (RFC 5227), or an unsolicited neighbour advertisement (RFC 4861).
+// announce notifies all hosts on the link that ip is on this interface. It sends one gratuitous ARP
+// request (RFC 5227) or unsolicited neighbor advertisement (RFC 4861).
 func announce(link string, ip net.IP) error {
 	ifi, err := net.InterfaceByName(link)
 	if err != nil {
@@ -26,7 +27,7 @@ var everybody = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 func broadcastARP(ifi *net.Interface, ip net.IP) error {
 	if len(ifi.HardwareAddr) != 6 {
-		return nil // no Ethernet, nobody who remembers
+		return nil // not Ethernet, so there are no ARP caches to update
 	}
 	protocol := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP))
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, int(protocol))
@@ -34,12 +35,12 @@ func broadcastARP(ifi *net.Interface, ip net.IP) error {
 		return fmt.Errorf("packet socket: %w", err)
 	}
 	defer unix.Close(fd)
-	b := binary.BigEndian.AppendUint16(nil, 1)          // Ethernet
-	b = binary.BigEndian.AppendUint16(b, unix.ETH_P_IP) // asks for an IPv4 address
-	b = append(b, 6, 4)                                 // bytes of both kinds of addresses
-	b = binary.BigEndian.AppendUint16(b, 1)             // a request: some machines ignore answers that they did not ask for
-	b = append(append(b, ifi.HardwareAddr...), ip...)   // who asks
-	b = append(append(b, make([]byte, 6)...), ip...)    // for whom: itself
+	b := binary.BigEndian.AppendUint16(nil, 1)          // hardware type: Ethernet
+	b = binary.BigEndian.AppendUint16(b, unix.ETH_P_IP) // protocol type: IPv4
+	b = append(b, 6, 4)                                 // address lengths
+	b = binary.BigEndian.AppendUint16(b, 1)             // request; some hosts ignore unsolicited replies
+	b = append(append(b, ifi.HardwareAddr...), ip...)   // sender
+	b = append(append(b, make([]byte, 6)...), ip...)    // target: the same IP
 	to := unix.SockaddrLinklayer{Protocol: protocol, Ifindex: ifi.Index, Halen: 6}
 	copy(to.Addr[:], everybody)
 	return unix.Sendto(fd, b, 0, &to)
@@ -52,10 +53,10 @@ func advertise(ifi *net.Interface, ip net.IP) error {
 	}
 	defer c.Close()
 	p := c.IPv6PacketConn()
-	if err := p.SetMulticastHopLimit(255); err != nil { // others are ignored
+	if err := p.SetMulticastHopLimit(255); err != nil { // receivers ignore any other hop limit
 		return err
 	}
-	const override = 1 << 5 // forget what you knew
+	const override = 1 << 5 // replace existing cache entries
 	body := append([]byte{override, 0, 0, 0}, ip.To16()...)
 	body = append(append(body, 2, 1), ifi.HardwareAddr...) // option: our link-layer address
 	m := icmp.Message{Type: ipv6.ICMPTypeNeighborAdvertisement, Body: &icmp.RawBody{Data: body}}

@@ -15,14 +15,14 @@ import (
 	"repld/internal/operate/address"
 )
 
-// held is the address on its interface. The kernel removes it when nobody renews it.
+// virtualIP is the address and its interface. The kernel removes the address unless it is renewed.
 type held struct {
 	addr   netlink.Addr
 	link   string
 	logger *slog.Logger
 
 	mu   sync.Mutex
-	quit context.CancelFunc // ends the announcements; nil while the address is not here
+	quit context.CancelFunc // stops the announcements; nil while the address is not held
 }
 
 var _ address.Interface = (*held)(nil)
@@ -44,12 +44,12 @@ func newHeld(cidr, link string, logger *slog.Logger) (*held, error) {
 	seconds := int(address.Life / time.Second)
 	h.addr.IPNet, h.addr.ValidLft, h.addr.PreferedLft = &net.IPNet{IP: ip, Mask: network.Mask}, seconds, seconds
 	if ip.To4() == nil {
-		h.addr.Flags = unix.IFA_F_NODAD // the old active may have it for another moment, and this one must not wait for that
+		h.addr.Flags = unix.IFA_F_NODAD // skip duplicate address detection: the old active may still have the address briefly
 	}
 	return h, nil
 }
 
-// linkOf is the interface by which this machine is in the same network as ip.
+// linkOf returns the interface that has an address in the same network as ip.
 func linkOf(ip net.IP, network *net.IPNet) (string, error) {
 	addrs, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
@@ -67,11 +67,11 @@ func linkOf(ip net.IP, network *net.IPNet) (string, error) {
 	return "", fmt.Errorf("no interface of this machine has an address in %s: name one with --interface", network)
 }
 
-// Hold implements address.Interface.
+// Hold implements vip.Interface.
 func (h *held) Hold() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	link, err := netlink.LinkByName(h.link) // its number changes when it is made anew
+	link, err := netlink.LinkByName(h.link) // the index changes if the interface is recreated
 	if err != nil {
 		return fmt.Errorf("interface %s: %w", h.link, err)
 	}
@@ -86,7 +86,7 @@ func (h *held) Hold() error {
 	return nil
 }
 
-// Drop implements address.Interface.
+// Drop implements vip.Interface.
 func (h *held) Drop() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -99,13 +99,14 @@ func (h *held) Drop() error {
 		err = netlink.AddrDel(link, &h.addr)
 	}
 	if errors.Is(err, unix.EADDRNOTAVAIL) {
-		return nil // its time was over
+		return nil // already expired
 	}
 	return err
 }
 
-// announce tells the network where the address is while this machine has it: machines beside it remember the former one. Often at first, because a single packet may be lost, or the former active be
-// frozen with the address for the rest of its life; then now and then, for switches that forget.
+// announce advertises the address while this host holds it, because neighbors have cached the
+// previous owner. It repeats quickly at first, since a packet may be lost or a frozen former active
+// may keep the address until it expires. It then repeats slowly to refresh the tables of switches.
 func (h *held) announce(ctx context.Context) {
 	for n := 0; ; n++ {
 		if err := announce(h.link, h.addr.IP); err != nil && n == 0 {

@@ -35,7 +35,8 @@ func TestHeld(t *testing.T) {
 	}
 }
 
-// An address is there at once and known to the network, stays while it is renewed, goes when it is dropped, and also when nobody renews it.
+// The address is added and announced immediately. It stays while it is renewed, and is removed when
+// it is dropped or no longer renewed.
 func testHeldInNamespace(t *testing.T) {
 	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "here"}, PeerName: "beside"}
 	if err := netlink.LinkAdd(pair); err != nil {
@@ -61,7 +62,7 @@ func testHeldInNamespace(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			until(t, "the address is there", func() bool { // it lapses unless it is held again
+			until(t, "the address is there", func() bool { // it expires unless it is renewed
 				if err := h.Hold(); err != nil {
 					t.Fatal(err)
 				}
@@ -76,7 +77,7 @@ func testHeldInNamespace(t *testing.T) {
 					break
 				}
 			}
-			// The kernel counts down by its own clock, which no test can turn.
+			// The kernel uses its own clock, which the test cannot control.
 			until(t, "its time runs", func() bool { return left(t, cidr) < h.addr.ValidLft })
 			until(t, "it is renewed", func() bool { return h.Hold() == nil && left(t, cidr) == h.addr.ValidLft })
 			if err := h.Drop(); err != nil || has(t, cidr) {
@@ -95,7 +96,7 @@ func testHeldInNamespace(t *testing.T) {
 
 func has(t *testing.T, cidr string) bool { return left(t, cidr) >= 0 }
 
-// left is for how many seconds the address stays, -1 if it is not there.
+// remainingLifetime returns the address's remaining lifetime in seconds, or -1 if it is absent.
 func left(t *testing.T, cidr string) int {
 	t.Helper()
 	link, err := netlink.LinkByName("here")
@@ -151,7 +152,7 @@ func listen(t *testing.T, name string) <-chan []byte {
 			}
 			select {
 			case frames <- b[:n]:
-			default: // nobody looks any more
+			default: // the test is no longer reading
 			}
 		}
 	}()

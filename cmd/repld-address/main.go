@@ -1,4 +1,5 @@
-// Command repld-address holds the network address of the active on this machine while the node here is the active. See docs/operating/address.md.
+// Command repld-address assigns the cluster's virtual IP address to this host while the local node
+// is the active. See docs/operating/address.md.
 package main
 
 import (
@@ -37,7 +38,7 @@ func main() {
 	os.Exit(code)
 }
 
-// run returns the exit code: 0 after a signal, 1 if it did not work, 2 if it was started wrongly.
+// run returns the exit code: 0 after a signal, 1 after a failure, and 2 for invalid arguments.
 func run(ctx context.Context, args []string, out io.Writer) int {
 	f := flag.NewFlagSet("repld-address", flag.ContinueOnError)
 	f.SetOutput(out)
@@ -68,7 +69,7 @@ func run(ctx context.Context, args []string, out io.Writer) int {
 		logger.Error("invalid --address or --interface", "error", err)
 		return 2
 	}
-	l, err := unixsocket.Listen(*socket, 0o666) // who may ask is decided by user
+	l, err := unixsocket.Listen(*socket, 0o666) // access is checked by uid
 	if err != nil {
 		logger.Error("cannot listen on the socket", "error", err)
 		return 1

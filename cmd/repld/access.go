@@ -17,7 +17,7 @@ import (
 	"repld/internal/redis/server"
 )
 
-// allowed resolves the names of users and groups.
+// resolveAllowlist resolves user and group names to ids.
 func allowed(users, groups []string) (a admin.Allow, err error) {
 	for _, name := range users {
 		id, uerr := strconv.Atoi(name)
@@ -48,7 +48,7 @@ func allowed(users, groups []string) (a admin.Allow, err error) {
 	return a, nil
 }
 
-// restrict lets only those processes in that the settings name, if they name any.
+// restrict limits l to processes of the given users and groups, if any are given.
 func (d *daemon) restrict(l net.Listener, socket, text string, users, groups []string) (net.Listener, error) {
 	a, err := allowed(users, groups)
 	if err != nil {
@@ -59,14 +59,15 @@ func (d *daemon) restrict(l net.Listener, socket, text string, users, groups []s
 	}), nil
 }
 
-// shareFiles divides the descriptors of the process between connections and what the node itself needs.
+// budgetFileDescriptors divides the process's file descriptors between connections and the node's
+// own files.
 func (d *daemon) shareFiles(o *node.Options) {
 	_, reserved := admit.Share()
 	o.Files, o.OpenFiles = d.files, min(reserved/2, mostStateFiles)
 	o.Client.MaxClients = d.clients(d.config)
 }
 
-// clients is how many may be connected at a time.
+// maxClients returns client.max_clients, capped by the available file descriptors.
 func (d *daemon) clients(c *config.Config) int {
 	connections, reserved := admit.Share()
 	if c.Client.MaxClients <= connections {
@@ -76,10 +77,10 @@ func (d *daemon) clients(c *config.Config) int {
 	return connections
 }
 
-// mostStateFiles is more than level 0 of the state has at its deepest.
+// maxStateFiles caps the state's open files. It exceeds the largest number of level 0 tables.
 const mostStateFiles = 2048
 
-// accessList reads the ACL file, nil if there is none.
+// accessList parses the ACL file, or returns nil if there is none.
 func accessList(c *config.Config) (*acl.List, error) {
 	if c.Client.ACLFile == "" {
 		return nil, nil
@@ -91,7 +92,7 @@ func accessList(c *config.Config) (*acl.List, error) {
 	return a, nil
 }
 
-// secure puts TLS on the listener of a section of the configuration, if there is a certificate for it.
+// withTLS wraps l in TLS if its configuration section has a certificate.
 func secure(section string, l net.Listener, o certs.ServerOptions) (net.Listener, error) {
 	if o.Cert == "" {
 		return l, nil

@@ -8,7 +8,7 @@ import (
 	"repld/internal/operate/config"
 )
 
-// checkArchives says what is wrong with the archives that the settings name. No store is asked.
+// checkArchives validates the configured archive URLs and keys without contacting any store.
 func checkArchives(c *config.Config) error {
 	var errs []error
 	for _, x := range []struct{ section, url, keyFile string }{{"archive", c.Archive.URL, c.Archive.KeyFile}, {"ship", c.Ship.URL, c.Ship.KeyFile}} {

@@ -8,16 +8,18 @@ import (
 )
 
 const (
-	// gcPercent has memory collected five times as often as Go would by itself: what it leaves over would be a quarter of all.
+	// gcPercent makes the garbage collector run five times as often as by default. Otherwise
+	// garbage would take a quarter of the process's memory.
 	gcPercent = 20
-	// gcRoom is the garbage that a small heap may gather all the same, for gcRoomFor after a second with manyObjects. Scripts make so many, and collecting every few megabytes takes two fifths of
-	// their time; other commands make next to none.
+	// gcHeadroom is the garbage that a small heap may accumulate for gcHeadroomPeriod after a
+	// second with more than highAllocRate allocations. Scripts allocate that much, and would spend
+	// two fifths of their time collecting every few megabytes. Other commands hardly allocate.
 	gcRoom      = 24 << 20
 	gcRoomFor   = time.Minute
 	manyObjects = 400_000
 )
 
-// paceCollections fits the collector to the work until ctx ends.
+// tuneGC adapts the GC percentage to the allocation rate until ctx ends.
 func paceCollections(ctx context.Context) {
 	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:objects"}}
 	metrics.Read(heap)

@@ -20,30 +20,31 @@ import (
 	"repld/internal/redis/server"
 )
 
-// errUnclean: the node did not end in time. The log and the state recover from that as from a crash.
+// errUnclean means that the node did not stop in time. The log and the state recover as after a
+// crash.
 var errUnclean = errors.New("no clean stop")
 
-// daemon is a node with its sockets, or one of its groups.
+// daemon runs a node, or one of its groups, together with its sockets.
 type daemon struct {
 	*program
 	config *config.Config
 	load   func() (*config.Config, error) // reads config again
 	logger *slog.Logger
 	notify notifier
-	among  *groups // nil unless it is one of several
-	runs   func()  // is told so; may be nil
+	among  *groups // set if this daemon runs one of several groups
+	runs   func()  // called once the node is ready; may be nil
 
 	node  served
-	one   single         // node, unless that has several groups
-	data  *node.Node     // one, unless that is a witness
-	token failover.Store // nil: the node has its own
+	one   single         // same as node; nil if node hosts several groups
+	data  *node.Node     // same as member; nil for a witness
+	token failover.Store // nil if the node opens its own store
 
-	inForce atomic.Pointer[config.Config]    // config, with what was read again since
-	offered atomic.Pointer[failover.Service] // follows from inForce
+	inForce atomic.Pointer[config.Config]    // config with reloaded settings applied
+	offered atomic.Pointer[failover.Service] // derived from effectiveConfig
 	waiting admin.Waiting
 }
 
-// served is what is behind the sockets of a daemon.
+// nodeServer is what a daemon's sockets serve: a data node, a witness or a set of groups.
 type served interface {
 	Run(ctx context.Context) error
 	Close() error
@@ -80,7 +81,7 @@ func (d *daemon) open() (err error) {
 	if o.CloseToken != nil {
 		o.CloseToken = sync.OnceValue(o.CloseToken)
 		defer func() {
-			if err != nil { // perhaps before the node took it over
+			if err != nil { // the node may not have taken ownership yet
 				_ = o.CloseToken()
 			}
 		}()
@@ -107,7 +108,8 @@ func openNode(c *config.Config, o node.Options) (one single, data *node.Node, er
 	return data, data, err
 }
 
-// start opens the node. A stop ends that at once: recovery may be cut off anywhere, so what goes on ends with the process.
+// start opens the node. If ctx ends it returns immediately and leaves recovery running until the
+// process exits, which is safe because recovery may be interrupted at any point.
 func (d *daemon) start(ctx context.Context) error {
 	d.notify.send("STATUS=recovering the log and the state")
 	opened := make(chan error, 1)
@@ -116,7 +118,7 @@ func (d *daemon) start(ctx context.Context) error {
 	case err := <-opened:
 		return err
 	case <-ctx.Done():
-		go func() { // should the process go on, for other clusters
+		go func() { // the process may keep running for other clusters
 			if <-opened == nil {
 				_ = d.node.Close()
 			}
@@ -125,7 +127,7 @@ func (d *daemon) start(ctx context.Context) error {
 	}
 }
 
-// run opens and serves the node until ctx ends. It returns nil after a stop that was asked for.
+// run opens and serves the node until ctx ends. It returns nil after a requested stop.
 func (d *daemon) run(ctx context.Context) error {
 	reread := d.reread()
 	if d.config.HasToJoin() {
@@ -157,10 +159,10 @@ func (d *daemon) run(ctx context.Context) error {
 	err = d.wait(ctx, reread, ended)
 	fail(nil)
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
-		err = errors.Join(cause, err) // nobody asked for this stop, however clean it was
+		err = errors.Join(cause, err) // the stop was not requested, even if it was clean
 	}
 	if errors.Is(err, errUnclean) {
-		return err // whatever hangs would hang here too
+		return err // stopping the listeners could hang too
 	}
 	for _, s := range services {
 		s.stop()
@@ -169,7 +171,7 @@ func (d *daemon) run(ctx context.Context) error {
 	return err
 }
 
-// wait returns when the node has ended, or stop.timeout after ctx has.
+// wait handles reloads until the node exits, or until stop.timeout after ctx has ended.
 func (d *daemon) wait(ctx context.Context, reread <-chan struct{}, ended <-chan error) error {
 	var deadline <-chan time.Time
 	for stopping := ctx.Done(); ; {
@@ -191,13 +193,15 @@ func (d *daemon) wait(ctx context.Context, reread <-chan struct{}, ended <-chan 
 	}
 }
 
-// statusEvery is how often the service manager is told the role.
+// statusInterval is how often the role is reported to the service manager.
 const statusEvery = 5 * time.Second
 
-// loneStart is how long a node that stands alone may take to open to clients before it says that it runs all the same: an alarm tells why it does not.
+// singleNodeStartTimeout is how long a single node may take to accept clients before it reports
+// readiness anyway. An alarm then gives the reason.
 const loneStart = 5 * time.Second
 
-// awaitLone waits until a node without peers, which promotes itself at once, accepts writes: whoever waits for its start wants to write.
+// awaitSingleNodeActive waits until a node without peers has promoted itself, because anything that
+// waits for its start expects to write.
 func (d *daemon) awaitLone(ctx context.Context) {
 	if d.data == nil || len(d.config.Peers) > 0 || d.config.Ship.URL != "" {
 		return
@@ -220,7 +224,7 @@ func (d *daemon) awaitLone(ctx context.Context) {
 	}
 }
 
-// tell reports readiness, then the role from time to time.
+// reportStatus reports readiness to the service manager, and then the role periodically.
 func (d *daemon) tell(ctx context.Context) {
 	select {
 	case <-ctx.Done():

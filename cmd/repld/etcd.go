@@ -16,7 +16,7 @@ import (
 	"repld/internal/operate/config"
 )
 
-// etcdStore opens the token in etcd, which need not answer yet.
+// etcdStore opens the etcd token store. etcd need not be reachable yet.
 func etcdStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
 	e := &c.Token.Etcd
 	secured, err := etcdTLS(e)
@@ -34,7 +34,7 @@ func etcdStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
 	return nil
 }
 
-// etcdTLS is how to talk to https endpoints.
+// etcdTLS returns the TLS configuration for https endpoints.
 func etcdTLS(e *config.Etcd) (*tls.Config, error) {
 	t := &tls.Config{MinVersion: tls.VersionTLS12}
 	if e.CA != "" {
@@ -50,7 +50,7 @@ func etcdTLS(e *config.Etcd) (*tls.Config, error) {
 		if _, err := tls.LoadX509KeyPair(e.Cert, e.Key); err != nil {
 			return nil, err
 		}
-		t.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // it is renewed while the node runs
+		t.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // The certificate may be renewed while the node runs.
 			pair, err := tls.LoadX509KeyPair(e.Cert, e.Key)
 			return &pair, err
 		}
@@ -58,13 +58,15 @@ func etcdTLS(e *config.Etcd) (*tls.Config, error) {
 	return t, nil
 }
 
-// grpcLog has gRPC, which etcd's client speaks, write to this program's log. It writes to standard error by itself.
+// grpcLog redirects the log of gRPC, which the etcd client uses, from standard error to repld's
+// logger.
 type grpcLog struct{ to *slog.Logger }
 
 func (l grpcLog) debug(text string) { l.to.Debug("grpc", "text", strings.TrimSpace(text)) }
 func (l grpcLog) warn(text string)  { l.to.Warn("grpc", "text", strings.TrimSpace(text)) }
 
-// The methods implement grpclog.LoggerV2. What it calls warnings are connections that it makes again by itself.
+// These methods implement grpclog.LoggerV2. Warnings are logged at debug level, because they only
+// report automatic reconnects.
 
 func (l grpcLog) Info(a ...any)                  { l.debug(fmt.Sprint(a...)) }
 func (l grpcLog) Infoln(a ...any)                { l.debug(fmt.Sprintln(a...)) }
@@ -75,10 +77,10 @@ func (l grpcLog) Warningf(f string, a ...any)    { l.debug(fmt.Sprintf(f, a...))
 func (l grpcLog) Error(a ...any)                 { l.warn(fmt.Sprint(a...)) }
 func (l grpcLog) Errorln(a ...any)               { l.warn(fmt.Sprintln(a...)) }
 func (l grpcLog) Errorf(format string, a ...any) { l.warn(fmt.Sprintf(format, a...)) }
-func (l grpcLog) Fatal(a ...any)                 { l.warn(fmt.Sprint(a...)) } // gRPC ends the process then
+func (l grpcLog) Fatal(a ...any)                 { l.warn(fmt.Sprint(a...)) } // gRPC then exits
 func (l grpcLog) Fatalln(a ...any)               { l.warn(fmt.Sprintln(a...)) }
 func (l grpcLog) Fatalf(format string, a ...any) { l.warn(fmt.Sprintf(format, a...)) }
 func (l grpcLog) V(int) bool                     { return false }
 
-// grpcLogged is done once a process: gRPC has one logger, which has to be set before it is used.
+// grpcLoggerOnce guards gRPC's global logger, which must be set before its first use.
 var grpcLogged sync.Once

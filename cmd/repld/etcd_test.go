@@ -13,7 +13,8 @@ import (
 	"repld/internal/operate/config"
 )
 
-// The client certificate for etcd may be renewed while the node runs: each handshake shows the one that is in the file.
+// The etcd client certificate may be renewed while the node runs. Each handshake uses the current
+// file.
 func TestEtcdCertificateIsReadAgain(t *testing.T) {
 	t.Parallel()
 	r := certs.Request{Dir: t.TempDir(), Cluster: "shop"}
@@ -30,7 +31,7 @@ func TestEtcdCertificateIsReadAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	secured.InsecureSkipVerify = true // this test is not about the server's
+	secured.InsecureSkipVerify = true // the server's certificate is not under test
 	own, err := tls.LoadX509KeyPair(pair.Cert, pair.Key)
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +41,7 @@ func TestEtcdCertificateIsReadAgain(t *testing.T) {
 		here, there := net.Pipe()
 		defer here.Close()
 		defer there.Close()
-		go func() { _ = tls.Client(here, secured).Handshake() }() // its error is the server's, too
+		go func() { _ = tls.Client(here, secured).Handshake() }() // the server sees any error too
 		s := tls.Server(there, &tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequireAnyClientCert, SessionTicketsDisabled: true})
 		if err := s.Handshake(); err != nil {
 			t.Fatal(err)
@@ -59,7 +60,7 @@ func TestEtcdCertificateIsReadAgain(t *testing.T) {
 	}
 }
 
-// What gRPC calls an error is a warning of this program's log, and its chatter is not in it.
+// gRPC errors are logged as warnings, and its other messages are hidden.
 func TestGRPCLog(t *testing.T) {
 	t.Parallel()
 	var b bytes.Buffer

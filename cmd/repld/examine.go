@@ -10,7 +10,7 @@ import (
 	"repld/internal/operate/doctor/host"
 )
 
-// examine is what this process knows for a checkup: its settings, and its host.
+// collectDiagnostics returns this process's settings and host checks for replctl doctor.
 func examine(ctx context.Context, c *config.Config) admin.Checkup {
 	o := host.Options{Cluster: c.Cluster, Node: c.Node, Data: c.Data}
 	for _, x := range [][2]string{

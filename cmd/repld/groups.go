@@ -41,10 +41,10 @@ func newGroups(d *daemon) (g *groups, err error) {
 
 func (g *groups) Notes() *admit.Notes { return g.notes }
 
-// Ready is closed once each group runs, or has failed to.
+// Ready returns a channel that is closed once every group has started or failed.
 func (g *groups) Ready() <-chan struct{} { return g.ready }
 
-// Run returns when ctx ends, or no group is left that could run.
+// Run runs the groups until ctx ends or none of them can run any more.
 func (g *groups) Run(ctx context.Context) error {
 	defer g.notes.Close()
 	names := g.of.config.GroupNames()
@@ -66,12 +66,13 @@ func (g *groups) Run(ctx context.Context) error {
 	close(g.ready)
 	all.Wait()
 	if removed := func(err error) bool { return errors.Is(err, node.ErrRemoved) }; slices.ContainsFunc(errs, func(err error) bool { return !removed(err) }) {
-		errs = slices.DeleteFunc(errs, removed) // the node was not: it starts again for the others
+		errs = slices.DeleteFunc(errs, removed) // the node must still be restarted for its other groups
 	}
 	return errors.Join(errors.Join(errs...), g.Close())
 }
 
-// keep keeps one group running. rests is told 1 when it will not be tried again by itself, and -1 when a person has it tried.
+// superviseGroup keeps one group running. It calls addStopped with 1 when the group will not be
+// retried automatically, and with -1 when an operator triggers a retry.
 func (g *groups) keep(ctx context.Context, name string, tried func(), rests func(int64)) error {
 	defer tried()
 	logger := g.of.logger.With("group", name)
@@ -82,13 +83,13 @@ func (g *groups) keep(ctx context.Context, name string, tried func(), rests func
 		}
 		return c.Of(name)
 	}
-	c, _ := g.of.config.Of(name) // which has named it
+	c, _ := g.of.config.Of(name) // cannot fail: name comes from this configuration
 	resting := false
 	return g.of.keep(ctx, func() (err error) {
 		if resting {
 			rests(-1)
 		}
-		if c == nil { // as any restart, it goes by the files as they are now
+		if c == nil { // like any restart, reload the configuration
 			if c, err = load(); err != nil {
 				return err
 			}

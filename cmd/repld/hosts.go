@@ -7,7 +7,8 @@ import (
 	"repld/internal/operate/config"
 )
 
-// hostNames are the names by which browsers reach this node: the host's own, and those that the configuration uses for it.
+// hostNames returns the names under which browsers may reach this node: the host name and those in
+// the configuration.
 func hostNames(c *config.Config) []string {
 	names := []string{c.Node}
 	if name, err := os.Hostname(); err == nil {

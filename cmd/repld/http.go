@@ -12,10 +12,11 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// webTimeout bounds the answer to whoever asks for health or metrics and does not read it.
+// webTimeout limits how long a client may take to read a health or metrics response.
 const webTimeout = 30 * time.Second
 
-// httpService serves h to at most so many connections. timeout bounds each answer; 0: none, for answers that go on as long as what they tell of.
+// httpService serves h on at most maxConns connections. timeout limits each response; 0 disables
+// the limit, for streaming responses.
 func (d *daemon) httpService(name string, l net.Listener, h http.Handler, most int, timeout time.Duration) service {
 	door := admit.New(admit.Options{Max: most, Files: d.files, Keep: 2, TurnedOut: func(c net.Conn, why error) {
 		d.node.Notes().Say(name+admit.Host(c), "http connection rejected", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
@@ -25,7 +26,7 @@ func (d *daemon) httpService(name string, l net.Listener, h http.Handler, most i
 		ErrorLog: slog.NewLogLogger(d.logger.Handler(), slog.LevelDebug)}
 	s.ConnState = func(c net.Conn, st http.ConnState) {
 		switch st {
-		case http.StateNew: // before anything else is accepted
+		case http.StateNew: // runs before the next Accept
 			if door.Enter(ctx, c, nil) != nil {
 				_ = c.Close()
 			}

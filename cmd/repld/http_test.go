@@ -13,7 +13,8 @@ import (
 	"repld/internal/base/admit"
 )
 
-// TestWebClientThatDoesNotRead: whoever asks for metrics and does not take the answer holds his connection, and what it costs, for a bounded time.
+// A client that requests metrics and does not read them holds its connection only for a limited
+// time.
 func TestWebClientThatDoesNotRead(t *testing.T) {
 	d := &daemon{logger: slog.New(slog.DiscardHandler), program: &program{files: admit.NewFiles(100)}}
 	gone := make(chan struct{})

@@ -14,7 +14,7 @@ import (
 	"repld/internal/operate/config"
 )
 
-// join has a node that knows no peers yet ask for them, until it is told or ctx ends.
+// join fetches and stores the peer list of a node that has none yet. It retries until ctx ends.
 func (d *daemon) join(ctx context.Context) (err error) {
 	c := d.config
 	o := node.Options{Options: group.Options{Cluster: c.Cluster, Name: c.Node, Group: c.Group, Logger: d.logger}}
@@ -51,7 +51,7 @@ func peerOf(p config.Peer) group.Peer {
 	return group.Peer{Name: p.Name, Addr: p.Addr, More: p.More, Client: p.Client, Heartbeat: p.Heartbeat, Witness: p.Role == config.RoleWitness}
 }
 
-// invitation is node.Options.Invitation.
+// invitation returns the implementation of node.Options.Invitation.
 func invitation(c *config.Config) func(string, failover.Roster) ([]byte, error) {
 	return func(node string, all failover.Roster) ([]byte, error) {
 		peers := make([]config.Peer, len(all))

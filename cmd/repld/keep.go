@@ -9,8 +9,10 @@ import (
 	"repld/internal/node"
 )
 
-// keep does for a part of the process what a service manager does for the whole: it has run tried again when that fails, ever less often, and tells down why. A node that was removed is tried
-// again only at SIGHUP, for a person has to empty its directory first. It gives up on one that may still write.
+// supervise acts as a service manager for one part of the process. When run fails, it passes the
+// error to down and retries with exponential backoff. A removed node is retried only on SIGHUP,
+// because an operator must empty its directory first. A node that may still be writing is never
+// retried.
 func (p *program) keep(ctx context.Context, run func() error, down func(error)) error {
 	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
 		began := time.Now()
@@ -25,7 +27,7 @@ func (p *program) keep(ctx context.Context, run func() error, down func(error)) 
 		if time.Since(began) > time.Minute {
 			pause = time.Second
 		}
-		told := p.reread() // before anybody can have read why
+		told := p.reread() // subscribe before an operator can see the error and react
 		if errors.Is(err, node.ErrRemoved) {
 			down(fmt.Errorf("%w; send SIGHUP to reopen it", err))
 			select {

@@ -8,7 +8,7 @@ import (
 	"repld/internal/operate/certs"
 )
 
-// service is one listener at work.
+// service is a listener and the functions that run and stop it.
 type service struct {
 	name  string
 	serve func() error
@@ -46,7 +46,7 @@ func (d *daemon) listen() (out []service, err error) {
 	return out, nil
 }
 
-// listenForAll opens the sockets that a process has once, however many groups it has.
+// listenShared opens the sockets that all groups of the process share.
 func (d *daemon) listenForAll() (out []service, err error) {
 	l, err := admin.Listen(d.config.Admin.Socket, d.config.Admin.Mode)
 	if err != nil {

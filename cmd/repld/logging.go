@@ -12,24 +12,27 @@ import (
 	"repld/internal/operate/logpipe"
 )
 
-// newLogger returns a logger whose level SIGHUP can change, and the pipe that it writes to: nobody who logs waits for whoever reads w. The caller closes it.
+// newLogger returns a logger whose level SIGHUP can change, and the pipe that keeps it from
+// blocking on w. The caller must close the pipe.
 func newLogger(w io.Writer, c config.Log, level *slog.LevelVar) (*slog.Logger, *logpipe.Pipe) {
 	level.Set(levelOf(c.Level))
 	o := &slog.HandlerOptions{Level: level}
 	pipe := logpipe.New(w)
 	logger := slog.New(slog.NewTextHandler(pipe, o))
 	if c.Format == "json" {
-		logger = slog.New(slog.NewJSONHandler(escape.Writer(pipe), o)) // the text handler quotes by itself
+		logger = slog.New(slog.NewJSONHandler(escape.Writer(pipe), o)) // the text handler does its own escaping
 	}
-	pipe.OnLost(func(lines uint64) { logger.Warn("log lines were dropped because the log's reader is too slow", "lines", lines) })
+	pipe.OnLost(func(lines uint64) {
+		logger.Warn("log lines were dropped because the log's reader is too slow", "lines", lines)
+	})
 	return logger, pipe
 }
 
-// outliveLogReader keeps the process alive when the reader of standard error is gone: a write to a broken pipe there would end it. Programs that are started (hooks) inherit nothing of it, as they
-// would of an ignored signal.
+// catchSIGPIPE keeps the process alive when the reader of standard error is gone. The signal is
+// caught rather than ignored, because hooks would inherit an ignored signal.
 func outliveLogReader() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
 
-// levelOf maps the names that the configuration allows.
+// levelOf converts a configured level name to a slog.Level.
 func levelOf(name string) slog.Level {
 	switch name {
 	case "debug":

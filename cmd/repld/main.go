@@ -1,5 +1,5 @@
-// Command repld is one node of a replicated state engine: it keeps the state of a service behind a Redis-protocol socket, in step with
-// its standbys.
+// Command repld runs one node of a Redis-compatible, disk-based database with synchronous
+// replication and automatic failover.
 package main
 
 import (

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// notifier tells systemd how the service is (sd_notify(3)): one datagram a message to NOTIFY_SOCKET. Without that variable
-// it does nothing.
+// notifier reports the service's state to systemd (sd_notify(3)) with one datagram per message. It
+// does nothing unless NOTIFY_SOCKET is set.
 type notifier struct {
 	addr   string
 	logger *slog.Logger
@@ -32,7 +32,7 @@ func toJournal(f *os.File) bool {
 
 func (n notifier) enabled() bool { return n.addr != "" }
 
-// send logs a failure: the service manager not hearing us is no reason to stop.
+// send sends a message. A failure is only logged, because it is no reason to stop the node.
 func (n notifier) send(lines ...string) {
 	if !n.enabled() {
 		return

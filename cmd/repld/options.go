@@ -82,7 +82,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 	return o, err
 }
 
-// tokenStore opens the token store that is configured, unless the node has it itself.
+// tokenStore opens the configured token store, unless the node opens it itself.
 func tokenStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
 	if c.Token.Store == config.StoreRaft {
 		o.Raft = &group.RaftOptions{Election: c.Token.Election}
@@ -92,7 +92,7 @@ func tokenStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
 		return etcdStore(c, o, logger)
 	}
 	if c.Token.Path == "" {
-		return nil // the node keeps its own
+		return nil // the node uses a private file store
 	}
 	store, err := failover.OpenFileStore(failover.FileStoreOptions{Dir: c.Token.Path, Shared: c.Token.Shared, Logger: logger})
 	if err != nil {
@@ -102,7 +102,7 @@ func tokenStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
 	return nil
 }
 
-// failoverOptions maps what is said about heartbeats, failover and the application.
+// failoverOptions maps the heartbeat, failover and probe settings.
 func failoverOptions(c *config.Config, o *node.Options) {
 	f := c.Failover
 	o.Failover = group.FailoverOptions{
@@ -112,7 +112,7 @@ func failoverOptions(c *config.Config, o *node.Options) {
 		LocalReads: c.Client.Reads == "local", ConfirmedReads: c.Client.Reads == "confirmed",
 	}
 	if f.Backoff == 0 {
-		o.Failover.Backoff = -1 // none, where 0 would mean the default
+		o.Failover.Backoff = -1 // disabled; 0 would select the default
 	}
 	o.Probe = probe.Options{
 		RESP: c.Probe.RESP, Addr: c.Probe.Addr, Command: c.Probe.Command, HTTP: c.Probe.HTTP,
@@ -125,7 +125,7 @@ func failoverOptions(c *config.Config, o *node.Options) {
 	}
 }
 
-// scrubRate maps 0, which is unlimited, to what the node takes for that.
+// scrubRate converts a configured 0, which means unlimited, to the node's -1.
 func scrubRate(s config.Size) int64 {
 	if s == 0 {
 		return -1
@@ -133,7 +133,7 @@ func scrubRate(s config.Size) int64 {
 	return int64(s)
 }
 
-// never maps 0, which switches something off, to what the node takes for that.
+// zeroAsDisabled converts a configured 0, which means disabled, to the node's -1.
 func never(d time.Duration) time.Duration {
 	if d == 0 {
 		return -1
@@ -149,7 +149,7 @@ func clientOptions(c *config.Config) server.Options {
 	}
 }
 
-// codecOf maps the names that the configuration allows.
+// codecOf converts a configured codec name to a wal.Codec.
 func codecOf(name string) wal.Codec {
 	switch name {
 	case "zstd":
@@ -170,7 +170,8 @@ func (d *daemon) clientListeners() ([]clientListener, error) {
 	if l, err = d.restrict(l, "client", "-NOPERM this user may not connect to this socket\r\n", c.Client.Users, c.Client.Groups); err != nil {
 		return nil, err
 	}
-	// The permissions of the socket file are its access control, as long as no password is set; users of the ACL file may log in there, and give rights away by it.
+	// Without a password, the socket file's permissions control access. ACL users may still log in
+	// there, which only reduces their rights.
 	out := []clientListener{{Listener: l, auth: c.Client.Password != ""}}
 	if c.Client.TCP == "" {
 		return out, nil
@@ -180,7 +181,7 @@ func (d *daemon) clientListeners() ([]clientListener, error) {
 		return nil, errors.Join(fmt.Errorf("listen for clients: %w", err), l.Close())
 	}
 	login := c.Client.Password != "" || c.Client.ACLFile != ""
-	if !login && c.Client.TLSCA == "" { // then only this host connects, and client.users count here, too
+	if !login && c.Client.TLSCA == "" { // only local clients can connect, so client.users applies
 		if t, err = d.restrict(t, "client tcp", "-NOPERM this user may not connect to this port\r\n", c.Client.Users, c.Client.Groups); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}

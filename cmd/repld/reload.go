@@ -11,7 +11,9 @@ import (
 	"repld/internal/redis/server"
 )
 
-// reload puts in force what a running node can take of settings that were read again, and names the rest. What does not fit stays as it was; the others are taken all the same.
+// reload rereads the configuration, applies the settings that can change at run time, and reports
+// those that need a restart. A setting that cannot be applied keeps its old value and does not
+// block the others.
 func (d *daemon) reload() {
 	next, err := d.load()
 	if err != nil {
@@ -23,14 +25,14 @@ func (d *daemon) reload() {
 		return
 	}
 	if d.one == nil {
-		return // each group reads for itself
+		return // each group reloads itself
 	}
 	before := d.inForce.Load()
 	users, err := accessList(next)
 	if err != nil {
 		d.logger.Error("users not reloaded, the old ones stay in force", "error", err)
 		next.Client.ACL, next.Client.ACLFile = before.Client.ACL, before.Client.ACLFile
-		users, _ = accessList(next) // as it was
+		users, _ = accessList(next) // the previous ACL is valid
 	}
 	now, waiting := before.Reload(next)
 	d.putInForce(now)
@@ -57,8 +59,8 @@ func (d *daemon) reload() {
 		}
 	}
 	d.level.Set(levelOf(now.Log.Level))
-	_ = d.one.ReloadCertificates() // said by it
-	d.waiting.Set(waiting)         // last: who sees it finds the rest in force
+	_ = d.one.ReloadCertificates() // it reports its own errors
+	d.waiting.Set(waiting)         // last, so an observer finds the rest already applied
 	d.logger.Info("configuration reloaded", "log_level", now.Log.Level)
 	if len(waiting) > 0 {
 		d.logger.Warn("some changed settings take effect only after a restart", "settings", strings.Join(waiting, ", "))

@@ -37,7 +37,7 @@ func TestNotify(t *testing.T) {
 		t.Fatalf("got %q", got)
 	}
 	t.Setenv("NOTIFY_SOCKET", path+"-gone")
-	newNotifier(slog.New(slog.DiscardHandler)).send("READY=1") // is logged, no more
+	newNotifier(slog.New(slog.DiscardHandler)).send("READY=1") // the failure is only logged
 	t.Setenv("NOTIFY_SOCKET", "")
 	if newNotifier(slog.New(slog.DiscardHandler)).enabled() {
 		t.Fatal("enabled without a socket")
@@ -57,7 +57,8 @@ func receive(t *testing.T, l *net.UnixConn) string {
 	return string(buf[:n])
 }
 
-// A node that stands alone: it is ready, takes writes, re-reads its log level, stops cleanly on SIGTERM, and has kept the write.
+// A single node becomes ready, accepts a write, reloads its log level, stops cleanly on SIGTERM and
+// keeps the write.
 func TestDaemon(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	path := filepath.Join(t.TempDir(), "n")
@@ -119,14 +120,14 @@ func TestDaemon(t *testing.T) {
 	}
 }
 
-// A node whose start takes long, for a repair say, ends when it is told to (R12).
+// A node can be stopped during a slow start, such as a repair (R12).
 func TestStopWhileStarting(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	c, err := config.Load(config.LoadOptions{File: file(t, "cluster: shop\nnode: a\ndata: d\n")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	pipe := filepath.Join(c.Data, "identity") // who reads it waits for a writer
+	pipe := filepath.Join(c.Data, "identity") // reading this FIFO blocks
 	if err := errors.Join(os.Mkdir(c.Data, 0o700), syscall.Mkfifo(pipe, 0o600)); err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +152,8 @@ func TestStopWhileStarting(t *testing.T) {
 	}
 }
 
-// A listener that fails for good ends the node with the reason: after exit code 0 nothing would start it again.
+// A permanent listener failure makes the node exit with an error, because nothing would restart it
+// after exit code 0.
 func TestListenerFails(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	l, err := freeport.Listen()
@@ -178,7 +180,7 @@ func TestListenerFails(t *testing.T) {
 	}
 }
 
-// breakListener makes accepting fail at the listener of this process that has the port.
+// breakListener makes Accept fail on this process's listener at port.
 func breakListener(port int) error {
 	for fd := range 1024 {
 		at, _ := syscall.Getsockname(fd)
@@ -190,7 +192,7 @@ func breakListener(port int) error {
 	return fmt.Errorf("nobody listens at port %d", port)
 }
 
-// active repeats do until the node that stands alone has taken over.
+// retryUntilActive repeats do until the single node is active.
 func active(t *testing.T, do func(ctx context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -206,7 +208,7 @@ func active(t *testing.T, do func(ctx context.Context) error) {
 	}
 }
 
-// obeying runs d as the whole of a process.
+// runDaemon runs d with the signal handling of a real process.
 func obeying(d *daemon, signals <-chan os.Signal) error {
 	return (&app{err: io.Discard}).obey(signals, d.config, func(ctx context.Context, p *program) error {
 		d.program = p

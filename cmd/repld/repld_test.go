@@ -72,7 +72,8 @@ func TestVerbs(t *testing.T) {
 	}
 }
 
-// Before a start systemd runs check-config with its journal behind standard error. A node that started with the last release must not stay down for what is refused by now.
+// systemd runs check-config before a start, with standard error connected to the journal. A
+// configuration that worked in the previous release must not keep the node down.
 func TestToJournal(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -88,13 +89,14 @@ func TestToJournal(t *testing.T) {
 	if !toJournal(w) {
 		t.Error("the journal is not known")
 	}
-	t.Setenv("JOURNAL_STREAM", "1:1") // inherited, and standard error goes elsewhere since
+	t.Setenv("JOURNAL_STREAM", "1:1") // inherited, but standard error has been redirected
 	if toJournal(w) {
 		t.Error("taken for the journal")
 	}
 }
 
-// The list of peers, and so of members, is the same on all nodes; the set that counts is without the node itself (R5).
+// All nodes have the same list of peers and sync members. The effective sync set excludes the node
+// itself (R5).
 func TestNodeOptions(t *testing.T) {
 	c, err := config.Load(config.LoadOptions{File: file(t, `cluster: shop
 node: b

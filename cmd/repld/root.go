@@ -24,7 +24,7 @@ const (
 	exitUsage  = 2 // the command line or the configuration is wrong
 )
 
-// app is what the verbs share.
+// app holds the state that the subcommands share.
 type app struct {
 	out, err io.Writer
 	file     string
@@ -43,11 +43,11 @@ func execute(args []string, out, errOut io.Writer) int {
 	if err == nil {
 		return exitOK
 	}
-	last := logpipe.New(errOut) // whoever does not read it does not keep the process from ending
+	last := logpipe.New(errOut) // a blocked reader must not prevent the exit
 	fmt.Fprintln(last, "repld:", err)
 	last.Close()
 	var failed failure
-	if errors.As(err, &failed) && !errors.Is(err, node.ErrRemoved) { // which is the same at the next start
+	if errors.As(err, &failed) && !errors.Is(err, node.ErrRemoved) { // a restart cannot help a removed node
 		return exitFailed
 	}
 	return exitUsage
@@ -109,7 +109,8 @@ needed. Under systemd (ExecStartPre) these are only warnings, so that they do no
 	return root
 }
 
-// check says all that is wrong with the settings and with the files that they name. Unless strict, what a start goes on with is a warning.
+// check reports all problems in the configuration and the files that it names. Unless strict is
+// set, problems that do not prevent a start are only warnings.
 func (a *app) check(cmd *cobra.Command, strict bool) error {
 	c, err := config.Load(config.LoadOptions{File: a.file, Flags: cmd.Flags(), Strict: strict})
 	if c == nil {
@@ -127,7 +128,7 @@ func (a *app) check(cmd *cobra.Command, strict bool) error {
 			warnings = append(warnings, late.Error())
 		}
 		if err = errors.Join(err, bad); bad != nil {
-			break // the next group would say the same
+			break // the next group would report the same errors
 		}
 	}
 	for _, w := range warnings {
@@ -147,7 +148,8 @@ func (a *app) load(cmd *cobra.Command) (*config.Config, error) {
 // version is set by the linker (see the Makefile).
 var version = "devel"
 
-// A binary with failpoints says so: it must not be mistaken for one to install.
+// buildVersion returns the version string. It marks a build with failpoints, which must not be
+// installed.
 func buildVersion() string {
 	if failpoint.Enabled {
 		return version + "+failpoints " + runtime.Version()

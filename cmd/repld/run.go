@@ -38,7 +38,7 @@ func warn(to *slog.Logger, c *config.Config) {
 	}
 }
 
-// program is what a process has once.
+// program holds the process-wide state.
 type program struct {
 	log    *slog.Logger
 	level  slog.LevelVar
@@ -48,19 +48,19 @@ type program struct {
 	hangUp atomic.Pointer[chan struct{}]
 }
 
-// reread is closed by the next SIGHUP.
+// nextSIGHUP returns a channel that the next SIGHUP closes.
 func (p *program) reread() <-chan struct{} { return *p.hangUp.Load() }
 
-// shareProcessors obeys limits.processors, unless the environment has decided.
+// limitProcessors applies limits.processors, unless GOMAXPROCS is set.
 func (p *program) shareProcessors(c *config.Config) {
 	if os.Getenv("GOMAXPROCS") == "" {
 		p.log.Info("processors", "in_use", procs.Share(c.Limits.Processors), "of", runtime.NumCPU())
 	}
 }
 
-// live sets the process up by c, and has it work.
+// runProcess configures the process from c and runs work.
 func (a *app) live(c *config.Config, work func(context.Context, *program) error) error {
-	syscall.Umask(0o077) // data is nobody else's; sockets get their modes by themselves
+	syscall.Umask(0o077) // keep data private; sockets set their own modes
 	outliveLogReader()
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt, syscall.SIGHUP)
@@ -68,7 +68,8 @@ func (a *app) live(c *config.Config, work func(context.Context, *program) error)
 	return a.obey(signals, c, work)
 }
 
-// obey has the first SIGTERM or SIGINT end the context of work; a second gives up on a clean end.
+// runWithSignals runs work. The first SIGTERM or SIGINT cancels its context, and a second one
+// abandons the clean shutdown.
 func (a *app) obey(signals <-chan os.Signal, c *config.Config, work func(context.Context, *program) error) error {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()

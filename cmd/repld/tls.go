@@ -22,13 +22,13 @@ func identity(c *config.Config, logger *slog.Logger) (*certs.Identity, error) {
 	return id, nil
 }
 
-// checkFiles says what is wrong with the files, users and groups that the settings name: check-config looks for them, as a start would.
+// checkFiles validates the files, users and groups that the configuration names, as a start would.
 func checkFiles(c *config.Config) (warning string, err error) {
 	_, err = accessList(c)
 	errs := []error{err}
 	cl, s := c.Client, c.Sentinel
 	if c.Role == config.RoleWitness {
-		cl = config.Client{} // it serves none
+		cl = config.Client{} // a witness serves no clients
 	}
 	for _, x := range []struct {
 		section       string
@@ -49,7 +49,7 @@ func checkFiles(c *config.Config) (warning string, err error) {
 			errs = append(errs, fmt.Errorf("%s tls: %w", x.section, err))
 		}
 	}
-	if c.Token.Path != "" { // never made by a node: an empty one may be storage that is not mounted
+	if c.Token.Path != "" { // never created by a node, since it may be unmounted storage
 		if _, err := os.ReadDir(c.Token.Path); err != nil {
 			errs = append(errs, fmt.Errorf("token store: %w", err))
 		}

@@ -33,7 +33,7 @@ those that were removed from their clusters.`,
 			if len(files) == 0 {
 				return fmt.Errorf("%s contains no *.yml file", args[0])
 			}
-			own, err := config.Load(config.LoadOptions{Flags: cmd.Flags()}) // for the log; that it names no node does not matter
+			own, err := config.Load(config.LoadOptions{Flags: cmd.Flags()}) // Only the log settings are needed, so a missing node name does not matter.
 			if own == nil {
 				return err
 			}
@@ -67,7 +67,7 @@ func witnessFiles(dir string) (files []string, err error) {
 	return files, err
 }
 
-// witness keeps that of one file running until ctx ends.
+// superviseWitness keeps the witness of one configuration file running until ctx ends.
 func (p *program) witness(ctx context.Context, from config.LoadOptions) {
 	logger := p.log.With("file", filepath.Base(from.File))
 	load := func() (*config.Config, error) { return config.Load(from) }

@@ -1,16 +1,20 @@
-// Package etcdstore keeps the epoch token as one key of an etcd cluster.
+// Package etcdstore stores the epoch token, a group's leader lock, in one key of an etcd cluster.
 //
 // # Guarantees
 //
-//   - CompareAndSet is one etcd transaction on the key: it succeeds only while the key is as it was read, and failover.Advance, applied to what was read,
-//     allows it. An answer that was lost is looked up once by a nonce that is stored with the record; what cannot be told then is an error, never a success.
-//   - Load is linearizable: etcd answers after its leader was confirmed.
-//   - Watch uses an etcd watch; what it missed, it reads.
+//   - CompareAndSet is one etcd transaction. It succeeds only if the key is unchanged since it was
+//     read and failover.Advance allows the change. If the reply is lost, the store reads the key
+//     once more and compares a nonce stored with the record. An outcome that is still unknown is an
+//     error, never a success.
+//   - Load is linearizable, because etcd confirms its leader before it replies.
+//   - Watch uses an etcd watch, and reads the key to catch up on missed changes.
 //
 // # Assumptions
 //
-// Nobody else writes the key, and the etcd cluster is not restored from a backup while the group runs: a token that was set back would allow an epoch to be
-// given twice. The fences on the nodes (R3) still refuse the lower holder wherever the higher one was heard.
+// No other program writes the key, and etcd is not restored from a backup while the group runs. A
+// rolled-back token would allow an epoch to be granted twice. Nodes that have seen the higher epoch
+// would still reject the lower holder (R3).
 //
-// There is no etcd lease: an active is kept from answering by the fence and by the read lease of the voters (R14), not by the store: docs/decisions/promotion.md.
+// The store uses no etcd lease. A deposed active is stopped by the fence and by the voters' read
+// lease (R14); see docs/decisions/promotion.md.
 package etcdstore

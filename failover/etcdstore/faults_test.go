@@ -23,7 +23,8 @@ type world struct {
 	cuts   int
 }
 
-// TestFaults runs the conformance suite's faults: a store's connections to etcd held up or refused, etcd killed and started again.
+// TestFaults runs the fault tests of the conformance suite: stalled or refused connections, and
+// restarts of etcd.
 func TestFaults(t *testing.T) {
 	s := startEtcd(t)
 	tokentest.RunFaults(t, func(t *testing.T, n int) tokentest.World {
@@ -80,7 +81,7 @@ func (w *world) Store(i int) failover.Store {
 	return w.stores[i]
 }
 
-// Cut holds connections up silently, or refuses them, in turn.
+// Cut alternates between silently stalling connections and refusing them.
 func (w *world) Cut(i int) {
 	w.mu.Lock()
 	w.cuts++

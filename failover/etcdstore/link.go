@@ -9,16 +9,18 @@ import (
 	"go.uber.org/zap"
 )
 
-// link is the client of a store. It is made by the first call that needs it: with a user, making one is a login, which needs an etcd that answers.
+// lazyClient holds the etcd client, which is created on first use. Creating a client with
+// credentials performs a login and so requires etcd to be reachable.
 type link struct {
-	turn   chan struct{} // held by who reads or sets client
+	turn   chan struct{} // guards client
 	client *clientv3.Client
 }
 
 func newLink() link { return link{turn: make(chan struct{}, 1)} }
 
-// gRPC sends pings every 10 s at the most, whatever is asked for, and etcd closes a connection that is pinged while nothing is asked on it. A connection that does not take what is sent is given up
-// after the timeout, without a ping.
+// gRPC pings at most every 10 s, whatever is configured, and etcd closes connections that are
+// pinged while idle. A connection that does not accept sent data is closed after the timeout even
+// without a ping.
 const (
 	pingEvery   = 10 * time.Second
 	pingTimeout = 2 * time.Second
@@ -31,7 +33,7 @@ func (s *Store) config(ctx context.Context) clientv3.Config {
 	}
 }
 
-// client returns the client, logged in if there is a user. It keeps to ctx.
+// client returns the client, creating it and logging in if necessary. It returns when ctx ends.
 func (s *Store) client(ctx context.Context) (*clientv3.Client, error) {
 	l := &s.link
 	select {
@@ -50,7 +52,7 @@ func (s *Store) client(ctx context.Context) (*clientv3.Client, error) {
 		cancel()
 		return nil, fmt.Errorf("etcd client: %w", err)
 	}
-	if !stop() { // ctx ended meanwhile, and with it the client's life
+	if !stop() { // ctx has ended, which also canceled the client
 		_ = client.Close()
 		return nil, context.Cause(ctx)
 	}
@@ -67,7 +69,8 @@ func (l *link) close() error {
 	return l.client.Close()
 }
 
-// SetPassword has the store log in with another password from now on. What is being asked with the old login is asked again.
+// SetPassword changes the password for future logins. Requests in flight under the old login are
+// repeated.
 func (s *Store) SetPassword(password string) error {
 	l := &s.link
 	l.turn <- struct{}{}

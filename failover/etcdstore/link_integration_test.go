@@ -13,7 +13,7 @@ import (
 	"repld/failover/tokentest"
 )
 
-// guarded gives an etcd a user, without whom it answers nothing.
+// enableAuth creates a user and makes etcd require authentication.
 func (s *server) guarded(user, password string) {
 	s.t.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{s.url}})
@@ -35,7 +35,7 @@ func (s *server) guarded(user, password string) {
 	s.user, s.password = user, password
 }
 
-// A store with a user opens while etcd is away, and logs in once it is back.
+// A store with credentials opens while etcd is down, and logs in once it is back.
 func TestLoginWhenEtcdIsBack(t *testing.T) {
 	s := startEtcd(t)
 	s.guarded("root", "secret")
@@ -59,7 +59,8 @@ func TestLoginWhenEtcdIsBack(t *testing.T) {
 	}
 }
 
-// TestPasswordChanged: a store goes on with a password that it was told of later, also when the old one is none any more.
+// TestPasswordChanged checks that a store works after SetPassword, even if the old password is no
+// longer valid.
 func TestPasswordChanged(t *testing.T) {
 	s := startEtcd(t)
 	s.guarded("root", "one")

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// etcd closes connections that are pinged while they are idle, or more often than each 5 s; gRPC knows no shorter interval than 10 s.
+// etcd closes connections that are pinged while idle, or more often than every 5 s. The minimum
+// interval of gRPC is 10 s.
 func TestPings(t *testing.T) {
 	t.Parallel()
 	s, err := Open(Options{Endpoints: []string{"127.0.0.1:1"}, Key: "/token"})

@@ -9,18 +9,18 @@ import (
 	"repld/failover"
 )
 
-// Options say where the key is.
+// Options configures a Store.
 type Options struct {
 	Endpoints []string      // URLs or host:port of the etcd cluster, required
-	Key       string        // required; the same on all nodes of a group, of no other group
+	Key       string        // required; the same on all nodes, and unique to the group
 	Username  string        // empty: no authentication
-	Password  string        // of Username
+	Password  string        // password of Username
 	TLS       *tls.Config   // nil: plain text
-	Timeout   time.Duration // longest that Load and CompareAndSet take, default 5 s
+	Timeout   time.Duration // timeout of Load and CompareAndSet, default 5 s
 	Logger    *slog.Logger  // default discards
 }
 
-// EnsureDefaults fills what is unset.
+// EnsureDefaults sets unset fields to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.Timeout == 0 {
 		o.Timeout = 5 * time.Second
@@ -30,7 +30,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports the first option that cannot work.
+// Validate returns an error if an option is invalid.
 func (o *Options) Validate() error {
 	if len(o.Endpoints) == 0 || o.Key == "" || o.Timeout < 0 {
 		return fmt.Errorf("etcd store: endpoints %v, key %q, timeout %s: %w", o.Endpoints, o.Key, o.Timeout, failover.ErrInvalid)

@@ -14,7 +14,7 @@ import (
 	"repld/internal/base/strict"
 )
 
-// Store is the token in etcd.
+// Store is a failover.Store backed by etcd.
 type Store struct {
 	o      Options
 	ctx    context.Context // ends with Close
@@ -27,7 +27,7 @@ var _ failover.Store = (*Store)(nil)
 // stored is the value of the key.
 type stored struct {
 	Version int             `json:"version"`
-	Nonce   string          `json:"nonce"` // of the CompareAndSet that wrote it
+	Nonce   string          `json:"nonce"` // identifies the CompareAndSet that wrote it
 	Record  failover.Record `json:"record"`
 }
 
@@ -36,7 +36,7 @@ const (
 	maxValue      = 256 << 10 // bytes
 )
 
-// Open asks nothing of etcd, which need not answer yet: a node starts without it.
+// Open returns a store without contacting etcd, so that a node can start while etcd is down.
 func Open(o Options) (*Store, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -50,14 +50,15 @@ func Open(o Options) (*Store, error) {
 // Shared implements failover.Store.
 func (s *Store) Shared() bool { return true }
 
-// bound limits a call to the timeout and to the life of the store.
+// withTimeout returns a context that ends after the timeout or when the store is closed.
 func (s *Store) bound(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.o.Timeout, fmt.Errorf("etcd does not answer within %s", s.o.Timeout))
 	stop := context.AfterFunc(s.ctx, cancel)
 	return ctx, func() { stop(); cancel() }
 }
 
-// explain says why a call failed in the words of failover.
+// wrapError adds context to err. It returns failover.ErrClosed or the context's cause if either
+// ended the call.
 func (s *Store) explain(ctx context.Context, what string, err error) error {
 	switch {
 	case s.ctx.Err() != nil:
@@ -76,7 +77,8 @@ func (s *Store) Load(ctx context.Context) (failover.Record, error) {
 	return v.Record, err
 }
 
-// get reads the key: its value, the etcd revision that wrote it (0 when it is not there), and that of the answer.
+// get returns the key's value, the etcd revision that wrote it (0 if the key is missing), and the
+// revision of the response.
 func (s *Store) get(ctx context.Context) (v stored, mod, rev int64, err error) {
 	client, err := s.client(ctx)
 	if err != nil {
@@ -125,7 +127,7 @@ func (s *Store) CompareAndSet(ctx context.Context, rev uint64, next failover.Rec
 	return s.outcome(outer, v, errors.Join(err, lost(err)))
 }
 
-// errOvertaken: the key was changed between our read and our transaction.
+// errConcurrentUpdate means that the key changed between the read and the transaction.
 var errOvertaken = errors.New("the token changed meanwhile")
 
 func lost(err error) error {
@@ -135,8 +137,8 @@ func lost(err error) error {
 	return nil
 }
 
-// outcome finds out what became of v after its transaction did not say that it succeeded. When the token has moved on from what v was made for, v can
-// never be written any more.
+// resolveOutcome determines whether v was written after its transaction did not report success.
+// Once the token has moved past the revision that v was based on, v can no longer be written.
 func (s *Store) outcome(ctx context.Context, v stored, why error) (failover.Record, error) {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
@@ -152,10 +154,10 @@ func (s *Store) outcome(ctx context.Context, v stored, why error) (failover.Reco
 	return failover.Record{}, fmt.Errorf("token revision %d: outcome unknown: %w", v.Record.Rev, why)
 }
 
-// watchAgain is how soon a watch that broke begins anew.
+// watchRetryDelay is the delay before a failed watch is restarted.
 const watchAgain = 200 * time.Millisecond
 
-// Watch implements failover.Store. While etcd does not answer it waits.
+// Watch implements failover.Store. It keeps waiting while etcd is unreachable.
 func (s *Store) Watch(ctx context.Context, after uint64) (failover.Record, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -191,7 +193,8 @@ func (s *Store) changed(ctx context.Context, rev int64) {
 	}
 }
 
-// decode reads a value strictly: a field that is not known is a promise that would not be kept.
+// decode parses a stored value. It rejects unknown fields, because they may carry guarantees that
+// this version would not honor.
 func decode(b []byte) (v stored, err error) {
 	if err := strict.Decode(b, &v); err != nil {
 		if json.Unmarshal(b, &struct {
@@ -210,7 +213,7 @@ func decode(b []byte) (v stored, err error) {
 	return v, nil
 }
 
-// Close ends every call.
+// Close cancels all running calls and closes the client.
 func (s *Store) Close() error {
 	if s.ctx.Err() != nil {
 		return nil

@@ -19,14 +19,14 @@ import (
 	"repld/test/testenv"
 )
 
-// server is a real etcd of one member on its own ports and folder.
+// server is a real single-member etcd with its own ports and directory.
 type server struct {
 	t    testing.TB
 	url  string
 	args []string
 	cmd  *exec.Cmd
 
-	user, password string // of the stores that are opened
+	user, password string // credentials for new stores
 }
 
 // startEtcd starts an etcd for one test. Without the program the test is skipped, unless CI=true.
@@ -104,7 +104,8 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-// W15: while etcd is down nothing is decided, and nothing is said to be; when it is back the token is what it was, and a watch goes on.
+// W15: while etcd is down, no update succeeds or reports success. Afterwards the token is unchanged
+// and watches resume.
 // Faults: W15 (etcd stopped and started)
 func TestEtcdKilled(t *testing.T) {
 	s := startEtcd(t)

@@ -10,8 +10,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Writable says why the token could not be written although it can be read: an etcd whose database is full refuses every write until a person has cleared its alarm. Nothing is written to
-// find that out. An etcd that does not answer is an error as well.
+// Writable returns an error if etcd is unreachable or would reject writes. An etcd whose database
+// is full still serves reads, but rejects writes until an operator clears its alarm. The check
+// writes nothing.
 func (s *Store) Writable(ctx context.Context) error {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
@@ -24,14 +25,14 @@ func (s *Store) Writable(ctx context.Context) error {
 	for i, e := range endpoints {
 		st, err := status(ctx, client, e, len(endpoints)-i)
 		if err == nil {
-			return refuses(st.Errors) // every member knows the alarms of all
+			return refuses(st.Errors) // every member reports the alarms of the whole cluster
 		}
 		silent = append(silent, s.explain(ctx, "query "+e, err))
 	}
 	return errors.Join(silent...)
 }
 
-// status asks one member, for at most its part of the time that is left for so many.
+// memberStatus queries one member, using at most 1/left of the remaining time.
 func status(ctx context.Context, client *clientv3.Client, endpoint string, left int) (*clientv3.StatusResponse, error) {
 	if end, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -43,7 +44,7 @@ func status(ctx context.Context, client *clientv3.Client, endpoint string, left 
 
 var errRefuses = errors.New("etcd rejects writes")
 
-// refuses finds the alarms that stop writes among those that a member tells.
+// checkAlarms returns an error if any of the alarms blocks writes.
 func refuses(alarms []string) error {
 	for _, a := range alarms {
 		switch {

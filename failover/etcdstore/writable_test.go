@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// An etcd that is full can be read, and says that it takes no writes before anybody needs one.
+// A full etcd is still readable, and Writable detects the problem before a write is needed.
 // Faults: W15 (etcd out of space)
 func TestWritable(t *testing.T) {
 	s := startEtcd(t, "--quota-backend-bytes", "200000")
@@ -23,7 +23,7 @@ func TestWritable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := strings.Repeat("x", 50_000) // somebody else's data
+	other := strings.Repeat("x", 50_000) // another application's data
 	for i := 0; ; i++ {
 		if _, err := client.Put(t.Context(), "/other/"+strings.Repeat("i", i), other); err != nil {
 			break

@@ -8,21 +8,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft never answers a future that is in one of its queues when it is shut down. So each is counted, and Shutdown comes after quiet.
+// Raft never completes a future that is still queued when it shuts down. The store therefore tracks
+// all futures and calls drainFutures before Shutdown.
 
-// await begins a future of r that needs entries sent, and waits for it, or for ctx: a leader that lost its majority gives up by itself, but not within ctx.
-// Raft has taken or refused the request when it returns.
+// await starts an operation of r that replicates entries, and waits for its future or for ctx. A
+// leader without a majority fails the future eventually, but not necessarily before ctx ends. When
+// await returns, Raft has accepted or rejected the request.
 func (s *Store) await(ctx context.Context, r *raft.Raft, begin func() raft.Future) error {
 	asking := s.count(r)
 	if asking == nil {
 		return raft.ErrRaftShutdown
 	}
 	f := begin()
-	s.o.Bell.Ring() // entries wait behind a request that is held
+	s.o.Bell.Ring() // entries would queue behind a delayed request
 	return within(ctx, asking, f.Error)
 }
 
-// verify is VerifyLeader of r, within ctx.
+// verifyLeader calls r.VerifyLeader and waits for the result or for ctx.
 func (s *Store) verify(ctx context.Context, r *raft.Raft) error {
 	asking := s.count(r)
 	if asking == nil {
@@ -31,7 +33,8 @@ func (s *Store) verify(ctx context.Context, r *raft.Raft) error {
 	return within(ctx, asking, func() error { return r.VerifyLeader().Error() })
 }
 
-// count adds one to the open futures of r, and returns them; nil when r is to be shut down.
+// trackFuture registers a pending future of r and returns the wait group that tracks it. It returns
+// nil if r is shutting down.
 func (s *Store) count(r *raft.Raft) *sync.WaitGroup {
 	s.life.Lock()
 	defer s.life.Unlock()
@@ -42,7 +45,7 @@ func (s *Store) count(r *raft.Raft) *sync.WaitGroup {
 	return s.life.asking
 }
 
-// within waits for a counted future until ctx ends. It stays counted until it is answered.
+// waitFuture waits for a tracked future or for ctx. The future stays tracked until it completes.
 func within(ctx context.Context, asking *sync.WaitGroup, answer func() error) error {
 	done := make(chan error, 1)
 	go func() {
@@ -57,11 +60,12 @@ func within(ctx context.Context, asking *sync.WaitGroup, answer func() error) er
 	}
 }
 
-// quiet waits for the open futures, when no more can be begun. Raft answers them soon, as the leader or as one that leads no more, unless its disk failed.
+// drainFutures waits for the pending futures. The caller must have prevented new ones. Raft
+// completes them promptly, whether or not it still leads, unless its disk has failed.
 func (s *Store) quiet() {
 	s.life.Lock()
 	asking := s.life.asking
-	s.life.asking = new(sync.WaitGroup) // the next raft does not inherit what is never answered
+	s.life.asking = new(sync.WaitGroup) // the next Raft instance must not inherit stuck futures
 	s.life.Unlock()
 	done := make(chan struct{})
 	go func() {

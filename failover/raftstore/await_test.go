@@ -12,11 +12,12 @@ import (
 	"repld/failover/tokentest"
 )
 
-// Commands that are committed and not yet applied when the store closes are answered: nothing waits for them for ever.
+// Commands that are committed but not yet applied when the store closes still complete, so no
+// caller hangs.
 func TestCloseAnswersCommittedCommands(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, voterNames(3)...)
-	c.tune = func(o *Options) { o.Election = time.Second } // Close waits ten of them
+	c.tune = func(o *Options) { o.Election = time.Second } // Close waits 10 × Election
 	c.start(c.names...)
 	leader := c.leader()
 	s := c.get(leader).Store
@@ -30,7 +31,7 @@ func TestCloseAnswersCommittedCommands(t *testing.T) {
 			defer open.Add(-1)
 			_, _ = s.setHere(context.Background(), command{Next: tokentest.Next(1, "a")}) // any answer will do
 		}()
-		c.until(func() error { // each is queued by itself, or refused: the leader may change
+		c.until(func() error { // wait until it is queued, or rejected after a leader change
 			if r.AppliedIndex() <= last && open.Load() > i {
 				return fmt.Errorf("command %d is not committed", i)
 			}

@@ -17,35 +17,40 @@ import (
 	"repld/internal/base/doze"
 )
 
-// A token log whose majority is lost for good can decide nothing any more, not even who its voters are. A person then has one that is left begin a new log, a
-// branch: with itself as the only voter, under a new id, so that no promise made in the old log is taken for one in the new. Every other voter that comes back gives
-// up the old log as soon as one of the new log's voters reaches it, and asks to be taken in like one whose disk is new (join).
+// branch identifies a token log by the quorum recoveries that led to it. It lists the id of the
+// recovering voter of each, oldest first, and is empty for a log that has never lost its quorum.
 //
-//	old log  {a@1 b@2 w@3}    a and w are gone
-//	branch   {b@4}            BeginAnew at b; the first record gives b epochs that nobody in the old log comes to
-//	         {b@4 w@5}        w is back: it is told of the branch, draws a new id, is taken in
+// A log that has permanently lost its majority cannot commit anything, not even a membership
+// change. An operator then makes a surviving voter start a new log, a branch, with itself as the
+// only voter. It uses a new id, so that votes in the old log are not mistaken for votes in the new
+// one. A returning voter abandons the old log as soon as a voter of the new log reaches it, and
+// joins like a voter with a new disk.
 //
-// Invariant: a voter takes part in one log at a time, and goes from a log to a branch of it, never back nor aside. So once a majority of the old log's voters has gone
-// over, the old log can decide nothing.
+//	old log  {a@1 b@2 w@3}   a and w are gone
+//	branch   {b@4}           BeginAnew on b, with epochs that the old log will not reach
+//	         {b@4 w@5}       w returns, learns of the branch and joins with a new id
 //
-// branch names the new beginnings that led to a log, oldest first, by the id of the voter that made each; it is empty for a log that never lost its majority.
+// Invariant: a voter participates in one log at a time, and moves only from a log to a descendant
+// of it. Once a majority of its voters has moved, the old log cannot commit.
 type branch []string
 
-// follows reports whether b is old after one or more new beginnings.
+// descendsFrom reports whether b results from old by one or more quorum recoveries.
 func (b branch) follows(old branch) bool {
 	return len(b) > len(old) && slices.Equal(b[:len(old)], old)
 }
 
 func (b branch) String() string { return "[" + strings.Join(b, " ") + "]" }
 
-// turn is the request to leave the present log for another one.
+// branchSwitch is a request to replace the current log with another one.
 type turn struct {
 	to   state
 	done chan error
 }
 
-// BeginAnew begins a new log whose only voter is this one, with the token's record first, which has to be a successor of the present one. It is for a person who
-// knows that a majority of the voters is gone for good: the caller makes sure that none of the others answers.
+// BeginAnew recovers from a permanent loss of quorum by starting a new log with this node as its
+// only voter. first is the initial token and must be a valid successor of the current one.
+// BeginAnew is meant for an operator who knows that a majority of the voters is gone. The caller
+// must check that no other voter responds.
 func (s *Store) BeginAnew(ctx context.Context, first failover.Record) error {
 	was, _, err := s.token.now()
 	if err != nil {
@@ -63,7 +68,7 @@ func (s *Store) BeginAnew(ctx context.Context, first failover.Record) error {
 	return s.turnTo(ctx, next)
 }
 
-// beginning is the first snapshot of a log with one voter.
+// initialSnapshot returns the first snapshot of a log with one voter.
 func beginning(voter string, t tokenState) (*snapshot, error) {
 	doc, err := json.Marshal(t)
 	if err != nil {
@@ -75,13 +80,13 @@ func beginning(voter string, t tokenState) (*snapshot, error) {
 	}}, nil
 }
 
-// branch is the one that this voter's log is on.
+// branch returns the branch of this voter's log.
 func (s *Store) branch() (b branch) {
 	s.journal.view(func(st *state) { b = st.Branch })
 	return b
 }
 
-// adopt leaves the present log for a branch of it, which this voter asks to be taken into.
+// adoptBranch abandons the current log for its descendant b, which this voter then asks to join.
 func (s *Store) adopt(ctx context.Context, b branch) error {
 	own := s.branch()
 	switch {
@@ -94,7 +99,7 @@ func (s *Store) adopt(ctx context.Context, b branch) error {
 	return s.turnTo(ctx, state{ID: newID(), Branch: b})
 }
 
-// turnTo has Run leave the present log.
+// requestBranchSwitch asks Run to replace the current log, and waits for the result.
 func (s *Store) turnTo(ctx context.Context, to state) error {
 	t := turn{to: to, done: make(chan error, 1)}
 	select {
@@ -107,9 +112,10 @@ func (s *Store) turnTo(ctx context.Context, to state) error {
 	return <-t.done
 }
 
-// change leaves the present log: nothing of it may write to the journal any more when that gets its new state.
+// switchBranch replaces the current log. It shuts Raft down first, so that the old instance cannot
+// write to the journal after the new state is stored.
 func (s *Store) change(t turn) error {
-	s.life.Lock() // against count
+	s.life.Lock() // synchronizes with trackFuture
 	r := s.raft.Swap(nil)
 	s.life.Unlock()
 	if r != nil {
@@ -119,7 +125,7 @@ func (s *Store) change(t turn) error {
 		}
 	}
 	if own := s.branch(); !branch(t.to.Branch).follows(own) {
-		return nil // it was asked twice
+		return nil // duplicate request
 	}
 	if err := s.journal.do(change{State: &t.to}); err != nil {
 		return err
@@ -131,7 +137,8 @@ func (s *Store) change(t turn) error {
 	return nil
 }
 
-// Away are the voters that a new beginning left out and that were not taken in since, sorted: a majority is one of the others.
+// Away returns the sorted names of the voters that a quorum recovery excluded and that have not
+// rejoined. Majorities are computed without them.
 func (s *Store) Away() (names []string) {
 	r := s.raft.Load()
 	if r == nil || len(s.branch()) == 0 {
@@ -150,10 +157,10 @@ func (s *Store) Away() (names []string) {
 	return names
 }
 
-// fetchEvery is how often voters that are away are looked for.
+// announceInterval is how often excluded voters are contacted.
 const fetchEvery = 500 * time.Millisecond
 
-// fetch tells voters that are away and can be reached of the branch, until ctx ends.
+// announceBranch notifies reachable excluded voters of the current branch until ctx ends.
 func (s *Store) fetch(ctx context.Context) {
 	t := s.o.Bell.Ticker(fetchEvery, doze.Seldom)
 	defer t.Stop()
@@ -189,7 +196,8 @@ func (s *Store) fetch(ctx context.Context) {
 	}
 }
 
-// onBranch looks at what the others say of their logs: a later branch than this voter's own is returned, and answers from other logs are dropped.
+// filterByBranch deletes the answers of voters on other branches. It returns the latest of those
+// branches that descends from this voter's own, if any.
 func (s *Store) onBranch(answers map[string]answer) (later branch) {
 	own := s.branch()
 	for v, a := range answers {
@@ -204,7 +212,7 @@ func (s *Store) onBranch(answers map[string]answer) (later branch) {
 	return later
 }
 
-// newID draws the id of a journal.
+// newID returns a random journal id.
 func newID() string {
 	var id [8]byte
 	_, _ = rand.Read(id[:]) // never fails

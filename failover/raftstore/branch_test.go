@@ -13,7 +13,7 @@ import (
 	"repld/failover/tokentest"
 )
 
-// beginAnew has a voter that is left go on alone, as a person orders it.
+// beginAnew runs a quorum recovery on a surviving voter, as an operator would.
 func (c *cluster) beginAnew(name, holder string) {
 	c.t.Helper()
 	st, _, err := c.get(name).token.now()
@@ -27,7 +27,7 @@ func (c *cluster) beginAnew(name, holder string) {
 	}
 }
 
-// knows waits until a voter's own copy has a record.
+// waitForRecord waits until a voter's local replica has rec.
 func (c *cluster) knows(name string, rec failover.Record) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -37,7 +37,7 @@ func (c *cluster) knows(name string, rec failover.Record) {
 	}
 }
 
-// away waits until a voter says that these are away.
+// waitForAway waits until a voter reports the given voters as away.
 func (c *cluster) away(at string, want ...string) {
 	c.t.Helper()
 	c.until(func() error {
@@ -48,8 +48,9 @@ func (c *cluster) away(at string, want ...string) {
 	})
 }
 
-// One voter of three is left for good: the log begins anew with it alone, keeps the token's history, and takes the others in when they are back, with what
-// they had decided alone given up. Meanwhile a restart changes nothing.
+// One of three voters survives. Quorum recovery starts a new log that keeps the token's history and
+// survives a restart. The other voters rejoin when they return, and discard what they committed on
+// their own.
 func TestBeginAnew(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
@@ -69,7 +70,7 @@ func TestBeginAnew(t *testing.T) {
 	c.start("b")
 	c.loads(rec)
 
-	// The two others are a majority of the old log, and go on in it while they do not reach b.
+	// The other two are a majority of the old log, and continue it while they cannot reach b.
 	c.isolate("b")
 	c.start("a", "c")
 	if old := c.set(c.leader(), "c"); old.Epoch >= rec.Epoch {
@@ -86,12 +87,12 @@ func TestBeginAnew(t *testing.T) {
 			return nil
 		})
 	}
-	c.kill("b") // which is one of three again
+	c.kill("b") // b is only one of three voters again
 	c.loads(rec)
 	c.set(c.leader(), "c")
 }
 
-// A voter whose disk is new joins the newest branch, not the old log of one that has not heard of it.
+// A voter with a new disk joins the newest branch, even if another voter still has the old log.
 func TestNewDiskJoinsBranch(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
@@ -107,7 +108,8 @@ func TestNewDiskJoinsBranch(t *testing.T) {
 	c.loads(rec)
 }
 
-// Two new beginnings, one on each side of a cut, are a person's mistake. Neither side gives way by itself.
+// Running quorum recovery on both sides of a partition is an operator error. Neither side yields
+// automatically.
 func TestTwoBranches(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
@@ -127,7 +129,7 @@ func TestTwoBranches(t *testing.T) {
 	c.away("b", "a", "c")
 }
 
-// A new beginning that would lower the epoch is refused, and nothing is changed.
+// A quorum recovery that would lower the epoch is rejected without side effects.
 func TestBeginAnewIsSuccessor(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")

@@ -14,50 +14,50 @@ import (
 	"repld/failover"
 )
 
-// Operations of a call.
+// RPC operations.
 const (
-	opHello = "hello" // who are you, and what do you know of the cluster
-	opJoin  = "join"  // leader: make me a voter in place of the one that had my name
-	opElect = "elect" // stand for leader: the present one, named by id, is gone
-	opLoad  = "load"  // leader: the record
-	opSet   = "set"   // leader: CompareAndSet
+	opHello = "hello" // return the voter's id and its view of the cluster
+	opJoin  = "join"  // to the leader: admit the caller, replacing any voter of that name
+	opElect = "elect" // start an election, because the leader named in ID is gone
+	opLoad  = "load"  // to the leader: Load
+	opSet   = "set"   // to the leader: CompareAndSet
 
-	opBranch = "branch" // the log was begun anew without you: go over to the new one
+	opBranch = "branch" // switch to the log created by a quorum recovery
 )
 
-// maxCall bounds question and answer, bytes.
+// maxRPCSize is the maximum size of a request or response in bytes.
 const maxCall = 1 << 20
 
-// question is one line of JSON, and so is the answer.
+// rpcRequest is a request to another voter. Requests and responses are single lines of JSON.
 type question struct {
 	Op      string   `json:"op"`
-	ID      string   `json:"id,omitempty"` // of the voter that asks; elect: name of the leader that is gone
+	ID      string   `json:"id,omitempty"` // the caller's id; for opElect, the lost leader's name
 	Proof   bool     `json:"proof,omitempty"`
 	Command *command `json:"command,omitempty"`
-	Branch  []string `json:"branch,omitempty"` // of the log that the asking voter takes part in
+	Branch  []string `json:"branch,omitempty"` // branch of the caller's log
 }
 
-// Codes of an answer that is no success.
+// Error codes of a response.
 const (
-	codeRetry    = "retry" // not the leader, or not any more: ask again, the leader if it is known
+	codeRetry    = "retry" // not the leader; retry, on the leader if it is known
 	codeConflict = "conflict"
 	codeInvalid  = "invalid"
 	codeFailed   = "failed"
 )
 
 type answer struct {
-	ID      string          `json:"id"`               // of the voter that answers
-	Started bool            `json:"started"`          // it takes part in a cluster's token log
+	ID      string          `json:"id"`               // the responder's id
+	Started bool            `json:"started"`          // it participates in a token log
 	Voters  []string        `json:"voters,omitempty"` // addresses in that log
-	Names   []string        `json:"names,omitempty"`  // of all voters, as it was given them
-	Leader  string          `json:"leader,omitempty"` // name, as far as it knows
-	Branch  []string        `json:"branch,omitempty"` // of its log
+	Names   []string        `json:"names,omitempty"`  // its configured voter names
+	Leader  string          `json:"leader,omitempty"` // the leader's name, if known
+	Branch  []string        `json:"branch,omitempty"` // branch of its log
 	Record  failover.Record `json:"record,omitzero"`
 	Code    string          `json:"code,omitempty"`
 	Error   string          `json:"error,omitempty"`
 }
 
-// call asks another voter.
+// call sends a request to another voter and returns the response.
 func (s *Store) call(ctx context.Context, voter string, q question) (answer, error) {
 	c, err := s.o.Dial(ctx, voter, KindCall)
 	if err != nil {
@@ -86,7 +86,7 @@ func (s *Store) answerCall(from string, c net.Conn) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.o.Timeout)
 	defer cancel()
 	gone := make(chan struct{})
-	go func() { // the caller that leaves needs no answer
+	go func() { // cancel the request if the caller disconnects
 		defer close(gone)
 		_, _ = io.Copy(io.Discard, c)
 		cancel()
@@ -97,7 +97,7 @@ func (s *Store) answerCall(from string, c net.Conn) {
 	<-gone
 }
 
-// answer does what a question asks for.
+// handleRequest executes a request.
 func (s *Store) answer(ctx context.Context, from string, q question) answer {
 	a := s.hello()
 	var err error
@@ -140,7 +140,7 @@ func codeOf(err error) (code, text string) {
 	return code, err.Error()
 }
 
-// err is the answer as an error.
+// err returns the error that the response carries, if any.
 func (a answer) err(voter string) error {
 	kind := map[string]error{codeConflict: failover.ErrConflict, codeInvalid: failover.ErrInvalid, codeRetry: errRetry}[a.Code]
 	switch {
@@ -152,7 +152,7 @@ func (a answer) err(voter string) error {
 	return fmt.Errorf("voter %s: %s", voter, a.Error)
 }
 
-// remoteError is an error of the leader, in its words.
+// remoteError is an error returned by another voter, with its original text.
 type remoteError struct {
 	text string
 	kind error

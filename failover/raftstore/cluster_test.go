@@ -20,11 +20,11 @@ import (
 	"repld/test/testenv"
 )
 
-// TestMain lets the tests run at once: they wait far more than they compute.
+// TestMain runs more tests in parallel, because they mostly wait.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if flag.Lookup("test.parallel").Value.String() == fmt.Sprint(runtime.GOMAXPROCS(0)) {
-		_ = flag.Set("test.parallel", "8") // a number is valid
+		_ = flag.Set("test.parallel", "8") // cannot fail
 	}
 	goleak.VerifyTestMain(m)
 }
@@ -42,11 +42,11 @@ type cluster struct {
 	mu    sync.Mutex
 	up    map[string]*voter
 	cut   map[string]bool // cut off from all others
-	ice   map[string]bool // stands still: what is sent to it or by it goes nowhere, and nobody is told
+	ice   map[string]bool // traffic to and from these voters is silently dropped
 	conns map[string][]net.Conn
 }
 
-// voter is one that runs.
+// voter is a running voter.
 type voter struct {
 	*Store
 	stop  context.CancelFunc
@@ -127,7 +127,7 @@ func (c *cluster) stop(name string) {
 	c.hangUp(name)
 }
 
-// kill ends a voter without its taking leave.
+// kill stops a voter without a leadership transfer.
 func (c *cluster) kill(name string) {
 	v := c.take(name)
 	c.hangUp(name)
@@ -158,7 +158,7 @@ func (c *cluster) dial(from, to, kind string) (net.Conn, error) {
 	lost := func() bool { return c.frozen(from, to) }
 	a, b := net.Conn(&sieve{p, lost}), net.Conn(&sieve{q, lost})
 	c.mu.Lock()
-	v, cut := c.up[to], c.cut[from] || c.cut[to] // meanwhile
+	v, cut := c.up[to], c.cut[from] || c.cut[to] // may have changed since the first check
 	c.conns[from], c.conns[to] = append(c.conns[from], a), append(c.conns[to], b)
 	c.mu.Unlock()
 	if v == nil || cut {
@@ -168,7 +168,7 @@ func (c *cluster) dial(from, to, kind string) (net.Conn, error) {
 	return a, nil
 }
 
-// sieve loses what is written while lost says so.
+// lossyConn drops writes while lost returns true.
 type sieve struct {
 	net.Conn
 	lost func() bool
@@ -187,7 +187,7 @@ func (c *cluster) frozen(a, b string) bool {
 	return c.ice[a] || c.ice[b]
 }
 
-// freeze has a voter stand still, as far as the others can tell; thaw ends it, and every connection.
+// freeze makes a voter appear paused to the others. thaw resumes it and closes its connections.
 func (c *cluster) freeze(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -230,7 +230,7 @@ func (c *cluster) get(name string) *voter {
 	return c.up[name]
 }
 
-// leader waits for one that all voters that run and are not cut off agree upon.
+// leader waits until all running, connected voters agree on a leader, and returns it.
 func (c *cluster) leader() (name string) {
 	c.t.Helper()
 	c.until(func() error {
@@ -257,7 +257,7 @@ func (c *cluster) isCut(name string) bool {
 	return c.cut[name]
 }
 
-// follower is a voter that runs and does not lead.
+// follower returns a running voter that is not the leader.
 func (c *cluster) follower(leader string) string {
 	for _, n := range c.names {
 		if n != leader && c.get(n) != nil && !c.isCut(n) {

@@ -7,14 +7,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// receipts numbers the requests that a leader sends, and knows the last that each voter accepted.
+// ackTracker numbers the leader's requests and records the last one that each voter has accepted.
 type receipts struct {
 	mu       sync.Mutex
 	last     uint64
 	accepted map[raft.ServerAddress]uint64
 }
 
-// next is a number above all that were given out.
+// next returns a new, higher request number.
 func (r *receipts) next() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -31,7 +31,8 @@ func (r *receipts) accept(by raft.ServerAddress, request uint64) {
 	r.accepted[by] = max(r.accepted[by], request)
 }
 
-// majority reports whether most of the voters among servers are the leader, or accepted a request with a number above after.
+// majority reports whether a majority of the voters in servers, counting the leader, has accepted a
+// request numbered above after.
 func (r *receipts) majority(servers []raft.Server, leader raft.ServerAddress, after uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -47,10 +48,12 @@ func (r *receipts) majority(servers []raft.Server, leader raft.ServerAddress, af
 	return agree > voters/2
 }
 
-// confirm has a majority of the voters say, after the call began, that this voter leads.
+// confirmLeadership waits until a majority of the voters has accepted a request that this leader
+// sent after the call began.
 //
-// VerifyLeader of raft (v1.8.0) sends the heartbeats for it, but its yes is not enough: it counts an answer that was on its way already, and that of a server
-// without a vote. With either, another leader may have changed the record before the call.
+// VerifyLeader (raft v1.8.0) sends the necessary heartbeats, but its result is not sufficient. It
+// counts replies that were already in flight, and replies from non-voters. In either case another
+// leader may have changed the record before the call.
 func (s *Store) confirm(ctx context.Context, r *raft.Raft) error {
 	trans := s.trans.Load()
 	began, self := trans.receipts.next(), trans.LocalAddr()

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// tapped calls arrived with bytes in hand, before its reader gets them.
+// tappedConn calls arrived after each read, before the reader gets the bytes.
 type tapped struct {
 	net.Conn
 	arrived func()
@@ -25,7 +25,8 @@ func (c tapped) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// An answer that was on its way when a Load began says nothing of who leads by then: the leader that gets no other one does not load.
+// A reply that was already in flight when a Load began does not confirm the leadership. Without
+// another reply the Load fails.
 func TestLateAnswerConfirmsNoLeader(t *testing.T) {
 	t.Parallel()
 	var (
@@ -37,7 +38,7 @@ func TestLateAnswerConfirmsNoLeader(t *testing.T) {
 	c := newCluster(t, voterNames(3)...)
 	c.tune = func(o *Options) {
 		name, dial := o.Node, o.Dial
-		o.Election = time.Second // so long the leader leads without being answered
+		o.Election = time.Second // how long the leader lasts without replies
 		o.Dial = func(ctx context.Context, to, kind string) (net.Conn, error) {
 			conn, err := dial(ctx, to, kind)
 			if err != nil || kind == KindCall {

@@ -14,7 +14,7 @@ func TestMajorityOfReceipts(t *testing.T) {
 	before, began, after := r.next(), r.next(), r.next()
 	r.accept("late", before)
 	r.accept("fresh", after)
-	r.accept("fresh", before) // overtaken
+	r.accept("fresh", before) // an older ack arrives late
 	for name, c := range map[string]struct {
 		servers []raft.Server
 		want    bool

@@ -1,42 +1,55 @@
-// Package raftstore keeps the epoch token in an embedded raft log (hashicorp/raft) that all data nodes and witnesses vote on.
+// Package raftstore stores the epoch token, a group's leader lock, in an embedded Raft log
+// (hashicorp/raft) called the token log. All data nodes and witnesses are its voters.
 //
 // # Guarantees
 //
-//   - CompareAndSet is one on all voters: failover.Advance decides in the state machine, in the order of the log. It is done once even when the leader that was
-//     asked is lost and the next one is asked again.
-//   - Load is linearizable: the leader answers, after a majority of the voters accepted a request of its term that was sent after the Load began.
-//   - R10: after a failed write or sync of the journal nothing more is promised and the node is told to leave.
-//   - R11: a voter whose disk is new does not vote before a majority of the others has taken it in; with a majority of disks lost at once, nobody decides
-//     until a person has said so (docs/operating).
-//   - A majority of the voters, wherever they are, is enough to go on. The very first start alone needs every voter once.
+//   - CompareAndSet has the same result on all voters, because the state machine applies
+//     failover.Advance in log order. It takes effect only once, even if it is retried on a new
+//     leader.
+//   - Load is linearizable. The leader replies only after a majority of the voters has accepted a
+//     request of its term that was sent after the Load began.
+//   - R10: After a failed journal write or sync, the voter makes no further promises and asks the
+//     node to exit.
+//   - R11: A voter with a new disk does not vote until a majority of the others has admitted it. If
+//     a majority of the disks is lost at once, the log stops until an operator intervenes.
+//   - Any majority of the voters can make progress. Only the first start requires all of them.
 //
 // # Assumptions
 //
-// Streams come from the sessions between nodes, which know who is at the other end. The directory is this voter's alone and is not set back to an
-// older copy: a voter that forgot promises under its old id cannot be told from one that never made them.
+// Streams run over the sessions between nodes, which identify the peer. The directory belongs to
+// this voter alone and is never restored from an older copy, because a voter that forgot its votes
+// but kept its id cannot be distinguished from one that never voted.
 //
-// # Who is a voter
+// # Voter identity
 //
-// A journal draws an id when it is made. Raft knows a voter by name and id, b@3f0c…, as its id and as its address, and a stream of raft's begins with the
-// address that it is meant for. So what was meant for a voter that lost its disk does not reach the one that has its name now.
+// Each new journal gets a random id. A voter's Raft id and address both consist of its name and
+// that id, such as b@3f0c…, and every Raft stream starts with the destination address. Messages for
+// a voter that has lost its disk therefore never reach its replacement. A voter without a journal
+// generates an id and queries all voters:
 //
-//	no journal ─▶ new id ─▶ ask all voters ─┬─ all answer, all new ──▶ the first by name begins the log, with the ids of all
-//	                                        ├─ a log names this id ──▶ take part
-//	                                        ├─ a log does not ───────▶ ask its leader: old id out, new id in ─▶ take part
-//	                                        └─ one is silent, none takes part ─▶ wait
+//	all respond and are new           ─▶ the first by name bootstraps the log with all ids
+//	a log contains this id            ─▶ participate
+//	a log does not contain it         ─▶ ask its leader to replace the old id ─▶ participate
+//	one is down and none has started  ─▶ wait
 //
-// The leader has the voters follow the names that the nodes are given: one that nobody names any more is removed, when a majority of the others says so; one that is named again is taken back.
+// The leader keeps the Raft configuration in line with the nodes' voter lists. It removes a voter
+// once a majority of the others no longer lists it, and readmits one that is listed again.
 //
 // # Files
 //
-// Two journals, written one after the other and each synced, hold what raft wants durable: term, vote, log, snapshot. A record, little endian:
+// Two journal files, written and synced one after the other, hold Raft's durable state: term, vote,
+// log and snapshot. A record has this little-endian layout:
 //
-//	 0  magic u32     "RPJ1", the last byte is the version: 2 for a state that is on a branch, which older programs refuse
+//	 0  magic u32     "RPJ1"; the last byte is the version, which is 2 for a state on a
+//	                  branch so that older programs reject it
 //	 4  length u32    of the document
-//	 8  number u64    of the change, without gaps
-//	16  hash u64      xxhash64 of bytes 0..15 and the document, seeded with the previous record's hash (0 for a file's first)
+//	 8  number u64    sequence number of the change, without gaps
+//	16  hash u64      xxhash64 of bytes 0..15 and the document, seeded with the previous
+//	                  record's hash (0 for the first record of a file)
 //	24  document      a change in JSON; the first record of a file holds the whole state
 //
-// A file that does not end with a whole record was being written at a crash, or is damaged: the other one is whole then, and not behind. If that is not so
-// the voter refuses to start. A file that has grown is written anew from the state, aside, synced and renamed. All of it is a few kilobytes.
+// A file that does not end with a complete record was torn by a crash or is damaged. The other file
+// must then be intact and at least as new, or the voter refuses to start. A file that has grown too
+// large is rewritten from the state to a temporary file, synced and renamed. The state takes a few
+// kilobytes.
 package raftstore

@@ -12,15 +12,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Gone is what a voter knows of another one's end.
+// Gone describes the failure of another voter.
 type Gone struct {
 	Voter string // its name
-	Proof bool   // its process is dead for sure; otherwise it has been silent for long
+	Proof bool   // its process is known to be dead; otherwise it has timed out
 }
 
-// LeaderGone is told that a voter is gone, by the node's failure detector. If that one leads the token log another leader is elected now: a promotion waits for
-// one, and raft by itself finds out only after an election timeout at each voter, and settles two candidates by waiting for as long again. All voters that
-// notice mean the same successor, so there is one candidate. It does not block. Wrong, it costs a change of the leader and nothing else.
+// LeaderGone reports a failed voter from the node's failure detector. If that voter leads the token
+// log, an election starts immediately, because a promotion needs a leader. Raft alone would wait
+// for an election timeout, and for another after a split vote. All voters choose the same
+// successor, so there is only one candidate.
+//
+// LeaderGone does not block. A false report costs only a change of leader.
 func (s *Store) LeaderGone(g Gone) {
 	if !s.enter() {
 		return
@@ -35,14 +38,15 @@ func (s *Store) LeaderGone(g Gone) {
 	}()
 }
 
-// standAfter is how long the next best voter leaves the one before it to be elected. That one may be refused: what was committed last may be in the other one's
-// log only.
+// campaignStagger is how long a voter lets the next better one campaign before it does so itself.
+// The better one may lose, because its log may lack the last committed entry.
 const standAfter = 100 * time.Millisecond
 
-// replace has the best of the voters that are left stand for election, and this one, when its turn comes and there is no leader yet.
+// replaceLeader asks the best remaining voter to campaign. This voter campaigns after a delay that
+// depends on its rank, if there is still no leader.
 func (s *Store) replace(ctx context.Context, g Gone) error {
 	r := s.raft.Load()
-	if r == nil || !s.isGone(r, g) || r.State() == raft.Candidate { // a second candidate would halve the votes
+	if r == nil || !s.isGone(r, g) || r.State() == raft.Candidate { // A second candidate would split the vote.
 		return nil
 	}
 	order := s.order(r, g.Voter)
@@ -69,7 +73,8 @@ func (s *Store) replace(ctx context.Context, g Gone) error {
 	return errors.Join(err, s.stand(r))
 }
 
-// isGone reports whether g leads as far as this voter knows, and does so no more.
+// leaderIsGone reports whether this voter knows no leader other than g.Voter and agrees that it has
+// failed.
 func (s *Store) isGone(r *raft.Raft, g Gone) bool {
 	_, id := r.LeaderWithID()
 	if leader := voterName(string(id)); leader != "" && leader != g.Voter || g.Voter == s.o.Node {
@@ -78,8 +83,8 @@ func (s *Store) isGone(r *raft.Raft, g Gone) bool {
 	return r.State() != raft.Leader && (g.Proof || time.Since(r.LastContact()) > s.o.Election/2)
 }
 
-// order are the voters that may lead when `without` does not, the best first: the same at every voter that is connected with the same others. This one is always
-// among them, unless it is `without`.
+// leaderCandidates returns the reachable voters other than exclude, best first, including this one.
+// Voters with the same connectivity compute the same order.
 func (s *Store) order(r *raft.Raft, without string) (names []string) {
 	for _, v := range s.servers(r) {
 		name := voterName(string(v.ID))
@@ -101,10 +106,11 @@ func (s *Store) order(r *raft.Raft, without string) (names []string) {
 	return names
 }
 
-// stand makes this voter a candidate now, as a leader does that hands on: raft has no call for it but the request between two voters.
+// campaign makes this voter a candidate immediately. Raft has no API for that, so the voter sends
+// itself the TimeoutNow request of a leadership transfer.
 func (s *Store) stand(r *raft.Raft) error {
 	if r.State() != raft.Follower {
-		return nil // it is one already
+		return nil // already a candidate or leader
 	}
 	s.o.Logger.Info("the leader of the token log is gone; starting an election")
 	self := s.address()
@@ -113,7 +119,7 @@ func (s *Store) stand(r *raft.Raft) error {
 	return trans.TimeoutNow(raft.ServerID(self), raft.ServerAddress(self), &raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{})
 }
 
-// elect is another voter asking this one to stand in the place of one that is gone.
+// handleElect handles another voter's request to campaign in place of a failed leader.
 func (s *Store) elect(g Gone) error {
 	r := s.raft.Load()
 	if r == nil {
@@ -125,7 +131,7 @@ func (s *Store) elect(g Gone) error {
 	return s.stand(r)
 }
 
-// open is Options.Dial, and a pipe to this voter itself.
+// dial calls Options.Dial, or returns an in-process pipe if voter is this node.
 func (s *Store) open(ctx context.Context, voter, kind string) (net.Conn, error) {
 	if voter != s.o.Node {
 		return s.o.Dial(ctx, voter, kind)

@@ -19,7 +19,7 @@ import (
 	"repld/failover/tokentest"
 )
 
-// elect has a first leader elected, where raft by itself would take its time.
+// elect forces the first election instead of waiting for Raft's timeout.
 func (c *cluster) elect() {
 	c.t.Helper()
 	c.until(func() error {
@@ -34,8 +34,9 @@ func (c *cluster) elect() {
 	c.leader()
 }
 
-// A leader that is known to be gone is replaced without waiting for raft's own timeouts, also when the voter that should follow lacks what was committed last. On a slow
-// machine both voters may stand at a time, and raft settles that after its timeout; it must not be the rule.
+// A leader that is known to be gone is replaced before Raft's timeout, even if the preferred
+// successor lacks the last committed entry. On a slow machine both voters may campaign and need the
+// timeout, but that must be rare.
 func TestLeaderGone(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
@@ -56,7 +57,7 @@ func TestLeaderGone(t *testing.T) {
 				v.LeaderGone(Gone{Voter: old, Proof: true})
 			}
 		}
-		leader := c.leader() // the first of those that are left, unless only the other one has the last entry
+		leader := c.leader() // the first survivor, unless only the other has the last entry
 		c.loads(rec)
 		c.set(leader, "x")
 		c.start(old)
@@ -66,8 +67,9 @@ func TestLeaderGone(t *testing.T) {
 	}
 }
 
-// A voter that stands already sends nobody else after itself: they would halve the votes, and raft waits long before it tries again. Two voters need not mean the same
-// successor: one that was away may not know yet who holds the token.
+// A candidate does not ask another voter to campaign, because Raft is slow to recover from a split
+// vote. Voters may disagree on the successor, since a returning one may not know the token's holder
+// yet.
 func TestCandidateStandsAlone(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
@@ -89,7 +91,7 @@ func TestCandidateStandsAlone(t *testing.T) {
 	gone := Gone{Voter: c.leader(), Proof: true}
 	name := c.follower(gone.Voter)
 	v := c.get(name)
-	for _, n := range c.names { // all others, so that the candidate stays one
+	for _, n := range c.names { // all others, so that the candidate cannot win
 		if n != name {
 			c.kill(n)
 		}
@@ -110,7 +112,8 @@ func TestCandidateStandsAlone(t *testing.T) {
 	}
 }
 
-// A voter that was away is heard at once when it is back, however long that was: with the third one gone nothing could be decided while raft rests.
+// A returning voter is used immediately, however long it was down. Without the third voter, nothing
+// could commit during Raft's backoff.
 func TestReturnedVoterCounts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -155,7 +158,7 @@ func (c *counter) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// Who asks for the token while its leader is gone brings the election about, whoever noticed first: the question itself does when there is no session with the leader.
+// A Load triggers an election itself if there is no session with the leader.
 func TestLoadReplacesLostLeader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
@@ -170,7 +173,7 @@ func TestLoadReplacesLostLeader(t *testing.T) {
 	}
 }
 
-// Nobody's word takes the lead from a leader that this voter hears, unless it is proof.
+// A report without proof does not depose a leader that this voter has recently heard from.
 func TestLeaderHeardIsNotGone(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
@@ -178,7 +181,7 @@ func TestLeaderHeardIsNotGone(t *testing.T) {
 	c.start("a", "b", "c")
 	c.elect()
 	leader := c.leader()
-	c.set(leader, "x") // heard just now by all
+	c.set(leader, "x") // all voters have just heard from the leader
 	other := c.get(c.follower(leader))
 	if err := other.elect(Gone{Voter: leader}); !errors.Is(err, errRetry) {
 		t.Fatalf("a leader that was heard is replaced: %v", err)
@@ -191,7 +194,8 @@ func TestLeaderHeardIsNotGone(t *testing.T) {
 	}
 }
 
-// A question to a leader that will never answer ends when another one leads: a command that was asked for twice is done once.
+// A request to an unresponsive leader moves to the next one, and the retried command takes effect
+// only once.
 func TestQuestionFollowsTheLeader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")

@@ -25,7 +25,8 @@ type world struct {
 	cutOff []string
 }
 
-// TestFaults runs the conformance suite's faults: voters cut off with and without being told, all killed with the loss of what was not synced.
+// TestFaults runs the fault tests of the conformance suite: silent and visible partitions, and
+// crashes of all voters that lose unsynced data.
 func TestFaults(t *testing.T) {
 	t.Parallel()
 	tokentest.RunFaults(t, func(t *testing.T, n int) tokentest.World {
@@ -63,7 +64,7 @@ func (w *world) Store(i int) failover.Store {
 	return nil
 }
 
-// Cut freezes a voter, or cuts it off with its connections broken, in turn.
+// Cut alternates between freezing a voter and breaking its connections.
 func (w *world) Cut(i int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

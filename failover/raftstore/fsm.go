@@ -13,28 +13,29 @@ import (
 	"repld/internal/base/strict"
 )
 
-// command is what the raft log says: a CompareAndSet. The nonce makes it the same command when its sender, not knowing what became of it, sends it
-// again.
+// command is a CompareAndSet in the Raft log. The nonce identifies a retry by a sender that did not
+// learn the outcome.
 type command struct {
 	Nonce string          `json:"nonce"`
 	Rev   uint64          `json:"rev"`
 	Next  failover.Record `json:"next"`
 }
 
-// outcome is what the FSM answers to a command.
+// applyResult is the result of applying a command.
 type outcome struct {
-	Record failover.Record // as it is now
+	Record failover.Record // current record
 	Err    error           // failover.ErrConflict, ErrInvalid, or ErrVersion
 }
 
-// token is the state machine: one Record. Advance decides here, in the order of the log, so a CompareAndSet is one on all voters.
+// tokenFSM is the Raft state machine, which holds one Record. It applies failover.Advance in log
+// order, so a CompareAndSet has the same result on all voters.
 type token struct {
 	fatal func(error)
 
 	mu struct {
 		sync.Mutex
 		tokenState
-		failed  error         // a command that this program does not understand
+		failed  error         // set by a command that this version cannot decode
 		changed chan struct{} // closed and replaced on each change
 	}
 }
@@ -42,8 +43,8 @@ type token struct {
 // tokenState is what a snapshot holds.
 type tokenState struct {
 	Record failover.Record `json:"record"`
-	Nonce  string          `json:"nonce,omitempty"` // of the command that made it
-	Index  uint64          `json:"index"`           // of the last command applied
+	Nonce  string          `json:"nonce,omitempty"` // nonce of the command that wrote Record
+	Index  uint64          `json:"index"`           // index of the last applied command
 }
 
 var _ raft.FSM = (*token)(nil)
@@ -54,7 +55,7 @@ func newToken(fatal func(error)) *token {
 	return t
 }
 
-// Apply implements raft.FSM; it returns an outcome.
+// Apply implements raft.FSM. It returns an applyResult.
 func (t *token) Apply(l *raft.Log) any {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -63,7 +64,7 @@ func (t *token) Apply(l *raft.Log) any {
 	}
 	var c command
 	if err := strict.Decode(l.Data, &c); err != nil {
-		// Written by a newer program: going on without it would leave this voter with another token than the others.
+		// A newer version wrote this entry. Skipping it would make this voter's token diverge.
 		t.mu.failed = fmt.Errorf("token log entry %d: %w: %w", l.Index, failover.ErrVersion, err)
 		t.fatal(t.mu.failed)
 		return outcome{Err: t.mu.failed}
@@ -71,7 +72,7 @@ func (t *token) Apply(l *raft.Log) any {
 	t.mu.Index = l.Index
 	defer t.wakeLocked()
 	if c.Nonce != "" && c.Nonce == t.mu.Nonce {
-		return outcome{Record: t.mu.Record} // the same command once more
+		return outcome{Record: t.mu.Record} // retried command
 	}
 	next, err := failover.Advance(t.mu.Record, c.Rev, c.Next)
 	if err == nil {
@@ -92,7 +93,7 @@ func (t *token) now() (tokenState, <-chan struct{}, error) {
 	return t.mu.tokenState, t.mu.changed, t.mu.failed
 }
 
-// forget begins anew: another log is to be applied.
+// reset clears the state before another log is applied.
 func (t *token) forget() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,7 +101,7 @@ func (t *token) forget() {
 	t.wakeLocked()
 }
 
-// wake lets those who wait look again: the store closes.
+// wake wakes all waiters when the store closes.
 func (t *token) wake() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -148,7 +149,7 @@ func (s tokenSnapshot) Persist(sink raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot.
 func (tokenSnapshot) Release() {}
 
-// maxCommand bounds a record, bytes of its JSON.
+// maxCommand is the maximum size of an encoded command in bytes.
 const maxCommand = 256 << 10
 
 func encodeCommand(c command) ([]byte, error) {

@@ -18,7 +18,8 @@ import (
 
 var writeGolden = flag.Bool("write", false, "make the golden journals that are missing; only for a version that adds some")
 
-// golden is where test/golden keeps the journals of version 1.0: what a voter has written that lived `life`. Beside each directory its content stands as JSON.
+// golden holds the journals that version 1.0 wrote for sampleChanges. The expected content is
+// stored as JSON beside each directory.
 const golden = "../../test/golden/1.0/raft"
 
 func journalIn(t *testing.T, dir string) *journal {
@@ -32,7 +33,7 @@ func journalIn(t *testing.T, dir string) *journal {
 	return j
 }
 
-// text is a journal's state but for its id, which is drawn.
+// text returns a journal's state without its random id.
 func text(t *testing.T, j *journal) (s string) {
 	t.Helper()
 	j.view(func(st *state) {
@@ -45,7 +46,7 @@ func text(t *testing.T, j *journal) (s string) {
 	return s
 }
 
-// TestGoldenJournals: the journals of each version are opened, and hold what was done then.
+// TestGoldenJournals checks that the journals of each version open with the expected content.
 func TestGoldenJournals(t *testing.T) {
 	onBranch := append(life(), change{State: &state{ID: "b0b0", Branch: []string{"b0b0"}, Snapshot: &snapshot{Data: []byte("token")}}}, life()[0])
 	for version, lived := range map[string][]change{"1.0": life(), "1.1": onBranch} {
@@ -86,7 +87,8 @@ func testGolden(t *testing.T, golden string, lived []change) {
 	}
 }
 
-// A journal of a newer version is refused by name; nothing is cut from it, and it is not taken for damage that the other journal mends.
+// A journal of a newer version is rejected with its file name. It is neither truncated nor repaired
+// from the other file.
 func TestNewerJournalIsRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

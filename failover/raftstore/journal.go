@@ -17,15 +17,18 @@ import (
 // fileNames are the two journals, in the order in which each change is written to them.
 var fileNames = [2]string{"a.journal", "b.journal"}
 
-// maxFile bounds what is read of a journal: far above MaxJournal and one change.
+// maxFile limits how much of a journal file is read. It far exceeds MaxJournal plus one change.
 const maxFile = 64 << 20
 
-// journal keeps what raft asks to be durable: term, vote, log and snapshot, and the id of this voter. All of it is in memory too: it is tiny.
+// journal stores Raft's durable state (term, vote, log and snapshot) and this voter's id. The state
+// is small, so it is also kept in memory.
 //
-// Each change goes to two files, one after the other, each synced. So a crash tears at most one of them, and damage in both is never a crash's
-// work: then this voter's promises are unknown, and it refuses to start instead of cutting what it may have promised (R8, D11).
+// Each change is written and synced to two files, one after the other, so a crash can tear at most
+// one. If both are damaged, the voter's votes and acks are unknown, and it refuses to start rather
+// than truncate them (R8, D11).
 //
-// Behind its records a file has zeros, written ahead: a change overwrites them, so that its sync has data to write and no metadata of the file system.
+// The files are prefilled with zeros. A change overwrites them, so its sync writes no file system
+// metadata.
 type journal struct {
 	o Options
 
@@ -33,18 +36,18 @@ type journal struct {
 		sync.Mutex
 		state state
 		files [2]*journalFile
-		err   error // sticky: nothing more is promised (R10)
+		err   error // sticky; fails all later changes (R10)
 	}
 }
 
-// journalFile is one of the two, open for writing.
+// journalFile is one of the two journal files, open for writing.
 type journalFile struct {
 	vfs.File
-	last chain // of the newest record
-	end  int64 // of the newest record
+	last chain // chain position after the newest record
+	end  int64 // offset after the newest record
 }
 
-// openJournal recovers the journals, or makes them with a new voter id.
+// openJournal recovers the journal files, or creates them with a new voter id.
 func openJournal(o Options) (*journal, error) {
 	j := &journal{o: o}
 	st, worse, err := j.recover()
@@ -55,8 +58,8 @@ func openJournal(o Options) (*journal, error) {
 		st.ID = newID()
 	}
 	j.mu.state = st
-	// What was read may be in the page cache only, after a sync that failed (R10), and one file may be behind or damaged: both are written anew,
-	// the worse one first.
+	// After a failed sync, the data that was read may exist only in the page cache (R10). One file
+	// may also be outdated or damaged. Rewrite both, the worse one first.
 	for _, i := range []int{worse, 1 - worse} {
 		if err := j.renew(i); err != nil {
 			return nil, errors.Join(fmt.Errorf("token journal: %w", err), j.close())
@@ -65,7 +68,7 @@ func openJournal(o Options) (*journal, error) {
 	return j, nil
 }
 
-// found is what was read of one file.
+// readResult is the result of reading one journal file.
 type found struct {
 	missing bool
 	state   state
@@ -73,7 +76,7 @@ type found struct {
 	damage  error // the file does not end with a whole record
 }
 
-// recover chooses the state to go on with, and says which file is not needed for it.
+// recover returns the recovered state and the index of the file that it does not depend on.
 func (j *journal) recover() (state, int, error) {
 	var f [2]found
 	for i := range f {
@@ -87,7 +90,8 @@ func (j *journal) recover() (state, int, error) {
 	case a.missing && b.missing:
 		return newState(), 0, nil
 	case a.missing || b.missing:
-		// Made one after the other; or one was lost. The one that is there was written whole before it got its name.
+		// Creation was interrupted between the two files, or one was lost. The existing file was
+		// complete before it was renamed.
 		i := 0
 		if a.missing {
 			i = 1
@@ -134,7 +138,7 @@ func (j *journal) read(i int) (found, error) {
 		return found{}, fmt.Errorf("read token journal %s: %w", j.path(i), err)
 	}
 	out := found{state: newState()}
-	b = bytes.TrimRight(b, "\x00") // a record ends with its document, which is no zero
+	b = bytes.TrimRight(b, "\x00") // a record ends with JSON, never with a zero byte
 	for at := 0; at < len(b) || at == 0; {
 		n, next, c, err := decodeRecord(b[at:], out.last)
 		if errors.Is(err, failover.ErrVersion) {
@@ -153,7 +157,8 @@ func (j *journal) read(i int) (found, error) {
 	return out, nil
 }
 
-// renew replaces file i by one that holds the present state as its only record, and room for others.
+// rewrite replaces file i with one that holds the current state as its only record, followed by
+// preallocated space.
 func (j *journal) renew(i int) error {
 	b, last, err := encodeRecord(chain{seq: j.mu.state.seq - 1}, change{State: &j.mu.state})
 	if err != nil {
@@ -185,7 +190,7 @@ func (j *journal) renew(i int) error {
 	return nil
 }
 
-// do makes a change durable in both files. After any failure nothing is done any more.
+// commit makes a change durable in both files. After an I/O error, all later changes fail.
 func (j *journal) do(c change) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -228,7 +233,7 @@ func (j *journal) writeLocked(c change) error {
 	return nil
 }
 
-// view lets fn read the state, which it must not keep.
+// view calls fn with the state, which fn must not retain.
 func (j *journal) view(fn func(*state)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -18,7 +18,7 @@ import (
 	"repld/test/chance"
 )
 
-// journalDisk is a disk with the journal's directory on it, durable.
+// journalDisk returns a disk with a durable journal directory.
 func journalDisk(t *testing.T) *faultfs.Disk {
 	t.Helper()
 	d := faultfs.NewDisk()
@@ -39,8 +39,8 @@ func journalOn(fs vfs.FS) (*journal, error) {
 	return openJournal(o)
 }
 
-// life is what raft may ask of a journal: terms and votes, entries, a suffix replaced, snapshots, a prefix dropped. With MaxJournal as above its
-// files are written anew several times.
+// sampleChanges returns typical Raft operations: terms, votes, entries, a replaced suffix,
+// snapshots and a dropped prefix. With the MaxJournal above, they cause several file rewrites.
 func life() []change {
 	var all []change
 	log := func(from, to uint64, term uint64) change {
@@ -68,14 +68,15 @@ func (j *journal) text(t *testing.T) string {
 	return string(b)
 }
 
-// lived is a disk on which a life was lived, with what the journal held after each of its changes was promised.
+// recordedRun is a disk to which sampleChanges was applied, with the journal's state after each
+// change.
 type lived struct {
 	disk  *faultfs.Disk
 	after []moment
 }
 
 type moment struct {
-	clock int // first operation after the promise
+	clock int // first operation after the commit
 	text  string
 }
 
@@ -100,7 +101,7 @@ func live(t *testing.T) lived {
 	return l
 }
 
-// promised is the index in after of the newest promise before operation n; -1 when there was none.
+// lastCommitBefore returns the index in after of the last commit before operation n, or -1.
 func (l lived) promised(n int) int {
 	at, found := slices.BinarySearchFunc(l.after, n, func(m moment, n int) int { return m.clock - n })
 	if !found {
@@ -109,12 +110,13 @@ func (l lived) promised(n int) int {
 	return at
 }
 
-// R3, D1, D2, D21, D22 for the token log: whatever power cut, the journal opens and holds what was promised, or that and the one change under way.
+// R3, D1, D2, D21, D22 for the token log: after any power cut, the journal opens with all committed
+// changes and at most the one in progress.
 // Faults: D1, D2, D21, D22 (power cuts of the token log)
 func TestJournalCrash(t *testing.T) {
 	t.Parallel()
 	l := live(t)
-	first := len(l.after) // crash points before the first promise end with any new journal
+	first := len(l.after) // before the first commit, any new journal is valid
 	cases := 0
 	for n := range l.disk.Clock().Now() + 1 {
 		unsynced := len(l.disk.Unsynced(n))
@@ -140,7 +142,7 @@ func TestJournalCrash(t *testing.T) {
 			if !ok {
 				t.Fatalf("crash before operation %d, %s, after promise %d:\n got %s\nwant %s\n  or the next", n, p, at, got, l.after[at].text)
 			}
-			// What it says now it says for good, and it goes on.
+			// The recovered state is durable, and the journal accepts further changes.
 			if err := j.do(change{Values: map[string][]byte{"CurrentTerm": []byte("9")}}); err != nil {
 				t.Fatal(err)
 			}
@@ -154,7 +156,8 @@ func TestJournalCrash(t *testing.T) {
 	t.Logf("%d crashes", cases)
 }
 
-// R10: each operation fails once. Nothing is promised any more, the node is told, and what is on disk is the promises.
+// R10: each operation fails once. The journal then rejects changes and notifies the node, and the
+// disk holds all committed changes.
 func TestJournalFailures(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []faultfs.Fault{faultfs.Fail(errors.New("EIO")), faultfs.Short(5, errors.New("ENOSPC")), faultfs.DropPages(errors.New("EIO"))} {
@@ -174,7 +177,7 @@ func TestJournalFailures(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				break // further than there are operations
+				break // all operations have been covered
 			}
 			if err == nil {
 				t.Fatalf("operation %d failed unnoticed: %v", n, ffs.Hits())
@@ -205,7 +208,8 @@ func TestJournalFailures(t *testing.T) {
 	}
 }
 
-// liveOn lives a life until something fails; it returns how many changes were promised, -1 when not even opening worked.
+// runUntilFailure applies sampleChanges until an operation fails. It returns the number of
+// committed changes, or -1 if opening failed.
 func liveOn(t *testing.T, fs vfs.FS) (done, told int, err error) {
 	t.Helper()
 	o := Options{FS: fs, Dir: "raft", Node: "a", Voters: []string{"a"}, MaxJournal: 2000, OnFatal: func(error) { told++ }}
@@ -229,7 +233,7 @@ func liveOn(t *testing.T, fs vfs.FS) (done, told int, err error) {
 	return done, told, j.close()
 }
 
-// D11: a bit that rots in one of the two files loses no promise; rot in both is refused and named, never guessed.
+// D11: bit rot in one file loses nothing. Bit rot in both is reported as an error that names them.
 // Faults: D11 (bits of the token log changed)
 func TestJournalRot(t *testing.T) {
 	t.Parallel()

@@ -8,7 +8,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// newLogger gives raft's messages to l, at most at level info: what matters to a person is said by this package.
+// newLogger forwards Raft's log messages to l at debug level or below. This package logs what
+// matters to an operator itself.
 func newLogger(l *slog.Logger) hclog.Logger {
 	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Output: io.Discard, Level: hclog.Off})
 	h.RegisterSink(slogSink{l})

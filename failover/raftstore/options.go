@@ -14,43 +14,49 @@ import (
 	"repld/internal/base/doze"
 )
 
-// Kinds of streams that Options.Dial is asked for and Store.Handle is given.
+// Stream kinds passed to Options.Dial and Store.Handle.
 const (
 	KindRaft = "raft"  // hashicorp/raft's own requests
-	KindCall = "token" // one question to another voter, one answer
+	KindCall = "token" // one request to another voter and its response
 )
 
 // Options configure a Store. The zero value of a field means its default.
 type Options struct {
 	FS     vfs.FS   // default vfs.Default
-	Dir    string   // existing and itself durable; nothing else lies there. Required
+	Dir    string   // required; must exist, be durable and hold no other files
 	Node   string   // name of this voter, required
-	Voters []string // names of all voters, this one too, the same list everywhere; required
-	// Voting are those that have a vote now: nodes leave and join. Default Voters.
+	Voters []string // all voters, including this one; the same on all nodes; required
+	// Voting returns the current voters, which change with the membership. The default returns
+	// Voters.
 	Voting func() []string
-	// Knows reports whether a node is answered, with a vote or without. Default: if it is one of Voters.
+	// Knows reports whether requests from node are served, whether or not it votes. By default,
+	// those from Voters are.
 	Knows func(node string) bool
-	// Prefer reports whether a voter should lead if it can: those without data of their own (witnesses). Default none.
+	// Prefer reports whether a voter is a preferred leader, as witnesses are. By default, none is.
 	Prefer func(voter string) bool
-	// Dial opens a stream of a kind to another voter, and fails at once when there is no connection to it. Required with other voters.
+	// Dial opens a stream of the given kind to another voter. It must fail immediately if there is
+	// no connection. It is required if there are other voters.
 	Dial func(ctx context.Context, voter, kind string) (net.Conn, error)
-	// Connected reports whether there is a connection to a voter, and no sign that it is gone: leadership is handed to such a one. Default: always.
+	// Connected reports whether a voter is connected and not suspected. Only such voters are
+	// offered the leadership. The default returns true.
 	Connected func(voter string) bool
-	// OnVoters is told that Away becomes less, before the voter that is taken in counts. Default: nothing.
+	// OnVoters is called when Away shrinks, before the readmitted voter counts. It is optional.
 	OnVoters func()
-	// OnFatal is told, at most once, that the journal's disk failed: the node has to leave (R10). Default: nothing.
+	// OnFatal is called at most once, when the journal's disk fails. The node must then exit (R10).
+	// It is optional.
 	OnFatal func(error)
-	// Bell is the group's: while that dozes, the leader says less. Default: it never does.
+	// Bell is the group's activity signal. While the group is quiesced, the leader sends fewer
+	// messages. If Bell is nil, the group never quiesces.
 	Bell *doze.Bell
 
-	Election   time.Duration // silence of the leader before another voter asks to be elected, default 600 ms
-	Timeout    time.Duration // longest that Load and CompareAndSet take, default 10 s
-	MaxJournal int64         // bytes at which a journal is written anew, default 1 MiB
-	Keep       uint64        // raft log entries kept behind a snapshot, default 64; a snapshot is taken each 2·Keep entries
+	Election   time.Duration // election timeout, default 600 ms
+	Timeout    time.Duration // timeout of Load and CompareAndSet, default 10 s
+	MaxJournal int64         // size at which a journal file is rewritten, default 1 MiB
+	Keep       uint64        // Keep is the number of log entries retained after taking a snapshot, default 64. A snapshot is taken every 2·Keep entries.
 	Logger     *slog.Logger  // default discards
 }
 
-// EnsureDefaults fills what is unset.
+// EnsureDefaults sets unset fields to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -90,7 +96,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports the first option that cannot work.
+// Validate returns an error if an option is invalid.
 func (o *Options) Validate() error {
 	switch {
 	case o.Dir == "" || o.Node == "":

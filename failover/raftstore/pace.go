@@ -11,13 +11,14 @@ import (
 	"repld/internal/base/grid"
 )
 
-// isHeartbeat reports whether a request says no more than that its sender leads.
+// isHeartbeat reports whether a request only asserts its sender's leadership.
 func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 	return len(a.Entries) == 0 && a.PrevLogEntry == 0 && a.LeaderCommitIndex == 0
 }
 
-// holdFor is how long a request without entries waits. Raft's timeouts cannot be changed while it runs, so a dozing leader still has to be heard, and to hear, twice in each of them. That it repeats
-// what is committed can wait: a group dozes long after the last entry.
+// sendDelay returns how long to delay a request without entries. Raft's timeouts cannot change at
+// run time, so a quiesced leader must still exchange two heartbeats per timeout. Requests that
+// repeat the commit index can wait longer, because a group quiesces long after its last entry.
 func (s *Store) holdFor(heartbeat bool) time.Duration {
 	switch dozing := s.o.Bell.Dozing(); {
 	case dozing && heartbeat:
@@ -30,24 +31,25 @@ func (s *Store) holdFor(heartbeat bool) time.Duration {
 	return 0
 }
 
-// pace holds heartbeats back for a moment. Raft sends them at random times, and each wakes a thread at both ends; held until the next tick of the process, those of all its groups travel together.
-// To raft that is a slower network. None is held while somebody waits for the answers.
+// heartbeatAligner delays heartbeats until the next process-wide tick, so that those of all groups
+// travel together. Raft sends them at random times, and each would otherwise wake a thread at both
+// ends. Raft sees only a slower network. Nothing is delayed while a caller waits for the replies.
 type pace struct {
 	until func(heartbeat bool) time.Duration
 	bell  *doze.Bell
-	slow  time.Duration // an answer after which the next heartbeat of a dozing leader would miss its tick
+	slow  time.Duration // above this, a quiesced leader's next heartbeat misses its tick
 
 	mu struct {
 		sync.Mutex
 		waiting int
-		hurry   chan struct{} // closed and forgotten when somebody begins to wait; made by hold
+		hurry   chan struct{} // created by wait; closed and cleared by suspend
 	}
 }
 
-// hold returns when a request without entries is to be sent.
+// wait blocks until a request without entries may be sent.
 func (p *pace) hold(heartbeat bool) {
 	p.mu.Lock()
-	wait := p.until(heartbeat) // under mu: a group that wakes now finds this one held
+	wait := p.until(heartbeat) // under mu, so a concurrent wake-up releases this request
 	if wait == 0 || p.mu.waiting > 0 {
 		p.mu.Unlock()
 		return
@@ -65,14 +67,15 @@ func (p *pace) hold(heartbeat bool) {
 	}
 }
 
-// answered keeps a group awake whose voters are too far apart: one heartbeat in a timeout would cost an election.
+// observeRoundTrip keeps the group awake if a reply was slow. A single heartbeat per timeout would
+// trigger an election.
 func (p *pace) answered(sent time.Time) {
 	if time.Since(sent) > p.slow {
 		p.bell.Ring()
 	}
 }
 
-// urge has no heartbeat held until end is called.
+// suspend turns the delay off until end is called.
 func (p *pace) urge() (end func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"repld/internal/base/doze"
 )
 
-// A heartbeat waits for the tick, but never while a read of the token waits for it, whichever came first.
+// A heartbeat is delayed until the tick unless a token read is waiting for it, whichever started
+// first.
 func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const tick = time.Second

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raftLog is the journal as hashicorp/raft sees it: its log and its stable values.
+// raftLog adapts the journal to raft.LogStore and raft.StableStore.
 type raftLog struct{ *journal }
 
 var (
@@ -18,10 +18,12 @@ var (
 	_ raft.MonotonicLogStore = raftLog{}
 )
 
-// IsMonotonic implements raft.MonotonicLogStore: the log has no gaps, so that raft clears it when it installs a snapshot. Else a voter that leads later might send what lay before the gap.
+// IsMonotonic implements raft.MonotonicLogStore. It makes Raft clear the log when it installs a
+// snapshot instead of leaving a gap. Otherwise a later leader might send entries from before the
+// gap.
 func (l raftLog) IsMonotonic() bool { return true }
 
-// errNotFound: raft compares the text.
+// errNotFound must have exactly this text, which Raft compares.
 var errNotFound = errors.New("not found")
 
 // FirstIndex implements raft.LogStore.
@@ -91,8 +93,9 @@ func (l raftLog) Get(key []byte) (val []byte, err error) {
 	return val, err
 }
 
-// SetUint64 implements raft.StableStore. Raft panics when its term cannot be stored. The node is leaving by itself then, with the reason (do has
-// told it), and has data to close: so only raft's goroutine ends here, as if it never came back from a disk that hangs.
+// SetUint64 implements raft.StableStore. Raft panics if it cannot store its term. By then
+// journal.commit has reported the error, and the node is exiting and still has data to close.
+// SetUint64 therefore ends only Raft's goroutine, as if the disk had hung.
 func (l raftLog) SetUint64(key []byte, val uint64) error {
 	if err := l.Set(key, binary.LittleEndian.AppendUint64(nil, val)); err != nil {
 		runtime.Goexit()
@@ -100,8 +103,9 @@ func (l raftLog) SetUint64(key []byte, val uint64) error {
 	return nil
 }
 
-// termLast keeps the first term back until store, so that the first configuration is stored before it. A voter that is killed between the two knows the others then; with a term alone it
-// would seem to have taken part, with nobody.
+// deferredTermStore defers writing the first term until store is called, so that the first
+// configuration is written before it. A voter that crashes between the two writes then knows its
+// peers. With only a term, it would appear to have started in a cluster without members.
 type termLast struct {
 	raftLog
 	store func() error

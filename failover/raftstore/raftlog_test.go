@@ -6,7 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A voter that was away gets a snapshot, and goes on behind it. Entries of before may have lost against others: they are not part of its log any more, after a crash in between either.
+// A returning voter installs a snapshot and continues after it. Its earlier entries may have been
+// superseded and are dropped, even if it crashes in between.
 func TestLogBehindASnapshot(t *testing.T) {
 	t.Parallel()
 	disk := journalDisk(t)
@@ -24,7 +25,7 @@ func TestLogBehindASnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	put(j, 1, 200) // more than are kept behind a snapshot
+	put(j, 1, 200) // more than a snapshot retains
 	if err := j.close(); err != nil {
 		t.Fatal(err)
 	}

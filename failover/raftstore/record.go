@@ -18,19 +18,20 @@ const (
 	maxRecord    = 16 << 20 // bytes of one document
 )
 
-// newestVersion is that of records which older programs must not take part with: states on a branch. All others have the first one.
+// newestVersion is the version of records that hold a state on a branch, which older programs must
+// reject. All other records have version 1.
 const newestVersion = '2'
 
-// errRecord is why a record is not one.
+// errRecord marks a record that cannot be decoded.
 var errRecord = errors.New("damaged record")
 
-// chain is a place between two records.
+// chainPos is a position in the hash chain, between two records.
 type chain struct {
-	seq  uint64 // of the record before it
+	seq  uint64 // sequence number of the preceding record
 	hash uint64
 }
 
-// encodeRecord returns the stored form of the change that follows prev, and the place behind it.
+// encodeRecord encodes the change that follows prev, and returns the position after it.
 func encodeRecord(prev chain, c change) ([]byte, chain, error) {
 	doc, err := json.Marshal(c)
 	if err != nil || len(doc) > maxRecord {
@@ -49,8 +50,9 @@ func encodeRecord(prev chain, c change) ([]byte, chain, error) {
 	return b, next, nil
 }
 
-// decodeRecord decodes the record at the start of b, which must follow prev; the zero chain is the start of a file, whose first record is a state
-// with any number. It returns the bytes it has. The error is ErrVersion for an undamaged record of another version.
+// decodeRecord decodes the record at the start of b, which must follow prev, and returns its
+// length. A zero prev means the start of a file, where the record must be a state and may have any
+// number. The error is ErrVersion for an intact record of another version.
 func decodeRecord(b []byte, prev chain) (int, chain, change, error) {
 	bad := func(format string, args ...any) (int, chain, change, error) {
 		return 0, prev, change{}, fmt.Errorf("%w: %s", errRecord, fmt.Sprintf(format, args...))
@@ -87,7 +89,7 @@ func decodeRecord(b []byte, prev chain) (int, chain, change, error) {
 	return len(b), next, c, nil
 }
 
-// recordHash covers everything but the hash itself, and what came before.
+// recordHash hashes the record, except for its hash field, chained to the previous record's hash.
 func recordHash(prev uint64, b []byte) uint64 {
 	d := xxhash.NewWithSeed(prev)
 	_, _ = d.Write(b[:16]) // a hash never fails to write

@@ -16,8 +16,9 @@ import (
 	"repld/internal/base/doze"
 )
 
-// Run takes part in the token log until ctx ends: at once when this voter has done so before, otherwise when the others have told it how. It hands
-// leadership on before it returns. Call Close afterwards.
+// Run participates in the token log until ctx ends. A voter with existing state starts immediately;
+// a new one first consults the others. Run transfers the leadership before it returns. Call Close
+// afterwards.
 func (s *Store) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -41,7 +42,7 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 }
 
-// takePart takes part in one log until ctx ends.
+// participate runs this voter in one log until ctx ends.
 func (s *Store) takePart(ctx context.Context) error {
 	if err := s.join(ctx); err != nil {
 		if ctx.Err() != nil {
@@ -58,22 +59,22 @@ func (s *Store) takePart(ctx context.Context) error {
 	return nil
 }
 
-// config is raft's, for this voter.
+// config returns this voter's Raft configuration.
 func (s *Store) config() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(s.address())
 	c.HeartbeatTimeout, c.ElectionTimeout = s.o.Election, s.o.Election
-	c.LeaderLeaseTimeout = s.o.Election // no lease of ours hangs on it: a leader that gives up early for a hiccup would cost an election
+	c.LeaderLeaseTimeout = s.o.Election // No guarantee depends on Raft's leader lease, and stepping down after a brief stall would cost an election.
 	c.SnapshotThreshold, c.TrailingLogs = 2*s.o.Keep, s.o.Keep
-	c.CommitTimeout = s.o.Election / 3 // how often an idle leader repeats what is committed; the token is read at the leader
+	c.CommitTimeout = s.o.Election / 3 // This is how often an idle leader repeats the commit index. Reads go to the leader and do not depend on it.
 	c.SnapshotInterval = 30 * time.Second
 	c.Logger = newLogger(s.o.Logger)
 	c.NoLegacyTelemetry = true
-	c.ShutdownOnRemove = false // a leader whose node leaves goes on as one that does not vote, until the node has left: it reads the token, and closes as any other
+	c.ShutdownOnRemove = false // A removed leader continues as a non-voter until its node has left, so it can still read the token and close normally.
 	return c
 }
 
-// start makes this voter take part. servers is the first configuration of a new cluster, nil otherwise.
+// start starts Raft. servers is the initial configuration of a new cluster, and nil otherwise.
 func (s *Store) start(servers []raft.Server) error {
 	c := s.config()
 	log, snaps := raftLog{s.journal}, snapshots{s.journal}
@@ -104,7 +105,7 @@ func (s *Store) start(servers []raft.Server) error {
 		s.raft.Store(r)
 	}
 	s.life.Unlock()
-	if closed { // Close may have looked for a raft already
+	if closed { // Close may have missed this instance
 		return errors.Join(fmt.Errorf("token store: %w", failover.ErrClosed), r.Shutdown().Error())
 	}
 	go s.watchLeader(seen, s.layer.Load().closed)
@@ -112,7 +113,7 @@ func (s *Store) start(servers []raft.Server) error {
 	return nil
 }
 
-// leads reports whether this voter leads in a term, and will go on to.
+// leads reports whether this voter is the leader of term and is not closing.
 func (s *Store) leads(term uint64) bool {
 	r := s.raft.Load()
 	return s.ctx.Err() == nil && r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
@@ -131,25 +132,28 @@ func (s *Store) watchLeader(seen <-chan raft.Observation, closed <-chan struct{}
 	}
 }
 
-// leaderMoved lets questions that wait be asked again.
+// notifyLeaderChange makes pending requests retry.
 func (s *Store) leaderMoved() {
 	s.o.Bell.Ring()
 	next := make(chan struct{})
 	close(*s.moved.Swap(&next))
 }
 
-// joinEvery is how often a voter that does not take part asks the others.
+// joinRetryInterval is how often a voter that has not joined yet queries the others.
 const joinEvery = 250 * time.Millisecond
 
-// join decides how this voter begins, and starts it.
+// join decides how this voter enters the token log, and starts it.
 //
-//   - It took part before: it goes on.
-//   - Some other voter takes part, and its log names this voter's id: it begins with an empty log. It never promised anything under this id.
-//   - Some other voter takes part, and its log does not know this id: this voter's disk is new. It asks the leader to take it in the place of the one that had
-//     its name, which a majority of the others has to agree to; until then it does not vote (R11).
-//   - The others are on a branch of this voter's log: it goes there, as one whose disk is new.
-//   - Nobody takes part: the cluster is new, but only when every voter says so: one that is silent might know of a token. The voter whose name sorts first begins the
-//     log, with the ids of all.
+//   - If it has existing state, it resumes.
+//   - If another voter's log contains its id, it starts with an empty log. It has never voted under
+//     that id.
+//   - If another voter has a log without its id, its disk is new. It asks the leader to replace the
+//     previous voter of its name, which requires a majority of the others. Until then it does not
+//     vote (R11).
+//   - If the others are on a later branch, it joins that branch like a voter with a new disk.
+//   - If no voter has a log, the cluster is new. All voters must confirm that, because an
+//     unreachable one might have a token. The voter whose name sorts first bootstraps the log with
+//     all ids.
 func (s *Store) join(ctx context.Context) error {
 	had, err := raft.HasExistingState(raftLog{s.journal}, raftLog{s.journal}, snapshots{s.journal})
 	if err != nil {
@@ -194,14 +198,14 @@ func (s *Store) join(ctx context.Context) error {
 	}
 }
 
-// step is what a voter that takes no part yet does next.
+// joinStep is the next action of a voter that has not joined yet.
 type step int
 
 const (
 	stepWait  step = iota
-	stepBegin      // begin a new log with the voters named
-	stepStart      // take part with an empty log
-	stepAsk        // ask the leader to be taken in
+	stepBegin      // start a new log with the listed voters
+	stepStart      // start with an empty log
+	stepAsk        // ask the leader for admission
 )
 
 type joinDecision struct {
@@ -211,7 +215,8 @@ type joinDecision struct {
 	leader string
 }
 
-// decideJoin is the rule that join describes. answers has an answer for each other voter that gave one.
+// decideJoin implements the rules described at join. answers holds the responses of the reachable
+// voters.
 func decideJoin(self, own string, voters []string, answers map[string]answer) joinDecision {
 	var silent, all []string
 	var started []answer
@@ -251,7 +256,7 @@ func decideJoin(self, own string, voters []string, answers map[string]answer) jo
 	return joinDecision{why: "waiting for " + voterName(all[0]) + " to bootstrap the token log"}
 }
 
-// askAll asks every other voter what it knows, at once.
+// helloAll queries all other voters concurrently.
 func (s *Store) askAll(ctx context.Context) map[string]answer {
 	ctx, cancel := context.WithTimeout(ctx, 2*joinEvery)
 	defer cancel()
@@ -276,7 +281,7 @@ func (s *Store) askAll(ctx context.Context) map[string]answer {
 	return out
 }
 
-// askToJoin asks the leader to make this voter one. Whether it did shows in what the others say next.
+// requestJoin asks the leader to admit this voter. The outcome shows in the next helloAll.
 func (s *Store) askToJoin(ctx context.Context, leader string) {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
@@ -289,7 +294,7 @@ func (s *Store) askToJoin(ctx context.Context, leader string) {
 	}
 }
 
-// hello is what this voter says of itself.
+// hello returns this voter's response to opHello.
 func (s *Store) hello() answer {
 	var a answer
 	a.Names = s.voters()
@@ -303,13 +308,13 @@ func (s *Store) hello() answer {
 		a.Leader = voterName(string(id))
 		return a
 	}
-	// A voter that took part before and is about to start again is not a new one.
+	// A voter with existing state is not new, even if Raft has not started yet.
 	had, err := raft.HasExistingState(raftLog{s.journal}, raftLog{s.journal}, snapshots{s.journal})
 	a.Started = had || err != nil
 	return a
 }
 
-// servers is the newest configuration in the log.
+// servers returns the latest configuration in the log.
 func (s *Store) servers(r *raft.Raft) []raft.Server {
 	f := r.GetConfiguration()
 	if f.Error() != nil {
@@ -318,7 +323,8 @@ func (s *Store) servers(r *raft.Raft) []raft.Server {
 	return f.Configuration().Servers
 }
 
-// admit is the leader taking in a voter whose disk is new, in the place of the one that had its name.
+// admit runs on the leader. It adds a voter with a new disk and removes the previous voter of that
+// name.
 func (s *Store) admit(ctx context.Context, name, addr string) error {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader {
@@ -327,7 +333,7 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 	if voterName(addr) != name || !slices.Contains(s.voters(), name) || len(addr) > maxName {
 		return fmt.Errorf("voter %q cannot join as %q: %w", name, addr, failover.ErrInvalid)
 	}
-	if !s.admitting.TryLock() { // raft changes one voter at a time, and a wait for the lock would have no bound (R12)
+	if !s.admitting.TryLock() { // Raft changes one voter at a time, and waiting for the lock would be unbounded (R12).
 		return fmt.Errorf("%w: another voter is being admitted", errRetry)
 	}
 	defer s.admitting.Unlock()
@@ -342,7 +348,7 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 			}
 		}
 	}
-	s.welcomed.Store(name, true) // before it counts
+	s.welcomed.Store(name, true) // must precede AddVoter
 	s.o.OnVoters()
 	if err := s.await(ctx, r, func() raft.Future { return r.AddVoter(raft.ServerID(addr), raft.ServerAddress(addr), 0, s.o.Timeout) }); err != nil {
 		return fmt.Errorf("%w: add %s: %w", errRetry, addr, err)
@@ -355,13 +361,14 @@ func (s *Store) remove(ctx context.Context, r *raft.Raft, id raft.ServerID) erro
 	return s.await(ctx, r, func() raft.Future { return r.RemoveServer(id, 0, s.o.Timeout) })
 }
 
-// lead does the duties of the leader, while this voter is it, until ctx ends: leadership is kept off the active, so that losing the active costs no
-// election, and with voters that have no data of their own.
+// keepLeadershipOffActive transfers the leadership whenever this voter is both leader and active,
+// until ctx ends. Losing the active then requires no Raft election. Witnesses are the preferred
+// leaders.
 func (s *Store) lead(ctx context.Context) {
 	t := s.o.Bell.Ticker(max(s.o.Election/4, 10*time.Millisecond), doze.Seldom)
 	defer t.Stop()
-	var rest time.Time // after an attempt that failed
-	was := ""          // whom the tick before would have handed on to
+	var rest time.Time // set after a failed transfer
+	was := ""          // successor at the previous tick
 	for {
 		select {
 		case <-t.C:
@@ -369,7 +376,8 @@ func (s *Store) lead(ctx context.Context) {
 			return
 		}
 		to := s.successor()
-		// At the second tick only: at the first one the promotion that made this node the active may be under way, which needs leader and disk.
+		// Wait for a second tick. At the first one this node's promotion may still be running, and
+		// it needs the leader and the disk.
 		if first := to != was; to == "" || first || time.Now().Before(rest) {
 			was = to
 			continue
@@ -381,7 +389,8 @@ func (s *Store) lead(ctx context.Context) {
 	}
 }
 
-// successor is the voter that should lead instead of this one; "" when this one should, or does not lead.
+// successor returns the voter to transfer the leadership to, or "" if this voter should keep it or
+// is not the leader.
 func (s *Store) successor() string {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader {
@@ -394,7 +403,8 @@ func (s *Store) successor() string {
 	return s.other(r)
 }
 
-// other is the address of the best voter to lead besides this one, "" when none is connected.
+// bestOtherVoter returns the address of the best leader other than this voter, or "" if none is
+// connected.
 func (s *Store) other(r *raft.Raft) string {
 	order := s.order(r, s.o.Node)
 	for _, v := range s.servers(r) {
@@ -409,13 +419,13 @@ func (s *Store) transfer(ctx context.Context, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*s.o.Election)
 	defer cancel()
 	r := s.raft.Load()
-	if r == nil { // gone over to another log meanwhile
+	if r == nil { // switched to another branch concurrently
 		return errRetry
 	}
 	return s.await(ctx, r, func() raft.Future { return r.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)) })
 }
 
-// leave hands leadership on before this voter stops.
+// resignLeadership transfers the leadership before this voter stops.
 func (s *Store) leave() {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader || s.ctx.Err() != nil {

@@ -10,12 +10,12 @@ import (
 	"repld/failover"
 )
 
-// snapshots is the journal as raft's snapshot store: it keeps the newest one.
+// snapshotStore adapts the journal to raft.SnapshotStore. It keeps only the newest snapshot.
 type snapshots struct{ *journal }
 
 var _ raft.SnapshotStore = snapshots{}
 
-// maxSnapshot bounds a snapshot that a leader sends: one record of the token, and little more.
+// maxSnapshot is the maximum size of a snapshot, which holds little more than one token record.
 const maxSnapshot = 1 << 20
 
 // Create implements raft.SnapshotStore.

@@ -12,13 +12,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// state is everything that a voter promised: what the changes of a journal add up to.
+// state is a voter's durable state: the result of applying all changes in its journal.
 type state struct {
-	ID       string            `json:"id"`                 // of this voter: drawn when its journal was made
+	ID       string            `json:"id"`                 // voter id, generated with the journal
 	Values   map[string][]byte `json:"values,omitempty"`   // raft's term and vote
-	Logs     []entry           `json:"logs,omitempty"`     // rising index, without a gap
+	Logs     []entry           `json:"logs,omitempty"`     // ascending indexes without gaps
 	Snapshot *snapshot         `json:"snapshot,omitempty"` // the newest
-	Branch   []string          `json:"branch,omitempty"`   // of the log, see branch. Version 2
+	Branch   []string          `json:"branch,omitempty"`   // see branch; requires record version 2
 
 	seq uint64 // number of the newest change
 }
@@ -41,10 +41,10 @@ type snapshot struct {
 
 // change is one record of a journal; exactly one field is set.
 type change struct {
-	State    *state            `json:"state,omitempty"` // the first record of each file: everything so far
+	State    *state            `json:"state,omitempty"` // full state; the first record of each file
 	Values   map[string][]byte `json:"values,omitempty"`
 	Logs     []entry           `json:"logs,omitempty"`
-	Cut      *[2]uint64        `json:"cut,omitempty"` // indexes, both included
+	Cut      *[2]uint64        `json:"cut,omitempty"` // inclusive range of indexes to delete
 	Snapshot *snapshot         `json:"snapshot,omitempty"`
 }
 
@@ -52,7 +52,7 @@ func newState() state { return state{seq: 1} }
 
 var errChange = errors.New("impossible change")
 
-// apply makes change number seq. The state must not share what it changes with another one: see clone.
+// apply applies change number seq in place. s must not share memory with another state; see clone.
 func (s *state) apply(c change, seq uint64) error {
 	switch {
 	case c.State != nil:
@@ -80,7 +80,8 @@ func (s *state) apply(c change, seq uint64) error {
 	return nil
 }
 
-// store adds entries. When they do not continue the log, a snapshot lies between: what was before it may never have been committed, and is not to be sent to anybody as part of this log.
+// store adds entries. If they leave a gap, which a snapshot covers, it drops the earlier entries.
+// Those may never have been committed and must not be replicated.
 func (s *state) store(logs []entry) {
 	if n := len(s.Logs); n > 0 && logs[0].Index > s.Logs[n-1].Index+1 {
 		s.Logs = nil
@@ -107,21 +108,22 @@ func (s *state) find(index uint64) (int, bool) {
 	})
 }
 
-// clone copies what apply changes.
+// clone returns a copy that apply can modify without affecting s.
 func (s *state) clone() state {
 	c := *s
 	c.Values, c.Logs = maps.Clone(s.Values), slices.Clone(s.Logs)
 	return c
 }
 
-// equal compares what is stored.
+// equal reports whether two states have the same stored form.
 func (s *state) equal(t state) bool {
 	a, errA := json.Marshal(s)
 	b, errB := json.Marshal(&t)
 	return errA == nil && errB == nil && bytes.Equal(a, b)
 }
 
-// command returns the highest index of a command at or below index; 0 when the log has none left there.
+// lastCommandIndex returns the index of the last command at or below index, or 0 if the log retains
+// none.
 func (s *state) command(index uint64) uint64 {
 	for _, e := range slices.Backward(s.Logs) {
 		if e.Index <= index && e.Type == raft.LogCommand {

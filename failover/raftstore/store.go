@@ -16,10 +16,11 @@ import (
 	"repld/failover"
 )
 
-// errRetry: this voter could not answer, another one or the same one soon may. What was asked for may have happened all the same.
+// errRetry means that this voter could not serve a request, but it or another voter soon may. The
+// request may have taken effect anyway.
 var errRetry = errors.New("not the leader of the token log")
 
-// Store is a voter of the token log, and the token as the whole group sees it (failover.Store).
+// Store is one voter of the token log. It implements failover.Store for the whole group.
 type Store struct {
 	o       Options
 	journal *journal
@@ -32,17 +33,17 @@ type Store struct {
 	life struct {
 		sync.Mutex
 		closed  bool
-		streams sync.WaitGroup  // inbound ones
-		asking  *sync.WaitGroup // futures of raft (await.go)
+		streams sync.WaitGroup  // inbound streams
+		asking  *sync.WaitGroup // pending Raft futures
 	}
 
-	raft  atomic.Pointer[raft.Raft] // nil until this voter takes part
-	trans atomic.Pointer[transport] // raft's; set before raft is
-	state atomic.Pointer[string]    // what a voter that does not take part yet waits for
+	raft  atomic.Pointer[raft.Raft] // nil until this voter has joined
+	trans atomic.Pointer[transport] // set before raft
+	state atomic.Pointer[string]    // why this voter has not joined yet
 	moved atomic.Pointer[chan struct{}]
 
-	turns    chan turn // to another log (branch.go)
-	welcomed sync.Map  // names of voters that are taken in, or are about to be
+	turns    chan turn // requests to Run
+	welcomed sync.Map  // names of voters that are or are about to be admitted
 
 	once      sync.Once
 	admitting sync.Mutex
@@ -51,7 +52,7 @@ type Store struct {
 
 var _ failover.Store = (*Store)(nil)
 
-// Open recovers the journal. Run does the rest.
+// Open recovers the journal. Call Run to join the token log.
 func Open(o Options) (*Store, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -79,7 +80,7 @@ func onlyOnce(fn func(error)) func(error) {
 	return func(err error) { once.Do(func() { fn(err) }) }
 }
 
-// address is how the token log names this voter.
+// address returns this voter's Raft id and address.
 func (s *Store) address() string {
 	var id string
 	s.journal.view(func(st *state) { id = st.ID })
@@ -91,17 +92,18 @@ func (s *Store) waitsFor(what string) { s.state.Store(&what) }
 // Shared implements failover.Store: all voters see the same token.
 func (s *Store) Shared() bool { return true }
 
-// Load implements failover.Store. The leader answers, after a majority has confirmed that it still is.
+// Load implements failover.Store. The leader replies after a majority has confirmed its leadership.
 func (s *Store) Load(ctx context.Context) (failover.Record, error) {
 	return s.onLeader(ctx, question{Op: opLoad})
 }
 
-// CompareAndSet implements failover.Store. The leader decides; when it is lost meanwhile, the next one is asked the same, and does it once.
+// CompareAndSet implements failover.Store. If the leader fails, the command is retried on the next
+// one and takes effect only once.
 func (s *Store) CompareAndSet(ctx context.Context, rev uint64, next failover.Record) (failover.Record, error) {
 	return s.onLeader(ctx, question{Op: opSet, Command: &command{Nonce: rand.Text(), Rev: rev, Next: next}})
 }
 
-// Watch implements failover.Store: it looks at this voter's own copy, which follows the leader's.
+// Watch implements failover.Store. It watches the local replica of the token.
 func (s *Store) Watch(ctx context.Context, after uint64) (failover.Record, error) {
 	for {
 		st, changed, err := s.token.now()
@@ -121,18 +123,19 @@ func (s *Store) Watch(ctx context.Context, after uint64) (failover.Record, error
 	}
 }
 
-// askAgain is how soon a question is asked again when nobody could answer it and no change of leader was seen.
+// retryDelay is the delay before a failed request is retried if the leader has not changed.
 const askAgain = 20 * time.Millisecond
 
-// errMoved ends a question to a voter that leads no more: it may be gone, and would never answer. The command's nonce makes asking the next one safe.
+// errLeaderChanged cancels a request to a former leader, which may be dead and never reply. The
+// command's nonce makes a retry safe.
 var errMoved = errors.New("the leader of the token log changed")
 
-// onLeader has the leader answer q, whoever it is, within the time limit.
+// onLeader runs q on the current leader, retrying until Options.Timeout.
 func (s *Store) onLeader(ctx context.Context, q question) (failover.Record, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.o.Timeout, fmt.Errorf("token store: no answer within %s", s.o.Timeout))
 	defer cancel()
 	why := errRetry
-	var urged time.Time // when a successor was last asked for
+	var urged time.Time // when LeaderGone was last called
 	for {
 		changed := *s.moved.Load()
 		rec, err := s.tryUntil(ctx, changed, q)
@@ -161,7 +164,7 @@ func (s *Store) onLeader(ctx context.Context, q question) (failover.Record, erro
 	}
 }
 
-// leaderName is the leader as far as this voter knows, "" for none.
+// leaderName returns the name of the known leader, or "".
 func (s *Store) leaderName() string {
 	r := s.raft.Load()
 	if r == nil {
@@ -171,7 +174,7 @@ func (s *Store) leaderName() string {
 	return voterName(string(id))
 }
 
-// tryUntil is try until the leader changes.
+// tryUntil calls try and cancels it when the leader changes.
 func (s *Store) tryUntil(ctx context.Context, changed <-chan struct{}, q question) (failover.Record, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
@@ -191,7 +194,7 @@ func (s *Store) tryUntil(ctx context.Context, changed <-chan struct{}, q questio
 	return s.try(ctx, q)
 }
 
-// try asks whoever is leader as far as this voter knows.
+// try sends q once to the known leader.
 func (s *Store) try(ctx context.Context, q question) (failover.Record, error) {
 	r := s.raft.Load()
 	if r == nil {
@@ -215,13 +218,15 @@ func (s *Store) try(ctx context.Context, q question) (failover.Record, error) {
 	}
 }
 
-// loadHere answers as the leader: what is committed when it begins is in the record, and a majority says that nobody else leads.
+// loadAsLeader performs a linearizable read. The result includes everything committed before the
+// call, and a majority confirms the leadership.
 func (s *Store) loadHere(ctx context.Context) (failover.Record, error) {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader {
 		return failover.Record{}, errRetry
 	}
-	// An index that is committed in an earlier term may be behind what that term's leader had committed: wait for an entry of our own.
+	// The commit index may lag behind the previous leader's until an entry of this term is
+	// committed, so wait for one.
 	term := r.CurrentTerm()
 	var at uint64
 	if err := s.until(ctx, func() bool {
@@ -242,7 +247,7 @@ func (s *Store) loadHere(ctx context.Context) (failover.Record, error) {
 	s.journal.view(func(st *state) { command = st.command(at) })
 	for {
 		st, changed, err := s.token.now()
-		if s.raft.Load() != r { // gone over to another log: st may be what is left of neither
+		if s.raft.Load() != r { // the branch has changed, so st may belong to neither log
 			return failover.Record{}, errRetry
 		}
 		if err != nil || st.Index >= command {
@@ -256,7 +261,7 @@ func (s *Store) loadHere(ctx context.Context) (failover.Record, error) {
 	}
 }
 
-// until looks until ok; it is for what comes within milliseconds.
+// pollWhileLeader polls until ok returns true. It is meant for waits of a few milliseconds.
 func (s *Store) until(ctx context.Context, ok func() bool) error {
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
@@ -275,7 +280,7 @@ func (s *Store) until(ctx context.Context, ok func() bool) error {
 	return nil
 }
 
-// setHere does a command as the leader.
+// setAsLeader commits c and returns its result.
 func (s *Store) setHere(ctx context.Context, c command) (failover.Record, error) {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader {
@@ -299,7 +304,8 @@ func (s *Store) setHere(ctx context.Context, c command) (failover.Record, error)
 	return out.Record, out.Err
 }
 
-// enter counts something that Close waits for; false once it does.
+// enter registers an operation that Close must wait for. It returns false once the store is
+// closing.
 func (s *Store) enter() bool {
 	s.life.Lock()
 	defer s.life.Unlock()
@@ -309,7 +315,8 @@ func (s *Store) enter() bool {
 	return !s.life.closed
 }
 
-// Handle serves an inbound stream of a kind from another voter; it returns when the stream is done with.
+// Handle serves an inbound stream of the given kind from another voter, and returns when the stream
+// ends.
 func (s *Store) Handle(from, kind string, c net.Conn) {
 	defer c.Close()
 	if !s.o.Knows(from) || !s.enter() {
@@ -333,7 +340,7 @@ func (s *Store) Close() error {
 		s.life.closed = true
 		s.life.Unlock()
 		s.cancel()
-		s.o.Bell.Ring() // raft waits for the requests that are held
+		s.o.Bell.Ring() // release delayed requests, which Raft waits for
 		s.quiet()
 		_ = s.layer.Load().Close() // never fails
 		if r := s.raft.Load(); r != nil {
@@ -348,12 +355,12 @@ func (s *Store) Close() error {
 
 // Status is what this voter knows of the token log.
 type Status struct {
-	Started bool     `json:"started"`          // it takes part
-	Waits   string   `json:"waits,omitempty"`  // why it does not
+	Started bool     `json:"started"`          // the voter has joined the log
+	Waits   string   `json:"waits,omitempty"`  // why it has not
 	Leader  string   `json:"leader,omitempty"` // name, "" when none is known
-	Voters  []string `json:"voters,omitempty"` // names, as the log says
-	Away    []string `json:"away,omitempty"`   // names that a new beginning left out, and that are not back yet
-	Rev     uint64   `json:"rev"`              // of the record as this voter has it
+	Voters  []string `json:"voters,omitempty"` // names in the Raft configuration
+	Away    []string `json:"away,omitempty"`   // excluded by a quorum recovery and not back yet
+	Rev     uint64   `json:"rev"`              // revision of the local token
 }
 
 // Status describes this voter.

@@ -51,7 +51,8 @@ func TestLeaderKilled(t *testing.T) {
 	c.loads(rec)
 }
 
-// W1: a leader that is cut off neither answers nor decides; the others go on, and it learns from them afterwards.
+// W1: an isolated leader serves neither reads nor writes. The others continue, and it catches up
+// afterwards.
 // Faults: W1 (the leader of the token log cut off)
 func TestPartition(t *testing.T) {
 	t.Parallel()
@@ -73,7 +74,8 @@ func TestPartition(t *testing.T) {
 	c.loads(rec)
 }
 
-// Losing the active costs no election: leadership is where the token is not.
+// The leadership moves away from the token's holder, so losing the active requires no Raft
+// election.
 func TestLeadershipLeavesTheActive(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -91,7 +93,7 @@ func TestLeadershipLeavesTheActive(t *testing.T) {
 		if leader != "b" && c.leader() != "b" {
 			t.Errorf("%s leads, not b, which is preferred", c.leader())
 		}
-		// When it is the only one that could, it leads all the same.
+		// The holder still leads if no other voter can.
 		last := c.leader()
 		c.set(last, "nobody")
 		for _, n := range c.names {
@@ -103,8 +105,8 @@ func TestLeadershipLeavesTheActive(t *testing.T) {
 	})
 }
 
-// R11: a voter whose disk is new does not vote for what it cannot know. Here the only one that knows the last epoch, besides the voter that was wiped, is
-// down: together, the wiped one and the one that was behind have a majority of names, and must not decide.
+// R11: a wiped voter does not vote. The only other voter that knows the last epoch is down. The
+// wiped and the outdated voter are a majority by name, but must not commit.
 func TestWipedVoter(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
@@ -127,7 +129,7 @@ func TestWipedVoter(t *testing.T) {
 	if c.get("b").raft.Load() != nil {
 		t.Fatal("a voter with a new disk takes part without having been taken in")
 	}
-	c.start("a") // knows it, and with c is a majority, which takes b in again
+	c.start("a") // a has the epoch, and with c forms a majority that readmits b
 	c.loads(rec)
 	c.until(func() error {
 		if c.get("b").raft.Load() == nil {
@@ -140,7 +142,7 @@ func TestWipedVoter(t *testing.T) {
 	c.loads(next)
 }
 
-// A new cluster begins only when every voter has said that it knows nothing.
+// A new cluster bootstraps only after every voter has reported that it has no state.
 func TestFirstStartNeedsAll(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
@@ -154,7 +156,8 @@ func TestFirstStartNeedsAll(t *testing.T) {
 	c.loads(failover.Record{})
 }
 
-// Whenever the voter that begins the log is killed, it has either not taken part, or knows the others: else nobody would ever lead.
+// After a crash at any point, the bootstrapping voter either has no state or knows its peers.
+// Otherwise no leader could ever be elected.
 func TestFirstStartCrash(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")

@@ -15,20 +15,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxName bounds names and addresses of voters, bytes.
+// maxName is the maximum length of a voter's name or address in bytes.
 const maxName = 200
 
-// address is how raft names a voter: its name and the id of its journal, as id and as address. A voter that lost its disk has another id, so nothing that
-// was meant for the one before it reaches it: neither a request for its vote nor the count of its acks (R11).
+// address returns a voter's Raft id and address, which consist of its name and journal id. A voter
+// that has lost its disk has a new id, so it neither receives its predecessor's vote requests nor
+// inherits its acks (R11).
 func address(name, id string) string { return name + "@" + id }
 
-// voterName is the name in an address.
+// voterName returns the name part of an address.
 func voterName(addr string) string {
 	name, _, _ := strings.Cut(addr, "@")
 	return name
 }
 
-// layer opens streams to other voters, and has raft answer theirs.
+// streamLayer opens streams to other voters and passes their requests to Raft.
 type layer struct {
 	self string // our address
 	dial func(ctx context.Context, voter, kind string) (net.Conn, error)
@@ -43,7 +44,7 @@ func newLayer(self string, dial func(context.Context, string, string) (net.Conn,
 	return &layer{self: self, dial: dial, inbound: make(chan raft.RPC), closed: make(chan struct{})}
 }
 
-// Dial opens a stream, which begins with the address it is meant for.
+// Dial opens a stream and sends the destination address on it.
 func (l *layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	select {
 	case <-l.closed:
@@ -65,7 +66,7 @@ func (l *layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, er
 	return c, nil
 }
 
-// handle takes an inbound stream; it returns when that ends.
+// handle serves an inbound stream until it ends.
 func (l *layer) handle(c net.Conn, limit time.Duration) {
 	_ = c.SetReadDeadline(time.Now().Add(limit))
 	var n [1]byte
@@ -81,7 +82,7 @@ func (l *layer) handle(c net.Conn, limit time.Duration) {
 	}
 }
 
-// answer has raft answer the next request.
+// serveRequest passes the next request to Raft and sends the response.
 func (l *layer) answer(w *wire) error {
 	kind, err := w.in.ReadByte()
 	if err != nil {
@@ -122,7 +123,7 @@ func (l *layer) answer(w *wire) error {
 	}
 }
 
-// deliver hands a request to raft; a mere heartbeat past those that wait for the disk.
+// deliver passes a request to Raft. Heartbeats bypass the queue, which may be waiting for the disk.
 func (l *layer) deliver(rpc raft.RPC) {
 	a, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if quick := l.heartbeat.Load(); quick != nil && ok && isHeartbeat(a) {
@@ -135,7 +136,7 @@ func (l *layer) deliver(rpc raft.RPC) {
 	}
 }
 
-// Close ends the wait for raft's answers.
+// Close aborts all requests that are waiting for Raft.
 func (l *layer) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return nil

@@ -13,23 +13,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// transport carries raft's requests in the format of raft.NetworkTransport, which older programs use:
+// transport carries Raft's requests in the wire format of raft.NetworkTransport, which older
+// versions use:
 //
 //	request  kind u8 | msgpack | for a snapshot, its bytes
 //	answer   msgpack of an error's text, "" for none | msgpack
 //
-// That one has 256 KiB of buffer for each stream, three quarters of what a witness holds. And this one has more patience:
+// NetworkTransport allocates 256 KiB of buffers per stream, three quarters of a witness's memory.
+// This transport also retries in two cases:
 //
-//   - A connection that raft kept may lead to a process that has been restarted since. Raft asks for a vote once, and one that is lost to such a connection costs a
-//     whole election timeout.
-//   - Raft rests after each entry that it could not deliver, twice as long each time, up to 10 s, and nothing wakes it. A voter that was away for some seconds
-//     would be deaf to the leader for as long again, and with the third one gone nothing could be decided meanwhile.
+//   - A pooled connection may lead to a process that has since restarted. Raft sends each vote
+//     request only once, so losing one costs a whole election timeout.
+//   - After a failed delivery Raft backs off exponentially, up to 10 s, and cannot be woken. A
+//     voter that was down for several seconds would get no entries for as long again, and without
+//     the third voter nothing could commit meanwhile.
 type transport struct {
 	*layer
-	timeout time.Duration          // of an answer
+	timeout time.Duration          // response timeout
 	leads   func(term uint64) bool // whether this voter is the leader of the term, and not closing
-	pace    *pace                  // nil: none
-	kept    sync.Map               // address → chan *wire, of capacity maxPool
+	pace    *pace                  // optional
+	kept    sync.Map               // address → chan *rpcStream of capacity maxPool
 
 	receipts receipts
 }
@@ -52,10 +55,11 @@ const (
 // maxPool is how many streams are kept to each voter.
 const maxPool = 2
 
-// msgpack is shared, for it remembers the types that it has met.
+// msgpack is shared because it caches type information.
 var msgpack codec.MsgpackHandle
 
-// wire is a stream of requests. It has no deadline for writes: one that fails ends the whole session between two nodes, which has its own, longer, bound.
+// rpcStream is a stream of requests. It sets no write deadline, because a failed write ends the
+// whole session between two nodes, which has its own, longer timeout.
 type wire struct {
 	net.Conn
 	in  *bufio.Reader
@@ -70,7 +74,7 @@ func newWire(c net.Conn) *wire {
 	return w
 }
 
-// ask makes one request. After an error the stream is of no more use.
+// roundTrip sends one request and reads the response. After an error the stream is unusable.
 func (w *wire) ask(kind byte, args any, data io.Reader, resp any) (refusal string, err error) {
 	err = cmp.Or(w.out.WriteByte(kind), w.enc.Encode(args))
 	if err == nil && data != nil {
@@ -85,12 +89,12 @@ func (w *wire) ask(kind byte, args any, data io.Reader, resp any) (refusal strin
 	return refusal, w.dec.Decode(resp)
 }
 
-// ask makes a request on a stream that was kept, and on a new one if that leads nowhere any more.
+// roundTrip sends a request on a pooled stream, and retries on a new stream if that one is broken.
 func (t *transport) ask(to raft.ServerAddress, kind byte, args any, data io.Reader, resp any) error {
 	found, _ := t.kept.LoadOrStore(to, make(chan *wire, maxPool))
 	pool, until := found.(chan *wire), time.Now().Add(t.timeout)
 	if data != nil {
-		pool = nil // it cannot be sent twice, and may be left unread
+		pool = nil // data cannot be sent twice, and the peer may leave it unread
 	}
 	for {
 		var w *wire
@@ -157,10 +161,11 @@ func (t *transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args
 	return t.ask(to, kindSnapshot, args, data, resp)
 }
 
-// deliverAgain is how soon entries are sent again.
+// resendDelay is the delay before undelivered entries are sent again.
 const deliverAgain = 25 * time.Millisecond
 
-// AppendEntries implements raft.Transport. It goes on until it has an answer, or this voter leads no more.
+// AppendEntries implements raft.Transport. It retries until it gets a response or this voter is no
+// longer the leader.
 func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if t.pace != nil && len(args.Entries) == 0 {
 		t.pace.hold(isHeartbeat(args))
@@ -179,8 +184,10 @@ func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *
 	}
 }
 
-// AppendEntriesPipeline implements raft.Transport: there is no pipeline. Raft (v1.8.0) never ends one whose requests are more than it holds when the follower answers
-// with a higher term: the sender waits for room, and who would make it has gone; then Shutdown waits for the sender. A token changes far too seldom to need it.
+// AppendEntriesPipeline implements raft.Transport. Pipelining is disabled, because Raft v1.8.0
+// deadlocks if the pipeline is full when a follower replies with a higher term: the sender waits
+// for a consumer that has exited, and Shutdown waits for the sender. The token changes too rarely
+// to need a pipeline.
 func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }

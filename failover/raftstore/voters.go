@@ -10,11 +10,13 @@ import (
 	"repld/internal/base/doze"
 )
 
-// votersEvery is how often the leader compares the log's voters with the names that it was given.
+// reconcileInterval is how often the leader compares the Raft configuration with the configured
+// voters.
 const votersEvery = time.Second
 
-// keepVoters has the log's voters follow the names that all nodes are given, one at a time, while this voter leads: a node that was taken out of the configuration would be one more that has to
-// be alive, for a majority, and never is.
+// reconcileVoters updates the Raft configuration, one voter at a time, to match the configured
+// voters while this node is the leader. Otherwise a node that was removed from the configuration
+// would raise the quorum without ever voting.
 func (s *Store) keepVoters(ctx context.Context) {
 	t := s.o.Bell.Ticker(max(votersEvery, s.o.Election), doze.Seldom)
 	defer t.Stop()
@@ -47,11 +49,12 @@ func (s *Store) keepVoters(ctx context.Context) {
 	}
 }
 
-// voters are the names of those that are to vote now.
+// voters returns the names of the nodes that should currently vote.
 func (s *Store) voters() []string { return s.o.Voting() }
 
-// surplus returns the address of a voter that can go: no voter that answers has its name in its configuration, and those who answer are a majority without it. Nodes get a new configuration one after the
-// other, so an older one may still name it; a program that does not say whom it names does.
+// voterToRemove returns the address of a voter that can be removed, or "". No responding voter may
+// list it, and the responders must form a majority without it. During a rolling configuration
+// change some nodes may still list it. A version that does not report its list is assumed to do so.
 func surplus(names, in []string, answers map[string]answer) string {
 	for _, addr := range in {
 		gone := voterName(addr)
@@ -74,7 +77,8 @@ func surplus(names, in []string, answers map[string]answer) string {
 	return ""
 }
 
-// missing returns the address of a voter that took part before, was removed, and is named again. It does not ask by itself: its journal does not tell that it was removed.
+// voterToReadmit returns the address of a removed voter that is configured again, or "". Such a
+// voter does not ask to join, because its journal does not show the removal.
 func missing(names []string, own answer, answers map[string]answer, away []string) string {
 	for name, a := range answers {
 		addr := address(name, a.ID)

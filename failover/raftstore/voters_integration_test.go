@@ -9,7 +9,8 @@ import (
 	"repld/failover"
 )
 
-// A node that was taken out of the configuration of all others loses its vote, so that one more death does not stop the cluster; one that is put back gets it back.
+// A node that all others have removed from their configurations loses its vote, so that one more
+// failure does not stop the cluster. It regains the vote when it is added again.
 func TestVotersFollowTheNames(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c", "d")

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// has waits until a voter knows the log's voters to be these.
+// waitForVoters waits until a voter reports the given Raft configuration.
 func (c *cluster) has(at string, want ...string) {
 	c.t.Helper()
 	c.until(func() error {

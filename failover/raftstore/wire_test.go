@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// theirStreams connects a raft.NetworkTransport with a layer.
+// networkTransportStreams connects a raft.NetworkTransport to a streamLayer.
 type theirStreams struct {
 	net.Listener
 	ours *layer
@@ -40,7 +40,8 @@ func (s theirStreams) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// Every kind of request passes between this transport and raft's own, which programs of 0.1.0 have, in both directions.
+// Every kind of request works in both directions between this transport and raft.NetworkTransport,
+// which version 0.1.0 uses.
 func TestTransportOfOlderPrograms(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

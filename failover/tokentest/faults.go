@@ -14,23 +14,25 @@ import (
 	"repld/wal"
 )
 
-// World is one token with what it rests on, seen through several stores, and the faults that its kind of store knows.
+// World is a test environment with one token, its backend and several stores. It injects the faults
+// that apply to its kind of store.
 type World interface {
-	// Store is the i-th store as it is now, nil while it does not run.
+	// Store returns the i-th store, or nil while it is not running.
 	Store(i int) failover.Store
-	// Cut has the i-th store reach nothing any more: its storage, etcd, or the other voters. Whether it is told so is up to the kind.
+	// Cut disconnects the i-th store from its storage, from etcd or from the other voters. The
+	// failure may be silent.
 	Cut(i int)
-	// Heal undoes every Cut. What was on its way may still arrive.
+	// Heal undoes every Cut. Messages in flight may still arrive.
 	Heal()
-	// Crash kills everything at once, with the loss of what was not synced, and starts it again: with other stores.
+	// Crash kills everything at once, discards unsynced data, and restarts with new stores.
 	Crash()
 }
 
-// WorldFactory makes an empty token with n stores. It registers the end with t.Cleanup.
+// WorldFactory creates an empty token with n stores and registers their cleanup with t.Cleanup.
 type WorldFactory func(t *testing.T, n int) World
 
-// RunFaults holds that faults can make a store say that it does not know, in time (R12), and never anything that is not so: one holder an epoch (R2), what was won is
-// there afterwards (R3), and whoever asks after a win sees it.
+// RunFaults checks that faults cause only timely errors (R12), never wrong results: each epoch has
+// one holder (R2), a successful update is durable (R3), and every later read sees it.
 func RunFaults(t *testing.T, make WorldFactory) {
 	t.Run("cut off", func(t *testing.T) { testCutOff(t, make(t, 3)) })
 	t.Run("crash", func(t *testing.T) { testCrash(t, make(t, 3)) })
@@ -41,7 +43,7 @@ func RunFaults(t *testing.T, make WorldFactory) {
 // impatient is how long a caller waits for a store that may be cut off.
 const impatient = 200 * time.Millisecond
 
-// inTime calls do with little time and fails when it takes much longer.
+// callWithShortTimeout calls do with a short deadline, and fails the test if do overruns it by far.
 func inTime(t *testing.T, what string, do func(ctx context.Context) error) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), impatient)
@@ -59,7 +61,7 @@ func inTime(t *testing.T, what string, do func(ctx context.Context) error) error
 	}
 }
 
-// eventually takes the next epoch through a store as soon as that works.
+// winNextEpoch retries until holder has acquired the next epoch through the i-th store.
 func eventually(t *testing.T, w World, i int, holder string) (won failover.Record) {
 	t.Helper()
 	until(t, func() error {
@@ -78,7 +80,7 @@ func eventually(t *testing.T, w World, i int, holder string) (won failover.Recor
 	return won
 }
 
-// loads waits until the store answers, and fails when that is older than want.
+// expectLoad waits until Load succeeds, and fails the test if the record is older than want.
 func loads(t *testing.T, w World, i int, want failover.Record) {
 	t.Helper()
 	var got failover.Record
@@ -112,7 +114,8 @@ func until(t *testing.T, holds func() error) {
 	}
 }
 
-// testCutOff: a store that reaches nothing says neither yes nor "another one holds it"; the others go on, and afterwards it knows what they did.
+// testCutOff checks that a disconnected store reports neither success nor conflict, that the others
+// continue, and that it catches up afterwards.
 //
 // Faults: W15 (each kind of token store cut off)
 func testCutOff(t *testing.T, w World) {
@@ -138,7 +141,8 @@ func testCutOff(t *testing.T, w World) {
 	loads(t, w, 2, eventually(t, w, 0, "a"))
 }
 
-// testCrash: what was won outlives the loss of all processes and of what they had not synced, again and again.
+// testCrash checks that successful updates survive repeated crashes of all processes that lose
+// unsynced data.
 //
 // Faults: P1, D22 (each kind of token store killed with everything)
 func testCrash(t *testing.T, w World) {
@@ -155,7 +159,7 @@ func testCrash(t *testing.T, w World) {
 	}
 }
 
-// testWatchOverFault: a watch does not miss what was decided while its store was cut off.
+// testWatchOverFault checks that a watch sees updates made while its store was disconnected.
 func testWatchOverFault(t *testing.T, w World) {
 	first := eventually(t, w, 0, "a")
 	ctx, cancel := context.WithTimeout(t.Context(), 6*patience)
@@ -163,7 +167,7 @@ func testWatchOverFault(t *testing.T, w World) {
 	seen := make(chan failover.Record, 1)
 	failed := make(chan error, 1)
 	go func() {
-		for { // a watch may end with an error while its store is cut off; who watches asks again
+		for { // a watch may fail while its store is disconnected, so retry
 			rec, err := w.Store(0).Watch(ctx, first.Rev)
 			if err == nil {
 				seen <- rec
@@ -188,7 +192,8 @@ func testWatchOverFault(t *testing.T, w World) {
 	}
 }
 
-// testChaos has callers raise the epoch through all stores while they are cut off, healed and crashed, and checks all that they were told.
+// testChaos raises the epoch through all stores during partitions and crashes, and checks every
+// result.
 //
 // Faults: H7, W15 (callers of each kind of token store under cuts and crashes)
 func testChaos(t *testing.T, w World) {
@@ -244,7 +249,7 @@ func testChaos(t *testing.T, w World) {
 	t.Logf("%d wins in %d tries", len(book.won), book.tries)
 }
 
-// pause keeps a caller that is refused at once from taking the time of those who have something to do.
+// pause delays a caller whose requests fail immediately, so that it does not starve the others.
 func pause(ctx context.Context) {
 	t := time.NewTimer(20 * time.Millisecond)
 	defer t.Stop()
@@ -254,17 +259,17 @@ func pause(ctx context.Context) {
 	}
 }
 
-// ledger is what callers were told.
+// resultChecker records the results that callers receive and checks them for consistency.
 type ledger struct {
 	mu      sync.Mutex
 	tries   int
-	floor   failover.Record      // the newest that somebody was told of: whoever asks from now on must see it
-	holders map[wal.Epoch]string // as anybody was told
+	floor   failover.Record      // newest record returned so far; later calls must see it
+	holders map[wal.Epoch]string // holder of each epoch in any result
 	won     map[uint64]string    // by revision
 	wrong   string
 }
 
-// call tries to take the next epoch for who, and reports whether the store told anything.
+// call tries to acquire the next epoch for who, and reports whether the outcome is known.
 func (l *ledger) call(ctx context.Context, s failover.Store, who string) bool {
 	ctx, cancel := context.WithTimeout(ctx, impatient)
 	defer cancel()
@@ -288,7 +293,8 @@ func (l *ledger) call(ctx context.Context, s failover.Store, who string) bool {
 	return true
 }
 
-// saw notes an answer, and that it is not older than what was known when it was asked for.
+// checkResult records rec and checks that it is not older than floor, the newest record known
+// before the call.
 func (l *ledger) saw(what string, floor, rec failover.Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -339,7 +345,7 @@ func (l *ledger) tried() {
 	l.tries++
 }
 
-// more waits for so many more wins and tries.
+// waitForProgress waits for the given numbers of additional wins and attempts.
 func (l *ledger) more(t *testing.T, wins, tries int) {
 	t.Helper()
 	l.mu.Lock()

@@ -17,10 +17,11 @@ import (
 // registers their closing with t.Cleanup.
 type Factory func(t *testing.T, n int) []failover.Store
 
-// patience bounds what the suite waits for.
+// waitTimeout limits each wait in the suite.
 const patience = 10 * time.Second
 
-// Run runs the suite. It holds that one token has one holder in each epoch (R2), whoever asks and however often.
+// Run runs the suite. It checks that each epoch has one holder (R2), regardless of which callers
+// compete and how often.
 func Run(t *testing.T, open Factory) {
 	t.Run("empty", func(t *testing.T) { testEmpty(t, open(t, 1)[0]) })
 	t.Run("set and load", func(t *testing.T) { testSetAndLoad(t, open(t, 2)) })
@@ -34,7 +35,7 @@ func Run(t *testing.T, open Factory) {
 	t.Run("cancelled", func(t *testing.T) { testCancelled(t, open(t, 1)[0]) })
 }
 
-// Next is a valid record for epoch e.
+// Next returns a valid record for epoch e.
 func Next(e wal.Epoch, holder string) failover.Record {
 	return failover.Record{Epoch: e, Holder: holder, Reason: "test", Time: time.Unix(1, 0).UTC(),
 		Sync: wal.SyncSet{Version: uint64(e), Members: []string{"b", "c"}, K: 1}}
@@ -100,7 +101,8 @@ func testStaleRevision(t *testing.T, s []failover.Store) {
 	}
 }
 
-// testEpochRules holds R2 and R3 at the token: the epoch only rises, and one epoch has one holder.
+// testEpochRules checks R2 and R3 at the token: the epoch never decreases, and each epoch has one
+// holder.
 func testEpochRules(t *testing.T, s failover.Store) {
 	ctx := context10(t)
 	mustSet(t, s, 0, Next(5, "a"))
@@ -115,7 +117,7 @@ func testEpochRules(t *testing.T, s failover.Store) {
 	}
 }
 
-// testHistory holds R6: the token remembers under which sets older epochs acked, whoever changes it.
+// testHistory checks R6: every update preserves the sync sets of earlier epochs.
 func testHistory(t *testing.T, s failover.Store) {
 	for i, e := range []wal.Epoch{2, 3, 3, 7} {
 		mustSet(t, s, uint64(i), Next(e, "a"))
@@ -133,7 +135,7 @@ func testHistory(t *testing.T, s failover.Store) {
 	}
 }
 
-// testOneWinner holds H7 of the fault catalogue: promoted on several nodes at once, one wins.
+// testOneWinner checks fault H7: of several concurrent promotions, exactly one wins.
 func testOneWinner(t *testing.T, s []failover.Store) {
 	ctx := context10(t)
 	const each = 4
@@ -162,7 +164,8 @@ func testOneWinner(t *testing.T, s []failover.Store) {
 	}
 }
 
-// testNoLostUpdate has every store raise the epoch many times: as many revisions as successes, each epoch once.
+// testNoLostUpdate raises the epoch many times through every store. Each success must create a
+// revision, and each epoch must be used once.
 func testNoLostUpdate(t *testing.T, s []failover.Store) {
 	ctx := context10(t)
 	const each = 20
@@ -187,7 +190,8 @@ func testNoLostUpdate(t *testing.T, s []failover.Store) {
 	}
 	wg.Wait()
 	rec, err := s[0].Load(ctx)
-	// A success that was overtaken before it returned is reported as a conflict, so there may be more revisions.
+	// An update that is superseded before it returns is reported as a conflict, so there may be
+	// more revisions.
 	if want := len(s) * each; err != nil || rec.Rev < uint64(want) || rec.Epoch != wal.Epoch(rec.Rev) {
 		t.Fatalf("after %d successes: %+v, %v", want, rec, err)
 	}

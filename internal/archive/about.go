@@ -11,10 +11,10 @@ import (
 	"repld/internal/base/secret"
 )
 
-// aboutName is the one object that is not named by what it holds.
+// metadataName is the only object whose name does not identify its content.
 const aboutName = "about.json"
 
-// about says how to read the other objects.
+// metadata describes how to read the other objects.
 type about struct {
 	Format  int       `json:"format"`
 	Cluster string    `json:"cluster"`
@@ -23,7 +23,8 @@ type about struct {
 	Created time.Time `json:"created"`
 }
 
-// openAbout reads about.json and compares it with the options. A bucket's expiry rule may have removed it: then the other objects tell that there is an archive.
+// openMetadata reads about.json and checks it against the options. If a lifecycle rule has deleted
+// it, the other objects show that the archive exists.
 func (a *Archive) openAbout(ctx context.Context, fingerprint string) error {
 	o := a.o
 	var err error
@@ -69,14 +70,15 @@ func (a *Archive) writeAbout(ctx context.Context) error {
 	return a.store.Put(ctx, a.key(aboutName), bytes.NewReader(a.about), int64(len(a.about)))
 }
 
-// keepAbout sees that about.json is there, and younger than a rule of the store that removes objects by their age.
+// refreshMetadata rewrites about.json if it is missing, or old enough for a lifecycle rule to
+// delete it soon.
 func (a *Archive) keepAbout(ctx context.Context) error {
 	i, err := a.store.Stat(ctx, a.key(aboutName))
 	if err == nil && !i.old(time.Now()) {
 		return nil
 	}
 	if errors.Is(err, ErrNotFound) {
-		_, bucket := a.store.(*s3) // it is there or fails; a folder without its disk is empty
+		_, bucket := a.store.(*s3) // a missing bucket fails, but an unmounted directory looks empty
 		there, leftErr := a.left(ctx)
 		if leftErr != nil {
 			return leftErr
@@ -90,10 +92,11 @@ func (a *Archive) keepAbout(ctx context.Context) error {
 	return a.writeAbout(ctx)
 }
 
-// ageMark is how everything begins that age has encrypted.
+// ageMagic is the prefix of all data encrypted with age.
 const ageMark = "age-encryption.org/"
 
-// left reports whether the archive has objects but about.json. ErrKey if they are of another key than is given.
+// hasObjects reports whether the archive has objects other than about.json. It returns ErrKey if
+// they do not match the configured key.
 func (a *Archive) left(ctx context.Context) (bool, error) {
 	for _, folder := range []string{"backups", "log", "objects"} {
 		name := ""
@@ -112,7 +115,7 @@ func (a *Archive) left(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// keyFits compares the key with an object.
+// checkKeyAgainst checks that the configured key matches the named object.
 func (a *Archive) keyFits(ctx context.Context, name string) error {
 	c, err := a.get(ctx, name)
 	if errors.Is(err, ErrDamaged) {

@@ -20,30 +20,30 @@ import (
 // Format is the archive format of this version.
 const Format = 1
 
-// Options say which archive.
+// Options identifies an archive and configures access to it.
 type Options struct {
 	URL     string // see OpenStore
 	KeyFile string // age identities, as age-keygen writes them; empty: not encrypted
 	Cluster string // required
 	Group   string // default "default"
-	Rate    int64  // bytes a second read or sent, 0 = unlimited
+	Rate    int64  // transfer limit in bytes per second; 0 is unlimited
 	Store   Store  // instead of URL, for tests
-	Create  bool   // make it if there is none
+	Create  bool   // create the archive if it does not exist
 }
 
-// Archive is the copies of one group.
+// Archive holds the backups and the archived log of one group.
 type Archive struct {
 	o     Options
 	store Store
 	keys  []age.Identity
 	to    []age.Recipient
 	head  int64  // bytes that encryption puts before content
-	mac   []byte // names of content are keyed with it; nil if not encrypted
+	mac   []byte // HMAC key for content addresses; nil if not encrypted
 	pace  *pace
-	about []byte // what about.json holds
+	about []byte // content of about.json
 }
 
-// Open opens an archive. Errors: ErrNotFound, ErrVersion, ErrKey, or what the store says.
+// Open opens an archive. It may return ErrNotFound, ErrVersion, ErrKey or an error of the store.
 func Open(ctx context.Context, o Options) (*Archive, error) {
 	if o.Group == "" {
 		o.Group = "default"
@@ -88,7 +88,7 @@ func (a *Archive) loadKey() (string, error) {
 	return first.Recipient().String(), a.measureHead()
 }
 
-// CheckKey says what is wrong with a key file; none is right.
+// CheckKey validates a key file. An empty name is valid.
 func CheckKey(file string) error {
 	_, err := (&Archive{o: Options{KeyFile: file}}).loadKey()
 	return err
@@ -108,10 +108,10 @@ func NewKey(file string) (public string, err error) {
 	return id.Recipient().String(), errors.Join(err, f.Sync(), f.Close())
 }
 
-// key is the store's key of a name within this archive.
+// key returns the store key of a name in this archive.
 func (a *Archive) key(name string) string { return path.Join(a.o.Cluster, a.o.Group, name) }
 
-// hasher is the hash that names content.
+// hasher returns the hash that computes content addresses.
 func (a *Archive) hasher() hash.Hash {
 	if a.mac != nil {
 		return hmac.New(sha256.New, a.mac)
@@ -121,7 +121,8 @@ func (a *Archive) hasher() hash.Hash {
 
 func sumOf(h hash.Hash) string { return hex.EncodeToString(h.Sum(nil)) }
 
-// put stores content under a name, encrypted if there is a key. It makes no archive: a folder whose disk is not mounted looks like an empty one.
+// put stores an object, encrypted if there is a key. It never creates the archive, because an
+// unmounted directory looks like an empty one.
 func (a *Archive) put(ctx context.Context, name string, r io.Reader, size int64) error {
 	if err := a.keepAbout(ctx); err != nil {
 		return err
@@ -150,13 +151,14 @@ func (a *Archive) put(ctx context.Context, name string, r io.Reader, size int64)
 	return err
 }
 
-// sealed is how many bytes age makes of n: its head, and 16 bytes for each 64 KiB.
+// encryptedSize returns the size of n bytes after encryption, which adds a header and 16 bytes per
+// 64 KiB.
 func (a *Archive) sealed(n int64) int64 {
 	const block, tag = 64 << 10, 16
 	return a.head + n + tag*max(1, (n+block-1)/block)
 }
 
-// measureHead finds out how long age's head is.
+// measureAgeHeader sets ageHeaderSize by encrypting an empty input.
 func (a *Archive) measureHead() error {
 	var b bytes.Buffer
 	w, err := age.Encrypt(&b, a.to...)
@@ -167,7 +169,8 @@ func (a *Archive) measureHead() error {
 	return err
 }
 
-// list calls fn with the names of this archive's objects below a folder. Others are passed over: tools make empty objects for folders, NFS keeps files that were removed while open.
+// list calls fn for each of this archive's objects in folder. It skips foreign names, such as the
+// folder placeholders of some tools and the files that NFS keeps after an open file is deleted.
 func (a *Archive) list(ctx context.Context, folder string, fn func(name string, i Info) error) error {
 	base := a.key("") + "/"
 	return a.store.List(ctx, base+folder+"/", func(i Info) error {
@@ -183,7 +186,7 @@ var (
 	objectPattern = regexp.MustCompile(`^objects/[0-9a-f]{2}/[0-9a-f]{64}$`)
 )
 
-// ours reports whether a name is one that an archive gives.
+// isArchiveObject reports whether name has the form of an archive object's name.
 func ours(name string) bool {
 	_, err := parseChunk(name, 0)
 	return err == nil || backupPattern.MatchString(name) || objectPattern.MatchString(name) || labelPattern.MatchString(name)

@@ -18,7 +18,7 @@ import (
 	"repld/wal"
 )
 
-// stores opens an archive of every kind of store: a folder, an S3 server, both with and without a key.
+// forEachStore calls fn for a directory and for an S3 server, each with and without a key.
 func stores(t *testing.T, fn func(t *testing.T, o Options)) {
 	fake := gofakes3.New(s3mem.New())
 	srv := httptest.NewServer(fake.Server())
@@ -44,7 +44,7 @@ func stores(t *testing.T, fn func(t *testing.T, o Options)) {
 	}
 }
 
-// What goes in comes out, is not sent twice, and is listed; the same in every kind of store.
+// In every kind of store, data can be read back and listed, and is not uploaded twice.
 func TestStores(t *testing.T) {
 	stores(t, func(t *testing.T, o Options) {
 		ctx := t.Context()

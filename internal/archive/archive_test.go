@@ -17,7 +17,7 @@ import (
 	"repld/wal"
 )
 
-// source makes files of a state.
+// source creates a state whose files have the given contents.
 func source(t *testing.T, lsn wal.LSN, contents ...string) Source {
 	t.Helper()
 	s := Source{FS: vfs.Default, Dir: t.TempDir(), Node: "a", Position: wal.Position{Epoch: 1, LSN: lsn, Hash: wal.Hash(lsn)}, Digest: 7}
@@ -45,7 +45,7 @@ func frames(t *testing.T, from wal.Position, epoch wal.Epoch, n int) []*wal.Fram
 	return out
 }
 
-// Every single flipped byte of every object is found by Check, and so is every object that is missing or cut short.
+// Check detects every flipped byte, and every missing or truncated object.
 func TestCheckFindsEveryFlippedByte(t *testing.T) {
 	for _, keyed := range []bool{false, true} {
 		t.Run(fmt.Sprintf("key=%t", keyed), func(t *testing.T) {
@@ -94,7 +94,7 @@ func TestCheckFindsEveryFlippedByte(t *testing.T) {
 					step = 5
 				}
 				if keyed && os.Getenv("NIGHTLY") == "" {
-					step = 11 // age's own checksums are not ours to test; a sample shows that they are asked
+					step = 11 // a sample suffices to show that age verifies its checksums
 				}
 				for i := 0; i < len(whole); i += step {
 					bad := bytes.Clone(whole)
@@ -125,7 +125,8 @@ func TestCheckFindsEveryFlippedByte(t *testing.T) {
 	}
 }
 
-// Two histories side by side: the path follows the one of the higher epoch, through the middle of a piece of the other, and no gap is passed over.
+// With two branches, the path follows the higher epoch, even from the middle of the other branch's
+// chunk, and never skips a gap.
 func TestPath(t *testing.T) {
 	ctx := t.Context()
 	a, err := Open(ctx, Options{URL: "file://" + t.TempDir(), Cluster: "shop", Create: true})
@@ -134,7 +135,7 @@ func TestPath(t *testing.T) {
 	}
 	from := wal.Position{Epoch: 1, LSN: 4, Hash: 4}
 	old := frames(t, from, 1, 8)
-	branch := frames(t, old[4].End(), 2, 5) // the last 3 were given up
+	branch := frames(t, old[4].End(), 2, 5) // the last 3 were discarded
 	put := func(f ...*wal.Frame) {
 		t.Helper()
 		if _, err := a.PutFrames(ctx, f); err != nil {
@@ -142,7 +143,7 @@ func TestPath(t *testing.T) {
 		}
 	}
 	put(old[:2]...)
-	put(old[2:]...) // goes on beyond the branch
+	put(old[2:]...) // extends beyond the branch point
 	put(branch[:2]...)
 	put(branch[1:]...) // another node's, overlapping
 	chunks, err := a.Chunks(ctx)
@@ -174,7 +175,7 @@ func TestPath(t *testing.T) {
 	}
 }
 
-// A history that is wanted up to a record before a gap is found, unless a newer epoch may have given that record up.
+// A target before a gap is reachable, unless a newer epoch may have discarded it.
 func TestPathToBeforeAGap(t *testing.T) {
 	t.Parallel()
 	from := wal.Position{Epoch: 1, LSN: 4, Hash: 4}
@@ -183,7 +184,7 @@ func TestPathToBeforeAGap(t *testing.T) {
 		return Chunk{First: f[0].First, Prev: f[0].Prev, End: f[len(f)-1].End()}
 	}
 	gap := []Chunk{piece(log[:2]...), piece(log[2:4]...), piece(log[6:]...)} // to LSN 12, and from 17 on
-	on := append(gap[:3:3], piece(frames(t, log[7].End(), 2, 2)...))         // the epoch behind the gap is followed by another one
+	on := append(gap[:3:3], piece(frames(t, log[7].End(), 2, 2)...))         // Another epoch follows the one after the gap.
 	newer := append(gap[:2:2], piece(frames(t, log[5].End(), 2, 2)...))
 	for _, tc := range []struct {
 		name   string
@@ -205,7 +206,8 @@ func TestPathToBeforeAGap(t *testing.T) {
 	}
 }
 
-// A backup of a history that was given up leads nowhere, whether the newer one has come as far or not, and whether a piece begins behind it or before.
+// No path starts from a backup of discarded records, whether or not the new epoch has reached its
+// LSN, and wherever the chunks begin.
 func TestFollowGivenUp(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -216,7 +218,7 @@ func TestFollowGivenUp(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		pieces [][]*wal.Frame
-		good   int // steps from the good one
+		good   int // number of steps from the valid backup
 	}{
 		{"not as far", [][]*wal.Frame{old, branch[:1]}, 2},
 		{"just as far", [][]*wal.Frame{old, branch[:3]}, 2},
@@ -272,7 +274,7 @@ func TestFollowGivenUp(t *testing.T) {
 	}
 }
 
-// meddler calls a function before something is put or listed.
+// hookStore calls a function before each Put and List.
 type meddler struct {
 	Store
 	before func(key string)
@@ -288,7 +290,8 @@ func (m *meddler) List(ctx context.Context, prefix string, fn func(Info) error) 
 	return m.Store.List(ctx, prefix, fn)
 }
 
-// An expire beside a backup that uses what an attempt before has sent costs no object, or says so.
+// An Expire that runs during a resumed backup either deletes none of its objects or reports the
+// loss.
 func TestExpireBesideCreate(t *testing.T) {
 	t.Parallel()
 	for _, during := range []string{"backups", "objects"} {
@@ -303,7 +306,7 @@ func TestExpireBesideCreate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := m.Delete(ctx, a.key(old.name())); err != nil { // as if it had been killed before
+		if err := m.Delete(ctx, a.key(old.name())); err != nil { // simulate an interrupted attempt
 			t.Fatal(err)
 		}
 		create := func() {
@@ -324,7 +327,7 @@ func TestExpireBesideCreate(t *testing.T) {
 				}
 			}
 		}
-		if during == "objects" { // a whole backup while expire is at work
+		if during == "objects" { // run a whole backup during Expire
 			once("/objects/", create)
 			if err := expire(); !errors.Is(err, ErrNotFound) {
 				t.Errorf("expire has removed what a new backup names: %v", err)
@@ -344,7 +347,7 @@ func TestExpireBesideCreate(t *testing.T) {
 	}
 }
 
-// A folder whose disk is not mounted any more is not taken for the archive.
+// An unmounted directory is not mistaken for the archive.
 func TestArchiveGone(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

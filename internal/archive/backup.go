@@ -29,12 +29,12 @@ type Backup struct {
 	ID       string       `json:"id"`
 	Cluster  string       `json:"cluster"`
 	Group    string       `json:"group"`
-	History  string       `json:"history,omitempty"` // its id; "" if not known
-	Node     string       `json:"node"`              // that made it
+	History  string       `json:"history,omitempty"` // history id, or "" if unknown
+	Node     string       `json:"node"`              // node that took the backup
 	Position wal.Position `json:"position"`
-	Digest   wal.Hash     `json:"digest"` // of the state's rows, see kv.Digest
+	Digest   wal.Hash     `json:"digest"` // digest of the state's rows; see kv.Digest
 	Keys     int64        `json:"keys"`
-	Written  time.Time    `json:"written,omitzero"` // when the frame that ends at Position was, by the active's clock; zero if not known
+	Written  time.Time    `json:"written,omitzero"` // Written is when the frame that ends at Position was written, by the active's clock. It is zero if unknown.
 	Created  time.Time    `json:"created"`          // by the clock of Node
 	Note     string       `json:"note,omitempty"`
 	Files    []File       `json:"files"`
@@ -49,7 +49,8 @@ type File struct {
 	Object string   `json:"object"` // 64 hex digits
 }
 
-// Moment is the time of the newest record in it; if that is not known, when the backup was made.
+// RecoveryTime returns the time of the backup's newest record, or its creation time if that is
+// unknown.
 func (b Backup) Moment() time.Time {
 	if b.Written.IsZero() {
 		return b.Created
@@ -57,7 +58,7 @@ func (b Backup) Moment() time.Time {
 	return b.Written
 }
 
-// Bytes is the size of all files.
+// Bytes returns the total size of the files.
 func (b Backup) Bytes() (n int64) {
 	for _, f := range b.Files {
 		n += f.Size
@@ -65,7 +66,7 @@ func (b Backup) Bytes() (n int64) {
 	return n
 }
 
-// Source is a state on disk that does not change.
+// Source is an immutable state on disk to be backed up.
 type Source struct {
 	FS       vfs.FS
 	Dir      string
@@ -76,20 +77,21 @@ type Source struct {
 	Digest   wal.Hash
 	Keys     int64
 	Note     string
-	Files    []File // without Object
+	Files    []File // Object is not set
 }
 
-// Progress is how far a long piece of work is.
+// Progress reports how far a backup, fetch or check has come.
 type Progress struct {
 	Files, FilesTotal int
-	Bytes, Total      int64 // looked at
-	Sent              int64 // of these, that went over the wire
+	Bytes, Total      int64 // bytes processed, and the total
+	Sent              int64 // the part of Bytes that was transferred
 }
 
-// parallel is how many objects are on their way at once.
+// maxParallelTransfers is the number of objects transferred concurrently.
 const parallel = 4
 
-// Create makes a backup of a state. Files whose content is in the store already are not sent. What an attempt before has sent is found, too: so it resumes.
+// Create backs up a state. It skips files whose content is already in the store, so it also resumes
+// an interrupted attempt.
 func (a *Archive) Create(ctx context.Context, src Source, progress func(Progress)) (Backup, error) {
 	id := make([]byte, 6)
 	if _, err := rand.Read(id); err != nil {
@@ -114,12 +116,14 @@ func (a *Archive) Create(ctx context.Context, src Source, progress func(Progress
 	if err := a.put(ctx, b.name(), bytes.NewReader(text), int64(len(text))); err != nil {
 		return b, err
 	}
-	// Until now no backup named what an earlier attempt had sent, or an old backup shared: an Expire beside this may have removed it.
+	// Until the manifest was written, a concurrent Expire could delete objects reused from an
+	// earlier attempt or an old backup. Upload any that are missing now.
 	_, err = a.sendAll(ctx, src, b, nil)
 	return b, err
 }
 
-// sendAll makes the objects of all files exist, fills in their names and returns how many bytes that took.
+// uploadAll ensures that every file's object exists, sets File.Object, and returns the number of
+// bytes uploaded.
 func (a *Archive) sendAll(ctx context.Context, src Source, b Backup, progress func(Progress)) (int64, error) {
 	var sent atomic.Int64
 	report := meter(len(b.Files), b.Bytes(), &sent, progress)
@@ -144,18 +148,20 @@ func (a *Archive) sendAll(ctx context.Context, src Source, b Backup, progress fu
 
 func (b Backup) name() string { return fmt.Sprintf("backups/%020d-%s.json", b.Position.LSN, b.ID) }
 
-// Known reports whether the newest backup has a file of this name, size and hash. A new backup does not send it again.
+// Known returns a function that reports whether the newest backup has a file with the same name,
+// size and hash. A new backup does not upload such a file again.
 func (a *Archive) Known(ctx context.Context) (func(File) bool, error) {
 	known, err := a.knownObjects(ctx)
 	return func(f File) bool { return known[File{Name: f.Name, Size: f.Size, Hash: f.Hash}] != "" }, err
 }
 
-// knownObjects says by name, size and hash which object holds a file of the newest backup, so that unchanged files need not be read again.
+// knownObjects maps the name, size and hash of each file of the newest backup to its object, so
+// that unchanged files need not be read again.
 func (a *Archive) knownObjects(ctx context.Context) (map[File]string, error) {
 	known := map[File]string{}
 	all, err := a.Backups(ctx)
 	if err != nil || len(all) == 0 {
-		return known, nil // a damaged one does not keep a new one from being made
+		return known, nil // a damaged backup must not prevent a new one
 	}
 	for _, f := range all[len(all)-1].Files {
 		known[File{Name: f.Name, Size: f.Size, Hash: f.Hash}] = f.Object
@@ -163,7 +169,7 @@ func (a *Archive) knownObjects(ctx context.Context) (map[File]string, error) {
 	return known, nil
 }
 
-// send makes the object of a file exist and returns how many bytes that took.
+// upload ensures that a file's object exists and returns the number of bytes uploaded.
 func (a *Archive) send(ctx context.Context, fs vfs.FS, path string, f *File) (int64, error) {
 	if f.Object == "" {
 		h := a.hasher()
@@ -187,18 +193,19 @@ func (a *Archive) send(ctx context.Context, fs vfs.FS, path string, f *File) (in
 	if err := a.put(ctx, objectName(f.Object), io.TeeReader(r, h), f.Size); err != nil {
 		return 0, err
 	}
-	if got := sumOf(h); got != f.Object { // the disk gave other bytes than before
+	if got := sumOf(h); got != f.Object { // the disk returned different bytes
 		return 0, errors.Join(fmt.Errorf("%w: the file's hash changed from %s to %s between two reads", ErrDamaged, f.Object, got), a.store.Delete(ctx, a.key(objectName(f.Object))))
 	}
 	return f.Size, nil
 }
 
-// keep reports whether an object is there, and makes an old one young again, so that no rule of the store removes it before the backup that uses it now.
+// refreshObject reports whether an object exists. It renews the timestamp of an old one, so that a
+// lifecycle rule does not delete it before the backup that now uses it.
 func (a *Archive) keep(ctx context.Context, name string) (bool, error) {
 	i, err := a.store.Stat(ctx, a.key(name))
 	if err == nil && i.old(time.Now()) {
 		if err := a.store.Renew(ctx, a.key(name)); err != nil {
-			return false, ctx.Err() // not every store can, and it may be gone
+			return false, ctx.Err() // upload it again: renewal is unsupported, or the object is gone
 		}
 	}
 	if errors.Is(err, ErrNotFound) {
@@ -225,7 +232,8 @@ func readFile(ctx context.Context, fs vfs.FS, path string, into io.Writer) (int6
 
 func objectName(object string) string { return "objects/" + object[:2] + "/" + object }
 
-// meter reports progress from many goroutines, one call at a time.
+// newProgressReporter returns a function that reports one finished file. It is safe for concurrent
+// use and serializes the calls to progress.
 func meter(files int, total int64, sent *atomic.Int64, progress func(Progress)) func(bytes int64) {
 	var mu sync.Mutex
 	p := Progress{FilesTotal: files, Total: total}
@@ -239,7 +247,8 @@ func meter(files int, total int64, sent *atomic.Int64, progress func(Progress)) 
 	}
 }
 
-// Backups lists the backups in the order of their positions, a later epoch behind an earlier one that went on further. Manifests that cannot be read are told in the error, beside the list of the others.
+// Backups lists the backups, ordered by epoch and then by LSN. If some manifests are unreadable, it
+// returns the others together with an error that names them.
 func (a *Archive) Backups(ctx context.Context) ([]Backup, error) {
 	var names []string
 	err := a.list(ctx, "backups", func(name string, _ Info) error {
@@ -290,7 +299,7 @@ func (a *Archive) backup(ctx context.Context, name string) (Backup, error) {
 	return b, nil
 }
 
-// Fetch puts the files of a backup into an empty folder, checked and durable.
+// Fetch downloads the files of a backup into an empty directory, and verifies and syncs them.
 func (a *Archive) Fetch(ctx context.Context, b Backup, dir string, progress func(Progress)) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -324,12 +333,13 @@ func (a *Archive) fetch(ctx context.Context, f File, path string) error {
 	return errors.Join(err, out.Sync(), out.Close())
 }
 
-// Read writes the content of a file of a backup to w and checks it by its hash. What w got counts only without an error.
+// Read writes the content of a backup file to w and verifies its hash. The data is valid only if
+// Read returns nil.
 func (a *Archive) Read(ctx context.Context, f File, w io.Writer) error {
 	return a.checkObject(ctx, f, w)
 }
 
-// checkObject reads a file's object into w and compares it with its name.
+// checkObject copies a file's object to w and verifies its hash and size.
 func (a *Archive) checkObject(ctx context.Context, f File, w io.Writer) error {
 	r, err := a.get(ctx, objectName(f.Object))
 	if err != nil {
@@ -337,7 +347,7 @@ func (a *Archive) checkObject(ctx context.Context, f File, w io.Writer) error {
 	}
 	defer r.Close()
 	h := a.hasher()
-	n, err := io.Copy(io.MultiWriter(h, w), r) // w may be a vfs.File, which may change what it is given
+	n, err := io.Copy(io.MultiWriter(h, w), r) // hash first: a vfs.File may modify the buffer
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.Object, err)
 	}

@@ -15,23 +15,24 @@ import (
 	"repld/wal"
 )
 
-// Report is what Check has found.
+// Report is the result of Check.
 type Report struct {
 	Backups  int          `json:"backups"`
-	Objects  int          `json:"objects"` // that backups name
+	Objects  int          `json:"objects"` // objects referenced by backups
 	Bytes    int64        `json:"bytes"`
 	Chunks   int          `json:"chunks"`
-	From     wal.Position `json:"from"`             // of the oldest backup behind the last gap: every moment from there to To can be restored
-	To       wal.Position `json:"to"`               // the newest one
-	Expires  time.Time    `json:"expires,omitzero"` // when a rule of the store removes the first object that a backup needs
+	From     wal.Position `json:"from"`             // From is the position of the oldest backup after the last gap. Any point from From to To can be restored.
+	To       wal.Position `json:"to"`               // latest recovery point
+	Expires  time.Time    `json:"expires,omitzero"` // Expires is when a lifecycle rule will first delete an object that a backup needs.
 	Problems []string     `json:"problems,omitempty"`
 }
 
-// maxProblems bounds a report.
+// maxProblems limits the length of Report.Problems.
 const maxProblems = 50
 
-// Check looks whether everything is there that the backups and a restore to any moment between From and To need. With deep it reads every byte of it. The error is
-// ErrDamaged when there are Problems.
+// Check verifies that all objects exist that are needed by the backups and by a restore to any
+// point between From and To. If deep is set, it also reads every byte. It returns ErrDamaged if the
+// report has Problems.
 func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress)) (Report, error) {
 	var r Report
 	var mu sync.Mutex
@@ -123,7 +124,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 		path, err := a.Follow(ctx, chunks, b.Position, 0, 0)
 		newest := r.To == wal.Position{}
 		if errors.Is(err, ErrHistory) {
-			continue // no damage, as long as another one leads to the end
+			continue // not damage, provided that another backup leads to the end
 		}
 		if newest {
 			r.From, r.To = b.Position, b.Position

@@ -9,7 +9,8 @@ import (
 	"filippo.io/age"
 )
 
-// stored is an object as the store gives it. It remembers the store's error: what ends by one, because a network broke say, is not damaged.
+// rawReader reads an object as stored. It records the store's error, so that a failure such as a
+// network error is not mistaken for damage.
 type stored struct {
 	io.Reader
 	io.Closer
@@ -25,7 +26,8 @@ func (s *stored) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// content is what an object holds, decrypted. Its reader's errors are the store's, or ErrDamaged when decryption found other bytes than were written.
+// contentReader reads an object's decrypted content. It returns the store's errors, or ErrDamaged
+// if decryption detects corruption.
 type content struct {
 	*stored
 	plain io.Reader
@@ -43,7 +45,7 @@ func (c *content) Read(b []byte) (int, error) {
 	return n, fmt.Errorf("%w: %w", ErrDamaged, err)
 }
 
-// get opens content by its name.
+// get opens the named object for reading.
 func (a *Archive) get(ctx context.Context, name string) (*content, error) {
 	r, err := a.store.Get(ctx, a.key(name))
 	if err != nil {

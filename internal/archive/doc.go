@@ -1,21 +1,30 @@
-// Package archive keeps copies of a group outside its nodes: backups of the state, and the log without a gap, in a folder or an S3-compatible store.
+// Package archive stores a group's backups and its continuous log outside the cluster, in a
+// directory or an S3-compatible store, for point-in-time recovery and log shipping.
 //
 //	PREFIX/CLUSTER/GROUP/
-//	  about.json                       format; whether objects are encrypted
-//	  history/ID                       empty; names the history that the archive belongs to
-//	  objects/ab/abcdef…               files of states, named by their content: what is there already is not sent again
-//	  backups/LSN-ID.json              a backup: position, digest, files; written last, so that it is whole or not there
-//	  log/FIRST-LAST-EPOCH-PREV-END    frames, byte for byte as on disk and on the wire; PREV and END are chain hashes
+//	  about.json                     format version and whether objects are encrypted
+//	  history/ID                     empty; names the history that the archive belongs to
+//	  objects/ab/abcdef…             state files, content-addressed and uploaded only once
+//	  backups/LSN-ID.json            backup manifest (position, digest, files); written
+//	                                 last, so a backup is either complete or absent
+//	  log/FIRST-LAST-EPOCH-PREV-END  frames, exactly as on disk and on the wire; PREV and
+//	                                 END are chain hashes
 //
 // # Guarantees
 //
-//   - Nothing in the store is ever changed: an object is written once under a name that says what it holds. Whatever is killed at whatever moment leaves objects that nobody
-//     names (expire removes them) and nothing else; doing it again finds them and sends the rest.
-//   - A store may remove objects by a rule of its own that goes by their age: what a new backup shares with older ones is made young again, and about.json is written again.
-//   - Everything is checked on the way back: objects by their SHA-256 (keyed, if encrypted), frames by their own hashes and by the chain, which also
-//     shows that no piece is missing, twice there, or of another history.
-//   - Only committed frames are archived. After a promotion that gave records up, two histories lie side by side; a Path follows one of them, the newest epoch's unless told otherwise.
-//   - Memory does not depend on sizes: everything is streamed, a chunk of log has a limit.
+//   - Objects are immutable, and each name identifies its content. A crash at any point leaves only
+//     unreferenced objects, which expiry removes. A retry reuses them and uploads the rest.
+//   - The store may delete objects by age with a lifecycle rule. Each backup refreshes the
+//     timestamps of the objects that it reuses, and rewrites about.json.
+//   - Everything is verified when it is read: objects by their SHA-256 (keyed if encrypted), and
+//     frames by their own hashes and the hash chain. The chain also detects chunks that are
+//     missing, duplicated or from another history.
+//   - Only committed frames are archived. After a promotion that discarded records, the archive
+//     contains two branches of the log. A Path follows one of them, by default that of the newest
+//     epoch.
+//   - Memory use does not depend on the data size, because all data is streamed and log chunks have
+//     a size limit.
 //
-// With a key file, a file of age identities, every object but about.json is encrypted on this side; names of content are then keyed too, so that they tell nothing.
+// With a key file of age identities, every object except about.json is encrypted on the client.
+// Content addresses are then keyed too, so that they reveal nothing about the data.
 package archive

@@ -9,10 +9,11 @@ import (
 	"io"
 )
 
-// maxDocument bounds a document that is read whole: the manifest of a backup, which takes some 200 bytes a file.
+// maxDocument limits a document that is read into memory. A backup manifest takes about 200 bytes
+// per file.
 const maxDocument = 64 << 20
 
-// encode writes a document: a line with the SHA-256 of the rest, then JSON. A flipped bit anywhere is found.
+// encode returns v as JSON, preceded by a line with its SHA-256 so that any corruption is detected.
 func encode(v any) ([]byte, error) {
 	body, err := json.Marshal(v)
 	if err != nil {

@@ -11,26 +11,27 @@ import (
 	"repld/wal"
 )
 
-// Policy says what Expire keeps.
+// Policy is the retention policy of Expire.
 type Policy struct {
-	Keep  int           // the newest so many backups of the current history, at least 1
-	Age   time.Duration // and all that are younger, 0 = none
-	Grace time.Duration // objects that nobody names are kept for so long: a backup may be going on that will. Default 24 h
-	Plan  bool          // say it only
+	Keep  int           // number of newest backups of the current history to keep, at least 1
+	Age   time.Duration // also keep backups younger than this; 0 disables
+	Grace time.Duration // Grace is how long unreferenced objects are kept, because a running backup may need them. The default is 24 h.
+	Plan  bool          // dry run
 }
 
-// Expired is what Expire removed, or would.
+// Expired describes what Expire removed, or would remove in a dry run.
 type Expired struct {
 	Backups []string `json:"backups"`
 	Kept    int      `json:"kept"`
 	Objects int      `json:"objects"`
 	Chunks  int      `json:"chunks"`
 	Bytes   int64    `json:"bytes"`
-	Left    string   `json:"left,omitempty"` // why parts of uploads that were broken off could not be looked for
+	Left    string   `json:"left,omitempty"` // why incomplete uploads could not be cleaned up
 }
 
-// Expire removes old backups, then what no backup that is left needs: objects, and log from before the oldest one. It refuses when a manifest cannot be read, because what that
-// names would be removed.
+// Expire removes old backups, then the objects that no remaining backup needs, and the log before
+// the oldest one. It fails if a manifest is unreadable, because that backup's objects would be
+// removed.
 func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
 	var out Expired
 	if p.Keep < 1 {
@@ -89,7 +90,7 @@ func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
 	}
 	if !p.Plan {
 		if err := a.store.Sweep(ctx, a.key("")+"/", now.Add(-p.Grace)); err != nil {
-			out.Left = err.Error() // it takes a right of its own, and costs room only
+			out.Left = err.Error() // not fatal: it needs an extra permission and only frees space
 		}
 	}
 	if err != nil || out.Kept == 0 {
@@ -104,7 +105,8 @@ func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
 	})
 }
 
-// unharmed looks for backups that ended while objects were removed and name one of those. A backup that ends later looks itself.
+// checkConcurrentBackups returns an error if a backup that finished during the expiry references a
+// removed object. A backup that finishes later checks that itself.
 func (a *Archive) unharmed(ctx context.Context, gone map[string]bool) error {
 	all, err := a.Backups(ctx)
 	for _, b := range all {

@@ -12,8 +12,8 @@ import (
 // Place names one archive in a store.
 type Place struct{ Cluster, Group string }
 
-// Find lists the archives in a store, by the names of their objects, all of which it lists.
-// A cluster other than "" limits the search. It returns ErrNotFound if there is no archive.
+// Find returns the archives in a store, which requires listing all of its objects. A non-empty
+// cluster limits the search. Find returns ErrNotFound if there is no archive.
 func Find(ctx context.Context, url, cluster string) ([]Place, error) {
 	s, err := OpenStore(url)
 	if err != nil {

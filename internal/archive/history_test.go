@@ -21,7 +21,7 @@ func TestClaim(t *testing.T) {
 	}
 }
 
-// R23: a claim that another one overtakes is withdrawn.
+// R23: a claim that loses a race is withdrawn.
 func TestConcurrentClaims(t *testing.T) {
 	dir := t.TempDir()
 	first, second := openFolder(t, dir), openFolder(t, dir)

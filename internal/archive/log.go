@@ -13,15 +13,16 @@ import (
 	"repld/wal"
 )
 
-// Chunk is a piece of archived log: frames that follow each other.
+// Chunk is one object of the archived log. It holds consecutive frames.
 type Chunk struct {
-	First wal.LSN      // of its first record
-	Prev  wal.Hash     // end of the frame before
-	End   wal.Position // of its last frame
+	First wal.LSN      // LSN of its first record
+	Prev  wal.Hash     // chain hash at the end of the preceding frame
+	End   wal.Position // end of its last frame
 	Size  int64        // as stored
 }
 
-// before is the position that the chunk continues, without its epoch, which the name does not tell.
+// predecessor returns the LSN and hash that the chunk continues from. The chunk's name does not
+// include that position's epoch.
 func (c Chunk) before() (wal.LSN, wal.Hash) { return c.First - 1, c.Prev }
 
 func (c Chunk) name() string {
@@ -41,10 +42,10 @@ func parseChunk(name string, size int64) (Chunk, error) {
 	return c, nil
 }
 
-// ChunkBytes is the size at which a piece of log is closed; frames are never split.
+// ChunkBytes is the size at which a chunk is closed. Frames are never split.
 const ChunkBytes = 4 << 20
 
-// PutFrames archives frames that follow each other. Doing it again is no error.
+// PutFrames archives consecutive frames as one chunk. It is idempotent.
 func (a *Archive) PutFrames(ctx context.Context, frames []*wal.Frame) (Chunk, error) {
 	first, last := frames[0], frames[len(frames)-1]
 	c := Chunk{First: first.First, Prev: first.Prev, End: last.End()}
@@ -72,7 +73,7 @@ func (a *Archive) Chunks(ctx context.Context) ([]Chunk, error) {
 	return all, err
 }
 
-// ReadChunk calls fn with the frames of a piece and checks that they are what its name says.
+// ReadChunk calls fn for each frame of a chunk and verifies that the frames match the chunk's name.
 func (a *Archive) ReadChunk(ctx context.Context, c Chunk, fn func(*wal.Frame) error) error {
 	r, err := a.get(ctx, c.name())
 	if err != nil {
@@ -86,7 +87,7 @@ func (a *Archive) ReadChunk(ctx context.Context, c Chunk, fn func(*wal.Frame) er
 		if err == nil && (f.First != lsn+1 || f.Prev != hash || f.Last() > c.End.LSN) {
 			err = fmt.Errorf("%w: frame of LSN %d does not continue LSN %d", ErrDamaged, f.First, lsn)
 		}
-		if r.err != nil { // the store's, not the frame's
+		if r.err != nil { // a store error, not damage
 			err = r.err
 		} else if errors.Is(err, wal.ErrCorrupt) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, wal.ErrVersion) || errors.Is(err, wal.ErrTooLarge) {
 			err = fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -111,14 +112,16 @@ func (a *Archive) ReadChunk(ctx context.Context, c Chunk, fn func(*wal.Frame) er
 	return nil
 }
 
-// Step is a piece of a Path: a chunk, of which frames up to To are part of the history.
+// Step is one element of a Path: a chunk whose frames up to To belong to the history.
 type Step struct {
 	Chunk
 	To wal.LSN
 }
 
-// Path chooses the pieces that lead from a position to the end of the newest history: of the highest epoch, at most epoch if that is not 0. Pieces may overlap (two nodes
-// archived) and branch off (records were given up): it is found backwards, from the end, by the chain hashes. ErrGap if it does not reach back to from.
+// Path returns the chunks that lead from a position to the end of the log of the highest epoch,
+// which a nonzero epoch caps. Chunks may overlap, if two nodes archived, or branch, if records were
+// discarded. Path therefore follows the chain hashes backwards from the end. It returns ErrGap if
+// the chain does not reach from.
 func Path(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
 	path, err := back(chunks, from, epoch)
 	if err != nil {
@@ -127,7 +130,7 @@ func Path(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
 	return path, nil
 }
 
-// back is Path, but with ErrGap it returns the pieces behind the gap, if there are any.
+// traceBack is like Path, but with ErrGap it also returns any chunks after the gap.
 func back(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
 	byEnd := map[wal.LSN][]Chunk{}
 	var last Chunk
@@ -141,7 +144,7 @@ func back(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
 		}
 	}
 	switch {
-	case from == last.End || from.Ahead(last.End): // an older epoch may have gone on beyond from
+	case from == last.End || from.Ahead(last.End): // an older epoch may extend beyond from
 		return nil, nil
 	case last.End.LSN <= from.LSN:
 		return nil, fmt.Errorf("%w: epoch %d does not include position %s", ErrHistory, last.End.Epoch, from)
@@ -166,7 +169,8 @@ func back(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
 	}
 }
 
-// Behind is the LSN behind which all records up to at, the end of a piece, are archived without a gap; 0: all that there ever were.
+// ContiguousAfter returns the LSN after which the archive has every record up to at, which must be
+// the end of a chunk. It returns 0 if the log is complete from the start.
 func Behind(chunks []Chunk, at wal.Position) wal.LSN {
 	until := slices.DeleteFunc(slices.Clone(chunks), func(c Chunk) bool { return c.End.Ahead(at) })
 	path, err := back(until, wal.Position{}, 0)
@@ -176,14 +180,15 @@ func Behind(chunks []Chunk, at wal.Position) wal.LSN {
 	return path[0].First - 1
 }
 
-// PathTo is Path for a history that is wanted up to an LSN only: a gap behind that does not matter, if the history goes on behind it in the epoch in which it ends before it, for one epoch has
-// one history (R2). Otherwise it is not known whether the records before the gap were given up.
+// PathTo is like Path, but needs the log only up to the LSN to. A later gap is tolerated if the
+// epoch is the same on both sides of it, because one epoch has only one history (R2). Otherwise the
+// records before the gap may have been discarded.
 func PathTo(chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]Step, error) {
 	path, err := back(chunks, from, epoch)
 	if err == nil {
 		return path, nil
 	}
-	newest := wal.Epoch(0) // of the history just behind the gap, at least
+	newest := wal.Epoch(0) // epoch of the first chunk after the gap
 	if len(path) > 0 {
 		newest = path[0].End.Epoch
 	}
@@ -204,7 +209,9 @@ func PathTo(chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]S
 	return short, nil
 }
 
-// Follow is Path, or PathTo if to is not 0, for a position that may be of a history that was given up. Names do not tell when the first piece begins before the position: it is read then.
+// Follow is like Path, or PathTo if to is not 0, for a position that may have been discarded. If
+// the first chunk starts before that position, its name cannot show that, so Follow reads the
+// chunk.
 func (a *Archive) Follow(ctx context.Context, chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]Step, error) {
 	path, err := PathTo(chunks, from, to, epoch)
 	if err != nil || len(path) == 0 || path[0].First > from.LSN || path[0].End.Epoch == from.Epoch { // one epoch has one history (R2)
@@ -226,7 +233,8 @@ func (a *Archive) Follow(ctx context.Context, chunks []Chunk, from wal.Position,
 	return path, nil
 }
 
-// before finds the piece that holds the frame before s: one that ends there, else one that goes on beyond it, in another history or archived by another node.
+// precedingChunk returns the chunk that holds the frame before s. It prefers one that ends there.
+// Otherwise it takes one that extends further, on a discarded branch or from another node.
 func before(all, ending []Chunk, s Step, epoch wal.Epoch) (best Chunk, ok bool) {
 	lsn, hash := s.before()
 	for _, c := range ending {
@@ -245,13 +253,14 @@ func before(all, ending []Chunk, s Step, epoch wal.Epoch) (best Chunk, ok bool) 
 	return best, ok
 }
 
-// errStop ends a walk early, by the word of its caller.
+// errStop is returned by a callback to end an iteration early.
 var errStop = errors.New("stop")
 
 // ErrStop may be returned by the function that is given to Walk.
 var ErrStop = errStop
 
-// Walk calls fn with the frames of a path behind from, in order, without a gap: each continues the one before by its chain hash. ErrStop ends it without an error.
+// Walk calls fn, in order, for each frame of path after from, and verifies the hash chain. If fn
+// returns ErrStop, Walk stops and returns nil.
 func (a *Archive) Walk(ctx context.Context, path []Step, from wal.Position, fn func(*wal.Frame) error) error {
 	at := from
 	for _, s := range path {

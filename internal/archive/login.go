@@ -11,26 +11,28 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// login finds the credentials of a bucket: the first of its places that has some. Without any, requests are not signed, as for a bucket that is open to all; when such a one is refused, missing tells
-// where was looked and what was there.
+// credentialChain takes a bucket's credentials from the first source that has some. Without
+// credentials, requests are unsigned, as for a public bucket. If such a request is rejected,
+// missing reports the result of each source.
 type login struct {
 	places []place
 
 	mu    sync.Mutex
-	found credentials.Provider // nil: none
-	why   error                // why not
+	found credentials.Provider // nil if no source has credentials
+	why   error                // why found is nil
 }
 
-// place is where credentials may be.
+// credentialSource is a named provider of credentials.
 type place struct {
 	name string
 	credentials.Provider
 }
 
-// metadataTimeout bounds each question to the machine's metadata service, which most machines do not have.
+// metadataTimeout limits each request to the instance metadata service, which most machines lack.
 const metadataTimeout = 5 * time.Second
 
-// newLogin looks in the environment, in the file of the AWS tools, and for the machine's role at its metadata service; metadata is the address of another one, for tests.
+// newCredentialChain returns a chain of the environment, the AWS credentials file and the instance
+// role. Tests set metadataAddr to replace the metadata service.
 func newLogin(metadata string) *login {
 	return &login{places: []place{
 		{"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", &credentials.EnvAWS{}},
@@ -73,7 +75,7 @@ func (l *login) IsExpired() bool {
 	return l.found == nil || l.found.IsExpired()
 }
 
-// missing says why there are no credentials, nil if there are.
+// missing returns the reason why no credentials were found, or nil.
 func (l *login) missing() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -29,7 +29,7 @@ func (c *clock) Now() time.Time                     { return time.Now().Add(-tim
 func (c *clock) Since(t time.Time) time.Duration    { return c.Now().Sub(t) }
 func (c *clock) age(s *fileStore, key string) error { return os.Chtimes(s.path(key), c.Now(), c.Now()) }
 
-// bucket serves one over HTTP and returns its URL; what is asked goes through wrap.
+// serveBucket serves a bucket over HTTP and returns its URL. Requests pass through wrap.
 func bucket(t *testing.T, c *clock, wrap func(http.Handler) http.Handler) string {
 	t.Helper()
 	t.Setenv("AWS_ACCESS_KEY_ID", "test")
@@ -44,7 +44,8 @@ func bucket(t *testing.T, c *clock, wrap func(http.Handler) http.Handler) string
 	return fmt.Sprintf("s3://copies/at?endpoint=%s&region=us-east-1&insecure=true", strings.TrimPrefix(srv.URL, "http://"))
 }
 
-// expired removes what is older than a rule allows, as a bucket's lifecycle or a find -mtime in a folder does, and returns the names.
+// applyLifecycleRule deletes objects older than days, like a bucket's lifecycle rule or find
+// -mtime, and returns their names.
 func expired(t *testing.T, s Store, days int) (gone []string) {
 	t.Helper()
 	err := s.List(t.Context(), "", func(i Info) error {
@@ -62,7 +63,8 @@ func expired(t *testing.T, s Store, days int) (gone []string) {
 	return gone
 }
 
-// A rule of the store that removes every object after some days takes nothing that a younger backup needs, and the archive goes on without its about.json.
+// A lifecycle rule deletes nothing that a recent backup needs, and the archive keeps working
+// without about.json.
 // Faults: D27 (a store that removes each object after some days)
 func TestStoreWithExpiryRule(t *testing.T) {
 	const day = 24 * time.Hour
@@ -132,7 +134,8 @@ func TestStoreWithExpiryRule(t *testing.T) {
 	}
 }
 
-// A store that tells its rule has the objects of a backup renewed each day, and check tells until when they are there.
+// If the store reports its lifecycle rule, a backup's objects are renewed daily and Check reports
+// when they expire.
 // Faults: D27 (a store that tells its rule)
 func TestExpiryIsTold(t *testing.T) {
 	c := &clock{}
@@ -162,7 +165,8 @@ func TestExpiryIsTold(t *testing.T) {
 	}
 }
 
-// A bucket with Object Lock takes no object without a checksum; large ones and encrypted ones are no exception.
+// A bucket with Object Lock requires a checksum for every object, including large and encrypted
+// ones.
 func TestBucketThatDemandsChecksums(t *testing.T) {
 	at := bucket(t, &clock{}, func(h http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -192,7 +196,7 @@ func TestBucketThatDemandsChecksums(t *testing.T) {
 	}
 }
 
-// A store that asks for patience now and then gets it: each upload is sent again, and is whole.
+// Throttled uploads are retried and arrive complete.
 func TestThrottledUploads(t *testing.T) {
 	var mu sync.Mutex
 	refused := map[string]bool{}
@@ -223,7 +227,7 @@ func TestThrottledUploads(t *testing.T) {
 	}
 }
 
-// What others put beside the archive's objects is passed over, and is left alone.
+// Foreign objects in the archive are ignored and never deleted.
 func TestForeignNames(t *testing.T) {
 	stores(t, func(t *testing.T, o Options) {
 		ctx := t.Context()
@@ -265,7 +269,7 @@ func TestForeignNames(t *testing.T) {
 	})
 }
 
-// A request that is refused because it could not be signed says where credentials were looked for.
+// If an unsigned request is rejected, the error lists the credential sources that were tried.
 func TestMissingCredentials(t *testing.T) {
 	at := bucket(t, &clock{}, func(h http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

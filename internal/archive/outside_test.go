@@ -14,7 +14,7 @@ import (
 	"repld/wal"
 )
 
-// breaking gives an error in the middle of each object.
+// failingStore returns an error in the middle of each object.
 type breaking struct {
 	Store
 	on bool
@@ -37,7 +37,7 @@ type failing struct{}
 
 func (failing) Read([]byte) (int, error) { return 0, errBroken }
 
-// An error of the store is not taken for damage, whatever it says; what was cut short is damage.
+// No store error is reported as damage, but a truncated object is.
 func TestStoreErrorIsNoDamage(t *testing.T) {
 	for _, keyed := range []bool{false, true} {
 		dir := t.TempDir()
@@ -86,7 +86,7 @@ func TestStoreErrorIsNoDamage(t *testing.T) {
 	}
 }
 
-// What a killed upload leaves is removed by expire, what is on its way stays.
+// Expire removes the leftovers of a killed upload and keeps uploads in progress.
 func TestBrokenOffUploads(t *testing.T) {
 	dir := t.TempDir()
 	a, err := Open(t.Context(), Options{URL: "file://" + dir, Cluster: "shop", Create: true})

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// pace keeps all readers of an archive together to a rate.
+// rateLimiter limits the combined throughput of all readers of an archive.
 type pace struct {
 	rate int64
 	mu   sync.Mutex
-	due  time.Time // when the bytes that were given out so far are paid for
+	due  time.Time // when the bytes granted so far are covered by the rate
 }
 
 func newPace(rate int64) *pace { return &pace{rate: rate} }
 
-// paceStep bounds what a reader takes at once, so that a low rate is even.
+// maxLimitedRead caps a single read, to keep a low rate smooth.
 const paceStep = 64 << 10
 
-// wait returns when n more bytes may go.
+// wait blocks until n more bytes are allowed.
 func (p *pace) wait(ctx context.Context, n int) error {
 	if p.rate <= 0 {
 		return ctx.Err()

@@ -14,12 +14,12 @@ import (
 	"time"
 )
 
-// memory is a store without a disk: nothing in it takes time.
+// memStore is an in-memory store whose operations take no time.
 type memory struct {
 	mu      sync.Mutex
 	objects map[string][]byte
 	written map[string]time.Time
-	puts    atomic.Int64 // bytes that were taken
+	puts    atomic.Int64 // bytes uploaded
 	fail    func(key string) error
 }
 
@@ -109,7 +109,8 @@ func many(t *testing.T, files, size int) Source {
 	return source(t, 4, texts...)
 }
 
-// A backup takes as long as its bytes at the rate, to a hundredth, however many files are on their way at once; so do archived log and what is read back. The clock is the test's.
+// In simulated time, a backup keeps to the rate limit within 1%, however many files are transferred
+// concurrently. So do log uploads and reads.
 func TestRateOfBackup(t *testing.T) {
 	t.Parallel()
 	const rate = 1 << 20
@@ -143,7 +144,7 @@ func (s Source) bytes() (n int64) {
 	return n
 }
 
-// A reader that is made to wait ends with its context.
+// A throttled reader returns when its context ends.
 func TestPaceEnds(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -153,7 +154,8 @@ func TestPaceEnds(t *testing.T) {
 	}
 }
 
-// A backup that was broken off anywhere is resumed: what the attempts send together is what one would have sent, file by file, but for the files that were on their way.
+// An interrupted backup resumes. Across all attempts each file is uploaded once, except for those
+// that were in flight.
 func TestBackupResumes(t *testing.T) {
 	t.Parallel()
 	const files, size = 40, 8 << 10

@@ -16,8 +16,8 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
-// partBytes is how much is sent as one request. It is in memory then: a request that was throttled can be repeated, and its checksum is known beforehand, without which a bucket with
-// Object Lock takes nothing.
+// partBytes is the size of one upload request. A part is buffered in memory, so that a throttled
+// request can be retried and its checksum is known in advance, as buckets with Object Lock require.
 const partBytes = 8 << 20
 
 // s3 keeps objects in a bucket.
@@ -25,7 +25,7 @@ type s3 struct {
 	client *minio.Client
 	login  *login
 	bucket string
-	prefix string // "" or with a slash at its end
+	prefix string // empty, or ending in a slash
 }
 
 func newS3(u *url.URL, l *login) (*s3, error) {
@@ -80,16 +80,17 @@ func (s *s3) fault(key string, err error) error {
 
 // Put implements Store.
 func (s *s3) Put(ctx context.Context, key string, r io.Reader, size int64) error {
-	// Parts go as they are, not in signed chunks, which not every server takes for parts: their MD5 is signed.
+	// Not every server accepts chunked signing for parts. Send them unchunked and sign their MD5
+	// instead.
 	o := minio.PutObjectOptions{PartSize: partBytes, ContentType: "application/octet-stream", SendContentMd5: true, DisableContentSha256: size > partBytes}
 	if size > partBytes && s3utils.IsGoogleEndpoint(*s.client.EndpointURL()) {
-		o.SendContentMd5 = false // it knows no parts, and all of it would be in memory
+		o.SendContentMd5 = false // no multipart there, so the whole object would be buffered
 	}
 	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, r, size, o)
 	return s.fault(key, err)
 }
 
-// Renew implements Store: the object is copied to where it is.
+// Renew implements Store by copying the object onto itself.
 func (s *s3) Renew(ctx context.Context, key string) error {
 	at := s.prefix + key
 	_, err := s.client.CopyObject(ctx, minio.CopyDestOptions{Bucket: s.bucket, Object: at, ReplaceMetadata: true}, minio.CopySrcOptions{Bucket: s.bucket, Object: at})
@@ -102,7 +103,7 @@ func (s *s3) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, s.fault(key, err)
 	}
-	if _, err := o.Stat(); err != nil { // GetObject asks nothing by itself
+	if _, err := o.Stat(); err != nil { // GetObject is lazy
 		return nil, errors.Join(s.fault(key, err), o.Close())
 	}
 	return o, nil
@@ -137,7 +138,8 @@ func (s *s3) Delete(ctx context.Context, key string) error {
 	return s.fault(key, s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
 }
 
-// Sweep implements Store: parts of uploads that were broken off take room, and no list of objects shows them.
+// Sweep implements Store. The parts of incomplete uploads use space but do not appear in object
+// listings.
 func (s *s3) Sweep(ctx context.Context, prefix string, before time.Time) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -14,56 +14,63 @@ import (
 )
 
 var (
-	// ErrNotFound: there is no such object.
+	// ErrNotFound means that an object does not exist.
 	ErrNotFound = errors.New("no such object")
-	// ErrDamaged: an object does not hold what its name says.
+	// ErrDamaged means that an object's content does not match its name.
 	ErrDamaged = errors.New("object is damaged")
-	// ErrVersion: the archive was written in a format that this program does not know.
+	// ErrVersion means that the archive has an unsupported format.
 	ErrVersion = errors.New("unknown archive format")
-	// ErrKey: the archive is encrypted and the key is missing or another one, or the reverse.
+	// ErrKey means that the key is missing or wrong, or that a key was given for an unencrypted
+	// archive.
 	ErrKey = errors.New("wrong archive key")
-	// ErrGap: the archive does not hold the log up to where it is needed.
+	// ErrGap means that a required part of the log is not archived.
 	ErrGap = errors.New("gap in the archived log")
-	// ErrHistory: a position is not of the history that is followed. It is an ErrGap, too: no log leads on from there.
+	// ErrHistory means that a position is not in the history being followed. It wraps ErrGap,
+	// because no log continues from that position.
 	ErrHistory = fmt.Errorf("%w: another history", ErrGap)
 )
 
-// Info is one object of a store.
+// Info describes an object in a store.
 type Info struct {
 	Key      string
 	Size     int64     // bytes as stored
 	Modified time.Time // by the store's clock
-	Expires  time.Time // when a rule of the store removes it; zero: none is known
+	Expires  time.Time // when a lifecycle rule deletes it; zero if unknown
 }
 
-// An object that a new backup uses is renewed when it is older than that, so that a rule that removes all objects after some days leaves a backup whole for that long less renewAfter. Renewing what
-// no rule is known for costs room where a bucket keeps old versions: it is done less often.
+// A new backup renews the timestamp of a reused object that is older than these limits. Under a
+// lifecycle rule, a backup thus stays complete for at least the rule's period minus renewAfter.
+// Objects without a known rule are renewed less often, because renewal uses space in a versioned
+// bucket.
 const (
 	renewExpiring = 24 * time.Hour
 	renewAfter    = 7 * renewExpiring
 )
 
-// old reports whether an object that is needed from now on has to be renewed.
+// needsRenewal reports whether an object that is being reused must be renewed.
 func (i Info) old(now time.Time) bool {
 	age := now.Sub(i.Modified)
 	return age > renewAfter || !i.Expires.IsZero() && age > renewExpiring
 }
 
-// Store is where objects lie. Keys are relative paths of [A-Za-z0-9._/-]. It is safe for concurrent use.
+// Store is an object store. Keys are relative paths of [A-Za-z0-9._/-]. Implementations are safe
+// for concurrent use.
 type Store interface {
-	// Put makes an object durable, whole or not at all. size is that of r.
+	// Put writes an object atomically and durably. size is the length of r.
 	Put(ctx context.Context, key string, r io.Reader, size int64) error
-	// Get opens an object. ErrNotFound.
+	// Get opens an object, or returns ErrNotFound.
 	Get(ctx context.Context, key string) (io.ReadCloser, error)
-	// Stat describes an object. ErrNotFound.
+	// Stat describes an object, or returns ErrNotFound.
 	Stat(ctx context.Context, key string) (Info, error)
 	// List calls fn with each object whose key begins with prefix, in the order of keys, until fn returns an error.
 	List(ctx context.Context, prefix string, fn func(Info) error) error
-	// Renew makes an object as young as one that is put now. An error says that it has to be put again.
+	// Renew sets an object's modification time to now. If it fails, the object must be uploaded
+	// again.
 	Renew(ctx context.Context, key string) error
-	// Delete removes an object; one that is not there is no error.
+	// Delete removes an object. A missing object is not an error.
 	Delete(ctx context.Context, key string) error
-	// Sweep removes what was left by a Put, to a key that begins with prefix, that began before a moment and was broken off.
+	// Sweep removes the leftovers of interrupted Put calls under prefix that started before the
+	// given time.
 	Sweep(ctx context.Context, prefix string, before time.Time) error
 }
 
@@ -90,7 +97,7 @@ func OpenStore(text string) (Store, error) {
 	return nil, fmt.Errorf("archive url %q: want file:///path or s3://bucket/prefix?endpoint=host", text)
 }
 
-// CheckURL says what can never work in a URL. It asks no store.
+// CheckURL validates a URL without contacting the store.
 func CheckURL(text string) error {
 	if u, err := url.Parse(text); err == nil && u.User != nil {
 		return errors.New("archive url: a user in the URL is not supported: S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
@@ -104,12 +111,13 @@ type fileStore struct{ dir string }
 
 const tmpMark = ".tmp-"
 
-// newFileStore makes nothing: a folder whose name is misspelt is not to be there because somebody has looked into it. Put makes it.
+// newFileStore returns a store for dir. Only Put creates the directory, so reading from a
+// misspelled path leaves nothing behind.
 func newFileStore(dir string) *fileStore { return &fileStore{dir: dir} }
 
 func (s *fileStore) path(key string) string { return filepath.Join(s.dir, filepath.FromSlash(key)) }
 
-// Put implements Store: written aside, synced, renamed, and the folder synced.
+// Put implements Store. It writes and syncs a temporary file, renames it and syncs the directory.
 func (s *fileStore) Put(ctx context.Context, key string, r io.Reader, _ int64) (err error) {
 	path := s.path(key)
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
@@ -128,13 +136,13 @@ func (s *fileStore) Put(ctx context.Context, key string, r io.Reader, _ int64) (
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
-		_ = os.Remove(f.Name()) // the first error says it
+		_ = os.Remove(f.Name()) // best effort
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return syncFolder(filepath.Dir(path))
 }
 
-// makeSynced makes the folders below base and makes each durable in its parent.
+// mkdirAllSynced creates the directories from base down to dir and syncs each parent.
 func makeSynced(dir, base string) error {
 	if _, err := os.Stat(dir); err == nil || len(dir) <= len(base) {
 		return nil
@@ -187,7 +195,8 @@ func (s *fileStore) List(ctx context.Context, prefix string, fn func(Info) error
 	})
 }
 
-// walk calls fn with all files, those too that are being written. Folders that belong to the file system are not looked into.
+// walk calls fn for every file, including temporary ones. It skips the file system's own
+// directories.
 func (s *fileStore) walk(ctx context.Context, prefix string, fn func(Info) error) error {
 	return filepath.WalkDir(s.path(prefix[:strings.LastIndexByte(prefix, '/')+1]), func(file string, d os.DirEntry, err error) error {
 		if errors.Is(err, os.ErrNotExist) {
@@ -239,7 +248,7 @@ func (s *fileStore) Delete(_ context.Context, key string) error {
 	return err
 }
 
-// ctxReader ends with its context.
+// ctxReader is a reader that fails once its context ends.
 type ctxReader struct {
 	ctx context.Context
 	r   io.Reader

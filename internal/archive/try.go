@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// Try reports whether a node could write to the store: it puts a small object beside the archives and removes it. A folder that is not there is not made.
+// CheckWritable checks that a node can write to the store by creating and deleting a small object.
+// It does not create a missing directory.
 func Try(ctx context.Context, text, node string) error {
 	s, err := OpenStore(text)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"repld/wal"
 )
 
-// state is a state in memory with what evaluates writes to it.
+// state is an in-memory store with its sequencer.
 type state struct {
 	*testing.T
 	*rand.Rand
@@ -43,7 +43,7 @@ func newState(t *testing.T, seed uint64) *state {
 	return s
 }
 
-// write evaluates fn as one record. Some of them wait before they are applied.
+// write evaluates fn as one record. Some records stay in flight for a while.
 func (s *state) write(fn func(x *kv.Txn) error) {
 	s.Helper()
 	x := s.seq.Begin(s.now)
@@ -76,7 +76,7 @@ func (s *state) apply() {
 	s.seq.Applied(s.end.LSN)
 }
 
-// finish checks that nothing but the keys' own rows is left.
+// finish checks that no orphaned rows remain.
 func (s *state) finish() {
 	s.Helper()
 	for range 4 {
@@ -112,7 +112,7 @@ func (s *state) verify() (kv.VerifyReport, error) {
 	return kv.VerifyDir(context.Background(), s.fs, "state", nil)
 }
 
-// word is short mostly; some make a collection leave its meta row.
+// word returns a random string. Most are short, but some are long enough to unpack a collection.
 func (s *state) word(n int) []byte {
 	w := fmt.Sprint("w", s.IntN(n))
 	if s.IntN(40) == 0 {
@@ -121,7 +121,8 @@ func (s *state) word(n int) []byte {
 	return []byte(w)
 }
 
-// lives runs a test for several seeds. Few different words keep collections small, many make them large.
+// forEachSeed runs fn for several seeds. The number of distinct words determines how large the
+// collections grow.
 func lives(t *testing.T, fn func(s *state, words int)) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
@@ -134,7 +135,7 @@ func lives(t *testing.T, fn func(s *state, words int)) {
 
 var key = []byte("key")
 
-// read opens the collection on applied state or within a record.
+// entry returns the entry of the test key, from the applied state or within a record.
 func entry(t *testing.T, v kv.View) (kv.Entry, bool) {
 	t.Helper()
 	e, ok, err := v.Get(key)
@@ -314,7 +315,7 @@ func TestList(t *testing.T) {
 					default:
 						at := s.IntN(len(model))
 						if n == 16 {
-							at = min(at, 3) // again and again in one place
+							at = min(at, 3) // insert repeatedly at the same point
 						}
 						var place Place
 						if err := l.Each(at, left, func(p Place, e []byte) bool {
@@ -367,7 +368,7 @@ func TestList(t *testing.T) {
 	})
 }
 
-// TestMiddle: there is always a place between two, and it never ends in a zero byte.
+// There is always a name between two others, and it never ends in a zero byte.
 func TestMiddle(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	place := func(pos byte) []byte { return []byte{layout.NameElement, 0x80, 0, 0, 0, 0, 0, 0, pos} }

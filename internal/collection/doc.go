@@ -1,37 +1,61 @@
-// Package collection keeps hashes, sets, sorted sets, lists and streams in a state: what a key's meta row holds, and what stands in rows of its own.
+// Package collection implements hashes, sets, sorted sets, lists and streams on top of package kv,
+// and defines their storage format.
 //
-// A small collection is packed: its elements stand in the meta row, one behind the other, so that a queue that is mostly empty, or a session of ten fields, costs one row. One that grows gets
-// an id, and a row for each element under it (kv.ID); its meta row then holds the number of elements and, for some types, bounds. One that shrinks again is packed again.
+// A small collection is packed: its elements are stored in the key's meta row, so a nearly empty
+// queue or a session with ten fields takes one row. A collection that grows is unpacked: it gets a
+// kv.ID, and each element gets a row under that ID. The meta row then holds the element count and,
+// for some types, bounds. A collection that shrinks is packed again.
 //
-//	meta row   flags u8 · [id] · number of elements · rest          numbers are uvarints, strings have their length before them
+// # Format
 //
-//	           packed                          rows
-//	list       elements                        first u64 · last u64 · loose
-//	set        members                         -
-//	zset       score f64 · member, in order    lowest · highest: a score and up to 32 bytes of the member
-//	hash       field · value [· expires]       -                     with layout.FlagTimes both begin with a time before which no field expires, 8 bytes
-//	stream     never                           first, last and highest deleted id · number ever added; one without entries stays
+// Numbers are uvarints unless a size is given, and strings are length-prefixed. A meta row is flags
+// u8 · [id] · element count · rest, where rest is:
 //
-//	rows       10 h field     expires · value  h: the first 4 bytes of the hash of field or member, so that a scan survives changes and failovers,
-//	           20 h member    -                and a random place is found at once
-//	           11 at field    -                a field that expires, by the time at which it does, 8 bytes
-//	           30 h member    score f64
-//	           31 score member -               the score's bits, so changed that they sort as numbers
-//	           40 pos element                  8 bytes, from 2^63 on in steps of 1; an insertion between two appends a fraction
-//	           50 ms seq       number · texts  entries of a stream, 8 bytes each
-//	           51 group        gid · last delivered · lowest pending · entries read + 1 · pending · next number
+//	type    packed                      unpacked
+//	list    elements                    first u64 · last u64 · count of fractional positions
+//	set     members                     -
+//	zset    score f64 · member, sorted  lowest · highest: up to 32 bytes of score · member
+//	hash    field · value [· expiry]    -
+//	stream  never packed                first, last and highest deleted ID · entries added
 //
-//	of a gid   01              id of the stream
-//	           52 consumer     number
-//	           53 ms seq       number · given at · times     pending, of all
-//	           54 number       seen at · pending · name      a consumer; number has 4 bytes here
-//	           54 number ms seq  -                           pending, of one
+// With layout.FlagTimes, the rest of a hash begins with an 8-byte time before which no field
+// expires. A stream continues to exist when it has no entries.
 //
-// A consumer group has an id of its own, so that it can be removed at once, with all that is pending.
+// An unpacked collection has these rows:
 //
-// Bounds never exclude an element and may be wide. They spare whoever looks for the first one what was removed before it.
+//	name             value                         purpose
+//	10 h field       expiry · value                hash field
+//	11 at(8) field   -                             fields by expiry time
+//	20 h member      -                             set member
+//	30 h member      score f64                     sorted set member
+//	31 score member  -                             members by score, in a sortable encoding
+//	40 pos           element                       list element
+//	50 ms(8) seq(8)  count · fields and values     stream entry
+//	51 group         gid · last delivered ·        consumer group
+//	                   lowest pending ·
+//	                   entries read + 1 ·
+//	                   pending count ·
+//	                   next consumer number
 //
-// Whoever changes what a row holds marks the meta row with a flag of its own, before the first such row: a program that does not know the flag refuses the record by name.
+// h is the first 4 bytes of the hash of the field or member. It keeps scan cursors valid across
+// changes and failovers, and lets one seek find a random element. pos has 8 bytes and starts at
+// 2^63, in steps of 1. An insertion between two elements appends a fraction.
 //
-// The types here know no clients and no commands. What they read may be a Txn or a View; what they write is a Txn, and Save writes the meta row.
+// A consumer group has its own ID (gid), so that it can be removed in constant time with all its
+// pending entries. Its rows are:
+//
+//	01                   ID of the stream
+//	52 consumer          number                                   consumers by name
+//	53 ms seq            number · delivery time · delivery count  pending entry
+//	54 number(4)         last seen · pending count · name         consumer
+//	54 number(4) ms seq  -                                        pending entries by consumer
+//
+// Bounds include every element, but need not be tight. They let a search for the first element
+// start after the tombstones of removed ones.
+//
+// A change to the format of a row requires a new flag in the meta row, set before the first such
+// row is written. Versions that do not know the flag then reject the record with a version error.
+//
+// The types in this package are independent of clients and commands. They read from a Txn or a View
+// and write to a Txn. After a change, Save must be called to write the meta row.
 package collection

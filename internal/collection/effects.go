@@ -14,13 +14,14 @@ import (
 // Element is an element of a collection, as a record of the log sets or removes it.
 type Element struct {
 	Type  kv.Type
-	Name  []byte // field or member, or the id of a stream's entry; nil for an element of a list
-	Value []byte // of a field, an element of a list, or a score as text; of an entry all its texts, with spaces between
-	Until int64  // when a field expires, unix milliseconds; 0: never
+	Name  []byte // field, member or stream entry ID; nil for a list element
+	Value []byte // field value, list element, score as text, or a stream entry joined by spaces
+	Until int64  // expiry time of a field in Unix milliseconds; 0 means never
 	texts [][]byte
 }
 
-// ElementOf is what a row holds, as an effect on a RowCollection tells; ok is false for rows that only help to find others.
+// ElementOf decodes the name and value of a collection row. ok is false for rows that are not
+// elements, such as index rows.
 func ElementOf(name, value []byte) (e Element, ok bool) {
 	switch name[0] {
 	case layout.NameField:
@@ -54,7 +55,8 @@ func ElementOf(name, value []byte) (e Element, ok bool) {
 
 func scoreText(v float64) []byte { return strconv.AppendFloat(nil, v, 'g', -1, 64) }
 
-// Elements are those of a packed collection, by its meta row; nil if it has rows.
+// Elements decodes the elements of a packed collection from its meta row. It returns nil for an
+// unpacked collection.
 func Elements(typ kv.Type, body []byte) (list []Element) {
 	e := kv.Entry{Type: typ, Value: body}
 	if len(body) > 0 && body[0]&layout.FlagRows != 0 {

@@ -9,17 +9,18 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Group is a consumer group of a stream: up to which entry it has read, and which entries its consumers have been given and have not confirmed. Its rows are a collection of their own, so that it can
-// be removed at once, however much is pending.
+// Group is a consumer group of a stream. It tracks the last delivered entry and the entries that
+// are delivered but not acknowledged. Its rows have their own ID, so it can be removed in constant
+// time however many entries are pending.
 type Group struct {
 	Name    []byte
-	Last    StreamID // delivered
+	Last    StreamID // last delivered entry
 	Read    int64    // entries read so far; -1 if that is not known
 	Pending int
 
 	s          *Stream
 	id         kv.ID
-	lowest     StreamID // nothing pending is before it
+	lowest     StreamID // lower bound on the IDs of pending entries
 	lowestGone bool
 	next       uint32 // number of the next consumer
 	changed    bool
@@ -27,27 +28,27 @@ type Group struct {
 	name       []byte // scratch
 }
 
-// Consumer is one that reads for a group.
+// Consumer is a member of a consumer group.
 type Consumer struct {
 	Name    []byte
-	Seen    int64 // when it was heard of last, unix milliseconds
+	Seen    int64 // time of its last activity in Unix milliseconds
 	Pending int
 
 	number  uint32
 	changed bool
 }
 
-// Pending is an entry that a consumer has been given and has not confirmed.
+// PendingEntry is an entry that was delivered to a consumer but not yet acknowledged.
 type Pending struct {
 	ID       StreamID
-	Consumer uint32 // see Group.Owner
-	At       int64  // when it was given last, unix milliseconds
-	Times    uint64 // that it was given
+	Consumer uint32 // see Group.ConsumerByNumber
+	At       int64  // time of the last delivery in Unix milliseconds
+	Times    uint64 // number of deliveries
 }
 
 func groupRow(name []byte) []byte { return append([]byte{layout.NameGroup}, name...) }
 
-// Group returns a consumer group, nil if there is none of that name.
+// Group returns the consumer group with the given name, or nil if there is none.
 func (s *Stream) Group(name []byte) (*Group, error) {
 	if s.id == 0 {
 		return nil, nil
@@ -79,7 +80,7 @@ func (s *Stream) groupOf(name, value []byte) (*Group, error) {
 	return g, nil
 }
 
-// NewGroup makes a consumer group. There is none of that name.
+// NewGroup creates a consumer group. The name must not be in use.
 func (s *Stream) NewGroup(name []byte) (*Group, error) {
 	if len(name) > MaxMember {
 		return nil, ErrTooLong
@@ -114,7 +115,7 @@ func (s *Stream) Groups(fn func(*Group) error) error {
 	return err
 }
 
-// Remove removes the group with all that is pending.
+// Remove removes the group and its pending entries.
 func (g *Group) Remove() error {
 	if err := g.s.deleteRow(groupRow(g.Name)); err != nil {
 		return err
@@ -122,7 +123,7 @@ func (g *Group) Remove() error {
 	return g.s.txn.Discard(g.id)
 }
 
-// Save writes what was changed.
+// Save writes the changes to the group and its consumers.
 func (g *Group) Save() error {
 	for _, c := range g.known {
 		if c.changed {
@@ -148,7 +149,7 @@ func (g *Group) Save() error {
 	return g.s.setRow(groupRow(g.Name), b)
 }
 
-// Advance notes that the group has read up to an entry, the number read of all that were added; -1 if that is not known.
+// Advance sets the last delivered entry and the number of entries read, which is -1 if unknown.
 func (g *Group) Advance(last StreamID, read int64) { g.Last, g.Read, g.changed = last, read, true }
 
 func (g *Group) set(name, value []byte) error { return g.s.txn.SetRow(g.s.key, g.id, name, value) }
@@ -156,7 +157,7 @@ func (g *Group) delete(name []byte) error     { return g.s.txn.DeleteRow(g.s.key
 
 func nameRow(name []byte) []byte { return append([]byte{layout.NameConsumer}, name...) }
 
-// consumerRow is the name of the row that tells of a consumer, by its number.
+// consumerRow returns the row name of the consumer with the given number.
 func (g *Group) consumerRow(number uint32) []byte {
 	g.name = binary.BigEndian.AppendUint32(append(g.name[:0], layout.NameDelivered), number)
 	return g.name
@@ -167,7 +168,7 @@ func (c *Consumer) encode() []byte {
 	return append(binary.AppendUvarint(b, uint64(c.Pending)), c.Name...)
 }
 
-// Owner returns a consumer by its number.
+// ConsumerByNumber returns the consumer with the given number.
 func (g *Group) Owner(number uint32) (*Consumer, error) {
 	if c := g.known[number]; c != nil {
 		return c, nil
@@ -195,7 +196,7 @@ func (g *Group) know(c *Consumer) *Consumer {
 	return c
 }
 
-// Consumer returns a consumer by its name, nil if there is none.
+// Consumer returns the consumer with the given name, or nil if there is none.
 func (g *Group) Consumer(name []byte) (*Consumer, error) {
 	b, ok, err := g.s.rows.Row(g.id, nameRow(name))
 	if !ok || err != nil {
@@ -212,7 +213,7 @@ func (g *Group) consumerOf(b []byte) (*Consumer, error) {
 	return g.Owner(uint32(number))
 }
 
-// NewConsumer makes a consumer. There is none of that name.
+// NewConsumer creates a consumer. The name must not be in use.
 func (g *Group) NewConsumer(name []byte, now int64) (*Consumer, error) {
 	if len(name) > MaxMember {
 		return nil, ErrTooLong
@@ -223,10 +224,11 @@ func (g *Group) NewConsumer(name []byte, now int64) (*Consumer, error) {
 	return c, g.set(nameRow(name), binary.AppendUvarint(nil, uint64(c.number)))
 }
 
-// seenAgain is after how many milliseconds it is worth a write that a consumer was heard of, and nothing else.
+// seenWriteInterval is the minimum time, in milliseconds, between writes that only update
+// Consumer.Seen.
 const seenAgain = 1000
 
-// See notes that a consumer was heard of.
+// MarkSeen records activity of the consumer at now.
 func (c *Consumer) See(now int64) {
 	if now-c.Seen >= seenAgain || c.changed {
 		c.Seen, c.changed = now, true
@@ -250,7 +252,7 @@ func (g *Group) Consumers(fn func(*Consumer) error) error {
 	return err
 }
 
-// RemoveConsumer removes a consumer with all that is pending for it.
+// RemoveConsumer removes a consumer and its pending entries.
 func (g *Group) RemoveConsumer(c *Consumer) error {
 	var ids []StreamID
 	if err := g.Each(c, StreamID{}, LastStreamID, func(p Pending) bool { ids = append(ids, p.ID); return true }); err != nil {
@@ -281,7 +283,7 @@ func pendingOf(id StreamID, b []byte) Pending {
 	return Pending{id, uint32(number), int64(at), times}
 }
 
-// Lookup returns what is known about an entry that is pending.
+// Lookup returns the pending entry with the given ID, if there is one.
 func (g *Group) Lookup(id StreamID) (p Pending, ok bool, err error) {
 	if g.Pending == 0 {
 		return p, false, nil
@@ -293,10 +295,11 @@ func (g *Group) Lookup(id StreamID) (p Pending, ok bool, err error) {
 	return pendingOf(id, b), true, nil
 }
 
-// Each calls fn for what is pending, for one consumer or, with nil, for all, from one id to another, both included, until it returns false.
+// Each calls fn for the pending entries in [from, to] until it returns false. If c is not nil, it
+// visits only that consumer's entries.
 func (g *Group) Each(c *Consumer, from, to StreamID, fn func(Pending) bool) error {
 	if from.Compare(g.lowest) < 0 {
-		from = g.lowest // what was confirmed before it need not be passed
+		from = g.lowest // start after the tombstones of acknowledged entries
 	}
 	if g.Pending == 0 || from.Compare(to) > 0 {
 		return nil
@@ -321,7 +324,8 @@ func (g *Group) Each(c *Consumer, from, to StreamID, fn func(Pending) bool) erro
 	return err
 }
 
-// Give makes an entry pending for a consumer, whoever had it before. p says when, and how often it was given; its Consumer is set here.
+// Deliver makes p pending for c, taking it from its previous consumer if there is one. p.Consumer
+// is ignored.
 func (g *Group) Give(c *Consumer, p Pending) error {
 	was, ok, err := g.Lookup(p.ID)
 	if err != nil {
@@ -350,7 +354,7 @@ func (g *Group) Give(c *Consumer, p Pending) error {
 	return g.set(pendingRow(p.ID), b)
 }
 
-// take takes an entry away from its consumer.
+// unassign removes a pending entry from its consumer.
 func (g *Group) take(p Pending) error {
 	c, err := g.Owner(p.Consumer)
 	if err != nil {
@@ -361,7 +365,7 @@ func (g *Group) take(p Pending) error {
 	return g.delete(g.deliveredRow(p.Consumer, p.ID))
 }
 
-// Confirm ends that an entry is pending, and reports whether it was.
+// Ack removes an entry from the pending list and reports whether it was pending.
 func (g *Group) Confirm(id StreamID) (bool, error) {
 	p, ok, err := g.Lookup(id)
 	if !ok || err != nil {
@@ -376,7 +380,8 @@ func (g *Group) Confirm(id StreamID) (bool, error) {
 	return true, g.delete(pendingRow(id))
 }
 
-// CopyGroups gives copies of a stream's consumer groups to the stream that key holds in the rows of another id.
+// CopyGroups copies the consumer groups of the stream with the given id to the stream at key, whose
+// ID is to.
 func CopyGroups(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID) error {
 	it := from.ScanRows(id, []byte{layout.NameGroup}, []byte{layout.NameGroup + 1}, false)
 	var err error
@@ -400,7 +405,8 @@ func CopyGroups(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID) error {
 	return err
 }
 
-// CopyRows copies the rows of one id to another, whose owner is named by owner. Consumer groups are left out.
+// CopyRows copies the rows of one ID to another, except consumer groups. owner is the value of the
+// new owner row.
 func CopyRows(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID, owner []byte) error {
 	it := from.ScanRows(id, nil, []byte{0xff}, false)
 	var err error
@@ -420,7 +426,7 @@ func CopyRows(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID, owner []byte) e
 	return err
 }
 
-// Bounds returns the first and the last entry that is pending. There is one.
+// Bounds returns the first and last pending entry. At least one entry must be pending.
 func (g *Group) Bounds() (first, last StreamID, err error) {
 	for _, end := range [...]struct {
 		id      *StreamID

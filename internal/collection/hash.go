@@ -8,13 +8,13 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Hash maps fields to values. Fields may expire: see hashtimes.go.
+// Hash maps fields to values. Fields may have a TTL; see hash_ttl.go.
 type Hash struct {
 	head
-	now int64 // fields that expire up to then are hidden, unix milliseconds; 0: none is
+	now int64 // fields expired at this time (Unix milliseconds) are hidden; 0 hides none
 }
 
-// Open takes what key holds; see head.open.
+// Open initializes h from the entry of key. If ok is false, the hash is empty.
 func (h *Hash) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	h.now = 0
 	if err := h.open(rows, kv.TypeHash, key, e, ok); err != nil || !h.timed() {
@@ -23,13 +23,14 @@ func (h *Hash) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	return h.openTimes()
 }
 
-// Redis keeps larger hashes than these in another way, and OBJECT ENCODING tells.
+// Above these limits Redis switches a hash from listpack to hashtable, which OBJECT ENCODING
+// reports.
 const (
 	hashListpack      = 512
 	hashListpackValue = 64
 )
 
-// place is where a field stands in a packed hash.
+// fieldPos is the byte range of a field in a packed hash.
 type place struct{ from, to int }
 
 // find looks a field up in a packed hash, expired or not.
@@ -50,7 +51,7 @@ func (h *Hash) Get(field []byte) (value []byte, ok bool, err error) {
 	return value, ok, err
 }
 
-// Lookup is Get, and tells when the field expires: unix milliseconds, 0 = never.
+// Lookup is like Get, but also returns the field's expiry time (Unix milliseconds, 0 for never).
 func (h *Hash) Lookup(field []byte) (value []byte, expireAt int64, ok bool, err error) {
 	if h.id == 0 {
 		_, value, expireAt, ok = h.find(field)
@@ -67,10 +68,11 @@ func (h *Hash) Lookup(field []byte) (value []byte, expireAt int64, ok bool, err 
 	return value, expireAt, ok, nil
 }
 
-// Set gives a field a value, for ever, and reports whether it is new.
+// Set sets a field without a TTL, and reports whether the field is new.
 func (h *Hash) Set(field, value []byte) (added bool, err error) { return h.SetUntil(field, value, 0) }
 
-// SetUntil gives a field a value, which is not the hash's own memory, until expireAt: unix milliseconds, 0 = for ever. It reports whether the field is new.
+// SetWithExpiry sets a field that expires at expireAt (Unix milliseconds, 0 for never), and reports
+// whether the field is new. value must not alias the hash's memory.
 func (h *Hash) SetUntil(field, value []byte, expireAt int64) (added bool, err error) {
 	if len(field) > MaxMember {
 		return false, ErrTooLong
@@ -116,7 +118,7 @@ func (h *Hash) SetUntil(field, value []byte, expireAt int64) (added bool, err er
 	return !ok || h.hides(was), h.index(field, was, expireAt)
 }
 
-// mark sets a flag that never goes back.
+// setFlag sets a flag that is never cleared.
 func (h *head) mark(flag byte) {
 	if h.flags&flag == 0 {
 		h.flags |= flag
@@ -124,7 +126,7 @@ func (h *head) mark(flag byte) {
 	}
 }
 
-// unpack gives each field a row.
+// unpack moves each field to its own row.
 func (h *Hash) unpack() error {
 	b := h.elements()
 	if err := h.spread(); err != nil {
@@ -144,7 +146,7 @@ func (h *Hash) unpack() error {
 	return nil
 }
 
-// Delete removes a field and reports whether it was there.
+// Delete removes a field and reports whether it existed.
 func (h *Hash) Delete(field []byte) (bool, error) {
 	if h.id == 0 {
 		at, _, expireAt, ok := h.find(field)
@@ -168,12 +170,14 @@ func (h *Hash) Delete(field []byte) (bool, error) {
 	return !h.hides(expireAt), h.index(field, expireAt, 0)
 }
 
-// Each calls fn for each field until it returns false. Both are valid during the call.
+// Each calls fn for each field until it returns false. The arguments are valid only during the
+// call.
 func (h *Hash) Each(fn func(field, value []byte) bool) error {
 	return h.EachUntil(func(field, value []byte, _ int64) bool { return fn(field, value) })
 }
 
-// EachUntil is Each, and tells when the field expires: unix milliseconds, 0 = never.
+// EachWithExpiry is like Each, but also passes the field's expiry time (Unix milliseconds, 0 for
+// never).
 func (h *Hash) EachUntil(fn func(field, value []byte, expireAt int64) bool) error {
 	count := walkCount{left: h.n}
 	err := h.each(func(field, value []byte, expireAt int64) bool {
@@ -182,7 +186,7 @@ func (h *Hash) EachUntil(fn func(field, value []byte, expireAt int64) bool) erro
 	return h.checkWalk(count, err)
 }
 
-// each includes the fields that have expired.
+// each is like EachWithExpiry, but includes expired fields.
 func (h *Hash) each(fn func(field, value []byte, expireAt int64) bool) error {
 	if h.id == 0 {
 		for b := h.elements(); len(b) > 0; {
@@ -212,7 +216,8 @@ func (h *head) eachRow(kind byte, from uint32, fn func(hash uint32, member, valu
 	return it.Close()
 }
 
-// Scan calls fn for about count fields from where the cursor stands, and returns the next cursor, 0 at the end.
+// Scan calls fn for about count fields, starting at cursor. It returns the next cursor, or 0 at the
+// end.
 func (h *Hash) Scan(cursor uint64, count int, fn func(field, value []byte)) (next uint64, err error) {
 	if h.id == 0 {
 		return 0, h.Each(func(f, v []byte) bool { fn(f, v); return true })
@@ -224,7 +229,8 @@ func (h *Hash) Scan(cursor uint64, count int, fn func(field, value []byte)) (nex
 	})
 }
 
-// scan walks rows in the order of their hashes. A cursor is the last hash that was answered, and 1; rows of one hash are answered together.
+// scan iterates over rows in hash order. The cursor is the last returned hash plus 1, so rows with
+// the same hash are always returned together.
 func (h *head) scan(kind byte, cursor uint64, count int, fn func(member, value []byte)) (next uint64, err error) {
 	if cursor > 1<<32-1 {
 		return 0, nil
@@ -256,7 +262,7 @@ func (h *Hash) Save() error {
 // repack packs the few fields that are left, if they are small.
 func (h *Hash) repack() error {
 	packed := bytes.Clone(h.times())
-	if err := h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool { // those that have expired, too
+	if err := h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool { // includes expired fields
 		expireAt, value := splitTime(row)
 		packed = h.appendElement(packed, field, value, expireAt)
 		return len(packed) <= repackBytes
@@ -278,7 +284,7 @@ func (h *Hash) repack() error {
 	return err
 }
 
-// Encoding is what OBJECT ENCODING answers.
+// Encoding returns the reply to OBJECT ENCODING.
 func (h *Hash) Encoding() string {
 	if h.flags&layout.FlagLarge != 0 {
 		return "hashtable"

@@ -9,12 +9,14 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// A hash of which a field expires has layout.FlagTimes. Then the rest of its meta row begins with a time before which no field expires, and an element of a packed one ends with the time at which it
-// does. One with rows has another for each such field, by which those that are due are found.
+// A hash with field TTLs has layout.FlagTimes. The rest of its meta row then begins with a TTL
+// header: a time before which no field expires. In a packed hash, each element ends with its expiry
+// time. An unpacked hash has an index row for each field with a TTL.
 //
-// That first time is lowered by whoever gives a field an earlier one, and raised by RemoveDue alone: a field whose expiry is put off again and again, as a session's, costs no search for the next.
+// Setting an earlier expiry lowers the time in the header, but only RemoveExpiredFields raises it.
+// Renewing a TTL, as a session does, therefore needs no search for the next expiry.
 
-// timesLen is how many bytes that time takes.
+// ttlHeaderLen is the length of the TTL header in bytes.
 const timesLen = 8
 
 func (h *Hash) timed() bool { return h.flags&layout.FlagTimes != 0 }
@@ -31,10 +33,10 @@ func (h *Hash) openTimes() error {
 	return nil
 }
 
-// hides reports whether a field that expires then is not there any more.
+// expired reports whether a field with the given expiry time has expired.
 func (h *Hash) hides(expireAt int64) bool { return expireAt != 0 && expireAt <= h.now }
 
-// times is what the rest of the meta row begins with.
+// ttlHeader returns the TTL header, or nil if the hash has none.
 func (h *Hash) times() []byte {
 	if h.timed() {
 		return h.rest[:timesLen]
@@ -42,10 +44,10 @@ func (h *Hash) times() []byte {
 	return nil
 }
 
-// elements are those of a packed hash.
+// elements returns the encoded elements of a packed hash.
 func (h *Hash) elements() []byte { return h.rest[len(h.times()):] }
 
-// element reads the first of some elements of a packed hash.
+// element decodes the first packed element in b.
 func (h *Hash) element(b []byte) (field, value []byte, expireAt int64, rest []byte) {
 	field, b = text(b)
 	value, b = text(b)
@@ -63,7 +65,7 @@ func (h *Hash) appendElement(b, field, value []byte, expireAt int64) []byte {
 	return b
 }
 
-// splitTime reads the time at which a field expires, 0 if it does not.
+// splitTime decodes the expiry time at the start of b. It is 0 for a field without a TTL.
 func splitTime(b []byte) (expireAt int64, rest []byte) {
 	if len(b) > 0 && b[0] == 0 {
 		return 0, b[1:]
@@ -75,7 +77,7 @@ func splitTime(b []byte) (expireAt int64, rest []byte) {
 	return int64(at), b[n:]
 }
 
-// noteTime is called before a field gets a time.
+// trackExpiry adds or lowers the TTL header. It must be called before a field gets an expiry time.
 func (h *Hash) noteTime(expireAt int64) {
 	if !h.timed() {
 		h.setTimed(true)
@@ -85,7 +87,7 @@ func (h *Hash) noteTime(expireAt int64) {
 	}
 }
 
-// next is a time before which no field expires.
+// nextExpiry returns a time before which no field expires.
 func (h *Hash) next() int64 { return int64(binary.BigEndian.Uint64(h.rest)) }
 
 func (h *Hash) setNext(expireAt int64) {
@@ -93,7 +95,8 @@ func (h *Hash) setNext(expireAt int64) {
 	binary.BigEndian.PutUint64(h.rest, uint64(expireAt))
 }
 
-// setTimed turns the meta row into one with times, or without. No field has any.
+// setHasTTLs re-encodes the meta row with or without expiry times. No field may have a TTL at this
+// point.
 func (h *Hash) setTimed(timed bool) {
 	was := *h
 	var rest []byte
@@ -109,12 +112,13 @@ func (h *Hash) setTimed(timed bool) {
 	h.replace(0, len(h.rest), rest)
 }
 
-// timeName is the name of the row by which a field is found when it is due.
+// expiryRowName returns the name of a field's row in the expiry index.
 func timeName(expireAt int64, field []byte) []byte {
 	return append(binary.BigEndian.AppendUint64([]byte{layout.NameExpiry}, uint64(expireAt)), field...)
 }
 
-// index follows a field's time in a hash with rows.
+// updateExpiryIndex updates the index row of a field in an unpacked hash when its expiry time
+// changes.
 func (h *Hash) index(field []byte, was, is int64) error {
 	if was == is {
 		return nil
@@ -130,7 +134,7 @@ func (h *Hash) index(field []byte, was, is int64) error {
 	return h.setRow(timeName(is, field), nil)
 }
 
-// SetExpire changes when a field expires (unix milliseconds, 0 = never). It is there.
+// SetExpire sets the expiry time of a field (Unix milliseconds, 0 for never). The field must exist.
 func (h *Hash) SetExpire(field []byte, expireAt int64) error {
 	value, was, _, err := h.Lookup(field)
 	if err != nil || was == expireAt {
@@ -140,7 +144,8 @@ func (h *Hash) SetExpire(field []byte, expireAt int64) error {
 	return err
 }
 
-// Living is the number of fields that have not expired. Len is that, too, but for the moment until RemoveDue.
+// LiveLen returns the number of fields that have not expired. Len also counts expired fields until
+// RemoveExpiredFields removes them.
 func (h *Hash) Living() (n int, err error) {
 	if !h.timed() || h.next() > h.now {
 		return h.n, nil
@@ -149,7 +154,7 @@ func (h *Hash) Living() (n int, err error) {
 	return n, err
 }
 
-// RemoveDue removes up to most fields of a hash that have expired, and returns how many they were.
+// RemoveExpiredFields removes up to limit expired fields of a hash and returns their number.
 func RemoveDue(t *kv.Txn, due kv.DueHash, most int) (n int, err error) {
 	defer t.Use(t.Use(due.Database))
 	var h Hash
@@ -187,7 +192,8 @@ func (h *Hash) removeDue(most int) (int, error) {
 	return len(due), nil
 }
 
-// due are up to most fields that have expired, and when the first of the others does, 0 if none will.
+// expiredFields returns up to limit expired fields, and the earliest expiry time among the others
+// (0 if there is none).
 func (h *Hash) due(most int) (fields [][]byte, next int64, err error) {
 	later := int64(math.MaxInt64)
 	take := func(field []byte, expireAt int64) bool {

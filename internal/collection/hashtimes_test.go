@@ -10,16 +10,16 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// until is a field of the model.
+// modelField is the expected value and expiry time of a field.
 type until struct {
 	value string
-	at    int64 // 0: for ever
+	at    int64 // 0 means no TTL
 }
 
-// timedHash is what a hash should be: a map, and a clock.
+// ttlHashModel is the model of a hash with field TTLs: a map and a clock.
 type timedHash struct {
 	*state
-	fields map[string]until // those that have expired stay until somebody removes them
+	fields map[string]until // includes expired fields until they are removed
 }
 
 func (m *timedHash) living() map[string]until {
@@ -29,7 +29,7 @@ func (m *timedHash) living() map[string]until {
 	return living
 }
 
-// check compares all ways to read the hash.
+// check compares every read method of the hash with the model.
 func (m *timedHash) check(v kv.View) {
 	m.Helper()
 	var h Hash
@@ -90,14 +90,14 @@ func (m *timedHash) step(h *Hash, words int) {
 	}
 }
 
-// removeDue does what the active does from time to time.
+// removeExpired removes expired fields, as the active does periodically.
 func (m *timedHash) removeDue(h *Hash, most int) {
 	living := m.living()
 	due := len(m.fields) - len(living)
 	if n := must[int](m.T)(h.removeDue(most)); n != min(due, most) {
 		m.Fatalf("%d fields removed, %d are due", n, due)
 	}
-	if due > most { // which of them were is not said
+	if due > most { // it is unspecified which of them were removed
 		now := h.now
 		h.now = 0
 		for f := range m.fields {

@@ -12,44 +12,46 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Sizes up to which a collection is packed. Readers take any: the limits are no promise.
+// Limits for packed collections. They are not part of the format: readers accept any size.
 const (
 	packedBytes    = 1 << 10
 	packedElements = 128
-	packedOne      = 16 << 10 // of a single element
-	repackElements = 8        // a collection with rows is packed again when so many are left …
-	repackBytes    = 256      // … of so many bytes
+	packedOne      = 16 << 10 // size limit if there is only one element
+	repackElements = 8        // an unpacked collection is packed again at this many elements,
+	repackBytes    = 256      // provided that they fit into this many bytes
 )
 
-// MaxMember is the longest field or member: they stand in keys of rows.
+// MaxMember is the maximum length of a field or member, which is stored in a row key.
 const MaxMember = 64 << 10
 
-// ErrTooLong is returned for a longer one.
+// ErrTooLong is returned for a field or member longer than MaxMember.
 var ErrTooLong = fmt.Errorf("fields and members have at most %d bytes", MaxMember)
 
-// head is what all collections have. Its memory is used again by the next one that is opened in its place.
+// head holds the state common to all collection types. Its buffers are reused by the next call to
+// open.
 type head struct {
 	rows     kv.Rows
-	txn      *kv.Txn // nil: nothing is written
+	txn      *kv.Txn // nil if the collection is read-only
 	typ      kv.Type
 	key      []byte
-	id       kv.ID // 0: packed
+	id       kv.ID // 0 if packed
 	flags    byte
 	n        int
-	rest     []byte // packed: the elements; else the bounds
+	rest     []byte // the elements if packed, otherwise the bounds
 	expireAt int64
-	there    bool // the key holds it
-	changed  bool // the meta row is to be written
+	there    bool // the key existed when it was opened
+	changed  bool // the meta row must be written
 
-	owned bool   // rest is our memory
+	owned bool   // rest is a private copy
 	name  []byte // scratch for the name of a row
 	buf   []byte // memory for rest
-	body  []byte // scratch of save
+	body  []byte // scratch for encoding values
 }
 
 var errBody = errors.New("meta row of a collection cannot be read")
 
-// open takes what a key holds, nothing if ok is false. A Txn as rows allows writing.
+// open initializes h from the entry of key, or as empty if ok is false. The collection is writable
+// if rows is a Txn.
 func (h *head) open(rows kv.Rows, typ kv.Type, key []byte, e kv.Entry, ok bool) error {
 	txn, _ := rows.(*kv.Txn)
 	if h.owned {
@@ -63,7 +65,7 @@ func (h *head) open(rows kv.Rows, typ kv.Type, key []byte, e kv.Entry, ok bool) 
 	h.flags, h.id = b[0], e.Rows
 	b = b[1:]
 	if h.id != 0 {
-		_, b, _ = layout.SplitID(b) // the state has checked it
+		_, b, _ = layout.SplitID(b) // validated by package kv
 	}
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > 1<<62 {
@@ -73,16 +75,16 @@ func (h *head) open(rows kv.Rows, typ kv.Type, key []byte, e kv.Entry, ok bool) 
 	return nil
 }
 
-// Len is the number of elements.
+// Len returns the number of elements.
 func (h *head) Len() int { return h.n }
 
-// Packed reports whether the collection is small.
+// Packed reports whether the elements are stored in the meta row.
 func (h *head) Packed() bool { return h.id == 0 }
 
-// Flags are those of the meta row.
+// Flags returns the flags of the meta row.
 func (h *head) Flags() byte { return h.flags }
 
-// Save writes the meta row, or removes the key when nothing is left.
+// save writes the meta row, or deletes the key if the collection is empty.
 func (h *head) save(bounds []byte) error {
 	switch {
 	case !h.changed:
@@ -113,13 +115,13 @@ func (h *head) write(bounds []byte) error {
 	return h.txn.Put(h.key, h.typ, h.body, h.expireAt)
 }
 
-// own makes rest our memory, to be changed.
+// makeWritable copies rest if necessary, and marks the meta row as changed.
 func (h *head) own() {
 	h.Keep()
 	h.changed = true
 }
 
-// replace puts b in the place of rest[from:to].
+// replace replaces rest[from:to] with b.
 func (h *head) replace(from, to int, b []byte) {
 	h.own()
 	h.rest = slices.Replace(h.rest, from, to, b...)
@@ -130,10 +132,11 @@ func (h *head) fits(size int) bool {
 	return h.n == 0 && size <= packedOne || h.n < packedElements && len(h.rest)+size <= packedBytes
 }
 
-// keeps reports whether it stays packed when its elements take size bytes.
+// staysPacked reports whether the collection can stay packed if its elements total size bytes.
 func (h *head) keeps(size int) bool { return size <= packedBytes || h.n == 1 && size <= packedOne }
 
-// spread begins to keep the collection in rows. The caller writes its elements.
+// beginUnpacked allocates an ID and switches to one row per element. The caller must write those
+// rows.
 func (h *head) spread() error {
 	id, err := h.txn.NewID()
 	if err != nil {
@@ -143,7 +146,8 @@ func (h *head) spread() error {
 	return h.txn.SetRow(h.key, id, []byte{layout.NameOwner}, h.key)
 }
 
-// gather ends keeping it in rows: the caller has removed all but the owner's.
+// beginPacked switches to the packed encoding. The caller must have deleted all rows except the
+// owner row.
 func (h *head) gather() error {
 	err := h.deleteRow([]byte{layout.NameOwner})
 	h.id, h.flags, h.changed = 0, h.flags&^layout.FlagRows, true
@@ -154,7 +158,7 @@ func (h *head) gather() error {
 func (h *head) setRow(name, value []byte) error { return h.txn.SetRow(h.key, h.id, name, value) }
 func (h *head) deleteRow(name []byte) error     { return h.txn.DeleteRow(h.key, h.id, name) }
 
-// hashed is the name of the row of a field or member.
+// hashedName returns the row name of a field or member.
 func (h *head) hashed(kind byte, member []byte) []byte {
 	h.name = append(h.name[:0], kind)
 	h.name = binary.BigEndian.AppendUint32(h.name, hashOf(member))
@@ -164,10 +168,11 @@ func (h *head) hashed(kind byte, member []byte) []byte {
 
 func hashOf(member []byte) uint32 { return uint32(xxhash.Sum64(member) >> 32) }
 
-// hashedHead is how many bytes of such a name stand before the member.
+// hashedHead is the length of the prefix before the member in a hashedName.
 const hashedHead = 1 + 4
 
-// text reads a string with its length before it; the elements were written by this package, so a wrong one is our own mistake or damage.
+// cutString decodes a length-prefixed string. It panics on invalid input: this package wrote the
+// data, so that means a bug or corruption.
 func text(b []byte) (s, rest []byte) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > uint64(len(b)-size) {
@@ -190,7 +195,8 @@ func textLen(s []byte) int {
 	return n + len(s)
 }
 
-// Keep makes the collection outlive what else is read.
+// Detach copies the collection's data out of the view's buffer, so that it stays valid after other
+// reads.
 func (h *head) Keep() {
 	if !h.owned {
 		h.rest, h.owned = append(h.buf[:0], h.rest...), true

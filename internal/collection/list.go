@@ -9,17 +9,18 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// List holds elements in an order. Both ends are reached at once, however long it is.
+// List is a sequence of elements with constant-time access to both ends.
 type List struct {
 	head
-	first, last uint64 // positions: no element stands outside of them
-	loose       uint64 // elements whose position has a fraction
+	first, last uint64 // inclusive bounds on the positions of the elements
+	loose       uint64 // number of elements at fractional positions
 }
 
-// listMiddle is where the first element of a list stands: pushes never reach an end.
+// listMiddle is the position of a new list's first element, chosen so that pushes at either end
+// never overflow.
 const listMiddle = 1 << 63
 
-// Open takes what key holds; see head.open.
+// Open initializes l from the entry of key. If ok is false, the list is empty.
 func (l *List) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	if err := l.open(rows, kv.TypeList, key, e, ok); err != nil || l.id == 0 {
 		return err
@@ -32,7 +33,8 @@ func (l *List) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	return nil
 }
 
-// dense reports whether the element at an index is found by its position.
+// dense reports whether the positions are consecutive integers, so that an index maps directly to a
+// position.
 func (l *List) dense() bool { return l.loose == 0 && l.last-l.first+1 == uint64(l.n) }
 
 func (l *List) position(pos uint64) []byte {
@@ -91,7 +93,7 @@ func (l *List) unpack() error {
 	return nil
 }
 
-// Pop removes the element at one end and returns it, copied into buf. The list is not empty.
+// Pop removes the element at one end and returns it, appended to buf. The list must not be empty.
 func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 	if l.id == 0 {
 		if len(l.rest) == 0 {
@@ -138,12 +140,12 @@ func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 	}
 	pos := binary.BigEndian.Uint64(name[1:])
 	if l.shrink(pos, left); fraction && !left && l.n > 0 {
-		l.last = pos // one without a fraction may stand there still
+		l.last = pos // an element may remain at the whole position
 	}
 	return buf, l.deleteRow(name)
 }
 
-// shrink notes that the element at an end is gone.
+// shrink updates the count and bounds after the element at one end was removed.
 func (l *List) shrink(pos uint64, left bool) {
 	l.n--
 	switch {
@@ -160,7 +162,7 @@ func (l *List) shrink(pos uint64, left bool) {
 	}
 }
 
-// drop notes that an element in the middle is gone.
+// drop updates the counts after an interior element was removed.
 func (l *List) drop(name []byte) {
 	l.n--
 	l.changed = true
@@ -169,7 +171,7 @@ func (l *List) drop(name []byte) {
 	}
 }
 
-// end returns the place of the packed element at one end.
+// end returns the element at one end of a packed list, and its byte range.
 func (l *List) end(left bool) (from, to int, e []byte) {
 	for b := l.rest; len(b) > 0; {
 		var next []byte
@@ -183,10 +185,10 @@ func (l *List) end(left bool) (from, to int, e []byte) {
 	return from, to, e
 }
 
-// walk goes over all rows. The bounds spare it what was popped before.
+// walk iterates over all rows within the bounds, which avoids the tombstones of popped elements.
 func (l *List) walk(reverse bool) *kv.RowIterator { return l.between(l.first, l.last, reverse) }
 
-// between goes over the rows from one position to another, both included, with their fractions.
+// between iterates over the rows at positions [from, to], including their fractions.
 func (l *List) between(from, to uint64, reverse bool) *kv.RowIterator {
 	end := []byte{layout.NameElement + 1}
 	if to != 1<<64-1 {
@@ -195,7 +197,9 @@ func (l *List) between(from, to uint64, reverse bool) *kv.RowIterator {
 	return l.rows.ScanRows(l.id, binary.BigEndian.AppendUint64([]byte{layout.NameElement}, from), end, reverse)
 }
 
-// Each calls fn for the elements from index from on, backwards with reverse, until it returns false. at is what Insert, Replace and Remove take; both are valid during the call.
+// Each calls fn for the elements starting at index from, backwards if reverse is set, until it
+// returns false. at can be passed to Insert, Replace and Remove. The arguments are valid only
+// during the call.
 func (l *List) Each(from int, reverse bool, fn func(at Place, element []byte) bool) error {
 	if from < 0 || from >= l.n {
 		return nil
@@ -235,13 +239,13 @@ func (l *List) each(from int, reverse bool, fn func(at Place, element []byte) bo
 	return it.Close()
 }
 
-// Place is where an element stands. It is valid until the list changes.
+// ListPos is the position of a list element. It is valid until the list changes.
 type Place struct {
-	name     []byte // of its row
-	from, to int    // in a packed list
+	name     []byte // row name in an unpacked list
+	from, to int    // byte range in a packed list
 }
 
-// Keep makes the place outlive the walk.
+// Clone returns a copy that stays valid after the iteration.
 func (p Place) Keep() Place {
 	p.name = bytes.Clone(p.name)
 	return p
@@ -274,7 +278,7 @@ func (l *List) eachPacked(from int, reverse bool, fn func(Place, []byte) bool) e
 	return nil
 }
 
-// Index returns the element at an index, copied into buf. The index is within the list.
+// Index returns the element at index i, appended to buf. i must be in range.
 func (l *List) Index(i int, buf []byte) ([]byte, error) {
 	if l.id != 0 && l.dense() {
 		e, ok, err := l.rows.Row(l.id, l.position(l.first+uint64(i)))
@@ -291,7 +295,7 @@ func (l *List) Index(i int, buf []byte) ([]byte, error) {
 	return buf, err
 }
 
-// Replace puts another element in a place.
+// Replace overwrites the element at a position.
 func (l *List) Replace(at Place, element []byte) error {
 	if l.id != 0 {
 		return l.setRow(at.name, element)
@@ -316,7 +320,7 @@ func (l *List) indexOf(at Place) int {
 	return i
 }
 
-// Remove removes the elements in some places, which stand in the order of the list.
+// Remove removes the elements at the given positions, which must be in list order.
 func (l *List) Remove(places []Place) error {
 	if l.id == 0 {
 		for i := len(places) - 1; i >= 0; i-- {
@@ -334,7 +338,7 @@ func (l *List) Remove(places []Place) error {
 	return nil
 }
 
-// Trim keeps the elements from index from to index to, both included.
+// Trim keeps only the elements with indexes in [from, to].
 func (l *List) Trim(from, to int) error {
 	if from > to || from >= l.n {
 		from, to = l.n, l.n-1
@@ -372,7 +376,7 @@ func (l *List) Trim(from, to int) error {
 	return nil
 }
 
-// Insert puts an element before or behind a place.
+// Insert inserts an element before or after a position.
 func (l *List) Insert(at Place, element []byte, before bool) error {
 	if l.id == 0 {
 		if l.fits(textLen(element)) {
@@ -426,13 +430,14 @@ func (l *List) Insert(at Place, element []byte, before bool) error {
 	return l.setRow(name, element)
 }
 
-// wholePlace is the length of the name of an element's row whose position has no fraction.
+// wholeNameLen is the length of the row name for a position without a fraction.
 const wholePlace = 1 + 8
 
-// longestPlace is the longest name of an element's row. Insertions again and again in one place reach it after some hundred; then the list is numbered anew.
+// maxNameLen is the maximum length of an element's row name. A few hundred insertions at the same
+// point reach it, and the list is then renumbered.
 const longestPlace = wholePlace + 48
 
-// neighbour is the name of the row before or behind another one, nil if there is none.
+// neighbor returns the name of the preceding or following row, or nil if there is none.
 func (l *List) neighbour(name []byte, before bool) ([]byte, error) {
 	var it *kv.RowIterator
 	if before {
@@ -447,8 +452,9 @@ func (l *List) neighbour(name []byte, before bool) ([]byte, error) {
 	return found, it.Close()
 }
 
-// middle is a short name that sorts between two others. It never ends in a zero byte, so that there is always room before it.
-// Earlier versions wrote names that do; middle returns nil if high is one and leaves no room.
+// nameBetween returns a short name that sorts between low and high. The name never ends in a zero
+// byte, so another name always fits before it. Earlier versions did write such names; nameBetween
+// returns nil if high is one and no name fits.
 func middle(low, high []byte) []byte {
 	name := bytes.Clone(low)
 	n := 0
@@ -458,7 +464,7 @@ func middle(low, high []byte) []byte {
 	if n >= wholePlace && n < len(low) && n < len(high) && high[n]-low[n] > 1 {
 		return append(name[:n], low[n]+(high[n]-low[n])/2)
 	}
-	if n == len(low) { // high goes on: something before its next bytes
+	if n == len(low) { // low is a prefix of high: append a smaller suffix
 		for ; n < len(high) && high[n] == 0; n++ {
 			name = append(name, 0)
 		}
@@ -470,7 +476,7 @@ func middle(low, high []byte) []byte {
 		}
 		return append(name, 0, 0x80)
 	}
-	// Behind low, and still before high, which is larger in an earlier byte.
+	// high is larger in an earlier byte, so increasing a later byte of low stays below it.
 	for i := max(n+1, wholePlace); i < len(low); i++ {
 		if low[i] < 0xff {
 			return append(name[:i], byte((int(low[i])+0x100)/2))
@@ -479,7 +485,8 @@ func middle(low, high []byte) []byte {
 	return append(name, 0x80)
 }
 
-// renumber gives all elements whole positions again, and leaves one free for the element that goes before or behind a place.
+// renumber moves all elements to whole positions, leaving one free before or after at. It stores
+// the free position's row name in *name.
 func (l *List) renumber(name *[]byte, at []byte, before bool) error {
 	type element struct{ name, value []byte }
 	var all []element
@@ -558,5 +565,5 @@ func (l *List) repack() error {
 	return nil
 }
 
-// Encoding is what OBJECT ENCODING answers.
+// Encoding returns the reply to OBJECT ENCODING.
 func (l *List) Encoding() string { return "quicklist" }

@@ -12,10 +12,11 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Touched are the names of rows that were written or removed between two states, by collection.
+// ChangedRows holds, per collection, the names of the rows that were written or deleted between two
+// states.
 type Touched map[kv.ID]map[string]struct{}
 
-// Add notes a row, and reports whether that is news. Rows that only help to find others are none.
+// Add records a changed row and reports whether it is new. It ignores owner and index rows.
 func (t Touched) Add(id kv.ID, name []byte) bool {
 	switch name[0] {
 	case layout.NameOwner, layout.NameStream, layout.NameExpiry, layout.NameRank, layout.NameDelivered:
@@ -31,7 +32,7 @@ func (t Touched) Add(id kv.ID, name []byte) bool {
 	return true
 }
 
-// of are the rows of one kind, in their order.
+// ofKind returns the sorted names of a collection's changed rows of one kind.
 func (t Touched) of(id kv.ID, kind byte) (names [][]byte) {
 	for _, name := range slices.Sorted(maps.Keys(t[id])) {
 		if name[0] == kind {
@@ -41,26 +42,30 @@ func (t Touched) of(id kv.ID, kind byte) (names [][]byte) {
 	return names
 }
 
-// Patch says the commands that turn a collection, as a Redis has it from an earlier state, into that of a later one. Its cost is that of the rows that were touched in between, not that of the
-// collection.
+// Patch generates the Redis commands that update a copy of a collection from an earlier state to a
+// later one. Its cost depends on the number of changed rows, not on the size of the collection.
 type Patch struct {
-	Was, Is kv.Rows // each of one state
+	Was, Is kv.Rows // each must be a consistent snapshot
 	Touched Touched
-	// Send takes a command, and reports whether more are wanted. The words are valid during the call.
+	// Send receives each command and returns false to stop. The arguments are valid only during the
+	// call.
 	Send func(words ...[]byte) bool
-	// Expire is told when a field that was sent expires, unix milliseconds.
+	// Expire is called for each sent field that has a TTL, with its expiry time in Unix
+	// milliseconds.
 	Expire func(key, field []byte, at int64)
 
 	key     []byte
-	pending [][]byte // a command that takes more elements
-	bytes   int      // of pending
+	pending [][]byte // the command being batched
+	bytes   int      // size of pending
 }
 
-// errAnew says, before anything was sent, that a collection has changed in a way that no commands describe.
+// errNeedsRewrite means that a change cannot be expressed as incremental commands. It is returned
+// before anything is sent.
 var errAnew = errors.New("the collection has to be sent whole")
 
-// Collection sends the commands for a key that holds a collection now; was is zero if it held nothing. The entries are the caller's memory. With anew the key was deleted and written whole, so it
-// has no time to live.
+// Collection sends the commands for a key that now holds a collection. was is zero if the key did
+// not exist. The caller must own the memory of both entries. If rewritten is true, the key was
+// deleted and sent in full, so the copy has no TTL.
 func (p *Patch) Collection(key []byte, was, is kv.Entry) (anew bool, err error) {
 	p.key = key
 	defer p.flush()
@@ -108,7 +113,8 @@ func (p *Patch) whole(is kv.Entry) error {
 	return it.Close()
 }
 
-// members patches a hash, set or sorted set. Removals come last: a key that is empty for a moment loses its time to live.
+// members patches a hash, set or sorted set. Removals come last, because a key that is briefly
+// empty loses its TTL.
 func (p *Patch) members(id kv.ID, kind byte, remove string) error {
 	var gone [][]byte
 	for _, name := range p.Touched.of(id, kind) {
@@ -128,7 +134,8 @@ func (p *Patch) members(id kv.ID, kind byte, remove string) error {
 	return nil
 }
 
-// list keeps the longest run of elements among which none came or went, and sends what stands on both sides of it.
+// list patches a list. It keeps the longest run of elements without insertions or removals, and
+// resends the elements on both sides.
 func (p *Patch) list(before, now kv.Entry) error {
 	var was List
 	if err := was.Open(p.Was, p.key, before, true); err != nil {
@@ -172,7 +179,8 @@ func (p *Patch) list(before, now kv.Entry) error {
 	return is.beside(from, to, func(e []byte) { p.join("LPUSH", e) }, func(e []byte) { p.join("RPUSH", e) })
 }
 
-// longestRun is the widest range of rows [from, to) of the list that has none of some names, which are in order; nil is an open end.
+// longestRun returns the widest row range [from, to) that contains none of names, which must be
+// sorted. A nil bound is open.
 func (l *List) longestRun(names [][]byte) (from, to []byte) {
 	var low []byte
 	begin, widest := l.first-1, uint64(0)
@@ -189,7 +197,7 @@ func (l *List) longestRun(names [][]byte) (from, to []byte) {
 	return from, to
 }
 
-// beside walks the elements on each side of a run, away from it.
+// eachOutside visits the elements on each side of the range [from, to), moving outward.
 func (l *List) beside(from, to []byte, left, right func(element []byte)) error {
 	walk := func(from, to []byte, reverse bool, fn func([]byte)) error {
 		if from == nil || bytes.Compare(from, to) >= 0 {
@@ -219,13 +227,14 @@ func (p *Patch) add(e Element) bool {
 	return p.join("RPUSH", e.Value)
 }
 
-// A command takes elements until it has so many words or bytes.
+// Limits on the size of a batched command.
 const (
 	joinedWords = 512
 	joinedBytes = 64 << 10
 )
 
-// join sends words for the key, in one command with the last ones if that is the same.
+// sendBatched appends arguments to the pending command if it has the same name, and otherwise
+// starts a new one.
 func (p *Patch) join(command string, words ...[]byte) (more bool) {
 	more = true
 	if len(p.pending) == 0 || string(p.pending[0]) != command || len(p.pending) >= joinedWords || p.bytes >= joinedBytes {
@@ -245,7 +254,7 @@ func (p *Patch) flush() bool {
 	return more
 }
 
-// send sends a command of its own for the key.
+// send sends an unbatched command for the key.
 func (p *Patch) send(command string, words ...[]byte) bool {
 	return p.flush() && p.Send(append([][]byte{[]byte(command), p.key}, words...)...)
 }

@@ -14,9 +14,9 @@ import (
 // record has the positions of the elements, but commands need their indexes.
 var ErrListInterior = errors.New("the log does not give the indexes of the changed list elements")
 
-// Record sends the commands for one record's change of a collection, without reading any state. The
-// receiver must hold what the key held before the record, unless the change is whole. Consumer groups
-// and the key's time to live are left to the caller.
+// Record sends the commands for one record's change to a collection, without reading any state. The
+// receiver must hold the key's previous value, unless the record contains the full value. The
+// caller handles consumer groups and the key's TTL.
 func (p *Patch) Record(k *keychange.Key) error {
 	p.key = []byte(k.Key)
 	defer p.flush()
@@ -94,7 +94,7 @@ func (p *Patch) streamRecord(k *keychange.Key) error {
 	}
 	if k.Assigned {
 		p.send("DEL")
-		if s.n == 0 { // no command only creates a stream
+		if s.n == 0 { // Redis has no command that just creates an empty stream
 			p.send("XADD", []byte("MAXLEN"), number(0), []byte("0-1"), nil, nil)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// groupChange is what has become of a consumer group.
+// groupChange describes the changes to a consumer group.
 type groupChange struct {
 	*Group
 	fresh      bool
@@ -17,9 +17,10 @@ type groupChange struct {
 	confirmed  []StreamID
 }
 
-// stream patches a stream; before is zero if there was none.
+// stream patches a stream. before is zero if the stream did not exist.
 //
-// Redis makes only an entry pending that is there. One that is pending and deleted, a ghost, is therefore added, claimed, and deleted with the others at the end.
+// Redis can make only an existing entry pending. An entry that is pending but deleted is therefore
+// added as a placeholder, claimed, and deleted again at the end.
 func (p *Patch) stream(before, now kv.Entry) error {
 	var was, is Stream
 	if err := errors.Join(was.Open(p.Was, p.key, before, before.Type != 0), is.Open(p.Is, p.key, now, true)); err != nil {
@@ -38,7 +39,7 @@ func (p *Patch) stream(before, now kv.Entry) error {
 		return err
 	}
 
-	if !was.Exists() && is.n == 0 && len(ghosts) == 0 { // no command makes an empty stream and nothing else
+	if !was.Exists() && is.n == 0 && len(ghosts) == 0 { // Redis has no command that just creates an empty stream
 		p.send("XADD", []byte("MAXLEN"), number(0), []byte("0-1"), nil, nil)
 	}
 	if err := p.newEntries(was.Last, &is, ghosts); err != nil {
@@ -54,13 +55,14 @@ func (p *Patch) stream(before, now kv.Entry) error {
 	}
 	p.dropEntries(&is, append(gone, ghosts...))
 	p.setIDs(&is)
-	for _, g := range groups { // now: Redis takes no more entries as read than were added
+	for _, g := range groups { // this comes last, because Redis limits ENTRIESREAD to the entries added
 		p.xgroup("SETID", g.Name, g.Last.AppendText(nil), []byte("ENTRIESREAD"), number(g.Read))
 	}
 	return nil
 }
 
-// setIDs sends what a stream remembers of its past. XSETID may have put its last id before the highest deleted one, which no single command can say.
+// setIDs sends the stream's last ID, highest deleted ID and count of added entries. If XSETID has
+// moved the last ID below the highest deleted one, this takes two commands.
 func (p *Patch) setIDs(is *Stream) {
 	highest := slices.MaxFunc([]StreamID{is.Last, is.Deleted}, StreamID.Compare)
 	p.send("XSETID", highest.AppendText(nil), []byte("ENTRIESADDED"), number(is.Added), []byte("MAXDELETEDID"), is.Deleted.AppendText(nil))
@@ -126,7 +128,8 @@ func (c *groupChange) only(touched Touched) error {
 	return nil
 }
 
-// ghostsOf returns, in their order, the entries that are to be pending and are in neither state.
+// placeholderIDs returns the sorted IDs of entries that must become pending but exist in neither
+// state.
 func ghostsOf(groups []groupChange, was, is *Stream) (ghosts []StreamID, err error) {
 	for _, g := range groups {
 		for _, p := range g.given {
@@ -147,7 +150,7 @@ func ghostsOf(groups []groupChange, was, is *Stream) (ghosts []StreamID, err err
 	return slices.Compact(ghosts), nil
 }
 
-// goneEntries returns the entries of the earlier state that the later one has not.
+// deletedEntries returns the entries of the earlier state that are missing from the later one.
 func (p *Patch) goneEntries(was, is *Stream) (gone []StreamID, err error) {
 	if is.Last.Compare(was.Last) < 0 {
 		return nil, errAnew
@@ -160,7 +163,7 @@ func (p *Patch) goneEntries(was, is *Stream) (gone []StreamID, err error) {
 		switch _, has, err := is.Entry(id); {
 		case err != nil:
 			return nil, err
-		case has: // added again, after XSETID went back
+		case has: // added again after XSETID lowered the last ID
 			return nil, errAnew
 		}
 		gone = append(gone, id)
@@ -168,7 +171,7 @@ func (p *Patch) goneEntries(was, is *Stream) (gone []StreamID, err error) {
 	return gone, nil
 }
 
-// newEntries adds the entries behind an id, with ghosts in their places.
+// newEntries sends the entries after the given ID, merged in order with the placeholders.
 func (p *Patch) newEntries(after StreamID, is *Stream, ghosts []StreamID) error {
 	from, ok := after.Next()
 	if !ok {
@@ -188,7 +191,8 @@ func (p *Patch) newEntries(after StreamID, is *Stream, ghosts []StreamID) error 
 	})
 }
 
-// dropEntries trims what stands before the first entry, because XDEL would raise the highest deleted id, and deletes the others.
+// dropEntries removes entries. It trims those before the first remaining entry, because XDEL would
+// raise the highest deleted ID, and deletes the others.
 func (p *Patch) dropEntries(is *Stream, ids []StreamID) {
 	switch {
 	case len(ids) == 0:

@@ -9,7 +9,8 @@ import (
 	"repld/internal/kv"
 )
 
-// withGroups makes a stream with a group of each name, in which ann has as many entries pending as the name is long. spoil may change the last one before it is saved.
+// withGroups creates a stream with one group per name, in which consumer ann has len(name) pending
+// entries. corrupt may modify the last group before it is saved.
 func withGroups(x *kv.Txn, names []string, spoil func(*Group, *Consumer) error) error {
 	var s Stream
 	if err := errors.Join(s.Open(x, key, kv.Entry{}, false), s.Make()); err != nil {
@@ -34,7 +35,7 @@ func withGroups(x *kv.Txn, names []string, spoil func(*Group, *Consumer) error) 
 	return s.Save()
 }
 
-// Groups whose names begin alike have nothing of each other.
+// Groups whose names share a prefix do not affect each other.
 func TestGroupsAreApart(t *testing.T) {
 	s, names := newState(t, 1), []string{"g", "g\x00", "g\x00\x00", "group"}
 	s.write(func(x *kv.Txn) error { return withGroups(x, names, nil) })
@@ -62,7 +63,7 @@ func TestGroupsAreApart(t *testing.T) {
 	s.finish()
 }
 
-// verify recounts what is pending, for each group and each consumer.
+// Verification recounts the pending entries of each group and each consumer.
 func TestVerifyRecountsPending(t *testing.T) {
 	first := StreamID{1, 0}
 	for _, c := range []struct {

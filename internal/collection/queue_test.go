@@ -9,7 +9,8 @@ import (
 	"repld/internal/kv"
 )
 
-// A queue begins behind what was taken from it: whoever looks for its first element does not pass what thousands before it have left.
+// Finding the first element of a queue does not scan the tombstones of thousands of removed
+// elements.
 func TestQueueBeginsBehindWhatIsGone(t *testing.T) {
 	s := newState(t, 1)
 	var z ZSet
@@ -42,7 +43,7 @@ func TestQueueBeginsBehindWhatIsGone(t *testing.T) {
 	}
 }
 
-// A hash that is made where an expired one was lives for ever.
+// A hash that replaces an expired one has no TTL.
 func TestNothingIsInherited(t *testing.T) {
 	s := newState(t, 2)
 	var h Hash

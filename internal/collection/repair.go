@@ -59,7 +59,7 @@ func Repair(t *kv.Txn, key []byte) (err error) {
 	return c.Save()
 }
 
-// eachStoredRow walks all rows of a collection, whatever its bounds say.
+// eachStoredRow iterates over all rows of a collection, ignoring its bounds.
 func eachStoredRow(rows kv.Rows, id kv.ID, fn func(name, value []byte) error) (err error) {
 	it := rows.ScanRows(id, nil, []byte{0xff}, false)
 	defer func() { err = errors.Join(err, it.Close()) }()

@@ -8,15 +8,15 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Set holds members.
+// Set is an unordered collection of unique members.
 type Set struct{ head }
 
-// Open takes what key holds; see head.open.
+// Open initializes s from the entry of key. If ok is false, the set is empty.
 func (s *Set) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	return s.open(rows, kv.TypeSet, key, e, ok)
 }
 
-// setIntegers is up to how many members Redis keeps a set of integers as such.
+// maxIntsetEntries is the size up to which Redis encodes a set of integers as an intset.
 const setIntegers = 512
 
 func (s *Set) find(member []byte) (from, to int, ok bool) {
@@ -74,7 +74,7 @@ func (s *Set) Add(member []byte) (bool, error) {
 	return true, s.setRow(name, nil)
 }
 
-// encode follows how Redis would keep the set, for OBJECT ENCODING.
+// trackEncoding tracks the encoding that Redis would use, for OBJECT ENCODING.
 func (s *Set) encode(added []byte) {
 	integer := isInteger(added)
 	switch {
@@ -85,7 +85,7 @@ func (s *Set) encode(added []byte) {
 	}
 }
 
-// isInteger reports whether b is how a 64-bit integer is written.
+// isInteger reports whether b is the canonical decimal form of a 64-bit integer.
 func isInteger(b []byte) bool {
 	if len(b) == 0 || len(b) > 20 {
 		return false
@@ -110,7 +110,7 @@ func (s *Set) unpack() error {
 	return nil
 }
 
-// Remove removes a member and reports whether it was there.
+// Remove removes a member and reports whether it existed.
 func (s *Set) Remove(member []byte) (bool, error) {
 	if s.id == 0 {
 		from, to, ok := s.find(member)
@@ -130,7 +130,7 @@ func (s *Set) Remove(member []byte) (bool, error) {
 	return true, s.deleteRow(name)
 }
 
-// Each calls fn for each member until it returns false. It is valid during the call.
+// Each calls fn for each member until it returns false. member is valid only during the call.
 func (s *Set) Each(fn func(member []byte) bool) error {
 	count := walkCount{left: s.n}
 	err := s.each(func(member []byte) bool { return count.step(fn(member)) })
@@ -151,7 +151,8 @@ func (s *Set) each(fn func(member []byte) bool) error {
 	return s.eachRow(layout.NameMember, 0, func(_ uint32, member, _ []byte) bool { return fn(member) })
 }
 
-// Scan calls fn for about count members from where the cursor stands, and returns the next cursor, 0 at the end.
+// Scan calls fn for about count members, starting at cursor. It returns the next cursor, or 0 at
+// the end.
 func (s *Set) Scan(cursor uint64, count int, fn func(member []byte)) (next uint64, err error) {
 	if s.id == 0 {
 		return 0, s.Each(func(m []byte) bool { fn(m); return true })
@@ -159,7 +160,7 @@ func (s *Set) Scan(cursor uint64, count int, fn func(member []byte)) (next uint6
 	return s.scan(layout.NameMember, cursor, count, func(member, _ []byte) { fn(member) })
 }
 
-// Random returns a member by chance, copied into buf. The set is not empty.
+// Random returns a random member, copied into buf. The set must not be empty.
 func (s *Set) Random(buf []byte) ([]byte, error) {
 	if s.id == 0 {
 		at := rand.IntN(s.n)
@@ -169,7 +170,7 @@ func (s *Set) Random(buf []byte) ([]byte, error) {
 	return s.random(layout.NameMember, buf)
 }
 
-// random is the member at a random place among the hashes, or behind it; the first one if none is.
+// random returns the first member at or after a random hash value, wrapping around at the end.
 func (h *head) random(kind byte, buf []byte) ([]byte, error) {
 	for _, from := range [...]uint32{rand.Uint32(), 0} {
 		found := false
@@ -208,7 +209,7 @@ func (s *Set) Save() error {
 	return s.save(nil)
 }
 
-// Encoding is what OBJECT ENCODING answers.
+// Encoding returns the reply to OBJECT ENCODING.
 func (s *Set) Encoding() string {
 	if s.flags&layout.FlagIntegers != 0 {
 		return "intset"

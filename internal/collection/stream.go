@@ -7,21 +7,22 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Stream holds entries in the order of their ids, each some texts. It is kept in rows always, and stays when it has no entries left: its last id counts.
+// Stream holds entries in ID order; each is a list of fields and values. A stream is never packed.
+// It continues to exist when empty, because its last ID still matters.
 type Stream struct {
 	head
-	First   StreamID // of the entries there are; 0-0 if there are none
-	Last    StreamID // given so far
-	Deleted StreamID // the highest that was deleted, other than by Cut
-	Added   uint64   // entries, ever
+	First   StreamID // first existing entry; 0-0 if the stream is empty
+	Last    StreamID // last ID assigned
+	Deleted StreamID // highest deleted ID, not counting TrimWhile
+	Added   uint64   // number of entries ever added
 
 	firstGone bool // First was deleted
 }
 
-// streamBounds is the least length of what the meta row says behind the number of entries.
+// streamBounds is the minimum length of a stream's meta row after the entry count.
 const streamBounds = 3*streamIDLen + 1
 
-// Open takes what key holds; see head.open.
+// Open initializes s from the entry of key. If ok is false, the stream does not exist.
 func (s *Stream) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	*s = Stream{head: s.head}
 	if err := s.open(rows, kv.TypeStream, key, e, ok); err != nil || !ok {
@@ -35,10 +36,10 @@ func (s *Stream) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	return nil
 }
 
-// Exists reports whether there is a stream, with entries or without.
+// Exists reports whether the stream exists, even if it is empty.
 func (s *Stream) Exists() bool { return s.id != 0 }
 
-// Make makes the stream that does not exist.
+// Create creates the stream, which must not exist.
 func (s *Stream) Make() error { return s.spread() }
 
 // Save writes the meta row.
@@ -59,7 +60,7 @@ func (s *Stream) Save() error {
 	return s.write(binary.AppendUvarint(bounds, s.Added))
 }
 
-// Touch has Save write the meta row, so that who waits for the key looks again.
+// Touch forces Save to write the meta row, which wakes clients that are blocked on the key.
 func (s *Stream) Touch() { s.changed = true }
 
 func (s *Stream) entry(id StreamID) []byte {
@@ -67,7 +68,7 @@ func (s *Stream) entry(id StreamID) []byte {
 	return s.name
 }
 
-// Add adds an entry behind the others: its id is higher than Last.
+// Add appends an entry. id must be greater than Last.
 func (s *Stream) Add(id StreamID, texts [][]byte) error {
 	value := binary.AppendUvarint(nil, uint64(len(texts)))
 	for _, t := range texts {
@@ -83,7 +84,8 @@ func (s *Stream) Add(id StreamID, texts [][]byte) error {
 	return s.setRow(s.entry(id), value)
 }
 
-// Texts calls fn for each text of an entry, after it has told begin how many there are.
+// DecodeEntry calls begin with the total number of fields and values in an entry, and then fn for
+// each of them.
 func Texts(entry []byte, begin func(n int), fn func(text []byte)) {
 	n, size := binary.Uvarint(entry)
 	begin(int(n))
@@ -102,7 +104,7 @@ func (s *Stream) Entry(id StreamID) (entry []byte, ok bool, err error) {
 	return s.rows.Row(s.id, s.entry(id))
 }
 
-// Delete removes an entry and reports whether it was there.
+// Delete removes an entry and reports whether it existed.
 func (s *Stream) Delete(id StreamID) (bool, error) {
 	_, ok, err := s.Entry(id)
 	if !ok || err != nil {
@@ -121,7 +123,7 @@ func (s *Stream) remove(id StreamID) error {
 	return s.deleteRow(s.entry(id))
 }
 
-// Cut removes entries from the first one on, as long as more says so, and returns how many.
+// TrimWhile removes entries from the start while more returns true, and returns their number.
 func (s *Stream) Cut(more func(id StreamID) bool) (n int, err error) {
 	if s.n == 0 || !more(s.First) {
 		return 0, nil
@@ -141,10 +143,11 @@ func (s *Stream) Cut(more func(id StreamID) bool) (n int, err error) {
 	return n, err
 }
 
-// Range calls fn for the entries from one id to another, both included, until it returns false. They are valid during the call.
+// Range calls fn for the entries in [from, to] until it returns false. entry is valid only during
+// the call.
 func (s *Stream) Range(from, to StreamID, reverse bool, fn func(id StreamID, entry []byte) bool) error {
 	if from.Compare(s.First) < 0 {
-		from = s.First // what was cut off before it need not be passed
+		from = s.First // start after the tombstones of trimmed entries
 	}
 	if s.n == 0 || from.Compare(to) > 0 {
 		return nil
@@ -152,10 +155,10 @@ func (s *Stream) Range(from, to StreamID, reverse bool, fn func(id StreamID, ent
 	return s.eachID(s.id, []byte{layout.NameEntry}, from, to, reverse, fn)
 }
 
-// eachID walks rows whose names are a prefix and the id of an entry.
+// eachID iterates over the rows whose names consist of prefix and an entry ID.
 func (h *head) eachID(rows kv.ID, prefix []byte, from, to StreamID, reverse bool, fn func(id StreamID, value []byte) bool) error {
 	low := from.appendRow(prefix[:len(prefix):len(prefix)])
-	high := append(to.appendRow(prefix[:len(prefix):len(prefix)]), 0) // the last one is included
+	high := append(to.appendRow(prefix[:len(prefix):len(prefix)]), 0) // to is inclusive
 	it := h.rows.ScanRows(rows, low, high, reverse)
 	for it.Next() {
 		if name := it.Name(); len(name) == len(prefix)+streamIDLen && !fn(streamIDOf(name[len(prefix):]), it.Value()) {
@@ -165,12 +168,14 @@ func (h *head) eachID(rows kv.ID, prefix []byte, from, to StreamID, reverse bool
 	return it.Close()
 }
 
-// Gaps reports whether an entry from an id on may have been deleted other than from the first one on: then how many were added does not tell how many there are.
+// MayHaveGaps reports whether an entry at or after from may have been deleted other than by
+// trimming. If so, entry counts cannot be derived from Added.
 func (s *Stream) Gaps(from StreamID) bool {
 	return s.n > 0 && !s.Deleted.IsZero() && from.Compare(s.Deleted) <= 0
 }
 
-// Position returns which of all entries that were ever added stands at an id, or before it; -1 if that is not known.
+// Position returns the number of entries ever added up to and including id, or -1 if that is
+// unknown.
 func (s *Stream) Position(id StreamID) int64 {
 	added, n := int64(s.Added), int64(s.n)
 	last := id.Compare(s.Last)

@@ -13,7 +13,7 @@ import (
 // streamModel is what a stream with one consumer group should hold.
 type streamModel struct {
 	entries map[StreamID]string
-	pending map[StreamID]string // by whom
+	pending map[StreamID]string // consumer name by entry
 	last    StreamID
 }
 
@@ -68,7 +68,7 @@ func (m *streamModel) check(s *state, x *Stream, g *Group) {
 	}
 }
 
-// step changes the stream, or its group, in one way.
+// step makes one random change to the stream or its group.
 func (m *streamModel) step(s *state, x *Stream, g *Group) error {
 	ids := ordered(m.entries)
 	given := ordered(m.pending)
@@ -135,7 +135,8 @@ func giveTo(g *Group, name string, id StreamID) error {
 	return g.Give(c, Pending{ID: id, At: 5, Times: 1})
 }
 
-// TestStream changes a stream and its consumer group at random; both hold what a model holds, within a record, after it, and in a copy.
+// TestStream randomly changes a stream and its consumer group, and compares both with a model
+// within a record, after it, and in a copy.
 func TestStream(t *testing.T) {
 	lives(t, func(s *state, _ int) {
 		m := &streamModel{entries: map[StreamID]string{}, pending: map[StreamID]string{}}

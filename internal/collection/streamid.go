@@ -7,10 +7,10 @@ import (
 	"strconv"
 )
 
-// StreamID names an entry of a stream: a time, and a number within its millisecond.
+// StreamID identifies a stream entry by a time in milliseconds and a sequence number.
 type StreamID struct{ Ms, Seq uint64 }
 
-// LastStreamID is the highest there is.
+// LastStreamID is the maximum ID.
 var LastStreamID = StreamID{math.MaxUint64, math.MaxUint64}
 
 // Compare orders ids.
@@ -21,7 +21,7 @@ func (a StreamID) Compare(b StreamID) int {
 // IsZero reports whether the id is 0-0, which no entry has.
 func (a StreamID) IsZero() bool { return a == StreamID{} }
 
-// Next is the id behind a; false if a is the last one.
+// Next returns the ID after a, or false if a is the maximum.
 func (a StreamID) Next() (StreamID, bool) {
 	if a.Seq++; a.Seq == 0 {
 		a.Ms++
@@ -29,7 +29,7 @@ func (a StreamID) Next() (StreamID, bool) {
 	return a, !a.IsZero()
 }
 
-// Previous is the id before a; false if a is the first one.
+// Previous returns the ID before a, or false if a is 0-0.
 func (a StreamID) Previous() (StreamID, bool) {
 	if a.IsZero() {
 		return a, false
@@ -40,16 +40,16 @@ func (a StreamID) Previous() (StreamID, bool) {
 	return a, true
 }
 
-// AppendText appends the id as clients know it.
+// AppendText appends the ID in the form "ms-seq".
 func (a StreamID) AppendText(b []byte) []byte {
 	b = strconv.AppendUint(b, a.Ms, 10)
 	return strconv.AppendUint(append(b, '-'), a.Seq, 10)
 }
 
-// String is the id as clients know it.
+// String returns the ID in the form "ms-seq".
 func (a StreamID) String() string { return string(a.AppendText(nil)) }
 
-// streamIDLen is the length of an id in rows, where ids sort as they do.
+// streamIDLen is the length of an ID in its order-preserving row encoding.
 const streamIDLen = 16
 
 func (a StreamID) appendRow(b []byte) []byte {

@@ -10,7 +10,7 @@ import (
 // RDB files announce that count first, so a walk that finds another number must fail.
 type walkCount struct {
 	left    int
-	stopped bool // by the caller, before the end
+	stopped bool // the caller ended the walk early
 }
 
 // step counts an element, and passes on whether the caller wants more.

@@ -9,28 +9,29 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// ZSet holds members with scores, in the order of the scores, and of the members where these are equal.
+// ZSet is a sorted set: its members are ordered by score, then lexicographically.
 type ZSet struct {
 	head
-	lowest, highest []byte // no element's rank row is outside of them
+	lowest, highest []byte // bounds on the names of the rank rows
 }
 
-// Scored is a member with its score.
+// ScoredMember is a member with its score.
 type Scored struct {
 	Member []byte
 	Score  float64
 }
 
-// Redis keeps larger sorted sets than these in another way, and OBJECT ENCODING tells.
+// Above these limits Redis switches a sorted set from listpack to skiplist, which OBJECT ENCODING
+// reports.
 const (
 	zsetListpack      = 128
 	zsetListpackValue = 64
 )
 
-// boundBytes is how much of a score and its member a bound holds.
+// boundBytes is the length to which lowest and highest truncate a score and its member.
 const boundBytes = 32
 
-// Open takes what key holds; see head.open.
+// Open initializes z from the entry of key. If ok is false, the sorted set is empty.
 func (z *ZSet) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	if err := z.open(rows, kv.TypeZSet, key, e, ok); err != nil || z.id == 0 {
 		return err
@@ -41,7 +42,7 @@ func (z *ZSet) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	return nil
 }
 
-// AppendScore appends a score so that scores sort as numbers. It writes -0 as 0.
+// AppendScore appends an order-preserving encoding of score. It encodes -0 as 0.
 func AppendScore(b []byte, score float64) []byte {
 	if score == 0 {
 		score = 0
@@ -63,7 +64,7 @@ func scoreOf(b []byte) float64 {
 	return math.Float64frombits(^bits)
 }
 
-// less reports whether a stands before b.
+// less reports whether a sorts before b.
 func (a Scored) less(b Scored) bool {
 	return a.Score < b.Score || a.Score == b.Score && bytes.Compare(a.Member, b.Member) < 0
 }
@@ -86,7 +87,7 @@ func (z *ZSet) find(member []byte) (from, to int, score float64, ok bool) {
 	return 0, 0, 0, false
 }
 
-// Score returns that of a member, ok false if there is none.
+// Score returns the score of a member, or false if the member does not exist.
 func (z *ZSet) Score(member []byte) (score float64, ok bool, err error) {
 	if z.n == 0 {
 		return 0, false, nil
@@ -108,13 +109,14 @@ func (z *ZSet) rank(e Scored) []byte {
 	return z.name
 }
 
-// Set gives a member a score, which it did not have; old is the one it had, if had says so.
+// Set adds a member or changes its score. If the member exists, had must be true and old must be
+// its current score, which must differ from the new one.
 func (z *ZSet) Set(e Scored, old float64, had bool) error {
 	if len(e.Member) > MaxMember {
 		return ErrTooLong
 	}
 	if e.Score == 0 {
-		e.Score = 0 // and not -0
+		e.Score = 0 // normalize -0
 	}
 	if !had && z.n >= zsetListpack || len(e.Member) > zsetListpackValue {
 		z.mark(layout.FlagLarge)
@@ -197,7 +199,7 @@ func (z *ZSet) unpack() error {
 	return nil
 }
 
-// Remove removes a member that has this score.
+// Remove removes a member. e.Score must be its current score.
 func (z *ZSet) Remove(e Scored) error {
 	if z.id == 0 {
 		if from, to, _, ok := z.find(e.Member); ok {
@@ -214,7 +216,9 @@ func (z *ZSet) Remove(e Scored) error {
 	return z.deleteRow(z.rank(e))
 }
 
-// Cut removes elements that stand together, in their order. With low they were the first, with high the last of all: the next search for such begins behind them.
+// RemoveRun removes consecutive elements, given in order. low and high indicate that the run
+// includes the first or the last element. The bounds are then tightened, so that later scans avoid
+// the tombstones.
 func (z *ZSet) Cut(list []Scored, low, high bool) error {
 	for _, e := range list {
 		if err := z.Remove(e); err != nil {
@@ -237,33 +241,35 @@ func (z *ZSet) Cut(list []Scored, low, high bool) error {
 	return nil
 }
 
-// Edge is a place in the order, between elements: it stands before all that are at or above it.
+// Bound is a point between two elements in the sort order. It precedes all elements that compare
+// greater than or equal to it.
 type Edge struct{ at []byte }
 
-// Start and End are before and behind all elements.
+// Start and End are the bounds before and after all elements.
 var (
 	Start = Edge{[]byte{0}}
 	End   = Edge{bytes.Repeat([]byte{0xff}, 9)}
 )
 
-// Before is the place before the elements with a score and a member at or above the given one.
+// Before returns the bound just before the given score and member.
 func Before(score float64, member []byte) Edge {
 	return Edge{append(AppendScore(nil, score), member...)}
 }
 
-// Behind is the place behind an element.
+// After returns the bound just after the given score and member.
 func Behind(score float64, member []byte) Edge {
 	return Edge{append(append(AppendScore(nil, score), member...), 0)}
 }
 
-// BehindScore is the place behind all elements with a score.
+// AfterScore returns the bound after all elements with the given score.
 func BehindScore(score float64) Edge {
 	b := AppendScore(nil, score)
 	binary.BigEndian.PutUint64(b, binary.BigEndian.Uint64(b)+1)
 	return Edge{b}
 }
 
-// Each calls fn for the elements between two places until it returns false, the last one first with reverse. The member is valid during the call.
+// Each calls fn for the elements between two bounds until it returns false, in descending order if
+// reverse is set. The member is valid only during the call.
 func (z *ZSet) Each(from, to Edge, reverse bool, fn func(Scored) bool) error {
 	if bytes.Compare(from.at, to.at) >= 0 {
 		return nil
@@ -314,7 +320,8 @@ func (z *ZSet) Each(from, to Edge, reverse bool, fn func(Scored) bool) error {
 	return it.Close()
 }
 
-// successor is the least string that is greater than every one with the prefix; nil if there is none.
+// successor returns the smallest string greater than all strings with the given prefix, or nil if
+// there is none.
 func successor(prefix []byte) []byte {
 	next := bytes.Clone(prefix)
 	for i := len(next) - 1; i >= 0; i-- {
@@ -326,7 +333,8 @@ func successor(prefix []byte) []byte {
 	return nil
 }
 
-// Range calls fn for the elements from index from on, counted from the end with reverse, until it returns false.
+// Range calls fn for the elements starting at index from, until it returns false. If reverse is
+// set, it counts from the end.
 func (z *ZSet) Range(from int, reverse bool, fn func(Scored) bool) error {
 	count := walkCount{left: z.n}
 	err := z.Each(Start, End, reverse, func(e Scored) bool {
@@ -336,7 +344,8 @@ func (z *ZSet) Range(from int, reverse bool, fn func(Scored) bool) error {
 	return z.checkWalk(count, err)
 }
 
-// Rank is the index of a member with its score, counted from the end with reverse. It counts the elements before it.
+// Rank returns the index of e, counted from the end if reverse is set. It scans all elements before
+// e.
 func (z *ZSet) Rank(e Scored, reverse bool) (int, error) {
 	n := 0
 	err := z.Each(Start, Before(e.Score, e.Member), false, func(Scored) bool { n++; return true })
@@ -349,7 +358,8 @@ func (z *ZSet) Rank(e Scored, reverse bool) (int, error) {
 // All calls fn for each element, in order.
 func (z *ZSet) All(fn func(Scored) bool) error { return z.Range(0, false, fn) }
 
-// Scan calls fn for about count members from where the cursor stands, and returns the next cursor, 0 at the end.
+// Scan calls fn for about count members, starting at cursor. It returns the next cursor, or 0 at
+// the end.
 func (z *ZSet) Scan(cursor uint64, count int, fn func(Scored)) (next uint64, err error) {
 	if z.id == 0 {
 		return 0, z.All(func(e Scored) bool { fn(e); return true })
@@ -385,7 +395,7 @@ func (z *ZSet) repack() error {
 	for b := packed; len(b) > 0; {
 		var e Scored
 		e, b = z.next(b)
-		z.n++ // Remove counts, and all stay
+		z.n++ // undo the decrement in Remove, since the element is kept
 		if err := z.Remove(e); err != nil {
 			return err
 		}
@@ -397,7 +407,7 @@ func (z *ZSet) repack() error {
 	return nil
 }
 
-// Encoding is what OBJECT ENCODING answers.
+// Encoding returns the reply to OBJECT ENCODING.
 func (z *ZSet) Encoding() string {
 	if z.flags&layout.FlagLarge != 0 {
 		return "skiplist"

@@ -14,25 +14,26 @@ import (
 	"repld/wal"
 )
 
-// accord promotes this node when the voters support it and no person has asked.
+// autoPromoter promotes this node when it wins an election, without an operator's request.
 type accord struct {
 	o       *Options
-	shrinks func() bool // an epoch may begin with fewer copies than configured
+	shrinks func() bool // reports whether an epoch may start with a reduced sync set
 	hook    *prePromote
 	runner  *failover.Runner
 	voter   *election.Voter
 	log     *wal.Log
 	logger  *slog.Logger
 
-	exposure  election.Exposure // what the active was heard to have
-	urged     atomic.Int32      // persons whose promotion of this node is under way: it begins none of its own accord meanwhile
-	consented atomic.Bool       // max_loss consented to the promotion under way
+	exposure  election.Exposure // how far this node is behind the active
+	urged     atomic.Int32      // number in progress; they block automatic promotion
+	consented atomic.Bool       // max_loss allowed data loss in the current promotion
 	hookWord  hookWord          // owned by promote
 
-	activeService atomic.Pointer[failover.Service] // of the active that was heard last
+	activeService atomic.Pointer[failover.Service] // from the most recent heartbeat of an active
 }
 
-// promote promotes this node by the rule R5, and with the consent of max_loss when that is not met.
+// promote promotes this node under rule R5. If R5 is not met, it retries with data loss allowed,
+// provided that the loss is within max_loss.
 func (a *accord) promote(ctx context.Context, m failover.Promote) error {
 	if a.urged.Load() > 0 {
 		return errors.New("a manual promotion of this node is in progress")
@@ -68,7 +69,8 @@ func (a *accord) promote(ctx context.Context, m failover.Promote) error {
 	return err
 }
 
-// consents weighs what a promotion as planned may lose against max_loss.
+// checkMaxLoss describes the data loss that plan p may cause and reports whether it is within
+// max_loss.
 func (a *accord) consents(p failover.Plan) (said string, ok bool) {
 	m, now := a.o.Failover.MaxLoss, a.o.Clock()
 	if a.exposure.Seen() == 0 {
@@ -85,17 +87,20 @@ func (a *accord) consents(p failover.Plan) (said string, ok bool) {
 	return said, ok
 }
 
-// hookWord is what pre_promote has allowed since there is no active, without and with a loss.
+// hookDecision caches the approvals that pre_promote has given since the active was lost.
 type hookWord struct {
+	// vacant is the time since which there has been no active. A new value resets the cache.
 	vacant failover.Mono
-	until  [2]failover.Mono // for how long that counts
+	until  [2]failover.Mono // expiry of the approval without [0] and with [1] data loss
 }
 
-// hookKeeps is how long a word of pre_promote counts, besides the time that it may take to ask the other question.
+// hookDecisionTTL is how long an approval by pre_promote stays valid. The time that the hook may
+// need for the other kind of approval is added to it.
 const hookKeeps = failover.Mono(time.Minute)
 
-// askForVotes asks pre_promote for a promotion that voters support. Their support is good for two heartbeats: the active may be back since. So after a hook that took longer the voters are to be
-// asked again, which the error says; the hook is not, for a while.
+// runHook runs pre_promote for a promotion that the voters support. Votes are valid for only two
+// heartbeats, because the active may come back. If the hook takes longer, runHook returns an error
+// so that the election is repeated, and caches the approval so that the hook is not.
 func (a *accord) askForVotes(ctx context.Context, vacant failover.Mono, opts failover.PromoteOptions, progress func(string)) error {
 	w, kind, began := &a.hookWord, 0, a.o.Clock()
 	if opts.AllowDataLoss {

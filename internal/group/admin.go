@@ -19,7 +19,7 @@ import (
 // API is the admin.Handler of a node.
 type API struct{ *Group }
 
-// API is what the admin API does with this group.
+// API returns the admin API of this group.
 func (g *Group) API() API { return API{g} }
 
 var (
@@ -69,7 +69,7 @@ func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(ad
 	}
 	r, err := a.promoteOrPlan(ctx, req.Plan, opts, emit)
 	if failed := (*admin.Error)(nil); errors.As(err, &failed) && failed.Code == admin.CodeFailed {
-		if lost := a.quorum.noMajority(ctx); lost != nil { // it was lost so lately that nobody knew before
+		if lost := a.quorum.noMajority(ctx); lost != nil { // the quorum was lost after the first check
 			return a.promoteSurvivor(ctx, lost, req, opts, emit)
 		}
 	}
@@ -90,7 +90,7 @@ func (a API) promote(ctx context.Context, opts failover.PromoteOptions, emit fun
 	return a.promoteAllowed(ctx, opts, emit)
 }
 
-// promoteAllowed is promote for whoever has asked the operator's hook.
+// promoteApproved is like promote, for callers that have already run the pre_promote hook.
 func (a API) promoteAllowed(ctx context.Context, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
 	a.accord.urged.Add(1)
 	defer a.accord.urged.Add(-1)
@@ -110,7 +110,7 @@ func (a API) promoteAllowed(ctx context.Context, opts failover.PromoteOptions, e
 	res, err := tryPromote(ctx, a.Runner, opts, func(line string) {
 		select {
 		case lines <- line:
-		default: // a slow reader of progress does not hold up a promotion
+		default: // a slow progress reader must not delay the promotion
 		}
 	})
 	close(lines)
@@ -130,12 +130,14 @@ func (a API) promoteAllowed(ctx context.Context, opts failover.PromoteOptions, e
 }
 
 const (
-	promoteAttempts = 3                // of tryPromote
-	busyWithin      = 15 * time.Second // for which it waits for another promotion of this node to end: that may ask a token store without a majority
+	promoteAttempts = 3                // maximum attempts in tryPromote
+	busyWithin      = 15 * time.Second // busyTimeout limits the wait for another promotion of this node, which may be blocked on a token store that has no quorum.
 )
 
-// tryPromote promotes this node, again when it was refused by the answers to its fence: another node was promoted at the same time (FAULTS H7), or one that had answered
-// the survey was gone. The next survey sees what is left. It also tries again while this node is busy with a promotion of its own accord, which may be refused where this one is not.
+// tryPromote promotes this node and retries if the fence phase is refused. That happens when
+// another node was promoted concurrently (docs/faults.md, H7) or a node failed after the survey;
+// the next survey sees the new situation. It also retries while an automatic promotion of this node
+// is running, because that one may be refused where this one is allowed.
 func tryPromote(ctx context.Context, runner *failover.Runner, opts failover.PromoteOptions, progress func(string)) (failover.Result, error) {
 	began := time.Now()
 	for attempt := 1; ; attempt++ {
@@ -173,7 +175,7 @@ func (a API) Demote(ctx context.Context, req admin.DemoteRequest, emit func(admi
 	return asAdmin(a.Runner.Demote(ctx, req.Reason))
 }
 
-// Switchover implements admin.Handler. Whoever is asked passes it on to the active.
+// Switchover implements admin.Handler. A standby forwards the request to the active.
 func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
 	if req.Cancel && a.OtherHolder() == "" {
 		return a.Schedule.Cancel()
@@ -228,7 +230,8 @@ func (a API) Log(_ context.Context, from, to wal.LSN) ([]admin.LogFrame, error) 
 // Ready implements admin.Handler.
 func (a API) Ready(context.Context) error { return a.Group.Ready() }
 
-// Ready says why this node is not one that others can be stopped for: it neither serves clients nor is a copy that counts; nil if it is.
+// Ready returns nil if this node is the active, or a streaming standby that is a data voter, so
+// that another node can be stopped. Otherwise it returns the reason.
 func (g *Group) Ready() error {
 	r := g.Receiver.Status()
 	switch {
@@ -242,7 +245,8 @@ func (g *Group) Ready() error {
 	return nil
 }
 
-// elsewhere is the node that a request names, if it is another one: there the request names nobody.
+// remoteTarget returns the node that a request names, or "" if it names this node or none. It
+// clears the name of a remote node, so that the request runs locally once it is forwarded.
 func (a API) elsewhere(named *string) (node string) {
 	if *named != a.o.Name {
 		node, *named = *named, ""
@@ -250,12 +254,13 @@ func (a API) elsewhere(named *string) (node string) {
 	return node
 }
 
-// forward passes a request on to another node's admin API and its events back.
+// forward sends a request to another node's admin API and relays its events to emit.
 func (a API) forward(ctx context.Context, peer, path string, req any, emit func(admin.Event)) (admin.Event, error) {
 	return a.Peers.Forward(ctx, peer, path, req, emit)
 }
 
-// asAdmin gives an error of the role machine the code that the operator's tool turns into an exit code.
+// toAdminError converts an error of the role state machine to an admin.Error, whose code replctl
+// maps to an exit code.
 func asAdmin(err error) error {
 	var already *admin.Error
 	switch {
@@ -286,7 +291,7 @@ func (a API) Receipt(ctx context.Context, req admin.ReceiptRequest, _ func(admin
 	return a.Group.History.Check(ctx, req)
 }
 
-// Salvage implements admin.Handler. Whoever is asked passes it on to the active.
+// Salvage implements admin.Handler. A standby forwards the request to the active.
 func (a API) Salvage(ctx context.Context, req admin.SalvageRequest, emit func(admin.Event)) (admin.SalvageResult, error) {
 	if a.Active() {
 		return a.Group.History.Salvage(ctx, req, emit)
@@ -324,7 +329,8 @@ func (a API) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(admi
 	return a.seeder.Reseed(ctx, req, emit)
 }
 
-// Audit implements admin.Auditor: each request that changes something leaves a line in log and journal, with who asked and the epochs before and after.
+// Audit implements admin.Auditor. It records each mutating request in the process log and the event
+// journal, with the caller and the epochs before and after.
 func (a API) Audit(who admin.Caller, verb, request string) func(error) {
 	before := a.Fence.Epoch()
 	return func(err error) {

@@ -37,7 +37,8 @@ func (g *Group) serveAlone(ctx context.Context) error {
 // tokenWait bounds one read of the token.
 const tokenWait = 5 * time.Second
 
-// promoteAlone promotes this node unless something names another node that may be active (R20).
+// promoteAlone promotes this node unless its membership, epoch file or token names another node
+// that may be active (R20).
 func (g *Group) promoteAlone(ctx context.Context) error {
 	if g.Gate.opened.Load() != 0 {
 		return nil // an operator has promoted it

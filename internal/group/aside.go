@@ -10,18 +10,20 @@ import (
 	"repld/wal"
 )
 
-// aside knows how far the records reach that this node has set aside (R9), and tells people of each new piece.
+// divergedTracker tracks the highest log position that this node has quarantined (R9), and reports
+// each newly quarantined range to the operator.
 type aside struct {
 	alarms *alarms.Board
 	events *events.Log
 	logger *slog.Logger
-	end    atomic.Pointer[wal.Position] // failover.Answer.SetAside
+	end    atomic.Pointer[wal.Position] // reported as failover.Answer.SetAside
 }
 
-// alarmAside is raised while there is no room for a copy of records that the new history does not have.
+// alarmDivergedNoSpace is raised while there is not enough disk space to quarantine records that
+// are not in the new history.
 const alarmAside = "diverged-no-room"
 
-// diverged is called when a piece of the log was saved.
+// onDiverged is called after a range of the log has been quarantined.
 func (a *aside) diverged(d wal.Diverged) {
 	a.alarms.Clear(alarmAside)
 	a.note(d)
@@ -30,8 +32,9 @@ func (a *aside) diverged(d wal.Diverged) {
 		slog.Uint64("records", d.Records), slog.String("path", d.Path), slog.String("reason", d.Reason))
 }
 
-// note remembers the most advanced end that was set aside. The pieces in diverged/ say it after a restart; without them this node may look like an older copy of itself, and does not count until
-// it has followed an active.
+// advance records the highest end position of the quarantined ranges. After a restart, it is
+// recovered from diverged/. Without those files this node may look as if it had been restored from
+// an older copy, and its log is not trusted until it has followed an active.
 func (a *aside) note(pieces ...wal.Diverged) {
 	end := admin.Value(a.end.Load())
 	for _, d := range pieces {

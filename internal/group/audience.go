@@ -11,17 +11,18 @@ import (
 	"repld/wal"
 )
 
-// audience is the server that the clients have, if there is one yet. It hears what becomes of their keys.
+// clientNotifier reports applied changes to the Redis server. It does nothing until SetServer has
+// been called.
 type audience struct{ atomic.Pointer[server.Server] }
 
-// applied is told of frames that have become visible.
+// applied reports frames that have become visible to clients.
 func (a *audience) applied(frames []*wal.Frame) {
 	if s := a.Load(); s != nil {
 		s.Applied(frames)
 	}
 }
 
-// expire removes a key whose time is over, if it is.
+// expire deletes a key if it has expired, and notifies the server.
 func (a *audience) expire(t *kv.Txn, row []byte) (bool, error) {
 	gone, err := t.DeleteExpired(row)
 	if s := a.Load(); gone && s != nil {
@@ -30,7 +31,8 @@ func (a *audience) expire(t *kv.Txn, row []byte) (bool, error) {
 	return gone, err
 }
 
-// loader writes what comes from elsewhere with the commands that the clients have.
+// loader returns a loader that writes imported data through the server's commands, or nil if there
+// is no server yet.
 func (a *audience) loader() *transfer.Loader {
 	if s := a.Load(); s != nil {
 		return s.Loader()
@@ -38,35 +40,35 @@ func (a *audience) loader() *transfer.Loader {
 	return nil
 }
 
-// fieldsExpired is told that fields of a hash were removed because their time was over.
+// fieldsExpired reports that expired fields of a hash were removed.
 func (a *audience) fieldsExpired(t *kv.Txn, hash kv.DueHash) {
 	if s := a.Load(); s != nil {
 		s.FieldsExpired(t, hash)
 	}
 }
 
-// replaced is told that the state is another one.
+// stateReplaced reports that the whole state was replaced.
 func (a *audience) replaced() {
 	if s := a.Load(); s != nil {
 		s.Replaced()
 	}
 }
 
-// opened is told that clients may write here from now on.
+// opened reports that this node now accepts writes.
 func (a *audience) opened() {
 	if s := a.Load(); s != nil {
 		s.Opened()
 	}
 }
 
-// resigned is told that this node is not the active any more.
+// steppedDown reports that this node is no longer the active.
 func (a *audience) resigned() {
 	if s := a.Load(); s != nil {
 		s.Resigned()
 	}
 }
 
-// drain is intake.Options.Drain.
+// drain implements migrate.Options.Drain.
 func (a *audience) drain(ctx context.Context, id string) error {
 	if s := a.Load(); s != nil {
 		return s.Replicas().Drain(ctx, id)

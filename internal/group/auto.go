@@ -17,7 +17,7 @@ import (
 	"repld/wal"
 )
 
-// newFailover makes the group's lease, voter and what belongs to them. Nothing runs yet.
+// initFailover creates the group's lease, voter and related components. It starts no goroutines.
 func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	o, f := g.o, &g.o.Failover
 	clock := o.Clock
@@ -52,19 +52,20 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	return nil
 }
 
-// maintenanceChanged puts a new word into the lease's terms and into the heartbeats.
+// maintenanceChanged propagates a change of maintenance mode to the lease and the heartbeats.
 func (g *Group) maintenanceChanged(on bool) {
-	g.terms.known(on) // a person sees to it that nobody else serves
+	g.terms.known(on) // in maintenance, the operator ensures that no other node serves
 	g.Lease.Changed()
 	g.Voter.Kick()
 }
 
-// majorityLease reports whether the lease needs a majority of the voters: whenever they may elect.
+// majorityLease reports whether the lease needs a majority of the voters, which it does whenever
+// they may elect a new active.
 func (g *Group) majorityLease() bool {
 	return g.o.elects() && !g.Maintenance.Get().On
 }
 
-// ballot is the group as its voter knows it.
+// electionAdapter adapts a Group to the interfaces that election.Voter uses.
 type ballot struct {
 	*Group
 	trafficSeen time.Time // owned by the voter's goroutine
@@ -93,12 +94,12 @@ func (b *ballot) Calm() bool { return b.Gossip.calm() }
 // Self implements election.Node.
 func (b *ballot) Self() failover.Self { return b.self() }
 
-// self is what this node says of itself with each heartbeat.
+// self returns the state that this node reports in each heartbeat.
 func (g *Group) self() failover.Self {
 	st := g.Fence.State()
 	role := g.Runner.Role()
 	if g.stopping.Load() {
-		role = failover.RoleStandby // it takes no writes any more, and does not come back
+		role = failover.RoleStandby // a stopping node will not accept writes again
 	}
 	durable := g.Log.Durable()
 	return failover.Self{
@@ -113,7 +114,8 @@ func (g *Group) self() failover.Self {
 	}
 }
 
-// Heard implements election.Node: a newer epoch is persisted before it is answered (R3), maintenance is adopted, and what the active has is remembered.
+// OnHeartbeat implements election.Node. It persists a newer epoch before the heartbeat is answered
+// (R3), adopts the peer's maintenance mode, and records the active's log position.
 func (g *ballot) Heard(b failover.Beat) {
 	if b.Epoch > g.Fence.Epoch() {
 		g.observe("", peers.NodeState{Epoch: b.Epoch, Holder: b.Holder, Sync: b.Sync})
@@ -140,7 +142,8 @@ func (g *ballot) Acked(peer string, a heartbeat.Ack, sent failover.Mono) {
 	}
 }
 
-// syncSets are the sync sets in force: the recorded one and, while it is being changed, the one to come. nil while this node commits nothing.
+// syncSets returns the recorded sync set and, during a change, the pending one. It returns nil
+// while this node has no commit rule.
 func (g *Group) syncSets() (sets []wal.SyncSet) {
 	g.Commit.Inspect(func(r *replicate.CommitRule) {
 		current, pending := r.Rule()
@@ -152,7 +155,7 @@ func (g *Group) syncSets() (sets []wal.SyncSet) {
 	return sets
 }
 
-// Traffic implements election.Candidate: the log stream is a sign of the active's life.
+// Traffic implements election.Candidate. Traffic on the log stream shows that the active is alive.
 func (g *ballot) Traffic() (node string, epoch wal.Epoch, heard bool) {
 	r := g.Receiver.Status()
 	if !r.Running || !r.Heard.After(g.trafficSeen) {
@@ -194,10 +197,11 @@ func (g *ballot) CarryOut(ctx context.Context, m failover.Measure, v *election.V
 	}
 }
 
-// mayShrink reports whether an epoch may begin with fewer copies than configured.
+// mayShrink reports whether an epoch may start with a smaller sync set than configured.
 func (g *Group) mayShrink() bool { return g.o.shrinks("") && g.Token.Shared() }
 
-// HandOverAtStop hands the activity over before this node stops (SIGTERM in automatic mode). What is in its way is only logged: the others elect.
+// SwitchoverOnShutdown moves the active role to a standby before this node stops (SIGTERM in
+// automatic mode). A failure is only logged, because the other nodes then hold an election.
 func (g *Group) HandOverAtStop(limit time.Duration) {
 	if g.o.Failover.Mode != FailoverAutomatic || len(g.o.Peers) == 0 || !g.Active() || g.Maintenance.Get().On {
 		return
@@ -212,7 +216,8 @@ func (g *Group) HandOverAtStop(limit time.Duration) {
 	g.logger.Info("switched over before shutdown", "to", r.Node, "epoch", r.Epoch)
 }
 
-// Found implements election.Candidate: the journal has what the voter found out and decided.
+// RecordAction implements election.Candidate. It records the failure detector's findings and
+// decisions in the event journal.
 func (g *ballot) Found(m failover.Measure) {
 	switch m := m.(type) {
 	case failover.Suspected:
@@ -232,7 +237,7 @@ func (g *ballot) Found(m failover.Measure) {
 	}
 }
 
-// Voted implements election.Candidate: the journal has how this node answered.
+// RecordVote implements election.Candidate. It records this node's vote in the event journal.
 func (g *ballot) Voted(p failover.Poll, v failover.Vote) {
 	g.events.Record(events.Vote, "vote request answered", slog.String("candidate", p.Candidate), slog.Uint64("epoch", uint64(p.Epoch)), slog.Bool("support", v.Support), slog.String("reason", v.Reason))
 }

@@ -17,7 +17,7 @@ import (
 	"repld/wal"
 )
 
-// forClients is the group as sessions see it.
+// clientBackend is the backend.Backend through which client sessions use the group.
 type forClients struct {
 	*Group
 	views sync.Pool // of *readView
@@ -30,7 +30,7 @@ var (
 
 func NewBackend(g *Group) *forClients { return &forClients{Group: g} }
 
-// readView is a kv.ReadView that gives the state back when it is closed.
+// readView is a kv.ReadView that releases its reference to the state when it is closed.
 type readView struct {
 	*kv.ReadView
 	b *forClients
@@ -72,7 +72,7 @@ func (b *forClients) View(now time.Time) (backend.View, error) {
 	return v, nil
 }
 
-// readable says why reads are not served here now.
+// checkReadable returns an error if this node cannot serve reads now.
 func (b *forClients) readable() error {
 	if b.Active() {
 		b.o.bell.Ring()
@@ -111,7 +111,7 @@ func (b *forClients) Released() bool {
 // Ready implements backend.Backend.
 func (b *forClients) Ready() bool {
 	if !b.Active() {
-		return true // refused or answered at once
+		return true // a standby replies or refuses without blocking
 	}
 	return !b.Guard.Paused() && !b.o.Failover.ConfirmedReads && (b.Lease.Live() || b.leases.mayWriteWithout()) && b.Seq.Ready()
 }
@@ -141,7 +141,8 @@ func (b *forClients) WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.LSN
 	}
 }
 
-// holds reports whether the history still has the record lsn of an epoch.
+// historyContains reports whether the record that was written at lsn in epoch is still part of the
+// history.
 func (b *forClients) holds(epoch wal.Epoch, lsn wal.LSN) bool {
 	if epoch == 0 || epoch == b.Fence.Epoch() {
 		return true
@@ -158,7 +159,7 @@ func (b *forClients) holds(epoch wal.Epoch, lsn wal.LSN) bool {
 	return false
 }
 
-// ackedBy counts the connected standbys that hold lsn durably.
+// countAcks returns the number of connected standbys on which lsn is durable.
 func (b *forClients) ackedBy(lsn wal.LSN) int {
 	n := 0
 	for _, s := range b.Sender.Standbys() {
@@ -169,10 +170,12 @@ func (b *forClients) ackedBy(lsn wal.LSN) int {
 	return n
 }
 
-// isCopy reports whether WAIT may count a standby. Clients are told of no other: some wait for as many as INFO names.
+// countsForWait reports whether WAIT may count a standby. Other standbys are hidden from clients,
+// because some clients wait for as many replicas as INFO lists.
 func isCopy(s replicate.StandbyStatus) bool { return s.Purpose == replicate.Follow && s.Counts }
 
-// Switchover implements backend.Backend. It leaves an audit line, as a switchover that a person asks for does.
+// Switchover implements backend.Backend. It writes an audit entry, as an operator's switchover
+// does.
 func (b *forClients) Switchover(ctx context.Context, to string) error {
 	done := API{b.Group}.Audit(admin.Caller{Node: b.o.Name, For: "a client"}, "switchover", "FAILOVER command, to "+cmp.Or(to, "any standby"))
 	_, err := b.Handover.Run(ctx, to, "FAILOVER command", nil)
@@ -249,7 +252,7 @@ func (b *forClients) InHistory(p wal.Position) (backend.Verdict, string) {
 	return b.History.InHistory(p)
 }
 
-// setting is server.Options.Setting.
+// setting implements server.Options.Setting.
 func (g *Group) setting(name string) (value string, ok bool) {
 	st, err := g.State.Acquire()
 	if err != nil {

@@ -6,7 +6,8 @@ import (
 	"repld/replicate"
 )
 
-// INFO and ROLE name the standbys that WAIT counts, and WAIT counts none that is blank or has lost records (R11).
+// INFO and ROLE list exactly the standbys that WAIT counts. WAIT does not count a standby that is
+// blank or has lost records (R11).
 func TestClientsSeeOnlyCopies(t *testing.T) {
 	got := redisStandbys([]replicate.StandbyStatus{
 		{Name: "blank", Purpose: replicate.Follow, State: replicate.StateSnapshot},

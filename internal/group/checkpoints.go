@@ -8,7 +8,8 @@ import (
 	"repld/snapshot"
 )
 
-// Checkpoints implements admin.Copies: it lists the checkpoints of this node, after making one if that is asked for.
+// Checkpoints implements admin.RecoveryHandler. It lists this node's checkpoints, after creating
+// one if requested.
 func (a API) Checkpoints(ctx context.Context, req admin.CheckpointsRequest, emit func(admin.Event)) (admin.CheckpointsResult, error) {
 	if other := a.elsewhere(&req.Node); other != "" {
 		end, err := a.forward(ctx, other, admin.PathCheckpoints, req, emit)
@@ -30,7 +31,7 @@ func (a API) Checkpoints(ctx context.Context, req admin.CheckpointsRequest, emit
 	return out, err
 }
 
-// checkpointStatus is what status says of the ring.
+// checkpointStatus returns the status of the checkpoint ring, or nil if it is unused.
 func checkpointStatus(ring *snapshot.Ring, every time.Duration) *admin.CheckpointStatus {
 	all := ring.List()
 	if len(all) == 0 && every <= 0 {
@@ -40,6 +41,6 @@ func checkpointStatus(ring *snapshot.Ring, every time.Duration) *admin.Checkpoin
 	if len(all) > 0 {
 		s.Newest, s.Created = all[0].Position, all[0].Created
 	}
-	s.Extra, _ = ring.Extra() // what cannot be counted is 0: status goes on
+	s.Extra, _ = ring.Extra() // report 0 on error instead of failing the status
 	return s
 }

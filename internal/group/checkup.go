@@ -15,10 +15,11 @@ import (
 	"repld/replicate"
 )
 
-// speaksCheckup is the protocol version from which on nodes know links and calls of a checkup.
+// checkupProtocolVersion is the first peer protocol version that supports the links and calls of a
+// checkup.
 const speaksCheckup = 3
 
-// reachTimeout is what one attempt to connect to another node may take.
+// dialCheckTimeout limits one test connection to another node.
 const reachTimeout = 2 * time.Second
 
 var _ admin.Examined = API{}
@@ -35,7 +36,8 @@ func (a API) Checkups(ctx context.Context, local bool) ([]admin.Checkup, error) 
 	return GatherCheckups(ctx, a.o, own, a.Peers, local), nil
 }
 
-// GatherCheckups has this node and all others examine themselves, at the same time.
+// GatherCheckups runs diagnostics on this node and, unless local is set, on all other nodes
+// concurrently.
 func GatherCheckups(ctx context.Context, o *Options, own func(context.Context) admin.Checkup, others *peers.Others, local bool) []admin.Checkup {
 	ctx, cancel := context.WithTimeout(ctx, admin.CheckupTimeout+peers.StatusTimeout)
 	defer cancel()
@@ -68,7 +70,8 @@ func askCheckup(ctx context.Context, others *peers.Others, peer string) admin.Ch
 	return c[0]
 }
 
-// Examine is what a node finds out about its host, by Options.Examine, and about the ways to the others.
+// Diagnose checks this node's host, using Options.DiagnoseHost, and its network paths to the other
+// nodes.
 func Examine(ctx context.Context, o *Options, mesh *replicate.Mesh, clock *clocks.Nodes) admin.Checkup {
 	ctx, cancel := context.WithTimeout(ctx, admin.CheckupTimeout)
 	defer cancel()
@@ -95,14 +98,14 @@ func Examine(ctx context.Context, o *Options, mesh *replicate.Mesh, clock *clock
 		}
 	}
 	wg.Wait()
-	if o.record().Told() != nil { // files say no more who belongs to the cluster
+	if o.record().Told() != nil { // the configuration files no longer define the membership
 		maps.DeleteFunc(c.Settings, func(key, _ string) bool { return strings.HasPrefix(key, doctor.PeerSetting) || key == "sync.members" })
 	}
 	c.Node, c.Ways = o.Name, ways
 	return c
 }
 
-// blocked are the addresses of a peer that this node cannot connect to.
+// unreachableAddrs returns the addresses of a peer that this node cannot connect to.
 func blocked(ctx context.Context, mesh *replicate.Mesh, peer string) (all []admin.Blocked) {
 	reached, err := mesh.Reach(ctx, peer, reachTimeout)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// confirmActive runs before a command reports that this node is the active already. It returns an
-// error if the node believes so, but the lease or a shared token store does not bear that out.
+// confirmActive runs before a command reports that this node is already the active. It returns an
+// error if neither the lease nor the shared token store confirms the node's role.
 func (g *Group) confirmActive(ctx context.Context) error {
 	if !g.Active() || !g.Token.Shared() {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"repld/wal"
 )
 
-// max_loss consents only when every limit that is set holds, and to nothing when what may be missing is not known.
+// max_loss allows a loss only if every configured limit holds, and never if the loss is unknown.
 func TestConsents(t *testing.T) {
 	t.Parallel()
 	now := failover.Mono(time.Hour)
@@ -18,7 +18,7 @@ func TestConsents(t *testing.T) {
 	for _, x := range []struct {
 		name  string
 		limit MaxLoss
-		end   wal.LSN // the active was heard to have
+		end   wal.LSN // last LSN that the active reported
 		ago   time.Duration
 		ok    bool
 	}{
@@ -32,9 +32,9 @@ func TestConsents(t *testing.T) {
 	} {
 		g.o.Failover.MaxLoss = x.limit
 		g.accord.exposure = election.Exposure{}
-		g.accord.exposure.Heard(100, 100, now-failover.Mono(x.ago)) // everything was here
+		g.accord.exposure.Heard(100, 100, now-failover.Mono(x.ago)) // fully caught up
 		g.accord.exposure.Heard(x.end, 100, now)
-		if x.end == 100 && x.ago > 0 { // and then nothing was heard
+		if x.end == 100 && x.ago > 0 { // no heartbeat arrived after that
 			g.accord.exposure = election.Exposure{}
 			g.accord.exposure.Heard(100, 100, now-failover.Mono(x.ago))
 		}

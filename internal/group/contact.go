@@ -15,7 +15,7 @@ func (b *forClients) Contact() backend.Contact {
 		serves := b.leases.mayWriteWithout() || b.leases.stands()
 		return backend.Contact{Active: serves, Log: serves}
 	}
-	if b.ship != nil { // it follows an archive, and has no active to lose
+	if b.ship != nil { // a log-shipping standby has no active to lose contact with
 		return backend.Contact{Active: true, Log: true}
 	}
 	active, ok := b.Roster.Active()

@@ -10,7 +10,9 @@ import (
 	"repld/wal"
 )
 
-// promoteToMoment promotes this node with a history that ends where a person says. It holds the state first: the decision must not be overtaken by the delay.
+// promotePointInTime promotes this node with a history that ends at the requested recovery target.
+// It first puts the node on hold, so that a lagged standby cannot apply records past the target
+// while the operator decides.
 func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
 	n := 0
 	for _, given := range []bool{req.ToLSN != 0, req.ToTime != nil, req.Before != ""} {
@@ -25,7 +27,7 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 		return admin.PromoteResult{}, admin.Usage("node %s is the active and has already applied every acknowledged write; promote a lagged standby or restore a backup", a.o.Name)
 	}
 	if req.Before != "" {
-		if _, err := predicate.Parse(req.Before); err != nil { // nothing is held for a word that is misspelt
+		if _, err := predicate.Parse(req.Before); err != nil { // reject a typo before putting the node on hold
 			return admin.PromoteResult{}, err
 		}
 	}
@@ -42,7 +44,7 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 	m.Held = a.Group.Hold.Since() != nil
 	opts.Cut = &m.Cut
 	if opts.K == nil {
-		opts.K = new(int) // the others have to be rebuilt before they can ack: see package syncset, which raises it again
+		opts.K = new(int) // The other nodes cannot ack until they are rebuilt. Package syncset then raises k again.
 	}
 	plan, err := a.Runner.Plan(ctx, opts)
 	r := a.promoteResult(plan)
@@ -68,8 +70,10 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 	return r, nil
 }
 
-// cutLog ends the log at start.Previous, having saved what comes after (R9), and returns the records up to CutAt, which have to be written again. A crash
-// before the epoch-start record leaves a log that is only shorter: the next promotion continues from a longer one, and the cut never was.
+// truncateAtTarget quarantines the records after start.Previous (R9) and truncates the log there.
+// It returns the records up to CutAt, which the caller must write again. A crash before the
+// epoch-start record only leaves a shorter log: the next promotion continues from a longer one, as
+// if nothing had been truncated.
 func (g *Group) cutLog(start wal.EpochStart) ([]wal.Record, error) {
 	carried, err := carriedBy(g.Log, start)
 	if err != nil {
@@ -83,7 +87,8 @@ func (g *Group) cutLog(start wal.EpochStart) ([]wal.Record, error) {
 	return carried, nil
 }
 
-// carriedBy copies the records between start.Previous and CutAt: they share a frame with what is cut.
+// recordsToRewrite returns copies of the records between start.Previous and CutAt. They are kept,
+// but share a frame with records that are removed.
 func carriedBy(log *wal.Log, start wal.EpochStart) (out []wal.Record, err error) {
 	if start.CutAt == start.Previous.LSN {
 		return nil, nil

@@ -1,33 +1,47 @@
-// Package group is one group on this node: it opens log, state, epoch and token, ties the parts to each other, and changes its role at the word of the failover machine.
+// Package group runs one replication group on this node. It opens the log, the state, the epoch
+// file and the token store, wires the components together, and changes the node's role as the
+// failover state machine directs.
 //
-// The way of a promotion, whoever asks for it:
+// Every promotion takes this path:
 //
-//	API.Promote, ballot.CarryOut (the nodes' own accord), switchover.Target (a switchover)
-//	    │ the operator's hook is asked: prePromote.ask
+//	API.Promote (operator), electionAdapter.Execute (automatic), switchover.Target
+//	    │ prePromote.ask runs the pre_promote hook
 //	    ▼
-//	failover.Runner.Promote ── host ──▶ Survey, StopFollowing, the token, FencePeers, FastForward, StartEpoch, Replay, OpenClients
+//	failover.Runner.Promote
+//	    │ calls the group through host
+//	    ▼
+//	Survey, StopFollowing, acquire the token, FencePeers, FastForward, StartEpoch,
+//	Replay, OpenClients
 //
-// The way of a write is in package writes, for which the group is the Backend of the clients' sessions.
-
+// Package writes describes the write path. Client sessions reach it through the group, which is
+// their Backend.
+//
 // # Lock order
 //
-// Whoever holds one of these takes only those of later lines, or waits only for somebody who does:
+// A goroutine that holds one of these locks may acquire only locks that are listed below it, and
+// may wait only for goroutines that do the same:
 //
-//	syncset.Keeper.changing, hold.write   over a whole change, with its waits for disks and peers
-//	store.Applier.step                    Group.advanced, and so the answers to clients, run under it
-//	store.Store.cutting
-//	gossip.confirming                     while peers are asked, whose answers go to the fence
-//	failover.Fence.mu                     over its fsync; Group.epochRose runs under it
-//	writes.Sequencer.turn                 the evaluation of writes; the applier only tries it
-//	election.Lease.mu                     reads the commit rule
-//	those of replicate.Sender             feed it acks
-//	writes.Commit.mu                      Group.committedMoved runs under it, and must not wait
-//	writes.Sequencer.answers.mu, store.State.mu, follower.mu, serving.mu, and those of package wal (see wal.Log)
+//	syncset.Manager.changing,  held for a whole change, including waits for disks and peers
+//	  hold.write
+//	store.Applier.step         Group.onApplied, and thus client replies, run under it
+//	store.Store.truncateMu
+//	gossip.confirming          held while peers are queried; their replies update the fence
+//	failover.Fence.mu          held across its fsync; Group.onEpochAdvanced runs under it
+//	writes.Sequencer.mu        held while writes are evaluated; the applier only tries it
+//	election.Lease.mu          held while the lease reads the commit rule
+//	replicate.Sender's locks   held while acks are passed to the commit rule
+//	writes.Commit.mu           Group.onCommitAdvanced runs under it and must not block
+//	writes.replyQueue.mu, store.State.mu, follower.mu, servingEpoch.mu, and the locks of
+//	  package wal (see wal.Log)
 //
-// The fence, the committed and the applied LSN, the lease and the gate are read without a lock, and so under any.
+// The fence, the committed and applied LSNs, the lease and the write gate are read without locking,
+// so they can be read while any lock is held.
 //
 // # Guarantees
 //
-// No client is answered before its write is committed and applied (R1, R7); when the fence persists a higher epoch, nothing of the older one is committed or answered any more before anybody
-// is told of the promise (R3); writes in flight are then answered as unknown (R13); the node stops with the reason when log or state can no longer be trusted (R10).
+//   - A write is acknowledged only after it is committed and applied (R1, R7).
+//   - When the fence persists a higher epoch, the node stops committing and acknowledging writes of
+//     the older epoch before it reports the new epoch to any other node (R3). Writes in flight then
+//     get an "unknown outcome" error (R13).
+//   - If the log or the state can no longer be trusted, the node stops and reports why (R10).
 package group

@@ -8,7 +8,8 @@ import (
 	"repld/wal"
 )
 
-// Drill implements admin.Proof. Without a node the asked one drills if it is a standby, else the first standby that is connected.
+// Drill implements admin.ProofHandler. If the request names no node, the drill runs on this node if
+// it is a standby, and otherwise on the first connected standby.
 func (a API) Drill(ctx context.Context, req admin.DrillRequest, emit func(admin.Event)) (admin.DrillResult, error) {
 	node := req.Node
 	if node == "" && a.Active() {
@@ -28,7 +29,7 @@ func (a API) Drill(ctx context.Context, req admin.DrillRequest, emit func(admin.
 	return a.Driller.Drill(ctx, false, func(line string) { emit(admin.Event{Message: line}) })
 }
 
-// Served is the epoch that this node serves in, how many keys it has, and how long its log took to replay.
+// Served returns this node's epoch, its number of keys, and the replay time of its last promotion.
 func (g *Group) Served() (epoch wal.Epoch, keys int64, replay time.Duration) {
 	return g.Fence.Epoch(), g.NodeStatus().Keys, time.Duration(g.replayTook.Load())
 }

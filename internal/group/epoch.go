@@ -18,15 +18,16 @@ import (
 	"repld/wal"
 )
 
-// stale is a peer's word that it knows a newer epoch (R15).
+// onStaleEpoch is called when a peer reports a newer epoch (R15).
 func (g *Group) stale(e wal.Epoch, holder string) {
 	go g.observe("", peers.NodeState{Epoch: e, Holder: holder})
 }
 
-// setBack ends an active that has lost records of its own epoch. What it wrote since may reach further than they do, so its log counts no more (R11).
+// onRollback stops an active that has lost records of its own epoch, as after a VM rollback. Its
+// newer writes may extend past the lost records, so the node also ceases to be a data voter (R11).
 func (g *Group) setBack(why error) { g.node.Fail(errors.Join(why, g.SetVoter(false))) }
 
-// StreamEnded looks at why following ended: it may carry a newer epoch.
+// StreamEnded handles the error that ended a log stream. The error may carry a newer epoch.
 func (g *Group) StreamEnded(err error) {
 	var stale *replicate.StaleEpochError
 	if errors.As(err, &stale) && stale.Ours {
@@ -42,10 +43,12 @@ func (g *Group) StreamEnded(err error) {
 	}
 }
 
-// alarmConflict begins the names of alarms about nodes that obey another holder of this node's epoch.
+// alarmConflict is the name prefix of alarms about nodes that recognize a different holder of this
+// node's epoch.
 const alarmConflict = "epoch-conflict "
 
-// observe takes note of an epoch that somebody named; from is the node that obeys it, if that is who named it.
+// observeEpoch records an epoch learned from another node. If a node reported the epoch as its own,
+// from is that node; otherwise from is empty.
 func (g *Group) observe(from string, s peers.NodeState) {
 	if s.Epoch == 0 || s.Holder == "" {
 		return
@@ -60,7 +63,8 @@ func (g *Group) observe(from string, s peers.NodeState) {
 	}
 	switch {
 	case errors.Is(err, failover.ErrConflict):
-		// Two nodes were promoted at the same time. If the one that this node granted the epoch lost, and the other one really serves it, that one accepts a follower.
+		// Two nodes were promoted concurrently. If the one that this node granted the epoch to has
+		// lost, try the other one: it accepts a follower only if it really serves the epoch.
 		rival := g.Holder()
 		if rival == from && s.Holder != from {
 			g.gaveUp.Store(&peers.NodeState{Epoch: s.Epoch, Holder: rival})
@@ -77,36 +81,40 @@ func (g *Group) observe(from string, s peers.NodeState) {
 	}
 }
 
-// hasGivenUp reports whether rival, which was granted e here, will never write in it: it is this node, which decides that by its role, or it has said that it obeys another holder of e.
+// hasConceded reports whether rival, to which this node granted epoch e, will never write in e.
+// That is so if rival is this node, whose role decides the matter, or if rival has reported that it
+// recognizes another holder of e.
 func (g *Group) hasGivenUp(e wal.Epoch, rival string) bool {
 	s := g.gaveUp.Load()
 	return rival == g.o.Name || s != nil && s.Epoch == e && s.Holder == rival
 }
 
-// epochRose is called while the fence persists a higher epoch, before anybody is told of it (R3): from its return on nothing of an older epoch
-// is committed or acked by this node.
+// onEpochAdvanced is called while the fence persists a higher epoch, before any other node is
+// notified (R3). After it returns, this node commits and acknowledges nothing from an older epoch.
 func (g *Group) epochRose(e wal.Epoch, holder string) {
-	g.Follower.follow("") // a stream of the older epoch ends; the runner says whom to follow now
+	g.Follower.follow("") // end the old epoch's stream; the runner picks the next source
 	g.Alarms.ClearAll(alarmConflict)
 	if holder == g.o.Name && g.writer.Load() == nil {
-		return // a candidate's own grant; a node that writes hears of one only if it was set back with its memory
+		return // This is a candidate's own grant. A node that is writing sees such a grant only after a VM rollback that included its memory.
 	}
 	g.serving.set(0)
-	g.Gate.shut() // before the broadcast of stop, for those who wait for acks
+	g.Gate.shut() // must happen before Stop wakes the callers that wait for acks
 	g.Commit.Stop()
 	g.Shut(backend.ReadOnly(e, g.OtherHolder()))
 	g.Sender.DropAll(fmt.Sprintf("epoch %d is held by %s", e, holder))
 	g.Runner.HigherEpoch(e, holder)
 }
 
-// Shut refuses writes from now on and answers those in flight as unknown (R13).
+// RejectWrites rejects new writes with refusal and reports an unknown outcome for those in flight
+// (R13).
 func (g *Group) Shut(refusal error) {
 	g.Gate.shut()
 	g.Seq.Stop(refusal)
 }
 
-// mayServe says whether this node may serve a log stream now. A standby that granted this node its epoch is here at once, before the other answers to the fence: it is
-// kept waiting for a moment, because its ack is what the epoch begins with, and a refusal costs another round.
+// mayServe returns an error if this node may not serve a log stream now. A standby that has granted
+// the epoch connects immediately, before the other fence replies arrive. mayServe lets it wait
+// briefly, because the epoch needs its ack to start and a refusal would cost another round trip.
 func (g *Group) mayServe(p replicate.Purpose) error {
 	if p == replicate.Follow && g.Runner.Role() == failover.RoleCandidate && g.Holder() == g.o.Name {
 		g.serving.await(g.Fence.Epoch(), servingWait)
@@ -117,15 +125,16 @@ func (g *Group) mayServe(p replicate.Purpose) error {
 	return nil
 }
 
-// servingWait is how long a standby waits for a candidate to begin its epoch. Its own patience is longer.
+// servingWait is how long a standby is kept waiting for a candidate to start its epoch. The
+// standby's own timeout is longer.
 const servingWait = 250 * time.Millisecond
 
-// serving is the epoch in which this node serves followers, 0 for none.
+// servingEpoch holds the epoch in which this node serves followers, or 0 if it serves none.
 type serving struct {
 	now atomic.Uint64
 	mu  struct {
 		sync.Mutex
-		changed chan struct{} // closed and forgotten when now changes; made by await
+		changed chan struct{} // created by await; closed and cleared when current is set
 	}
 }
 
@@ -141,7 +150,8 @@ func (s *serving) set(e wal.Epoch) {
 	}
 }
 
-// await waits until the epoch is e or changes otherwise, for at most limit.
+// await returns immediately if the epoch is e. Otherwise it waits for the next change, for at most
+// limit.
 func (s *serving) await(e wal.Epoch, limit time.Duration) {
 	s.mu.Lock()
 	if s.epoch() == e {
@@ -161,7 +171,8 @@ func (s *serving) await(e wal.Epoch, limit time.Duration) {
 	}
 }
 
-// SetVoter persists whether this node's log counts (R11). Becoming a voter settles a doubt about a damaged tail.
+// SetVoter persists whether this node is a data voter, that is, whether its log counts in commits
+// and promotions (R11). Becoming one also clears the marker left by a damaged log tail.
 func (g *Group) SetVoter(v bool) error {
 	if v {
 		if err := g.Log.SettleDoubt(); err != nil {
@@ -171,10 +182,12 @@ func (g *Group) SetVoter(v bool) error {
 	return g.Fence.SetVoter(v)
 }
 
-// framePace is how long a frame may wait for the one before it to be committed. Beyond that, standbys are far away and frames overlap.
+// framePace is how long a frame may wait for the previous frame to commit. If that takes longer,
+// the standbys are far away and frames are pipelined.
 const framePace = time.Millisecond
 
-// frameGather is how long a frame may wait for clients that were answered with the one before it.
+// groupCommitDelay is how long a frame may wait for more writes from the clients that the previous
+// frame answered.
 const frameGather = 200 * time.Microsecond
 
 // startEpoch starts the log writer and waits until the epoch-start record is committed (R5).
@@ -194,7 +207,7 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	end := g.Log.End()
 	newest, err := g.Log.TimeOf(end.LSN)
 	if err != nil {
-		newest = time.Time{} // the log begins here
+		newest = time.Time{} // the log has no frame yet
 	}
 	g.expirer.Begin(newest)
 	w, err := g.Log.NewWriter(wal.WriterOptions{
@@ -213,7 +226,9 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 		return 0, fmt.Errorf("epoch %d: %w: epoch %d is held by %s", start.Epoch, failover.ErrFenced, g.Fence.Epoch(), g.Holder())
 	}
 	if end == (wal.Position{}) {
-		// The first epoch of a blank log: a crash between the record and this would leave a log that nobody counts. A blank one never counts (R11).
+		// This is the first epoch of a blank log. Become a data voter before writing the record, or
+		// a crash in between would leave a log that no promotion counts. This is safe because a
+		// blank log never counts (R11).
 		if err := g.SetVoter(true); err != nil {
 			return 0, err
 		}
@@ -229,7 +244,7 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	g.serving.set(start.Epoch)
 	g.Voter.Kick()
 	g.Sender.SetSync(start.Sync)
-	go g.Gossip.AskEpochs(ctx, peers.AskTimeout, nil) // those who granted the epoch may follow now
+	go g.Gossip.AskEpochs(ctx, peers.AskTimeout, nil) // the nodes that granted the epoch may follow now
 	failpoint.Hit(failpoint.EpochStart)
 	lsn, err := w.AppendAll(append([]wal.Record{{Kind: wal.KindEpochStart, Payload: payload}}, carried...))
 	if err != nil {
@@ -244,7 +259,7 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 					return 0, err
 				}
 			}
-			return lsn, g.SetVoter(true) // this log is the history now, whatever was in doubt
+			return lsn, g.SetVoter(true) // this log now defines the history, even if it was in doubt
 		}
 		select {
 		case <-changed:
@@ -254,7 +269,7 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	}
 }
 
-// stopWriter ends the log writer, if there is one.
+// stopWriter closes the log writer, if there is one.
 func (g *Group) stopWriter() error {
 	g.serving.set(0)
 	g.Commit.Stop()
@@ -266,7 +281,7 @@ func (g *Group) stopWriter() error {
 	return w.Close()
 }
 
-// replicateFence is failover's fence in the words of replicate.
+// replicateFence adapts failover.Fence to the replicate.Fence interface.
 type replicateFence struct {
 	f      *failover.Fence
 	gaveUp func(e wal.Epoch, rival string) bool
@@ -276,8 +291,8 @@ func (r replicateFence) Epoch() wal.Epoch { return r.f.Epoch() }
 
 func (r replicateFence) Holder() string { return r.f.Holder() }
 
-// Observe implements replicate.Fence. It is called for the word of whoever serves its log in epoch e, while this node follows or, as the candidate of its
-// own epoch, fast-forwards.
+// Observe implements replicate.Fence. It is called with the epoch that the source of a log stream
+// reports, while this node follows that source or fast-forwards from it as a candidate.
 func (r replicateFence) Observe(e wal.Epoch, holder string, sync wal.SyncSet) error {
 	err := r.f.Accept(e, holder, func(rival string) bool { return r.gaveUp(e, rival) }, sync)
 	var stale *failover.StaleEpochError

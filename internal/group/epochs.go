@@ -8,13 +8,15 @@ import (
 	"repld/wal"
 )
 
-// peerEpochs is the call by which a node that is about to give up its log learns what of it the new history has: GET, wal.Epochs. Nodes of version 1.0 do not know it.
+// peerEpochs is the path of a GET call that returns wal.Epochs. A node that is about to discard its
+// log uses it to learn which part of the log the new history contains. Version 1.0 does not support
+// it.
 const peerEpochs = "/peer/v1/epochs"
 
-// epochsWait bounds the question. Without an answer the whole log is copied, which takes longer.
+// epochsTimeout limits the call. Without a reply the whole log is copied, which takes longer.
 const epochsWait = 5 * time.Second
 
-// epochsOf asks a peer for the history of epochs of its log.
+// fetchEpochs returns the epoch history of a peer's log.
 func epochsOf(ctx context.Context, others *peers.Others, peer string) (wal.Epochs, error) {
 	ctx, cancel := context.WithTimeout(ctx, epochsWait)
 	defer cancel()

@@ -10,9 +10,14 @@ import (
 	"repld/internal/group/peers"
 )
 
-// askWitnesses asks the witnesses how far they saw the logs, while the data nodes are asked, too; the function that it returns waits for their answers. In a cluster of two data nodes nobody else
-// knows that the only one left was put back from an older copy (R11). Nothing else in the answers takes part in the promotion rule: epochs and sync sets are in the token that the witnesses
-// vote on. They are asked for a survey in the fence phase as well, which every version answers; an older one has seen nothing.
+// surveyWitnesses asks the witnesses for the log positions that they have seen. It runs
+// concurrently with the survey of the data nodes and returns a function that waits for the answers.
+// With two data nodes, only a witness can know that the surviving one was restored from an older
+// copy (R11).
+//
+// The promotion rule uses nothing else from these answers, because epochs and sync sets are in the
+// token that the witnesses vote on. Witnesses get a survey request in the fence phase too, since
+// every version supports it. An older version reports no positions.
 func askWitnesses(ctx context.Context, witnesses *peers.Others, suspected func(string) bool) (answers func() []failover.Answer) {
 	done := make(chan []failover.Answer, 1)
 	go func() {
@@ -22,7 +27,7 @@ func askWitnesses(ctx context.Context, witnesses *peers.Others, suspected func(s
 				if err = witnesses.Call(ctx, peer, peers.PathSurvey, nil, &a); !errors.Is(err, peers.ErrUnreached) {
 					return failover.Answer{Role: failover.RoleWitness, Seen: a.Seen}, err
 				}
-				select { // a node that just started may be a moment from its session with the witness
+				select { // a node that has just started may connect to the witness shortly
 				case <-time.After(election.TickEvery):
 				case <-ctx.Done():
 					return a, err
@@ -34,7 +39,8 @@ func askWitnesses(ctx context.Context, witnesses *peers.Others, suspected func(s
 	return func() []failover.Answer { return <-done }
 }
 
-// askOvertaken asks those nodes once more whose answers to a survey were overtaken by later ones (failover.Overtaken). own is the answer of node self.
+// refreshStaleAnswers surveys again the nodes whose answers were superseded by later ones (see
+// failover.Overtaken). own returns the answer of node self.
 func askOvertaken(ctx context.Context, all *peers.Others, answers []failover.Answer, self string, own func() failover.Answer) []failover.Answer {
 	later := all.Among(failover.Overtaken(answers)).Survey(ctx, false, peers.Terms{}, func(ctx context.Context, peer string) (a failover.Answer, err error) {
 		if peer == self {

@@ -12,30 +12,31 @@ import (
 	"repld/wal"
 )
 
-// follower keeps this node's log following the holder of the epoch. One goroutine runs the receiver; the target changes from outside. It is
-// also what a fencing answer waits for: once stop has returned, no frame of an older epoch is appended or acked any more (R3).
+// follower replicates the log from the holder of the epoch. One goroutine runs the receiver, and
+// other goroutines change the target. The reply to a fence request waits for the follower: after
+// stop returns, no frame of an older epoch is appended or acknowledged (R3).
 type follower struct {
 	self     string
 	group    string
 	mesh     *replicate.Mesh
 	receiver *replicate.Receiver
-	heard    func(error)                                    // each end of a stream
-	before   func(ctx context.Context, target string) error // what goes before a stream, in its place (see seeder); nil: nothing
+	heard    func(error)                                    // called when a stream ends
+	before   func(ctx context.Context, target string) error // beforeStream, if not nil, runs before each stream and is canceled like one. See archiving.Seeder.
 	logger   *slog.Logger
 
 	wake chan struct{} // capacity 1: the target changed, or its session came up
 
 	mu struct {
 		sync.Mutex
-		target string             // whom to follow, "" nobody
-		held   bool               // nothing is taken for now
-		cancel context.CancelFunc // of the stream that runs
+		target string             // node to follow; "" for none
+		held   bool               // replication is suspended
+		cancel context.CancelFunc // cancels the running stream
 		idle   chan struct{}      // closed while no stream runs
-		old    chan struct{}      // idle of the stream that was told to end last
+		old    chan struct{}      // the idle channel of the most recently canceled stream
 	}
 }
 
-// Waits between attempts to follow.
+// Backoff between attempts to open a stream.
 const (
 	minFollowWait = 20 * time.Millisecond
 	maxFollowWait = time.Second
@@ -48,7 +49,8 @@ func newFollower(self, group string, mesh *replicate.Mesh, r *replicate.Receiver
 	return f
 }
 
-// follow makes node the target; "" or this node itself mean nobody. A stream from another target is ended.
+// follow sets the node to replicate from and cancels a stream from any other node. An empty name or
+// this node's own name stops replication.
 func (f *follower) follow(node string) {
 	if node == f.self {
 		node = ""
@@ -65,7 +67,7 @@ func (f *follower) follow(node string) {
 	f.kick()
 }
 
-// restart ends the stream that runs; another one begins at once.
+// restart cancels the running stream. A new one starts immediately.
 func (f *follower) restart() {
 	f.mu.Lock()
 	if f.mu.cancel != nil {
@@ -76,7 +78,7 @@ func (f *follower) restart() {
 	f.kick()
 }
 
-// Hold ends the stream that runs and lets none begin, until it is lifted.
+// Hold suspends or resumes replication. Suspending cancels the running stream.
 func (f *follower) Hold(on bool) {
 	f.mu.Lock()
 	changed := f.mu.held != on
@@ -98,13 +100,13 @@ func (f *follower) kick() {
 	}
 }
 
-// stop ends following and waits until nothing of it touches the log any more.
+// stop ends replication and waits until the stream no longer accesses the log.
 func (f *follower) stop(ctx context.Context) error {
 	f.follow("")
 	return f.settled(ctx)
 }
 
-// settled waits until the stream that was told to end last has ended.
+// waitStopped waits until the most recently canceled stream has ended.
 func (f *follower) settled(ctx context.Context) error {
 	f.mu.Lock()
 	old := f.mu.old
@@ -158,7 +160,7 @@ func (f *follower) run(ctx context.Context) error {
 	return nil
 }
 
-// once follows the target until its stream ends.
+// streamOnce replicates from the target until the stream ends.
 func (f *follower) once(ctx context.Context) (target string, err error) {
 	f.mu.Lock()
 	target = f.mu.target
@@ -193,7 +195,7 @@ func (f *follower) once(ctx context.Context) (target string, err error) {
 		f.heard(err)
 	}
 	if time.Since(started) > maxFollowWait {
-		err = nil // it worked for a while: try again at once
+		err = nil // the stream ran for a while, so reset the backoff
 	}
 	return target, err
 }

@@ -9,7 +9,8 @@ import (
 	"repld/internal/redis/server"
 )
 
-// gate says whether clients may write here, and tells those who have to know when that ends.
+// writeGate records whether this node accepts client writes, and notifies other components when it
+// stops doing so.
 type gate struct {
 	node     string
 	audience *audience
@@ -17,11 +18,12 @@ type gate struct {
 	roster   *peers.Roster
 
 	open   atomic.Bool
-	opened atomic.Uint64 // epoch in which open was set last
-	left   atomic.Uint64 // epoch in which this node was open, until its clients were sent to the next active; 0 = none
+	opened atomic.Uint64 // epoch in which the gate was last opened
+	left   atomic.Uint64 // closedEpoch is the epoch in which this node was active. It is reset to 0 once its clients have been disconnected.
 }
 
-// shut notes that clients may not write here any more, and that those who are connected have to be sent on.
+// close marks this node as not accepting writes, and records that its clients must move to the next
+// active.
 func (g *gate) shut() {
 	g.holding.give()
 	if g.open.Swap(false) {
@@ -31,8 +33,10 @@ func (g *gate) shut() {
 	g.roster.Bump()
 }
 
-// MoveClients closes the connections of clients once this node has left its role and another node accepts writes: many clients look for the active
-// only then. Those that came after the role ended are closed as well. Writes in flight were answered as unknown when the role ended, before this (R13).
+// DisconnectAfterFailover closes all client connections once this node has stepped down and another
+// node accepts writes, because many clients look for the new active only after a disconnect.
+// Connections opened after the step-down are closed too. Writes in flight already got an unknown
+// outcome at the step-down (R13).
 func (g *gate) MoveClients(ctx context.Context, clients *server.Server) error {
 	for {
 		news := g.roster.Changed()
@@ -41,7 +45,7 @@ func (g *gate) MoveClients(ctx context.Context, clients *server.Server) error {
 			switch {
 			case !ok:
 			case m.Node == g.node:
-				g.left.CompareAndSwap(left, 0) // it came back: nobody has to go
+				g.left.CompareAndSwap(left, 0) // this node is active again, so clients can stay
 			case uint64(m.Epoch) > left && g.left.CompareAndSwap(left, 0):
 				clients.DisconnectClients(fmt.Sprintf("node %s is active in epoch %d", m.Node, m.Epoch))
 			}

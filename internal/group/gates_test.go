@@ -10,11 +10,13 @@ import (
 	"repld/wal"
 )
 
-// These tests hold single steps of a group that is open and does not run: nothing but the test moves it.
+// These tests check single steps of a group that is open but not running, so only the test changes
+// it.
 
 var ours = wal.SyncSet{Version: 1, Members: []string{"b", "c"}, K: 1}
 
-// leads makes the node commit by a rule whose epoch began with LSN 1, with so many records durable.
+// startCommitRule installs a commit rule for an epoch that began at LSN 1, with the log durable up
+// to the given LSN.
 func leads(t *testing.T, g *Group, durable wal.LSN) {
 	t.Helper()
 	check(t, g.Fence.Grant(1, "a", ours))
@@ -25,7 +27,7 @@ func leads(t *testing.T, g *Group, durable wal.LSN) {
 	}
 }
 
-// R11: an ack of a standby that does not count commits nothing, however much it has.
+// R11: an ack from a standby that is not a data voter commits nothing, whatever its position.
 func TestOnlyVotersCommit(t *testing.T) {
 	t.Parallel()
 	g := still(t, 1, nil)
@@ -40,7 +42,7 @@ func TestOnlyVotersCommit(t *testing.T) {
 	}
 }
 
-// R11: what a standby acked before it lost its disk commits nothing after it.
+// R11: after a standby has lost its disk, its earlier acks commit nothing.
 func TestLostDiskIsForgotten(t *testing.T) {
 	t.Parallel()
 	g := still(t, 1, nil)
@@ -53,7 +55,8 @@ func TestLostDiskIsForgotten(t *testing.T) {
 	}
 }
 
-// R3: from the moment at which a newer epoch is persisted, and before anybody is told of it, nothing of the older one is committed.
+// R3: the older epoch stops committing as soon as a newer one is persisted, before any other node
+// is notified.
 func TestNothingCommitsUnderANewerEpoch(t *testing.T) {
 	t.Parallel()
 	g := still(t, 1, nil)
@@ -66,7 +69,8 @@ func TestNothingCommitsUnderANewerEpoch(t *testing.T) {
 	}
 }
 
-// R7: what was heard to be committed before the log is cut says nothing about the records that come in their place.
+// R7: a committed LSN learned before the log is truncated does not apply to the records that
+// replace the tail.
 func TestRewind(t *testing.T) {
 	t.Parallel()
 	g := still(t, 1, nil)
@@ -86,7 +90,7 @@ func TestRewind(t *testing.T) {
 	}
 }
 
-// R5: an epoch is not open before its first record is committed: durable here is not enough.
+// R5: an epoch opens only when its first record is committed. Local durability is not enough.
 func TestEpochOpensWithItsFirstRecord(t *testing.T) {
 	t.Parallel()
 	g := still(t, 1, nil)
@@ -115,8 +119,8 @@ func TestEpochOpensWithItsFirstRecord(t *testing.T) {
 	}
 }
 
-// A node that promised a higher epoch between its own grant and its epoch start commits nothing of its own any more and does not call its log complete
-// (R3, R7, R11).
+// A node that accepts a higher epoch between its own grant and its epoch start commits nothing more
+// and does not mark its log as complete (R3, R7, R11).
 func TestStartOfAnOldEpoch(t *testing.T) {
 	t.Parallel()
 	set := func(version uint64, k int) wal.SyncSet {

@@ -14,7 +14,8 @@ import (
 	"repld/replicate"
 )
 
-// gossip asks the peers which epoch they obey: now and then, when a session comes up, and after this process stood still.
+// gossip exchanges epochs with the peers: periodically, when a peer connects, and after a process
+// pause.
 type gossip struct {
 	o        *Options
 	peers    *peers.Others
@@ -26,14 +27,14 @@ type gossip struct {
 	receiver *replicate.Receiver
 	follower *follower
 	active   func() bool
-	elected  func() bool                          // the lease needs a majority of the voters
-	observe  func(from string, s peers.NodeState) // takes note of an epoch
+	elected  func() bool                          // reports whether the lease needs a majority of the voters
+	observe  func(from string, s peers.NodeState) // records an epoch
 
-	met        chan struct{} // capacity 1: a session with a peer came up
-	confirming turn.Mutex    // one Confirm at a time
+	met        chan struct{} // capacity 1
+	confirming turn.Mutex    // serializes Confirm
 }
 
-// meet tells that a session with a peer came up.
+// onPeerConnected is called when a session with a peer is established.
 func (g *gossip) meet() {
 	g.follower.kick()
 	select {
@@ -42,7 +43,7 @@ func (g *gossip) meet() {
 	}
 }
 
-// exchange takes note of a peer's epoch and tells it ours.
+// exchange records a peer's epoch and returns this node's.
 func (g *gossip) exchange(_ context.Context, theirs peers.NodeState) (peers.NodeState, error) {
 	g.observe("", theirs)
 	if theirs.Holder == g.follower.Target() && !g.receiver.Status().Running {
@@ -75,10 +76,11 @@ func (g *gossip) run(ctx context.Context) error {
 	}
 }
 
-// calmGossip is of how many exchanges one takes place while all is calm.
+// stableGossipTicks is the number of ticks per exchange while the group is stable.
 const calmGossip = 10
 
-// calm reports whether the log flows, and heartbeats tell what an exchange would: that all obey this node's epoch.
+// stable reports whether the log is streaming and heartbeats show that all peers are in this node's
+// epoch, so that an exchange would add nothing.
 func (g *gossip) calm() bool {
 	own := g.epochState()
 	for _, peer := range g.o.PeerNames() {
@@ -89,19 +91,21 @@ func (g *gossip) calm() bool {
 	return g.receiver.Status().Running || g.active() && len(g.sender.Standbys()) >= len(g.o.DataPeers())
 }
 
-// refollow makes a standby follow the holder of the epoch, should it follow nobody: a step of a promotion that was given up may have ended that late (R15).
+// resumeFollowing makes a standby that has no source follow the holder of the epoch. A standby can
+// lose its source when a step of an abandoned promotion finishes late (R15).
 func (g *gossip) refollow() {
 	if holder := g.fence.Holder(); holder != "" && holder != g.o.Name && g.follower.Target() == "" && g.runner.Role() == failover.RoleStandby {
 		g.follower.follow(holder)
 	}
 }
 
-// AskEpochs exchanges epochs with all connected peers until all have answered, or enough, if it is given. It returns who did.
+// ExchangeEpochs exchanges epochs with all connected peers and returns those that replied. It
+// returns early if enough is not nil and reports true.
 func (g *gossip) AskEpochs(ctx context.Context, limit time.Duration, enough func(answered []string) bool) (answered []string) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	all := g.peers.Mesh.Peers()
-	results := make(chan string, len(all)) // names, "" for one that does not answer
+	results := make(chan string, len(all)) // peer names; "" for a failed call
 	asked := 0
 	for _, p := range all {
 		if !p.Connected {
@@ -130,12 +134,13 @@ func (g *gossip) AskEpochs(ctx context.Context, limit time.Duration, enough func
 	return answered
 }
 
-// confirmLimit bounds how long a node that stood still waits for peers that do not answer.
+// confirmTimeout limits how long a node waits for unresponsive peers after a process pause.
 const confirmLimit = 500 * time.Millisecond
 
-// Confirm asks the peers, after this process stood still, whether it is still the active. It returns false when it is not. Peers that do not answer within
-// confirmLimit are passed over: a node that nobody can reach gets no acks for k ≥ 1 either, and for k = 0 there is nobody left to ask.
-// One that was silent before is not waited for when a majority has answered: see SaysEnough.
+// Confirm reports whether this node is still the active. After a process pause, it first checks
+// with the peers. Peers that do not reply within confirmTimeout are skipped: with k ≥ 1 an isolated
+// node gets no acks anyway, and with k = 0 there is no other node to ask. Once a majority has
+// replied, Confirm does not wait for peers that are already suspected; see EnoughReplies.
 func (g *gossip) Confirm() bool {
 	g.confirming.Lock()
 	defer g.confirming.Unlock()
@@ -156,9 +161,12 @@ func (g *gossip) Confirm() bool {
 	return g.active()
 }
 
-// SaysEnough reports whether the answers of these peers tell that nobody was promoted: all peers, or a majority of the voters and all but those that are suspected. The latter is for
-// automatic failover, where the next active opens only once a majority obeys its epoch (outlastOlder), so that one of them has told it. A cluster that has lost a node would wait
-// for that one otherwise, whenever the active stood still for a moment.
+// EnoughReplies reports whether replies from these peers prove that no other node was promoted. It
+// requires replies from all peers or, with automatic failover, from a majority of the voters that
+// includes every unsuspected peer. The latter suffices because a new active opens only after a
+// majority has accepted its epoch (waitForOlderLeases), so one of the replies would carry that
+// epoch. Without this rule, a cluster that has lost a node would wait for it after every short
+// pause of the active.
 func (g *gossip) SaysEnough(answered []string) bool {
 	for _, name := range g.o.PeerNames() {
 		if !slices.Contains(answered, name) && !(g.elected() && g.voter.Suspected(name)) {

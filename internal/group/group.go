@@ -31,42 +31,46 @@ import (
 	"repld/wal"
 )
 
-// Group is one replicated log with its state and its epoch: a list of parts, and the calls between them that no part can make alone. Parts do not know the Group: each is handed what it needs
-// (open.go, parts.go, auto.go). Four types show the whole to somebody else: host to the role machine, ballot to the voter, forClients to sessions, API to people.
+// Group is one replicated log with its state and its epoch. It holds the components and implements
+// the operations that involve several of them. Components do not reference the Group; each receives
+// only its own dependencies (open.go, wiring.go, election_adapter.go).
+//
+// Four adapters expose the group: host to the role state machine, electionAdapter to the voter,
+// clientBackend to client sessions, and API to operators.
 type Group struct {
 	o       *Options
 	node    Node
 	dir     string
 	started time.Time
 
-	// What people are told, and asked.
+	// Logging, alarms and operator hooks.
 	logger     *slog.Logger
 	Alarms     *alarms.Board
 	events     *events.Log
 	hooks      *hooks.Runner
 	prePromote *prePromote
 
-	// The disk.
+	// Storage.
 	Store   *store.Store
-	Log     *wal.Log // the store's, as is State
+	Log     *wal.Log // Log and State are owned by Store
 	State   *store.State
 	Hold    *hold
 	aside   *aside
 	Scrub   *repair.Scrubber
 	Repairs *repair.Ledger
 
-	// The way of a write.
+	// Write path.
 	Gate     *gate
 	Seq      *writes.Sequencer
-	writer   atomic.Pointer[wal.Writer] // of the epoch that this node holds
+	writer   atomic.Pointer[wal.Writer] // set while this node writes in its own epoch
 	Commit   *writes.Commit
 	phases   *writes.Phases
 	audience audience
 	expirer  *expiry.Expirer
 	Intake   *intake.Intake
 
-	// Other nodes, and the log between them.
-	Peers     *peers.Others // that hold data
+	// Peers and log replication.
+	Peers     *peers.Others // data nodes only
 	witnesses *peers.Others
 	Roster    *peers.Roster
 	Sender    *replicate.Sender
@@ -84,13 +88,13 @@ type Group struct {
 	quorum     quorum
 	Runner     *failover.Runner
 	Gossip     *gossip
-	gaveUp     atomic.Pointer[peers.NodeState] // an epoch that was granted here, and its holder, who has given it up since
-	replayTook atomic.Int64                    // nanoseconds, of the newest promotion
+	gaveUp     atomic.Pointer[peers.NodeState] // an epoch granted here, and the holder that has since conceded it
+	replayTook atomic.Int64                    // of the last promotion, in nanoseconds
 	Handover   *switchover.Source
 	Schedule   *switchover.Schedule
 	successor  *switchover.Target
 
-	// Who votes, who is alive, and until when the active may answer.
+	// Membership, failure detection and leases.
 	Members     *election.Members
 	membership  *membership.Changes
 	terms       *terms
@@ -104,42 +108,43 @@ type Group struct {
 	probe       *probe.Probe
 	accord      *accord
 	obstacles   *obstacles
-	outlook     atomic.Pointer[failover.Outlook] // what would follow the active, as of the last status
-	stopping    atomic.Bool                      // this node is on its way out
+	outlook     atomic.Pointer[failover.Outlook] // failover forecast from the last status request
+	stopping    atomic.Bool                      // this node is shutting down
 
-	// Copies, and proof that they agree.
+	// Archiving and consistency checks.
 	Archiver *copies.Archiver
 	seeder   *copies.Seeder
-	ship     *copies.Shipper // nil unless this node lives from an archive
+	ship     *copies.Shipper // nil unless log shipping is configured
 	digests  *verify.Digests
 	verifier *verify.Verifier
 	History  *history.History
 	Driller  *drill.Driller
 }
 
-// nodes lists all that may hold data, by hearsay too, this one first.
+// nodes returns all data nodes, this one first. It includes nodes whose data role is unverified.
 func (g *Group) nodes() []string {
 	data, _ := g.o.Others().Roles()
 	return append([]string{g.o.Name}, data...)
 }
 
-// nextSync is the sync set as configured: what an epoch of this node starts with.
+// nextSync returns the configured sync set, with which this node starts an epoch.
 func (g *Group) nextSync() wal.SyncSet {
 	members := g.o.syncMembers()
 	k := g.o.Sync.K
-	if g.Members.Get().Told() != nil { // a person let copies go
+	if g.Members.Get().Told() != nil { // an operator may have removed standbys
 		k = min(k, len(members))
 	}
 	return wal.SyncSet{Members: members, K: k}
 }
 
-// Active reports whether clients may write here.
+// Active reports whether this node accepts client writes.
 func (g *Group) Active() bool { return g.Gate.open.Load() }
 
 // Holder returns who holds the epoch as far as this node knows.
 func (g *Group) Holder() string { return g.Fence.Holder() }
 
-// committedMoved is called with the commit lock held whenever the committed LSN rose: the applier applies, the standbys are told.
+// onCommitAdvanced is called, with the commit lock held, whenever the committed LSN advances. It
+// wakes the applier and notifies the standbys.
 func (g *Group) committedMoved() {
 	g.phases.Committed(g.Commit.LSN())
 	g.Store.Applier.Kick()
@@ -149,8 +154,9 @@ func (g *Group) committedMoved() {
 	g.Seq.Progress(g.Commit.LSN())
 }
 
-// advanced is called by the applier after each step: clients up to there are answered. A node that stood still asks its peers first whether it
-// is still the active.
+// onApplied is called by the applier after each batch. It replies to the clients whose writes are
+// now applied. After a process pause, it first confirms with the peers that this node is still the
+// active.
 func (g *Group) advanced(at wal.Position, frames []*wal.Frame) {
 	if g.Active() && g.Guard.Paused() {
 		g.Gossip.Confirm()
@@ -160,7 +166,7 @@ func (g *Group) advanced(at wal.Position, frames []*wal.Frame) {
 	g.Seq.Finish(at.LSN)
 }
 
-// durable is the log writer's word that its file is synced up to p.
+// onDurable is called by the log writer when the log is synced up to p.
 func (g *Group) durable(p wal.Position) {
 	g.Commit.Update(func(r *replicate.CommitRule) { r.Durable(p.LSN) })
 }
@@ -178,7 +184,8 @@ func (g *Group) regressed(standby string, r replicate.Regress) {
 	g.Commit.Update(func(c *replicate.CommitRule) { c.Forget(standby) })
 }
 
-// operations counts what clients have had done, here or on the active.
+// operations returns a counter of client activity: committed records plus commands executed on this
+// node.
 func (g *Group) operations() uint64 {
 	n := uint64(g.Commit.LSN())
 	_, commands := g.node.Load()

@@ -19,12 +19,13 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// hold keeps a standby's state where it is, at a person's word: the log goes on being received, fsynced and acked, but nothing more is applied. It is a file, so
-// that it outlives a restart: whoever decides what to do about a mistake must not lose the last good state to a crash in between.
+// hold freezes a standby's state at an operator's request. The standby still receives, syncs and
+// acknowledges the log, but applies nothing. The hold is stored in a file, so that a crash cannot
+// destroy the last good state while the operator decides how to recover from a mistake.
 type hold struct {
 	node   string
 	fs     vfs.FS
-	dir    string // of the group
+	dir    string // group directory
 	store  *store.Store
 	active func() bool
 	alarms *alarms.Board
@@ -32,7 +33,7 @@ type hold struct {
 
 	stopReseed func() error // its snapshot would replace the held state
 
-	write sync.Mutex                 // held while the file changes; whoever asks, heartbeats do, waits for no disk
+	write sync.Mutex                 // write serializes changes of the file. Readers, such as heartbeats, do not take it and so never wait for the disk.
 	since atomic.Pointer[admin.Hold] // nil while not held
 }
 
@@ -44,7 +45,8 @@ const (
 
 func (h *hold) path() string { return h.fs.PathJoin(h.dir, holdFile) }
 
-// open reads the file that an earlier process left. A file that cannot be read holds as well: it was written for a reason.
+// open restores the hold of an earlier process. A file that cannot be parsed also counts as a hold,
+// because it exists only if one was requested.
 func (h *hold) open() error {
 	b, err := durable.ReadFile(h.fs, h.path(), 64<<10)
 	if errors.Is(err, os.ErrNotExist) {
@@ -61,19 +63,19 @@ func (h *hold) open() error {
 	return nil
 }
 
-// stopApplier stops the applier in memory and says so.
+// stopApplier pauses the applier and raises the alarm. It does not write the file.
 func (h *hold) stopApplier(said admin.Hold) {
 	h.since.Store(&said)
 	h.store.Applier.Hold(true)
 	h.alarms.Raise(alarmHeld, fmt.Sprintf("%s is held since %s (%s): it applies no records, and its log grows until you run replctl release or replctl promote", h.node, said.Since.UTC().Format(time.RFC3339), said.Reason))
 }
 
-// Since says since when and why nothing is applied, nil if that is not so.
+// Since returns the start time and reason of the hold, or nil if the node is not on hold.
 func (h *hold) Since() *admin.Hold {
 	return h.since.Load()
 }
 
-// Begin stops the applier first, then makes that durable. Called again it changes nothing.
+// Begin pauses the applier and then persists the hold. It is idempotent.
 func (h *hold) Begin(reason string) error {
 	if h.active() {
 		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("node %s is the active and must apply every write that it acknowledges; only a standby can be held", h.node)}
@@ -100,7 +102,7 @@ func (h *hold) Begin(reason string) error {
 	return reseedErr
 }
 
-// Release forgets the hold on disk, then lets the applier go on.
+// Release removes the hold file and then resumes the applier.
 func (h *hold) Release() error {
 	h.write.Lock()
 	defer h.write.Unlock()
@@ -121,7 +123,8 @@ func (h *hold) Release() error {
 	return nil
 }
 
-// Hold implements admin.Handler. When it returns, nothing more is applied, and that is durable.
+// Hold implements admin.Handler. When a hold request returns, the applier is paused and the hold is
+// durable.
 func (a API) Hold(ctx context.Context, req admin.HoldRequest, emit func(admin.Event)) (admin.HoldResult, error) {
 	if other := a.elsewhere(&req.Node); other != "" {
 		end, err := a.forward(ctx, other, admin.PathHold, req, emit)

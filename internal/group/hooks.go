@@ -11,7 +11,7 @@ import (
 	"repld/wal"
 )
 
-// prePromote is the one place at which the operator's hook of that name is asked.
+// prePromote runs the pre_promote hook. No other code calls that hook.
 type prePromote struct {
 	hooks  *hooks.Runner
 	fence  *failover.Fence
@@ -19,7 +19,8 @@ type prePromote struct {
 	active func() bool
 }
 
-// ask returns why the operator's pre_promote does not allow a promotion, nil if it does or there is none. Nothing was changed by then.
+// ask runs the pre_promote hook, if one is configured, and returns an error if it rejects the
+// promotion. It is called before anything is changed.
 func (p *prePromote) ask(ctx context.Context, opts failover.PromoteOptions, progress func(string)) error {
 	if !p.hooks.Asks() || p.active() {
 		return nil

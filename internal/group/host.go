@@ -12,13 +12,13 @@ import (
 	"repld/wal"
 )
 
-// host is the group as the role machine's runner drives it.
+// host adapts a Group to failover.Host, through which failover.Runner drives it.
 type host struct{ *Group }
 
 var _ failover.Host = host{}
 
-// Answer is what this node says of itself in a survey. Read after a grant, it is also the answer to a fence: nothing of an older epoch moves
-// the log any more.
+// Answer returns this node's answer to a survey. After a grant it also serves as the answer to a
+// fence request, because older epochs can no longer change the log.
 func (g *Group) Answer() failover.Answer {
 	a := g.Fence.State().Answer(g.o.Name)
 	a.Incarnation = g.node.Identity.Incarnation
@@ -43,12 +43,13 @@ func (g *Group) Answer() failover.Answer {
 	return a
 }
 
-// Survey implements failover.Host. From here on this node looks at its own tail: what is wrong with it is said when it stops following.
+// Survey implements failover.Host. It also starts a background check of this node's log tail.
+// StopFollowing reports any damage.
 func (h host) Survey(ctx context.Context) []failover.Answer {
 	go func() { _ = h.Scrub.CheckTail(context.WithoutCancel(ctx)) }()
 	next := h.nextSync()
 	if h.mayShrink() {
-		next.K = 0 // an epoch may begin with fewer copies: then the one that is gone is no reason to wait either
+		next.K = 0 // the sync set may shrink, so do not wait for a failed standby
 	}
 	witnessed := askWitnesses(ctx, h.witnesses, h.Voter.Suspected)
 	all := h.Peers.Survey(ctx, false, h.surveyTerms(0, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
@@ -64,8 +65,9 @@ func (h host) Survey(ctx context.Context) []failover.Answer {
 	return askOvertaken(ctx, h.Peers, all, h.o.Name, h.Answer)
 }
 
-// surveyTerms let a survey end without the nodes that are suspected when the rule R5 is met without them.
-// The token is not known here, so the stricter rule for private token stores applies.
+// surveyOptions returns options that let a survey finish without the suspected nodes if rule R5 is
+// met without them. The token is not known here, so the stricter rule for private token stores
+// applies.
 func (h host) surveyTerms(fenced wal.Epoch, next wal.SyncSet) peers.Terms {
 	return peers.Terms{Suspected: h.Voter.Suspected, Enough: func(answers []failover.Answer) bool {
 		return failover.Decide(failover.Situation{
@@ -84,7 +86,7 @@ func (h host) StopFollowing(ctx context.Context) error {
 
 // FencePeers implements failover.Host.
 func (h host) FencePeers(ctx context.Context, epoch wal.Epoch, candidate string, next wal.SyncSet) []failover.Answer {
-	h.Guard.Cleared() // whoever was promoted while this process stood still in the past does not grant this epoch
+	h.Guard.Cleared() // a node promoted during an earlier pause would not grant this epoch
 	witnessed := askWitnesses(ctx, h.witnesses, h.Voter.Suspected)
 	all := h.Peers.Survey(ctx, true, h.surveyTerms(epoch, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
 		err = h.Peers.Call(ctx, peer, peers.PathFence, peers.FenceRequest{Epoch: epoch, Candidate: candidate, Sync: next}, &a)
@@ -93,7 +95,7 @@ func (h host) FencePeers(ctx context.Context, epoch wal.Epoch, candidate string,
 	h.Members.Learn(all)
 	for _, a := range all {
 		if h.Sender.Compare(a.Node, a.Position) != nil {
-			return witnessed() // this node is about to end. Without its own answer no consent lets it begin the epoch meanwhile
+			return witnessed() // This node is about to stop. Omit its own answer, so that it cannot start the epoch meanwhile, even with data loss allowed.
 		}
 	}
 	all = append(all, h.Answer())
@@ -133,7 +135,8 @@ func (h host) StartEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, er
 	return h.startEpoch(ctx, start)
 }
 
-// Replay implements failover.Host: it applies all that the log holds, ignoring the delay of a lagged standby.
+// Replay implements failover.Host. It applies the whole log, ignoring the delay of a lagged
+// standby.
 func (h host) Replay(ctx context.Context, progress func(string)) error {
 	h.Store.Applier.Hurry(true)
 	target := h.Commit.LSN()
@@ -157,7 +160,7 @@ func (h host) Replay(ctx context.Context, progress func(string)) error {
 		case <-tick.C:
 			at := h.State.Applied().LSN
 			if at == last {
-				continue // progress extends the bound
+				continue // report only real progress, because it extends the timeout
 			}
 			last = at
 			rate := float64(at-from) / time.Since(began).Seconds()
@@ -177,7 +180,7 @@ func (h host) OpenClients(epoch wal.Epoch) {
 	h.State.Release()
 	w := h.writer.Load()
 	if w == nil || h.Fence.Epoch() != epoch || h.Holder() != h.o.Name {
-		return // a higher epoch came in between; the runner learns of it next
+		return // a higher epoch has arrived; the runner learns of it next
 	}
 	h.Seq.Start(w, epoch, overlay, h.Log.End().LSN)
 	h.Gate.opened.Store(uint64(epoch))
@@ -187,7 +190,7 @@ func (h host) OpenClients(epoch wal.Epoch) {
 	h.Gate.open.Store(true)
 	h.Seq.Open()
 	h.Roster.Bump()
-	if h.Fence.Epoch() != epoch { // it rose since the check above, and epochRose may have found the gate still closed
+	if h.Fence.Epoch() != epoch { // The epoch advanced after the check above, and onEpochAdvanced may have found the gate still closed.
 		h.Shut(backend.ReadOnly(h.Fence.Epoch(), h.Holder()))
 	}
 }
@@ -213,7 +216,7 @@ func (h host) Drain(ctx context.Context, to string) (wal.Position, error) {
 		if h.Seq.Idle() && h.Log.End() == end && h.Commit.LSN() >= end.LSN && h.durableAt(to) >= end.LSN {
 			return end, nil
 		}
-		// The last of these conditions may come true without a commit: look again soon.
+		// The last condition can become true without a commit, so poll as well.
 		again := time.NewTimer(500 * time.Microsecond)
 		select {
 		case <-changed:
@@ -226,7 +229,7 @@ func (h host) Drain(ctx context.Context, to string) (wal.Position, error) {
 	}
 }
 
-// durableAt is how far a standby's log is durable, as far as known here.
+// durableAt returns the last known durable LSN of a standby, or 0 if it is not connected.
 func (g *Group) durableAt(standby string) wal.LSN {
 	for _, s := range g.Sender.Standbys() {
 		if s.Name == standby && s.Purpose == replicate.Follow {
@@ -260,7 +263,7 @@ func (h host) StopWriter(ctx context.Context) error {
 // Follow implements failover.Host.
 func (h host) Follow(holder string, epoch wal.Epoch) {
 	if holder == "" {
-		holder = h.OtherHolder() // an attempt that changed nothing: go on as before
+		holder = h.OtherHolder() // the attempt changed nothing, so keep the previous source
 	}
 	h.Store.Applier.Hurry(false)
 	h.Seq.Refuse(backend.ReadOnly(epoch, holder))
@@ -270,7 +273,7 @@ func (h host) Follow(holder string, epoch wal.Epoch) {
 // Exit implements failover.Host.
 func (h host) Exit(err error) { h.node.Fail(err) }
 
-// OtherHolder is the holder of the epoch, unless that is this node.
+// OtherHolder returns the holder of the epoch, or "" if that is this node.
 func (g *Group) OtherHolder() string {
 	if h := g.Holder(); h != g.o.Name {
 		return h
@@ -278,10 +281,10 @@ func (g *Group) OtherHolder() string {
 	return ""
 }
 
-// Role is this node's part in the group.
+// Role returns this node's role in the group.
 func (g *Group) Role() failover.Role { return g.Runner.Role() }
 
-// Held reports whether a person keeps the state where it is.
+// Held reports whether an operator has put this node on hold.
 func (g *Group) Held() bool { return g.Hold.Since() != nil }
 
 // Follows reports whether this node is a standby that receives the log.

@@ -14,12 +14,12 @@ import (
 	"repld/wal"
 )
 
-// installReceived is replicate.ReceiverOptions.Install.
+// installReceived implements replicate.ReceiverOptions.Install.
 func (g *Group) installReceived(_ context.Context, m snapshot.Manifest, dir string, known wal.LSN) error {
 	return g.Install(m, dir, known)
 }
 
-// Install has a received snapshot replace log and state.
+// Install replaces the log and the state with a received snapshot.
 func (g *Group) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
 	err := g.Store.Install(m, dir, known)
 	if err == nil {
@@ -28,7 +28,8 @@ func (g *Group) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
 	return err
 }
 
-// replaceByActive has a received snapshot that lies on the log replace the state.
+// replaceFromSnapshot replaces the state with a received snapshot whose position is in the local
+// log.
 func (g *Group) replaceByActive(m snapshot.Manifest, known wal.LSN) error {
 	err := g.Store.Replace(m, known)
 	if err == nil {
@@ -37,7 +38,7 @@ func (g *Group) replaceByActive(m snapshot.Manifest, known wal.LSN) error {
 	return err
 }
 
-// installed is called when the state is that of a snapshot.
+// onSnapshotInstalled is called after a snapshot has replaced the state.
 func (g *Group) installed(m snapshot.Manifest) {
 	g.Alarms.Clear(store.AlarmState)
 	from := copies.SeedArchive
@@ -49,7 +50,7 @@ func (g *Group) installed(m snapshot.Manifest) {
 	g.Store.Applier.Kick()
 }
 
-// RestartStream implements copies.Group.
+// RestartStream implements archiving.Group.
 func (g *Group) RestartStream() { g.Follower.restart() }
 
 // stopReseed cancels a reseed from the active, and waits until its stream can install nothing.

@@ -13,7 +13,8 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// leases says what the active may answer, by its own lease and those of the actives before it (R14).
+// leasePolicy decides whether the active may reply to clients, based on its own lease and those of
+// earlier actives (R14).
 type leases struct {
 	o         *Options
 	lease     *election.Lease
@@ -21,13 +22,15 @@ type leases struct {
 	fence     *failover.Fence
 	runner    *failover.Runner
 	active    func() bool
-	elected   func() bool  // the lease needs a majority of the voters
-	consented *atomic.Bool // max_loss consented to the promotion under way
+	elected   func() bool  // reports whether the lease needs a majority of the voters
+	consented *atomic.Bool // max_loss allowed data loss in the current promotion
 	logger    *slog.Logger
 }
 
-// outlastOlder is the last step of a promotion before clients are let in: no older active may answer reads any more (R14). When the voters elect, this node must have its own
-// lease too: whoever supports it supports no other one. A promotion that a person ordered goes on without, after as long as any lease lasts.
+// waitForOlderLeases waits until no earlier active can still serve reads (R14). It is the last step
+// of a promotion before clients are admitted. With automatic failover, it also waits for this
+// node's own lease, since a voter that supports this node supports no other. A manual promotion
+// proceeds without a lease once any other lease must have expired.
 func (l *leases) outlastOlder(ctx context.Context) error {
 	began := time.Now()
 	ask := func() {
@@ -51,23 +54,28 @@ func (l *leases) outlastOlder(ctx context.Context) error {
 	return nil
 }
 
-// readWait is how long a read waits for a lease that was lost before it is refused, in lengths of the lease.
+// readWaitLeases is how long a read waits for a lost lease before it is refused, as a multiple of
+// the lease duration.
 const readWait = 3
 
-// mayRead reports whether the active may answer reads: it has its lease, or gets it back within limit.
+// mayRead reports whether the active may serve reads. If reads need a lease, it waits up to limit
+// for one.
 func (l *leases) mayRead(limit time.Duration) bool { return l.o.Failover.LocalReads || l.leased(limit) }
 
-// mayAnswerWrites reports whether the active may answer writes, and reads among them. Where the voters elect it needs its lease for that, whatever `reads` says: with fewer copies than a commit asks of
-// others (k = 0) nothing else keeps two nodes from acknowledging writes at the same time (R2).
+// mayAnswerWrites reports whether the active may reply to writes and to the reads batched with
+// them. With automatic failover this needs a lease regardless of the `reads` setting: with k = 0,
+// nothing else prevents two nodes from acknowledging writes at the same time (R2).
 func (l *leases) mayAnswerWrites(limit time.Duration) bool {
 	return l.mayWriteWithout() || l.leased(limit)
 }
 
-// mayWriteWithout reports whether writes are answered without a lease: a person, who promotes, stops the old active first, and reads ask for none.
+// leaseOptional reports whether writes are acknowledged without a lease. That is the case if reads
+// need no lease and failover is manual, where the operator stops the old active before promoting.
 func (l *leases) mayWriteWithout() bool { return l.o.Failover.LocalReads && !l.elected() }
 
-// leased reports whether the active has its lease, or gets it back within limit. With `reads: confirmed` a majority has to say so each time: a lease is as good as the clock that it is measured by, and a hypervisor
-// can stop all clocks of a machine.
+// awaitLease reports whether the active has its lease or regains it within limit. With `reads:
+// confirmed`, a majority must confirm every call, because a lease depends on the clock and a
+// hypervisor can stop all clocks of a machine.
 func (l *leases) leased(limit time.Duration) bool {
 	if l.o.Failover.ConfirmedReads {
 		return l.lease.Confirm(context.Background(), limit, l.active, l.voter.Kick)
@@ -75,17 +83,19 @@ func (l *leases) leased(limit time.Duration) bool {
 	return l.lease.Live() || l.lease.Wait(context.Background(), limit, l.active)
 }
 
-// stands reports whether the lease lives, or has lapsed only because the group dozed. It is for those that take a lapse for a fault; no client is answered by it.
+// healthy reports whether the lease is valid or has lapsed only because the group is quiesced. It
+// is for callers that treat a lapse as a fault, and must not be used to serve clients.
 func (l *leases) stands() bool { return l.lease.Live() || l.voter.Excused() }
 
-// Renew has an active that dozes get its lease back, or learn that it cannot, before it tells anybody that it is the active.
+// Renew makes a quiesced active renew its lease, or find out that it cannot. Call it before
+// reporting this node as the active.
 func (g *Group) Renew() {
 	if g.Active() {
 		g.Voter.Renew(g.Lease)
 	}
 }
 
-// errNoLease refuses a read on an active that may not be the active any more.
+// errNoLease returns the error for a read on an active that may have been deposed.
 func (l *leases) errNoLease() error {
 	return resp.Errorf("MASTERDOWN", "This node is active in epoch %d, but its lease has expired because too few voters confirmed it. Another node may be active now. (reads: linearizable)", l.fence.Epoch())
 }

@@ -10,23 +10,24 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// maintenance is a person's word that nothing is to happen by itself: said here, or heard from a peer.
+// maintenance holds the maintenance mode, which suspends automatic role changes. An operator sets
+// it on this node, or it is learned from a peer.
 type maintenance struct {
 	election.Maintenance
 	node    string
-	changed func(on bool) // is told once the word is on disk
+	changed func(on bool) // called after a change is durable
 	logger  *slog.Logger
 }
 
-// adopt takes over a newer word from a peer.
+// adopt applies a peer's maintenance setting if it is newer.
 func (m *maintenance) adopt(next failover.Maintenance) {
 	if next.Version == 0 || !next.Newer(m.Get()) {
 		return
 	}
-	_ = m.change(next) // logged; the next heartbeat brings it again
+	_ = m.change(next) // the error is logged, and the next heartbeat retries
 }
 
-// change puts a word in force: persisted first, then in the lease's terms and in the heartbeats.
+// change persists a maintenance setting and then applies it to the lease and the heartbeats.
 func (m *maintenance) change(next failover.Maintenance) error {
 	changed, err := m.Set(next)
 	if err != nil {
@@ -40,12 +41,12 @@ func (m *maintenance) change(next failover.Maintenance) error {
 	return nil
 }
 
-// Say is the word of a person at this node.
+// SetByOperator turns maintenance mode on or off at the request of an operator on this node.
 func (m *maintenance) Say(on bool, reason string) error {
 	return m.change(failover.Maintenance{Version: m.Get().Version + 1, On: on, Reason: reason, Node: m.node, At: time.Now().Unix()})
 }
 
-// Paused is the maintenance in force, nil for none.
+// Paused describes the current maintenance, or returns nil if there is none.
 func (m *maintenance) Paused() *admin.Pause {
 	said := m.Get()
 	if !said.On {
@@ -54,10 +55,11 @@ func (m *maintenance) Paused() *admin.Pause {
 	return &admin.Pause{Since: time.Unix(said.At, 0).UTC(), Reason: said.Reason, Node: said.Node}
 }
 
-// pauseTold is how long Pause waits for the other nodes to have it on disk.
+// pauseConfirmTimeout is how long Pause waits for the other nodes to persist the setting.
 const pauseTold = 2 * time.Second
 
-// Pause implements admin.Maintenance: when it returns, this node has it on disk, and so have the others that are named.
+// Pause implements admin.MaintenanceHandler. When it returns, the setting is durable on this node
+// and on the nodes that the result lists as confirmed.
 func (a API) Pause(ctx context.Context, req admin.PauseRequest, _ func(admin.Event)) (admin.PauseResult, error) {
 	if err := a.Maintenance.Say(!req.Resume, req.Reason); err != nil {
 		return admin.PauseResult{}, err

@@ -15,7 +15,8 @@ import (
 	"repld/wal"
 )
 
-// metrics are what a group says of itself at each scrape. Names are in base units; roles are 0/1 gauges, as Patroni's are; every metric carries cluster and node.
+// metrics is the Prometheus collector of a group. Metrics use base units, roles are 0/1 gauges as
+// in Patroni, and every metric has cluster and node labels.
 type metrics struct {
 	status  func() admin.NodeStatus
 	outlook *atomic.Pointer[failover.Outlook]
@@ -29,12 +30,14 @@ type metrics struct {
 	events  *events.Log
 }
 
-// Desc describes one metric of the group; standby-labelled ones are per standby.
+// Desc returns the descriptor of a group metric. A metric with a standby label has one series per
+// standby.
 func Desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("repld_"+name, help, labels, nil)
 }
 
-// Describe implements prometheus.Collector: what there is depends on the role, so the collector is unchecked.
+// Describe implements prometheus.Collector. The set of metrics depends on the role, so this is an
+// unchecked collector.
 func (m metrics) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
@@ -121,7 +124,7 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	m.phases.Collect(out)
 }
 
-// verifiedMetrics are those of the last comparison.
+// verifiedMetrics emits the metrics of the last consistency check.
 func verifiedMetrics(v *admin.Verification, gauge func(name, help string, v float64)) {
 	if v == nil {
 		return
@@ -137,7 +140,7 @@ func verifiedMetrics(v *admin.Verification, gauge func(name, help string, v floa
 	gauge("verified_duration_seconds", "how long the last comparison took", v.Took)
 }
 
-// drillMetrics are those of the last drill.
+// drillMetrics emits the metrics of the last drill.
 func drillMetrics(r *admin.DrillResult, gauge func(name, help string, v float64)) {
 	if r == nil {
 		return

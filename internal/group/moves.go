@@ -17,7 +17,7 @@ import (
 
 var _ admin.Moves = API{}
 
-// Import implements admin.Moves. Whoever is asked passes the file on to the active.
+// Import implements admin.ImportExportHandler. A standby forwards the file to the active.
 func (a API) Import(ctx context.Context, req admin.ImportRequest, file io.Reader) (admin.ImportResult, error) {
 	if !a.Active() {
 		active := a.OtherHolder()
@@ -54,10 +54,10 @@ func (a API) Export(_ context.Context, req admin.ExportRequest, file io.Writer) 
 	return out, errors.Join(err, v.Close())
 }
 
-// alarmIntake says why a Redis is not followed that should be.
+// alarmImport is raised while a live import cannot replicate from its Redis source.
 const alarmIntake = "import"
 
-// keys are the numbers of keys in the databases that have any.
+// keyCounts returns the number of keys in each non-empty database.
 func (g *Group) keys() (map[int]int64, error) {
 	st, err := g.State.Acquire()
 	if err != nil {
@@ -76,7 +76,8 @@ func (g *Group) keys() (map[int]int64, error) {
 	return all, errors.Join(err, v.Close())
 }
 
-// roomFor says why a file that has grown to so many bytes may not grow further: log and state need what is left.
+// checkSpoolSpace returns an error if a spool file of the given size must not grow further, because
+// the log and the state need the remaining disk space.
 func (g *Group) roomFor(bytes int64) error {
 	free, err := g.o.FS.GetDiskUsage(g.o.Dir)
 	if err != nil {
@@ -88,7 +89,7 @@ func (g *Group) roomFor(bytes int64) error {
 	return nil
 }
 
-// Follow implements admin.Moves. Whoever is asked passes it on to the active.
+// Follow implements admin.ImportExportHandler. A standby forwards the request to the active.
 func (a API) Follow(ctx context.Context, req admin.FollowRequest, emit func(admin.Event)) (out admin.FollowResult, err error) {
 	if !a.Active() {
 		active := a.OtherHolder()

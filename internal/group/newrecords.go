@@ -6,16 +6,19 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Programs before 0.2 cannot read the records that collections need (wal.KindEffects2). So the first one is only written once every other data node has said that it
-// can. From then on none that cannot is let in: it would acknowledge what it could never serve.
+// Versions before 0.2 cannot read the record format that collections need (wal.KindEffects2). The
+// first such record is therefore written only after every other data node has reported support for
+// it. From then on, nodes without support are refused, because they would acknowledge records that
+// they could never serve.
 
-// newRecords is the version of the protocol between nodes whose programs know them.
+// effects2ProtocolVersion is the first peer protocol version that supports wal.KindEffects2.
 const newRecords = 3
 
-// readers are the other data nodes, as those who have to read what is written here.
+// formatGate allows the new record format only if all other data nodes can read it.
 type readers struct{ *peers.Others }
 
-// allowNewRecords is asked before the first of them is written.
+// allowNewRecords is called before the first record in the new format is written. It returns an
+// error if a data node may be unable to read it.
 func (r readers) allowNewRecords() error {
 	for _, peer := range r.Data() {
 		spoke := r.Mesh.Spoke(peer)
@@ -38,7 +41,7 @@ func (r readers) requireNewRecords() {
 	}
 }
 
-// evaluator makes what evaluates writes on the state that is open.
+// newSequencer returns a kv.Sequencer that evaluates writes against st, subject to this gate.
 func (r readers) evaluator(st *kv.Store) *kv.Sequencer {
 	if st.NewRecords() {
 		r.requireNewRecords()

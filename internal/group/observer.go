@@ -2,18 +2,21 @@ package group
 
 import "repld/wal"
 
-// Observer is told of facts at the moment when they come true, on the goroutine that makes them true and before anything can follow from them. Whole-cluster tests hold
-// the rules by it. Its methods must not block and must not call the node; the log given may be read.
+// Observer receives events synchronously, on the goroutine that causes them and before they have
+// any effect. Cluster tests use it to check the rules. Its methods may read the given log, but must
+// not block or call the node.
 type Observer interface {
-	// Committed: as the active of epoch, this node counts everything up to lsn of its log as committed from now on (R1, R2).
+	// Committed is called when this node, as the active of epoch, commits its log up to lsn (R1,
+	// R2).
 	Committed(epoch wal.Epoch, log *wal.Log, lsn wal.LSN)
-	// Opened: clients may write from now on (R5).
+	// Opened is called when this node starts to accept client writes (R5).
 	Opened(epoch wal.Epoch, log *wal.Log)
-	// Applied: the state, which is at from, takes in frames; it skips those that it has (R7).
+	// Applied is called before frames are applied to the state, which is at position from. The
+	// state skips frames that it already contains (R7).
 	Applied(from wal.Position, frames []*wal.Frame)
 }
 
-// noObserver is told everything and does nothing.
+// nopObserver is an Observer that does nothing.
 type noObserver struct{}
 
 func (noObserver) Committed(wal.Epoch, *wal.Log, wal.LSN) {}

@@ -16,13 +16,15 @@ import (
 )
 
 const (
-	// obstaclesEvery is how often a node looks whether it could be promoted, besides its log.
+	// blockerCheckInterval is how often a node checks for promotion blockers.
 	obstaclesEvery = 2 * time.Second
-	// tokenRounds is in how many of these looks the token's store is asked once whether it takes writes.
+	// checksPerTokenProbe is the number of checks per test of whether the token store accepts
+	// writes.
 	tokenRounds = 3
 )
 
-// obstacles are what would keep this node from being promoted, besides its log, as of the last look: answers to a survey wait for no disk and no store.
+// promotionBlockers caches the problems, other than its log, that would prevent a promotion of this
+// node. The cache lets the node answer a survey without waiting for the disk or the token store.
 type obstacles struct {
 	hooks *hooks.Runner
 	token failover.Store
@@ -34,12 +36,12 @@ type obstacles struct {
 	unwritten atomic.Pointer[string]
 }
 
-// writable is a token store that can tell whether a record could be written.
+// writeChecker is a token store that can test whether it would accept a write.
 type writable interface {
 	Writable(ctx context.Context) error
 }
 
-// seeHook looks for the program that has to allow promotions.
+// checkHook checks that the pre_promote program can be executed.
 func (o *obstacles) seeHook() {
 	unfit := ""
 	if command := o.hooks.Options().PrePromote; len(command) > 0 {
@@ -50,7 +52,7 @@ func (o *obstacles) seeHook() {
 	o.unfit.Store(&unfit)
 }
 
-// seeToken asks the token's store, if that is one which can tell.
+// checkToken checks that the token store accepts writes, if the store supports such a check.
 func (o *obstacles) seeToken(ctx context.Context) {
 	unwritten := ""
 	if s, ok := o.token.(writable); ok {
@@ -65,11 +67,12 @@ func (o *obstacles) seeToken(ctx context.Context) {
 		}
 	}
 	if was := admin.Value(o.unwritten.Swap(&unwritten)); unwritten != "" || was != "" {
-		o.bell.Ring() // the watchman tells of it
+		o.bell.Ring() // so that the cluster monitor reports the change
 	}
 }
 
-// now says why a promotion of this node would be refused now whatever its log has, "" if it would not.
+// checkNow runs all checks and returns why a promotion of this node would be refused regardless of
+// its log, or "" if it would not.
 func (o *obstacles) now(ctx context.Context) string {
 	o.seeHook()
 	o.seeToken(ctx)
@@ -79,7 +82,7 @@ func (o *obstacles) now(ctx context.Context) string {
 	return admin.Value(o.unfit.Load())
 }
 
-// run keeps what this node says of its part in a failover true.
+// run refreshes the cached results until ctx is done.
 func (o *obstacles) run(ctx context.Context) error {
 	t := grid.NewTicker(obstaclesEvery)
 	defer t.Stop()

@@ -33,25 +33,25 @@ import (
 	"repld/wal"
 )
 
-// Node is what a group shares with the rest of its process.
+// Node holds the dependencies that a group shares with the rest of its process.
 type Node struct {
 	Identity   datadir.Identity
 	Fresh      bool // the data directory is new: its identity is written once the epoch file is durable
 	Mesh       *replicate.Mesh
-	RepairMesh func() (*replicate.Mesh, error) // for a log that has to be repaired before Mesh runs
+	RepairMesh func() (*replicate.Mesh, error) // creates a mesh for log repair before Mesh runs
 	Members    *election.Members
 	Origin     *origin.Guard
-	Logger     *slog.Logger // names the group
+	Logger     *slog.Logger // includes the group name
 	Events     *events.Log
 	Alarms     *alarms.Board
-	Fail       func(error)                                       // stops the node; the first reason counts (R10)
-	Fork       func(*Options, drill.Sandbox) (drill.Fork, error) // opens a drill's node
-	Load       func() (clients int, commands uint64)             // connections now, and what they had executed since the start
+	Fail       func(error)                                       // stops the node; the first error is kept (R10)
+	Fork       func(*Options, drill.Sandbox) (drill.Fork, error) // opens the sandbox node of a drill
+	Load       func() (clients int, commands uint64)             // returns open connections and total commands executed
 
-	CertificateEnd func() time.Time // zero without certificates
+	CertificateEnd func() time.Time // returns zero without certificates
 }
 
-// Open opens everything that lies on disk. Nothing runs yet.
+// Open opens the group's files. It does not start the group's tasks.
 func Open(o *Options, node Node) (_ *Group, err error) {
 	g := &Group{
 		o: o, node: node, dir: o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), Members: node.Members,
@@ -70,7 +70,8 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 		}
 	}()
 	for _, d := range []string{o.FS.PathJoin(o.Dir, datadir.Groups), g.dir, g.Path("diverged"), g.Path("wal"), g.Path("token")} {
-		// Always synced, not only when made: a crash may have come between making it and syncing its parent.
+		// Sync existing directories too: an earlier process may have crashed between creating one
+		// and syncing its parent.
 		if err := durable.MakeDir(o.FS, d); err != nil {
 			return nil, err
 		}
@@ -153,7 +154,7 @@ func (g *Group) openFence(fresh bool, mesh *replicate.Mesh) error {
 	return g.openToken(mesh)
 }
 
-// openStore opens log and state, which may need the help of peers.
+// openStore opens the log and the state, repairing the log from peers if necessary.
 func (g *Group) openStore(id datadir.Identity) (err error) {
 	o := g.o
 	g.Repairs = repair.NewLedger(g.Alarms, g.logger)
@@ -180,7 +181,7 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 	return nil
 }
 
-// openCopies makes what has to do with an archive.
+// openArchiving creates the components that use an archive.
 func (g *Group) openCopies() {
 	o := copies.Options{
 		Archive: g.o.Archive, Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, ApplyDelay: g.o.ApplyDelay,
@@ -195,7 +196,7 @@ func (g *Group) openCopies() {
 	}
 }
 
-// tie makes the parts that call each other.
+// wireComponents creates the components that call each other.
 func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 	fence := replicateFence{g.Fence, g.hasGivenUp}
 	g.Sender, err = replicate.NewSender(replicate.SenderOptions{
@@ -244,7 +245,7 @@ func (g *Group) tie(mesh *replicate.Mesh) (err error) {
 	return nil
 }
 
-// Close closes what openGroup opened, in reverse.
+// Close closes what Open opened, in reverse order.
 func (g *Group) Close() error {
 	var errs []error
 	if g.Store != nil {
@@ -259,7 +260,7 @@ func (g *Group) Close() error {
 	return errors.Join(errs...)
 }
 
-// keepJournal notes what the parts of the group tell of themselves.
+// subscribeJournal arranges for role and epoch changes to be recorded in the event journal.
 func (g *Group) keepJournal() {
 	g.Runner.Subscribe((&roleWatch{events: g.events}).changed)
 	g.Fence.OnRise(func(e wal.Epoch, holder string) {
@@ -267,7 +268,7 @@ func (g *Group) keepJournal() {
 	})
 }
 
-// began notes how this life begins.
+// recordStart logs the state in which this process starts.
 func (g *Group) began() {
 	g.logger.Info("node opened", "incarnation", g.node.Identity.Incarnation, "epoch", g.Fence.Epoch(), "log", g.Log.End(), "applied", g.State.Applied(), "clean", g.Store.Recovery.Clean)
 	g.events.Record(events.Start, "node opened", slog.String("node", g.o.Name), slog.String("version", g.o.Version), slog.String("incarnation", g.node.Identity.Incarnation),
@@ -278,7 +279,7 @@ func (g *Group) began() {
 	}
 }
 
-// openToken opens the store that the options name.
+// openToken opens the configured token store.
 func (g *Group) openToken(mesh *replicate.Mesh) error {
 	o := g.o
 	switch {

@@ -22,7 +22,7 @@ import (
 	"repld/wal"
 )
 
-// Default is the name of the group of a node that has no others.
+// Default is the group name used when a node hosts only one group.
 const Default = "default"
 
 // Mode says how a standby applies the log.
@@ -30,21 +30,22 @@ type Mode string
 
 // Modes of a standby.
 const (
-	ModeHot    Mode = "hot"    // applies what is committed at once
+	ModeHot    Mode = "hot"    // applies committed records immediately
 	ModeLagged Mode = "lagged" // receives and fsyncs at once, applies after ApplyDelay
 )
 
-// SyncPolicy says what the active does when fewer standbys ack than SyncOptions.K demands.
+// SyncPolicy selects what the active does when fewer than SyncOptions.K standbys acknowledge
+// writes.
 type SyncPolicy string
 
 // Policies of a degraded sync set.
 const (
-	PolicyBlock  SyncPolicy = "block"  // writes wait: nothing is acked that was not promised
-	PolicyShrink SyncPolicy = "shrink" // after ShrinkAfter the sync set is made smaller, recorded in the token store first
+	PolicyBlock  SyncPolicy = "block"  // writes wait until enough standbys acknowledge them
+	PolicyShrink SyncPolicy = "shrink" // PolicyShrink reduces the sync set after ShrinkAfter. The change is first recorded in the token store.
 	PolicyAuto   SyncPolicy = "auto"   // shrink while the roster has a single standby, else block
 )
 
-// SyncOptions are what a commit needs besides the active.
+// SyncOptions configure synchronous replication.
 type SyncOptions struct {
 	K           int           // acks that a commit needs; 0 = asynchronous. Default 0
 	Members     []string      // standbys whose acks count. Default: all peers
@@ -59,16 +60,16 @@ type Options struct {
 	Group   string // default "default"
 	Dir     string // data directory, required
 	FS      vfs.FS // default vfs.Default
-	Version string // of the program, for status
+	Version string // program version, shown in status
 
 	Peers    failover.Roster // all other nodes, until the cluster has a roster
-	Own      Peer            // this node, as the others reach it
-	Placed   bool            // a person chose which nodes hold this group's data
-	Joined   bool            // Peers are what the cluster told this node, whose number is no mistake of a person
+	Own      Peer            // this node's entry, with the addresses that peers use
+	Placed   bool            // an operator chose which nodes hold this group's data
+	Joined   bool            // Peers came from the cluster, so their number is not validated
 	Failover FailoverOptions
 	Probe    probe.Options
-	Clock    func() failover.Mono // of leases. Default CLOCK_BOOTTIME
-	Skew     time.Duration        // added to the wall clock: a simulation gives each node its own
+	Clock    func() failover.Mono // lease clock. Default CLOCK_BOOTTIME
+	Skew     time.Duration        // added to the wall clock; simulations set it per node
 
 	Mode         Mode          // default hot
 	ApplyDelay   time.Duration // lagged only
@@ -76,60 +77,64 @@ type Options struct {
 	Sync         SyncOptions
 	Token        failover.Store // default: see Raft
 	CloseToken   func() error   // closes Token; may be nil
-	Raft         *RaftOptions   // without Token: the token is in a raft log that all nodes and witnesses vote on. Default nil: a file store in Dir
+	Raft         *RaftOptions   // Raft, if Token is nil, stores the token in a Raft log on which all data nodes and witnesses vote. If both are nil, a file store in Dir is used.
 
 	Archive copies.ArchiveOptions
-	// Ship makes a node without peers a standby that lives from an archive alone.
+	// Ship makes a node without peers a log-shipping standby, which is fed only by an archive.
 	Ship copies.ShipOptions
-	// Checkpoints that this node keeps of its state, for rewinding.
+	// Checkpoints configures the local state checkpoints that are used for rewinding.
 	Checkpoints store.CheckpointOptions
 	Hooks       hooks.Options
-	Resource    Resource // that this machine has while the group is active here; nil: none
-	Reach       string   // host:port where clients reach this node over TCP, told to clients of all nodes; "" if they cannot
+	Resource    Resource // held by this machine while it is the active; may be nil
+	Reach       string   // AdvertisedAddr is the host:port at which clients reach this node over TCP, or "" if they cannot. All nodes report it to their clients.
 
-	Codec         wal.Codec     // of new frames; default S2
+	Codec         wal.Codec     // compression of new frames; default S2
 	SegmentBytes  int64         // default: wal's
 	MaxFrameBytes uint32        // default: wal's
 	MemoryTail    int64         // bytes of log kept in memory for standbys; default: wal's
-	QueueBytes    int           // bytes of records that may wait for the log writer, and that may be in the log uncommitted; default 64 MiB
+	QueueBytes    int           // QueueBytes limits both the bytes queued for the log writer and the uncommitted bytes in the log. Default 64 MiB.
 	LogBudget     int64         // bytes of log kept on disk; default 1 GiB
 	CacheBytes    int64         // block cache of the state; default: kv's
 	MemTableBytes int64         // default: kv's
-	OpenFiles     int           // of the state; default: kv's
-	StallLimit    time.Duration // longest that the state or the log may stand still before the node stops. Default 5 s
-	BulkRate      int64         // bytes/s for snapshots and catch-up, 0 = as fast as clients let it
-	DigestRate    int64         // bytes/s for state digests; 0 = as fast as clients let it (kv.Snapshot.YieldTo)
+	OpenFiles     int           // open file limit of the state; default: kv's
+	StallLimit    time.Duration // StallLimit is how long I/O on the state or the log may stall before the node stops. Default 5 s.
+	BulkRate      int64         // bytes/s for snapshots and catch-up; 0 = limited only by client load
+	DigestRate    int64         // bytes/s for state digests; 0 = limited only by client load (kv.Snapshot.YieldTo)
 
-	Heartbeat     time.Duration // on log streams. Default 100 ms
-	Gossip        time.Duration // exchange of epochs between nodes. Default 200 ms
-	PauseLimit    time.Duration // standing still for longer makes an active ask its peers before it acks. Default 400 ms
-	DozeAfter     time.Duration // without traffic, see Doze. Default 5 s; negative: never
+	Heartbeat     time.Duration // heartbeat interval. Default 100 ms
+	Gossip        time.Duration // interval of epoch exchanges. Default 200 ms
+	PauseLimit    time.Duration // PauseLimit is the longest process pause after which an active may acknowledge writes without checking with its peers. Default 400 ms.
+	DozeAfter     time.Duration // idle time before quiescing; see EnableQuiescing. Default 5 s; negative: never
 	CommitTimeout time.Duration // how long a write waits for its acks before its client is told -UNKNOWN. Default 10 s
 	Trim          time.Duration // interval of log trimming. Default 5 s
 
-	// DiskReserve is how many bytes of the disk are held in reserve: writes are refused before the disk is full, and the reserve lets the node stop cleanly. Default 0: none.
+	// DiskReserve is the number of bytes of disk space kept in reserve. Writes are refused before
+	// the disk is full, and the reserve lets the node stop cleanly. Default 0: none.
 	DiskReserve int64
 	ScrubRate   int64         // bytes/s that the scrub of log and state reads; negative: unlimited. Default 8 MiB/s
-	ScrubEvery  time.Duration // between two scrubs. Default 6 h
+	ScrubEvery  time.Duration // scrub interval. Default 6 h
 	Verify      VerifyOptions
 	Drill       DrillOptions
 	RepairWait  time.Duration // how long a node whose log is damaged looks for a peer that can repair it before it refuses to start. Default 30 s
 
 	Logger *slog.Logger // default: discard
-	// Waiting are the settings that were read again and wait for a restart, for the status. Default nil: none ever.
+	// PendingRestart lists the reloaded settings that need a restart, for the status. It may be
+	// nil.
 	Waiting *admin.Waiting
 	// Service returns what this node offers as the active. It returns the same pointer until the
 	// settings change. Default: it returns nil, which is compared with no other node.
 	Service func() *failover.Service
-	// Examine looks at what only the process knows: its settings and its host. Default nil: a checkup tells of the ways between nodes alone.
+	// DiagnoseHost checks the process's settings and its host. If it is nil, diagnostics cover only
+	// the network paths between nodes.
 	Examine  func(ctx context.Context) admin.Checkup
 	Observer Observer // for tests; default: none
 
-	members *election.Members // see Know
-	bell    *doze.Bell        // see Doze
+	members *election.Members // see SetMembers
+	bell    *doze.Bell        // see EnableQuiescing
 	turns   *heartbeat.Turns
 
-	// Announce is host:port of this node's Sentinel API, told to clients of other nodes; "" if it has none.
+	// Announce is the host:port of this node's Sentinel API, or "" if it has none. Other nodes
+	// report it to their clients.
 	Announce string
 
 	Sandbox bool // the node is a drill's temporary copy
@@ -184,7 +189,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports everything that cannot be worked with.
+// Validate returns an error that lists all invalid options.
 func (o *Options) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
@@ -223,10 +228,11 @@ func def[T comparable](p *T, v T) {
 	}
 }
 
-// VerifyOptions say how the active compares all copies by itself.
+// VerifyOptions configure the periodic consistency check that the active runs across all data
+// nodes.
 type VerifyOptions struct {
-	Every time.Duration // between two comparisons. Default 24 h; negative: never
-	Rate  int64         // bytes/s that each node reads for it. Default 8 MiB/s; negative: as fast as it can
+	Every time.Duration // interval. Default 24 h; negative: never
+	Rate  int64         // read rate per node in bytes/s. Default 8 MiB/s; negative: unlimited
 }
 
 func (o *VerifyOptions) ensureDefaults() {
@@ -234,12 +240,12 @@ func (o *VerifyOptions) ensureDefaults() {
 	def(&o.Rate, 8<<20)
 }
 
-// DrillOptions say when a standby drills, and with what.
+// DrillOptions configure failover drills on a standby.
 type DrillOptions struct {
-	Every   time.Duration // between two drills. Default 0: only at a person's word
-	Command []string      // after the fork answered SET and GET: program and arguments; it gets {"socket": …} on standard input
+	Every   time.Duration // interval. Default 0: only on request
+	Command []string      // Command is a program, with arguments, that runs after the fork has answered SET and GET. It receives {"socket": …} on standard input.
 	Timeout time.Duration // of Command. Default 10 s
-	RTO     time.Duration // objective: longest time from the loss of the active to the first answer. 0: none
-	RPO     time.Duration // objective: longest time of writes that may be missing; negative: none
-	Stage   func(string)  // for tests: is told how far a drill has come
+	RTO     time.Duration // maximum time from losing the active to the first reply; 0: no objective
+	RPO     time.Duration // maximum period of lost writes; negative: no objective
+	Stage   func(string)  // test hook, called at each stage of a drill
 }

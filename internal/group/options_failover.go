@@ -12,41 +12,42 @@ import (
 	"repld/replicate"
 )
 
-// FailoverMode says who promotes.
+// FailoverMode selects manual or automatic failover.
 type FailoverMode string
 
 // Modes of failover.
 const (
-	FailoverManual    FailoverMode = "manual"    // a person
-	FailoverAutomatic FailoverMode = "automatic" // the nodes, by majority; a person may still
+	FailoverManual    FailoverMode = "manual"    // an operator promotes
+	FailoverAutomatic FailoverMode = "automatic" // a majority elects; an operator can still promote
 )
 
-// MaxLoss is the consent, given beforehand, to lose so much when the rule R5 is not met (asynchronous replication). All limits that are set must hold; none set is no
-// consent.
+// MaxLoss is the data loss that an automatic failover may cause when rule R5 is not met, as with
+// asynchronous replication. Every limit that is set must hold. If none is set, no loss is allowed.
 type MaxLoss struct {
-	Records uint64        // that the old active is known to have had beyond what is left
-	Bytes   int64         // of log, estimated from their number
-	Time    time.Duration // since this node last had all that the active was known to have; grows until the promotion, so less than Suspect consents to nothing but proven deaths
+	Records uint64        // records that only the old active is known to have had
+	Bytes   int64         // log bytes, estimated from the number of records
+	Time    time.Duration // Time limits the time since this node was last known to be caught up. That time grows until the promotion, so a value below Suspect allows a loss only if the active's process is proven dead.
 }
 
 func (m MaxLoss) set() bool { return m != MaxLoss{} }
 
-// FailoverOptions say how failure is found and what follows.
+// FailoverOptions configure failure detection and failover.
 type FailoverOptions struct {
 	Mode       FailoverMode  // default manual
-	Suspect    time.Duration // silence after which a node counts as gone. Default 500 ms
-	Lease      time.Duration // for which a voter supports the active it heard. Default 500 ms
-	StepDown   time.Duration // an active without lease gives up after so long (automatic). Default 5 s
+	Suspect    time.Duration // heartbeat timeout. Default 500 ms
+	Lease      time.Duration // how long a voter supports the active after a heartbeat. Default 500 ms
+	StepDown   time.Duration // time without a lease until the active steps down (automatic mode). Default 5 s
 	Startup    time.Duration // how long a node that started waits for the others before it takes over without them. Default 2 s
-	Backoff    time.Duration // most that follows between failovers when there are more than five a minute; negative: none. Default 30 s
-	Priority   int           // among standbys that are as good otherwise the highest goes first
+	Backoff    time.Duration // Backoff is the maximum delay between failovers when there are more than five per minute. Default 30 s; negative: none.
+	Priority   int           // breaks ties between standbys; the highest wins
 	Zone       string        // of this node
-	PreferZone string        // candidates of this zone go first
-	Preferred  string        // node that takes the activity back
-	TakeBack   time.Duration // once it has been well for so long; 0: not by itself
+	PreferZone string        // candidates in this zone are preferred
+	Preferred  string        // node that the active role fails back to
+	TakeBack   time.Duration // how long Preferred must be healthy before failback; 0: no automatic failback
 	MaxLoss    MaxLoss
 	LocalReads bool // the active answers reads without a lease
-	// ConfirmedReads: the active answers nothing before a majority has answered a heartbeat that was sent after the request came.
+	// ConfirmedReads delays each reply until a majority has acknowledged a heartbeat that was sent
+	// after the request arrived.
 	ConfirmedReads bool
 }
 
@@ -59,7 +60,7 @@ func (o *FailoverOptions) ensureDefaults() {
 	def(&o.Backoff, 30*time.Second)
 }
 
-// validate reports what cannot work, with the reason.
+// validateFailover calls bad for each invalid failover option.
 func (o *Options) validateFailover(bad func(string, ...any)) {
 	f := &o.Failover
 	switch {
@@ -90,7 +91,7 @@ func (o *Options) validateFailover(bad func(string, ...any)) {
 	}
 }
 
-// Detector is how this node finds failure and stands in elections, the same on data nodes and witnesses.
+// Detector returns the failure detector's options, which are the same for data nodes and witnesses.
 func (o *Options) Detector() failover.DetectorOptions {
 	nodes, witnesses := append(slices.Clone(o.Peers), o.Own).Roles()
 	f := &o.Failover
@@ -102,18 +103,20 @@ func (o *Options) Detector() failover.DetectorOptions {
 	}
 }
 
-// Doze lets the group doze among others whose links take these turns, unless its times forbid that. A limit on the age of what may be lost does: that age counts from the last beat. So does a roster
-// that forgets an answer (peers.Roster.Window) before the next turn has vouched for it.
+// EnableQuiescing lets the idle group quiesce and share the given heartbeat rotation with other
+// groups. It has no effect if the timing settings rule that out. MaxLoss.Time does, because it is
+// measured from the last heartbeat. So does a peers.Roster.Window that is so short that a reply
+// expires before the rotation's next heartbeat refreshes it.
 func (o *Options) Doze(among *heartbeat.Turns) {
 	if o.DozeAfter > 0 && len(o.Peers) > 0 && o.Detector().MayDoze() && o.Gossip >= o.Heartbeat && o.Failover.MaxLoss.Time == 0 {
 		o.bell, o.turns = doze.NewBell(), among
 	}
 }
 
-// Bell wakes the group; nil if it never dozes.
+// Activity returns the signal that wakes the group, or nil if the group never quiesces.
 func (o *Options) Bell() *doze.Bell { return o.bell }
 
-// Voter are the options of this node's voter, as far as they are the same on data nodes and witnesses.
+// Voter returns the voter options that data nodes and witnesses have in common.
 func (o *Options) Voter(mesh *replicate.Mesh, node election.Node, logger *slog.Logger) election.Options {
 	return election.Options{
 		Mesh: mesh, Interval: o.Heartbeat, Lease: o.Failover.Lease, Clock: o.Clock, Members: o.members, Detector: o.Detector(), Node: node, Logger: logger,
@@ -121,5 +124,5 @@ func (o *Options) Voter(mesh *replicate.Mesh, node election.Node, logger *slog.L
 	}
 }
 
-// elects reports whether the nodes promote by themselves.
+// autoFailover reports whether the nodes elect a new active automatically.
 func (o *Options) elects() bool { return o.Failover.Mode == FailoverAutomatic && len(o.Peers) > 0 }

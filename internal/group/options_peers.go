@@ -13,10 +13,10 @@ import (
 // Peer is another node of the cluster.
 type Peer = failover.Peer
 
-// Know has the peers follow the record of members from now on.
+// SetMembers makes the peer lists follow the membership record m.
 func (o *Options) Know(m *election.Members) { o.members = m }
 
-// record is the record of members, nil before Know.
+// record returns the membership record, or nil before SetMembers is called.
 func (o *Options) record() *failover.Members {
 	if o.members == nil {
 		return nil
@@ -24,7 +24,7 @@ func (o *Options) record() *failover.Members {
 	return o.members.Get()
 }
 
-// Named are all nodes, this one too and those that have left: they may come back.
+// AllNodes returns all nodes, including this one and removed nodes, which may rejoin.
 func (o *Options) Named() failover.Roster {
 	if m := o.record(); m != nil && m.Roster != nil {
 		return m.Roster
@@ -32,10 +32,10 @@ func (o *Options) Named() failover.Roster {
 	return o.Configured()
 }
 
-// Configured are the nodes of the configuration.
+// Configured returns the nodes listed in the configuration, including this one.
 func (o *Options) Configured() failover.Roster { return append(slices.Clone(o.Peers), o.Own) }
 
-// Others are the other nodes that were not removed from the cluster.
+// Others returns the other nodes, except those that were removed from the cluster.
 func (o *Options) Others() failover.Roster { return slices.AppendSeq(failover.Roster{}, o.others) }
 
 func (o *Options) others(yield func(Peer) bool) {
@@ -64,7 +64,7 @@ func (o *Options) DataPeers() []string {
 	return slices.DeleteFunc(o.record().KnownData(o.Configured()), func(n string) bool { return n == o.Name })
 }
 
-// IsWitness reports whether a node is one.
+// IsWitness reports whether node is a witness.
 func (o *Options) IsWitness(node string) bool {
 	p, _ := o.Named().Find(node)
 	return p.Witness
@@ -77,30 +77,35 @@ func (o *Options) ClientAddr(node string) string {
 	return cmp.Or(own.Client, p.Client)
 }
 
-// syncMembers are the members of the sync set while this node is active: those that are configured, and data nodes that were added since. The active itself never counts.
+// syncMembers returns the members of the sync set while this node is active: the configured members
+// and any data nodes added since. The active itself is never a member.
 func (o *Options) syncMembers() []string {
 	return slices.DeleteFunc(o.copies(), o.leftOut)
 }
 
-// copies are the other nodes on whose copy a write may count.
+// syncCandidates returns the other data nodes whose acks may count toward a commit.
 func (o *Options) copies() []string {
 	return slices.DeleteFunc(o.DataPeers(), func(n string) bool { return !o.record().MayCount(n) })
 }
 
-// leftOut reports whether a node is configured with data, and not as a member of the sync set.
+// excludedFromSync reports whether node is configured as a data node but not as a member of the
+// sync set.
 func (o *Options) leftOut(node string) bool {
 	p, configured := o.Peers.Find(node)
 	return configured && !p.Witness && !slices.Contains(o.Sync.Members, node)
 }
 
-// shrinks reports whether the policy is shrink, with the standbys of today but one that may be named. It may change at any time, and differ between nodes: whoever shrinks records it first (R6).
+// shrinks reports whether the effective policy is shrink for the current standbys, ignoring the one
+// named by without. The result may change at any time and differ between nodes. That is safe
+// because a node records a smaller sync set before using it (R6).
 func (o *Options) shrinks(without string) bool {
 	standbys := slices.DeleteFunc(o.copies(), func(n string) bool { return n == without })
 	return o.Sync.Policy == PolicyShrink || o.Sync.Policy == PolicyAuto && len(standbys) <= 1
 }
 
-// MeshPeers are those with whom this node connects. One that has left learns of it by being refused. Addresses of the configuration are tried beside those of the roster: a cluster whose machines all
-// have new ones could not be told otherwise.
+// MeshPeers returns the peers that this node connects to. Removed nodes are included, because they
+// learn of their removal by being refused. Configured addresses are tried in addition to the
+// roster's; otherwise a cluster could not be reconnected after all of its addresses changed.
 func (o *Options) MeshPeers() (all []replicate.Peer) {
 	present := append(o.Others(), o.Own)
 	taken := func(addr string) bool {
@@ -122,7 +127,7 @@ func (o *Options) MeshPeers() (all []replicate.Peer) {
 	return all
 }
 
-// FollowRoster has mesh connect with the nodes that the record of members names, until ctx ends.
+// FollowRoster keeps the peers of mesh in sync with the membership record until ctx is done.
 func (o *Options) FollowRoster(ctx context.Context, mesh *replicate.Mesh) error {
 	if m := o.record(); m.Roster != nil && !o.Joined {
 		if idle := o.Peers.Without(m.Roster.Names()...); len(idle) > 0 {

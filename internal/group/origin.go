@@ -23,7 +23,7 @@ const (
 // alarmHistory is raised while this node keeps committed records that its source lacks.
 const alarmHistory = "history-conflict"
 
-// NewGuard returns the history guard of a data node or witness. Call Know first.
+// NewGuard returns the history guard of a data node or witness. Call SetMembers first.
 func (o *Options) NewGuard() *origin.Guard {
 	return origin.NewGuard(origin.Options{
 		FS: o.FS, Dir: o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), Node: o.Name,
@@ -32,7 +32,7 @@ func (o *Options) NewGuard() *origin.Guard {
 	})
 }
 
-// recoverOrigin shows the guard the recovered log.
+// recoverOrigin initializes the history guard from the recovered log.
 func (g *Group) recoverOrigin() error {
 	local := origin.Local{Fence: g.Fence, Empty: g.Store.Blank}
 	// A damaged log is repaired later. Until then the root is unknown and proves nothing.
@@ -54,17 +54,18 @@ func (g *Group) applies(from wal.Position, frames []*wal.Frame) {
 }
 
 // beginHistory stores what must be durable before the first record of an epoch. It reports whether
-// the id becomes final when that record commits. The id of an upgraded cluster does not, because a
-// node that has not seen it could still draw another; see terms.clusterNamed.
+// the history ID becomes final when that record commits. The ID of an upgraded cluster does not,
+// because a node that has not seen it could still generate another; see
+// settingsWriter.finalizeClusterID.
 func (g *Group) beginHistory(ctx context.Context, epoch wal.Epoch) (final bool, err error) {
-	g.Alarms.Clear(alarmHistory) // this log is the history now
+	g.Alarms.Clear(alarmHistory) // this log now defines the history
 	m, guard := g.Members.Get(), g.node.Origin
 	blank, alone := g.Store.Blank(), len(g.o.Others()) == 0
 	if blank || m.Cluster.ID == "" {
 		id := m.Cluster.Next(epoch)
 		silent := func(peer string) bool { return !peers.Connected(g.Peers.Mesh, peer) }
 		if blank && slices.ContainsFunc(g.o.DataPeers(), silent) {
-			id.Final = true // --bootstrap: a provisional id would give way to the silent node's
+			id.Final = true // With --bootstrap, the ID of an unreachable node would replace a provisional one.
 		}
 		if err := guard.Adopt(id); err != nil {
 			return false, err
@@ -103,7 +104,7 @@ func (g *Group) checkOwner(ctx context.Context) error {
 	return g.ownToken.OwnOnce(ctx)
 }
 
-// archivedHistory says why the archive forbids a blank start, or returns "".
+// archivedHistory returns why the archive forbids starting with no data, or "" if it does not.
 func (g *Group) archivedHistory(ctx context.Context) string {
 	switch found, err := g.Archiver.HasHistory(ctx); {
 	case found:
@@ -114,7 +115,8 @@ func (g *Group) archivedHistory(ctx context.Context) string {
 	return ""
 }
 
-// servedHistoryID answers peerHistoryID. A candidate has drawn the id by the time it serves.
+// servedHistoryID handles peerHistoryID. A candidate has generated the ID by the time it serves its
+// log.
 func (g *Group) servedHistoryID(context.Context, struct{}) (origin.History, error) {
 	err := g.mayServe(replicate.Follow)
 	return origin.History{ID: g.Members.Get().Cluster, Consented: g.node.Origin.Record().Consented}, err
@@ -157,12 +159,12 @@ func (g *Group) adoptHistory(ctx context.Context, holder string) error {
 	return g.node.Origin.NoteConsent(theirs.Consented...)
 }
 
-// mayDiscard is replicate.ReceiverOptions.MayDiscard.
+// mayDiscard implements replicate.ReceiverOptions.MayDiscard.
 func (g *Group) mayDiscard(ctx context.Context, source string, common wal.LSN) error {
 	committed := min(g.Commit.LSN(), g.Log.End().LSN)
 	if committed <= common || g.Peers.Mesh.Spoke(source) < knowsHistories {
 		g.Alarms.Clear(alarmHistory)
-		return nil // an older program cannot show consent; the records are saved aside (R9)
+		return nil // An older version cannot show that data loss was allowed. The records are quarantined (R9).
 	}
 	ctx, cancel := context.WithTimeout(ctx, epochsWait)
 	defer cancel()

@@ -14,7 +14,8 @@ import (
 	"repld/wal"
 )
 
-// Each of these hands one part what it needs of the others, and no more. Nothing runs yet.
+// Each function in this file creates one component and passes it only the dependencies that it
+// needs. None of them starts a goroutine.
 
 func (g *Group) newSpace() *space.Watcher {
 	return space.New(space.Options{
@@ -40,7 +41,7 @@ func (g *Group) newSyncSet() *syncset.Keeper {
 	})
 }
 
-// openSwitchover makes both sides of a switchover, and reads what is scheduled.
+// openSwitchover creates both sides of a switchover and loads any scheduled switchover.
 func (g *Group) openSwitchover() (err error) {
 	g.successor = switchover.NewTarget(switchover.TargetOptions{
 		Node: g.o.Name, Log: g.Log, Fence: g.Fence, Runner: g.Runner, Ask: g.prePromote.ask, CheckTail: g.Scrub.CheckTail, Logger: g.logger,
@@ -76,14 +77,14 @@ func (g *Group) newGossip() *gossip {
 	}
 }
 
-// Metrics yields the metrics of the group.
+// Metrics returns the group's Prometheus collector.
 func (g *Group) Metrics() prometheus.Collector {
 	return metrics{
 		status: g.NodeStatus, outlook: &g.outlook, active: g.Active, log: g.Log, phases: g.phases, scrub: g.Scrub, repairs: g.Repairs, clocks: g.clocks, alarms: g.Alarms, events: g.events,
 	}
 }
 
-// newDriller makes what drills on this node.
+// newDrillRunner creates this node's drill runner.
 func (g *Group) newDriller() *drill.Driller {
 	o := drill.Options{
 		Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, Others: len(g.o.Peers), FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve,

@@ -12,7 +12,7 @@ import (
 	"repld/wal"
 )
 
-// PeerHandler answers the calls of other nodes.
+// PeerHandler returns the HTTP handler for calls from other nodes.
 func (g *Group) PeerHandler(forwarded http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+peers.PathState, peers.Answer(g.Gossip.exchange))
@@ -38,9 +38,10 @@ func (g *Group) PeerHandler(forwarded http.Handler) http.Handler {
 	return mux
 }
 
-// grant promises an epoch to a candidate (R3, R5). When it answers, the promise is durable, nothing of an older epoch is appended or acked here any more,
-// and the position in the answer is final for those epochs. Called twice for the same candidate it answers the same way; a refusal answers with the
-// epoch that this node obeys.
+// grant grants an epoch to a candidate (R3, R5). When it returns, the grant is durable, this node
+// appends and acknowledges nothing from older epochs, and the position in the answer is final for
+// those epochs. It is idempotent for the same candidate. If it refuses, the answer carries this
+// node's current epoch.
 func (g *Group) grant(ctx context.Context, r peers.FenceRequest) (failover.Answer, error) {
 	err := g.Fence.Grant(r.Epoch, r.Candidate, r.Sync)
 	switch {

@@ -6,7 +6,7 @@ import (
 	"repld/wal"
 )
 
-// profile is what this node tells the others of itself.
+// profile returns the role and addresses that this node publishes to its peers.
 func (g *Group) profile() peers.Profile {
 	st := g.Fence.State()
 	m := peers.Profile{

@@ -12,15 +12,16 @@ import (
 	"repld/replicate"
 )
 
-// quorum knows whether the token log has a majority of its voters.
+// quorum checks whether the token's Raft log has a majority of its voters.
 type quorum struct {
 	o         *Options
-	raft      *raftstore.Store // nil when the token is elsewhere: then nobody is ever missing
+	raft      *raftstore.Store // nil with other token stores; no voter is then reported missing
 	mesh      *replicate.Mesh
 	suspected func(node string) bool
 }
 
-// away are the voters that a person gave up and that are not back yet.
+// excludedVoters returns the voters that an operator excluded in a quorum recovery and that have
+// not returned yet.
 func (q quorum) away() []string {
 	if q.raft == nil {
 		return nil
@@ -28,10 +29,10 @@ func (q quorum) away() []string {
 	return q.raft.Away()
 }
 
-// minority is the token log without a majority.
+// quorumLoss describes the voters of a Raft log that has lost its majority.
 type minority struct {
 	voters  int
-	here    []string // that answer, this node among them
+	here    []string // includes this node
 	missing []string
 }
 
@@ -39,7 +40,8 @@ func (m minority) String() string {
 	return fmt.Sprintf("quorum lost: %d of %d voters are reachable (%s), but a majority is needed; missing: %s", len(m.here), m.voters, strings.Join(m.here, ", "), strings.Join(m.missing, ", "))
 }
 
-// lostMajority looks whether the token log has lost its majority, by what is heard of the voters.
+// lostMajority reports whether the Raft log has lost its majority, judging by connections and
+// heartbeats.
 func (q quorum) lostMajority() (m minority, lost bool) {
 	if q.raft == nil {
 		return m, false
@@ -58,10 +60,13 @@ func (q quorum) lostMajority() (m minority, lost bool) {
 	return m, len(m.here) <= m.voters/2
 }
 
-// tokenWithin is how long a token log that seems to have lost its majority is asked all the same: what is heard of a voter may be wrong, and one that was just started is heard soon.
+// quorumProbeTimeout limits a read from a Raft log that seems to have lost its majority. The read
+// is worth trying because a suspicion may be wrong, and a voter that has just started will soon be
+// reachable.
 const tokenWithin = 2 * time.Second
 
-// noMajority returns the minority that is left if the token does not answer for that reason, nil otherwise.
+// confirmLoss returns the details if the token cannot be read because the quorum is lost. Otherwise
+// it returns nil.
 func (q quorum) noMajority(ctx context.Context) *minority {
 	if _, lost := q.lostMajority(); !lost {
 		return nil

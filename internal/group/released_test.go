@@ -9,12 +9,13 @@ import (
 	"repld/internal/group/heartbeat"
 )
 
-// R2, R14: a reply leaves without a question to anybody only while the lease lives or none is needed, and never after the process stood still.
+// R2, R14: a reply is sent without contacting peers only while the lease is valid or not required,
+// and never after a process pause.
 func TestReleased(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		o               FailoverOptions
-		leased, without bool // a reply leaves with a lease, and without one
+		leased, without bool // whether a reply is sent with and without a lease
 	}{
 		"manual, linearizable":    {o: FailoverOptions{}, leased: true},
 		"manual, local":           {o: FailoverOptions{LocalReads: true}, leased: true, without: true},

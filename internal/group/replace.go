@@ -12,8 +12,9 @@ import (
 	"repld/internal/operate/events"
 )
 
-// ReplaceState sets this standby's state aside and has the log stream bring the active's. A standby whose state differs is given a whole new one, never single rows: what made one row differ may have
-// made more.
+// ReplaceState quarantines this standby's state and fetches the active's over the log stream. A
+// mismatched state is always replaced as a whole, because whatever corrupted one row may have
+// corrupted others.
 func (g *Group) ReplaceState(_ context.Context, reason, askedBy string) error {
 	refuse := func(format string, args ...any) error {
 		return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("the state of %s was not replaced: ", g.o.Name) + fmt.Sprintf(format, args...)}
@@ -22,7 +23,8 @@ func (g *Group) ReplaceState(_ context.Context, reason, askedBy string) error {
 	if g.State.Lacking() != "" {
 		return refuse("the node has no state and is already waiting for a new one")
 	}
-	// First the word that there is no state, then the look at the role: a promotion becomes a candidate's role first, then asks what this node has. So one of both sees the other.
+	// Mark the state as missing before checking the role. A promotion changes the role before
+	// checking the state, so at least one of the two notices the other.
 	g.State.Lack(why.Error())
 	if g.Runner.Role() != failover.RoleStandby || g.Active() {
 		g.State.Lack("")
@@ -40,5 +42,5 @@ func (g *Group) ReplaceState(_ context.Context, reason, askedBy string) error {
 	return nil
 }
 
-// errStateReplaced is why a node has no state for a while.
+// errStateReplaced is the reason reported while a node waits for its new state.
 var errStateReplaced = errors.New("the state was quarantined")

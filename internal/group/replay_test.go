@@ -11,11 +11,12 @@ import (
 	"repld/wal"
 )
 
-// A replay says how far it is whenever it got further, which extends its bound, and ends at what is committed (R12).
+// Replay reports progress whenever it advances, which extends its timeout, and stops at the
+// committed LSN (R12).
 func TestReplayProgress(t *testing.T) {
 	t.Parallel()
 	g := still(t, 1, func(o *Options) { o.Mode, o.ApplyDelay = ModeLagged, time.Hour })
-	for range 6 { // each a frame of its own
+	for range 6 { // one frame per record
 		w, err := g.Log.NewWriter(wal.WriterOptions{Epoch: 1})
 		check(t, err)
 		_, err = w.Append(wal.KindEpochStart, []byte("{}"))

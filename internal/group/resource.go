@@ -10,33 +10,36 @@ import (
 	"repld/internal/group/alarms"
 )
 
-// Resource is what only the active's machine may have: a network address, say. It is taken before clients are let in, and given up before anything else when they are shut out. Two machines that have it for a
-// moment are a nuisance and no danger: who is not the active answers nobody as if it were.
+// Resource is something that only the active's machine may hold, such as a virtual IP address. It
+// is acquired before clients are admitted, and its release is the first step when the node stops
+// accepting writes. A brief overlap between two machines is inconvenient but safe, because a node
+// that is not the active never replies as if it were.
 type Resource interface {
-	// Take takes it, or keeps it: it is lost by itself if that is not said every resourceEvery or so.
+	// Take acquires or renews the resource. The resource expires unless Take is called about once
+	// per resourceRenewInterval.
 	Take(ctx context.Context) error
 	Give(ctx context.Context) error
 }
 
 const (
 	resourceEvery  = time.Second
-	resourceWithin = 500 * time.Millisecond // for an answer; a promotion waits no longer, and goes on without
+	resourceWithin = 500 * time.Millisecond // per call; a promotion then proceeds without the resource
 	alarmResource  = "active-address"
 )
 
-// holding is what the group knows of its Resource.
+// resourceState tracks and renews the group's Resource.
 type holding struct {
-	resource Resource    // nil: there is none
-	serves   func() bool // this node is the active, and has its lease if it needs one
+	resource Resource    // nil if none is configured
+	serves   func() bool // reports whether this node is active and has any lease that it needs
 	alarms   *alarms.Board
 	logger   *slog.Logger
 
 	held  atomic.Bool
-	until atomic.Int64  // UnixNano: a candidate that is about to let clients in has it until then
-	shut  chan struct{} // capacity 1: clients were shut out
+	until atomic.Int64  // until is the time, in Unix nanoseconds, up to which a candidate that is about to admit clients may hold the resource.
+	shut  chan struct{} // capacity 1
 }
 
-// take is the last step before clients are let in.
+// acquire takes the resource. It is the last step before clients are admitted.
 func (h *holding) take(ctx context.Context) {
 	if h.resource != nil {
 		h.until.Store(time.Now().Add(2 * resourceEvery).UnixNano())
@@ -55,7 +58,7 @@ func (h *holding) renew(ctx context.Context) {
 	h.alarms.Clear(alarmResource)
 }
 
-// give has the Resource given up. It does not wait.
+// requestRelease asks run to release the resource. It does not block.
 func (h *holding) give() {
 	h.until.Store(0)
 	select {
@@ -64,7 +67,8 @@ func (h *holding) give() {
 	}
 }
 
-// mayHold reports whether this node is the active, as far as it can know: one that was cut off is none any more when its lease has ended.
+// mayHold reports whether this node is the active as far as it knows. A partitioned node ceases to
+// be the active when its lease expires.
 func (h *holding) mayHold() bool {
 	return h.serves() || time.Now().UnixNano() < h.until.Load()
 }

@@ -9,14 +9,14 @@ import (
 	"repld/internal/operate/events"
 )
 
-// roleWatch follows the role to tell how long a promotion took.
+// roleWatch records role changes in the event journal, including how long each promotion took.
 type roleWatch struct {
 	events *events.Log
 	mu     sync.Mutex
-	began  time.Time // this node became a candidate
+	began  time.Time // when this node became a candidate
 }
 
-// changed runs on the runner's goroutine: it must not wait.
+// changed is called on the runner's goroutine and must not block.
 func (w *roleWatch) changed(c failover.RoleChange) {
 	attrs := []slog.Attr{slog.String("old", string(c.Old)), slog.String("new", string(c.New)), slog.Uint64("epoch", uint64(c.Epoch)), slog.String("reason", c.Reason)}
 	w.mu.Lock()

@@ -12,14 +12,15 @@ import (
 	"repld/internal/redis/server"
 )
 
-// Part is one goroutine of a node or of a group.
+// Task is a long-running goroutine of a node or a group.
 type Part struct {
 	Name string
 	Run  func(context.Context) error
-	End  func() error // is called when Run was told to end, and may be nil
+	End  func() error // called after Run is canceled; may be nil
 }
 
-// Parts lists the goroutines of the group, in the order in which they start; they stop in reverse. Those of the role run before any session with a peer does.
+// Tasks returns the group's goroutines in start order. They stop in reverse order. The role tasks
+// start before any peer session does.
 func (g *Group) Parts() (role, services []Part) {
 	disk := g.newSpace()
 	role = []Part{
@@ -77,34 +78,35 @@ func (g *Group) Parts() (role, services []Part) {
 	}...)
 }
 
-// Met tells that a session with a peer came up.
+// PeerConnected notifies the group that a session with a peer was established.
 func (g *Group) Met() { g.Gossip.meet() }
 
-// Clients gives the server of the clients what it needs of the group.
+// ConfigureServer sets the options through which the Redis server uses the group.
 func (g *Group) Clients(o *server.Options) {
 	o.Backend, o.OnReply, o.Correct, o.Setting = NewBackend(g), g.phases.Replied, g.Voter.Clocks.Correction, g.setting
 }
 
-// Leave says that this node is on its way out: it takes no writes any more, and does not come back.
+// Leave marks this node as shutting down. It will not accept writes again.
 func (g *Group) Leave() { g.stopping.Store(true) }
 
-// Refuse changes what writes are told that come while this node is not the active.
+// Refuse sets the error that writes receive while this node is not the active.
 func (g *Group) Refuse(why error) { g.Seq.Refuse(why) }
 
-// Disconnect ends the calls to other nodes.
+// Disconnect closes the idle connections used for calls to other nodes.
 func (g *Group) Disconnect() {
 	g.Peers.Close()
 	g.witnesses.Close()
 }
 
-// Begin takes the role that the epoch file says: a node starts as a standby of the holder it knows. A node without peers has nobody to follow: see serveAlone.
+// Begin starts this node as a standby of the holder named in its epoch file. A node without peers
+// has no node to follow; see serveAlone.
 func (g *Group) Begin() {
 	if len(g.o.Peers) > 0 {
 		g.Follower.follow(g.Holder())
 	}
 }
 
-// runToken takes part in the token's raft log, if there is one.
+// runToken runs this node's member of the token's Raft log, if there is one.
 func (g *Group) runToken(ctx context.Context) error {
 	if g.Raft == nil {
 		<-ctx.Done()
@@ -113,14 +115,15 @@ func (g *Group) runToken(ctx context.Context) error {
 	return g.Raft.Run(ctx)
 }
 
-// SetHooks puts other programs in force.
+// SetHooks replaces the configured hooks.
 func (g *Group) SetHooks(o hooks.Options) { g.hooks.Set(o) }
 
-// Serves tells which server that is.
+// SetServer sets the Redis server that is notified of changes.
 func (g *Group) Serves(clients *server.Server) { g.audience.Store(clients) }
 
-// strangers looks after the peers that are not who they say. A standby that is refused as the copy of another node does not know what that one acked in its name: it does not count before it has
-// followed an active again (R11).
+// watchPeerIdentities monitors handshakes that fail because of a node's identity. A standby that is
+// refused as a clone cannot know what the other process acknowledged in its name, so it ceases to
+// be a data voter until it has followed an active again (R11).
 func (g *Group) strangers(ctx context.Context) error {
 	return g.Members.Strangers(ctx, g.Peers.Mesh, g.Alarms, g.o.bell, func() {
 		if g.Runner.Role() != failover.RoleStandby || !g.Fence.Voter() || g.Receiver.Status().Running {

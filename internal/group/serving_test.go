@@ -8,7 +8,8 @@ import (
 	"repld/wal"
 )
 
-// A standby waits for the candidate that it granted the epoch, until the epoch begins, something else does, or its time is over (R12).
+// A standby waits for the candidate that it granted the epoch to, until that epoch starts, the
+// epoch changes otherwise, or the wait times out (R12).
 func TestServingAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, begins := range []wal.Epoch{0, 4, 5} {
@@ -29,7 +30,7 @@ func TestServingAwaited(t *testing.T) {
 				t.Errorf("waited %v, epoch %d began", waited, begins)
 			}
 			s.set(4)
-			s.await(4, time.Hour) // at once
+			s.await(4, time.Hour) // returns immediately
 			if time.Since(began) > time.Second {
 				t.Error("waits for what is there")
 			}

@@ -6,7 +6,8 @@ import (
 	"repld/wal"
 )
 
-// R3: an active that was set back with its memory may hear of a later epoch under its own name. It commits nothing more in the older one, though it needs no ack.
+// R3: after a VM rollback that includes memory, an active may learn of a later epoch under its own
+// name. It commits nothing more in the older epoch, even if it needs no acks.
 func TestNothingCommitsUnderANewerEpochOfOurOwn(t *testing.T) {
 	t.Parallel()
 	g := still(t, 0, nil)

@@ -10,8 +10,9 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// promoteShipped makes a log-shipping standby the active of its own cluster. It needs a person's consent, always: what the other cluster has acknowledged behind the end of the archive is not here,
-// and nothing here can end that cluster's writes.
+// promoteShipped makes a log-shipping standby the active of its own cluster. The operator must
+// always allow data loss: writes that the source cluster acknowledged after the end of the archive
+// are missing, and this node cannot fence that cluster.
 func (a API) promoteShipped(ctx context.Context, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
 	of, url := a.ship.Of()
 	end := a.Group.Log.End()
@@ -33,7 +34,7 @@ func (a API) promoteShipped(ctx context.Context, req admin.PromoteRequest, opts 
 		return r, &admin.Error{Code: admin.CodeRefused, Message: warning + "; then repeat the command with --allow-data-loss"}
 	}
 	emit(admin.Event{Message: warning})
-	if err := a.prePromote.ask(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil { // while nothing is changed
+	if err := a.prePromote.ask(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil { // nothing has been changed yet
 		r.Allowed = false
 		return r, err
 	}
@@ -46,12 +47,13 @@ func (a API) promoteShipped(ctx context.Context, req admin.PromoteRequest, opts 
 	return r, err
 }
 
-// followArchive follows the archive until ctx ends or the node is promoted; then, or if it was before, it serves alone.
+// followArchive replays the archive until ctx is done or the node is promoted. A node that has been
+// promoted serves as a single node.
 func (g *Group) followArchive(ctx context.Context) error {
 	if !g.ship.Shipping() {
 		return g.serveAlone(ctx)
 	}
 	g.ship.Run(ctx)
-	<-ctx.Done() // a promotion that is under way does the rest
+	<-ctx.Done() // the promotion in progress does the rest
 	return nil
 }

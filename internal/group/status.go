@@ -13,7 +13,7 @@ import (
 	"repld/wal"
 )
 
-// NodeStatus is this node's own row of the status table.
+// NodeStatus returns this node's row of the status table.
 func (g *Group) NodeStatus() admin.NodeStatus {
 	st := g.Fence.State()
 	s := admin.NodeStatus{
@@ -54,9 +54,11 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 	return s
 }
 
-// RoleUnder is what this node says to be under the epoch that it names with it. Between the moment at which a newer epoch of another node is persisted and the moment at
-// which the role machine has heard of it, the gate is shut and nothing commits (epochRose): then this node is fenced, not the active of that epoch. Until the gate is
-// open, clients are refused, and it is a candidate still.
+// RoleInEpoch returns the role to report together with the epoch in st. After another node's newer
+// epoch is persisted, and before the role state machine learns of it, the gate is closed and
+// nothing commits (onEpochAdvanced). The node is then reported as fenced, not as the active of that
+// epoch. A new active is reported as a candidate until its gate opens, because it still refuses
+// clients.
 func (g *Group) RoleUnder(st failover.State) string {
 	r := g.Runner.Role()
 	switch {
@@ -69,7 +71,7 @@ func (g *Group) RoleUnder(st failover.State) string {
 	return string(r)
 }
 
-// followStatus fills in what a standby knows of its source.
+// followStatus fills in a standby's replication source, link state and lag.
 func (g *Group) followStatus(s *admin.NodeStatus) {
 	r := g.Receiver.Status()
 	s.Source = g.Follower.Target()
@@ -89,7 +91,7 @@ func (g *Group) followStatus(s *admin.NodeStatus) {
 	}
 }
 
-// standbyRows is what the active knows of each configured standby.
+// standbyRows returns the active's view of each configured standby.
 func (g *Group) standbyRows(s admin.NodeStatus) []admin.Standby {
 	streams := map[string]replicate.StandbyStatus{}
 	for _, p := range g.Sender.Standbys() {
@@ -114,19 +116,20 @@ func (g *Group) standbyRows(s admin.NodeStatus) []admin.Standby {
 	return rows
 }
 
-// ClusterStatus asks all nodes and adds up what they say.
+// ClusterStatus collects and summarizes the status of all nodes, or only of this one if local is
+// set.
 func (g *Group) ClusterStatus(ctx context.Context, local bool) admin.ClusterStatus {
 	c := GatherStatus(ctx, g.o, g.NodeStatus(), g.Peers, local)
-	if !local && c.Ships() == "" { // nobody takes over from another cluster
+	if !local && c.Ships() == "" { // there is no failover from another cluster
 		o := AddOutlook(&c, g.prospect(ctx, c.Active))
-		if was := g.outlook.Swap(&o); (failoverProblems(was) == "") != (failoverProblems(&o) == "") { // the watchman asks every few seconds
-			g.o.bell.Ring() // for the peers' rosters to ask
+		if was := g.outlook.Swap(&o); (failoverProblems(was) == "") != (failoverProblems(&o) == "") { // The cluster monitor gets here every few seconds.
+			g.o.bell.Ring() // so that the peers' rosters poll again
 		}
 	}
 	return c
 }
 
-// promoteResult turns a plan of the promotion rule into the words of the admin API.
+// promoteResult converts a promotion plan to its admin API form.
 func (g *Group) promoteResult(p failover.Plan) admin.PromoteResult {
 	st := g.Fence.State()
 	r := admin.PromoteResult{
@@ -145,7 +148,7 @@ func (g *Group) promoteResult(p failover.Plan) admin.PromoteResult {
 	return r
 }
 
-// failoverStatus is what this node knows about failure.
+// failoverStatus returns this node's failure detection and lease status, or nil if it has no peers.
 func (g *Group) failoverStatus() *admin.FailoverStatus {
 	f := &admin.FailoverStatus{Mode: string(g.o.Failover.Mode), Paused: g.Maintenance.Paused(), Suspects: g.Voter.Silent(), Sick: g.probe.Sick(), Scheduled: g.Schedule.Get()}
 	if len(g.o.Peers) == 0 {

@@ -14,7 +14,8 @@ import (
 	"repld/wal"
 )
 
-// GatherStatus adds the rows of all other nodes to own, unless only that is asked for.
+// GatherStatus builds a cluster status from own and, unless local is set, the status of all other
+// nodes.
 func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *peers.Others, local bool) admin.ClusterStatus {
 	c := admin.ClusterStatus{Cluster: o.Cluster, Asked: o.Name, Time: time.Now(), Nodes: []admin.NodeStatus{own}}
 	if !local {
@@ -28,7 +29,7 @@ func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *pe
 				rows[i] = all.Status(ctx, p.Name)
 				rows[i].Address = p.Addr
 				if p.Witness {
-					rows[i].Role = admin.RoleWitness // also when it does not answer
+					rows[i].Role = admin.RoleWitness // even if it is unreachable
 				}
 			})
 		}
@@ -44,7 +45,7 @@ func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *pe
 	return c
 }
 
-// summarize fills in what follows from the rows.
+// summarize derives the cluster-wide fields from the node rows.
 func summarize(c *admin.ClusterStatus) {
 	for _, n := range c.Nodes {
 		c.Epoch = max(c.Epoch, n.Epoch)
@@ -71,14 +72,15 @@ func summarize(c *admin.ClusterStatus) {
 	c.AtRisk = atRisk(*c)
 }
 
-// atRisk says what would be lost if the active died now with its disk (R5 applied to what is known).
+// atRisk returns the data that would be lost if the active and its disk failed now. It applies R5
+// to the known positions.
 func atRisk(c admin.ClusterStatus) admin.AtRisk {
 	var r admin.AtRisk
 	if of := c.Ships(); of != "" {
 		r.Statement = fmt.Sprintf("any writes that %s acknowledged after LSN %d, the last record received from the archive", of, c.Nodes[0].Durable.LSN)
 		return r
 	}
-	var promised wal.LSN // committed as far as anybody knows
+	var promised wal.LSN // highest committed LSN that any node reports
 	var best wal.LSN
 	voters, members := 0, 0
 	for _, n := range c.Nodes {

@@ -16,7 +16,8 @@ import (
 	"repld/test/memnet"
 )
 
-// still opens node a of a cluster of a, b and c, which does not run: nothing but the test moves it.
+// openStoppedGroup opens node a of a cluster of a, b and c without running it, so only the test
+// changes it.
 func still(t *testing.T, k int, tune func(*Options)) *Group {
 	t.Helper()
 	o := Options{
@@ -56,10 +57,10 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// patience is how long a test waits for something that must happen before it says that it does not.
+// waitTimeout is how long a test waits for an expected event before it fails.
 const patience = 30 * time.Second
 
-// until waits for the condition.
+// eventually waits until the condition returns nil.
 func until(t *testing.T, holds func() error) {
 	t.Helper()
 	tick := time.NewTicker(2 * time.Millisecond)

@@ -11,22 +11,23 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// A raft token store whose majority is gone decides nothing, so nobody can be promoted. While a majority may come back that is right: the nodes that are missing could have an active among
-// them. When a person says that they are gone for good (promote --allow-data-loss), the token log begins anew with the node that is to be promoted: see
-// docs/operating/emergency.md.
+// A Raft token store without a majority accepts no writes, so no node can be promoted. That is
+// correct while the majority may return, because one of the missing nodes could be active. When an
+// operator declares them permanently lost (promote --allow-data-loss), the Raft log is
+// reinitialized with only the node being promoted. See docs/operating/emergency.md.
 
-// errMinority says what to do about a lost majority.
+// errQuorumLost returns an error that explains how to recover from a lost quorum.
 func (a API) errMinority(m *minority) error {
 	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(
 		"%v; start or reconnect one of them, or, if they are permanently lost, run replctl promote %s --sync 0 --allow-data-loss", m, a.o.Name)}
 }
 
-// anew is the token's record with which the log would begin anew.
+// recoveryToken returns the token record with which the Raft log would be reinitialized.
 func (a API) anew(opts failover.PromoteOptions) failover.Record {
 	return failover.Anew(a.o.Name, a.nodes(), a.Fence.Epoch(), "token begun anew: "+opts.Reason, time.Now())
 }
 
-// planSurvivor is the plan of a promotion that begins the token log anew.
+// planQuorumRecovery returns the plan of a promotion that reinitializes the Raft log.
 func (a API) planSurvivor(ctx context.Context, m *minority, opts failover.PromoteOptions) admin.PromoteResult {
 	next := a.nextSync()
 	if opts.K != nil {
@@ -41,8 +42,9 @@ func (a API) planSurvivor(ctx context.Context, m *minority, opts failover.Promot
 	return r
 }
 
-// promoteSurvivor promotes this node although the token has lost its majority, if a person consents to what that gives up. Repeated after it was cut off it goes on where it was: the
-// token answers from the new beginning on.
+// promoteWithoutQuorum promotes this node although the token store has lost its majority, provided
+// that the operator allows data loss. An interrupted call can be repeated and resumes where it
+// stopped, because the token store is available again once it is reinitialized.
 func (a API) promoteSurvivor(ctx context.Context, m *minority, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
 	plan := a.planSurvivor(ctx, m, opts)
 	switch {
@@ -67,7 +69,8 @@ func (a API) promoteSurvivor(ctx context.Context, m *minority, req admin.Promote
 	if err := a.Raft.BeginAnew(ctx, a.anew(opts)); err != nil {
 		return plan, fmt.Errorf("reinitialize the token store: %w", err)
 	}
-	// It may be active in an epoch that the old token gave it, or wait for that one's answer.
+	// This node may be active in an epoch from the old token store, or may be waiting for that
+	// store to reply.
 	if err := a.Runner.Demote(ctx, "the token store was reinitialized"); err != nil {
 		return plan, asAdmin(err)
 	}
@@ -76,7 +79,8 @@ func (a API) promoteSurvivor(ctx context.Context, m *minority, req admin.Promote
 	return r, err
 }
 
-// answers reports whether a voter shows a sign of life: then it is not gone, and may have an active with it.
+// voterAlive reports whether a voter shows any sign of life. Such a voter is not lost and may be
+// supporting an active.
 func (a API) answers(ctx context.Context, voter string) bool {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
 	defer cancel()

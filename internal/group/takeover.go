@@ -15,13 +15,15 @@ import (
 	"repld/wal"
 )
 
-// Surveyed is what a node answers to a survey. Nodes of the first release answer without a stand, and ignore it.
+// SurveyResponse is a node's response to a survey. Nodes of the first release omit and ignore the
+// Stand field.
 type Surveyed struct {
 	failover.Answer
 	Stand *failover.Stand `json:"stand,omitempty"`
 }
 
-// promotePlan tells how a promotion of this node would go now and, while the active still answers, how it would go without it.
+// promotePlan returns the dry run of a promotion of this node. If the active is still reachable,
+// the result also shows whether the promotion would be refused without it.
 func (a API) promotePlan(ctx context.Context, opts failover.PromoteOptions) (admin.PromoteResult, error) {
 	p, err := a.Runner.Plan(ctx, opts)
 	if !a.Active() { // the active needs no promotion
@@ -39,7 +41,7 @@ func (a API) promotePlan(ctx context.Context, opts failover.PromoteOptions) (adm
 	return r, asAdmin(err)
 }
 
-// stand is what this node says of its part in a failover.
+// takeoverStatus returns this node's failover settings and blockers, as reported in a survey.
 func (g *Group) stand() failover.Stand {
 	s := failover.Stand{
 		Automatic: g.o.Failover.Mode == FailoverAutomatic, Paused: g.Maintenance.Get().On, Lagged: g.o.Mode == ModeLagged, Next: g.nextSync(), Shrink: g.mayShrink(),
@@ -69,7 +71,8 @@ func (g *Group) secondChoice(standby string) bool {
 	return b.Lagged || len(b.Service.Lacks(g.o.Service())) > 0
 }
 
-// failoverProblems is what SENTINEL CKQUORUM reports of an outlook, "" if all is well or o is nil.
+// failoverProblems returns the problems that SENTINEL CKQUORUM reports for a forecast, or "" if
+// there are none or o is nil.
 func failoverProblems(o *failover.Outlook) string {
 	if o.Stuck() {
 		return strings.Join(o.Why, "; ")
@@ -77,7 +80,8 @@ func failoverProblems(o *failover.Outlook) string {
 	return strings.Join(admin.Value(o).Mismatches, "; ")
 }
 
-// Voteless says why a node's vote on the token does not count, "" if it does or the token is elsewhere.
+// NonVotingReason returns why a node cannot vote on the token, or "" if it can or the token store
+// is not Raft.
 func Voteless(t *admin.TokenVoter) string {
 	if t == nil || t.Started {
 		return ""
@@ -85,7 +89,8 @@ func Voteless(t *admin.TokenVoter) string {
 	return "not voting yet: " + t.Waits
 }
 
-// Prospect gathers what decides on a take-over (R18): the survey of a promotion, put to witnesses too, and the token. answer is this node's.
+// GatherTakeoverInput collects the input of a failover forecast (R18): the token, and a promotion
+// survey that includes the witnesses. answer returns this node's own response.
 func Prospect(ctx context.Context, o *Options, answer func() Surveyed, all *peers.Others, token failover.Store, m *election.Members, without string) failover.Prospect {
 	own := answer()
 	p := failover.Prospect{Without: without, Members: m.Get(), Shared: token.Shared(), Voted: o.Raft != nil && o.Token == nil, Stands: map[string]failover.Stand{own.Node: *own.Stand}}
@@ -117,7 +122,7 @@ func Prospect(ctx context.Context, o *Options, answer func() Surveyed, all *peer
 	p.Answers = all.Among(o.PeerNames()).Survey(round, false, peers.Terms{}, func(ctx context.Context, peer string) (failover.Answer, error) {
 		var a Surveyed
 		err := all.Call(ctx, peer, peers.PathSurvey, nil, &a)
-		if a.Stand == nil { // it does not say: the file is the same on all nodes
+		if a.Stand == nil { // not reported: assume that all nodes have the same configuration
 			a.Stand = &failover.Stand{Automatic: o.Failover.Mode == FailoverAutomatic, Shrink: o.shrinks("") && token.Shared(),
 				Next: wal.SyncSet{Members: o.Sync.Members, K: o.Sync.K}}
 		}
@@ -136,13 +141,14 @@ func Prospect(ctx context.Context, o *Options, answer func() Surveyed, all *peer
 	return p
 }
 
-// surveyed is this node's answer to a survey.
+// surveyResponse returns this node's response to a survey.
 func (g *Group) surveyed() Surveyed {
 	s := g.stand()
 	return Surveyed{g.Answer(), &s}
 }
 
-// AddOutlook completes a status by who would follow the active, and who may be promoted.
+// AddForecast adds to a status which nodes would take over from the active and which can be
+// promoted.
 func AddOutlook(c *admin.ClusterStatus, p failover.Prospect) failover.Outlook {
 	if p.Unread != "" {
 		c.Raise("no-token", "the token store does not answer, so no node can be promoted: "+p.Unread)
@@ -161,17 +167,19 @@ func AddOutlook(c *admin.ClusterStatus, p failover.Prospect) failover.Outlook {
 	return o
 }
 
-// noHeirs says that nobody would take over from active, and why.
+// noSuccessorMessage returns the message that explains why no node would take over from active.
 func noHeirs(active string, o failover.Outlook) string {
 	return fmt.Sprintf("if %s failed now, no node would take over: %s", active, strings.Join(o.Why, "; "))
 }
 
-// prospect gathers the facts of a take-over from the node that is taken to be gone.
+// takeoverInput collects the input of a failover forecast, assuming that the node named by without
+// has failed.
 func (g *Group) prospect(ctx context.Context, without string) failover.Prospect {
 	return Prospect(ctx, g.o, g.surveyed, g.Peers, g.Token, g.Members, without)
 }
 
-// Stuck says why nobody would take over from holder by itself, "" if somebody would (R18).
+// FailoverBlocker returns why no node would take over from holder automatically, or "" if one would
+// (R18).
 func (g *Group) Stuck(ctx context.Context, holder string) string {
 	if o := failover.TakeOver(g.prospect(ctx, holder)); o.Stuck() {
 		return noHeirs(holder, o)

@@ -9,7 +9,8 @@ import (
 	"repld/wal"
 )
 
-// terms writes into the record of members what the active has to (R16): on which terms it serves, when enough voters know them, and the id of the cluster.
+// settingsWriter makes the active's updates to the membership record (R16): the settings under
+// which it serves, the fact that enough voters have them, and the cluster ID.
 type terms struct {
 	o           *Options
 	members     *election.Members
@@ -18,11 +19,13 @@ type terms struct {
 	maintenance *maintenance
 	fence       *failover.Fence
 	active      func() bool
-	spread      func() failover.Spread // who knows the terms
+	spread      func() failover.Spread // returns which nodes have the settings
 	alarms      *alarms.Board
 }
 
-// begin writes the terms on which this node serves in an epoch that it won, from its own configuration, and has the lease ask those who might elect another active by the terms before.
+// begin writes the membership settings for an epoch that this node has won, based on its own
+// configuration. It also makes the lease depend on the voters that could elect another active under
+// the previous settings.
 func (t *terms) begin(epoch wal.Epoch) error {
 	f := t.o.Failover
 	err := t.members.Change(func(now *failover.Members) *failover.Members {
@@ -35,10 +38,11 @@ func (t *terms) begin(epoch wal.Epoch) error {
 	return err
 }
 
-// alarmFormer is raised while former voters are asked in vain.
+// alarmFormerVoters is raised while the active waits for former voters that do not respond.
 const alarmFormer = "former-voters"
 
-// tellFormer says for whom this active waits.
+// updateFormerVotersAlarm raises or clears the alarm that names the former voters that this active
+// is waiting for.
 func (t *terms) tellFormer() {
 	if m := t.members.Get(); t.active() && m.Holder == t.o.Name && len(m.Former) > 0 && !t.lease.Live() {
 		t.alarms.Raise(alarmFormer, fmt.Sprintf("this node cannot serve clients until a majority of the former voters %v has the new voter configuration, because they could elect another active; start them, or, if they are permanently lost, run replctl pause and then replctl resume once this node serves", m.Former[0]))
@@ -47,7 +51,8 @@ func (t *terms) tellFormer() {
 	t.alarms.Clear(alarmFormer)
 }
 
-// clusterNamed makes the name of the cluster final once the newest heartbeat of every other node has it: no other name can be drawn then.
+// finalizeClusterID makes the cluster ID final once every other node reports it in its latest
+// heartbeat. No node can generate a different ID after that.
 func (t *terms) clusterNamed() {
 	id, have := t.members.Get().Cluster, 0
 	if id.Final || id.ID == "" || !t.active() {
@@ -62,17 +67,19 @@ func (t *terms) clusterNamed() {
 		return
 	}
 	id.Final = true
-	_ = t.members.Change(func(now *failover.Members) *failover.Members { return now.Merge(&failover.Members{Cluster: id}) }) // told to fail
+	_ = t.members.Change(func(now *failover.Members) *failover.Members { return now.Merge(&failover.Members{Cluster: id}) }) // an error stops the node
 }
 
-// known is called when a majority of everybody who is asked supports this node, or a person says that nobody else serves: former electorates need not be asked any more.
+// retireFormerVoters stops requiring the support of former voter sets. It does nothing unless
+// confirmed is set, which means that a majority of every required set supports this node, or that
+// an operator guarantees that no other node serves.
 func (t *terms) known(yes bool) {
 	now := t.members.Get()
 	if !yes || len(now.Former) == 0 || now.Holder != t.o.Name || now.Epoch != t.fence.Epoch() {
 		return
 	}
 	if !t.maintenance.Get().On && (now.Parts() || now.Unspread(t.spread()) != "") {
-		return // the lease may still rest on words that were given before these terms were written
+		return // the lease may still rest on acks from before these settings
 	}
 	err := t.members.Change(func(m *failover.Members) *failover.Members {
 		if m.Epoch != now.Epoch || m.Change != now.Change {

@@ -16,10 +16,11 @@ import (
 
 // RaftOptions tune the token store that is embedded in the nodes.
 type RaftOptions struct {
-	Election time.Duration // silence of its leader before another voter asks to be elected; default: raftstore's
+	Election time.Duration // election timeout; default: raftstore's
 }
 
-// OpenRaft opens this node's voter of the token log and ties it to the sessions between nodes. gone is asked only once the voter runs.
+// OpenRaft opens this node's member of the token's Raft log and connects it to the mesh. gone is
+// not called until the store runs.
 func OpenRaft(o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog.Logger, fatal func(error), gone func(peer string) bool) (*raftstore.Store, error) {
 	for _, d := range []string{parent, dir} {
 		if err := durable.MakeDir(o.FS, d); err != nil {
@@ -29,12 +30,12 @@ func OpenRaft(o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog
 	ro := raftstore.Options{
 		FS: o.FS, Dir: dir, Node: o.Name, Voters: append(o.PeerNames(), o.Name), Election: o.Raft.Election, Bell: o.bell,
 		Voting: func() []string { return o.record().Voting(o.Named().Names()) },
-		Knows:  func(string) bool { return true }, // the mesh has let it in
+		Knows:  func(string) bool { return true }, // the mesh has already admitted the peer
 		Prefer: func(voter string) bool { return voter != o.Name && o.IsWitness(voter) },
 		Dial: func(ctx context.Context, voter, kind string) (net.Conn, error) {
 			return mesh.Open(ctx, voter, kind, o.Group)
 		},
-		Connected: func(voter string) bool { return peers.Connected(mesh, voter) && !gone(voter) }, // a session outlives a silent host for long
+		Connected: func(voter string) bool { return peers.Connected(mesh, voter) && !gone(voter) }, // A session stays open long after its host has stopped responding.
 		OnFatal:   func(err error) { fatal(err) },
 		Logger:    logger,
 	}
@@ -52,7 +53,8 @@ func OpenRaft(o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog
 	return store, nil
 }
 
-// LeaderGone tells the token log of a node that is gone, so that no promotion waits for raft to notice.
+// LeaderGone returns a function that reports a failed node to the Raft store, so that a promotion
+// need not wait for Raft's own timeout.
 func LeaderGone(s *raftstore.Store) func(peer string, proof bool) {
 	return func(peer string, proof bool) {
 		if s != nil {
@@ -69,7 +71,7 @@ func (o *Options) TokenShared() bool {
 	return o.Raft != nil
 }
 
-// TokenStatus is a voter's view of the token log, nil when there is none.
+// TokenStatus returns this node's view of the token's Raft log, or nil if s is nil.
 func TokenStatus(s *raftstore.Store) *admin.TokenVoter {
 	if s == nil {
 		return nil
@@ -78,7 +80,7 @@ func TokenStatus(s *raftstore.Store) *admin.TokenVoter {
 	return &admin.TokenVoter{Started: st.Started, Waits: st.Waits, Leader: st.Leader, Voters: st.Voters, Rev: st.Rev}
 }
 
-// TokenMetrics are what monitoring needs of it.
+// TokenMetrics emits the metrics of the token's Raft log.
 func TokenMetrics(t *admin.TokenVoter, gauge func(name, help string, v float64)) {
 	if t == nil {
 		return

@@ -15,37 +15,45 @@ import (
 )
 
 const (
-	// splitDivisor bounds a gathered batch to this part of a memtable: a batch above half of one is kept
-	// by Pebble until it is flushed, and its operations cost a memtable more than their bytes.
+	// splitDivisor limits a batch to 1/splitDivisor of a memtable. Pebble retains a batch larger
+	// than half a memtable until it is flushed, and operations take more space in a memtable than
+	// in a batch.
 	splitDivisor = 8
-	// largeDivisor: a batch of this part of a memtable may be one that Pebble keeps: there an operation of a few bytes takes two hundred.
+	// A batch of at least 1/largeDivisor of a memtable may be retained by Pebble, which counts
+	// about 200 bytes even for a tiny operation.
 	largeDivisor = 128
-	// keepBuffer is the largest batch buffer that is kept for the next call.
+	// maxRetainedBuffer is the size of the largest batch buffer that is kept for reuse.
 	keepBuffer = 8 << 20
 )
 
-// gathered is what one Pebble commit will hold.
+// applyBatch describes the contents of one Pebble commit and the state after it.
 type gathered struct {
-	n      uint32 // operations
+	n      uint32 // number of operations
 	end    wal.Position
 	keys   [layout.Spaces]int64
-	counts layout.SpaceSet // whose numbers of keys were set
-	places *layout.Places  // nil: as before
+	counts layout.SpaceSet // keyspaces whose key count changed
+	places *layout.Places  // nil if unchanged
 	next   ID
 	nexts  bool
-	two    bool // a record of KindEffects2 was there
+	two    bool // a KindEffects2 record has been seen
 	clears bool
-	swept  []ID
-	marks  []string
-	recs   uint64
+	// swept lists the collections that were removed by a range deletion.
+	swept []ID
+	marks []string
+	recs  uint64
 
 	dropsScripts bool
 }
 
-// Apply applies committed frames in order, in one step (in several, each at a frame's end, after a frame with
-// marks and when the frames are large). Frames at or below Applied are skipped; a frame that does not continue it is ErrGap or ErrDiverged
-// and a malformed record ErrBadEffects: then nothing of that frame and of those behind it is applied. On return the
-// effects are visible, not durable: DurablyApplied tells. After OnFatal a call may never return.
+// Apply applies committed frames in order. It normally uses a single commit, but starts a new one
+// after a frame with marks or when the batch is large. A frame is never split.
+//
+// Frames at or below Applied are skipped. Apply returns ErrGap or ErrDiverged for a frame that does
+// not continue the applied position, and ErrBadEffects for a malformed record. That frame and all
+// later ones are not applied.
+//
+// On return the effects are visible but not yet durable; see DurablyApplied. After OnFatal, a call
+// may never return.
 func (s *Store) Apply(frames []*wal.Frame) error {
 	if err := s.enter(); err != nil {
 		return fmt.Errorf("apply: %w", err)
@@ -69,7 +77,7 @@ func (s *Store) Apply(frames []*wal.Frame) error {
 			err = s.gather(&g, f)
 		}
 		if err != nil {
-			// The frames before the bad one are whole: they are applied, whatever becomes of this one.
+			// The frames before the bad one are valid and are still applied.
 			s.apply.buf = s.apply.buf[:size]
 			return errors.Join(fmt.Errorf("apply: %w", err), s.commit(&was))
 		}
@@ -82,7 +90,8 @@ func (s *Store) Apply(frames []*wal.Frame) error {
 	return s.commit(&g)
 }
 
-// follows decides whether f is next after the position at, or was applied before.
+// checkSequence returns an error unless f directly follows the position at or was already applied.
+// In the latter case skip is true.
 func follows(at wal.Position, f *wal.Frame) (skip bool, err error) {
 	end := f.End()
 	switch {
@@ -100,7 +109,7 @@ func follows(at wal.Position, f *wal.Frame) (skip bool, err error) {
 	return false, nil
 }
 
-// gather appends f's operations to the batch.
+// addToBatch appends f's operations to the batch.
 func (s *Store) gather(g *gathered, f *wal.Frame) error {
 	defer bulk.Begin(int(f.Raw))()
 	err := f.EachIn(&s.apply.raw, func(r wal.Record) error {
@@ -152,7 +161,7 @@ func (g *gathered) count(s layout.Space, keys int64) {
 	g.counts |= 1 << s
 }
 
-// commit makes what was gathered visible, together with the position, and starts the next.
+// commit makes the batch visible together with its position, and resets g for the next batch.
 func (s *Store) commit(g *gathered) error {
 	if g.end == s.Applied() {
 		return nil
@@ -160,7 +169,7 @@ func (s *Store) commit(g *gathered) error {
 	ops := s.apply.buf[layout.BatchHeader:]
 	places := s.places.Load()
 	if g.places != nil {
-		s.places.Store(nil) // readers wait: they must not look for a key where it stands no more, or not yet
+		s.places.Store(nil) // block readers, which would otherwise search the wrong keyspace
 	}
 	var err error
 	if s.staged.takes(ops, g) {
@@ -193,7 +202,7 @@ func (s *Store) commit(g *gathered) error {
 	return err
 }
 
-// stage makes ops visible without Pebble.
+// stage makes ops visible by adding them to the write buffer.
 func (s *Store) stage(ops []byte, g *gathered) error {
 	if s.staged.full(ops, g.n) {
 		if err := s.awaitDrained(); err != nil {
@@ -207,7 +216,9 @@ func (s *Store) stage(ops []byte, g *gathered) error {
 	return nil
 }
 
-// begin is called before ops become visible, surely or if all goes well, and end after it. Both count, so that readers of several keys notice.
+// beginPublish is called before ops become visible, and endPublish afterwards. sure means that the
+// commit cannot fail. Both increment s.changes, so that a multi-key read can detect a concurrent
+// commit.
 func (s *Store) begin(ops []byte, sure bool) {
 	s.changes.Add(1)
 	s.reads.Begin(ops, sure)
@@ -218,7 +229,7 @@ func (s *Store) end() {
 	s.changes.Add(1)
 }
 
-// drainAside drains a stage without having the caller wait.
+// drainAsync drains a stage in the background.
 func (s *Store) drainAside(st *stage) {
 	if !s.gate.enter() { // the state is being closed
 		s.drain(st)
@@ -231,17 +242,18 @@ func (s *Store) drainAside(st *stage) {
 	}()
 }
 
-// drain makes a stage part of Pebble.
+// drain writes a stage to Pebble.
 func (s *Store) drain(st *stage) {
 	buf, err := s.write(st.buf, &st.after)
 	if err != nil {
 		s.health.fatal(fmt.Errorf("apply up to %s: %w", st.after.end, err))
-		return // what is visible stays
+		return // keep the stage, so that its effects stay visible
 	}
 	s.staged.empty(buf)
 }
 
-// awaitDrained waits until no stage drains. apply is held, so none begins to.
+// awaitDrained waits until no stage is draining. The caller must hold s.apply, which prevents a new
+// drain from starting.
 func (s *Store) awaitDrained() error {
 	if err := s.health.err(); err != nil || s.staged.drained == nil {
 		return err
@@ -254,11 +266,13 @@ func (s *Store) awaitDrained() error {
 	}
 }
 
-// Settle does ahead what a walk over a range or a snapshot would wait for: Pebble takes what is visible and not there yet.
+// DrainBuffer moves all buffered effects into Pebble. Calling it in advance shortens the wait of a
+// later range scan or snapshot.
 func (s *Store) Settle() error { return s.settle() }
 
-// settle returns once Pebble holds all that is visible now; later effects may be there too, but only whole commits. Others apply meanwhile. It ends when the state fails, however long Pebble takes (R12):
-// callers hold locks.
+// drainBuffer waits until Pebble holds every effect that is visible now. Apply may run
+// concurrently, so Pebble may hold later commits too, but never a partial one. Because callers hold
+// locks, it returns as soon as the state fails, even if Pebble is blocked (R12).
 func (s *Store) settle() error {
 	for turn := uint64(0); s.staged.some.Load(); {
 		drained, err := s.settling(&turn)
@@ -274,7 +288,9 @@ func (s *Store) settle() error {
 	return nil
 }
 
-// settling takes the next step of settle and returns what to wait for, nil if the stage that filled at the first call, whose turn is noted then, is in Pebble.
+// drainBufferStep performs one step of drainBuffer and returns a channel to wait on. The first call
+// stores the number of the current stage in *rotation. The channel is nil once that stage is in
+// Pebble.
 func (s *Store) settling(turn *uint64) (<-chan struct{}, error) {
 	if err := s.enter(); err != nil {
 		return nil, err
@@ -300,7 +316,8 @@ func (s *Store) settling(turn *uint64) (<-chan struct{}, error) {
 	return g.drained, nil
 }
 
-// settleLocked is settle for who holds apply: until it is released Pebble is not written to.
+// drainBufferLocked is like drainBuffer, but the caller must hold s.apply. Nothing else writes to
+// Pebble until the lock is released.
 func (s *Store) settleLocked() error {
 	if err := s.awaitDrained(); err != nil || !s.staged.some.Load() {
 		return err
@@ -309,7 +326,8 @@ func (s *Store) settleLocked() error {
 	return s.awaitDrained()
 }
 
-// lockApply locks apply, unless the state fails before: who holds it may wait for Pebble for ever then.
+// lockApply locks s.apply. It gives up if the state fails, because the current holder may then be
+// blocked in Pebble forever.
 func (s *Store) lockApply() error {
 	select {
 	case s.apply.Mutex <- struct{}{}:
@@ -319,7 +337,8 @@ func (s *Store) lockApply() error {
 	}
 }
 
-// write has Pebble commit operations, which stand in b behind room for a batch's header, together with the position after them. It returns b's memory, unless that is Pebble's now.
+// write commits the operations in b to Pebble, together with the resulting position. b must begin
+// with space for a batch header. write returns b's memory for reuse, unless Pebble has retained it.
 func (s *Store) write(b []byte, g *gathered) ([]byte, error) {
 	repr, n := s.apply.order.Sort(b, g.n)
 	sorted := &repr[0] != &b[0]
@@ -335,13 +354,14 @@ func (s *Store) write(b []byte, g *gathered) ([]byte, error) {
 	}
 	repr, n = appendSet(repr, layout.PositionRow, layout.AppendPosition(nil, g.end, version)), n+1
 	batch := new(pebble.Batch)
-	binary.LittleEndian.PutUint64(repr, 0) // the sequence number, which Pebble gives
+	binary.LittleEndian.PutUint64(repr, 0) // Pebble assigns the sequence number
 	binary.LittleEndian.PutUint32(repr[8:], n)
 	if err := batch.SetRepr(repr); err != nil {
 		return b, err
 	}
 	if len(repr) >= int(s.o.MemTableBytes/largeDivisor) {
-		// Pebble may put it beside the memtables and flush it, and them, before it is visible: see flush. The snapshot keeps what is.
+		// Pebble may queue a large batch next to the memtables and flush them all before the batch
+		// is visible; see flush. The snapshot preserves the versions that are visible until then.
 		defer s.db.NewSnapshot().Close()
 	}
 	t := s.health.guard("commit", s.o.StallLimit)
@@ -349,7 +369,8 @@ func (s *Store) write(b []byte, g *gathered) ([]byte, error) {
 	t.Stop()
 	s.commits.Add(1)
 	if batch.Len() <= layout.BatchHeader || cap(repr) > keepBuffer {
-		// A batch above half a memtable is flushed from our buffer: it is Pebble's now.
+		// Pebble flushes a batch larger than half a memtable directly from this buffer, so the
+		// buffer must not be reused.
 		repr = nil
 	}
 	if sorted {
@@ -367,13 +388,13 @@ func appendSet(b []byte, row string, value []byte) []byte {
 	return append(b, value...)
 }
 
-// emit hands a snapshot to OnMark for each mark of the frame that was just applied.
+// emitMarks calls OnMark with a snapshot for each mark in the frame that was just applied.
 func (s *Store) emit(at wal.Position, marks []string) error {
 	if s.o.OnMark == nil {
 		return nil
 	}
 	for _, id := range marks {
-		sn, err := s.snapshot() // a commit with marks is in Pebble
+		sn, err := s.snapshot() // commits with marks bypass the write buffer
 		if err != nil {
 			return fmt.Errorf("mark %q at %s: %w", id, at, err)
 		}

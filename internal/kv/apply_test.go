@@ -13,7 +13,8 @@ import (
 	"repld/wal"
 )
 
-// TestApplyRefuses holds R7 and N3: a frame of another history, a gap and a malformed record change nothing.
+// TestApplyRefuses checks that a frame of another history, a gap and a malformed record change
+// nothing (R7, N3).
 func TestApplyRefuses(t *testing.T) {
 	s := openTest(t, Options{})
 	c := &chain{t: t}
@@ -65,7 +66,7 @@ func TestApplyRefuses(t *testing.T) {
 	}
 }
 
-// TestGroupings: the digest depends on the rows alone, not on how frames were grouped, nor on files.
+// The digest depends only on the rows, not on batching or file layout.
 func TestGroupings(t *testing.T) {
 	src := openTest(t, Options{})
 	q := src.NewSequencer()
@@ -105,8 +106,8 @@ func TestGroupings(t *testing.T) {
 	}
 }
 
-// TestLargeRecord: a record beyond half a memtable is kept by Pebble until it is flushed; the next Apply must not write into its
-// memory.
+// Pebble retains a record larger than half a memtable until it is flushed, so the next Apply must
+// not reuse its buffer.
 func TestLargeRecord(t *testing.T) {
 	s := openTest(t, Options{MemTableBytes: 64 << 10})
 	c := &chain{t: t}
@@ -125,7 +126,8 @@ func TestLargeRecord(t *testing.T) {
 	}
 }
 
-// TestMarks: a mark's snapshot is the state at the end of its frame, though frames behind it were applied in one call.
+// A mark's snapshot is the state at the end of its frame, even if the same call applied later
+// frames.
 func TestMarks(t *testing.T) {
 	var marks []Mark
 	s := openTest(t, Options{OnMark: func(m Mark) { marks = append(marks, m) }})
@@ -166,7 +168,8 @@ func TestDurablyApplied(t *testing.T) {
 	}
 }
 
-// TestCheckpoint: the copy is a state of its own at the position that was returned, and looking at it leaves nothing behind.
+// A checkpoint is an independent state at the returned position, and inspecting it leaves no files
+// behind.
 func TestCheckpoint(t *testing.T) {
 	t.Run("memory", func(t *testing.T) { testCheckpoint(t, vfs.NewMem(), "") })
 	t.Run("disk", func(t *testing.T) { testCheckpoint(t, vfs.Default, t.TempDir()) })

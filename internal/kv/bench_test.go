@@ -45,7 +45,8 @@ func benchFrames(b *testing.B, n, frames, perFrame int) []*wal.Frame {
 	return list
 }
 
-// BenchmarkApply is the replay rate: records of 100 B values over a million keys, in frames of 500, on the real file system.
+// BenchmarkApply measures the replay rate on the real file system, with 100 B values, a million
+// keys and 500 records per frame.
 func BenchmarkApply(b *testing.B) {
 	const frames, perFrame = 1200, 500
 	list := benchFrames(b, 1_000_000, frames, perFrame)
@@ -70,7 +71,8 @@ func BenchmarkApply(b *testing.B) {
 	}
 }
 
-// BenchmarkApplySteady is BenchmarkApply for as long as it takes that compactions have their full share. Its processor time tells what they cost, which short runs hide.
+// BenchmarkApplySteady is like BenchmarkApply, but runs until compactions reach a steady state. Its
+// CPU time includes their cost, which short runs hide.
 func BenchmarkApplySteady(b *testing.B) {
 	const frames, perFrame = 15_000, 400
 	list := benchFrames(b, 1_000_000, frames, perFrame)
@@ -94,7 +96,7 @@ func BenchmarkApplySteady(b *testing.B) {
 	}
 }
 
-// benchStore is a store with 200,000 keys, most of them in files.
+// benchStore returns a store with 200,000 keys, most of them flushed.
 func benchStore(b *testing.B) *Store {
 	s := openTest(b, Options{FS: vfs.Default, Dir: b.TempDir(), MemTableBytes: 32 << 20})
 	if err := s.Apply(benchFrames(b, 200_000, 1000, 500)); err != nil {
@@ -129,7 +131,8 @@ func BenchmarkGet(b *testing.B) {
 	}
 }
 
-// BenchmarkTxnSet evaluates one SET a record with 256 records in flight; nothing is applied, so Pebble is read only.
+// BenchmarkTxnSet evaluates one SET per record with 256 records in flight. Nothing is applied, so
+// Pebble is only read.
 func BenchmarkTxnSet(b *testing.B) {
 	s := benchStore(b)
 	q := s.NewSequencer()
@@ -153,7 +156,7 @@ func BenchmarkTxnSet(b *testing.B) {
 	}
 }
 
-// BenchmarkWalkEffects is the price of looking at a payload before it is trusted.
+// BenchmarkWalkEffects measures the cost of validating a payload.
 func BenchmarkWalkEffects(b *testing.B) {
 	var p layout.Payload
 	p.Reset(nil)
@@ -167,7 +170,8 @@ func BenchmarkWalkEffects(b *testing.B) {
 	}
 }
 
-// BenchmarkDigestRanges is what a comparison of all copies costs a node: one pass over 200,000 rows of 100 B.
+// BenchmarkDigestRanges measures a node's share of a consistency check: one pass over 200,000 rows
+// of 100 B.
 func BenchmarkDigestRanges(b *testing.B) {
 	s := benchStore(b)
 	sn, err := s.Snapshot()

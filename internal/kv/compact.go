@@ -8,15 +8,17 @@ import (
 	"repld/internal/base/turn"
 )
 
-// orders are the compactions that the state asks Pebble for, one at a time.
+// compactionQueue runs manual compactions one at a time.
 //
-// An order cannot be taken back while Pebble works: Pebble (v2.1.7) would forget it, but not that it has chosen the compaction, and panic when that is permitted. And it may wait for ever, behind a
-// compaction of Pebble's own for which the disk has no room. So it has a goroutine of its own, and nobody depends on its end.
+// A request cannot be canceled while compactions are still being granted: Pebble (v2.1.7) drops the
+// request but keeps the compaction that it picked, and panics when that compaction is granted. A
+// request can also wait forever for an automatic compaction that lacks disk space. Each request
+// therefore runs on its own goroutine, and no caller depends on its completion.
 type orders struct {
-	open   turn.Mutex    // held while Pebble has one
-	noRoom chan struct{} // capacity 1: a compaction has found none
+	open   turn.Mutex    // held while a request is in Pebble
+	noRoom chan struct{} // capacity 1; signals that a compaction ran out of disk space
 	ctx    context.Context
-	cancel context.CancelFunc // once no compaction is permitted any more
+	cancel context.CancelFunc // called only after the scheduler has stopped granting
 }
 
 var errNoRoom = errors.New("not enough disk space for a compaction")
@@ -27,7 +29,7 @@ func newOrders() *orders {
 	return o
 }
 
-// cramped tells who waits that a compaction has found no room.
+// notifyNoSpace tells the waiting caller that a compaction ran out of disk space.
 func (o *orders) cramped() {
 	select {
 	case o.noRoom <- struct{}{}:
@@ -35,16 +37,17 @@ func (o *orders) cramped() {
 	}
 }
 
-// end takes back the order that Pebble has, and waits until it has let go of it.
+// stop cancels the current request and waits for Pebble to return from it.
 func (o *orders) end() {
 	o.cancel()
 	o.open.Lock()
 }
 
-// compact has the files of a span written anew while writes go on, and waits for that until ctx ends, the state fails, or the disk is found too full.
+// compact compacts a key range while writes continue. It stops waiting if ctx is done, the state
+// fails, or the disk runs out of space.
 func (s *Store) compact(ctx context.Context, from, to []byte) error {
 	select {
-	case <-s.orders.noRoom: // of before
+	case <-s.orders.noRoom: // discard a stale signal
 	default:
 	}
 	ended := make(chan error, 1)
@@ -67,8 +70,9 @@ func (s *Store) compact(ctx context.Context, from, to []byte) error {
 	}
 }
 
-// order asks Pebble. That ends the memtable if it has a key of the span, which must not happen within a commit: see flush. So commits wait until Pebble has looked, which is before it
-// asks whether its context has ended.
+// requestCompaction calls Pebble's Compact. Compact rotates the memtable if it overlaps the range,
+// which must not happen during a commit; see flush. Commits are therefore blocked until Pebble has
+// checked for overlap, which it does before it first calls the context's Done method.
 func (s *Store) order(from, to []byte) error {
 	if err := s.lockApply(); err != nil {
 		return err
@@ -81,7 +85,7 @@ func (s *Store) order(from, to []byte) error {
 	return s.db.Compact(telling{s.orders.ctx, looked}, from, to, false)
 }
 
-// telling is a context that tells when it is asked.
+// notifyContext is a context that calls onDone whenever its Done method is called.
 type telling struct {
 	context.Context
 	asked func()

@@ -11,7 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Who wants files written anew may go while Pebble has chosen that compaction and waits for permission: it is done all the same, and nothing panics.
+// The caller may cancel after Pebble has picked the compaction but before it is granted. The
+// compaction still runs, and nothing panics.
 func TestReclaimLeftBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := Open(Options{FS: vfs.NewMem(), Dir: "state", OnFatal: func(err error) { t.Error(err) }})
@@ -28,7 +29,7 @@ func TestReclaimLeftBehind(t *testing.T) {
 		ctx, leave := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- s.Reclaim(ctx, 1<<20) }()
-		synctest.Wait() // it is chosen, and not permitted
+		synctest.Wait() // picked but not yet granted
 		leave()
 		synctest.Wait()
 		permit(0)
@@ -43,7 +44,8 @@ func TestReclaimLeftBehind(t *testing.T) {
 	})
 }
 
-// R12: a compaction that is asked for and never permitted, as behind one for which the disk has no room, holds up neither the removal that would make room nor the state's end.
+// A manual compaction may never be granted, as when an earlier one lacks disk space. It must block
+// neither Close nor the deletion that would free space (R12).
 // Faults: D5 (files are to be written anew while compactions find no room)
 func TestReclaimWithoutRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -56,7 +58,7 @@ func TestReclaimWithoutRoom(t *testing.T) {
 		s.compactions.Mu.Lock()
 		s.compactions.Mu.Running = 1 << 20
 		s.compactions.Mu.Unlock()
-		for range 2 { // the second finds the order of the first
+		for range 2 { // the second call finds the first request still pending
 			ended := make(chan error, 1)
 			go func() { ended <- s.Reclaim(t.Context(), 1<<20) }()
 			synctest.Wait()
@@ -72,7 +74,8 @@ func TestReclaimWithoutRoom(t *testing.T) {
 	})
 }
 
-// Compactions fill the disk for moments. Flushes that meet two such moments, and succeed in between, have not failed all the time.
+// Compactions can fill the disk briefly. Two such flush failures with a success in between are not
+// a persistent failure.
 // Faults: D5 (ENOSPC in flushes, for moments)
 func TestFlushesFindRoomInTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -90,7 +93,7 @@ func TestFlushesFindRoomInTheEnd(t *testing.T) {
 			if err := s.Flush(); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(4 * time.Second) // simulated: the next moment falls within the same StallLimit
+			time.Sleep(4 * time.Second) // simulated time; the next failure is within the same StallLimit
 		}
 	})
 }

@@ -9,8 +9,9 @@ import (
 	"repld/wal"
 )
 
-// TestConcurrent holds R7 under load: while records are applied that always write two keys alike, and flushes go on, no pinned view,
-// iterator, snapshot or checkpoint sees them differ, and what is seen never goes back.
+// TestConcurrent checks R7 under load. Each record sets two keys to the same value while flushes
+// run. No pinned view, iterator, snapshot or checkpoint may see the keys differ or revert to an
+// older value.
 func TestConcurrent(t *testing.T) {
 	s := openTest(t, Options{MemTableBytes: 64 << 10})
 	c := &chain{t: t}

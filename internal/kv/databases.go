@@ -2,7 +2,7 @@ package kv
 
 import "repld/internal/kv/layout"
 
-// counts are the numbers of keys in all spaces.
+// keyCounts returns the number of keys in each keyspace.
 func (s *Store) counts() (keys [layout.Spaces]int64) {
 	for i := range keys {
 		keys[i] = s.keys[i].Load()
@@ -10,7 +10,8 @@ func (s *Store) counts() (keys [layout.Spaces]int64) {
 	return keys
 }
 
-// placesNow says where databases stand. While that changes it waits for the commit that does it.
+// currentMapping returns the mapping from databases to keyspaces. If a commit is changing the
+// mapping, it waits for that commit.
 func (s *Store) placesNow() (*layout.Places, error) {
 	for {
 		if p := s.places.Load(); p != nil {

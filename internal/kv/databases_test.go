@@ -14,7 +14,8 @@ import (
 	"repld/wal"
 )
 
-// A large database is emptied by one row; what it held is removed afterwards, and then its space can be another's. Collections go with their rows.
+// Flushing a large database writes a single row. Its keys and their collection rows are removed
+// later, after which the keyspace can be reused.
 func TestEmptyLarge(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openTest(t, Options{FS: fs})
@@ -135,7 +136,8 @@ func TestReadsWhileSwapped(t *testing.T) {
 	wg.Wait()
 }
 
-// Other databases than 0 need records that older programs cannot read: none is written while a node is there that would refuse it.
+// Databases other than 0 need a record format that older versions cannot read. No such record is
+// written while any node would reject it.
 func TestDatabasesAreAllowed(t *testing.T) {
 	q := newSeq(t)
 	no := errors.New("node c runs an older program")

@@ -15,7 +15,8 @@ import (
 	"repld/wal"
 )
 
-// Snapshot is the state at one position, kept while applying goes on. Old versions of rows stay on disk until it is closed.
+// Snapshot is a read-only view of the state at one position, unaffected by later calls to Apply.
+// Old versions of rows stay on disk until it is closed.
 type Snapshot struct {
 	s    *Store
 	sn   *pebble.Snapshot
@@ -37,7 +38,7 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	return s.snapshot()
 }
 
-// snapshot is a snapshot of what is in Pebble.
+// snapshot takes a snapshot of Pebble without draining the write buffer.
 func (s *Store) snapshot() (*Snapshot, error) {
 	if err := s.enter(); err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
@@ -52,17 +53,19 @@ func (s *Store) snapshot() (*Snapshot, error) {
 	return &Snapshot{s: s, sn: sn, pos: sys.pos}, nil
 }
 
-// YieldTo makes digests that have no rate of their own leave the processor to others while busy says so: they work for 1/yieldShare of the time of one core then, but never slower than YieldFloor.
-// busy is called each few milliseconds. Call it before the first digest.
+// YieldTo throttles digests that have no explicit rate. While busy returns true, they use
+// 1/yieldShare of one core, but never read slower than YieldFloor. busy is called every few
+// milliseconds. YieldTo must be called before the first digest.
 func (sn *Snapshot) YieldTo(busy func() bool) { sn.busy = busy }
 
 const (
 	yieldShare = 20
-	// YieldFloor is the bytes a second that a digest reads at least, however busy others are: so it ends (R12).
+	// YieldFloor is the minimum rate of a throttled digest in bytes per second. It ensures that the
+	// digest finishes under any load (R12).
 	YieldFloor = 4 << 20
 )
 
-// Position is the snapshot's exact position.
+// Position returns the exact position of the snapshot.
 func (sn *Snapshot) Position() wal.Position { return sn.pos }
 
 // Close releases the snapshot. A second call does nothing.
@@ -76,17 +79,19 @@ func (sn *Snapshot) Close() error {
 	return err
 }
 
-// Digest sums up the rows of a state, except its applied position: states with equal rows have equal digests, whatever
-// their files look like.
+// Digest is a checksum of all rows of a state except the applied position. States with equal rows
+// have equal digests, regardless of their file layout.
 type Digest struct {
 	Position wal.Position `json:"position"`
-	// Hash is xxhash64 over, for each row in key order: uvarint length · key · uvarint length · value.
+	// Hash is the xxhash64 of all rows in key order, each encoded as uvarint length · key · uvarint
+	// length · value.
 	Hash  wal.Hash `json:"hash"`
 	Rows  int64    `json:"rows"`
-	Bytes int64    `json:"bytes"` // of keys and values
+	Bytes int64    `json:"bytes"` // total size of keys and values
 }
 
-// Digest reads the whole snapshot at no more than rate bytes per second (0 = as fast as it can). It ends early with ctx.
+// Digest computes the digest of the snapshot, reading at most rate bytes per second (0 means no
+// limit). It stops early if ctx is done.
 func (sn *Snapshot) Digest(ctx context.Context, rate int64) (Digest, error) {
 	if sn.sn == nil {
 		return Digest{}, fmt.Errorf("digest: %w", ErrClosed)
@@ -103,13 +108,15 @@ func walkRows(r pebble.Reader, fn func(key, value []byte) error) error {
 	return walkBounded(r, nil, fn)
 }
 
-// walkSpan is how many bytes are read with one iterator. It keeps the memtables and files that there were at its beginning, which a snapshot does not: in a pass beside busy writers the state
-// took 2.5 GB of the disk instead of 1.5.
+// bytesPerIterator is how much a scan reads before it opens a new iterator. Unlike a snapshot, an
+// iterator pins the memtables and files that existed when it was opened. With a single iterator
+// under heavy writes, a 1.5 GB state grew to 2.5 GB on disk.
 const walkSpan = 4 << 20
 
-// walkBounded is walkRows within bounds. r stays what it is: a snapshot, or a state that nobody writes.
+// walkBounded is like walkRows, limited to the bounds in o. r must not change: it is a snapshot, or
+// a state without writers.
 func walkBounded(r pebble.Reader, o *pebble.IterOptions, fn func(key, value []byte) error) error {
-	var from []byte // where the next span begins; nil after the last one
+	var from []byte // start of the next iterator; nil after the last one
 	for begun := false; !begun || from != nil; begun = true {
 		it, err := r.NewIter(o)
 		if err != nil {
@@ -126,7 +133,8 @@ func walkBounded(r pebble.Reader, o *pebble.IterOptions, fn func(key, value []by
 	return nil
 }
 
-// walkOne is one span of a walk, from a row or from the first one. It returns where the next begins, nil after the last row.
+// walkOneIterator reads about bytesPerIterator bytes, starting at from (nil for the first row). It
+// returns the key at which to resume, or nil after the last row.
 func walkOne(it *pebble.Iterator, from []byte, fn func(key, value []byte) error) ([]byte, error) {
 	ok, read := false, 0
 	if from == nil {
@@ -150,21 +158,21 @@ func walkOne(it *pebble.Iterator, from []byte, fn func(key, value []byte) error)
 	return nil, nil
 }
 
-// digester hashes rows and keeps to a rate.
+// digester hashes rows at a limited rate.
 type digester struct {
 	ctx   context.Context
 	rate  int64
 	start time.Time
-	check int64       // bytes at which the context and the rate are looked at next
-	busy  func() bool // others want the processor; nil: nobody does
-	woke  time.Time   // when the present step began
+	check int64       // byte count at which to check the context and the rate again
+	busy  func() bool // reports whether to yield the CPU; may be nil
+	woke  time.Time   // when the current step began
 	hash  *xxhash.Digest
 	rows  int64
 	bytes int64
 	num   [binary.MaxVarintLen64]byte
 }
 
-// digestStep is how many bytes pass between two looks at the context and the rate.
+// digestStep is the number of bytes between checks of the context and the rate.
 const digestStep = 64 << 10
 
 func newDigester(ctx context.Context, rate int64, busy func() bool) *digester {
@@ -187,7 +195,8 @@ func (d *digester) add(key, value []byte) error {
 	return d.pause()
 }
 
-// write hashes a string so that no two rows run into each other. Writing to a hash cannot fail.
+// write hashes b with a length prefix, which keeps row boundaries unambiguous. Writing to a hash
+// cannot fail.
 func (d *digester) write(b []byte) {
 	_, _ = d.hash.Write(d.num[:binary.PutUvarint(d.num[:], uint64(len(b)))])
 	_, _ = d.hash.Write(b)
@@ -220,12 +229,12 @@ func (d *digester) pause() error {
 	}
 }
 
-// yieldFor is how long to leave the processor to others after a step that took so long.
+// yieldFor returns how long to sleep after a step of the given duration.
 func yieldFor(worked time.Duration) time.Duration {
 	return min((yieldShare-1)*worked, floorStep-min(worked, floorStep))
 }
 
-// floorStep is what a step and the wait behind it take at YieldFloor.
+// floorStep is the duration of one step, including its sleep, at the rate YieldFloor.
 const floorStep = digestStep * time.Second / YieldFloor
 
 func (d *digester) sum(pos wal.Position) Digest {

@@ -8,8 +8,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// DigestDir digests a state that nobody has open, at no more than rate bytes a second (0 = as fast as it can), and says how many keys it holds. Its errors are VerifyDir's; unlike that
-// it reads the rows only.
+// DigestDir returns the digest and the key count of a state that is not open. It reads at most rate
+// bytes per second (0 means no limit). It returns the same errors as VerifyDir, but reads only the
+// rows.
 func DigestDir(ctx context.Context, fs vfs.FS, dir string, rate int64) (Digest, int64, error) {
 	db, closeDB, err := openReadOnly(fs, dir)
 	if err != nil {

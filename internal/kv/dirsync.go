@@ -8,14 +8,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// dirFS makes a failed sync of a directory what a failed write of the MANIFEST is: the end of the state (R10). Pebble itself panics then, in a goroutine of
-// its own when it moves the marker of the MANIFEST, and takes the process with it, without a reason that a person could use; or it tries again, which after a
-// failed sync proves nothing.
+// dirFS makes a failed directory sync fatal for the state, like a failed MANIFEST write (R10).
+// Without it, Pebble either retries, which proves nothing after a failed sync, or panics. When
+// Pebble moves the MANIFEST marker, that panic is on a background goroutine and ends the process
+// without a useful message.
 //
-// And it breaks compactions off when the state closes, and sees when a checkpoint is copied.
+// dirFS also aborts compactions when the state closes, and detects when a checkpoint is copied
+// instead of hard-linked.
 type dirFS struct {
-	vfs.FS        // watched
-	disk   vfs.FS // as it is
+	vfs.FS        // with disk health checks
+	disk   vfs.FS // without disk health checks
 	h      *health
 }
 
@@ -33,7 +35,7 @@ func (f dirFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, er
 	fs := f.FS
 	switch category {
 	case vfs.WriteCategoryUnspecified, "pebble-manifest", "pebble-wal":
-		fs = f.disk // Pebble does not close these when an Open fails, and the watch of a file would go on
+		fs = f.disk // a failed Open leaves these files open, which would leak their health checks
 	}
 	file, err := fs.Create(name, category)
 	switch {
@@ -58,7 +60,8 @@ func (f dirFS) Link(old, name string) error {
 	return err
 }
 
-// copiedFile is one that Pebble writes for a checkpoint, or a small one of its own: tables and manifests have a category.
+// copiedFile counts the bytes written to a file that has no write category: a checkpoint copy, or
+// one of Pebble's small metadata files. Tables and manifests have a category.
 type copiedFile struct {
 	vfs.File
 	h *health
@@ -71,8 +74,9 @@ func (f copiedFile) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// compactionFile is a file that a compaction writes. Pebble's Close waits for compactions to end, which may take many seconds, so their writes fail by then: the next Open removes
-// what they leave.
+// compactionFile is an output file of a compaction. Its writes fail once the state is closing,
+// because Pebble's Close would otherwise wait many seconds for the compaction. The next Open
+// removes the partial files.
 type compactionFile struct {
 	vfs.File
 	h *health
@@ -91,7 +95,7 @@ func (f compactionFile) Write(b []byte) (int, error) {
 // Unwrap implements vfs.FS.
 func (f dirFS) Unwrap() vfs.FS { return f.FS }
 
-// syncedDir is an open directory whose sync succeeds or does not return.
+// syncedDir is an open directory whose Sync either succeeds, or fails the state and never returns.
 type syncedDir struct {
 	vfs.File
 	name string

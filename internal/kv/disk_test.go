@@ -18,7 +18,7 @@ import (
 	"repld/wal"
 )
 
-// page is a log that a test reads while it is written.
+// logBuffer collects log output. It is safe for concurrent use.
 type page struct {
 	sync.Mutex
 	bytes.Buffer
@@ -36,7 +36,8 @@ func (p *page) count(text string) int {
 	return strings.Count(p.String(), text)
 }
 
-// A checkpoint on another file system is copied. That takes as long as it takes, and fails the state only when nothing is written any more (R12).
+// A checkpoint on another file system is copied. The copy may take any time, and fails the state
+// only if it stops making progress (R12).
 func TestCheckpointThatIsCopied(t *testing.T) {
 	t.Parallel()
 	for _, stuck := range []bool{false, true} {
@@ -79,7 +80,7 @@ func TestCheckpointThatIsCopied(t *testing.T) {
 	}
 }
 
-// A disk that is slow, and not yet slow enough to fail the state, is said to be.
+// A disk that is slow, but within the stall limit, causes a warning.
 func TestSlowDiskIsSaid(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -104,7 +105,7 @@ func TestSlowDiskIsSaid(t *testing.T) {
 	})
 }
 
-// The format of the state is part of what an upgrade promises: it changes by a decision, not by a new release of Pebble.
+// The state format is part of the upgrade guarantees, so a new Pebble release must not change it.
 func TestStateFormat(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()

@@ -1,33 +1,42 @@
-// Package kv is the state of a group: what the records of its log have made of it, kept in Pebble.
+// Package kv stores the state of a group in Pebble. The state is the result of applying the records
+// of the group's log.
 //
 // # Guarantees
 //
-//   - The effects of a frame and the applied position that names it become visible, and durable, together. Pebble's own
-//     log is off: after a crash the state is exactly what it was at some earlier applied position (never in between,
-//     never a mixture), and applying the log from there gives the rest. So recovery is Open, then Apply from Applied.
-//   - What is visible may be staged before it is in Pebble (see staging); Pebble's files hold whole prefixes of the log all the same.
-//   - Effects become visible in LSN order (R7). A frame that does not continue the applied position, by LSN and by
-//     chain hash, is refused: a state never mixes two histories.
-//   - A standby applies the bytes that the active wrote into the log as they are; two stores at one position hold the
-//     same rows and have the same Digest, however their records were grouped and whatever their files look like.
-//   - A damaged file gives an error that is ErrCorrupt, never a wrong value.
-//   - Nothing here waits for ever in silence (R12): Pebble hides a full disk or a dead one behind a call that never
-//     returns, a background error repeated thousands of times a second, or a logger that is expected to exit.
-//     All three end in one call of Options.OnFatal within Options.StallLimit.
+//   - The effects of a frame and the applied position become visible, and later durable,
+//     atomically. Pebble's own WAL is disabled: after a crash, the state is exactly as it was at
+//     some earlier applied position, and replaying the log restores the rest. To recover, call Open
+//     and then Apply the frames after Applied.
+//   - Visible effects may be buffered before they reach Pebble (see writeBuffer). Pebble's files
+//     still always hold a complete prefix of the log.
+//   - Effects become visible in LSN order (R7). A frame is rejected unless both its LSN and its
+//     chain hash continue the applied position, so a state never mixes two histories.
+//   - A standby applies the bytes that the active logged, unchanged. Two stores at the same
+//     position hold the same rows and have the same Digest, regardless of batching and file layout.
+//   - Reading a corrupt file returns ErrCorrupt, never a wrong value.
+//   - No call hangs without a report (R12). On a full or failed disk, Pebble may block forever,
+//     repeat a background error thousands of times a second, or expect its logger to exit the
+//     process. Each of these results in one call to Options.OnFatal within Options.StallLimit.
 //
 // # Assumptions
 //
-// The log holds everything above DurablyApplied; frames given to Apply are committed; one goroutine applies. After OnFatal the node
-// gives the group up (R10): the call that was in progress may never return.
+// The log holds every record after DurablyApplied. Apply receives only committed frames and is
+// called from a single goroutine. After OnFatal the node stops serving the group (R10), and a call
+// that was in progress may never return.
 //
-// Rows and effects are drawn in package layout.
+// Package layout documents the encoding of rows and effects.
 //
 // # Evaluating writes
 //
-// A Sequencer holds the effects of records that are in the log but not yet applied (the overlay), so that the next write sees them:
+// A record is in flight while it is in the log but not yet applied. A Sequencer keeps the effects
+// of such records in an overlay, so that the next write sees them. A write takes these steps:
 //
-//	Begin ─> Txn: reads own effects, then overlay, then Pebble ─> Effects ─> log.Append = lsn ─> Commit(lsn): into the overlay
-//	                                                                          frame committed ─> Apply ─> Applied(lsn): out of it
+//	Sequencer.Begin         the Txn reads its own effects, the overlay, then the state
+//	Txn.Effects             the caller appends this payload to the log and gets an LSN
+//	Txn.Commit(lsn)         the effects enter the overlay
+//	Store.Apply             once the frame is committed, the effects enter the state
+//	Sequencer.Applied(lsn)  the effects leave the overlay
 //
-// Apply comes before Applied, so a key is at every moment in the overlay, in the applied state (staged or in Pebble), or the same in both.
+// Because Apply precedes Applied, the latest value of a key is always in the overlay, in the
+// applied state (the write buffer or Pebble), or in both.
 package kv

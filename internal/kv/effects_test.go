@@ -100,8 +100,8 @@ func TestWalkEffects(t *testing.T) {
 	}
 }
 
-// FuzzEffects: whatever a payload holds, walking and applying it agree on whether it is one, nothing panics, and what was
-// applied can be read, whole and by key.
+// FuzzEffects checks that WalkEffects and Apply agree on whether a payload is valid, that nothing
+// panics, and that applied data can be read by scan and by key.
 func FuzzEffects(f *testing.F) {
 	for _, p := range badPayloads {
 		chance.Add(f, p)

@@ -20,18 +20,19 @@ import (
 	"repld/wal"
 )
 
-// fillable is a file system in memory that has no room for tables while full says so.
+// fullDiskFS returns an in-memory file system that has no space for tables while full is true.
 func fillable(full *atomic.Bool) vfs.FS {
 	return errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if !full.Load() || !isWrite(op, ".sst") {
 			return nil
 		}
-		time.Sleep(10 * time.Millisecond) // what a try costs: simulated time passes only when all wait
+		time.Sleep(10 * time.Millisecond) // simulated time advances only when all goroutines block
 		return syscall.ENOSPC
 	}))
 }
 
-// TestFlushOnFullDisk holds R12 (fault row D5): a flush that finds no room, which Pebble repeats for ever, ends when the state fails, and nothing stays behind when it is closed.
+// Pebble retries a flush on a full disk forever. Flush must return when the state fails, and Close
+// must leak nothing (R12, D5).
 func TestFlushOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
@@ -46,16 +47,17 @@ func TestFlushOnFullDisk(t *testing.T) {
 		if err := s.Flush(); !errors.Is(err, ErrFailed) || !errors.Is(err, ErrStalled) {
 			t.Errorf("Flush: %v", err)
 		}
-		if err := <-failed; !errors.Is(err, ErrStalled) || !errors.Is(err, syscall.ENOSPC) { // what stalls, and why
+		if err := <-failed; !errors.Is(err, ErrStalled) || !errors.Is(err, syscall.ENOSPC) { // both the stall and its cause
 			t.Errorf("OnFatal(%v)", err)
 		}
 		if err := s.Close(); err != nil {
 			t.Errorf("Close: %v", err)
 		}
-	}) // and panics when a goroutine is left
+	}) // synctest panics if a goroutine leaks
 }
 
-// TestSettleOnFullDisk holds R12: who needs Pebble to hold what is staged, perhaps with the lock under which writes are evaluated, does not wait for a disk without room any longer than until the state fails.
+// A caller that drains the write buffer may hold the sequencer lock. On a full disk it must return
+// as soon as the state fails (R12).
 func TestSettleOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
@@ -65,7 +67,7 @@ func TestSettleOnFullDisk(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		early := s.View(t0) // of a client that reads all the time
+		early := s.View(t0) // simulates a client that reads continuously
 		c := &chain{t: t}
 		payload := effects(t, s, setKeys(20, 100))
 		full.Store(true)
@@ -74,7 +76,7 @@ func TestSettleOnFullDisk(t *testing.T) {
 		all.Go(func() {
 			defer ended.Add(1)
 			for s.Apply([]*wal.Frame{c.frame(wal.KindEffects, payload)}) == nil {
-				time.Sleep(2 * time.Millisecond) // so that each snapshot has something to settle
+				time.Sleep(2 * time.Millisecond) // so that each snapshot has something to drain
 			}
 		})
 		all.Go(func() {
@@ -99,7 +101,7 @@ func TestSettleOnFullDisk(t *testing.T) {
 		if _, err := early.Iter(RangeOptions{}); !errors.Is(err, ErrFailed) {
 			t.Errorf("a range read after that: %v", err)
 		}
-		full.Store(false) // so that Pebble ends
+		full.Store(false) // let Pebble finish
 		all.Wait()
 		if err := errors.Join(early.Close(), s.Close()); err != nil {
 			t.Errorf("Close: %v", err)
@@ -107,8 +109,9 @@ func TestSettleOnFullDisk(t *testing.T) {
 	})
 }
 
-// TestOpenFails: whichever operation on options or on the log (which is not used) fails while a state is opened, Open returns the reason and leaves no goroutine (Pebble's own scheduler of compactions does). What
-// fails with the MANIFEST stops Pebble where it is (TestDirSync).
+// If any operation on the OPTIONS file or the unused WAL fails, Open returns the error and leaks no
+// goroutine, as it would with Pebble's default compaction scheduler. MANIFEST failures park Pebble
+// instead; see TestDirSync.
 func TestOpenFails(t *testing.T) {
 	base := vfs.NewMem()
 	s := openTest(t, Options{FS: base})
@@ -121,7 +124,7 @@ func TestOpenFails(t *testing.T) {
 		over := false
 		synctest.Test(t, func(t *testing.T) {
 			var seen atomic.Int32
-			var opened atomic.Bool // Pebble's log writes by itself, too
+			var opened atomic.Bool // Pebble's WAL also writes in the background
 			fs := errorfs.Wrap(base, errorfs.InjectorFunc(func(op errorfs.Op) error {
 				if (strings.Contains(op.Path, "OPTIONS") || strings.HasSuffix(op.Path, ".log")) && !opened.Load() && seen.Add(1) == nth {
 					return syscall.ENOSPC
@@ -151,11 +154,11 @@ func TestOpenFails(t *testing.T) {
 	}
 }
 
-// compactor is a Pebble that wants to run compactions.
+// fakeCompactor simulates a Pebble DB that requests compactions.
 type compactor struct {
 	c         *compactions.Scheduler
 	allowed   atomic.Int32
-	wants     atomic.Int32 // that are waiting for a grant
+	wants     atomic.Int32 // compactions waiting for a grant
 	running   atomic.Int32
 	sublevels atomic.Int32
 }
@@ -194,7 +197,7 @@ func (p *compactor) want() {
 	p.c.TrySchedule()
 }
 
-// flushed has L0 hold n sublevels.
+// flushed simulates a flush that leaves n sublevels in L0.
 func (p *compactor) flushed(n int32) {
 	p.sublevels.Store(n)
 	p.c.Flushed()
@@ -214,7 +217,8 @@ func (p *compactor) expect(t *testing.T, what string, running, wants int32) {
 	}
 }
 
-// TestCompactions: no more compactions run than are allowed; one that was refused is granted when another is done or more are allowed; after Unregister none is.
+// The scheduler respects the concurrency limit. It grants a waiting compaction when another
+// finishes or the limit rises, and grants none after Unregister.
 func TestCompactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newCompactor(nil)
@@ -244,7 +248,8 @@ func TestCompactions(t *testing.T) {
 	})
 }
 
-// TestCompactionsPutOff: while much is written, a compaction waits for many sublevels or for reads that lose time to them, and for neither once writers rest.
+// Under write load, a compaction is deferred until there are many sublevels or they have slowed
+// reads enough. It starts regardless once writes pause.
 func TestCompactionsPutOff(t *testing.T) {
 	for _, tc := range []struct {
 		name      string
@@ -307,7 +312,8 @@ func TestCompactionsPutOff(t *testing.T) {
 	}
 }
 
-// TestReadsBesideACompaction: what reads lose to sublevels that are being merged makes no case for merging those that come next.
+// The read cost of sublevels that are already being compacted does not count toward the next
+// compaction.
 func TestReadsBesideACompaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newCompactor(nil)
@@ -325,12 +331,12 @@ func TestReadsBesideACompaction(t *testing.T) {
 	})
 }
 
-// heldCompactions is a file system on which the first write of a compaction lasts until it is let go.
+// blockingCompactionFS is a file system that blocks compaction writes until they are released.
 type heldCompactions struct {
 	vfs.FS
 	begun  chan struct{} // gets one value for each write
-	let    chan struct{} // closed when writes may go on
-	writes atomic.Int64  // that went on
+	let    chan struct{} // closed to unblock the writes
+	writes atomic.Int64  // number of writes that proceeded
 }
 
 func (f *heldCompactions) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
@@ -356,7 +362,7 @@ func (h heldFile) Write(b []byte) (int, error) {
 	return h.File.Write(b)
 }
 
-// TestCloseBreaksCompactionsOff: Close does not wait for the end of a compaction, and nothing that was flushed is missing afterwards.
+// Close does not wait for a compaction to finish, and loses no flushed data.
 func TestCloseBreaksCompactionsOff(t *testing.T) {
 	disk := &heldCompactions{FS: vfs.NewMem(), begun: make(chan struct{}, 1), let: make(chan struct{})}
 	s, c := openTest(t, Options{FS: disk}), &chain{t: t}
@@ -394,7 +400,7 @@ func TestCloseBreaksCompactionsOff(t *testing.T) {
 	}
 }
 
-// TestCompactionsOfFailedState: once the state has failed no compaction is permitted, so that one which fails is not repeated for ever.
+// No compaction is granted after the state has failed, so a failing one is not retried forever.
 func TestCompactionsOfFailedState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failed := make(chan struct{})
@@ -411,7 +417,8 @@ func TestCompactionsOfFailedState(t *testing.T) {
 	})
 }
 
-// A compaction that finds no room costs the state nothing, and is tried seldom: the node has to be there when somebody deletes keys.
+// A compaction that runs out of space does not fail the state and is retried only rarely. The node
+// must stay up so that keys can be deleted.
 // Faults: D5 (ENOSPC in compactions only)
 func TestCompactionWithoutRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

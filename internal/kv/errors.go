@@ -10,7 +10,7 @@ import (
 	"repld/wal"
 )
 
-// Errors about bytes that cannot be read.
+// Decoding errors; see package layout.
 var (
 	ErrCorrupt    = layout.ErrCorrupt
 	ErrVersion    = layout.ErrVersion
@@ -23,29 +23,34 @@ var (
 	ErrInconsistent = errors.New("inconsistent data")
 	// ErrGap means that a frame does not follow the applied position; nothing of it was applied.
 	ErrGap = errors.New("frame does not follow the applied position")
-	// ErrDiverged means that a frame's history is not the applied one: equal LSNs, different chain hashes.
+	// ErrDiverged means that a frame belongs to a different history: the LSNs match, but the chain
+	// hashes do not.
 	ErrDiverged = errors.New("frame belongs to a different history than the applied state")
-	// ErrClosed is returned by everything after Close.
+	// ErrClosed is returned by all operations after Close.
 	ErrClosed = errors.New("state is closed")
-	// ErrFailed is in errors after OnFatal: the state accepts nothing more until it is opened again (R10).
+	// ErrFailed means that OnFatal was called. The state rejects all operations until it is
+	// reopened (R10).
 	ErrFailed = errors.New("state has failed")
-	// ErrStalled is in errors of calls into Pebble that outlast Options.StallLimit.
+	// ErrStalled means that a call into Pebble exceeded Options.StallLimit.
 	ErrStalled = errors.New("state is stalled")
 	// ErrBusy means that Close gave up waiting for readers.
 	ErrBusy = errors.New("state is still in use")
-	// ErrParked is in errors of Open and Close that leave Pebble where it failed: it holds the directory until the process ends.
+	// ErrParked means that Open or Close left a failed Pebble open. It holds the directory lock
+	// until the process exits.
 	ErrParked = errors.New("state stays locked until the process exits")
 	// ErrInUse means that another process, or another Store, has the directory open.
 	ErrInUse = errors.New("state directory is in use")
 	// ErrNotExist means that the directory holds no state.
 	ErrNotExist = errors.New("no state")
-	// ErrTooLarge is in errors about keys, values and records above MaxKeyBytes, MaxValueBytes and Options.MaxRecordBytes.
+	// ErrTooLarge means that a key, value or record exceeds MaxKeyBytes, MaxValueBytes or
+	// Options.MaxRecordBytes.
 	ErrTooLarge = errors.New("too large")
 )
 
-// SequenceError tells which frame did not fit where. It is ErrGap or ErrDiverged.
+// SequenceError describes a frame that does not continue the applied position. It wraps ErrGap or
+// ErrDiverged.
 type SequenceError struct {
-	Applied wal.Position // where the state is
+	Applied wal.Position // position of the state
 	First   wal.LSN      // first LSN of the frame
 	Prev    wal.Hash     // the chain hash that the frame continues
 	Kind    error        // ErrGap or ErrDiverged
@@ -59,7 +64,7 @@ func (e *SequenceError) Error() string {
 // Unwrap returns ErrGap or ErrDiverged.
 func (e *SequenceError) Unwrap() error { return e.Kind }
 
-// readError wraps an error of Pebble's so that damage is recognised as ErrCorrupt.
+// readError wraps a Pebble error so that corruption matches ErrCorrupt.
 func readError(what string, err error) error {
 	if pebble.IsCorruptionError(err) && !errors.Is(err, ErrCorrupt) {
 		return fmt.Errorf("%s: %w: %w", what, ErrCorrupt, err)

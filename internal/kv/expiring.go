@@ -6,13 +6,14 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Expiring are the keys of a database that have a time to live.
+// ExpiryStats describes the keys of a database that have a TTL.
 type Expiring struct {
 	Keys int64
-	Mean float64 // of the times at which they expire, unix milliseconds
+	Mean float64 // mean expiry time in Unix milliseconds
 }
 
-// Expiring counts them for each database, by a walk through the expiry index, which ends early when stop says so. It pins the view.
+// ExpiryStats scans the expiry indexes and returns the statistics of each database. The scan ends
+// early if stop returns an error. It pins the view.
 func (v *ReadView) Expiring(stop func() error) (all [Databases]Expiring, err error) {
 	if err := v.Pin(); err != nil {
 		return all, err

@@ -32,7 +32,7 @@ type expiryClock struct {
 // clock waits out. It follows a larger one, so that a clock once set far ahead does not stop expiry.
 const maxClockStep = 60_000
 
-// renewal says that a record may have extended the life of a key or of one of its fields.
+// renewal records that a write may have extended the TTL of a key or of one of its fields.
 type renewal struct {
 	lsn wal.LSN
 	at  int64  // when the record was evaluated, unix milliseconds
@@ -122,7 +122,7 @@ func (v *ReadView) TimeFor(key []byte) int64 { return v.renewals.timeFor(key, v.
 // TimeFor implements View.
 func (t *Txn) TimeFor([]byte) int64 { return t.nowMs }
 
-// mayRenew notes that the record may extend the life of e, which key holds.
+// mayRenew records that this write may extend the TTL of e, the entry of key.
 func (t *Txn) mayRenew(key []byte, e *Entry) {
 	if t.linearized && (e.ExpireAt != 0 || e.Fields != 0) {
 		t.renewed = append(t.renewed, xxhash.Sum64(key))

@@ -70,7 +70,8 @@ func isWrite(op errorfs.Op, name string) bool {
 	return false
 }
 
-// TestFatal holds R10, R12 (fault rows D6 and D7): what Pebble hides ends in one OnFatal within the limit, and nothing is applied afterwards.
+// A failure that Pebble does not return causes one call to OnFatal within the limit, and nothing is
+// applied afterwards (R10, R12).
 // Faults: D6 (ENOSPC and EIO in flushes); D7 (a MANIFEST write that fails)
 func TestFatal(t *testing.T) {
 	for _, tc := range []struct {
@@ -118,8 +119,8 @@ func TestFatal(t *testing.T) {
 	}
 }
 
-// TestDirSync holds R10 (fault rows D7, D18): whichever sync of the state's directory fails, while it is opened, used or flushed, the state ends with
-// the reason and nothing panics or hangs; what had been flushed is there afterwards.
+// If any directory sync fails during open, use or flush, the state fails with that error. Nothing
+// panics or hangs, and flushed data survives (R10, D7, D18).
 func TestDirSync(t *testing.T) {
 	met := 0
 	for nth := range 40 {
@@ -163,7 +164,7 @@ func TestDirSync(t *testing.T) {
 		}
 		met++
 		why := <-fatal
-		if err == nil { // a compaction behind the flush met it
+		if err == nil { // a compaction after the flush hit the fault
 			err = s.Flush()
 		}
 		if !errors.Is(why, ErrFailed) || !errors.Is(why, syscall.EIO) || !errors.Is(err, ErrFailed) {
@@ -175,7 +176,7 @@ func TestDirSync(t *testing.T) {
 	}
 }
 
-// TestTransient: one failed sync of a table is retried by Pebble and is no failure of the state.
+// Pebble retries after a single failed table sync, and the state does not fail.
 func TestTransient(t *testing.T) {
 	var once atomic.Bool
 	const stallLimit = 3 * time.Second // the second try has to succeed within it, on a busy machine too
@@ -191,7 +192,7 @@ func TestTransient(t *testing.T) {
 		t.Errorf("injected %v, background errors %d", once.Load(), f.s.Metrics().BackgroundErrors)
 	}
 	deadline := time.Now().Add(10 * time.Second)
-	for healing := true; healing && time.Now().Before(deadline); { // until the error has been judged
+	for healing := true; healing && time.Now().Before(deadline); { // until checkPersistentErrors has run
 		f.s.health.mu.Lock()
 		healing = f.s.health.mu.window != nil
 		f.s.health.mu.Unlock()
@@ -201,8 +202,8 @@ func TestTransient(t *testing.T) {
 	}
 }
 
-// TestBitFlip holds D10: whatever bit of a table is flipped, a read gives the right value or an error that is ErrCorrupt,
-// and VerifyDir finds it.
+// After any bit flip in a table, a read returns the correct value or ErrCorrupt, and VerifyDir
+// detects the damage.
 // Faults: D10 (every bit of a table flipped)
 func TestBitFlip(t *testing.T) {
 	base := vfs.NewMem()
@@ -233,7 +234,7 @@ func TestBitFlip(t *testing.T) {
 				t.Errorf("flip at %d: verify: %v, want ErrCorrupt", at, err)
 			}
 			found++
-		} else if at < size-64 { // the footer is checked as far as it is used
+		} else if at < size-64 { // only the used part of the footer is checked
 			t.Errorf("flip at %d of %d: verify found nothing", at, size)
 		}
 		readAll(t, fs, at)
@@ -310,7 +311,7 @@ func readAll(t *testing.T, fs vfs.FS, at int64) {
 	}
 }
 
-// TestCloseBusy holds R12: a reader that is never closed does not hold Close up for ever.
+// A reader that is never closed does not block Close forever (R12).
 func TestCloseBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openTest(t, Options{StallLimit: 10 * time.Millisecond})

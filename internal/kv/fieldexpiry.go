@@ -7,13 +7,14 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// DueHash is a hash of which a field may have expired.
+// ExpiringHash identifies a hash that may have expired fields.
 type DueHash struct {
 	Database int
 	Key      []byte
 }
 
-// DueFields returns up to limit hashes of which a field may have expired at now, by the applied state, and that no record in flight has touched.
+// ExpiringHashes returns up to limit hashes of the applied state that may have expired fields at
+// now. It skips hashes that a record in flight has changed.
 func (q *Sequencer) DueFields(now time.Time, limit int) (hashes []DueHash, err error) {
 	if q.over.cleared != 0 {
 		return nil, nil
@@ -34,17 +35,17 @@ func (q *Sequencer) DueFields(now time.Time, limit int) (hashes []DueHash, err e
 	return hashes, err
 }
 
-// fieldExpires notes when a field of what a key holds may expire.
+// trackFieldExpiry lowers the earliest known field expiry time to that of e.
 func (q *Sequencer) fieldExpires(e Entry) {
 	if e.Fields != 0 {
 		q.expiringFields.soonest = min(q.expiringFields.soonest, e.Fields)
 	}
 }
 
-// fieldTimes checks that the meta rows of hashes and the index of fields that expire agree.
+// fieldTTLChecker checks that the meta rows of hashes match the field expiry index.
 type fieldTimes struct {
 	keys, rows int64
-	sum        uint64 // of the hashes of the rows that there should be, less that of those that there are
+	sum        uint64 // checksums of the expected index rows minus those of the actual rows
 }
 
 func (f *fieldTimes) meta(row []byte, e Entry) {
@@ -59,7 +60,7 @@ func (f *fieldTimes) row(row []byte) {
 	f.sum -= expiryHash(0, row)
 }
 
-// end returns what is wrong, "" if nothing is.
+// problem describes the mismatch, or returns "" if there is none.
 func (f *fieldTimes) end() string {
 	if f.keys == f.rows && f.sum == 0 {
 		return ""
@@ -67,7 +68,7 @@ func (f *fieldTimes) end() string {
 	return fmt.Sprintf("field expiry index does not match the hashes: %d index rows, %d hashes with field TTLs", f.rows, f.keys)
 }
 
-// FieldsExpire reports whether a field of any hash has a time to live. It pins the view.
+// HasFieldTTLs reports whether any hash has a field with a TTL. It pins the view.
 func (v *ReadView) FieldsExpire() (bool, error) {
 	if err := v.Pin(); err != nil {
 		return false, err

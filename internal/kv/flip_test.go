@@ -41,7 +41,8 @@ func writeAll(t testing.TB, fs vfs.FS, path string, b []byte) {
 	}
 }
 
-// A flipped bit in any byte of any file of a state is found, but in those that are no part of it; and those are named.
+// VerifyDir detects a bit flip in any byte of any state file, and lists the auxiliary files that it
+// skips.
 func TestVerifyFindsEveryByte(t *testing.T) {
 	fs := vfs.NewMem()
 	s, err := Open(Options{FS: fs, Dir: "state", MemTableBytes: 1 << 20})
@@ -49,7 +50,7 @@ func TestVerifyFindsEveryByte(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := &chain{t: t}
-	for n := 3; n < 7; n += 3 { // two tables, and a MANIFEST that was added to
+	for n := 3; n < 7; n += 3 { // two tables, and a MANIFEST with appended records
 		write(t, s, c, setKeys(n, 10))
 		if err := s.Flush(); err != nil {
 			t.Fatal(err)
@@ -99,7 +100,7 @@ func TestVerifyFindsEveryByte(t *testing.T) {
 	}
 }
 
-// Sampled over a state of several tables of many blocks.
+// This test samples bit flips in a state with several tables of many blocks.
 func TestVerifyFindsFlipsInLargeState(t *testing.T) {
 	fs := vfs.NewMem()
 	s, err := Open(Options{FS: fs, Dir: "state", MemTableBytes: 1 << 20})

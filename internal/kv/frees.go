@@ -1,6 +1,8 @@
 package kv
 
-// Frees reports whether the record removes keys, their rows or results and puts none: it makes room, once the state has taken it. Results by id that go with it are small.
+// DeletesOnly reports whether the record deletes keys, rows or stored results and writes no key, so
+// that applying it frees space. Any result that it stores for an idempotent write is small and is
+// ignored.
 func (t *Txn) Frees() bool {
 	frees := t.cleared || t.sweeps || len(t.moves) > 0
 	for _, c := range t.changes {

@@ -8,22 +8,25 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// as scripts are named
+// Redis identifies scripts by SHA-1
 
-// Libraries of functions are part of the state, as scripts are:
+// Function libraries are part of the state, like scripts:
 //
 //	07 'f' library  -> uvarint 0 · source
 //	07 'c' function -> uvarint 0 · sha1(20 bytes) of that source · library
 //
-// The second, whose name is lower-case, spares a call to look through all libraries.
+// The second row is an index by lower-case function name, so that a call need not search all
+// libraries.
 
-// Libraries are what a View and a Txn know of functions.
+// Libraries provides read access to function libraries. View and Txn implement it.
 type Libraries interface {
-	// Function says which library has a function, and the SHA-1 of that library's source; ok false if none has. The name is lower-case; library is valid until the next call.
+	// Function returns the library that defines a function, and the SHA-1 of its source. ok is
+	// false if there is none. name must be lower-case. library is valid until the next call.
 	Function(name string) (library []byte, sha [layout.SHABytes]byte, ok bool, err error)
 	// Library returns the source of a library. It is valid until the next call.
 	Library(name string) (source []byte, ok bool, err error)
-	// EachLibrary calls fn for all libraries by name. What fn is given is valid until it returns.
+	// EachLibrary calls fn for each library in name order. The arguments are valid only during the
+	// call.
 	EachLibrary(fn func(name, source []byte) error) error
 }
 
@@ -34,7 +37,7 @@ var (
 
 func sourceSHA(source []byte) [layout.SHABytes]byte { return sha1.Sum(source) }
 
-// rowGetter returns what a row holds, valid until the next call.
+// rowGetter returns the value of a row. The value is valid until the next call.
 type rowGetter func(row []byte) (value []byte, ok bool, err error)
 
 func (get rowGetter) function(name string) (library []byte, sha [layout.SHABytes]byte, ok bool, err error) {
@@ -110,14 +113,15 @@ func eachLibrary(it *RowIterator, fn func(name, source []byte) error) error {
 			err = fn(it.Name(), source)
 		}
 		if err != nil {
-			_ = it.Close() // the walk was given up
+			_ = it.Close() // err takes precedence
 			return err
 		}
 	}
 	return it.Close()
 }
 
-// SetLibrary makes a library part of the state, with the lower-case names of its functions, in the place of one of that name.
+// SetLibrary stores a library, replacing any library of the same name. functions holds the
+// lower-case names of its functions.
 func (t *Txn) SetLibrary(name string, source []byte, functions []string) error {
 	if err := t.DeleteLibrary(name); err != nil {
 		return err
@@ -131,7 +135,7 @@ func (t *Txn) SetLibrary(name string, source []byte, functions []string) error {
 	return t.setRaw(layout.LibraryRow(name), append([]byte{0}, source...))
 }
 
-// DeleteLibrary removes a library and its functions, if it is there.
+// DeleteLibrary removes a library and its functions, if it exists.
 func (t *Txn) DeleteLibrary(name string) error {
 	if _, ok, err := t.Library(name); !ok || err != nil {
 		return err
@@ -151,7 +155,7 @@ func (t *Txn) DropLibraries() error {
 	return t.deleteScripts('f', all)
 }
 
-// deleteScripts removes the rows of a letter that which wants to go.
+// deleteScripts deletes each row of the given section for which the predicate returns true.
 func (t *Txn) deleteScripts(letter byte, which func(value []byte) bool) error {
 	var rows [][]byte
 	it := t.scanRaw(scriptRows(letter))
@@ -171,7 +175,7 @@ func (t *Txn) deleteScripts(letter byte, which func(value []byte) bool) error {
 	return nil
 }
 
-// scriptRows are the rows of one letter.
+// scriptRows returns the range of one section of the RowScript class.
 func scriptRows(letter byte) rowRange {
 	return rowRange{from: []byte{byte(layout.RowScript), letter}, to: []byte{byte(layout.RowScript), letter + 1}}
 }

@@ -10,7 +10,8 @@ import (
 	"repld/wal"
 )
 
-// TestLibraries: a library and its functions are found before and after they are applied, outlive a FLUSHALL, and go together.
+// A library and its functions are visible before and after they are applied, survive FLUSHALL, and
+// are deleted together.
 func TestLibraries(t *testing.T) {
 	s := openTest(t, Options{})
 	q := s.NewSequencer()
@@ -83,7 +84,8 @@ func TestLibraries(t *testing.T) {
 	check(v, "g=one h=two one:3 two:2")
 }
 
-// TestDamagedLibrary: what cannot be read is an error that names it, and no record brings it in.
+// Reading a malformed library returns an error that names it, and a record that contains one is
+// rejected.
 func TestDamagedLibrary(t *testing.T) {
 	for _, c := range []struct {
 		row   []byte

@@ -5,11 +5,12 @@ import (
 	"time"
 )
 
-// gateClosed is above any number of users.
+// refGuardClosed is added to the reference count on close. It exceeds any real count.
 const gateClosed = 1 << 62
 
-// gate counts the users of Pebble, which panics when used after it was closed. It is not a sync.RWMutex because
-// waiting for the users must have a bound (R12), and because a waiting closer must not block a user that enters twice.
+// refGuard counts references to Pebble, which panics if it is used after Close. A sync.RWMutex
+// would not do: the wait for readers needs a timeout (R12), and a pending close must not block a
+// reader that takes a second reference.
 type gate struct {
 	state   atomic.Int64
 	drained chan struct{} // capacity 1
@@ -17,7 +18,7 @@ type gate struct {
 
 func newGate() *gate { return &gate{drained: make(chan struct{}, 1)} }
 
-// enter returns false once the gate is closed; otherwise leave must follow.
+// acquire takes a reference, which the caller must release. It returns false after close.
 func (g *gate) enter() bool {
 	if g.state.Add(1) > gateClosed {
 		g.leave()
@@ -35,8 +36,8 @@ func (g *gate) leave() {
 	}
 }
 
-// close lets nobody in any more and waits until all have left; users is how many had not after limit. Calling it again
-// waits again.
+// close rejects new references and waits up to limit for the existing ones to be released. It
+// returns how many remain. Calling it again waits again.
 func (g *gate) close(limit time.Duration) (users int64) {
 	for {
 		n := g.state.Load()

@@ -6,13 +6,14 @@ import (
 	"sync"
 )
 
-// remains are large collections whose rows were removed, and whose room the files may still have.
+// shrinkQueue lists large deleted collections whose rows may still occupy disk space.
 type remains struct {
 	sync.Mutex
 	ids []ID
 }
 
-// manyRemains is how many are remembered; Pebble's own compactions come to the others in time.
+// maxTrackedCollections limits the collections that are tracked. Automatic compactions eventually
+// reclaim the others.
 const manyRemains = 1024
 
 func (r *remains) add(ids []ID) {
@@ -32,14 +33,16 @@ func (r *remains) take() []ID {
 	return ids
 }
 
-// largeRemains is the least room that is worth writing files anew, with all that they hold besides.
+// minShrinkBytes is the least reclaimable space that justifies rewriting files, which hold other
+// data too.
 const largeRemains = 4 << 20
 
-// GiveBack has the files give back the room of large collections that were swept since the last call, and of removed rows that are in the way of readers: without it that takes Pebble
-// until it has a reason to write them anew. Others read and write meanwhile.
+// Shrink reclaims the disk space of large collections that were swept since the last call, and
+// removes tombstones that slow down iterators. Otherwise both would remain until Pebble compacts
+// those files for another reason. Reads and writes continue meanwhile.
 func (s *Store) GiveBack(ctx context.Context) error {
 	if s.enter() != nil {
-		return nil // whoever has closed it, or was told of its failure, says so
+		return nil // the caller of Close, or OnFatal, reports the reason
 	}
 	defer s.gate.leave()
 	for _, id := range s.remains.take() {

@@ -18,7 +18,8 @@ import (
 	"repld/internal/base/procs"
 )
 
-// health turns the ways in which Pebble fails without an error into one call of OnFatal (R10, R12).
+// health detects the failures that Pebble does not return as errors, and reports them with a single
+// call to OnFatal (R10, R12).
 type health struct {
 	limit   time.Duration
 	logger  *slog.Logger
@@ -28,23 +29,23 @@ type health struct {
 	failed  atomic.Pointer[error]
 	dead    chan struct{} // closed when failed is set
 	stalls  atomic.Uint64
-	closing atomic.Bool   // compactions are broken off
-	parked  chan struct{} // closed when one of Pebble's goroutines was stopped for good, perhaps holding Pebble's locks
+	closing atomic.Bool   // makes running compactions abort
+	parked  chan struct{} // closed once park blocks a goroutine, which may hold Pebble's locks
 	parking sync.Once
 
-	unflushed atomic.Bool // the last flush had no room
-	noRoom    func()      // is told that a compaction had none
+	unflushed atomic.Bool // the last flush ran out of disk space
+	noRoom    func()      // called when a compaction runs out of disk space
 
 	copied    atomic.Uint64 // bytes that checkpoints wrote instead of linking a file
-	elsewhere sync.Once     // said that they do
+	elsewhere sync.Once     // logs once that checkpoints are copied
 
 	mu struct { // never held while calling out; taken inside Pebble's DB.mu
 		sync.Mutex
 		window *time.Timer // runs while background errors keep coming
-		last   time.Time   // of the latest background error
+		last   time.Time   // time of the latest background error
 		err    error
 		errors uint64
-		slow   time.Time // when a slow disk was last said
+		slow   time.Time // time of the last slow-disk warning
 		closed bool
 	}
 }
@@ -53,7 +54,7 @@ func newHealth(o Options) *health {
 	return &health{limit: o.StallLimit, logger: o.Logger, onFatal: o.OnFatal, noRoom: func() {}, dead: make(chan struct{}), parked: make(chan struct{})}
 }
 
-// err returns the reason of the failure, nil while all is well.
+// err returns the reason for the failure, or nil if the state is healthy.
 func (h *health) err() error {
 	if p := h.failed.Load(); p != nil {
 		return *p
@@ -71,7 +72,7 @@ func (h *health) fatal(reason error) {
 	})
 }
 
-// park reports the failure and stops the calling goroutine of Pebble for good.
+// park reports a fatal error and blocks the calling Pebble goroutine forever.
 func (h *health) park(reason error) {
 	h.fatal(reason)
 	h.parking.Do(func() { close(h.parked) })
@@ -88,12 +89,13 @@ func (h *health) isParked() bool {
 	}
 }
 
-// guard reports a call into Pebble that outlasts limit. The caller stops it when the call returns.
+// startStallTimer fails the state if a call into Pebble takes longer than limit. The caller must
+// stop the timer when the call returns.
 func (h *health) guard(call string, limit time.Duration) *guard {
 	return h.guardWhile(call, limit, nil)
 }
 
-// guardWhile is guard for a call that may take long as long as done rises.
+// startProgressTimer is like startStallTimer, but restarts the timer whenever done increases.
 func (h *health) guardWhile(call string, limit time.Duration, done *atomic.Uint64) *guard {
 	g := &guard{done: done, every: limit / guardSteps, left: guardSteps, late: func() {
 		h.fatal(h.because(fmt.Errorf("%w: %s has lasted more than %v", ErrStalled, call, limit)))
@@ -104,7 +106,7 @@ func (h *health) guardWhile(call string, limit time.Duration, done *atomic.Uint6
 	return g
 }
 
-// because adds to a stall what Pebble's background work meets meanwhile, a full disk say.
+// withCause adds a recent background error, such as a full disk, to a stall error.
 func (h *health) because(stall error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -114,19 +116,19 @@ func (h *health) because(stall error) error {
 	return fmt.Errorf("%w: %w", stall, h.mu.err)
 }
 
-// guardSteps: a limit passes in so many steps, of which a process that stood still (SIGSTOP, a frozen VM) counts one, so that waking up is
-// not taken for a stall.
+// stallSteps is the number of ticks into which a stall timeout is divided. A process pause
+// (SIGSTOP, a frozen VM) counts as a single tick, so it is not mistaken for a stall.
 const guardSteps = 8
 
-// guard is the bound on one call, or, with done, on the time in which it gets nothing done.
+// stallTimer limits the duration of a call or, if progress is set, the time without progress.
 type guard struct {
 	sync.Mutex
 	timer *time.Timer
-	every time.Duration // one step
-	left  int           // steps; 0 once stopped or reported
+	every time.Duration // duration of one step
+	left  int           // remaining steps; 0 once stopped or fired
 	late  func()
-	done  *atomic.Uint64 // rises while the call gets on; may be nil
-	seen  uint64         // of it
+	done  *atomic.Uint64 // increases while the call makes progress; may be nil
+	seen  uint64         // value of progress at the previous step
 }
 
 func (g *guard) step() {
@@ -145,7 +147,7 @@ func (g *guard) step() {
 	g.timer.Reset(g.every)
 }
 
-// Stop ends the bound.
+// Stop cancels the timer.
 func (g *guard) Stop() {
 	g.Lock()
 	defer g.Unlock()
@@ -153,9 +155,12 @@ func (g *guard) Stop() {
 	g.timer.Stop()
 }
 
-// backgroundError is called by Pebble, with its locks held, for each failed flush or compaction; it retries at once, so
-// this comes thousands of times a second while a disk is full. One that passes is only logged; when they still come after
-// the limit it is fatal. But nothing waits for a compaction that has no room: the node has to live, so that keys can be deleted.
+// backgroundError is called by Pebble, with its locks held, for each failed flush or compaction.
+// Pebble retries immediately, so a full disk causes thousands of calls a second.
+//
+// A transient error is only logged; errors that persist beyond the limit are fatal. The exception
+// is a compaction that runs out of disk space. Nothing waits for it, and the node must stay up so
+// that keys can be deleted.
 func (h *health) backgroundError(err error) {
 	if errors.Is(err, errClosing) {
 		return
@@ -180,7 +185,8 @@ func (h *health) backgroundError(err error) {
 	h.mu.window = time.AfterFunc(h.limit, h.judge)
 }
 
-// flushEnded notes how. One that succeeds ends a series of failures for want of room: a compaction fills the disk for moments.
+// flushEnded records the outcome of a flush. A successful flush ends a series of out-of-space
+// errors, because a compaction may have filled the disk only briefly.
 func (h *health) flushEnded(err error) {
 	h.unflushed.Store(errors.Is(err, syscall.ENOSPC))
 	h.mu.Lock()
@@ -191,7 +197,8 @@ func (h *health) flushEnded(err error) {
 	}
 }
 
-// judge runs one limit after the first of a series of background errors.
+// checkPersistentErrors runs h.limit after the first of a series of background errors. It fails the
+// state if the errors continue.
 func (h *health) judge() {
 	h.mu.Lock()
 	h.mu.window = nil
@@ -207,10 +214,11 @@ func (h *health) judge() {
 	}
 }
 
-// slowEvery is how often a disk that is slow is said to be: Pebble tells it every two seconds for each operation.
+// slowDiskLogInterval rate-limits slow-disk warnings. Pebble reports each slow operation every two
+// seconds.
 const slowEvery = 10 * time.Second
 
-// watched is fs with an eye on how long its disk takes: a fifth of what makes the state fail is worth a word.
+// withDiskChecks wraps fs to log disk operations that take more than a fifth of the stall limit.
 func (h *health) watched(fs vfs.FS) (vfs.FS, io.Closer) {
 	return vfs.WithDiskHealthChecks(fs, h.limit/5, nil, h.diskSlow)
 }
@@ -267,7 +275,7 @@ func (h *health) listener() *pebble.EventListener {
 	}
 }
 
-// pebbleLogger is Pebble's way to slog.
+// pebbleLogger adapts pebble.Logger to slog.
 type pebbleLogger struct{ h *health }
 
 // Infof implements pebble.Logger.

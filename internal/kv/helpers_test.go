@@ -46,21 +46,21 @@ func openTest(t testing.TB, o Options) *Store {
 	return s
 }
 
-// chain makes frames that follow each other.
+// frameBuilder builds consecutive frames.
 type chain struct {
 	t    testing.TB
 	end  wal.Position
-	recs []wal.Record // of the frame being gathered
+	recs []wal.Record // records of the current frame
 }
 
-// add appends a record to the frame being gathered and returns its LSN.
+// add appends a record to the current frame and returns its LSN.
 func (c *chain) add(kind wal.Kind, payload []byte) wal.LSN {
 	lsn := c.end.LSN + wal.LSN(len(c.recs)) + 1
 	c.recs = append(c.recs, wal.Record{LSN: lsn, Kind: kind, Payload: slices.Clone(payload)})
 	return lsn
 }
 
-// cut ends the frame; nil if it is empty.
+// cut finishes and returns the current frame, or nil if it is empty.
 func (c *chain) cut() *wal.Frame {
 	c.t.Helper()
 	if len(c.recs) == 0 {
@@ -149,7 +149,7 @@ type mval struct {
 	expireAt int64
 }
 
-// model is what the state should be, expired keys included: of each database that is used.
+// model is the expected content of each database in use, including expired keys.
 type model []map[string]mval
 
 func newModel(databases int) model {

@@ -10,30 +10,31 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// baseIter walks the meta rows of Pebble.
+// baseIter iterates over the meta rows in Pebble.
 type baseIter struct {
 	s        *Store
-	it       *pebble.Iterator // nil: nothing to walk
+	it       *pebble.Iterator // nil if the range is empty
 	head     int              // bytes before the user key
 	reverse  bool
 	started  bool
-	now      int64 // hides what has expired; 0 hides nothing
+	now      int64 // keys expired at this time are skipped; 0 skips none
 	renewals renewals
 	longs    longs
 	entry    Entry
 	err      error
 }
 
-// bounds returns the Pebble bounds of a range of user keys in a space; ok is false when it is empty.
+// bounds returns the Pebble bounds for a range of user keys in a keyspace. ok is false if the range
+// is empty.
 func (o RangeOptions) bounds(s layout.Space) (lower, upper []byte, ok bool) {
 	lower, upper = layout.AppendKeyRow(nil, s, o.Lower), layout.AppendKeyRow(nil, s, o.Upper)
 	if o.Upper == nil {
-		upper[len(upper)-1]++ // what follows the class, or the space
+		upper[len(upper)-1]++ // the next row class or keyspace
 	}
 	return lower, upper, bytes.Compare(lower, upper) < 0
 }
 
-// newBaseIter holds the store open until the iterator is closed.
+// newBaseIter returns an iterator that keeps the store open until the iterator is closed.
 func newBaseIter(s *Store, r pebble.Reader, in layout.Space, o RangeOptions, now int64) (*baseIter, error) {
 	b := &baseIter{s: s, head: len(layout.AppendKeyRow(nil, in, nil)), reverse: o.Reverse, now: now}
 	lower, upper, ok := o.bounds(in)
@@ -120,23 +121,24 @@ func (b *baseIter) Close() error {
 	return nil
 }
 
-// shadow is a key whose value in Pebble is not the newest.
+// overlayEntry is a change of a key that supersedes its value in Pebble.
 type shadow struct {
 	key     []byte
 	entry   Entry
 	deleted bool
 }
 
-// mergeIter walks Pebble with shadows laid over it; shadows are sorted in the direction of the walk.
+// mergeIter merges overlay entries with the keys in Pebble. The entries are sorted in iteration
+// order.
 type mergeIter struct {
-	base    *baseIter // hides nothing, because a shadow may hide or revive; nil after a Clear
+	base    *baseIter // includes expired keys, which the overlay may renew; nil after a Clear
 	shadows []shadow
 	cmp     func(a, b []byte) int
 	now     int64
 	longs   longs
 	err     error
 	primed  bool
-	more    bool // base stands on a key not yet returned
+	more    bool // base is positioned on a key that was not returned yet
 	key     []byte
 	entry   Entry
 }
@@ -152,7 +154,7 @@ func (m *mergeIter) Next() bool {
 	return false
 }
 
-// advance takes the next key from either side; of equal keys the shadow wins.
+// advance takes the next key from either source. If both have it, the overlay wins.
 func (m *mergeIter) advance() bool {
 	for {
 		if !m.primed && m.base != nil {
@@ -167,7 +169,7 @@ func (m *mergeIter) advance() bool {
 		}
 		if len(m.shadows) == 0 || m.more && m.cmp(m.base.Key(), m.shadows[0].key) < 0 {
 			m.key, m.entry = m.base.Key(), m.base.Entry()
-			m.primed = false // moves only on the next call, so that key and entry stay valid
+			m.primed = false // advance base on the next call, so that key and entry stay valid
 			return true
 		}
 		s := m.shadows[0]

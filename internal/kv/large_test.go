@@ -24,13 +24,14 @@ type clerk struct {
 	q *Sequencer
 }
 
-// do returns for how long the evaluation held up other writes, and the application all answers.
+// do evaluates and applies fn. It returns how long the evaluation blocked other writes, and how
+// long Apply delayed all replies.
 func (c *clerk) do(fn func(x *Txn) error) (held, applied time.Duration) {
 	c.t.Helper()
 	return c.at(t0, fn)
 }
 
-// at is do at another time.
+// at is like do, but evaluates at the given time.
 func (c *clerk) at(now time.Time, fn func(x *Txn) error) (held, applied time.Duration) {
 	c.t.Helper()
 	began := time.Now()
@@ -55,7 +56,7 @@ func (c *clerk) at(now time.Time, fn func(x *Txn) error) (held, applied time.Dur
 	return held, applied
 }
 
-// fill makes key hold a hash of n fields, which take about 30 bytes each.
+// fill sets key to a hash of n fields of about 30 bytes each.
 func (c *clerk) fill(key []byte, n int) {
 	lot := min(n, 10_000)
 	var id ID
@@ -82,8 +83,9 @@ func (c *clerk) fill(key []byte, n int) {
 	}
 }
 
-// BenchmarkLargeGoes measures for how long a collection of a million members (MEMBERS says how many) holds up others when it is renamed, is deleted or expires, and is swept, and how long its space takes
-// to be back.
+// BenchmarkRemoveLarge measures how long renaming, deleting, expiring and sweeping a large
+// collection block other writes, and how soon its disk space is freed. MEMBERS sets the size; the
+// default is a million.
 func BenchmarkLargeGoes(b *testing.B) {
 	members, err := strconv.Atoi(cmp.Or(os.Getenv("MEMBERS"), "1000000"))
 	if err != nil {
@@ -125,7 +127,7 @@ func largeGoes(b *testing.B, members int, remove func(c *clerk, key []byte) (hel
 		report("rename", held+applied)
 		held, applied = remove(c, other)
 		report("remove", held+applied)
-		for range 10_000 { // the sweep comes among the writes of others
+		for range 10_000 { // the sweep runs among other writes
 			c.do(func(x *Txn) error { return x.Set(other, nil, 0) })
 		}
 		ids, err := c.q.Garbage(t0, 1)
@@ -139,7 +141,7 @@ func largeGoes(b *testing.B, members int, remove func(c *clerk, key []byte) (hel
 			b.Fatal(err)
 		}
 		for s.Metrics().DiskBytes > full/100 && full > 2*largeRemains && time.Since(began) < time.Minute {
-			time.Sleep(time.Millisecond) // Pebble removes files in the background, and tells nobody
+			time.Sleep(time.Millisecond) // Pebble removes files in the background without notification
 		}
 		report("space", time.Since(began))
 		b.ReportMetric(float64(full)/1e6, "MB-before")
@@ -148,7 +150,7 @@ func largeGoes(b *testing.B, members int, remove func(c *clerk, key []byte) (hel
 	}
 }
 
-// BenchmarkSweep measures for how long the sweep of many collections that are not large holds up others.
+// BenchmarkSweep measures how long sweeping many small collections blocks other writes.
 func BenchmarkSweep(b *testing.B) {
 	const collections, members = 16, 1000
 	s := openTest(b, Options{FS: vfs.Default, Dir: b.TempDir(), MemTableBytes: 32 << 20, CacheBytes: 64 << 20})
@@ -180,7 +182,7 @@ func BenchmarkSweep(b *testing.B) {
 	b.ReportMetric(float64(best.Microseconds())/1000, "held-ms")
 }
 
-// A large collection that is gone gives its room back, and nothing else changes.
+// Shrink frees the disk space of a large deleted collection and changes nothing else.
 func TestGiveBack(t *testing.T) {
 	s := openTest(t, Options{})
 	c := &clerk{chain{t: t}, s, s.NewSequencer()}
@@ -232,7 +234,7 @@ func TestGiveBack(t *testing.T) {
 	}
 }
 
-// Rows that were removed from a living collection are in the way of walks only until these have lost enough time to them.
+// The tombstones of a live collection are compacted once they have cost scans enough time.
 func TestLitterIsCleared(t *testing.T) {
 	const rows = 20_000
 	s := openTest(t, Options{MemTableBytes: 16 << 20})

@@ -9,22 +9,26 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// litter counts the removed and replaced rows that walks over a collection had to step over. Lists, sorted sets and streams begin behind theirs; those of a set or hash lie between the living
-// ones until the files are written anew. That is done once walks have lost as much time as it took last time, so it never costs much more than it saves.
+// tombstoneStats counts, per collection, the deleted and overwritten rows that iterators skip.
+// Lists, sorted sets and streams start iterating after their tombstones, but in a set or hash they
+// remain between the live rows until a compaction.
+//
+// A collection is compacted once skipping has cost as much time as the previous compaction took, so
+// compacting never costs much more than it saves.
 type litter struct {
 	sync.Mutex
 	steps map[ID]int64
-	took  time.Duration // the last compaction
+	took  time.Duration // duration of the last compaction
 }
 
 const (
-	littleLitter = 32                    // steps of one walk that are not counted
-	litterStep   = 100 * time.Nanosecond // about what one takes
-	litterLeast  = 20 * time.Millisecond // that is lost before anything is done
-	litterMost   = 128 << 20             // bytes of a collection; larger ones are left to Pebble, for closing the state waits for a compaction that runs
+	littleLitter = 32                    // scans that skip no more rows are ignored
+	litterStep   = 100 * time.Nanosecond // approximate time to skip one row
+	litterLeast  = 20 * time.Millisecond // minimum time lost before compacting
+	litterMost   = 128 << 20             // larger collections are left to Pebble, because Close waits for a running compaction
 )
 
-// add notes the steps of a walk that began at a row.
+// add records the number of rows skipped by a scan that started at row.
 func (l *litter) add(row []byte, steps int) {
 	if steps <= littleLitter || layout.Row(row[0]) != layout.RowCollection {
 		return
@@ -41,7 +45,7 @@ func (l *litter) add(row []byte, steps int) {
 	l.steps[id] += int64(steps)
 }
 
-// due returns a collection that is worth a compaction, 0 if there is none.
+// candidate returns a collection that is worth compacting, or 0 if there is none.
 func (l *litter) due() ID {
 	l.Lock()
 	defer l.Unlock()
@@ -53,7 +57,7 @@ func (l *litter) due() ID {
 	return 0
 }
 
-// cleared notes a compaction.
+// recordCompaction resets the count for id and records how long its compaction took.
 func (l *litter) cleared(id ID, took time.Duration) {
 	l.Lock()
 	defer l.Unlock()
@@ -61,7 +65,7 @@ func (l *litter) cleared(id ID, took time.Duration) {
 	l.took = took
 }
 
-// clearLitter compacts one collection, if one is worth it.
+// compactTombstones compacts at most one collection whose tombstones slow down scans.
 func (s *Store) clearLitter(ctx context.Context) error {
 	id := s.litter.due()
 	if id == 0 {
@@ -78,12 +82,12 @@ func (s *Store) clearLitter(ctx context.Context) error {
 	return nil
 }
 
-// sizeOf is about what the files have of a collection.
+// sizeOf estimates the disk space that a collection uses.
 func (s *Store) sizeOf(id ID) (uint64, error) {
 	return s.db.EstimateDiskUsage(layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil))
 }
 
-// compactRows has the files written anew that hold rows of a collection.
+// compactRows compacts the files that hold rows of a collection.
 func (s *Store) compactRows(ctx context.Context, id ID) error {
 	if err := s.flush(); err != nil {
 		return err

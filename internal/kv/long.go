@@ -13,42 +13,44 @@ import (
 	"repld/wal"
 )
 
-// A long string can stand in rows of its own, in chunks, as the elements of a collection do. They come into the state by records of their own, an Upload, before the command that stores the
-// string: so no record is long, and what others write passes in between. That command then writes the meta row only.
+// A large string can be stored in chunks, one per row, like the elements of a collection. An Upload
+// writes the chunks in separate records before the command that stores the string. This keeps
+// records small and lets other writes interleave. The command itself then writes only the meta row.
 
 const (
-	// LongString is from how many bytes an Upload is worth it.
+	// LargeStringBytes is the minimum size of a string that should use an Upload.
 	LongString = 1 << 20
-	// PartBytes is how much of an Upload goes into one record at most.
-	PartBytes = 15 * chunkBytes // so that the record fits into a stage
+	// PartBytes is the maximum number of bytes that an Upload writes in one record.
+	PartBytes = 15 * chunkBytes // so that the record fits into the write buffer
 
 	chunkBits  = 16
 	chunkBytes = 1 << chunkBits
 )
 
-// Upload is a string on its way into the state: its chunks stand under an id that no key has yet. The zero value has nothing.
+// Upload is a large string that is being written. Its chunks are stored under an ID that no key
+// owns yet. The zero value is empty.
 type Upload struct {
-	key   []byte // that is to hold it: for who reads the log
+	key   []byte // destination key, recorded for readers of the log
 	value []byte
 	id    ID
-	at    int        // bytes that are in the state
-	q     *Sequencer // of the id; nil once its rows are gone
+	at    int        // bytes written so far
+	q     *Sequencer // the Sequencer that allocated id; nil once the rows are gone
 	over  atomic.Bool
 }
 
-// NewUpload begins to bring into the state what key is to hold. Both must stay as they are until the end.
+// NewUpload starts an upload of value for key. Neither may be modified until the upload ends.
 func NewUpload(key, value []byte) *Upload { return &Upload{key: key, value: value} }
 
-// Value is what is brought.
+// Value returns the string that is being uploaded.
 func (u *Upload) Value() []byte { return u.value }
 
-// Left is how many bytes are not in the state yet.
+// Remaining returns the number of bytes that have not been written yet.
 func (u *Upload) Left() int { return len(u.value) - u.at }
 
-// End says that no key will take the string any more. The active then removes what there is of it.
+// End ends the upload. The active later removes the chunks unless a key has taken them.
 func (u *Upload) End() { u.over.Store(true) }
 
-// Upload writes the next part of u, one in each record.
+// Upload writes the next part of u. Call it once per record.
 //
 // A flush, a role change or an aborted record may have lost earlier parts, and the id may belong to
 // another key by now (R24). Then nothing more is uploaded, and Set stores the string in one piece.
@@ -83,10 +85,11 @@ func (t *Txn) Upload(u *Upload) error {
 	return nil
 }
 
-// Uploaded has the next Set of u's very bytes take the rows that are there. It holds for this record.
+// AttachUpload makes the next Set in this record use the uploaded chunks, provided that it is
+// passed the same slice as u.
 func (t *Txn) Uploaded(u *Upload) { t.uploads = append(t.uploads, u) }
 
-// uploaded returns the upload that value is of, nil if there is none, or if its rows are gone.
+// findUpload returns the completed upload of value, or nil if there is none or its rows are gone.
 func (t *Txn) uploaded(value []byte) *Upload {
 	for _, u := range t.uploads {
 		if len(value) == len(u.value) && unsafe.SliceData(value) == unsafe.SliceData(u.value) && u.Left() == 0 && u.q == t.q && !t.cleared {
@@ -96,9 +99,9 @@ func (t *Txn) uploaded(value []byte) *Upload {
 	return nil
 }
 
-// setUploaded makes key hold what u brought.
+// setUploaded assigns the chunks of u to key.
 func (t *Txn) setUploaded(key []byte, u *Upload, expireAt int64) error {
-	u.q = nil // nobody else may take them; if this record is given up they are swept
+	u.q = nil // prevents reuse; if this record is aborted, the chunks are swept
 	u.End()
 	if err := t.put(t.of(key), TypeLong, longBody(u.id, len(u.value)), expireAt); err != nil {
 		return err
@@ -110,13 +113,14 @@ func (t *Txn) setUploaded(key []byte, u *Upload, expireAt int64) error {
 	return t.deleteRaw(t.row)
 }
 
-// uploading reports whether somebody still brings the rows of id, and forgets the uploads that are over.
+// uploading reports whether an upload to id is in progress. It also drops ended uploads from the
+// list.
 func (q *Sequencer) uploading(id ID) bool {
 	q.uploads = slices.DeleteFunc(q.uploads, func(u *Upload) bool { return u.over.Load() })
 	return slices.ContainsFunc(q.uploads, func(u *Upload) bool { return u.id == id })
 }
 
-// loseUploads is called when everything was removed.
+// invalidateUploads marks all uploads as lost after a Clear has deleted their chunks.
 func (q *Sequencer) loseUploads() {
 	for _, u := range q.uploads {
 		u.q = nil
@@ -128,14 +132,15 @@ func chunkName(i int) []byte {
 	return binary.BigEndian.AppendUint32([]byte{layout.NameChunk}, uint32(i))
 }
 
-// longBody is the meta row of a long string: what stands in that of a collection with rows, the number of chunks, and the length of the last one.
+// largeStringMeta encodes the meta row of a large string: flags and ID as for a collection, the
+// number of chunks, and the length of the last chunk.
 func longBody(id ID, length int) []byte {
 	chunks := (length + chunkBytes - 1) / chunkBytes
 	b := binary.AppendUvarint(id.Append([]byte{layout.FlagRows}), uint64(chunks))
 	return binary.AppendUvarint(b, uint64(length-(chunks-1)*chunkBytes))
 }
 
-// LongLen is the length of a long string, by its meta row.
+// LargeStringLen returns the length of a large string, given its meta row.
 func LongLen(body []byte) (int, error) {
 	_, rest, ok := layout.SplitID(body[1:])
 	chunks, n := binary.Uvarint(rest)
@@ -146,10 +151,11 @@ func LongLen(body []byte) (int, error) {
 	return int((chunks-1)*chunkBytes + last), nil
 }
 
-// scanRows is that of Rows.
+// scanRows is the signature of Rows.ScanRows.
 type scanRows func(id ID, from, to []byte, reverse bool) *RowIterator
 
-// whole puts the string together, in buf if it fits, that the meta row e stands for. ok is false when chunks are missing.
+// assemble concatenates the chunks of the large string e, reusing buf if it is big enough. ok is
+// false if chunks are missing.
 func (scan scanRows) whole(e Entry, buf []byte) (_ Entry, ok bool, err error) {
 	n, err := LongLen(e.Value)
 	if err != nil {
@@ -169,7 +175,7 @@ func (scan scanRows) whole(e Entry, buf []byte) (_ Entry, ok bool, err error) {
 
 var errChunks = fmt.Errorf("%w: chunks of a large string are missing; set the key again or delete it", ErrInconsistent)
 
-// long puts together what Get answers.
+// readLarge assembles a large string for Get.
 func (t *Txn) long(e Entry) (Entry, bool, error) {
 	e, ok, err := scanRows(t.ScanRows).whole(e, nil)
 	if err == nil && !ok {
@@ -181,7 +187,8 @@ func (t *Txn) long(e Entry) (Entry, bool, error) {
 	return e, true, nil
 }
 
-// long puts together what Get answers. If the key was written meanwhile its old chunks may be gone: then it has new ones.
+// readLarge assembles a large string for Get. A concurrent write to the key may remove the old
+// chunks; the read is then retried with the new value.
 func (v *ReadView) long(key []byte, e Entry) (Entry, bool, error) {
 	for {
 		was := e.Rows
@@ -199,10 +206,10 @@ func (v *ReadView) long(key []byte, e Entry) (Entry, bool, error) {
 	}
 }
 
-// longs makes strings of the long ones that an iterator comes to.
+// largeValueReader converts the large strings that an iterator finds to ordinary string entries.
 type longs struct {
 	keysOnly bool
-	scan     scanRows // nil: they are left as they are
+	scan     scanRows // if nil, entries are not converted
 }
 
 func (l *longs) resolve(e *Entry) (err error) {
@@ -220,7 +227,7 @@ func (l *longs) resolve(e *Entry) (err error) {
 	return err
 }
 
-// scan is that of Rows, of the state that the iterator walks.
+// scan is like Rows.ScanRows, but reads the same state as the iterator.
 func (b *baseIter) scan(id ID, from, to []byte, reverse bool) *RowIterator {
 	rows, head := rangeOf(id, from, to, reverse)
 	it, err := b.it.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{LowerBound: rows.from, UpperBound: rows.to}})
@@ -242,7 +249,8 @@ func (t *Txn) Look(key []byte) (Entry, bool, error) {
 	return e, true, nil
 }
 
-// CheckLastChunk returns ErrInconsistent if a long string that Look has found lacks its end.
+// CheckLastChunk returns ErrInconsistent if the last chunk of a large string is missing. e must
+// come from Lookup.
 func CheckLastChunk(v View, e Entry) error {
 	chunks, _ := layout.SplitCount(e.Value)
 	_, ok, err := v.Row(e.Rows, chunkName(int(chunks)-1))
@@ -252,12 +260,12 @@ func CheckLastChunk(v View, e Entry) error {
 	return err
 }
 
-// Chunks walks the value of a long string that Look has found, a piece at a time.
+// Chunks returns an iterator over the chunks of a large string. e must come from Lookup.
 func Chunks(v View, e Entry) Iterator {
 	return &chunks{v.ScanRows(e.Rows, []byte{layout.NameChunk}, []byte{layout.NameChunk + 1}, false)}
 }
 
-// chunks are an Iterator over the rows of one key.
+// chunkIterator adapts the chunk rows of one key to the Iterator interface.
 type chunks struct{ *RowIterator }
 
 // Key implements Iterator.

@@ -12,7 +12,7 @@ import (
 	"repld/wal"
 )
 
-// longLife is a store whose records are applied when the test says so.
+// uploadFixture is a store whose records stay in flight until the test applies them.
 type longLife struct {
 	t   *testing.T
 	fs  vfs.FS
@@ -56,7 +56,7 @@ func (l *longLife) upload(value []byte) *Upload {
 	return u
 }
 
-// holds checks what every way of reading says of a key.
+// checkValue checks the value of a key through every read path.
 func (l *longLife) holds(key string, want []byte, expireAt int64) {
 	l.t.Helper()
 	x := l.q.Begin(t0)
@@ -81,7 +81,7 @@ func (l *longLife) holds(key string, want []byte, expireAt int64) {
 	}
 }
 
-// verify ends the life.
+// verify closes the store and verifies its files.
 func (l *longLife) verify() {
 	l.t.Helper()
 	if err := errors.Join(l.s.Flush(), l.s.Close()); err != nil {
@@ -105,7 +105,8 @@ func (l *longLife) sweep() (swept int) {
 	return len(ids)
 }
 
-// TestLongString: a string that came in parts is one for all who read, in flight and applied; what it leaves is swept, and never while it is on its way.
+// An uploaded string reads as a single value, both in flight and applied. Unused chunks are swept,
+// but never during the upload.
 func TestLongString(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, size := range []int{1, chunkBytes - 1, chunkBytes, chunkBytes + 1, PartBytes, 2*PartBytes + 3*chunkBytes + 7} {
@@ -154,7 +155,8 @@ func TestLongString(t *testing.T) {
 	}
 }
 
-// TestLostUpload: whoever has no rows to take writes the string itself: after a FLUSHALL, in the same record too, and on the next active. What was given up is swept.
+// Set writes the whole string if the uploaded chunks are lost: after a FLUSHALL, even in the same
+// record, and on a new active. Abandoned chunks are swept.
 func TestLostUpload(t *testing.T) {
 	l := newLongLife(t)
 	value := bytes.Repeat([]byte("x"), 3*chunkBytes)

@@ -12,8 +12,8 @@ import (
 	"repld/wal"
 )
 
-// TestManifestFlip holds N3 and D10 for Pebble's MANIFEST: a flipped bit may cost files, but never leaves a state that was not the
-// state at its applied position; the log, or a gap in it, tells the rest.
+// A bit flip in Pebble's MANIFEST may lose files, but the state always matches its applied
+// position. Replaying the log then restores the rest or reports a gap (N3, D10).
 // Faults: D10 (bits of the MANIFEST flipped)
 func TestManifestFlip(t *testing.T) {
 	base := vfs.NewMem()

@@ -2,14 +2,14 @@ package kv
 
 import "repld/wal"
 
-// Metrics are numbers for status and monitoring. Counters start at zero with Open.
+// Metrics holds statistics for status and monitoring. Counters start at zero on Open.
 type Metrics struct {
 	Applied          wal.Position
-	Keys             int64  // user keys of all databases, those that have expired or were emptied away and are not yet removed included
-	Records          uint64 // applied
+	Keys             int64  // in all databases, including expired or flushed keys that await removal
+	Records          uint64 // records applied
 	Commits          uint64 // Pebble commits that applied them
 	BackgroundErrors uint64
-	DiskBytes        uint64 // files of the state
+	DiskBytes        uint64 // total size of the state's files
 	MemTableBytes    uint64
 	CacheBytes       int64
 	CacheHits        int64
@@ -17,12 +17,12 @@ type Metrics struct {
 	Flushes          int64
 	Compactions      int64
 	CompactionDebt   uint64 // estimated bytes that compactions have yet to write
-	L0Sublevels      int32  // files that a read may have to look into above the sorted levels
+	L0Sublevels      int32  // level 0 files that a read may have to search
 	WriteStalls      uint64 // commits that had to wait for a flush
 	Snapshots        int
 }
 
-// Metrics returns the current numbers; after Close, the last that are kept in memory.
+// Metrics returns the current statistics. After Close, those that come from Pebble are zero.
 func (s *Store) Metrics() Metrics {
 	m := Metrics{Applied: s.Applied(), BackgroundErrors: s.health.errors()}
 	for _, n := range s.counts() {

@@ -15,7 +15,8 @@ import (
 	"repld/wal"
 )
 
-// world runs random writes against a model: evaluated, in flight, applied, crashed.
+// modelTest checks random writes against a model during evaluation, in flight, after Apply and
+// after a crash.
 type world struct {
 	t       *testing.T
 	rng     *rand.Rand
@@ -25,8 +26,8 @@ type world struct {
 	log     chain
 	newest  model                  // after everything evaluated
 	history map[wal.Position]model // at each frame's end
-	frames  []*wal.Frame           // all
-	applied int                    // how many of them
+	frames  []*wal.Frame           // all frames so far
+	applied int                    // number of frames applied
 	now     time.Time
 }
 
@@ -44,7 +45,7 @@ func (w *world) open(fs vfs.FS) *Store {
 	return openTest(w.t, Options{FS: fs, MemTableBytes: 64 << 10})
 }
 
-// key draws from few keys, so that records touch each other's; some are prefixes of others.
+// key picks from a small set of keys, so that records overlap. Some keys are prefixes of others.
 func (w *world) key() []byte {
 	n := w.rng.IntN(25)
 	return fmt.Appendf(nil, "%s%d", []string{"", "k", "k\x00", "\xff"}[n%4], n)
@@ -83,7 +84,8 @@ func (w *world) evaluate() {
 	w.newest = m
 }
 
-// checkEffects does what a record says it does to what was there before, which must come to the same as what the record did.
+// checkEffects replays a record's decoded effects on the previous model and compares the result
+// with want.
 func (w *world) checkEffects(r wal.Record, want model) {
 	got := w.newest.clone()
 	if err := layout.WalkEffects(r, func(e layout.Effect) error {
@@ -110,7 +112,7 @@ func (w *world) checkEffects(r wal.Record, want model) {
 	}
 }
 
-// rearrange does something to whole databases, or to a key in two of them.
+// rearrange performs a random operation on whole databases, or moves a key between two.
 func (w *world) rearrange(x *Txn, m model, db int) {
 	other := w.rng.IntN(len(m))
 	var err error
@@ -134,7 +136,7 @@ func (w *world) rearrange(x *Txn, m model, db int) {
 	}
 }
 
-// sweep removes what was left of databases, as the active does.
+// sweep removes the keys of flushed databases, as the active does.
 func (w *world) sweep() {
 	rows, err := w.q.Abandoned(w.now, 1+w.rng.IntN(5))
 	if err != nil {
@@ -203,7 +205,7 @@ func (w *world) cut() {
 	}
 }
 
-// apply applies some of the frames in flight; some that are applied already come again.
+// apply applies some of the frames in flight, and repeats some that are already applied.
 func (w *world) apply() {
 	n := w.rng.IntN(len(w.frames) - w.applied + 1)
 	from := max(0, w.applied-w.rng.IntN(3))
@@ -211,7 +213,7 @@ func (w *world) apply() {
 		w.t.Fatal(err)
 	}
 	w.applied += n
-	if w.rng.IntN(4) > 0 { // the sequencer may hear of it late
+	if w.rng.IntN(4) > 0 { // the sequencer may be notified late
 		w.q.Applied(w.s.Applied().LSN)
 	}
 	v := w.s.View(w.now)
@@ -219,7 +221,7 @@ func (w *world) apply() {
 	w.history[w.s.Applied()].check(w.t, v, "applied state")
 }
 
-// expire deletes what is due, as the active's expirer does.
+// expire deletes expired keys, as the active does.
 func (w *world) expire() {
 	keys, err := w.q.Expired(w.now, 1+w.rng.IntN(5))
 	if err != nil {
@@ -242,7 +244,8 @@ func (w *world) expire() {
 	x.Abort()
 }
 
-// crash opens what a power cut would leave now, checks that it is an exact prefix, and brings it up to date.
+// crash opens the state as a power failure would leave it, checks that it is an exact prefix of the
+// log, and replays the rest.
 func (w *world) crash() {
 	durable, err := w.s.DurablyApplied()
 	if err != nil {
@@ -262,7 +265,7 @@ func (w *world) crash() {
 	v := s.View(w.now)
 	m.check(w.t, v, "recovered state")
 	_ = v.Close()
-	for i := 0; i < w.applied; { // in groups of other sizes than the first time
+	for i := 0; i < w.applied; { // with different batch sizes than the first time
 		n := min(1+w.rng.IntN(5), w.applied-i)
 		if err := s.Apply(w.frames[i : i+n]); err != nil {
 			w.t.Fatal(err)
@@ -288,8 +291,9 @@ func digest(t testing.TB, s *Store) Digest {
 	return d
 }
 
-// TestModel holds R7: what a write sees is every earlier write, applied or not; what a reader sees is a state at some
-// frame's end; what a crash leaves is one too, at or above what was durable, and the log makes the rest of it.
+// TestModel checks R7. A write sees every earlier write, applied or not. A reader sees the state at
+// a frame boundary. A crash also leaves such a state, at or after the durable position, and
+// replaying the log restores the rest.
 func TestModel(t *testing.T) {
 	seeds := uint64(20)
 	if testing.Short() {

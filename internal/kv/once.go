@@ -11,20 +11,21 @@ import (
 	"repld/wal"
 )
 
-// ownOnce is a result that the record in progress puts or removes.
+// txnResult is the result of an idempotent write that the current record stores or deletes.
 type ownOnce struct {
 	id      string
 	result  Result
 	deleted bool
 }
 
-// pendingOnce is the newest of them in flight.
+// pendingResult is the latest in-flight change to the result for one ID.
 type pendingOnce struct {
 	ownOnce
 	lsn wal.LSN
 }
 
-// onceOverlay is the overlay of results by id. They are few, so that they are copied.
+// resultOverlay holds the in-flight results of idempotent writes. There are few of them, so they
+// are copied.
 type onceOverlay struct {
 	by     map[string]pendingOnce
 	flight []onceFlight // in LSN order
@@ -54,8 +55,9 @@ func (o *onceOverlay) drop(lsn wal.LSN) {
 	}
 }
 
-// Result returns what the write with this id was answered, ok false if there was none or it is no longer kept. One whose time is over by this node's clock is kept until it is dropped: the clock may be ahead of that by
-// which its time was set. Reply is valid until the record ends.
+// Result returns the stored result of the idempotent write with the given ID. ok is false if there
+// is none. An expired result is still returned until it is dropped, because this node's clock may
+// be ahead of the one that set the expiry. Reply is valid until the Txn ends.
 func (t *Txn) Result(id []byte) (r Result, ok bool, err error) {
 	if t.err != nil {
 		return Result{}, false, t.err
@@ -97,7 +99,7 @@ func (t *Txn) Result(id []byte) (r Result, ok bool, err error) {
 	return r, true, nil
 }
 
-// PutResult keeps r for id.
+// PutResult stores r as the result for id.
 func (t *Txn) PutResult(id []byte, r Result) error {
 	if len(id) == 0 || len(id) > MaxIDBytes || len(r.Reply) > MaxReplyBytes || r.ExpireAt <= 0 {
 		return t.fail(fmt.Errorf("result of id %q with %d bytes until %d: %w", id, len(r.Reply), r.ExpireAt, ErrTooLarge))
@@ -116,7 +118,7 @@ func (t *Txn) PutResult(id []byte, r Result) error {
 	return nil
 }
 
-// DropResult removes the result of id if its time is over at Now, and reports whether it did.
+// DropResult deletes the result for id if it has expired at Now, and reports whether it did.
 func (t *Txn) DropResult(id []byte) (bool, error) {
 	r, present, err := t.Result(id)
 	if err != nil || !present || !layout.ExpiredAt(r.ExpireAt, t.nowMs) {
@@ -131,7 +133,8 @@ func (t *Txn) DropResult(id []byte) (bool, error) {
 // Changed reports whether the record has effects so far.
 func (t *Txn) Changed() bool { return t.err == nil && t.payload.N > 0 }
 
-// ExpiredResults returns up to limit ids whose results may go at now and that no record in flight touches. They are candidates: DropResult decides.
+// ExpiredResults returns up to limit IDs whose results have expired at now, skipping those changed
+// by a record in flight. They are only candidates: DropResult checks again.
 func (q *Sequencer) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
 	ids, err := q.due(&q.expiringResults, now, limit, func(id []byte) bool { _, ok := q.over.once.by[string(id)]; return ok })
 	for _, p := range q.over.once.by {
@@ -142,7 +145,7 @@ func (q *Sequencer) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
 	return ids, err
 }
 
-// once counts a row of results by id.
+// resultRow validates and counts a stored result or a row of the result expiry index.
 func (v *verifier) once(key, value []byte) {
 	if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).CheckOnce(); err != nil {
 		v.problem("row %q: %v", key, err)

@@ -11,7 +11,8 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// TestResults follows results by id through a record, the overlay and the applied state, over a FLUSHALL, and out again when their time is over.
+// TestResults follows the result of an idempotent write through the record, the overlay, the
+// applied state, a FLUSHALL and expiry.
 func TestResults(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openTest(t, Options{FS: fs})
@@ -61,7 +62,7 @@ func TestResults(t *testing.T) {
 	if ids, err := q.q.ExpiredResults(t0, 10); err != nil || len(ids) != 0 {
 		t.Errorf("expired too early: %q %v", ids, err)
 	}
-	q.record(later, func(x *Txn) { put(x, ":2\r\n", ms(time.Hour)) }) // takes the place of the one before
+	q.record(later, func(x *Txn) { put(x, ":2\r\n", ms(time.Hour)) }) // replaces the previous result
 	if ids, err := q.q.ExpiredResults(later, 10); err != nil || len(ids) != 0 {
 		t.Errorf("one in flight is a candidate: %q %v", ids, err)
 	}

@@ -22,23 +22,29 @@ type Options struct {
 	FS vfs.FS
 	// Dir is the state's directory, created if missing. Required.
 	Dir string
-	// CacheBytes is for what was read: five sixths of it for keys, the rest for blocks of files; default 64 MiB. The blocks give way while more than two memtables exist, so
-	// that together they take CacheBytes + 2 MemTableBytes. A Sequencer takes a quarter of it on top, at most 14 MiB, and up to a sixteenth for its sieve.
+	// CacheBytes is the memory for caching reads; default 64 MiB. Five sixths go to the key cache
+	// and the rest to Pebble's block cache. The block cache shrinks while more than two memtables
+	// exist, so caches and memtables together take CacheBytes + 2*MemTableBytes. A Sequencer uses
+	// another quarter of CacheBytes (at most 14 MiB), and up to a sixteenth for its Bloom filter.
 	CacheBytes int64
-	// OpenFiles is how many files may be open at a time, 74 at least; default 2048, which is more than level 0 has at its deepest.
+	// OpenFiles is the maximum number of open files, at least 74. The default, 2048, is more than
+	// level 0 ever holds.
 	OpenFiles int
 	// MemTableBytes is the size of one memtable; default 16 MiB. Two are resident from the first flush on.
 	MemTableBytes int64
-	// MemTables is how many may exist, those that wait for their flush included, before commits wait too. Default 4.
+	// MemTables is the number of memtables, including those queued for a flush, at which commits
+	// block; default 4.
 	MemTables int
-	// MaxRecordBytes bounds the effects of one record, while they are gathered; default what the log takes, wal.DefaultMaxFrameBytes.
+	// MaxRecordBytes limits the size of a record's effects while it is being built. The default is
+	// the log's limit, wal.DefaultMaxFrameBytes.
 	MaxRecordBytes int
 	// StallLimit is how long a commit, a flush or repeated background errors may last before OnFatal; default 5 s.
 	// Checkpoint and Close get four times as much, because they wait for work whose size grows with the state.
 	StallLimit time.Duration
-	// OnFatal is called once, when the state can no longer be trusted to go on: the group must be given up (R10). The
-	// error is ErrCorrupt if the files are damaged (they must be replaced), ErrStalled if Pebble did not answer. It must
-	// not block and must not call into the Store, except Close from another goroutine.
+	// OnFatal is called once, when the state cannot safely continue. The node must then stop
+	// serving the group (R10). The error wraps ErrCorrupt if the files are damaged and must be
+	// replaced, or ErrStalled if Pebble is unresponsive. OnFatal must not block or call into the
+	// Store, except for calling Close from another goroutine.
 	OnFatal func(error)
 	// OnMark receives a snapshot at the end of each frame that holds a wal.KindMark record. It must not block; the
 	// receiver closes the snapshot. Nil: marks are skipped.
@@ -54,7 +60,7 @@ type Mark struct {
 	Snapshot *Snapshot    // the state at Position; the receiver must Close it
 }
 
-// EnsureDefaults fills in what was left zero.
+// EnsureDefaults sets the options that are zero to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -85,7 +91,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports the first option that cannot be.
+// Validate returns an error for the first invalid option.
 func (o *Options) Validate() error {
 	switch {
 	case o.Dir == "":
@@ -104,5 +110,6 @@ func (o *Options) Validate() error {
 	return nil
 }
 
-// readBytes is the part of CacheBytes that a readCache gets. What it holds is found in a third of the time, and without neighbours that nobody asked for.
+// readCacheBytes returns the share of CacheBytes for the ReadCache. Compared with the block cache,
+// it serves a hit in a third of the time and spends no memory on neighboring keys.
 func (o *Options) readBytes() int64 { return o.CacheBytes / 6 * 5 }

@@ -8,34 +8,35 @@ import (
 	"repld/wal"
 )
 
-// flight is one record in flight.
+// inflightRecord is a record that is in the log but not yet applied.
 type flight struct {
 	lsn  wal.LSN
 	buf  []byte   // its payload, which the entries of the overlay point into
-	keys int      // how many of overlay.touched are its
-	rows [][]byte // of collections
+	keys int      // number of its entries in overlay.touched
+	rows [][]byte // collection rows that it changes
 }
 
-// overlay is the effects of the records that are in the log but perhaps not yet in Pebble. Keys that it does not hold are
-// as in Pebble, unless cleared is set: then they are gone.
+// overlay holds the effects of records that are in the log but may not be applied yet. A key that
+// is not in the overlay has its applied value, unless cleared is set, in which case the key does
+// not exist.
 type overlay struct {
 	keys    pendings
-	rows    *rowTree // of collections
-	flights []flight // in LSN order, from head
+	rows    *rowTree // collection rows
+	flights []flight // in LSN order, starting at head
 	head    int
-	touched []*pending // by each of the flights in turn, from spent
+	touched []*pending // keys changed by each record, starting at touchedHead
 	spent   int
 	cleared wal.LSN // the newest Clear in flight, 0 = none
 	last    wal.LSN
 	once    onceOverlay
 
-	bufs  [][]byte   // payload buffers to use again
-	spare int        // bytes of them
-	pends []*pending // entries to use again
+	bufs  [][]byte   // payload buffers for reuse
+	spare int        // total capacity of freeBufs
+	pends []*pending // entries for reuse
 }
 
 const (
-	keepBufBytes   = 2 << 20 // of all together
+	keepBufBytes   = 2 << 20 // limit for overlay.freeBytes
 	keepPends      = 4096
 	initialPayload = 256
 )
@@ -61,7 +62,8 @@ func (o *overlay) recycle(buf []byte) {
 	}
 }
 
-// add makes a record's changes the newest of their keys. LSNs must rise: anything else would make reads go back in time.
+// add adds a record's changes to the overlay. LSNs must increase; otherwise reads would return
+// stale values.
 func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, rows *rowTree) {
 	if lsn <= o.last {
 		panic("kv: record committed to the overlay out of LSN order")
@@ -103,7 +105,8 @@ func (o *overlay) pend() *pending {
 	return new(pending)
 }
 
-// void forgets every key. The entries are not used again: flights still point to them.
+// clearKeys removes all keys. Their entries are not recycled, because in-flight records still refer
+// to them.
 func (o *overlay) void() {
 	for p := range o.keys.all {
 		p.lsn = 0
@@ -112,13 +115,13 @@ func (o *overlay) void() {
 	clearUsers(o.rows)
 }
 
-// drop forgets what is in Pebble: every record up to lsn.
+// drop removes the records up to and including lsn, which must have been applied.
 func (o *overlay) drop(lsn wal.LSN) {
 	for o.head < len(o.flights) && o.flights[o.head].lsn <= lsn {
 		f := &o.flights[o.head]
 		for _, p := range o.touched[o.spent:][:f.keys] {
 			if p.lsn != f.lsn {
-				continue // a later record, or a Clear, has taken the key over
+				continue // superseded by a later record or a Clear
 			}
 			o.keys.remove(p)
 			if len(o.pends) < keepPends {
@@ -143,7 +146,7 @@ func (o *overlay) drop(lsn wal.LSN) {
 	o.compact()
 }
 
-// compact moves the flights to the front when more than half of the slice is spent.
+// compact moves the remaining records to the front of the slice once half of it has been dropped.
 func (o *overlay) compact() {
 	if o.head == 0 || o.head*2 < len(o.flights) {
 		return

@@ -5,20 +5,21 @@ import (
 	"repld/wal"
 )
 
-// pending is what a key holds after the newest record in flight that touches it.
+// pendingEntry is the value of a key after the latest in-flight record that changes it.
 type pending struct {
-	change          // its row and value lie in the payload of that record
-	lsn    wal.LSN  // of that record; 0 once a Clear made it void
-	next   *pending // in the same chain
+	change          // row and value point into that record's payload
+	lsn    wal.LSN  // LSN of that record; 0 once invalidated by a Clear
+	next   *pending // next entry in the hash chain
 }
 
-// pendings finds them by their meta rows. Unlike a map it needs no copy of the row, and takes the hash that a write has made already.
+// pendingIndex is a chained hash table of pending entries, keyed by meta row. Unlike a map, it does
+// not copy the key, and it reuses the hash that the write has already computed.
 type pendings struct {
-	chains []*pending // at least n
+	chains []*pending // len(chains) >= n
 	n      int
 }
 
-// How many chains there are at least, and at most while nothing is in flight.
+// The minimum number of chains, and the maximum that an empty table retains.
 const (
 	leastChains = 256
 	keepChains  = 8192
@@ -28,7 +29,7 @@ func newPendings() pendings { return pendings{chains: make([]*pending, leastChai
 
 func (s *pendings) chain(h cache.Hash) **pending { return &s.chains[h.Index(len(s.chains))] }
 
-// get is nil if no record in flight touches the key.
+// get returns the entry for row, or nil if no record in flight changes it.
 func (s *pendings) get(row []byte, h cache.Hash) *pending {
 	p := *s.chain(h)
 	for p != nil && !p.is(row, h) {
@@ -37,7 +38,7 @@ func (s *pendings) get(row []byte, h cache.Hash) *pending {
 	return p
 }
 
-// add takes one whose key is not there.
+// add inserts p. Its key must not be in the table.
 func (s *pendings) add(p *pending) {
 	if s.n == len(s.chains) {
 		old := *s
@@ -51,7 +52,7 @@ func (s *pendings) add(p *pending) {
 	s.n++
 }
 
-// remove takes out one that is there.
+// remove deletes p, which must be in the table.
 func (s *pendings) remove(p *pending) {
 	at := s.chain(p.hash)
 	for *at != p {
@@ -63,7 +64,7 @@ func (s *pendings) remove(p *pending) {
 	}
 }
 
-// all yields them in no order.
+// all yields all entries in unspecified order.
 func (s *pendings) all(yield func(*pending) bool) {
 	for i, left := 0, s.n; left > 0; i++ {
 		for next := s.chains[i]; next != nil; left-- {

@@ -15,8 +15,8 @@ import (
 	"repld/wal"
 )
 
-// DurablyApplied is a position that survives any crash from now on: the log below it is not needed to recover this
-// state. It is at or below Applied and only rises.
+// DurablyApplied returns a position that survives any crash, so recovery does not need the log
+// before it. It is at or below Applied and never decreases.
 func (s *Store) DurablyApplied() (wal.Position, error) {
 	var pos wal.Position
 	if err := s.enter(); err != nil {
@@ -59,10 +59,12 @@ func (s *Store) Flush() error {
 	return nil
 }
 
-// flush ends the memtable between two commits and waits until it is in a file. A memtable must never be ended within a commit: what a
-// commit has put there is invisible until Pebble publishes it, but a flush keeps of each key the newest version only (and those that
-// snapshots need), so until then readers would find neither the new version nor the one before it, but an older one (R14).
-// RocksDB had the same: github.com/facebook/rocksdb/pull/14681.
+// flush rotates the memtable between two commits and waits until it has been written to a file.
+//
+// A memtable must never be rotated during a commit. The commit's writes are invisible until Pebble
+// publishes them, but a flush keeps only the newest version of each key, plus those that snapshots
+// need. Until the commit is published, readers would see neither the new version nor the previous
+// one, but an older one (R14). RocksDB had the same bug: github.com/facebook/rocksdb/pull/14681.
 func (s *Store) flush() error {
 	if err := s.lockApply(); err != nil {
 		return err
@@ -79,14 +81,17 @@ func (s *Store) flush() error {
 	select {
 	case <-flushed:
 		return nil
-	case <-s.health.dead: // Pebble tries for ever on a disk that stays full
+	case <-s.health.dead: // Pebble retries forever while the disk is full
 		return s.health.err()
 	}
 }
 
-// Checkpoint writes a copy of the state into dir, which must not exist and should be on the same file system (files are
-// linked, not copied, else it takes as long as that does). It is synced on return, except dir's entry in its parent. It returns the exact position of the
-// copy, which is at or above Applied at the time of the call. Applying goes on meanwhile.
+// Checkpoint writes a copy of the state to dir, which must not exist. dir should be on the same
+// file system, so that files are hard-linked instead of copied. On return the copy is synced,
+// except for dir's entry in its parent.
+//
+// Checkpoint returns the exact position of the copy, which is at least Applied at the time of the
+// call. Apply may run concurrently.
 func (s *Store) Checkpoint(dir string) (wal.Position, error) {
 	if err := s.enter(); err != nil {
 		return wal.Position{}, fmt.Errorf("checkpoint: %w", err)
@@ -107,8 +112,9 @@ func (s *Store) Checkpoint(dir string) (wal.Position, error) {
 	return pos, nil
 }
 
-// ReadPosition reads the applied position of a state directory that nobody has open. It is ErrNotExist when there is no state,
-// ErrInUse when somebody has it open, ErrCorrupt when it is damaged. It leaves nothing behind.
+// ReadPosition returns the applied position of a state directory that is not open, and leaves the
+// directory unchanged. It returns ErrNotExist if there is no state, ErrInUse if it is open, and
+// ErrCorrupt if it is damaged.
 func ReadPosition(fs vfs.FS, dir string) (wal.Position, error) {
 	db, closeDB, err := openReadOnly(fs, dir)
 	if err != nil {
@@ -133,7 +139,7 @@ func openReadOnly(fsys vfs.FS, dir string) (*pebble.DB, func() error, error) {
 		}
 		return err
 	}
-	o := Options{FS: fsys, Dir: dir, CacheBytes: 8 << 20, MemTableBytes: 1 << 20} // nothing is written; Pebble's cache is as large as both
+	o := Options{FS: fsys, Dir: dir, CacheBytes: 8 << 20, MemTableBytes: 1 << 20} // both sizes only determine Pebble's cache size, since nothing is written
 	o.EnsureDefaults()
 	h := newHealth(o)
 	p := pebbleOptions(o, h)
@@ -154,14 +160,15 @@ func openReadOnly(fsys vfs.FS, dir string) (*pebble.DB, func() error, error) {
 	}, nil
 }
 
-// openError tells apart what a person must do: look elsewhere, wait, or replace the files.
+// openError classifies an error by what the operator must do: check the path (ErrNotExist), wait
+// (ErrInUse), or replace the files (ErrCorrupt).
 func openError(fsys vfs.FS, dir string, err error) error {
 	var kind error
 	switch {
 	case errors.Is(err, pebble.ErrDBDoesNotExist):
 		kind = ErrNotExist
 	case errors.Is(err, fs.ErrNotExist):
-		kind = ErrCorrupt // a file that the state consists of
+		kind = ErrCorrupt // one of the state's files is missing
 		if _, err := fsys.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 			kind = ErrNotExist
 		}

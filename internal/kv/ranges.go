@@ -16,52 +16,57 @@ import (
 	"repld/wal"
 )
 
-// Ranges is the digest of a state, or of a part of it, by ranges of keys: what two nodes compare to find out where they differ.
+// Ranges holds digests of consecutive key ranges of a state, or of a part of it. Two nodes compare
+// them to locate the rows that differ.
 //
 // # Format
 //
-// The rows of [From, To), the applied position's excepted, are divided by what the keys themselves say, so that two nodes divide alike wherever they hold the same keys:
+// The rows in [From, To), except the applied position, are split at boundaries that depend only on
+// the keys. Two nodes therefore choose the same boundaries wherever they hold the same keys:
 //
 //	h(row)    xxhash64 over uvarint length · key · uvarint length · value
 //	z(key)    number of trailing zero bits of xxhash64(key)
 //
-// At level L a row with z(key) ≥ L begins a range, which ends where the next one begins. Level 0 is one row a range; each level halves their number. Before the first such row
-// there is one more range, which begins at From and may be empty. A range is summed up as
+// At level L, each row with z(key) ≥ L starts a range, which ends where the next one starts. Level
+// 0 has one row per range, and each further level halves the number of ranges. One more range,
+// possibly empty, extends from From to the first such row. Each range is summarized as:
 //
 //	sum       the sum of h over its rows, modulo 2^64
 //	rows, bytes (of keys and values)
 //
-// Sums of neighbours add up, so ranges of a lower level turn into those of a higher one without being read again. Of a set of at most MaxRanges ranges the level is the lowest
-// that keeps it so small: one pass, bounded memory, whatever the size of the state.
+// Summaries of adjacent ranges can be added, so the level can be raised without reading the rows
+// again. The lowest level that yields at most MaxRanges ranges is used. This takes one pass and
+// bounded memory for a state of any size.
 //
-// To narrow a difference down, the ranges of [From, To) of one range that differs are taken in turn: with the factor of MaxRanges a level, two steps reach single rows in a
-// state of four million rows, three in eight billion.
+// To locate a difference, request the Ranges within a range that differs, and repeat. Each step
+// narrows the search by a factor of MaxRanges: two steps reach single rows in a state of four
+// million rows, and three steps in a state of eight billion.
 type Ranges struct {
-	From  []byte  `json:"from,omitempty"` // of the whole; empty: from the beginning
-	To    []byte  `json:"to,omitempty"`   // exclusive; empty: to the end
+	From  []byte  `json:"from,omitempty"` // inclusive; empty means no lower bound
+	To    []byte  `json:"to,omitempty"`   // exclusive; empty means no upper bound
 	Level int     `json:"level"`
 	List  []Range `json:"list"` // in order, without gaps; never empty
 }
 
-// Range sums up some rows.
+// Range is the summary of a range of rows.
 type Range struct {
-	From  []byte   `json:"from,omitempty"` // where it begins; it ends where the next one does
+	From  []byte   `json:"from,omitempty"` // start key; the range ends where the next one starts
 	Sum   wal.Hash `json:"sum"`
 	Rows  int64    `json:"rows"`
 	Bytes int64    `json:"bytes"`
 }
 
 const (
-	// MaxRanges bounds the number of ranges of a set.
+	// MaxRanges is the maximum length of Ranges.List.
 	MaxRanges = 2048
-	// maxRangeKeys bounds the bytes of their first keys.
+	// maxRangeKeyBytes limits the total size of the start keys.
 	maxRangeKeys = 256 << 10
 )
 
-// ranger divides rows that come in order.
+// rangeSplitter builds Ranges from rows that are added in key order.
 type ranger struct {
 	Ranges
-	zeros    []int // of each range's first key; those of the first range do not count
+	zeros    []int // z(key) of each range's start key; unused for the first range
 	keyBytes int
 	row      []byte // scratch
 }
@@ -73,7 +78,7 @@ func newRanger(from, to []byte) *ranger {
 	}
 }
 
-// add takes the next row.
+// add adds the next row.
 func (r *ranger) add(key, value []byte) {
 	if z := bits.TrailingZeros64(xxhash.Sum64(key)); z >= r.Level {
 		r.List = append(r.List, Range{From: bytes.Clone(key)})
@@ -89,7 +94,7 @@ func (r *ranger) add(key, value []byte) {
 	last.Bytes += int64(len(key) + len(value))
 }
 
-// hash is h(row).
+// hash returns h(row); see Ranges.
 func (r *ranger) hash(key, value []byte) wal.Hash {
 	r.row = binary.AppendUvarint(r.row[:0], uint64(len(key)))
 	r.row = append(r.row, key...)
@@ -104,7 +109,7 @@ func (r *ranger) hash(key, value []byte) wal.Hash {
 	return wal.Hash(d.Sum64())
 }
 
-// coarsen goes one level up.
+// coarsen increments the level and merges ranges accordingly.
 func (r *ranger) coarsen() {
 	r.Level++
 	kept := r.List[:1]
@@ -122,7 +127,7 @@ func (r *ranger) coarsen() {
 	r.List, r.zeros = kept, zeros
 }
 
-// take adds what follows to a range.
+// merge extends x by the following range.
 func (x *Range) take(next Range) {
 	x.Sum += next.Sum
 	x.Rows += next.Rows
@@ -136,11 +141,13 @@ func (x Range) same(y Range) bool { return x.Sum == y.Sum && x.Rows == y.Rows &&
 type RangeDiff struct {
 	From, To []byte // To is exclusive; empty: to the end
 	A, B     Range
-	// Row: both were divided into single rows, so that From is the key of the one row that is there, or differs.
+	// Row is true if both sides were split into single rows. From is then the key of a row that
+	// differs or exists on only one side.
 	Row bool
 }
 
-// Check says whether r is what a node may answer to a question for [from, to): another node's word is not believed.
+// Check validates r as a response to a request for [from, to). Responses from other nodes are not
+// trusted.
 func (r Ranges) Check(from, to []byte) error {
 	if !bytes.Equal(r.From, from) || !bytes.Equal(r.To, to) || len(r.List) == 0 || len(r.List) > MaxRanges || r.Level < 0 || r.Level > 64 || !bytes.Equal(r.List[0].From, from) {
 		return errors.New("range digests do not match the request")
@@ -153,14 +160,15 @@ func (r Ranges) Check(from, to []byte) error {
 	return nil
 }
 
-// CompareRanges calls fn for each range in which a and b, of the same keys, differ, in order.
+// CompareRanges calls fn, in key order, for each range in which a and b differ. Both must cover the
+// same keys.
 func CompareRanges(a, b Ranges, fn func(RangeDiff)) {
 	rows := a.Level == 0 && b.Level == 0
 	as, bs := a.folded(), b.folded()
 	for len(as)+len(bs) > 0 {
 		from, _ := firstOf(as, bs)
 		d := RangeDiff{From: from, Row: rows}
-		for { // up to the next place where both begin a range; rows stand for themselves
+		for { // merge up to the next shared boundary; single rows are not merged
 			at, _ := firstOf(as, bs)
 			if len(as) > 0 && bytes.Equal(as[0].From, at) {
 				d.A.take(as[0])
@@ -183,7 +191,8 @@ func CompareRanges(a, b Ranges, fn func(RangeDiff)) {
 	}
 }
 
-// folded is the list without the empty range in front of a row that From names exactly.
+// normalized returns the list without the empty first range that results when a range starts
+// exactly at From.
 func (r Ranges) folded() []Range {
 	if len(r.List) < 2 || !bytes.Equal(r.List[0].From, r.List[1].From) {
 		return r.List
@@ -193,7 +202,7 @@ func (r Ranges) folded() []Range {
 	return list
 }
 
-// firstOf returns the first key at which a range of either list begins, and whether one of both does.
+// firstOf returns the smallest start key in either list, and whether both lists have it.
 func firstOf(a, b []Range) (key []byte, both bool) {
 	switch {
 	case len(a) == 0 && len(b) == 0:
@@ -210,8 +219,8 @@ func firstOf(a, b []Range) (key []byte, both bool) {
 	return b[0].From, false
 }
 
-// DigestRanges is Digest, with the ranges of the whole state from the same pass. That pass also
-// checks the rows of every key: see Inconsistencies.
+// DigestRanges is like Digest, but also computes the Ranges of the whole state in the same pass.
+// That pass also checks the rows of every key; see Inconsistencies.
 func (sn *Snapshot) DigestRanges(ctx context.Context, rate int64) (Digest, Ranges, error) {
 	if sn.sn == nil {
 		return Digest{}, Ranges{}, fmt.Errorf("digest: %w", ErrClosed)
@@ -237,7 +246,8 @@ func (sn *Snapshot) DigestRanges(ctx context.Context, rate int64) (Digest, Range
 // Inconsistencies returns what DigestRanges has found.
 func (sn *Snapshot) Inconsistencies() []Inconsistency { return sn.inconsistent }
 
-// Ranges reads the rows of [from, to) at no more than rate bytes per second (0 = as fast as it can).
+// Ranges computes the range digests of [from, to), reading at most rate bytes per second (0 means
+// no limit).
 func (sn *Snapshot) Ranges(ctx context.Context, rate int64, from, to []byte) (Ranges, error) {
 	if sn.sn == nil {
 		return Ranges{}, fmt.Errorf("digest: %w", ErrClosed)
@@ -262,7 +272,8 @@ func (sn *Snapshot) Ranges(ctx context.Context, rate int64, from, to []byte) (Ra
 	return r.Ranges, nil
 }
 
-// DescribeRow says in words what a row of the state is about, for people; bound "" is either end.
+// DescribeRow returns a human-readable description of a row key. An empty key stands for an open
+// bound.
 func DescribeRow(key []byte) string {
 	if len(key) == 0 {
 		return "the beginning"

@@ -33,7 +33,8 @@ func sortedKeys(rows map[string]string) []string {
 	return keys
 }
 
-// Whatever two states hold, narrowing down names exactly the rows that differ, within bounds.
+// For any two states, repeated comparison of ranges finds exactly the rows that differ, within the
+// limits.
 func TestRangesNarrowDown(t *testing.T) {
 	seed := chance.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
@@ -119,7 +120,8 @@ func TestRangesBounded(t *testing.T) {
 	}
 }
 
-// A snapshot's ranges are those of its rows, the same for every history that led to them, and come from the pass that makes the digest.
+// A snapshot's ranges depend only on its rows, not on their history, and are computed in the same
+// pass as the digest.
 func TestSnapshotRanges(t *testing.T) {
 	s := openTest(t, Options{})
 	c := &chain{t: t}
@@ -154,7 +156,7 @@ func TestSnapshotRanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	CompareRanges(r, all, func(d RangeDiff) { t.Errorf("a snapshot differs from itself at %q", d.From) })
-	// One row that is changed behind the store's back.
+	// Change one row directly in Pebble.
 	if err := s.db.Set(append([]byte{byte(layout.RowKey)}, "aaa"...), []byte("planted"), pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// A key whose new value is too large to be kept is forgotten all the same.
+// A cached key is invalidated even if its new value is too large to cache.
 func TestReadCacheForgetsLarge(t *testing.T) {
 	s := openTest(t, Options{CacheBytes: 4 << 20})
 	c := &chain{t: t}
@@ -27,7 +27,8 @@ func TestReadCacheForgetsLarge(t *testing.T) {
 	}
 }
 
-// Whoever has seen a commit, by any way of reading, or was told that it is applied, sees it in every later read: the cache never answers what was before.
+// Once any read has seen a commit, or Apply has returned for it, the cache never returns an older
+// value.
 func TestReadCacheIsNotStale(t *testing.T) {
 	s := openTest(t, Options{MemTableBytes: 64 << 10, CacheBytes: 16 << 20})
 	if s.reads == nil {
@@ -37,7 +38,7 @@ func TestReadCacheIsNotStale(t *testing.T) {
 	const keys = 8
 	ballast := make([]byte, s.staged.bytes+1)
 	key := func(i int) []byte { return fmt.Appendf(nil, "key %d", i%keys) }
-	var applied atomic.Int64 // key i%keys holds at least the newest i up to this one
+	var applied atomic.Int64 // every write up to this i is applied; write i goes to key i%keys
 	set := func(i int) {
 		write(t, s, c, func(x *Txn) error {
 			if i%500 == 499 {
@@ -51,7 +52,7 @@ func TestReadCacheIsNotStale(t *testing.T) {
 				}
 				return nil
 			}
-			if i%2 == 0 { // too large to be staged
+			if i%2 == 0 { // too large for the write buffer
 				if err := x.Set([]byte("ballast"), ballast, 0); err != nil {
 					return err
 				}

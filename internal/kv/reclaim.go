@@ -9,8 +9,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Reclaim has the state's files give back the room of what was removed, which Pebble by itself does only when it has a reason to write them anew. It goes through the keys in spans whose files have
-// about `room` bytes, because a span's old files are there until its new ones are whole.
+// Reclaim compacts the whole state to free the disk space of deleted data, which Pebble otherwise
+// keeps until it rewrites those files. It works in key ranges of about room bytes each, because the
+// old files of a range remain until the new ones are complete.
 func (s *Store) Reclaim(ctx context.Context, room int64) error {
 	if err := s.Flush(); err != nil {
 		return err

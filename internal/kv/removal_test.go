@@ -8,7 +8,8 @@ import (
 	"repld/wal"
 )
 
-// However large a collection is, the record that removes its key says only that its rows are garbage: each range delete would make the next reader order all of them anew.
+// Deleting a collection of any size only marks its rows as garbage. A range deletion would force
+// the next reader to sort all range deletions again.
 func TestRemovalIsShort(t *testing.T) {
 	s := openTest(t, Options{})
 	q := s.NewSequencer()

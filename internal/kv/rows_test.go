@@ -17,7 +17,7 @@ import (
 	"repld/wal"
 )
 
-// shelf is what a key holds in the model: a string, or a collection with rows.
+// rowsModelEntry is the expected value of a key: a string, or a collection with rows.
 type shelf struct {
 	text string
 	rows map[string]string // nil: a string
@@ -81,7 +81,7 @@ func (m shelves) check(t *testing.T, v View, what string) {
 	}
 }
 
-// change does something to a key, in the Txn and in the model.
+// change performs a random operation on a key in both the Txn and the model.
 func (m shelves) change(t *testing.T, rng *rand.Rand, x *Txn) {
 	t.Helper()
 	must := func(err error) {
@@ -139,8 +139,9 @@ func (m shelves) change(t *testing.T, rng *rand.Rand, x *Txn) {
 	}
 }
 
-// TestRows: what a write sees of collections is every earlier write, applied or not; what a reader sees is the applied state; what a crash leaves is an earlier one, and the log makes the rest
-// of it. Nothing is left of collections that have gone.
+// TestRows checks collections against a model. A write sees every earlier write, and a reader sees
+// the applied state. A crash leaves an earlier state, from which the log restores the rest. Deleted
+// collections leave no rows.
 func TestRows(t *testing.T) {
 	seeds := uint64(20)
 	if testing.Short() {

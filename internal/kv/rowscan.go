@@ -11,18 +11,22 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Rows are the rows of one collection, named by what stands behind their id. A View and a Txn have them.
+// Rows provides read access to the rows of collections. A row's name is the part of its key after
+// the collection ID. View and Txn implement it.
 type Rows interface {
-	// Row returns what a row holds, false if it is not there. The value is valid until the next call.
+	// Row returns the value of a row, or false if it does not exist. The value is valid until the
+	// next call.
 	Row(id ID, name []byte) (value []byte, ok bool, err error)
-	// ScanRows walks the rows from one name to another, which is exclusive. What is written after the call is not seen; the iterator must be closed.
+	// ScanRows returns an iterator over the rows with names in [from, to). It does not see later
+	// writes, and must be closed.
 	ScanRows(id ID, from, to []byte, reverse bool) *RowIterator
 }
 
-// RowIterator walks rows; it starts before the first. It lays newer rows over older ones.
+// RowIterator merges rows from several sources; newer versions hide older ones. It is initially
+// positioned before the first row.
 type RowIterator struct {
 	sources []rowSource // the newest first
-	on      []bool      // that stand on a row which was not returned yet
+	on      []bool      // per source: it is on a row that was not returned yet
 	over    []bool
 	reverse bool
 	head    int // bytes before the name
@@ -32,7 +36,7 @@ type RowIterator struct {
 	leave   func()
 }
 
-// Next moves to the next row; false at the end or after an error.
+// Next advances to the next row. It returns false at the end or after an error.
 func (it *RowIterator) Next() bool {
 	for it.err == nil {
 		best := -1
@@ -56,14 +60,14 @@ func (it *RowIterator) Next() bool {
 			return false
 		}
 		key, value, deleted := it.sources[best].row()
-		for i, s := range it.sources { // older versions are passed over
+		for i, s := range it.sources { // skip older versions
 			if it.on[i] && i != best {
 				if other, _, _ := s.row(); bytes.Equal(other, key) {
 					it.on[i] = false
 				}
 			}
 		}
-		it.on[best] = false // moves only on the next call, so that the row stays valid
+		it.on[best] = false // advance on the next call, so that the row stays valid
 		if !deleted {
 			it.key, it.value = key, value
 			return true
@@ -72,7 +76,7 @@ func (it *RowIterator) Next() bool {
 	return false
 }
 
-// before reports whether source i stands before source j in the direction of the walk.
+// before reports whether source i precedes source j in iteration order.
 func (it *RowIterator) before(i, j int) bool {
 	a, _, _ := it.sources[i].row()
 	b, _, _ := it.sources[j].row()
@@ -82,13 +86,13 @@ func (it *RowIterator) before(i, j int) bool {
 	return bytes.Compare(a, b) < 0
 }
 
-// Name is the row's name, valid until the next call of Next or Close.
+// Name returns the row's name. It is valid until the next call to Next or Close.
 func (it *RowIterator) Name() []byte { return it.key[it.head:] }
 
-// Value is what the row holds, valid until the next call of Next or Close.
+// Value returns the row's value. It is valid until the next call to Next or Close.
 func (it *RowIterator) Value() []byte { return it.value }
 
-// Close releases the iterator and returns the error that ended the walk, if one did.
+// Close releases the iterator and returns the error that ended the iteration, if any.
 func (it *RowIterator) Close() error {
 	for _, s := range it.sources {
 		it.err = errors.Join(it.err, s.close())
@@ -101,11 +105,11 @@ func (it *RowIterator) Close() error {
 	return it.err
 }
 
-// pebbleSource walks Pebble.
+// pebbleSource is a rowSource that reads from Pebble.
 type pebbleSource struct {
 	it      *pebble.Iterator
 	reverse bool
-	calls   int // of next
+	calls   int // number of calls to next
 	from    []byte
 	litter  *litter
 }
@@ -137,7 +141,8 @@ func (s *pebbleSource) close() error {
 	return nil
 }
 
-// scan walks rows of the applied state, under what stands in over, the newest first. r is a snapshot, or nil for the newest state.
+// scan iterates over the applied state, overlaid with the trees in over (newest first). r is a
+// snapshot, or nil for the latest state.
 func (s *Store) scan(r pebble.Reader, rows rowRange, head int, over ...*rowTree) *RowIterator {
 	it := &RowIterator{reverse: rows.reverse, head: head}
 	if it.err = s.enter(); it.err != nil {
@@ -145,7 +150,7 @@ func (s *Store) scan(r pebble.Reader, rows rowRange, head int, over ...*rowTree)
 	}
 	it.leave = s.gate.leave
 	if r == nil {
-		r, over = s.db, append(over, s.staged.trees()...) // first these: what drains meanwhile is in both
+		r, over = s.db, append(over, s.staged.trees()...) // capture the write buffer first, so that a concurrent drain cannot hide rows
 	}
 	for _, tree := range over {
 		if tree != nil && tree.Len() > 0 {
@@ -163,13 +168,14 @@ func (s *Store) scan(r pebble.Reader, rows rowRange, head int, over ...*rowTree)
 	return it
 }
 
-// rangeOf is the range of a collection's rows between two names.
+// rangeOf returns the key range for a collection's rows with names in [from, to), and the length of
+// the key prefix before the name.
 func rangeOf(id ID, from, to []byte, reverse bool) (rowRange, int) {
 	lower := layout.AppendRow(nil, id, from)
 	return rowRange{from: lower, to: layout.AppendRow(nil, id, to), reverse: reverse}, len(lower) - len(from)
 }
 
-// row appends what a row of the newest applied state holds to buf.
+// row appends the latest applied value of a row to buf.
 func (s *Store) row(key, buf []byte) (value []byte, ok bool, err error) {
 	value, present, known := s.staged.get(key, buf)
 	if known {

@@ -9,18 +9,19 @@ import (
 	"repld/wal"
 )
 
-// rowTree holds the newest of some rows in their order, those that were removed as well: they hide older ones.
+// rowTree is an ordered map of the latest versions of rows. It includes tombstones, which hide
+// older versions.
 type rowTree = btreemap.BTreeMap[[]byte, rowValue]
 
 type rowValue struct {
 	value   []byte
-	lsn     wal.LSN // of the record that left it so; only the overlay looks at it
+	lsn     wal.LSN // record that wrote this version; used only by the overlay
 	deleted bool
 }
 
 func newRowTree() *rowTree { return btreemap.New[[]byte, rowValue](16, bytes.Compare) }
 
-// clearUsers removes all rows but scripts, which a Clear leaves.
+// clearUserRows removes all rows except scripts, which survive a Clear.
 func clearUsers(t *rowTree) {
 	var scripts []treeRow
 	t.AscendFunc(btreemap.GE([]byte{byte(layout.RowScript)}), btreemap.LT([]byte{byte(layout.RowScript) + 1}), func(key []byte, v rowValue) bool {
@@ -33,26 +34,27 @@ func clearUsers(t *rowTree) {
 	}
 }
 
-// rowRange are the rows in [from, to), whole Pebble keys, in either direction.
+// rowRange is a range [from, to) of full Pebble keys and a scan direction.
 type rowRange struct {
 	from, to []byte
 	reverse  bool
 }
 
-// rowSource is one of the places that a scan looks into.
+// rowSource is one input of a RowIterator.
 type rowSource interface {
-	// next moves to the next row; false at the end or after an error.
+	// next advances to the next row. It returns false at the end or after an error.
 	next() bool
 	row() (key, value []byte, deleted bool)
 	close() error
 }
 
-// treeSource walks a tree, which must not change meanwhile. It takes rows in lots, so that each costs little.
+// treeSource is a rowSource that reads a tree, which must not change meanwhile. It fetches rows in
+// batches to amortize the cost of seeking.
 type treeSource struct {
 	tree *rowTree
 	rows rowRange
 	lot  []treeRow
-	few  [2]treeRow // the first lot: most walks want the first row or two
+	few  [2]treeRow // most scans need only the first row or two
 	at   int
 	over bool
 }

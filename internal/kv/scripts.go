@@ -9,16 +9,18 @@ import (
 	"repld/wal"
 )
 
-// KeptScripts is how many scripts are kept of those that came with a number; then the oldest one goes.
+// MaxEvictableScripts limits the number of scripts that are not permanent. Beyond it, the oldest
+// one is evicted.
 const KeptScripts = 500
 
-// Script returns the source of a script, ok false if it is not known. It is valid until the next call.
+// Script returns the source of a script, or false if it is unknown. The source is valid until the
+// next call.
 func (v *ReadView) Script(sha [layout.SHABytes]byte) (source []byte, ok bool, err error) {
 	value, ok, err := v.raw(layout.ScriptRow(sha))
 	return layout.ScriptSource(value), ok, err
 }
 
-// raw returns what a row holds, valid until the next call.
+// raw returns the value of a row. The value is valid until the next call.
 func (v *ReadView) raw(row []byte) (value []byte, ok bool, err error) {
 	if v.err != nil {
 		return nil, false, v.err
@@ -31,18 +33,19 @@ func (v *ReadView) raw(row []byte) (value []byte, ok bool, err error) {
 	return v.row, ok, err
 }
 
-// Script is that of a View.
+// Script implements View.
 func (t *Txn) Script(sha [layout.SHABytes]byte) (source []byte, ok bool, err error) {
 	value, ok, err := t.get(layout.ScriptRow(sha))
 	return layout.ScriptSource(value), ok, err
 }
 
-// MayKeepScripts reports whether KeepScript would be taken: not while a node could not read it.
+// CanStoreScripts reports whether StoreScript is allowed. It is not while some node cannot read the
+// record format.
 func (t *Txn) MayKeepScripts() bool {
 	return t.two || t.q.two || t.q.allow == nil || t.q.allow() == nil
 }
 
-// KeepScript makes a script part of the state: for good, or as one of the newest KeptScripts.
+// StoreScript stores a script in the state, either permanently or subject to MaxEvictableScripts.
 func (t *Txn) KeepScript(sha [layout.SHABytes]byte, source []byte, forGood bool) error {
 	number := ID(0)
 	if !forGood {
@@ -85,7 +88,7 @@ func (t *Txn) dropOldest() error {
 	return t.deleteRaw(oldest)
 }
 
-// DropScripts forgets all scripts.
+// DropScripts deletes all scripts.
 func (t *Txn) DropScripts() error {
 	return t.deleteScripts('s', func([]byte) bool { return true })
 }

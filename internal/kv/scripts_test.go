@@ -8,7 +8,7 @@ import (
 	"repld/wal"
 )
 
-// TestScriptsStayInAFlush: a FLUSHALL that is in flight hides no script that is in flight as well, before it in the same record or in an earlier one.
+// An in-flight FLUSHALL does not hide an in-flight script from the same record or an earlier one.
 func TestScriptsStayInAFlush(t *testing.T) {
 	s := openTest(t, Options{})
 	q := s.NewSequencer()

@@ -7,15 +7,17 @@ import (
 	iofs "io/fs"
 )
 
-// Scrub reads every block of every table of the open state and checks its checksum, whether or not anybody would read it. pace is called before each table with
-// its size, and may wait. Tables that a compaction removes meanwhile are passed over. The error is ErrCorrupt for the first damaged table, pace's or the context's.
+// Scrub verifies the checksum of every block in every table of the open state, including blocks
+// that no read would touch. It calls pace with the size of each table before reading it; pace may
+// block. Tables that a compaction removes meanwhile are skipped. Scrub returns ErrCorrupt for the
+// first damaged table, or the error from pace or ctx.
 func (s *Store) Scrub(ctx context.Context, pace func(context.Context, int) error) error {
 	if err := s.enter(); err != nil {
 		return fmt.Errorf("scrub: %w", err)
 	}
 	v := verifier{ctx: ctx, fs: s.o.FS, dir: s.o.Dir, db: s.db}
 	tables, err := v.tables()
-	s.gate.leave() // the files are read apart from Pebble: a long scrub holds nobody up
+	s.gate.leave() // the files are read directly, so a long scrub blocks nothing
 	if err != nil {
 		return fmt.Errorf("scrub: %w", err)
 	}

@@ -13,29 +13,31 @@ import (
 	"repld/wal"
 )
 
-// Sequencer evaluates writes, one record after the other, against the applied state plus the effects of the records in
-// flight. There is at most one for a Store. All its calls and those of its Txn are made under the group's sequencer lock.
+// Sequencer evaluates writes one record at a time, against the applied state plus the effects of
+// the records in flight. A Store has at most one. Callers of its methods, and of those of its Txn,
+// must hold the group's sequencer lock.
 type Sequencer struct {
 	s       *Store
 	over    overlay
 	recent  *cache.Recent
 	sieve   cache.Sieve
-	keys    [layout.Spaces]int64 // numbers of keys after the newest record in flight
-	places  layout.Places        // of the databases after it
-	next    ID                   // that the next collection gets, after it
-	two     bool                 // there was a record of KindEffects2
+	keys    [layout.Spaces]int64 // key counts, including records in flight
+	places  layout.Places        // including records in flight
+	next    ID                   // next collection ID, including records in flight
+	two     bool                 // a KindEffects2 record has been written
 	allow   func() error
-	wasted  bool      // there may be collections that no key holds any more
-	uploads []*Upload // whose rows no key has yet
+	wasted  bool      // unreferenced collections may exist
+	uploads []*Upload // uploads whose rows no key owns yet
 	txn     Txn
-	few     int64  // keys that Empty removes one by one
-	swept   []byte // the last row that Abandoned returned; nil: begin anew
+	few     int64  // most keys that FlushDB deletes individually
+	swept   []byte // last row that Abandoned returned; nil restarts the scan
 	touched func(db int, key []byte, how Touch)
 
 	expiring, expiringOthers, expiringFields, expiringResults expiryIndex
 }
 
-// What a Sequencer takes, beside the cache, for what it knows of recently used keys: a part of CacheBytes, at most enough for 1.8 million keys.
+// A Sequencer's MetaCache takes a fraction of CacheBytes in addition to the read caches. The
+// maximum is enough for 1.8 million keys.
 const (
 	recentShare    = 4
 	maxRecentBytes = 14 << 20
@@ -52,10 +54,13 @@ func (s *Store) NewSequencer() *Sequencer {
 	return q
 }
 
-// Touched sets the hook that Txn.Commit calls for each key that the record changed, and without a key for what happened to a whole database. It is for WATCH, and for who waits for a key. key is valid during the call.
+// OnTouch sets the hook that Txn.Commit calls for each changed key, and with a nil key for a change
+// to a whole database. WATCH and blocking commands use it. key is valid only during the call.
 func (q *Sequencer) Touched(fn func(db int, key []byte, how Touch)) { q.touched = fn }
 
-// Allow sets what is asked before the first record of KindEffects2 is written: an error refuses it. From then on no older program can read the state or the log.
+// SetFormatGate sets a check that runs before the first KindEffects2 record is written. If it
+// returns an error, the record is rejected. Once such a record exists, older versions cannot read
+// the state or the log.
 func (q *Sequencer) Allow(fn func() error) { q.allow = fn }
 
 // Begin starts the evaluation of one record at time now. Commit or Abort must end it before the next Begin.
@@ -69,17 +74,18 @@ func (q *Sequencer) Begin(now time.Time) *Txn {
 	return t
 }
 
-// Applied tells that every record up to lsn is in Pebble: Apply has returned for it.
+// Applied notifies the Sequencer that Apply has returned for every record up to lsn.
 func (q *Sequencer) Applied(lsn wal.LSN) { q.over.drop(lsn) }
 
-// InFlight is the number of records that were committed to the overlay and are not applied yet.
+// InFlight returns the number of records in the overlay that are not applied yet.
 func (q *Sequencer) InFlight() int { return len(q.over.flights) - q.over.head }
 
-// flying reports whether a record in flight touches the key of a meta row.
+// keyInFlight reports whether a record in flight changes the given meta row.
 func (q *Sequencer) flying(row []byte) bool { return q.over.keys.get(row, q.recent.Hash(row)) != nil }
 
-// Expired returns the meta rows of up to limit keys, of all databases, that are due at now by the expiry indexes of the applied state, and that no record in flight has
-// touched. They are candidates: Txn.DeleteExpired decides again when it deletes them.
+// Expired returns the meta rows of up to limit keys, from all databases, that have expired at now
+// according to the applied state. It skips keys that a record in flight has changed. The rows are
+// only candidates: Txn.DeleteExpired checks again.
 func (q *Sequencer) Expired(now time.Time, limit int) (rows [][]byte, err error) {
 	if q.over.cleared != 0 {
 		return nil, nil
@@ -99,7 +105,7 @@ func (q *Sequencer) Expired(now time.Time, limit int) (rows [][]byte, err error)
 	return rows, err
 }
 
-// expires notes that a key expires whose meta row is of that class.
+// trackExpiry lowers the earliest known expiry time for meta rows of the given class.
 func (q *Sequencer) expires(class layout.Row, at int64) {
 	x := &q.expiring
 	if class == layout.RowOtherKey {
@@ -108,27 +114,32 @@ func (q *Sequencer) expires(class layout.Row, at int64) {
 	x.soonest = min(x.soonest, at)
 }
 
-// MayExpire reports whether Expired or DueFields would read anything at keys, or ExpiredResults at results.
+// MayExpire reports whether an expiry index needs a scan: by Expired or ExpiringHashes at the time
+// keys, or by ExpiredResults at the time results.
 func (q *Sequencer) MayExpire(keys, results time.Time) bool {
 	return q.NextExpiry() <= keys.UnixMilli() || q.expiringResults.soonest <= results.UnixMilli()
 }
 
-// NextExpiry is the time, in unix milliseconds, before which no key and no field is due.
+// NextExpiry returns a time, in Unix milliseconds, before which no key or field expires.
 func (q *Sequencer) NextExpiry() int64 {
 	return min(q.expiring.soonest, q.expiringOthers.soonest, q.expiringFields.soonest)
 }
 
-// expiryIndex is an index of what expires: rows with the time behind their class, and then a name.
+// expiryIndex is the scan state of one expiry index. Index keys consist of the row class, the
+// expiry time and a name.
 type expiryIndex struct {
 	index   layout.Row
-	soonest int64 // no row is before it, unix milliseconds
+	soonest int64 // lower bound on the times in the index, in Unix milliseconds
 }
 
-// dueAhead is how far ahead an expiry index is looked through, in milliseconds: a state in which nothing expires is walked once in that time. Not further, because a key whose expiry is put off again and again, as a
-// session's, leaves a tombstone each time, and a walk passes over all up to the next row.
+// expiryLookahead is how far past the current time an expiry index is scanned, in milliseconds. If
+// nothing expires, there is one scan per such interval. It is short because each renewal of a TTL,
+// as for a session, leaves a tombstone, and a scan must skip all tombstones up to the next live
+// row.
 const dueAhead = 1000
 
-// due returns up to limit names of an expiry index that are due at now and not flying, that is touched by a record in flight. Until soonest nothing is read.
+// scanExpired returns up to limit names from an expiry index that have expired at now and that no
+// record in flight changes. It reads nothing before the time x.soonest.
 func (q *Sequencer) due(x *expiryIndex, now time.Time, limit int, flying func([]byte) bool) ([][]byte, error) {
 	nowMs := now.UnixMilli()
 	if x.soonest > nowMs || limit <= 0 {
@@ -150,7 +161,7 @@ func (q *Sequencer) due(x *expiryIndex, now time.Time, limit int, flying func([]
 	x.soonest = nowMs + dueAhead
 	for ok := it.First(); ok && len(names) < limit; ok = it.Next() {
 		at, name := layout.SplitExpiryRow(it.Key())
-		x.soonest = min(x.soonest, at) // the rows before the first are gone: the next scan need not pass over their tombstones
+		x.soonest = min(x.soonest, at) // start the next scan here, after the tombstones
 		if at > nowMs {
 			break
 		}

@@ -112,8 +112,8 @@ func TestIterMerges(t *testing.T) {
 	}
 }
 
-// TestExpiry: expired keys are hidden, deleting one is no deletion to the caller but one to the state, and a key that was
-// written again is not a candidate for expiry.
+// Expired keys are hidden. Deleting one removes it from the state but reports that it did not
+// exist. A rewritten key is not a candidate for expiry.
 func TestExpiry(t *testing.T) {
 	q := newSeq(t)
 	q.record(t0, func(x *Txn) {
@@ -151,7 +151,7 @@ func TestExpiry(t *testing.T) {
 	if n, _ := v.Len(); n != 3 {
 		t.Errorf("Len = %d, want 3", n)
 	}
-	q.record(later, func(x *Txn) { // an earlier expiry than all that was seen
+	q.record(later, func(x *Txn) { // earlier than any expiry seen so far
 		mustSet(t, x, "early", "1", ms(time.Millisecond))
 		if ok, err := x.DeleteExpired(keyRow([]byte("b"))); ok || err != nil {
 			t.Errorf("DeleteExpired of a live key: %v %v", ok, err)
@@ -166,7 +166,7 @@ func TestExpiry(t *testing.T) {
 	}
 }
 
-// TestExpiryInFlight: a scan of the index must not skip a row that was on its way while it ran.
+// The expiry scan must not skip an index row that was in flight during an earlier scan.
 func TestExpiryInFlight(t *testing.T) {
 	q := newSeq(t)
 	q.record(t0, func(x *Txn) { mustSet(t, x, "late", "1", ms(time.Hour)) })
@@ -197,7 +197,7 @@ func TestTouched(t *testing.T) {
 	}
 }
 
-// TestClearInFlight: after a Clear in flight nothing of Pebble is seen, and what was written since stays when it is applied.
+// An in-flight Clear hides all keys in Pebble, and later writes survive when it is applied.
 func TestClearInFlight(t *testing.T) {
 	q := newSeq(t)
 	q.record(t0, func(x *Txn) { mustSet(t, x, "old", "1", ms(time.Hour)) })
@@ -233,13 +233,14 @@ func TestClearInFlight(t *testing.T) {
 	}
 }
 
-// TestAliases: values that the Txn returned may be arguments, and appending to them does not reach into the state.
+// Values returned by the Txn may be passed back as arguments, and appending to them does not modify
+// the state.
 func TestAliases(t *testing.T) {
 	q := newSeq(t)
 	q.record(t0, func(x *Txn) { mustSet(t, x, "base", "0123456789", 0) })
 	q.apply()
 	q.record(t0, func(x *Txn) {
-		for i := range 40 { // over several arrays of the payload
+		for i := range 40 { // enough to reallocate the payload several times
 			e, ok, err := x.Get([]byte("base"))
 			if !ok || err != nil {
 				t.Fatal(ok, err)
@@ -282,7 +283,7 @@ func TestTxnLimits(t *testing.T) {
 	}
 }
 
-// A record does not grow past what the log takes, however many writes are in it.
+// A record never exceeds the log's size limit, however many writes it contains.
 func TestRecordLimit(t *testing.T) {
 	s := openTest(t, Options{MaxRecordBytes: 10_000})
 	x := s.NewSequencer().Begin(t0)
@@ -296,7 +297,7 @@ func TestRecordLimit(t *testing.T) {
 	}
 }
 
-// TestPin: a pinned view reads several keys of one state.
+// A pinned view reads all keys from the same state.
 func TestPin(t *testing.T) {
 	s := openTest(t, Options{})
 	c := &chain{t: t}

@@ -2,19 +2,19 @@ package kv
 
 import "repld/internal/kv/layout"
 
-// Setting returns the value of a setting, ok false if nobody has set it.
+// Setting returns the value of a setting, or false if it is not set.
 func (v *ReadView) Setting(name string) (value string, ok bool, err error) {
 	b, ok, err := v.raw(layout.SettingRow(name))
 	return string(layout.ScriptSource(b)), ok, err
 }
 
-// Setting is that of a ReadView, with what is on its way into the state.
+// Setting is like ReadView.Setting, but also sees changes that are not applied yet.
 func (t *Txn) Setting(name string) (value string, ok bool, err error) {
 	b, ok, err := t.get(layout.SettingRow(name))
 	return string(layout.ScriptSource(b)), ok, err
 }
 
-// KeepSetting makes a setting part of the state.
+// StoreSetting stores a setting in the state.
 func (t *Txn) KeepSetting(name, value string) error {
 	return t.setRaw(layout.SettingRow(name), append([]byte{0}, value...))
 }

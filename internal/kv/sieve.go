@@ -10,13 +10,15 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// The sieve has room for so many keys at least, and a filter of it takes this part of CacheBytes at most.
+// The Bloom filter is sized for at least bloomMinKeys keys. Each of its bit arrays takes at most
+// CacheBytes/bloomDivisor bytes.
 const (
 	sieveLeast = 256 << 10
 	sieveShare = 32
 )
 
-// tendSieve is called when a record begins, before it has changed anything.
+// maintainBloom starts or completes a rebuild of the Bloom filter when needed. It must be called
+// before the current record changes anything.
 func (q *Sequencer) tendSieve() {
 	if q.sieve.Due() && q.sieve.Tend(q.txn.total(), q.walkKeys) {
 		for p := range q.over.keys.all {
@@ -25,7 +27,7 @@ func (q *Sequencer) tendSieve() {
 	}
 }
 
-// walkKeys tells of every key that is applied. Writes go on meanwhile.
+// walkKeys calls found for every applied key. Writes continue meanwhile.
 func (q *Sequencer) walkKeys(found func(cache.Hash)) (err error) {
 	defer procs.Busy()()
 	err = q.s.settle()
@@ -37,10 +39,12 @@ func (q *Sequencer) walkKeys(found func(cache.Hash)) (err error) {
 	return err
 }
 
-// walkedAtOnce is for how many keys a walk keeps the state from being closed, and its old files from going.
+// keysPerIterator limits the keys that walkKeys reads with one iterator, because an open iterator
+// blocks Close and pins obsolete files.
 const walkedAtOnce = 4096
 
-// walkSome returns where to go on, nil at the end.
+// walkKeyBatch reads up to keysPerIterator keys. It returns the key at which to resume, or nil at
+// the end.
 func (q *Sequencer) walkSome(from, to []byte, found func(cache.Hash)) (next []byte, err error) {
 	if err := q.s.enter(); err != nil {
 		return nil, err

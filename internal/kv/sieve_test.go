@@ -11,11 +11,12 @@ import (
 	"repld/wal"
 )
 
-// The sieve hides no key, whether that was in Pebble, staged or in flight when a walk began, or came later; and it does spare the look for most others.
+// The Bloom filter rejects most missing keys and has no false negatives, whether a key was in
+// Pebble, buffered or in flight when a rebuild began, or was written later.
 func TestSieve(t *testing.T) {
 	s := openTest(t, Options{})
 	q, log, rng := s.NewSequencer(), chain{t: t}, rand.New(rand.NewPCG(1, 2))
-	q.sieve.Least, q.recent = 64, cache.NewRecent(0) // which would know them all
+	q.sieve.Least, q.recent = 64, cache.NewRecent(0) // a normal MetaCache would answer for all keys
 	type name struct{ db, n int }
 	there, flying, asked, spared := map[name]bool{}, []*wal.Frame(nil), 0, 0
 	for step := range 20_000 {
@@ -49,7 +50,7 @@ func TestSieve(t *testing.T) {
 			q.Applied(log.end.LSN)
 			flying = nil
 		}
-		runtime.Gosched() // for the walk
+		runtime.Gosched() // let the rebuild run
 		if step%100 == 0 {
 			for range len(there) {
 				q.sieve.Missed()
@@ -61,7 +62,7 @@ func TestSieve(t *testing.T) {
 	}
 }
 
-// A walk finds more keys than it takes at once, and one that fails leaves no filter.
+// A rebuild covers more keys than one iterator reads, and a failed rebuild installs no filter.
 func TestSieveWalk(t *testing.T) {
 	s := openTest(t, Options{})
 	c := &clerk{chain{t: t}, s, s.NewSequencer()}

@@ -8,44 +8,51 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// staging holds the newest effects: they are visible, and not in Pebble yet. An operation costs Pebble a search through a memtable of some hundred thousand rows, several microseconds when other work has
-// emptied the processor's caches since the last one. So clients are answered once their effects are here, and Pebble gets thousands of operations at a time, in the order of their keys, the newest one of each
-// row only, on a goroutine that nobody waits for.
+// writeBuffer holds the latest effects, which are visible but not yet in Pebble.
 //
-//	Apply ─> fills ──(full)──> drains ─> Pebble          a point read looks into fills, then drains, then Pebble
+// Each operation costs Pebble a search in a memtable of several hundred thousand rows, which takes
+// microseconds with cold CPU caches. Clients therefore get their reply as soon as their effects are
+// buffered. A background goroutine passes thousands of operations at a time to Pebble, sorted by
+// key and with only the latest one for each row.
 //
-// Whoever reads Pebble in another way (ranges, snapshots, checkpoints) calls Store.settle first.
+// The buffer has two stages. One fills while the other drains:
+//
+//	Apply ─> fills ──(full)──> drains ─> Pebble
+//
+// A point read checks them in that order. Any other read of Pebble (range scan, snapshot,
+// checkpoint) must call Store.drainBuffer first.
 type staging struct {
 	seed       maphash.Seed
-	operations int         // that a stage holds
-	bytes      int         // that a stage holds
-	some       atomic.Bool // false: all that is visible is in Pebble
+	operations int         // capacity of a stage in operations
+	bytes      int         // capacity of a stage in bytes
+	some       atomic.Bool // false if all visible effects are in Pebble
 
 	mu struct {
-		sync.RWMutex // held for moments
+		sync.RWMutex // held only briefly
 		fills        *stage
-		drains       *stage // nil: none
+		drains       *stage // nil if no stage is draining
 	}
 
-	// Of who holds Store.apply.
-	drained chan struct{} // closed when the stage that drains last is in Pebble; nil: there was none
-	turns   uint64        // stages that have begun to drain
-	spare   *stage        // nil until the first one drains
+	// The following fields are protected by Store.apply.
+	drained chan struct{} // closed when the latest drain completes; nil before the first
+	turns   uint64        // number of drains started
+	spare   *stage        // nil until the first drain
 }
 
 const (
 	stageOperations = 16384
 	stageBytes      = 2 << 20
-	// stageLeast is about what an operation takes at least.
+	// minOpBytes is the approximate minimum size of an operation.
 	stageLeast = 16
 )
 
-// stage is a batch of Pebble in the making, and where in it the newest operation of each row stands.
+// stage is one half of the write buffer: a Pebble batch under construction, and an index of the
+// latest operation on each row.
 type stage struct {
-	buf   []byte // operations in LSN order, behind room for the batch's header
+	buf   []byte // space for the batch header, then operations in LSN order
 	index []uint64
-	after gathered // the state after them; of who holds Store.apply
-	rows  *rowTree // those of collections, in order; nil: there are none
+	after gathered // the state after the operations; protected by Store.apply
+	rows  *rowTree // collection rows in key order; nil if there are none
 }
 
 func newStaging(bytes int) *staging {
@@ -63,12 +70,13 @@ func newStage(operations int) *stage {
 	return &stage{buf: make([]byte, layout.BatchHeader), index: make([]uint64, slots)}
 }
 
-// takes reports whether a stage is the place for ops: not if they are so many that they are a good batch by themselves, or what only Pebble understands.
+// accepts reports whether ops should be buffered. They go directly to Pebble if they are a large
+// batch already, or include a Clear or a mark.
 func (g *staging) takes(ops []byte, after *gathered) bool {
 	return len(ops) <= g.bytes && int(after.n) <= g.operations && !after.clears && len(after.marks) == 0
 }
 
-// full reports whether ops do not fit into the stage that fills any more.
+// full reports whether the filling stage has too little space for ops.
 func (g *staging) full(ops []byte, n uint32) bool {
 	st := g.mu.fills
 	return len(st.buf)+len(ops) > layout.BatchHeader+g.bytes || int(st.after.n+n) > g.operations
@@ -83,8 +91,8 @@ func (g *staging) add(ops []byte, after *gathered) {
 	at := len(st.buf)
 	st.buf = append(st.buf, ops...)
 	for rest := st.buf[at:]; len(rest) > 0; {
-		op, next, _ := layout.NextOperation(rest) // checked by gather
-		if op.Kind == layout.KindRangeDelete {    // of a collection: nobody can name its rows
+		op, next, _ := layout.NextOperation(rest) // validated by addToBatch
+		if op.Kind == layout.KindRangeDelete {    // deletes a collection that is already unreachable
 			rest = next
 			continue
 		}
@@ -101,7 +109,8 @@ func (g *staging) add(ops []byte, after *gathered) {
 	st.after.n, st.after.counts, st.after.nexts = n, counts, nexts
 }
 
-// order notes a row of a collection for scans. They outlive the stage, so it is copied.
+// addToTree makes a collection row visible to scans. It copies the row, because a scan can outlive
+// the stage.
 func (st *stage) order(op layout.Operation) {
 	if st.rows == nil {
 		st.rows = newRowTree()
@@ -111,7 +120,7 @@ func (st *stage) order(op layout.Operation) {
 	st.rows.ReplaceOrInsert(b[:n:n], rowValue{value: b[n:], deleted: op.Kind == layout.KindDelete})
 }
 
-// trees are the rows of collections that may not be in Pebble yet, the newest first. They stay as they are.
+// trees returns immutable copies of the buffered collection rows, newest first.
 func (g *staging) trees() []*rowTree {
 	if !g.some.Load() {
 		return nil
@@ -127,7 +136,9 @@ func (g *staging) trees() []*rowTree {
 	return trees
 }
 
-// slot is where the row stands in the index, or would: the upper half of its hash, and the offset of its newest operation in buf. Open addressing, linear probing.
+// slot returns the index slot that holds row, or the empty slot where it belongs. A slot contains
+// the upper half of the row's hash and the offset of its latest operation in buf. The index uses
+// open addressing with linear probing.
 func (st *stage) slot(hash uint64, row []byte) *uint64 {
 	mask := uint64(len(st.index) - 1)
 	for i := hash & mask; ; i = (i + 1) & mask {
@@ -143,7 +154,7 @@ func (st *stage) at(slot uint64) layout.Operation {
 	return op
 }
 
-// get appends what the row holds to buf. known is false when Pebble has to be asked.
+// get appends the buffered value of row to buf. If known is false, the caller must read Pebble.
 func (g *staging) get(row, buf []byte) (value []byte, present, known bool) {
 	if !g.some.Load() {
 		return buf, false, false
@@ -163,7 +174,8 @@ func (g *staging) get(row, buf []byte) (value []byte, present, known bool) {
 	return buf, false, false
 }
 
-// turnOver has another stage fill from now on; what filled until now is returned, to be drained. No other one drains.
+// rotate switches to the other stage and returns the previous one, which the caller must drain. No
+// drain may be in progress.
 func (g *staging) turnOver() *stage {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -177,7 +189,7 @@ func (g *staging) turnOver() *stage {
 	return g.mu.drains
 }
 
-// draining reports whether a stage is on its way into Pebble.
+// draining reports whether a stage is being written to Pebble.
 func (g *staging) draining() bool {
 	if g.drained == nil {
 		return false
@@ -190,7 +202,8 @@ func (g *staging) draining() bool {
 	}
 }
 
-// empty forgets the stage that drained: Pebble has it. buf is memory for its next operations.
+// finishDrain resets the draining stage once it is in Pebble. The stage reuses buf for its next
+// operations.
 func (g *staging) empty(buf []byte) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

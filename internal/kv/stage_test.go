@@ -8,7 +8,8 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// What is staged is read as it was put last, while the stage fills and while it drains; what was never put, or has left for Pebble, is not known.
+// The write buffer returns the latest value of a row while its stage fills or drains. Rows that
+// were never added, or are already drained, are unknown.
 func TestStaging(t *testing.T) {
 	type value struct {
 		text    string
@@ -76,7 +77,7 @@ func TestStaging(t *testing.T) {
 	}
 }
 
-// Whoever reads Pebble by ranges or from a snapshot sees what is staged, and a restart finds it after a flush.
+// Range scans and snapshots see buffered writes, and a flush makes those writes survive a restart.
 func TestSettle(t *testing.T) {
 	s := openTest(t, Options{})
 	c := &chain{t: t}

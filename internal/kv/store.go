@@ -18,7 +18,8 @@ import (
 	"repld/wal"
 )
 
-// Store is the open state of a group. Apply is for one goroutine; everything else may be called from any.
+// Store is the open state of a group. Apply must be called from a single goroutine; all other
+// methods are safe for concurrent use.
 type Store struct {
 	o      Options
 	db     *pebble.DB
@@ -27,12 +28,12 @@ type Store struct {
 
 	compactions *compactions.Scheduler
 	orders      *orders
-	watch       io.Closer // of the disk
+	watch       io.Closer // stops the disk health checks
 
 	applied atomic.Pointer[wal.Position]
-	keys    [layout.Spaces]atomic.Int64   // the rows 00 'n' at applied
-	places  atomic.Pointer[layout.Places] // the row 00 'd' at applied; nil while that changes
-	next    atomic.Uint64                 // the row 00 'i' at applied
+	keys    [layout.Spaces]atomic.Int64   // applied key counts (rows 00 'n')
+	places  atomic.Pointer[layout.Places] // applied row 00 'd'; nil while it changes
+	next    atomic.Uint64                 // next collection ID (applied row 00 'i')
 	two     atomic.Bool                   // a record of KindEffects2 was applied
 	records atomic.Uint64
 	commits atomic.Uint64
@@ -46,11 +47,11 @@ type Store struct {
 	clock   expiryClock
 	scripts atomic.Pointer[wal.Position] // see View.ScriptsVersion
 
-	apply struct { // held by who writes to Pebble, or has it written to
+	apply struct { // held to write to Pebble or to start a drain
 		turn.Mutex
-		raw   []byte        // of the frame that is
-		buf   []byte        // the batch being gathered
-		order layout.Sorter // of who writes
+		raw   []byte        // decoding buffer for the current frame
+		buf   []byte        // the batch being built
+		order layout.Sorter // used by the goroutine that writes to Pebble
 	}
 	closing struct {
 		sync.Mutex
@@ -59,8 +60,9 @@ type Store struct {
 	}
 }
 
-// Open opens the state in o.Dir, creating it at the zero position if there is none. The state is at some position at
-// which it once was, at or above every position that DurablyApplied has returned; the log must be applied from there.
+// Open opens the state in o.Dir, or creates an empty one at the zero position. The state reopens at
+// a previously applied position, no lower than any that DurablyApplied has returned. The caller
+// must replay the log from there.
 func Open(o Options) (*Store, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -91,7 +93,8 @@ func Open(o Options) (*Store, error) {
 	return s, nil
 }
 
-// load reads what is kept in memory: the applied position, the numbers of keys, and where databases stand.
+// load reads the system rows into memory: the applied position, the key counts and the database
+// mapping.
 func (s *Store) load() error {
 	sys, err := readSystem(s.db)
 	if err != nil {
@@ -108,7 +111,8 @@ func (s *Store) load() error {
 	return nil
 }
 
-// system is what the system rows say; all is zero in an empty state, but for the first id, which is 1, and the places of databases.
+// systemState holds the decoded system rows. In an empty state, next is 1, mapping is the default,
+// and all other fields are zero.
 type system struct {
 	pos    wal.Position
 	keys   [layout.Spaces]int64
@@ -117,7 +121,7 @@ type system struct {
 	two    bool
 }
 
-// total is the number of keys in all spaces.
+// total returns the number of keys in all keyspaces.
 func (sys *system) total() (n int64) {
 	for _, keys := range sys.keys {
 		n += keys
@@ -166,8 +170,8 @@ func readRow(r pebble.Reader, row string, decode func([]byte) error) error {
 	return errors.Join(decode(v), closer.Close())
 }
 
-// openPebble opens Pebble. When it is stopped on its way by a failed MANIFEST or directory, the call returns with the reason and Pebble stays as it is: the
-// process should end.
+// openPebble opens Pebble. If a failed MANIFEST write or directory sync parks Pebble, it returns
+// the reason and leaves Pebble blocked. The process should then exit.
 func openPebble(o Options, disk vfs.FS, h *health, c *compactions.Scheduler) (*pebble.DB, error) {
 	type opened struct {
 		db  *pebble.DB
@@ -196,10 +200,12 @@ func openPebble(o Options, disk vfs.FS, h *health, c *compactions.Scheduler) (*p
 	}
 }
 
-// stateFormat is raised by us alone, in a release whose predecessor reads it already: a state that has it once keeps it, and one step back has to stay possible. Pebble's newest rises with its releases.
+// stateFormat pins Pebble's format version, so that a Pebble upgrade does not change it. Raise it
+// only in a release whose predecessor can read the new format: a state cannot return to an older
+// format, and a downgrade by one release must stay possible.
 const stateFormat = pebble.FormatValueSeparation
 
-// pebbleOptions is what every way of opening a state shares.
+// pebbleOptions returns the options shared by all functions that open a state.
 func pebbleOptions(o Options, h *health) *pebble.Options {
 	p := &pebble.Options{
 		FS:                 o.FS,
@@ -207,12 +213,13 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 		FormatMajorVersion: stateFormat,
 		Logger:             pebbleLogger{h},
 		EventListener:      h.listener(),
-		// Pebble takes memtables (the one in use and one to use again, and those that wait) out of its cache.
+		// Pebble charges memtables (active, recycled and queued) to its cache.
 		CacheSize:    o.CacheBytes - o.readBytes() + 2*o.MemTableBytes,
 		MemTableSize: uint64(o.MemTableBytes),
-		// Memtables that wait for their flush hold writers back before memory runs out.
+		// Block writers before queued memtables exhaust memory.
 		MemTableStopWritesThreshold: o.MemTables,
-		// Compaction that lags costs reads; stopping writes for it would look like a dead disk (StallLimit).
+		// A compaction backlog only slows reads. Stopping writes for it would look like a failed
+		// disk (StallLimit).
 		L0CompactionThreshold: 2 * compactions.Shallow,
 		L0StopWritesThreshold: 1000,
 		LBaseMaxBytes:         1 << 30,
@@ -225,16 +232,17 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 	return p
 }
 
-// Applied is the position up to which the state holds the log's effects. It costs one atomic load.
+// Applied returns the position up to which the log has been applied. It costs one atomic load.
 func (s *Store) Applied() wal.Position { return *s.applied.Load() }
 
-// NewRecords reports whether a record of KindEffects2 was applied.
+// UsesFormatV2 reports whether a KindEffects2 record has been applied.
 func (s *Store) NewRecords() bool { return s.two.Load() }
 
-// Err is the reason given to OnFatal, nil while all is well.
+// Err returns the error passed to OnFatal, or nil if the state is healthy.
 func (s *Store) Err() error { return s.health.err() }
 
-// enter admits a call: not after Close, and not after a failure.
+// acquire takes a reference to Pebble, which the caller must release. It returns an error after
+// Close or after a failure.
 func (s *Store) enter() error {
 	if err := s.health.err(); err != nil {
 		return err
@@ -245,9 +253,12 @@ func (s *Store) enter() error {
 	return nil
 }
 
-// Close closes the state after waiting for its readers (ErrBusy when they outlast four times the StallLimit; it may be
-// called again). What was applied but not flushed is lost from the files and comes back from the log: call Flush before
-// for a quick start. After a failure it may leave Pebble open, because Pebble would not return; the process should end.
+// Close waits for readers and closes the state. If readers remain after four times StallLimit, it
+// returns ErrBusy and may be called again.
+//
+// Effects that were not flushed are lost and must be replayed from the log, so call Flush first for
+// a fast restart. After a failure, Close may leave Pebble open because closing it would hang. The
+// process should then exit.
 func (s *Store) Close() error {
 	s.closing.Lock()
 	defer s.closing.Unlock()

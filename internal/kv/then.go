@@ -5,23 +5,25 @@ import (
 	"repld/wal"
 )
 
-// Then has fn called when the record is in the log, with its LSN; with 0 if it has turned out to change nothing. If the record is given up fn is not called.
+// OnAppend registers fn to be called with the record's LSN once the record is in the log, or with 0
+// if the record changes nothing. fn is not called if the record is discarded.
 func (t *Txn) Then(fn func(wal.LSN)) { t.then = append(t.then, fn) }
 
-// tell calls what Then was given.
+// runAppendHooks calls the functions registered with OnAppend.
 func (t *Txn) tell(lsn wal.LSN) {
 	for _, fn := range t.then {
 		fn(lsn)
 	}
 }
 
-// DropDue removes key if its time is over, and reports whether it did.
+// DeleteIfExpired deletes key if it has expired, and reports whether it did.
 func (t *Txn) DropDue(key []byte) (bool, error) { return t.DeleteExpired(t.of(key)) }
 
-// Database is the one that Use chose.
+// Database returns the database selected by Use.
 func (t *Txn) Database() int { return t.db }
 
-// KeyOf is what a meta row, as Expired returns it, is about: NoDatabase if no key is.
+// KeyOf returns the database and key of a meta row from Expired. The database is NoDatabase if the
+// row's keyspace is no longer in use.
 func (t *Txn) KeyOf(row []byte) (database int, key []byte) {
 	s, key := layout.SplitKeyRow(row)
 	return t.places.Database(s), key

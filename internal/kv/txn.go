@@ -12,9 +12,10 @@ import (
 	"repld/wal"
 )
 
-// Txn evaluates one record: its reads see the record's own effects, then those of the records in flight, then the
-// applied state. An error of any method is final: the record must be aborted, and every later method returns it too.
-// Arguments may alias what the Txn has returned.
+// Txn evaluates one record. Its reads see the record's own effects, then those of the records in
+// flight, then the applied state. Errors are sticky: after a method fails, every later call returns
+// the same error and the record must be aborted. Arguments may alias slices that the Txn has
+// returned.
 type Txn struct {
 	q     *Sequencer
 	now   time.Time
@@ -22,54 +23,54 @@ type Txn struct {
 	open  bool
 	err   error
 
-	db     int           // the database that keys are looked for in
-	space  layout.Space  // which it has
-	places layout.Places // of all databases after the record
-	meta   []byte        // meta row of the key in question
+	db     int           // the selected database
+	space  layout.Space  // keyspace of db
+	places layout.Places // database mapping after this record
+	meta   []byte        // buffer for metaRow
 
 	payload layout.Payload
-	counts  []layout.Counted   // the numbers of keys after the record, of the spaces where that has changed
-	cleared bool               // by this record
-	changes []change           // by this record, one for a key, since its Clear
-	index   map[cache.Hash]int // into changes, once they are many
-	once    []ownOnce          // results by id, put or removed by this record
+	counts  []layout.Counted   // new key counts of the keyspaces where they changed
+	cleared bool               // this record has called Clear
+	changes []change           // one per key changed since this record's last Clear
+	index   map[cache.Hash]int // index into changes; see minIndexedChanges
+	once    []ownOnce          // results that this record stores or deletes
 
-	two    bool               // the record is one of KindEffects2
-	next   ID                 // that the next collection gets
-	rows   *rowTree           // of collections and garbage, as this record leaves them; nil until there were any
-	owners []owner            // of these collections
-	moves  []move             // of whole databases
-	second []byte             // the payload, if it is one of KindEffects2
+	two    bool               // the record needs KindEffects2
+	next   ID                 // next collection ID
+	rows   *rowTree           // changed collection and garbage rows; allocated lazily
+	owners []owner            // keys of the collections in rows
+	moves  []move             // changes to whole databases
+	second []byte             // buffer for a KindEffects2 payload
 	order  []layout.OrderedOp // scratch
 
-	row   []byte // of a collection, that is read
-	value []byte // what Get has returned last
-	fresh []byte // see Store.newest
+	row   []byte // buffer for the key of a collection row
+	value []byte // the value that Get returned last
+	fresh []byte // see Store.latestMeta
 
-	rowValue []byte // what Row has returned last
+	rowValue []byte // the value that Row returned last
 	uploads  []*Upload
 
-	then []func(wal.LSN) // see Then
+	then []func(wal.LSN) // see OnAppend
 
-	sweeps     bool     // the record removes rows that no key holds
+	sweeps     bool     // the record removes unreferenced rows
 	linearized bool     // see LinearizeExpiry
 	renewed    []uint64 // see mayRenew
 }
 
-// change is what a key holds after the record; its meta row and value lie in the payload.
+// change is the value of a key after the record. Its meta row and value point into the payload.
 type change struct {
 	row     []byte
 	hash    cache.Hash
 	entry   Entry
 	deleted bool
-	stale   bool // it had expired
+	stale   bool // the deleted key had already expired
 }
 
 func (c *change) is(row []byte, h cache.Hash) bool {
 	return c.hash == h && string(c.row) == string(row)
 }
 
-// indexFrom is the number of changes from which a map finds a key sooner than a loop.
+// minIndexedChanges is the number of changes at which a map becomes faster than a linear search.
 const indexFrom = 32
 
 func (t *Txn) begin(now time.Time) {
@@ -98,7 +99,7 @@ func (t *Txn) Use(db int) (was int) {
 // Len implements View.
 func (t *Txn) Len() (int64, error) { return t.keys(t.space), t.err }
 
-// keys is the number of keys in a space, as the record leaves it.
+// keyCount returns the number of keys in a keyspace, including this record's changes.
 func (t *Txn) keys(s layout.Space) int64 {
 	for i := range t.counts {
 		if t.counts[i].Space == s {
@@ -108,7 +109,7 @@ func (t *Txn) keys(s layout.Space) int64 {
 	return t.q.keys[s]
 }
 
-// count notes that a space has more keys, or fewer.
+// addKeyCount adjusts the key count of a keyspace.
 func (t *Txn) count(s layout.Space, more int64) {
 	for i := range t.counts {
 		if t.counts[i].Space == s {
@@ -119,7 +120,8 @@ func (t *Txn) count(s layout.Space, more int64) {
 	t.counts = append(t.counts, layout.Counted{Space: s, Keys: t.q.keys[s] + more})
 }
 
-// of is the meta row of a key in the database that is used, valid until the next call.
+// metaRow returns the Pebble key of the meta row for key in the selected database. It is valid
+// until the next call.
 func (t *Txn) of(key []byte) []byte {
 	t.meta = layout.AppendKeyRow(t.meta[:0], t.space, key)
 	return t.meta
@@ -140,7 +142,8 @@ func (t *Txn) Exists(key []byte) (bool, error) {
 	return present && !e.Expired(t.nowMs), err
 }
 
-// find looks a meta row up in the record's own effects and in the overlay. known means that Pebble need not be asked.
+// find looks up a meta row in the record's own effects and in the overlay. If known is false, the
+// caller must read the applied state.
 func (t *Txn) find(row []byte, h cache.Hash) (e Entry, present, known bool) {
 	if i, ok := t.own(row, h); ok {
 		c := &t.changes[i]
@@ -169,7 +172,7 @@ func (t *Txn) own(row []byte, h cache.Hash) (int, bool) {
 	return 0, false
 }
 
-// read returns what the key of a meta row holds, expired or not.
+// read returns the entry of a meta row, even if it has expired.
 func (t *Txn) read(row []byte) (Entry, bool, error) {
 	if t.err != nil {
 		return Entry{}, false, t.err
@@ -181,7 +184,7 @@ func (t *Txn) read(row []byte) (Entry, bool, error) {
 	return t.base(row, h, true)
 }
 
-// peek is read without the value.
+// peek is like read, but may omit the value.
 func (t *Txn) peek(row []byte) (Entry, bool, error) { return t.peekAt(row, t.q.recent.Hash(row)) }
 
 func (t *Txn) peekAt(row []byte, h cache.Hash) (e Entry, present bool, err error) {
@@ -198,7 +201,8 @@ func (t *Txn) peekAt(row []byte, h cache.Hash) (e Entry, present bool, err error
 	return t.base(row, h, false)
 }
 
-// base reads the applied state. The value is copied, if wanted, into a buffer that only the next read of a value overwrites.
+// readApplied reads a meta row from the applied state. If value is true, it copies the value into a
+// buffer that is valid until the next such read.
 func (t *Txn) base(row []byte, h cache.Hash, value bool) (Entry, bool, error) {
 	if err := t.q.s.enter(); err != nil {
 		return Entry{}, false, t.fail(err)
@@ -214,7 +218,7 @@ func (t *Txn) base(row []byte, h cache.Hash, value bool) (Entry, bool, error) {
 			e.Value = slices.Clip(e.Value)
 			return e, true, nil
 		}
-		if present, _, known := t.q.recent.Get(h); known && !present { // the scripts of queues ask for the same empty keys with each job
+		if present, _, known := t.q.recent.Get(h); known && !present { // job queue scripts read the same missing keys for every job
 			return Entry{}, false, nil
 		}
 	}
@@ -241,14 +245,14 @@ func (t *Txn) base(row []byte, h cache.Hash, value bool) (Entry, bool, error) {
 	return e, true, nil
 }
 
-// fail makes an error final: a record evaluated on half of what it should have seen must not reach the log.
+// fail makes err sticky, so that a record based on incomplete reads never reaches the log.
 func (t *Txn) fail(err error) error {
 	t.err = err
 	return err
 }
 
-// Effects is the payload of the record, nil when nothing changed: then there is nothing to append to the log, and Abort
-// ends the Txn. It is valid until Commit or Abort.
+// Effects returns the record's payload, which is valid until Commit or Abort. It returns nil if
+// nothing changed; the caller then appends nothing and calls Abort.
 func (t *Txn) Effects() []byte {
 	if t.err != nil {
 		return nil
@@ -259,11 +263,12 @@ func (t *Txn) Effects() []byte {
 		t.second = effects[:0]
 		return effects
 	}
-	keys := t.keys(0) // there were no others before the first record of KindEffects2
+	keys := t.keys(0) // only KindEffects2 records use other keyspaces
 	return t.payload.Finish(keys, keys != t.q.keys[0])
 }
 
-// Size is about how long Effects is, without the work of ordering them; 0 if and only if that is nil. It grows with each change.
+// Size estimates the length of Effects without sorting them. It grows with each change, and is 0
+// exactly when Effects would return nil.
 func (t *Txn) Size() int {
 	if t.err != nil || t.payload.N == 0 {
 		return 0
@@ -271,7 +276,8 @@ func (t *Txn) Size() int {
 	return len(t.payload.Buf)
 }
 
-// unnamed are the collections whose rows the record changes without a meta row that names them.
+// ownersWithoutMeta returns the collections whose rows the record changes without writing a meta
+// row that refers to them.
 func (t *Txn) unnamed() []owner {
 	return slices.DeleteFunc(slices.Clone(t.owners), func(o owner) bool {
 		i, ok := t.own(o.row, t.q.recent.Hash(o.row))
@@ -279,7 +285,7 @@ func (t *Txn) unnamed() []owner {
 	})
 }
 
-// system appends the operations on system rows.
+// appendSystemOps appends the operations on system rows to b and returns their number.
 func (t *Txn) system(b []byte) ([]byte, int) {
 	n := 0
 	if t.next != t.q.next {
@@ -294,7 +300,8 @@ func (t *Txn) system(b []byte) ([]byte, int) {
 	return b, n
 }
 
-// Commit tells that Effects are in the log as record lsn, and ends the Txn. LSNs must rise.
+// Commit ends the Txn after its Effects have been appended to the log as record lsn. LSNs must
+// increase.
 func (t *Txn) Commit(lsn wal.LSN) {
 	q := t.q
 	if t.err != nil || t.payload.N == 0 {
@@ -352,7 +359,7 @@ func (t *Txn) touch() {
 	}
 }
 
-// touchRow tells of a key, if a database still has it.
+// touchRow calls the OnTouch hook for a key, if its keyspace still belongs to a database.
 func (t *Txn) touchRow(row []byte, how Touch) {
 	s, key := layout.SplitKeyRow(row)
 	if db := t.places.Database(s); db >= 0 {
@@ -360,7 +367,7 @@ func (t *Txn) touchRow(row []byte, how Touch) {
 	}
 }
 
-// Abort forgets the record and ends the Txn. After Commit, or called twice, it does nothing.
+// Abort discards the record and ends the Txn. It does nothing if the Txn has already ended.
 func (t *Txn) Abort() {
 	if !t.open {
 		return

@@ -12,30 +12,31 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Touch says how a record has touched keys.
+// Touch is the kind of change that is reported to the OnTouch hook.
 type Touch uint8
 
 const (
-	// TouchedKey is one key.
+	// TouchedKey means that a single key changed.
 	TouchedKey Touch = iota
-	// TouchedEmptied is a database that has no keys any more, or all for NoDatabase.
+	// TouchedEmptied means that a database was flushed, or all of them for NoDatabase.
 	TouchedEmptied
-	// TouchedSwapped is a database that has another one's keys now.
+	// TouchedSwapped means that a database was swapped with another.
 	TouchedSwapped
-	// TouchedStale is a key that was removed after its time was over: who looked since then saw none.
+	// TouchedStale means that an expired key was deleted. Readers already saw it as missing.
 	TouchedStale
 )
 
-// move is what a record has done to whole databases.
+// dbChange is a swap or flush of whole databases.
 type move struct {
 	what Touch
-	a, b int // swapped; or a was emptied
+	a, b int // the swapped databases; for a flush, both are the flushed one
 }
 
-// plain reports whether a program that knows one database could have written what changes keys of a space.
+// fitsFormatV1 reports whether a change in keyspace s can use the original record format, which has
+// only one database.
 func (t *Txn) plain(s layout.Space) bool { return s == 0 && t.places[0] == 0 }
 
-// place gives the databases other spaces.
+// setMapping changes the mapping from databases to keyspaces.
 func (t *Txn) place(p layout.Places) {
 	if p == t.places {
 		return
@@ -45,7 +46,7 @@ func (t *Txn) place(p layout.Places) {
 	t.space = p[t.db]
 }
 
-// Swap has two databases change their keys (SWAPDB).
+// Swap exchanges the contents of two databases (SWAPDB).
 func (t *Txn) Swap(a, b int) error {
 	if a == b || t.keys(t.places[a]) == 0 && t.keys(t.places[b]) == 0 {
 		return t.err
@@ -60,10 +61,11 @@ func (t *Txn) Swap(a, b int) error {
 	return nil
 }
 
-// emptiedKeys is the most keys that Empty removes one by one.
+// defaultMaxPointDeletes is the number of keys above which FlushDB switches to an empty keyspace
+// instead of deleting each key.
 const emptiedKeys = 1000
 
-// Empty removes every key of the database (FLUSHDB).
+// FlushDB deletes every key of the selected database.
 func (t *Txn) Empty() error {
 	n := t.keys(t.space)
 	switch {
@@ -102,7 +104,7 @@ func (t *Txn) Empty() error {
 	return nil
 }
 
-// total is the number of keys in all spaces.
+// total returns the number of keys in all keyspaces.
 func (t *Txn) total() (n int64) {
 	for s := range layout.Space(layout.Spaces) {
 		n += t.keys(s)
@@ -110,7 +112,7 @@ func (t *Txn) total() (n int64) {
 	return n
 }
 
-// unused returns a space that no database has, and no key is left in.
+// unusedKeyspace returns an empty keyspace that belongs to no database.
 func (t *Txn) unused() (layout.Space, bool) {
 	for s := range layout.Space(layout.Spaces) {
 		if t.places.Database(s) < 0 && t.keys(s) == 0 {
@@ -120,7 +122,8 @@ func (t *Txn) unused() (layout.Space, bool) {
 	return 0, false
 }
 
-// Move gives what key holds to the same key of another database, in the place of what that held. Rows of a collection stay where they are.
+// Move moves key to another database, replacing any value that it has there. The rows of a
+// collection are not rewritten.
 func (t *Txn) Move(key []byte, db int) error {
 	from := slices.Clone(t.of(key))
 	e, present, err := t.read(from)
@@ -140,14 +143,15 @@ func (t *Txn) Move(key []byte, db int) error {
 	return t.remove(from, e)
 }
 
-// Exists reports whether a database has a key after the record that is being committed: for who is told by Touched.
+// Exists reports whether key exists in db after the record that is being committed. It is meant to
+// be called from the OnTouch hook.
 func (q *Sequencer) Exists(db int, key []byte) bool {
 	t := &q.txn
 	e, present, err := t.peek(layout.AppendKeyRow(nil, t.places[db], key))
 	return err != nil || present && !e.Expired(t.nowMs)
 }
 
-// touchAll tells of whole databases.
+// touchDatabases calls the OnTouch hook for flushed and swapped databases.
 func (t *Txn) touchAll() {
 	if t.cleared {
 		t.q.touched(NoDatabase, nil, TouchedEmptied)
@@ -158,8 +162,11 @@ func (t *Txn) touchAll() {
 	}
 }
 
-// notes are for readers of the log: the keys of collections whose rows stand in the record without a meta row that names them, what was done to whole databases, and which databases the meta rows
-// are of where the space does not tell.
+// notes returns the annotations that readers of the log need to interpret the record:
+//
+//   - the key of each changed collection whose meta row is not in the record,
+//   - swaps and flushes of databases,
+//   - the database of each changed keyspace, if their numbers differ.
 func (t *Txn) notes() (notes [][]byte) {
 	for _, o := range t.unnamed() {
 		s, key := layout.SplitKeyRow(o.row)
@@ -186,7 +193,7 @@ func (t *Txn) notes() (notes [][]byte) {
 	return notes
 }
 
-// abandoned returns a space with keys that no database has.
+// abandonedKeyspace returns a keyspace that still has keys but belongs to no database.
 func (q *Sequencer) abandoned() (layout.Space, bool) {
 	for s, n := range q.keys {
 		if n > 0 && q.places.Database(layout.Space(s)) < 0 {
@@ -196,13 +203,14 @@ func (q *Sequencer) abandoned() (layout.Space, bool) {
 	return 0, false
 }
 
-// MayHaveAbandoned reports whether Abandoned may find any.
+// MayHaveAbandoned reports whether Abandoned may return any rows.
 func (q *Sequencer) MayHaveAbandoned() bool {
 	_, ok := q.abandoned()
 	return ok
 }
 
-// Abandoned returns up to limit meta rows that no database has any more, by the applied state, and that no record in flight has touched. DropAbandoned removes them.
+// Abandoned returns up to limit applied meta rows from a keyspace that no longer belongs to a
+// database. It skips rows that a record in flight has changed. Use DropAbandoned to delete them.
 func (q *Sequencer) Abandoned(_ time.Time, limit int) (rows [][]byte, err error) {
 	s, ok := q.abandoned()
 	if !ok || q.over.cleared != 0 {
@@ -217,7 +225,7 @@ func (q *Sequencer) Abandoned(_ time.Time, limit int) (rows [][]byte, err error)
 	defer q.s.gate.leave()
 	lower, upper, _ := RangeOptions{}.bounds(s)
 	if bytes.Compare(lower, q.swept) < 0 && bytes.Compare(q.swept, upper) < 0 {
-		lower = q.swept // what stood before it is removed: its tombstones need not be passed over
+		lower = q.swept // start after the tombstones of the rows that are already deleted
 	}
 	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
@@ -237,7 +245,7 @@ func (q *Sequencer) Abandoned(_ time.Time, limit int) (rows [][]byte, err error)
 	return rows, nil
 }
 
-// DropAbandoned removes a row that Abandoned has returned, and reports whether it was still there.
+// DropAbandoned deletes a row returned by Abandoned, and reports whether it still existed.
 func (t *Txn) DropAbandoned(row []byte) (bool, error) {
 	s, _ := layout.SplitKeyRow(row)
 	if t.places.Database(s) >= 0 {

@@ -7,11 +7,11 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Iter implements View. It costs time in proportion to the effects in flight. What the Txn writes after the call is not
-// seen; the iterator must be closed before Commit or Abort.
+// Iter implements View. Its cost is proportional to the effects in flight. The iterator does not
+// see later writes of the Txn, and must be closed before Commit or Abort.
 func (t *Txn) Iter(o RangeOptions) (Iterator, error) { return t.iter(o, t.nowMs) }
 
-// iter hides what has expired at now; 0 hides nothing.
+// iter returns an iterator that skips keys expired at now. If now is 0, it skips none.
 func (t *Txn) iter(o RangeOptions, now int64) (Iterator, error) {
 	if t.err != nil {
 		return nil, t.err
@@ -32,12 +32,13 @@ func (t *Txn) iter(o RangeOptions, now int64) (Iterator, error) {
 	if err != nil {
 		return nil, t.fail(err)
 	}
-	base.longs.scan = nil // the merged ones are resolved
+	base.longs.scan = nil // mergeIter resolves large strings after merging
 	m.base = base
 	return m, nil
 }
 
-// shadows collects the keys of a range, in the database that is used, that this record or one in flight has changed.
+// overlayEntries returns the keys in a range of the selected database that this record or a record
+// in flight has changed.
 func (t *Txn) shadows(o RangeOptions) []shadow {
 	var list []shadow
 	for i := range t.changes {

@@ -9,14 +9,15 @@ import (
 	"repld/wal"
 )
 
-// owner is a collection whose rows the record changes.
+// owner links a collection that the record changes to its key.
 type owner struct {
 	id    ID
 	row   []byte // meta row of its key
-	ahead bool   // the key does not hold them yet: nobody need know
+	ahead bool   // the key does not own the rows yet, so OnTouch is not called
 }
 
-// newer is called before the record holds what programs before KindEffects2 do not know.
+// requireFormatV2 marks the record as KindEffects2, if the format gate allows it. It must be called
+// before writing anything that older versions cannot read.
 func (t *Txn) newer() error {
 	if t.err != nil || t.two {
 		return t.err
@@ -30,12 +31,13 @@ func (t *Txn) newer() error {
 	return nil
 }
 
-// Put makes key hold a collection, to expire at expireAt (unix milliseconds, 0 = never). body is its meta row. The rows of what key held before become garbage, unless body names them.
+// Put sets key to a collection with the meta row body, expiring at expireAt (Unix milliseconds, 0
+// for never). The rows of the previous value become garbage, unless body refers to them.
 func (t *Txn) Put(key []byte, typ Type, body []byte, expireAt int64) error {
 	return t.put(t.of(key), typ, body, expireAt)
 }
 
-// NewID is the id for a new collection.
+// NewID allocates the ID for a new collection.
 func (t *Txn) NewID() (ID, error) {
 	if err := t.newer(); err != nil {
 		return 0, err
@@ -50,7 +52,7 @@ func (t *Txn) Row(id ID, name []byte) (value []byte, ok bool, err error) {
 	return t.get(t.row)
 }
 
-// get returns what a row holds that is no meta row.
+// get returns the value of a row other than a meta row.
 func (t *Txn) get(row []byte) (value []byte, ok bool, err error) {
 	if t.err != nil {
 		return nil, false, t.err
@@ -60,7 +62,7 @@ func (t *Txn) get(row []byte) (value []byte, ok bool, err error) {
 			return v.value, !v.deleted, nil
 		}
 	}
-	scripts := layout.Row(row[0]) == layout.RowScript // they outlive a Clear
+	scripts := layout.Row(row[0]) == layout.RowScript // scripts survive a Clear
 	if t.cleared && !scripts {
 		return nil, false, nil
 	}
@@ -96,7 +98,7 @@ func (t *Txn) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 	return t.q.s.scan(nil, rows, head, own, t.q.over.rows)
 }
 
-// ownRows are those of the record, as they are now.
+// ownRows returns a snapshot of the rows that this record has changed so far.
 func (t *Txn) ownRows() *rowTree {
 	if t.rows == nil || t.rows.Len() == 0 {
 		return nil
@@ -104,7 +106,7 @@ func (t *Txn) ownRows() *rowTree {
 	return t.rows.Clone()
 }
 
-// scanRaw walks rows that a Clear does not touch.
+// scanRaw iterates over rows of a class that Clear does not affect.
 func (t *Txn) scanRaw(rows rowRange) *RowIterator {
 	if t.err != nil {
 		return &RowIterator{err: t.err}
@@ -183,7 +185,8 @@ func (t *Txn) changeRow(key []byte, id ID) error {
 	return nil
 }
 
-// Rename gives what from holds to another key, in the place of what that held. Rows stay where they are: however large a collection is, this costs the same.
+// Rename moves the value of from to another key, replacing that key's value. Elements are not
+// rewritten, so the cost does not depend on the size of a collection.
 func (t *Txn) Rename(from, to []byte) error {
 	e, present, err := t.read(t.of(from))
 	if err != nil || !present {
@@ -201,7 +204,7 @@ func (t *Txn) Rename(from, to []byte) error {
 	return t.remove(t.of(from), e)
 }
 
-// Discard has the rows of a collection that no key holds any more removed later: see Sweep.
+// Discard marks the rows of an unreferenced collection as garbage. Sweep removes them later.
 func (t *Txn) Discard(id ID) error {
 	if id == 0 {
 		return nil
@@ -211,10 +214,11 @@ func (t *Txn) Discard(id ID) error {
 	return t.setRaw(t.row, nil)
 }
 
-// MayHaveGarbage reports whether Garbage may find any.
+// MayHaveGarbage reports whether Garbage may return any collections.
 func (q *Sequencer) MayHaveGarbage() bool { return q.wasted }
 
-// Garbage returns up to limit collections that no key holds any more, by the applied state, and that no record in flight has touched.
+// Garbage returns up to limit collections that are marked as garbage in the applied state. It skips
+// those that a record in flight has changed.
 func (q *Sequencer) Garbage(_ time.Time, limit int) ([]ID, error) {
 	if !q.wasted || q.over.cleared != 0 {
 		return nil, nil
@@ -230,7 +234,9 @@ func (q *Sequencer) Garbage(_ time.Time, limit int) ([]ID, error) {
 	return ids, it.Close()
 }
 
-// sweepRows is the most rows that a sweep removes one by one. More go by one deletion of their range: the next reader has to order all such deletions of a memtable anew.
+// maxSweepPointDeletes is the most rows that Sweep deletes individually. Only larger collections
+// use a range deletion, because each one forces the next reader to sort all range deletions of the
+// memtable again.
 const sweepRows = 1000
 
 // Sweep removes the rows of a collection that Garbage has returned. Consumer groups of a stream have rows of their own, which become garbage in turn.
@@ -277,7 +283,7 @@ func (t *Txn) Sweep(id ID) (bool, error) {
 	return true, t.deleteRaw(t.row)
 }
 
-// Kind is that of the record that Effects are the payload of.
+// Kind returns the record kind for the payload that Effects returns.
 func (t *Txn) Kind() wal.Kind {
 	if t.two {
 		return wal.KindEffects2

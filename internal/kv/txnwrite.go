@@ -9,7 +9,8 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Set makes key hold a string, to expire at expireAt (unix milliseconds, 0 = never). ErrTooLarge above the limits.
+// Set sets key to a string that expires at expireAt (Unix milliseconds, 0 for never). It returns
+// ErrTooLarge if a size limit is exceeded.
 func (t *Txn) Set(key, value []byte, expireAt int64) error {
 	if u := t.uploaded(value); u != nil {
 		return t.setUploaded(key, u, expireAt)
@@ -84,7 +85,7 @@ func (t *Txn) checkSizes(row, value []byte, expireAt int64) error {
 	return nil
 }
 
-// Delete removes key. existed is false for a key that had expired, which is removed all the same.
+// Delete deletes key. An expired key is deleted too, but existed is then false.
 func (t *Txn) Delete(key []byte) (existed bool, err error) {
 	row := t.of(key)
 	e, present, err := t.peek(row)
@@ -94,7 +95,8 @@ func (t *Txn) Delete(key []byte) (existed bool, err error) {
 	return !e.Expired(t.nowMs), t.drop(row, e)
 }
 
-// DeleteExpired removes the key of a meta row, as Expired returns it, if it has expired at Now and has not been removed yet, and reports whether it did.
+// DeleteExpired deletes the key of a meta row from Expired, if it still exists and has expired at
+// Now. It reports whether it did.
 func (t *Txn) DeleteExpired(row []byte) (bool, error) {
 	e, present, err := t.peek(row)
 	if err != nil || !present || !e.Expired(t.nowMs) {
@@ -103,7 +105,7 @@ func (t *Txn) DeleteExpired(row []byte) (bool, error) {
 	return true, t.drop(row, e)
 }
 
-// drop removes a key with all that it holds.
+// drop deletes a key and marks its rows as garbage.
 func (t *Txn) drop(row []byte, e Entry) error {
 	if err := t.remove(row, e); err != nil {
 		return err
@@ -111,7 +113,7 @@ func (t *Txn) drop(row []byte, e Entry) error {
 	return t.Discard(e.Rows)
 }
 
-// Forget removes a key whose collection has no rows any more.
+// DeleteMeta deletes a key whose collection has no rows left, so that no garbage is recorded.
 func (t *Txn) Forget(key []byte) error {
 	row := t.of(key)
 	e, present, err := t.peek(row)
@@ -121,7 +123,8 @@ func (t *Txn) Forget(key []byte) error {
 	return err
 }
 
-// remove removes a meta row, which holds e. The rows of a collection, if it named any, are another key's now.
+// remove deletes a meta row, whose current entry is e. The caller is responsible for any collection
+// rows, which may now belong to another key.
 func (t *Txn) remove(row []byte, e Entry) error {
 	s, _ := layout.SplitKeyRow(row)
 	if !t.plain(s) || e.Fields != 0 {
@@ -179,7 +182,7 @@ func (t *Txn) Clear() error {
 	return nil
 }
 
-// change notes the newest of a key's changes.
+// recordChange records c as the latest change of its key.
 func (t *Txn) change(c change) {
 	if i, ok := t.own(c.row, c.hash); ok {
 		t.changes[i] = c

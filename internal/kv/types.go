@@ -7,7 +7,7 @@ import (
 	"repld/wal"
 )
 
-// What views and transactions speak of is defined with its bytes.
+// These types are defined in package layout, together with their encoding.
 type (
 	Entry  = layout.Entry
 	ID     = layout.ID
@@ -32,26 +32,32 @@ const (
 	MaxReplyBytes = layout.MaxReplyBytes
 )
 
-// View is state to read, as of one fixed time: keys whose ExpireAt is not after Now are hidden. It is used by one
-// goroutine at a time.
+// View provides read access to the state at a fixed time: keys whose ExpireAt is not after Now are
+// hidden. It is not safe for concurrent use.
 type View interface {
 	Rows
 	Libraries
-	// Use has all that follows look for keys in a database, and returns the one before. It is 0 at first. Rows of collections are found from any.
+	// Use selects the database for later calls and returns the previous one. The initial database
+	// is 0. Collection rows are accessible from any database.
 	Use(db int) (was int)
-	// Get returns what key holds, false if nothing. Entry.Value is valid until the next call on the View or its Close.
+	// Get returns the entry of key, or false if it does not exist. Entry.Value is valid until the
+	// next call on the View, including Close.
 	Get(key []byte) (Entry, bool, error)
-	// Look is Get, but for a long string it returns the meta row, TypeLong: see Chunks.
+	// Lookup is like Get, but for a large string it returns the meta row, with TypeLargeString; see
+	// Chunks.
 	Look(key []byte) (Entry, bool, error)
-	// Exists reports whether key holds anything.
+	// Exists reports whether key exists.
 	Exists(key []byte) (bool, error)
-	// Iter walks the keys of a range; the iterator sees the view as it is now and must be closed before the view is.
+	// Iter returns an iterator over a range of keys. It does not see later changes and must be
+	// closed before the view.
 	Iter(o RangeOptions) (Iterator, error)
-	// Len is the number of keys of the database, those that have expired but are not yet deleted included. It costs O(1).
+	// Len returns the number of keys in the database in O(1), including expired keys that are not
+	// yet deleted.
 	Len() (int64, error)
-	// Script returns the source of a script by its SHA-1, ok false if it is not known. It is valid until the next call.
+	// Script returns the source of the script with the given SHA-1, or false if it is unknown. The
+	// source is valid until the next call.
 	Script(sha [20]byte) (source []byte, ok bool, err error)
-	// Now is the view's time, fixed for its life.
+	// Now returns the view's fixed time.
 	Now() time.Time
 	// TimeFor is the time, in unix milliseconds, up to which fields of key have expired. It is
 	// before Now while a write that may have renewed them is not applied yet.
@@ -62,20 +68,21 @@ type View interface {
 
 // RangeOptions select user keys in [Lower, Upper), in byte order.
 type RangeOptions struct {
-	Lower, Upper []byte // nil = open
+	Lower, Upper []byte // nil means unbounded
 	Reverse      bool   // from the highest key to the lowest
-	KeysOnly     bool   // Entry may come without its Value
+	KeysOnly     bool   // Entry.Value may be omitted
 }
 
-// Iterator walks user keys; it starts before the first and hides expired keys.
+// Iterator iterates over user keys, skipping expired ones. It is initially positioned before the
+// first key.
 type Iterator interface {
-	// Next moves to the next key; false at the end or after an error, which Err tells.
+	// Next advances to the next key. It returns false at the end or after an error; see Err.
 	Next() bool
-	// Key is the user key, valid until the next call of Next or Close.
+	// Key returns the user key. It is valid until the next call to Next or Close.
 	Key() []byte
-	// Entry is what the key holds, valid until the next call of Next or Close.
+	// Entry returns the key's entry. It is valid until the next call to Next or Close.
 	Entry() Entry
-	// Err is the error that ended the walk, nil at a normal end.
+	// Err returns the error that ended the iteration, if any.
 	Err() error
 	// Close releases the iterator. It may be called more than once.
 	Close() error

@@ -17,32 +17,36 @@ import (
 	"repld/wal"
 )
 
-// VerifyReport is what VerifyDir has found.
+// VerifyReport is the result of VerifyDir.
 type VerifyReport struct {
 	Position   wal.Position `json:"position"`
 	Digest     Digest       `json:"digest"`
-	Keys       int64        `json:"keys"`     // counted
-	Expiring   int64        `json:"expiring"` // of these, with an expiry
+	Keys       int64        `json:"keys"`     // number of keys found
+	Expiring   int64        `json:"expiring"` // keys with a TTL
 	Tables     int          `json:"tables"`   // files whose blocks were all checked
 	TableBytes int64        `json:"table_bytes"`
-	Ignored    []string     `json:"ignored,omitempty"`  // files that were not looked at because they are no part of the state
-	Problems   []string     `json:"problems,omitempty"` // at most maxProblems of files, then each Inconsistency
+	Ignored    []string     `json:"ignored,omitempty"`  // skipped files that are not part of the state
+	Problems   []string     `json:"problems,omitempty"` // up to maxProblems file problems, then each Inconsistency
 }
 
-// maxProblems bounds a report on a state that is damaged throughout.
+// maxProblems limits the size of the report for a badly damaged state.
 const maxProblems = 20
 
-// VerifyDir checks a state that nobody has open, changing nothing: the checksum of every block of every file, that every
-// row can be read, that the number of keys and the expiry index agree with the keys. The error is ErrCorrupt when there
-// are Problems (the report then holds what could be found out), ErrInUse, ErrNotExist, or the context's. progress, if not
-// nil, is called with the bytes done and the bytes to do, of the files and then once more for the rows.
+// VerifyDir checks a state that is not open, without modifying it. It verifies the checksum of
+// every block, decodes every row, and compares the key counts and expiry indexes with the keys. If
+// progress is not nil, it receives the bytes done and the total after each file, and once more
+// after the rows.
 //
-// If the only problems are inconsistent keys, the error is ErrInconsistent and the report is complete.
+// If there are Problems, VerifyDir returns ErrCorrupt and a report that may be partial. If the only
+// problems are inconsistent keys, it returns ErrInconsistent and a complete report. It may also
+// return ErrInUse, ErrNotExist or the context's error.
 func VerifyDir(ctx context.Context, fs vfs.FS, dir string, progress func(done, total int64)) (VerifyReport, error) {
 	return verifyDir(ctx, fs, dir, nil, progress)
 }
 
-// VerifyNew is VerifyDir for a state of which an older copy was verified: it reads all rows, and of the files that checked does not know each block. With a few new files it takes a fraction of the time.
+// VerifyIncremental is like VerifyDir for a state of which an older copy was verified. It reads all
+// rows, but skips the block checks of files for which checked returns true. This is much faster if
+// few files are new.
 func VerifyNew(ctx context.Context, fs vfs.FS, dir string, checked func(file string) bool) (VerifyReport, error) {
 	return verifyDir(ctx, fs, dir, checked, nil)
 }
@@ -80,13 +84,13 @@ type verifier struct {
 	keys     [layout.Spaces]int64
 	done     int64
 	total    int64
-	keysSum  uint64 // of the hashes of (expiry, key), by the keys …
-	indexSum uint64 // … and by the expiry index
+	keysSum  uint64 // sum of expiryHash over the keys
+	indexSum uint64 // sum of expiryHash over the expiry index
 	indexed  int64
-	ids      int64  // results by id …
-	idRows   int64  // … and rows that say when they go
-	idSum    uint64 // of the hashes of (expiry, id), by the results …
-	idIndex  uint64 // … and by the index
+	ids      int64  // number of stored results
+	idRows   int64  // number of rows in the result expiry index
+	idSum    uint64 // sum of expiryHash over the results
+	idIndex  uint64 // sum of expiryHash over the result expiry index
 
 	inconsistent []Inconsistency
 	fields       fieldTimes
@@ -130,7 +134,7 @@ func (v *verifier) run() error {
 		v.report.TableBytes += t.size
 		v.step(t.size)
 	}
-	if known == 0 { // it reads everything again
+	if known == 0 { // CheckLevels reads every file again
 		if err := v.db.CheckLevels(nil); err != nil {
 			v.problem("order of the files: %v", err)
 		}
@@ -143,7 +147,8 @@ type tableFile struct {
 	size int64
 }
 
-// tables lists the files behind the current version, each once (a virtual table shares its file with others).
+// tables lists the backing files of the current version without duplicates. Virtual tables can
+// share a file.
 func (v *verifier) tables() ([]tableFile, error) {
 	levels, err := v.db.SSTables()
 	if err != nil {
@@ -169,7 +174,7 @@ func (v *verifier) tables() ([]tableFile, error) {
 	return list, nil
 }
 
-// table checks every block of a file, those that no read would look at included.
+// table verifies every block of a file, including blocks that no read would touch.
 func (v *verifier) table(name string) error {
 	f, err := v.fs.Open(v.fs.PathJoin(v.dir, name), vfs.SequentialReadsOption)
 	if err != nil {
@@ -186,7 +191,7 @@ func (v *verifier) table(name string) error {
 	return errors.Join(r.ValidateBlockChecksums(), r.Close())
 }
 
-// readerOptions are those of the state's own files.
+// readerOptions returns the options for reading the state's tables.
 func readerOptions(fs vfs.FS, dir string) sstable.ReaderOptions {
 	o := Options{FS: fs, Dir: dir}
 	o.EnsureDefaults()
@@ -195,7 +200,7 @@ func readerOptions(fs vfs.FS, dir string) sstable.ReaderOptions {
 	return p.MakeReaderOptions()
 }
 
-// rows reads everything as a reader would.
+// rows reads and checks every row through the normal read path.
 func (v *verifier) rows() error {
 	sys, err := readSystem(v.db)
 	if err != nil {
@@ -217,7 +222,7 @@ func (v *verifier) rows() error {
 	v.step(v.total - v.done)
 	if err != nil {
 		v.problem("%v", err)
-		return nil // the sums below would only repeat it
+		return nil // the checks below would only report the same damage
 	}
 	v.report.Digest = d.sum(sys.pos)
 	for s, n := range v.keys {
@@ -249,7 +254,7 @@ func (v *verifier) row(key, value []byte) {
 			v.problem("row %q: %v", key, err)
 			return
 		}
-		e, _ := layout.DecodeMeta(value) // checked
+		e, _ := layout.DecodeMeta(value) // validated above
 		s, _ := layout.SplitKeyRow(key)
 		v.keys[s]++
 		v.report.Keys++
@@ -280,7 +285,8 @@ func (v *verifier) row(key, value []byte) {
 	}
 }
 
-// expiryHash makes sums that agree only if keys and index hold the same pairs, whatever their order.
+// expiryHash hashes an (expiry, key) pair. Sums of these hashes compare two sets of pairs
+// regardless of their order.
 func expiryHash(expireAt int64, key []byte) uint64 {
 	d := xxhash.New()
 	var b [8]byte

@@ -29,7 +29,7 @@ func closedState(t *testing.T) vfs.FS {
 	return fs
 }
 
-// meddle writes rows behind the store's back.
+// editPebble writes rows directly to Pebble, bypassing the store.
 func meddle(t *testing.T, fs vfs.FS, fn func(db *pebble.DB) error) {
 	t.Helper()
 	o := Options{FS: fs, Dir: "state"}
@@ -135,7 +135,8 @@ func TestDigestCancelledAndLimited(t *testing.T) {
 	}
 }
 
-// What was checked before is not read block by block again; the rows are, and give the same digest.
+// The blocks of previously checked files are skipped. All rows are still read and yield the same
+// digest.
 func TestVerifyNew(t *testing.T) {
 	t.Parallel()
 	fs := closedState(t)

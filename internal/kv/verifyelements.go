@@ -10,18 +10,18 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// elementRecount compares the rows of one collection or long string with its meta row. Package
-// collection documents the formats. They are decoded here a second time, so that the check shares no
-// code with what it checks.
+// elementChecker compares the rows of one collection or large string with its meta row. Package
+// collection documents the formats. They are decoded independently here, so that the check shares
+// no code with what it checks.
 type elementRecount struct {
 	meta      Entry
 	low, high []byte // bounds on the names of ordered rows, without the kind; high is a prefix
 
 	elements  uint64
 	outside   uint64 // elements that the bounds exclude
-	fractions uint64 // list elements between two whole positions, less those that the meta row counts
-	length    int    // of the chunks
-	index     uint64 // sum of the hashes of the index rows that should exist, less those that do
+	fractions uint64 // list elements at fractional positions, minus the meta row's count
+	length    int    // total length of the chunks
+	index     uint64 // hashes of the expected index rows minus those of the actual rows
 }
 
 // Lengths of the parts of rows.
@@ -86,7 +86,7 @@ func (c *elementRecount) checkBounds(name []byte) {
 	}
 }
 
-// problem returns what is wrong, "" if nothing is.
+// problem describes the inconsistency, or returns "" if there is none.
 func (c *elementRecount) problem() string {
 	switch n, _ := layout.SplitCount(c.meta.Value); {
 	case c.meta.Type == TypeLong:
@@ -109,12 +109,12 @@ func countProblem(typ Type, counted, stored uint64) string {
 	return fmt.Sprintf("the %s counts %d elements but stores %d", typ, counted, stored)
 }
 
-// packedProblem returns what is wrong with a packed collection, "" if nothing is.
+// packedProblem describes what is wrong with a packed collection, or returns "" if it is valid.
 func packedProblem(e Entry) string {
 	n, b := layout.SplitCount(e.Value)
 	timed := e.Value[0]&layout.FlagTimes != 0
 	if timed {
-		b = b[8:] // Entry.ReadBody has read this time
+		b = b[8:] // skip the field expiry time, which Entry.ReadBody has read
 	}
 	stored := uint64(0)
 	for ; len(b) > 0; stored++ {

@@ -11,22 +11,24 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 )
 
-// What a state's files are, and what a damaged byte in each means:
+// A state directory contains these files:
 //
-//	NNNNNN.sst                     rows. Every block has a checksum, and all are read.
-//	MANIFEST-NNNNNN                which tables there are. Pebble takes a record that it cannot read for the end, which would make it open an older state, or an empty one, without a
-//	                               word; so all of it has to be readable here.
-//	marker.…                       empty; the name counts.
-//	OPTIONS-NNNNNN, NNNNNN.log     not part of the state: settings in force when it was opened, as text; Pebble's own log, which is off. LOCK is empty.
+//   - NNNNNN.sst holds rows. Every block has a checksum, and all are verified.
+//   - MANIFEST-NNNNNN lists the tables. Pebble treats an unreadable record as the end of the file
+//     and would silently open an older or empty state, so the whole file must be readable here.
+//   - marker.* files are empty; only their names matter.
+//   - OPTIONS-NNNNNN (the settings at the last open, as text), NNNNNN.log (Pebble's WAL, which is
+//     disabled) and LOCK (empty) are not part of the state.
 //
-// The copies that leave a node (snapshots, checkpoints that are kept, backups) have a manifest with a hash of every file, these too.
+// Copies that leave a node (snapshots, retained checkpoints, backups) have their own manifest with
+// a hash of every file, including these.
 
-// notState reports whether a file's content is no part of the state.
+// isAuxiliaryFile reports whether a file's content is not part of the state.
 func notState(name string) bool {
 	return strings.HasPrefix(name, "OPTIONS-") || strings.HasSuffix(name, ".log") || name == "LOCK"
 }
 
-// files checks what is not a table.
+// files checks the files other than tables.
 func (v *verifier) files() error {
 	names, err := v.fs.List(v.dir)
 	if err != nil {
@@ -48,7 +50,8 @@ func (v *verifier) files() error {
 	return nil
 }
 
-// manifest reads a MANIFEST to its very end. Zeros behind the last record are room that was taken in advance.
+// manifest checks that a MANIFEST is readable to its end. Zeros after the last record are
+// preallocated space.
 func (v *verifier) manifest(name string) error {
 	f, err := v.fs.Open(v.fs.PathJoin(v.dir, name))
 	if err != nil {

@@ -6,12 +6,13 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// groupRecount counts what is pending in one consumer group of a stream. Its sums are 0 in the end if the rows agree.
+// consumerGroupChecker checks the pending entries of one consumer group. If the rows are
+// consistent, both of its sums end at 0.
 type groupRecount struct {
-	stream   ID // 0: these are not the rows of a group
+	stream   ID // 0 if the rows do not belong to a consumer group
 	entries  uint64
-	counters uint64 // a hash of the consumer for each entry, less as many as each consumer says that it has
-	given    uint64 // the hashes of (consumer, entry) by the entries, less those by the rows that find them by their consumer
+	counters uint64 // sum of the consumer's hash per pending entry, minus each consumer's hash times its stored count
+	given    uint64 // hashes of (consumer, entry) in the pending rows, minus those in the per-consumer index
 }
 
 // consumerHead is the length of a name that begins with a consumer's number.
@@ -33,7 +34,7 @@ func (p *groupRecount) row(name, value []byte) {
 	}
 }
 
-// problem returns what is wrong, "" if nothing is.
+// problem describes the inconsistency, or returns "" if there is none.
 func (p *groupRecount) problem(expected expectedGroup) string {
 	switch {
 	case p.counters != 0 || p.given != 0:
@@ -52,7 +53,7 @@ func splitGroup(value []byte) (group ID, pending uint64) {
 	return group, uvarintAt(rest[min(2*entryIDBytes, len(rest)):], 1)
 }
 
-// uvarintAt is number i, from 0, of those with which b begins; 0 if there are fewer.
+// uvarintAt returns the uvarint with index i at the start of b, or 0 if there are too few.
 func uvarintAt(b []byte, i int) (v uint64) {
 	for range i + 1 {
 		var size int

@@ -15,11 +15,11 @@ import (
 type Inconsistency struct {
 	Database int
 	Key      []byte
-	Orphan   ID // of rows that belong to no key; then Database and Key are not set
+	Orphan   ID // set for rows that belong to no key, instead of Database and Key
 	Problem  string
 }
 
-// String describes the inconsistency for people.
+// String returns a human-readable description.
 func (i Inconsistency) String() string {
 	if i.Orphan != 0 {
 		return fmt.Sprintf("collection %d: %s", i.Orphan, i.Problem)
@@ -27,7 +27,7 @@ func (i Inconsistency) String() string {
 	return fmt.Sprintf("key %.200q of database %d: %s", i.Key, i.Database, i.Problem)
 }
 
-// MaxInconsistencies is the most that one pass over a state reports.
+// MaxInconsistencies limits the inconsistencies that one pass reports.
 const MaxInconsistencies = 1000
 
 // rowChecker finds inconsistencies in one pass over all rows of a state, in their order. It finds
@@ -35,20 +35,20 @@ const MaxInconsistencies = 1000
 type rowChecker struct {
 	r       pebble.Reader
 	sys     system
-	garbage map[ID]bool          // collections that wait for their sweep
+	garbage map[ID]bool          // collections that await Sweep
 	unowned map[ID]bool          // collections that a key holds although their owner row does not name it
-	groups  map[ID]expectedGroup // named by a stream, whose id is lower, and not reached yet
+	groups  map[ID]expectedGroup // referenced by a stream (which has a lower ID) but not reached yet
 	found   []Inconsistency
 
-	// Of the id whose rows are being read.
+	// The following fields describe the current collection.
 	id       ID
 	rows     int
-	keyRow   []byte // nil: no key holds it
+	keyRow   []byte // nil if no key owns it
 	elements elementRecount
 	group    groupRecount
 }
 
-// expectedGroup is what a stream says about one of its consumer groups.
+// expectedGroup is what a stream records about one of its consumer groups.
 type expectedGroup struct {
 	keyRow  []byte
 	stream  ID
@@ -70,7 +70,7 @@ func newRowChecker(r pebble.Reader) (*rowChecker, error) {
 	})
 }
 
-// add takes the next row. It skips malformed rows, which VerifyDir reports.
+// add checks the next row. It skips malformed rows, which VerifyDir reports.
 func (c *rowChecker) add(row, value []byte) error {
 	switch class := layout.Row(row[0]); {
 	case class == layout.RowKey, class == layout.RowOtherKey && len(row) > 1:
@@ -124,7 +124,7 @@ func (c *rowChecker) addRow(id ID, name, value []byte) error {
 	return nil
 }
 
-// findKey looks in every space for the key that holds the current collection.
+// findKey searches every keyspace for the key that owns the current collection.
 func (c *rowChecker) findKey(key []byte) error {
 	for space, keys := range c.sys.keys {
 		if keys == 0 {
@@ -161,7 +161,7 @@ func (c *rowChecker) endCollection() {
 	}
 }
 
-// report notes the problem, if there is one, of a key that clients can reach.
+// report records a problem, unless it is empty or clients cannot reach the key.
 func (c *rowChecker) report(keyRow []byte, problem string) {
 	if problem == "" || keyRow == nil {
 		return
@@ -178,7 +178,7 @@ func (c *rowChecker) keep(i Inconsistency) {
 	}
 }
 
-// end returns what was found, after the last row.
+// end returns the inconsistencies. Call it after the last row.
 func (c *rowChecker) end() []Inconsistency {
 	c.endCollection()
 	for _, id := range slices.Sorted(maps.Keys(c.groups)) {

@@ -13,8 +13,9 @@ import (
 	"repld/wal"
 )
 
-// ReadView reads committed, applied state. Each read sees the newest state unless the view is pinned. It is for one
-// goroutine at a time and must be closed, once; views are pooled.
+// ReadView reads committed, applied state. Each read sees the latest state unless the view is
+// pinned. A view is not safe for concurrent use. It must be closed exactly once, because views are
+// pooled.
 type ReadView struct {
 	s     *Store
 	err   error // why the view cannot read
@@ -22,17 +23,18 @@ type ReadView struct {
 	nowMs int64
 	snap  *pebble.Snapshot
 	open  bool
-	db    int            // the database that keys are looked for in
-	at    *layout.Places // of databases, for the current read; for all once the view is pinned
+	db    int            // the selected database
+	at    *layout.Places // mapping for the current read; fixed once the view is pinned
 	key   []byte         // the row key of the current read
-	value []byte         // what Get has returned last
-	row   []byte         // what Row has returned last
+	value []byte         // the value that Get returned last
+	row   []byte         // the value that Row returned last
 
 	renewals renewals      // not applied when the view was opened
 	scripts  *wal.Position // see ScriptsVersion
 }
 
-// View returns a view at time now. It costs no snapshot. On a closed or failed store its methods return the reason.
+// View returns a view at time now, without taking a snapshot. If the store is closed or has failed,
+// the view's methods return that error.
 func (s *Store) View(now time.Time) *ReadView {
 	v := s.views.Get().(*ReadView)
 	v.now, v.nowMs = now, now.UnixMilli()
@@ -48,7 +50,8 @@ func (v *ReadView) Use(db int) (was int) {
 	return was
 }
 
-// locate begins a read: it finds the space of the database. What is read may be another database's if moved says so afterwards.
+// locate returns the keyspace of the selected database. The caller must check mappingChanged after
+// reading, because the keyspace may belong to another database by then.
 func (v *ReadView) locate() (layout.Space, error) {
 	if v.err != nil {
 		return 0, v.err
@@ -64,10 +67,12 @@ func (v *ReadView) locate() (layout.Space, error) {
 	return v.at[v.db], nil
 }
 
-// moved reports whether the places of databases have changed since locate: then the read begins anew.
+// mappingChanged reports whether the database mapping has changed since locate. If so, the read
+// must be retried.
 func (v *ReadView) moved() bool { return v.snap == nil && v.s.places.Load() != v.at }
 
-// Pin makes all that follows see one state: for commands that read several keys. It costs a Pebble snapshot.
+// Pin takes a Pebble snapshot, so that all later reads see the same state. Commands that read
+// several keys use it.
 func (v *ReadView) Pin() error {
 	if v.err != nil || v.snap != nil {
 		return v.err
@@ -84,7 +89,8 @@ func (v *ReadView) Pin() error {
 	return nil
 }
 
-// Changes is another number after anything has become visible, and odd while something does: reads between two looks at the same even number saw one state. That costs less than Pin.
+// Changes returns a sequence counter that increases with every commit and is odd during one. Reads
+// between two calls that return the same even number saw the same state. This is cheaper than Pin.
 func (v *ReadView) Changes() uint64 {
 	if v.err != nil || v.snap != nil {
 		return 0
@@ -121,7 +127,7 @@ func (v *ReadView) Look(key []byte) (Entry, bool, error) {
 	return v.search(key)
 }
 
-// search is Look for a key that the cache does not have.
+// lookupUncached implements Lookup after a cache miss.
 func (v *ReadView) search(key []byte) (Entry, bool, error) {
 	in, err := v.locate()
 	switch {
@@ -141,20 +147,20 @@ func (v *ReadView) search(key []byte) (Entry, bool, error) {
 	return e, ok, err
 }
 
-// get is Look from Pebble.
+// get reads a key without using the read cache.
 func (v *ReadView) get(in layout.Space, key []byte) (Entry, bool, error) {
 	e, closer, err := v.lookup(in, key)
 	if closer == nil {
 		return Entry{}, false, err
 	}
-	e.Value = bulk.Append(v.value[:0], e.Value) // it may lie there already, behind its head
+	e.Value = bulk.Append(v.value[:0], e.Value) // the value may already be in this buffer, after its header
 	if err := closeRead(closer); err != nil {
 		return Entry{}, false, err
 	}
 	return v.found(key, e)
 }
 
-// found returns e, whose value lies in the view's buffer, unless it has expired.
+// unlessExpired returns e unless it has expired. e.Value must point into the view's buffer.
 func (v *ReadView) found(key []byte, e Entry) (Entry, bool, error) {
 	v.value = e.Value
 	if v.renewals.expired(key, &e, v.nowMs) {
@@ -180,7 +186,8 @@ func (v *ReadView) Exists(key []byte) (bool, error) {
 	return closer != nil && !v.renewals.expired(key, &e, v.nowMs), err
 }
 
-// lookup returns a nil closer when there is nothing to return; otherwise the entry is valid until it is closed.
+// readMeta reads the meta row of key. The closer is nil if there is no entry; otherwise the entry
+// is valid until it is closed.
 func (v *ReadView) lookup(in layout.Space, key []byte) (Entry, io.Closer, error) {
 	v.key = layout.AppendKeyRow(v.key[:0], in, key)
 	if v.snap == nil {
@@ -189,7 +196,8 @@ func (v *ReadView) lookup(in layout.Space, key []byte) (Entry, io.Closer, error)
 	return getMeta(v.snap, v.key)
 }
 
-// newest reads a meta row as it is visible now: getMeta, but the entry may lie in fresh.
+// latestMeta is like getMeta, but checks the write buffer first. The entry may then point into
+// *buf.
 func (s *Store) newest(row []byte, fresh *[]byte) (Entry, io.Closer, error) {
 	value, present, known := s.staged.get(row, (*fresh)[:0])
 	if *fresh = value; !known {
@@ -206,7 +214,7 @@ func (s *Store) newest(row []byte, fresh *[]byte) (Entry, io.Closer, error) {
 	return e, nothing{}, nil
 }
 
-// nothing is to be closed.
+// nopCloser is an io.Closer that does nothing.
 type nothing struct{}
 
 // Close implements io.Closer.
@@ -274,7 +282,8 @@ func (v *ReadView) Iter(o RangeOptions) (Iterator, error) {
 	return it, nil
 }
 
-// Close returns the view to its pool. It must be called exactly once: afterwards the view is another reader's.
+// Close returns the view to its pool. It must be called exactly once, because another reader may
+// then reuse the view.
 func (v *ReadView) Close() error {
 	if !v.open {
 		return nil
@@ -299,5 +308,5 @@ func (v *ReadView) Close() error {
 	return err
 }
 
-// keepValue is the largest value buffer that waits in a pool.
+// maxRetainedValue is the size of the largest value buffer that is kept for reuse.
 const keepValue = 1 << 20

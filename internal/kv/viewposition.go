@@ -5,7 +5,8 @@ import (
 	"repld/wal"
 )
 
-// Position is that of the state that the view reads. A view that is not pinned reads at least that one.
+// Position returns the position of the state that the view reads. For an unpinned view it is a
+// lower bound.
 func (v *ReadView) Position() (p wal.Position, err error) {
 	switch {
 	case v.err != nil:
@@ -17,7 +18,8 @@ func (v *ReadView) Position() (p wal.Position, err error) {
 	return p, err
 }
 
-// Position is that of the newest record whose effects the evaluation sees, its own aside. Epoch is 0 while that record is in flight: then it is the present one.
+// Position returns the position of the latest record that the Txn sees, excluding its own. If that
+// record is in flight, Epoch is 0, which stands for the current epoch.
 func (t *Txn) Position() (wal.Position, error) {
 	if t.q.InFlight() > 0 {
 		return wal.Position{LSN: t.q.over.last}, nil

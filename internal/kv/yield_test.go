@@ -9,7 +9,8 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// While others are busy a digest works for a twentieth of the time, but reads its floor, so that it ends (R12); with a rate of its own it keeps to that.
+// Under load a digest runs for a twentieth of the time, but no slower than YieldFloor, so that it
+// finishes (R12). An explicit rate takes precedence.
 func TestYield(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ worked, want time.Duration }{
@@ -19,12 +20,12 @@ func TestYield(t *testing.T) {
 			t.Errorf("after %v: %v, want %v", tc.worked, got, tc.want)
 		}
 	}
-	synctest.Test(t, func(t *testing.T) { // time stands still but for what is waited
+	synctest.Test(t, func(t *testing.T) { // time advances only during sleeps
 		busy := true
 		took := func(rate int64, busy func() bool) time.Duration {
 			began := time.Now()
 			d := newDigester(t.Context(), rate, busy)
-			d.woke = began.Add(-100 * time.Microsecond) // as if the step had taken so long
+			d.woke = began.Add(-100 * time.Microsecond) // simulate a step of this duration
 			d.bytes = digestStep
 			if err := d.pause(); err != nil {
 				t.Fatal(err)
@@ -48,18 +49,19 @@ func TestYield(t *testing.T) {
 	})
 }
 
-// A digest that takes long does not keep the memtables of its beginning, nor does it miss or repeat a row where it lets them go.
+// A long digest does not pin old memtables, and neither skips nor repeats a row when it reopens its
+// iterator.
 func TestWalkLetsMemtablesGo(t *testing.T) {
 	t.Parallel()
 	s, c := openTest(t, Options{}), &chain{t: t}
-	const keys, size = 3000, 4 << 10 // about three spans
+	const keys, size = 3000, 4 << 10 // enough for about three iterators
 	write(t, s, c, setKeys(keys, size))
 	sn, err := s.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer sn.Close()
-	const recycled = 1 // Pebble keeps one for its next
+	const recycled = 1 // Pebble keeps one memtable for reuse
 	rows, last := 0, ""
 	err = walkRows(sn.sn, func(key, value []byte) error {
 		if string(key) <= last {

@@ -15,8 +15,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestAllocations guards the way of a command from socket to socket on an active, with a log and a state on disk: memory that it leaves to the collector
-// is counted, because time cannot be asserted. It must not run beside other tests, whose allocations would count.
+// TestAllocations guards the command path of an active, from socket to socket, with the log and
+// state on disk. It counts allocations because timings cannot be asserted. It must not run in
+// parallel with other tests, whose allocations would count.
 func TestAllocations(t *testing.T) {
 	realClocks(t)
 	const clients, warm, counted, most = 16, 500, 2000, 3
@@ -33,7 +34,7 @@ func TestAllocations(t *testing.T) {
 		{"SET", "*3\r\n$3\r\nSET\r\n$5\r\nkey%02d\r\n$10\r\n0123456789\r\n", "+OK\r\n"},
 		{"GET", "*2\r\n$3\r\nGET\r\n$5\r\nkey%02d\r\n", "$10\r\n0123456789\r\n"},
 	} {
-		// ask has each client repeat its command so many times.
+		// ask makes each client repeat its command the given number of times.
 		ask := func(times int) error {
 			var wg sync.WaitGroup
 			errs := make([]error, clients)

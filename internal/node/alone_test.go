@@ -16,7 +16,7 @@ import (
 // mute is a token store that does not answer for a while.
 type mute struct {
 	failover.Store
-	left atomic.Int64 // calls that fail
+	left atomic.Int64 // remaining calls that fail
 }
 
 func (m *mute) Load(ctx context.Context) (failover.Record, error) {
@@ -26,7 +26,8 @@ func (m *mute) Load(ctx context.Context) (failover.Record, error) {
 	return m.Store.Load(ctx)
 }
 
-// R12, W15: a node without peers whose token store does not answer when it starts takes over once the store does; nobody else would ask it to. (Found by test/sim.)
+// R12, W15: if the token store is down when a single node starts, the node promotes itself once the
+// store is back, since nothing else would trigger that. (Found by test/sim.)
 func TestAloneTokenStoreComesLater(t *testing.T) { bubble.Test(t, testAloneTokenStoreComesLater) }
 func testAloneTokenStoreComesLater(t *testing.T) {
 	fs := vfs.NewMem()

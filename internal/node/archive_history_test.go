@@ -66,7 +66,7 @@ func testRebuiltClusterAndOldCopies(t *testing.T) {
 		t.Error("the rebuilt cluster made a backup in the old archive")
 	}
 
-	// Without a label, as an earlier release writes it, the positions tell.
+	// An archive of an earlier release has no label, so the positions reveal the mismatch.
 	errorless(t, os.RemoveAll(filepath.Join(newDir, "shop", "default", "history")))
 	dr.nodes["z"].says("or has lost records")
 }

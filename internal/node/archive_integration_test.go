@@ -13,8 +13,8 @@ import (
 	"repld/wal"
 )
 
-// A backup and the archived log restore to every kind of moment: the digest is the one that was recorded there; the restored node is of another cluster (R11) and
-// serves on its own.
+// A backup and the archived log can be restored to every kind of recovery target, and yield the
+// digest recorded there. The restored node belongs to a new cluster (R11) and serves on its own.
 func TestRestoreToMoments(t *testing.T) {
 	realClocks(t)
 	for _, keyed := range []bool{false, true} {
@@ -42,7 +42,7 @@ func TestRestoreToMoments(t *testing.T) {
 			atSecond, second := a.digestNow(t)
 			between := time.Now()
 			a.del(t, "k07", "k08")
-			c.promote("b") // the archive goes on from another node, in the next epoch
+			c.promote("b") // another node continues the archive in the next epoch
 			c.settled("b")
 			n := c.nodes["b"]
 			n.mustSet("last")

@@ -115,7 +115,7 @@ func serveRestored(t *testing.T, o restore.Options, r restore.Result) {
 	}
 }
 
-// The moment may lie within a frame.
+// A recovery target may be inside a frame.
 func TestRestoreWithinFrame(t *testing.T) { bubble.Test(t, testRestoreWithinFrame) }
 func testRestoreWithinFrame(t *testing.T) {
 	c, dir := archived(t, nil)
@@ -134,7 +134,7 @@ func testRestoreWithinFrame(t *testing.T) {
 	serveRestored(t, o, r)
 }
 
-// What is in the store is not sent again.
+// A backup does not upload objects that the store already has.
 func TestBackupIncremental(t *testing.T) { bubble.Test(t, testBackupIncremental) }
 func testBackupIncremental(t *testing.T) {
 	c, _ := archived(t, nil)
@@ -145,7 +145,7 @@ func testBackupIncremental(t *testing.T) {
 	}
 	full := a.backup(t)
 	a.mustPut(t, "k0000", "changed")
-	until(t, func() error { // Pebble may have compacted in between: the files that hold it all are new then, once
+	until(t, func() error { // retry, since a compaction may have replaced all files
 		next := a.backup(t)
 		if next.Position.LSN <= full.Position.LSN || next.Sent*2 > full.Sent {
 			return fmt.Errorf("the first backup sent %d bytes, the next %d: %+v", full.Sent, next.Sent, next)
@@ -154,7 +154,7 @@ func testBackupIncremental(t *testing.T) {
 	})
 }
 
-// faulty is a store that is out of order while down is set.
+// faultyStore is a store that fails while down is set.
 type faulty struct {
 	archive.Store
 	down atomic.Bool
@@ -176,7 +176,8 @@ func (f *faulty) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	return f.Store.Get(ctx, key)
 }
 
-// While the archive is out of order, writes go on, an alarm says so, and afterwards nothing is missing.
+// During an archive outage, writes continue and an alarm is raised. Afterwards the archive is
+// complete.
 func TestArchiveOutage(t *testing.T) { bubble.Test(t, testArchiveOutage) }
 func testArchiveOutage(t *testing.T) {
 	store, err := archive.OpenStore("file://" + t.TempDir())
@@ -223,7 +224,7 @@ func testArchiveOutage(t *testing.T) {
 	}
 }
 
-// An archive that was away while the log was trimmed has a gap: it is said, and a backup closes it.
+// If the log is trimmed during an archive outage, the gap is reported and a backup closes it.
 func TestArchiveGap(t *testing.T) { bubble.Test(t, testArchiveGap) }
 func testArchiveGap(t *testing.T) {
 	store, err := archive.OpenStore("file://" + t.TempDir())
@@ -243,7 +244,7 @@ func testArchiveGap(t *testing.T) {
 	a.archivedUpTo(t, before.LSN)
 	f.down.Store(true)
 	value := strings.Repeat("x", 8<<10)
-	until(t, func() error { // the log goes on, and does not grow beyond its budget for the archive's sake (R12)
+	until(t, func() error { // the outage must not grow the log beyond its budget (R12)
 		a.mustPut(t, fmt.Sprintf("k%d", a.logEnd().LSN%50), value)
 		if a.logStart().LSN < 30 {
 			return errors.New("the log was not trimmed")
@@ -254,7 +255,7 @@ func testArchiveGap(t *testing.T) {
 		t.Errorf("no alarm while the archive is out of order: %q", alarm)
 	}
 	until(t, func() error {
-		if n := a.group.Log.Bytes(); n > 2*64<<10+64<<10 { // and the segment that is written
+		if n := a.group.Log.Bytes(); n > 2*64<<10+64<<10 { // plus the open segment
 			return fmt.Errorf("the log takes %d bytes, its budget is 64 KiB and as much again", n)
 		}
 		return nil
@@ -274,7 +275,7 @@ func testArchiveGap(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// What the gap means: a moment in or behind it cannot be restored, and is not guessed at; one before it can.
+	// A target before the gap can be restored. One in or after it is rejected.
 	r, err := restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: before.LSN})
 	if err != nil || r.Digest.Hash != first {
 		t.Fatalf("restored before the gap %+v, want digest %s: %v", r, first, err)
@@ -282,7 +283,7 @@ func testArchiveGap(t *testing.T) {
 	if _, err := restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: gone + 1}); err == nil {
 		t.Error("a moment behind a gap was restored without a backup")
 	}
-	c.stop("a") // it is not forgotten
+	c.stop("a") // the gap survives a restart
 	c.start("a")
 	a = c.nodes["a"]
 	until(t, func() error {
@@ -298,7 +299,7 @@ func testArchiveGap(t *testing.T) {
 		}
 		return nil
 	})
-	// It would have been closed by the backup of another node, too.
+	// A backup by another node also closes the gap.
 	a.group.Archiver.Missed(gone)
 	until(t, func() error {
 		if s := a.group.Archiver.Status(); s.Gap != 0 {
@@ -314,7 +315,8 @@ func testArchiveGap(t *testing.T) {
 	}
 }
 
-// A restore that was broken off leaves a directory that no node opens, and that the next restore begins anew. What force replaces is moved aside.
+// An interrupted restore leaves a directory that no node opens and that the next restore starts
+// over. A forced restore moves the old data aside.
 func TestRestoreBrokenOff(t *testing.T) { bubble.Test(t, testRestoreBrokenOff) }
 func testRestoreBrokenOff(t *testing.T) {
 	c, dir := archived(t, nil)
@@ -366,7 +368,8 @@ func testRestoreBrokenOff(t *testing.T) {
 	}
 }
 
-// After a promotion that gave records up, a backup of those is not restored, nor shipped, whether the new epoch has come as far in the archive or not.
+// A backup that contains records discarded by a promotion is neither restored nor shipped, whether
+// or not the new epoch has reached that LSN in the archive.
 func TestRestoreAfterCut(t *testing.T) { bubble.Test(t, testRestoreAfterCut) }
 func testRestoreAfterCut(t *testing.T) {
 	c, dir := archived(t, laggedC)
@@ -411,7 +414,7 @@ func testRestoreAfterCut(t *testing.T) {
 	})
 }
 
-// What the archive lost is archived again by a new active whose log still has it.
+// A new active uploads records that are missing from the archive if its log still has them.
 func TestArchiveFilled(t *testing.T) { bubble.Test(t, testArchiveFilled) }
 func testArchiveFilled(t *testing.T) {
 	c, dir := archived(t, nil)
@@ -447,7 +450,7 @@ func testArchiveFilled(t *testing.T) {
 	}
 }
 
-// A cluster that was made anew does not mix with the archive of the old one.
+// A recreated cluster does not write to the old cluster's archive.
 func TestArchiveOfAnother(t *testing.T) { bubble.Test(t, testArchiveOfAnother) }
 func testArchiveOfAnother(t *testing.T) {
 	old, dir := archived(t, nil)
@@ -463,7 +466,7 @@ func testArchiveOfAnother(t *testing.T) {
 		_, err := c.nodes["a"].promote(admin.PromoteRequest{Bootstrap: true})
 		return err
 	})
-	for _, active := range []string{"a", "b"} { // an epoch more changes nothing
+	for _, active := range []string{"a", "b"} { // a higher epoch makes no difference
 		c.promote(active)
 		m := c.nodes[active]
 		m.mustSet("new")

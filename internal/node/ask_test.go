@@ -6,7 +6,7 @@ import (
 	"repld/wal"
 )
 
-// What tests ask a node, by the words in which people speak of it. Whatever moves inside changes only this page.
+// Tests read a node's state through these accessors, so internal changes affect only this file.
 
 func (n *Node) logEnd() wal.Position         { return n.group.Log.End() }
 func (n *Node) logStart() wal.Position       { return n.group.Log.Start() }

@@ -10,31 +10,32 @@ import (
 	"repld/internal/redis/server"
 )
 
-// newNotes makes what says in log and journal who was not let in.
+// newLogLimiter returns the rate limiter that reports rejected connections to the log and the event
+// journal.
 func newNotes(logger *slog.Logger, journal *events.Log) *admit.Notes {
 	return admit.NewNotes(logger, func(msg string, attrs ...slog.Attr) { journal.Record(events.Refused, msg, attrs...) })
 }
 
-// Notes are for the listeners that are not the node's own.
+// LogLimiter returns the node's log limiter, for listeners that the node does not own.
 func (n *Node) Notes() *admit.Notes { return n.notes }
 
-// Notes are for the listeners that are not the node's own.
+// LogLimiter returns the witness's log limiter, for listeners that the witness does not own.
 func (w *Witness) Notes() *admit.Notes { return w.notes }
 
-// tellDangers raises the alarm for settings that let strangers in.
+// alarmOnUnsafeSettings raises the alarm for settings that allow unauthenticated access.
 func tellDangers(a *alarms.Board, dangers []string) {
 	if len(dangers) > 0 {
 		a.Raise("unsafe-settings", strings.Join(dangers, "; "))
 	}
 }
 
-// SetPasswords puts the passwords of the client and the Sentinel port that were read again in force.
+// SetPasswords applies reloaded passwords to the client and Sentinel ports.
 func (n *Node) SetPasswords(client, sentinel server.Secret) (closed int) {
 	n.sentinel.SetPassword(sentinel)
 	return n.server.SetPassword(client)
 }
 
-// SetPasswords puts the password of the Sentinel port that was read again in force: a witness serves no clients.
+// SetPasswords applies a reloaded password to the Sentinel port. A witness has no client port.
 func (w *Witness) SetPasswords(_, sentinel server.Secret) (closed int) {
 	w.sentinel.SetPassword(sentinel)
 	return 0

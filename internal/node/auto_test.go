@@ -20,7 +20,7 @@ import (
 	"repld/test/bubble"
 )
 
-// automatic declares a cluster of a, b and c that elects by itself, on a fabric.
+// newAutoCluster returns a cluster of a, b and c with automatic failover, on a simulated network.
 func automatic(t *testing.T, tune func(name string, o *Options)) (*cluster, *fabric) {
 	t.Helper()
 	f := newFabric()
@@ -43,7 +43,7 @@ func automatic(t *testing.T, tune func(name string, o *Options)) (*cluster, *fab
 	return c, f
 }
 
-// elected waits for an active above epoch among the nodes that run, apart from those given.
+// waitElected waits until a running node other than those in not is active in a later epoch.
 func (c *cluster) elected(epoch uint64, not ...string) (name string) {
 	c.t.Helper()
 	until(c.t, func() error {
@@ -94,8 +94,9 @@ func (m *member) view(key string) (string, error) {
 	return string(e.Value), err
 }
 
-// An active that is cut off from everybody, without a reset, is followed by another one without a person. From the first write that the new one acks on, the old one answers no read (R2,
-// R14); it steps down, and rejoins by itself when it is reached again (R15).
+// A silently isolated active is replaced automatically. Once the new active has acked a write, the
+// old one serves no reads (R2, R14). It steps down, and rejoins automatically when the partition
+// heals (R15).
 //
 // Faults: W1, W8 (the active is isolated silently: takeover, no stale read, rejoin)
 func TestIsolatedActive(t *testing.T) { bubble.Test(t, testIsolatedActive) }
@@ -152,7 +153,8 @@ func testIsolatedActive(t *testing.T) {
 	}
 }
 
-// A standby that alone cannot hear the active asks for support again and again, gets none, and no epoch is raised (W2).
+// If only one standby loses contact with the active, its polls keep failing and the epoch does not
+// change (W2).
 //
 // Faults: W2, W3 (the active is not heard by one of two standbys: no failover)
 func TestOneStandbyDeaf(t *testing.T) { bubble.Test(t, testOneStandbyDeaf) }
@@ -178,7 +180,7 @@ func testOneStandbyDeaf(t *testing.T) {
 	c.settled(active)
 }
 
-// A stop that is asked for hands over first, so that nobody waits for a suspicion.
+// A requested stop switches over first, so the cluster need not wait for a timeout.
 func TestStopHandsOver(t *testing.T) { bubble.Test(t, testStopHandsOver) }
 func testStopHandsOver(t *testing.T) {
 	c, _ := automatic(t, nil)
@@ -198,10 +200,11 @@ func testStopHandsOver(t *testing.T) {
 	}
 }
 
-// Maintenance: with failover paused nobody takes over, a restart does not forget it, a node that was away learns of it, and resume has an active found.
+// While failover is paused, no node takes over. The pause survives a restart and reaches a node
+// that was down. Resuming elects an active.
 func TestPauseAndResume(t *testing.T) { bubble.Test(t, testPauseAndResume) }
 func testPauseAndResume(t *testing.T) {
-	var again atomic.Bool // a node that starts again would take over at once
+	var again atomic.Bool // a restarted node would take over immediately
 	c, _ := automatic(t, func(_ string, o *Options) {
 		if again.Load() {
 			o.Failover.Startup = time.Millisecond
@@ -233,7 +236,7 @@ func testPauseAndResume(t *testing.T) {
 		}
 		return nil
 	})
-	c.stop(active) // hands nothing over
+	c.stop(active) // no switchover while paused
 	other := c.others(active)[0]
 	c.stop(other)
 	c.start(other)
@@ -254,8 +257,9 @@ func testPauseAndResume(t *testing.T) {
 	c.elected(epoch)
 }
 
-// An active in maintenance serves on without a majority. With asynchronous replication nothing else ends that, so while it was not told that maintenance is over nobody follows it by
-// the consent of max_loss.
+// In maintenance mode an active keeps serving without a majority, and with asynchronous replication
+// nothing else stops it. max_loss therefore allows no failover until the active knows that
+// maintenance has ended.
 func TestConsentDuringMaintenance(t *testing.T) { bubble.Test(t, testConsentDuringMaintenance) }
 func testConsentDuringMaintenance(t *testing.T) {
 	c, f := automatic(t, func(_ string, o *Options) { o.Sync.K, o.Failover.MaxLoss = 0, group.MaxLoss{Records: 1000} })
@@ -282,14 +286,14 @@ func testConsentDuringMaintenance(t *testing.T) {
 	})
 	c.nodes[old].mustSet("still")
 	f.heal()
-	until(t, func() error { // another node may have been about to take over when the active was heard again, and may go through with it
+	until(t, func() error { // A failover may already have been under way when the active became reachable again.
 		for _, n := range c.names {
 			switch g := c.nodes[n].group; {
 			case g.Runner.Role() != failover.RoleStandby && g.Runner.Role() != failover.RoleActive:
 				return fmt.Errorf("%s is %s", n, g.Runner.Role())
 			case g.Maintenance.Paused() != nil:
 				return fmt.Errorf("%s does not learn that maintenance is over", n)
-			case g.Voter.PausedStill() != "": // cut off before it said so, it would keep max_loss from consenting
+			case g.Voter.PausedStill() != "": // Isolating the active before it has confirmed this would disable max_loss.
 				return fmt.Errorf("%s has not heard from the active that maintenance is over", n)
 			}
 		}
@@ -299,10 +303,11 @@ func testConsentDuringMaintenance(t *testing.T) {
 	c.settled(old)
 	epoch = c.nodes[old].epoch()
 	f.isolate(old, c.others(old)...)
-	c.elected(epoch, old) // as max_loss consents
+	c.elected(epoch, old) // allowed by max_loss
 }
 
-// A person may promote a node long before the old active, cut off, has lost its lease: clients are let in only then (R14).
+// An operator may promote a node long before the isolated old active's lease expires. Clients are
+// admitted only after it has expired (R14).
 func TestPromotionOutlastsTheOldLease(t *testing.T) { bubble.Test(t, testPromotionOutlastsTheOldLease) }
 func testPromotionOutlastsTheOldLease(t *testing.T) {
 	f := newFabric()
@@ -322,8 +327,8 @@ func testPromotionOutlastsTheOldLease(t *testing.T) {
 	}
 }
 
-// The lease in manual mode: an active whose only sync standby is gone cannot know whether that one was promoted, and refuses reads until it is back (R14). With reads: local it
-// answers.
+// In manual mode, an active that loses its only synchronous standby cannot know whether that
+// standby was promoted, and rejects reads until it returns (R14). With reads: local it serves them.
 func TestLeaseInManualMode(t *testing.T) {
 	for _, local := range []bool{false, true} {
 		bubble.Run(t, fmt.Sprintf("local=%t", local), func(t *testing.T) {
@@ -353,7 +358,8 @@ func TestLeaseInManualMode(t *testing.T) {
 	}
 }
 
-// Heartbeats pass while the sessions between the nodes carry nothing at all, so saturated that not a byte moves: nobody is suspected and the lease lives on, though writes wait.
+// Heartbeats get through while the replication sessions are completely stalled. Writes wait, but no
+// node is suspected and the lease stays valid.
 //
 // Faults: W6 (bulk traffic stalls the sessions; heartbeats have connections of their own)
 func TestHeartbeatsPassBulk(t *testing.T) { bubble.Test(t, testHeartbeatsPassBulk) }
@@ -392,7 +398,8 @@ func testHeartbeatsPassBulk(t *testing.T) {
 	}
 }
 
-// A standby that is frozen in the middle of a hand-over holds writes up only until it is suspected: the active takes them back.
+// A standby that freezes during a switchover blocks writes only until it is suspected. The active
+// then resumes them.
 //
 // Faults: P3 (the target of a switchover stands still between drain and promotion)
 func TestSwitchoverRollsBack(t *testing.T) { bubble.Test(t, testSwitchoverRollsBack) }
@@ -426,7 +433,7 @@ func testSwitchoverRollsBack(t *testing.T) {
 func TestSickApplication(t *testing.T) { bubble.Test(t, testSickApplication) }
 func testSickApplication(t *testing.T) {
 	dir := t.TempDir()
-	c, _ := automatic(t, func(name string, o *Options) { // the application on a host is sick while there is a file of its name
+	c, _ := automatic(t, func(name string, o *Options) { // A node's health check fails while a file with its name exists.
 		o.Probe = probe.Options{Command: []string{"test", "!", "-e", filepath.Join(dir, name)}, Interval: 20 * time.Millisecond, Failures: 1}
 	})
 	c.start()
@@ -441,7 +448,7 @@ func testSickApplication(t *testing.T) {
 	c.settled(next)
 }
 
-// TestFailoverOptions: what cannot work is refused with the reason.
+// TestFailoverOptions checks that invalid options are rejected with a reason.
 func TestFailoverOptions(t *testing.T) { bubble.Test(t, testFailoverOptions) }
 func testFailoverOptions(t *testing.T) {
 	for want, change := range map[string]func(o *Options){

@@ -20,20 +20,20 @@ import (
 	"repld/wal"
 )
 
-// patience is how long a test waits for something that must happen before it says that it does not.
+// waitTimeout is how long a test waits for a condition before it fails.
 const patience = 30 * time.Second
 
-// cluster runs nodes in this process, each on a file system of its own in memory, until the test ends.
+// cluster runs nodes in this process, each on its own in-memory file system, until the test ends.
 type cluster struct {
 	t     *testing.T
 	names []string
 	disks map[string]vfs.FS
 	tune  func(name string, o *Options) // changes the options of a node; may be nil
-	nodes map[string]*member            // those that run
+	nodes map[string]*member            // running nodes
 	wire  wire
 }
 
-// member is a node that runs.
+// member is a running node.
 type member struct {
 	*Node
 	t      *testing.T
@@ -53,7 +53,7 @@ func newCluster(t *testing.T, k int, tune func(name string, o *Options), names .
 	}
 	c.tune = func(name string, o *Options) {
 		o.Sync.K = k
-		o.CacheBytes = 4 << 20 // many nodes live at a time
+		o.CacheBytes = 4 << 20 // many nodes run at once
 		if tune != nil {
 			tune(name, o)
 		}
@@ -102,7 +102,7 @@ func (c *cluster) open(name string) *Node {
 	return n
 }
 
-// start runs nodes, all of them without names.
+// start runs the named nodes, or all nodes if none is named.
 func (c *cluster) start(names ...string) {
 	c.t.Helper()
 	if len(names) == 0 {
@@ -117,7 +117,7 @@ func (c *cluster) start(names ...string) {
 	}
 }
 
-// stop ends a node, if it runs, and expects it to end well.
+// stop stops a node if it is running, and expects a clean exit.
 func (c *cluster) stop(name string) {
 	c.t.Helper()
 	if m := c.forget(name); m != nil {
@@ -125,7 +125,7 @@ func (c *cluster) stop(name string) {
 	}
 }
 
-// end stops a process of a node that was forgotten, and expects it to end well.
+// stopMember stops a detached node and expects a clean exit.
 func (c *cluster) end(name string, m *member) {
 	c.t.Helper()
 	m.cancel()
@@ -134,14 +134,14 @@ func (c *cluster) end(name string, m *member) {
 	}
 }
 
-// forget takes a node out that is not stopped at the end: it ends by itself.
+// detach removes a node from the running set, for a node that will exit by itself.
 func (c *cluster) forget(name string) *member {
 	m := c.nodes[name]
 	delete(c.nodes, name)
 	return m
 }
 
-// promote makes a node the active, without consent to anything, as soon as the rule allows it.
+// promote retries a promotion without consent flags until it succeeds.
 func (c *cluster) promote(name string) {
 	c.t.Helper()
 	until(c.t, func() error {
@@ -150,7 +150,8 @@ func (c *cluster) promote(name string) {
 	})
 }
 
-// settled waits until active is active and all other nodes that run have its log and count.
+// waitSettled waits until the named node is active and all other running nodes are caught-up
+// voters.
 func (c *cluster) settled(active string) {
 	c.t.Helper()
 	until(c.t, func() error {
@@ -217,7 +218,8 @@ func (m *member) set(key, value string) error {
 	return m.write(func(t *kv.Txn) error { return t.Set([]byte(key), []byte(value), 0) })
 }
 
-// mustSet writes keys, each with its own name as the value, as soon as the node takes them.
+// mustSet writes keys, each with its own name as the value, and retries until the node accepts
+// them.
 func (m *member) mustSet(keys ...string) {
 	m.t.Helper()
 	for _, k := range keys {
@@ -264,7 +266,7 @@ func until(t *testing.T, holds func() error) {
 	}
 }
 
-// soon fails unless c yields in time.
+// mustReceive returns the next value from c, or fails the test after a timeout.
 func soon[T any](t *testing.T, c <-chan T, what string) (v T) {
 	t.Helper()
 	select {
@@ -275,7 +277,8 @@ func soon[T any](t *testing.T, c <-chan T, what string) (v T) {
 	return v
 }
 
-// wire is the network between the nodes. A node is dialled by its name, so that one that is started again may listen on another port.
+// testNetwork connects the nodes. They are dialed by name, so a restarted node may listen on
+// another port.
 type wire struct {
 	mu    sync.Mutex
 	at    map[string]*socket // where a node listens
@@ -327,7 +330,7 @@ func (w *wire) partition() {
 	defer w.mu.Unlock()
 	w.cut = true
 	for _, c := range w.conns {
-		_ = c.Close() // whichever end is closed already
+		_ = c.Close() // may be closed already
 	}
 	w.conns = nil
 }
@@ -338,7 +341,7 @@ func (w *wire) heal() {
 	w.cut = false
 }
 
-// verified has all nodes digest their states at one mark.
+// compareDigests makes all nodes compute a digest of their state at the same log position.
 func (m *member) verified(ctx context.Context) (admin.VerifyResult, error) {
 	return m.group.API().Verify(ctx, admin.VerifyRequest{}, func(admin.Event) {})
 }

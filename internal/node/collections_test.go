@@ -85,7 +85,7 @@ func (m *member) xadd(key string, from, n int) {
 	})
 }
 
-// long makes key hold a string that comes in parts.
+// setLargeValue stores a string that is split into chunks.
 func (m *member) long(key, value string) {
 	m.t.Helper()
 	u := kv.NewUpload([]byte(key), []byte(value))
@@ -128,19 +128,20 @@ func many(prefix string, n int) (fields []string) {
 	return fields
 }
 
-// What a promotion to a moment leaves out of collections is salvaged as well: elements that were added to an older one, and ones that were new. What was changed since is a conflict (R9).
+// Salvage restores collection changes that a point-in-time promotion rolled back, both added
+// elements and new collections. A key that has changed since is a conflict (R9).
 func TestSalvageCollections(t *testing.T) { bubble.Test(t, testSalvageCollections) }
 func testSalvageCollections(t *testing.T) {
 	c := three(t, laggedC)
 	a := c.nodes["a"]
-	a.hset("large", many("f", 300)...) // with rows of its own
+	a.hset("large", many("f", 300)...) // large enough for separate rows
 	a.hset("small", "one")
 	a.mustPut(t, "user:1", "old")
 	a.xadd("events", 1, 50)
 	a.xadd("gone", 1, 2000)
 	a.del(t, "user:1") // the mistake
 	a.xadd("events", 100, 5)
-	a.del(t, "gone") // its rows go, and those of its group
+	a.del(t, "gone") // deletes its rows and those of its consumer group
 	a.hset("large", "late")
 	a.hset("new", many("n", 200)...)
 	a.hset("small", "two")
@@ -156,7 +157,7 @@ func testSalvageCollections(t *testing.T) {
 	if count, has := n.fields("large"); count != 300 || has("late") {
 		t.Fatalf("large has %d fields after the cut", count)
 	}
-	n.hset("mine", many("m", 200)...) // gets an id that the suffix has given to another
+	n.hset("mine", many("m", 200)...) // reuses an id from the quarantined suffix
 	n.hset("touched", "since")
 	saved, err := n.api().Diverged(t.Context())
 	if err != nil || len(saved) != 1 {

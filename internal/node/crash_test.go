@@ -15,7 +15,8 @@ import (
 	"repld/wal"
 )
 
-// cuts takes what a power cut before each operation that makes something durable would leave of a disk.
+// crashRecorder captures the disk image that a power cut would leave before each operation that
+// makes data durable.
 type cuts struct {
 	vfs.FS
 	mem *crashmem.FS
@@ -47,7 +48,7 @@ func newCuts() *cuts {
 }
 
 func (c *cuts) takeLocked(before string) {
-	for _, percent := range []int{0, 100} { // a file system that keeps part of it keeps directories in the order in which they were changed
+	for _, percent := range []int{0, 100} { // All or nothing: a real file system that keeps only a part preserves the order of directory changes.
 		c.all = append(c.all, cut{fmt.Sprintf("%s, %d%% of what was not synced is left", before, percent), c.mem.CrashClone(crash(percent, uint64(len(c.all))))})
 	}
 }
@@ -65,8 +66,9 @@ func (c *cuts) switched(on bool) []cut {
 	return c.all
 }
 
-// A node whose power fails at any moment of its very first start takes over when it is started again, without consent, and has the first write if that was acked:
-// directories are durable before what is in them (R1, R11; FAULTS D21).
+// After a power cut at any point of its first start, a node becomes active again without consent
+// and has the first write if it was acked. Directories must be durable before their contents (R1,
+// R11, D21).
 func TestFirstStartCrash(t *testing.T) { bubble.Test(t, testFirstStartCrash) }
 func testFirstStartCrash(t *testing.T) {
 	disk := newCuts()
@@ -100,8 +102,9 @@ func testFirstStartCrash(t *testing.T) {
 	}
 }
 
-// A standby whose power fails at any moment of its re-seeding opens again, and one of them is followed to the end (R11, R15; FAULTS D22). Its log, all of which the active has, is not copied into
-// diverged/: the disk may have no room for that, now or at any later start.
+// A standby reopens after a power cut at any point of its reseeding (R11, R15, D22). One of the
+// crash images is run to completion. The standby's log, which the active has in full, is not copied
+// to diverged/, because the disk may never have enough space for that.
 // Faults: D22 (a power cut at any moment of a re-seeding)
 func TestInstallCrash(t *testing.T) { bubble.Test(t, testInstallCrash) }
 func testInstallCrash(t *testing.T) {

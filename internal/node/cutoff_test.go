@@ -46,11 +46,11 @@ func forwardingCluster(t *testing.T) (c *cluster, f *fabric, active, standby str
 	c.start()
 	active = c.elected(0)
 	c.settled(active)
-	time.Sleep(time.Second) // until the standbys have heard that it takes writes
+	time.Sleep(time.Second) // until the standbys know that the active accepts writes
 	return c, f, active, c.others(active)[0]
 }
 
-// Clients who wait for news learn that their node is cut off.
+// Clients that wait for push messages learn that their node is isolated.
 func TestCutOffNodeTellsItsClients(t *testing.T) {
 	for _, role := range []string{"active", "standby"} {
 		t.Run(role, func(t *testing.T) {
@@ -73,7 +73,7 @@ func testCutOffNodeTellsItsClients(t *testing.T, role string) {
 	}
 	f.isolate(name, c.others(name)...)
 	defer f.heal()
-	busy.send("GET other\r\nSET other 1") // its reply does not come
+	busy.send("GET other\r\nSET other 1") // never answered
 	errorless(t, idle.skipTo("invalidate", m.o.Failover.Lease+200*time.Millisecond))
 	errorless(t, busy.skipTo("invalidate", 10*time.Millisecond))
 	errorless(t, reader.skipTo("-MASTERDOWN", 15*time.Second))
@@ -82,7 +82,7 @@ func testCutOffNodeTellsItsClients(t *testing.T, role string) {
 	}
 }
 
-// A dozing group has no lease and few heartbeats, but is not cut off.
+// A quiesced group has no lease and few heartbeats, but does not count as isolated.
 func TestDozingKeepsCaches(t *testing.T) { bubble.Test(t, testDozingKeepsCaches) }
 func testDozingKeepsCaches(t *testing.T) {
 	all := dozers(t, 3, nil)
@@ -105,7 +105,8 @@ func testDozingKeepsCaches(t *testing.T) {
 	errorless(t, clients[1].skipTo("invalidate", 700*time.Millisecond))
 }
 
-// R21: clients that watch or block take neither the links of others nor the streams of the nodes.
+// R21: watching or blocked clients cannot exhaust the forwarding links or the streams between
+// nodes.
 func TestClientsCannotExhaustLinks(t *testing.T) { bubble.Test(t, testClientsCannotExhaustLinks) }
 func testClientsCannotExhaustLinks(t *testing.T) {
 	c, _, _, standby := forwardingCluster(t)
@@ -119,7 +120,8 @@ func testClientsCannotExhaustLinks(t *testing.T) {
 	m.client(t).ask("LLEN jobs", ":1")
 }
 
-// R21: a pop waits on at the next active, although newer saved replies have expired meanwhile.
+// R21: a blocking pop continues on the next active, even if newer saved replies have expired in the
+// meantime.
 func TestLongPopSurvivesFailover(t *testing.T) { bubble.Test(t, testLongPopSurvivesFailover) }
 func testLongPopSurvivesFailover(t *testing.T) {
 	c, f, active, standby := forwardingCluster(t)

@@ -26,7 +26,8 @@ func (m *member) in(db int, key string) string {
 	return string(e.Value)
 }
 
-// A salvage writes keys again in the databases that they were in. Those of databases that the suffix has swapped are left to a person (R9).
+// Salvage restores keys to their original databases. Keys in databases that the quarantined suffix
+// swapped are left to the operator (R9).
 func TestSalvageDatabases(t *testing.T) { bubble.Test(t, testSalvageDatabases) }
 func testSalvageDatabases(t *testing.T) {
 	c := three(t, laggedC)

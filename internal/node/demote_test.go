@@ -8,7 +8,8 @@ import (
 	"repld/test/bubble"
 )
 
-// Demoting a standby is refused while another node is active: "no active" would have a script promote somebody.
+// Demoting a standby is refused while another node is active, because reporting "no active" could
+// make a script promote a node.
 func TestDemoteStandby(t *testing.T) { bubble.Test(t, testDemoteStandby) }
 func testDemoteStandby(t *testing.T) {
 	c := three(t, nil)

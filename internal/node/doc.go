@@ -1,4 +1,6 @@
-// Package node puts one process together: it opens the parts of the house in their order, ties them to each other, starts their goroutines in one visible list, and stops them in reverse.
+// Package node assembles a repld node. It opens the components in dependency order, connects them,
+// starts their goroutines from a single list, and stops them in reverse order.
 //
-// A Node holds a group (package group). A Witness holds none: it votes on the token and on who is alive, with the same voter, roster, alarms and Sentinel API.
+// A [Node] hosts the data of one group (package group). A [Witness] holds no data and only votes on
+// the token and in elections. Both use the same voter, roster, alarms and Sentinel API.
 package node

@@ -15,18 +15,20 @@ import (
 	"repld/test/bubble"
 )
 
-// All these tests live in simulated time: a sleep takes none, and places what follows at an exact moment of a doze.
+// These tests run in simulated time, so a sleep is instant and reaches an exact point of the
+// quiesced period.
 
-// dozeAfter is shorter than the default, for the tests to be.
+// quiesceAfter is shorter than the default, to keep the tests short.
 const dozeAfter = time.Second
 
-// dozer is one of the groups of the machines a, b and w, on a network of its own, with the default times.
+// idleGroup is one of the groups on the machines a, b and w. It has its own network and the default
+// timeouts.
 type dozer struct {
 	*cluster
 	*fabric
 	w       *Witness
 	address *resource
-	written *atomic.Int64 // messages of those who dialled
+	written *atomic.Int64 // messages written on dialed connections
 }
 
 type counted struct {
@@ -39,7 +41,7 @@ func (c counted) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// dozers starts groups that are active on a. The second one has an address for clients.
+// startIdleGroups starts n groups that are active on a. The second one has a virtual IP.
 func dozers(t *testing.T, n int, tune func(name string, o *Options)) (all []dozer) {
 	began := time.Now().Add(-time.Hour)
 	turns := map[string]*heartbeat.Turns{"a": {}, "b": {}, "w": {}}
@@ -54,7 +56,7 @@ func dozers(t *testing.T, n int, tune func(name string, o *Options)) (all []doze
 			o.Heartbeat, o.Gossip, o.Raft.Election, o.DozeAfter = 0, 0, 0, dozeAfter
 			o.Clock = func() failover.Mono { return failover.Mono(time.Since(began)) }
 			o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, StepDown: time.Second}
-			if o.Sync.Policy, o.Forward = group.PolicyShrink, true; i == 1 { // that has a lease each second
+			if o.Sync.Policy, o.Forward = group.PolicyShrink, true; i == 1 { // this group renews its lease every second
 				o.Resource = of{g.address, name}
 			}
 			o.Reach, o.Sentinel.Announce = name+":6379", name+":26379"
@@ -83,7 +85,7 @@ func (g dozer) dozes() bool {
 	return g.nodes["a"].o.Bell().Dozing() && g.nodes["b"].o.Bell().Dozing() && g.w.o.Bell().Dozing()
 }
 
-// asleep waits until all doze, and until the leases that they had are over.
+// waitQuiesced waits until all groups are quiesced and their leases have expired.
 func asleep(t *testing.T, all ...dozer) {
 	t.Helper()
 	for range 2 {
@@ -99,7 +101,7 @@ func asleep(t *testing.T, all ...dozer) {
 	}
 }
 
-// lapsed waits for a moment at which the group dozes without a lease.
+// waitLeaseExpired waits until the group is quiesced and has no lease.
 func (g dozer) lapsed(t *testing.T, active string) {
 	t.Helper()
 	until(t, func() error {
@@ -110,7 +112,7 @@ func (g dozer) lapsed(t *testing.T, active string) {
 	})
 }
 
-// names is whom a node would name to a Sentinel client, "" for nobody.
+// sentinelMaster returns the active that node would report to a Sentinel client, or "".
 func (g dozer) names(node string) string {
 	view := sentinelView{g.w.roster, &g.w.o}
 	if m := g.nodes[node]; m != nil {
@@ -122,7 +124,8 @@ func (g dozer) names(node string) string {
 	return ""
 }
 
-// Groups without traffic say less than a quarter as much, and stay as they are for good: whoever looks at them, or waits for a message, sees no fault and wakes nobody.
+// Idle groups send less than a quarter of their usual messages and stay quiesced. Status queries
+// and waiting subscribers see no fault and do not wake them.
 func TestDozeIsQuiet(t *testing.T) { bubble.Test(t, testDozeIsQuiet) }
 func testDozeIsQuiet(t *testing.T) {
 	all := dozers(t, heartbeat.DozingBeat, nil)
@@ -146,7 +149,7 @@ func testDozeIsQuiet(t *testing.T) {
 		ofW, _ := g.w.events.Since(0, 0)
 		return len(ofA) + len(ofB) + len(ofW)
 	}
-	const seconds = 70 // each part has looked, however seldom
+	const seconds = 70 // long enough for every periodic task to run
 	events, dozing := journal(), -g.written.Load()
 	for range seconds * 10 {
 		time.Sleep(time.Second / 10)
@@ -174,7 +177,8 @@ func testDozeIsQuiet(t *testing.T) {
 	waiter.hear("*2\r\n$4\r\njobs\r\n$1\r\n1\r\n")
 }
 
-// Whatever is asked of a group that dozes, or is about to, is answered after a few round trips, and wakes no other group.
+// A group that is quiesced, or about to be, answers any command within a few round trips and wakes
+// no other group.
 func TestDozeEndsWithACommand(t *testing.T) { bubble.Test(t, testDozeEndsWithACommand) }
 func testDozeEndsWithACommand(t *testing.T) {
 	all := dozers(t, 6, nil)
@@ -210,7 +214,7 @@ func testDozeEndsWithACommand(t *testing.T) {
 		time.Sleep(after)
 	}
 
-	// A key is removed when it is due.
+	// A key expires on time.
 	direct.ask("SET k 4 PX 3450", "+OK")
 	due := time.Now().Add(3450 * time.Millisecond)
 	asleep(t, g)
@@ -220,7 +224,9 @@ func testDozeEndsWithACommand(t *testing.T) {
 	}
 }
 
-// When the active's machine falls silent, groups that doze fail over as soon as one that is awake, whoever's turn it was. The old active answers nothing stale, and gives up address and role (R14).
+// When the active's machine stops responding, quiesced groups fail over as fast as an awake one,
+// whichever group was next in the heartbeat rotation. The old active serves no stale reads, and
+// releases its virtual IP and its role (R14).
 //
 // Faults: W1 (the active of dozing groups is isolated silently)
 func TestDozersFailOver(t *testing.T) { bubble.Test(t, testDozersFailOver) }
@@ -275,8 +281,9 @@ func testDozersFailOver(t *testing.T) {
 	}
 }
 
-// One group whose connections alone fall silent is noticed at its turn, whatever the others hear; before that its active answers no read, and the others keep their epoch.
-// A standby that alone cannot hear the active gets no support from a witness that dozed (R14).
+// If only one group's connections fail, it notices at its next slot in the heartbeat rotation.
+// Until then its active serves no reads, and the other groups keep their epochs. A quiesced witness
+// does not support a standby that alone has lost contact with the active (R14).
 func TestOneDozerIsCut(t *testing.T) { bubble.Test(t, testOneDozerIsCut) }
 func testOneDozerIsCut(t *testing.T) {
 	all := dozers(t, heartbeat.DozingBeat, nil)
@@ -326,7 +333,8 @@ func testOneDozerIsCut(t *testing.T) {
 	}
 }
 
-// Nobody dozes beside a node that does not, and none does whose consent to a loss counts from the last beat, or whose times leave it no room to wake.
+// A group does not quiesce if one of its nodes does not, if its allowed data loss is measured from
+// the last heartbeat, or if its timeouts leave no time to wake.
 func TestWhoDoesNotDoze(t *testing.T) {
 	for name, tune := range map[string]func(o *Options){
 		"told not to":     func(o *Options) { o.DozeAfter = -1 },
@@ -348,7 +356,7 @@ func TestWhoDoesNotDoze(t *testing.T) {
 	}
 }
 
-// What changes who could take over is told as soon as by a group that is awake, and so is its end.
+// A quiesced group raises and clears the failover readiness alarm as promptly as an awake one.
 func TestDozerTellsOfAlarms(t *testing.T) { bubble.Test(t, testDozerTellsOfAlarms) }
 func testDozerTellsOfAlarms(t *testing.T) {
 	g := dozers(t, 1, nil)[0]
@@ -357,7 +365,7 @@ func testDozerTellsOfAlarms(t *testing.T) {
 		if _, err := g.nodes["b"].group.API().Hold(t.Context(), admin.HoldRequest{Release: !held}, nil); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(15 * time.Second) // a look, and the time for which an alarm has to last
+		time.Sleep(15 * time.Second) // one check, plus the alarm's minimum duration
 		alarm, stuck := g.nodes["a"].alarms.IsShared("no-take-over"), sentinelView{g.w.roster, &g.w.o}.Picture().Stuck
 		if alarm != held || (stuck != "") != held {
 			t.Errorf("b is held: %t; alarm %t, the witness says %q", held, alarm, stuck)

@@ -29,7 +29,8 @@ func (m *member) drilled(t *testing.T) (admin.DrillResult, error) {
 	return m.group.Driller.Drill(ctx, false, func(string) {})
 }
 
-// drilledWell is the first drill that meets its objectives: on a busy machine the active may not be heard in time.
+// runDrillUntilPassed retries until a drill meets its objectives, because on a busy machine the
+// active may not respond in time.
 func (m *member) drilledWell(t *testing.T) (r admin.DrillResult) {
 	t.Helper()
 	until(t, func() (err error) {
@@ -79,7 +80,8 @@ func whole(t testing.TB, fs vfs.FS, path string) []byte {
 	return b
 }
 
-// A lagged standby's drill replays what is not applied, serves, and leaves nothing behind: neither in its state, nor in its log, nor on the disk; and the cluster has not noticed.
+// A drill on a lagged standby replays the unapplied records and serves. It leaves no trace in the
+// state, the log or on disk, and does not affect the cluster.
 func TestDrill(t *testing.T) {
 	realClocks(t)
 	c := three(t, func(name string, o *Options) {
@@ -121,7 +123,7 @@ func TestDrill(t *testing.T) {
 	if _, err := a.drilled(t); !refused(err) {
 		t.Errorf("a drill on the active: %v", err)
 	}
-	// Asked of the active, a standby drills.
+	// A drill requested on the active runs on a standby.
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if r, err := a.api().Drill(ctx, admin.DrillRequest{}, ignore); err != nil || r.Node == "a" {
@@ -132,7 +134,8 @@ func TestDrill(t *testing.T) {
 	}
 }
 
-// Objectives that cannot be met are missed, with an alarm that the next good drill clears; an active that is not heard makes the RPO unknown, which is no success.
+// A missed objective raises an alarm that the next successful drill clears. An unreachable active
+// makes the RPO unknown, which is not a success.
 func TestDrillMisses(t *testing.T) {
 	realClocks(t)
 	rto := time.Nanosecond
@@ -166,7 +169,7 @@ func TestDrillMisses(t *testing.T) {
 	}
 }
 
-// The command gets the fork's socket and its failure is the drill's.
+// The drill command receives the fork's socket. If it fails, the drill fails.
 func TestDrillCommand(t *testing.T) {
 	realClocks(t)
 	c := three(t, func(_ string, o *Options) {
@@ -182,7 +185,8 @@ func TestDrillCommand(t *testing.T) {
 	}
 }
 
-// Killed at any stage of a drill (a clone of the disk as kill -9 leaves it), the node opens as if there had been none: the fork is gone, the live state and log are what they were.
+// After kill -9 at any stage of a drill, simulated by cloning the disk, the node opens without the
+// fork and with its state and log unchanged.
 func TestDrillKilled(t *testing.T) {
 	realClocks(t)
 	mem, clones := crashmem.New(), map[string]*crashmem.FS{}

@@ -10,7 +10,8 @@ import (
 	"repld/internal/operate/events"
 )
 
-// openEvents opens the node's journal. What goes wrong with it later is an alarm, never a reason to stop.
+// openEvents opens the node's event journal. Later journal errors raise an alarm but never stop the
+// node.
 func (n *Node) openEvents() (err error) {
 	dir := n.o.FS.PathJoin(n.o.Dir, datadir.Events)
 	if err := durable.MakeDir(n.o.FS, dir); err != nil {
@@ -33,7 +34,7 @@ func (n *Node) journalTrouble(err error) {
 	n.alarms.Raise(alarmJournal, fmt.Sprintf("the event journal cannot be written: %v", err))
 }
 
-// closes notes why the node ends.
+// recordStop records why the node is stopping.
 func (n *Node) closes() {
 	n.notes.Close()
 	select {

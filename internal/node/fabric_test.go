@@ -12,14 +12,14 @@ import (
 	"repld/test/memnet"
 )
 
-// fabric is a network between nodes whose links can be cut one way, silently, as a router does that drops packets, and whose sessions can be stalled while heartbeats
-// pass. A node is dialled by its name.
+// fabric is a simulated network that can silently drop packets in one direction, and can stall
+// sessions while heartbeats get through. Nodes are dialed by name.
 type fabric struct {
 	delay memnet.Delay // in simulated time; set before the nodes start
 
 	mu      sync.Mutex
 	at      map[string]*socket   // where a node listens
-	dialled map[string]string    // local address of a dialled connection → who dialled
+	dialled map[string]string    // local address of a connection → dialing node
 	dropped map[[2]string]bool   // from, to
 	conns   map[*fabricConn]bool // open ones
 	stalled atomic.Bool          // sessions carry nothing, heartbeats pass
@@ -88,7 +88,7 @@ func (f *fabric) keep(c *fabricConn) net.Conn {
 	return c
 }
 
-// drop loses everything that from sends to the others from now on.
+// drop silently discards everything that from sends to the given nodes.
 func (f *fabric) drop(from string, to ...string) {
 	bubble.Settle() // no message is half written
 	f.mu.Lock()
@@ -106,7 +106,7 @@ func (f *fabric) isolate(node string, others ...string) {
 	}
 }
 
-// heal ends all drops. What was lost is lost: connections that lost something end.
+// heal stops dropping, and closes the connections that have lost data.
 func (f *fabric) heal() {
 	bubble.Settle()
 	f.mu.Lock()
@@ -119,7 +119,7 @@ func (f *fabric) heal() {
 	}
 }
 
-// stall holds back all that sessions write until the function returned is called.
+// stall delays all session writes until end is called.
 func (f *fabric) stall() (end func()) {
 	bubble.Settle()
 	f.stalled.Store(true)
@@ -128,7 +128,7 @@ func (f *fabric) stall() (end func()) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		for c := range f.conns {
-			_, _ = c.pass(nil, false) // its reader sees that it has ended
+			_, _ = c.pass(nil, false) // the reader notices a closed connection
 		}
 	}
 }
@@ -137,12 +137,12 @@ type fabricConn struct {
 	net.Conn
 	f        *fabric
 	from, to string
-	remote   string // of an accepted connection, whose to is not known yet
+	remote   string // remote address of an accepted connection whose peer is not known yet
 	lost     atomic.Bool
 	link     atomic.Bool // it carries heartbeats
 
 	mu   sync.Mutex
-	held []byte // by a stall. The writer does not wait: it may hold locks, which would stop simulated time
+	held []byte // held buffers writes during a stall. The writer must not block, because it may hold locks and would stop simulated time.
 }
 
 // Write implements net.Conn.
@@ -160,10 +160,10 @@ func (c *fabricConn) Write(b []byte) (int, error) {
 		c.lost.Store(true)
 		return len(b), nil
 	}
-	return c.pass(b, !c.link.Load() && !bytes.HasPrefix(b, []byte("RPL"))) // which of both a connection is shows after the handshake
+	return c.pass(b, !c.link.Load() && !bytes.HasPrefix(b, []byte("RPL"))) // The kind of a connection is known only after the handshake.
 }
 
-// pass writes b behind all that was held back, or holds it back too.
+// writeOrHold writes b after any buffered data, or buffers it too.
 func (c *fabricConn) pass(b []byte, stalls bool) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -176,7 +176,8 @@ func (c *fabricConn) pass(b []byte, stalls bool) (int, error) {
 	return len(b), err
 }
 
-// Close implements net.Conn. One that lost something does not tell the other end: nothing gets through.
+// Close implements net.Conn. On a connection that has lost data, the other end does not see the
+// close.
 func (c *fabricConn) Close() error {
 	c.f.mu.Lock()
 	delete(c.f.conns, c)

@@ -8,16 +8,17 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// fault is a file system whose operations of one kind, once it is on, wait until it is lifted, or fail.
+// faultyFS is a file system that, once enabled, makes matching operations fail or block until lift
+// is called.
 type fault struct {
 	vfs.FS
 	on   atomic.Bool
-	met  chan struct{} // closed by the first operation that meets it
+	met  chan struct{} // closed by the first matching operation
 	over chan struct{} // closed by lift
 	once sync.Once
 }
 
-// crash describes what a power cut leaves: percent of what was not synced, at random.
+// crash returns the configuration of a power cut that keeps a random percent of the unsynced data.
 func crash(percent int, seed uint64) vfs.CrashCloneCfg {
 	return vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rand.New(rand.NewPCG(seed, 1))}
 }

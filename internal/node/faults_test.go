@@ -14,7 +14,7 @@ import (
 	"repld/wal"
 )
 
-// newFault wraps fs. With an error the operations fail with it, otherwise they wait.
+// newFaultyFS wraps fs. Matching operations fail with err, or block if err is nil.
 func newFault(t *testing.T, fs vfs.FS, err error, match func(errorfs.Op) bool) *fault {
 	f := &fault{met: make(chan struct{}), over: make(chan struct{})}
 	f.FS = errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -38,7 +38,8 @@ func (f *fault) lift() {
 	}
 }
 
-// A disk that hangs or is full ends Run with the reason, within a bound, and what was acked is there when the node is started again (R1, R10, R12; FAULTS D5, D16, D17).
+// A hung or full disk makes Run return the cause in bounded time, and acked writes survive the
+// restart (R1, R10, R12).
 // Faults: D5, D16, D17 (a disk that hangs or is full)
 func TestDiskFault(t *testing.T) {
 	realClocks(t)
@@ -61,7 +62,7 @@ func TestDiskFault(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l := newCluster(t, 0, func(_ string, o *Options) {
 				o.StallLimit, o.CommitTimeout, o.MemTableBytes, o.Codec = 500*time.Millisecond, 300*time.Millisecond, 256<<10, wal.CodecNone
-				if c.err != nil { // nothing hangs, and a busy machine is not to end the node first
+				if c.err != nil { // nothing hangs, so do not let a busy machine stop the node first
 					o.StallLimit = 3 * time.Second
 				}
 			}, "a")
@@ -76,7 +77,7 @@ func TestDiskFault(t *testing.T) {
 			go func() {
 				defer close(written)
 				for a.active() {
-					_ = a.set("k", value) // refused or unknown from some write on
+					_ = a.set("k", value) // fails once the fault is reached
 				}
 			}()
 			began := time.Now()
@@ -86,7 +87,7 @@ func TestDiskFault(t *testing.T) {
 			}
 			soon(t, written, "the last answer to a client")
 			disk.lift()
-			until(t, func() error { // what hung comes to its end and gives the directory free
+			until(t, func() error { // wait for the hung operation to release the directory
 				n, err := Open(l.options("a"))
 				if err != nil {
 					return err

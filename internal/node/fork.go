@@ -8,7 +8,8 @@ import (
 	"repld/wal"
 )
 
-// openFork opens a drill's fork: a node as that of o where it matters for time, and nothing of what reaches others.
+// openFork opens the isolated node of a drill. It copies the options that affect timing, and none
+// that would let it contact anything else.
 func openFork(o *group.Options, s drill.Sandbox) (drill.Fork, error) {
 	return Open(Options{
 		Options: group.Options{

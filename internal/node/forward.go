@@ -17,17 +17,17 @@ import (
 	"repld/replicate"
 )
 
-// The first versions of the protocol between nodes with link.Epochs and link.Outcomes.
+// The first peer protocol versions that support forward.Epochs and forward.Outcomes.
 const (
 	epochsSince   = 3
 	outcomesSince = 4
 )
 
-// maxOldLinks limits the links to an active before link.Outcomes. It takes 256 streams from a peer,
-// and replication and elections need some of them.
+// maxOldLinks limits the links to an active that predates forward.Outcomes. Such an active accepts
+// 256 streams per peer, and replication and elections need some of them.
 const maxOldLinks = 240
 
-// linkVersion is the version of links with a peer that speaks this version of the protocol.
+// linkVersion returns the forwarding version to use with a peer of the given protocol version.
 func linkVersion(protocol int) link.Version {
 	switch {
 	case protocol >= outcomesSince:
@@ -38,30 +38,31 @@ func linkVersion(protocol int) link.Version {
 	return link.Plain
 }
 
-// forwarder reaches the active for sessions of this node while it is a standby.
+// forwarder connects this node's client sessions to the active while this node is a standby.
 type forwarder struct {
 	*group.Group
-	node, name string // of this node, and of the group
+	node, name string // node name and group name
 	links      forwardLinks
 }
 
 var _ link.Forwarder = (*forwarder)(nil)
 
-// forwardLinks are the open links.
+// forwardLinks is the set of open forwarding links.
 type forwardLinks struct {
 	sync.Mutex
 	open map[*forwardLink]bool
 }
 
-// forwardLink is one of them.
+// forwardLink is a stream that carries forwarded commands to another node.
 type forwardLink struct {
 	net.Conn
-	to  string // node
+	to  string // name of the target node
 	all *forwardLinks
 }
 
-// Write implements net.Conn. A stream that was closed or reset says so before it takes the next piece of b, so the active never has all of b. After any other error,
-// the end of the session too, the last piece may be on its way.
+// Write implements net.Conn. A closed or reset stream fails before it accepts the next chunk, so
+// the active cannot have received all of b and Write returns server.ErrNotSent. After any other
+// error, including the end of the session, the last chunk may be in flight.
 func (l *forwardLink) Write(b []byte) (int, error) {
 	n, err := l.Conn.Write(b)
 	if errors.Is(err, yamux.ErrStreamClosed) || errors.Is(err, yamux.ErrConnectionReset) {
@@ -84,7 +85,8 @@ func (f *forwardLinks) count() int {
 	return len(f.open)
 }
 
-// closeBut closes all links that do not lead to active, and tells how many it left because keep said so.
+// closeExcept closes all links except those to active and those for which keep returns true. It
+// returns the number of the latter.
 func (f *forwardLinks) closeBut(active string, keep func(node string) bool) (left int) {
 	f.Lock()
 	var old []*forwardLink
@@ -99,7 +101,7 @@ func (f *forwardLinks) closeBut(active string, keep func(node string) bool) (lef
 	}
 	f.Unlock()
 	for _, l := range old {
-		_ = l.SetDeadline(time.Unix(1, 0)) // closing a stream wakes nobody who reads from it
+		_ = l.SetDeadline(time.Unix(1, 0)) // closing a stream does not wake its readers
 		_ = l.Close()
 	}
 	return left
@@ -131,7 +133,7 @@ func (f *forwarder) Open(ctx context.Context) (net.Conn, link.Version, error) {
 	}
 	f.links.open[l] = true
 	f.links.Unlock()
-	if now, ok := f.Roster.Active(); ok && now.Node != m.Node { // run may have looked before this link was among them
+	if now, ok := f.Roster.Active(); ok && now.Node != m.Node { // run may have closed the old links before this one was registered.
 		_ = l.Close()
 		return nil, 0, fmt.Errorf("the active is changing: epoch %d is held by %q", now.Epoch, now.Node)
 	}
@@ -147,18 +149,20 @@ func (f *forwarder) Former(l net.Conn) bool {
 // Changed implements link.Forwarder.
 func (f *forwarder) Changed() <-chan struct{} { return f.Roster.Changed() }
 
-// lastWords is how long a former active that is not suspected to be gone may take to say what became of commands that it was sent: in a switchover it refuses those
-// that wait, so that they are executed by the next one, and nobody sees an error.
+// formerActiveGrace is how long a former active that is not suspected may take to answer the
+// commands in flight. In a switchover it rejects the waiting commands, so that the new active
+// executes them and clients see no error.
 const lastWords = 500 * time.Millisecond
 
-// run closes the links to a former active once another node accepts writes, until ctx ends: a host that is silent would never answer what is in flight to it, and
-// nobody would ask the new active (R12). Writes on such a link are answered -UNKNOWN (R13).
+// run closes the links to a former active once another node accepts writes, until ctx ends.
+// Otherwise commands in flight to an unresponsive host would hang and never reach the new active
+// (R12). Writes on a closed link are answered with -UNKNOWN (R13).
 func (f *forwarder) run(ctx context.Context) error {
 	late := time.NewTimer(lastWords)
 	defer late.Stop()
 	alarms := time.NewTicker(5 * time.Second)
 	defer alarms.Stop()
-	patience := "" // node that accepted writes when the wait for last words began
+	patience := "" // the new active for which the grace period is running
 	for {
 		changed := f.Roster.Changed()
 		m, ok := f.Roster.Active()
@@ -181,7 +185,7 @@ func (f *forwarder) run(ctx context.Context) error {
 	}
 }
 
-// serveForwarded executes what clients of a standby send.
+// serveForwarded executes the commands that a standby forwards for its clients.
 func (n *Node) serveForwarded(peer replicate.PeerInfo, name string, s net.Conn) {
 	if name != n.o.Group {
 		n.logger.Warn("forwarded commands for another group refused", "peer", peer.Node, "asked", name)

@@ -12,8 +12,8 @@ import (
 	"repld/test/bubble"
 )
 
-// A command in flight to an active that is silent gets an answer, that its outcome is unknown, once another node accepts writes: nobody waits for a host that will
-// never answer (R12, R13).
+// A command in flight to an unresponsive active is answered with an unknown outcome as soon as
+// another node accepts writes (R12, R13).
 //
 // Faults: W1 (the active is isolated silently: forwarded commands in flight)
 func TestForwardedCommandsLeaveASilentActive(t *testing.T) {
@@ -53,8 +53,9 @@ func testForwardedCommandsLeaveASilentActive(t *testing.T) {
 	f.heal()
 }
 
-// A client that is quiet while the active changes sees no error: the link of its last write is closed by then, and its next one goes to the new active. A transaction
-// whose watched keys were on that link answers nil.
+// A client that is idle while the active changes sees no error, because its old link is closed and
+// its next write goes to the new active. A transaction that watched keys on the old link returns
+// nil.
 func TestForwardAfterAQuietChange(t *testing.T) { bubble.Test(t, testForwardAfterAQuietChange) }
 func testForwardAfterAQuietChange(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { o.Forward = true })
@@ -87,7 +88,8 @@ func testForwardAfterAQuietChange(t *testing.T) {
 	ask(writes, "INCR k\r\n", ":2\r\n")
 }
 
-// Links to a former active that may still answer are kept for its last words; those to the active always.
+// Links to a responsive former active stay open for the grace period. Links to the current active
+// always stay open.
 func TestForwardLinksKept(t *testing.T) { bubble.Test(t, testForwardLinksKept) }
 func testForwardLinksKept(t *testing.T) {
 	links := &forwardLinks{open: map[*forwardLink]bool{}}

@@ -10,8 +10,10 @@ import (
 	"repld/test/bubble"
 )
 
-// R14: a hypervisor stops a machine and all its clocks with it, so that the lease of the active seems to live on after another one has opened. With `reads: confirmed` it answers nothing that a majority has not
-// confirmed since the request came. Modelled by a lease clock that stands still while the node is cut off.
+// R14: a hypervisor pauses a VM together with its clocks, so the active's lease appears valid after
+// another node has taken over. With `reads: confirmed`, a read is served only after a majority has
+// confirmed the active since the request arrived. The test stops the lease clock while the node is
+// isolated.
 //
 // Faults: C3 (all clocks of the machine stood still)
 func TestConfirmedReads(t *testing.T) { bubble.Test(t, testConfirmedReads) }

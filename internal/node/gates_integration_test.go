@@ -10,7 +10,8 @@ import (
 	"repld/wal"
 )
 
-// An active whose fence knows a newer epoch, and whose role machine does not yet, never says that it is the active of that epoch: two nodes would be.
+// An active whose fence has a newer epoch than its role machine never reports itself as the active
+// of that epoch, which belongs to another node.
 func TestFencedIsNotActive(t *testing.T) {
 	realClocks(t)
 	c := newCluster(t, 0, nil, "a", "b")
@@ -37,7 +38,7 @@ func TestFencedIsNotActive(t *testing.T) {
 			}
 		}
 	}()
-	// What the fence says before the role has followed: b's own, which a has not heard of yet.
+	// Use b's fence state, which a has not seen yet, to put the fence ahead of the role.
 	b := c.nodes["b"].group.Fence
 	errorless(t, b.Grant(b.Epoch()+1, "b", wal.SyncSet{Version: 1}))
 	if r := g.RoleUnder(b.State()); r == admin.RoleActive {

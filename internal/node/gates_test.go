@@ -10,7 +10,8 @@ import (
 	"repld/test/crashmem"
 )
 
-// TestStateOfAnotherCopy: a state whose position is not on the log's history is no state, though the log reaches as far; it is built anew from the log.
+// A state whose position is not in the log's history is invalid, even if the log is long enough. It
+// is rebuilt from the log.
 func TestStateOfAnotherCopy(t *testing.T) { bubble.Test(t, testStateOfAnotherCopy) }
 func testStateOfAnotherCopy(t *testing.T) {
 	life := func(value string) (*cluster, vfs.FS) {
@@ -35,7 +36,8 @@ func testStateOfAnotherCopy(t *testing.T) {
 	}
 }
 
-// R8, R11: a standby whose log ended with a damaged frame, which may have been durable and acked, does not vote for data once it is cut, also after another start.
+// R8, R11: a standby that truncates a damaged last frame, which may have been acked, stops being a
+// voter, even across a restart.
 // Faults: D9 (the last frame of a killed standby changed, nothing but the log knows of it)
 func TestDoubtfulLogDoesNotVote(t *testing.T) { bubble.Test(t, testDoubtfulLogDoesNotVote) }
 func testDoubtfulLogDoesNotVote(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"repld/wal"
 )
 
-// aside lists what the node has set aside.
+// quarantined lists the node's quarantined log ranges.
 func (m *member) aside() []wal.Diverged {
 	m.t.Helper()
 	all, err := wal.ListDiverged(m.o.FS, m.file("diverged"))
@@ -24,7 +24,7 @@ func (m *member) aside() []wal.Diverged {
 	return all
 }
 
-// trimmedBeyond writes until the log begins behind lsn.
+// writeUntilTrimmed writes until the log starts after lsn.
 func (m *member) trimmedBeyond(lsn wal.LSN) {
 	m.t.Helper()
 	until(m.t, func() error {
@@ -36,8 +36,9 @@ func (m *member) trimmedBeyond(lsn wal.LSN) {
 	})
 }
 
-// What only the old active had is given up with consent and set aside when it returns, exactly that, wherever the logs begin by then: the epochs tell where the histories part. What its log does not hold
-// any more is in its state, which is kept then (R9, R15).
+// After a promotion with data loss, the returning old active quarantines exactly the records that
+// only it had. The epochs show where the histories diverge, however far the logs are trimmed. If
+// its log no longer has those records, its state is kept (R9, R15).
 // Faults: H9 (records given up with consent, also behind a trimmed log)
 func TestGivenUpRecordsAreKept(t *testing.T) {
 	for name, trims := range map[string]struct{ old, new bool }{
@@ -90,7 +91,7 @@ func TestGivenUpRecordsAreKept(t *testing.T) {
 			c.stop("a")
 			c.start("a")
 			a = c.nodes["a"]
-			if end := a.group.Answer().SetAside; end != saved[0].To { // so that who saw it there does not take it for an older copy
+			if end := a.group.Answer().SetAside; end != saved[0].To { // Peers that saw the longer log must not mistake this for a rollback.
 				t.Errorf("after a restart it answers that %v was set aside, not %v", end, saved[0].To)
 			}
 			state := a.o.FS.PathJoin(saved[0].Path, "state")
@@ -117,7 +118,7 @@ func TestGivenUpRecordsAreKept(t *testing.T) {
 	}
 }
 
-// A standby that was away for long, and has nothing of its own, leaves no copy.
+// A standby that was down for a long time but has not diverged quarantines nothing.
 func TestNothingGivenUpNothingKept(t *testing.T) { bubble.Test(t, testNothingGivenUpNothingKept) }
 func testNothingGivenUpNothingKept(t *testing.T) {
 	c := newCluster(t, 1, small(256<<10), "a", "b", "c")
@@ -138,7 +139,8 @@ func testNothingGivenUpNothingKept(t *testing.T) {
 	}
 }
 
-// A cluster that was begun anew beside nodes that were down has epochs of the same numbers, and another history: all that they hold is kept before they follow (R9).
+// A cluster that was bootstrapped again while some nodes were down reuses their epoch numbers in
+// another history. Those nodes quarantine all their data before they follow it (R9).
 func TestBegunAnewBesideOthers(t *testing.T) { bubble.Test(t, testBegunAnewBesideOthers) }
 func testBegunAnewBesideOthers(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b", "c")

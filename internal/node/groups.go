@@ -21,7 +21,8 @@ import (
 	"repld/replicate"
 )
 
-// Hosted is a group on this node: a Node, or a Witness where the node has not its data.
+// Hosted is a group that runs in this process: a Node, or a Witness if the process holds none of
+// the group's data.
 type Hosted interface {
 	Handler() http.Handler
 	Web() http.Handler
@@ -30,7 +31,8 @@ type Hosted interface {
 	serves() bool
 }
 
-// Groups is what the groups of a process have in common: the ports for peers, the Sentinel API, the admin socket and the port for monitoring. All that decides about its writes each has for itself.
+// Groups holds what the groups of one process share: the peer ports, the Sentinel API, the admin
+// socket and the monitoring port. Everything that affects writes is separate for each group.
 type Groups struct {
 	guide
 	o                 GroupsOptions
@@ -46,16 +48,16 @@ type GroupsOptions struct {
 	Sentinel      sentinel.Options
 }
 
-// place is a group that runs, or why it does not.
+// groupEntry holds a running group, or the reason why it is down.
 type place struct {
 	Hosted
 	admin, web http.Handler
 	metrics    *prometheus.Registry
 	down       error
-	left       bool // the node was removed from it: that is no fault
+	left       bool // the node was removed from the group, which is not a failure
 }
 
-// NewGroups returns them with none running.
+// NewGroups returns a Groups in which every group is initially down.
 func NewGroups(o GroupsOptions) (g *Groups, err error) {
 	g = &Groups{o: o, places: map[string]*atomic.Pointer[place]{}}
 	for _, name := range o.Names {
@@ -66,14 +68,14 @@ func NewGroups(o GroupsOptions) (g *Groups, err error) {
 	return g, err
 }
 
-// Up has requests for a group go to h.
+// Up routes the named group's requests to h.
 func (g *Groups) Up(name string, h Hosted) {
 	p := &place{Hosted: h, admin: h.Handler(), web: h.Web(), metrics: prometheus.NewRegistry()}
 	h.register(p.metrics)
 	g.places[name].Store(p)
 }
 
-// Down has them answered with the reason.
+// Down makes the named group's requests fail with the given reason.
 func (g *Groups) Down(name string, why error) {
 	down := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("group %s is not running on node %s: %v", name, g.o.Node, why)}
 	g.places[name].Store(&place{
@@ -83,22 +85,24 @@ func (g *Groups) Down(name string, why error) {
 	})
 }
 
-// present are the groups from which the node was not removed.
+// memberGroups returns the groups from which the node has not been removed.
 func (g *Groups) present() []string {
 	return slices.DeleteFunc(slices.Clone(g.o.Names), func(name string) bool { return g.places[name].Load().left })
 }
 
-// Close ends the Sentinel API.
+// Close stops the Sentinel API.
 func (g *Groups) Close() error { return g.sentinel.Close() }
 
-// Handler is what the admin socket serves: the list of groups, and the API of each.
+// Handler returns the handler of the admin socket, which serves the list of groups and each group's
+// API.
 func (g *Groups) Handler() http.Handler {
 	mux := g.route(func(p *place) http.Handler { return p.admin })
 	mux.HandleFunc("GET "+admin.PathGroups, peers.Answer(func(context.Context, struct{}) ([]string, error) { return g.present(), nil }))
 	return adminMux(mux)
 }
 
-// route passes what is below /groups/NAME on to that group, and the rest to the default or the only one: what was written for one group goes on working beside more.
+// route sends requests under /groups/NAME to that group, and all others to the default or only
+// group. Tools written for a single group thus keep working when groups are added.
 func (g *Groups) route(to func(*place) http.Handler) *http.ServeMux {
 	mux := http.NewServeMux()
 	var rest http.Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -116,7 +120,8 @@ func (g *Groups) route(to func(*place) http.Handler) *http.ServeMux {
 	return mux
 }
 
-// ofGroup has a mesh find its group among others, here and at its peers, and be refused by any other one.
+// bindMeshToGroup configures m to reach its own group on shared ports, locally and on peers, and to
+// be rejected by other groups.
 func (o *Options) ofGroup(m *replicate.MeshOptions) {
 	name := ""
 	m.Bell = o.Bell()

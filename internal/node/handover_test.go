@@ -14,7 +14,8 @@ import (
 	"repld/internal/operate/hooks"
 )
 
-// The target's hook is asked while clients still write; its veto ends the switchover with nothing changed, and its assent is not asked for again while they wait.
+// The target's hook runs before writes are paused. A veto aborts the switchover without side
+// effects, and after an approval the hook does not run again.
 func TestSwitchoverPreparesFirst(t *testing.T) {
 	realClocks(t)
 	dir := t.TempDir()
@@ -29,7 +30,7 @@ func TestSwitchoverPreparesFirst(t *testing.T) {
 	c.promote("a")
 	c.settled("a")
 	epoch := c.nodes["a"].epoch()
-	again := 3 // times at most that a busy machine may keep b's peers from answering it
+	again := 3 // retries, in case b's peers do not respond on a busy machine
 	for answers := []string{"no", "yes"}; len(answers) > 0; {
 		answer := answers[0]
 		_ = os.Remove(asked) // the first time there is none

@@ -35,7 +35,7 @@ func (m *member) hsetUntil(key string, at time.Time, fields ...string) {
 	})
 }
 
-// times are the fields of a hash on a node, each with when it expires, and whether there is such a key.
+// fieldExpiries returns the expiry time of each field of a hash, and whether the key exists.
 func (m *member) times(key string) (times map[string]int64, there bool) {
 	m.t.Helper()
 	v, err := group.NewBackend(m.group).View(time.Now())
@@ -58,7 +58,8 @@ func (m *member) times(key string) (times map[string]int64, there bool) {
 	return times, there
 }
 
-// Fields keep their times through restarts and promotions, a lagged standby's too. The active removes those that have expired, by records, so that all nodes have the same rows (R7).
+// Field TTLs survive restarts and promotions, including that of a lagged standby. The active
+// deletes expired fields through the log, so all nodes have the same rows (R7).
 func TestFieldsExpire(t *testing.T) { bubble.Test(t, testFieldsExpire) }
 func testFieldsExpire(t *testing.T) {
 	c := three(t, laggedC)

@@ -117,7 +117,8 @@ func TestHistoryInterruptedBootstrap(t *testing.T) {
 	})
 }
 
-// R23: promote --bootstrap does not deny a loss when only the archive or the token knows of data.
+// R23: promote --bootstrap reports data loss even if only the archive or the token knows of the
+// data.
 func TestHistoryBootstrapReportsLoss(t *testing.T) {
 	bootstrap := func(c *cluster) {
 		c.stop("a")

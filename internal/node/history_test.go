@@ -262,7 +262,7 @@ func TestHistoryOfAnotherDirectory(t *testing.T) {
 	}
 }
 
-// R23: a node keeps committed records that a higher epoch lacks, and no promotion denies the loss.
+// R23: a node keeps committed records that a higher epoch lacks, and no promotion hides the loss.
 func TestHistoryKeepsCommittedRecords(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := runningPair(t, nil)

@@ -18,8 +18,9 @@ import (
 	"repld/internal/operate/hooks"
 )
 
-// The operator's hook is asked before a promotion and aborts it by failing, with nothing changed; a change of role and an alarm are told to their hooks, in
-// order, with the event as JSON; a hook that hangs is killed and holds up neither the node nor its end.
+// A failing pre_promote hook aborts a promotion without side effects. Role changes and alarms reach
+// their hooks in order, as JSON. A hung hook is killed and blocks neither the node nor its
+// shutdown.
 func TestHooks(t *testing.T) {
 	realClocks(t)
 	dir := t.TempDir()
@@ -79,15 +80,16 @@ func TestHooks(t *testing.T) {
 	}
 	c.nodes["b"].group.Alarms.Raise("drill", "an alarm whose hook hangs")
 	c.nodes["b"].mustSet("k")
-	c.stop("b") // within the bounds of a stop, or the test fails
+	c.stop("b") // fails the test if it takes too long
 }
 
 type errText string
 
 func (e errText) Error() string { return string(e) }
 
-// A pre_promote that does not end in time has failed; one that says no to the target of a switchover leaves the old active active. An alarm is told when it begins and when it ends, in order,
-// with its event as JSON on standard input.
+// A pre_promote hook that times out counts as failed. If it vetoes a switchover, the old active
+// stays active. The alarm hook runs when an alarm is raised and when it is cleared, in order, with
+// the event as JSON on standard input.
 func TestHooksRefuseAndTell(t *testing.T) {
 	realClocks(t)
 	dir := t.TempDir()
@@ -143,13 +145,14 @@ func TestHooksRefuseAndTell(t *testing.T) {
 	})
 }
 
-// A hook may take longer than the voters' support is good for: then they are asked again, and an active that is back meanwhile stays.
+// If a hook outlasts the voters' support, they are polled again, and an active that has returned in
+// the meantime stays active.
 func TestSlowHookAsksVotersAgain(t *testing.T) {
 	realClocks(t)
 	dir := t.TempDir()
 	gate, asked, ended := filepath.Join(dir, "gate"), filepath.Join(dir, "asked"), filepath.Join(dir, "ended")
 	c, f := automatic(t, func(_ string, o *Options) {
-		o.Failover.StepDown, o.Failover.Suspect, o.Failover.Lease = patience, 2*time.Second, 2*time.Second // a busy machine is no failure
+		o.Failover.StepDown, o.Failover.Suspect, o.Failover.Lease = patience, 2*time.Second, 2*time.Second // Long timeouts keep a busy machine from causing a failover.
 		o.Hooks = hooks.Options{Timeout: patience, PrePromote: []string{"/bin/sh", "-c", fmt.Sprintf("test -e %s || exit 0; echo >> %s; while test -e %s; do sleep 0.02; done; touch %s", gate, asked, gate, ended)}}
 	})
 	c.start()
@@ -170,14 +173,14 @@ func TestSlowHookAsksVotersAgain(t *testing.T) {
 	})
 	errorless(t, os.Remove(gate))
 	until(t, func() error { _, err := os.Stat(ended); return err })
-	time.Sleep(300 * time.Millisecond) // in which the promotion would go on
+	time.Sleep(300 * time.Millisecond) // time for a wrong promotion to proceed
 	c.nodes[old].mustSet("x")
 	if now := c.nodes[old].epoch(); now != epoch || !c.nodes[old].active() {
 		t.Fatalf("the active was back before the hook ended, and was replaced: epoch %d after %d: %s", now, epoch, c)
 	}
 	errorless(t, errors.Join(os.WriteFile(gate, nil, 0o600), os.Remove(asked)))
 	f.isolate(old, c.others(old)...)
-	until(t, func() error { _, err := os.Stat(asked); return err }) // again, as there was an active
+	until(t, func() error { _, err := os.Stat(asked); return err }) // the hook runs again for the new failover
 	errorless(t, os.Remove(gate))
 	c.elected(epoch, old)
 }

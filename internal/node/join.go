@@ -15,18 +15,19 @@ import (
 
 const (
 	maxInvitation = 64 << 10
-	// knockEvery is how often a node asks that nobody has added yet.
+	// joinRetryInterval is how often a node that has not been added yet asks to join.
 	knockEvery   = 500 * time.Millisecond
 	knockTimeout = 5 * time.Second
 )
 
-// invite answers a node that joins. The text travels as one JSON value, so that a part of it is never taken for the whole.
+// invite sends the invitation to a joining node. It is sent as one JSON value, so that truncation
+// is detected.
 func (n *Node) invite(peer replicate.PeerInfo, c net.Conn) {
 	m := n.members.Get()
 	if n.o.Invitation == nil || slices.Contains(m.Hearsay, peer.Node) {
 		return
 	}
-	roster := n.o.Named().Without(m.Left...).Without(m.Hearsay...) // it would believe them
+	roster := n.o.Named().Without(m.Left...).Without(m.Hearsay...) // The joining node would trust unverified roles, so leave those nodes out.
 	// The membership may have changed since the handshake, or be that of an epoch that has ended.
 	_, member := roster.Find(peer.Node)
 	if !member || m.Epoch != n.group.Fence.Epoch() || !n.group.Active() && !n.group.Follows() {
@@ -40,8 +41,8 @@ func (n *Node) invite(peer replicate.PeerInfo, c net.Conn) {
 	n.logger.Info("a joining node requested its peer list", "peer", peer.Node, "error", err)
 }
 
-// Join asks the nodes at addrs until one of them tells its Options.Invitation, or ctx ends. Of o it needs the names and TLS.
-// An invitation that check rejects counts as no answer.
+// Join polls the nodes at addrs until one returns its Options.Invitation or ctx ends. It needs only
+// the names and TLS settings of o. An invitation that check rejects is ignored.
 func Join(ctx context.Context, o Options, addrs []string, check func([]byte) error) ([]byte, error) {
 	o.EnsureDefaults()
 	m := replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Dial: o.Dial}

@@ -13,8 +13,8 @@ import (
 	"repld/internal/operate/events"
 )
 
-// A request that changes something is accounted for with the kernel's word on who asked, on the node that was asked and on the one that it was passed on to; one
-// that only asks is not.
+// A mutating request is audited with the caller's kernel-reported identity, both on the receiving
+// node and on the node that it is forwarded to. Read-only requests are not audited.
 func TestAudit(t *testing.T) {
 	realClocks(t)
 	c := three(t, nil)
@@ -70,7 +70,8 @@ func TestAudit(t *testing.T) {
 	}
 }
 
-// replctl events --follow: what is there comes first, then what happens, as it happens, until the one who asked leaves.
+// replctl events --follow returns the existing events, and then new ones until the client
+// disconnects.
 func TestEventsAreFollowed(t *testing.T) {
 	realClocks(t)
 	c := newCluster(t, 0, nil, "a")

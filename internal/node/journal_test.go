@@ -21,8 +21,8 @@ func (m *member) kinds() map[events.Kind]int {
 	return n
 }
 
-// The history names every epoch with holder, beginning and reason on every node, also after they were all started again, and how long it took as the holder's
-// journal knows. The journal outlives the restart.
+// On every node, the history lists each epoch's holder, start and reason, and its duration from the
+// holder's event journal. Both survive a restart of all nodes.
 func TestHistory(t *testing.T) { bubble.Test(t, testHistory) }
 func testHistory(t *testing.T) {
 	c := three(t, nil)
@@ -74,7 +74,7 @@ func testHistory(t *testing.T) {
 	}
 }
 
-// A history says who did not answer: what only that node knows is missing.
+// The history names the nodes that did not respond, because their information is missing.
 func TestHistoryNamesTheUnheard(t *testing.T) { bubble.Test(t, testHistoryNamesTheUnheard) }
 func testHistoryNamesTheUnheard(t *testing.T) {
 	c := three(t, nil)

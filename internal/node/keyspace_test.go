@@ -8,7 +8,7 @@ import (
 	"repld/test/bubble"
 )
 
-// skip reads up to text, and with it.
+// skip reads up to and including text.
 func (w talker) skip(text string) {
 	w.t.Helper()
 	var got strings.Builder
@@ -19,7 +19,8 @@ func (w talker) skip(text string) {
 	}
 }
 
-// Events reach who listens on any node, whichever was told that they are wanted, and whoever is the active. Clients that keep values are told on every node as well.
+// Keyspace events reach subscribers on every node, regardless of where they were enabled and which
+// node is active. So do tracking invalidations.
 func TestEventsOnAllNodes(t *testing.T) { bubble.Test(t, testEventsOnAllNodes) }
 func testEventsOnAllNodes(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { o.Forward = true })
@@ -55,7 +56,7 @@ func testEventsOnAllNodes(t *testing.T) {
 	writers["c"].skip("$3\r\n$xE\r\n")
 }
 
-// The node removes fields whose time is over, and tells so.
+// The node deletes expired fields and publishes an event.
 func TestFieldsExpired(t *testing.T) { bubble.Test(t, testFieldsExpired) }
 func testFieldsExpired(t *testing.T) {
 	c := newCluster(t, 0, nil, "a")

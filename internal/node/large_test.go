@@ -9,7 +9,8 @@ import (
 	"repld/test/bubble"
 )
 
-// A value that is larger than all that may wait takes no room from others: they are written behind it, before it is committed (R12).
+// A value larger than the write queue does not block other writes. They are appended after it
+// before it commits (R12).
 // Faults: R7 (a value larger than the queue, while the standby is down)
 func TestLargeValueLeavesRoom(t *testing.T) { bubble.Test(t, testLargeValueLeavesRoom) }
 func testLargeValueLeavesRoom(t *testing.T) {
@@ -46,7 +47,7 @@ func testLargeValueLeavesRoom(t *testing.T) {
 		}
 		return nil
 	})
-	// Its memory goes back, and it is read again where somebody needs it.
+	// The value's memory is released, and it is read from disk when needed.
 	a.group.Log.Shed()
 	if f, err := a.group.Log.FrameAt(begin - 1); err != nil || int(f.Raw) < len(large) {
 		t.Errorf("the frame of the large value: %v", err)

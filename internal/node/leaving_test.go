@@ -16,15 +16,16 @@ import (
 	"repld/test/bubble"
 )
 
-// remove is `replctl node remove` at m.
+// remove runs `replctl node remove` on m.
 func (m *member) remove(node string, without bool) (admin.RemoveResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	return m.group.API().Remove(ctx, admin.RemoveRequest{Node: node, WithoutFailover: without}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })
 }
 
-// R1, R5, R6, R16: nodes are removed one after the other, down to the last, which still writes. A removed node ends by itself and does not start again, whatever the configurations say; the others
-// may be restarted with the same ones.
+// R1, R5, R6, R16: nodes are removed one by one, and the last one still accepts writes. A removed
+// node exits and does not start again, whatever the configurations say. The others can restart with
+// unchanged configurations.
 func TestNodesLeave(t *testing.T) { bubble.Test(t, testNodesLeave) }
 func testNodesLeave(t *testing.T) {
 	c, _ := automatic(t, func(_ string, o *Options) { o.Failover.Startup = time.Second })
@@ -67,7 +68,7 @@ func testNodesLeave(t *testing.T) {
 	c.nodes[active].mustSet("three")
 	last := c.others(active)[0]
 	out = c.forget(last)
-	until(t, func() error { // it was started a moment ago, and may not have been heard
+	until(t, func() error { // it has just started and may not have been seen yet
 		r, err := c.nodes[active].remove(last, true)
 		if err == nil && r.Sync.K != 0 {
 			t.Fatalf("the last but one: %+v", r)
@@ -90,7 +91,8 @@ func testNodesLeave(t *testing.T) {
 	}
 }
 
-// R11: a node that was away when it was removed is refused when it is back, ends, and counts for nothing.
+// R11: a node that was removed while it was down is rejected when it returns, exits, and never
+// counts.
 func TestNodeLeavesWhileAway(t *testing.T) { bubble.Test(t, testNodeLeavesWhileAway) }
 func testNodeLeavesWhileAway(t *testing.T) {
 	c, _ := automatic(t, nil)
@@ -127,7 +129,8 @@ func testNodeLeavesWhileAway(t *testing.T) {
 	}
 	c.nodes[active].mustSet("two")
 
-	// With another disk it may come back, once a person says so: it is filled, then it counts, then it votes.
+	// An operator can add it again with a new disk. It is seeded, enters the sync set, and then
+	// votes.
 	c.disks[away] = vfs.NewMem()
 	c.start(away)
 	c.nodes[away].says("was removed from the cluster")
@@ -156,7 +159,7 @@ func testNodeLeavesWhileAway(t *testing.T) {
 	}
 }
 
-// add is `replctl node add` at m.
+// add runs `replctl node add` on m.
 func (m *member) add(node string) (admin.AddResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

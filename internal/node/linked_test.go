@@ -10,7 +10,7 @@ import (
 	"repld/test/bubble"
 )
 
-// twoNetworks is automatic, with a network for heartbeats beside the one for data.
+// twoNetworks is like newAutoCluster, with separate networks for heartbeats and data.
 func twoNetworks(t *testing.T, tune func(o *Options)) (c *cluster, data *fabric) {
 	beats := newFabric()
 	c, data = automatic(t, func(name string, o *Options) {
@@ -31,7 +31,8 @@ func twoNetworks(t *testing.T, tune func(o *Options)) (c *cluster, data *fabric)
 	return c, data
 }
 
-// Heartbeats have a network of their own, and only the active's data network dies. It is heard by everybody and keeps its lease, and can commit nothing: it makes room, and writes go on elsewhere (R12).
+// Only the active's data network fails. The active keeps its lease over the heartbeat network but
+// cannot commit, so it steps down and another node takes over (R12).
 //
 // Faults: W2 (of the data network alone)
 func TestDataNetworkDies(t *testing.T) { bubble.Test(t, testDataNetworkDies) }

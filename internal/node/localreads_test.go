@@ -24,7 +24,8 @@ func ask(t *testing.T, conn net.Conn, command string) string {
 	return strings.TrimSpace(line)
 }
 
-// R2: `reads: local` is about reads. An active that is cut off acknowledges no write without its lease, though a commit asks nobody else (k = 0): another node has opened.
+// R2: `reads: local` affects only reads. Even with k = 0, an isolated active acknowledges no write
+// without its lease, because another node has taken over.
 //
 // Faults: W1
 func TestLocalReadsLeaseWrites(t *testing.T) { bubble.Test(t, testLocalReadsLeaseWrites) }

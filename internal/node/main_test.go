@@ -8,17 +8,19 @@ import (
 	"go.uber.org/goleak"
 )
 
-// Tests of this package live in simulated time (bubble.Test), where a busy machine cannot pass for a dead node.
+// The tests of this package run in simulated time (bubble.Test), so a busy machine cannot be
+// mistaken for a dead node.
 func TestMain(m *testing.M) {
 	flag.Parse()
-	_ = flag.Set("test.parallel", "1") // a number is valid
+	_ = flag.Set("test.parallel", "1") // cannot fail
 	goleak.VerifyTestMain(m)
 }
 
 var bubblesOver atomic.Bool
 
-// realClocks begins a test that cannot: it spins, races with the node, or waits for a program, a socket of the kernel or a disk that hangs. Such tests run one at a time, so that none starves another, and after
-// all bubbles, into which the timers that yamux leaves behind would fire.
+// realClocks marks a test that cannot use simulated time because it spins, races with the node, or
+// waits for a program, a kernel socket or a hung disk. Such tests run one at a time, so that none
+// starves another. They run after all bubbles, because leftover yamux timers would fire into those.
 func realClocks(t *testing.T) {
 	t.Parallel()
 	bubblesOver.Store(true)

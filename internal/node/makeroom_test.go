@@ -13,7 +13,8 @@ import (
 	"repld/test/bubble"
 )
 
-// Disks that hold nothing but the keys of a pair are full, on both nodes. Removing keys is how people make room: it is allowed while other writes are refused, reaches the standby, and really frees.
+// The disks of both nodes are full of keys. Deletes are allowed while other writes are rejected,
+// reach the standby, and actually free space.
 // Faults: D5 (disks of limited size, full of keys)
 func TestDeleteOnFullDisk(t *testing.T) { bubble.Test(t, testDeleteOnFullDisk) }
 func testDeleteOnFullDisk(t *testing.T) {
@@ -35,7 +36,7 @@ func testDeleteOnFullDisk(t *testing.T) {
 	errorless(t, a.write(func(x *kv.Txn) error { return x.Set([]byte("brief"), []byte("x"), expires.UnixMilli()) }))
 	c.settled("a")
 	for _, d := range disks {
-		d.SetCapacity(d.Used() + 3<<19) // below the floor, a quarter of the reserve; this disk gives none back
+		d.SetCapacity(d.Used() + 3<<19) // This is below the minimum free space, a quarter of the reserve. This disk frees no reserve.
 	}
 	until(t, func() error {
 		for _, m := range c.nodes {

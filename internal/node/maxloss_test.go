@@ -10,7 +10,8 @@ import (
 	"repld/test/bubble"
 )
 
-// With sync 0 nothing shows that nothing is missing, so nobody takes over by itself; with max_loss somebody does, and history says for ever what was given up, how long it took and why.
+// With sync 0 no standby can prove that it is complete, so there is no automatic failover unless
+// max_loss allows it. The history then permanently records the loss, the duration and the reason.
 func TestMaxLoss(t *testing.T) { bubble.Test(t, testMaxLoss) }
 func testMaxLoss(t *testing.T) {
 	for _, consent := range []bool{false, true} {

@@ -13,7 +13,7 @@ import (
 	"repld/test/bubble"
 )
 
-// says waits for an alarm of a node that has the words.
+// waitForAlarmText waits until the node has an alarm that contains words.
 func (m *member) says(words string) {
 	m.t.Helper()
 	until(m.t, func() error {
@@ -24,7 +24,8 @@ func (m *member) says(words string) {
 	})
 }
 
-// R1, R11: the machine of a standby was cloned, and both run. One of them is refused, says so, and counts for nothing, also while the other one is away.
+// R1, R11: a standby's machine is cloned and both copies run. One is rejected, reports that, and
+// never counts, even while the other is down.
 // Faults: H1 (a cloned node that runs twice)
 func TestClonedStandby(t *testing.T) { bubble.Test(t, testClonedStandby) }
 func testClonedStandby(t *testing.T) {
@@ -37,7 +38,7 @@ func testClonedStandby(t *testing.T) {
 	copied := c.copyOfDisk("a")
 	c.start("a")
 	c.settled("b")
-	time.Sleep(time.Second) // b has found it at its address, which the copy takes over
+	time.Sleep(time.Second) // let b reach it at the address that the clone takes over
 	here := c.forget("a")
 	original := c.disks["a"]
 	c.disks["a"] = copied
@@ -50,7 +51,7 @@ func testClonedStandby(t *testing.T) {
 	until(t, func() error {
 		for _, m := range []*member{here, out} {
 			if all := m.alarmList(); strings.Contains(strings.Join(all, "\n"), "node b refuses this node: two processes claim to be node a") {
-				if m == here { // it did not answer for a moment, and the twin was faster
+				if m == here { // the original was briefly unresponsive, and the clone won
 					here, out, original = out, here, copied
 				}
 				return nil
@@ -76,7 +77,8 @@ func testClonedStandby(t *testing.T) {
 	b.mustSet("four")
 }
 
-// R1, R11: a clone that listens elsewhere connects before the original. It gives way to the process at the node's address, whose heartbeats the active needs, and what it acked is not lost.
+// R1, R11: a clone at another address connects before the original. It yields to the process at the
+// configured address, whose heartbeats the active needs, and no write that it acked is lost.
 // Faults: H1 (a clone that connects first)
 func TestCloneThatWasFirst(t *testing.T) { bubble.Test(t, testCloneThatWasFirst) }
 func testCloneThatWasFirst(t *testing.T) {
@@ -109,7 +111,7 @@ func testCloneThatWasFirst(t *testing.T) {
 		}
 		return nil
 	})
-	time.Sleep(time.Minute) // both refusals have run out
+	time.Sleep(time.Minute) // until both rejections have expired
 	c.settled("b")
 	b.mustSet("acked by the original")
 	c.settled("b")
@@ -118,7 +120,7 @@ func testCloneThatWasFirst(t *testing.T) {
 	}
 }
 
-// copyOfDisk is the data directory of a node that is stopped, on another disk.
+// copyOfDisk returns a copy of a stopped node's data directory on a new disk.
 func (c *cluster) copyOfDisk(name string) vfs.FS {
 	c.t.Helper()
 	copied := vfs.NewMem()
@@ -128,7 +130,8 @@ func (c *cluster) copyOfDisk(name string) vfs.FS {
 	return copied
 }
 
-// R1, R2, R11: a node got a new disk, and later somebody switches its old machine on. No node lets that one in, also where the new one is not connected, and it cannot be told from it by name.
+// R1, R2, R11: a node gets a new disk, and its old machine is later switched on again under the
+// same name. Every node rejects the old one, even if the new one is not connected.
 // Faults: H1, H2 (the old machine of a node that was replaced)
 func TestReplacedDiskReturns(t *testing.T) { bubble.Test(t, testReplacedDiskReturns) }
 func testReplacedDiskReturns(t *testing.T) {
@@ -168,8 +171,9 @@ func testReplacedDiskReturns(t *testing.T) {
 	c.nodes["a"].mustSet("four")
 }
 
-// R9: one node lost its disk and was begun anew as a new cluster while the others were down. They have a history of their own, so they do not follow it when they are back, though epoch, holder and all names are the
-// same: nothing of theirs is set aside or replaced, and they go on together.
+// R9: a node loses its disk and is bootstrapped as a new cluster while the others are down. They
+// have a different history and do not follow it, although epoch, holder and names all match. They
+// keep all their data and continue together.
 // Faults: H3 (another cluster of the same name)
 func TestBegunAnewBesideNodesThatWereDown(t *testing.T) {
 	bubble.Test(t, testBegunAnewBesideNodesThatWereDown)

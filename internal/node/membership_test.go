@@ -58,7 +58,7 @@ func testSurvivorChangesMembership(t *testing.T) {
 	}
 }
 
-// node add ends with the cause when the addition is taken back while it waits.
+// A waiting node add fails with the cause if the addition is withdrawn.
 func TestAddEndsWhenWithdrawn(t *testing.T) { bubble.Test(t, testAddEndsWhenWithdrawn) }
 func testAddEndsWhenWithdrawn(t *testing.T) {
 	_, a := withWitness(t, nil, "a", "b")

@@ -24,7 +24,7 @@ func (w talker) say(request string) {
 	}
 }
 
-// hear expects what comes next.
+// expect checks that want is the next data on the connection.
 func (w talker) hear(want string) {
 	w.t.Helper()
 	got := make([]byte, len(want))
@@ -37,7 +37,8 @@ func message(text string) string {
 	return fmt.Sprintf("*3\r\n$7\r\nmessage\r\n$1\r\nn\r\n$%d\r\n%s\r\n", len(text), text)
 }
 
-// What is published on any node reaches those who listen on all nodes, in one order, and they stay when the active changes.
+// A message published on any node reaches the subscribers on all nodes in the same order.
+// Subscriptions survive a change of the active.
 func TestMessagesOnAllNodes(t *testing.T) { bubble.Test(t, testMessagesOnAllNodes) }
 func testMessagesOnAllNodes(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { o.Forward = true })
@@ -51,7 +52,7 @@ func testMessagesOnAllNodes(t *testing.T) {
 		listeners = append(listeners, l)
 		writers[name] = talker{dial(), t}
 	}
-	counted := func() { // by PUBLISH, on all nodes
+	counted := func() { // waits until PUBLISH counts the subscribers of all nodes
 		until(t, func() error {
 			w := writers["b"]
 			w.say("PUBSUB NUMSUB n\r\n")
@@ -67,7 +68,7 @@ func testMessagesOnAllNodes(t *testing.T) {
 	for i, name := range []string{"a", "b", "c", "a"} {
 		text := fmt.Sprint(i)
 		writers[name].say("PUBLISH n " + text + "\r\n")
-		got := make([]byte, 4) // how many were told
+		got := make([]byte, 4) // the number of receivers
 		if _, err := io.ReadFull(writers[name], got); err != nil {
 			t.Fatal(err)
 		}
@@ -84,7 +85,7 @@ func testMessagesOnAllNodes(t *testing.T) {
 			l.hear(message(name))
 		}
 	}
-	// News that leave the active in its place take no listener off its count.
+	// Roster updates that do not change the active leave the subscriber count intact.
 	for range 200 {
 		c.nodes["c"].group.Roster.Bump()
 		writers["b"].say("PUBLISH n x\r\n")

@@ -39,7 +39,7 @@ func (m *member) salvage(t *testing.T, req admin.SalvageRequest) admin.SalvageRe
 	return r
 }
 
-// del removes several keys by one record.
+// del deletes several keys in one record.
 func (m *member) del(t *testing.T, keys ...string) {
 	t.Helper()
 	err := m.write(func(x *kv.Txn) error {
@@ -55,14 +55,15 @@ func (m *member) del(t *testing.T, keys ...string) {
 	}
 }
 
-// mustPut writes a key as soon as the node takes it.
+// mustPut writes a key and retries until the node accepts it.
 func (m *member) mustPut(t *testing.T, key, value string) {
 	t.Helper()
 	until(t, func() error { return m.set(key, value) })
 }
 
-// A bad DEL is undone by promoting the lagged standby to just before it; what came after is set aside and salvaged, but for the keys that were changed
-// since; every node ends with the new history (R5, R9, R15).
+// A mistaken DEL is rolled back by promoting the lagged standby to just before it. Later writes are
+// quarantined and salvaged, except for keys that have changed since. All nodes end up with the new
+// history (R5, R9, R15).
 func TestPromoteToMoment(t *testing.T) { bubble.Test(t, testPromoteToMoment) }
 func testPromoteToMoment(t *testing.T) {
 	c := three(t, laggedC)
@@ -128,7 +129,8 @@ func testPromoteToMoment(t *testing.T) {
 	req.Apply = true
 	got := n.salvage(t, req)
 	for _, r := range []admin.SalvageResult{look, got} {
-		// order:2 and user:04 are untouched since, order:3 is not; what the cut carried over is there already.
+		// order:2 and user:04 are unchanged, but order:3 has changed. Records that the promotion
+		// kept are already present.
 		if r.Apply != 2 || r.Conflicts != 1 || r.Excepted != 3 || r.Items[0].Key != "order:3" {
 			t.Fatalf("salvage %+v", r)
 		}
@@ -146,7 +148,7 @@ func testPromoteToMoment(t *testing.T) {
 		}
 		return err
 	})
-	// The old active set its own suffix aside; salvaging it finds nothing left to do but the conflict.
+	// The old active has quarantined its own suffix. Salvaging it finds only the conflict.
 	var old []admin.Diverged
 	if old, err = c.nodes["a"].api().Diverged(t.Context()); err != nil || len(old) != 1 {
 		t.Fatalf("a set aside %+v, %v", old, err)
@@ -155,7 +157,7 @@ func testPromoteToMoment(t *testing.T) {
 	if again.Apply != 0 || again.Conflicts != 1 {
 		t.Fatalf("salvage of a's suffix %+v", again)
 	}
-	until(t, func() error { // the promise is the configured one again
+	until(t, func() error { // k returns to the configured value
 		if k := n.group.Fence.State().Sync().K; k != 1 {
 			return fmt.Errorf("sync is still %d", k)
 		}
@@ -193,7 +195,8 @@ func epochStarts(t *testing.T, m *member) (out []wal.EpochStart) {
 	return out
 }
 
-// Records of one frame on both sides of the cut: those before it are written again in the new epoch, so that the cut is exact to the record.
+// If the target is inside a frame, the records before it are appended again in the new epoch, so
+// the rollback is exact.
 func TestCutWithinFrame(t *testing.T) { bubble.Test(t, testCutWithinFrame) }
 func testCutWithinFrame(t *testing.T) {
 	c := three(t, laggedC)
@@ -222,13 +225,14 @@ func testCutWithinFrame(t *testing.T) {
 	}
 }
 
-// bigFrame writes new keys, one a record, so that some share a frame, and returns an LSN in the middle of such a frame, and the log's end before.
+// bigFrame writes one key per record so that some records share a frame. It returns an LSN in the
+// middle of such a frame, and the previous end of the log.
 func (m *member) bigFrame(t *testing.T) (middle, before wal.LSN) {
 	t.Helper()
 	before = m.logEnd().LSN
 	const n = 200
 	done := make(chan error, 1)
-	m.group.Seq.Submit(t.Context(), func(q backend.Sequence) error { // under one lock: they gather in few frames
+	m.group.Seq.Submit(t.Context(), func(q backend.Sequence) error { // one batch, so few frames
 		for i := range n {
 			if err := q.Record(time.Now(), func(x *kv.Txn) error { return x.Set(fmt.Appendf(nil, "k%03d", i), []byte("x"), 0) }); err != nil {
 				return err
@@ -253,7 +257,7 @@ func (m *member) bigFrame(t *testing.T) (middle, before wal.LSN) {
 	return 0, 0
 }
 
-// A held standby applies nothing, across a restart too, and cannot be promoted as if nothing were.
+// A held standby applies nothing, even after a restart, and refuses an ordinary promotion.
 func TestHold(t *testing.T) { bubble.Test(t, testHold) }
 func testHold(t *testing.T) {
 	c := three(t, nil)
@@ -281,7 +285,7 @@ func testHold(t *testing.T) {
 	if _, err := c.nodes["c"].promote(admin.PromoteRequest{}); !refused(err) || !strings.Contains(err.Error(), "held") {
 		t.Fatalf("promotion of a held node: %v", err)
 	}
-	// A moment that the state has passed cannot be promoted to.
+	// A target that the state has already passed is rejected.
 	if _, err := c.nodes["b"].promote(admin.PromoteRequest{ToLSN: 1, AcceptCut: true}); err == nil {
 		t.Fatal("a hot standby was promoted to a moment that it has passed")
 	}

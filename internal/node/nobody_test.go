@@ -9,7 +9,8 @@ import (
 	"repld/test/bubble"
 )
 
-// The active is dead and nobody takes over: somebody tells it, and its end, and nobody twice. That it is one of those that hear each other is alarms.TestWatchman's.
+// If the active is dead and no node takes over, some node raises the alarm and later clears it, and
+// none does so twice. alarms.TestWatchman checks that only one of the connected nodes does.
 func TestNobodyActiveIsTold(t *testing.T) { bubble.Test(t, testNobodyActiveIsTold) }
 func testNobodyActiveIsTold(t *testing.T) {
 	c := three(t, nil)

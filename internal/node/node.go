@@ -31,7 +31,7 @@ import (
 	"repld/replicate"
 )
 
-// Node is one repld process's worth of a cluster: Open recovers what is on disk, Run works until told to stop.
+// Node is a data node of a cluster. Open recovers it from disk, and Run serves until it is stopped.
 type Node struct {
 	o       Options
 	logger  *slog.Logger
@@ -54,7 +54,7 @@ type Node struct {
 	failed    chan struct{} // closed by fail
 	forwarder *forwarder
 
-	failure error // why; set before failed is closed
+	failure error // set before failed is closed
 	once    sync.Once
 	ready   chan struct{} // closed once everything runs
 }
@@ -79,7 +79,8 @@ func Open(o Options) (_ *Node, err error) {
 	if n.lock, err = datadir.Lock(o.FS, o.Dir); err != nil {
 		return nil, err
 	}
-	// What was held in reserve is for the start too. It is taken anew, as large as it is to be now, when the node runs (space).
+	// Free the reserve file, since startup may need the space. Package diskspace recreates it at
+	// the configured size once the node runs.
 	if err := o.FS.Remove(o.FS.PathJoin(o.Dir, datadir.Reserve)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("remove the disk reserve file: %w", err)
 	}
@@ -105,7 +106,7 @@ func Open(o Options) (_ *Node, err error) {
 		return nil, err
 	}
 	logger := n.logger
-	if o.Among == nil { // or it names the group already
+	if o.Among == nil { // otherwise the logger already names the group
 		logger = logger.With("group", o.Group)
 	}
 	n.group, err = group.Open(&n.o.Options, group.Node{
@@ -123,7 +124,7 @@ func Open(o Options) (_ *Node, err error) {
 	return n, nil
 }
 
-// meshOptions are those of a mesh of this node. Only one of its meshes runs at a time.
+// meshOptions returns the options for a mesh of this node. Only one mesh runs at a time.
 func (n *Node) meshOptions(onPeer func(string, bool)) replicate.MeshOptions {
 	o := &n.o
 	m := replicate.MeshOptions{
@@ -159,16 +160,16 @@ func (n *Node) newServers() (err error) {
 	return n.guide.open(&n.o, n.group.Roster, n.group.Renew, n.group.API(), n.notes, n.logger)
 }
 
-// load is groupNode.Load.
+// clientLoad implements group.Node.Load.
 func (n *Node) load() (clients int, commands uint64) {
 	if n.server == nil {
-		return 0, 0 // while the node is opened
+		return 0, 0 // the node is still being opened
 	}
 	s := n.server.Stats()
 	return s.Clients, s.Commands
 }
 
-// fail stops the node with the reason: what is on disk decides when it is started again (R10).
+// fail stops the node with err. After a restart it recovers from what is on disk (R10).
 func (n *Node) fail(err error) {
 	n.once.Do(func() {
 		n.logger.Error("stopping the node after a fatal error", "error", err)
@@ -186,7 +187,8 @@ func (n *Node) peerChanged(name string, up bool) {
 	}
 }
 
-// Handler is what the admin socket serves: the admin API, and Go's profiles below /debug/pprof/.
+// Handler returns the handler of the admin socket, which serves the admin API and, under
+// /debug/pprof/, Go's profiles.
 func (n *Node) Handler() http.Handler { return adminMux(n.admin) }
 
 func adminMux(api http.Handler) http.Handler {
@@ -198,7 +200,7 @@ func adminMux(api http.Handler) http.Handler {
 	return mux
 }
 
-// Ready is closed once all parts run.
+// Ready returns a channel that is closed once all tasks have started.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // ServeClients serves the Redis protocol on l until the node stops; with auth, clients must give the password first.
@@ -210,15 +212,16 @@ func (n *Node) ServeClients(l net.Listener, auth bool) error {
 	return err
 }
 
-// SetACL puts the users of an ACL file that was read again in force, where there is one. It returns how many connections were closed for it.
+// SetACL applies a reloaded ACL file, if the node uses one, and returns the number of connections
+// closed as a result.
 func (n *Node) SetACL(a *acl.List) int { return n.server.SetACL(a) }
 
-// Promote makes this node the active: what `replctl promote` does.
+// Promote makes this node the active, as replctl promote does.
 func (n *Node) Promote(ctx context.Context, req admin.PromoteRequest) (admin.PromoteResult, error) {
 	return n.group.API().Promote(ctx, req, func(admin.Event) {})
 }
 
-// Status describes the cluster as this node sees it; with local only this node.
+// Status returns this node's view of the cluster. If local is set, it covers only this node.
 func (n *Node) Status(ctx context.Context, local bool) admin.ClusterStatus {
 	return n.group.ClusterStatus(ctx, local)
 }
@@ -245,14 +248,15 @@ func (n *Node) parts() []group.Part {
 	return append(parts, services...)
 }
 
-// running is a part at work.
+// runningTask is a task that has been started.
 type running struct {
 	group.Part
 	cancel context.CancelFunc
 	done   chan error
 }
 
-// start sets parts to work. They are stopped one by one, so ctx ends none of them; one that ends by itself with an error is told to fail.
+// startTasks runs each task on its own goroutine. Canceling ctx does not stop them, because they
+// must be stopped in order. If a task fails on its own, fail is called.
 func start(ctx context.Context, parts []group.Part, fail func(error)) []running {
 	all := make([]running, 0, len(parts))
 	for _, p := range parts {
@@ -270,8 +274,8 @@ func start(ctx context.Context, parts []group.Part, fail func(error)) []running 
 	return all
 }
 
-// Run works until ctx ends or something fails that only a restart can mend, then stops gracefully: clients are drained, the log and the state are
-// closed cleanly. It returns nil after a stop that was asked for.
+// Run serves until ctx ends or a fatal error occurs. It then shuts down gracefully: it drains the
+// clients and closes the log and the state. It returns nil after a requested stop.
 func (n *Node) Run(ctx context.Context) error {
 	all := start(ctx, n.parts(), n.fail)
 	n.group.Begin()
@@ -289,7 +293,8 @@ func (n *Node) Run(ctx context.Context) error {
 		return err
 	case <-n.failed:
 	}
-	// A disk that hangs would hang the stop too: leave with the reason, and let recovery do the rest (R10, R12).
+	// A hung disk would also hang the shutdown. Return the error after a timeout and rely on
+	// recovery (R10, R12).
 	late := time.NewTimer(n.o.StallLimit + failedStop)
 	defer late.Stop()
 	select {
@@ -300,17 +305,17 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 }
 
-// failedStop is what a node that failed may take to close, beyond its stall limit.
+// failedStopGrace is how long a failed node may take to close, in addition to its stall limit.
 const failedStop = 3 * time.Second
 
-// stop ends everything in reverse.
+// stop shuts the node down in reverse start order.
 func (n *Node) stop(all []running) error {
 	n.closes()
 	n.stopClients()
 	return n.close(end(all))
 }
 
-// end stops parts in reverse.
+// stopTasks stops the tasks in reverse order.
 func end(all []running) (errs []error) {
 	for i := len(all) - 1; i >= 0; i-- {
 		all[i].cancel()
@@ -326,7 +331,7 @@ func end(all []running) (errs []error) {
 	return errs
 }
 
-// stopTimeout bounds the wait for each part at the end.
+// stopTimeout limits the wait for each task at shutdown.
 const stopTimeout = 10 * time.Second
 
 // stopClients lets running batches finish and then refuses writes.

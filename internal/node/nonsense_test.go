@@ -8,7 +8,7 @@ import (
 	"repld/test/bubble"
 )
 
-// A promotion to a moment that cannot be meant holds nothing: the standby goes on.
+// A point-in-time promotion with an invalid target does not put the standby on hold.
 func TestMisspeltMoment(t *testing.T) { bubble.Test(t, testMisspeltMoment) }
 func testMisspeltMoment(t *testing.T) {
 	c := three(t, nil)

@@ -11,7 +11,8 @@ import (
 	"repld/test/bubble"
 )
 
-// A data directory is opened by the node and the cluster that it belongs to, once, and nobody else changes it (FAULTS H3).
+// Only the owning node and cluster can open a data directory, one process at a time. A rejected
+// attempt changes nothing.
 // Faults: H3, H10 (a directory of another node, opened twice)
 func TestForeignDirectory(t *testing.T) { bubble.Test(t, testForeignDirectory) }
 func testForeignDirectory(t *testing.T) {

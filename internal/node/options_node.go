@@ -12,28 +12,31 @@ import (
 	"repld/internal/redis/server"
 )
 
-// Options configure a Node: what all its groups share, and the group. The zero value of a field means its default.
+// Options configures a Node and its group. Zero fields take their defaults.
 type Options struct {
 	group.Options
 
-	LogLost func() uint64                                            // lines of the program's own log that nobody read, for metrics. Default: none
-	TLS     *certs.Identity                                          // of the connections between nodes; nil: plain text
-	Listen  func() (net.Listener, error)                             // for peers; required with peers
+	LogLost func() uint64                                            // LogLost returns the number of dropped log lines, for metrics. It is optional.
+	TLS     *certs.Identity                                          // TLS secures the connections between nodes. If it is nil, they use plain text.
+	Listen  func() (net.Listener, error)                             // Listen opens the peer listener. It is required if there are peers.
 	Dial    func(ctx context.Context, addr string) (net.Conn, error) // default TCP
 
-	// ListenHeartbeat, if set, is a listener of its own for heartbeats.
+	// ListenHeartbeat, if set, opens a separate listener for heartbeats.
 	ListenHeartbeat func() (net.Listener, error)
 	Client          server.Options // Backend and Logger are filled in
-	Hosts           []string       // names of this host, under which browsers may ask for the status page
+	Hosts           []string       // host names under which the status page may be requested
 	Sentinel        SentinelOptions
-	Forward         bool // as a standby, have the active execute what clients on unix sockets send
-	// Files bound the connections of all listeners of the process, but for those of peers. Default nil: no bound but each listener's own.
+	Forward         bool // as a standby, forward Unix socket clients' commands to the active
+	// Files limits the total connections of the process's listeners, except the peer listeners. If
+	// it is nil, only each listener's own limit applies.
 	Files *admit.Files
-	// Invitation is what a node is told that joins; all are the nodes now. Default nil: nothing, it asks another one.
+	// Invitation returns the text to send to a joining node, given the current nodes. If it is nil,
+	// nothing is sent and the joining node asks another node.
 	Invitation func(node string, all failover.Roster) ([]byte, error)
-	// Among are the groups of a process that has several. Default nil: this is the only one.
+	// Groups is set if the process hosts several groups.
 	Among *Groups
-	// Dangers are settings that let strangers in: an alarm as long as the node runs.
+	// UnsafeSettings describes settings that allow unauthenticated access. They raise an alarm for
+	// as long as the node runs.
 	Dangers []string
 }
 
@@ -46,7 +49,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports everything that cannot be worked with.
+// Validate returns an error that lists all invalid options.
 func (o *Options) Validate() error {
 	var err error
 	if len(o.Peers) > 0 && o.Listen == nil {

@@ -19,10 +19,10 @@ import (
 	"repld/internal/base/unixsocket"
 )
 
-// TestOverload offers far more than can be committed: many clients write without pause, and the standby takes nothing. What waits is bounded by QueueBytes, not by what is offered; clients are slowed,
-// or refused with an error that says why; nothing that was acknowledged is lost; and when the standby is back, everything goes on. It must not run beside other tests, whose memory would count.
-//
-// R1, R12, R13.
+// TestOverload has many clients write continuously while the standby accepts nothing. QueueBytes
+// bounds the pending writes regardless of the load. Clients are throttled or get a descriptive
+// error, no acknowledged write is lost, and writes resume when the standby returns (R1, R12, R13).
+// The test must not run in parallel with others, whose memory would count.
 func TestOverload(t *testing.T) {
 	realClocks(t)
 	for _, x := range []struct {
@@ -38,7 +38,7 @@ func TestOverload(t *testing.T) {
 
 const (
 	overloadClients = 64
-	overloadWrites  = 400 // of each
+	overloadWrites  = 400 // per client
 	overloadValue   = 1 << 10
 	overloadQueue   = 32 << 10 // less than a first read of each client
 )
@@ -83,7 +83,7 @@ func overloaded(t *testing.T, limit time.Duration) {
 	} else {
 		clients.settle(t)
 	}
-	// One batch is let in while there is room; it is no larger than what is read at once.
+	// One more batch is admitted while the queue has capacity. A batch is at most one read.
 	const batch = 64 << 10
 	if n := held(); n > overloadQueue+batch+4<<10 {
 		t.Errorf("%d bytes of writes are in flight, the limit is %d", n, overloadQueue)
@@ -130,14 +130,14 @@ func liveHeap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// pusher is a client that writes whether or not it is answered, and reads when it is told to.
+// pusher is a client that writes without waiting for replies, and reads them on demand.
 type pusher struct {
 	conn net.Conn
 	key  string
 	sent atomic.Int64
 	wg   sync.WaitGroup
 
-	// Of the reader.
+	// The reader's state.
 	mu       sync.Mutex
 	codes    map[string]int
 	accepted int
@@ -170,7 +170,7 @@ func (p *pusher) send() {
 		n, err := fmt.Fprintf(p.conn, "*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n", len(p.key), p.key, len(value), value)
 		p.sent.Add(int64(n))
 		if err != nil {
-			return // the reader says so
+			return // the reader reports the error
 		}
 	}
 }
@@ -190,7 +190,7 @@ func (p *pusher) read() {
 		switch {
 		case err != nil && refused:
 			p.mu.Unlock()
-			return // nothing is written behind a refusal: the connection ends instead (R17)
+			return // after a rejection the connection closes instead of writing more (R17)
 		case err != nil:
 			p.err = fmt.Errorf("answer %d: %w", i, err)
 		case line == "+OK\r\n" && refused:

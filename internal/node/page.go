@@ -9,7 +9,7 @@ import (
 	"repld/internal/operate/web"
 )
 
-// pageSource is what the status page for people asks a node of any kind.
+// pageSource supplies the status page with data from a data node or a witness.
 type pageSource struct{ admin.Handler }
 
 func statusPage(h admin.Handler, hosts []string) http.Handler {

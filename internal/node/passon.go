@@ -11,10 +11,11 @@ import (
 	"repld/internal/operate/events"
 )
 
-// passedOn are the requests of people at a witness that a node with data answers. None of them reads keys or replaces data: with a witness's certificate nobody may.
+// proxiedPaths are the admin requests that a witness proxies to a data node. None of them reads
+// keys or replaces data, which a witness's certificate must not allow.
 var passedOn = []string{admin.PathPause, admin.PathDrill, admin.PathBackup, admin.PathCheckpoints, admin.PathReceipt}
 
-// passOn has a node with data answer what the witness cannot: the active, if it is connected.
+// withProxy sends requests for proxiedPaths to a data node, and all others to own.
 func (w *Witness) passOn(own http.Handler) http.Handler {
 	return http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		if !slices.Contains(passedOn, r.URL.Path) {
@@ -30,7 +31,7 @@ func (w *Witness) passOn(own http.Handler) http.Handler {
 	})
 }
 
-// dataNode is one that answers.
+// dataNode returns a connected data node, preferably the active.
 func (w *Witness) dataNode() (string, error) {
 	linked := slices.DeleteFunc(peers.Linked(w.mesh), w.o.IsWitness)
 	if holder := w.fence.Holder(); slices.Contains(linked, holder) {
@@ -44,12 +45,13 @@ func (w *Witness) dataNode() (string, error) {
 
 var _ admin.Journal = witnessAPI{}
 
-// Events implements admin.Journal: the witness has one of its own.
+// Events implements admin.Journal with the witness's own event journal.
 func (a witnessAPI) Events(seq uint64, limit int) ([]events.Event, <-chan struct{}) {
 	return a.events.Since(seq, limit)
 }
 
-// History implements admin.Journal. It is that of the cluster. A node with data that asks all others what they know is told nothing: it would be asked again.
+// History implements admin.Journal by querying a data node. It returns nothing for a local request,
+// which comes from a data node and would otherwise be sent back to one.
 func (a witnessAPI) History(ctx context.Context, local bool) (all []admin.Epoch, err error) {
 	if local {
 		return nil, nil

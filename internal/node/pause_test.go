@@ -8,8 +8,9 @@ import (
 	"repld/test/bubble"
 )
 
-// A process that stood still as a standby does not ask its peers about that when it is promoted later: the answers to its fence are newer. It would wait for the one that it follows, which
-// is silent, and all writes with it.
+// A process that was paused as a standby does not reconfirm its epoch after a later promotion,
+// because the answers to its fence are newer. Otherwise all writes would wait for the unreachable
+// former active.
 //
 // Faults: P3 (a standby that stood still is promoted)
 func TestOldPauseIsForgotten(t *testing.T) { bubble.Test(t, testOldPauseIsForgotten) }
@@ -24,7 +25,8 @@ func testOldPauseIsForgotten(t *testing.T) {
 	c.nodes["b"].mustSet("k")
 }
 
-// An active that stood still does not wait for a peer that was silent before when a majority answers; it does for all others, and when there is no majority.
+// After a pause, an active skips a peer that was already unreachable if a majority responds. It
+// waits for all other peers, and for that one too if there is no majority.
 //
 // Faults: P3 (the active stands still while a peer is gone)
 func TestConfirmDoesNotWaitForTheSilent(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"repld/test/bubble"
 )
 
-// A write leaves its mark in each phase, in INFO and in the metrics.
+// Each phase of a write shows in INFO and in the metrics.
 func TestPhasesOfWrites(t *testing.T) { bubble.Test(t, testPhasesOfWrites) }
 func testPhasesOfWrites(t *testing.T) {
 	const writes = 20

@@ -8,7 +8,8 @@ import (
 	"repld/test/bubble"
 )
 
-// A preferred active that was followed by another one takes back when it has been well for as long as told: by a switchover, in one epoch, without a person. Without take_back it does not.
+// The preferred node becomes active again after it has been healthy for take_back, by an automatic
+// switchover that uses one epoch. Without take_back there is no failback.
 func TestPreferredTakesBack(t *testing.T) { bubble.Test(t, testPreferredTakesBack) }
 func testPreferredTakesBack(t *testing.T) {
 	c, f := automatic(t, func(_ string, o *Options) {
@@ -17,7 +18,7 @@ func testPreferredTakesBack(t *testing.T) {
 	})
 	c.start()
 	c.elected(0)
-	c.settled("a") // whoever began, a has it by now
+	c.settled("a") // whichever node started, a is active by now
 	c.nodes["a"].mustSet("k")
 	epoch := c.nodes["a"].epoch()
 	f.isolate("a", "b", "c")

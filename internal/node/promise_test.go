@@ -13,8 +13,9 @@ import (
 	"repld/test/bubble"
 )
 
-// The standby of a pair is dead and writes wait for it. A person lets them go on with one copy, on the node that is active already; the set grows back with the standby. Where the standby cannot
-// learn of it, that takes consent to data loss, because it would be promoted without a warning (R6).
+// Writes block on the dead standby of a pair. An operator lowers k on the current active, and the
+// sync set grows back when the standby returns. If the standby cannot learn of the change, it
+// requires consent to data loss, because the standby could be promoted without a warning (R6).
 func TestPromiseFewerCopies(t *testing.T) {
 	for name, shared := range map[string]bool{"token that all nodes see": true, "token on each node": false} {
 		bubble.Run(t, name, func(t *testing.T) {

@@ -8,7 +8,8 @@ import (
 	"repld/test/bubble"
 )
 
-// At any time, at any node, the status says who may be promoted without loss: while all is well, while the active is gone, and not those who miss something (R5).
+// Every node's status lists the nodes that can be promoted without data loss, both while the
+// cluster is healthy and after the active is gone (R5).
 func TestPromotable(t *testing.T) { bubble.Test(t, testPromotable) }
 func testPromotable(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { onRaft(o) })

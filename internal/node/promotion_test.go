@@ -18,7 +18,8 @@ import (
 	"repld/wal"
 )
 
-// Two nodes promoted at once: whoever wins, exactly one is active at the end, the others follow it, and nothing that was acked is gone (R1, R2; FAULTS H7).
+// Two nodes are promoted concurrently. Exactly one ends up active, the others follow it, and no
+// acked write is lost (R1, R2).
 // Faults: H7 (two nodes promoted at once)
 func TestPromotedTwice(t *testing.T) { bubble.Test(t, testPromotedTwice) }
 func testPromotedTwice(t *testing.T) {
@@ -33,7 +34,7 @@ func testPromotedTwice(t *testing.T) {
 		}
 		all.Wait()
 		if errs[0] != nil && errs[1] != nil {
-			c.promote(pair[round%2]) // both gave up in favour of the other: nothing may stand in the way of the next one
+			c.promote(pair[round%2]) // both aborted, which must not block the next promotion
 		}
 		var active string
 		until(t, func() error {
@@ -58,7 +59,8 @@ func testPromotedTwice(t *testing.T) {
 	}
 }
 
-// A candidate that died after it had granted an epoch to itself, and meets a rival that won the same epoch meanwhile, becomes its standby by itself (R2, R15).
+// A candidate crashes after granting itself an epoch that a rival then wins. It automatically
+// becomes the rival's standby (R2, R15).
 func TestRivalGrantIsReplaced(t *testing.T) { bubble.Test(t, testRivalGrantIsReplaced) }
 func testRivalGrantIsReplaced(t *testing.T) {
 	c := three(t, nil)
@@ -79,8 +81,9 @@ func testRivalGrantIsReplaced(t *testing.T) {
 	c.settled("c")
 }
 
-// Two actives made by consent on both sides of a partition have epochs of their own. When it heals the lower one steps down and becomes a standby by itself; what
-// it alone had acked is saved aside (R2, R3, R9, R15).
+// Forced promotions on both sides of a partition get different epochs. When the partition heals,
+// the lower one becomes a standby automatically and quarantines the writes that only it had acked
+// (R2, R3, R9, R15).
 func TestConsentOnBothSides(t *testing.T) { bubble.Test(t, testConsentOnBothSides) }
 func testConsentOnBothSides(t *testing.T) {
 	c := three(t, nil)
@@ -126,8 +129,8 @@ func testConsentOnBothSides(t *testing.T) {
 	}
 }
 
-// A peer that is slow to answer, because its disk is, is waited for when its grant is needed, as long as it shows that it is alive; a survey does not wait for it, and
-// one that is gone is not waited for either (R5, R12).
+// The fence waits for a needed peer with a slow disk for as long as that peer shows signs of life.
+// A survey does not wait for it, and neither waits for a dead peer (R5, R12).
 func TestSlowGrant(t *testing.T) { bubble.Test(t, testSlowGrant) }
 func testSlowGrant(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b")
@@ -165,7 +168,8 @@ func testSlowGrant(t *testing.T) {
 	})
 }
 
-// brokenStore is a token store that does not take the token: it answers with err, or, without one, not before the step is cancelled.
+// brokenStore is a token store whose CompareAndSet returns err or, if err is nil, blocks until it
+// is canceled.
 type brokenStore struct {
 	failover.Store
 	err   error
@@ -181,7 +185,8 @@ func (s *brokenStore) CompareAndSet(ctx context.Context, _ uint64, _ failover.Re
 	return failover.Record{}, ctx.Err()
 }
 
-// A promotion that fails or is broken off at the token leaves the standby following, whether or not its stream was ended by the attempt.
+// After a promotion fails or is aborted at the token, the standby keeps following, whether or not
+// the attempt ended its stream.
 func TestFailedTokenStep(t *testing.T) { bubble.Test(t, testFailedTokenStep) }
 func testFailedTokenStep(t *testing.T) {
 	broken := &brokenStore{asked: make(chan struct{}, 1)}
@@ -231,7 +236,8 @@ func testFailedTokenStep(t *testing.T) {
 	}
 }
 
-// All machines lose power, or all processes are killed, at once: the cluster has an active again without anybody's consent, and every acked write (R1, R5, R8).
+// After all machines lose power, or all processes are killed, the cluster recovers without consent
+// and has every acked write (R1, R5, R8).
 func TestAllKilled(t *testing.T) { bubble.Test(t, testAllKilled) }
 func testAllKilled(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b", "c")

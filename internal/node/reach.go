@@ -14,13 +14,14 @@ import (
 	"repld/replicate"
 )
 
-// What a witness may ask of the other nodes. It votes and tells who is who; whoever has its certificate reads and writes no data by it. All else between nodes is for those that
-// hold data, what is added later too, until it is named here.
+// These are the streams and calls that a witness may use. They suffice for voting and discovery,
+// but a witness's certificate gives no access to data. Everything else, including future additions,
+// is restricted to data nodes unless it is listed here.
 var (
 	witnessStreams = []string{peers.StreamHTTP, raftstore.KindRaft, raftstore.KindCall}
 	witnessCalls   = []string{
 		peers.PathState, peers.PathSurvey, peers.PathStatus, peers.PathRoster,
-		// What a person asks for at the witness is passed on.
+		// Operator requests that the witness proxies.
 		peers.PathAdmin + admin.PathStatus, peers.PathAdmin + admin.PathPromote, peers.PathAdmin + admin.PathDemote, peers.PathAdmin + admin.PathSwitchover, peers.PathAdmin + admin.PathVerify, peers.PathAdmin + admin.PathHistory, peers.PathAdmin + admin.PathCheckup,
 		peers.PathAdmin + admin.PathPause, peers.PathAdmin + admin.PathDrill, peers.PathAdmin + admin.PathBackup, peers.PathAdmin + admin.PathCheckpoints, peers.PathAdmin + admin.PathReceipt,
 	}
@@ -29,7 +30,8 @@ var (
 // holdsData reports whether a peer is a known data node. Any other one counts as a witness.
 func (o *Options) holdsData(peer string) bool { return slices.Contains(o.DataPeers(), peer) }
 
-// holdToRole has a mesh refuse the streams that a peer's role has no part in, whoever opens them: a witness that claims an epoch is not followed.
+// restrictStreamsByRole makes a mesh reject streams that the peer's role does not allow, whichever
+// side opens them. A witness that claims an epoch is therefore never followed.
 func holdToRole(m *replicate.MeshOptions, o *Options, notes *admit.Notes) {
 	may := func(peer, kind string) error {
 		if slices.Contains(witnessStreams, kind) || o.holdsData(peer) {
@@ -47,7 +49,7 @@ func holdToRole(m *replicate.MeshOptions, o *Options, notes *admit.Notes) {
 	}
 }
 
-// onlyFor refuses the calls that the caller's role has no part in.
+// restrictCallsByRole rejects calls that the caller's role does not allow.
 func onlyFor(o *Options, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from := admin.CallerOf(r.Context()).Node

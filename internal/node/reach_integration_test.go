@@ -13,7 +13,7 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// TestWitnessPassesOn: what people ask a witness and only a node with data can do, such a node does; its journal is its own.
+// A witness proxies requests that need data to a data node, but serves its own event journal.
 func TestWitnessPassesOn(t *testing.T) {
 	realClocks(t)
 	c := witnessed(t, 1, nil, "a", "b")

@@ -18,7 +18,8 @@ import (
 	"repld/test/bubble"
 )
 
-// With the certificate of a witness nobody reads or writes data: streams and calls that carry some are refused to its role, and said. What it is there for goes on.
+// A witness's certificate gives no access to data. Streams and calls that carry data are rejected
+// and logged, while the witness's own work continues.
 func TestWitnessReachesNoData(t *testing.T) { bubble.Test(t, testWitnessReachesNoData) }
 func testWitnessReachesNoData(t *testing.T) {
 	c := witnessed(t, 1, nil, "a", "b")
@@ -42,7 +43,7 @@ func testWitnessReachesNoData(t *testing.T) {
 	}
 }
 
-// reachesNoData has the witness ask node a for data in every way.
+// expectNoDataAccess makes the witness request data from node a by every route.
 func reachesNoData(t *testing.T, w *Witness) {
 	t.Helper()
 	until(t, func() error {
@@ -74,7 +75,8 @@ func reachesNoData(t *testing.T, w *Witness) {
 	}
 }
 
-// A witness whose record has itself and a new name as data nodes gives neither that role, also not by way of another node or over a restart; a person does.
+// A witness whose record lists itself and a new name as data nodes cannot give either that role,
+// even through another node or across a restart. Only an operator can.
 // Faults: M7 (a wrong record at a witness that runs)
 func TestWitnessGivesNoDataRole(t *testing.T) { bubble.Test(t, testWitnessGivesNoDataRole) }
 func testWitnessGivesNoDataRole(t *testing.T) {

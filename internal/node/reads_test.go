@@ -11,7 +11,7 @@ import (
 	"repld/test/bubble"
 )
 
-// rosterOf is what node a has heard, a standby in epoch 2 of b.
+// fakePeerRoles is the view of node a, a standby of b in epoch 2.
 type rosterOf []peers.Heard
 
 func (r rosterOf) Me() peers.Profile        { return peers.Profile{Node: "a", Epoch: 2, Holder: "b"} }
@@ -19,7 +19,8 @@ func (r rosterOf) All() []peers.Heard       { return r }
 func (r rosterOf) Window() time.Duration    { return time.Second / 2 }
 func (r rosterOf) Changed() <-chan struct{} { return nil }
 
-// seen is the picture that a node, a standby in epoch 2 of b, gives Sentinel clients when it has heard peers so long ago.
+// newSentinelView returns the view of a standby of b in epoch 2, given its peers' reports and their
+// ages.
 func seen(others map[string]peers.Profile, ago map[string]time.Duration) (sv sentinelView) {
 	var r rosterOf
 	for _, n := range slices.Sorted(maps.Keys(others)) {
@@ -30,7 +31,8 @@ func seen(others map[string]peers.Profile, ago map[string]time.Duration) (sv sen
 	return sentinelView{r, &Options{Options: group.Options{Name: "a", Own: group.Peer{Name: "a"}, Peers: []group.Peer{{Name: "b"}, {Name: "c"}}}}}
 }
 
-// Sentinel clients are told who is active only by a node that hears a majority, by words that are fresh, and by the highest epoch among them.
+// A node names an active to Sentinel clients only if it has recent reports from a majority, and
+// uses the highest epoch among them.
 // Faults: W1, W3 (what a node that hears nobody, or only old words, says of the active)
 func TestSentinelAnswersWithAMajority(t *testing.T) { bubble.Test(t, testSentinelAnswersWithAMajority) }
 func testSentinelAnswersWithAMajority(t *testing.T) {

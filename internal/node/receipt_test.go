@@ -38,8 +38,9 @@ func (m *member) receipted(t *testing.T, key string) wal.Position {
 	return p
 }
 
-// A receipt is in the history of every node that has the record, unknown where the log does not reach, and not in a history that went another way: here a record that only the old active
-// had, given up with consent (R5, R9).
+// A receipt is in the history on every node that has the record, unknown where the log is too
+// short, and absent from a diverged history. Here a promotion with data loss discards a record that
+// only the old active had (R5, R9).
 func TestReceiptOfHistories(t *testing.T) { bubble.Test(t, testReceiptOfHistories) }
 func testReceiptOfHistories(t *testing.T) {
 	c := newCluster(t, 0, nil, "a", "b", "c")
@@ -54,7 +55,7 @@ func testReceiptOfHistories(t *testing.T) {
 			t.Fatalf("%s: %s, %s", n, v, why)
 		}
 	}
-	until(t, func() error { // b and c may not have met yet
+	until(t, func() error { // b and c may not be connected yet
 		r, err := b.api().Receipt(t.Context(), admin.ReceiptRequest{Receipt: kept.String()}, ignore)
 		if err != nil || len(r.Nodes) != 3 {
 			t.Fatalf("%+v, %v", r, err)
@@ -78,7 +79,7 @@ func testReceiptOfHistories(t *testing.T) {
 		t.Error("nonsense was taken for a receipt")
 	}
 
-	// Only a has the next record: k = 0, and nobody can hear it.
+	// Only a has the next record, because k = 0 and a is isolated.
 	c.wire.partition()
 	lost := a.receipted(t, "lost")
 	c.stop("a")

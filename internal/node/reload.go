@@ -6,20 +6,20 @@ import (
 	"repld/internal/operate/hooks"
 )
 
-// SetHooks puts other programs in force.
+// SetHooks replaces the hook programs.
 func (n *Node) SetHooks(o hooks.Options) { n.group.SetHooks(o) }
 
-// SetHooks puts other programs in force: a witness runs that for alarms alone.
+// SetHooks replaces the hook programs. A witness runs only the alarm hook.
 func (w *Witness) SetHooks(o hooks.Options) { w.hooks.Set(o) }
 
-// Limits are those that a running node takes; Options has what each means.
+// Limits holds the limits that can be changed at run time. See Options for their meaning.
 type Limits struct {
 	Clients      int
 	Idle, Script time.Duration
 	BulkRate     int64
 }
 
-// SetLimits puts other limits in force. Connections that are there stay.
+// SetLimits applies new limits. Existing connections stay open.
 func (n *Node) SetLimits(l Limits) error {
 	n.group.Sender.SetBulkRate(l.BulkRate)
 	n.server.SetScriptLimit(l.Script)

@@ -2,5 +2,6 @@ package node
 
 import "repld/internal/group/election"
 
-// ErrRemoved is what a node ends with that was removed from its cluster. It does not start again.
+// ErrRemoved is the error with which a node exits after its removal from the cluster. It does not
+// start again.
 var ErrRemoved = election.ErrRemoved

@@ -7,7 +7,8 @@ import (
 	"repld/test/bubble"
 )
 
-// A data directory that is removed under the active ends it with the reason, so that another node can take over what was acked.
+// If its data directory is deleted, the active exits with the cause, so that another node can take
+// over with the acked writes.
 // Faults: D26 (the directory's lock file is removed under the active)
 func TestDirectoryRemoved(t *testing.T) { bubble.Test(t, testDirectoryRemoved) }
 func testDirectoryRemoved(t *testing.T) {

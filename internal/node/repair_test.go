@@ -79,7 +79,7 @@ func filesOf(t *testing.T, fs vfs.FS, dir, suffix string) (paths []string) {
 
 const walDir, stateDir = "data/groups/default/wal", "data/groups/default/state"
 
-// sameState has all nodes agree on their digests.
+// expectSameState checks that all nodes have the same digest.
 func (c *cluster) sameState(active string) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -89,7 +89,8 @@ func (c *cluster) sameState(active string) {
 	}
 }
 
-// TestRepairFromPeer: a standby whose log was damaged while it was stopped fetches what is missing from a peer, says so, and is what it was, its vote included (R1, R8).
+// A standby whose log was damaged while it was stopped fetches the missing frames from a peer,
+// reports the repair, and remains a voter (R1, R8).
 // Faults: D8, D9, D12 (bytes overwritten in the log of a stopped node: middle, end, header); D19 (a segment removed)
 func TestRepairFromPeer(t *testing.T) {
 	var c *cluster
@@ -135,8 +136,8 @@ func errorless(t *testing.T, err error) {
 	}
 }
 
-// TestRepairAsks: a node with a damaged log that reaches nobody refuses to start, says what is damaged, and changes nothing; while it waits it answers its peers that it is being
-// repaired, and takes part in nothing (R8, R11, R12).
+// A node with a damaged log and no reachable peer refuses to start, names the damage and changes
+// nothing. While it waits, it only reports to peers that it is being repaired (R8, R11, R12).
 // Faults: D8 (bytes overwritten; the peers are away)
 func TestRepairAsks(t *testing.T) { bubble.Test(t, testRepairAsks) }
 func testRepairAsks(t *testing.T) {
@@ -169,8 +170,8 @@ func testRepairAsks(t *testing.T) {
 	c.settled("a")
 }
 
-// TestRepairGivenUp: a log that no peer can repair, because they have trimmed theirs, is given up once another node is active: its files are kept, and the node is filled
-// anew and does not count until then (R8, R9, R11).
+// If the peers have trimmed the frames needed for a repair, the log is quarantined once another
+// node is active. The node is reseeded and does not count until then (R8, R9, R11).
 // Faults: D8 (bytes overwritten; the peers' logs begin later)
 func TestRepairGivenUp(t *testing.T) { bubble.Test(t, testRepairGivenUp) }
 func testRepairGivenUp(t *testing.T) {
@@ -206,8 +207,9 @@ func testRepairGivenUp(t *testing.T) {
 	}
 }
 
-// TestStateRebuilt: a state that is damaged is built anew: from the node's own log when that reaches back to the beginning, otherwise from a peer's snapshot. The node keeps its vote, because
-// its log is whole, but is not promoted as long as it has no state.
+// A damaged state is rebuilt from the node's own log if that is complete, or else from a peer's
+// snapshot. The node remains a voter because its log is intact, but cannot be promoted without a
+// state.
 // Faults: D10 (a table overwritten, found when it is read or checked); D7 (a MANIFEST damaged, removed, or cut so that it opens as an empty state)
 func TestStateRebuilt(t *testing.T) {
 	harms := map[string]func(fs vfs.FS) error{
@@ -300,7 +302,8 @@ func filesIn(t *testing.T, fs vfs.FS, prefix string) (paths []string) {
 	return paths
 }
 
-// TestStateAlone: a node without peers builds its state from its log; when the log has been trimmed it refuses, says what to do, and keeps what it has.
+// A single node rebuilds its state from its log. If the log has been trimmed, it refuses to start,
+// gives the fix and keeps its files.
 func TestStateAlone(t *testing.T) { bubble.Test(t, testStateAlone) }
 func testStateAlone(t *testing.T) {
 	for _, trimmed := range []bool{false, true} {
@@ -341,7 +344,8 @@ func testStateAlone(t *testing.T) {
 	}
 }
 
-// TestRottenAlone: a node without peers whose log has been trimmed keeps a state with a rotten table, the only copy that there is, and serves what can be read of it, restarts included.
+// A single node with a trimmed log keeps a state with a corrupt table, because it is the only copy.
+// It serves the readable part, even after restarts.
 // Faults: D10, D25 (a table changed under a node without peers)
 func TestRottenAlone(t *testing.T) { bubble.Test(t, testRottenAlone) }
 func testRottenAlone(t *testing.T) {
@@ -377,7 +381,7 @@ func testRottenAlone(t *testing.T) {
 	}
 }
 
-// drip gives a few bytes a second.
+// slowReader returns a few bytes per second.
 type drip struct{ each int }
 
 func (d drip) Read(b []byte) (int, error) {
@@ -385,7 +389,8 @@ func (d drip) Read(b []byte) (int, error) {
 	return min(d.each, len(b)), nil
 }
 
-// A peer that drips frames holds nobody up; one that is only slow may go on (R12).
+// A peer that sends almost nothing does not block a repair, while one that is merely slow may
+// continue (R12).
 func TestFramesDrip(t *testing.T) {
 	for each, ends := range map[int]bool{100: true, peers.FramesChunk / 5: false} {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"repld/test/bubble"
 )
 
-// resource is what one machine at a time should have.
+// resource is an exclusive resource, such as a virtual IP.
 type resource struct {
 	mu    sync.Mutex
 	has   map[string]bool
@@ -47,7 +47,8 @@ func (r *resource) holders() string {
 	return fmt.Sprint(r.has)
 }
 
-// The machine of the active has the address, before its clients are let in, and nobody else keeps it. One that cannot have it serves all the same, and says so.
+// The active acquires the virtual IP before it admits clients, and no other node keeps it. If it
+// cannot, it still serves and reports the problem.
 func TestResourceFollowsTheActive(t *testing.T) { bubble.Test(t, testResourceFollowsTheActive) }
 func testResourceFollowsTheActive(t *testing.T) {
 	r := &resource{has: map[string]bool{}, fails: map[string]bool{}}

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// unread is a client of the member that has sent a long pipeline of reads and takes none of the replies.
+// stalledClient returns a client that has sent a long pipeline of reads and does not read the
+// replies.
 func (m *member) unread(t *testing.T, keys int) net.Conn {
 	t.Helper()
 	conn := m.serve(t)()
@@ -32,7 +33,7 @@ func (m *member) unread(t *testing.T, keys int) net.Conn {
 	return conn
 }
 
-// A client that does not read keeps no state from being replaced, and ends no node (R12).
+// A client that does not read neither blocks a state replacement nor stops the node (R12).
 // Faults: H12 (a client that does not read)
 func TestStateReplacedBesideSlowReader(t *testing.T) {
 	realClocks(t)

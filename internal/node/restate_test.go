@@ -10,7 +10,7 @@ import (
 	"repld/test/bubble"
 )
 
-// A state that is still being read stays, and the node goes on as before (R12).
+// A state that still has readers is not replaced, and the node keeps running (R12).
 func TestStateInUseStays(t *testing.T) { bubble.Test(t, testStateInUseStays) }
 func testStateInUseStays(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { o.CommitTimeout = 300 * time.Millisecond })
@@ -34,7 +34,8 @@ func testStateInUseStays(t *testing.T) {
 	})
 }
 
-// A node that waits to set its state aside is not promoted: the state would go with the role (R5, R12). Whichever comes first, somebody is active in the end.
+// A node that is waiting to replace its state is not promoted, because it would lose the state
+// while active (R5, R12). In either order, some node ends up active.
 // Faults: H12 (a promotion at the same time)
 func TestStateReplacedOrPromoted(t *testing.T) { bubble.Test(t, testStateReplacedOrPromoted) }
 func testStateReplacedOrPromoted(t *testing.T) {

@@ -15,14 +15,15 @@ import (
 	"repld/wal"
 )
 
-// small makes a log of few small segments, whose size does not depend on what is in it.
+// withSmallLog configures a log of a few small segments whose size does not depend on the content.
 func small(budget int64) func(string, *Options) {
 	return func(_ string, o *Options) {
 		o.LogBudget, o.SegmentBytes, o.Codec, o.Trim = budget, 64<<10, wal.CodecNone, 20*time.Millisecond
 	}
 }
 
-// fill overwrites 128 keys with 8 KiB of noise each, until so many bytes are written.
+// fill overwrites 128 keys with 8 KiB of random data each until the given number of bytes is
+// written.
 func (m *member) fill(bytes int64) {
 	m.t.Helper()
 	noise := rand.NewChaCha8([32]byte{})
@@ -35,8 +36,8 @@ func (m *member) fill(bytes int64) {
 	}
 }
 
-// The head of the log is cut to the budget, never beyond what the state has surely flushed: the node starts again from a clean stop and from a power cut at any time,
-// and has everything (R1).
+// The log is trimmed to its budget, but never beyond what the state has flushed. The node loses
+// nothing after a clean stop or a power cut at any time (R1).
 func TestTrimmedLogStartsAgain(t *testing.T) { bubble.Test(t, testTrimmedLogStartsAgain) }
 func testTrimmedLogStartsAgain(t *testing.T) {
 	const budget = 256 << 10
@@ -131,7 +132,8 @@ func testTrimKeepsWhatIsNeeded(t *testing.T) {
 	if _, bytes := trim(); bytes > budget {
 		t.Fatalf("%d bytes are left, budget %d, nobody needs them", bytes, budget)
 	}
-	// A snapshot that is kept for a standby needs the log behind it, whether or not the standby is connected now.
+	// A snapshot pinned for a standby retains the log after it, even while the standby is
+	// disconnected.
 	if lsn, ok := g.Store.Needed(); ok {
 		t.Fatalf("%d is needed by nobody", lsn)
 	}
@@ -145,7 +147,8 @@ func testTrimKeepsWhatIsNeeded(t *testing.T) {
 	}
 }
 
-// A blank standby is seeded once although more is written meanwhile than the log's budget: what it needs behind its snapshot is kept (R11, R12).
+// A blank standby is seeded only once, even if the writes during seeding exceed the log's budget,
+// because the log after its snapshot is retained (R11, R12).
 func TestSeedingUnderLoad(t *testing.T) { bubble.Test(t, testSeedingUnderLoad) }
 func testSeedingUnderLoad(t *testing.T) {
 	const budget = 512 << 10

@@ -20,7 +20,7 @@ import (
 	"repld/test/bubble"
 )
 
-// checkpoint has a node make one.
+// checkpoint makes the node take a checkpoint.
 func (m *member) checkpoint(t *testing.T) admin.Checkpoint {
 	t.Helper()
 	r, err := m.api().Checkpoints(t.Context(), admin.CheckpointsRequest{Create: true}, ignore)
@@ -30,7 +30,8 @@ func (m *member) checkpoint(t *testing.T) admin.Checkpoint {
 	return r.Checkpoints[0]
 }
 
-// parted makes a cluster of a and b in which a has applied what b, by consent the active of a newer epoch, does not have. Nothing connects them.
+// divergedPair returns a partitioned cluster in which b was promoted with data loss and lacks
+// records that a has applied.
 func parted(t *testing.T, disk vfs.FS) *cluster {
 	t.Helper()
 	c := newCluster(t, 0, nil, "a", "b")
@@ -51,7 +52,7 @@ func parted(t *testing.T, disk vfs.FS) *cluster {
 	c.wire.partition()
 	a.mustPut(t, "one", "alone")
 	a.mustSet("alone")
-	a.checkpoint(t) // of a history that is given up
+	a.checkpoint(t) // belongs to the discarded history
 	if _, err := c.nodes["b"].promote(admin.PromoteRequest{AllowDataLoss: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +60,7 @@ func parted(t *testing.T, disk vfs.FS) *cluster {
 	return c
 }
 
-// sound waits until b is followed by a with the same state.
+// waitConverged waits until a follows b and has the same state.
 func (c *cluster) sound(t *testing.T) {
 	t.Helper()
 	c.settled("b")
@@ -97,8 +98,9 @@ func (m *member) digestHere(t *testing.T) kv.Digest {
 	return d
 }
 
-// An old active whose state went past the history is rewound to a checkpoint of its own and applies what is between; its log stays, and nothing is sent to it but what it lacks. What it had
-// alone is set aside (R9, R15).
+// An old active with a diverged state rewinds to one of its own checkpoints and replays from there.
+// It keeps its log, receives only what it lacks, and quarantines the records that only it had (R9,
+// R15).
 func TestRewindToCheckpoint(t *testing.T) { bubble.Test(t, testRewindToCheckpoint) }
 func testRewindToCheckpoint(t *testing.T) {
 	c := parted(t, nil)
@@ -125,7 +127,8 @@ func testRewindToCheckpoint(t *testing.T) {
 	c.sound(t)
 }
 
-// The log's head may be cut while a checkpoint is read: then the state stays as it is, as nothing would lead on from the checkpoint.
+// If the log is trimmed while a checkpoint is being read, the state is left unchanged, because the
+// checkpoint could not be rolled forward.
 func TestRewindBehindTrim(t *testing.T) { bubble.Test(t, testRewindBehindTrim) }
 func testRewindBehindTrim(t *testing.T) {
 	c := newCluster(t, 0, small(128<<10), "a")
@@ -174,7 +177,8 @@ func testRewindImpossible(t *testing.T) {
 	}
 }
 
-// A power cut at any moment of the rewinding leaves a node that opens, and that becomes a sound standby (R15; FAULTS D22).
+// After a power cut at any point of a rewind, the node opens and becomes a valid standby (R15,
+// D22).
 func TestRewindCrash(t *testing.T) { bubble.Test(t, testRewindCrash) }
 func testRewindCrash(t *testing.T) {
 	disk := newCuts()
@@ -209,7 +213,7 @@ func testRewindCrash(t *testing.T) {
 	}
 }
 
-// Checkpoints are made by themselves, are shown, and are the first to go when the disk is short.
+// Checkpoints are taken automatically, are listed, and are deleted first when disk space is low.
 func TestCheckpointsGoFirst(t *testing.T) { bubble.Test(t, testCheckpointsGoFirst) }
 func testCheckpointsGoFirst(t *testing.T) {
 	disk := faultfs.NewDisk()
@@ -229,7 +233,7 @@ func testCheckpointsGoFirst(t *testing.T) {
 		}
 		return nil
 	})
-	until(t, func() error { // short, but not so short that writes are refused; the node itself takes space, too
+	until(t, func() error { // keep space low but sufficient for writes, as usage changes
 		disk.SetCapacity(disk.Used() + 3<<20)
 		if n := len(a.group.Store.Ring.List()); n > 0 {
 			return fmt.Errorf("%d checkpoints are kept on a disk that is short", n)
@@ -249,7 +253,7 @@ func testCheckpointsGoFirst(t *testing.T) {
 	})
 }
 
-// A checkpoint off the log's history, as a crash may leave it, is dropped when the node opens.
+// A checkpoint outside the log's history, which a crash may leave, is dropped when the node opens.
 func TestRingOfAnotherHistory(t *testing.T) { bubble.Test(t, testRingOfAnotherHistory) }
 func testRingOfAnotherHistory(t *testing.T) {
 	c := newCluster(t, 0, nil, "a")

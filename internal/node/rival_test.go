@@ -8,8 +8,9 @@ import (
 	"repld/wal"
 )
 
-// R12, R15: a node that granted an epoch to a candidate which then failed follows whoever won that epoch elsewhere, as the failed candidate itself does. (Found by test/sim, seed 1178: it asked the
-// loser for its log for ever.)
+// R12, R15: a node that granted an epoch to a failed candidate follows the winner of that epoch, as
+// the failed candidate does. (Found by test/sim, seed 1178, where it kept requesting the loser's
+// log.)
 func TestGrantedToALoser(t *testing.T) { bubble.Test(t, testGrantedToALoser) }
 func testGrantedToALoser(t *testing.T) {
 	c := newCluster(t, 0, nil, "a", "b", "c")
@@ -18,14 +19,14 @@ func testGrantedToALoser(t *testing.T) {
 	c.settled("a")
 	epoch := c.nodes["a"].promised()
 	c.stop("a")
-	for _, name := range []string{"b", "c"} { // c asks for the next epoch, and ends before a has answered
+	for _, name := range []string{"b", "c"} { // c requests the next epoch and stops before a replies
 		if err := c.nodes[name].group.Fence.Grant(epoch+1, "c", wal.SyncSet{Version: 1}); err != nil {
 			t.Fatal(err)
 		}
 		c.stop(name)
 	}
 	c.start("a")
-	c.promote("a") // alone: it was the active, and no acks were asked for
+	c.promote("a") // needs no peer, since a was the active and k = 0
 	if now := c.nodes["a"].promised(); now != epoch+1 {
 		t.Fatalf("epoch %d after %d: not the one that b has granted c", now, epoch)
 	}

@@ -24,7 +24,7 @@ func withWitness(t *testing.T, tune func(name string, o *Options), data ...strin
 	return c, c.nodes["a"]
 }
 
-// removed has the active remove a node that runs.
+// mustRemove makes the active remove a running node.
 func (c *cluster) removed(active *member, node string) {
 	c.t.Helper()
 	out := c.forget(node)
@@ -35,7 +35,7 @@ func (c *cluster) removed(active *member, node string) {
 	_ = soon(c.t, out.ended, "the end of a removed node")
 }
 
-// refuses waits until a command is refused with the words.
+// expectRefusal waits until command fails with an error that contains words.
 func refuses(t *testing.T, words string, command func() error) {
 	t.Helper()
 	until(t, func() error {
@@ -46,7 +46,8 @@ func refuses(t *testing.T, words string, command func() error) {
 	})
 }
 
-// R6, R18: where nobody chose a policy, it is that of the nodes that there are, not of those in the files.
+// R6, R18: the default sync policy depends on the current membership, not on the configuration
+// files.
 func TestPolicyFollowsRoster(t *testing.T) { bubble.Test(t, testPolicyFollowsRoster) }
 func testPolicyFollowsRoster(t *testing.T) {
 	c, a := withWitness(t, func(_ string, o *Options) {
@@ -61,7 +62,8 @@ func testPolicyFollowsRoster(t *testing.T) {
 	}
 }
 
-// R6: a standby that is dead while writes wait for it goes once a person has said that they need not. No witness takes its place.
+// R6: a dead standby that blocks writes can be removed once an operator has lowered k. A witness
+// cannot replace it.
 // Faults: M8 (policy block, a pair with a witness)
 func TestDeadStandbyBlocks(t *testing.T) { bubble.Test(t, testDeadStandbyBlocks) }
 func testDeadStandbyBlocks(t *testing.T) {
@@ -91,7 +93,7 @@ func testDeadStandbyBlocks(t *testing.T) {
 	a.mustSet("alone")
 }
 
-// A data node that sync.members leaves out gets its vote without a place in the sync set.
+// A data node that sync.members excludes gets its vote without entering the sync set.
 func TestJoinBesideSyncSet(t *testing.T) { bubble.Test(t, testJoinBesideSyncSet) }
 func testJoinBesideSyncSet(t *testing.T) {
 	c, a := withWitness(t, func(_ string, o *Options) { o.Sync.Members = []string{"a", "b"} }, "a", "b", "c")

@@ -11,17 +11,18 @@ import (
 	"repld/test/bubble"
 )
 
-// narrowLink is a wire that connections share: so many bytes a second, in the order of their coming. Like any router's, its queue is long: what is sent last comes seconds later.
+// narrowLink is a shared FIFO link with limited bandwidth. Like a router, it has a long queue that
+// can delay data by seconds.
 type narrowLink struct {
 	on     atomic.Bool
 	speed  int          // bytes a second
 	waited atomic.Int64 // bytes that had to wait for others
 
 	mu   sync.Mutex
-	free time.Time // when the wire has carried what it was given
+	free time.Time // when the queue will be empty
 }
 
-// delay puts n bytes on the wire and returns when they arrive.
+// delay queues n bytes and returns the time until they arrive.
 func (l *narrowLink) delay(n int) (in time.Duration) {
 	if !l.on.Load() {
 		return nearby(n)
@@ -38,15 +39,15 @@ func (l *narrowLink) delay(n int) (in time.Duration) {
 	return in + nearby(n)
 }
 
-// With an address of their own, heartbeats are not delayed by the link that all sessions share being full, for seconds and without a gap: none is missed, so that
-// nobody is suspected, no lease ends, and there is no failover.
+// Heartbeats on a separate address are unaffected when the sessions saturate their link for
+// seconds. No node is suspected, no lease expires, and there is no failover.
 //
 // Faults: W6 (a saturated link; heartbeats on an address of their own)
 func TestHeartbeatsBesideASaturatedLink(t *testing.T) {
 	bubble.Test(t, testHeartbeatsBesideASaturatedLink)
 }
 func testHeartbeatsBesideASaturatedLink(t *testing.T) {
-	const bulk = 5 << 18 // so many bytes wait for others
+	const bulk = 5 << 18 // bytes that must have been queued
 	wire := &narrowLink{speed: 256 << 10}
 	c, data := twoNetworks(t, nil)
 	data.delay = wire.delay
@@ -101,7 +102,7 @@ func testHeartbeatsBesideASaturatedLink(t *testing.T) {
 	}
 }
 
-// incompressible is n bytes that no codec makes shorter.
+// incompressible returns n bytes that no codec can compress.
 func incompressible(n int, seed uint64) string {
 	b := make([]byte, n)
 	for i := range b {

@@ -22,7 +22,7 @@ func (m *member) switchover(req admin.SwitchoverRequest) (admin.PromoteResult, e
 	return m.group.API().Switchover(m.t.Context(), req, func(admin.Event) {})
 }
 
-// outcome waits for how a scheduled switchover ended, as the journal says it.
+// outcome waits until the event journal has the result of a scheduled switchover.
 func (m *member) outcome(since uint64) (text string) {
 	m.t.Helper()
 	until(m.t, func() error {
@@ -37,15 +37,15 @@ func (m *member) outcome(since uint64) (text string) {
 	return text
 }
 
-// A scheduled switchover outlives a restart of the node and is carried out when its time has come; until then status shows it.
+// A scheduled switchover survives a restart, shows in the status, and runs when it is due.
 func TestScheduledSwitchover(t *testing.T) { bubble.Test(t, testScheduledSwitchover) }
 func testScheduledSwitchover(t *testing.T) {
 	c := three(t, nil)
-	c.nodes["b"].mustSchedule(t, admin.SwitchoverRequest{To: "c", At: time.Now().Add(time.Hour), Reason: "kernel"}) // whoever is asked passes it on
+	c.nodes["b"].mustSchedule(t, admin.SwitchoverRequest{To: "c", At: time.Now().Add(time.Hour), Reason: "kernel"}) // Any node forwards the request to the active.
 	old := c.nodes["a"]
 	planned := *old.group.Schedule.Get()
 	c.stop("a")
-	at := time.Now().UTC() // an hour is over
+	at := time.Now().UTC() // simulate that the hour has passed
 	planned.At = at
 	text, err := json.Marshal(planned)
 	if err == nil {
@@ -80,7 +80,8 @@ func (m *member) mustSchedule(t *testing.T, req admin.SwitchoverRequest) {
 	}
 }
 
-// Said twice it is scheduled once; another one is refused; cancelled twice it is cancelled, and a restart does not bring it back.
+// Scheduling and canceling are idempotent, a second schedule is refused, and a cancellation
+// survives a restart.
 func TestScheduleIsOne(t *testing.T) { bubble.Test(t, testScheduleIsOne) }
 func testScheduleIsOne(t *testing.T) {
 	c := three(t, nil)
@@ -111,14 +112,15 @@ func testScheduleIsOne(t *testing.T) {
 		t.Errorf("a restart brought it back: %+v", s)
 	}
 	c.promote("a")
-	// A switchover to whom has it already changes nothing, too.
+	// A switchover to the current active is also a no-op.
 	epoch := c.nodes["a"].epoch()
 	if r, err := c.nodes["a"].switchover(admin.SwitchoverRequest{To: "a"}); err != nil || !r.Already || uint64(r.Epoch) != epoch || c.nodes["a"].epoch() != epoch {
 		t.Errorf("switchover to the active: %+v, %v", r, err)
 	}
 }
 
-// Another active makes a plan void, and so does time that passed while the node was away: it must not hand over when nobody expects it any more.
+// A schedule is dropped if the active changes or its time passes while the node is down, so that no
+// switchover happens unexpectedly.
 func TestScheduleIsOff(t *testing.T) { bubble.Test(t, testScheduleIsOff) }
 func testScheduleIsOff(t *testing.T) {
 	c := three(t, nil)
@@ -149,7 +151,8 @@ func testScheduleIsOff(t *testing.T) {
 	}
 }
 
-// A target that cannot take over yet, here by its operator's hook, is asked again: nothing was changed, so nothing speaks against it.
+// If the target is not ready, here because its hook refuses, the switchover is retried. That is
+// safe because nothing has changed.
 func TestScheduleWaits(t *testing.T) { bubble.Test(t, testScheduleWaits) }
 func testScheduleWaits(t *testing.T) {
 	asked := filepath.Join(t.TempDir(), "asked")

@@ -27,7 +27,8 @@ func spoil(t *testing.T, fs vfs.FS, path string, off int64) {
 	errorless(t, errors.Join(err, f.Sync(), f.Close()))
 }
 
-// TestScrubRepairs: bytes that rot under a running node are found by the scrub and fetched from a peer, while it goes on (R1, R8).
+// The scrub detects bit rot on a running node and repairs it from a peer without stopping the node
+// (R1, R8).
 // Faults: D25 (bytes changed under a running node; the scrub finds them before anybody reads them)
 func TestScrubRepairs(t *testing.T) { bubble.Test(t, testScrubRepairs) }
 func testScrubRepairs(t *testing.T) {
@@ -58,7 +59,8 @@ func testScrubRepairs(t *testing.T) {
 	c.sameState("a")
 }
 
-// TestScrubState: a table that rots under a running standby is found; the node ends with the reason, and is built anew at its next start (D10).
+// The scrub detects a corrupt table on a running standby. The node exits with the cause and
+// rebuilds its state at the next start (D10).
 // Faults: D25, D10 (a table changed under a running node)
 func TestScrubState(t *testing.T) { bubble.Test(t, testScrubState) }
 func testScrubState(t *testing.T) {
@@ -84,17 +86,18 @@ func testScrubState(t *testing.T) {
 	c.start("b")
 	c.settled("a")
 	c.sameState("a")
-	if g := c.nodes["b"].group; g.Alarms.Get(store.AlarmState) == "" && g.NodeStatus().Seed == nil { // built from its log: the alarm stays; from a snapshot: status has it
+	if g := c.nodes["b"].group; g.Alarms.Get(store.AlarmState) == "" && g.NodeStatus().Seed == nil { // A rebuild from the log leaves the alarm. One from a snapshot shows in the status.
 		t.Error("nothing says that the state was built anew")
 	}
 }
 
-// TestScrubHoldsNobodyUp: a state is replaced while it is scrubbed, which takes hours; what lies in its place then, half written perhaps, is not taken for its damage (R12, R15).
+// A state can be replaced during a scrub, which takes hours. The new, possibly incomplete files are
+// not reported as damage (R12, R15).
 func TestScrubHoldsNobodyUp(t *testing.T) { bubble.Test(t, testScrubHoldsNobodyUp) }
 func testScrubHoldsNobodyUp(t *testing.T) {
 	c := newCluster(t, 0, func(name string, o *Options) {
 		tiny(name, o)
-		o.CommitTimeout = 50 * time.Millisecond // for which readers of a state may stay
+		o.CommitTimeout = 50 * time.Millisecond // how long readers may hold a state
 	}, "a")
 	c.start()
 	c.nodes["a"].fillKeys(0, 60)
@@ -115,14 +118,14 @@ func testScrubHoldsNobodyUp(t *testing.T) {
 	errorless(t, n.Close())
 }
 
-// TestCandidateScrubbed: a node whose newest log is damaged on its disk is not promoted; it is repaired, and then it is.
+// A node whose newest frames are damaged on disk is promoted only after they are repaired.
 // Faults: D9, D25 (the newest frames changed under a candidate)
 func TestCandidateScrubbed(t *testing.T) { bubble.Test(t, testCandidateScrubbed) }
 func testCandidateScrubbed(t *testing.T) {
 	c := three(t, tiny)
 	c.nodes["a"].fillKeys(0, 30)
 	c.settled("a")
-	c.sameState("a") // or b reads its log to apply it, and repairs it before the promotion looks
+	c.sameState("a") // or applying would repair the log before the promotion checks it
 	g := c.nodes["b"].group
 	last := g.Log.Segments()[len(g.Log.Segments())-1]
 	spoil(t, c.disks["b"], last.Path, last.Bytes-50) // over its end

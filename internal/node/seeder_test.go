@@ -23,7 +23,8 @@ import (
 	"repld/test/bubble"
 )
 
-// seeded makes a cluster that archives and whose logs are short, with a backup and writes behind it, and c stopped with an empty disk: a new node that is to be seeded from the archive.
+// newSeedingCluster returns an archiving cluster with short logs, a backup and later writes. Node c
+// is stopped with an empty disk, ready to be seeded from the archive.
 func seeded(t *testing.T, store archive.Store, more func(name string, o *Options)) *cluster {
 	t.Helper()
 	c := three(t, func(name string, o *Options) {
@@ -51,7 +52,8 @@ func seeded(t *testing.T, store archive.Store, more func(name string, o *Options
 	return c
 }
 
-// fillArchived is fill, as fast as the archive is: a log that is trimmed before it is archived leaves a gap.
+// fillArchived is like fill, but waits for the archive, because trimming unarchived records would
+// leave a gap.
 func (m *member) fillArchived(t *testing.T, bytes int64) {
 	t.Helper()
 	const step = 64 << 10
@@ -71,7 +73,8 @@ func folder(t *testing.T) (archive.Store, string) {
 	return s, dir
 }
 
-// seedOf waits until c follows a and counts, and returns where its state came from. The copies are equal then.
+// waitSeeded waits until c follows the active as a voter with an equal state, and returns how it
+// was seeded.
 func (c *cluster) seedOf(t *testing.T, active string) admin.SeedStatus {
 	t.Helper()
 	c.nodes[active].mustSet("after the seeding")
@@ -84,7 +87,8 @@ func (c *cluster) seedOf(t *testing.T, active string) admin.SeedStatus {
 	return *s
 }
 
-// A blank standby takes state and log from the archive and the rest from the active, which sends no snapshot; it counts only when it has what the active had (R11).
+// A blank standby gets its state and log from the archive and only the remaining log from the
+// active. It counts only once it has caught up (R11).
 func TestSeedFromArchive(t *testing.T) { bubble.Test(t, testSeedFromArchive) }
 func testSeedFromArchive(t *testing.T) {
 	store, _ := folder(t)
@@ -97,7 +101,7 @@ func testSeedFromArchive(t *testing.T) {
 	if durable.Exists(c.disks["c"], "data/groups/default/"+"seed.archive") {
 		t.Error("the note of the seeding is still there")
 	}
-	// It is not blank any more: the next life asks the active alone.
+	// c is no longer blank, so after a restart it uses only the active.
 	c.stop("c")
 	c.start("c")
 	c.nodes["a"].mustSet("and on")
@@ -107,7 +111,7 @@ func testSeedFromArchive(t *testing.T) {
 	}
 }
 
-// What the archive cannot give, the active gives, and status says why.
+// If the archive is unusable, the active seeds the standby and the status shows why.
 func TestSeedFallsBack(t *testing.T) {
 	remove := func(folder string) func(t *testing.T, dir string, f *faulty) {
 		return func(t *testing.T, dir string, _ *faulty) {
@@ -164,7 +168,7 @@ func TestSeedFallsBack(t *testing.T) {
 	}
 }
 
-// slowStore stands still after some reads of files, until its reader gives up.
+// slowStore blocks after a number of file reads, until the reader cancels.
 type slowStore struct {
 	archive.Store
 	left    atomic.Int64
@@ -187,7 +191,8 @@ func (s *slowStore) Get(ctx context.Context, key string) (io.ReadCloser, error) 
 	return s.Store.Get(ctx, key)
 }
 
-// A seeding ends with the node, and with an epoch of another node (R3), and goes on where it was: files that are here are not fetched again.
+// Seeding is interrupted by a shutdown or by another node's epoch (R3), and resumes without
+// fetching completed files again.
 func TestSeedingIsInterrupted(t *testing.T) { bubble.Test(t, testSeedingIsInterrupted) }
 func testSeedingIsInterrupted(t *testing.T) {
 	store, _ := folder(t)
@@ -205,10 +210,10 @@ func testSeedingIsInterrupted(t *testing.T) {
 	files := int64(len(all[len(all)-1].Files))
 	slow.reads.Store(0)
 	interrupted := 0
-	for { // one more file a life, at least: an empty one that was begun is whole
+	for { // each run completes at least one file; an empty file is complete once created
 		slow.left.Store(1)
 		select {
-		case <-slow.reached: // of the life before
+		case <-slow.reached: // left from the previous run
 		default:
 		}
 		c.start("c")
@@ -227,7 +232,7 @@ func testSeedingIsInterrupted(t *testing.T) {
 		if !stands {
 			break
 		}
-		if interrupted++; interrupted == 2 { // and once it is the epoch that ends it
+		if interrupted++; interrupted == 2 { // interrupt once with a new epoch
 			c.promote("b")
 			c.nodes["b"].mustSet("of the new epoch")
 			c.promote("a")
@@ -246,9 +251,10 @@ func testSeedingIsInterrupted(t *testing.T) {
 	}
 }
 
-// The archive holds records that a promotion has given up: the node that was seeded with them keeps them aside and has the active's history in the end (R9, R15).
+// The archive contains records that a promotion has discarded. A node seeded with them quarantines
+// them and ends up with the active's history (R9, R15).
 func TestSeedOfAnotherHistory(t *testing.T) {
-	for _, applied := range []bool{false, true} { // the backup lies behind the parting
+	for _, applied := range []bool{false, true} { // whether the backup is after the divergence
 		bubble.Run(t, fmt.Sprintf("backup=%t", applied), func(t *testing.T) {
 			store, _ := folder(t)
 			c := newCluster(t, 0, func(name string, o *Options) {
@@ -301,7 +307,7 @@ func TestSeedOfAnotherHistory(t *testing.T) {
 	}
 }
 
-// seedOf2 is seedOf in a cluster of which a node is down.
+// waitSeededDegraded is like waitSeeded, for a cluster with one node down.
 func (c *cluster) seedOf2(t *testing.T, active string) admin.SeedStatus {
 	t.Helper()
 	until(t, func() error {
@@ -315,11 +321,12 @@ func (c *cluster) seedOf2(t *testing.T, active string) admin.SeedStatus {
 	return *c.nodes["c"].nodeStatus().Seed
 }
 
-// A running standby whose state is wrong gets one from the archive while it goes on acking and voting; its log stays as it is (R1, R11).
+// A running standby replaces a wrong state from the archive while it keeps acking and voting. Its
+// log is unchanged (R1, R11).
 func TestReseedFromArchive(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
-		budget int64 // of the log: it reaches back to the backup, or not
+		budget int64 // log budget; decides whether the log reaches back to the backup
 	}{{"own log", 1 << 30}, {"archived log", 128 << 10}} {
 		bubble.Run(t, tc.name, func(t *testing.T) {
 			store, _ := folder(t)
@@ -341,7 +348,7 @@ func TestReseedFromArchive(t *testing.T) {
 			b := c.nodes["b"]
 			end := b.logEnd()
 			r := b.reseed(t, admin.ReseedRequest{Archive: true, Only: true})
-			if r.From != "archive" || r.Applied.LSN < r.Position.LSN || r.Note != "" { // how far it is applied is what the active said is committed: a.equal waits for the rest
+			if r.From != "archive" || r.Applied.LSN < r.Position.LSN || r.Note != "" { // The node applies only what it knows to be committed. The comparison below waits for the rest.
 				t.Fatalf("%+v", r)
 			}
 			if tc.budget < 1<<30 && b.logStart().LSN <= r.Position.LSN-1 && b.logStart().LSN == 0 {
@@ -372,7 +379,8 @@ func (m *member) reseed(t *testing.T, req admin.ReseedRequest) admin.ReseedResul
 	return r
 }
 
-// With a damaged archive a reseed says so and takes the active's state, or changes nothing if only the archive will do. What is no running standby is refused.
+// If the archive is damaged, a reseed reports that and uses the active's state, or changes nothing
+// if the archive was required. Only a running standby can be reseeded.
 func TestReseedRefusedOrFromActive(t *testing.T) { bubble.Test(t, testReseedRefusedOrFromActive) }
 func testReseedRefusedOrFromActive(t *testing.T) {
 	store, dir := folder(t)
@@ -385,7 +393,7 @@ func testReseedRefusedOrFromActive(t *testing.T) {
 	a.load(t, 500)
 	a.backup(t)
 	c.settled("a")
-	a.equal(t) // b knows that what the backup has is committed: one that is ahead of that is not used, and not read
+	a.equal(t) // b must know that the backup is committed, or it would not read it
 	matches, err := filepath.Glob(filepath.Join(dir, "shop", "default", "objects", "*", "*"))
 	if err != nil || len(matches) == 0 {
 		t.Fatal(matches, err)
@@ -436,7 +444,7 @@ func testReseedRefusedOrFromActive(t *testing.T) {
 	a.equal(t)
 }
 
-// A lagged standby is not brought ahead of its delay.
+// A reseed does not advance a lagged standby beyond its delay.
 func TestReseedOfLagged(t *testing.T) { bubble.Test(t, testReseedOfLagged) }
 func testReseedOfLagged(t *testing.T) {
 	store, _ := folder(t)

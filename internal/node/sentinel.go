@@ -19,22 +19,24 @@ import (
 
 // SentinelOptions configure the Sentinel API of a node.
 type SentinelOptions struct {
-	Name     string        // what clients call the group. Default: the cluster's name
-	Announce string        // host:port of this node's endpoint, told to clients of other nodes; "" if it has none
-	Password server.Secret // asked for by AUTH; "" asks nobody
-	Failover bool          // whether SENTINEL FAILOVER hands the group over
-	Tick     time.Duration // how often the picture is looked at without a change. Default: sentinel's
+	Name     string        // master name for clients; default is the cluster's name
+	Announce string        // this node's advertised Sentinel host:port, or ""
+	Password server.Secret // required by AUTH; "" disables authentication
+	Failover bool          // whether SENTINEL FAILOVER starts a switchover
+	Tick     time.Duration // topology polling interval; default set by package sentinel
 }
 
-// sentinelView is the group as this node tells it to Sentinel clients: from what it has heard from a majority within the window, and from nothing else. An active is named
-// only while it says that its lease lives; of itself a node knows that at this moment, so an active that is cut off stops to name itself before another one can be promoted.
-// After this process stood still all answers are older than the window, so that it names nobody before it has asked again (P3).
+// sentinelView is the view of the group that this node gives Sentinel clients. It uses only what a
+// majority has reported within the roster's window. An active is named only while it reports a live
+// lease. A node always knows its own lease, so an isolated active stops naming itself before
+// another node can be promoted. After a process pause all reports are outside the window, so no
+// active is named until the peers have been queried again (P3).
 type sentinelView struct {
 	roster heardNodes
 	o      *Options
 }
 
-// heardNodes is what a node has heard of the roles of all nodes.
+// peerRoles provides the last reported roles of all nodes.
 type heardNodes interface {
 	Me() peers.Profile
 	All() []peers.Heard
@@ -90,7 +92,8 @@ func (v sentinelView) Picture() sentinel.Picture {
 	return p
 }
 
-// readable is a standby that clients may read from: hot, in this epoch, serving reads. One that is silent stays listed as down.
+// readReplica returns the instance for h and reports whether it is a hot standby that serves reads.
+// One that is unreachable or in another epoch stays listed as down.
 func (v sentinelView) readable(h peers.Heard, p *sentinel.Picture) (sentinel.Instance, bool) {
 	i := v.reach(h.Profile)
 	i.Silent = time.Since(h.Asked)
@@ -106,7 +109,7 @@ func (v sentinelView) reach(m peers.Profile) sentinel.Instance {
 	return sentinel.Instance{Node: m.Node, Addr: tcpAddr(addr), RunID: m.Incarnation, LSN: uint64(m.Durable)}
 }
 
-// clientAddr is where clients reached a node that says nothing now.
+// clientAddr returns the last known client address of an unreachable node.
 func (v sentinelView) clientAddr(node string, others []peers.Heard) string {
 	for _, h := range others {
 		if h.Node == node && h.Client != "" {
@@ -120,7 +123,8 @@ func endpoint(m peers.Profile, silent time.Duration, down bool) sentinel.Instanc
 	return sentinel.Instance{Node: m.Node, Addr: m.Sentinel, RunID: m.Incarnation, Silent: silent, Down: down}
 }
 
-// tcpAddr drops what is no host:port: Sentinel clients cannot dial a unix socket.
+// tcpAddr returns addr if it is a host:port and "" otherwise, because Sentinel clients cannot dial
+// a Unix socket.
 func tcpAddr(addr string) string {
 	if _, port := group.HostPort(addr); port == 0 {
 		return ""
@@ -128,7 +132,8 @@ func tcpAddr(addr string) string {
 	return addr
 }
 
-// failover is what SENTINEL FAILOVER does: a switchover that api passes on to the active. It is nil where nobody may ask for it.
+// failover returns the handler of SENTINEL FAILOVER, a switchover that api forwards to the active.
+// It returns nil if the command is disabled.
 func (o *SentinelOptions) failover(node string, api admin.Handler) func(context.Context) error {
 	if !o.Failover {
 		return nil
@@ -151,7 +156,8 @@ type guide struct {
 	guiding  group.Part
 }
 
-// open has a group told of, by a server of its own unless it is one of several.
+// open registers the group with a Sentinel server: the shared one if the process hosts several
+// groups, or else a new one.
 func (g *guide) open(o *Options, roster *peers.Roster, renew func(), api admin.Handler, notes *admit.Notes, logger *slog.Logger) (err error) {
 	s := o.Sentinel
 	if o.Among != nil {
@@ -165,7 +171,7 @@ func (g *guide) open(o *Options, roster *peers.Roster, renew func(), api admin.H
 	}
 	told := &sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roster, o}, Bell: o.Bell(), Renew: renew, Failover: s.failover(o.Name, api)}
 	if o.Among == nil {
-		g.sentinel.Watch(told) // for clients that come before the node runs
+		g.sentinel.Watch(told) // for clients that connect before Run
 	}
 	g.guiding.Name, g.guiding.Run = "sentinel", func(ctx context.Context) error { return g.sentinel.Watch(told)(ctx) }
 	return nil

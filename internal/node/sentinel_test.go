@@ -9,8 +9,9 @@ import (
 	"repld/test/bubble"
 )
 
-// R14, FAULTS W1: an active that is cut off names itself no longer than its lease lives, and nobody names it once another one accepts writes; then every node that hears a majority
-// names that one, and the old one too when it is reached again.
+// R14: an isolated active names itself only while its lease is valid, and no node names it once
+// another one accepts writes. Every node in contact with a majority then names the new active, as
+// does the old one after it reconnects.
 //
 // Faults: W1 (the active isolated: whom the Sentinel endpoints name)
 func TestSentinelFollowsTheLease(t *testing.T) { bubble.Test(t, testSentinelFollowsTheLease) }
@@ -45,7 +46,7 @@ func testSentinelFollowsTheLease(t *testing.T) {
 	f.isolate(old, c.others(old)...)
 	lease := c.nodes[old].group.Lease
 	until(t, func() error {
-		lived := lease.Live() // looked at first: cut off, it does not come back
+		lived := lease.Live() // read first; an expired lease cannot return while isolated
 		p := view(old).Picture()
 		if !lived && p.Open {
 			t.Fatalf("%s names %s without a lease", old, p.Active.Node)

@@ -15,7 +15,8 @@ import (
 	"repld/wal"
 )
 
-// A watch ends with the epoch: what another active did meanwhile was not seen here, so EXEC must not go through after this node is active again (R13).
+// A WATCH ends with the epoch. This node has not watched the other active's writes, so EXEC must
+// fail once it is active again (R13).
 func TestWatchEndsWithEpoch(t *testing.T) { bubble.Test(t, testWatchEndsWithEpoch) }
 func testWatchEndsWithEpoch(t *testing.T) {
 	c := three(t, nil)
@@ -41,7 +42,8 @@ func testWatchEndsWithEpoch(t *testing.T) {
 	}
 }
 
-// While no standby acks, no more than QueueBytes go into the log; then writes are refused as not written, and really are not (R12, R13).
+// While no standby acks, at most QueueBytes enter the log. Further writes are rejected and have no
+// effect (R12, R13).
 func TestUncommittedIsBounded(t *testing.T) { bubble.Test(t, testUncommittedIsBounded) }
 func testUncommittedIsBounded(t *testing.T) {
 	const limit, size = 256 << 10, 48 << 10
@@ -87,7 +89,7 @@ func testUncommittedIsBounded(t *testing.T) {
 	}
 	c.start("b")
 	c.settled("a")
-	a.mustSet("after") // there is room again
+	a.mustSet("after") // the queue has capacity again
 	for _, k := range unknown {
 		if a.get(k) != value {
 			t.Errorf("%s is in the log and not in the state", k)
@@ -100,7 +102,7 @@ func testUncommittedIsBounded(t *testing.T) {
 	}
 }
 
-// Expired keys are deleted by records, on the active alone; the standby applies them (DESIGN section 4).
+// Only the active deletes expired keys. It does so with records that the standby applies.
 func TestExpiry(t *testing.T) { bubble.Test(t, testExpiry) }
 func testExpiry(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b")

@@ -9,8 +9,9 @@ import (
 	"repld/wal"
 )
 
-// R1, R5: the log of an active that was set back with its memory has grown beyond a standby's. Whichever of the two is promoted, the former active ends, and the standby's log goes on.
-// Modelled by giving the standby a record in the place of one that the active writes.
+// R1, R5: after a VM rollback, the active's log has grown longer than a standby's. Whichever node
+// is promoted, the former active exits and the standby's log is continued. The test gives the
+// standby a different record at an LSN that the active writes.
 func TestSetBackLogIsTheLongest(t *testing.T) {
 	for _, candidate := range []string{"a", "b"} {
 		bubble.Run(t, candidate, func(t *testing.T) { promoteBesideSetBack(t, candidate, admin.PromoteRequest{}) })
@@ -23,7 +24,7 @@ func promoteBesideSetBack(t *testing.T, candidate string, req admin.PromoteReque
 	c.nodes["a"].mustSet("k")
 	c.settled("a")
 	c.stop("b")
-	c.stop("c") // so that no promotion goes without both a and b
+	c.stop("c") // so that a promotion needs both a and b
 	b := c.open("b")
 	forgotten := repeatLast(t, b.group.Log)
 	if err := b.Close(); err != nil {
@@ -65,7 +66,7 @@ func promoteBesideSetBack(t *testing.T, candidate string, req admin.PromoteReque
 	}
 }
 
-// writeMarks goes on in a log's last epoch up to an LSN.
+// writeMarks appends marks in the log's last epoch up to the given LSN.
 func writeMarks(t *testing.T, l *wal.Log, to wal.LSN) {
 	t.Helper()
 	w, err := l.NewWriter(wal.WriterOptions{Epoch: l.End().Epoch})

@@ -9,8 +9,9 @@ import (
 	"repld/wal"
 )
 
-// R1, R11: an active whose machine was set back with its memory lacks records of its own epoch. It ends at the first standby that has one, and that standby's log goes on. Modelled by giving
-// the standby a record that the active has not.
+// R1, R11: after a VM rollback, an active lacks records of its own epoch. It exits when it meets a
+// standby that has one, and that standby's log is continued. The test gives the standby a record
+// that the active lacks.
 //
 // Faults: H2 (an active that is set back with its memory)
 func TestActiveSetBack(t *testing.T) { bubble.Test(t, testActiveSetBack) }

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// A command that reads several keys sees them as of one moment, whatever is committed meanwhile, and later ones see nothing older (R14).
+// A multi-key read sees one consistent snapshot despite concurrent commits, and later reads see
+// nothing older (R14).
 func TestSeveralKeysOfOneMoment(t *testing.T) {
 	realClocks(t)
 	c := newCluster(t, 0, nil, "a")

@@ -15,8 +15,9 @@ import (
 	"repld/test/bubble"
 )
 
-// A log-shipping standby is seeded from a backup, follows the archive without any connection to the cluster, across a restart, is promoted only with consent, and serves a cluster of its own
-// then, whatever comes into the archive (R1, R2, R11).
+// A log-shipping standby is seeded from a backup and follows the archive, across a restart, without
+// connecting to the cluster. Promoting it requires consent. It then serves as a separate cluster
+// and ignores the archive (R1, R2, R11).
 func TestLogShipping(t *testing.T) { bubble.Test(t, testLogShipping) }
 func testLogShipping(t *testing.T) {
 	c, dir := archived(t, nil)
@@ -121,7 +122,8 @@ func testLogShipping(t *testing.T) {
 	}
 }
 
-// A promotion that is broken off while the archive is let go leaves an alarm, until the next one succeeds.
+// A promotion that is interrupted while detaching from the archive leaves an alarm until the next
+// one succeeds.
 func TestShippedPromotionBrokenOff(t *testing.T) { bubble.Test(t, testShippedPromotionBrokenOff) }
 func testShippedPromotionBrokenOff(t *testing.T) {
 	c, dir := archived(t, nil)

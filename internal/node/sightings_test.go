@@ -17,8 +17,9 @@ import (
 	"repld/test/bubble"
 )
 
-// TestOlderCopy holds R11 and R5: an older copy of b's directory is put back while nobody runs. It looks sound to itself; c remembers what b had, so b does not count until an active has shown it the
-// rest, and nothing that b acked is given up unasked.
+// R5, R11: b's directory is restored from an older copy while all nodes are down. The copy looks
+// valid, but c remembers b's position. So b does not count until it has caught up from an active,
+// and no write that it acked is lost without consent.
 // Faults: H2 (put back while no active runs)
 func TestOlderCopy(t *testing.T) { bubble.Test(t, testOlderCopy) }
 func testOlderCopy(t *testing.T) {
@@ -69,7 +70,8 @@ func testOlderCopy(t *testing.T) {
 	}
 }
 
-// TestOlderCopyBesideAWitness is the same with two data nodes: only the witness is left to say what b had. A promotion by consent goes on, and says what it gives up.
+// This is TestOlderCopy with two data nodes, where only the witness remembers b's position. A
+// promotion with consent succeeds and reports the loss.
 // Faults: H2 (put back while no active runs)
 func TestOlderCopyBesideAWitness(t *testing.T) { bubble.Test(t, testOlderCopyBesideAWitness) }
 func testOlderCopyBesideAWitness(t *testing.T) {
@@ -97,7 +99,7 @@ func testOlderCopyBesideAWitness(t *testing.T) {
 	c.stop("b")
 	c.disks["b"] = older
 	c.start("b")
-	until(t, func() error { // else b would ask nobody, and take an epoch that it cannot begin
+	until(t, func() error { // or b would survey no peer and take an epoch that it cannot start
 		if names := peers.Linked(c.nodes["b"].group.Peers.Mesh); len(names) != 1 {
 			return fmt.Errorf("b is connected with %v", names)
 		}
@@ -122,8 +124,9 @@ func testOlderCopyBesideAWitness(t *testing.T) {
 	}
 }
 
-// TestAnswersOfDifferentMoments: one link is slow, so a node that answers late has seen more of a log than its owner told a moment before. That is no older copy (R11):
-// under writes status names who may be promoted, and a switchover goes through.
+// Over a slow link, a late answer has seen more of a log than its owner reported just before. That
+// is not a rollback (R11), so the status lists promotable nodes and a switchover succeeds under
+// write load.
 func TestAnswersOfDifferentMoments(t *testing.T) {
 	t.Run("status", func(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
@@ -145,7 +148,8 @@ func TestAnswersOfDifferentMoments(t *testing.T) {
 	})
 }
 
-// writingBesideASlowLink starts a, b and c, of which x and y are 60 ms apart, and has a write until the test ends.
+// startWritingOverSlowLink starts a, b and c, with x and y 60 ms apart, and writes to a until the
+// test ends.
 func writingBesideASlowLink(t *testing.T, k int, x, y string) (c *cluster) {
 	c = newCluster(t, k, func(name string, o *Options) {
 		o.Dial = func(ctx context.Context, to string) (net.Conn, error) {

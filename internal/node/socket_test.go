@@ -16,15 +16,16 @@ import (
 	"repld/test/memnet"
 )
 
-// socket is where a node listens: one of the kernel, or in simulated time one in memory.
+// socket is a node's listener: a kernel socket, or an in-memory one in simulated time.
 type socket struct{ net.Listener }
 
-// nearby is a network's delay in simulated time. Without any, time would not pass while a client writes on and on.
+// lanDelay is the network delay in simulated time. Without a delay, time would not advance while a
+// client writes continuously.
 func nearby(int) time.Duration { return 250 * time.Microsecond }
 
 var ends atomic.Int64
 
-// inMemory is a new address.
+// newMemAddr returns a new in-memory address.
 func inMemory(kind string) memnet.Addr {
 	return memnet.Addr{Kind: kind, Name: fmt.Sprintf("127.0.0.1:%d", ends.Add(1))}
 }

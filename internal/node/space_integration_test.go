@@ -20,7 +20,7 @@ import (
 	"repld/test/testenv"
 )
 
-// room is a disk that can be filled and emptied by others.
+// fillableDisk is a disk that the test can fill and empty, as another program would.
 type room struct {
 	fs      vfs.FS
 	dir     string
@@ -28,7 +28,7 @@ type room struct {
 	release func(t *testing.T)
 }
 
-// tmpfs mounts a small file system of the kernel's.
+// tmpfs mounts a small tmpfs.
 func tmpfs(t *testing.T) room {
 	t.Helper()
 	dir := t.TempDir()
@@ -46,7 +46,8 @@ func tmpfs(t *testing.T) room {
 		fill: func(t *testing.T) {
 			f, err := os.Create(ballast)
 			errorless(t, err)
-			// All that is free, at once: the node gives its reserve back as soon as it sees a full disk, and that is for itself.
+			// Take all free space in one step. The node releases its reserve once the disk is full,
+			// and must be able to use that space itself.
 			err = syscall.ENOSPC
 			for errors.Is(err, syscall.ENOSPC) { // the node took some meanwhile
 				var free unix.Statfs_t
@@ -59,8 +60,8 @@ func tmpfs(t *testing.T) room {
 	}
 }
 
-// TestDiskFull: a disk that others fill makes a node refuse writes with -OOM while it answers reads; it can be stopped and started like that, and takes writes again by itself when there is
-// room (R12, R13).
+// When another program fills the disk, a node rejects writes with -OOM but serves reads. It can be
+// restarted in that state, and accepts writes again once there is free space (R12, R13).
 // Faults: D5 (a tmpfs that is filled to its last byte), D6
 func TestDiskFull(t *testing.T) {
 	realClocks(t)
@@ -89,7 +90,7 @@ func TestDiskFull(t *testing.T) {
 	if a.alarm(space.Alarm) == "" {
 		t.Error("no alarm")
 	}
-	c.stop("a") // cleanly: the reserve was given back
+	c.stop("a") // stops cleanly, because the reserve was released
 	c.start()
 	a = c.nodes["a"]
 	until(t, func() error {
@@ -102,7 +103,7 @@ func TestDiskFull(t *testing.T) {
 	a.mustSet("after")
 	until(t, func() error {
 		if text := a.alarm(space.Alarm); text != "" {
-			return fmt.Errorf("the alarm stays: %s", text) // it goes a moment after writes are taken again
+			return fmt.Errorf("the alarm stays: %s", text) // it clears just after writes resume
 		}
 		return nil
 	})
@@ -114,7 +115,8 @@ func TestDiskFull(t *testing.T) {
 	}
 }
 
-// A disk that has bytes left and few inodes is full too. The node says which it is, and takes writes again by itself.
+// A disk with free bytes but few free inodes also counts as full. The node reports the cause and
+// recovers automatically.
 // Faults: D5 (a tmpfs that runs out of inodes)
 func TestOutOfInodes(t *testing.T) {
 	realClocks(t)

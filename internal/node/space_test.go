@@ -12,7 +12,8 @@ import (
 	"repld/test/bubble"
 )
 
-// TestDiskFullStandby: a standby whose disk is nearly full takes no more of the log, says so, and catches up when there is room.
+// A standby with a nearly full disk stops receiving the log, reports that, and catches up once
+// there is free space.
 // Faults: D5 (a disk of limited size under a standby)
 func TestDiskFullStandby(t *testing.T) { bubble.Test(t, testDiskFullStandby) }
 func testDiskFullStandby(t *testing.T) {
@@ -36,14 +37,14 @@ func testDiskFullStandby(t *testing.T) {
 		}
 		return nil
 	})
-	c.nodes["a"].fillKeys(0, 400) // more than there is room for
+	c.nodes["a"].fillKeys(0, 400) // more than fits
 	disk.SetCapacity(1 << 30)
 	c.settled("a")
 	c.sameState("a")
 }
 
-// TestStartOnFullDisk: a node that was killed while it held its reserve, and whose disk others have filled since, gives the reserve back to be able to start. Where there is room enough for
-// the reserve it takes writes after a start as before.
+// A node is killed while it holds its disk reserve, and the disk then fills up. The node releases
+// the reserve in order to start. If the reserve fits, it accepts writes as before.
 // Faults: D5 (a disk of limited size, full at the start)
 func TestStartOnFullDisk(t *testing.T) { bubble.Test(t, testStartOnFullDisk) }
 func testStartOnFullDisk(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"repld/test/bubble"
 )
 
-// lagged makes b apply what it has after a delay.
+// withApplyDelay makes b a lagged standby.
 func lagged(delay time.Duration) func(string, *Options) {
 	return func(name string, o *Options) {
 		if name == "b" {
@@ -18,7 +18,8 @@ func lagged(delay time.Duration) func(string, *Options) {
 	}
 }
 
-// A lagged standby has records durable at once and applies them late: until its delay has passed it does not show them. A promotion does not wait for the delay.
+// A lagged standby persists records immediately but applies them only after its delay. A promotion
+// does not wait for the delay.
 func TestDelayIsLiftedByPromotion(t *testing.T) { bubble.Test(t, testDelayIsLiftedByPromotion) }
 func testDelayIsLiftedByPromotion(t *testing.T) {
 	c := newCluster(t, 1, lagged(time.Hour), "a", "b")

@@ -12,8 +12,8 @@ import (
 	"repld/test/bubble"
 )
 
-// While a reader holds the state and a snapshot waits to replace it, nobody else waits: new readers are refused, and what the node says of itself in a survey, under a
-// fence or to a client is answered at once (R12).
+// While a snapshot install waits for a reader of the state, nothing else blocks. New readers are
+// rejected, and surveys, fences and status requests are answered immediately (R12).
 func TestStateGate(t *testing.T) { bubble.Test(t, testStateGate) }
 func testStateGate(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b")
@@ -66,8 +66,8 @@ func testStateGate(t *testing.T) {
 	}
 }
 
-// A reader that never leaves ends an install with an error and the node with it, so that the next start finishes the install (R12). What the reader held is closed once
-// it has left.
+// A reader that never finishes makes the install fail and the node exit, so that the next start
+// completes the install (R12). The old state is closed once the reader releases it.
 func TestInstallBehindReader(t *testing.T) { bubble.Test(t, testInstallBehindReader) }
 func testInstallBehindReader(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { o.CommitTimeout = 50 * time.Millisecond }, "a", "b")

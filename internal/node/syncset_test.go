@@ -19,13 +19,13 @@ import (
 	"repld/wal"
 )
 
-// rule is the sync set in force on an active.
+// currentSyncSet returns the sync set in force on an active.
 func (m *member) rule() (set wal.SyncSet) {
 	m.group.Commit.Inspect(func(r *replicate.CommitRule) { set, _ = r.Rule() })
 	return set
 }
 
-// grown waits until an active promises k copies again, in its commit rule, its epoch file and its alarms.
+// waitSyncRestored waits until the active's commit rule, epoch file and alarms all reflect k again.
 func (c *cluster) grown(active string, k int) {
 	c.t.Helper()
 	m := c.nodes[active]
@@ -37,7 +37,8 @@ func (c *cluster) grown(active string, k int) {
 	})
 }
 
-// A node promoted with sync 0 promises the configured copies again when the standby is back, and says so meanwhile (R6, R12).
+// A node promoted with sync 0 reports that it is degraded, and returns to the configured k when the
+// standby is back (R6, R12).
 func TestGrowBack(t *testing.T) { bubble.Test(t, testGrowBack) }
 func testGrowBack(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { o.CommitTimeout = 500 * time.Millisecond }, "a", "b")
@@ -68,8 +69,9 @@ func testGrowBack(t *testing.T) {
 	}
 }
 
-// With policy shrink a stuck active records the smaller set in the shared token before it goes on alone. The standby it left behind is then not promoted without it, and
-// counts again when it has caught up (R1, R5, R6).
+// With policy shrink, a blocked active records the smaller sync set in the shared token before it
+// continues alone. The dropped standby cannot be promoted without that active, and counts again
+// once it has caught up (R1, R5, R6).
 func TestShrink(t *testing.T) { bubble.Test(t, testShrink) }
 func testShrink(t *testing.T) {
 	shared := vfs.NewMem()
@@ -133,7 +135,8 @@ func testShrink(t *testing.T) {
 	if got := b.get("alone") + b.get("again"); got != "aloneagain" {
 		t.Fatalf("b has %q", got)
 	}
-	// a takes the token and is gone before anybody hears of it: b cannot record that it counts on a again, and says why, until it is promoted anew.
+	// a takes the token and dies before it fences any node. Until b is promoted again, it cannot
+	// add a to the sync set, and reports why.
 	rec, err := token.Load(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -158,7 +161,8 @@ func testShrink(t *testing.T) {
 	}
 }
 
-// The lease for reads needs the sync set: when the only standby is gone, the active makes the set smaller although nobody writes, and does not step down for want of a lease (R6, R14).
+// The read lease depends on the sync set. When its only standby is gone, even an idle active
+// shrinks the set instead of losing its lease and stepping down (R6, R14).
 func TestShrinkWithoutWrites(t *testing.T) { bubble.Test(t, testShrinkWithoutWrites) }
 func testShrinkWithoutWrites(t *testing.T) {
 	c := witnessed(t, 1, func(_ string, o *Options) {

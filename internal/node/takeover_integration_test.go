@@ -14,9 +14,10 @@ import (
 	"repld/internal/torture/faultfs"
 )
 
-// Where the shared folder of the token takes no writes nobody could take over. Status and the drill say so, until it takes them again (R18).
+// No node can take over while the shared token directory rejects writes. Status and drill report
+// that until it is writable again (R18).
 func TestTokenFolderTakesNoWrites(t *testing.T) {
-	realClocks(t) // of the drill
+	realClocks(t) // needed by the drill
 	shared := faultfs.NewDisk()
 	errorless(t, shared.MkdirAll("token", 0o700))
 	c := newCluster(t, 1, func(_ string, o *Options) {
@@ -24,7 +25,7 @@ func TestTokenFolderTakesNoWrites(t *testing.T) {
 		store, err := failover.OpenFileStore(failover.FileStoreOptions{FS: shared, Dir: "token", Shared: true})
 		errorless(t, err)
 		o.Token, o.CloseToken = store, store.Close
-		o.Failover.Suspect = 4 * time.Second // a busy machine is no reason to take over
+		o.Failover.Suspect = 4 * time.Second // keep a busy machine from causing a failover
 		o.Drill = group.DrillOptions{RTO: time.Minute}
 	}, "a", "b", "c")
 	c.start()

@@ -15,12 +15,13 @@ import (
 	"repld/test/bubble"
 )
 
-// electing has nodes elect by themselves.
+// withAutoFailover enables automatic failover.
 func electing(o *Options) {
 	o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, LocalReads: true}
 }
 
-// heirs waits until a node that is asked names those who would take over by themselves, and returns its status.
+// waitSuccessors waits until the status lists want as the nodes that would take over automatically,
+// and returns it.
 func heirs(t *testing.T, asked func() admin.ClusterStatus, want ...string) (s admin.ClusterStatus) {
 	t.Helper()
 	until(t, func() error {
@@ -32,7 +33,8 @@ func heirs(t *testing.T, asked func() admin.ClusterStatus, want ...string) (s ad
 	return s
 }
 
-// Two data nodes and a witness: while all are there the standby would take over. Without the witness nobody could, and every tool says so before it is needed (R18).
+// With two data nodes and a witness, the standby would take over. Without the witness it could not,
+// and every tool reports that in advance (R18).
 func TestWitnessDown(t *testing.T) { bubble.Test(t, testWitnessDown) }
 func testWitnessDown(t *testing.T) {
 	c := witnessed(t, 1, func(_ string, o *Options) {
@@ -57,14 +59,14 @@ func testWitnessDown(t *testing.T) {
 			t.Errorf("%s says %v, and that %v may be promoted", n, s.Alarms, s.AtRisk.Promotable)
 		}
 	}
-	until(t, func() error { // a promotion would go through with the vote of the active that it is to replace
+	until(t, func() error { // a promotion would succeed with the current active's vote
 		plan, err := c.nodes[standby].promote(admin.PromoteRequest{Plan: true})
 		if err != nil || !plan.Allowed || !strings.Contains(plan.WithoutActive, "start w") {
 			return fmt.Errorf("the plan says %+v, %v", plan, err)
 		}
 		return nil
 	})
-	until(t, func() error { // what monitoring and Sentinel clients are told follows
+	until(t, func() error { // monitoring and Sentinel report it too
 		if p := (sentinelView{c.nodes[standby].group.Roster, &c.nodes[standby].o}).Picture(); !strings.Contains(p.Stuck, "start w") {
 			return fmt.Errorf("Sentinel clients are told %q", p.Stuck)
 		}
@@ -77,7 +79,8 @@ func testWitnessDown(t *testing.T) {
 	})
 }
 
-// A node whose hook cannot be run is no heir, does not stand, and does not keep others from it; a plan says why (R18).
+// A node whose hook cannot be run is neither forecast as a successor nor a candidate, and does not
+// block other candidates. A plan gives the reason (R18).
 func TestHookThatIsNotThere(t *testing.T) { bubble.Test(t, testHookThatIsNotThere) }
 func testHookThatIsNotThere(t *testing.T) {
 	c := newCluster(t, 1, func(name string, o *Options) {
@@ -103,7 +106,7 @@ func testHookThatIsNotThere(t *testing.T) {
 	}
 }
 
-// A node is ready once others can be stopped: when it counts, not while it is being filled.
+// A node is ready only once it counts and other nodes can be stopped, not while it is being seeded.
 func TestReadyWhenItCounts(t *testing.T) { bubble.Test(t, testReadyWhenItCounts) }
 func testReadyWhenItCounts(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { o.BulkRate = 1 << 20 }, "a", "b", "c")

@@ -16,7 +16,7 @@ import (
 	"repld/test/bubble"
 )
 
-// waitsFor waits until a node says why it does not take over.
+// expectWaitReason waits until the node's reason for not taking over contains words.
 func (m *member) waitsFor(words string) {
 	m.t.Helper()
 	until(m.t, func() error {
@@ -27,8 +27,9 @@ func (m *member) waitsFor(words string) {
 	})
 }
 
-// R2, R16: nodes are changed to automatic failover one by one, the active last. It is cut off before its turn, and serves on alone, as its own configuration allows: so nobody is elected, though all
-// others would. Once it is back as a standby the cluster elects.
+// R2, R16: nodes switch to automatic failover one by one, the active last. The active is isolated
+// while still in manual mode and keeps serving, so no node may be elected. Elections work once it
+// is back as a standby.
 // Faults: H11 (the mode)
 func TestModeChangedNodeByNode(t *testing.T) { bubble.Test(t, testModeChangedNodeByNode) }
 func testModeChangedNodeByNode(t *testing.T) {
@@ -67,8 +68,9 @@ func testModeChangedNodeByNode(t *testing.T) {
 	c.nodes[next].mustSet("three")
 }
 
-// R2, R16: a cluster of three grows to five. The new nodes and c have the new list of peers, a and b do not yet, when the link between them fails. a has its lease from two of three, so nobody may
-// be elected by three of five.
+// R2, R16: a cluster grows from three nodes to five. A partition separates a and b, which have the
+// old peer list, from c and the new nodes. Node a holds its lease with two of three, so three of
+// five must not elect another node.
 // Faults: H11 (the list of peers)
 func TestPeersChangedNodeByNode(t *testing.T) { bubble.Test(t, testPeersChangedNodeByNode) }
 func testPeersChangedNodeByNode(t *testing.T) {
@@ -137,8 +139,9 @@ func testPeersChangedNodeByNode(t *testing.T) {
 	c.nodes[next].mustSet("three")
 }
 
-// R2, R16: all nodes were automatic; now one is started alone, in manual mode, and promoted by a person. The others might elect one of them when they are back, so it serves nobody before a majority of them knows its
-// terms, or a person says that they are gone.
+// R2, R16: one node of an automatic cluster is started alone in manual mode and promoted. The
+// others could hold an election when they return, so it does not serve until a majority has its
+// settings or an operator declares them lost.
 // Faults: H11 (the mode, with a majority gone)
 func TestFormerVotersAreAsked(t *testing.T) { bubble.Test(t, testFormerVotersAreAsked) }
 func testFormerVotersAreAsked(t *testing.T) {

@@ -15,18 +15,19 @@ import (
 
 const (
 	alarmCertificate = "certificate"
-	certificateLook  = 10 * time.Second // how often the end of a certificate is looked at
+	certificateLook  = 10 * time.Second // how often expiry is checked
 )
 
-// certificate is what a node shows its peers, watched; id is nil in a cluster that talks in plain text.
+// certificateMonitor watches the certificate that a node presents to its peers. id is nil without
+// TLS.
 type certificate struct {
 	id     *certs.Identity
 	events *events.Log
 	alarms *alarms.Board
-	told   atomic.Int64 // its end, as told to the journal, unix nanoseconds
+	told   atomic.Int64 // expiry last written to the event journal, in Unix nanoseconds
 }
 
-// secure puts TLS between this node and its peers, if it has certificates.
+// configureMeshTLS records refused peer connections, and enables TLS if id is set.
 func secure(o *replicate.MeshOptions, id *certs.Identity, journal *events.Log) {
 	o.OnRefused = func(peer, addr string, err error) {
 		journal.Record(events.Refused, "connection between nodes refused", slog.String("peer", peer), slog.String("addr", addr), slog.Any("reason", err))
@@ -36,13 +37,13 @@ func secure(o *replicate.MeshOptions, id *certs.Identity, journal *events.Log) {
 	}
 }
 
-// run reloads changed files and says when they end.
+// run reloads changed certificate files and raises an alarm as they near expiry.
 func (c *certificate) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = c.id.Run(ctx) // nil
+		_ = c.id.Run(ctx) // always returns nil
 	}()
 	defer func() {
 		cancel()
@@ -71,7 +72,7 @@ func (c *certificate) look(now time.Time) {
 	c.alarms.Clear(alarmCertificate)
 }
 
-// reload reads the files again. If they do not fit, the old ones stay in force.
+// reload reloads the certificate files. If they are invalid, the old ones stay in use.
 func (c *certificate) reload() error {
 	if c.id == nil {
 		return nil
@@ -85,13 +86,13 @@ func (c *certificate) reload() error {
 	return err
 }
 
-// ReloadCertificates reads the certificates of the connections between nodes again. If they do not fit, the old ones stay in force.
+// ReloadCertificates reloads the peer certificates. If they are invalid, the old ones stay in use.
 func (n *Node) ReloadCertificates() error { return n.certificate.reload() }
 
-// ReloadCertificates reads the certificates of the connections between nodes again. If they do not fit, the old ones stay in force.
+// ReloadCertificates reloads the peer certificates. If they are invalid, the old ones stay in use.
 func (w *Witness) ReloadCertificates() error { return w.certificate.reload() }
 
-// certificateEnd is when a node's certificate ends, zero without one.
+// certificateExpiry returns when the node's certificate expires, or the zero time if it has none.
 func (o *Options) certificateEnd() time.Time {
 	if o.TLS == nil {
 		return time.Time{}

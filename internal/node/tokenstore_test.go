@@ -13,10 +13,10 @@ import (
 	"repld/test/bubble"
 )
 
-// onRaft has the token in the nodes themselves.
+// onRaft selects the embedded Raft token store.
 func onRaft(o *Options) { o.Raft = &group.RaftOptions{Election: 200 * time.Millisecond} }
 
-// token is the record as a node reads it, as soon as it can.
+// token retries until the node can load the token, and returns it.
 func (m *member) token() (rec failover.Record) {
 	m.t.Helper()
 	until(m.t, func() (err error) {
@@ -28,8 +28,8 @@ func (m *member) token() (rec failover.Record) {
 	return rec
 }
 
-// The token in the nodes' own raft log: promoted by hand, the active lost, another one promoted, the old one back; every node reads the same
-// record (R2, R5, R15).
+// With the Raft token store, all nodes read the same record through a manual promotion, the loss of
+// the active, a second promotion and the old active's return (R2, R5, R15).
 func TestRaftToken(t *testing.T) { bubble.Test(t, testRaftToken) }
 func testRaftToken(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { onRaft(o) })
@@ -51,7 +51,7 @@ func testRaftToken(t *testing.T) {
 			t.Fatalf("%s reads %+v, %s reads %+v", next, rec, last, again)
 		}
 	}
-	until(t, func() error { // losing the active shall cost no election
+	until(t, func() error { // losing the active must not require a Raft election
 		if r := c.nodes["a"].group.Raft.Status(); r.Leader == "a" || r.Leader == "" {
 			return fmt.Errorf("leader of the token log: %q", r.Leader)
 		}
@@ -59,8 +59,8 @@ func testRaftToken(t *testing.T) {
 	})
 }
 
-// W3, W15: without a majority of the token log nobody is promoted and no smaller sync set is recorded; what is active goes on as far as its
-// standbys ack.
+// W3, W15: without a quorum in the token log, no node is promoted and the sync set cannot shrink.
+// The active continues as long as its standbys ack.
 // Faults: W3, W15 (the token log without a majority)
 func TestRaftTokenLost(t *testing.T) { bubble.Test(t, testRaftTokenLost) }
 func testRaftTokenLost(t *testing.T) {
@@ -80,7 +80,7 @@ func testRaftTokenLost(t *testing.T) {
 		t.Fatalf("recorded %s, in force %s", rec.Sync, set)
 	}
 	c.stop("c")
-	// Alone it cannot record that nobody is left: nothing may be acked (R6).
+	// Without a quorum it cannot record an empty sync set, so nothing may be acked (R6).
 	if err := a.set("alone", "alone"); !errors.Is(err, backend.ErrUnknown) {
 		t.Fatalf("a write that nobody but the active has, and no token store knows of, is answered %v", err)
 	}

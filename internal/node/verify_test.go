@@ -16,7 +16,8 @@ import (
 	"repld/test/bubble"
 )
 
-// plant changes a row of a stopped node's state behind everybody's back; an empty value deletes it.
+// tamperRow changes a row of a stopped node's state, bypassing the log. An empty value deletes the
+// row.
 func (c *cluster) plant(name, row, value string) {
 	c.t.Helper()
 	db, err := pebble.Open("data/groups/default/state", &pebble.Options{FS: c.disks[name], DisableWAL: true, FormatMajorVersion: pebble.FormatNewest, Logger: quiet{}})
@@ -64,8 +65,9 @@ func (m *member) load(t *testing.T, n int) {
 	}
 }
 
-// One key planted in the state of a stopped standby is named, with the kind of difference, and nothing else is; the alarm is raised on it and on the active, in every node's status,
-// until the standby has been given the active's state and all are equal again.
+// Verify names exactly the key that was tampered with on a standby, and the kind of difference. The
+// standby and the active raise an alarm, visible in every node's status, until the standby is
+// repaired from the active.
 func TestVerifyNamesAndRepairs(t *testing.T) { bubble.Test(t, testVerifyNamesAndRepairs) }
 func testVerifyNamesAndRepairs(t *testing.T) {
 	c := three(t, nil)
@@ -97,14 +99,15 @@ func testVerifyNamesAndRepairs(t *testing.T) {
 		}
 	}
 
-	// What differs from the active is no source, and the active is never repaired.
+	// A node that differs from the active cannot be a repair source, and the active is never
+	// repaired.
 	if _, err := a.verify(t, admin.VerifyRequest{RepairFrom: "b"}); !refused(err) {
 		t.Fatalf("repair from the odd one: %v", err)
 	}
 	if !a.active() || c.nodes["c"].stateTrouble() != "" {
 		t.Fatal("a refused repair changed something")
 	}
-	// Asked of any node, from any that is right.
+	// A repair can be requested on any node, from any correct one.
 	v, err = c.nodes["b"].verify(t, admin.VerifyRequest{RepairFrom: "c"})
 	if err != nil || !v.OK || !slices.Equal(v.Repaired, []string{"b"}) {
 		t.Fatalf("repair: %+v, %v", v, err)
@@ -125,7 +128,7 @@ func testVerifyNamesAndRepairs(t *testing.T) {
 	}
 }
 
-// A key that is missing and one that is there too many are told apart.
+// Verify distinguishes missing keys from extra keys.
 func TestVerifyKinds(t *testing.T) { bubble.Test(t, testVerifyKinds) }
 func testVerifyKinds(t *testing.T) {
 	c := three(t, nil)
@@ -175,7 +178,8 @@ func testReplaceStateIsNoVote(t *testing.T) {
 	a.equal(t)
 }
 
-// The active compares all copies by itself, every node knows how that came out, and a difference is an alarm without anybody asking.
+// The active verifies all replicas automatically. Every node learns the result, and a difference
+// raises an alarm.
 func TestSelfVerification(t *testing.T) { bubble.Test(t, testSelfVerification) }
 func testSelfVerification(t *testing.T) {
 	c := three(t, func(_ string, o *Options) { o.Verify.Every = 50 * time.Millisecond })

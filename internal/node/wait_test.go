@@ -9,7 +9,8 @@ import (
 	"repld/test/bubble"
 )
 
-// WAIT speaks of the connection's last write, not of what another active wrote in its place. With client.forward the connection outlives that.
+// WAIT refers to the connection's last write, not to a record that another active wrote at the same
+// LSN. With client.forward, the connection survives such a failover.
 // Faults: R9 (the write is given up with consent)
 func TestWaitAfterAWriteWasGivenUp(t *testing.T) { bubble.Test(t, testWaitAfterAWriteWasGivenUp) }
 func testWaitAfterAWriteWasGivenUp(t *testing.T) {
@@ -45,7 +46,7 @@ func testWaitAfterAWriteWasGivenUp(t *testing.T) {
 	own.ask("WAIT 2 10000", ":2")
 }
 
-// WAIT after a write with an unknown outcome speaks of that write, and not of the one before.
+// After a write with an unknown outcome, WAIT refers to that write and not to the previous one.
 // Faults: R9 (the active is cut off during the write)
 func TestWaitAfterAnUnknownOutcome(t *testing.T) { bubble.Test(t, testWaitAfterAnUnknownOutcome) }
 func testWaitAfterAnUnknownOutcome(t *testing.T) {

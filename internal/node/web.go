@@ -11,13 +11,14 @@ import (
 	"repld/internal/redis/server"
 )
 
-// processMetrics are what the process says of its clients and its own log at each scrape.
+// processMetrics collects the client and logging metrics at each scrape.
 type processMetrics struct {
 	server  *server.Server
 	logLost func() uint64
 }
 
-// Describe implements prometheus.Collector: what there is depends on the options, so the collector is unchecked.
+// Describe implements prometheus.Collector. The collector is unchecked, because its metrics depend
+// on the options.
 func (m processMetrics) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
@@ -41,8 +42,9 @@ func (m processMetrics) Collect(out chan<- prometheus.Metric) {
 	count("net_output_bytes_total", "bytes written to clients", float64(c.NetOutput))
 }
 
-// Web is what monitoring may see over TCP: metrics and health, nothing that changes anything. Health answers 200 or 503: /livez while the process runs, /readyz while
-// it serves clients or is a copy that counts, /active and /standby by role.
+// Web returns the read-only handler of the monitoring port, which serves metrics and health checks.
+// A health check returns 200 or 503. /livez passes while the process runs, /readyz while the node
+// serves clients or is a valid replica, and /active and /standby according to the role.
 func (n *Node) Web() http.Handler {
 	reg := prometheus.NewRegistry()
 	n.register(reg)
@@ -76,7 +78,7 @@ func registerProcess(to prometheus.Registerer) {
 	to.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
 }
 
-// labelled says whose metrics they are.
+// withLabels wraps r to add the cluster, node and group labels.
 func (o *Options) labelled(r prometheus.Registerer) prometheus.Registerer {
 	labels := prometheus.Labels{"cluster": o.Cluster, "node": o.Name}
 	if o.Among != nil {
@@ -85,7 +87,8 @@ func (o *Options) labelled(r prometheus.Registerer) prometheus.Registerer {
 	return prometheus.WrapRegistererWith(labels, r)
 }
 
-// Web is Node.Web for each group, with the metrics of all at /metrics. The process is ready when all are.
+// Web serves Node.Web for each group, and the metrics of all groups at /metrics. The process is
+// ready when all its groups are.
 func (g *Groups) Web() http.Handler {
 	own := prometheus.NewRegistry()
 	labelled := prometheus.WrapRegistererWith(prometheus.Labels{"cluster": g.o.Cluster, "node": g.o.Node}, own)

@@ -39,7 +39,7 @@ func single(t *testing.T, fs vfs.FS) *Node {
 	return n
 }
 
-// What is served over TCP tells, and changes nothing.
+// The monitoring port is read-only.
 func TestWeb(t *testing.T) { bubble.Test(t, testWeb) }
 func testWeb(t *testing.T) {
 	n := single(t, vfs.NewMem())

@@ -29,8 +29,9 @@ import (
 	"repld/wal"
 )
 
-// Witness is a node without data: it votes on the token and on who is alive, remembers the highest epoch (R3), and tells clients and people what it sees.
-// It is never promoted and never counts for R5.
+// Witness is a node without data. It votes on the token and in elections, persists the highest
+// epoch (R3), and reports its view to clients and operators. It is never promoted and never counts
+// for R5.
 type Witness struct {
 	o       Options
 	dir     string
@@ -42,7 +43,7 @@ type Witness struct {
 	members *election.Members
 	origin  *origin.Guard
 	fence   *failover.Fence
-	raft    *raftstore.Store // nil when the token is elsewhere
+	raft    *raftstore.Store // nil with an external token store
 	voter   *election.Voter
 	peers   *peers.Others
 	roster  *peers.Roster
@@ -58,7 +59,7 @@ type Witness struct {
 	certificate certificate
 
 	failed  chan struct{} // closed by fail
-	failure error         // why; set before failed is closed
+	failure error         // set before failed is closed
 	once    sync.Once
 	ready   chan struct{} // closed once everything runs
 }
@@ -90,7 +91,7 @@ func OpenWitness(o Options) (_ *Witness, err error) {
 	return w, nil
 }
 
-// validateWitness reports what a witness cannot work with.
+// validateWitness returns an error if the options are invalid for a witness.
 func (o *Options) validateWitness() error {
 	data := 0
 	for _, p := range o.Peers {
@@ -109,7 +110,7 @@ func (o *Options) validateWitness() error {
 	return nil
 }
 
-// openDisk recovers what the witness has promised.
+// openDisk recovers the witness's persistent state.
 func (w *Witness) openDisk() error {
 	o := &w.o
 	w.dir = o.FS.PathJoin(o.Dir, datadir.Groups, o.Group)
@@ -163,7 +164,7 @@ func (w *Witness) openDisk() error {
 	return err
 }
 
-// openParts makes what talks to the other nodes.
+// openComponents creates the components that communicate with other nodes.
 func (w *Witness) openParts() (err error) {
 	o := &w.o
 	if w.members, err = election.OpenMembers(o.FS, w.dir, o.Name, w.id.Incarnation, w.logger, w.fail); err != nil {
@@ -218,7 +219,7 @@ func (w *Witness) newVoter() (err error) {
 	return err
 }
 
-// witnessBallot is the witness as its voter knows it.
+// witnessElectionAdapter implements election.Node for a witness.
 type witnessBallot struct{ *Witness }
 
 // Self implements election.Node.
@@ -266,24 +267,24 @@ func (w *Witness) observe(s peers.NodeState) {
 	}
 }
 
-// adopt takes over a newer word about maintenance.
+// adoptMaintenance stores next if it is newer than the current maintenance setting.
 func (w *Witness) adopt(next failover.Maintenance) {
 	if next.Version == 0 || !next.Newer(w.maintenance.Get()) {
 		return
 	}
 	if _, err := w.maintenance.Set(next); err != nil {
-		w.logger.Warn("could not record the maintenance setting", "error", err) // the next heartbeat brings it again
+		w.logger.Warn("could not record the maintenance setting", "error", err) // the next heartbeat retries
 	}
 }
 
-// exchange takes note of a peer's epoch and tells it ours.
+// exchangeEpochs records a peer's epoch and returns the witness's own.
 func (w *Witness) exchange(_ context.Context, theirs peers.NodeState) (peers.NodeState, error) {
 	w.observe(theirs)
 	st := w.fence.State()
 	return peers.NodeState{Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync()}, nil
 }
 
-// survey is what the witness answers to those who ask all nodes.
+// survey returns the witness's response to a survey.
 func (w *Witness) survey() group.Surveyed {
 	a := w.fence.State().Answer(w.o.Name)
 	a.Incarnation, a.Role, a.Voter, a.Blank = w.id.Incarnation, failover.RoleWitness, false, true
@@ -294,13 +295,13 @@ func (w *Witness) survey() group.Surveyed {
 	return group.Surveyed{Answer: a, Stand: &s}
 }
 
-// profile is what the witness tells the others of itself.
+// profile returns the state that the witness advertises to its peers.
 func (w *Witness) profile() peers.Profile {
 	st := w.fence.State()
 	return peers.Profile{Node: w.o.Name, Incarnation: w.id.Incarnation, Epoch: st.Epoch(), Holder: st.Holder(), Sentinel: w.o.Sentinel.Announce}
 }
 
-// status is the witness's own row of the status table.
+// status returns the witness's own row of the status table.
 func (w *Witness) status() admin.NodeStatus {
 	st := w.fence.State()
 	return admin.NodeStatus{
@@ -309,7 +310,7 @@ func (w *Witness) status() admin.NodeStatus {
 	}
 }
 
-// Status describes the cluster as the witness sees it; with local only itself.
+// Status returns the witness's view of the cluster. If local is set, it covers only the witness.
 func (w *Witness) Status(ctx context.Context, local bool) admin.ClusterStatus {
 	c := group.GatherStatus(ctx, &w.o.Options, w.status(), w.peers, local)
 	token := w.o.Token
@@ -362,7 +363,7 @@ func (w *Witness) parts() []group.Part {
 	return parts
 }
 
-// Run works until ctx ends or the disk fails. It returns nil after a stop that was asked for.
+// Run serves until ctx ends or the disk fails. It returns nil after a requested stop.
 func (w *Witness) Run(ctx context.Context) error {
 	all := start(ctx, w.parts(), w.fail)
 	close(w.ready)
@@ -418,8 +419,8 @@ func (w *Witness) closeDisk() error {
 // Close closes a witness that was opened but not run.
 func (w *Witness) Close() error { return w.close(nil) }
 
-// Ready is closed once all parts run.
+// Ready returns a channel that is closed once all tasks have started.
 func (w *Witness) Ready() <-chan struct{} { return w.ready }
 
-// Handler is what the admin socket serves.
+// Handler returns the handler of the admin socket.
 func (w *Witness) Handler() http.Handler { return adminMux(w.passOn(w.admin)) }

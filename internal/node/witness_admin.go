@@ -13,7 +13,8 @@ import (
 	"repld/wal"
 )
 
-// witnessAPI is the admin.Handler of a witness: it knows the cluster's status, and passes on what concerns data.
+// witnessAPI is the admin.Handler of a witness. It reports the cluster's status itself and forwards
+// requests that need a data node.
 type witnessAPI struct{ *Witness }
 
 var (
@@ -34,7 +35,7 @@ func (a witnessAPI) Status(ctx context.Context, local bool) (admin.ClusterStatus
 	return a.Witness.Status(ctx, local), nil
 }
 
-// noData refuses what only a node with data can do.
+// noData returns the error for a request that only a data node can serve.
 func (a witnessAPI) noData(what string) error {
 	return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("node %s is a witness and holds no data: %s", a.o.Name, what)}
 }
@@ -61,7 +62,7 @@ func (a witnessAPI) Demote(ctx context.Context, req admin.DemoteRequest, emit fu
 	return err
 }
 
-// active is the node to ask for what only the active does.
+// active returns the node to which requests for the active are forwarded.
 func (a witnessAPI) active() (string, error) {
 	if h := a.fence.Holder(); h != "" {
 		return h, nil
@@ -89,7 +90,7 @@ func (a witnessAPI) Verify(ctx context.Context, req admin.VerifyRequest, emit fu
 	return admin.Value(end.Verify), err
 }
 
-// Diverged implements admin.Handler: nothing was ever cut here.
+// Diverged implements admin.Handler. A witness has no quarantined records.
 func (a witnessAPI) Diverged(context.Context) ([]admin.Diverged, error) { return nil, nil }
 
 // Log implements admin.Handler.
@@ -97,7 +98,8 @@ func (a witnessAPI) Log(context.Context, wal.LSN, wal.LSN) ([]admin.LogFrame, er
 	return nil, a.noData("run the command on a data node")
 }
 
-// Ready implements admin.Handler: it takes part in the token log and sees its leader.
+// Ready implements admin.Handler. A witness is ready once it has joined the token log and knows its
+// leader.
 func (a witnessAPI) Ready(context.Context) error {
 	if a.raft == nil {
 		return nil
@@ -108,7 +110,7 @@ func (a witnessAPI) Ready(context.Context) error {
 	return nil
 }
 
-// Web is what monitoring may see over TCP.
+// Web returns the read-only handler of the monitoring port.
 func (w *Witness) Web() http.Handler {
 	reg := prometheus.NewRegistry()
 	w.register(reg)
@@ -135,7 +137,7 @@ func (w *Witness) register(to prometheus.Registerer) {
 
 func (w *Witness) serves() bool { return witnessAPI{w}.Ready(context.Background()) == nil }
 
-// witnessMetrics collects what a witness says of itself at each scrape.
+// witnessMetrics collects a witness's metrics at each scrape.
 type witnessMetrics struct{ w *Witness }
 
 // Describe implements prometheus.Collector.

@@ -10,7 +10,8 @@ import (
 
 var _ admin.Membership = witnessAPI{}
 
-// errMembers says where to ask instead: who could add a node could have the data sent to it.
+// errMembers rejects a membership change and names the nodes that accept one. A witness that could
+// add a node could have the data sent to it.
 func (a witnessAPI) errMembers() error {
 	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is a witness of group %s, and may not change its members: repeat the command on %s", a.o.Name, a.o.Group, strings.Join(a.o.DataPeers(), " or "))}
 }

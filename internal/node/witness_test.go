@@ -14,7 +14,8 @@ import (
 	"repld/test/bubble"
 )
 
-// witnessed is a cluster of data nodes and the witness w, which all keep the token.
+// newWitnessCluster returns a cluster of data nodes and the witness w, all of which store the
+// token.
 func witnessed(t *testing.T, k int, tune func(name string, o *Options), data ...string) *cluster {
 	t.Helper()
 	c := newCluster(t, k, func(name string, o *Options) {
@@ -59,8 +60,8 @@ func (c *cluster) witness(disk vfs.FS) (w *Witness, stop func()) {
 	return w, stop
 }
 
-// Two data nodes and a witness: with either data node gone the other one is promoted by the rule, the witness is never a candidate, member or copy, and
-// remembers the epochs (R3, R5).
+// With two data nodes and a witness, either data node can be promoted when the other is gone. The
+// witness persists the epochs, but is never a candidate, a sync set member or a replica (R3, R5).
 func TestWitness(t *testing.T) { bubble.Test(t, testWitness) }
 func testWitness(t *testing.T) {
 	c := witnessed(t, 1, nil, "a", "b")
@@ -107,7 +108,7 @@ func testWitness(t *testing.T) {
 	if strings.Contains(strings.Join(status.AtRisk.Lossless, " "), "w") {
 		t.Fatalf("a witness may be promoted? %+v", status.AtRisk)
 	}
-	// Started again it still knows the epoch, and that it took part in the token log.
+	// After a restart the witness still has its epoch and its token log.
 	epoch := w.fence.Epoch()
 	stop()
 	again, _ := c.witness(disk)
@@ -120,7 +121,7 @@ func testWitness(t *testing.T) {
 	if _, err := (witnessAPI{again}).Promote(t.Context(), admin.PromoteRequest{}, func(admin.Event) {}); err == nil {
 		t.Fatal("a witness was promoted")
 	}
-	// Commands that concern data are passed on, once it has a session.
+	// Commands that need data are forwarded once the witness has a session.
 	until(t, func() error {
 		_, err := (witnessAPI{again}).Promote(t.Context(), admin.PromoteRequest{Node: "a"}, func(admin.Event) {})
 		return err
@@ -128,8 +129,8 @@ func testWitness(t *testing.T) {
 	c.settled("a")
 }
 
-// Policy shrink with a witness: of two data nodes either one may be away, the active goes on alone once that is recorded by the majority of the token log, and the
-// one that was left behind is not promoted without it (R1, R5, R6).
+// With policy shrink and a witness, either data node may fail. The active continues alone once the
+// token log has recorded that, and the dropped standby cannot be promoted without it (R1, R5, R6).
 func TestShrinkWithWitness(t *testing.T) { bubble.Test(t, testShrinkWithWitness) }
 func testShrinkWithWitness(t *testing.T) {
 	c := witnessed(t, 1, func(_ string, o *Options) { o.Sync.Policy = group.PolicyShrink }, "a", "b")
@@ -166,7 +167,7 @@ func testShrinkWithWitness(t *testing.T) {
 	}
 }
 
-// Two data nodes and a witness fail over by themselves, with the token in the three of them.
+// Two data nodes and a witness fail over automatically with the Raft token store.
 func TestWitnessAutomatic(t *testing.T) { bubble.Test(t, testWitnessAutomatic) }
 func testWitnessAutomatic(t *testing.T) {
 	c := witnessed(t, 1, func(_ string, o *Options) {
@@ -182,7 +183,7 @@ func testWitnessAutomatic(t *testing.T) {
 	c.settled(first)
 	c.grown(first, 1)
 	other := map[string]string{"a": "b", "b": "a"}[first]
-	c.stop(first) // hands over, or is missed
+	c.stop(first) // causes a switchover or a failover
 	until(t, func() error {
 		if !c.nodes[other].active() {
 			return fmt.Errorf("%s is not active: %s", other, c)
@@ -195,7 +196,8 @@ func testWitnessAutomatic(t *testing.T) {
 	c.nodes[other].mustSet("after")
 }
 
-// With policy shrink an active that restarts does not wait for a standby that has to be filled first: there would be no active for as long as that takes.
+// With policy shrink, a restarted active does not wait for a standby that needs seeding, which
+// would leave the group without an active for that long.
 func TestRestartBesideBlankStandby(t *testing.T) { bubble.Test(t, testRestartBesideBlankStandby) }
 func testRestartBesideBlankStandby(t *testing.T) {
 	c := witnessed(t, 1, func(_ string, o *Options) {
@@ -227,7 +229,7 @@ func testRestartBesideBlankStandby(t *testing.T) {
 	c.stop(first)
 	c.disks[other] = vfs.NewMem()
 	c.start(other)
-	c.nodes[other].group.Follower.Hold(true) // its state takes hours to send
+	c.nodes[other].group.Follower.Hold(true) // simulate a transfer that takes hours
 	c.start(first)
 	active(first)
 	c.nodes[first].mustSet("still alone")
@@ -235,7 +237,7 @@ func testRestartBesideBlankStandby(t *testing.T) {
 	c.grown(first, 1)
 }
 
-// A witness refuses what would make it something else.
+// A witness rejects settings and directories that do not fit its role.
 func TestWitnessRefusals(t *testing.T) { bubble.Test(t, testWitnessRefusals) }
 func testWitnessRefusals(t *testing.T) {
 	c := witnessed(t, 1, nil, "a", "b")

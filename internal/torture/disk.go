@@ -14,7 +14,7 @@ import (
 	"unsafe"
 )
 
-// disk is an ext4 in a file, on a loop device, whose power can be cut.
+// disk is an ext4 image on a loop device that can simulate a power loss.
 type disk struct {
 	image string
 	mount string
@@ -42,13 +42,15 @@ func newDisk(dir, name string, size int64) (*disk, error) {
 	return d, d.attach()
 }
 
-// heldAtMost is how long a mount namespace is waited for.
+// remountTimeout bounds the wait for another mount namespace to release the disk.
 const heldAtMost = 3 * time.Minute
 
-// attach mounts, and holds that it is a new mount: an old one that some mount namespace keeps alive is still shut down or read-only. Any namespace that is made while the disk is mounted does, until it ends.
+// attach mounts the disk and verifies that the mount is fresh. Any mount namespace created while
+// the disk was mounted keeps the old mount alive, still shut down or read-only, until that
+// namespace ends.
 func (d *disk) attach() error {
 	probe := filepath.Join(d.mount, ".writable")
-	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) { // nobody tells when a namespace ends
+	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) { // there is no notification when a namespace ends
 		if err := tool("mount", "-o", "loop", d.image, d.mount); err != nil {
 			return err
 		}
@@ -85,7 +87,8 @@ const (
 	noLogFlush    = 2
 )
 
-// cut makes the file system as it is on the disk now: nothing more is written to it. No thread that uses it may run (a sync that runs meanwhile may report success).
+// cut simulates a power loss by shutting the file system down without a flush. All threads that use
+// it must be stopped, because a concurrent sync could falsely report success.
 func (d *disk) cut() error {
 	f, err := os.Open(d.mount)
 	if err != nil {
@@ -102,10 +105,10 @@ func (d *disk) cut() error {
 // abort makes the file system read-only, as the kernel does after an error of the device.
 func (d *disk) abort() error { return tool("mount", "-o", "remount,abort", d.mount) }
 
-// remove unmounts for good.
+// remove unmounts the disk and deletes its image.
 func (d *disk) remove() error { return errors.Join(d.detach(), os.Remove(d.image)) }
 
-// tool runs a program of the system.
+// runTool runs an external program.
 func tool(args ...string) error {
 	var out bytes.Buffer
 	cmd := exec.Command(args[0], args[1:]...)
@@ -116,7 +119,7 @@ func tool(args ...string) error {
 	return nil
 }
 
-// missing names the first tool that is not installed.
+// missingTool returns a message naming the first tool that is not installed, or "".
 func missing(tools ...string) string {
 	for _, t := range tools {
 		if _, err := exec.LookPath(t); err != nil {
@@ -126,7 +129,7 @@ func missing(tools ...string) string {
 	return ""
 }
 
-// noRoot says so.
+// rootSkipReason returns a skip reason unless the process runs as root.
 func noRoot() string {
 	if os.Geteuid() != 0 {
 		return "requires root"
@@ -134,7 +137,7 @@ func noRoot() string {
 	return ""
 }
 
-// noDisk says why no disk whose power can be cut is to be had here: tried once.
+// diskSkipReason returns why this machine cannot simulate power losses, or "". It probes only once.
 var noDisk = sync.OnceValue(func() string {
 	if why := noRoot(); why != "" {
 		return why

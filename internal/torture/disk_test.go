@@ -12,7 +12,8 @@ import (
 	"repld/test/testenv"
 )
 
-// A disk that has failed is whole again after attach, though a mount namespace keeps the failed mount for a while.
+// A failed disk must be usable after attach, even if another mount namespace keeps the failed mount
+// alive for a while.
 func TestAttachOutwaitsANamespace(t *testing.T) {
 	if why := noDisk() + missing("unshare"); why != "" {
 		testenv.Missing(t, "loop-device", "%s", why)

@@ -10,7 +10,8 @@ import (
 	"repld/wal"
 )
 
-// epochOnDisk reads the epoch file of a node that does not run, from a copy: reading it in place could repair it.
+// epochOnDisk reads a stopped node's epoch file. It uses a copy, because opening the original could
+// repair it.
 func epochOnDisk(data string) (wal.Epoch, error) {
 	dir, err := os.MkdirTemp("", "rtepoch")
 	if err != nil {

@@ -18,36 +18,37 @@ import (
 	"repld/internal/torture/freeport"
 )
 
-// layout says how the nodes of a scenario are made.
+// fleetSpec describes the nodes of a scenario.
 type layout struct {
 	nodes []string
 	k     int
-	// spare are not started, and in no file but their own: they join.
+	// spare lists nodes that join later. They are not started, and no other configuration names
+	// them.
 	spare []string
-	// data gives a node another data directory than the usual one.
+	// data overrides a node's data directory.
 	data map[string]string
-	// addr gives nodes their addresses; default: free ports of loopback.
+	// addr returns a node's address. The default is a free loopback port.
 	addr func(node string) string
-	// reach says under which address node from finds node to; default: addr.
+	// peerAddr returns the address that node from uses to reach node to. The default is addr.
 	reach func(from, to string) string
-	// wrap is put before the command line of a node.
+	// wrap returns a prefix for a node's command line.
 	wrap      func(node string) []string
 	automatic bool          // failover.mode
-	patient   bool          // the default intervals of heartbeats, not shorter ones
-	token     string        // where the token lives, as YAML; default: repld's
-	stall     time.Duration // limits.stall, default as repld's
-	cluster   string        // default torture
+	patient   bool          // do not shorten the heartbeat intervals
+	token     string        // the token section as YAML; "" for the default
+	stall     time.Duration // limits.stall; 0 for the default
+	cluster   string        // cluster name, default "torture"
 	segment   string        // bytes of a log segment, default 1MiB
-	side      bool          // there is a second group
-	more      string        // lines of every configuration
+	side      bool          // also configure sideGroup
+	more      string        // appended to every configuration
 }
 
-// node is one repld and where it lives.
+// node is one repld instance with its files and clients.
 type node struct {
 	name   string
 	config string
 	data   string
-	client string // socket
+	client string // client socket path
 	log    string
 	addr   string
 	admin  *admin.Client
@@ -59,19 +60,20 @@ type node struct {
 // fleet is the nodes of one scenario.
 type fleet struct {
 	dir   string // configuration, logs
-	socks string // short, for sockets
+	socks string // socket directory, with a short path
 	order []string
 	nodes map[string]*node
 }
 
-// small settings: segments rotate, memtables flush and waits end within a short test.
+// baseSettings uses small limits, so that segments rotate, memtables flush and timeouts expire
+// within a short test.
 const settings = `insecure: true
 wal: {segment_size: 1MiB, retain: 512MiB, memory_tail: 1MiB}
 state: {memtable: 1MiB, cache: 8MiB}
 limits: {commit_timeout: 3s}
 `
 
-// hasty finds failures sooner than the defaults do: more of them fit into a short test.
+// fastHeartbeats detects failures sooner than the defaults, so that a short test has more rounds.
 const hasty = "heartbeat: {interval: 50ms, epochs: 100ms}\n"
 
 func newFleet(dir string, o Options, l layout) (*fleet, error) {
@@ -106,7 +108,7 @@ func newFleet(dir string, o Options, l layout) (*fleet, error) {
 	return f, nil
 }
 
-// clientOptions are those of a client that does not retry by itself.
+// clientOptions returns client options with retries disabled.
 func clientOptions(socket string, timeout time.Duration) *redis.Options {
 	return &redis.Options{Network: "unix", Addr: socket, MaxRetries: -1, PoolSize: 1, DialTimeout: 2 * time.Second, ReadTimeout: timeout, WriteTimeout: timeout,
 		DisableIdentity: true, Protocol: 2}
@@ -158,7 +160,7 @@ func (f *fleet) configOf(n *node, o Options, l layout) string {
 	return text
 }
 
-// freeAddr finds a loopback port that nobody listens on now.
+// freeAddr returns a loopback address that is currently unused.
 func freeAddr() (string, error) {
 	l, err := freeport.Listen()
 	if err != nil {
@@ -168,7 +170,7 @@ func freeAddr() (string, error) {
 	return l.Addr().String(), nil
 }
 
-// others are all nodes but one.
+// others returns all nodes except the named one.
 func (f *fleet) others(name string) (list []*node) {
 	for _, n := range f.order {
 		if n != name {
@@ -192,7 +194,7 @@ func (n *node) start(bin string, env ...string) error {
 	return nil
 }
 
-// status is what the node says of itself.
+// status returns the node's local status.
 func (n *node) status(ctx context.Context) (admin.NodeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -206,7 +208,7 @@ func (n *node) status(ctx context.Context) (admin.NodeStatus, error) {
 	return c.Nodes[0], nil
 }
 
-// close ends everything, by force.
+// close kills all nodes and releases their resources.
 func (f *fleet) close() error {
 	if f == nil {
 		return nil
@@ -222,7 +224,7 @@ func (f *fleet) close() error {
 	return os.RemoveAll(f.socks)
 }
 
-// stop ends all nodes as a person would, and holds that they do it well.
+// stop sends SIGTERM to all nodes and checks that they exit cleanly.
 func (f *fleet) stop() error {
 	var errs []error
 	for _, name := range f.order {

@@ -17,10 +17,11 @@ import (
 	"repld/wal"
 )
 
-// porcupineLimit bounds the judgement of one key.
+// porcupineLimit bounds the linearizability check of one key.
 const porcupineLimit = 10 * time.Second
 
-// judge ends the load and holds everything that every scenario has to hold (see the package comment). The nodes must run, unhurt, and one of them be the active.
+// finalCheck stops the load and runs the checks listed in the package comment. All nodes must be
+// running without faults, and one must be active.
 func (p *play) judge() error {
 	if err := p.judgeNodes(); err != nil {
 		return err
@@ -31,7 +32,7 @@ func (p *play) judge() error {
 	return p.judgeLogs()
 }
 
-// judgeNodes is the part for which the nodes run.
+// checkNodes runs the checks that need running nodes.
 func (p *play) judgeNodes() error {
 	for _, l := range p.loads {
 		l.stop()
@@ -42,7 +43,7 @@ func (p *play) judgeNodes() error {
 	return errors.Join(p.readBack(), p.verify())
 }
 
-// judgeLogs is the part for which they have ended.
+// checkLogs runs the checks that need stopped nodes.
 func (p *play) judgeLogs() error {
 	dirs := map[string]string{}
 	for _, n := range p.fleet.others("") {
@@ -59,7 +60,8 @@ func (p *play) judgeLogs() error {
 	return errors.Join(errs...)
 }
 
-// twoActives holds that no two nodes committed in overlapping time (R2), as the clients of all loads together saw it: those that followed the active, and those that stayed.
+// checkSingleActive checks that no two nodes committed at the same time (R2). It uses the
+// observations of all clients, including those pinned to an old active.
 func (p *play) twoActives(whole *history.Log) error {
 	var txs []*history.Tx
 	for _, l := range p.loads {
@@ -74,7 +76,7 @@ func (p *play) twoActives(whole *history.Log) error {
 	return errors.Join(errs...)
 }
 
-// readBack reads every key of the ledgers, and every collection, from the active, when all jobs are done.
+// readBack finishes all jobs and checks every ledger key and collection on the active.
 func (p *play) readBack() error {
 	var errs []error
 	for _, l := range p.loads {
@@ -114,7 +116,7 @@ func (p *play) verify() error {
 	return nil
 }
 
-// histories judges registers and transactions.
+// checkHistories checks the single-key operations and the transactions.
 func (p *play) histories(l *load, whole *history.Log) error {
 	var errs []error
 	v := l.registers.Check(porcupineLimit)
@@ -136,10 +138,11 @@ func (p *play) histories(l *load, whole *history.Log) error {
 	return errors.Join(errs...)
 }
 
-// invariants tells the checker that all layers share what the clients saw and the log says.
+// checkInvariants passes the log and the clients' acks to the invariant checker that the
+// simulations also use.
 func invariants(l *load, whole *history.Log) error {
 	if whole.Start.LSN > 0 {
-		return nil // the checker follows a group from its first record on
+		return nil // the checker needs the log from its first record
 	}
 	c, log := invariant.New(), stitched{whole}
 	for i := 0; i < len(whole.Records); {
@@ -163,7 +166,7 @@ func invariants(l *load, whole *history.Log) error {
 	return c.Err()
 }
 
-// stitched is the log as the checker reads it.
+// mergedLog adapts a history.Log to invariant.History.
 type stitched struct{ *history.Log }
 
 func (s stitched) Start() wal.Position { return s.Log.Start }
@@ -193,7 +196,7 @@ func (s stitched) Frames(after, to wal.LSN) (frames []invariant.Frame) {
 	return frames
 }
 
-// numberOf stands for the content of a record: that of a transaction's token; 0 for other records.
+// recordHash returns the hash of the transaction token in a record, or 0 if there is none.
 func numberOf(r history.Record) uint64 {
 	for _, e := range r.Effects {
 		if token, _, ok := strings.Cut(e.Value, "|"); ok {

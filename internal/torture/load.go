@@ -15,22 +15,22 @@ import (
 	"repld/wal"
 )
 
-// Shape of the load.
+// Workload parameters.
 const (
 	clients    = 12
-	perKey     = 6   // clients that share the keys of registers; porcupine bears 8
-	opsPerKey  = 240 // then the group goes on to a new key
+	perKey     = 6   // clients that share a register key; porcupine handles up to 8
+	opsPerKey  = 240 // operations before those clients switch to a new key
 	opTimeout  = 8 * time.Second
-	accounts   = 24 // keys of transactions
+	accounts   = 24 // number of keys used by transactions
 	retryPause = 5 * time.Millisecond
 )
 
-// load is concurrent clients that write to one node at a time, read, and remember what they saw.
+// load is a set of concurrent clients that use one node at a time and record their results.
 type load struct {
-	tag    string // of all keys
-	reads  bool   // whether reads have to be linearizable: not through a node that may be cut off, while there is no lease (R14)
+	tag    string // part of every key name
+	reads  bool   // issue linearizable reads; false if the node may be isolated without a lease (R14)
 	pace   time.Duration
-	began  time.Time // of the play: all loads have one clock
+	began  time.Time // start of the scenario; the time base of all loads
 	target atomic.Pointer[node]
 	stopIt context.CancelFunc
 	wg     sync.WaitGroup
@@ -40,8 +40,8 @@ type load struct {
 	order     history.Order
 	elements  history.Elements
 	workers   []*history.Worker
-	replace   map[string]*redis.Script // the content of a whole collection, by its shape
-	tenures   *history.Tenures         // of all loads: clients that stay at an old active are loads of their own
+	replace   map[string]*redis.Script // scripts that replace a whole collection, by shape
+	tenures   *history.Tenures         // shared by all loads, including those pinned to an old active
 	acked     atomic.Int64             // commands of all kinds
 	groupOps  [clients/perKey + 1]atomic.Int64
 
@@ -77,7 +77,8 @@ func (p *play) startLoad(tag string, n int, reads bool, target *node) *load {
 	return l
 }
 
-// move sends the clients to another node. Commands that the old one does not answer soon are given up, with an unknown outcome.
+// move redirects the clients to another node. Commands that the old node does not answer soon are
+// abandoned with an unknown outcome.
 func (l *load) move(to *node) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -88,7 +89,7 @@ func (l *load) move(to *node) {
 	l.moved = make(chan struct{})
 }
 
-// where is the node to use, and what is closed when it is another one.
+// currentTarget returns the node to use and a channel that is closed when it changes.
 func (l *load) where() (*node, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,7 +120,7 @@ func (l *load) sawLSN(name string, lsn wal.LSN) {
 	l.lastLSN[name] = max(l.lastLSN[name], lsn)
 }
 
-// client is one of them. Its goroutine owns it.
+// client is one client of a load. Only its own goroutine uses it.
 type client struct {
 	l    *load
 	id   int
@@ -128,7 +129,8 @@ type client struct {
 	last owned
 }
 
-// follow does something again and again at the node to use, on a new connection when that is another one or something was not done.
+// runClient calls one repeatedly on the target node. It reconnects when the target changes or a
+// command fails.
 func (l *load) follow(ctx context.Context, one func(*redis.Client, *node) history.Outcome) {
 	for ctx.Err() == nil {
 		to, moved := l.where()
@@ -150,10 +152,10 @@ func (l *load) follow(ctx context.Context, one func(*redis.Client, *node) histor
 	}
 }
 
-// patience is how long a client waits for a node that it should leave.
+// moveTimeout is how long a client waits for a reply from its previous target.
 const patience = 200 * time.Millisecond
 
-// giveUp closes a connection some time after its client should have moved.
+// closeAfterMove closes conn if it is still in use moveTimeout after the target has changed.
 func giveUp(conn *redis.Client, moved, done <-chan struct{}) {
 	select {
 	case <-done:
@@ -167,7 +169,8 @@ func giveUp(conn *redis.Client, moved, done <-chan struct{}) {
 	}
 }
 
-// one does one thing. A command that was begun is waited for, so that its outcome is known as well as it can be.
+// step runs one random operation. It waits for the reply even if the load is stopped, so that as
+// few outcomes as possible are unknown.
 func (c *client) one(conn *redis.Client, to *node) history.Outcome {
 	c.n++
 	var out history.Outcome
@@ -189,7 +192,7 @@ func (c *client) one(conn *redis.Client, to *node) history.Outcome {
 	return out
 }
 
-// write puts one more key into the ledger.
+// write sets a new key and records it in the ledger.
 func (c *client) write(conn *redis.Client, to *node) history.Outcome {
 	key := fmt.Sprintf("w:%s:%d:%d", c.l.tag, c.id, c.n)
 	call := c.l.now()
@@ -208,7 +211,7 @@ func (c *client) register(conn *redis.Client) history.Outcome {
 	op := history.Op{Client: c.id, Kind: history.Kind(c.rnd.IntN(6)), Arg: fmt.Sprintf("%d.%d", c.id, c.n)}
 	op.Key = fmt.Sprintf("r:%s:%d:%d", c.l.tag, group, page)
 	if op.Kind == history.Incr || c.rnd.IntN(8) == 0 {
-		op.Key += ":n" // numbers have keys of their own
+		op.Key += ":n" // counters use separate keys
 		op.Kind = []history.Kind{history.Incr, history.Incr, history.Get, history.Del}[c.rnd.IntN(4)]
 	}
 	if op.Kind == history.Get && !c.l.reads {
@@ -258,7 +261,7 @@ func (c *client) operate(ctx context.Context, conn *redis.Client, op *history.Op
 	return err
 }
 
-// transaction does several things at once and asks for the LSN.
+// transaction runs an atomic multi-key operation and queries its LSN.
 func (c *client) transaction(conn *redis.Client, to *node) history.Outcome {
 	t := &history.Tx{Token: fmt.Sprintf("%s/%d/%d", c.l.tag, c.id, c.n), Where: to.name}
 	key := func() string { return fmt.Sprintf("t:%s:%d", c.l.tag, c.rnd.IntN(accounts)) }

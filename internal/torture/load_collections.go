@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	pageElements = 400 // of all clients in a collection: it outgrows the packed form; then they go on to a new one
-	largeParts   = 150 // so many elements are rows of their own
+	pageElements = 400 // elements per collection before clients switch keys; exceeds the packed encoding
+	largeParts   = 150 // enough elements to be stored as separate rows
 )
 
 // owned is an element that its client put into a collection and may take out again.
@@ -21,13 +21,13 @@ type owned struct {
 	shape  history.Shape
 }
 
-// element puts one more element into a collection that all clients use, or takes its last one out.
+// element adds an element to a shared collection, or removes the one that this client added last.
 func (c *client) element(conn *redis.Client, to *node) history.Outcome {
 	if last := c.last; last.shape.Take != "" && c.rnd.IntN(3) == 0 {
 		c.last = owned{}
 		n, err := conn.Do(context.Background(), command(last.shape.Take, last.in, last.it)...).Int()
 		out := history.OutcomeOf(err)
-		if n > 0 || out != history.OK { // else it was lost, and will be missed
+		if n > 0 || out != history.OK { // otherwise it was lost, which the check will report
 			c.l.elements.Take(last.in, last.it, out)
 		}
 		return out
@@ -41,10 +41,11 @@ func (c *client) element(conn *redis.Client, to *node) history.Outcome {
 	return out
 }
 
-// name is what the client's present command writes: nobody else writes it.
+// elementName returns a unique element for the client's current command.
 func (c *client) name() string { return fmt.Sprintf("%d.%d", c.id, c.n) }
 
-// put puts an element into a collection with the command in words. In the end it has to be in `into`: jobs are moved there by workers.
+// put adds an element to the collection in, using a command template. It must end up in the
+// collection into, where workers move finished jobs.
 func (c *client) put(conn *redis.Client, to *node, words, in, into string) history.Outcome {
 	call := c.l.now()
 	out := history.OutcomeOf(conn.Do(context.Background(), command(words, in, c.name())...).Err())
@@ -59,7 +60,8 @@ func elementsOf(ctx context.Context, conn *redis.Client, in string) (found []str
 	return s.Elements(texts(reply)), s.Ordered && !history.Done(in), err
 }
 
-// whole does an operation on a register that is a whole collection: its value is all of its elements together, so that a half of a change, or something of an older collection, is seen.
+// operateOnCollection treats a whole collection as one register. All elements together encode the
+// value, which exposes partial updates and leftovers of an older collection.
 func (c *client) whole(ctx context.Context, conn *redis.Client, s history.Shape, op *history.Op) (err error) {
 	var reply any
 	switch op.Kind {
@@ -87,7 +89,7 @@ func (c *client) whole(ctx context.Context, conn *redis.Client, s history.Shape,
 	return err
 }
 
-// command is one in words, for a client.
+// command expands a command template into go-redis arguments.
 func command(words, key, it string) []any {
 	var args []any
 	for _, w := range history.Command(words, key, it) {
@@ -96,7 +98,7 @@ func command(words, key, it string) []any {
 	return args
 }
 
-// texts are all strings of a reply, one after the other.
+// flattenReply returns all strings in a reply, in order.
 func texts(reply any) (list []string) {
 	switch v := reply.(type) {
 	case string:

@@ -13,13 +13,13 @@ import (
 // workWait is how long a worker waits for a job.
 const workWait = 100 * time.Millisecond
 
-// enqueue has a job done.
+// enqueue adds a job to a random queue.
 func (c *client) enqueue(conn *redis.Client, to *node) history.Outcome {
 	q := history.Queues[c.rnd.IntN(len(history.Queues))]
 	return c.put(conn, to, q.Put, q.Key(c.l.tag), q.Into(c.l.tag))
 }
 
-// doing executes the commands of workers.
+// executor returns a history.Do that runs commands on conn.
 func doing(conn *redis.Client) history.Do {
 	return func(args ...string) ([]string, history.Outcome) {
 		all := make([]any, len(args))
@@ -31,7 +31,7 @@ func doing(conn *redis.Client) history.Do {
 	}
 }
 
-// doJobs has the workers of a load, which has ended, do what is left.
+// drainJobs makes the workers of a stopped load finish the remaining jobs.
 func (p *play) doJobs(l *load) error {
 	conn := redis.NewClient(clientOptions(p.active.client, opTimeout))
 	defer conn.Close()

@@ -9,20 +9,23 @@ import (
 	"time"
 )
 
-// Options of a run.
+// Options configures a run.
 type Options struct {
 	Repld string // path of the repld binary; required
-	// Failpoints is a repld that was built with the tag failpoints; default: Repld, if it has them. Without one the scenario failpoints is skipped.
+	// Failpoints is the path of a repld built with the failpoints tag. It defaults to Repld if that
+	// has the tag. Without such a binary, the failpoints scenario is skipped.
 	Failpoints string
-	Dir        string        // folder to work in; what is in it is left alone, each run makes a folder of its own there; required
+	Dir        string        // work directory (required); each run creates a subdirectory and touches nothing else
 	Budget     time.Duration // for all scenarios together, default 2m
-	// MinKills and MinCuts make the scenarios with kills or power cuts go on, up to three times their share, until together they reach so many.
+	// MinKills and MinCuts are minimum totals of kills and power cuts. To reach them, scenarios may
+	// run for up to three times their share of the budget.
 	MinKills, MinCuts int
 	Scenarios         []string // names; default: all
-	Seed              uint64   // default: from the clock. Says what is done when; processes still run as they like
-	// Pace is how long each client waits after a command, default 1ms: some ten clients in a tight loop leave a small machine no time for the faults.
+	Seed              uint64   // selects the faults, but not process scheduling; default: from the clock
+	// Pace is each client's pause between commands (default 1ms). Without it, the clients would
+	// leave a small machine no CPU for the faults.
 	Pace   time.Duration
-	Keep   bool         // leave folders of scenarios that passed, too
+	Keep   bool         // also keep the directories of scenarios that passed
 	Logger *slog.Logger // progress; default: none
 
 	// FirstFault names the fault with which the serial scenarios start; default: their own order.
@@ -45,7 +48,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports the first option that cannot work.
+// Validate returns an error for the first invalid option.
 func (o *Options) Validate() error {
 	switch {
 	case o.Repld == "":

@@ -16,33 +16,33 @@ import (
 	"repld/wal"
 )
 
-// play is one scenario under way. One goroutine drives it.
+// scenarioRun is the state of a running scenario. One goroutine drives it.
 type play struct {
 	o        Options
 	s        scenario
 	dir      string
 	row      *Row
 	start    time.Time
-	deadline time.Time // of its share of the budget
-	latest   time.Time // no new round after it, whatever is still wanted
+	deadline time.Time // end of its share of the budget
+	latest   time.Time // no round starts later, even if minimums are unmet
 	rnd      *rand.Rand
 	log      *slog.Logger
 	ctx      context.Context
 
 	wantKills, wantCuts int
 
-	group   string // that is looked at; default: the first
+	group   string // the group under test; "" for the default group
 	fleet   *fleet
-	bin     string // of the nodes; default: Options.Repld
+	bin     string // repld binary; default: Options.Repld
 	env     map[string][]string
 	load    *load
-	loads   []*load // all that were ever started: each is judged
+	loads   []*load // every load started; all are checked
 	tenures history.Tenures
 	active  *node
-	cleanup []func() error // in reverse
+	cleanup []func() error // run in reverse order
 }
 
-// more reports whether another round is due.
+// nextRound reports whether another round should run, and counts it.
 func (p *play) more() bool {
 	now := time.Now()
 	switch {
@@ -69,7 +69,7 @@ func (p *play) awaitProgress(limit time.Duration, what string, ok func() error) 
 	return fmt.Errorf("%w: %w", errNoProgress, err)
 }
 
-// until waits for ok. The last error is what it says when that takes too long.
+// until polls ok until it returns nil. On timeout it returns the last error.
 func (p *play) until(limit time.Duration, what string, ok func() error) error {
 	deadline := time.Now().Add(limit)
 	for {
@@ -87,7 +87,7 @@ func (p *play) until(limit time.Duration, what string, ok func() error) error {
 	}
 }
 
-// pause waits, at most until the play is over.
+// pause sleeps for d or until the scenario is canceled.
 func (p *play) pause(d time.Duration) {
 	select {
 	case <-p.ctx.Done():
@@ -95,10 +95,11 @@ func (p *play) pause(d time.Duration) {
 	}
 }
 
-// upTo is a random duration.
+// randomDuration returns a random duration below d.
 func (p *play) upTo(d time.Duration) time.Duration { return time.Duration(p.rnd.Int64N(int64(d))) }
 
-// build makes the nodes and starts them; with three, it waits until they see each other, and makes a the first active.
+// startCluster creates and starts the nodes, waits until they are connected, and establishes the
+// first active.
 func (p *play) build(l layout) (err error) {
 	if p.bin == "" {
 		p.bin = p.o.Repld
@@ -169,7 +170,8 @@ func (p *play) acks(n int) error {
 	})
 }
 
-// promote makes n the active, with as many tries as it takes: nodes may be starting, and an attempt may be cut off by the fault itself.
+// promote makes n the active. It retries, because nodes may still be starting and a fault may
+// interrupt an attempt.
 func (p *play) promote(n *node) error { return p.promoteWith(n, admin.PromoteRequest{}) }
 
 func (p *play) promoteWith(n *node, req admin.PromoteRequest) error {
@@ -194,7 +196,7 @@ func (p *play) promoteWith(n *node, req admin.PromoteRequest) error {
 	return err
 }
 
-// died says how a node ended that should run.
+// exitError returns the error for a node that exited unexpectedly.
 func (p *play) died(n *node) error {
 	return fmt.Errorf("node %s %w (%v): %s", n.name, errDied, n.proc.cmd.ProcessState, lastLine(n.log))
 }
@@ -234,8 +236,8 @@ func (p *play) caughtUp() error {
 	return nil
 }
 
-// settle promotes next and waits until all follow it, again if an earlier attempt of another candidate, which was cut off, still deposes it: a grant that was
-// persisted somewhere is heard of when its node returns.
+// promoteAndSettle promotes next and waits until all nodes follow it. It retries if next is deposed
+// by another candidate's interrupted attempt, whose persisted grant surfaces when a node returns.
 func (p *play) settle(next *node) error {
 	for tries := 0; ; tries++ {
 		if err := p.promote(next); err != nil {
@@ -250,7 +252,7 @@ func (p *play) settle(next *node) error {
 	}
 }
 
-// errDeposed: the active is none any more.
+// errDeposed means that the expected active has lost its role.
 var errDeposed = errors.New("no longer the active")
 
 func (p *play) followsAt(n *node, target admin.NodeStatus) error {
@@ -278,13 +280,13 @@ func (p *play) followsAt(n *node, target admin.NodeStatus) error {
 	return errors.Join(err, deposed)
 }
 
-// epoch is the highest that a node knows.
+// epoch returns the highest epoch that a node knows.
 func (p *play) epoch(n *node) (wal.Epoch, error) {
 	s, err := n.status(p.ctx)
 	return s.Epoch, err
 }
 
-// any is a random node but one.
+// randomOther returns a random node other than but.
 func (p *play) any(but *node) *node {
 	others := p.fleet.others(but.name)
 	return others[p.rnd.IntN(len(others))]
@@ -295,7 +297,7 @@ func (p *play) note(format string, args ...any) {
 	p.row.Notes = append(p.row.Notes, fmt.Sprintf(format, args...))
 }
 
-// count takes the numbers of the loads into the report.
+// count adds the loads' counters to the report.
 func (p *play) count() {
 	for _, l := range p.loads {
 		p.row.Acked += int(l.acked.Load())
@@ -304,10 +306,10 @@ func (p *play) count() {
 	}
 }
 
-// later registers what is to be undone at the end, in reverse order.
+// addCleanup registers a function to run at the end. Cleanups run in reverse order.
 func (p *play) later(fn func() error) { p.cleanup = append(p.cleanup, fn) }
 
-// close ends everything. When the play failed, the last lines of each log are kept in the report.
+// close stops everything. If the scenario failed, it adds each node's last log line to the report.
 func (p *play) close(passed bool) error {
 	for _, l := range p.loads {
 		l.stopIt()
@@ -337,7 +339,7 @@ func lastLine(path string) string {
 	return lines[len(lines)-1]
 }
 
-// grown is the size of everything below a folder.
+// dirSize returns the total size of the files under dir.
 func grown(dir string) (total int64) {
 	_ = filepath.WalkDir(dir, func(_ string, d os.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {

@@ -11,7 +11,7 @@ import (
 	"repld/internal/torture/frozen"
 )
 
-// process is one child. Its output is appended to a file.
+// process is a child process whose output is appended to a file.
 type process struct {
 	cmd  *exec.Cmd
 	done chan struct{} // closed when it has ended
@@ -33,7 +33,7 @@ func launch(logPath string, env []string, args ...string) (*process, error) {
 	}
 	p := &process{cmd: cmd, done: make(chan struct{})}
 	go func() {
-		_ = cmd.Wait() // how it ended is in ProcessState
+		_ = cmd.Wait() // the result is in ProcessState
 		close(p.done)
 	}()
 	return p, nil
@@ -71,7 +71,7 @@ func (p *process) kill() bool {
 	return err == nil && p.killed()
 }
 
-// killed reports whether the process was ended by SIGKILL, from whomever.
+// killed reports whether the process died of SIGKILL from any sender.
 func (p *process) killed() bool {
 	if p.alive() || p.cmd.ProcessState == nil {
 		return false
@@ -80,7 +80,7 @@ func (p *process) killed() bool {
 	return ok && st.Signaled() && st.Signal() == syscall.SIGKILL
 }
 
-// ended waits for the end.
+// waitExit waits for the process to exit.
 func (p *process) ended(limit time.Duration) error {
 	t := time.NewTimer(limit)
 	defer t.Stop()
@@ -92,7 +92,7 @@ func (p *process) ended(limit time.Duration) error {
 	}
 }
 
-// freeze stops the process and returns when each of its threads stands still.
+// freeze sends SIGSTOP and waits until all threads have stopped.
 func (p *process) freeze() error {
 	if err := p.signal(syscall.SIGSTOP); err != nil {
 		return err

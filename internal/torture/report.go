@@ -15,33 +15,33 @@ const (
 	Skipped = "skipped"
 )
 
-// Report is how a run came out.
+// Report is the result of a run.
 type Report struct {
-	Version string        `json:"version"` // of repld
+	Version string        `json:"version"` // repld version
 	Seed    uint64        `json:"seed"`
 	Took    time.Duration `json:"took_ns"`
 	Rows    []Row         `json:"scenarios"`
 	Total   Row           `json:"total"`
-	Covered []string      `json:"covered"`     // rows of the fault catalogue that a passed scenario asserts
+	Covered []string      `json:"covered"`     // rows of docs/faults.md covered by a passed scenario
 	Not     []string      `json:"not_covered"` // rows of scenarios that were skipped, failed, or did not reach them
 }
 
-// Row is how one scenario came out.
+// Row is the result of one scenario.
 type Row struct {
 	Scenario string        `json:"scenario"`
 	Result   string        `json:"result"`
-	Why      string        `json:"why,omitempty"` // of skipped or FAILED
+	Why      string        `json:"why,omitempty"` // reason for a skip or failure
 	Rounds   int           `json:"rounds"`
 	Kills    int           `json:"kills"`  // SIGKILLs that ended a process
 	Cuts     int           `json:"cuts"`   // power cuts
 	Faults   int           `json:"faults"` // other faults
 	Acked    int           `json:"acked"`
-	Jobs     int           `json:"jobs"` // that workers took from queues and did
+	Jobs     int           `json:"jobs"` // jobs completed by workers
 	Unknown  int           `json:"unknown"`
 	Refused  int           `json:"refused"`
 	Lost     int           `json:"lost"`
-	Checked  int           `json:"checked"` // operations and transactions that were checked for their order
-	Faulted  []string      `json:"rows"`    // of the fault catalogue
+	Checked  int           `json:"checked"` // operations checked for ordering
+	Faulted  []string      `json:"rows"`    // rows of docs/faults.md
 	Notes    []string      `json:"notes,omitempty"`
 	Took     time.Duration `json:"took_ns"`
 
@@ -53,7 +53,7 @@ func (r *Report) OK() bool {
 	return !slices.ContainsFunc(r.Rows, func(x Row) bool { return x.Result == Failed })
 }
 
-// CutsRan reports whether a scenario with power cuts could run: only then a minimum of them can be asked for.
+// CutsRan reports whether any power-cut scenario ran. A minimum number of cuts applies only then.
 func CutsRan(r *Report) bool {
 	return slices.ContainsFunc(r.Rows, func(x Row) bool {
 		s, ok := find(x.Scenario)
@@ -61,7 +61,7 @@ func CutsRan(r *Report) bool {
 	})
 }
 
-// finish sums up.
+// finish computes the totals and the fault coverage.
 func (r *Report) finish() {
 	r.Total = Row{Scenario: "total", Result: Passed}
 	if !r.OK() {
@@ -112,7 +112,7 @@ func byRow(a, b string) int {
 	return strings.Compare(a, b)
 }
 
-// Table writes the report for a person.
+// Table writes the report as a human-readable table.
 func (r *Report) Table(w io.Writer) {
 	head := []string{"SCENARIO", "ROUNDS", "KILLS", "CUTS", "FAULTS", "ACKED", "JOBS", "UNKNOWN", "LOST", "CHECKED", "SECONDS", "ROWS", "RESULT"}
 	lines := [][]string{head}

@@ -15,7 +15,7 @@ import (
 	"repld/wal"
 )
 
-// restored is what replctl restore says.
+// restoreResult is the JSON output of replctl restore.
 type restored struct {
 	Position wal.Position `json:"position"`
 	Digest   struct {
@@ -23,13 +23,14 @@ type restored struct {
 	} `json:"digest"`
 }
 
-// notEmpty is what it says of a directory with data.
+// notEmpty is part of the error that replctl restore prints if the directory has data.
 const notEmpty = "directory is not empty"
 
-// storeEnv are the credentials of the object store, which takes any.
+// storeEnv holds dummy credentials; the test object store accepts any.
 var storeEnv = []string{"AWS_ACCESS_KEY_ID=torture", "AWS_SECRET_ACCESS_KEY=torture"}
 
-// store is the archive: a process that serves S3 if there is one beside repld, else a folder.
+// archiveStore holds the archive. It is an S3 server if the s3store binary is next to repld, and a
+// directory otherwise.
 type store struct {
 	p    *play
 	url  string
@@ -64,7 +65,9 @@ func (s *store) kind() string {
 	return "local S3 server"
 }
 
-// back restores the cluster that is gone in all three ways, each by processes that are killed at random moments, and compares the digests. It returns the directory to go on with.
+// restoreAll restores the destroyed cluster to an LSN, to a time and to the latest state, killing
+// each restore at random times, and compares the digests. It returns the data directory for the
+// next round.
 func (c *copies) back(next string) (string, error) {
 	one, two, last := c.marks[c.rnd.IntN(len(c.marks))], c.marks[c.rnd.IntN(len(c.marks))], c.marks[len(c.marks)-1]
 	on := c.rnd.IntN(3)
@@ -96,7 +99,8 @@ func (c *copies) back(next string) (string, error) {
 	return chosen, nil
 }
 
-// restore runs replctl restore until it ends by itself: twice it is killed on the way, and perhaps the store, too.
+// restore retries replctl restore until it succeeds. It kills the first two attempts, and sometimes
+// the object store.
 func (c *copies) restore(dir string, args []string) (r restored, err error) {
 	for try := 0; ; try++ {
 		if try > 20 || c.ctx.Err() != nil {
@@ -136,7 +140,7 @@ func (c *copies) restore(dir string, args []string) (r restored, err error) {
 			c.took = time.Since(began)
 			return r, json.Unmarshal(out.Bytes(), &r)
 		}
-		if strings.Contains(said.String(), notEmpty) { // it was killed when all was done
+		if strings.Contains(said.String(), notEmpty) { // the previous attempt was killed after it had finished
 			if err := os.RemoveAll(dir); err != nil {
 				return r, err
 			}

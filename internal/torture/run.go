@@ -13,13 +13,15 @@ import (
 	"time"
 )
 
-// overtime bounds a scenario: so many times its share, for what its last round and the checks take on a slow machine (R12).
+// overtime limits a scenario to this multiple of its share, which allows for its last round and
+// checks on a slow machine (R12).
 const overtime = 3
 
-// grace is what a scenario gets at least beyond that for its checks.
+// grace is additional time for a scenario's final checks.
 const grace = 2 * time.Minute
 
-// Run runs the scenarios one after another. The error says that the run itself did not work; what the scenarios found is in the report.
+// Run runs the scenarios in order. It returns an error only if the run itself fails; scenario
+// failures are in the report.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	o.EnsureDefaults()
 	if err := o.absolute(); err != nil {
@@ -54,11 +56,12 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	r.Took = time.Since(began)
 	r.finish()
-	_ = os.Remove(base) // stays while a scenario left something in it
+	_ = os.Remove(base) // fails if a scenario's files were kept
 	return r, nil
 }
 
-// chosen are the scenarios to run and the sum of the shares of those that can run here.
+// selectScenarios returns the requested scenarios and the total share of those that this machine
+// can run.
 func chosen(o Options) (todo []scenario, shares int) {
 	for _, s := range scenarios() {
 		if len(o.Scenarios) > 0 && !contains(o.Scenarios, s.name) {
@@ -118,12 +121,13 @@ func one(ctx context.Context, o Options, s scenario, base string, share time.Dur
 	}
 	row.Result = Passed
 	if !o.Keep {
-		_ = os.RemoveAll(p.dir) // only space is lost
+		_ = os.RemoveAll(p.dir) // a failure only wastes space
 	}
 	return row
 }
 
-// share64 is what a scenario has to contribute to a minimum: as much as its share is of those that count.
+// minimumPerScenario divides a required total evenly among the runnable scenarios that contribute
+// to it.
 func share64(least int, counts bool, o Options, which func(scenario) bool) int {
 	if least == 0 || !counts {
 		return 0

@@ -49,7 +49,7 @@ func automaticEtcdScenario() scenario {
 	}
 }
 
-// etcd starts an etcd of one member.
+// startEtcd starts a single-member etcd cluster.
 func (p *play) etcd() (url string, err error) {
 	var at [2]string
 	for i := range at {
@@ -72,8 +72,9 @@ func (p *play) etcd() (url string, err error) {
 	return at[0], nil
 }
 
-// automatic: P1 and P3 without a person, whatever keeps the token. Clients go where the active is; reads through an active that was replaced would be found, because it has to hold a
-// lease for them (R14), and so would two actives that commit at the same time (R2).
+// runAutomatic covers P1 and P3 with automatic failover and the given token store. Clients follow
+// the active. The checks detect reads from a deposed active, which must hold a lease for them
+// (R14), and two actives that commit at the same time (R2).
 func (p *play) automatic(token string) error {
 	if err := p.build(layout{nodes: []string{"a", "b", "c"}, k: 1, automatic: true, token: token}); err != nil {
 		return err
@@ -121,7 +122,8 @@ func (p *play) automatic(token string) error {
 	return p.judge()
 }
 
-// findActive waits until a node, not but, is active in an epoch above one, and makes it the play's.
+// findActive waits until a node other than but is active in an epoch greater than above, and stores
+// it in p.active.
 func (p *play) findActive(above wal.Epoch, but *node) (found *node, epoch wal.Epoch, err error) {
 	err = p.awaitProgress(90*time.Second, "a node is active", func() error {
 		found = nil
@@ -155,7 +157,8 @@ func (p *play) findActive(above wal.Epoch, but *node) (found *node, epoch wal.Ep
 	return found, epoch, err
 }
 
-// followed waits until all follow the active, whoever that is by then: on a busy machine it may change again.
+// awaitStable waits until all nodes follow the current active, which may change again on a busy
+// machine.
 func (p *play) followed() error {
 	for tries := 0; ; tries++ {
 		if _, _, err := p.findActive(0, nil); err != nil {
@@ -167,7 +170,7 @@ func (p *play) followed() error {
 	}
 }
 
-// chase keeps the clients at the active until stop is called.
+// trackActive redirects the clients to each new active until stop is called.
 func (p *play) chase() (stop func()) {
 	ctx, cancel := context.WithCancel(p.ctx)
 	done := make(chan struct{})

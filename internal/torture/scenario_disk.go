@@ -22,7 +22,8 @@ func straceScenario() scenario {
 	}
 }
 
-// noStrace says why system calls cannot be tampered with here: tried once.
+// straceSkipReason returns why strace cannot inject faults on this machine, or "". It probes only
+// once.
 var noStrace = sync.OnceValue(func() string {
 	if why := missing("strace", "sleep"); why != "" {
 		return why
@@ -43,7 +44,8 @@ var noStrace = sync.OnceValue(func() string {
 	return ""
 })
 
-// attach has strace tamper with system calls of a process, each given as call:what, from now on, until it is killed or the process ends.
+// attachStrace makes strace inject faults, each given as syscall:action, until strace is killed or
+// the process exits.
 func attach(pid int, logPath string, inject ...string) (*process, error) {
 	args := []string{"strace", "-f", "-o", os.DevNull, "-p", strconv.Itoa(pid)}
 	for _, i := range inject {
@@ -68,14 +70,17 @@ func attach(pid int, logPath string, inject ...string) (*process, error) {
 // diskStall is the nodes' limits.stall: short, so that a sync that hangs ends soon.
 const diskStall = 2500 * time.Millisecond
 
-// runStrace: D4 (fsync EIO: nothing is acked, the node leaves, the sync is not tried again), D5 (ENOSPC of the log), D17 (a sync that does not return).
+// runStrace covers D4 (after EIO from fsync, the node acks nothing, does not retry and exits), D5
+// (ENOSPC on the log) and D17 (a hung sync).
 func runStrace(_ context.Context, p *play) error {
 	if err := p.build(layout{nodes: []string{"a", "b", "c"}, k: 1, stall: diskStall}); err != nil {
 		return err
 	}
 	p.begin(true)
-	// The log is written and synced by AIO (package aiofs), or by pwrite and fdatasync where the kernel has none, or allows none. Sockets use AIO too, and do without where it fails. strace counts the
-	// calls of each thread: every seventh fails, so that the log's turn comes for certain, and one that is tried again succeeds, which would show.
+	// The log uses AIO (package aiofs), or pwrite and fdatasync where AIO is unavailable. Sockets
+	// also use AIO, but fall back if it fails. strace counts calls per thread. Failing every
+	// seventh call is sure to hit the log, and lets a forbidden retry succeed, which the checks
+	// would detect.
 	kinds := []struct {
 		name   string
 		inject []string
@@ -99,7 +104,8 @@ func runStrace(_ context.Context, p *play) error {
 	return p.judge()
 }
 
-// tamper makes system calls of the active fail, promotes another node once it has stopped to ack, and brings it back.
+// failSyscalls makes the active's system calls fail, promotes another node once acks have stopped,
+// and recovers the old active.
 func (p *play) tamper(inject []string) error {
 	old, next := p.active, p.any(p.active)
 	s, err := attach(old.proc.pid(), filepath.Join(p.dir, "strace.log"), inject...)
@@ -120,7 +126,8 @@ func (p *play) tamper(inject []string) error {
 	return p.replaced(old, s)
 }
 
-// silent waits until the active has acked no write for a while: the fault has struck. Reads may go on.
+// awaitNoAcks waits until the active has acked no write for a while, which shows that the fault has
+// taken effect. Reads may continue.
 func (p *play) silent() error {
 	last, since := p.load.highest(p.active.name), time.Now()
 	return p.until(60*time.Second, "the active stops acknowledging writes", func() error {
@@ -134,7 +141,8 @@ func (p *play) silent() error {
 	})
 }
 
-// replaced waits until a node with a bad disk has left, or is a healthy standby again; one that left has to have said why, and is started again once the disk is well.
+// recoverNode waits until a node with a failing disk has exited or is a healthy standby again. A
+// node that exited must have reported why, and is restarted once the fault is removed.
 func (p *play) replaced(old *node, tampering *process) error {
 	_ = p.until(30*time.Second, old.name+" leaves", func() error {
 		if old.proc.alive() && !strings.HasPrefix(lastLine(old.log), "repld: ") {
@@ -143,11 +151,11 @@ func (p *play) replaced(old *node, tampering *process) error {
 		return nil
 	})
 	if tampering != nil {
-		tampering.kill() // a thread that it holds keeps the process from ending
+		tampering.kill() // a thread held by strace would block the exit
 	}
 	_ = old.proc.ended(5 * time.Second)
 	if old.proc.alive() {
-		return p.caughtUp() // it bore it: steps down and follows
+		return p.caughtUp() // it survived, and must step down and follow
 	}
 	if old.proc.killed() || old.proc.cmd.ProcessState.ExitCode() != 1 {
 		return fmt.Errorf("node %s ended with %v, expected exit code 1 and an error message: %s", old.name, old.proc.cmd.ProcessState, lastLine(old.log))
@@ -166,10 +174,12 @@ func fullScenario() scenario {
 	}
 }
 
-// tmpfsBytes is the size of the small disk. Without the filler it has room for the reserve twice: a node that gives up records saves them only if as much stays free as it holds in reserve.
+// tmpfsBytes is the size of the small disk. Without the filler file it fits twice the reserve,
+// because a node saves discarded records only if the size of its reserve stays free.
 const tmpfsBytes = 192 << 20
 
-// runFull: D3 (a write is cut short where the disk ends), D5, D6 (no space for log and state), D18 (file system aborted to read-only).
+// runFull covers D3 (a short write on a full disk), D5 and D6 (no space for the log and state) and
+// D18 (a file system forced read-only).
 func runFull(_ context.Context, p *play) error {
 	small := filepath.Join(p.dir, "small")
 	if err := os.MkdirAll(small, 0o755); err != nil {
@@ -220,7 +230,8 @@ func (p *play) lead(n *node) error {
 	return p.acks(30)
 }
 
-// fill takes all room that the active's disk has, until it stops to ack; then gives it back.
+// fillDisk makes n the active and fills its disk until acks stop. It then fails over and frees the
+// space.
 func (p *play) fill(n *node, dir string) error {
 	if err := p.lead(n); err != nil {
 		return err
@@ -239,7 +250,7 @@ func (p *play) fill(n *node, dir string) error {
 		err = errors.Join(err, closeErr)
 		return fmt.Errorf("could not fill the disk: %w", err)
 	}
-	// Only prepared segments and memory are left to it now. More load, to have it meet the end.
+	// The node still has preallocated segments and memory. Add load to exhaust them.
 	stop := p.pressure(n)
 	err = p.silentFor(n)
 	stop()
@@ -289,7 +300,7 @@ func (p *play) pressure(n *node) (stop func()) {
 	}
 }
 
-// silentFor waits until n acks nothing more, or has left.
+// awaitFullDiskStall waits until n has stopped acking or has exited.
 func (p *play) silentFor(n *node) error {
 	if err := p.silent(); err != nil {
 		s, statusErr := n.status(p.ctx)

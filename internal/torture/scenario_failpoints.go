@@ -36,7 +36,7 @@ func mustVersion(bin string) string {
 	return v
 }
 
-// runFailpoints: P1 at each step that has a name, P2 for those of recovery.
+// runFailpoints covers P1 at each failpoint, and P2 at those in recovery.
 func runFailpoints(_ context.Context, p *play) error {
 	p.bin, p.env = p.o.Failpoints, map[string][]string{}
 	if p.bin == "" {
@@ -67,7 +67,8 @@ func runFailpoints(_ context.Context, p *play) error {
 	return p.judge()
 }
 
-// failpoint arms one place in a node that will reach it, has it reached, and brings the node back. It reports whether the place was reached.
+// failpoint arms one failpoint on a suitable node, drives the node to it and restarts the node. It
+// reports whether the failpoint was reached.
 func (p *play) failpoint(name string) (hit bool, err error) {
 	victim := p.any(p.active)
 	role := "standby"
@@ -102,7 +103,8 @@ func (p *play) failpoint(name string) (hit bool, err error) {
 		return false, err
 	}
 	if role != "standby" {
-		// The attempt may die with the candidate: that is the point. It may be refused at first, because the others are not connected yet.
+		// The candidate is expected to die during the attempt. The attempt may be refused at first,
+		// until the peers are connected.
 		ctx, cancel := context.WithTimeout(p.ctx, 20*time.Second)
 		for p.attempt(ctx, victim) != nil && victim.proc.alive() && ctx.Err() == nil {
 			again := time.NewTimer(100 * time.Millisecond)
@@ -144,7 +146,8 @@ func (p *play) failpoint(name string) (hit bool, err error) {
 	return hit, p.acks(20)
 }
 
-// tear leaves a part of a frame at the end of a stopped node's log, as a power cut within a write does. Nobody was promised anything for it.
+// tearLogTail appends a partial, unacked frame to a stopped node's log, as a power loss during a
+// write would.
 func tear(data string) error {
 	segments, err := filepath.Glob(filepath.Join(data, "groups", "default", "wal", "*.seg"))
 	if err != nil {
@@ -158,7 +161,7 @@ func tear(data string) error {
 		}
 		end := len(bytes.TrimRight(b, "\x00"))
 		if end == 0 {
-			continue // prepared, and not used yet
+			continue // preallocated but unused
 		}
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {
@@ -170,10 +173,11 @@ func tear(data string) error {
 	return fmt.Errorf("no segment in %s", data)
 }
 
-// failpointWait is how long a place may take to be reached under load; a start that has to read the log is in it.
+// failpointWait is how long a failpoint may take to be reached under load, including log recovery
+// at startup.
 const failpointWait = 3 * time.Second
 
-// attempt promotes once, however it comes out, and sends the load there if it came out well.
+// tryPromote makes one promotion attempt, and moves the load to n if it succeeds.
 func (p *play) attempt(ctx context.Context, n *node) error {
 	err := p.awaitProgress(5*time.Second, n.name+" answers", func() error {
 		if !n.proc.alive() {

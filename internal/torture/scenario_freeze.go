@@ -19,7 +19,8 @@ func freezeScenario() scenario {
 	}
 }
 
-// runFreeze: P3 (the woken active acks nothing of its epoch, answers no read as if it were active, steps down), H9 (what only it had is set aside).
+// runFreeze covers P3 (the resumed active acks nothing in its old epoch, serves no reads as the
+// active, and steps down) and H9 (its diverged records are quarantined).
 func runFreeze(_ context.Context, p *play) error {
 	if err := p.build(layout{nodes: []string{"a", "b", "c"}, k: 1}); err != nil {
 		return err
@@ -39,14 +40,14 @@ func runFreeze(_ context.Context, p *play) error {
 	return p.judge()
 }
 
-// handOver has the active give its role to another node while clients write and workers wait.
+// switchover moves the active role to another node while clients write and workers block.
 func (p *play) handOver(to *node) error {
 	err := p.awaitProgress(60*time.Second, "switchover to "+to.name, func() error {
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
 		_, err := p.active.admin.Switchover(ctx, admin.SwitchoverRequest{To: to.name, Reason: "torture"}, nil)
 		if s, unheard := to.status(ctx); unheard == nil && s.Role == admin.RoleActive {
-			return nil // though the answer was lost
+			return nil // it succeeded even if the reply was lost
 		}
 		return err
 	})
@@ -60,7 +61,7 @@ func (p *play) handOver(to *node) error {
 
 func (p *play) freezeActive() error {
 	old, next := p.active, p.any(p.active)
-	// Clients that stay with the frozen node, whatever happens: their writes and reads are judged with all the others.
+	// These clients stay on the frozen node. Their reads and writes are checked with all others.
 	loyal := p.startLoad(fmt.Sprintf("loyal%d", len(p.loads)), 4, true, old)
 	defer loyal.stopIt()
 	if err := p.awaitProgress(20*time.Second, "clients pinned to the active can write", func() error {

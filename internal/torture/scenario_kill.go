@@ -13,7 +13,8 @@ func killScenario() scenario {
 	}
 }
 
-// runKill: P1 (kill at random steps of the write path), P2 (kill during recovery), P5 (to the process an OOM kill is a SIGKILL).
+// runKill covers P1 (a kill at a random point of the write path), P2 (a kill during recovery) and
+// P5 (an OOM kill, which is also a SIGKILL).
 func runKill(_ context.Context, p *play) error {
 	if err := p.build(layout{nodes: []string{"a", "b", "c"}, k: 1}); err != nil {
 		return err
@@ -39,7 +40,7 @@ func runKill(_ context.Context, p *play) error {
 	return p.judge()
 }
 
-// killActive kills it and promotes another node while it is down, or itself after its restart.
+// killActive kills the active. It then promotes another node, or the same node after a restart.
 func (p *play) killActive() error {
 	old, next := p.active, p.any(p.active)
 	p.kill(old)
@@ -69,7 +70,8 @@ func (p *play) killAndRestart(n *node) error {
 	return p.caughtUp()
 }
 
-// killAll kills all at about the same moment. Any of them may be the next active: what was acked is on two disks, and the survey finds it.
+// killAll kills all nodes almost simultaneously. Any node may be promoted next, because every acked
+// write is on two disks and the survey finds it.
 func (p *play) killAll() error {
 	for _, name := range p.fleet.order {
 		p.kill(p.fleet.nodes[name])
@@ -88,7 +90,8 @@ func (p *play) killAll() error {
 	return p.caughtUp()
 }
 
-// restart starts a node, kills it while it recovers a few times with probability one half (P2), and starts it for good.
+// restart starts a node. With probability 1/2 each time, it kills the node during recovery and
+// starts it again (P2).
 func (p *play) restart(n *node) error {
 	for p.rnd.IntN(2) == 0 {
 		if err := p.up(n); err != nil {

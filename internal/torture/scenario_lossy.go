@@ -18,7 +18,8 @@ func lossyScenario() scenario {
 	}
 }
 
-// lossyDisk is a device on FUSE. It is never unmounted in between: a cut leaves it as after a new start.
+// lossyDisk is a device backed by FUSE. It needs no remount, because a cut leaves it as after a
+// reboot.
 type lossyDisk struct {
 	fs  *lossyfs.FS
 	rnd *rand.Rand
@@ -31,7 +32,8 @@ func (d lossyDisk) attach() error { return nil }
 // slowSync is how long each sync of a slow disk lasts.
 const slowSync = 200 * time.Millisecond
 
-// runLossy: D2 (any of the unsynced writes lost, parts of them too), D4 (a failed sync: nothing is acked, the node leaves, the sync is not tried again), D16 (slow syncs: it goes on).
+// runLossy covers D2 (unsynced writes lost in whole or in part), D4 (after a failed sync, the node
+// acks nothing, does not retry and exits) and D16 (the node tolerates slow syncs).
 func runLossy(_ context.Context, p *play) error {
 	fs, err := lossyfs.New(filepath.Join(p.dir, "below"), filepath.Join(p.dir, "lossy"))
 	if err != nil {
@@ -68,7 +70,7 @@ func runLossy(_ context.Context, p *play) error {
 	return p.judge()
 }
 
-// failedSync has a sync of the active's log fail once.
+// failedSync fails one sync of the active's log.
 func (c *cutter) failedSync(fs *lossyfs.FS) error {
 	p := c.p
 	if err := p.lead(c.node); err != nil {
@@ -90,7 +92,7 @@ func (c *cutter) failedSync(fs *lossyfs.FS) error {
 	return p.replaced(c.node, nil)
 }
 
-// slowSyncs makes the active's disk slow: it stays the active and goes on to ack.
+// slowSyncs slows the active's disk. The node must stay active and keep acking.
 func (c *cutter) slowSyncs(fs *lossyfs.FS) error {
 	p := c.p
 	if err := p.lead(c.node); err != nil {

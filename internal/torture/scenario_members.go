@@ -33,7 +33,7 @@ func runMembers(_ context.Context, p *play) error {
 	if err := side.followed(); err != nil {
 		return inSide(err)
 	}
-	for _, g := range []*play{p, side} { // together as many clients as other scenarios have
+	for _, g := range []*play{p, side} { // split the usual number of clients between the groups
 		g.load = g.startLoad("0", clients/2, true, g.active)
 	}
 	for p.more() {
@@ -67,7 +67,7 @@ func runMembers(_ context.Context, p *play) error {
 	return inSide(side.judgeLogs())
 }
 
-// inSide says of an error that it is the second group's.
+// sideGroupError prefixes a non-nil error with the second group's name.
 func inSide(err error) error {
 	if err == nil {
 		return nil
@@ -75,7 +75,7 @@ func inSide(err error) error {
 	return fmt.Errorf("group %s: %w", sideGroup, err)
 }
 
-// replaceInTrouble has both groups replace old, and the faults come at any step of that.
+// replaceUnderFaults replaces old in both groups and injects faults at a random step.
 func (p *play) replaceInTrouble(side *play, x *nets, old, spare *node) error {
 	defer p.chase()()
 	side.keepUp(p)
@@ -96,14 +96,14 @@ func (p *play) replaceInTrouble(side *play, x *nets, old, spare *node) error {
 	return errors.Join(cut, p.up(victim), x.heal(), <-done, <-done)
 }
 
-// insist repeats the command until it succeeds, as a person would.
+// retryReplace repeats the replace command until it succeeds, as an operator would.
 func (p *play) insist(group string, old, spare *node) error {
 	at := p.fleet.others(old.name)[0].admin.Of(group)
 	return p.awaitProgress(2*time.Minute, fmt.Sprintf("%s replaces %s in group %s", spare.name, old.name, group), func() error {
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
 		if st, _ := at.Status(ctx, false); st.Active == old.name {
-			_, _ = at.Switchover(ctx, admin.SwitchoverRequest{}, nil) // or the next command is refused
+			_, _ = at.Switchover(ctx, admin.SwitchoverRequest{}, nil) // if this fails, the next command is refused
 		}
 		_, err := at.Add(ctx, admin.AddRequest{Node: spare.name, Addrs: []string{spare.addr}, Replaces: old.name}, nil)
 		return err

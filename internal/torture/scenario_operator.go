@@ -23,7 +23,7 @@ func operatorScenario() scenario {
 	}
 }
 
-// runOperator: H2, H3, H10, D23, P7, P8.
+// runOperator covers H2, H3, H10, D23, P7 and P8.
 func runOperator(_ context.Context, p *play) error {
 	p.env = map[string][]string{}
 	if p.o.Failpoints != "" {
@@ -63,7 +63,8 @@ func (p *play) down(n *node) error {
 	return n.proc.ended(60 * time.Second)
 }
 
-// oldCopy puts an older copy of its own directory under a node that had acked more since. Then the active dies: the copy must not be what the next epoch continues.
+// restoreOldCopy restores an older copy of a node's directory, after the node has acked more
+// writes. If the active then dies, the next epoch must not continue from that copy.
 func (p *play) oldCopy() error {
 	n := p.any(p.active)
 	if err := p.down(n); err != nil {
@@ -96,7 +97,8 @@ func (p *play) oldCopy() error {
 	if p.rnd.IntN(2) == 0 {
 		return nil // it is brought up to date by the active
 	}
-	// The active dies before it could tell. The copy does not count once the others know what it had, so the rule may ask for the one that held the epoch: it is back, as a standby.
+	// Kill the active before it notices. Peers know that the node had more, so the copy does not
+	// count, and the promotion may need the last holder. Restart that one as a standby.
 	old, third := p.active, p.third(n)
 	p.kill(old)
 	if err := p.up(old); err != nil {
@@ -139,7 +141,7 @@ func (p *play) wipe() error {
 	return p.up(n)
 }
 
-// refusedStart starts a second process and holds that it ends by itself, with words like want.
+// expectStartFailure starts another process and checks that it exits with an error containing want.
 func (p *play) refusedStart(config, want string) error {
 	log := filepath.Join(p.dir, "refused.log")
 	before := sizeOf(log)
@@ -171,7 +173,7 @@ func (p *play) twice() error {
 	return p.acks(30)
 }
 
-// wrongDir starts a node with the directory of another one, which does not run.
+// wrongDir starts a node on the directory of another, stopped node.
 func (p *play) wrongDir() error {
 	n := p.any(p.active)
 	other := p.third(n)
@@ -203,8 +205,9 @@ func (p *play) otherConfig(n *node, data, name string) (string, error) {
 	return path, os.WriteFile(path, []byte(text), 0o644)
 }
 
-// descriptors leaves the active only a few descriptors more than it has, and takes them with idle connections. Who is connected goes on, replication goes on, and when the connections go
-// others can come.
+// exhaustDescriptors lowers the active's descriptor limit and uses up the rest with idle
+// connections. Existing clients and replication must keep working, and new clients must be able to
+// connect once the idle ones close.
 func (p *play) descriptors() error {
 	n := p.active
 	have, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.proc.pid()))
@@ -244,7 +247,8 @@ func (p *play) descriptors() error {
 	return errors.Join(err, set(before))
 }
 
-// panics has a command of the active panic while it is evaluated. Its connection ends, and nothing else: the node stays the active and goes on to ack.
+// panicInCommand makes a command panic on the active. Only that connection may close; the node must
+// stay active and keep acking.
 func (p *play) panics() error {
 	if p.o.Failpoints == "" {
 		p.note("skipped the command panic test (P8): requires a repld built with -tags failpoints")
@@ -264,7 +268,7 @@ func (p *play) panics() error {
 	if err := p.lead(n); err != nil {
 		return err
 	}
-	if err := p.acks(100); err != nil { // far more commands than it takes, from all clients
+	if err := p.acks(100); err != nil { // far more commands than the failpoint needs
 		return err
 	}
 	if said := tailFrom(n.log, before); !n.proc.alive() || !strings.Contains(said, "failpoint "+failpoint.Command+":") {

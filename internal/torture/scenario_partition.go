@@ -20,7 +20,8 @@ func partitionScenario() scenario {
 	}
 }
 
-// nets are network namespaces, one a node and one with the bridge between them. Nothing of them is seen outside.
+// namespaces is an isolated network with one namespace per node and one for the bridge between
+// them.
 type nets struct {
 	tag   string
 	index map[string]int
@@ -28,14 +29,15 @@ type nets struct {
 
 func (x *nets) ns(n string) string { return "rt" + x.tag + n }
 
-// enter is put before a command that shall run in a node's namespace. Not by `ip netns exec`: that makes a mount namespace too, which keeps every file system that is mounted now
-// alive after its umount here, and a power cut would not be one.
+// enter returns the command prefix that runs a program in a node's namespace. It avoids `ip netns
+// exec`, which also creates a mount namespace. That would keep unmounted file systems alive and
+// defeat simulated power losses.
 func (x *nets) enter(n string) []string { return []string{"nsenter", "--net=/run/netns/" + x.ns(n)} }
 
 // addr is a node's address.
 func (x *nets) addr(n string) string { return fmt.Sprintf("10.79.0.%d:7600", x.index[n]) }
 
-// netsMade tells the networks of scenarios that run side by side apart.
+// namespaceCounter keeps the namespace names of concurrent scenarios unique.
 var netsMade atomic.Int64
 
 func newNets(names ...string) (*nets, error) {
@@ -67,7 +69,7 @@ func (x *nets) close() error {
 	return errors.Join(append(errs, tool("ip", "netns", "del", x.ns("-sw")))...)
 }
 
-// rule adds a rule to what comes in at a node.
+// rule adds an nftables rule for a node's inbound traffic.
 func (x *nets) rule(n, text string) error {
 	return x.nft(n, "add table inet f; add chain inet f i { type filter hook input priority 0; }; add rule inet f i "+text)
 }
@@ -82,7 +84,7 @@ func (x *nets) heal() error {
 
 func (x *nets) nft(n, text string) error { return tool(append(x.enter(n), "nft", text)...) }
 
-// deaf makes to hear nothing of from.
+// dropFrom drops all packets that node from sends to node to.
 func (x *nets) deaf(to, from string) error {
 	return x.rule(to, fmt.Sprintf("ip saddr 10.79.0.%d drop", x.index[from]))
 }
@@ -90,7 +92,9 @@ func (x *nets) deaf(to, from string) error {
 // apart cuts both directions.
 func (x *nets) apart(a, b string) error { return errors.Join(x.deaf(a, b), x.deaf(b, a)) }
 
-// apartFor cuts both directions between a node and others at the bridge, and has the kernel end that. With apart and heal it would last as long as a busy machine takes to start their programs, too.
+// partitionFor blocks traffic in both directions between a and others at the bridge, with a kernel
+// timeout. With partition and heal, the outage would also include the time that a busy machine
+// needs to start nft.
 func (x *nets) apartFor(lasts time.Duration, a string, others ...string) error {
 	text := "flush ruleset; add table bridge f; add set bridge f cut { type ipv4_addr . ipv4_addr; flags timeout; }; " +
 		"add chain bridge f w { type filter hook forward priority 0; }; add rule bridge f w ip saddr . ip daddr @cut drop; add rule bridge f w ip daddr . ip saddr @cut drop"
@@ -100,7 +104,8 @@ func (x *nets) apartFor(lasts time.Duration, a string, others ...string) error {
 	return x.nft("-sw", text)
 }
 
-// noNet says why there are no network namespaces with filters here: tried once.
+// netSkipReason returns why this machine cannot filter traffic in network namespaces, or "". It
+// probes only once.
 var noNet = sync.OnceValue(func() string {
 	if why := noRoot(); why != "" {
 		return why
@@ -119,7 +124,8 @@ var noNet = sync.OnceValue(func() string {
 	return ""
 })
 
-// runPartition: W1 and W2 (only the holder of the token acks; a half-dead link is closed), W5 (loss), H8 (promotion on both sides).
+// runPartition covers W1 and W2 (only the token holder acks, and a one-way link is closed), W5
+// (packet loss) and H8 (promotion on both sides).
 func runPartition(_ context.Context, p *play) error {
 	x, err := newNets("a", "b", "c")
 	if err != nil {
@@ -156,8 +162,9 @@ func runPartition(_ context.Context, p *play) error {
 	return p.judge()
 }
 
-// bothSides cuts the active off and promotes on both sides: alone it has no majority of anything, so its promotion is refused (it may say that it is active already), and the other
-// side's succeeds.
+// promoteOnBothSides isolates the active and promotes a node on each side. The isolated node has no
+// majority, so it must refuse or report that it is already active. The other promotion must
+// succeed.
 func (p *play) bothSides(x *nets) error {
 	old := p.active
 	for _, n := range p.fleet.others(old.name) {
@@ -181,7 +188,7 @@ func (p *play) bothSides(x *nets) error {
 	return errors.Join(err, <-alone)
 }
 
-// oneWay lets a standby hear nothing, or be heard by nobody.
+// oneWay blocks either all inbound or all outbound traffic of a standby.
 func (p *play) oneWay(x *nets) error {
 	victim := p.any(p.active)
 	mute := p.rnd.IntN(2) == 0
@@ -200,7 +207,7 @@ func (p *play) oneWay(x *nets) error {
 	return p.seesDown(victim)
 }
 
-// standbyOff cuts a standby off; alone it cannot be promoted.
+// isolateStandby isolates a standby and checks that it cannot be promoted.
 func (p *play) standbyOff(x *nets) error {
 	victim := p.any(p.active)
 	for _, n := range p.fleet.others(victim.name) {

@@ -24,7 +24,8 @@ func powerAloneScenario() scenario {
 	}
 }
 
-// runPowerAlone: D2 (unsynced writes lost), D21 (directory entries). The node has no peer that could know more than its disk.
+// runPowerAlone covers D2 (lost unsynced writes) and D21 (directory entries). The node has no peer
+// from which it could recover data.
 func runPowerAlone(_ context.Context, p *play) error {
 	c, err := p.cutter("a")
 	if err != nil {
@@ -54,7 +55,7 @@ func powerScenario() scenario {
 	}
 }
 
-// runPower: D2, D21, and D22 (epoch file and token after a promotion that was cut).
+// runPower covers D2, D21 and D22 (the epoch file and token after an interrupted promotion).
 func runPower(_ context.Context, p *play) error {
 	p.env = map[string][]string{}
 	if p.o.Failpoints != "" {
@@ -87,12 +88,13 @@ func runPower(_ context.Context, p *play) error {
 	return p.judge()
 }
 
-// promiseDuring begins a promotion of n and returns the epoch that another node has promised to it by the time of the cut; 0 if none.
+// startPromotion starts promoting n. The returned function reports the highest epoch that a peer
+// has granted to n, or 0.
 func (p *play) promiseDuring(n *node) func() (wal.Epoch, error) {
 	go func() {
 		ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 		defer cancel()
-		_, _ = n.admin.Promote(ctx, promoteRequest, nil) // cut off, most often
+		_, _ = n.admin.Promote(ctx, promoteRequest, nil) // usually interrupted by the power cut
 	}()
 	p.pause(p.upTo(60 * time.Millisecond))
 	return func() (wal.Epoch, error) {
@@ -110,14 +112,15 @@ func (p *play) promiseDuring(n *node) func() (wal.Epoch, error) {
 	}
 }
 
-// cutter is a node on a disk whose power can be cut.
+// powerCutter simulates power losses for one node and its disk.
 type cutter struct {
 	p      *play
 	disk   device
-	data   string // of the node
-	onDisk string // the same as the disk has it
+	data   string // the node's data directory
+	onDisk string // the same directory on the underlying disk
 	node   *node
-	// promise, if set, tells the epoch that others have granted the node: its own disk has to know it (R3).
+	// grantedEpoch, if set, returns the epoch that peers have granted the node. The node's own disk
+	// must have it (R3).
 	promise func() (wal.Epoch, error)
 }
 
@@ -134,11 +137,12 @@ func (p *play) cutter(name string) (*cutter, error) {
 // device is a disk whose power can be cut while no thread uses it.
 type device interface {
 	cut() error
-	detach() error // what is left after a cut is looked at, and used again, after detach and attach
+	detach() error // after a cut, detach and attach before using the disk again
 	attach() error
 }
 
-// cutAndCheck cuts the power once, sometimes again while the node recovers, and holds that the disk has what the node had acked.
+// cutAndCheck cuts the power, sometimes again during recovery, and checks that the disk has
+// everything that the node acked.
 func (c *cutter) cutAndCheck() error {
 	p := c.p
 	if err := c.cutOnce(); err != nil {
@@ -171,11 +175,13 @@ func (c *cutter) cutAndCheck() error {
 	return nil
 }
 
-// armedWait is how long an armed place may take to be reached; a start that has to read the log is in it.
+// armedWait is how long an armed failpoint may take to be reached, including log recovery at
+// startup.
 const armedWait = 2 * time.Second
 
-// cutArmed waits until the node has stopped by itself in the middle of something, and cuts the power there. A place that is not reached in time would stop the node
-// later, in a round that does not expect it: so the power is cut all the same, and the node starts anew with nothing armed.
+// cutArmed waits until the node stops at a failpoint and cuts the power there. If the failpoint is
+// not reached in time, it cuts the power anyway and restarts the node unarmed, so that the node
+// does not stop in a later round.
 func (c *cutter) cutArmed(name string) error {
 	p := c.p
 	reached := frozen.Wait(c.node.proc.pid(), armedWait) == nil
@@ -192,7 +198,8 @@ func (c *cutter) cutArmed(name string) error {
 	return p.up(c.node)
 }
 
-// arm prepares the next start to stop at a random place of the write path or of recovery, if the binary can.
+// arm may set a random failpoint in the write path or in recovery for the next start, if the binary
+// supports failpoints. It returns the name, or "".
 func (c *cutter) arm() string {
 	p := c.p
 	if p.env == nil || p.o.Failpoints == "" || p.rnd.IntN(2) == 0 {
@@ -256,7 +263,7 @@ func (c *cutter) cutOnce() error {
 
 var errLost = errors.New("acknowledged records were lost")
 
-// promised is the highest LSN that the frozen node has vouched for: to clients, if it was the active, or to the active.
+// highestAcked returns the highest LSN that the frozen node has acked, to clients or to the active.
 func (c *cutter) promised() (wal.LSN, error) {
 	p := c.p
 	var lsn wal.LSN

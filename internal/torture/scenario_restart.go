@@ -17,10 +17,10 @@ func restartScenario() scenario {
 // Bounds of a crash loop.
 const (
 	crashes  = 6
-	loopRoom = 24 << 20 // bytes that the data directory of a node in a loop may grow beyond what the load writes
+	loopRoom = 24 << 20 // bytes that the data directory may grow beyond the written data
 )
 
-// runRestart: P6 (crash loop under a supervisor), P2.
+// runRestart covers P6 (a crash loop under a supervisor) and P2.
 func runRestart(_ context.Context, p *play) error {
 	if err := p.build(layout{nodes: []string{"a", "b", "c"}, k: 1}); err != nil {
 		return err
@@ -43,7 +43,8 @@ func runRestart(_ context.Context, p *play) error {
 	return p.judge()
 }
 
-// loop crashes a standby: the cluster's epoch stays, the others go on.
+// crashLoopStandby crashes a standby repeatedly. The epoch must not change, and writes must
+// continue.
 func (p *play) loop(n *node) error {
 	before, err := p.epoch(p.active)
 	if err != nil {
@@ -70,7 +71,7 @@ func (p *play) loop(n *node) error {
 	return bounded(n, size, p.load.acked.Load()-acked)
 }
 
-// loopActive crashes the active: it uses up no epoch by itself, and stays who it was.
+// crashLoopActive crashes the active repeatedly. The restarts alone must not change the epoch.
 func (p *play) loopActive() error {
 	n := p.active
 	before, err := p.epoch(n)
@@ -110,7 +111,7 @@ func (p *play) loopActive() error {
 	return p.caughtUp()
 }
 
-// bounded holds that a node's files did not grow by more than what was written.
+// checkGrowth checks that a node's files grew no more than the writes account for.
 func bounded(n *node, before, acked int64) error {
 	if got, most := grown(n.data), before+loopRoom+acked*1024; got > most {
 		return fmt.Errorf("the files of %s grew from %d to %d bytes while it crashed %d times (P6)", n.name, before, got, crashes)

@@ -29,30 +29,30 @@ func restoreScenario() scenario {
 	}
 }
 
-// beside is a program in repld's folder.
+// siblingBinary returns the path of a program in repld's directory.
 func beside(o Options, name string) string { return filepath.Join(filepath.Dir(o.Repld), name) }
 
-// copies is what the scenario knows beyond a play.
+// restoreRun holds the additional state of the restore scenario.
 type copies struct {
 	*play
 	store   *store
-	cluster string // of the present nodes
+	cluster string // name of the current cluster
 	round   int
 	marks   []mark
-	took    time.Duration // of a restore that was left alone
+	took    time.Duration // duration of an uninterrupted restore
 	writer  *writer
 
 	backupKills, storeKills, restoreKills, restores int
 }
 
-// mark is a moment at which nothing was being written, and the digest of the active's state then.
+// recoveryPoint is a moment without writes, and the digest of the active's state at that moment.
 type mark struct {
 	at     wal.Position
 	time   time.Time
 	digest wal.Hash
 }
 
-// runRestore: each round ends with a cluster of another name, made from the archive of the one before.
+// runRestore ends each round by restoring the cluster's archive under a new cluster name.
 func runRestore(_ context.Context, p *play) error {
 	c := &copies{play: p, cluster: "shop-0", took: time.Second}
 	var err error
@@ -76,7 +76,8 @@ func runRestore(_ context.Context, p *play) error {
 	return nil
 }
 
-// live runs a cluster for a round: data that comes in, two backups, and marks to come back to. At its end all nodes are killed and their directories gone.
+// runCluster runs one round of writes, backups and recovery points. It then kills all nodes and
+// deletes their directories.
 func (c *copies) live(data string) error {
 	c.env = map[string][]string{}
 	for _, n := range []string{"a", "b", "c"} {
@@ -141,7 +142,7 @@ func (c *copies) live(data string) error {
 	return nil
 }
 
-// write has the active take n writes; those that are answered with an error may have come too.
+// write writes until the active has acked n writes. Failed writes may also have executed.
 func (c *copies) write(n int) error {
 	for n > 0 && c.ctx.Err() == nil {
 		done, err := batch(c.ctx, c.rnd, c.active)
@@ -184,7 +185,7 @@ func batch(ctx context.Context, rnd *rand.Rand, n *node) (acked int, err error) 
 	return acked, err
 }
 
-// writer writes in the background, to whoever is the active.
+// writer writes to the current active in the background.
 type writer struct {
 	target atomic.Pointer[node]
 	acked  atomic.Int64
@@ -192,7 +193,7 @@ type writer struct {
 	done   chan struct{}
 }
 
-// begin begins to write.
+// startWriter starts the background writer.
 func (c *copies) begin() {
 	w := &writer{done: make(chan struct{})}
 	w.target.Store(c.active)
@@ -217,14 +218,15 @@ func (c *copies) begin() {
 	c.writer = w
 }
 
-// quiet ends writing.
+// stopWriter stops the background writer.
 func (c *copies) quiet() {
 	c.writer.cancel()
 	<-c.writer.done
 	c.row.Acked += int(c.writer.acked.Load())
 }
 
-// mark notes the digest at this moment. Nothing is being written; what was, and got no answer, is decided before the mark in the log.
+// addRecoveryPoint records the current digest. No writer may be running. Any unanswered write is
+// resolved before the verification record in the log.
 func (c *copies) mark() error {
 	var m mark
 	err := c.until(60*time.Second, "the active reports its digest", func() error {
@@ -249,7 +251,8 @@ func (c *copies) mark() error {
 	return err
 }
 
-// backup makes one from a random node. With faults, the node that makes it, or the object store, is killed on the way; then it is made again.
+// backup takes a backup on a random node. With faults, it kills that node or the object store
+// during the backup and then retries.
 func (c *copies) backup(faults bool) error {
 	n := c.fleet.nodes[c.fleet.order[c.rnd.IntN(len(c.fleet.order))]]
 	victim, after := 0, c.upTo(400*time.Millisecond)
@@ -300,7 +303,7 @@ func (c *copies) backup(faults bool) error {
 // killStore kills the object store and starts it again a little later.
 func (c *copies) killStore() error {
 	if c.store.proc == nil {
-		return nil // a folder
+		return nil // the archive is a directory
 	}
 	if c.store.proc.kill() {
 		c.row.Kills++

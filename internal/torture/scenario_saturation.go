@@ -18,7 +18,8 @@ func saturationScenario() scenario {
 	}
 }
 
-// runSaturation: P4 and W5 with failover by itself and every default: whatever slows the cluster down is no failure, so the epoch stays what it is.
+// runSaturation covers P4 and W5 with automatic failover and default settings. Slowness is not a
+// failure, so the epoch must not change.
 func runSaturation(_ context.Context, p *play) error {
 	x, err := newNets("a", "b", "c")
 	if err != nil {
@@ -67,7 +68,8 @@ func runSaturation(_ context.Context, p *play) error {
 	return p.judge()
 }
 
-// starve has four busy processes for each core and one that writes and syncs compete with the nodes.
+// starve runs four busy processes per core and one that writes and syncs, to compete with the
+// nodes.
 func (p *play) starve(lasts time.Duration) (err error) {
 	var hogs []*process
 	defer func() {
@@ -103,8 +105,8 @@ func (p *play) lossEverywhere(x *nets, lasts time.Duration) error {
 	return nil
 }
 
-// flap cuts the link between two nodes again and again: for up to two seconds between the active and one standby, which the other one vetoes, and all links of the active for
-// less than makes suspicious.
+// flap repeatedly cuts either one of the active's links for up to two seconds, in which case the
+// other standby vetoes an election, or all of its links for less than the suspicion timeout.
 func (p *play) flap(x *nets, lasts time.Duration) error {
 	for end := time.Now().Add(lasts); time.Now().Before(end) && p.ctx.Err() == nil; {
 		var others []string

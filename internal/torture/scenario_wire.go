@@ -16,14 +16,14 @@ func wireScenario() scenario {
 	}
 }
 
-// wires are the proxies between the nodes: of two nodes the one whose name sorts first dials.
+// linkProxies holds the proxy for each pair of nodes. The node whose name sorts first dials.
 type wires struct {
 	p     *play
 	links map[string]*faultproxy.Proxy // "ab": a dials b
 }
 
-// runWire: each round does one thing to the links of one node, and holds that a cut-off active acks nothing, that a standby in trouble stops nobody, and that everything is as
-// before once the link is well again.
+// runWire injects one link fault per round. An isolated active must ack nothing, an impaired
+// standby must not block writes, and the cluster must recover once the link heals.
 func runWire(_ context.Context, p *play) error {
 	w := &wires{p: p, links: map[string]*faultproxy.Proxy{}}
 	real := map[string]string{}
@@ -93,11 +93,11 @@ func (w *wires) heal() {
 	}
 }
 
-// of calls fn for each link of a node; in and out are the rules for what goes to it and what comes from it.
+// setRules sets the inbound and outbound rules on all links of a node.
 func (w *wires) of(n *node, in, out faultproxy.Rule) {
 	for pair, x := range w.links {
 		switch n.name {
-		case pair[:1]: // it dials: its bytes go up
+		case pair[:1]: // n dials, so its traffic is upstream
 			x.Set(out, in)
 		case pair[1:]:
 			x.Set(in, out)
@@ -105,14 +105,16 @@ func (w *wires) of(n *node, in, out faultproxy.Rule) {
 	}
 }
 
-// delay: a slow link to one standby slows nobody, one to the active slows all, and nothing breaks.
+// delay adds latency to one node's links. That slows writes only if the node is the active, and
+// must break nothing.
 func (w *wires) delay() error {
 	r := faultproxy.Rule{Delay: time.Duration(5+w.p.rnd.IntN(60)) * time.Millisecond}
 	w.of(w.p.fleet.nodes[w.p.fleet.order[w.p.rnd.IntN(3)]], r, r)
 	return w.p.acks(60)
 }
 
-// trickle: a link at some bytes a second is closed at the latest when progress is due; the other standby is enough.
+// trickle throttles a standby's links to a few bytes per second. They are closed when progress is
+// overdue, and the other standby is enough to commit.
 func (w *wires) trickle() error {
 	r := faultproxy.Rule{BytesPerSec: 20}
 	w.of(w.p.any(w.p.active), r, r)
@@ -123,7 +125,7 @@ func (w *wires) trickle() error {
 	return nil
 }
 
-// flip: bits flip on all links of a node, which may be the active. Whatever gets through, nothing wrong is believed.
+// flip flips bits on all links of a node, which may be the active. No corrupt data may be accepted.
 func (w *wires) flip() error {
 	victim := w.p.fleet.nodes[w.p.fleet.order[w.p.rnd.IntN(3)]]
 	r := faultproxy.Rule{FlipEvery: 300 + w.p.rnd.IntN(20_000)}
@@ -135,7 +137,8 @@ func (w *wires) flip() error {
 	return nil
 }
 
-// halfOpen: nothing passes, nothing is closed. Both sides notice by themselves.
+// halfOpen blocks a standby's traffic without closing its connections. Both sides must detect that
+// themselves.
 func (w *wires) halfOpen() error {
 	victim := w.p.any(w.p.active)
 	w.of(victim, faultproxy.Rule{Hold: true}, faultproxy.Rule{Hold: true})
@@ -156,7 +159,7 @@ func (w *wires) halfOpen() error {
 	})
 }
 
-// oneWay: bytes pass in one direction only.
+// oneWay blocks a standby's traffic in one direction.
 func (w *wires) oneWay() error {
 	hold, pass := faultproxy.Rule{Hold: true}, faultproxy.Rule{}
 	in, out := hold, pass
@@ -171,7 +174,7 @@ func (w *wires) oneWay() error {
 	return nil
 }
 
-// flap: links break and come back many times a second.
+// flap breaks and restores links several times per second.
 func (w *wires) flap() error {
 	for range 15 {
 		for _, x := range w.links {
@@ -186,7 +189,8 @@ func (w *wires) flap() error {
 	return nil
 }
 
-// cutOff: the active loses both links, and clients that do not know go on with it. It acks nothing. The others elect, it comes back, and follows.
+// cutOff isolates the active while some clients keep using it. It must ack nothing, and must follow
+// the new active once the links heal.
 func (w *wires) cutOff() error {
 	p := w.p
 	old := p.active
@@ -195,7 +199,8 @@ func (w *wires) cutOff() error {
 	return p.replaceCutOff(old, p.any(old), w.heal)
 }
 
-// replaceCutOff promotes next while old, the active, is cut off, with clients that stay with it; then heals.
+// replaceCutOff promotes next while the old active is isolated with clients pinned to it, and then
+// calls heal.
 func (p *play) replaceCutOff(old, next *node, heal func()) error {
 	loyal := p.startLoad(fmt.Sprintf("loyal%d", len(p.loads)), 4, false, old)
 	defer loyal.stopIt()

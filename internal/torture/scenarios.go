@@ -2,19 +2,19 @@ package torture
 
 import "context"
 
-// scenario is one way to hurt a cluster.
+// scenario is one fault-injection test.
 type scenario struct {
 	name  string
-	about string // one line for a person
+	about string // one-line description
 	rows  []string
-	share int                    // of the budget, relative to the others
-	needs func(o Options) string // why it cannot run here, "" if it can; nil: it always can
+	share int                    // relative share of the time budget
+	needs func(o Options) string // why it cannot run here, or ""; may be nil
 	kills bool                   // counts towards MinKills
 	cuts  bool                   // counts towards MinCuts
 	run   func(ctx context.Context, p *play) error
 }
 
-// scenarios lists all, in the order in which they run: the most valuable first.
+// scenarios returns all scenarios in run order, the most valuable first.
 func scenarios() []scenario {
 	return []scenario{
 		killScenario(),
@@ -48,7 +48,7 @@ func Names() (names []string) {
 	return names
 }
 
-// About describes them: name, one line, rows of the fault catalogue.
+// About returns each scenario's name, description and rows of docs/faults.md.
 func About() (lines [][3]string) {
 	for _, s := range scenarios() {
 		rows := ""

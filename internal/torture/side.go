@@ -9,11 +9,12 @@ import (
 	"repld/internal/base/datadir"
 )
 
-// sideGroup is the second group of a layout that has one.
+// sideGroup is the name of the optional second group.
 const sideGroup = "side"
 
-// aside returns the play as the second group sees it: the same processes and the same row of the report, with sockets, an active, loads and a judgement of its own. It starts and ends no
-// process; keepUp tells it of those that p has.
+// forSideGroup returns a view of the scenario for the second group. It shares the processes and the
+// report row, but has its own sockets, active, loads and checks. It never starts or stops a
+// process; syncNodes updates it from p.
 func (p *play) aside() *play {
 	side := &play{o: p.o, s: p.s, row: p.row, start: p.start, rnd: p.rnd, log: p.log.With("group", sideGroup), ctx: p.ctx, group: sideGroup, fleet: &fleet{nodes: map[string]*node{}}}
 	for name, n := range p.fleet.nodes {
@@ -31,7 +32,7 @@ func (p *play) aside() *play {
 	return side
 }
 
-// keepUp takes over from another play which nodes there are now, and their processes.
+// syncNodes copies the current node list and processes from another scenarioRun.
 func (p *play) keepUp(with *play) {
 	p.fleet.order = with.fleet.order
 	for name, n := range with.fleet.nodes {

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	if f := flag.Lookup("test.parallel"); f != nil && f.Value.String() == f.DefValue {
 		_ = f.Value.Set("6") // scenarios mostly wait
 	}
-	redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes have much to say
+	redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes log a lot
 	code := m.Run()
 	if built.dir != "" {
 		_ = os.RemoveAll(built.dir)
@@ -58,7 +58,8 @@ func repld(t *testing.T) string {
 	return filepath.Join(built.dir, "repld")
 }
 
-// keptOnFailure is a temporary directory that stays if the test fails: the report points at the logs in it.
+// keptOnFailure returns a temporary directory that is kept if the test fails, because the report
+// refers to its logs.
 func keptOnFailure(t *testing.T) string {
 	dir, err := os.MkdirTemp("", t.Name())
 	if err != nil {
@@ -66,7 +67,7 @@ func keptOnFailure(t *testing.T) string {
 	}
 	t.Cleanup(func() {
 		if !t.Failed() {
-			_ = os.RemoveAll(dir) // only space is lost
+			_ = os.RemoveAll(dir) // a failure only wastes space
 		}
 	})
 	return dir
@@ -113,76 +114,79 @@ func runShort(t *testing.T, name string, inShort bool) {
 	}
 }
 
-// TestKill holds R1, R2, R7, R13 and R15 while nodes are killed at random moments and while they recover.
+// TestKill checks R1, R2, R7, R13 and R15 while nodes are killed at random times and during
+// recovery.
 // Faults: P1, P2 (SIGKILL of real processes at random); P5 (the SIGKILL that the kernel would send)
 func TestKill(t *testing.T) { runShort(t, "kill", true) }
 
-// TestFailpoints holds the same at named steps.
+// TestFailpoints checks the same rules as TestKill, with kills at failpoints.
 // Faults: P1 (SIGKILL of real processes at named steps of write, sync, send, ack, apply, flush, manifest, promotion)
 func TestFailpoints(t *testing.T) { runShort(t, "failpoints", false) }
 
-// TestRestartLoop holds that a crash loop uses up no epoch and no disk.
+// TestRestartLoop checks that a crash loop consumes no epochs and no disk space.
 // Faults: P6 (real processes in a crash loop, standby and active); P2 (killed while they start)
 func TestRestartLoop(t *testing.T) { runShort(t, "restart-loop", false) }
 
-// TestFreeze holds R2, R3, R9 and R15 for an active that stood still.
+// TestFreeze checks R2, R3, R9 and R15 for a frozen active.
 // Faults: P3 (SIGSTOP and SIGCONT of the active, promotion in between); H9 (its suffix is set aside)
 func TestFreeze(t *testing.T) { runShort(t, "freeze", true) }
 
-// TestAutomatic holds R1, R2, R5, R14 and R15 without a person.
+// TestAutomatic checks R1, R2, R5, R14 and R15 with automatic failover.
 // Faults: P1 (SIGKILL of the active, automatic failover); P3 (SIGSTOP and SIGCONT of the active, automatic failover, reads linearizable)
 func TestAutomatic(t *testing.T) { runShort(t, "automatic", false) }
 
-// TestAutomaticFile holds the same with the token in a shared folder: no two actives commit in overlapping time (R2).
+// TestAutomaticFile is TestAutomatic with the token in a shared directory. No two actives may
+// commit at the same time (R2).
 // Faults: P1, P3 (automatic failover with the file store)
 func TestAutomaticFile(t *testing.T) { runShort(t, "automatic-file", false) }
 
-// TestAutomaticEtcd holds the same with the token in etcd.
+// TestAutomaticEtcd is TestAutomatic with the token in etcd.
 // Faults: P1, P3 (automatic failover with the etcd store)
 func TestAutomaticEtcd(t *testing.T) { runShort(t, "automatic-etcd", false) }
 
-// TestSaturation holds that a cluster which is slow or hears badly does not fail over with the defaults.
+// TestSaturation checks that overload and packet loss cause no failover with the default settings.
 // Faults: P4 (CPU and disk saturated: no false failover); W5 (20 % of all packets lost, automatic failover: none happens)
 func TestSaturation(t *testing.T) { runShort(t, "saturation", false) }
 
-// TestPowerAlone holds R1 and R8 on a real ext4.
+// TestPowerAlone checks R1 and R8 on a real ext4 file system.
 // Faults: D2, D21 (power cuts by FS_IOC_SHUTDOWN, all threads stopped, one node on one disk)
 func TestPowerAlone(t *testing.T) { runShort(t, "power-alone", true) }
 
-// TestPower holds R1, R3 and R8 on a real ext4, promotions included.
+// TestPower checks R1, R3 and R8 on a real ext4 file system, including during promotions.
 // Faults: D2, D21 (power cuts of one node of three, also at failpoints); D22 (of a candidate: its epoch file is not older than what it was granted)
 func TestPower(t *testing.T) { runShort(t, "power", false) }
 
-// TestLossy holds R1 and R10 on a disk that keeps unsynced writes in any order, or drops what a failed sync was to make durable.
+// TestLossy checks R1 and R10 on a disk that reorders unsynced writes or drops data when a sync
+// fails.
 // Faults: D2 (FUSE: power cuts that keep any of the unsynced writes); D4 (FUSE: a failed sync that drops its pages); D16 (FUSE: slow syncs)
 func TestLossy(t *testing.T) { runShort(t, "lossy", false) }
 
-// TestWire holds R1, R2, R4 and R12 over bad links.
+// TestWire checks R1, R2, R4 and R12 over faulty links.
 // Faults: W1, W2 (links held by a proxy); W4 (reset and refused at random); W6 (delay); W7 (20 bytes a second); W8 (both directions held); W11 (bits flipped)
 func TestWire(t *testing.T) { runShort(t, "wire", false) }
 
-// TestPartition holds R2 and R5 in network namespaces.
+// TestPartition checks R2 and R5 in network namespaces.
 // Faults: W1, W2 (nftables, both ways and one way); W5 (1 to 20 % of packets dropped); H8 (promotion on both sides)
 func TestPartition(t *testing.T) { runShort(t, "partition", false) }
 
-// TestMembers holds R1, R2 and R16 while nodes are exchanged.
+// TestMembers checks R1, R2 and R16 while nodes are replaced.
 // Faults: M1, M2 (SIGKILL and nftables during a replacement in two groups)
 func TestMembers(t *testing.T) { runShort(t, "members", false) }
 
-// TestStrace holds R10 and R12 with system calls that fail or hang.
+// TestStrace checks R10 and R12 with system calls that fail or hang.
 // Faults: D4 (EIO of fdatasync); D5 (ENOSPC of pwrite64); D17 (fdatasync that does not return)
 func TestStrace(t *testing.T) { runShort(t, "strace", false) }
 
-// TestFullDisk holds R10 and R12 on disks that are full or read-only.
+// TestFullDisk checks R10 and R12 on full and read-only disks.
 // Faults: D3, D5, D6 (tmpfs that is full, its last write cut short); D18 (ext4 remounted with abort)
 func TestFullDisk(t *testing.T) { runShort(t, "full-disk", false) }
 
-// TestOperator holds R5 and R11 against what people do.
+// TestOperator checks R5 and R11 under operator mistakes.
 // Faults: H2 (an old copy of the node's directory put back); D23 (directory removed); H10 (a second process); H3 (another node's directory); P7 (descriptors taken);
 // P8 (a command of a real process panics under the sequencer's lock)
 func TestOperator(t *testing.T) { runShort(t, "operator", false) }
 
-// TestReport holds that a skipped scenario covers nothing, and a failed one neither.
+// TestReport checks that skipped and failed scenarios add no coverage.
 func TestReport(t *testing.T) {
 	r := &Report{Rows: []Row{
 		{Scenario: "x", Result: Passed, Faulted: []string{"P10", "P2"}, Kills: 3, Acked: 5},
@@ -202,7 +206,7 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// TestOptions holds that what cannot work is said before anything is started.
+// TestOptions checks that invalid options are rejected before anything starts.
 func TestOptions(t *testing.T) {
 	for name, o := range map[string]Options{
 		"no binary": {Dir: t.TempDir()}, "no folder": {Repld: os.Args[0]}, "no such binary": {Repld: "/no/such/repld", Dir: t.TempDir()},
@@ -215,8 +219,9 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-// TestRestore holds that a restore has the digest that was recorded at its moment, whoever is killed on the way: nodes that make backups, the object store, restoring processes; all nodes are
-// wiped in each round.
+// TestRestore checks that a restore matches the digest recorded at its recovery target, although
+// nodes taking backups, the object store and restore processes are killed. Each round wipes all
+// nodes.
 // Faults: P1, P2 (SIGKILL of real processes); D23 (all nodes wiped)
 func TestRestore(t *testing.T) {
 	dir := filepath.Dir(repld(t))

@@ -1,11 +1,16 @@
-// Package bubble runs tests of whole nodes in simulated time, with testing/synctest. That time passes only while all goroutines wait, so no timeout fires because the machine is busy.
+// Package bubble runs tests of whole nodes in simulated time, using testing/synctest. Simulated
+// time advances only while all goroutines are blocked, so a busy machine cannot cause a timeout.
 //
-// What whole nodes need beyond synctest:
+// Whole nodes need two precautions beyond synctest:
 //
-//   - sync.Pools of libraries (yamux' timers, Pebble's tasks) would hand channels into a bubble and out of it, which is fatal. So no other test runs beside one, and the pools are emptied around it.
-//     For the same reason no node on real clocks lives before one in the same process: repeat such a package by a loop, not by -count.
-//   - Time stands still while a goroutine spins, or waits for the kernel or for a mutex. If what it waits for needs time, that is for good: the process then ends with all stacks.
-//     Connections are those of package memnet, and what is held while a disk or a peer is waited for is a turn.Mutex.
+//   - The sync.Pools in libraries (yamux timers, Pebble tasks) would move channels into and out of
+//     a bubble, which is fatal. No other test may therefore run concurrently, and the pools are
+//     emptied before and after. For the same reason, no node with a real clock may have run earlier
+//     in the process. Repeat such a package with a shell loop, not with -count.
+//   - Time does not advance while a goroutine spins or blocks on the kernel or a mutex. If that
+//     goroutine needs time to advance, the test deadlocks, and the process exits with a stack dump.
+//     Use memnet for connections, and chanmutex.Mutex for locks held while waiting for a disk or a
+//     peer.
 package bubble
 
 import (
@@ -31,9 +36,9 @@ func Run(t *testing.T, name string, f func(*testing.T)) {
 	t.Run(name, func(t *testing.T) { Test(t, f) })
 }
 
-// Named is Test, with the name to tell should its time stand still.
+// Named is like Test, but reports name if simulated time stops advancing.
 func Named(t *testing.T, name string, f func(*testing.T)) {
-	t.Setenv("REPLD_BUBBLE", name) // for package testing to refuse a parallel test
+	t.Setenv("REPLD_BUBBLE", name) // makes package testing reject a parallel test
 	defer time.AfterFunc(stuck, func() {
 		fmt.Fprintf(os.Stderr, "--- FAIL: %s: simulated time stands still\n%s\n", name, Stacks())
 		os.Exit(2)
@@ -45,7 +50,8 @@ func Named(t *testing.T, name string, f func(*testing.T)) {
 	synctest.Test(t, f)
 }
 
-// emptyPools collects twice: once leaves a pool's content as its reserve.
+// emptyPools empties all sync.Pools. It takes two collections, because the first only moves items
+// to the victim cache.
 func emptyPools() {
 	runtime.GC()
 	runtime.GC()
@@ -54,14 +60,15 @@ func emptyPools() {
 // Inside reports whether the test that runs is in a bubble.
 func Inside() bool { return inside.Load() }
 
-// Settle waits until all other goroutines of the bubble wait. Outside of one it does nothing.
+// Settle waits until all other goroutines in the bubble are blocked. Outside a bubble it does
+// nothing.
 func Settle() {
 	if Inside() {
 		synctest.Wait()
 	}
 }
 
-// Stacks are those of all goroutines.
+// Stacks returns the stack traces of all goroutines.
 func Stacks() []byte {
 	buf := make([]byte, 16<<20)
 	return buf[:runtime.Stack(buf, true)]

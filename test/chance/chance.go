@@ -1,4 +1,4 @@
-// Package chance gives tests that draw their cases a seed that can be repeated.
+// Package seed provides reproducible seeds for randomized tests.
 package chance
 
 import (

@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// Add gives a fuzz target an example, and as many damaged variants of it as REPLD_VARIANTS says. They follow from Seed alone, so they can judge a change:
-// Go's own fuzzer shares its inputs out by the clock, and finds an old fault on any day.
+// Add adds an example and REPLD_VARIANTS mutations of it to a fuzz target's corpus. The mutations
+// depend only on Seed, so they can gate a change. Go's own fuzzer depends on timing and may find an
+// old bug in any run.
 func Add(f *testing.F, example ...any) {
 	f.Helper()
 	f.Add(example...)
@@ -27,7 +28,7 @@ func Add(f *testing.F, example ...any) {
 	}
 }
 
-// variants damages the bytes and strings among the values of an example, and keeps the others.
+// variants returns n copies of example in which the byte slices and strings are mutated.
 func variants(seed uint64, n int, example []any) [][]any {
 	all := make([][]any, n)
 	for i := range all {
@@ -45,7 +46,7 @@ func variants(seed uint64, n int, example []any) [][]any {
 	return all
 }
 
-// edges are what lengths, counts and numbers go wrong at, in binary and as text.
+// boundaryValues are edge cases for lengths, counts and numbers, in binary and as text.
 var edges = [][]byte{
 	{0}, {1}, {0x7f}, {0x80}, {0xff}, {0xff, 0xff},
 	make([]byte, 4), {0xff, 0xff, 0xff, 0x7f}, {0x7f, 0xff, 0xff, 0xff}, bytes.Repeat([]byte{0xff}, 4),

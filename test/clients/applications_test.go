@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// TestApplications: what is built on Redis clients goes on, unmodified, on the socket of one node, although the active is killed, another one takes over, and the group is handed over: sessions of express in
-// connect-redis, broadcasts of Socket.IO, locks of redsync and limits of redis_rate. Each counts, and tells a number only once.
+// TestApplications checks that unmodified libraries on one node's socket keep working across a
+// failover and a switchover: Express sessions in connect-redis, Socket.IO broadcasts, redsync locks
+// and redis_rate limits. Each program increments a counter and must never report a value twice.
 //
 // Faults: P1 (SIGKILL of the active under sessions, locks and rate limits)
 func TestApplications(t *testing.T) {

@@ -27,7 +27,7 @@ import (
 	"repld/test/cluster"
 )
 
-// serverCertificate makes a certificate of 127.0.0.1 in dir and returns who believes it.
+// serverCertificate creates a certificate for 127.0.0.1 in dir and returns a pool that trusts it.
 func serverCertificate(t *testing.T, dir string) *x509.CertPool {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
@@ -55,8 +55,9 @@ func serverCertificate(t *testing.T, dir string) *x509.CertPool {
 	return pool
 }
 
-// TestClientFollowsAutomatic: package client over TLS as a user of its own, told only the configuration file of one node, executes writes by id exactly once while the active is killed and
-// another one takes over without a person, and while the group is handed over; it is held to what its user may do.
+// TestClientFollowsAutomatic checks that package client executes idempotent writes exactly once
+// across an automatic failover and a switchover. The client is configured only from one node's
+// file, uses TLS, and is limited by its user's ACL.
 //
 // Faults: P1 (SIGKILL of the active with automatic failover under package client), R6
 func TestClientFollowsAutomatic(t *testing.T) {
@@ -78,7 +79,8 @@ func TestClientFollowsAutomatic(t *testing.T) {
 		if len(o.Addrs) != 2 || o.Addrs[1] != c.Node("a").TCP || len(o.Sentinels) != 1 || o.Name != "test" {
 			t.Fatalf("the configuration says %+v", o)
 		}
-		// All nodes are on this host: over TCP alone, so that everything is encrypted. The Sentinel endpoints say where the active is.
+		// All nodes are local, so force TCP to encrypt all traffic. The Sentinel endpoints locate
+		// the active.
 		o.Addrs, o.Sentinels = []string{c.Node("a").TCP}, nil
 		for _, n := range c.Nodes() {
 			o.Sentinels = append(o.Sentinels, n.Guide)
@@ -166,7 +168,7 @@ func TestClientFollowsAutomatic(t *testing.T) {
 			t.Errorf("n%d is %v (%v), want %s", i, got, err, want)
 		}
 	}
-	// A node that shows a certificate of nobody whom the client believes is not talked to.
+	// The client must reject a node whose certificate it does not trust.
 	o := client.Options{Addrs: []string{active.TCP}, TLS: &tls.Config{MinVersion: tls.VersionTLS12}, User: "counter", Password: "c0unt", Timeout: time.Second}
 	cl2, err := client.New(o)
 	if err != nil {
@@ -174,7 +176,7 @@ func TestClientFollowsAutomatic(t *testing.T) {
 	}
 	defer cl2.Close()
 	var unknown x509.UnknownAuthorityError
-	cluster.Until(t, limit, func() error { // the second may be over before the handshake is
+	cluster.Until(t, limit, func() error { // the timeout may expire before the handshake ends
 		_, err := cl2.Read(context.Background(), "GET", "n0")
 		if !errors.Is(err, client.ErrNoActive) {
 			t.Fatalf("an authority that is not believed: %v", err)
@@ -186,8 +188,9 @@ func TestClientFollowsAutomatic(t *testing.T) {
 	})
 }
 
-// TestForwardAutomatic: a client on the socket of a standby keeps its one connection while the active is killed and another node takes over by itself, is told of at most one unknown
-// outcome, and while the group is handed over sees nothing at all. Package client is content with such a socket alone.
+// TestForwardAutomatic checks that a client on a standby's socket keeps its connection across an
+// automatic failover, with at most one unknown outcome, and sees no error during a switchover.
+// Package client also works with only such a socket.
 //
 // Faults: P1 (SIGKILL of the active under forwarded writes with automatic failover)
 func TestForwardAutomatic(t *testing.T) {

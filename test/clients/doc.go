@@ -1,3 +1,4 @@
-// Package clients runs unmodified Redis clients of several languages, what is built on them, and our own client against real nodes: they follow a SIGKILL with a promotion and a
-// switchover through the Sentinel API, and applications on a local socket go on over both.
+// Package clients tests unmodified Redis clients in several languages, libraries built on them, and
+// package client against real nodes. Clients must follow failovers and switchovers through the
+// Sentinel API, and applications on a local socket must keep working across both.
 package clients

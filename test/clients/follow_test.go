@@ -20,7 +20,7 @@ import (
 	"repld/test/cluster"
 )
 
-// counter is what one client has seen of the counter that it increments, one increment after the other.
+// counter tracks the replies to one client's sequential increments.
 type counter struct {
 	mu     sync.Mutex
 	acked  int64 // increments that were answered
@@ -58,10 +58,10 @@ func (c *counter) state() (acked int64, wrong string, errs map[string]int) {
 	return c.acked, c.wrong, all
 }
 
-// counters are those of several clients, by name.
+// counters maps client names to their counters.
 type counters map[string]*counter
 
-// progress returns when each has gone on.
+// progress waits until every client has made progress.
 func (all counters) progress(t *testing.T, after string) {
 	t.Helper()
 	const more = 10
@@ -82,7 +82,7 @@ func (all counters) progress(t *testing.T, after string) {
 	t.Logf("after %s all of %d clients went on within %s", after, len(all), time.Since(began).Round(time.Millisecond))
 }
 
-// report fails the test for what went wrong, and returns how many steps were answered.
+// report fails the test on any wrong reply and returns each client's number of acked increments.
 func (all counters) report(t *testing.T) map[string]int64 {
 	t.Helper()
 	steps := map[string]int64{}
@@ -97,8 +97,9 @@ func (all counters) report(t *testing.T) map[string]int64 {
 	return steps
 }
 
-// TestFollow holds that unmodified clients of the Redis world follow a switchover and a SIGKILL of the active, with a failover that nobody orders, through the Sentinel API, by themselves:
-// each of them goes on after each of the two, and no increment that one of them was told of is missing.
+// TestFollow checks that unmodified Redis clients follow a switchover and an automatic failover
+// through the Sentinel API. Each client must make progress after both, and no acked increment may
+// be lost.
 //
 // Faults: P1 (SIGKILL of the active under go-redis, redis-py, ioredis, node-redis and rueidis)
 func TestFollow(t *testing.T) {
@@ -138,7 +139,8 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// follower starts a client that increments key through Sentinel, and returns what stops it.
+// clientStarter starts a client that increments key through Sentinel, and returns a function that
+// stops it.
 type follower func(t *testing.T, c *cluster.Cluster, key string, n *counter) (stop func())
 
 func sentinels(c *cluster.Cluster) (addrs []string) {

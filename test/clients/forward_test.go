@@ -16,7 +16,8 @@ import (
 	"repld/test/cluster"
 )
 
-// local is a client on the socket of one node that never reconnects: one connection, no retries.
+// pinnedClient returns a client with a single connection to a node's socket. It never reconnects or
+// retries.
 func local(n *cluster.Node) (*redis.Client, *redis.Conn) {
 	r := redis.NewClient(&redis.Options{Network: "unix", Addr: n.Socket, MaxRetries: -1, PoolSize: 1, ReadTimeout: 2 * time.Minute, DisableIdentity: true})
 	return r, r.Conn()
@@ -29,7 +30,8 @@ type worker struct {
 	err  error
 }
 
-// step increments, appends to a list of what was done, within a transaction each third time, and reads back: the order of a connection is kept.
+// step increments a counter and appends to a list, using a transaction every third time. It then
+// reads back to check that the connection's commands ran in order.
 func (w *worker) step(conn *redis.Conn, key string) error {
 	ctx := context.Background()
 	w.n++
@@ -74,8 +76,8 @@ func (w *worker) step(conn *redis.Conn, key string) error {
 	return nil
 }
 
-// TestForwardSwitchover holds that clients on local sockets of living nodes see no error at all while the group is handed over again and again under their load:
-// nothing is lost, nothing is done twice, and each connection's order is kept.
+// TestForwardSwitchover checks that clients on local sockets see no errors during repeated
+// switchovers. No write is lost or duplicated, and each connection's commands stay in order.
 func TestForwardSwitchover(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Forward: true})
 	active := c.Node("a")
@@ -160,8 +162,9 @@ func TestForwardSwitchover(t *testing.T) {
 	t.Logf("%d steps of %d clients over %d switchovers, no error", steps, len(workers), 2*rounds())
 }
 
-// TestForwardKill holds what a client on a standby's socket sees when the active is killed: it keeps its connection, is told -UNKNOWN at most for writes that were
-// in flight, and goes on with the next active. Nothing that it was told of is missing, nothing that is not unknown is done twice.
+// TestForwardKill checks that a client on a standby's socket keeps its connection when the active
+// is killed, gets -UNKNOWN only for in-flight writes, and continues on the next active. No acked
+// write is lost, and no write with a known outcome is duplicated.
 //
 // Faults: P1 (SIGKILL of the active under forwarded writes)
 func TestForwardKill(t *testing.T) {
@@ -238,8 +241,8 @@ func TestForwardKill(t *testing.T) {
 	t.Logf("%d answered, %d unknown", acked, unknown)
 }
 
-// TestForwardTransactions defines what a transaction is that spans a switch: queued before it, it is executed whole by the new active; with WATCH, EXEC answers nil as
-// if a key had changed, and the client tries again.
+// TestForwardTransactions checks transactions that span a switchover. The new active executes all
+// queued commands. With WATCH, EXEC returns nil as if a key had changed, and the client retries.
 func TestForwardTransactions(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, Forward: true})
 	a, b := c.Node("a"), c.Node("b")

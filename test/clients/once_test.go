@@ -13,8 +13,9 @@ import (
 	"repld/test/cluster"
 )
 
-// TestOnceOverKill holds that a write with an id is executed exactly once, although the active is killed again and again while it is on its way: each of many
-// counters ends at the number of increments that were asked for, and the answers of one counter are 1, 2, 3 …
+// TestIdempotentWritesSurviveKill checks that a write with an idempotency key executes exactly once
+// while the active is killed repeatedly. Each counter must return 1, 2, 3 and so on, and end at the
+// number of requested increments.
 //
 // Faults: R6 (INCR by id over SIGKILL of the active and a promotion), P1
 func TestOnceOverKill(t *testing.T) {

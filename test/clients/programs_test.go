@@ -22,7 +22,9 @@ import (
 // interpreter is Debian's Python, which has Debian's packages.
 const interpreter = "/usr/bin/python3"
 
-// programs are made once for all tests: the JavaScript clients, in the versions that js/package-lock.json pins, and the Go program in tools/bench/clients, which is another module, so that its clients are no dependencies of ours.
+// programs are built once for all tests: the JavaScript clients pinned in js/package-lock.json, and
+// the Go program in tools/bench/clients. The latter is a separate module, so that repld does not
+// depend on its client libraries.
 var programs struct {
 	dir        string // set by TestMain
 	js, golang made
@@ -39,7 +41,7 @@ func missing(t *testing.T, format string, args ...any) {
 	t.Run("missing client", func(t *testing.T) { testenv.Missing(t, "clients", format, args...) })
 }
 
-// installed reports whether a program ends well; else a client is left out.
+// installed reports whether a command succeeds. If it does not, the client is skipped.
 func installed(t *testing.T, program string, args ...string) bool {
 	t.Helper()
 	err := quiet(exec.Command(program, args...))
@@ -49,7 +51,7 @@ func installed(t *testing.T, program string, args ...string) bool {
 	return err == nil
 }
 
-// npm returns how a program in js is started, nil without npm.
+// npm returns the command line for a program in js/, or nil if npm is missing.
 func npm(t *testing.T, file string) []string {
 	t.Helper()
 	dir, js := filepath.Join(programs.dir, "js"), &programs.js
@@ -69,7 +71,8 @@ func npm(t *testing.T, file string) []string {
 	return []string{"node", filepath.Join(dir, file)}
 }
 
-// golang returns how the Go program is started for a library, nil without the modules that it needs.
+// golang returns the command line of the Go program for a library, or nil if its modules are
+// missing.
 func golang(t *testing.T, library string) []string {
 	t.Helper()
 	path, program := filepath.Join(programs.dir, "clients"), &programs.golang
@@ -92,7 +95,8 @@ func quiet(cmd *exec.Cmd) error {
 	return nil
 }
 
-// startProgram starts a client. What it prints is read by read, its errors are kept in the cluster's folder. stop closes its standard input, asks it to end and waits for that.
+// startProgram starts a client, passes its stdout to read and saves its stderr in the cluster's
+// directory. The stop function closes stdin, sends SIGTERM and waits for the exit.
 func startProgram(t *testing.T, c *cluster.Cluster, name string, argv []string, read func(io.Reader)) (in io.Writer, stop func()) {
 	t.Helper()
 	notes, err := os.Create(filepath.Join(c.Dir, name+".txt"))
@@ -122,13 +126,14 @@ func startProgram(t *testing.T, c *cluster.Cluster, name string, argv []string, 
 		late := time.AfterFunc(20*time.Second, func() { _ = cmd.Process.Kill() })
 		defer late.Stop()
 		<-done
-		_ = cmd.Wait() // what it did is checked by what it told
+		_ = cmd.Wait() // only the program's output is checked
 	})
 	t.Cleanup(stop)
 	return pipe, stop
 }
 
-// forwarding starts a cluster with automatic failover, and returns a node on whose socket applications may be while it is a standby and while it is the active.
+// startForwardingCluster starts a cluster with automatic failover. Applications can use the socket
+// of home whether that node is a standby or the active.
 func forwarding(t *testing.T) (c *cluster.Cluster, home *cluster.Node) {
 	t.Helper()
 	c = cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Forward: true, Failover: "  backoff: 0s\n"})
@@ -136,7 +141,8 @@ func forwarding(t *testing.T) (c *cluster.Cluster, home *cluster.Node) {
 	return c, c.Others(active.Name)[0]
 }
 
-// overFailovers calls progress at the start, after each SIGKILL of the active and after each switchover. The node home, on whose socket applications are, is never killed; nil: there is none.
+// overFailovers calls progress at the start, after each SIGKILL of the active and after each
+// switchover. It never kills home, the node that applications connect to, which may be nil.
 func overFailovers(t *testing.T, c *cluster.Cluster, home *cluster.Node, progress func(after string)) {
 	t.Helper()
 	progress("the start")

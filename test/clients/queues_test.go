@@ -17,18 +17,19 @@ import (
 	"repld/test/cluster"
 )
 
-// jobQueue is a library's queue. Its programs tell of each job with a line "added N" when the library has acknowledged it, "failed N REASON" when it has not, and "done N" when it is worked on.
+// jobQueue tracks one library's job queue. Its programs print "added N" when the library acks job
+// N, "failed N REASON" when it does not, and "done N" when the job runs.
 type jobQueue struct {
 	mu       sync.Mutex
-	in       io.Writer // numbers of jobs to add, one a line
+	in       io.Writer // takes job numbers to enqueue, one per line
 	asked    int
 	answered int
 	waiting  map[int]bool // acknowledged, not done
-	done     map[int]int  // how often
+	done     map[int]int  // number of runs per job
 	failed   map[string]int
 }
 
-// ahead is how many jobs wait at most.
+// maxPendingJobs limits the number of waiting jobs.
 const ahead = 30
 
 func (q *jobQueue) told(word string, n int, reason string) {
@@ -50,11 +51,12 @@ func (q *jobQueue) told(word string, n int, reason string) {
 	q.ask()
 }
 
-// ask has the next job added, unless the last one is not answered, or too many wait.
+// requestJob enqueues the next job, unless the previous request is unanswered or too many jobs are
+// waiting.
 func (q *jobQueue) ask() {
 	if q.in != nil && q.asked == q.answered && len(q.waiting) < ahead {
 		q.asked++
-		fmt.Fprintln(q.in, q.asked) // a program that has ended answers nothing more: that is seen
+		fmt.Fprintln(q.in, q.asked) // a dead program is detected by its missing reply
 	}
 }
 
@@ -74,7 +76,7 @@ func (q *jobQueue) count() int {
 	return len(q.done)
 }
 
-// begin has jobs added by the program whose standard input is in, stop has no more added.
+// begin starts enqueuing jobs through the program whose stdin is in, until stop is called.
 func (q *jobQueue) begin(in io.Writer) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -88,7 +90,7 @@ func (q *jobQueue) stop() {
 	q.in = nil
 }
 
-// left is an error while jobs that were acknowledged are not done, or the last one is not answered.
+// checkDrained returns an error while acked jobs are pending or the last request is unanswered.
 func (q *jobQueue) left() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -108,7 +110,8 @@ func (q *jobQueue) String() string {
 	return fmt.Sprintf("%d jobs done, %d of them again; not added: %v", len(q.done), again, q.failed)
 }
 
-// queuePrograms are how each library's programs are started; the first of them adds jobs. What is not installed is left out.
+// queuePrograms returns the command lines for each installed library. A library's first program
+// enqueues the jobs.
 func queuePrograms(t *testing.T) map[string][][]string {
 	all := map[string][][]string{}
 	if argv := npm(t, "bullmq.cjs"); argv != nil {
@@ -126,8 +129,9 @@ func queuePrograms(t *testing.T) map[string][][]string {
 	return all
 }
 
-// TestJobQueues: queues of four languages, unmodified and with their defaults, on the socket of one node: each job whose enqueueing was acknowledged is done, although the active is killed, another one
-// takes over, and the group is handed over. All of them may do a job twice by design; that is only counted.
+// TestJobQueues runs unmodified job queues in four languages, with default settings, on one node's
+// socket. Every acked job must run despite a failover and a switchover. These libraries deliver at
+// least once, so duplicates are only counted.
 //
 // Faults: P1 (SIGKILL of the active under asynq, BullMQ, Celery and Sidekiq)
 func TestJobQueues(t *testing.T) {
@@ -162,7 +166,7 @@ func TestJobQueues(t *testing.T) {
 		q.stop()
 	}
 	for name, q := range queues {
-		cluster.MustConverge(t, 3*time.Minute, func() error { // asynq comes back to a job whose worker has gone after two minutes
+		cluster.MustConverge(t, 3*time.Minute, func() error { // asynq retries an abandoned job after two minutes
 			if err := q.left(); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}

@@ -19,8 +19,10 @@ import (
 	"repld/test/cluster"
 )
 
-// TestRepeatedPipelines: go-redis by default sends a whole pipeline again when its first reply is a refusal. Each node has a client that sends GET and INCR, and whose INCR
-// arrives at the worst moment. Over switchovers and a kill no increment is lost, and none is done twice unless its answer was lost (R1, R13, R17).
+// TestRepeatedPipelines covers go-redis's default of resending a whole pipeline when the first
+// reply is a retryable error. A client on each node pipelines GET and INCR, and the INCR arrives at
+// the worst moment. Across switchovers and a kill, no increment may be lost, and none may be
+// duplicated unless its reply was lost (R1, R13, R17).
 //
 // Faults: R8 (the rest of a refused pipeline arrives when the node has become active); P1 (SIGKILL of the active under go-redis with its default retries)
 func TestRepeatedPipelines(t *testing.T) {
@@ -69,19 +71,19 @@ func TestRepeatedPipelines(t *testing.T) {
 	}
 }
 
-// repeater increments a key of its own at one node, whatever role that has.
+// retryingClient increments its own key on one node, regardless of the node's role.
 type repeater struct {
 	ctx   context.Context
 	node  *cluster.Node
-	holds atomic.Bool  // an INCR waits behind a GET that was refused
+	holds atomic.Bool  // an INCR is held back after a refused GET
 	done  atomic.Int64 // pipelines that succeeded
-	lost  atomic.Int64 // INCRs that were sent, and whose connection ended without the answer
+	lost  atomic.Int64 // INCRs whose connection closed before the reply
 
-	least, most int64 // what the key may be; owned by run
+	least, most int64 // bounds on the key's value; owned by run
 }
 
 func (r *repeater) run(t *testing.T) {
-	rdb := redis.NewClient(&redis.Options{Addr: r.node.TCP, Dialer: r.dial, ReadTimeout: time.Minute}) // an INCR that it gave up would land among later ones
+	rdb := redis.NewClient(&redis.Options{Addr: r.node.TCP, Dialer: r.dial, ReadTimeout: time.Minute}) // a timed-out INCR could execute among later ones
 	defer rdb.Close()
 	for r.ctx.Err() == nil {
 		p := rdb.Pipeline()
@@ -126,12 +128,13 @@ func (r *repeater) awaitActive() {
 	}
 }
 
-// lateConn is a network that delivers the INCR of a pipeline after the GET is answered; if that was refused, only when the node is active.
+// delayingConn delivers a pipeline's INCR only after the GET is answered. If the GET was refused,
+// it also waits until the node is active.
 type lateConn struct {
 	net.Conn
 	in   *bufio.Reader
 	r    *repeater
-	sent bool // the INCR of the present pipeline
+	sent bool // the current pipeline's INCR has been sent
 }
 
 func (c *lateConn) Write(p []byte) (int, error) {
@@ -143,7 +146,7 @@ func (c *lateConn) Write(p []byte) (int, error) {
 	if n, err := c.Conn.Write(p[:at]); err != nil {
 		return n, err
 	}
-	_ = c.SetDeadline(time.Time{}) // the delay is not the client's to notice
+	_ = c.SetDeadline(time.Time{}) // hide the delay from the client
 	first, err := c.in.Peek(1)
 	if err != nil {
 		return at, err

@@ -22,7 +22,7 @@ import (
 
 const limit = 60 * time.Second
 
-// rounds is how often the active is killed or moved in each test.
+// rounds returns how many failovers or switchovers each test performs.
 func rounds() int {
 	if os.Getenv("NIGHTLY") == "1" {
 		return 20
@@ -30,7 +30,8 @@ func rounds() int {
 	return 1
 }
 
-// group starts three nodes with Sentinel endpoints and makes a the active, or, in automatic mode, waits for whoever is.
+// startSentinelCluster starts three nodes with Sentinel endpoints. It promotes a or, in automatic
+// mode, waits for an election.
 func group(t *testing.T, spec cluster.Spec) *cluster.Cluster {
 	t.Helper()
 	spec.Sentinel, spec.K = true, 1
@@ -56,7 +57,7 @@ func guide(t *testing.T, n *cluster.Node) *redis.SentinelClient {
 	return s
 }
 
-// waitAddr waits until a node's Sentinel endpoint names addr, "" for nobody.
+// waitAddr waits until a node's Sentinel endpoint reports addr as the active; "" means none.
 func waitAddr(t *testing.T, n *cluster.Node, addr string) {
 	t.Helper()
 	s := guide(t, n)
@@ -84,8 +85,9 @@ func switchover(t *testing.T, from, to *cluster.Node) {
 	})
 }
 
-// TestSentinelView holds that an endpoint names the active only under a live view of a majority: not when its node is cut off, and not when it stood still
-// while another one was promoted. Clients of the old active are disconnected once it knows.
+// TestSentinelView checks that an endpoint reports an active only while it is in contact with a
+// majority, and not when its node is isolated or was frozen during a promotion. The old active
+// disconnects its clients once it learns of the promotion.
 //
 // Faults: P3 (SIGSTOP of the active over a promotion), W1 (SIGSTOP of both standbys leaves the active alone)
 func TestSentinelView(t *testing.T) {
@@ -99,7 +101,8 @@ func TestSentinelView(t *testing.T) {
 	c.Node("c").Resume()
 	waitAddr(t, a, a.TCP)
 
-	// No go-redis here: it drops a connection at -READONLY by itself, and so cannot tell whether the node would have.
+	// Use a raw connection. go-redis disconnects on -READONLY, which would hide whether the node
+	// does.
 	conn, err := net.Dial("tcp", a.TCP)
 	if err != nil {
 		t.Fatal(err)
@@ -108,7 +111,7 @@ func TestSentinelView(t *testing.T) {
 	answers := bufio.NewReader(conn)
 	write := func() {
 		_ = conn.SetDeadline(time.Now().Add(limit))
-		_, _ = io.WriteString(conn, "SET k v\r\n") // the read tells of a connection that has ended
+		_, _ = io.WriteString(conn, "SET k v\r\n") // the read detects a closed connection
 	}
 	write()
 	if got, err := answers.ReadString('\n'); got != "+OK\r\n" {
@@ -145,7 +148,8 @@ func TestSentinelView(t *testing.T) {
 	}
 }
 
-// TestSwitchMaster holds the order of a switchover as clients see it: +switch-master comes from every endpoint, after the new active accepts writes.
+// TestSwitchMaster checks that every endpoint publishes +switch-master, and only after the new
+// active accepts writes.
 func TestSwitchMaster(t *testing.T) {
 	c := group(t, cluster.Spec{StandbyReads: true, Nodes: append(cluster.Hot("a", "b"), cluster.NodeSpec{Name: "c", Delay: time.Minute})})
 	a, b := c.Node("a"), c.Node("b")
@@ -177,7 +181,7 @@ func TestSwitchMaster(t *testing.T) {
 		return nil
 	})
 	for _, n := range c.Nodes() {
-		waitAddr(t, n, a.TCP) // whoever named the former active tells of the next one
+		waitAddr(t, n, a.TCP) // only an endpoint that reported the old active announces the new one
 	}
 	switchover(t, a, b)
 	want := strings.ReplaceAll("test "+a.TCP+" "+b.TCP, ":", " ")
@@ -188,7 +192,7 @@ func TestSwitchMaster(t *testing.T) {
 			if e.payload != want || seen[e.node] {
 				t.Fatalf("node %s published %q (again: %t), want %q once", e.node, e.payload, seen[e.node], want)
 			}
-			if len(seen) == 0 { // whoever follows the first publication may write at once
+			if len(seen) == 0 { // writes must succeed right after the first announcement
 				fresh := redis.NewClient(&redis.Options{Addr: b.TCP, MaxRetries: -1})
 				if err := fresh.Set(context.Background(), "k", "v", 0).Err(); err != nil {
 					t.Errorf("the new active refuses a write after +switch-master: %v", err)
@@ -205,8 +209,9 @@ func TestSwitchMaster(t *testing.T) {
 	}
 }
 
-// TestWitnessGuides: the Sentinel endpoint of a witness, which holds no data, names the active, follows a SIGKILL that leaves it alone with one data node, and publishes +switch-master; clients
-// of the witness alone find the new active.
+// TestWitnessServesSentinel checks that a witness's Sentinel endpoint reports the active and
+// publishes +switch-master after a kill that leaves one data node. Clients that know only the
+// witness must find the new active.
 //
 // Faults: P1 (SIGKILL of the active, two data nodes and a witness: what the witness tells clients)
 func TestWitnessGuides(t *testing.T) {

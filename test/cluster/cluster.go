@@ -1,4 +1,5 @@
-// Package cluster starts whole clusters for tests from one declarative Spec: as real processes of the real binaries, or in process.
+// Package cluster starts test clusters from a declarative Spec, either as processes of the real
+// binaries or in process.
 package cluster
 
 import (
@@ -25,33 +26,35 @@ type Spec struct {
 	Nodes        []NodeSpec
 	K            int                // sync k of every node
 	Automatic    bool               // failover.mode automatic, with a token store that the nodes share
-	Token        string             // section token in YAML's flow style, like {store: raft}; default: as Automatic says. Only for processes
-	Shrink       time.Duration      // sync.policy shrink after so long, 0 = the default; needs a token store that the nodes share. Only for processes
-	Failover     string             // more settings of the section failover, as YAML lines with two spaces before them; only for processes
-	Suspect      time.Duration      // heartbeat.suspect with Automatic; 0 = Patient, in benchmarks the default. Only for processes
-	Client       string             // more settings of the section client, as YAML lines with two spaces before them; only for processes
+	Token        string             // the token section in YAML flow style, such as {store: raft}; the default depends on Automatic (processes only)
+	Shrink       time.Duration      // sync.shrink_after, 0 = default; needs a shared token store (processes only)
+	Failover     string             // extra YAML lines for the failover section, indented by two spaces (processes only)
+	Suspect      time.Duration      // heartbeat.suspect with Automatic; 0 = LenientSuspect, or the default in benchmarks (processes only)
+	Client       string             // extra YAML lines for the client section, indented by two spaces (processes only)
 	StandbyReads bool               // standbys serve reads
-	SentinelTLS  string             // certificate of the Sentinel API, its key beside it: FILE.crt, FILE.key
+	SentinelTLS  string             // path of the Sentinel API's certificate, FILE.crt; the key must be in FILE.key
 	Sentinel     bool               // clients reach each node over TCP too, and each node serves the Sentinel API for the group "test"
 	Web          bool               // each node serves health and metrics over HTTP; only for processes
 	Forward      bool               // standbys forward the commands of clients on their sockets to the active
-	Segment      int64              // bytes of a log segment, 0 = 4 MiB, in benchmarks the default
+	Segment      int64              // log segment size in bytes; 0 = 4 MiB, or the default in benchmarks
 	Retain       int64              // log budget in bytes, 0 = default
 	Commit       time.Duration      // commit timeout, 0 = default
 	Stall        time.Duration      // stall limit, 0 = default
-	More         func(*Node) string // further lines of a node's file; only for processes
-	Group        string             // that the nodes stand for, where More lists no default one
-	Plain        bool               // nodes talk in plain text, for proxies that look into it; else TLS with certificates of the cluster's own
+	More         func(*Node) string // returns extra lines for a node's configuration (processes only)
+	Group        string             // the group to address if ExtraConfig lists no default group
+	Plain        bool               // disables TLS between nodes, for proxies that inspect the traffic
 }
 
-// Patient is a silence that no busy machine causes. Who is killed or stopped is known to be gone at once all the same.
+// LenientSuspect is a heartbeat timeout that a busy machine does not trigger. A node that is killed
+// or shut down is still detected immediately.
 const Patient = 4 * time.Second
 
 // NodeSpec declares a node.
 type NodeSpec struct {
 	Name  string
-	Delay time.Duration // lagged by so much, 0 = hot
-	// Witness: it holds no data; only for processes. MustPromote and the like are not for it.
+	Delay time.Duration // apply delay; 0 for a hot standby
+	// Witness makes the node a witness (processes only). Methods such as MustPromote do not apply
+	// to it.
 	Witness bool
 }
 
@@ -67,7 +70,7 @@ func Hot(names ...string) []NodeSpec {
 	return all
 }
 
-// runner is how a node's life is driven.
+// runner starts, stops and pauses a node.
 type runner interface {
 	start() error
 	stop() error  // gracefully
@@ -77,7 +80,8 @@ type runner interface {
 	alive() bool
 }
 
-// Cluster is a running cluster below one folder; it is torn down with the test.
+// Cluster is a running cluster whose files are in one directory. It is torn down when the test
+// ends.
 type Cluster struct {
 	t     testing.TB
 	Spec  Spec
@@ -95,8 +99,8 @@ type Node struct {
 	TCP    string   // clients, with Spec.Sentinel
 	Guide  string   // its Sentinel API, with Spec.Sentinel
 	Web    string   // health and metrics, with Spec.Web
-	Listen string   // instead of Addr from its next start on, of which no other file knows
-	join   []string // it is in no file but its own
+	Listen string   // replaces Addr from the next start; other nodes' configurations do not list it
+	join   []string // addresses to join, for a node that no other configuration lists
 	group  string   // see Cluster.Group
 	admin  string
 	c      *Cluster
@@ -105,7 +109,7 @@ type Node struct {
 	client *redis.Client
 }
 
-// Processes starts each node as a process of the repld binary. The nodes start as standbys of nobody.
+// Processes starts each node as a process of the repld binary. All nodes start as standbys.
 func Processes(t testing.TB, spec Spec) *Cluster {
 	bin := Binary(t, "repld")
 	return start(t, spec, func(n *Node) runner { return &process{t: t, node: n, bin: bin} })
@@ -125,7 +129,7 @@ func start(t testing.TB, spec Spec, make func(*Node) runner) *Cluster {
 	}
 	if _, test := t.(*testing.T); test {
 		spec.Suspect = cmp.Or(spec.Suspect, Patient)
-		spec.Segment = cmp.Or(spec.Segment, 4<<20) // each node fills two with zeros as it starts, and the syncs of all other tests wait behind them
+		spec.Segment = cmp.Or(spec.Segment, 4<<20) // each node zero-fills two segments at startup, which delays the syncs of all other tests
 	}
 	c := &Cluster{t: t, Spec: spec, Dir: dir, nodes: map[string]*Node{}}
 	t.Cleanup(c.close)
@@ -171,7 +175,7 @@ func (n *Node) dial() *redis.Client {
 	return redis.NewClient(&redis.Options{Network: "unix", Addr: n.Socket, MaxRetries: -1, ReadTimeout: 30 * time.Second, DisableIdentity: true})
 }
 
-// tokenDir is where a cluster with Automatic has its token.
+// tokenDir returns the directory of the shared token store used with Spec.Automatic.
 func (c *Cluster) tokenDir() string { return filepath.Join(c.Dir, "token") }
 
 // WaitActive waits until one node, not among those given, is active at an epoch above epoch, and returns it.
@@ -330,7 +334,7 @@ func (n *Node) must(what string, err error) {
 	}
 }
 
-// Redis is a real client on the node's socket that does not retry by itself.
+// Redis returns a go-redis client for the node's socket, with retries disabled.
 func (n *Node) Redis() *redis.Client { return n.client }
 
 // Admin is a client of the node's admin API.
@@ -347,7 +351,7 @@ func (n *Node) Config() string { return filepath.Join(n.c.Dir, n.Name+".yml") }
 // AdminSocket is the path of the admin API's socket.
 func (n *Node) AdminSocket() string { return n.admin }
 
-// Status is what the node says of itself.
+// Status returns the node's local status.
 func (n *Node) Status() (admin.NodeStatus, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -363,7 +367,7 @@ func (n *Node) Status() (admin.NodeStatus, error) {
 	return c.Nodes[0], nil
 }
 
-// Promote promotes the node and returns how it came out.
+// Promote promotes the node and returns the result.
 func (n *Node) Promote(req admin.PromoteRequest) (admin.PromoteResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
 	defer cancel()
@@ -383,7 +387,8 @@ func (n *Node) MustPromote() admin.PromoteResult {
 	return r
 }
 
-// MustSwitchover has the active hand over to a node, "" for the best one, which is refused until that has caught up.
+// MustSwitchover switches over from this node to the named one, or to the best standby if to is "".
+// It retries until the target has caught up.
 func (n *Node) MustSwitchover(to string) {
 	n.c.t.Helper()
 	a := n.Admin()
@@ -398,7 +403,8 @@ func (n *Node) MustSwitchover(to string) {
 	})
 }
 
-// WaitSync waits until the active promises so many further copies: while a set is shrunk to none, nobody may take over (R5).
+// WaitSync waits until the active requires k standby acks per commit. While k has shrunk to 0, no
+// standby may take over (R5).
 func (n *Node) WaitSync(k int) {
 	n.c.t.Helper()
 	Until(n.c.t, time.Minute, func() error {
@@ -428,7 +434,7 @@ func (n *Node) WaitCaughtUp(active *Node, limit time.Duration) {
 	})
 }
 
-// Verify has the cluster prove that its copies agree.
+// Verify runs a consistency check and fails the test if the replicas differ.
 func (n *Node) Verify() admin.VerifyResult {
 	n.c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 90*time.Second)
@@ -443,7 +449,7 @@ func (n *Node) Verify() admin.VerifyResult {
 	return v
 }
 
-// FreeAddr returns a loopback address that nobody listens on just now.
+// FreeAddr returns a loopback address that is currently unused.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
 	l, err := freeport.Listen()

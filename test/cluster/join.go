@@ -10,7 +10,8 @@ import (
 	"repld/internal/operate/certs"
 )
 
-// Newcomer declares a process whose file has its name, its certificate, its sockets and the addresses of the nodes so far. It is not started.
+// JoiningNode declares a new node without starting it. Its configuration has only its name,
+// certificate and sockets, and the addresses of the existing nodes.
 func (c *Cluster) Newcomer(name string) *Node {
 	n := c.declare(NodeSpec{Name: name})
 	for _, o := range c.Others(name) {
@@ -25,16 +26,16 @@ func (c *Cluster) Newcomer(name string) *Node {
 	return n
 }
 
-// joining is the rest of such a file.
+// joinConfig returns the configuration lines specific to a joining node.
 func (n *Node) joining() string {
 	f := n.tls()
 	return fmt.Sprintf("join: [%s]\ntls: {ca: %s, cert: %s, key: %s}\nadmin: {socket: %s}\n", strings.Join(n.join, ", "), f.CA, f.Cert, f.Key, n.admin)
 }
 
-// GroupSocket is where Cluster.Group expects the clients of a group.
+// GroupSocket returns the client socket path that Cluster.Group expects for a group.
 func (n *Node) GroupSocket(group string) string { return filepath.Join(n.c.Dir, n.Name+"."+group) }
 
-// Group is the same processes, as the nodes of a group that Spec.More lists beside the default one.
+// Group returns a view of the same processes for an additional group listed in Spec.ExtraConfig.
 func (c *Cluster) Group(name string) *Cluster {
 	g := &Cluster{t: c.t, Spec: c.Spec, Dir: c.Dir, nodes: map[string]*Node{}, order: c.order}
 	for _, whole := range c.Nodes() {

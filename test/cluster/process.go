@@ -54,7 +54,7 @@ func (p *process) start() error {
 	return nil
 }
 
-// Upgrade has the node, a process, run another binary of repld from its next start on.
+// Upgrade sets the repld binary to use from the node's next start. The node must be a process.
 func (n *Node) Upgrade(bin string) { n.runner.(*process).bin = bin }
 
 func (p *process) alive() bool {
@@ -87,7 +87,8 @@ func (p *process) kill() error {
 	return err
 }
 
-// pause returns when the process stands still: until then it may answer what the test does next.
+// pause sends SIGSTOP and waits until the process has stopped, because it may still respond until
+// then.
 func (p *process) pause() error {
 	if err := p.signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -104,7 +105,7 @@ func (p *process) signal(s syscall.Signal) error {
 	return p.cmd.Process.Signal(s)
 }
 
-// config is the node's configuration file.
+// config returns the content of the node's configuration file.
 func (n *Node) config() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -201,7 +202,7 @@ func (n *Node) config() string {
 	return b.String()
 }
 
-// guide is the section sentinel.
+// sentinelConfig writes the sentinel section of the configuration.
 func (n *Node) guide(line func(format string, args ...any)) {
 	line("sentinel:\n  listen: %q", n.Guide)
 	if cert := n.c.Spec.SentinelTLS; cert != "" {

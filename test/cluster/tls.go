@@ -9,10 +9,11 @@ import (
 // secure reports whether the nodes talk TLS.
 func (c *Cluster) secure() bool { return !c.Spec.Plain && len(c.Spec.Nodes) > 1 }
 
-// TLSDir is the folder of the cluster's authority and certificates, as replctl certs makes it.
+// TLSDir returns the directory with the cluster's CA and certificates, laid out as by replctl
+// certs.
 func (c *Cluster) TLSDir() string { return filepath.Join(c.Dir, "tls") }
 
-// issue makes the authority and a certificate for each node.
+// issue creates the CA and a certificate for each node.
 func (c *Cluster) issue() error {
 	if _, err := certs.InitCA(certs.Request{Dir: c.TLSDir(), Cluster: "test"}); err != nil {
 		return err
@@ -25,7 +26,7 @@ func (c *Cluster) issue() error {
 	return nil
 }
 
-// tls are the node's files.
+// tls returns the paths of the node's TLS files.
 func (n *Node) tls() certs.Files {
 	dir := n.c.TLSDir()
 	return certs.Files{CA: filepath.Join(dir, certs.CACert), Cert: filepath.Join(dir, n.Name+".crt"), Key: filepath.Join(dir, n.Name+".key")}

@@ -14,13 +14,13 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Writers are concurrent clients that write as fast as they are answered, each to keys of its own, and remember what was acked. They move to another node
-// when told to.
+// Writers is a set of concurrent clients that each write their own keys as fast as possible and
+// record which writes were acked. Move redirects them to another node.
 type Writers struct {
 	t       testing.TB
 	c       *Cluster
 	target  atomic.Pointer[Node]
-	moved   sync.Cond // the target changed, or stop
+	moved   sync.Cond // signaled by Move and Stop
 	movedMu sync.Mutex
 	tookMu  sync.Mutex
 	stopped atomic.Bool
@@ -34,8 +34,8 @@ type writer struct {
 	next    int
 	unknown int
 	refused int
-	took    []time.Duration // since Percentile was asked; under Writers.tookMu
-	last    atomic.Int64    // acked in all
+	took    []time.Duration // since the last Percentile call; guarded by Writers.latencyMu
+	last    atomic.Int64    // total number of acked writes
 }
 
 // StartWriters starts n writers on node target.
@@ -78,7 +78,8 @@ func (w *Writers) Acked() int {
 	return n
 }
 
-// Troubles are how many writes were refused, and how many had an unknown outcome. It may be called once the writers are stopped.
+// Failures returns how many writes were refused and how many had an unknown outcome. Call it only
+// after Stop.
 func (w *Writers) Troubles() (refused, unknown int) {
 	for _, x := range w.all {
 		refused, unknown = refused+x.refused, unknown+x.unknown
@@ -86,7 +87,7 @@ func (w *Writers) Troubles() (refused, unknown int) {
 	return refused, unknown
 }
 
-// Percentile is of the times of the writes that were acked since it was called last.
+// Percentile returns the p-th percentile latency of the writes acked since the previous call.
 func (w *Writers) Percentile(p int) time.Duration {
 	all := []time.Duration{0}
 	w.tookMu.Lock()
@@ -98,7 +99,7 @@ func (w *Writers) Percentile(p int) time.Duration {
 	return all[(len(all)-1)*p/100]
 }
 
-// WaitAcked waits until more writes have been acked than before.
+// WaitAcked waits until the given number of additional writes has been acked.
 func (w *Writers) WaitAcked(more int, limit time.Duration) {
 	w.t.Helper()
 	from := w.Acked()
@@ -121,7 +122,7 @@ func (w *Writers) run(x *writer) {
 	}
 }
 
-// writeTo writes until an error other than a refusal that is sure to be one.
+// writeTo writes to node until a write fails, the target changes or the writers stop.
 func (w *Writers) writeTo(x *writer, node *Node, client *redis.Client) {
 	for !w.stopped.Load() && w.target.Load() == node {
 		n := x.next
@@ -139,13 +140,13 @@ func (w *Writers) writeTo(x *writer, node *Node, client *redis.Client) {
 			x.refused++
 			return
 		default:
-			x.unknown++ // the connection broke, or -UNKNOWN: it may or may not be there
+			x.unknown++ // broken connection or -UNKNOWN: the write may have executed
 			return
 		}
 	}
 }
 
-// await waits a little, or until the target is another one.
+// await waits briefly, or until the target changes.
 func (w *Writers) await(node *Node) {
 	wake := time.AfterFunc(5*time.Millisecond, func() {
 		w.movedMu.Lock()
@@ -160,7 +161,7 @@ func (w *Writers) await(node *Node) {
 	}
 }
 
-// Refused reports whether err says for sure that nothing was written.
+// Refused reports whether err guarantees that nothing was written.
 func Refused(err error) bool {
 	var r redis.Error
 	if !errors.As(err, &r) {

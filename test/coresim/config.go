@@ -24,21 +24,21 @@ type Config struct {
 	Shrink    bool   // the sync set is made smaller when members do not ack
 	Lagged    int    // node that applies late, -1 none
 	Slow      bool   // disks take up to 30 ms instead of 3
-	Loss      int    // messages lost, in 1000
-	Pace      Time   // between the writes of clients, on average
-	Patience  int    // bounds of the role machine, as 1/n of production's
-	Drift     int    // clocks of the nodes run by up to so much too fast or too slow, in 1000
-	Length    Time   // of the phase with faults
+	Loss      int    // messages dropped per 1000
+	Pace      Time   // mean time between client writes
+	Patience  int    // divides the role machine's production timeouts
+	Drift     int    // maximum clock drift, in parts per 1000
+	Length    Time   // duration of the fault phase
 	Leases    bool   // nodes exchange heartbeats, and the active answers reads under a lease (R14)
-	Elections bool   // and the nodes promote themselves
-	Preferred string // node that takes the activity back, "" for none
-	Confirmed bool   // the active has each read confirmed by a majority
+	Elections bool   // automatic failover; requires Leases
+	Preferred string // preferred active, "" for none
+	Confirmed bool   // a majority confirms each read
 	Events    []Event
-	Careless  bool // an emptied node is started again at once, whatever the others know
+	Careless  bool // restart a wiped node without waiting for the others to agree
 	Mutant    Mutant
 }
 
-// String is the option set in one line.
+// String formats the configuration on one line.
 func (c Config) String() string {
 	return fmt.Sprintf("seed %d: %d nodes, k %d, shared token %v, shrink %v, lagged %d, slow disks %v, loss %d/1000, a write every %d us, bounds 1/%d, drift %d/1000, leases %v, elections %v, preferred %q, confirmed reads %v, %d events, mutant %q",
 		c.Seed, c.Nodes, c.K, c.Shared, c.Shrink, c.Lagged, c.Slow, c.Loss, c.Pace, c.Patience, c.Drift, c.Leases, c.Elections, c.Preferred, c.Confirmed, len(c.Events), c.Mutant)
@@ -47,33 +47,34 @@ func (c Config) String() string {
 // Kind is what an Event does.
 type Kind string
 
-// Faults, and what persons do.
+// Faults and operator commands.
 const (
-	Crash      Kind = "crash"       // node loses power and is started again after For; what was not synced is lost as Arg says
+	Crash      Kind = "crash"       // power loss, with a restart after For; Arg selects how much unsynced data is lost
 	CrashWrite Kind = "crash-write" // power fails at the Arg-th operation on its epoch file
 	FailSync   Kind = "fail-sync"   // the next sync of its log fails (R10)
-	Pause      Kind = "pause"       // the process stands still for For
-	Cut        Kind = "cut"         // node hears nothing from peer for For; Arg 1: nor peer from node
-	Isolate    Kind = "isolate"     // node is cut off from all others, and Arg 1: from the token store, for For
+	Pause      Kind = "pause"       // the process is paused for For
+	Cut        Kind = "cut"         // the link between node and peer is cut one way for For, or both ways if Arg is 1
+	Isolate    Kind = "isolate"     // node is cut off from its peers for For, and from the token store if Arg is 1
 	CutStore   Kind = "cut-store"   // node does not reach the shared token store for For
-	StoreDown  Kind = "store-down"  // nobody does
-	Resets     Kind = "resets"      // the heartbeat links of node break, though nobody died
-	Maintain   Kind = "maintain"    // a person at node pauses failover; Arg 1 or 2: resumes it
+	StoreDown  Kind = "store-down"  // no node reaches the token store
+	Resets     Kind = "resets"      // node's heartbeat connections are reset
+	Maintain   Kind = "maintain"    // an operator pauses failover, or resumes it if Arg is 1 or 2
 	Noise      Kind = "noise"       // 1 of 8 messages is lost for For
 	Rot        Kind = "rot"         // crash, and the last frame of the log is damaged (R8)
 	Wipe       Kind = "wipe"        // crash, and the disk is lost (R11)
 	Copy       Kind = "copy"        // a copy of the node's disk is made
-	OldCopy    Kind = "old-copy"    // crash, and the disk is set back to the last copy
-	Trim       Kind = "trim"        // the log is cut at its beginning, whoever needs it
-	Promote    Kind = "promote"     // Arg: 0, or 1 + the k that the person names
-	Twice      Kind = "promote-two" // node and peer, at once
+	OldCopy    Kind = "old-copy"    // crash, and the last disk copy is restored
+	Trim       Kind = "trim"        // the log is trimmed even if a standby needs it
+	Promote    Kind = "promote"     // Arg is 0, or 1 + the requested k
+	Twice      Kind = "promote-two" // node and peer are promoted concurrently
 	Force      Kind = "force"       // promote with consent to data loss; Arg as for promote
-	Coup       Kind = "coup"        // node and all actives lose sight of each other for For, the others do not, and node is promoted
-	Switchover Kind = "switchover"  // from whoever is active to node
-	Demote     Kind = "demote"      // whoever is active
+	Coup       Kind = "coup"        // node is cut off from the actives only, for For, and is promoted
+	Switchover Kind = "switchover"  // from the current active to node
+	Demote     Kind = "demote"      // demotes the current active
 )
 
-// Event is one fault or one word of a person. Each stands for itself, so that any subset of them is a valid run.
+// Event is a fault or an operator command. Events are independent, so any subset of them is a valid
+// run.
 type Event struct {
 	At   Time
 	Kind Kind
@@ -83,18 +84,18 @@ type Event struct {
 	Arg  int
 }
 
-// String is the event in a few words.
+// String formats the event on one line.
 func (e Event) String() string {
 	return fmt.Sprintf("%9.3f ms %s node %s peer %s for %d ms arg %d", float64(e.At)/float64(ms), e.Kind, name(e.Node), name(e.Peer), e.For/ms, e.Arg)
 }
 
 func name(i int) string { return string(rune('a' + i)) }
 
-// Draw makes the configuration of a seed.
+// Draw generates the configuration for a seed.
 func Draw(seed uint64) Config {
 	r := rand.New(rand.NewPCG(seed, 0xc0))
 	c := Config{Seed: seed, Nodes: 1 + r.IntN(16), Lagged: -1, Shared: r.IntN(2) == 0, Slow: r.IntN(3) == 0, Patience: 1 + r.IntN(12)}
-	switch { // three nodes are what most have
+	switch { // three nodes are the most common setup
 	case c.Nodes > 10:
 		c.Nodes = 3
 	case c.Nodes > 6:
@@ -138,8 +139,8 @@ func Draw(seed uint64) Config {
 	return c
 }
 
-// DrawHarsh makes a configuration of a seed in which the active is deposed again and again, while standbys still hear it and their disks are slow: what goes wrong
-// between a promise and an append goes wrong here.
+// DrawHarsh generates a configuration in which the active is deposed repeatedly while standbys with
+// slow disks still receive its frames. It targets races between an epoch promise and an append.
 func DrawHarsh(seed uint64) Config {
 	c := Draw(seed)
 	r := rand.New(rand.NewPCG(seed, 0x4a))
@@ -149,8 +150,9 @@ func DrawHarsh(seed uint64) Config {
 	return c
 }
 
-// DrawLeases makes a configuration of a seed in which actives are cut off and deposed while they have a lease, voters are restarted meanwhile, clients read all the time, and
-// clocks drift as far as they may: what goes wrong with leases goes wrong here.
+// DrawLeases generates a configuration that targets lease bugs. Actives are isolated and deposed
+// while they hold a lease, voters restart, clients read constantly, and clocks drift by the maximum
+// allowed.
 func DrawLeases(seed uint64) Config {
 	c := Draw(seed)
 	r := rand.New(rand.NewPCG(seed, 0x1ea))
@@ -174,7 +176,8 @@ func (c *Config) harsh(r *rand.Rand) {
 	c.Events = draw(r, *c, kinds, 60+r.IntN(100))
 }
 
-// weights says how often each kind comes; the rare ones only in some seeds, so that most are held to the strictest rules.
+// weights returns the event kinds, each repeated according to its frequency. Rare kinds occur only
+// for some seeds, so that most runs are checked against the strictest rules.
 func weights(r *rand.Rand, c Config) []Kind {
 	var all []Kind
 	add := func(n int, k Kind) {
@@ -223,7 +226,7 @@ func weights(r *rand.Rand, c Config) []Kind {
 	return all
 }
 
-// draw makes events of the kinds, at a mean distance of pace ms.
+// drawEvents generates events of the given kinds, pace ms apart on average.
 func draw(r *rand.Rand, c Config, kinds []Kind, pace int) []Event {
 	var out []Event
 	for at := sc + Time(r.IntN(pace))*ms; at < c.Length; at += Time(1+r.IntN(2*pace)) * ms {
@@ -245,7 +248,7 @@ func draw(r *rand.Rand, c Config, kinds []Kind, pace int) []Event {
 	return out
 }
 
-// list writes events one a line.
+// formatEvents formats events one per line.
 func list(events []Event) string {
 	var b strings.Builder
 	for _, e := range events {

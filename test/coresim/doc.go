@@ -1,45 +1,74 @@
-// Package coresim is the deterministic simulation of whole clusters out of the pure cores: the machines that decide in production decide here, and everything
-// around them is a model that one seed drives. One goroutine, no clock, no I/O: a seed is a life, to the bit.
+// Package coresim is a deterministic cluster simulation. The production state machines make the
+// decisions, and everything around them is a model driven by one seed. It uses one goroutine, no
+// real clock and no I/O, so a seed reproduces a run exactly.
 //
-//	go test -tags integration ./test/coresim                          as many lives as fit in some seconds, the mutants, the same trace twice
-//	NIGHTLY=1 go test -tags integration -timeout 2h ./test/coresim    100,000 of them, and the mutants without knowing which seeds catch them
+//	# A few seconds of runs, the mutants and a determinism check:
+//	go test -tags integration ./test/coresim
+//	# 100,000 runs, and the mutants without their known seeds:
+//	NIGHTLY=1 go test -tags integration -timeout 2h ./test/coresim
+//	# One seed:
 //	REPLD_SEED=17 go test -tags integration ./test/coresim -run 'TestSeed$' -v
 //
-// A life has a phase with faults and with persons who promote, hand over, demote, at times twice at once and at times with consent to loss; then the faults end and
-// the cluster must become healthy within a bound, with a person's help. All the time package invariant watches.
+// A run starts with a fault phase, in which operators also promote, switch over and demote nodes,
+// sometimes concurrently and sometimes allowing data loss. Then the faults stop, and the cluster
+// must become healthy within a time limit, with an operator's help. Package invariant checks the
+// whole run.
 //
-// # What is production code
+// # Production code under test
 //
-//	failover.Machine, Decide   the role and the promotion rule, with the runner's bounds in ticks
-//	failover.Fence, Slots      on a model of one file that loses what was not synced, tears writes, and loses power between any two operations
-//	failover.Advance           in a model of the token store, shared by all or one a node
-//	replicate.CommitRule       what is committed, and how the sync set changes
-//	replicate.Progress         where a standby's stream begins
-//	failover.Detector          suspicion, elections, stepping down, hand-over to a preferred node, pauses (in half of the lives, as the next two)
-//	failover.Lease, Promise    until when an active answers reads, and what voters owe it (R14)
+//   - failover.Machine and Decide: roles and the promotion rule, with the runner's timeouts in
+//     ticks.
+//   - failover.Fence and StateFile, on a modeled file that loses unsynced data, tears writes and
+//     can lose power between any two operations.
+//   - failover.Advance, on a modeled token store that is either shared or per node.
+//   - replicate.CommitRule: what is committed, and how the sync set changes.
+//   - replicate.Progress: where a standby's stream starts.
+//   - failover.Detector: suspicion, elections, stepping down, switchover to a preferred node and
+//     maintenance pauses (in half of the runs).
+//   - failover.Lease and Promise: how long an active may serve reads, and what voters promise it
+//     (R14; in the same half of the runs).
 //
-// # What is modelled
+// # What is modeled
 //
-// In steps that other steps may come between, after the code they are named for: the runner and its jobs (runner.go), the host of a promotion (host.go), the log
-// writer, the applier and the sequencer (writer.go), both ends of a log stream (follow.go, rejoin.go, serve.go), the changes of the sync set (syncset.go), gossip and
-// what a higher epoch ends (proc.go), recovery of log, state and epoch (node.go), heartbeats and votes (voter.go), the lease of the active and the wait for older ones (lease.go). A log is a list of frames with a durable part; a state is a position; a snapshot
-// is a position that arrives later.
+// These parts are modeled on the production code, as steps that can interleave:
 //
-// The network delays, reorders, loses and doubles calls; streams keep their order and break, each direction by itself, and each end finds out by itself; links are cut one
-// way or both. Processes crash at any step, stand still, fail a sync; disks are lost, rot at the end of the log, or are set back to an older copy, one at a time.
-// In some lives machines stand still with all their clocks, or a firewall has a living node look dead (rare.go). In lives of their own one is set back together with its memory (revert.go).
-// The wall clock is no part of any decision here (R19), so there is none.
+//   - the runner and its jobs (runner.go) and the host of a promotion (host.go);
+//   - the log writer, applier and sequencer (writer.go);
+//   - both ends of a log stream (follow.go, rejoin.go, serve.go);
+//   - sync set changes (syncset.go);
+//   - gossip and the reaction to a higher epoch (proc.go);
+//   - recovery of the log, state and epoch (node.go);
+//   - heartbeats and votes (voter.go);
+//   - the active's lease and the wait for older leases (lease.go).
 //
-// # What is not
+// A log is a list of frames with a durable prefix. A state is a log position, and a snapshot is a
+// position that arrives after a delay.
 //
-// Bytes on disk and wire, and so damage other than at the end of a log (package wal's own tests); the state's content; witnesses, the agent that carries heartbeats, expiry, digests, retention's choice of
-// what to trim, the pause guard, WAIT; clients that retry; the wiring of internal/node itself, whose order of steps is copied here by hand: tests with real nodes
-// have to show that it is the same.
+// The network delays, reorders, drops and duplicates calls. Streams stay in order, but each
+// direction can break separately, and each end detects that separately. Links are cut in one or
+// both directions. Processes crash at any step, pause, or fail a sync. One disk at a time is lost,
+// corrupted at the end of the log, or restored from an older copy. In some runs a machine freezes
+// together with its clocks, or a firewall makes a live node look dead (rare.go). Dedicated runs
+// roll a machine back together with its memory (revert.go). There is no wall clock, because no
+// decision depends on one (R19).
 //
-// # What a person has to know
+// # What is not modeled
 //
-// Some lives are outside of what the rules promise, and are taken for what they are: a promotion that counted a disk which was set back to an older copy (Excused), a
-// cluster in which only consent leads on although nothing was lost (Stuck), a standby that comes back only in the next epoch (Nudged). Stats counts them. Reads under a lease are not judged once a lease could not
-// be what it seems: a clock stood still, or a living node was taken for dead. Confirmed reads are, after a standstill. An emptied node is
-// started only when the others are up and agree on an epoch; TestCareless shows why.
+// The model has no bytes on disk or on the wire, and therefore no corruption except at the end of a
+// log (see the tests of package wal). It also omits the content of the state, witnesses, the
+// heartbeat transport, expiry, digests, the retention policy, the pause guard, WAIT and client
+// retries. The order of steps in internal/node is copied here manually, so tests with real nodes
+// must show that the two agree.
+//
+// # Interpreting results
+//
+// Some runs fall outside the guarantees and are only counted in Stats: a promotion that counted a
+// disk restored from an older copy (Excused), a cluster that can continue only by allowing data
+// loss although nothing was lost (Stuck), and a standby that rejoins only in the next epoch
+// (Nudged).
+//
+// Lease reads are no longer checked once an assumption of the lease has been broken, that is, a
+// clock stopped or a live node was considered dead. Confirmed reads are still checked after a clock
+// stops. A wiped node is started only when the others are up and agree on an epoch; TestCareless
+// shows why.
 package coresim

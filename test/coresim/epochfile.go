@@ -12,25 +12,26 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// errPower is what a file operation returns in the middle of which the node lost power.
+// errPower is returned by a file operation during which the node lost power.
 var errPower = errors.New("power failed")
 
-// half is where the second slot begins; failover keeps its slots that far apart.
+// slotSize is the offset of the second slot, as in package failover.
 const half = 64 << 10
 
-// epochFile is the one file that failover.Slots keeps, as a disk holds it: what is written and what is synced differ until Sync, and a crash keeps an
-// arbitrary part of the difference. It is stored as two halves, without the zeros behind their content.
+// epochFile models the file of failover.StateFile on disk. The written and synced contents differ
+// until Sync, and a crash keeps an arbitrary part of the difference. The two slots are stored
+// without trailing zeros.
 type epochFile struct {
-	named   bool // it has its name: a crash while it is made leaves nothing
+	named   bool // the directory entry is durable; an earlier crash leaves no file
 	written [2][]byte
 	synced  [2][]byte
 	lies    bool // mutant: Sync reports success and syncs nothing
 
 	fuse int    // power fails at the n-th operation from now; 0 never
-	blow func() // what happens then
+	blow func() // called when power fails
 }
 
-// crash leaves of each half that is not synced the old content, the new one, or a mix.
+// crash leaves each unsynced slot with its old content, its new content or a mix of both.
 func (f *epochFile) crash(rng *rand.Rand) {
 	for i := range f.written {
 		if bytes.Equal(f.written[i], f.synced[i]) {
@@ -70,7 +71,8 @@ func (f *epochFile) op() error {
 	return errPower
 }
 
-// epochFS is a vfs.FS that holds nothing but the epoch file. Only what Slots uses is there; the rest panics by the nil FS.
+// epochFS is a vfs.FS that contains only the epoch file. Methods that failover.StateFile does not
+// use panic on the nil embedded FS.
 type epochFS struct {
 	vfs.FS
 	f *epochFile
@@ -95,7 +97,7 @@ func (e epochFS) OpenReadWrite(string, vfs.DiskWriteCategory, ...vfs.OpenOption)
 
 func (e epochFS) Rename(string, string) error { return nil }
 
-// OpenDir is called to sync the file's name.
+// OpenDir is called to sync the file's directory entry.
 func (e epochFS) OpenDir(string) (vfs.File, error) { return handle{f: e.f, dir: true}, nil }
 
 // handle is an open file.
@@ -128,7 +130,7 @@ func (h handle) WriteAt(b []byte, off int64) (int, error) {
 func (f *epochFile) write(i int, b []byte) {
 	next := bytes.Clone(b)
 	if old := f.written[i]; len(old) > len(next) {
-		next = append(next, old[len(next):]...) // a shorter state leaves the rest of the longer one behind
+		next = append(next, old[len(next):]...) // a shorter write keeps the old tail
 	}
 	f.written[i] = bytes.TrimRight(next, "\x00")
 }

@@ -14,17 +14,17 @@ var (
 	errProtocol = errors.New("protocol")
 )
 
-// follower is node.follower: it keeps the log following a target, one stream at a time.
+// follower models the loop that replicates the log from a target node, one stream at a time.
 type follower struct {
 	target    string
-	current   *follow // the stream of the loop, until it has ended
-	receiving *follow // the newest stream, a fast-forward among them
-	old       *follow // was told to end last
+	current   *follow // the loop's stream, until it ends
+	receiving *follow // the newest stream, which may be a fast-forward
+	old       *follow // the most recently canceled stream
 	waking    bool
 	wait      Time
 }
 
-// to makes node the target; "" or this node itself mean nobody.
+// setTarget sets the node to follow. An empty name or this node's own name means none.
 func (f *follower) to(p *proc, node string) {
 	if node == p.n.name {
 		node = ""
@@ -53,7 +53,7 @@ func (f *follower) wake(p *proc, d Time) {
 	})
 }
 
-// once follows the target, unless a stream is still there.
+// connect opens a stream to the target, unless one is still open.
 func (f *follower) once(p *proc) {
 	if f.target == "" || f.current != nil {
 		return
@@ -81,12 +81,12 @@ func (f *follower) once(p *proc) {
 	}
 }
 
-// receiving reports whether the receiver is taken.
+// isSelf reports whether node is this node's name.
 func (p *proc) isSelf(node string) bool { return node == p.n.name }
 
 func (p *proc) receiving() bool { return p.follower.receiving != nil && !p.follower.receiving.over }
 
-// streamEnded is group.streamEnded.
+// streamEnded reacts to the error that ended a stream, as package group does.
 func (p *proc) streamEnded(err error) {
 	var stale *failover.StaleEpochError
 	if errors.As(err, &stale) {
@@ -97,7 +97,8 @@ func (p *proc) streamEnded(err error) {
 	}
 }
 
-// follow is the receiving end of a stream: replicate's follow in steps. While it is busy, with a sync or an install, messages wait.
+// receiver models the receiving end of a stream in package replicate. Messages queue while it is
+// busy with a sync or a snapshot install.
 type follow struct {
 	p       *proc
 	t       *stream
@@ -140,7 +141,7 @@ func (f *follow) hello() {
 	})
 }
 
-// cancel ends the stream: at once, or when what is going on has ended.
+// cancel ends the stream, after the current sync or install if there is one.
 func (f *follow) cancel() {
 	f.canceled = true
 	if !f.busy {
@@ -180,7 +181,7 @@ func (f *follow) pump() {
 	}
 }
 
-// fenced is an error when this node has seen a newer epoch (R3, R4).
+// checkEpoch returns an error if this node has seen a newer epoch (R3, R4).
 func (f *follow) fenced() error {
 	if f.p.s.mutant(IgnoreEpoch) {
 		return nil
@@ -281,7 +282,7 @@ func (f *follow) notice(m notice) error {
 	return nil
 }
 
-// frames appends m and what else has arrived with one sync.
+// appendFrames appends m and the frames queued after it with a single sync.
 func (f *follow) frames(m *frame) error {
 	p := f.p
 	batch := []*frame{m}
@@ -315,7 +316,7 @@ func (f *follow) frames(m *frame) error {
 	return nil
 }
 
-// appended follows the sync: the epoch is checked again before the ack (R3).
+// afterSync runs when the sync completes. It checks the epoch again before acking (R3).
 func (f *follow) appended(ok bool, last *frame) {
 	if !ok {
 		f.end(errFailed)
@@ -338,7 +339,8 @@ func (f *follow) appended(ok bool, last *frame) {
 	f.p.changed()
 }
 
-// progress becomes a voter when due, acks, and takes the committed LSN.
+// progress makes the node a voter once it has caught up, sends an ack and records the committed
+// LSN.
 func (f *follow) progress(committed wal.LSN) error {
 	p := f.p
 	durable := p.log().Durable()
@@ -363,7 +365,7 @@ func (f *follow) ack(durable wal.LSN) {
 	f.send(ack{epoch: f.epoch, durable: durable, sync: f.syncSeen, voter: p.fence.Voter()})
 }
 
-// arrived ends a fast-forward.
+// finishFastForward ends a fast-forward that has reached its target.
 func (f *follow) arrived(durable wal.Position) error {
 	if f.purpose != replicate.FastForward || durable.LSN < f.until.LSN {
 		return nil

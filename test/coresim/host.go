@@ -14,7 +14,7 @@ import (
 
 var errCanceled = errors.New("cancelled")
 
-// answer is group.answer.
+// surveyAnswer builds this node's response to a survey, as package group does.
 func (p *proc) answer() failover.Answer {
 	st := p.fence.State()
 	a := st.Answer(p.n.name)
@@ -41,14 +41,15 @@ func (p *proc) answer() failover.Answer {
 	return a
 }
 
-// answered tells the checker that this node speaks under its epoch (R3).
+// reportEpoch reports to the checker that this node has responded under its current epoch (R3).
 func (p *proc) answered() {
 	if e := p.fence.Epoch(); e > 0 {
 		p.s.check.Answered(p.n.name, p.n.disk.incarnation, e, p.fence.Holder())
 	}
 }
 
-// askAll asks every peer and goes on with all answers, its own among them, when each has answered or been given up.
+// askAll queries every peer. Once each has responded or timed out, it calls done with all answers,
+// including this node's.
 func (p *proc) askAll(what string, ask func(q *proc, r reply), done func([]failover.Answer)) {
 	peers := p.peers()
 	answers, left := make([]failover.Answer, len(peers)), len(peers)
@@ -84,7 +85,7 @@ func (p *proc) survey(a failover.Survey, done func(failover.Event)) {
 	})
 }
 
-// acquire is jobs.acquire: the token, then this node's own promise.
+// acquire models jobs.acquire: it takes the token and then persists this node's own promise.
 func (p *proc) acquire(a failover.AcquireToken, done func(failover.Event)) {
 	p.withToken("take token", a.Rev, &a.Record, func(_ failover.Record, err error) {
 		if err == nil {
@@ -103,7 +104,7 @@ func (p *proc) acquire(a failover.AcquireToken, done func(failover.Event)) {
 	})
 }
 
-// fencePeers is jobs.fence.
+// fencePeers models jobs.fence.
 func (p *proc) fencePeers(j *job, a failover.FencePeers, done func(failover.Event)) {
 	p.follower.to(p, "")
 	p.await(j, 0, p.follower.settled, func(ok bool) {
@@ -134,7 +135,8 @@ func (p *proc) fencePeers(j *job, a failover.FencePeers, done func(failover.Even
 	})
 }
 
-// grant is group.grant: when it answers, the promise is durable and nothing of an older epoch moves the log any more.
+// grant handles a fence request. When it replies, the promise is durable and no older epoch can
+// change the log.
 func (p *proc) grant(e wal.Epoch, candidate string, next wal.SyncSet, r reply) {
 	if p.s.mutant(UnsavedGrant) && e > p.fence.Epoch() {
 		a := p.answer()
@@ -187,7 +189,8 @@ func (p *proc) fastForward(j *job, a failover.FastForward, done func(failover.Ev
 	j.onCancel = f.cancel
 }
 
-// startEpoch is group.startEpoch: the writer, the commit rule, the epoch-start record.
+// startEpoch creates the writer and the commit rule and appends the epoch-start record, as package
+// group does.
 func (p *proc) startEpoch(j *job, a failover.StartEpoch, done func(failover.Event)) {
 	fail := func(err error) { done(failover.EpochStarted{Attempt: a.Attempt, Err: err}) }
 	start := a.Start
@@ -231,8 +234,9 @@ func (p *proc) startEpoch(j *job, a failover.StartEpoch, done func(failover.Even
 	})
 }
 
-// judge tells the checker what the promotion rests on: consent, and nodes that count. A disk that was set back to an older copy cannot be known as such; a promotion that
-// counts one is excused, as is one that counts a rotten log when nothing but that log was promised.
+// reportPromotion reports to the checker whether data loss was allowed and which nodes the
+// promotion counted. A disk restored from an older copy is undetectable, so a promotion that counts
+// one is excused. So is one that counts a corrupted log that was the only promised copy.
 func (p *proc) judge(start wal.EpochStart) {
 	s := p.s
 	if start.LostFrom > 0 {
@@ -254,7 +258,7 @@ func (p *proc) judge(start wal.EpochStart) {
 	}
 	for _, a := range p.runner.counted {
 		if !a.Voter {
-			continue // in doubt: counted only when all answered, and nobody is left who could know more (R8)
+			continue // a log in doubt counts only if all nodes answered, so none can know more (R8)
 		}
 		if d := s.byName(a.Node).disk; strconv.FormatUint(d.incarnation, 10) == a.Incarnation {
 			s.check.Counted(a.Node, fmt.Sprintf("epoch %d", start.Epoch), d.log)
@@ -318,7 +322,7 @@ func (p *proc) handOver(j *job, a failover.HandOver, done func(failover.Event)) 
 	})
 }
 
-// stopWriter is group.stopWriter: what is queued is still written.
+// stopWriter stops the writer after it has written the queued records, as package group does.
 func (p *proc) stopWriter(a failover.StopWriter, done func(failover.Event)) {
 	p.serving, p.commit.rule = 0, nil
 	w := p.writer

@@ -7,7 +7,7 @@ import (
 
 type lsn = wal.LSN
 
-// inject carries out one event. What has no sense at the moment is left out.
+// inject executes an event. It ignores events that do not apply in the current state.
 func (s *Sim) inject(e Event) {
 	if s.calm {
 		return
@@ -77,7 +77,7 @@ func (s *Sim) inject(e Event) {
 	}
 }
 
-// hit is a fault of one node.
+// injectNodeFault injects a fault into one node.
 func (s *Sim) hit(n *node, e Event) {
 	restart := true
 	switch e.Kind {
@@ -121,8 +121,9 @@ func (s *Sim) hit(n *node, e Event) {
 	}
 }
 
-// startEmpty starts a node whose disk was replaced once a person has seen that the others are up and obey one epoch. An empty node has forgotten what it promised; seeded by an
-// active that has lost its epoch without knowing, it would help that one to commit (see TestCareless).
+// startEmpty starts a wiped node once the others are up and agree on an epoch, as an operator must.
+// A wiped node has forgotten its promises, so it could help an active that is unaware of being
+// deposed to commit (see TestCareless).
 func (s *Sim) startEmpty(n *node, d Time) {
 	s.after(d, nil, func() {
 		if s.calm || s.agree(n) {
@@ -133,7 +134,7 @@ func (s *Sim) startEmpty(n *node, d Time) {
 	})
 }
 
-// agree reports whether all nodes but one are up and obey one epoch.
+// othersAgree reports whether all nodes except but are up and agree on the epoch.
 func (s *Sim) agree(but *node) bool {
 	var first *proc
 	for _, o := range s.nodes {
@@ -150,7 +151,7 @@ func (s *Sim) agree(but *node) bool {
 	return true
 }
 
-// sick reports whether a node other than n has lost something and not got it back.
+// otherNodeLacksData reports whether a node other than n has lost data and not yet recovered it.
 func (s *Sim) sick(n *node) bool {
 	for _, o := range s.nodes {
 		if o != n && (o.setBack || s.check.Owes(o.name)) {
@@ -167,7 +168,7 @@ func (s *Sim) cutStore(n int, d Time) {
 	s.cut(storeAt, n, d)
 }
 
-// command is a person's word.
+// command executes an operator command.
 func (s *Sim) command(n, peer *node, e Event) {
 	ignore := func(failover.Report) {}
 	o := failover.PromoteOptions{AllowDataLoss: e.Kind == Force}
@@ -201,7 +202,7 @@ func (s *Sim) command(n, peer *node, e Event) {
 	}
 }
 
-// switchover is switchover.Source.Run: from an active to a standby that is ready.
+// switchover models switchover.Source.Run, from an active to a ready standby.
 func (s *Sim) switchover(to *node) {
 	for _, a := range s.open() {
 		p := a.proc

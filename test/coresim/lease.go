@@ -2,14 +2,14 @@ package coresim
 
 import "repld/wal"
 
-// mayRead is readLease.live.
+// mayRead reports whether the read lease is valid.
 func (p *proc) mayRead() bool {
 	from, until := p.voter.lease.Span()
 	now := p.n.clock()
 	return from <= now && now < until
 }
 
-// syncSets is group.syncSets.
+// syncSets returns the current sync set and the pending one, if any.
 func (p *proc) syncSets() (sets []wal.SyncSet) {
 	if p.commit.rule == nil {
 		return nil
@@ -22,7 +22,7 @@ func (p *proc) syncSets() (sets []wal.SyncSet) {
 	return sets
 }
 
-// leaseTerms is group.leaseTerms.
+// configureLease updates the lease's voters and quorum rules, as package group does.
 func (p *proc) leaseTerms() {
 	if p.voter == nil {
 		return
@@ -31,7 +31,7 @@ func (p *proc) leaseTerms() {
 	p.voter.lease.Terms(p.majority(), p.syncSets(), p.n.clock())
 }
 
-// outlastOlder is leases.outlastOlder of package group: done is called when no older active can answer reads any more.
+// awaitOlderLeases calls done once no former active can still serve reads.
 func (p *proc) outlastOlder(j *job, done func(bool)) {
 	v := p.voter
 	if v == nil || p.s.mutant(NoOutlast) {
@@ -52,7 +52,7 @@ func (p *proc) outlastOlder(j *job, done func(bool)) {
 	})
 }
 
-// poll waits for what time brings about.
+// poll waits for a condition that depends on the passage of time.
 func (p *proc) poll(j *job, limit Time, ok func() bool, done func(bool)) {
 	began := p.s.now
 	var look func()
@@ -71,13 +71,13 @@ func (p *proc) poll(j *job, limit Time, ok func() bool, done func(bool)) {
 	look()
 }
 
-// read is a client's linearizable read, wherever the client believes the active to be.
+// read performs a linearizable read on the node that the client believes to be active.
 func (s *Sim) read(n *node) {
 	p := n.proc
 	if p == nil || p.voter == nil || !p.seq.open {
 		return
 	}
-	s.after(0, p, func() { // a process that stands still answers when it goes on
+	s.after(0, p, func() { // a paused process replies when it resumes
 		if !p.seq.open {
 			return
 		}
@@ -88,7 +88,7 @@ func (s *Sim) read(n *node) {
 			}
 			s.stats.Read++
 			switch {
-			case s.copies || s.deceived: // a disk that was set back has forgotten what it promised
+			case s.copies || s.deceived: // a restored disk has forgotten its promises
 			case !s.c.Confirmed:
 				s.check.Read(n.name, p.fence.Epoch(), p.applied.LSN)
 			case p.applied.LSN < acked && s.stats.Consented+s.stats.Excused == 0:

@@ -42,13 +42,14 @@ var (
 	errFailed   = errors.New("log has failed")
 )
 
-// simLog is a node's log: frames in order, of which the first durable ones survive a crash for sure. It is what package wal promises, reduced to frames.
+// simLog models the guarantees of package wal at the level of frames. Only frames[:durable] are
+// sure to survive a crash.
 type simLog struct {
 	start   wal.Position
-	epochs  []wal.Opening // beyond the start, too
+	epochs  []wal.Opening // includes epochs before start
 	frames  []*frame
 	durable int
-	claimed int  // mutant: what a sync that failed pretended
+	claimed int  // mutant: frames that a failed sync reported as durable
 	failed  bool // a sync failed: nothing more is written (R10)
 }
 
@@ -67,8 +68,8 @@ func (l *simLog) End() wal.Position { return l.endOf(len(l.frames)) }
 // Durable is the end of what is synced.
 func (l *simLog) Durable() wal.Position { return l.endOf(max(l.durable, l.claimed)) }
 
-// sync ends a sync of everything up to lsn. It reports false when the disk failed. After a failure that went unnoticed nothing becomes durable any more: what is behind
-// a hole is lost with it.
+// sync completes a sync up to lsn and reports whether it succeeded. After an unnoticed failure
+// nothing more becomes durable, because everything after a hole is lost too.
 func (l *simLog) sync(p *proc, lsn wal.LSN) bool {
 	switch {
 	case p.n.failSync:
@@ -113,7 +114,7 @@ func (l *simLog) has(p wal.Position) bool {
 	return err == nil && at == p
 }
 
-// after returns the frame behind p, nil if p is the end.
+// after returns the frame after p, or nil if p is the end.
 func (l *simLog) after(p wal.Position) (*frame, error) {
 	at, err := l.PositionAt(p.LSN)
 	if err != nil {
@@ -171,12 +172,12 @@ func (l *simLog) append(f *frame) error {
 	return nil
 }
 
-// history is wal.Log.Epochs.
+// history models wal.Log.Epochs.
 func (l *simLog) history() wal.Epochs {
 	return wal.Epochs{End: l.Durable(), List: openings(l.epochs, l.Durable().LSN)}
 }
 
-// openings are those up to an LSN.
+// boundariesUpTo returns the epoch boundaries up to an LSN.
 func openings(all []wal.Opening, to wal.LSN) []wal.Opening {
 	n := len(all)
 	for n > 0 && all[n-1].First.LSN > to {
@@ -185,7 +186,7 @@ func openings(all []wal.Opening, to wal.LSN) []wal.Opening {
 	return all[:n:n]
 }
 
-// cut drops what is behind to, and returns it.
+// truncate removes and returns the frames after to.
 func (l *simLog) cut(to wal.LSN) []*frame {
 	n := l.upTo(to)
 	gone := append([]*frame(nil), l.frames[n:]...)
@@ -194,7 +195,7 @@ func (l *simLog) cut(to wal.LSN) []*frame {
 	return gone
 }
 
-// reset makes the log begin at to, in a history with these epochs, and returns what it held.
+// reset restarts the log at to with the given epoch history, and returns the removed frames.
 func (l *simLog) reset(to wal.Position, epochs []wal.Opening) []*frame {
 	gone := l.frames
 	l.epochs = openings(epochs, to.LSN)
@@ -202,7 +203,7 @@ func (l *simLog) reset(to wal.Position, epochs []wal.Opening) []*frame {
 	return gone
 }
 
-// trim drops what is not needed for anything behind to.
+// trim drops the durable frames that end at or before to.
 func (l *simLog) trim(to wal.LSN) {
 	n := min(l.upTo(to), l.durable)
 	if n == 0 {

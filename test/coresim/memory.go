@@ -6,8 +6,9 @@ import (
 	"unsafe"
 )
 
-// memory is a copy of everything that some pointers lead to. It is put back in place, as a hypervisor does it: so the steps that waited then, which are closures, find what they knew,
-// and the production machines need no method that copies them.
+// memorySnapshot is a copy of everything reachable from a set of pointers. It is restored in place,
+// as a hypervisor would do it. Pending steps, which are closures, therefore see their old state,
+// and the production state machines need no copy methods.
 type memory struct {
 	seen map[any]bool // pointers and maps
 	undo []func()
@@ -31,7 +32,7 @@ func (m *memory) walk(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		switch p := v.Interface(); p.(type) {
-		case *Sim, *node, *stream, *frame: // the world around the machine, and what never changes
+		case *Sim, *node, *stream, *frame: // outside the machine, or immutable
 		default:
 			if !v.IsNil() && !m.seen[p] {
 				m.seen[p] = true
@@ -62,7 +63,8 @@ func (m *memory) walk(v reflect.Value) {
 	}
 }
 
-// keep saves a variable. One that is unchanged is not written: all simulations of a process share some.
+// save records a variable. Restoring skips unchanged variables, because some are shared by all
+// simulations in the process.
 func (m *memory) keep(v reflect.Value) {
 	was := duplicate(v)
 	m.undo = append(m.undo, func() {

@@ -9,19 +9,20 @@ import (
 	"testing"
 )
 
-// leases are the mutants that only lives with leases catch.
+// leaseMutants are caught only by runs with leases.
 var leases = []Mutant{NoLease, NoOutlast, ResetIsProof, VoteForAll}
 
-// enough is how many seeds may pass before a mutant has to be caught.
+// maxSeeds is the number of seeds within which a mutant must be caught.
 const enough = 6000
 
-// known are seeds that catch the mutants which most seeds miss; they are tried first, to save time. When a change of the simulation makes one of them miss, the search
-// below finds another and says which.
+// knownSeeds catch the mutants that most seeds miss, and are tried first to save time. If one stops
+// working after a change, the test searches for another and logs it.
 var known = map[Mutant]uint64{
 	CommitOn: 2424, IgnoreEpoch: 1225, KeepWipedAcks: 1776, CountNonVoter: 364, SettleUnrecorded: 64, ForgetLease: 762,
 }
 
-// Each rule, broken on purpose, is found out: else the simulation shows nothing. With NIGHTLY=1 the known seeds are not used.
+// TestMutantsAreCaught checks that the simulation detects each deliberately broken rule. With
+// NIGHTLY=1 it does not use the known seeds.
 func TestMutantsAreCaught(t *testing.T) {
 	for _, m := range Mutants() {
 		t.Run(strings.ReplaceAll(string(m), " ", "-"), func(t *testing.T) {
@@ -44,7 +45,8 @@ func TestMutantsAreCaught(t *testing.T) {
 	}
 }
 
-// A run that failed is shrunk to few events that fail by the same rule, and the trace is short enough to read.
+// TestShrink checks that a failed run shrinks to a few events that violate the same rule, with a
+// readable trace.
 func TestShrink(t *testing.T) {
 	r := mutated(CutUnsaved, 4)
 	for seed := uint64(0); r.Err == nil && seed < enough; seed++ {
@@ -90,9 +92,11 @@ func mutated(m Mutant, seed uint64) Result {
 	return Run(c, 0)
 }
 
-// R2, R11: an empty node that is started while an active which has lost its epoch without knowing is the only one it meets, helps that one to commit: it has forgotten what it
-// promised to the new active. No node can tell; a person can, by looking first whether the others are up and agree. This test holds that the simulation sees the danger, and
-// that the care which all other lives take is enough.
+// TestCareless covers a limit of R2 and R11. A wiped node has forgotten its promise to the new
+// active, so if it reaches only a deposed active, it helps that one commit. No node can detect
+// this, but an operator can avoid it by first checking that the others are up and agree. The test
+// checks that the simulation finds the violation, and that this precaution, which all other runs
+// take, prevents it.
 func TestCareless(t *testing.T) {
 	c := Config{
 		Seed: 1, Nodes: 3, K: 1, Lagged: -1, Pace: 20 * ms, Patience: 4, Length: 8 * sc,
@@ -101,7 +105,7 @@ func TestCareless(t *testing.T) {
 			{At: 1050 * ms, Kind: Promote, Node: 1, Peer: 0}, // epoch 2, granted by c
 			{At: 2400 * ms, Kind: Cut, Node: 1, Peer: 2, For: 3 * sc, Arg: 1},
 			{At: 2400 * ms, Kind: Cut, Node: 1, Peer: 0, For: 3 * sc, Arg: 1},
-			{At: 2410 * ms, Kind: Wipe, Node: 2, Peer: 0, For: 100 * ms}, // meets a, who is active in epoch 1 still
+			{At: 2410 * ms, Kind: Wipe, Node: 2, Peer: 0, For: 100 * ms}, // reaches a, which is still active in epoch 1
 		},
 	}
 	for _, shared := range []bool{false, true} {

@@ -8,10 +8,10 @@ var (
 	errStreamDown = errors.New("stream broke")
 )
 
-// storeAt is the token store's place in the network, behind the nodes.
+// storeID is the token store's index in the network, after those of the nodes.
 const storeAt = 4
 
-// network says who hears whom.
+// network holds the current partitions and packet loss.
 type network struct {
 	cut   [storeAt + 1][storeAt + 1]Time // messages from i to j are lost until then
 	noise Time                           // 1 of 8 is lost until then
@@ -19,7 +19,7 @@ type network struct {
 
 func (s *Sim) reach(from, to int) bool { return s.net.cut[from][to] <= s.now }
 
-// lost decides about one message.
+// lost decides whether a message is dropped.
 func (s *Sim) lost(from, to int) bool {
 	if !s.reach(from, to) {
 		return true
@@ -30,7 +30,7 @@ func (s *Sim) lost(from, to int) bool {
 	return !s.calm && s.chance(s.c.Loss, 1000)
 }
 
-// delay is how long a message takes; now and then long enough to be overtaken.
+// delay returns a message's latency, which is sometimes long enough to reorder messages.
 func (s *Sim) delay() Time {
 	switch r := s.rng.IntN(100); {
 	case r < 2 && !s.calm:
@@ -44,7 +44,8 @@ func (s *Sim) delay() Time {
 // reply answers a call. It may be called later, once or not at all.
 type reply func(answer any, err error)
 
-// call asks node `to` something, as a call over HTTP does: one request, one answer or an error, never both. The request may arrive twice, or late.
+// call models an HTTP request to node `to`. The caller gets either one response or an error. The
+// request may arrive twice or late.
 func (p *proc) call(to int, what string, limit Time, ask func(q *proc, r reply), done func(answer any, err error)) {
 	s, over, connected := p.s, false, p.n.connected()
 	end := func(answer any, err error) {

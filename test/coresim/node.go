@@ -5,7 +5,7 @@ import (
 	"repld/wal"
 )
 
-// disk is what survives a process.
+// disk is the state that survives a process restart.
 type disk struct {
 	incarnation uint64 // 0: new
 	epoch       *epochFile
@@ -17,8 +17,8 @@ type disk struct {
 	seen        map[string]failover.Sighting
 	members     *failover.Members
 	doubt       bool         // a tail was cut that may have been durable (R8)
-	saved       int          // frames saved aside (R9)
-	aside       wal.Position // the most advanced end of them
+	saved       int          // number of quarantined frames (R9)
+	aside       wal.Position // highest end position of those frames
 }
 
 func newDisk() *disk {
@@ -37,28 +37,29 @@ type node struct {
 	id   int
 	name string
 
-	drift      Time // what its clock gains, in 1000
-	leaseDrift Time // of the clock of its leases
+	drift      Time // clock drift, in parts per 1000
+	leaseDrift Time // drift of the lease clock
 	disk       *disk
 	proc       *proc
 	paused     Time
-	lease      Time              // its configuration: how long a promise lasts
-	manual     bool              // and who promotes
-	frozen     bool              // its clocks stand still with it
-	missed     Time              // what they have missed
+	lease      Time              // configured lease duration
+	manual     bool              // configured for manual failover
+	frozen     bool              // paused together with its clocks
+	missed     Time              // time that the clocks lost while frozen
 	failSync   bool              // the next sync of the log fails
-	backup     *disk             // a copy made earlier
-	snapshot   *snapshot         // or one with its memory
-	gone       bool              // it was told that it was removed
-	since      *failover.Members // the terms with which it came back
+	backup     *disk             // an earlier copy of the disk
+	snapshot   *snapshot         // an earlier copy of disk and memory
+	gone       bool              // it has learned that it was removed
+	since      *failover.Members // the membership when it was added back
 
-	// What a god knows: the disk was set back, and lacks what it had up to owes.
+	// The remaining fields are known only to the simulator. rolledBack means that the disk has lost
+	// records up to missingUpTo.
 	setBack bool
 	owes    wal.LSN
-	reverts int       // how often with its memory
-	amnesic bool      // it was the active, and had written since
-	forgot  wal.Epoch // which it had promised by then
-	obeyed  wal.Epoch // when its last process ended
+	reverts int       // number of VM rollbacks
+	amnesic bool      // it had written as the active since the snapshot
+	forgot  wal.Epoch // the epoch it had promised before the rollback
+	obeyed  wal.Epoch // its epoch when its last process ended
 }
 
 func (s *Sim) addNode(id int) {
@@ -72,7 +73,8 @@ func (s *Sim) addNode(id int) {
 	s.nodes = append(s.nodes, n)
 }
 
-// crash ends the process. loss: 0 any part of what is not synced survives, 1 nothing of it, 2 all.
+// crash kills the process. loss selects how much unsynced data survives: 0 a random part, 1 none, 2
+// all.
 func (n *node) crash(loss int) {
 	p, d := n.proc, n.disk
 	if p == nil {
@@ -97,13 +99,13 @@ func (n *node) crash(loss int) {
 	}
 	if keep < len(d.log.frames) {
 		d.log.cut(d.log.endOf(keep).LSN)
-		// A write that was cut off in the middle cannot always be told from a damaged one.
+		// A torn write cannot always be distinguished from corruption.
 		d.doubt = d.doubt || n.s.rng.IntN(3) == 0
 	}
 	d.flush(n.s, p.applied)
 }
 
-// flush leaves of the state some prefix between what was flushed and what was applied.
+// flush moves the persisted state to a random position between the flushed and the applied one.
 func (d *disk) flush(s *Sim, applied wal.Position) {
 	from, to := d.log.upTo(d.state.LSN), d.log.upTo(applied.LSN)
 	if d.log.start.LSN > d.state.LSN || to <= from || s.rng.IntN(2) == 0 {
@@ -152,7 +154,8 @@ func (n *node) wipe() {
 	n.disk, n.setBack = newDisk(), false
 }
 
-// rot damages the last frame of a log; recovery cuts it, in doubt, unless the state proves that it was durable: then the node would not start.
+// corruptTail damages the last frame, which recovery then truncates, marking the log as in doubt.
+// It leaves a frame that the state proves durable, because the node would refuse to start.
 func (n *node) rot() {
 	n.crash(2)
 	d := n.disk

@@ -7,13 +7,15 @@ import (
 	"repld/failover"
 )
 
-// Remove is a person who removes a node while the cluster works. Whoever is active writes it down and goes on with it, step by step (failover.Members.Advance).
+// Remove is an operator command that removes a node from a running cluster. The active records the
+// change and advances it step by step (failover.Members.Advance).
 const Remove Kind = "remove"
 
-// Return is a person who has a removed node come back, with an empty disk.
+// Return is an operator command that adds a removed node back with an empty disk.
 const Return Kind = "return"
 
-// partings has one life in five with leases and a shared token lose nodes on purpose, down to one.
+// addRemovals adds node removals, down to a single node, to one in five runs that have leases and a
+// shared token.
 func (c *Config) partings() {
 	r := rand.New(rand.NewPCG(c.Seed, 0x9a27))
 	if !c.Leases || !c.Shared || c.Patience > 5 || r.IntN(5) > 0 {
@@ -24,13 +26,14 @@ func (c *Config) partings() {
 	}
 }
 
-// DrawPartings makes a configuration of a seed in which nodes leave while others are killed, cut off and deposed.
+// DrawRemovals generates a configuration in which nodes are removed while others are killed,
+// isolated and deposed.
 func DrawPartings(seed uint64) Config {
 	c := DrawLeases(seed)
 	r := rand.New(rand.NewPCG(seed, 0x9a28))
 	c.Nodes, c.Length, c.Shrink, c.K = 2+r.IntN(3), 8*sc, r.IntN(2) == 0, r.IntN(3)
 	c.K, c.Elections, c.Drift = min(c.K, c.Nodes-1), c.Nodes > 2 && r.IntN(3) > 0, 0
-	c.Patience = 1 + r.IntN(5) // a survey waits for a node that is gone for good
+	c.Patience = 1 + r.IntN(5) // a survey must have time to wait for a removed node
 	c.Events = draw(r, c, []Kind{Crash, Crash, Isolate, Isolate, Cut, Coup, Pause, Resets, Promote, Switchover, CutStore, CrashWrite, Wipe}, 200+r.IntN(600))
 	c.rare()
 	c.mixed()
@@ -61,7 +64,8 @@ func (p *proc) peers() (all []*node) {
 	return all
 }
 
-// remove is `replctl node remove`: refused when the others are not there, or while another node leaves.
+// remove models `replctl node remove`. It is refused if other nodes are unavailable or another
+// removal is in progress.
 func (s *Sim) remove(n *node) {
 	for _, a := range s.open() {
 		p, m := a.proc, a.disk.members
@@ -79,7 +83,7 @@ func (s *Sim) remove(n *node) {
 	}
 }
 
-// bringBack is `replctl node add`, and the start of the node.
+// addBack models `replctl node add` and then starts the node.
 func (s *Sim) bringBack(n *node) {
 	for _, a := range s.open() {
 		p, m := a.proc, a.disk.members
@@ -96,13 +100,13 @@ func (s *Sim) bringBack(n *node) {
 	}
 }
 
-// writesTerms reports whether this active wrote the terms that it knows.
+// ownsMembership reports whether this node is the active and wrote its current membership record.
 func (p *proc) writesTerms() bool {
 	m := p.n.disk.members
 	return p.seq.open && p.voter != nil && m.Holder == p.n.name && m.Epoch == p.fence.Epoch()
 }
 
-// spread is group.spread.
+// propagation returns how far the membership record has propagated, as package group does.
 func (p *proc) spread() failover.Spread {
 	m := p.n.disk.members
 	return failover.Spread{Sets: p.syncSets(), Filled: func(n string) bool { return n == p.n.name || p.streams(n) }, Apart: func(string) bool { return false }, Knows: func(node string) bool {
@@ -111,13 +115,13 @@ func (p *proc) spread() failover.Spread {
 	}}
 }
 
-// partings is group.partings: the active goes on with the node that leaves.
+// advanceRemoval makes the active take the next step of a membership change, as package group does.
 func (p *proc) partings() {
 	m := p.n.disk.members
 	if !p.writesTerms() {
 		return
 	}
-	if m.Leaves(p.n.name) { // it took over meanwhile, and hands over
+	if m.Leaves(p.n.name) { // the leaving node has become active and must switch over
 		for _, o := range p.peers() {
 			if p.streams(o.name) {
 				p.request(func(id uint64) failover.Event { return failover.SwitchoverRequested{ID: id, To: o.name} }, func(failover.Report) {})
@@ -151,7 +155,7 @@ func (p *proc) partings() {
 	})
 }
 
-// barrier writes the token once more: whoever read it before cannot take it any more.
+// barrier rewrites the token, so that a candidate that read it earlier can no longer acquire it.
 func (p *proc) barrier(done func(bool)) {
 	p.withToken("load token", 0, nil, func(rec tokenRecord, err error) {
 		if err != nil || rec.Epoch != p.fence.Epoch() || rec.Holder != p.n.name {
@@ -164,7 +168,8 @@ func (p *proc) barrier(done func(bool)) {
 	})
 }
 
-// refuses reports whether this node takes nothing from another one because that was removed. It tells it so, once the name is bound to no other disk.
+// refuses reports whether this node rejects a peer because the peer was removed. It also notifies
+// the peer, once its name is not bound to another disk.
 func (p *proc) refuses(from *proc) bool {
 	if !p.n.disk.members.IsOut(from.n.name) {
 		return false
@@ -175,7 +180,7 @@ func (p *proc) refuses(from *proc) bool {
 	return true
 }
 
-// dismissed ends a process that was told that its node is none of the cluster any more. It does not come back.
+// exitRemoved permanently stops a process that has learned of its node's removal.
 func (p *proc) dismissed() {
 	p.s.note(p.n, "removed")
 	p.n.gone = true

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Nodes are removed while others are killed, cut off, deposed and restarted (R1, R2, R5, R14, R16): REPLD_SEEDS lives, or as many as fit in some seconds. Afterwards those that are left are healthy, and no node is
-// half gone.
+// TestNodesLeave removes nodes while others are killed, isolated, deposed and restarted (R1, R2,
+// R5, R14, R16). Afterwards the remaining nodes must be healthy, with no removal half done. It runs
+// REPLD_SEEDS seeds, or as many as fit in a few seconds.
 func TestNodesLeave(t *testing.T) {
 	seeds, limit := number(t, "REPLD_SEEDS", 0), 3*time.Second
 	from, began := number(t, "REPLD_FROM", partings), time.Now()

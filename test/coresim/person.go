@@ -8,7 +8,7 @@ import (
 	"repld/replicate"
 )
 
-// clients write on whoever is open, and remember what was acked.
+// clients is the state of the simulated clients, which write to any node that accepts writes.
 type clients struct {
 	last bool // the final write of the liveness phase was acked
 }
@@ -31,7 +31,7 @@ func (s *Sim) clientWrites() {
 	}
 }
 
-// write has one record written by a client of n, if n is open.
+// write submits one record to n if n accepts writes.
 func (s *Sim) write(n *node, done func(error)) {
 	p := n.proc
 	if p == nil || !p.seq.open || n.paused > s.now {
@@ -53,16 +53,16 @@ func (s *Sim) write(n *node, done func(error)) {
 	}})
 }
 
-// person looks after the cluster: once at its beginning, and when the faults have stopped.
+// operator bootstraps the cluster and repairs it after the faults have stopped.
 type person struct {
-	waiting  bool // for the answer to a request
+	waiting  bool // a request is outstanding
 	attempts int
 	founding int
-	sick     Time // since when the cluster has an active and is not healthy
-	since    Time // nobody, or more than one, is active
+	sick     Time // since when the cluster has been unhealthy despite an active
+	since    Time // since when there has not been exactly one active
 }
 
-// ask has a person type something at a node.
+// promote requests a promotion of n, and reports whether n was running to receive it.
 func (s *Sim) promote(n *node, o failover.PromoteOptions, done func(failover.Report)) bool {
 	p := n.proc
 	if p == nil || n.paused > s.now {
@@ -78,7 +78,7 @@ func (s *Sim) promote(n *node, o failover.PromoteOptions, done func(failover.Rep
 	return true
 }
 
-// found makes the first node active.
+// bootstrap makes the first node active.
 func (s *Sim) found() {
 	w := &s.person
 	w.founding++
@@ -99,8 +99,9 @@ func (s *Sim) open() []*node {
 	return out
 }
 
-// attend is what a person does in the end: if there is no active, one node after the other is promoted, the most advanced first; with consent to loss only when there
-// was reason for loss.
+// operatorRepair acts as the operator after the faults have stopped. If there is no active, it
+// tries to promote each node, the most advanced first. It allows data loss only if there was a
+// cause for it.
 func (s *Sim) attend() {
 	if !s.calm || s.check.Err() != nil {
 		return
@@ -115,7 +116,7 @@ func (s *Sim) attend() {
 	}
 	patience := sc
 	if s.c.Elections {
-		patience = 20 * sc // they do it themselves
+		patience = 20 * sc // leave time for an election
 	}
 	if w.waiting || s.now-w.since < patience {
 		return
@@ -142,7 +143,7 @@ func (s *Sim) attend() {
 		o.AllowDataLoss, o.Bootstrap = true, true
 	}
 	if w.attempts >= 3*len(order) && s.check.End().LSN == 0 {
-		o.Bootstrap = true // an unfinished beginning: the token knows an epoch, nobody holds anything
+		o.Bootstrap = true // interrupted bootstrap: the token has an epoch, but no node has data
 	}
 	n := order[w.attempts%len(order)]
 	w.attempts++
@@ -153,8 +154,9 @@ func (s *Sim) attend() {
 	}
 }
 
-// unvoted reports whether a node's log does not count: no disk was lost, but its owner was cut off while it began the cluster's first epoch, or in the middle of a
-// fast-forward by snapshot. The rule may then refuse every promotion, and consent is the only way out.
+// hasNonVoter reports whether some node's log does not count in a promotion. This can happen
+// without disk loss, if the node was interrupted while starting the first epoch or during a
+// fast-forward by snapshot. Every promotion may then be refused unless data loss is allowed.
 func (s *Sim) unvoted() bool {
 	for _, n := range s.nodes {
 		if p := n.proc; p != nil && (!p.fence.Voter() || p.answer().Blank) {
@@ -164,7 +166,7 @@ func (s *Sim) unvoted() bool {
 	return false
 }
 
-// nudge is what a person does about a standby that does not come back although there is an active: a new epoch, by promoting another node.
+// forceNewEpoch promotes another node if a standby fails to rejoin although there is an active.
 func (s *Sim) nudge(active *node) {
 	w := &s.person
 	switch {
@@ -196,7 +198,8 @@ func watch(s *Sim, p *proc, w *person) {
 	})
 }
 
-// unhealthy says what is missing to health: one active, the configured sync set in force, and all nodes at one end: durable, committed and applied.
+// unhealthy returns why the cluster is unhealthy, or "". A healthy cluster has one active, the
+// configured sync set, and the same durable, committed and applied position on all nodes.
 func (s *Sim) unhealthy() string {
 	open := s.open()
 	if len(open) != 1 {
@@ -235,7 +238,7 @@ func (s *Sim) unhealthy() string {
 	return ""
 }
 
-// streams reports whether a standby is served and counts.
+// streams reports whether a standby is streaming from this node and its acks count.
 func (p *proc) streams(name string) bool {
 	for _, sv := range p.served {
 		if sv.peer.name == name && sv.counts && sv.progress.State() == replicate.StateStream {

@@ -9,7 +9,8 @@ import (
 	"repld/wal"
 )
 
-// proc is one life of a node's process: the production machines, and around them the parts of internal/node in plain steps.
+// proc is one run of a node's process: the production state machines plus a step-by-step model of
+// internal/node.
 type proc struct {
 	s    *Sim
 	n    *node
@@ -21,25 +22,25 @@ type proc struct {
 
 	commit  commit
 	conds   []*cond
-	serving wal.Epoch // in which followers are served
+	serving wal.Epoch // epoch in which this node serves standbys
 	writer  *writer
 	seq     sequencer
 	applied wal.Position
-	applier bool // a step of it is due
+	applier bool // an applier step is pending
 	rush    bool // ignore the delay of a lagged standby
 
 	follower follower
-	sync     wal.SyncSet // what followers are told
+	sync     wal.SyncSet // sync set announced to standbys
 	standbys map[string]*standby
 	served   []*served
 
 	voter *voter // nil without leases
 
-	doubt bool // of recovery
+	doubt bool // recovery truncated a tail that may have been durable
 	look  syncLook
 }
 
-// commit knows how far the log is committed; rule is nil unless this node decides.
+// commit tracks the committed LSN. rule is nil unless this node decides what is committed.
 type commit struct {
 	lsn  wal.LSN
 	rule *replicate.CommitRule
@@ -57,7 +58,7 @@ func (p *proc) names() []string { return p.n.disk.members.Present(p.n.configured
 
 func (p *proc) log() *simLog { return p.n.disk.log }
 
-// boot is what follows recovery.
+// boot starts the process after recovery.
 func (p *proc) boot() {
 	d := p.n.disk
 	p.applied = d.state
@@ -89,7 +90,7 @@ func (p *proc) boot() {
 	p.every(100*ms, p.lookAtSync)
 }
 
-// every repeats fn. A process that stood still finds one tick waiting.
+// every calls fn periodically. A paused process gets only one tick when it resumes.
 func (p *proc) every(d Time, fn func()) {
 	p.s.after(d, p, func() {
 		fn()
@@ -97,7 +98,7 @@ func (p *proc) every(d Time, fn func()) {
 	})
 }
 
-// must ends the process when its epoch file failed (R10).
+// must reports whether err is nil. It kills the process if the epoch file has failed (R10).
 func (p *proc) must(err error) bool {
 	if err == nil {
 		return true
@@ -119,7 +120,7 @@ func (p *proc) fatal() {
 	p.s.after(p.s.between(20*ms, 300*ms), nil, n.start)
 }
 
-// cond is somebody who waits for something that a change may bring about.
+// cond is a pending wait for a condition.
 type cond struct {
 	ok   func() bool
 	done func(bool)
@@ -148,7 +149,7 @@ func (p *proc) await(j *job, limit Time, ok func() bool, done func(bool)) {
 	}
 }
 
-// changed lets those who wait look again, as a step of its own.
+// changed schedules a step that re-evaluates all pending conditions.
 func (p *proc) changed() {
 	if len(p.conds) == 0 {
 		return
@@ -168,7 +169,8 @@ func (p *proc) changed() {
 	})
 }
 
-// epochRose is group.epochRose: called while the fence persists a higher epoch, before anybody is told of it (R3).
+// onHigherEpoch is called while the fence persists a higher epoch, before that epoch is announced
+// (R3).
 func (p *proc) epochRose(e wal.Epoch, holder string) {
 	p.s.note(p.n, "epoch "+holder, uint64(e))
 	p.s.stats.Epoch = max(p.s.stats.Epoch, e)
@@ -190,7 +192,7 @@ func (p *proc) epochRose(e wal.Epoch, holder string) {
 	p.changed()
 }
 
-// observe is group.observe: somebody named an epoch.
+// observe handles an epoch reported by another node, as package group does.
 func (p *proc) observe(o epochState) {
 	if o.epoch == 0 || o.holder == "" {
 		return
@@ -236,7 +238,7 @@ func (p *proc) otherHolder() string {
 	return ""
 }
 
-// setVoter is group.setVoter.
+// setVoter persists whether this node is a voter, and reports whether that succeeded.
 func (p *proc) setVoter(v bool) bool {
 	if v {
 		p.n.disk.doubt = false

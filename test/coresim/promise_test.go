@@ -4,26 +4,28 @@ package coresim
 
 import "testing"
 
-// forgotten is a life in which a node is killed right after it granted an epoch, restarts at once, and has forgotten whose heartbeats it acked before: the voter b, after which
-// the candidate c comes again; or the candidate c, after which b is promoted. The active a is cut off all the while.
+// forgottenPromiseConfig restarts a node right after it grants an epoch, so that it forgets whose
+// heartbeats it acked. Either voter b restarts and candidate c retries, or c restarts and b is
+// promoted. The active, a, is isolated throughout.
 func forgotten(seed uint64) Config {
 	c := Config{Seed: seed, Nodes: 3, K: 1, Lagged: -1, Shared: true, Leases: true, Elections: seed/2%2 == 0, Pace: 2 * ms, Patience: 4, Length: 2 * sc}
 	killed, next := 1, 2
 	if seed%2 == 0 {
 		killed, next = 2, 1
-		c.Events = append(c.Events, Event{At: 700 * ms, Kind: Cut, Node: 0, Peer: 1, For: 3 * sc, Arg: 1}) // a has the word of c alone
+		c.Events = append(c.Events, Event{At: 700 * ms, Kind: Cut, Node: 0, Peer: 1, For: 3 * sc, Arg: 1}) // a's lease depends on c alone
 	}
 	c.Events = append(c.Events,
 		Event{At: 1000 * ms, Kind: Isolate, Node: 0, Peer: 1, For: 2 * sc},
 		Event{At: 1005 * ms, Kind: Promote, Node: 2},
-		Event{At: 1006*ms + Time(seed/4)*500*us, Kind: Crash, Node: killed, For: 20 * ms}) // somewhere between the grant and the opening
+		Event{At: 1006*ms + Time(seed/4)*500*us, Kind: Crash, Node: killed, For: 20 * ms}) // between the grant and opening to clients
 	for i := range Time(8) {
 		c.Events = append(c.Events, Event{At: 1080*ms + i*40*ms, Kind: Promote, Node: next})
 	}
 	return c
 }
 
-// shortened is a life in which the only voter that acked the active a is given a shorter lease and starts again, just after a was cut off. Then b is promoted.
+// shortenedLeaseConfig isolates the active, a, restarts its only supporting voter with a shorter
+// lease, and then promotes b.
 func shortened(seed uint64) Config {
 	c := Config{Seed: seed, Nodes: 3, K: 1, Lagged: -1, Shared: true, Leases: true, Pace: 2 * ms, Patience: 4, Length: 2 * sc}
 	c.Events = []Event{
@@ -35,14 +37,16 @@ func shortened(seed uint64) Config {
 	return c
 }
 
-// mistaken is a life in which the active's links are reset, and b is promoted a moment later, which cannot reach the active: whoever takes the resets for a death opens while the active has its lease.
+// falseDeathConfig resets the active's links and then promotes b, which cannot reach it. If resets
+// were taken as proof of death, b would serve while the active still holds its lease.
 func mistaken(seed uint64) Config {
 	c := Config{Seed: seed, Nodes: 3, K: 1, Lagged: -1, Shared: true, Leases: true, Elections: seed%2 == 0, Pace: 2 * ms, Patience: 4, Length: 2 * sc}
 	c.Events = []Event{{At: 1000 * ms, Kind: Resets, Node: 0, Peer: 1}, {At: 1003*ms + Time(seed%40)*ms, Kind: Coup, Node: 1, Peer: 0, For: sc}}
 	return c
 }
 
-// R14: a candidate waits for the lease of that active all the same. (Found by DrawLeases' kind of life: see docs/faults.md.)
+// TestForgottenPromise checks that a candidate still waits for the old active's lease (R14). A
+// DrawLeases run found this bug; see docs/faults.md.
 func TestForgottenPromise(t *testing.T) {
 	read, promoted := 0, 0
 	for seed := range uint64(320) {

@@ -7,13 +7,13 @@ import (
 	"repld/failover"
 )
 
-// Faults that few machines ever meet, and after which a node believes what is not so.
+// Rare faults that leave a node with a false view of time or of its peers.
 const (
-	Freeze Kind = "freeze" // the machine stands still for For, and all its clocks with it, as a guest that its hypervisor stops
-	Reject Kind = "reject" // a firewall resets the heartbeat links of node and refuses new ones, though it lives: that looks like a death
+	Freeze Kind = "freeze" // the machine and its clocks stop for For, like a suspended VM
+	Reject Kind = "reject" // a firewall resets and refuses node's heartbeat connections, so it looks dead
 )
 
-// rare adds some of them to one life in five.
+// addRareFaults adds these faults to one in five runs with leases.
 func (c *Config) rare() {
 	r := rand.New(rand.NewPCG(c.Seed, 0x4a4e))
 	if !c.Leases || r.IntN(5) > 0 {
@@ -29,7 +29,7 @@ func (c *Config) rare() {
 	}
 }
 
-// freeze has the machine miss some time.
+// freeze stops the machine and its clocks for d.
 func (n *node) freeze(d Time) {
 	if n.proc == nil || n.paused > n.s.now {
 		return
@@ -40,7 +40,7 @@ func (n *node) freeze(d Time) {
 	n.missed += d
 }
 
-// thaw ends a standstill early: less time was missed.
+// thaw ends a pause early, and reduces the missed time accordingly.
 func (n *node) thaw() {
 	if n.frozen && n.paused > n.s.now {
 		n.missed -= n.paused - n.s.now
@@ -48,13 +48,13 @@ func (n *node) thaw() {
 	n.paused, n.frozen = 0, false
 }
 
-// reject has the others take a living node for dead.
+// reject makes a live node look dead to its peers.
 func (s *Sim) reject(n *node) {
 	if n.proc == nil {
 		return
 	}
 	s.stats.Rejected++
-	s.deceived = true // whoever follows opens at once, while the node has its lease: with a proof of death nobody waits for that
+	s.deceived = true // given proof of death, the successor does not wait for the lease to expire
 	for _, o := range s.nodes {
 		if p := o.proc; o != n && p != nil && p.voter != nil {
 			s.after(s.delay(), p, func() {
@@ -67,7 +67,7 @@ func (s *Sim) reject(n *node) {
 	}
 }
 
-// saw is sightings.heard: of one incarnation the most advanced position stays.
+// recordPosition keeps the highest position seen for a peer's incarnation.
 func (v *voter) saw(b failover.Beat) {
 	was := v.seen[b.Node]
 	if was.Incarnation != b.Inc || b.Position.Ahead(was.Position) {
@@ -75,10 +75,10 @@ func (v *voter) saw(b failover.Beat) {
 	}
 }
 
-// saveSeen is sightings.save.
+// saveSeen persists the observed peer positions.
 func (v *voter) saveSeen() { v.p.n.disk.seen = maps.Clone(v.seen) }
 
-// outseen reports whether an answer is of a disk that others remember to have held more.
+// behindObserved reports whether another node has seen the answering disk at a higher position.
 func outseen(a failover.Answer, all []failover.Answer) bool {
 	for _, o := range all {
 		if s, ok := o.Seen[a.Node]; ok && o.Node != a.Node && s.Incarnation == a.Incarnation && s.Position.Ahead(a.Position) && s.Position.Ahead(a.SetAside) {
@@ -88,7 +88,8 @@ func outseen(a failover.Answer, all []failover.Answer) bool {
 	return false
 }
 
-// confirmed is readLease.confirm: done is called once a majority has acked a heartbeat that was sent after now, false if that takes too long.
+// confirmRead calls done(true) once a majority has acked a heartbeat sent after this call, or
+// done(false) on timeout. Without Config.Confirmed it checks only the lease.
 func (p *proc) confirmed(done func(bool)) {
 	if !p.s.c.Confirmed {
 		done(p.mayRead())

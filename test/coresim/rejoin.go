@@ -7,7 +7,8 @@ import (
 	"repld/wal"
 )
 
-// begin makes our log end at the common position: nothing to do, or cut (R9), or ask for a snapshot (R15).
+// begin makes the log end at the common position, truncating it (R9) or requesting a snapshot (R15)
+// if necessary.
 func (f *follow) begin(m begin) error {
 	p := f.p
 	if m.revoke {
@@ -33,7 +34,8 @@ func (f *follow) begin(m begin) error {
 	return f.progress(0)
 }
 
-// cut saves and removes the suffix that the sender's history does not contain; true when the state holds some of it.
+// truncate saves and removes the suffix that the sender's history lacks. If part of it is already
+// applied, it requests a rebuild instead and returns true.
 func (f *follow) cut(to wal.Position) (rebuilding bool) {
 	p := f.p
 	p.commit.lsn = min(p.commit.lsn, to.LSN)
@@ -47,7 +49,8 @@ func (f *follow) cut(to wal.Position) (rebuilding bool) {
 	return false
 }
 
-// removed reports what left the log, how many of the frames, the last ones, were saved aside, and the snapshot that replaced them.
+// reportRemoved reports to the checker the removed frames, how many of the last ones were
+// quarantined, and the snapshot that replaced them.
 func (p *proc) removed(gone []*frame, saved int, by wal.Position) {
 	if p.s.mutant(CutUnsaved) {
 		saved = 0
@@ -76,7 +79,7 @@ func (f *follow) revoke(target wal.LSN) error {
 	return nil
 }
 
-// seed receives a snapshot and installs it: in two steps, between which a crash may fall.
+// seed stages and installs a snapshot. The node may crash between the two steps.
 func (f *follow) seed(m seed) error {
 	p := f.p
 	if m.at.Epoch > f.epoch {
@@ -92,7 +95,7 @@ func (f *follow) seed(m seed) error {
 			return
 		}
 		at := m.at
-		if f.known > 0 && at.LSN <= f.known && p.log().has(at) { // the state alone: the log stays, and the vote
+		if f.known > 0 && at.LSN <= f.known && p.log().has(at) { // replace only the state; keep the log and the vote
 			p.n.disk.state, p.applied = at, at
 			p.s.note(p.n, "state", uint64(at.LSN))
 			f.resume()
@@ -130,7 +133,8 @@ func (f *follow) resume() {
 	f.pump()
 }
 
-// replaceBy makes log and state begin at a snapshot; records behind known that the new history may not contain are saved (R9).
+// resetToSnapshot restarts the log and state at a snapshot. Records after known that the new
+// history may lack are saved (R9).
 func (p *proc) replaceBy(at wal.Position, known wal.LSN, epochs []wal.Opening) {
 	l, d := p.log(), p.n.disk
 	from := max(known, l.start.LSN)

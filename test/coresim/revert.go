@@ -10,19 +10,22 @@ import (
 	"repld/wal"
 )
 
-// A virtual machine is set back together with its memory. Its process goes on, and has forgotten what it wrote and promised since. All rules are held under that as under an older disk
-// (OldCopy), and no standby gives up a record for such an active. Two things are not prevented; a life ends where one of them happens, and is counted:
+// These events roll a virtual machine back together with its memory. The process continues, but has
+// forgotten its later writes and promises. All rules must hold as for OldCopy, and no standby may
+// discard a record in favor of such an active. Two outcomes cannot be prevented; they end the run
+// and are counted in Stats:
 //
-//	Forked    the active writes anew in its old epoch, and commits that alone, or sends it to a node that has no record which it lacks
-//	Perjured  a node acks in an epoch below one that it had promised
+//   - Forked: the active writes new records in its old epoch, and commits them alone or sends them
+//     to a node that has none of the forgotten records.
+//   - BrokenPromises: a node acks in an epoch below one that it had promised.
 const (
-	Snapshot Kind = "snapshot" // of the node's memory and disk, while no promotion or change of the sync set is under way there
-	Revert   Kind = "revert"   // to that snapshot; the machine goes on after For, with the clocks of then and without its connections
+	Snapshot Kind = "snapshot" // saves memory and disk, unless a promotion or sync set change is in progress
+	Revert   Kind = "revert"   // restores the snapshot; the machine resumes after For with its old clocks and no connections
 )
 
 var errUnpromised = errors.New("beyond what is promised")
 
-// DrawReverts makes a configuration of a seed in which one machine is set back with its memory, among some other faults.
+// DrawReverts generates a configuration with one VM rollback among other faults.
 func DrawReverts(seed uint64) Config {
 	r := rand.New(rand.NewPCG(seed, 0x5e7))
 	c := DrawLeases(seed)
@@ -34,18 +37,19 @@ func DrawReverts(seed uint64) Config {
 	return c
 }
 
-// snapshot is a machine as it was.
+// vmSnapshot is the saved state of a machine.
 type snapshot struct {
 	at, missed Time
 	proc       *proc
 	disk       *disk
 	memory     *memory
-	steps      []event // that waited
-	end        wal.LSN // of its log
+	steps      []event // steps that were pending
+	end        wal.LSN // end of the log
 	epoch      wal.Epoch
 }
 
-// takeSnapshot leaves out the moments in which the model keeps something in the variables of a closure, which cannot be copied.
+// takeSnapshot saves the machine's state. It does nothing while the model holds state in closure
+// variables, which cannot be copied.
 func (n *node) takeSnapshot() {
 	s, p := n.s, n.proc
 	if p == nil || n.paused > s.now || len(p.runner.jobs)+len(p.runner.waiting)+len(p.conds) > 0 || p.look.busy {
@@ -88,7 +92,7 @@ func (n *node) revert(down Time) {
 	n.lacks(had)
 }
 
-// loseStreams has a process that was set back find out that its peers know its connections no more.
+// loseStreams makes a rolled-back process discover that its connections are gone.
 func (p *proc) loseStreams() {
 	lose := func(t *stream, end int, then func()) {
 		t.closed[end] = true
@@ -102,13 +106,15 @@ func (p *proc) loseStreams() {
 	}
 }
 
-// connected returns what reports whether the connections that the node has now are still its own.
+// connected returns a function that reports whether the node's current connections are still valid,
+// that is, no rollback has happened since.
 func (n *node) connected() func() bool {
 	reverts := n.reverts
 	return func() bool { return n.reverts == reverts }
 }
 
-// forgot is replicate's served.forgot.
+// detectsRollback reports whether the standby's log shows that this node was rolled back, as the
+// sender in package replicate does.
 func (sv *served) forgot(next replicate.Action) bool {
 	p, end := sv.p, sv.hello.end
 	if sv.standby == nil {
@@ -117,7 +123,7 @@ func (sv *served) forgot(next replicate.Action) bool {
 	return sv.progress.Forgot(next, sv.epoch, sv.hadAcked)
 }
 
-// compare is Sender.Compare; it reports whether the process ends.
+// compare models Sender.Compare and reports whether the process exits.
 func (p *proc) compare(standby string, end wal.Position) bool {
 	return p.ackedIn(standby, end.Epoch) && replicate.Rewritten(p.log(), end) && p.endsAsSetBack(end)
 }
@@ -127,7 +133,8 @@ func (p *proc) ackedIn(standby string, epoch wal.Epoch) bool {
 	return b != nil && b.epoch == epoch && b.acked > 0
 }
 
-// endsAsSetBack is group.setBack, for a log of another node that ends at end.
+// exitOnRollback gives up the vote and restarts the process after a peer's log, ending at end, has
+// revealed a rollback.
 func (p *proc) endsAsSetBack(end wal.Position) bool {
 	if p.s.mutant(ServeSetBack) {
 		return false
@@ -137,20 +144,21 @@ func (p *proc) endsAsSetBack(end wal.Position) bool {
 	}
 	p.s.stats.FoundOut++
 	if p.setVoter(false) {
-		p.n.crash(2) // an orderly end
+		p.n.crash(2) // clean shutdown
 		p.s.after(p.s.between(20*ms, 300*ms), nil, p.n.start)
 	}
 	return true
 }
 
-// What an active is doing with a record.
+// Values for the commits parameter of forks.
 const (
 	sending    = false
 	committing = true
 )
 
-// forks reports whether an active that was set back lets a record up to lsn take effect that it wrote since, and ends the life then. If it had forgotten no record but only a later
-// epoch, it is a stale active like any other until it commits.
+// forks reports whether a rolled-back active is about to send or commit a record, up to lsn, that
+// it wrote after the rollback. If so, the run ends. An active that forgot only a later epoch, but
+// no records, is an ordinary stale active until it commits.
 func (p *proc) forks(lsn wal.LSN, commits bool) bool {
 	n, was := p.n, p.n.snapshot
 	if n.reverts == 0 || p != was.proc || p.serving != was.epoch || lsn <= was.end || !n.amnesic && !(commits && n.forgot > was.epoch) {
@@ -161,18 +169,21 @@ func (p *proc) forks(lsn wal.LSN, commits bool) bool {
 	return true
 }
 
-// wroteTwice reports whether the node was set back as the active of an epoch, and had forgotten records of it.
+// wroteTwice reports whether the node was rolled back as the active of epoch e and forgot records
+// of that epoch.
 func (n *node) wroteTwice(e wal.Epoch) bool { return n.amnesic && n.snapshot.epoch == e }
 
-// writtenTwice reports whether some of the frames may be those that an active wrote after it was set back. A node that is seeded goes by epochs to find what the history lacks
-// (wal.Epochs.Common), and keeps no copy of these. None of them was acked.
+// writtenTwice reports whether an active may have written any of the frames after a rollback. A
+// node being seeded finds the divergence by epoch (wal.Epochs.Common), so it does not save these
+// frames. None of them was acked.
 func (s *Sim) writtenTwice(frames []*frame) bool {
 	return slices.ContainsFunc(s.nodes, func(n *node) bool {
 		return slices.ContainsFunc(frames, func(f *frame) bool { return n.wroteTwice(f.epoch) && f.first > n.snapshot.end })
 	})
 }
 
-// acks notes what an ack in an epoch says of a node that was set back.
+// recordAck checks whether an ack from a rolled-back node breaks a promise or shows that it has
+// caught up.
 func (n *node) acks(epoch wal.Epoch, durable wal.LSN) {
 	switch {
 	case n.reverts == 0:

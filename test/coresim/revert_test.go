@@ -4,7 +4,7 @@ package coresim
 
 import "testing"
 
-// R1, R2, R5, R9, R11, R12: lives in which a machine is set back with its memory, 100 or REPLD_SEEDS of them.
+// TestReverts runs 100, or REPLD_SEEDS, simulations with a VM rollback (R1, R2, R5, R9, R11, R12).
 func TestReverts(t *testing.T) {
 	seeds := number(t, "REPLD_SEEDS", 100)
 	all, runs, failed := sweep(func(n uint64) (uint64, bool) { return reverts + n, n < seeds })
@@ -16,7 +16,7 @@ func TestReverts(t *testing.T) {
 	}
 }
 
-// setBack is a life in which the active a is set back by half a second, and nothing else happens.
+// rollbackConfig rolls the active, a, back by half a second and has no other faults.
 func setBack(seed uint64) Config {
 	c := Config{Seed: seed, Nodes: 2 + int(seed%2), K: 1, Lagged: -1, Shared: seed/2%2 == 0, Leases: true, Pace: 5 * ms, Patience: 4, Length: 3 * sc}
 	c.Elections = c.Shared && c.Nodes > 2
@@ -24,7 +24,8 @@ func setBack(seed uint64) Config {
 	return c
 }
 
-// R1: an active that is set back while its standbys follow costs no acknowledged write, and needs no consent.
+// R1: rolling back an active whose standbys are connected loses no acked write and needs no
+// operator consent.
 func TestRevertedActive(t *testing.T) {
 	var all Stats
 	for seed := range uint64(24) {
@@ -39,7 +40,8 @@ func TestRevertedActive(t *testing.T) {
 	}
 }
 
-// R3, the limit: a standby that is set back to before it granted an epoch acks the old active again, if it meets nobody who knows better.
+// A limit of R3: a standby rolled back to before it granted an epoch acks the old active again,
+// unless it reaches a node that knows the newer epoch.
 func TestRevertedPromise(t *testing.T) {
 	r := Run(Config{Seed: 1, Nodes: 3, K: 1, Lagged: -1, Pace: 20 * ms, Patience: 4, Length: 8 * sc, Events: []Event{
 		{At: 900 * ms, Kind: Snapshot, Node: 2},
@@ -53,12 +55,12 @@ func TestRevertedPromise(t *testing.T) {
 	}
 }
 
-// R9, R12: lives that once failed.
+// TestPinnedReverts replays seeds that once failed (R9, R12).
 func TestPinnedReverts(t *testing.T) {
 	for seed, reached := range map[uint64]func(Stats) int{
-		9000000295: func(s Stats) int { return s.Amnesic },  // the active hears of a later epoch of its own
-		9000000275: func(s Stats) int { return s.Unsaved },  // it is seeded, after it wrote in its epoch a second time
-		9000004443: func(s Stats) int { return s.FoundOut }, // its log has grown beyond that of a candidate, who would copy it
+		9000000295: func(s Stats) int { return s.Amnesic },  // the active learns of a later epoch that it held
+		9000000275: func(s Stats) int { return s.Unsaved },  // it is seeded after rewriting part of its epoch
+		9000004443: func(s Stats) int { return s.FoundOut }, // its log outgrows a candidate's, which would copy it
 		9000004552: func(s Stats) int { return s.FoundOut },
 	} {
 		if r := Run(life(seed), 0); r.Err != nil {
@@ -69,7 +71,8 @@ func TestPinnedReverts(t *testing.T) {
 	}
 }
 
-// R1, R5: an active that is set back and cut off writes on until its log is the longest, and steps down. Whoever is promoted then, no acknowledged write is lost.
+// R1, R5: a rolled-back, isolated active writes until its log is the longest and then steps down.
+// No acked write may be lost, whichever node is promoted next.
 func TestRevertedLogIsTheLongest(t *testing.T) {
 	for candidate := range 2 {
 		r := Run(Config{Seed: 1, Nodes: 2, K: 1, Lagged: -1, Shared: true, Pace: 10 * ms, Patience: 4, Length: 6 * sc, Events: []Event{

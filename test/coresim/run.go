@@ -12,13 +12,13 @@ import (
 type Result struct {
 	Config Config
 	Err    error    // the first violation
-	Hash   uint64   // of everything that happened
+	Hash   uint64   // hash of the whole trace
 	Trace  []string // the last lines, if they were asked for
 	Stats  Stats
 }
 
-// healthyWithin is how long, after the last fault, a cluster may take to become healthy with a person's help (R12, R15). Several promotions with their
-// bounds fit in.
+// healthyWithin is how long the cluster may take after the last fault to become healthy with an
+// operator's help (R12, R15). It allows for several promotions to time out.
 const healthyWithin = 150 * sc
 
 // Run runs a configuration. lines is how many lines of trace to keep, 0 for none, which is much faster.
@@ -49,7 +49,7 @@ func Run(c Config, lines int) Result {
 	return Result{Config: c, Err: s.check.Err(), Hash: s.trace.hash, Trace: s.trace.last(), Stats: s.stats}
 }
 
-// heal ends all faults and holds the liveness rule.
+// heal ends all faults and checks liveness.
 func (s *Sim) heal() {
 	s.calm = true
 	s.net = network{}
@@ -77,7 +77,7 @@ func (s *Sim) heal() {
 	s.stats.Healed = s.now - began
 }
 
-// finalWrite goes on until a write is acked by an otherwise healthy cluster.
+// finalWrite retries until an otherwise healthy cluster acks a write.
 func (s *Sim) finalWrite() {
 	if s.clients.last || s.check.Err() != nil {
 		return
@@ -91,7 +91,7 @@ func (s *Sim) finalWrite() {
 
 func (s *Sim) byName(name string) *node { return s.nodes[name[0]-'a'] }
 
-// Report says everything about a failed run: the options, the command that replays it, the events, the last lines of its trace.
+// Report describes a failed run: its options, replay command, events and last trace lines.
 func (r Result) Report() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%v\n%v\n", r.Err, r.Config)

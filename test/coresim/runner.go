@@ -7,27 +7,27 @@ import (
 	"repld/wal"
 )
 
-// runner is failover.Runner in steps: the loop that owns the machine, its inbox, and the jobs it starts.
+// runner models failover.Runner: the loop that owns the state machine, its inbox and its jobs.
 type runner struct {
 	lastID  uint64
 	waiting map[uint64]func(failover.Report)
 	higher  *failover.HigherEpochSeen
 	failed  *failover.StoreFailed
 	jobs    []*job
-	log     *job // holds the log
+	log     *job // the job that has exclusive use of the log
 	queue   []func()
 	exiting bool
-	counted []failover.Answer // whose logs counted in the last fence
+	counted []failover.Answer // answers whose logs counted in the last fence
 }
 
-// job is an action under way.
+// job is an action in progress.
 type job struct {
 	attempt  uint64
 	canceled bool
 	onCancel func()
 }
 
-// bound is Runner.bound with the default bounds, divided by the configuration's patience.
+// stageTimeout returns a stage's default timeout in ticks, divided by Config.TimeoutDivisor.
 func (p *proc) bound(stage string) int {
 	seconds := map[string]int{"survey": 5, "token": 10, "fence": 10, "fast-forward": 15, "epoch start": 15, "replay": 30, "drain": 10, "hand-over": 30,
 		"stop of the writer": 15}[stage]
@@ -41,7 +41,7 @@ func (p *proc) higherEpoch(e wal.Epoch, holder string) {
 	p.s.after(p.s.between(0, 300*us), p, p.stepUrgent)
 }
 
-// storeFailed is Runner.Failed.
+// storeFailed models Runner.Failed.
 func (p *proc) storeFailed(err error) {
 	if p.runner.failed == nil {
 		p.runner.failed = &failover.StoreFailed{Err: err}
@@ -89,7 +89,7 @@ func (p *proc) promote(o failover.PromoteOptions, done func(failover.Report)) {
 	})
 }
 
-// promoted looks at the plan that was carried out: what only consent, or a disk set back, could have hidden is no violation.
+// countPromotion records the outcome of a promotion in the statistics.
 func (p *proc) promoted(r failover.Report) {
 	switch {
 	case r.Err != nil:
@@ -100,7 +100,7 @@ func (p *proc) promoted(r failover.Report) {
 	}
 }
 
-// step is Runner.step.
+// step models Runner.step.
 func (p *proc) step(ev failover.Event) {
 	for _, a := range p.machine.Step(ev) {
 		if p.dead {
@@ -110,7 +110,7 @@ func (p *proc) step(ev failover.Event) {
 	}
 }
 
-// do carries out one action: at once, or as a job that answers with an event.
+// do executes an action, either immediately or as a job that completes with an event.
 func (p *proc) do(a failover.Action) {
 	if p.s.trace.on {
 		switch a.(type) {
@@ -165,7 +165,7 @@ func (p *proc) cancel(attempt uint64) {
 	}
 }
 
-// free runs fn as a job; it ends with its event.
+// startJob runs fn as a job, which ends when it delivers its event.
 func (p *proc) free(attempt uint64, fn func(j *job, done func(failover.Event))) {
 	j := &job{attempt: attempt}
 	p.runner.jobs = append(p.runner.jobs, j)
@@ -191,7 +191,7 @@ func (p *proc) forget(j *job) {
 	}
 }
 
-// onLog is free for jobs that touch the log: one at a time.
+// startLogJob is like startJob for jobs that use the log. They run one at a time.
 func (p *proc) onLog(attempt uint64, fn func(j *job, done func(failover.Event))) {
 	p.free(attempt, func(j *job, done func(failover.Event)) {
 		run := func() {
@@ -202,7 +202,7 @@ func (p *proc) onLog(attempt uint64, fn func(j *job, done func(failover.Event)))
 				}
 				done(ev)
 				if q := p.runner.queue; len(q) > 0 && p.runner.log == nil {
-					p.runner.queue, p.runner.log = q[1:], &job{} // its turn comes in a step of its own
+					p.runner.queue, p.runner.log = q[1:], &job{} // reserve the log; the next job runs as a separate step
 					p.s.after(0, p, q[0])
 				}
 			})
@@ -215,7 +215,7 @@ func (p *proc) onLog(attempt uint64, fn func(j *job, done func(failover.Event)))
 	})
 }
 
-// start is jobs.start.
+// start models jobs.start.
 func (p *proc) start(a failover.Action) {
 	switch a := a.(type) {
 	case failover.Survey:

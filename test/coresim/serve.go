@@ -7,7 +7,7 @@ import (
 	"repld/wal"
 )
 
-// standby is what outlives one stream of a standby: what it acked in this epoch (H2).
+// standby is the per-standby state that outlives a stream: what it acked in this epoch (H2).
 type standby struct {
 	incarnation uint64
 	epoch       wal.Epoch
@@ -16,7 +16,7 @@ type standby struct {
 	stream      *served
 }
 
-// served is the sending end of a stream: replicate's served in steps, around the production replicate.Progress.
+// senderStream models the sending end of a stream, using the production replicate.Progress.
 type served struct {
 	p        *proc
 	t        *stream
@@ -39,7 +39,7 @@ func (p *proc) acceptStream(t *stream, h hello) {
 	sv := &served{p: p, t: t, peer: t.ends[standbyEnd].n, hello: h, epoch: p.fence.Epoch(), progress: replicate.NewProgress(p.log())}
 	t.served = sv
 	if h.epoch > sv.epoch {
-		p.observe(epochState{epoch: h.epoch}) // it does not say who: gossip will
+		p.observe(epochState{epoch: h.epoch}) // the holder is learned later through gossip
 		sv.refuse("epoch here is lower")
 		return
 	}
@@ -59,12 +59,12 @@ func (p *proc) acceptStream(t *stream, h hello) {
 	sv.beat()
 }
 
-// mayServe is group.mayServe.
+// mayServe reports whether this node may serve a stream with the given purpose.
 func (p *proc) mayServe(purpose replicate.Purpose) bool {
 	return p.fence.Epoch() != 0 && (purpose != replicate.Follow || p.serving == p.fence.Epoch())
 }
 
-// join is Sender.follows: the newest stream of a standby is the one that may ack.
+// join registers the stream for its standby. Only a standby's newest stream may ack.
 func (sv *served) join() {
 	p, name := sv.p, sv.peer.name
 	b := p.standbys[name]
@@ -122,7 +122,7 @@ func (sv *served) fenced() bool {
 	return true
 }
 
-// act carries out what the progress machine wants.
+// act executes an action returned by replicate.Progress.
 func (sv *served) act(a replicate.Action, err error) {
 	if err != nil {
 		sv.p.s.say(sv.p.n, "stream to %s: %v", sv.peer.name, err)
@@ -150,7 +150,8 @@ func (sv *served) act(a replicate.Action, err error) {
 	}
 }
 
-// regress: the standby lacks records that it acked before in this epoch (H2).
+// checkRegression reports whether the standby lacks records that it acked earlier in this epoch,
+// and retracts its acks if so (H2).
 func (sv *served) regress(at wal.LSN) bool {
 	b := sv.standby
 	if b == nil || b.stream != sv || at >= b.acked {
@@ -200,7 +201,7 @@ func (sv *served) heartbeat() {
 	sv.send(heartbeat{epoch: sv.epoch, committed: c, end: end})
 }
 
-// pumpAll wakes all streams: there may be frames, a committed LSN or a sync set to tell.
+// pumpAll wakes all streams to send any new frames, committed LSN or sync set.
 func (p *proc) pumpAll() {
 	for _, sv := range p.served {
 		sv.pump()
@@ -220,7 +221,7 @@ func (sv *served) pump() {
 	})
 }
 
-// stream sends what waits.
+// stream sends everything that is pending.
 func (sv *served) stream() {
 	p := sv.p
 	for {
@@ -258,7 +259,7 @@ func (sv *served) stream() {
 	}
 }
 
-// take is a message of the standby.
+// receive handles a message from the standby.
 func (sv *served) take(msg any) {
 	if sv.over {
 		return
@@ -325,7 +326,7 @@ func (sv *served) acked(a ack) {
 	sv.p.changed()
 }
 
-// durableAt is group.durableAt.
+// durableAt returns the durable LSN last acked by a standby.
 func (p *proc) durableAt(standby string) wal.LSN {
 	for _, sv := range p.served {
 		if sv.peer.name == standby && sv.hello.purpose == replicate.Follow {

@@ -1,7 +1,8 @@
 package coresim
 
-// Shrink drops events from a failed run while it still fails by the same rule, first many at a time, then one by one, and returns the smallest that it found. It
-// runs at most budget times, and the last time with a trace of so many lines.
+// Shrink minimizes a failed run by dropping events, first in blocks and then singly, as long as the
+// same rule is violated. It tries at most budget runs, then reruns the smallest failure with a
+// trace of the given number of lines.
 func Shrink(r Result, budget, lines int) Result {
 	fails := func(events []Event) (Result, bool) {
 		budget--
@@ -29,7 +30,7 @@ func Shrink(r Result, budget, lines int) Result {
 	return Run(r.Config, lines)
 }
 
-// rule is the name before the colon.
+// rule returns the rule name that precedes the colon in err.
 func rule(err error) string {
 	text := err.Error()
 	for i := range len(text) {

@@ -23,15 +23,15 @@ type Sim struct {
 	check *invariant.Checker
 	trace trace
 	stats Stats
-	calm  bool // no more faults: the phase in which the cluster must become healthy
+	calm  bool // the cluster must now become healthy
 
-	records  uint64            // numbers contents of records
-	weak     bool              // fewer acks were asked for than configured at some time
-	copies   bool              // a disk was set back to an older copy at some time
-	hurt     bool              // a disk lost something, or a person consented to loss
-	deceived bool              // a lease was not what its holder or the voters took it for: reads are not judged
-	acked    wal.LSN           // highest that a client was told
-	firm     *failover.Members // the newest terms that enough nodes had when a node that leaves was gone on with
+	records  uint64            // counter that makes record contents unique
+	weak     bool              // k was below its configured value at some point
+	copies   bool              // a disk was restored from an older copy at some point
+	hurt     bool              // a disk lost data, or an operator allowed data loss
+	deceived bool              // a lease assumption was broken, so reads are not checked
+	acked    wal.LSN           // highest LSN acked to a client
+	firm     *failover.Members // newest membership known to enough nodes when a removal advanced
 	clients  clients
 	person   person
 	stopped  error // ends the run
@@ -42,9 +42,9 @@ type Stats struct {
 	Steps      uint64
 	Time       Time
 	Faults     int
-	Promotions int // that made a node active
+	Promotions int // successful promotions
 	Refused    int
-	Elections  int // promotions that nodes began by themselves
+	Elections  int // automatic promotions started
 	GivenUp    int // actives that stepped down without a lease
 	Read       int // linearizable reads answered
 	Consented  int
@@ -56,27 +56,27 @@ type Stats struct {
 	Seeded     int // snapshots installed
 	Cut        int // frames cut and saved
 	SetChanges int
-	Stuck      int       // no promotion was possible without consent, though no disk had lost anything
-	Nudged     int       // a person had to begin a new epoch for a standby to come back
-	Excused    int       // promotions that counted an old copy of a disk, which nobody can know
+	Stuck      int       // promotion required allowing data loss although no disk lost data
+	Nudged     int       // an operator had to start a new epoch for a standby to rejoin
+	Excused    int       // promotions that counted an undetectable old copy of a disk
 	Overtaken  int       // heartbeats that came after a newer one
-	Frozen     int       // machines that stood still with their clocks
-	Rejected   int       // nodes that were taken for dead and lived
+	Frozen     int       // machines frozen together with their clocks
+	Rejected   int       // live nodes that were considered dead
 	Retuned    int       // nodes that were given another configuration
-	Leaving    int       // nodes that a person removed
-	Left       int       // and that were, in the end
-	Back       int       // nodes that came back
-	SetBack    int       // disks that were set back to an older copy
-	Outseen    int       // answers to a fence that did not count, because others remembered more
-	Disowned   int       // votes against an active that was heard within the lease, and removed
-	Reverted   int       // machines that were set back with their memory
-	Amnesic    int       // of them actives that had written since
-	FoundOut   int       // actives that learnt of that from a standby
-	Unsaved    int       // nodes that were seeded over what such an active may have written since
-	Forked     int       // lives that ended beyond what is promised (revert.go)
-	Perjured   int       // the same
+	Leaving    int       // removals started
+	Left       int       // removals completed
+	Back       int       // removed nodes that were added back
+	SetBack    int       // disks restored from an older copy
+	Outseen    int       // fence answers ignored because peers had seen a higher position
+	Disowned   int       // votes against a removed active within its lease
+	Reverted   int       // VM rollbacks
+	Amnesic    int       // rollbacks of actives that had written since the snapshot
+	FoundOut   int       // actives that learned of their rollback from a standby
+	Unsaved    int       // snapshots that replaced frames possibly written after a rollback
+	Forked     int       // runs ended by a forked history (revert.go)
+	Perjured   int       // runs ended by an ack below a promised epoch (revert.go)
 	Epoch      wal.Epoch // highest
-	Healed     Time      // from the last fault to health
+	Healed     Time      // time from the last fault until healthy
 }
 
 func (s *Stats) add(o Stats) {
@@ -120,7 +120,8 @@ func (s *Stats) add(o Stats) {
 	s.Healed = max(s.Healed, o.Healed)
 }
 
-// event is one step to come. Those of a process that died are dropped; those of one that is paused wait.
+// event is a scheduled step. Steps of a dead process are dropped, and those of a paused process are
+// postponed.
 type event struct {
 	at  Time
 	seq uint64
@@ -176,7 +177,7 @@ func (s *Sim) step() {
 	e.fn()
 }
 
-// run goes on until the time, a violation, or done says so.
+// run executes steps until the given time, until a violation occurs, or until done returns true.
 func (s *Sim) run(until Time, done func() bool) {
 	for s.check.Err() == nil && s.stopped == nil && len(s.queue) > 0 && s.queue[0].at <= until && (done == nil || !done()) {
 		s.step()
@@ -188,7 +189,7 @@ func (s *Sim) run(until Time, done func() bool) {
 
 func (s *Sim) chance(n, of int) bool { return n > 0 && s.rng.IntN(of) < n }
 
-// between is a random time.
+// between returns a random duration in [a, b].
 func (s *Sim) between(a, b Time) Time { return a + Time(s.rng.Int64N(int64(b-a+1))) }
 
 // syncTime is how long a sync takes.
@@ -201,7 +202,7 @@ func (s *Sim) syncTime() Time {
 
 func (s *Sim) mutant(m Mutant) bool { return s.c.Mutant == m }
 
-// note is a line of the trace. The numbers go into the hash; the line is only written when somebody reads it.
+// traceEvent adds an event to the trace hash, and formats a trace line if tracing is on.
 func (s *Sim) note(n *node, what string, args ...uint64) {
 	s.trace.word(what)
 	for _, a := range args {
@@ -217,7 +218,7 @@ func (s *Sim) note(n *node, what string, args ...uint64) {
 	s.trace.line(fmt.Sprintf("%10.3f %s %s %v", float64(s.now)/float64(ms), who, what, args))
 }
 
-// say is a line for people only.
+// tracef adds a trace line that does not affect the hash.
 func (s *Sim) say(n *node, format string, args ...any) {
 	if s.trace.on {
 		s.trace.line(fmt.Sprintf("%10.3f %s   %s", float64(s.now)/float64(ms), n.name, fmt.Sprintf(format, args...)))

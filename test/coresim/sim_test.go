@@ -16,8 +16,9 @@ import (
 	"time"
 )
 
-// TestSeed replays the seed in REPLD_SEED: its options, its events, and the last REPLD_LINES (200) lines of what happened. When it fails, the events are shrunk to the few that
-// matter. Without REPLD_SEED it shows a seed that passes, so that the way is known to work.
+// TestSeed replays REPLD_SEED and prints its options, events and last REPLD_LINES (default 200)
+// trace lines. A failing run is shrunk first. Without REPLD_SEED it replays a passing seed, to keep
+// replay tested.
 func TestSeed(t *testing.T) {
 	seed, lines := number(t, "REPLD_SEED", 1), number(t, "REPLD_LINES", 200)
 	r := Run(life(seed), int(lines))
@@ -30,13 +31,13 @@ func TestSeed(t *testing.T) {
 	}
 }
 
-// partings is where the lives begin in which nodes leave.
+// firstRemovalSeed starts the range of seeds with node removals.
 const partings = 8_000_000_000
 
-// reverts is where those begin in which a machine is set back with its memory.
+// firstRevertSeed starts the range of seeds with VM rollbacks.
 const reverts = 9_000_000_000
 
-// life is the configuration of a seed in the sweeps: every fourth is hard on leases.
+// configForSeed returns a seed's configuration in a sweep. Every fourth one targets leases.
 func life(seed uint64) Config {
 	if seed >= reverts {
 		return DrawReverts(seed)
@@ -63,10 +64,13 @@ func number(t *testing.T, name string, def uint64) uint64 {
 	return n
 }
 
-// far is where the second half of the lives begins: those from 0 on are the ones that the code was written with.
+// firstFreshSeed starts the second half of a sweep. The seeds from 0 are those used during
+// development.
 const far = 7_000_000_000
 
-// R1–R7, R9–R12, R14, R15: lives of clusters, as many as fit in some seconds, or REPLD_SEEDS of them; 100,000 with NIGHTLY=1. Half of them from seed 0 on, half from far, or all from REPLD_FROM on.
+// TestSeeds checks R1–R7, R9–R12, R14 and R15. It runs as many seeds as fit in a few seconds,
+// REPLD_SEEDS seeds, or 100,000 with NIGHTLY=1. Half start at 0 and half at firstFreshSeed, unless
+// REPLD_FROM is set.
 func TestSeeds(t *testing.T) {
 	seeds, limit := number(t, "REPLD_SEEDS", 0), 3*time.Second
 	switch {
@@ -101,13 +105,14 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// Lives that once failed, each with a count of the rare state that it went through. A change of the model or of Draw makes other lives of these seeds: then the count says so.
+// TestPinnedSeeds replays seeds that once failed. Each has a counter for the rare state that it
+// reached, which shows when a change to the model or to Draw has invalidated the seed.
 func TestPinnedSeeds(t *testing.T) {
 	overtaken := func(s Stats) int { return s.Overtaken }
 	for seed, reached := range map[uint64]func(Stats) int{
 		7000003075: overtaken, // a heartbeat comes after a newer one
 		7000000507: overtaken,
-		7000012444: func(s Stats) int { return s.Cut },      // a node that set its tail aside looks like an older copy
+		7000012444: func(s Stats) int { return s.Cut },      // a node that quarantined its tail looks like an older copy
 		7000017027: func(s Stats) int { return s.Disowned }, // a node takes the token while it is being removed
 	} {
 		if r := Run(life(seed), 0); r.Err != nil {
@@ -118,14 +123,15 @@ func TestPinnedSeeds(t *testing.T) {
 	}
 }
 
-// R11: in some lives a promotion meets a disk that was set back to an older copy, and others remember that it held more.
+// R11: in some runs a promotion encounters a disk restored from an older copy, which peers have
+// seen at a higher position.
 func TestOldCopies(t *testing.T) {
 	if all := livesWith(t, OldCopy); all.SetBack == 0 || all.Outseen == 0 {
 		t.Errorf("%d disks were set back, and %d times one was found out", all.SetBack, all.Outseen)
 	}
 }
 
-// R1, R2: the others take a living node for dead.
+// TestRejects checks R1 and R2 when peers consider a live node dead.
 // Faults: W16 (simulated: heartbeat links are reset and new ones refused)
 func TestRejects(t *testing.T) {
 	if all := livesWith(t, Reject); all.Rejected == 0 || all.Elections == 0 {
@@ -133,7 +139,7 @@ func TestRejects(t *testing.T) {
 	}
 }
 
-// livesWith runs the first 40 lives that have an event of a kind that few have.
+// runSeedsWith runs the first 40 seeds that contain an event of the given rare kind.
 func livesWith(t *testing.T, kind Kind) Stats {
 	t.Helper()
 	var seeds []uint64
@@ -150,7 +156,8 @@ func livesWith(t *testing.T, kind Kind) Stats {
 	return all
 }
 
-// sweep runs the seeds that nth names, from its 0th on until it names none, on all processors, and returns at most three that failed.
+// sweep runs the seeds returned by nth(0), nth(1) and so on, in parallel, until nth returns false.
+// It returns at most three failures.
 func sweep(nth func(n uint64) (seed uint64, ok bool)) (all Stats, runs int, failed []Result) {
 	var mu sync.Mutex
 	var next atomic.Uint64
@@ -181,7 +188,8 @@ func sweep(nth func(n uint64) (seed uint64, ok bool)) (all Stats, runs int, fail
 	return all, runs, failed
 }
 
-// The same seed is the same life to the bit: in this process, with and without a trace, and in another process.
+// TestSameSeedSameTrace checks that a seed produces an identical run with and without tracing, and
+// in another process.
 func TestSameSeedSameTrace(t *testing.T) {
 	const n = 20
 	if out := os.Getenv("REPLD_HASHES"); out != "" { // the other process

@@ -5,10 +5,11 @@ import (
 	"repld/wal"
 )
 
-// tokenStore is where a token lives: with failover.Advance, the production rule of every store. A node without a shared one keeps it on its disk.
-// tokenRecord is what a token holds.
+// tokenRecord is the content of a token.
 type tokenRecord = failover.Record
 
+// tokenStore holds a token and updates it with failover.Advance, as every production store does.
+// Without a shared store, each node has one on its disk.
 type tokenStore struct {
 	record failover.Record
 }
@@ -25,8 +26,8 @@ func (t *tokenStore) compareAndSet(s *Sim, rev uint64, next failover.Record) err
 	return nil
 }
 
-// withToken reads the token and may change it: done gets what was read. With a shared store the answer may be lost, and then it is not known whether
-// it was changed.
+// accessToken reads the token or, if next is set, updates it, and passes the result to done. A
+// shared store's reply may be lost, which leaves the outcome unknown.
 func (p *proc) withToken(what string, rev uint64, next *failover.Record, done func(failover.Record, error)) {
 	s := p.s
 	act := func(t *tokenStore) (failover.Record, error) {
@@ -60,7 +61,7 @@ func (p *proc) withToken(what string, rev uint64, next *failover.Record, done fu
 	})
 }
 
-// epochState is what nodes tell each other in passing.
+// epochState is the state that nodes exchange by gossip.
 type epochState struct {
 	epoch  wal.Epoch
 	holder string

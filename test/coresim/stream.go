@@ -5,12 +5,13 @@ import (
 	"repld/wal"
 )
 
-// stream is one log stream: two ordered directions that lose nothing until they break. When a message is lost, its direction is broken for good, and each end finds
-// out by itself, later; the other direction may go on for a while.
+// stream is a log stream with two reliable, ordered directions. A lost message breaks its direction
+// permanently. Each end detects that later and independently, and the other direction may keep
+// working for a while.
 type stream struct {
 	s       *Sim
 	ends    [2]*proc // 0 the standby, 1 the sender
-	last    [2]Time  // arrival of the last message, by the end that sends
+	last    [2]Time  // arrival time of the last message, indexed by sending end
 	broken  [2]bool
 	closed  [2]bool
 	purpose replicate.Purpose
@@ -24,7 +25,7 @@ const (
 	senderEnd  = 1
 )
 
-// send puts a message under way from an end.
+// send sends a message from one end.
 func (t *stream) send(from int, msg any) {
 	s, to := t.s, 1-from
 	if t.closed[from] || t.broken[from] || t.ends[from].dead {
@@ -57,7 +58,7 @@ func (t *stream) deliver(end int, msg any) {
 	}
 }
 
-// brokenAt is an end that finds its stream dead.
+// brokenAt notifies one end that the stream is broken.
 func (t *stream) brokenAt(end int) {
 	if t.closed[end] {
 		return
@@ -69,7 +70,7 @@ func (t *stream) brokenAt(end int) {
 	}
 }
 
-// close closes one end; the other one hears of it, or finds out.
+// close closes one end. The other end is notified or times out.
 func (t *stream) close(end int) {
 	if t.closed[end] {
 		return
@@ -96,7 +97,7 @@ func (p *proc) openStream(to string, purpose replicate.Purpose, until wal.Positi
 	return t.follow, nil
 }
 
-// peerDied makes the streams of a process that crashed end at their other ends.
+// peerDied breaks a crashed process's streams at their remote ends.
 func (s *Sim) peerDied(dead *proc) {
 	for _, n := range s.nodes {
 		p := n.proc

@@ -7,7 +7,7 @@ import (
 	"repld/wal"
 )
 
-// syncLook is node.syncSet: it looks after the sync set of the epoch that this node holds.
+// syncSetManager models syncset.Manager, which maintains the sync set while this node is active.
 type syncLook struct {
 	busy    bool
 	stuckAt wal.LSN
@@ -71,7 +71,7 @@ func (p *proc) stuck() bool {
 	return p.s.now-l.since >= shrinkAfter
 }
 
-// change goes through the steps of R6 in their order.
+// changeSyncSet performs the steps of R6 in order.
 func (p *proc) change(to wal.SyncSet) {
 	rule := p.commit.rule
 	var err error
@@ -95,7 +95,7 @@ func (p *proc) change(to wal.SyncSet) {
 	})
 }
 
-// settle records the pending set and puts it in force alone.
+// settle records the pending set and then makes it the only one in effect.
 func (p *proc) settle(to wal.SyncSet) {
 	rule := p.commit.rule
 	mine := func() bool { return p.commit.rule == rule }
@@ -159,7 +159,7 @@ func (p *proc) record(to wal.SyncSet, done func(bool)) {
 	})
 }
 
-// present lists the members whose acks count now and reach lsn, sorted.
+// ackingMembers returns the sorted members whose acks count and have reached lsn.
 func (p *proc) present(members []string, lsn wal.LSN) []string {
 	here := []string{}
 	for _, sv := range p.served {

@@ -8,10 +8,11 @@ import (
 	"repld/wal"
 )
 
-// Retune is a person who gives one node another configuration and starts it again: nodes never have the same one at the same moment (R16).
-const Retune Kind = "retune" // Arg 1: failover by hand there from now on, 2: by the nodes again; and another lease each time
+// Reconfigure restarts one node with a new configuration. Nodes never change their configurations
+// at the same moment (R16).
+const Retune Kind = "retune" // changes the lease; Arg 1: manual failover, 2: automatic
 
-// mixed has one life in five with elections change the configuration of its nodes, one by one.
+// addReconfigurations adds configuration changes to one in five runs with elections.
 func (c *Config) mixed() {
 	r := rand.New(rand.NewPCG(c.Seed, 0x7e45))
 	if !c.Elections || r.IntN(5) > 0 {
@@ -22,7 +23,7 @@ func (c *Config) mixed() {
 	}
 }
 
-// retune changes the configuration of a node, which is in force from its next start on.
+// reconfigure restarts the node with a new configuration.
 func (n *node) retune(e Event) {
 	s := n.s
 	s.stats.Retuned++
@@ -34,7 +35,7 @@ func (n *node) retune(e Event) {
 	s.after(e.For, nil, n.start)
 }
 
-// promised is for how long this node may have promised its support before it started (voter's newVoter).
+// maxPromise returns the longest lease that this node may have promised before it restarted.
 func (n *node) promised() failover.Mono {
 	if n.s.mutant(ForgetLease) {
 		return mono(n.lease)
@@ -42,7 +43,7 @@ func (n *node) promised() failover.Mono {
 	return max(mono(n.lease), failover.Mono(n.disk.members.Lease))
 }
 
-// beginTerms is terms.begin of package group.
+// beginMembership writes the membership settings for a new epoch, as package group does.
 func (p *proc) beginTerms(epoch wal.Epoch) {
 	d, firm := p.n.disk, p.s.firm
 	if firm != nil && firm.Newer(d.members) && p.s.stats.Consented+p.s.stats.Excused == 0 && !p.s.copies {
@@ -52,7 +53,8 @@ func (p *proc) beginTerms(epoch wal.Epoch) {
 	p.voter.lease.Ask(d.members.Asked(p.n.name), p.n.clock())
 }
 
-// termsKnown is terms.known of package group.
+// markMembershipKnown stops consulting former voters once the membership settings have propagated,
+// as package group does.
 func (p *proc) termsKnown() {
 	m := p.n.disk.members
 	if p.mayRead() && len(m.Former) > 0 && !m.Parts() && m.Unspread(p.spread()) == "" && m.Holder == p.n.name && m.Epoch == p.fence.Epoch() {

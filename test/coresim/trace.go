@@ -1,6 +1,6 @@
 package coresim
 
-// trace is a hash of everything that happened, and, when on, the last lines in words.
+// trace holds a hash of all events and, if on is set, the most recent lines of text.
 type trace struct {
 	hash  uint64
 	on    bool

@@ -8,29 +8,30 @@ import (
 	"repld/wal"
 )
 
-// voter is internal/node's voter and auto.go in steps, around the production failover.Detector and failover.Promise: heartbeats, polls, and what they lead to. Reads
-// are in lease.go.
+// voter models heartbeats, polls and their effects, using the production failover.Detector and
+// failover.Promise. Reads are in lease.go.
 type voter struct {
 	p        *proc
 	detector *failover.Detector
 	promise  failover.Promise
 	lease    *failover.ReadLease
-	heardLog *traffic // newest sign of the active on the log stream, nil when it was told
+	heardLog *traffic // latest log traffic from the active; nil once the detector has it
 	words    map[string]word
 	seen     map[string]failover.Sighting
-	run      string // life of the process
-	said     uint64 // beats of it
+	run      string // identifies this process run
+	said     uint64 // heartbeats sent in this run
 
-	// What the model needs to judge this voter's votes (R14): whom it acked last, when, and what that node said of itself since.
+	// acked is the active whose heartbeat this voter last acked, and when. The model uses it to
+	// check votes (R14).
 	acked struct {
 		node  string
 		epoch wal.Epoch
 		at    failover.Mono
-		over  bool // it is dead for sure, or says that it serves no more
+		over  bool // it is proven dead or reports that it has stepped down
 	}
 }
 
-// word is the newest beat of a peer.
+// peerState is the latest heartbeat from a peer.
 type word struct {
 	beat failover.Beat
 	at   failover.Mono
@@ -41,7 +42,7 @@ type traffic struct {
 	epoch wal.Epoch
 }
 
-// Lengths of time of the voters, as in production.
+// Voter timings, as in production.
 const (
 	beatEvery    = 100 * ms
 	detectEvery  = 40 * ms
@@ -49,10 +50,11 @@ const (
 	leaseLength  = 500 * ms
 )
 
-// mono is a length of time for the pure machines.
+// mono converts a duration for the production state machines.
 func mono(d Time) failover.Mono { return failover.Mono(d) * 1000 }
 
-// clock is the node's clock for leases. It drifts by no more than a lease gives away for (4 % each, two of them are less than a tenth apart).
+// clock returns the node's lease clock. It drifts by at most 4%, so two clocks differ by less than
+// the lease's 10% margin.
 func (n *node) clock() failover.Mono {
 	return mono(n.s.now-n.missed) / 1000 * failover.Mono(1000+n.leaseDrift)
 }
@@ -78,10 +80,10 @@ func (p *proc) startVoter() {
 	p.every(5*sc, v.saveSeen)
 }
 
-// majority is group.majorityLease.
+// majority reports whether the lease needs a majority of voters.
 func (p *proc) majority() bool { return p.s.c.Elections && !p.n.manual && !p.n.disk.paused.On }
 
-// self is group.self.
+// self returns this node's state for the detector.
 func (v *voter) self() failover.Self {
 	p := v.p
 	st, durable := p.fence.State(), p.log().Durable()
@@ -92,7 +94,7 @@ func (v *voter) self() failover.Self {
 	}}
 }
 
-// say is voter.beat.
+// nextHeartbeat returns this node's next heartbeat.
 func (v *voter) say() failover.Beat {
 	b := v.self().Beat
 	v.said++
@@ -100,7 +102,7 @@ func (v *voter) say() failover.Beat {
 	return b
 }
 
-// tick is what voter.run does when its ticker fires.
+// tick feeds the detector its periodic inputs.
 func (v *voter) tick() {
 	if t := v.heardLog; t != nil {
 		v.heardLog = nil
@@ -120,7 +122,7 @@ func (v *voter) step(ob failover.Observation) {
 	}
 }
 
-// do is voter.note and group.carryOut.
+// do executes a detector action.
 func (v *voter) do(m failover.Measure) {
 	p, s := v.p, v.p.s
 	switch m := m.(type) {
@@ -160,7 +162,7 @@ func (v *voter) do(m failover.Measure) {
 	}
 }
 
-// promote is accord.promote of package group, without the consent of max_loss.
+// promote models an automatic promotion, without the max_loss policy.
 func (v *voter) promote(reason string) {
 	p := v.p
 	p.s.after(0, p, func() {
@@ -172,7 +174,7 @@ func (v *voter) promote(reason string) {
 	})
 }
 
-// poll asks one voter. What is asked comes with a heartbeat.
+// poll requests a vote from one voter. The request includes a heartbeat.
 func (v *voter) poll(to *node, m failover.AskVotes) {
 	p, poll := v.p, m.Poll
 	beat := v.say()
@@ -193,8 +195,10 @@ func (v *voter) poll(to *node, m failover.AskVotes) {
 	})
 }
 
-// judge is a vote. Who has heard the active within the lease, and has no proof that it is dead and no word of itself that it serves no more, supports nobody else (R14).
-// The exception is an active that was removed. The promise to it has to stand all the same: the next one waits that out.
+// castVote answers a poll and checks the vote against R14. A voter that has had a heartbeat from
+// the active within the lease must not support another node, unless the active is proven dead or
+// has reported stepping down. The exception is a removed active, but the promise to it still holds,
+// and its successor waits for that to expire.
 func (v *voter) judge(poll failover.Poll) failover.Vote {
 	vote := v.detector.Judge(poll)
 	if v.p.s.mutant(VoteForAll) {
@@ -234,7 +238,7 @@ func (v *voter) beat() {
 	}
 }
 
-// answer is voter.answer, and the way back.
+// answer handles a heartbeat and sends the reply.
 func (v *voter) answer(from *voter, b failover.Beat, sent failover.Mono, connected func() bool) {
 	p, s := v.p, v.p.s
 	v.heard(b)
@@ -257,7 +261,7 @@ func (v *voter) answer(from *voter, b failover.Beat, sent failover.Mono, connect
 	})
 }
 
-// heard is told.hear and group.heardBeat.
+// receiveHeartbeat processes a peer's heartbeat, unless a newer one has already arrived.
 func (v *voter) heard(b failover.Beat) {
 	p := v.p
 	if b.OlderThan(v.words[b.Node].beat) {
@@ -284,7 +288,7 @@ func (v *voter) heard(b failover.Beat) {
 	v.step(failover.BeatHeard{Beat: b})
 }
 
-// adopt is maintenance.adopt of package group.
+// adopt stores a maintenance state if it is newer than this node's.
 func (v *voter) adopt(m failover.Maintenance) {
 	if m.Version > 0 && m.Newer(v.p.n.disk.paused) {
 		v.p.n.disk.paused = m
@@ -292,12 +296,12 @@ func (v *voter) adopt(m failover.Maintenance) {
 	}
 }
 
-// maintain is maintenance.Say of package group.
+// setMaintenance pauses or resumes automatic failover.
 func (v *voter) maintain(on bool) {
 	v.adopt(failover.Maintenance{Version: v.p.n.disk.paused.Version + 1, On: on, Reason: "asked for", Node: v.p.n.name})
 }
 
-// ack is a voter's answer to a heartbeat.
+// beatAck is a voter's reply to a heartbeat.
 type beatAck struct {
 	supports bool
 	length   failover.Mono
@@ -307,7 +311,7 @@ type beatAck struct {
 	left     failover.Mono
 }
 
-// ack is voter.ack.
+// ack builds the reply to a heartbeat, and promises support if the sender holds the current epoch.
 func (v *voter) ack(w word) beatAck {
 	p, b := v.p, w.beat
 	a := beatAck{epoch: p.fence.Epoch(), holder: p.fence.Holder()}
@@ -325,7 +329,7 @@ func (v *voter) ack(w word) beatAck {
 	return a
 }
 
-// answered is group.ackedBeat.
+// receiveAck processes a peer's reply to a heartbeat and extends the lease.
 func (v *voter) answered(peer string, a beatAck, sent failover.Mono) {
 	p := v.p
 	if a.epoch > p.fence.Epoch() {
@@ -338,8 +342,9 @@ func (v *voter) answered(peer string, a beatAck, sent failover.Mono) {
 	}
 }
 
-// gone has the peers of a process that died find its connections reset and, if no other process listens there by then, a new one refused: the proof of a death. A
-// host that lost its power says neither.
+// resetLinksOfDead resets the peers' connections to a dead process. If it has not restarted,
+// reconnecting is refused, which proves its death. Half of the time neither happens, as when the
+// host loses power.
 func (s *Sim) gone(dead *node) {
 	if s.rng.IntN(2) == 0 {
 		return
@@ -351,7 +356,7 @@ func (s *Sim) gone(dead *node) {
 	}
 }
 
-// linkBroke: a connection of p with peer was reset, and p tries again.
+// linkBroke resets p's connection to peer, after which p tries to reconnect.
 func (s *Sim) linkBroke(p *proc, peer *node) {
 	if s.lost(peer.id, p.n.id) {
 		return

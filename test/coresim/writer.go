@@ -8,11 +8,12 @@ import (
 	"repld/wal"
 )
 
-// writer is wal.Writer: what waits becomes one frame, which is published, synced and reported.
+// writer models wal.Writer. Pending records become one frame, which is published, synced and
+// reported.
 type writer struct {
 	p       *proc
 	epoch   wal.Epoch
-	last    wal.LSN // given out
+	last    wal.LSN // last assigned LSN
 	pending []uint64
 	kicked  bool
 	syncing bool
@@ -77,7 +78,7 @@ func (w *writer) write() {
 	})
 }
 
-// fail is OnError: the node steps down and leaves (R10).
+// fail models OnError: the node steps down and exits (R10).
 func (w *writer) fail(err error) {
 	w.failed = true
 	w.p.storeFailed(errors.Join(failover.ErrFailed, err))
@@ -91,7 +92,7 @@ func (w *writer) close(done func()) {
 	w.kick()
 }
 
-// updateRule is commit.update.
+// updateRule calls feed to update the commit rule, if there is one, and advances the committed LSN.
 func (p *proc) updateRule(feed func()) {
 	if p.commit.rule == nil {
 		return
@@ -115,8 +116,9 @@ func (p *proc) advance() {
 	p.pumpAll()
 }
 
-// copies returns how many acks the rule in force asks for, and on how many other disks the log up to lsn really is. A disk that was lost or set back without this node having met
-// it since may have held it.
+// countCopies returns how many acks the current rule requires and how many other disks really hold
+// the log up to lsn. A disk that was lost or rolled back since this node last saw it counts,
+// because it may have held the log.
 func (p *proc) copies(lsn wal.LSN) (asked, found int) {
 	set, _ := p.commit.rule.Rule()
 	at, err := p.log().PositionAt(lsn)
@@ -141,7 +143,7 @@ func (p *proc) epochOfRule() wal.Epoch {
 	return p.serving
 }
 
-// learned is a standby hearing what is committed.
+// learnCommit records a committed LSN that a standby has received.
 func (p *proc) learned(lsn wal.LSN) {
 	if p.commit.rule == nil && lsn > p.commit.lsn {
 		p.commit.lsn = lsn
@@ -190,7 +192,7 @@ func (p *proc) apply() {
 	p.kickApplier()
 }
 
-// sequencer is what clients meet.
+// sequencer accepts and answers client writes.
 type sequencer struct {
 	open    bool
 	paused  bool
@@ -198,7 +200,7 @@ type sequencer struct {
 	held    []waiter // while paused
 }
 
-// waiter is a write; done is told its LSN, or that its outcome is not known, or that it was refused.
+// pendingWrite is an unanswered write. done receives its LSN, errUnknown or errRefused.
 type waiter struct {
 	record uint64
 	lsn    wal.LSN
@@ -241,7 +243,7 @@ func (q *sequencer) idle(p *proc) bool {
 	return len(q.waiting) == 0 && (p.writer == nil || p.writer.last <= p.applied.LSN)
 }
 
-// finish answers what is applied.
+// finish acks the writes up to lsn.
 func (q *sequencer) finish(p *proc, lsn wal.LSN) {
 	n := 0
 	for n < len(q.waiting) && q.waiting[n].lsn <= lsn {
@@ -254,7 +256,7 @@ func (q *sequencer) finish(p *proc, lsn wal.LSN) {
 	}
 }
 
-// openClients is host.OpenClients.
+// openClients models host.OpenClients.
 func (p *proc) openClients(e wal.Epoch) {
 	if p.writer == nil || p.fence.Epoch() != e || p.fence.Holder() != p.n.name {
 		return

@@ -17,15 +17,19 @@ import (
 	"repld/internal/torture/faultfs"
 )
 
-// crash is one power cut of a recorded life.
+// crashCase is one power loss during a recorded workload.
 type crash struct {
 	at     int // just before this operation
 	policy faultfs.Policy
 	again  uint64 // seed of a second crash during the recovery, 0 = none
 }
 
-// cases lists the crashes of a disk's life up to operation end that can differ: nothing unsynced survives (before each sync and at the end), all of it (before
-// each other change), each single change is lost (before each sync), and random parts (everywhere, once followed by a second crash).
+// cases lists the distinct crashes up to operation end. The unsynced changes are:
+//
+//   - all lost (before each sync and at the end);
+//   - all kept (before every other change);
+//   - lost one at a time (before each sync);
+//   - lost at random (everywhere, once followed by a second crash).
 func cases(d *faultfs.Disk, end int) []crash {
 	var all []crash
 	points := []int{}
@@ -53,10 +57,10 @@ func cases(d *faultfs.Disk, end int) []crash {
 	return all
 }
 
-// pebbles says whether Pebble keeps its files in a directory.
+// isPebbleDir reports whether dir holds Pebble's files.
 func pebbles(dir string) bool { return path.Base(dir) == "state" }
 
-// budget is how long a part may take: so many seconds, without end in the nightly run.
+// budget returns a time budget of the given seconds, or an unlimited one in the nightly run.
 func budget(t *testing.T, seconds int) time.Duration {
 	if nightly() {
 		return time.Hour
@@ -67,10 +71,11 @@ func budget(t *testing.T, seconds int) time.Duration {
 	return time.Duration(seconds) * time.Second
 }
 
-// nightly says that all cases are to be run, however long that takes.
+// nightly reports whether all cases must run, regardless of time.
 func nightly() bool { return os.Getenv("NIGHTLY") != "" }
 
-// run runs the cases on a few workers, in random order, until all are done or the time is up, and says how far it came.
+// run checks the cases in random order on a few workers until all are done or limit expires, and
+// logs how many ran.
 func run[C any](t *testing.T, all []C, limit time.Duration, check func(C) error) {
 	t.Helper()
 	began := time.Now()
@@ -104,7 +109,7 @@ func (c crash) String() string {
 	return s
 }
 
-// keep saves an image for a person to look at, if CRASHLIFE_KEEP names a directory.
+// saveImage saves a disk image for inspection if CRASHLIFE_KEEP names a directory.
 func keep(d *faultfs.Disk) string {
 	dir := os.Getenv("CRASHLIFE_KEEP")
 	if dir == "" {

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// pipes is a network of pipes in memory. Everything that listens does so under a name.
+// pipeNetwork is an in-memory network with named listeners.
 type pipes struct {
 	mu    sync.Mutex
 	at    map[string]*pipeListener
@@ -60,7 +60,7 @@ func (p *pipes) dial(name string) (net.Conn, error) {
 	return here, nil
 }
 
-// part cuts all connections, and those to come until it is called with false.
+// partition breaks all current and future connections until it is called with false.
 func (p *pipes) part(cut bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -94,7 +94,7 @@ type pipeAddr string
 func (a pipeAddr) Network() string { return "pipe" }
 func (a pipeAddr) String() string  { return string(a) }
 
-// client speaks the service protocol.
+// client is a minimal RESP client.
 type client struct {
 	conn net.Conn
 	r    *bufio.Reader
@@ -106,7 +106,7 @@ func newClient(c net.Conn) *client { return &client{c, bufio.NewReader(c)} }
 func (c *client) do(args ...string) ([]string, error) {
 	_ = c.conn.SetDeadline(time.Now().Add(patience))
 	sent := make(chan error, 1)
-	go func() { // a pipe holds nothing: the server may answer before it has read all
+	go func() { // pipes are unbuffered, and the server may reply before reading everything
 		_, err := io.WriteString(c.conn, encode(args))
 		sent <- err
 	}()

@@ -31,7 +31,8 @@ func (f flipped) String() string {
 	return fmt.Sprintf("%s, byte %d, bit %d inverted", f.name, f.bit/8, f.bit%8)
 }
 
-// flips samples the bits of all files of a disk: one of each byte of small files, of about per bytes of large ones.
+// flips samples bits from every file: one per byte in small files, and about per bits in large
+// ones.
 func flips(d *faultfs.Disk, per int) []flipped {
 	var all []flipped
 	for _, name := range d.Files() {
@@ -43,7 +44,7 @@ func flips(d *faultfs.Disk, per int) []flipped {
 		for at := int64(0); at < info.Size(); at += step {
 			all = append(all, flipped{name, at*8 + at%8})
 		}
-		for at := int64(0); path.Base(name) == "epoch" && at < 320; at += 8 { // what is in use of the two slots
+		for at := int64(0); path.Base(name) == "epoch" && at < 320; at += 8 { // the used part of the two slots
 			all = append(all, flipped{name, at*8 + at%7}, flipped{name, (info.Size()/2+at)*8 + at%7})
 		}
 	}
@@ -51,7 +52,7 @@ func flips(d *faultfs.Disk, per int) []flipped {
 	return all
 }
 
-// verify does what `replctl verify DIR` does, and says what it found.
+// verify runs the checks of `replctl verify DIR` and returns the findings as an error.
 func verify(d *faultfs.Disk) error {
 	group := "data/groups/default/"
 	_, err := datadir.CheckIdentity(d, "data")
@@ -78,8 +79,9 @@ func verify(d *faultfs.Disk) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// TestBitRot inverts bits in every file of a closed directory: each is found, or changes nothing that anybody reads (FAULTS D8 to D12). A node never starts with
-// less than was acked, and never answers with a value that nobody wrote.
+// TestBitRot flips bits in every file of a stopped node. Each flip must be detected or have no
+// effect on reads (D8 to D12). The node must never start with acked data missing or return a value
+// that was never written.
 // Faults: D8, D9, D10, D11, D12 (bits flipped in every file of a closed directory)
 func TestBitRot(t *testing.T) {
 	s := record(t)
@@ -126,7 +128,7 @@ func TestBitRot(t *testing.T) {
 
 type tally struct{ all, verified, refused int }
 
-// class is what kind of file a name is.
+// fileKind classifies a file by its name.
 func class(name string) string {
 	base := path.Base(name)
 	switch {

@@ -23,10 +23,10 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// patience is how long something that must happen may take.
+// waitTimeout bounds the wait for something that must happen.
 const patience = 30 * time.Second
 
-// host is a node with its disk and its place in the network.
+// host is a node with its disk and network endpoint.
 type host struct {
 	name    string
 	fs      vfs.FS
@@ -36,7 +36,7 @@ type host struct {
 	node    *node.Node
 	cancel  context.CancelFunc
 	ended   chan struct{} // closed once Run returned
-	result  error         // of Run
+	result  error         // returned by Run
 	clients *pipes
 	client  *client
 }
@@ -94,7 +94,7 @@ func (h *host) connect() error {
 	return nil
 }
 
-// reconnect gives the client up for a new one.
+// reconnect replaces the client with a new one.
 func (h *host) reconnect() error {
 	_ = h.client.conn.Close()
 	return h.connect()
@@ -107,7 +107,7 @@ func (h *host) start() error {
 	return h.run()
 }
 
-// stop ends the node in order.
+// stop shuts the node down cleanly.
 func (h *host) stop() error {
 	if h.cancel == nil {
 		return nil
@@ -134,7 +134,7 @@ func (h *host) active() error {
 			}
 			return fmt.Errorf("node %s is %s in epoch %d: %v", h.name, s.Role, s.Epoch, s.Alarms)
 		}
-		_, err := h.client.do("DEL", "no such key") // a write: the role is told a moment before writes are taken
+		_, err := h.client.do("DEL", "no such key") // probe with a write: the role changes just before writes are accepted
 		return err
 	})
 }
@@ -146,7 +146,7 @@ func (h *host) promote(req admin.PromoteRequest) error {
 	return err
 }
 
-// post asks the node's admin API.
+// post sends a request to the node's admin API.
 func (h *host) post(path string, req any) error {
 	body, err := json.Marshal(req)
 	if err != nil {
@@ -192,5 +192,5 @@ func until(holds func() error) error {
 	}
 }
 
-// errFinal: waiting longer changes nothing.
+// errFinal marks a failure that further waiting cannot fix.
 var errFinal = errors.New("final")

@@ -11,7 +11,7 @@ import (
 	"repld/wal"
 )
 
-// model is what a life promised, and when: all that a crash at some operation must not take away.
+// model records what was acked or promised, and when. A later crash must preserve all of it.
 type model struct {
 	now func() int // index of the next operation of any disk
 
@@ -21,7 +21,7 @@ type model struct {
 	seen  map[string][]moment // epochs of a node
 }
 
-// moment: v was so from before operation at.
+// timedValue records that v was reached before disk operation at.
 type moment struct{ at, v int }
 
 func newModel(now func() int) *model {
@@ -32,7 +32,7 @@ const keys = 24
 
 func keyName(i int) string { return fmt.Sprintf("key-%02d", i) }
 
-// valueOf is what version v of a key is. It does not compress.
+// valueOf returns the incompressible value for version v of a key.
 func valueOf(key string, v int) string {
 	rng := rand.New(rand.NewPCG(uint64(v), uint64(key[len(key)-1])))
 	var b strings.Builder
@@ -43,7 +43,7 @@ func valueOf(key string, v int) string {
 	return b.String()
 }
 
-// next notes that a new version of the key is sent.
+// next records that a new version of key is being sent, and returns it.
 func (m *model) next(key string) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -64,7 +64,7 @@ func (m *model) epoch(node string, e wal.Epoch) {
 	m.seen[node] = append(m.seen[node], moment{m.now(), int(e)})
 }
 
-// before returns the highest value of those that were so before operation n began.
+// maxBefore returns the highest value recorded before operation n began.
 func before(all []moment, n int) (v int) {
 	for _, m := range all {
 		if m.at <= n {
@@ -74,7 +74,8 @@ func before(all []moment, n int) (v int) {
 	return v
 }
 
-// check compares what is found after a crash at operation n: each key has a version that was sent, and at least the one that was acked (R1).
+// check verifies the values found after a crash at operation n. Each key must have a version that
+// was sent and is no older than the acked one (R1).
 func (m *model) check(n int, found []string) error {
 	if len(found) != keys+1 {
 		return fmt.Errorf("%d values for %d keys and the jobs", len(found), keys)

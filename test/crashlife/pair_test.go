@@ -17,18 +17,18 @@ import (
 	"repld/wal"
 )
 
-// pair is two nodes, their disks on one clock.
+// pair is two nodes whose disks share one operation counter.
 type pair struct {
 	net   *pipes
 	model *model
-	disks map[string]*faultfs.Disk // that are recorded
+	disks map[string]*faultfs.Disk // the recorded disks
 	hosts map[string]*host
 	marks []mark
 
-	way string // what a person had to say, "" = nothing
+	way string // operator override that recovery needed, "" for none
 }
 
-// mark says what the life was doing from an operation on.
+// phaseMark names the workload phase that starts at an operation.
 type mark struct {
 	at   int
 	what string
@@ -45,7 +45,7 @@ func newPair(m *model, disks map[string]*faultfs.Disk) *pair {
 	return p
 }
 
-// mark notes what begins now and which epochs are promised.
+// mark records the start of a phase and the epochs promised so far.
 func (p *pair) mark(what string) {
 	for name, h := range p.hosts {
 		if h.cancel != nil {
@@ -81,7 +81,7 @@ func (p *pair) settled(active string) error {
 	})
 }
 
-// try repeats what a cluster may refuse for a moment.
+// retry repeats an operation that may be refused transiently.
 func (p *pair) try(what string, do func() error) error {
 	if err := until(do); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
@@ -89,7 +89,7 @@ func (p *pair) try(what string, do func() error) error {
 	return nil
 }
 
-// life of both nodes; a is the one that meets everything.
+// runWorkload runs the scripted workload on both nodes. Node a goes through every case.
 func (p *pair) life() error {
 	none := 0
 	a, b := p.hosts["a"], p.hosts["b"]
@@ -174,7 +174,8 @@ func (p *pair) life() error {
 	return nil
 }
 
-// write has h ack n writes. Clients are moved away some time after a change of roles: one that was comes back with another value, and what it had sent may be there or not.
+// write has h ack n writes. A client may be disconnected some time after a role change. It then
+// reconnects and sends a new value; the outcome of its previous write is unknown.
 func (p *pair) write(h *host, n int) error {
 	for i := range n {
 		err := p.try("write to "+h.name, func() error {
@@ -191,7 +192,8 @@ func (p *pair) write(h *host, n int) error {
 	return nil
 }
 
-// unacked sends writes whose answer is not waited for: there is nobody to ack them. The client is given up for a new one.
+// sendUnacked sends writes that no standby can ack, without waiting for replies, and then replaces
+// the client.
 func (p *pair) unacked(h *host, n int) error {
 	end := h.status().End
 	b := strings.Builder{}
@@ -200,7 +202,7 @@ func (p *pair) unacked(h *host, n int) error {
 		key := keyName(i)
 		b.WriteString(encode(command(key, p.model.next(key))))
 	}
-	for range period { // it outgrows its packed form on the way
+	for range period { // the collection outgrows its packed encoding
 		b.WriteString(encode(command(keyName(keys-4), p.model.next(keyName(keys-4)))))
 	}
 	n += 1 + period + 1 // and the job is taken
@@ -214,7 +216,7 @@ func (p *pair) unacked(h *host, n int) error {
 	return errors.Join(err, h.reconnect())
 }
 
-// tallies counts crashes by what the life was doing and what a person has to say after them.
+// tallies counts crashes by workload phase and by the operator override needed afterwards.
 type tallies struct {
 	mu  sync.Mutex
 	all map[string]int
@@ -232,7 +234,8 @@ func (x *tallies) add(what, way string) {
 	x.all[what]++
 }
 
-// TestPair cuts the power of both nodes at the operations of their life (R1, R3, R5, R8, R9, R11, R15; FAULTS P1, P2, D2, D21, D22, H9).
+// TestPair cuts the power to both nodes at each operation of their workload (R1, R3, R5, R8, R9,
+// R11, R15).
 // Faults: P1, P2, D2, D21, D22, H9 (power cuts of two nodes)
 func TestPair(t *testing.T) {
 	clock := &faultfs.Clock{}

@@ -18,7 +18,7 @@ import (
 	"repld/internal/torture/faultfs"
 )
 
-// solo is one recorded life of a node without peers.
+// solo is a recorded workload on a single node.
 type solo struct {
 	*testing.T
 	disk  *faultfs.Disk
@@ -55,7 +55,7 @@ func put(h *host, m *model, key string) error {
 	return nil
 }
 
-// enqueue wants a job done, and notes the ack.
+// enqueue adds a job and records the ack.
 func enqueue(h *host, m *model) error {
 	v := m.next(jobs)
 	if _, err := h.client.do("RPUSH", jobs, strconv.Itoa(v)); err != nil {
@@ -65,7 +65,7 @@ func enqueue(h *host, m *model) error {
 	return nil
 }
 
-// several writes versions of keys in one pipeline: they share frames.
+// writePipelined writes several keys in one pipeline, so that they share frames.
 func (s *solo) several(from, n int) {
 	s.Helper()
 	var b strings.Builder
@@ -92,7 +92,7 @@ func (s *solo) start() {
 	s.model.epoch("a", s.host.status().Epoch)
 }
 
-// newSolo has not started yet.
+// newSolo returns a solo whose node has not been started.
 func newSolo(t *testing.T) *solo {
 	disk := faultfs.NewDisk()
 	return &solo{T: t, disk: disk, model: newModel(disk.Clock().Now), host: &host{name: "a", fs: disk}}
@@ -104,7 +104,8 @@ func record(t *testing.T) *solo {
 	return s
 }
 
-// live: first boot, writes, rotation, flush, trim, clean stop, restart, demotion, promotion, clean stop.
+// runWorkload covers first boot, writes, rotation, flush, trim, clean stop, restart, demotion,
+// promotion and another clean stop.
 func (s *solo) live() {
 	s.start()
 	s.write(20, 0)
@@ -129,7 +130,7 @@ func (s *solo) live() {
 	s.must(s.host.stop())
 }
 
-// missing says what the life has not met yet of what it is to meet before it first stops.
+// missingCoverage names an operation that the workload must still trigger before its first stop.
 func missing(ops []faultfs.Op) string {
 	for what, match := range map[string]func(faultfs.Op) bool{
 		"rotation": func(o faultfs.Op) bool { return strings.HasSuffix(o.To, "3.seg") },
@@ -146,8 +147,8 @@ func missing(ops []faultfs.Op) string {
 	return ""
 }
 
-// recovered opens what a crash at operation n left, and expects all that had been promised by then. The node takes the token again by itself, without
-// consent to any loss.
+// checkRecovery starts a node on the image of a crash at operation n and checks everything promised
+// by then. The node must reacquire the token automatically, without allowing data loss.
 func (s *solo) recovered(n int, disk *faultfs.Disk) error { return s.recoveredOn(n, disk) }
 
 func (s *solo) recoveredOn(n int, fs vfs.FS) error {
@@ -174,13 +175,13 @@ func (s *solo) recoveredOn(n int, fs vfs.FS) error {
 		}
 		return nil
 	}()
-	return errors.Join(err, h.stop()) // a node that stopped says why; its client saw only that it went away
+	return errors.Join(err, h.stop()) // the node reports why it stopped; the client saw only a disconnect
 }
 
-// lieError: the node went on with something wrong.
+// wrongDataError means that the node kept running with incorrect data.
 type lieError struct{ error }
 
-// TestSolo cuts the power at the operations of a node's life (R1, R3, R8, R11; FAULTS P1, P2, D1, D2, D21, D22).
+// TestSolo cuts the power at each operation of a single node's workload (R1, R3, R8, R11).
 // Faults: P1, P2, D1, D2, D21, D22 (power cuts of a whole node)
 func TestSolo(t *testing.T) {
 	s := record(t)
@@ -195,7 +196,7 @@ func TestSolo(t *testing.T) {
 		if err := s.recovered(c.at, image); err != nil {
 			return fmt.Errorf("%w%s", err, keep(s.disk.Crash(c.at, c.policy)))
 		}
-		if c.at%4 == 0 { // counts agree with rows, and each row belongs to somebody
+		if c.at%4 == 0 { // counts must match the rows, and no row may be orphaned
 			if err := verify(image); err != nil {
 				return fmt.Errorf("replctl verify: %w%s", err, keep(s.disk.Crash(c.at, c.policy)))
 			}

@@ -13,8 +13,9 @@ import (
 	"repld/internal/torture/faultfs"
 )
 
-// recovered starts both nodes on what a crash before operation n left, promotes the first that the rule allows, without consent to loss, and expects the other
-// one to follow, and everything that was acked or promised to be there.
+// checkRecovery starts both nodes on the images of a crash before operation n and promotes the
+// first eligible one without allowing data loss. The other must follow it, and everything acked or
+// promised must be present.
 func (p *pair) recovered(n int, first string, disks map[string]*faultfs.Disk) (way string, err error) {
 	q := newPair(p.model, disks)
 	err = q.recover(p, n, first)
@@ -72,10 +73,13 @@ func (q *pair) recover(p *pair, n int, first string) (err error) {
 	return nil
 }
 
-// takeOver promotes one of the nodes, first if possible, and returns its name. Two refusals are accepted if they last, because each names its way out, which is
-// then taken and counted: no node has any record, but the token knows that an epoch was granted (then no write was acked, R11); and the rule wants the grant of both,
-// while only one is a voter that holds data, or none is, because the first active lost its first record after the other one had it (then that one has all that was
-// acked: the check that follows makes no allowance for the consent).
+// takeOver promotes a node, preferably first, and returns its name. It accepts two kinds of
+// persistent refusal, applies the override that each suggests, and counts it:
+//
+//   - No node has any record, but the token shows a granted epoch. No write was acked then (R11).
+//   - The rule needs grants from both nodes, but at most one is a voter with data, because the
+//     first active lost its first record after replicating it. The other node then has every acked
+//     write, and the subsequent check still allows no loss.
 func (p *pair) takeOver(first string) (active string, err error) {
 	order := slices.Clone(both)
 	if first != order[0] {

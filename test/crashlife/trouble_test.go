@@ -15,11 +15,11 @@ import (
 	"repld/internal/torture/faultfs"
 )
 
-// trouble is a disk fault that a running node meets.
+// diskFault is a fault injected under a running node.
 type trouble struct {
 	name string
 	rule faultfs.Rule
-	lies bool // the disk reported as done what it did not do: a refusal to start afterwards is right
+	lies bool // the disk falsely reports success, so the node may refuse to restart
 }
 
 func onWrite(pattern string, f faultfs.Fault) faultfs.Rule {
@@ -48,8 +48,9 @@ var troubles = []trouble{
 	{"bit flips on its way to a table (D10)", onWrite("*.sst", faultfs.FlipBit(12345)), true},
 }
 
-// TestTrouble lets each kind of fault happen once while a node writes: it goes on or it ends with the reason, within the bound; what it acked is there when it starts
-// again, or, if the disk lied, it refuses with the name of what is damaged; it never answers with something else (N1 to N5, R10, R12).
+// TestDiskFaults injects each kind of fault once during writes. The node must continue, or exit in
+// time with the reason. After a restart it must have all acked writes or, if the fault was silent,
+// refuse to start and name the damage. It must never return wrong data (N1 to N5, R10, R12).
 func TestTrouble(t *testing.T) {
 	for _, x := range troubles {
 		t.Run(x.name, func(t *testing.T) {
@@ -80,7 +81,7 @@ func TestTrouble(t *testing.T) {
 	}
 }
 
-// ends expects the node to end by itself, within its bound (R12).
+// expectExit checks that the node exits by itself within its time limit (R12).
 func (s *solo) ends() {
 	s.Helper()
 	select {
@@ -90,7 +91,7 @@ func (s *solo) ends() {
 	}
 }
 
-// again starts a node on what is left.
+// checkRestart starts a node on the resulting disk image.
 func (s *solo) again(when string, x trouble, now int, disk *faultfs.Disk) {
 	s.Helper()
 	err := s.recovered(now, disk)
@@ -106,7 +107,8 @@ func (s *solo) again(when string, x trouble, now int, disk *faultfs.Disk) {
 	}
 }
 
-// TestDirSyncAtStart fails each sync of the state's directory while a node starts on it: the node is refused or ends, with the reason (D7, D18, R10).
+// TestDirSyncAtStart fails each sync of the state directory during startup. The node must refuse to
+// start or exit, with the reason (D7, D18, R10).
 // Faults: D7, D18 (each sync of the state's directory fails)
 func TestDirSyncAtStart(t *testing.T) {
 	s := newSolo(t)
@@ -137,7 +139,8 @@ func TestDirSyncAtStart(t *testing.T) {
 	}
 }
 
-// TestFull fills the disk: the node stops taking writes, ends, and has all that it acked when there is room again (D5, D6).
+// TestFull fills the disk. The node must stop accepting writes, exit, and have all acked writes
+// once space is available again (D5, D6).
 // Faults: D5, D6 (a disk of limited size)
 func TestFull(t *testing.T) {
 	for _, room := range []int64{0, 1 << 10, 20 << 10, 60 << 10} {
@@ -156,7 +159,7 @@ func TestFull(t *testing.T) {
 			}
 			s.ends()
 			now := s.disk.Clock().Now()
-			s.disk.SetCapacity(0) // what still tries comes to its end
+			s.disk.SetCapacity(0) // lets pending retries finish
 			t.Logf("write: %v; run: %v", failed, s.host.stop())
 			for _, p := range []faultfs.Policy{faultfs.Nothing(), faultfs.Everything()} {
 				if err := s.recovered(now, s.disk.Crash(now, p)); err != nil {
@@ -167,7 +170,7 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// TestStale gives old blocks to a node that starts: it notices, or it is none the worse (D15).
+// TestStale returns stale blocks to a starting node, which must detect them or be unaffected (D15).
 // Faults: D15 (old blocks given to a reader)
 func TestStale(t *testing.T) {
 	s := newSolo(t)
@@ -188,7 +191,8 @@ func TestStale(t *testing.T) {
 	}
 }
 
-// TestPlanted proves that the cuts find what they are to find: a node whose syncs do nothing loses something.
+// TestSkippedSyncsAreDetected validates the harness: a node whose syncs do nothing must be found to
+// lose data.
 func TestPlanted(t *testing.T) {
 	for _, pattern := range []string{"wal/*.seg", "wal", "default/epoch", "*.sst", "default", "data", "MANIFEST-*"} {
 		t.Run(strings.ReplaceAll(pattern, "/", " "), func(t *testing.T) {

@@ -16,11 +16,13 @@ import (
 	"repld/wal"
 )
 
-// period is how many versions a collection takes to grow, one element after the other, until it is removed and begins anew: version v has v % period elements. It is packed at first, and has rows at the
-// end, which are swept some time after it is gone.
+// period is the number of versions after which a growing collection is deleted and starts again:
+// version v has v % period elements. It starts packed and ends as rows, which are swept some time
+// after the deletion.
 const period = 10
 
-// shapeOf is the type of a key. The first ones are strings, and two of each type follow.
+// shapeOf returns a key's type. The first keys are strings, followed by two of each collection
+// type.
 func shapeOf(key string) (s history.Shape, ok bool) {
 	i, err := strconv.Atoi(strings.TrimPrefix(key, "key-"))
 	if i -= keys - 2*len(history.Shapes); err != nil || i < 0 {
@@ -29,7 +31,7 @@ func shapeOf(key string) (s history.Shape, ok bool) {
 	return history.Shapes[i/2], true
 }
 
-// command makes a key have version v, whatever it has.
+// command returns a command that sets key to version v, regardless of its current value.
 func command(key string, v int) []string {
 	s, ok := shapeOf(key)
 	if !ok {
@@ -38,7 +40,7 @@ func command(key string, v int) []string {
 	return append([]string{"EVAL", s.Grow(), "1", key, strconv.Itoa(v % period)}, elements(key, v%period)...)
 }
 
-// elements are the first n of a collection.
+// elements returns the first n elements of a collection.
 func elements(key string, n int) []string {
 	list := make([]string, n)
 	for i := range list {
@@ -47,7 +49,8 @@ func elements(key string, n int) []string {
 	return list
 }
 
-// versionOf is the version that a key has with this value, the newest one up to high; false if nobody wrote it. The elements of a collection stand one behind the other.
+// versionOf returns the newest version of key, up to high, that has this value, or false if none
+// does. A collection's value is its concatenated elements.
 func versionOf(key, value string, high int) (v int, ok bool) {
 	if _, is := shapeOf(key); !is {
 		if value == "" {
@@ -63,7 +66,8 @@ func versionOf(key, value string, high int) (v int, ok bool) {
 	return high - (high-len(found))%period, len(found) < period && slices.Equal(found, want)
 }
 
-// Jobs are moved from one list to another by a worker that waits for them: each that was acked is in one of the two, once.
+// A blocked worker moves jobs from one list to the other. Each acked job must appear exactly once
+// in the two lists.
 const (
 	jobs      = "jobs"
 	takenJobs = "jobs:taken"
@@ -113,7 +117,7 @@ func (m *model) checkJobs(n int, found []string) error {
 	return nil
 }
 
-// rare adds up what the records of a log did.
+// logCoverage tallies the effects of a log's records.
 type rare struct {
 	history.Rare
 	unswept map[kv.ID]bool // collections whose rows are still there
@@ -134,7 +138,7 @@ func (x *rare) add(r wal.Record) {
 	}
 }
 
-// logged is what the log on a disk tells, as far as it can be read.
+// readCoverage tallies the readable part of the log on a disk.
 func logged(fs vfs.FS) *rare {
 	x := &rare{}
 	_, _ = wal.Verify(fs, "data/groups/default/wal", wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {

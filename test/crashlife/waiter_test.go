@@ -14,10 +14,11 @@ import (
 
 // waiter is a client that waits for a job at an active which loses its role.
 type waiter struct {
-	answer chan error // what it was told; nil: it got a job
+	answer chan error // the outcome; nil if it got a job
 }
 
-// wait has a client wait at h, where no job is left. One that comes too late to wait takes the job when it comes, which is as good.
+// wait blocks a client on h's empty job list. If the job arrives first, the client takes it without
+// blocking, which is equivalent.
 func wait(h *host) (*waiter, error) {
 	conn, err := h.clients.dial("service")
 	if err != nil {
@@ -31,7 +32,8 @@ func wait(h *host) (*waiter, error) {
 	return w, nil
 }
 
-// closed holds that the waiter was given nothing, and told nothing: an error reply would end the workers of some queues for good.
+// checkClosed checks that the waiter got neither a job nor an error reply. An error reply
+// permanently stops the workers of some job queues.
 func (w *waiter) closed() error {
 	if err := <-w.answer; !errors.Is(err, io.EOF) {
 		return fmt.Errorf("a client that waited for a job was told %v, not just left", err)
@@ -39,7 +41,7 @@ func (w *waiter) closed() error {
 	return nil
 }
 
-// cutAway is what the records did that a node has set aside.
+// divergedCoverage tallies the records that a node has quarantined.
 func cutAway(fs vfs.FS) (*rare, error) {
 	x := &rare{}
 	const dir = "data/groups/default/diverged"

@@ -1,4 +1,5 @@
-// Package crashmem is a disk in memory of which a test can take, at any moment, what a power cut would leave.
+// Package crashmem provides an in-memory file system that can be cloned at any time to simulate a
+// power loss.
 package crashmem
 
 import (
@@ -8,17 +9,17 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FS is Pebble's crashable MemFS, safe to clone while it is in use. Three methods of that one (v2.1.7) take for reading a lock that they hold for reading already, and a clone that
-// asks for it in between leaves both waiting for ever.
+// FS wraps Pebble's crashable MemFS so that it can be cloned while in use. In Pebble v2.1.7, three
+// MemFS methods take a read lock recursively, which deadlocks with a concurrent clone.
 type FS struct {
 	*vfs.MemFS
-	mu sync.Mutex // keeps clones away from those three
+	mu sync.Mutex // serializes CrashClone with those three methods
 }
 
-// New returns an empty one.
+// New returns an empty FS.
 func New() *FS { return &FS{MemFS: vfs.NewCrashableMem()} }
 
-// CrashClone is what a power cut would leave now.
+// CrashClone returns the file system as a power loss would leave it.
 func (f *FS) CrashClone(cfg vfs.CrashCloneCfg) *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestCloneInUse ends: with Pebble's MemFS as it is, it does not.
+// TestCloneInUse would deadlock with an unwrapped MemFS.
 func TestCloneInUse(t *testing.T) {
 	fs := New()
 	ended := make(chan error, 1)

@@ -18,7 +18,7 @@ import (
 	"repld/wal"
 )
 
-// TestWrite makes the directories.
+// TestWrite generates the golden directories.
 func TestWrite(t *testing.T) {
 	testenv.OptIn(t, "REPLD_WRITE_GOLDEN", "write the golden data of a new format")
 	if _, err := os.Stat(version); err == nil {
@@ -79,13 +79,13 @@ func TestWrite(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(version, "expected.json"), append(text, '\n'), 0o644))
 }
 
-// TestWriteCollections makes the directory.
+// TestWriteCollections generates the golden directory for collections.
 func TestWriteCollections(t *testing.T) {
 	makes, _ := typed()
 	writeNode(t, collections, makes)
 }
 
-// writeNode makes a node's directory by what a client sends.
+// writeNode generates a data directory by running the given commands.
 func writeNode(t *testing.T, dir string, makes []string) {
 	t.Helper()
 	testenv.OptIn(t, "REPLD_WRITE_GOLDEN", "write the golden data of a new format")

@@ -66,7 +66,7 @@ func run(t *testing.T, dir string, do func(ask func(line string) string)) {
 	go func() { served <- n.ServeClients(l, false) }()
 	do(func(line string) string {
 		for end := time.Now().Add(30 * time.Second); ; {
-			// The node closes the connection of a refused client that repeats at once.
+			// The node disconnects a client that retries immediately after a refusal.
 			c, accepted := memnet.Pipe(addr, addr, noDelay, noDelay)
 			if !l.Offer(accepted) {
 				t.Fatal("the node accepts no connection")
@@ -83,7 +83,7 @@ func run(t *testing.T, dir string, do func(ask func(line string) string)) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !strings.HasPrefix(text, "-READONLY") && !strings.HasPrefix(text, "-LOADING") && !strings.HasPrefix(text, "-MASTERDOWN") || time.Now().After(end) { // it takes over first
+			if !strings.HasPrefix(text, "-READONLY") && !strings.HasPrefix(text, "-LOADING") && !strings.HasPrefix(text, "-MASTERDOWN") || time.Now().After(end) { // retry until it is active
 				return strings.TrimSpace(text)
 			}
 		}
@@ -95,10 +95,12 @@ func run(t *testing.T, dir string, do func(ask func(line string) string)) {
 	<-served
 }
 
-// collections is a node's directory with a value of each type, as 1.1 writes them: small ones, and some with rows of their own.
+// collections is a data directory written by 1.1 with values of each type, both packed and stored
+// as rows.
 const collections = "1.1/collections"
 
-// typed are commands that make the values, and what they are asked afterwards.
+// collectionCommands returns the commands that create the values, and queries with their expected
+// replies.
 func typed() (makes []string, answers map[string]string) {
 	makes = []string{"HSET small f v", "RPUSH queue a b c", "SADD tags x y", "ZADD board 1 ann 2 bob", "SET text t", "SETBIT bits 9 1", "PFADD sketch a b c",
 		"XADD events 1-1 f v", "XGROUP CREATE events g 0", "XREADGROUP GROUP g ann STREAMS events >", "EVAL return(1) 0", "HSET swept f v", "DEL swept"}
@@ -115,17 +117,19 @@ func typed() (makes []string, answers map[string]string) {
 }
 
 func sha1Of(s string) string {
-	h := sha1.Sum([]byte(s)) // Redis names scripts by it
+	h := sha1.Sum([]byte(s)) // Redis identifies scripts by SHA-1
 	return hex.EncodeToString(h[:])
 }
 
-// A node starts on collections, streams and scripts that 1.1 wrote, from its state and from its log alone.
+// TestCollections checks that a node opens collections, streams and scripts written by 1.1, both
+// from the state and from the log alone.
 func TestCollections(t *testing.T) {
 	_, answers := typed()
 	startsOn(t, collections, answers)
 }
 
-// startsOn has a node start on a copy of a golden directory, with its state and without, and asks it.
+// checkStartsOn starts a node on a copy of a golden directory, with and without its state, and
+// checks the replies.
 func startsOn(t *testing.T, golden string, answers map[string]string) {
 	t.Helper()
 	for name, lose := range map[string]string{"state": "", "log": "groups/default/state"} {
@@ -167,7 +171,7 @@ func copied(t *testing.T, name string) (dir string, want expected) {
 	return dir, want
 }
 
-// A node of this version starts on the data of 1.0, with everything in it, and goes on.
+// TestNode checks that a node opens the data of 1.0, finds all of it and keeps working.
 func TestNode(t *testing.T) {
 	dir, want := copied(t, "node")
 	group := filepath.Join(dir, "groups", "default")
@@ -233,7 +237,8 @@ func only(t *testing.T, pattern string) string {
 	return found[0]
 }
 
-// What a newer version has written is refused by name, never guessed at and never taken for damage that may be cut.
+// TestNewerIsRefused checks that a newer format is rejected explicitly. It must never be guessed at
+// or truncated as if it were corrupt.
 func TestNewerIsRefused(t *testing.T) {
 	open := func(dir string) error {
 		n, err := node.Open(options(dir))
@@ -259,7 +264,7 @@ func TestNewerIsRefused(t *testing.T) {
 		{"epoch", "node", func(t *testing.T, dir string) {
 			patch(t, dir+"/groups/default/epoch", func(b []byte) []byte { return newerBoxes(t, b, "RPE1") })
 		}, open, failover.ErrVersion, "RPE2"},
-		{"one epoch slot", "node", func(t *testing.T, dir string) { // the other one may be older: a promise would be forgotten
+		{"one epoch slot", "node", func(t *testing.T, dir string) { // falling back to the older slot could forget a promise
 			patch(t, dir+"/groups/default/epoch", func(b []byte) []byte {
 				half := len(b) / 2
 				return append(newerBoxes(t, b[:half], "RPE1"), b[half:]...)
@@ -335,7 +340,8 @@ func TestNewerIsRefused(t *testing.T) {
 	}
 }
 
-// newerBoxes raises the version of every box of a kind in b (failover/doc.go draws them), with its hash.
+// bumpEnvelopeVersions raises the version and updates the hash of every envelope in b with the
+// given magic. See failover/doc.go for the layout.
 func newerBoxes(t *testing.T, b []byte, magic string) []byte {
 	t.Helper()
 	b = bytes.Clone(b)
@@ -367,7 +373,7 @@ func le64(b []byte, v uint64) {
 	}
 }
 
-// The epoch slots are opened by the package that owns them, too.
+// TestEpochSlots opens the epoch file directly with the package that owns it.
 func TestEpochSlots(t *testing.T) {
 	dir, want := copied(t, "node")
 	slots, rec, err := failover.OpenSlots(failover.SlotsOptions{Dir: filepath.Join(dir, "groups", "default")})
@@ -377,7 +383,8 @@ func TestEpochSlots(t *testing.T) {
 	must(t, slots.Close())
 }
 
-// So are the token, the identity, and the text of a receipt. The journals of the raft store are opened beside their package.
+// The next tests do the same for the token, the identity and a receipt. The Raft journals are
+// tested in their own package.
 func TestToken(t *testing.T) {
 	dir, want := copied(t, "node")
 	store, err := failover.OpenFileStore(failover.FileStoreOptions{Dir: filepath.Join(dir, "groups", "default", "token")})

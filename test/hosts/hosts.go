@@ -1,4 +1,5 @@
-// Package hosts makes machines for tests: network namespaces, connected by two switches, with an address at each. Nothing that happens in them reaches this machine's network.
+// Package netns simulates machines with network namespaces. Two bridges connect them, and each
+// machine has an address on both. They are isolated from the host's network.
 package hosts
 
 import (
@@ -26,7 +27,7 @@ type Host struct {
 	space string
 }
 
-// Net is a number of machines.
+// Net is a set of connected machines.
 type Net struct {
 	t     testing.TB
 	hosts map[string]*Host
@@ -75,17 +76,19 @@ func (h *Host) Plug(network int) {
 	h.net.ip(fmt.Sprintf("-n %s link set port%d-%d master switch%[2]d up", h.net.wire, network, h.port))
 }
 
-// Unplug has a network drop all that is from or for the machine, which is told nothing.
+// Unplug makes a network silently drop all traffic to and from the machine.
 func (h *Host) Unplug(network int) {
 	h.net.ip(fmt.Sprintf("-n %s link set port%d-%d nomaster", h.net.wire, network, h.port))
 }
 
-// Command is a program that runs on the machine. Its process is the program itself.
+// Command returns a command that runs on the machine. No wrapper process remains, so signals reach
+// the program itself.
 func (h *Host) Command(name string, args ...string) *exec.Cmd {
 	return exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.space, name}, args...)...)
 }
 
-// Do calls f with the network of the machine: sockets that f makes itself belong there.
+// Do calls f in the machine's network namespace. This applies only to sockets that f's own
+// goroutine creates.
 func (h *Host) Do(f func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

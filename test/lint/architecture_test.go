@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestWaysAreThere: the functions by which docs/architecture.md walks through a write and a promotion stand in the files that it names.
+// TestArchitectureReferences checks that the functions in the write and promotion walkthroughs of
+// docs/architecture.md exist in the named files.
 func TestWaysAreThere(t *testing.T) {
 	text, err := os.ReadFile(root + "/docs/architecture.md")
 	if err != nil {

@@ -16,8 +16,9 @@ import (
 // root is the repository's root, relative to this package.
 const root = "../.."
 
-// rooms are the folders of the house, and which others the packages in each may import. A package is in the room with the longest name that its path begins with. Within a room Go's own
-// rule is enough: no circles.
+// layers maps each layer of the repository to the layers that it may import. A package belongs to
+// the layer with the longest matching path prefix. Within a layer, Go's ban on import cycles is the
+// only rule.
 var rooms = map[string][]string{
 	"internal/base":       {},
 	"client":              {},
@@ -38,7 +39,7 @@ var rooms = map[string][]string{
 		"internal/torture"},
 }
 
-// outside are the rooms that no part of the product may import.
+// nonProduct lists the layers that the product must not import.
 var outside = []string{"test", "tools"}
 
 func roomOf(pkg string) string {
@@ -51,7 +52,7 @@ func roomOf(pkg string) string {
 	return room
 }
 
-// TestImportDirection holds the arrows of the house. A package that is in no room fails, so that nothing grows outside of them.
+// TestImportDirection enforces the import rules in layers. Every package must belong to a layer.
 func TestImportDirection(t *testing.T) {
 	eachFile(t, func(path, pkg string, imports []string) {
 		room := roomOf(pkg)
@@ -76,7 +77,7 @@ func TestImportDirection(t *testing.T) {
 	})
 }
 
-// TestPureCore holds the seams: the machines that decide are free of clocks, files and sockets.
+// TestPureCore checks that the core state machines use no clocks, files or sockets.
 func TestPureCore(t *testing.T) {
 	pure := map[string]bool{
 		"failover/machine.go": true, "failover/rule.go": true, "failover/decide.go": true,
@@ -100,7 +101,7 @@ func TestPureCore(t *testing.T) {
 	}
 }
 
-// TestCrashableDisks holds tests to the disk that can be cloned while it is in use.
+// TestCrashableDisks checks that tests use crashmem, which is safe to clone while in use.
 func TestCrashableDisks(t *testing.T) {
 	walk(t, func(path string) {
 		text, err := os.ReadFile(filepath.Join(root, path))
@@ -113,7 +114,8 @@ func TestCrashableDisks(t *testing.T) {
 	})
 }
 
-// TestOnePackageComment holds one package comment a package, in doc.go (or the only file of a command).
+// TestOnePackageComment checks that each package has one package comment, in doc.go or in a
+// command's only file.
 func TestOnePackageComment(t *testing.T) {
 	comments := map[string][]string{}
 	packages := map[string]bool{}

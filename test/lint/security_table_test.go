@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// TestSecurityTable: what the table of docs/decisions/security.md says to be shown by a test has one, and the files that it names are there.
+// TestSecurityTable checks that the tests and files cited by the table in
+// docs/decisions/security.md exist.
 func TestSecurityTable(t *testing.T) {
 	text, err := os.ReadFile(root + "/docs/decisions/security.md")
 	if err != nil {

@@ -1,4 +1,5 @@
-// Package memnet has connections in memory, for nodes that live in simulated time (package bubble), which stands still while anybody waits for a socket of the kernel.
+// Package memnet provides in-memory connections for nodes that run in simulated time (package
+// bubble). Simulated time does not advance while a goroutine blocks on a real socket.
 package memnet
 
 import (
@@ -11,41 +12,45 @@ import (
 	"time"
 )
 
-// ErrReset is what both ends see of a connection that was broken.
+// ErrReset is returned at both ends of a broken connection.
 var ErrReset = errors.New("connection reset")
 
-// wireBytes is what one direction of a connection holds at most. It is more than yamux' windows let a peer send that does not read, so that only a direction that was cut
-// for long under load reaches it. Then the connection breaks, as TCP's does when what was sent is not acknowledged for too long.
+// maxBuffered limits the bytes in flight in one direction. It exceeds yamux's flow-control windows,
+// so only a long partition under load reaches it. The connection then breaks, like a TCP connection
+// whose data goes unacknowledged for too long.
 const wireBytes = 32 << 20
 
-// half is one direction of a connection: bytes on their way, in order. While the link is cut they wait, as TCP would send them again, until the link is mended or
-// somebody gives up. One goroutine reads and one writes at a time.
+// halfConn is one direction of a connection: an ordered queue of bytes in flight. During a
+// partition the bytes wait, as with TCP retransmission, until the link heals or one end gives up.
+// It supports one reader and one writer at a time.
 //
-// Two things are not as in TCP, both because of yamux, which holds locks while it waits for a connection: a goroutine that waits for a lock stops simulated time, so that what
-// the holder waits for never comes.
+// It differs from TCP in two ways, because yamux holds locks while it waits for a connection. A
+// goroutine blocked on such a lock stops simulated time, which would deadlock the holder.
 //
-//   - A write never waits. yamux holds locks of a stream while its window update or its end waits for the writing goroutine.
-//   - What is written at one moment of simulated time arrives at one moment, and a cut does not part it. yamux holds a stream's lock while it waits for the rest of a
-//     message, and the layers below it write a large message in several pieces.
+//   - Writes never block. yamux holds a stream's locks while a window update or close waits for the
+//     writing goroutine.
+//   - Bytes written at the same simulated instant arrive together, and a partition does not split
+//     them. yamux holds a stream's lock while it waits for the rest of a message, and lower layers
+//     write a large message in several chunks.
 type half struct {
 	mu      sync.Mutex
 	queue   []chunk
 	size    int
-	last    chunk     // the newest one's times
-	taking  time.Time // when the chunk was written that the reader took last
+	last    chunk     // send and arrival times of the newest chunk
+	taking  time.Time // send time of the chunk read last
 	held    bool      // the link is cut in this direction
-	closed  bool      // by the writer: EOF after what is on its way
+	closed  bool      // closed by the writer; EOF follows the queued bytes
 	broken  bool
-	rend    time.Time     // read deadline
-	wend    time.Time     // write deadline
-	arrived chan struct{} // capacity 1: something changed for the reader
-	alarm   *time.Timer   // the reader's
+	rend    time.Time
+	wend    time.Time
+	arrived chan struct{} // wakes the reader; capacity 1
+	alarm   *time.Timer   // owned by the reader
 	late    Delay
 }
 
 // chunk is what one write sent.
 type chunk struct {
-	sent, at time.Time // at: of its arrival
+	sent, at time.Time // send time and arrival time
 	b        []byte
 }
 
@@ -60,7 +65,7 @@ func poke(c chan struct{}) {
 	}
 }
 
-// change lets fn change the half and wakes its reader.
+// change calls fn under the lock and wakes the reader.
 func (h *half) change(fn func()) {
 	h.mu.Lock()
 	fn()
@@ -69,7 +74,7 @@ func (h *half) change(fn func()) {
 }
 
 func (h *half) write(b []byte) (int, error) {
-	late := h.late(len(b)) // may take a lock that comes before ours
+	late := h.late(len(b)) // may take a lock that is ordered before h.mu
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := time.Now()
@@ -96,7 +101,8 @@ func (h *half) write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// ready reports whether the oldest chunk can be read. The rest of what was sent at one moment can, though the link was cut meanwhile.
+// ready reports whether the oldest chunk can be read. Chunks sent at the same instant as the last
+// one read stay readable during a partition.
 func (h *half) ready(now time.Time) bool {
 	return len(h.queue) > 0 && !now.Before(h.queue[0].at) && (!h.held || h.queue[0].sent.Equal(h.taking))
 }
@@ -143,7 +149,7 @@ func (h *half) read(b []byte) (int, error) {
 	}
 }
 
-// wait waits for a poke, or until the time if that is not zero.
+// wait blocks until the reader is notified or until the given time, if it is not zero.
 func (h *half) wait(until time.Time) {
 	if until.IsZero() {
 		<-h.arrived
@@ -161,10 +167,10 @@ func (h *half) wait(until time.Time) {
 	}
 }
 
-// Delay says how long so many bytes take that are written now.
+// Delay returns the latency for a write of the given size.
 type Delay func(bytes int) time.Duration
 
-// Addr is the name of an end, and the kind of socket that it stands for.
+// Addr is an endpoint's name and the kind of socket that it simulates.
 type Addr struct{ Kind, Name string }
 
 // Network implements net.Addr.
@@ -173,7 +179,7 @@ func (a Addr) String() string  { return a.Name }
 
 // Conn is one end of a connection.
 type Conn struct {
-	// Over, if set before the first use, is called by a Close that finds the other end closed.
+	// OnBothClosed is called by Close if the other end is already closed. Set it before first use.
 	Over func()
 
 	in, out       *half
@@ -186,10 +192,10 @@ func Pipe(a, b Addr, there, back Delay) (ofA, ofB *Conn) {
 	return &Conn{in: ba, out: ab, local: a, remote: b}, &Conn{in: ab, out: ba, local: b, remote: a}
 }
 
-// Hold keeps back what this end writes, or lets it go on.
+// Hold suspends or resumes the delivery of what this end writes.
 func (c *Conn) Hold(on bool) { c.out.change(func() { c.out.held = on }) }
 
-// Break ends the connection for both ends. What is on its way is lost.
+// Break resets the connection at both ends. Data in flight is lost.
 func (c *Conn) Break() {
 	for _, h := range []*half{c.in, c.out} {
 		h.change(func() { h.broken = true })
@@ -199,7 +205,7 @@ func (c *Conn) Break() {
 func (c *Conn) Read(b []byte) (int, error)  { return c.in.read(b) }
 func (c *Conn) Write(b []byte) (int, error) { return c.out.write(b) }
 
-// Close ends this end: the other one reads EOF once all has arrived.
+// Close closes this end. The peer reads EOF after the remaining data.
 func (c *Conn) Close() error {
 	var both bool
 	c.out.change(func() { c.out.closed = true })

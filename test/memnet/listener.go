@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Listener accepts what is offered.
+// Listener accepts the connections passed to Offer.
 type Listener struct {
 	name  Addr
 	conns chan net.Conn
@@ -18,7 +18,7 @@ func Listen(name Addr) *Listener {
 	return &Listener{name: name, conns: make(chan net.Conn, 64), done: make(chan struct{})}
 }
 
-// Offer hands Accept one end of a Pipe, and reports whether it was taken.
+// Offer queues one end of a Pipe for Accept and reports whether it was queued.
 func (l *Listener) Offer(c net.Conn) bool {
 	select {
 	case <-l.done:

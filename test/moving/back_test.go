@@ -20,7 +20,8 @@ import (
 	"repld/test/cluster"
 )
 
-// count has a client increment a counter until the returned function is called, which tells how often that was acknowledged, and how often not known.
+// startCounter increments a counter until end is called, which returns the numbers of acked and
+// unknown increments.
 func count(t testing.TB, c *redis.Client) (end func() (acked, unknown int64)) {
 	var acked, unknown atomic.Int64
 	ctx, stop := context.WithCancel(t.Context())
@@ -45,7 +46,8 @@ func count(t testing.TB, c *redis.Client) (end func() (acked, unknown int64)) {
 	return func() (int64, int64) { stop(); wg.Wait(); return acked.Load(), unknown.Load() }
 }
 
-// TestHandBack: the old server follows after the cut-over, and gets the writes back with all that was acknowledged here. The cluster refuses writes from then on, after a crash too.
+// TestHandBack checks that the old server replicates from the cluster after the cut-over and takes
+// over again with every acked write. The cluster then refuses writes, even after a crash.
 func TestHandBack(t *testing.T) {
 	a, old, ctx := active(t), newServer(t), t.Context()
 	must := func(want string, args ...string) {
@@ -62,7 +64,7 @@ func TestHandBack(t *testing.T) {
 	ask(old.Client, "CONFIG SET replica-read-only no")
 	must("accepts writes even as a replica", "--cut-over")
 	ask(old.Client, "CONFIG SET replica-read-only yes")
-	cluster.Until(t, time.Minute, func() error { // when it is followed again
+	cluster.Until(t, time.Minute, func() error { // retry until the import has reconnected
 		_, err := replctl(t, a, "import", "--cut-over", "--way-back", a.TCP)
 		return err
 	})
@@ -101,7 +103,8 @@ func TestHandBack(t *testing.T) {
 	}
 }
 
-// TestOldSentinelCutsOver: a Sentinel that knows nothing of repld moves its clients here, and no acknowledged write is lost.
+// TestOldSentinelCutsOver checks that a stock Redis Sentinel can move its clients to repld without
+// losing acked writes.
 func TestOldSentinelCutsOver(t *testing.T) {
 	a, old, ctx := active(t), newServer(t), t.Context()
 	host, port, _ := net.SplitHostPort(old.addr)

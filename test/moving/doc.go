@@ -1,2 +1,3 @@
-// Package moving moves data between a real redis-server and real nodes, in both directions, and compares them key by key.
+// Package migration tests migrating data in both directions between a real redis-server and real
+// nodes, and compares the results key by key.
 package moving

@@ -15,7 +15,8 @@ import (
 	"repld/test/cluster"
 )
 
-// TestFiles: what Redis has saved is imported, and what is exported Redis loads, with everything that the keys hold.
+// TestFiles checks that an RDB file from Redis imports completely, and that Redis loads an exported
+// file completely.
 func TestFiles(t *testing.T) {
 	ctx := context.Background()
 	old := newServer(t)
@@ -32,7 +33,7 @@ func TestFiles(t *testing.T) {
 	if out, err := replctl(t, b, "import", "--check", saved); err != nil || !strings.Contains(out, "all of it can be imported") {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if out, err := replctl(t, b, "import", saved); err != nil { // a standby passes it on
+	if out, err := replctl(t, b, "import", saved); err != nil { // a standby forwards the request
 		t.Fatal(out, err)
 	}
 	same(t, "imported", content(t, a.Redis()), want)
@@ -65,7 +66,7 @@ func TestFiles(t *testing.T) {
 	}
 	old.start()
 	same(t, "exported", content(t, old.Client), want)
-	for _, c := range []*redis.Client{old.Client, a.Redis()} { // Redis changes in place what it has loaded
+	for _, c := range []*redis.Client{old.Client, a.Redis()} { // Redis modifies the loaded structures in place
 		if err := errors.Join(c.XTrimMaxLen(ctx, "stream", 2850).Err(), c.XDel(ctx, "stream", "777-1").Err(), c.Do(ctx, "XADD", "stream", "5000-1", "n", "1").Err()); err != nil {
 			t.Fatal(err)
 		}

@@ -82,7 +82,7 @@ func (w *writers) end() {
 	w.wg.Wait()
 }
 
-// follows waits until a node follows closely.
+// waitImportCaughtUp waits until the live import has nearly caught up with its source.
 func follows(t testing.TB, c *cluster.Cluster) {
 	t.Helper()
 	cluster.Until(t, 2*time.Minute, func() error {
@@ -101,7 +101,9 @@ func follows(t testing.TB, c *cluster.Cluster) {
 	})
 }
 
-// TestFollow: a Redis with writers is followed while either side is killed at random moments, and the active changes. Then both hold the same, and clients write here.
+// TestFollow runs a live import from a Redis under writes while either side is killed at random
+// times and the active changes. Afterwards both hold the same data, and clients write to the
+// cluster.
 func TestFollow(t *testing.T) {
 	old := newServer(t, "--repl-backlog-size", "64mb", "--appendonly", "yes")
 	fill(t, old.Client, 500)
@@ -117,7 +119,7 @@ func TestFollow(t *testing.T) {
 	}
 	active, other := a, b
 	for round := range rounds() {
-		time.Sleep(time.Duration(rand.IntN(300)) * time.Millisecond) // the kill comes at any moment: nothing is waited for
+		time.Sleep(time.Duration(rand.IntN(300)) * time.Millisecond) // randomizes the time of the kill
 		switch round % 3 {
 		case 0: // the active comes back
 			active.Kill()
@@ -161,7 +163,9 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// TestCutOverKilled: the active dies at a random moment of a cut-over. Then either the old server takes writes and is followed, or clients write here and everything is here: never both.
+// TestCutOverKilled kills the active at a random point of a cut-over. Afterwards either the old
+// server accepts writes and the import continues, or the cluster accepts writes and has all data,
+// but never both.
 func TestCutOverKilled(t *testing.T) {
 	old := newServer(t, "--repl-backlog-size", "64mb")
 	fill(t, old.Client, 10)
@@ -183,7 +187,7 @@ func TestCutOverKilled(t *testing.T) {
 			_, err := client.Follow(ctx, admin.FollowRequest{Do: admin.FollowCutOver}, nil)
 			asked <- err
 		}()
-		time.Sleep(time.Duration(rand.IntN(25)) * time.Millisecond) // the kill comes at any moment: nothing is waited for
+		time.Sleep(time.Duration(rand.IntN(25)) * time.Millisecond) // randomizes the time of the kill
 		a.Kill()
 		said := <-asked
 		a.Start()
@@ -212,7 +216,7 @@ func TestCutOverKilled(t *testing.T) {
 		}
 	}
 	for _, client := range []*redis.Client{a.Redis(), old.Client} {
-		client.Del(ctx, "probe") // one refuses, and has it or not
+		client.Del(ctx, "probe") // one side refuses, and may or may not have the key
 	}
 	got, want := content(t, a.Redis()), content(t, old.Client)
 	for _, m := range []map[string]string{got, want} {
@@ -221,7 +225,7 @@ func TestCutOverKilled(t *testing.T) {
 	same(t, "after the cut-over", got, want)
 }
 
-// alike waits until two servers that nobody writes to hold the same: keys with a short time to live go first.
+// waitEqual waits until two idle servers hold the same data. Short-lived keys have to expire first.
 func alike(t testing.TB, here, there *redis.Client) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
@@ -236,7 +240,7 @@ func alike(t testing.TB, here, there *redis.Client) {
 	}
 }
 
-// rounds is how often something is killed.
+// rounds returns the number of kills.
 func rounds() int {
 	if os.Getenv("NIGHTLY") != "" {
 		return 21
@@ -244,7 +248,8 @@ func rounds() int {
 	return 3
 }
 
-// TestAbort: following is given up, and a cut-over that cannot be leaves both as they were.
+// TestAbort checks that a live import can be aborted and that a failed cut-over leaves both sides
+// unchanged.
 func TestAbort(t *testing.T) {
 	old := newServer(t)
 	fill(t, old.Client, 10)
@@ -257,7 +262,7 @@ func TestAbort(t *testing.T) {
 	if err := a.Redis().Del(t.Context(), "mine").Err(); err != nil {
 		t.Fatal(err)
 	}
-	if err := old.ConfigSet(t.Context(), "requirepass", "secret").Err(); err != nil { // connections that there are stay
+	if err := old.ConfigSet(t.Context(), "requirepass", "secret").Err(); err != nil { // existing connections stay open
 		t.Fatal(err)
 	}
 	if _, err := replctl(t, a, "import", "redis://"+old.addr); err == nil || !strings.Contains(err.Error(), "NOAUTH") {
@@ -284,7 +289,8 @@ func TestAbort(t *testing.T) {
 	}
 }
 
-// TestWaitForCutOver: a write on the socket of a standby that forwards waits while a Redis is followed, and is done after the cut-over.
+// TestWaitForCutOver checks that a write on a forwarding standby waits during a live import and
+// executes after the cut-over.
 func TestWaitForCutOver(t *testing.T) {
 	old := newServer(t)
 	fill(t, old.Client, 10)
@@ -312,8 +318,9 @@ func TestWaitForCutOver(t *testing.T) {
 	}
 }
 
-// TestAnotherStream: a source was restarted, and the link still delivers what it had sent before. Nobody is told that nothing is missing, and there is no cut-over until the new stream is followed.
-// Modelled by changing the id of the stream under the link.
+// TestAnotherStream covers a restarted source whose old link still delivers data. The import must
+// not report that it has caught up, or allow a cut-over, until it follows the new stream. The test
+// simulates this by changing the replication ID while the link is up.
 func TestAnotherStream(t *testing.T) {
 	old := newServer(t, "--enable-debug-command", "yes")
 	fill(t, old.Client, 10)

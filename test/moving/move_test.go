@@ -25,7 +25,7 @@ import (
 	"repld/test/testenv"
 )
 
-// fillMany has the server make so many keys, of all types in turns.
+// fillMany is a script that creates a range of keys, cycling through all types.
 const fillMany = `for i = tonumber(ARGV[1]), ARGV[2] - 1 do
 	local key, kind = 'many:' .. i, i % 10
 	if kind == 0 then redis.call('rpush', key, 'a', i)
@@ -36,10 +36,10 @@ const fillMany = `for i = tonumber(ARGV[1]), ARGV[2] - 1 do
 	else redis.call('set', key, string.rep(i, 10), 'ex', 99999) end
 end return 0`
 
-// mover is a client that appends to a list of its own, on whichever of two servers takes writes.
+// migratingClient appends to its own list on whichever of two servers accepts writes.
 type mover struct {
 	acked   []string
-	longest time.Duration // between two acknowledged writes
+	longest time.Duration // longest gap between acked writes
 }
 
 func (m *mover) run(ctx context.Context, key string, servers ...*redis.Client) {
@@ -58,7 +58,8 @@ func (m *mover) run(ctx context.Context, key string, servers ...*redis.Client) {
 	}
 }
 
-// TestMove is `make demo-move`, which gives it a million KEYS: a Redis moves in and out again while 16 clients write.
+// TestMove migrates data from Redis and back while 16 clients write. `make demo-move` runs it with
+// KEYS set to a million.
 func TestMove(t *testing.T) {
 	keys, _ := strconv.Atoi(cmp.Or(os.Getenv("KEYS"), "5000"))
 	old := newServer(t, "--repl-backlog-size", "64mb")
@@ -74,7 +75,8 @@ func TestMove(t *testing.T) {
 	defer here.Close()
 
 	acked, stages, longest := 0, 0, time.Duration(0)
-	// stage runs replctl import under writes, waits by then, and looks for each acknowledged write on the old server.
+	// stage runs replctl import under writes, calls then to wait, and checks that the old server
+	// has every acked write.
 	stage := func(then func(), args ...string) time.Duration {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
@@ -122,11 +124,11 @@ func TestMove(t *testing.T) {
 		})
 	}, url, "--hand-back")
 	back, left := content(t, old.Client), content(t, here)
-	for _, all := range []map[string]string{back, left} { // these went on at the old server, where stage has found each write
+	for _, all := range []map[string]string{back, left} { // these clients continued on the old server, where stage checked them
 		maps.DeleteFunc(all, func(key, _ string) bool { return strings.HasPrefix(key, "0 client:3:") })
 	}
 	same(t, "handed back", back, left)
-	if os.Getenv("KEYS") != "" { // times count in a run that has the machine for itself
+	if os.Getenv("KEYS") != "" { // check timings only in a dedicated run
 		if longest > time.Second {
 			t.Fatalf("a client has waited %v between two writes, want at most a second", longest)
 		}
@@ -134,7 +136,8 @@ func TestMove(t *testing.T) {
 	}
 }
 
-// TestImportMemory imports a file of so many GB, in strings and in collections of 100 MB, which the node does not hold in memory.
+// TestImportMemory imports a multi-gigabyte file of strings and 100 MB collections, and checks that
+// the node does not hold it in memory.
 func TestImportMemory(t *testing.T) {
 	gb, _ := strconv.Atoi(testenv.OptIn(t, "GB", "import a file of that size"))
 	if gb <= 0 {

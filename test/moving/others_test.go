@@ -92,7 +92,8 @@ func ask(c *redis.Client, lines string) map[string]string {
 	return replies
 }
 
-// newerData: what servers after Redis 7.0 keep comes here by DUMP, in their file and in their stream.
+// newerData checks that data formats newer than Redis 7.0 import through DUMP, an RDB file and the
+// replication stream.
 func newerData(t *testing.T) {
 	a, old, ctx := active(t), newServer(t), t.Context()
 	ask(old.Client, "HSET h a 1 b 2 c 3\nHEXPIRE h 9999 FIELDS 1 a\nXADD x 1 f v\nXADD x 2 f v\nXGROUP CREATE x g 0\nXREADGROUP GROUP g c STREAMS x >\nXNACK x g FAIL IDS 1 1")
@@ -118,7 +119,7 @@ func newerData(t *testing.T) {
 	}
 }
 
-// newerCommands compares random commands on fields that expire with those of Redis 8.
+// newerCommands compares random hash field expiry commands with Redis 8.
 func newerCommands(t *testing.T) {
 	a, other, r := active(t), newServer(t), rand.New(rand.NewPCG(1, 2))
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }

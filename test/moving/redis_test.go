@@ -23,7 +23,7 @@ import (
 	"repld/test/testenv"
 )
 
-// figures are printed last, by a test that is run for them.
+// figures holds measurements that are printed after all tests.
 var figures string
 
 func TestMain(m *testing.M) {
@@ -45,7 +45,7 @@ type server struct {
 	*redis.Client
 }
 
-// needRedis skips the test without its programs, or fails it where CI is set.
+// needRedis skips the test if Redis is not installed, or fails it if CI is set.
 func needRedis(t testing.TB) {
 	t.Helper()
 	if _, err := exec.LookPath("redis-server"); err != nil {
@@ -92,7 +92,7 @@ func (s *server) kill() {
 	}
 }
 
-// fill makes keys of all types, in several databases, in the forms in which Redis keeps them.
+// fill creates keys of all types and Redis encodings in several databases.
 func fill(t testing.TB, c *redis.Client, n int) {
 	t.Helper()
 	long := strings.Repeat("long text ", 200)
@@ -152,13 +152,13 @@ func fill(t testing.TB, c *redis.Client, n int) {
 	}
 }
 
-// asked are the commands that show what a key of a type holds.
+// readCommands lists the commands that read a whole key of each type.
 var asked = map[string][][]string{
 	"string": {{"GET", ""}}, "list": {{"LRANGE", "", "0", "-1"}}, "set": {{"SMEMBERS", ""}}, "zset": {{"ZRANGE", "", "0", "-1", "WITHSCORES"}}, "hash": {{"HGETALL", ""}},
 	"stream": {{"XRANGE", "", "-", "+"}, {"XINFO", "STREAM", "", "FULL", "COUNT", "0"}},
 }
 
-// content is all that a server holds: by database and key, with type and time to live.
+// content returns a server's data by database and key, including types and TTLs.
 func content(t testing.TB, c *redis.Client) map[string]string {
 	t.Helper()
 	ctx := context.Background()
@@ -209,7 +209,7 @@ func content(t testing.TB, c *redis.Client) map[string]string {
 			out[fmt.Sprintf("%d %s", db, whose[i])] += " " + plain(v) + fmt.Sprint(cmd.Err())
 		}
 	}
-	if err := conn.Select(ctx, 0).Err(); err != nil { // others get this connection next
+	if err := conn.Select(ctx, 0).Err(); err != nil { // the connection returns to the pool
 		t.Fatal(err)
 	}
 	libraries, err := c.FunctionList(ctx, redis.FunctionListQuery{WithCode: true}).Result()
@@ -226,7 +226,7 @@ func content(t testing.TB, c *redis.Client) map[string]string {
 var ownWay = []any{"radix-tree-keys", "radix-tree-nodes", "seen-time", "active-time", "lag",
 	"idmp-duration", "idmp-maxsize", "pids-tracked", "iids-tracked", "iids-added", "iids-duplicates", "nacked-count"}
 
-// plain is a reply as text.
+// replyText formats a reply as text.
 func plain(v any) string {
 	switch v := v.(type) {
 	case map[any]any:
@@ -271,7 +271,7 @@ func same(t testing.TB, what string, got, want map[string]string) {
 	}
 }
 
-// replctl runs the program for a node.
+// replctl runs replctl against a node.
 func replctl(t testing.TB, n *cluster.Node, args ...string) (out string, err error) {
 	t.Helper()
 	cmd := exec.Command(cluster.Binary(t, "replctl"), append([]string{"--socket", n.AdminSocket()}, args...)...)

@@ -48,10 +48,10 @@ func (s *server) follow(n *cluster.Node) {
 func (s *server) reach(n *cluster.Node) {
 	s.t.Helper()
 	s.pass(n)
-	s.pass(n) // the first may have come in a file, ahead of what follows that
+	s.pass(n) // the first marker may have arrived in the RDB file, ahead of later commands
 }
 
-// pass writes to a node, and waits until the server has that.
+// replicateMarker writes to a node and waits until the write reaches the server.
 func (s *server) pass(n *cluster.Node) {
 	s.t.Helper()
 	ctx, now := s.t.Context(), time.Now().String()
@@ -73,7 +73,8 @@ func (s *server) log() string {
 	return string(b)
 }
 
-// syncs fails the test unless a node has sent its whole state so often: doing that again hides a wrong step.
+// checkFullSyncs checks how many full syncs a node has served. An extra one could hide an incorrect
+// incremental update.
 func syncs(t testing.TB, n *cluster.Node, want string) {
 	t.Helper()
 	if got := n.Redis().InfoMap(t.Context(), "stats").Item("Stats", "sync_full"); got != want {
@@ -102,7 +103,8 @@ func churn(r *rand.Rand, clock *int) []string {
 	return words
 }
 
-// TestReplica: whatever clients do, in short steps and long ones, a Redis that follows holds the same, and refuses no command.
+// TestReplica checks that a Redis replica ends up with the same data and rejects no command, for
+// both small and large batches of changes.
 func TestReplica(t *testing.T) {
 	a, s, ctx := active(t), newServer(t), t.Context()
 	fill(t, a.Redis(), 300)
@@ -143,7 +145,7 @@ func TestReplica(t *testing.T) {
 	syncs(t, a, "1")
 }
 
-// send has a node execute commands on a connection of their own, whatever it answers.
+// send runs commands on a new connection and ignores the replies.
 func send(t testing.TB, n *cluster.Node, list [][]string) {
 	t.Helper()
 	conn, err := net.Dial("unix", n.Socket)
@@ -167,7 +169,8 @@ func send(t testing.TB, n *cluster.Node, list [][]string) {
 	}
 }
 
-// TestReplicaIsSentWhatChanged: a change of a large collection costs the replica as little as that of a small one.
+// TestReplicaIsSentWhatChanged checks that changing a large collection sends the replica no more
+// than changing a small one.
 func TestReplicaIsSentWhatChanged(t *testing.T) {
 	a, s, ctx := active(t), newServer(t), t.Context()
 	fill(t, a.Redis(), 3000)
@@ -188,7 +191,8 @@ func TestReplicaIsSentWhatChanged(t *testing.T) {
 	same(t, "at the end", content(t, s.Client), content(t, a.Redis()))
 }
 
-// TestReplicaOverSwitchover: the link outlives the role of a node that serves reads, and a killed node is followed anew.
+// TestReplicaOverSwitchover checks that the replication link survives a role change on a node that
+// serves reads, and reconnects after the node is killed.
 func TestReplicaOverSwitchover(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, Sentinel: true, StandbyReads: true})
 	a, b, s := c.Node("a"), c.Node("b"), newServer(t)
@@ -202,10 +206,11 @@ func TestReplicaOverSwitchover(t *testing.T) {
 	a.Start()
 	s.reach(b)
 	same(t, "after a kill", content(t, s.Client), content(t, b.Redis()))
-	a.Stop() // a replica does not hold that up
+	a.Stop() // a connected replica must not block shutdown
 }
 
-// TestFieldsExpireOnReplica: also a Redis that knows no times of fields takes the hash, and loses the field when its time is over.
+// TestFieldsExpireOnReplica checks that a Redis without field TTLs accepts the hash and loses the
+// field when it expires.
 func TestFieldsExpireOnReplica(t *testing.T) {
 	a, s := active(t), newServer(t)
 	send(t, a, [][]string{{"HSET", "h", "late", "1", "soon", "2"}, {"HEXPIRE", "h", "9999", "FIELDS", "1", "late"}})
@@ -228,11 +233,12 @@ func TestFieldsExpireOnReplica(t *testing.T) {
 	syncs(t, a, "1")
 }
 
-// TestFileBySync: Redis loads what redis-cli --rdb has fetched, and what is sent to a tool that has to know the size first.
+// TestFileBySync checks that Redis loads the file fetched by redis-cli --rdb, and the one sent to
+// tools that need the size up front.
 func TestFileBySync(t *testing.T) {
 	a, s := active(t), newServer(t)
 	fill(t, a.Redis(), 300)
-	ask(a.Redis(), "DEL edges") // which a replica is sent behind the file
+	ask(a.Redis(), "DEL edges") // a replica receives this key after the file
 	file := filepath.Join(s.dir, "dump.rdb")
 	s.kill()
 	if out, err := exec.Command("redis-cli", "-s", a.Socket, "--rdb", file).CombinedOutput(); err != nil {
@@ -258,7 +264,7 @@ func TestFileBySync(t *testing.T) {
 			}
 			break
 		}
-		cluster.Until(t, time.Minute, func() error { // redis-cli's link may still have its place
+		cluster.Until(t, time.Minute, func() error { // redis-cli's link may still occupy a slot
 			if first, _ := r.Peek(1); string(first) != "-" {
 				return nil
 			}

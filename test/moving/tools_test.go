@@ -31,7 +31,7 @@ func beside(t testing.TB, program string, args ...string) {
 	t.Cleanup(func() { _ = cmd.Wait() })
 }
 
-// shows waits until a page has some texts.
+// waitPageContains waits until the page at url contains all texts.
 func shows(t testing.TB, url string, texts ...string) {
 	t.Helper()
 	cluster.Until(t, time.Minute, func() error {

@@ -13,27 +13,28 @@ import (
 	"time"
 )
 
-// Outcome is how one mistake fared.
+// Outcome is the result of testing one mutant.
 type Outcome struct {
 	Mutant Mutant
 	By     string   // name of the layer that caught it, "" if none did
 	How    string   // the test that failed
-	Tried  []string // layers that did not catch it, with the reason where it is not plainly that their tests passed
-	Late   bool     // one of them did not end in time: that says nothing
+	Tried  []string // layers that missed it, each with the reason
+	Late   bool     // a layer timed out, which is inconclusive
 	Took   time.Duration
 }
 
-// Bench plants mistakes, one after the other. A catch counts only if the test that failed passes on the code as it is (the control), and fails again with the mistake.
+// Runner tests mutants one at a time. A failure counts only if the test passes on the unmodified
+// code (the control) and fails again with the mutant.
 type Bench struct {
 	Root string        // the repository
-	Dir  string        // for binaries; its owner removes it
-	Time time.Duration // for the tests of one layer; building is not in it
+	Dir  string        // directory for binaries; the caller removes it
+	Time time.Duration // timeout for one layer's tests, excluding the build
 
-	plain    map[string]string // package → test binary of the code as it is
-	controls map[string]error  // package and test → how it ends there
+	plain    map[string]string // package → test binary of the unmodified code
+	controls map[string]error  // package and test → result on the unmodified code
 }
 
-// Changed returns the file with the mistake in it.
+// Apply returns the content of the file with the mutation applied.
 func (m Mutant) Changed(root string) ([]byte, error) {
 	src, err := os.ReadFile(filepath.Join(root, m.File))
 	if err != nil {
@@ -60,14 +61,15 @@ func (b *Bench) overlay(m Mutant) (string, error) {
 	return path, errors.Join(os.WriteFile(changed, src, 0o600), os.WriteFile(path, desc, 0o600))
 }
 
-// Plant lets the layers look for the mistake, one after the other, until one has caught it. The error says that the mistake does not fit the code.
+// Test runs the mutant's layers in order until one catches it. It returns an error if the mutant
+// does not apply to the code.
 func (b *Bench) Plant(ctx context.Context, m Mutant) (Outcome, error) {
 	out, began := Outcome{Mutant: m}, time.Now()
 	overlay, err := b.overlay(m)
 	if err != nil {
 		return out, fmt.Errorf("%s: %w", m.Name, err)
 	}
-	built := map[string]string{} // package → test binary with the mistake: once a package
+	built := map[string]string{} // package → mutated test binary, built once
 	defer func() {
 		for _, bin := range built {
 			_ = os.Remove(bin) // the owner of Dir removes what is left
@@ -94,13 +96,14 @@ func (b *Bench) Plant(ctx context.Context, m Mutant) (Outcome, error) {
 	return out, nil
 }
 
-// Why a layer has not caught a mistake.
+// Reasons why a layer missed a mutant.
 const (
 	passed = "its tests pass"
 	late   = "its tests did not end in time"
 )
 
-// build compiles the package's tests with the mistake, and without it if that was not done yet. If both are the same program, the mistake is none.
+// build compiles the package's tests with the mutant and, once, without it. It returns an error if
+// the binaries are identical.
 func (b *Bench) build(ctx context.Context, l Layer, overlay string) (string, error) {
 	if b.plain[l.Package] == "" {
 		bin, err := b.compile(ctx, l, filepath.Join(b.Dir, "plain."+l.Name+".test"))
@@ -127,7 +130,7 @@ func (b *Bench) build(ctx context.Context, l Layer, overlay string) (string, err
 }
 
 func (b *Bench) compile(ctx context.Context, l Layer, bin string, args ...string) (string, error) {
-	// Without build id and debug information, the same code is the same file.
+	// Omit the build ID and debug information, so that the same code yields the same file.
 	args = append([]string{"test", "-c", "-tags=pebblegozstd,integration,e2e", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", bin}, args...)
 	build := exec.CommandContext(ctx, "go", append(args, l.Package)...)
 	build.Dir = b.Root
@@ -146,7 +149,8 @@ func equal(x, y string) (bool, error) {
 	return bytes.Equal(a, b), err
 }
 
-// look runs the layer's tests with the mistake. It returns the test that caught it, or why none did.
+// runLayer runs a layer's tests with the mutant. It returns the test that caught it, or why none
+// did.
 func (b *Bench) look(ctx context.Context, m Mutant, l Layer, bin string) (how, not string, err error) {
 	limit := b.Time
 	if m.Hangs {
@@ -168,13 +172,13 @@ func (b *Bench) look(ctx context.Context, m Mutant, l Layer, bin string) (how, n
 		only = "^" + strings.Split(r.test, "/")[0] + "$"
 	}
 	if !r.ended {
-		limit /= 2 // the code as it is has to end well before
+		limit /= 2 // the unmodified code must finish well within the limit
 	}
 	if err := b.control(ctx, l, only, limit); err != nil {
 		return "", fmt.Sprintf("%s failed, but also without the mistake: %v", r.test, err), ctx.Err()
 	}
 	if !r.ended {
-		return r.test + " does not end", "", nil // it stands still: not by chance
+		return r.test + " does not end", "", nil // a real hang, not just slowness
 	}
 	again, err := b.run(ctx, l, bin, only, limit)
 	switch {
@@ -188,10 +192,11 @@ func (b *Bench) look(ctx context.Context, m Mutant, l Layer, bin string) (how, n
 	return r.test, "", nil
 }
 
-// hangs is how long a mistake that stops everything is waited for. Its control has half of that.
+// hangTimeout is the time limit for a mutant that is expected to hang. Its control gets half of it.
 const hangs = 20 * time.Second
 
-// control runs tests on the code as it is: they have to pass, or their failure means nothing.
+// control runs tests on the unmodified code. Unless they pass there, a failure with the mutant
+// means nothing.
 func (b *Bench) control(ctx context.Context, l Layer, only string, limit time.Duration) error {
 	key := l.Package + " " + only + " " + limit.String()
 	if err, done := b.controls[key]; done {
@@ -210,15 +215,15 @@ func (b *Bench) control(ctx context.Context, l Layer, only string, limit time.Du
 // result is how the tests of a binary ended.
 type result struct {
 	passed bool
-	ended  bool   // in time
-	test   string // that failed, or that was running when the time was over
-	said   string // the line of a panic
+	ended  bool   // finished in time
+	test   string // the test that failed or was running at the timeout
+	said   string // first line of a panic
 }
 
-// run runs tests of a binary. The error says that ctx ended.
+// run runs tests from a binary. It returns an error only if ctx is done.
 func (b *Bench) run(ctx context.Context, l Layer, bin, only string, limit time.Duration) (result, error) {
 	args := []string{"-test.short", "-test.failfast", "-test.timeout", limit.String(), "-test.run", only}
-	runCtx, cancel := context.WithTimeout(ctx, limit+10*time.Second) // should the test binary's own limit not work
+	runCtx, cancel := context.WithTimeout(ctx, limit+10*time.Second) // in case the binary's own timeout fails
 	defer cancel()
 	run := exec.CommandContext(runCtx, bin, args...)
 	run.Dir = filepath.Join(b.Root, l.Package)
@@ -233,7 +238,8 @@ func (b *Bench) run(ctx context.Context, l Layer, bin, only string, limit time.D
 	return r, nil
 }
 
-// read finds in the output of tests the first one that failed, the deepest of its subtests, or what was going on when the time was over.
+// parseOutput finds the deepest subtest of the first failed test, or the test that was running at
+// the timeout.
 func read(text string) result {
 	r := result{ended: true}
 	running := false

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// tiny is a module with one function, whose tests are named after how they end.
+// tiny is a minimal module whose tests are named after their outcomes.
 var tiny = map[string]string{
 	"go.mod": "module tiny\n\ngo 1.26\n",
 	"tiny.go": `package tiny
@@ -61,8 +61,9 @@ func TestStands(t *testing.T) {
 `,
 }
 
-// A catch needs a test that fails with the mistake, fails again, and passes without it. What fails anyway, or once, has caught nothing; what does not end has only if it is known to.
-// A mistake that the compiler removes, that does not compile or does not fit is an error.
+// TestRunner checks that a mutant is caught only by a test that fails twice with it and passes
+// without it. Broken and flaky tests do not count, and a timeout counts only if Hangs is set. A
+// mutant that is optimized away, does not compile or does not apply is an error.
 func TestBench(t *testing.T) {
 	root := t.TempDir()
 	for name, text := range tiny {
@@ -83,7 +84,7 @@ func TestBench(t *testing.T) {
 		what string
 		m    Mutant
 		by   string
-		how  string // or a part of why not
+		how  string // or a substring of the reason for the miss
 	}{
 		{"found", with(wrong, "TestSum"), "TestSum", "TestSum/deep"},
 		{"found by the second layer", with(wrong, "TestBlind", "TestSum"), "TestSum", "TestSum/deep"},

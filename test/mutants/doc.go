@@ -1,17 +1,21 @@
-// Package mutants is a list of deliberate mistakes in the code that ships, each one a few words of it changed, and of who has to notice: the score of the tests.
+// Package mutants implements mutation testing. It lists small deliberate bugs (mutants) in the
+// production code and the tests that must catch each one.
 //
-//	make mutants                            all of them: caught / planted, and by which layer
-//	make mutants MUTANTS='-run commit'      those whose names match
-//	go run ./tools/mutants -for 80s         others each day, as many as begin in that time: what CI does
-//	go test ./test/mutants                  every mistake still fits the code
+//	make mutants                         run all, and report which layer caught each
+//	make mutants MUTANTS='-run commit'   run those whose names match
+//	go run ./tools/mutants -for 80s      run a time-limited subset that changes daily (CI)
+//	go test ./test/mutants               check that every mutant still applies
 //
-// A mistake is a search and a replacement. It reaches the compiler through `go test -overlay`, as a changed copy of one file in a temporary directory: the
-// code itself never holds it, no build tag turns it on, and nothing that is built in any other way can contain it.
+// A mutant is a search and replace in one file. The modified copy lives in a temporary directory
+// and reaches the compiler through `go test -overlay`. It is never in the source tree and has no
+// build tag, so no other build can contain it.
 //
-// Each mistake names the layers that should catch it, the nearest first: the tests that are there for it, then tests of whole nodes and clusters. It is caught when one of
-// them fails, fails a second time, and passes on the code as it is; so a test that a busy machine upsets has caught nothing. That tests do not end counts only for mistakes which are known to
-// stop everything. A mistake that does not compile, that the compiler removes, or whose search text is not exactly once in its file, is an error: whoever changes that code
-// changes the mistake with it.
+// Each mutant names the test layers that should catch it: first the specific tests, then tests of
+// whole nodes and clusters. It is caught if a test fails twice with the mutant and passes without
+// it, so a flaky test catches nothing. A timeout counts only for mutants that are known to hang. It
+// is an error if a mutant does not compile, is optimized away, or does not match its file exactly
+// once. When you change that code, update the mutant too.
 //
-// Critical are those that lose an acked write, let two nodes commit, or let copies differ, by themselves, after one fault that the rules cover.
+// A mutant is critical if it alone, after one fault that the rules cover, loses an acked write,
+// lets two nodes commit, or lets replicas diverge.
 package mutants

@@ -1,25 +1,26 @@
 package mutants
 
-// Mutant is one mistake.
+// Mutant is one deliberate bug.
 type Mutant struct {
 	Name     string
-	Rule     string // of DESIGN, or row of FAULTS
+	Rule     string // a rule in docs/architecture.md or a row in docs/faults.md
 	Critical bool
-	File     string // in the repository
+	File     string // relative to the repository root
 	Find     string // exactly once in File
 	Replace  string
-	Layers   []Layer // who should catch it, the nearest first
-	Hangs    bool    // its tests do not end: that is how it is caught
+	Layers   []Layer // tests that should catch it, most specific first
+	Hangs    bool    // it is caught by making its tests hang
 }
 
-// Layer is some tests.
+// Layer is a set of tests in one package.
 type Layer struct {
 	Name    string
 	Package string // ./…
-	Run     string // of go test; "" = all
+	Run     string // pattern for go test -run; "" = all
 }
 
-// only narrows a layer to some of its tests: those that are there to catch a mistake, and not whichever another one's timing upsets.
+// only narrows a layer to the tests meant to catch a mutant, so that unrelated timing failures do
+// not count.
 func (l Layer) only(run string) Layer {
 	l.Run = run
 	return l
@@ -45,12 +46,12 @@ var (
 	simTests       = Layer{Name: "sim", Package: "./test/sim", Run: "TestSeeds"}
 )
 
-// room are the tests of a package of the group's.
+// groupLayer returns the layer for a subpackage of internal/group.
 func room(name string) Layer { return Layer{Name: name, Package: "./internal/group/" + name} }
 
 func layers(l ...Layer) []Layer { return l }
 
-// List is all mistakes.
+// List returns all mutants.
 func List() []Mutant {
 	var all []Mutant
 	for _, part := range [][]Mutant{logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants, typeMutants, trapMutants, evidenceMutants, agreementMutants, dozeMutants, dataMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants} {

@@ -1,6 +1,7 @@
 package mutants
 
-// agreementMutants are about what nodes agree on (R16), what they say of a take-over (R18), and what a refusal tells a client (R17).
+// agreementMutants cover shared settings (R16), failover forecasts (R18) and retryable errors
+// (R17).
 var agreementMutants = []Mutant{
 	{Name: "membership-change-number-ignored", Rule: "R16", Critical: true, File: "failover/members.go",
 		Find:    "cmp.Compare(m.Change, o.Change), ",

@@ -1,6 +1,6 @@
 package mutants
 
-// Groups that doze.
+// quiesceMutants cover idle groups that quiesce.
 var dozeMutants = []Mutant{
 	{Name: "quiesce-read-trusts-other-groups", Rule: "R14", Critical: true, File: "internal/group/leased.go",
 		Find:    "return l.lease.Live() || l.lease.Wait(",

@@ -1,6 +1,6 @@
 package mutants
 
-// Finding failure, electing, reading, and what clients are told.
+// electionMutants cover failure detection, elections, reads and the replies to clients.
 var electionMutants = []Mutant{
 	{Name: "member-list-not-merged", Rule: "R16", File: "failover/members.go",
 		Find:    "= o.Roster, o.Leaving",

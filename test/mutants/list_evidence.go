@@ -1,6 +1,6 @@
 package mutants
 
-// What nodes hear and remember of each other, and clocks that differ.
+// evidenceMutants cover what nodes learn and remember about their peers, and clock skew.
 var evidenceMutants = []Mutant{
 	{Name: "detector-accepts-stale-heartbeats", Rule: "R14", Critical: true, File: "failover/detect.go",
 		Find:    "if p == nil || b.OlderThan(p.beat) {",

@@ -1,6 +1,7 @@
 package mutants
 
-// Mistakes that other servers made with what they tell their clients: names of groups, events, scripts on standbys, copies, turns.
+// These mutants reproduce client-visible bugs of other servers: consumer group names, keyspace
+// events, scripts on standbys, replica lists and the wake-up order.
 
 var trapMutants = []Mutant{
 	{Name: "lost-answer-is-forgotten", Rule: "R13", Critical: true, File: "internal/redis/server/forward.go",

@@ -1,6 +1,7 @@
 package mutants
 
-// Mistakes that other servers made with collections, commands that wait, streams and scripts.
+// These mutants reproduce bugs of other servers in collections, blocking commands, streams and
+// scripts.
 
 var (
 	collectionTests = Layer{Name: "collection", Package: "./internal/collection"}

@@ -25,7 +25,7 @@ func root(t *testing.T) string {
 	return filepath.Join(filepath.Dir(file), "..", "..")
 }
 
-// tests are the names of those in a package.
+// testNames returns the names of the tests in a package.
 func tests(t *testing.T, dir string) (names []string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
@@ -44,7 +44,8 @@ func tests(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-// Every mistake fits the code as it is, and makes Go of it, and there are tests that look for it.
+// TestFit checks that every mutant applies to the current code, yields valid Go and names tests
+// that exist.
 func TestFit(t *testing.T) {
 	names := map[string]bool{}
 	for _, m := range List() {
@@ -73,7 +74,8 @@ func TestFit(t *testing.T) {
 	}
 }
 
-// The table keeps the lines of what was not planted this time, and counts every mistake on the list.
+// TestScore checks that the table keeps the rows of mutants that were not run, and counts all
+// mutants.
 func TestScore(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "doc.md")
 	if err := os.WriteFile(path, []byte("head\n"+beginMark+"\n"+endMark+"\ntail\n"), 0o600); err != nil {

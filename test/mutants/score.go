@@ -8,17 +8,18 @@ import (
 	"strings"
 )
 
-// Score is a table of outcomes. It lives in a document between two marks, so that a run may be split: what was not planted this time keeps its line.
+// Score is a table of outcomes, stored between two markers in a document. Mutants that were not run
+// keep their rows, so a run can be split into parts.
 type Score struct{ rows map[string]string }
 
-// The table stands between these lines.
+// The markers that enclose the table, and its header.
 const (
 	beginMark = "<!-- mutants: begin. Written by make mutants; do not edit. -->"
 	endMark   = "<!-- mutants: end -->"
 	tableHead = "| mistake | rule | critical | caught by | how |\n|---|---|---|---|---|\n"
 )
 
-// ReadScore takes the table out of a document. Lines of mistakes that are not on the list any more are dropped.
+// ReadScore reads the table from a document. It drops the rows of mutants that no longer exist.
 func ReadScore(path string) (*Score, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -48,7 +49,7 @@ func split(b []byte) (head, tail []byte, inside string, err error) {
 	return head, tail, string(in), nil
 }
 
-// Set notes an outcome.
+// Set records an outcome.
 func (s *Score) Set(o Outcome) {
 	critical, by, how := "", o.By, o.How
 	if o.Mutant.Critical {
@@ -60,7 +61,7 @@ func (s *Score) Set(o Outcome) {
 	s.rows[o.Mutant.Name] = fmt.Sprintf("| %s | %s | %s | %s | %s |", o.Mutant.Name, o.Mutant.Rule, critical, by, strings.ReplaceAll(how, "|", `\|`))
 }
 
-// Count adds up what the table says of all mistakes on the list.
+// Count returns the caught and total numbers of all mutants and of the critical ones.
 func (s *Score) Count() (caught, planted, critical, criticals int) {
 	for _, m := range List() {
 		planted++
@@ -102,7 +103,7 @@ func (s *Score) Write(path string) error {
 	return os.WriteFile(path, slices.Concat(head, []byte(b.String()), tail), 0o644)
 }
 
-// Caught reports whether the table calls a mistake caught.
+// Caught reports whether the table lists a mutant as caught.
 func (s *Score) Caught(name string) bool {
 	return s.rows[name] != "" && !strings.Contains(s.rows[name], "**nobody**")
 }

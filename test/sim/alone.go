@@ -8,7 +8,8 @@ import (
 	"repld/internal/torture/history"
 )
 
-// alone has clients stay with an active that has just been cut off: a worker waits there for a job and gets one, and a collection outgrows its packed form, in records that no other node has.
+// startIsolatedClients runs clients on an active that has just been isolated. A blocked worker
+// receives a job and a collection outgrows its packed encoding, in records that no other node has.
 func (l *life) alone(a *host) {
 	tag := fmt.Sprintf("alone%d", time.Since(l.began).Milliseconds())
 	client := func(n uint64) caller { return caller{l: l, target: a.id, rng: rand.New(rand.NewPCG(l.c.Seed, n))} }
@@ -17,7 +18,7 @@ func (l *life) alone(a *host) {
 	l.loyal.Go(func() {
 		c := client(400)
 		defer c.close()
-		w.Work(c.do) // looks whether it has left something
+		w.Work(c.do) // the first call checks for an unfinished job
 		w.Work(c.do)
 	})
 	l.loyal.Go(func() {
@@ -34,10 +35,11 @@ func (l *life) alone(a *host) {
 	})
 }
 
-// wish is an element that is put into a collection with a command in words, and is to be in another one in the end.
+// putRequest adds an element to the collection in, using a command template. The element must end
+// up in the collection into.
 type wish struct{ words, in, into, it string }
 
-// burst sends all of them at once.
+// burst sends all requests in one pipeline.
 func (g *gatherer) burst(all []wish) {
 	began := int64(time.Since(g.l.began))
 	_, out := g.do("PING")
@@ -51,7 +53,7 @@ func (g *gatherer) burst(all []wish) {
 	for _, x := range all {
 		if out == history.OK {
 			if _, err := g.conn.reply(); err != nil {
-				out = history.Unknown // and what follows
+				out = history.Unknown // also applies to the rest of the pipeline
 			}
 		}
 		g.l.elements.Put(x.into, x.it, "", out, began, int64(time.Since(g.l.began)))

@@ -13,13 +13,14 @@ import (
 	"time"
 )
 
-// answerWithin is how long a client waits. Every command is answered much earlier unless the node, or the way to it, is gone (R12).
+// replyTimeout is how long a client waits. Replies come much sooner unless the node is down or
+// unreachable (R12).
 const answerWithin = 6 * time.Second
 
 // keysOf is how many keys each writer has.
 const keysOf = 40
 
-// writer is a client that writes to keys of its own, one command at a time, to whom it believes to be active.
+// writer is a client that writes its own keys on the node that it believes to be active.
 type writer struct {
 	l      *life
 	id     int
@@ -65,7 +66,7 @@ func padding(r *rand.Rand, n int) string {
 	return string(b)
 }
 
-// session is the connection to the target, nil if there is none to be had.
+// session returns a connection to the target, or nil if it cannot connect.
 func (w *writer) session() *session {
 	if c := w.conns[w.target]; c != nil {
 		return c
@@ -81,10 +82,10 @@ func (w *writer) session() *session {
 // command is a SET, or a GET if value is "".
 type command struct {
 	key, value string
-	acked      string // of a GET: the value of the key that was acked last before it was sent
+	acked      string // for a GET: the key's last acked value when it was sent
 }
 
-// commands are what is sent next, all at once.
+// commands generates the next pipeline.
 func (w *writer) commands() []command {
 	all := make([]command, 1+w.rng.IntN(2*w.l.c.Burst-1))
 	for i := range all {
@@ -99,7 +100,8 @@ func (w *writer) commands() []command {
 	return all
 }
 
-// burst sends commands and notes how each came out. It reports whether the node refused some of them for sure.
+// burst sends a pipeline and records each outcome. It reports whether any command was definitely
+// refused.
 func (w *writer) burst(all []command) (refused bool) {
 	c := w.session()
 	if c == nil {
@@ -107,7 +109,7 @@ func (w *writer) burst(all []command) (refused bool) {
 		return true
 	}
 	target, lost := w.target, w.send(c, all)
-	move, again := lost != nil, false // again: client libraries send the whole burst once more, because of what was said to a command of it
+	move, again := lost != nil, false // again: a reply would make client libraries resend the pipeline
 	for i, x := range all {
 		var got []string
 		err := lost
@@ -116,7 +118,7 @@ func (w *writer) burst(all []command) (refused bool) {
 		}
 		var said replyError
 		if err != nil && !errors.As(err, &said) {
-			lost = err // and what follows
+			lost = err // also applies to the rest of the pipeline
 		}
 		if err == nil && again && x.value != "" {
 			w.l.facts.fail("R17", "%s executed %.20q, which was sent behind a command that it had told to send again", w.l.hosts[target].name, x.value)
@@ -138,7 +140,8 @@ func (w *writer) burst(all []command) (refused bool) {
 	return refused
 }
 
-// counts asks how many standbys have the write of value, the last one of this connection, and looks whether so many can have it (R1). Where disks were lost nobody can tell.
+// checkWait runs WAIT for the connection's last write and checks that the reported number of
+// standbys can really have it (R1). Lost disks cannot be checked.
 func (w *writer) counts(c *session, value string) {
 	got, err := c.do("WAIT", "1", "100")
 	if err != nil {
@@ -157,8 +160,10 @@ func (w *writer) counts(c *session, value string) {
 	}
 }
 
-// noted tells what came of one command. What is answered to a GET is a linearizable read of an active, since standbys refuse: all that this writer, the only one of the key, was
-// acked (R14), or what was committed after it (a write that the writer has given up may still be on its way), and nothing that is not committed (R7).
+// recordOutcome reports one command's outcome to the checker. Standbys refuse reads, so a
+// successful GET is a linearizable read from an active. This is the key's only writer, so the read
+// must return its last acked value (R14) or a later committed one, since an abandoned write may
+// still execute. It must never return an uncommitted value (R7).
 func (w *writer) noted(target int, x command, got []string, err error) (refused bool) {
 	node := w.l.hosts[target].name
 	var said replyError
@@ -166,7 +171,7 @@ func (w *writer) noted(target int, x command, got []string, err error) (refused 
 	case x.value == "" && err == nil:
 		w.l.count(func(s *Stats) { s.Read++ })
 		if w.l.c.Local {
-			x.acked = "" // what is answered was committed, and may be old
+			x.acked = "" // local reads are committed but may be stale
 		}
 		w.l.facts.read(node, x.key, got[0], x.acked)
 	case x.value == "":
@@ -184,7 +189,7 @@ func (w *writer) noted(target int, x command, got []string, err error) (refused 
 	return false
 }
 
-// elsewhere is a node to go to: mostly the one that became active last.
+// pickNode chooses a node to connect to, usually the most recent active.
 func (l *life) elsewhere(rng *rand.Rand) int {
 	target := rng.IntN(len(l.hosts))
 	if rng.IntN(4) == 0 {
@@ -207,7 +212,7 @@ type replyError string
 
 func (e replyError) Error() string { return string(e) }
 
-// refusal reports whether nothing was written for sure.
+// refusal reports whether the error guarantees that nothing was written.
 func (e replyError) refusal() bool {
 	code, _, _ := strings.Cut(string(e), " ")
 	switch code {
@@ -217,7 +222,7 @@ func (e replyError) refusal() bool {
 	return false
 }
 
-// repeated reports whether client libraries take the error as "nothing was done: send all of it again".
+// retryable reports whether client libraries resend the whole pipeline after this error.
 func (e replyError) repeated() bool {
 	code, _, _ := strings.Cut(string(e), " ")
 	return code == "READONLY" || code == "LOADING" || code == "MASTERDOWN" || code == "TRYAGAIN"

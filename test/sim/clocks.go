@@ -8,7 +8,8 @@ import (
 	"repld/wal"
 )
 
-// stamped holds that the times of frames never run back, whatever the clocks of their actives said (R19).
+// checkFrameTime checks that frame timestamps never decrease, regardless of the actives' clocks
+// (R19).
 func (p *probe) stamped(f *wal.Frame) {
 	if f.Prev == p.last.hash && f.Time.Before(p.last.time) {
 		p.check.Fail("R19", "%s applies LSN %d of %v behind a frame of %v", p.node, f.First, f.Time, p.last.time)
@@ -16,7 +17,8 @@ func (p *probe) stamped(f *wal.Frame) {
 	p.last.hash, p.last.time = f.Hash, f.Time
 }
 
-// clocksTold holds that the active of a healthy cluster has an alarm if another node's clock differs from its own (R19).
+// checkSkewAlarm checks that the active of a healthy cluster raises an alarm if another node's
+// clock differs from its own (R19).
 func (l *life) clocksTold() {
 	a := l.active()
 	if len(l.c.Skews) == 0 || a == nil || l.facts.err() != nil || !slices.ContainsFunc(l.others(a), func(h *host) bool { return l.c.Skews[h.id] != l.c.Skews[a.id] }) {
@@ -32,7 +34,7 @@ func (l *life) clocksTold() {
 	l.facts.fail("R19", "%s does not tell that the clocks differ: %v", a.name, l.c.Skews)
 }
 
-// alarmed reports whether an alarm of the node has a text.
+// hasAlarm reports whether one of the node's alarms contains text.
 func (p *process) alarmed(text string) bool {
 	return strings.Contains(fmt.Sprint(p.status().Alarms), text)
 }

@@ -9,12 +9,14 @@ import (
 	"repld/wal"
 )
 
-// clone runs a copy of a machine, with its name, disk and certificates, beside the original. It reaches the others, which go on dialling the original. It must never serve or commit (R2, R11).
+// clone runs a copy of a machine, with the same name, disk and certificates, alongside the
+// original. The copy can reach the other nodes, but they still dial the original. It must never
+// serve or commit (R2, R11).
 func (l *life) clone(h *host, d time.Duration) {
 	if l.lasting() > 1 || h.isGone() || l.anyRotten() || len(l.others(h)) == 0 || l.unhealthy(false) != "" {
 		return
 	}
-	l.sleep(5 * time.Second) // all have their sessions with the original, by which they know the copy
+	l.sleep(5 * time.Second) // peers need a session with the original to detect the copy
 	if l.unhealthy(false) != "" {
 		return
 	}
@@ -42,7 +44,7 @@ func (l *life) clone(h *host, d time.Duration) {
 	p.net.close()
 }
 
-// twin is the observer of a clone.
+// cloneObserver fails the run if a clone commits or serves.
 type twin struct{ *host }
 
 func (t twin) Committed(epoch wal.Epoch, _ *wal.Log, lsn wal.LSN) {

@@ -11,42 +11,42 @@ import (
 	"repld/wal"
 )
 
-// Config is everything that a life is told beforehand.
+// Config holds the parameters of a run.
 type Config struct {
-	Late int // so many of the Nodes, the last ones, are in no other node's configuration: they Join, or are written into it by a Renew
+	Late int // how many of the last nodes are missing from the others' configurations until a Join or Reconfigure event
 
 	Seed      uint64
 	Nodes     int
 	K         int             // acks that a commit needs
 	Shared    bool            // one token store for all nodes
-	Raft      bool            // and that is the raft log of the nodes themselves
-	Witness   bool            // a node without data votes, too
-	Scrub     bool            // log and state are read through every few seconds
-	Auto      bool            // nodes promote themselves; a person only looks on
-	Drift     int             // clocks of leases run by up to so much too fast or too slow, in 1000
-	Skews     []time.Duration // of the wall clocks of the first nodes
+	Raft      bool            // the shared token store is the embedded Raft log
+	Witness   bool            // the cluster has a witness
+	Scrub     bool            // scrub the log and state every few seconds
+	Auto      bool            // automatic failover
+	Drift     int             // maximum drift of lease clocks, in parts per 1000
+	Skews     []time.Duration // wall clock offsets, by node
 	Shrink    bool            // the sync set is made smaller when members do not ack
 	Local     bool            // the active answers reads without a lease
-	Forward   bool            // standbys have the active execute what clients send them
-	Wait      bool            // writers ask how many standbys have their writes
-	Hook      bool            // a program is asked before a node is promoted
-	MaxLoss   bool            // nodes may promote themselves though something is known to be missing
+	Forward   bool            // standbys forward commands to the active
+	Wait      bool            // writers send WAIT
+	Hook      bool            // a pre-promote hook is configured
+	MaxLoss   bool            // automatic failover may lose data (max_loss)
 	Lagged    int             // node that applies late, -1 none
-	Lag       time.Duration   // of that node
+	Lag       time.Duration   // that node's apply delay
 	Segment   int64           // bytes of a log segment
 	Retain    int64           // log budget, bytes
-	MemTable  int64           // of the state, bytes
-	Memory    int64           // of the log in memory, bytes; a standby that is farther behind is served from disk
+	MemTable  int64           // memtable size in bytes
+	Memory    int64           // bytes of log kept in memory; older frames are read from disk
 	Codec     wal.Codec
-	Heartbeat time.Duration // on log streams; the exchange of epochs comes every second one
-	Delay     time.Duration // of each link, one way
+	Heartbeat time.Duration // heartbeat interval on log streams; the gossip interval is a multiple of it
+	Delay     time.Duration // one-way latency of each link
 	Jitter    time.Duration
-	Slow      time.Duration // a sync of the log takes up to so long, 0 = no time
+	Slow      time.Duration // maximum duration of a log sync, 0 = instant
 	Writers   int
-	Pace      time.Duration // between the writes of one writer, on average
-	Burst     int           // commands that a writer sends at once, on average
-	Value     int           // bytes of a value, at most
-	Length    time.Duration // of the phase with faults
+	Pace      time.Duration // mean time between one writer's pipelines
+	Burst     int           // mean pipeline length
+	Value     int           // maximum value size in bytes
+	Length    time.Duration // duration of the fault phase
 	Events    []Event
 
 	Pipelines bool // each node has a client that sends pipelines of scripts and transactions
@@ -55,7 +55,7 @@ type Config struct {
 	turns map[string]*heartbeat.Turns // by node, set by RunGroups
 }
 
-// String is the option set in one line.
+// String formats the configuration on one line.
 func (c Config) String() string {
 	return fmt.Sprintf("seed %d: %d nodes, k %d, shared token %v, raft %v, witness %v, scrub %v, automatic %v, drift %d/1000, skews %v, shrink %v, local reads %v, forward %v, wait %v, hook %v, max_loss %v, lagged %d by %v, segments of %d, retain %d, memtable %d, log in memory %d, codec %v, heartbeat %v, delay %v+%v, "+
 		"sync up to %v, %d writers every %v %d at once, values up to %d bytes, %v with %d events",
@@ -66,43 +66,43 @@ func (c Config) String() string {
 // Kind is what an Event does.
 type Kind string
 
-// Faults, and what persons do.
+// Faults and operator commands.
 const (
-	Crash      Kind = "crash"       // node loses power; what was not synced is lost by chance; it is started again after For
+	Crash      Kind = "crash"       // node loses power and random unsynced data, and restarts after For
 	Blackout   Kind = "blackout"    // all nodes lose power at once
 	Kill       Kind = "kill"        // the process ends, the disk keeps everything
 	Stop       Kind = "stop"        // a clean stop, and a start after For
-	Cut        Kind = "cut"         // nothing arrives at node from peer for For; Arg 1: nor at peer from node
+	Cut        Kind = "cut"         // traffic from peer to node is blocked for For; both ways if Arg is 1
 	Isolate    Kind = "isolate"     // node is cut off from all others for For; Arg 1: from the shared token store as well
-	Deaf       Kind = "deaf"        // node hears nobody for For and is heard
+	Deaf       Kind = "deaf"        // node can send but not receive for For
 	CutStore   Kind = "cut-store"   // node does not reach the shared token store for For
 	Reset      Kind = "reset"       // all connections of node break
-	Noise      Kind = "noise"       // for For, everything to and from node is late by chance, and now and then a connection breaks
+	Noise      Kind = "noise"       // node's traffic has random delays and resets for For
 	SlowSync   Kind = "slow-sync"   // for For, syncs of node's log take up to 2 s
 	Freeze     Kind = "freeze"      // for For, nothing leaves or reaches node, and its disk is slow
 	FailSync   Kind = "fail-sync"   // a sync of node's log fails and forgets what was written (R10); node is started again after For
 	FailWrite  Kind = "fail-write"  // a write to node's log is done in part and fails
 	FailEpoch  Kind = "fail-epoch"  // a write or sync of node's epoch file fails
 	Stick      Kind = "stick"       // syncs of node's log do not return for For
-	Fill       Kind = "fill"        // for For, node's disk has no room
-	Rot        Kind = "rot"         // a bit of node's log or state goes wrong: while it is down for For, Arg 1 and 2: while it runs
-	Wipe       Kind = "wipe"        // the disk of node is lost (R11), if the others can do without
-	Clone      Kind = "clone"       // a copy of node's machine runs beside it for For, if the cluster is healthy; other events wait for that
-	Promote    Kind = "promote"     // a person promotes node
-	Twice      Kind = "promote-two" // node and peer at once
-	Force      Kind = "force"       // with consent to data loss
+	Fill       Kind = "fill"        // node's disk is full for For
+	Rot        Kind = "rot"         // flips a bit in node's log or state, while it is down for For or, if Arg > 0, while it runs
+	Wipe       Kind = "wipe"        // node loses its disk (R11), if the others have its data
+	Clone      Kind = "clone"       // a clone of node runs for For if the cluster is healthy; this delays later events
+	Promote    Kind = "promote"     // an operator promotes node
+	Twice      Kind = "promote-two" // node and peer are promoted concurrently
+	Force      Kind = "force"       // a promotion that allows data loss
 	Coup       Kind = "coup"        // the active is cut off from all others for For, and node is promoted
-	Switchover Kind = "switchover"  // from whoever is active to node
-	Demote     Kind = "demote"      // whoever is active
+	Switchover Kind = "switchover"  // from the current active to node
+	Demote     Kind = "demote"      // demotes the current active
 	NoWitness  Kind = "no-witness"  // the witness loses power, and is started again after For
-	CutWitness Kind = "cut-witness" // nothing arrives at the witness for For; Arg 1: nor from it
+	CutWitness Kind = "cut-witness" // traffic to the witness is blocked for For; both ways if Arg is 1
 	Renew      Kind = "renew"       // a clean stop of node, and a start after For with other settings
-	Join       Kind = "join"        // a person adds node, with Arg 1 in the place of peer
-	Remove     Kind = "remove"      // a person takes node out of the cluster, for good
-	Pause      Kind = "pause"       // a person at node pauses automatic failover, for For
+	Join       Kind = "join"        // an operator adds node, replacing peer if Arg is 1
+	Remove     Kind = "remove"      // an operator removes node permanently
+	Pause      Kind = "pause"       // an operator pauses automatic failover for For
 )
 
-// fault reports whether the kind is a fault and not a person's word.
+// fault reports whether k is a fault rather than an operator command.
 func (k Kind) fault() bool {
 	switch k {
 	case Promote, Twice, Force, Switchover, Demote, Pause, Renew, Remove, Join:
@@ -111,7 +111,8 @@ func (k Kind) fault() bool {
 	return true
 }
 
-// Event is one fault or one word of a person. Each stands for itself, so that any subset of them is a valid life.
+// Event is a fault or an operator command. Events are independent, so any subset of them is a valid
+// run.
 type Event struct {
 	At   time.Duration
 	Kind Kind
@@ -121,7 +122,7 @@ type Event struct {
 	Arg  int
 }
 
-// String is the event in a few words.
+// String formats the event on one line.
 func (e Event) String() string {
 	return fmt.Sprintf("%8.3f s %s node %s peer %s for %v arg %d", e.At.Seconds(), e.Kind, name(e.Node), name(e.Peer), e.For, e.Arg)
 }
@@ -153,7 +154,7 @@ func Draw(seed uint64) Config {
 	}
 	c.Auto = c.Shared && c.Nodes > 2 && r.IntN(3) > 0
 	if r.IntN(2) == 0 {
-		c.Drift = r.IntN(40) // a lease gives away a tenth for it
+		c.Drift = r.IntN(40) // within the lease's 10% margin
 	}
 	c.Shrink = c.Shared && r.IntN(3) == 0
 	if r.IntN(3) == 0 {
@@ -161,14 +162,14 @@ func Draw(seed uint64) Config {
 	}
 	c.Raft = c.Shared && c.Nodes > 2 && r.IntN(3) == 0
 	c.Scrub = r.IntN(4) == 0
-	if c.Nodes == 2 && r.IntN(3) > 0 { // the two, and a witness: the smallest cluster that can elect
+	if c.Nodes == 2 && r.IntN(3) > 0 { // add a witness: the smallest cluster that can elect
 		c.Witness, c.Shared, c.Auto, c.Raft = true, true, r.IntN(4) > 0, r.IntN(3) > 0
 	}
-	own := rand.New(rand.NewPCG(seed, 0x0f7)) // of their own, so that the lives of a seed stay what they were
+	own := rand.New(rand.NewPCG(seed, 0x0f7)) // a separate generator keeps existing seeds stable
 	c.Local, c.Forward, c.Wait, c.Hook = own.IntN(6) == 0, own.IntN(3) == 0, own.IntN(3) == 0, own.IntN(8) == 0
 	c.MaxLoss = c.Auto && own.IntN(6) == 0
 	kinds := weights(r, c)
-	calm := 18000 + r.IntN(16000) // ms from storm to storm, on average
+	calm := 18000 + r.IntN(16000) // mean time between fault bursts, in ms
 	for at := 2 * time.Second; at < c.Length; at += time.Duration(1+r.IntN(2*calm)) * time.Millisecond {
 		c.Events = append(c.Events, storm(r, c, kinds, at)...)
 	}
@@ -191,7 +192,7 @@ func Draw(seed uint64) Config {
 	return c
 }
 
-// renewals give the nodes other settings, one after the other. Some may be left out.
+// drawReconfigurations generates a rolling configuration change that may skip some nodes.
 func renewals(r *rand.Rand, c Config) (all []Event) {
 	at := c.Length / 4
 	for node := range c.Nodes {
@@ -203,7 +204,8 @@ func renewals(r *rand.Rand, c Config) (all []Event) {
 	return all
 }
 
-// renewed are the settings that a node has after a renewal: all that nodes need not agree on are others, and peers names the late nodes.
+// reconfigured returns a node's settings after a Reconfigure event. Those that may differ between
+// nodes are changed, and the peer list includes the late nodes.
 func (c Config) renewed() Config {
 	c.Late = 0
 	c.Segment, c.Retain, c.MemTable, c.Memory = 2*c.Segment, 2*c.Retain, 2*c.MemTable, 32<<10
@@ -214,7 +216,7 @@ func (c Config) renewed() Config {
 	return c
 }
 
-// storm is some events close together, most of which last, so that several kinds of faults are there at once; then the cluster may go on for a while.
+// drawFaultBurst generates events in quick succession, so that several kinds of faults overlap.
 func storm(r *rand.Rand, c Config, kinds []Kind, at time.Duration) (all []Event) {
 	for range 2 + r.IntN(9) {
 		e := Event{At: at, Kind: kinds[r.IntN(len(kinds))], Node: r.IntN(c.Nodes), Arg: r.IntN(3)}
@@ -229,7 +231,8 @@ func storm(r *rand.Rand, c Config, kinds []Kind, at time.Duration) (all []Event)
 	return all
 }
 
-// weights says how often each kind comes; some come only in some seeds.
+// weights returns the event kinds, each repeated according to its frequency. Some occur only for
+// some seeds.
 func weights(r *rand.Rand, c Config) []Kind {
 	var all []Kind
 	add := func(n int, k Kind) {
@@ -281,7 +284,7 @@ func weights(r *rand.Rand, c Config) []Kind {
 	return all
 }
 
-// list writes events one a line.
+// formatEvents formats events one per line.
 func list(events []Event) string {
 	var b strings.Builder
 	for _, e := range events {
@@ -290,7 +293,7 @@ func list(events []Event) string {
 	return b.String()
 }
 
-// drift is how fast the clock of a node runs.
+// drift returns the relative speed of a node's clock.
 func (c Config) drift(node int) float64 {
 	if c.Drift == 0 {
 		return 1

@@ -10,14 +10,14 @@ import (
 	"repld/internal/torture/faultfs"
 )
 
-// What the disks of all hosts are like while nothing is wrong.
+// Parameters of a healthy disk.
 const (
 	diskBytes   = 64 << 20
 	diskReserve = 256 << 10
 	newest      = 3 // segments that a running process writes to, or has written just now
 )
 
-// fill leaves a host's disk nearly or quite without room (FAULTS D5).
+// fill leaves a host's disk with little or no free space (D5).
 func (h *host) fill(r *rand.Rand) (undo func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -37,8 +37,8 @@ func (h *host) fill(r *rand.Rand) (undo func()) {
 	}
 }
 
-// slowFull has a table that finds no room take some time to find out. Pebble tries a flush that failed again at once: on a real disk that costs time, and here simulated time would
-// stand still.
+// delayDiskFullErrors delays failed writes to sstables. Pebble retries a failed flush immediately,
+// and without a delay that loop would stop simulated time.
 func (p *process) slowFull() {
 	p.fs.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpWrite, faultfs.OpSync}, Path: "state/*.sst", Fault: func(c *faultfs.Call) (int, error) {
 		n, err := c.Do()
@@ -49,8 +49,9 @@ func (p *process) slowFull() {
 	}})
 }
 
-// roomForManifest lets Pebble's MANIFEST grow on a full disk, as files below a disk's root reserve may. When it cannot, internal/kv stops Pebble where it is, with its locks held
-// (package kv's tests hold that): another goroutine that waits for one of those would stop simulated time.
+// exemptManifest lets Pebble's MANIFEST grow on a full disk, as if it used the root reserve.
+// Otherwise internal/kv halts Pebble with its locks held (see the tests of package kv), and a
+// goroutine waiting for one of them would stop simulated time.
 func (p *process) roomForManifest(disk *faultfs.Disk) {
 	p.fs.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpWrite}, Path: "state/MANIFEST*", Fault: func(c *faultfs.Call) (int, error) {
 		p.h.mu.Lock()
@@ -61,11 +62,12 @@ func (p *process) roomForManifest(disk *faultfs.Disk) {
 	}})
 }
 
-// noRoom says that an operation failed because the disk is full. A process may end for it, and not start.
+// isDiskFull reports whether err was caused by a full disk, which is a valid reason to exit or fail
+// to start.
 func noRoom(err error) bool { return strings.Contains(err.Error(), "no space left") }
 
-// stick holds all syncs of the log of a running process until the time is over, or the process has left (FAULTS D17). A process that is held for longer than its limit leaves
-// by itself.
+// stallSyncs blocks all log syncs for d or until the process exits (D17). A process exits by itself
+// if the stall exceeds its limit.
 func (p *process) stick(d time.Duration) {
 	end := time.Now().Add(d)
 	a := p.fs.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpSync}, Path: "wal/*.seg", Fault: func(c *faultfs.Call) (int, error) {
@@ -83,8 +85,8 @@ func (p *process) stick(d time.Duration) {
 	p.h.l.after(d, a.Stop)
 }
 
-// rot flips one bit of a file of the log or of the state, and reports whether there was one (FAULTS D8, D9). While the process runs it leaves the newest segments alone: there the probe
-// reads what is committed.
+// flipBit flips one bit in a log or state file and reports whether it found such a file (D8, D9).
+// In a running process it skips the newest segments, from which the probe reads committed frames.
 func (h *host) rot(r *rand.Rand, runs bool) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -117,7 +119,7 @@ func (h *host) rot(r *rand.Rand, runs bool) bool {
 	return true
 }
 
-// anyRotten reports whether a bit of some node's disk was made to go wrong.
+// anyCorrupted reports whether a bit was flipped on any node's disk.
 func (l *life) anyRotten() bool {
 	for _, h := range l.hosts {
 		h.mu.Lock()
@@ -130,7 +132,8 @@ func (l *life) anyRotten() bool {
 	return false
 }
 
-// decay has a bit of a node's disk go wrong, when all the others have what it has and none is in trouble: more than one disk at a time is not what R1 promises for.
+// injectBitFlip corrupts a node's disk only if all other nodes are healthy and have its data,
+// because R1 covers one disk at a time.
 func (l *life) decay(h *host, e Event, r *rand.Rand, done func()) {
 	if l.c.K == 0 || l.c.Shrink || h.isGone() || len(l.others(h)) == 0 || l.unhealthy(true) != "" {
 		done()
@@ -152,7 +155,8 @@ func (l *life) decay(h *host, e Event, r *rand.Rand, done func()) {
 	})
 }
 
-// unreadable is what a person does about a node that does not start because its disk is damaged: the disk is replaced (R8, R11).
+// replaceCorruptDisk replaces the disk of a node that failed to start, as an operator would (R8,
+// R11). It returns false if the disk was never corrupted.
 func (h *host) unreadable(err error) bool {
 	h.mu.Lock()
 	rotten := h.rotten

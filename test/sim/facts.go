@@ -16,26 +16,28 @@ import (
 	"repld/wal"
 )
 
-// consentReason begins the reason of promotions that a person consented to lose data with, so that the epoch-start record says so.
+// consentReason prefixes the reason of a promotion that allows data loss, so that its epoch-start
+// record can be recognized.
 const consentReason = "consent: "
 
-// facts is what all nodes and clients report, in one order, held against the rules by an invariant.Checker. Nothing is called while its lock is held.
+// facts serializes the reports of all nodes and clients and passes them to an invariant.Checker. It
+// makes no callbacks while its lock is held.
 type facts struct {
 	mu       sync.Mutex
 	check    *invariant.Checker
-	sets     []set           // by LSN, from 1: what the committed history does to keys
-	where    map[string]int  // value → index in sets
+	sets     []set           // the committed history, indexed by LSN-1
+	where    map[string]int  // value → index in writes
 	denied   map[string]bool // values that a node refused to write
-	givenUp  []set           // what was committed and is not in the history any more
-	consents int             // epochs that were begun with consent
-	vague    bool            // a log that was adopted with consent did not reach back to what was committed
+	givenUp  []set           // committed writes that are no longer in the history
+	consents int             // epochs started with data loss allowed
+	vague    bool            // a log adopted with data loss started after the known history ended
 	served   map[uint64]bool // epochs that were opened to clients
 	opened   string          // the node that opened last
 	left     leftovers
-	swept    int // collections whose rows a later active removed than the one that left them
+	swept    int // collections swept in a later epoch than they were deleted in
 }
 
-// set is what a committed record does: a key gets a value. The zero set does nothing to keys.
+// committedWrite is the key and value that a committed record sets. The zero value changes no key.
 type set struct {
 	key, value string
 	epoch      wal.Epoch
@@ -61,7 +63,7 @@ func (f *facts) fail(rule, format string, args ...any) {
 
 // probe is the node.Observer of one process. What a process does after its death does not count.
 type probe struct {
-	last struct { // frame that was applied
+	last struct { // the last applied frame
 		hash wal.Hash
 		time time.Time
 	}
@@ -69,15 +71,15 @@ type probe struct {
 	*facts
 	node string
 
-	// Under facts.mu.
+	// Guarded by facts.mu.
 	dead  bool
-	told  wal.LSN // committed, as reported by this process in epoch
+	told  wal.LSN // committed LSN reported in reportedEpoch
 	in    wal.Epoch
-	log   *wal.Reader // behind told; nil: to be opened
+	log   *wal.Reader // positioned after reportedLSN; nil if not open
 	ahead *wal.Frame  // read, and not committed yet
 }
 
-// bury ends the reports of the process.
+// markDead makes the probe ignore further reports.
 func (p *probe) bury() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,7 +100,7 @@ func (p *probe) Committed(epoch wal.Epoch, log *wal.Log, lsn wal.LSN) {
 	}
 	frames, err := p.committedLocked(log, lsn)
 	if end := p.check.End().LSN; errors.Is(err, wal.ErrCorrupt) && p.told < end && end <= lsn {
-		p.told = end // a bit went wrong in what is known: the chain hash of what follows says that it was the same
+		p.told = end // skip corruption in known frames; the next chain hash shows that they matched
 		frames, err = p.committedLocked(log, lsn)
 	}
 	if err != nil {
@@ -116,7 +118,7 @@ func (p *probe) Committed(epoch wal.Epoch, log *wal.Log, lsn wal.LSN) {
 		}
 		return
 	}
-	if end := p.check.End().LSN; int(end) < len(p.sets) { // set back with consent
+	if end := p.check.End().LSN; int(end) < len(p.sets) { // a promotion with data loss shortened the history
 		p.givenUp = append(p.givenUp, p.sets[end:]...)
 		p.sets = p.sets[:end]
 	}
@@ -125,14 +127,15 @@ func (p *probe) Committed(epoch wal.Epoch, log *wal.Log, lsn wal.LSN) {
 	}
 }
 
-// committedLocked returns the frames that were committed since the last call. It goes on where it was, so that a bit that went wrong in what was read before does not matter.
+// committedLocked returns the frames committed since the last call. It keeps its read position, so
+// corruption in frames that it has already read does not matter.
 func (p *probe) committedLocked(log *wal.Log, lsn wal.LSN) (all []*wal.Frame, err error) {
 	for tries := 0; ; tries++ {
 		all, err = p.nextLocked(log, lsn)
 		if err != nil {
 			p.rewindLocked()
 		}
-		if !errors.Is(err, wal.ErrTrimmed) || tries > 10 { // meanwhile
+		if !errors.Is(err, wal.ErrTrimmed) || tries > 10 { // retry after a concurrent trim
 			return all, err
 		}
 	}
@@ -165,7 +168,7 @@ func (p *probe) nextLocked(log *wal.Log, lsn wal.LSN) (all []*wal.Frame, err err
 	}
 }
 
-// rewindLocked gives the place in the log up.
+// rewindLocked closes the log reader and forgets its position.
 func (p *probe) rewindLocked() {
 	if p.log != nil {
 		p.log.Close()
@@ -173,7 +176,7 @@ func (p *probe) rewindLocked() {
 	p.log, p.ahead = nil, nil
 }
 
-// consented looks for epochs that began with consent.
+// recordConsent reports to the checker any epoch in x that started with data loss allowed.
 func (f *facts) consented(x *wal.Frame) {
 	_ = x.Each(func(r wal.Record) error { // the frame was checked when it was made
 		if r.Kind == wal.KindEpochStart && (strings.Contains(string(r.Payload), consentReason) || strings.Contains(string(r.Payload), "max_loss consents: ")) {
@@ -184,21 +187,22 @@ func (f *facts) consented(x *wal.Frame) {
 	})
 }
 
-// lossy reports whether anybody has consented to data loss.
+// lossAllowed reports whether any promotion has allowed data loss.
 func (f *facts) lossy() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.consents > 0
 }
 
-// latest is the node that let clients write last.
+// latestActive returns the node that most recently opened to clients.
 func (f *facts) latest() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.opened
 }
 
-// lose remembers what a frame did that is committed in a history which consent has ended.
+// recordDiscarded records a frame committed in a history that a promotion with data loss has
+// superseded.
 func (f *facts) lose(x *wal.Frame) {
 	_ = x.Each(func(r wal.Record) error { // the frame was checked when it was made
 		if r.Kind.Effects() {
@@ -208,7 +212,7 @@ func (f *facts) lose(x *wal.Frame) {
 	})
 }
 
-// take remembers what a committed frame does.
+// recordCommitted records the writes of a committed frame.
 func (f *facts) take(x *wal.Frame) {
 	if int(x.First) > len(f.sets)+1 {
 		f.sets, f.vague = append(f.sets, make([]set, int(x.First)-1-len(f.sets))...), true
@@ -241,7 +245,7 @@ func (f *facts) take(x *wal.Frame) {
 	}
 }
 
-// number stands for a record's content.
+// recordHash returns a non-zero hash of a record's content.
 func number(r wal.Record) uint64 {
 	var d xxhash.Digest
 	d.ResetWithSeed(uint64(r.Kind))
@@ -277,7 +281,7 @@ func (p *probe) Applied(from wal.Position, frames []*wal.Frame) {
 	p.check.Applied(p.node, from, fresh)
 }
 
-// acked is a client's word that node answered its write with success (R1).
+// acked checks a write that node acked to a client (R1).
 func (f *facts) acked(node, value string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -291,7 +295,7 @@ func (f *facts) acked(node, value string) {
 	f.check.Acked(node, f.sets[i].epoch, wal.LSN(i+1), f.sets[i].record)
 }
 
-// refused is a client's word that node refused its write, so that it was not done (R13).
+// refused checks that a write refused by node is never committed (R13).
 func (f *facts) refused(node, value string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -301,7 +305,8 @@ func (f *facts) refused(node, value string) {
 	}
 }
 
-// read is a client's word that node answered the read of a key with value, which began when the write of acked had been acked ("": none).
+// read checks the value that node returned for key. acked is the last value acked before the read
+// began, or "".
 func (f *facts) read(node, key, value, acked string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -320,13 +325,13 @@ func (f *facts) read(node, key, value, acked string) {
 	}
 }
 
-// place is where the write of value is among those that are committed, false if it is not.
+// lookup returns the index of the committed write of value, or false if there is none.
 func (f *facts) place(value string) (int, bool) {
 	i, ok := f.where[value]
 	return i, ok && value != "" && i < len(f.sets) && f.sets[i].value == value
 }
 
-// promised says which epoch a running node obeys (R3).
+// promised reports a running node's current epoch to the checker (R3).
 func (p *probe) promised(incarnation uint64, epoch wal.Epoch, holder string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -335,14 +340,15 @@ func (p *probe) promised(incarnation uint64, epoch wal.Epoch, holder string) {
 	}
 }
 
-// restarted says which epoch a node obeys after its start (R3).
+// restarted reports a node's epoch after a restart to the checker (R3).
 func (p *probe) restarted(incarnation uint64, epoch wal.Epoch, holder string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.check.Restarted(p.node, incarnation, epoch, holder)
 }
 
-// state is what the committed history makes of all keys, and whether it is known exactly.
+// state returns the value of each key according to the committed history, and whether that history
+// is complete.
 func (f *facts) state() (values map[string]string, exact bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -355,7 +361,7 @@ func (f *facts) state() (values map[string]string, exact bool) {
 	return values, !f.vague
 }
 
-// realLog is a real log as the checker reads it.
+// realLog adapts a wal.Log to invariant.History.
 type realLog struct {
 	*wal.Log
 	from wal.LSN // read holds all frames above it
@@ -390,7 +396,7 @@ func (h realLog) Frames(after, to wal.LSN) []invariant.Frame {
 func framesOf(log *wal.Log, after, to wal.LSN) ([]*wal.Frame, error) {
 	for tries := 0; ; tries++ {
 		all, err := readFrames(log, after, to)
-		if errors.Is(err, wal.ErrTrimmed) && tries < 10 { // meanwhile
+		if errors.Is(err, wal.ErrTrimmed) && tries < 10 { // trimmed concurrently
 			continue
 		}
 		return all, err
@@ -433,7 +439,7 @@ type lines struct {
 
 const keepLines = 4000
 
-// Write implements io.Writer: one line a call.
+// Write implements io.Writer. Each call is one line.
 func (l *lines) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -11,16 +11,16 @@ import (
 	"repld/internal/torture/history"
 )
 
-// collections is part of the names of all that gatherers and workers use.
+// collectionTag is part of the name of every key that collection clients and workers use.
 const collections = "all"
 
-// caller executes commands, one at a time, at whom it believes to be active.
+// caller executes commands one at a time on the node that it believes to be active.
 type caller struct {
 	l      *life
 	rng    *rand.Rand
 	target int
-	conn   *session // to it; nil: none yet
-	why    error    // the newest command was not executed for sure
+	conn   *session // connection to target, or nil
+	why    error    // error of the most recent failed command
 }
 
 // do implements history.Do.
@@ -40,7 +40,7 @@ func (c *caller) do(args ...string) (texts []string, out history.Outcome) {
 	c.why = fmt.Errorf("%s at %s: %w", args[0], c.l.hosts[c.target].name, err)
 	var said replyError
 	if errors.As(err, &said) && !said.refusal() {
-		return nil, history.Unknown // the node is the right one
+		return nil, history.Unknown // stay on this node
 	}
 	c.close()
 	c.target = c.l.elsewhere(c.rng)
@@ -57,16 +57,17 @@ func (c *caller) close() {
 	}
 }
 
-// gatherer is a client that has collections of all types to itself: it lets them grow until they are rows, takes elements out, reads and deletes them. It also wants jobs done.
+// collectionClient owns collections of all types. It grows them until they are stored as rows,
+// removes elements, and reads and deletes them. It also enqueues jobs.
 type gatherer struct {
 	caller
 	n    int
-	last [len(history.Shapes)]string // the element of each shape that was put in last
-	size [len(history.Shapes)]int    // how many there may be
-	left [len(history.Shapes)]int    // keys that it uses no more
+	last [len(history.Shapes)]string // last element added, by shape
+	size [len(history.Shapes)]int    // upper bound on the number of elements
+	left [len(history.Shapes)]int    // number of keys no longer used
 }
 
-// largeSize is when a collection has surely outgrown its packed form.
+// largeSize is a size at which a collection has certainly outgrown its packed encoding.
 const largeSize = 24
 
 func (g *gatherer) run() {
@@ -91,7 +92,7 @@ func (g *gatherer) one() history.Outcome {
 		it := g.last[i]
 		g.last[i] = ""
 		n, out := g.do(history.Command(s.Take, in, it)...)
-		if out != history.OK || n[0] == "1" { // else it was lost, and will be missed
+		if out != history.OK || n[0] == "1" { // otherwise it was lost, which the check will report
 			g.l.elements.Take(in, it, out)
 		}
 		return out
@@ -101,7 +102,7 @@ func (g *gatherer) one() history.Outcome {
 		g.last[i], g.size[i] = "", 0
 		_, out := g.do("DEL", in)
 		g.l.elements.Clear(in, out)
-		if out == history.Unknown { // it may still wait for an active somewhere, and would take along what is put in next
+		if out == history.Unknown { // the DEL may still execute and remove later elements, so switch keys
 			g.left[i]++
 		}
 		return out
@@ -114,7 +115,7 @@ func (g *gatherer) one() history.Outcome {
 	return out
 }
 
-// name is a new element's.
+// newElement returns a unique element.
 func (g *gatherer) name() string {
 	g.n++
 	return fmt.Sprintf("%d.%s", g.n, strings.Repeat("x", 60))
@@ -127,12 +128,12 @@ func (g *gatherer) put(words, in, into, it string) history.Outcome {
 	return out
 }
 
-// read holds that the active shows what it acked, and nothing else (R1, R13, R14).
+// read checks that the active returns the acked elements and no others (R1, R13, R14).
 func (g *gatherer) read(s history.Shape, in string) history.Outcome {
 	node := g.l.hosts[g.target].name
 	texts, out := g.do(history.Command(s.All, in, "")...)
 	if out != history.OK || g.l.c.Local {
-		return out // what is answered without a lease may be old
+		return out // local reads may be stale
 	}
 	loss := g.l.elements.Judge(in, s.Elements(texts))
 	if err := loss.Err(); err != nil && !g.l.facts.lossy() {
@@ -141,7 +142,7 @@ func (g *gatherer) read(s history.Shape, in string) history.Outcome {
 	return out
 }
 
-// gather begins what draws all types.
+// startCollectionClients starts the collection client and the job workers.
 func (l *life) gather() (wait func()) {
 	begin := func(n int, run func(c caller)) func() {
 		ended := make(chan struct{})
@@ -167,7 +168,8 @@ func (l *life) gather() (wait func()) {
 	return all(append(waits, l.loyal.Wait))
 }
 
-// gathered holds that the healthy cluster has all elements that were acked, and has done all jobs (R1, R13).
+// checkCollections checks that the healthy cluster has every acked element and has run every job
+// (R1, R13).
 func (l *life) gathered() {
 	c := caller{l: l, rng: rand.New(rand.NewPCG(l.c.Seed, 300)), target: l.elsewhere(rand.New(rand.NewPCG(l.c.Seed, 301)))}
 	defer c.close()
@@ -186,7 +188,7 @@ func (l *life) gathered() {
 	l.count(func(s *Stats) { s.Unseen, s.Jobs = loss.Unseen, jobs })
 }
 
-// collected has all jobs done, reads all collections, and judges them.
+// drainAndCheck finishes all jobs and then reads and checks all collections.
 func (l *life) collected(c *caller) (loss history.Loss, jobs int, err error) {
 	for _, w := range l.workers {
 		if err := w.Rest(c.do); err != nil {

@@ -32,19 +32,20 @@ type host struct {
 	mu          sync.Mutex
 	rng         *rand.Rand
 	disk        *faultfs.Disk
-	incarnation uint64      // counts disks
+	incarnation uint64      // incremented when the disk is replaced
 	renewed     atomic.Bool // it has new settings from its next start on
-	invited     atomic.Bool // a late one: some node knew its name, or a person started it
+	invited     atomic.Bool // a late node may start: a peer knows its name, or an operator started it
 	proc        *process
 	starting    bool
 	stays       int // faults that keep it down
-	full        int // faults that leave no room on its disk
+	full        int // faults that keep its disk full
 	capacity    int64
-	rotten      bool // a bit of its disk went wrong at some time
+	rotten      bool // a bit was flipped on its current disk
 	gone        bool // its node was removed from the cluster, and knows it
 }
 
-// process is one run of a node, from its start to its death, and beyond: a goroutine cannot be killed, so a dead process is cut off from everything and ends by itself.
+// process is one run of a node. Goroutines cannot be killed, so a killed process is disconnected
+// from everything and then shuts down by itself.
 type process struct {
 	h       *host
 	fs      *faultfs.FS
@@ -56,15 +57,15 @@ type process struct {
 	free    chan struct{} // closed when slow operations must not wait any more
 	once    sync.Once
 	ended   chan struct{}
-	result  error // of Run
-	asked   bool  // to end; under host.mu
-	stuck   bool  // its disk stood still for some time; under host.mu
+	result  error // returned by Run
+	asked   bool  // guarded by host.mu
+	stuck   bool  // its disk has stalled; guarded by host.mu
 }
 
-// errInjected is what a failing disk says.
+// errInjected is the error returned by a failing disk.
 var errInjected = errors.New("injected disk error")
 
-// bounds of the nodes in a life.
+// Timeouts of the simulated nodes.
 const (
 	commitTimeout = 2 * time.Second
 	stallLimit    = 8 * time.Second
@@ -126,7 +127,7 @@ func (h *host) options(p *process) node.Options {
 	return o
 }
 
-// token gives a node its way to the token store.
+// configureToken sets a node's token store.
 func (l *life) token(o *node.Options) {
 	switch c := l.c; {
 	case c.Raft:
@@ -215,7 +216,7 @@ func (p *process) run() {
 	})
 }
 
-// exited looks at why a process ended by itself (R10), as a supervisor does, and starts the next one.
+// exited checks why a process ended by itself (R10) and restarts it, as a supervisor would.
 func (p *process) exited() {
 	h := p.h
 	p.cutOff()
@@ -239,7 +240,7 @@ func (p *process) exited() {
 	h.l.after(time.Second, h.start)
 }
 
-// stalled says that a process left because its log or its state stood still (R12).
+// stalled reports whether a process exited because its log or state stalled (R12).
 func stalled(err error) bool {
 	return err != nil && (strings.Contains(err.Error(), "stalled") || strings.Contains(err.Error(), "watchdog"))
 }
@@ -261,10 +262,10 @@ func (p *process) cutOff() {
 	p.release()
 }
 
-// release lets slow operations go on.
+// release unblocks delayed disk operations.
 func (p *process) release() { p.once.Do(func() { close(p.free) }) }
 
-// die ends the process at once: the disk keeps what the policy says.
+// kill ends the process immediately. The policy decides which unsynced data survives.
 func (h *host) die(policy faultfs.Policy) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -273,14 +274,14 @@ func (h *host) die(policy faultfs.Policy) bool {
 		return false
 	}
 	p.asked = true
-	p.cutOff() // from here on nobody hears of what it does
+	p.cutOff() // from here on the process has no visible effect
 	h.disk = h.disk.Crash(h.disk.Clock().Now(), policy.InOrder(pebbles))
 	h.proc = nil
 	p.cancel()
 	return true
 }
 
-// pebbles says whether Pebble keeps its files in a directory.
+// isPebbleDir reports whether dir holds Pebble's files.
 func pebbles(dir string) bool { return path.Base(dir) == "state" }
 
 // stop ends the process cleanly.
@@ -308,7 +309,7 @@ func (h *host) wipe() {
 	h.incarnation++
 }
 
-// keepDown keeps the host down, or lets it go.
+// keepDown adds or removes one reason for the host to stay down.
 func (h *host) keepDown(on bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -319,7 +320,7 @@ func (h *host) keepDown(on bool) {
 	}
 }
 
-// slowSyncs makes syncs of the log slow by chance, up to limit.
+// slowSyncs delays each log sync by a random time up to limit.
 func (p *process) slowSyncs(limit time.Duration) *faultfs.Active {
 	if limit == 0 {
 		return nil
@@ -346,7 +347,7 @@ func (p *process) status() admin.NodeStatus {
 	return p.node.Status(context.Background(), true).Nodes[0]
 }
 
-// post asks the admin API of the process.
+// post sends a request to the process's admin API.
 func (p *process) post(ctx context.Context, to string, req any) (admin.Event, error) {
 	body, err := json.Marshal(req)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"repld/internal/torture/faultfs"
 )
 
-// inject does one event. It runs on the life's own goroutine and, but for a clone, does not wait.
+// inject executes one event on the simulation's main goroutine. It blocks only for Clone.
 func (l *life) inject(e Event, r *rand.Rand) {
 	h := l.hosts[e.Node]
 	peer := l.hosts[e.Peer]
@@ -171,7 +171,7 @@ func (l *life) others(h *host) []*host {
 	return hs
 }
 
-// reaching are the names of all nodes that a node talks to.
+// peerNames returns the names of a node's peers, including the witness.
 func (l *life) reaching(h *host) (names []string) {
 	for _, o := range l.others(h) {
 		names = append(names, o.name)
@@ -223,7 +223,8 @@ func (l *life) down(h *host, policy faultfs.Policy, d time.Duration, done func()
 	})
 }
 
-// failing lets one operation of a process fail. The process ends by itself, unless no such operation comes within the time.
+// failOnce makes one disk operation fail. The process then exits, unless no matching operation
+// occurs within e.For.
 func (l *life) failing(h *host, rule faultfs.Rule, e Event, done func()) {
 	p := h.running()
 	if p == nil {
@@ -237,8 +238,9 @@ func (l *life) failing(h *host, rule faultfs.Rule, e Event, done func()) {
 	})
 }
 
-// lose empties the disk of a node, when all the others have what it has and none is in trouble: more than one disk at a time is not what R1 promises for. The
-// emptied node is started when the others are up and agree: an empty node has forgotten what it promised (coresim's TestCareless).
+// wipeDisk empties a node's disk only if all other nodes are healthy and have its data, because R1
+// covers one disk at a time. The node restarts once the others are up and agree on the epoch,
+// because it has forgotten its promises (see TestCareless in coresim).
 func (l *life) lose(h *host, d time.Duration, done func()) {
 	if l.c.K == 0 || l.c.Shrink || h.isGone() || len(l.others(h)) == 0 || l.unhealthy(false) != "" {
 		done()
@@ -262,7 +264,7 @@ func (l *life) lose(h *host, d time.Duration, done func()) {
 	})
 }
 
-// agreed reports whether all nodes but h run and obey one epoch.
+// othersAgree reports whether all nodes except h are running and agree on the epoch.
 func (l *life) agreed(h *host) bool {
 	var first admin.NodeStatus
 	for i, o := range l.others(h) {
@@ -281,7 +283,7 @@ func (l *life) agreed(h *host) bool {
 	return true
 }
 
-// ask has a person promote a node, in the background.
+// promoteAsync requests a promotion in the background.
 func (l *life) ask(h *host, req admin.PromoteRequest) {
 	p := h.running()
 	if p == nil {
@@ -311,7 +313,7 @@ func (l *life) promote(p *process, req admin.PromoteRequest) error {
 	return err
 }
 
-// post asks the admin API of a node, in the background.
+// post sends a request to a node's admin API in the background.
 func (l *life) post(h *host, to string, req any) {
 	p := h.running()
 	if p == nil {

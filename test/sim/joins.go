@@ -10,7 +10,8 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// DrawJoins makes a short life in which a node that no configuration names is added, or put in another one's place, while nodes are killed and cut off.
+// DrawJoins generates a short run in which a node that no configuration lists is added or replaces
+// another, while nodes are killed and isolated.
 func DrawJoins(seed uint64) Config {
 	r := rand.New(rand.NewPCG(seed, 0x101))
 	c := Draw(seed)
@@ -24,8 +25,9 @@ func DrawJoins(seed uint64) Config {
 	return c.troubled(r)
 }
 
-// DrawGrowth makes a short life in which three nodes become four or five by their files alone: the new ones are started, and the old ones are given the longer list of peers, in any order. Meanwhile
-// nodes count different majorities (R16), and are killed and cut off.
+// DrawGrowth generates a short run in which three nodes grow to four or five through configuration
+// changes alone. New nodes start and old nodes get the longer peer list, in any order. Meanwhile
+// the nodes count different majorities (R16), and are killed and isolated.
 func DrawGrowth(seed uint64) Config {
 	r := rand.New(rand.NewPCG(seed, 0x6707))
 	c := Draw(seed)
@@ -39,7 +41,7 @@ func DrawGrowth(seed uint64) Config {
 	return c.troubled(r)
 }
 
-// troubled adds a few faults to the seconds in which the members change.
+// withFaults adds a few faults during the membership change.
 func (c Config) troubled(r *rand.Rand) Config {
 	kinds := []Kind{Crash, Kill, Kill, Isolate, Isolate, Cut, Switchover, Blackout}
 	for range 2 + r.IntN(4) {
@@ -51,7 +53,7 @@ func (c Config) troubled(r *rand.Rand) Config {
 	return c
 }
 
-// join has a person repeat the command, at whoever is active, until it succeeds.
+// join retries the add or replace command on the current active until it succeeds.
 func (l *life) join(h, old *host, replace bool) {
 	l.count(func(*Stats) { l.joining++ })
 	defer l.count(func(*Stats) { l.joining-- })
@@ -71,7 +73,7 @@ func (l *life) join(h, old *host, replace bool) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		if a.name == req.Replaces {
-			_, _ = p.post(ctx, admin.PathSwitchover, admin.SwitchoverRequest{}) // or the next command is refused
+			_, _ = p.post(ctx, admin.PathSwitchover, admin.SwitchoverRequest{}) // if this fails, the next command is refused
 		}
 		_, err := p.post(ctx, admin.PathAdd, req)
 		cancel()
@@ -81,7 +83,8 @@ func (l *life) join(h, old *host, replace bool) {
 	}
 }
 
-// knock starts a late node as soon as any other one knows its name, which may be forgotten again.
+// startWhenKnown starts a late node as soon as any peer lists it as a member, even though that
+// entry may still be lost.
 func (l *life) knock(h *host) {
 	for ; !l.over(); l.sleep(200 * time.Millisecond) {
 		for _, p := range l.up() {

@@ -8,8 +8,9 @@ import (
 	"repld/wal"
 )
 
-// kept holds that each record which consent gave up is in the diverged/ of some node (R9). Nothing is said of lives in which a disk was lost or went bad, or in which a log that was trimmed hides what
-// the history holds.
+// checkDiverged checks that every record discarded by a promotion with data loss is in some node's
+// diverged/ directory (R9). It skips runs with a lost or corrupted disk, and runs in which trimming
+// hid part of the history.
 func (l *life) kept() {
 	l.facts.mu.Lock()
 	lost, vague := l.facts.givenUp, l.facts.vague
@@ -36,7 +37,7 @@ func (l *life) kept() {
 	l.count(func(s *Stats) { s.GivenUp = len(lost) })
 }
 
-// eachAside calls fn for each record that the node has set aside.
+// eachDiverged calls fn for each record that the node has quarantined.
 func (h *host) eachAside(fn func(wal.Record)) error {
 	p := h.running()
 	if p == nil {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Consent gives up what the old active alone has committed while no other node reached it. When it returns all of that is set aside, record by record (R5, R9).
+// A promotion with data loss discards what the isolated old active committed alone. When that node
+// returns, it must quarantine every one of those records (R5, R9).
 func TestGivenUpIsKept(t *testing.T) {
 	c := Draw(1)
 	c.Nodes, c.K, c.Lagged = 3, 0, -1

@@ -17,19 +17,20 @@ import (
 // clients is the name of all clients in the network.
 const clients = "clients"
 
-// healthyWithin is how long, after the last fault, a cluster may take to become healthy with a person's help (R12, R15), a lagged node's delay apart.
+// healthyWithin is how long the cluster may take after the last fault to become healthy with an
+// operator's help (R12, R15), not counting a lagged node's delay.
 const healthyWithin = 100 * time.Second
 
-// Stats counts what lives did.
+// Stats counts what happened in one or more runs.
 type Stats struct {
 	Lives       int
 	Time        time.Duration // simulated
 	Faults      int
 	Kinds       map[Kind]int
-	Most        int           // kinds of faults at once
-	Three       time.Duration // with three kinds of faults or more at once
+	Most        int           // most kinds of faults active at once
+	Three       time.Duration // time with at least three kinds of faults active
 	Starts      int
-	Exits       int // processes that ended by themselves for a reason that was given to them
+	Exits       int // processes that exited because of an injected fault
 	Promotions  int
 	Refused     int
 	Switchovers int
@@ -39,29 +40,29 @@ type Stats struct {
 	Denied      int
 	Waited      int
 	Read        int
-	Jobs        int // that workers did
-	Unseen      int // jobs that were popped, and the answer lost
-	Aside       int // records that were cut away, and kept
-	Served      int // given to a worker in a record that was cut away: the active lost its role
+	Jobs        int // jobs completed
+	Unseen      int // jobs popped whose reply was lost
+	Aside       int // records truncated and quarantined
+	Served      int // jobs given to a worker in a quarantined record
 	Spread      int // packed collections that became rows in such a record
-	Swept       int // collections whose rows were removed by a later active than the one that left them
+	Swept       int // collections swept in a later epoch than they were deleted in
 	Committed   int
 	Epochs      int
-	Replaced    int           // disks that a person replaced because the node did not start
-	Clones      int           // that ran beside their originals, and were refused
-	Skewed      int           // lives in which a node told that clocks differ
-	Renewed     int           // nodes that got other settings
-	Consented   int           // epochs that began with consent to loss: a person's, or max_loss
-	Left        int           // nodes that a person removed
-	Paused      int           // maintenance that a person ordered
-	Stuck       int           // promotions for which only consent was left, though nothing was lost
-	GivenUp     int           // committed writes that consent gave up, and that a node has kept
+	Replaced    int           // disks replaced because the node did not start
+	Clones      int           // clones detected and rejected
+	Skewed      int           // runs in which a node reported clock skew
+	Renewed     int           // nodes restarted with new settings
+	Consented   int           // epochs started with data loss allowed by an operator or max_loss
+	Left        int           // nodes removed
+	Paused      int           // maintenance pauses
+	Stuck       int           // promotions that had to allow data loss although nothing was lost
+	GivenUp     int           // committed writes discarded by a promotion and quarantined
 	Dozed       int           // nodes that dozed while clients were idle
 	Recovered   int           // scripts that were answered although the read before them lost its reply
 	Healed      time.Duration // longest time from the last fault to health
 }
 
-// Result is how a life ended.
+// Result is the outcome of a run.
 type Result struct {
 	Config Config
 	Err    error
@@ -69,13 +70,13 @@ type Result struct {
 	Stats  Stats
 }
 
-// Report is all that a person needs to know of a failure.
+// Report describes a failure: the error, configuration, replay command, events and log.
 func (r Result) Report() string {
 	return fmt.Sprintf("%v\n%v\nreplay (a life is the same only as far as the scheduler lets it; REPLD_TIMES repeats it): REPLD_SEED=%d REPLD_TIMES=20 go test -tags integration ./test/sim -run 'TestSeed$' -v\nevents:\n%s\nlast lines:\n%s",
 		r.Err, r.Config, r.Config.Seed, list(r.Config.Events), r.Log)
 }
 
-// life is one cluster from its beginning to its end, inside a synctest bubble.
+// simulation is one run of a cluster inside a synctest bubble.
 type life struct {
 	c       Config
 	began   time.Time
@@ -84,24 +85,24 @@ type life struct {
 	facts   *facts
 	log     *journal
 	hosts   []*host
-	witness *witness       // nil: there is none
-	all     sync.WaitGroup // all goroutines
-	end     chan struct{}  // closed when everything ends
+	witness *witness // nil: there is none
+	all     sync.WaitGroup
+	end     chan struct{} // closed at shutdown
 
-	elements   history.Elements // what gatherers put into collections
+	elements   history.Elements // elements written by collection clients
 	workers    []*history.Worker
 	pipeliners []*pipeliner
 	loyal      sync.WaitGroup // clients that stay with an active that was cut off
 
 	mu      sync.Mutex
 	calm    bool
-	joining int // persons who add a node
+	joining int // node additions in progress
 	stats   Stats
-	now     map[Kind]int // faults that last now
-	since   time.Time    // of the last change of now
+	now     map[Kind]int // number of active faults by kind
+	since   time.Time    // when activeFaults last changed
 }
 
-// Run lives one life. It must be called in a synctest bubble.
+// Run runs one simulation. It must be called in a synctest bubble.
 func Run(c Config, verbose func(string)) Result {
 	l := &life{
 		c: c, began: time.Now(), net: newNetwork(c), tokens: &tokens{cut: map[string]int{}}, facts: newFacts(), end: make(chan struct{}),
@@ -137,7 +138,7 @@ func Run(c Config, verbose func(string)) Result {
 	}
 	patience := time.Duration(1+c.Seed%4) * time.Second
 	if c.Auto {
-		patience = 20 * time.Second // more than nodes need among themselves
+		patience = 20 * time.Second // longer than an election takes
 	}
 	watcher := &person{l: l, patience: patience}
 	l.all.Go(watcher.run)
@@ -155,11 +156,12 @@ func Run(c Config, verbose func(string)) Result {
 		l.witness.stop()
 	}
 	l.all.Wait()
-	time.Sleep(leave) // nothing of this life is waited for after the return
+	time.Sleep(leave) // background shutdowns must finish before Run returns
 	return l.result()
 }
 
-// leave is how long a process that left without closing, because its disk stood still, may be closing all the same.
+// shutdownGrace is how long a process that exited because of a stalled disk may keep closing in the
+// background.
 const leave = 2 * time.Minute
 
 func (l *life) result() Result {
@@ -175,7 +177,7 @@ func (l *life) result() Result {
 	return r
 }
 
-// faults is the first phase.
+// runFaultPhase injects the configured events.
 func (l *life) faults() {
 	rng := rand.New(rand.NewPCG(l.c.Seed, 0xfa))
 	for _, e := range l.c.Events {
@@ -189,7 +191,8 @@ func (l *life) faults() {
 	l.sleep(time.Until(l.began.Add(l.c.Length)))
 }
 
-// heal is the second phase: no more faults; within a bound the cluster is healthy, takes a write, and all copies are the same.
+// heal runs the second phase, without faults. The cluster must become healthy in time and accept a
+// write, and all replicas must match.
 func (l *life) heal(writers *sync.WaitGroup) {
 	for l.lasting() > 0 && l.facts.err() == nil {
 		l.sleep(100 * time.Millisecond)
@@ -261,8 +264,9 @@ func (l *life) finalWrite() string {
 	return "after the last write: " + l.unhealthy(true)
 }
 
-// compare holds that all copies are what the committed history makes of them (R1, R7): by reading every key, and by the digests that
-// nodes exchange. It is false if that may have met a bit that was made to rot, of which a node has to recover first, and again.
+// compare checks that all replicas match the committed history (R1, R7), by reading every key and
+// comparing digests. If again is set and a failure may be due to an injected bit flip, it returns
+// false so that the caller can retry after the node has recovered.
 func (l *life) compare(again bool) bool {
 	want, exact := l.facts.state()
 	var keys []string
@@ -318,7 +322,8 @@ func (l *life) dial(node string) (*session, error) {
 	return &session{Conn: c, r: bufio.NewReader(c)}, nil
 }
 
-// mayHave is how many nodes besides the active can have a committed write on disk: those whose log reaches it, and those that nobody can ask.
+// mayHave returns how many nodes besides the active can have a committed write on disk: those whose
+// log includes it, and those that cannot be checked.
 func (l *life) mayHave(value string) int {
 	l.facts.mu.Lock()
 	at, ok := l.facts.place(value)
@@ -343,7 +348,7 @@ func (l *life) quiet() bool {
 	return l.calm
 }
 
-// over reports whether everything ends.
+// stopping reports whether the simulation is shutting down.
 func (l *life) over() bool {
 	select {
 	case <-l.end:
@@ -353,7 +358,7 @@ func (l *life) over() bool {
 	}
 }
 
-// sleep waits, unless everything ends.
+// sleep waits for d or until shutdown.
 func (l *life) sleep(d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -363,7 +368,7 @@ func (l *life) sleep(d time.Duration) {
 	}
 }
 
-// after calls fn later, at the latest when everything ends.
+// after calls fn after d or at shutdown, whichever comes first.
 func (l *life) after(d time.Duration, fn func()) {
 	l.all.Go(func() {
 		l.sleep(d)
@@ -377,7 +382,7 @@ func (l *life) count(fn func(*Stats)) {
 	fn(&l.stats)
 }
 
-// happens counts a fault, until the function that it returns is called.
+// beginFault counts a fault as active until done is called.
 func (l *life) happens(k Kind) (done func()) {
 	if !k.fault() {
 		return func() {}
@@ -405,14 +410,14 @@ func (l *life) changeLocked(k Kind, by int) {
 	}
 }
 
-// lasting is how many kinds of faults last now.
+// activeFaultKinds returns how many kinds of faults are active.
 func (l *life) lasting() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.now)
 }
 
-// journal keeps the last lines of all nodes' logs, and notes.
+// journal keeps the most recent log lines of all nodes and of the simulator.
 type journal struct {
 	lines
 	life *life

@@ -12,8 +12,8 @@ import (
 	"repld/test/memnet"
 )
 
-// network joins nodes by connections in memory. Each direction of each pair of nodes can be cut by itself; whatever it holds then arrives once it is mended, unless
-// somebody gave up.
+// network connects nodes in memory. Each direction between two nodes can be cut separately.
+// Buffered data arrives once the link heals, unless one end has given up.
 type network struct {
 	mu     sync.Mutex
 	rng    *rand.Rand
@@ -25,7 +25,7 @@ type network struct {
 	links  map[*link]bool
 }
 
-// way is one direction between two nodes.
+// direction is a one-way path between two nodes.
 type way struct{ from, to string }
 
 // link is a connection between two nodes.
@@ -41,7 +41,7 @@ func newNetwork(c Config) *network {
 	}
 }
 
-// late is how long a chunk takes from one node to another.
+// latency returns how long a chunk takes from one node to another.
 func (n *network) late(from, to string) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -51,14 +51,14 @@ func (n *network) late(from, to string) time.Duration {
 	}
 	if n.noisy[from]+n.noisy[to] > 0 {
 		d += time.Duration(n.rng.IntN(20)) * time.Millisecond
-		if n.rng.IntN(8) == 0 { // lost, sent again
+		if n.rng.IntN(8) == 0 { // lost and retransmitted
 			d += 200 * time.Millisecond << n.rng.IntN(3)
 		}
 	}
 	return d
 }
 
-// cut cuts one direction, or takes one cut back.
+// cut adds or removes one cut in one direction.
 func (n *network) cut(from, to string, on bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -79,7 +79,7 @@ func (n *network) cut(from, to string, on bool) {
 	}
 }
 
-// noise makes the links of a node noisy, or takes that back.
+// noise turns random delays on a node's links on or off.
 func (n *network) noise(node string, on bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -90,7 +90,7 @@ func (n *network) noise(node string, on bool) {
 	}
 }
 
-// reset breaks all connections of a node, or of a node with peer. what is on its way is lost.
+// reset breaks a node's connections to peer, or all of them if peer is "". Data in flight is lost.
 func (n *network) reset(node, peer string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -102,7 +102,7 @@ func (n *network) reset(node, peer string) {
 	}
 }
 
-// endpoint is a process's place in the network. Once it is closed nothing of that process reaches anybody.
+// endpoint attaches a process to the network. After close, the process cannot reach any other.
 type endpoint struct {
 	net  *network
 	name string
@@ -138,7 +138,7 @@ func (e *endpoint) closed() bool {
 	return e.gone
 }
 
-// listen is node.Options.Listen.
+// listen implements node.Options.Listen.
 func (e *endpoint) listen() (net.Listener, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -153,7 +153,7 @@ func (e *endpoint) listen() (net.Listener, error) {
 	return l, nil
 }
 
-// dial is node.Options.Dial. While a direction is cut it waits until ctx ends, as TCP would.
+// dial implements node.Options.Dial. During a partition it blocks until ctx ends, as TCP would.
 func (e *endpoint) dial(ctx context.Context, to string) (net.Conn, error) {
 	to, _, _ = strings.Cut(to, ":") // a host has one port
 	n := e.net
@@ -203,7 +203,8 @@ func (e *endpoint) connect(l *memnet.Listener, to string) (net.Conn, error) {
 	return here, nil
 }
 
-// addr says that clients come through the node's socket, for which a standby may forward.
+// addr returns an endpoint's address. Clients appear to use the Unix socket, so that a standby may
+// forward their commands.
 func addr(name string) memnet.Addr {
 	if name == clients {
 		return memnet.Addr{Kind: "unix", Name: name}

@@ -10,7 +10,7 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// partings have persons remove nodes in the midst of all other events, down to the last.
+// drawRemovals generates node removals at random times, possibly down to a single node.
 func partings(r *rand.Rand, c Config) (all []Event) {
 	for range 1 + r.IntN(4) {
 		all = append(all, Event{At: 2*time.Second + time.Duration(r.Int64N(int64(c.Length-2*time.Second))), Kind: Remove, Node: r.IntN(c.Nodes)})
@@ -18,7 +18,7 @@ func partings(r *rand.Rand, c Config) (all []Event) {
 	return all
 }
 
-// remove has a person ask for it at whoever is active, in the background.
+// remove asks the current active to remove a node, in the background.
 func (l *life) remove(h *host) {
 	a := l.active()
 	if a == nil || a == h || a.running() == nil {
@@ -36,7 +36,7 @@ func (l *life) remove(h *host) {
 	})
 }
 
-// left notes that a node ended because it was removed.
+// markIfRemoved reports whether err means that the node was removed, and records that.
 func (h *host) left(err error) bool {
 	if !errors.Is(err, node.ErrRemoved) {
 		return false
@@ -53,7 +53,8 @@ func (h *host) isGone() bool {
 	return h.gone
 }
 
-// left lists the nodes that have left as a process knows it, and the one that is leaving or joining.
+// membershipChanges returns the nodes that p knows to have left, and the one that is leaving or
+// joining.
 func (l *life) left(p *process) (left []string, leaving string) {
 	for _, m := range p.node.Status(context.Background(), true).Members {
 		switch m.Stage {

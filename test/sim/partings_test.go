@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// TestNodesLeave lives lives in which persons remove nodes in the midst of all faults, down to the last (R1, R2, R5, R6, R16): one in quick runs, or REPLD_SEEDS of them.
+// TestNodesLeave removes nodes, down to the last one, during faults of all kinds (R1, R2, R5, R6,
+// R16). It runs one seed in quick runs, or REPLD_SEEDS seeds.
 func TestNodesLeave(t *testing.T) {
 	want, began := setting(t, "REPLD_SEEDS", 1), time.Now()
 	all := Stats{Kinds: map[Kind]int{}}
@@ -29,7 +30,8 @@ func TestNodesLeave(t *testing.T) {
 	}
 }
 
-// TestNodesJoin lives those of DrawJoins (R1, R2, R5, R6, R16). None is healthy before its node is a member.
+// TestNodesJoin runs the configurations of DrawJoins (R1, R2, R5, R6, R16). A run is healthy only
+// once the new node is a member.
 // Faults: M1 (simulated kills, power cuts and partitions)
 func TestNodesJoin(t *testing.T) {
 	all, from := Stats{Kinds: map[Kind]int{}}, setting(t, "REPLD_FROM", 1)
@@ -43,7 +45,8 @@ func TestNodesJoin(t *testing.T) {
 	t.Logf("%+v", all)
 }
 
-// TestPeersGrow lives those of DrawGrowth (R1, R2, R5, R16). None is healthy before the sync set has all nodes.
+// TestPeersGrow runs the configurations of DrawGrowth (R1, R2, R5, R16). A run is healthy only once
+// the sync set includes all nodes.
 // Faults: H11 (longer lists of peers, among simulated kills, power cuts and partitions)
 func TestPeersGrow(t *testing.T) {
 	from := setting(t, "REPLD_FROM", 1)

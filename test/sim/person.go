@@ -8,12 +8,13 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// person looks after the cluster: when nobody has been active for a while, the most advanced node is promoted, then the others.
+// operator promotes a node when there has been no active for a while, trying the most advanced one
+// first.
 type person struct {
 	l        *life
 	patience time.Duration
 	attempts int
-	since    time.Time // nobody is active, or the cluster has an active and is not healthy
+	since    time.Time // when an active was last seen or a promotion last tried
 }
 
 func (w *person) run() {
@@ -33,7 +34,8 @@ func (w *person) run() {
 	}
 }
 
-// act promotes one node. With consent only when all were tried several times and a node's log does not count.
+// act promotes one node. It allows data loss only after several attempts on every node, and only if
+// some node's log does not count.
 func (w *person) act() {
 	up := w.l.up()
 	if len(up) == 0 {
@@ -55,7 +57,8 @@ func (w *person) act() {
 	_ = w.l.promote(p, req)
 }
 
-// found makes the first node active. To say that the cluster is new when a grant has come to nothing is consent: the other node may have begun its log.
+// bootstrap makes the first node active. Using the Bootstrap option after a failed attempt counts
+// as allowing data loss, because another node may have started its log.
 func (l *life) found() {
 	req := admin.PromoteRequest{Reason: "first"}
 	for n := 0; !l.quiet(); n++ {
@@ -86,7 +89,7 @@ func (l *life) resume() {
 	})
 }
 
-// look notes what each node promised (R3).
+// sampleEpochs reports each node's current epoch to the checker (R3).
 func (l *life) look() {
 	if l.witness != nil {
 		l.witness.look()
@@ -126,7 +129,8 @@ func (l *life) active() *host {
 	return best
 }
 
-// unvoted reports whether some node's log does not count: then the rule may refuse every promotion though nothing was lost, and consent is the only way out.
+// hasNonVoter reports whether some node's log does not count in a promotion. Every promotion may
+// then be refused unless data loss is allowed, even though nothing was lost.
 func (l *life) unvoted() bool {
 	for _, p := range l.up() {
 		if s := p.status(); !s.Voter || s.Blank {
@@ -136,7 +140,9 @@ func (l *life) unvoted() bool {
 	return false
 }
 
-// unhealthy says what is missing to health: one active, the configured sync set, all nodes up and following, and, if they are to be level, at one end.
+// unhealthy returns why the cluster is unhealthy, or "". A healthy cluster has one active, the
+// configured sync set, and all other nodes following. With caughtUp, all nodes must also be at the
+// same position.
 func (l *life) unhealthy(level bool) string {
 	a := l.active()
 	if a == nil {

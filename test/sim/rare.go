@@ -6,12 +6,14 @@ import (
 	"repld/wal"
 )
 
-// What happens seldom is counted, so that it is known to happen at all.
+// This file counts rare cases, to show that the simulation reaches them.
 
-// leftovers are the collections that no key holds any more, by the epoch that left them, while their rows are there.
+// unsweptCollections maps each deleted collection whose rows still exist to the epoch in which it
+// was deleted.
 type leftovers map[kv.ID]wal.Epoch
 
-// see notes a committed record, and returns how many collections it removes that an active of an older epoch has left.
+// record processes a committed record and returns how many collections it sweeps that were deleted
+// in an older epoch.
 func (x leftovers) see(r history.Rare, epoch wal.Epoch) (inherited int) {
 	for _, id := range r.Left {
 		x[id] = epoch
@@ -25,10 +27,10 @@ func (x leftovers) see(r history.Rare, epoch wal.Epoch) (inherited int) {
 	return inherited
 }
 
-// cutAway counts what the records had done that nodes have set aside, because the history went on without them.
+// countDiverged tallies the effects of the records that nodes have quarantined.
 func (l *life) cutAway() {
 	for _, h := range l.hosts {
-		_ = h.eachAside(func(r wal.Record) { // kept tells of what cannot be read
+		_ = h.eachAside(func(r wal.Record) { // checkDiverged reports read errors
 			x := history.RareIn(r)
 			l.count(func(s *Stats) {
 				s.Aside++

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// What few seeds draw happens in every run of the tests: clocks that are a day apart, a clone, other settings, and then a power cut (R2, R11, R19).
+// TestRareEvents always covers what few seeds generate: clocks a day apart, a clone, a
+// reconfiguration and then a power loss (R2, R11, R19).
 func TestWhatIsSeldomDrawn(t *testing.T) {
 	c := Draw(1)
 	c.Nodes, c.K, c.Lagged, c.Slow = 3, 1, -1, 0

@@ -15,14 +15,15 @@ import (
 	"repld/test/bubble"
 )
 
-// live lives one life in a bubble of its own.
+// runInBubble runs one simulation in its own bubble.
 func live(t *testing.T, c Config, verbose func(string)) (r Result) {
-	// One processor: nothing is won by two, a bubble being one small cluster, and the scheduler's work is half. Run two processes to use two.
+	// One small cluster gains nothing from a second CPU, and using one halves the scheduler's work.
+	// Run two processes to use two CPUs.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(192 << 20))
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	defer func() {
-		if left := recover(); left != nil { // synctest says: deadlock
+		if left := recover(); left != nil { // synctest reports a deadlock
 			r.Config, r.Err = c, fmt.Errorf("R12: the life is over, but not all of its goroutines are: %v\n%s", left, bubble.Stacks())
 		}
 	}()
@@ -43,7 +44,7 @@ func setting(t *testing.T, name string, def uint64) uint64 {
 	return n
 }
 
-// TestSeed lives the seed in REPLD_SEED, REPLD_TIMES times (1), and prints its log as it goes with REPLD_LOG=1.
+// TestSeed runs REPLD_SEED, REPLD_TIMES times (default 1). REPLD_LOG=1 streams its log.
 func TestSeed(t *testing.T) {
 	c := Draw(setting(t, "REPLD_SEED", 1))
 	var verbose func(string)
@@ -59,9 +60,9 @@ func TestSeed(t *testing.T) {
 	}
 }
 
-// TestSeeds runs a fixed number of seeds, or REPLD_SEEDS of them from REPLD_FROM (1) on
-// (R1–R5, R7, R8, R10–R13, R15; FAULTS P1, P2, P3, D2–D4,
-// D16, D21–D23, W1–W4, W6, W8, W13–W15, H7–H9).
+// TestSeeds runs a fixed number of seeds, or REPLD_SEEDS seeds starting at REPLD_FROM (default 1).
+// It checks R1–R5, R7, R8, R10–R13 and R15 under the faults P1, P2, P3, D2–D4, D16, D21–D23, W1–W4,
+// W6, W8, W13–W15 and H7–H9.
 func TestSeeds(t *testing.T) {
 	count := uint64(40)
 	switch {
@@ -88,7 +89,7 @@ func TestSeeds(t *testing.T) {
 				break
 			}
 		}
-		if all.Lives%100 == 0 { // a long run that is ended has shown something, too
+		if all.Lives%100 == 0 { // log progress in case the run is interrupted
 			t.Logf("seeds %d to %d, %d failed: %s", from, seed, failed, summary())
 		}
 	}
@@ -145,7 +146,7 @@ func (s *Stats) add(o Stats) {
 	s.Healed = max(s.Healed, o.Healed)
 }
 
-// processor is the time that this process has used the processor.
+// cpuTime returns the CPU time used by this process.
 func processor() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

@@ -9,14 +9,15 @@ import (
 	"repld/failover"
 )
 
-// tokens is a token store that all nodes share, somewhere in the network.
+// tokens is a token store that all nodes reach over the simulated network.
 type tokens struct {
 	mu     sync.Mutex
 	record failover.Record
-	cut    map[string]int // nodes that do not reach it, by how many faults
+	cut    map[string]int // number of faults that cut each node off
 }
 
-// reach is one node's way to the shared store. A call that is cut off on its way back has an unknown outcome.
+// tokenClient is one node's client for the shared store. A call whose reply is lost has an unknown
+// outcome.
 type reach struct {
 	*tokens
 	node string
@@ -27,7 +28,7 @@ var _ failover.Store = reach{}
 
 var errUnreachable = errors.New("token store does not answer")
 
-// way waits for the time of one direction and fails if that is cut.
+// transit waits for the one-way latency, and fails if the link is cut.
 func (r reach) way(ctx context.Context) error {
 	t := time.NewTimer(r.net.late(r.node, "store"))
 	defer t.Stop()

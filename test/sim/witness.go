@@ -28,15 +28,15 @@ type witness struct {
 	stays    int // faults that keep it down
 }
 
-// watching is one run of a witness.
+// witnessProcess is one run of a witness.
 type watching struct {
 	node   *node.Witness
 	net    *endpoint
 	probe  *probe
 	cancel context.CancelFunc
 	ended  chan struct{}
-	result error // of Run
-	asked  bool  // to end; under witness.mu
+	result error // returned by Run
+	asked  bool  // guarded by witness.mu
 }
 
 func (w *witness) options(p *watching, fs *faultfs.FS) node.Options {
@@ -114,7 +114,7 @@ func (p *watching) cutOff() {
 	p.net.close()
 }
 
-// die ends the process at once: the disk keeps what the policy says.
+// kill ends the process immediately. The policy decides which unsynced data survives.
 func (w *witness) die(policy faultfs.Policy) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -146,7 +146,7 @@ func (w *witness) keepDown(by int) {
 	w.stays += by
 }
 
-// look notes what the witness promised (R3).
+// sampleEpoch reports the witness's current epoch to the checker (R3).
 func (w *witness) look() {
 	w.mu.Lock()
 	p := w.proc

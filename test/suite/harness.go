@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// result is what the suite says about a test. Some names stand for several.
+// result is the outcome of one test. Test names are not unique.
 type result struct {
 	name    string
 	failure string // "" if it passed
@@ -32,7 +32,7 @@ func runUnit(ctx context.Context, o options, sources, unit string, l skipList) (
 	if err != nil {
 		return nil, errors.Join(err, errors.New(stop()))
 	}
-	args := []string{"tests/test_helper.tcl", "--host", "127.0.0.1", "--port", fmt.Sprint(port), "--baseport", fmt.Sprint(base + 32), // its processes talk at the port 32 below
+	args := []string{"tests/test_helper.tcl", "--host", "127.0.0.1", "--port", fmt.Sprint(port), "--baseport", fmt.Sprint(base + 32), // the harness uses the port 32 below this one
 		"--ignore-encoding", "--ignore-digest", "--clients", "1", "--durable", "--dont-clean", "--tags", l.denied(unit), "--single", unit}
 	if o.only != "" {
 		args = append(args, "--only", o.only)
@@ -52,13 +52,14 @@ func runUnit(ctx context.Context, o options, sources, unit string, l skipList) (
 	}
 	log := stop()
 	results, complete := parse(bytes.NewReader(out))
-	if !complete { // the exit code only says whether all have passed
+	if !complete { // the exit code shows only whether all tests passed
 		return results, fmt.Errorf("it did not come to its end: %w\n%s\n%s", errors.Join(err, ctx.Err()), last(string(out), 20), last(log, 20))
 	}
 	return results, nil
 }
 
-// verdict is the first line of what the suite says about a test. A failure goes on in the lines that follow.
+// verdict matches the first line of a test's result. The details of a failure follow on later
+// lines.
 var verdict = regexp.MustCompile(`^\[(ok|err|exception)\]: (.*?)( \(\d+ ms\)| in tests/\S+)?$`)
 
 func parse(r io.Reader) (results []result, complete bool) {

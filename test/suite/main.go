@@ -1,10 +1,11 @@
-// Command suite runs the tests that Redis has for itself against a node: `make redis-suite`.
+// Command suite runs Redis's own test suite against repld (`make redis-suite`).
 //
-//	sources    Debian's source package of Redis, fetched once into a cache folder; nothing of it is in this repository
-//	node       one for each unit that runs at a time, alone in its group, with its data in memory
-//	skips.txt  the tests and the tags that are not for us, each with its reason
+// The tests come from Debian's Redis source package, which is downloaded once into a cache
+// directory and is not part of this repository. Each unit runs against its own single node, with
+// its data in memory. skips.txt lists the tests and tags that do not apply, each with a reason.
 //
-// It fails for a test that fails and is not in skips.txt, for one that is there and passes by now, and if too few pass.
+// The command fails if an unlisted test fails, if a listed test now passes, or if too few tests
+// pass.
 package main
 
 import (
@@ -24,14 +25,16 @@ import (
 	"repld/test/testenv"
 )
 
-// units of Redis' suite that ask what a client could notice. The others start servers of their own, or ask about Redis' memory, files and replication.
+// units are the parts of the Redis suite that test client-visible behavior. The others start their
+// own servers or test Redis's memory, files and replication.
 var units = []string{
 	"unit/type/zset", "unit/type/list", "unit/type/set", "unit/type/string", "unit/type/stream", "unit/type/stream-cgroups", "unit/type/hash", "unit/type/incr", "unit/type/list-3",
 	"unit/hyperloglog", "unit/geo", "unit/sort", "unit/scan", "unit/scripting", "unit/functions", "unit/multi", "unit/bitops", "unit/bitfield", "unit/expire", "unit/keyspace", "unit/dump",
 	"unit/protocol", "unit/quit", "unit/pubsub", "unit/tracking", "unit/introspection", "unit/introspection-2", "unit/slowlog", "unit/info-command", "unit/other",
 }
 
-// least is how many tests pass in a whole run at least: those that no longer run would fail nowhere else. docs/commands.md names it.
+// minPassed is the minimum number of passing tests in a full run. It detects tests that silently
+// stop running. docs/commands.md quotes it.
 const least = 1650
 
 // limit bounds the run of one unit (R12).
@@ -73,7 +76,7 @@ type options struct {
 	all                      bool
 }
 
-// errSources tells that nothing was tested.
+// errSources means that no test ran.
 var errSources = errors.New("the sources of Redis could not be fetched")
 
 func run(ctx context.Context, o options, parallel int) error {
@@ -99,7 +102,7 @@ func run(ctx context.Context, o options, parallel int) error {
 			for unit := range next {
 				began := time.Now()
 				r, err := judged(ctx, o, sources, unit, skips)
-				if ctx.Err() == nil && (err != nil || r.failed > 0) { // many of these tests wait for so many milliseconds: only what fails twice has failed
+				if ctx.Err() == nil && (err != nil || r.failed > 0) { // many tests are timing-sensitive, so retry once
 					r, err = judged(ctx, o, sources, unit, skips)
 				}
 				mu.Lock()
@@ -121,7 +124,7 @@ func run(ctx context.Context, o options, parallel int) error {
 	return errors.Join(failures...)
 }
 
-// judged runs a unit on a node of its own, and says how it did.
+// runAndCheck runs a unit on its own node and compares the results with the skip list.
 func judged(ctx context.Context, o options, sources, unit string, l skipList) (report, error) {
 	results, err := runUnit(ctx, o, sources, unit, l)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 // startTime is how long a node may take until it answers.
 const startTime = 20 * time.Second
 
-// startNode starts a node that is alone in its group. Its data is in memory and gone with it. stop returns what it has logged.
+// startNode starts a single node with temporary data in memory. stop returns the node's log.
 func startNode(ctx context.Context, o options) (port int, stop func() (log string), err error) {
 	dir, err := os.MkdirTemp(o.memory, "repld-suite")
 	if err != nil {
@@ -43,7 +43,7 @@ func startNode(ctx context.Context, o options) (port int, stop func() (log strin
 	node.WaitDelay = startTime
 	stop = func() string {
 		if node.Process != nil {
-			_ = node.Process.Signal(syscall.SIGTERM) // it may have ended, which its log tells
+			_ = node.Process.Signal(syscall.SIGTERM) // if it has already exited, its log says why
 			_ = node.Wait()
 		}
 		text, _ := os.ReadFile(logFile.Name())

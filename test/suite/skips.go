@@ -7,15 +7,16 @@ import (
 	"strings"
 )
 
-// skipsText has a line for each test that is not for us: unit | name | reason, sorted. A reason that begins with notRun is one to leave the test out; the others run, and must fail.
-// The name "tag TAG" leaves out all tests that Redis has tagged so; with * as the unit, in all units.
+// skipsText lists the tests that do not apply, as sorted lines of "unit | name | reason". A test
+// whose reason starts with notRun is not run; the others run and must fail. The name "tag TAG"
+// excludes all tests with that Redis tag, in all units if the unit is *.
 //
 //go:embed skips.txt
 var skipsText string
 
 const notRun = "not run: "
 
-// skips are the tests of a unit that are not for us: true for those that are left out.
+// skips maps a unit's listed tests to true if they are not run, or false if they must fail.
 type skips map[string]bool
 
 // skipList is all of skips.txt, by unit.
@@ -24,7 +25,7 @@ type skipList struct {
 	tags  map[string][]string
 }
 
-// denied are the tags that are left out of a unit, as the suite takes them.
+// denied returns a unit's excluded tags in the format of the suite's --tags flag.
 func (l skipList) denied(unit string) string {
 	return "-" + strings.Join(slices.Concat(l.tags["*"], l.tags[unit]), " -")
 }
@@ -53,7 +54,7 @@ func readSkips() (skipList, error) {
 	return all, nil
 }
 
-// report is how a unit did, with a line for each test that did not as skips.txt says.
+// report summarizes a unit, with a line for each result that contradicts skips.txt.
 type report struct {
 	passed, skipped, failed int
 	lines                   []string
@@ -63,7 +64,8 @@ func (r *report) add(o report) {
 	r.passed, r.skipped, r.failed = r.passed+o.passed, r.skipped+o.skipped, r.failed+o.failed
 }
 
-// judge compares results with the tests that are not for us. If the whole unit has run, each of those must have failed.
+// judge compares results with the skip list. If the whole unit ran, every expected failure must
+// have occurred.
 func judge(results []result, s skips, whole bool) (r report) {
 	missing := make(map[string]bool)
 	for name, out := range s {

@@ -10,15 +10,17 @@ import (
 	"strings"
 )
 
-// version of Redis whose tests run: Debian 12 has it, and docs/commands.md compares with it.
+// The Redis version whose tests are run. It ships with Debian 12 and is the reference for
+// docs/commands.md.
 const (
 	version = "7.0.15"
 	release = "bookworm"
 )
 
-// fetch returns the folder with Redis' sources. apt gets and checks them as it does for a person, with lists and a sources file below cache: the system's are not touched.
+// fetch returns the directory with the Redis sources. apt downloads and verifies them, using
+// package lists and a sources file under cache instead of the system's.
 func fetch(ctx context.Context, cache string) (string, error) {
-	cache, err := filepath.Abs(cache) // apt has a folder of its own for others
+	cache, err := filepath.Abs(cache) // apt resolves relative paths against its own directory
 	if err != nil {
 		return "", err
 	}
@@ -49,7 +51,7 @@ func fetch(ctx context.Context, cache string) (string, error) {
 	if err := command(ctx, work, "tar", "-xf", archives[0]); err != nil {
 		return "", err
 	}
-	return dir, os.Rename(filepath.Join(work, filepath.Base(dir)), dir) // whole or not at all
+	return dir, os.Rename(filepath.Join(work, filepath.Base(dir)), dir) // publish atomically
 }
 
 func command(ctx context.Context, dir, name string, args ...string) error {

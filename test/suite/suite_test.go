@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestSkips: the list can be read, and names only units that run.
+// TestSkips checks that the skip list parses and names only units that are run.
 func TestSkips(t *testing.T) {
 	all, err := readSkips()
 	if err != nil {

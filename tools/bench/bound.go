@@ -16,17 +16,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The bound is a REFERENCE, not a product: the least that a server can do which keeps the promise "fsynced on two nodes before it is answered". It parses SET and GET, commits in groups to a prewritten
-// log here and on one standby at the same time, keeps values in a Go map, answers. It has no checksums, compression, epochs, recovery, order across restarts, expiry or limits; its log is a ring that
-// overwrites itself. Two ratios say what they should: near 1.0, repld's own work costs nothing that can be seen; above, it batches better.
+// The reference server, called "bound" in the results, is a baseline and not a product. It does the
+// minimum needed to fsync each write on two nodes before replying: it parses SET and GET,
+// group-commits to a prewritten log locally and on one standby in parallel, and keeps values in a
+// Go map. It has no checksums, compression, epochs, recovery, ordering across restarts, expiry or
+// limits, and its log is a ring that overwrites itself.
 //
-//	clients ─► goroutine each: parse what has arrived ─► group ─┬─► pwrite, fdatasync ─┬─► map ─► wake all ─► answers
-//	                                                            └─► TCP ─► the same ───┘
+// A throughput ratio near 1.0 means that repld's additional work has no measurable cost. A higher
+// ratio means that repld batches better.
+//
+//	goroutine per client ─► group ─┬─► pwrite, fdatasync ─┬─► map ─► wake all ─► replies
+//	                               └─► TCP ─► the same ───┘
 
-// boundCommand as first argument makes this program the reference server.
+// referenceCommand, as the first argument, runs this program as the reference server.
 const boundCommand = "bound-server"
 
-// boundLog is how much is written beforehand: enough that the ring does not end in the caches of the disk.
+// referenceLogBytes is the size of the prewritten log, chosen to exceed the disk's caches.
 const boundLog = 128 << 20
 
 func boundMain(args []string) error {
@@ -77,7 +82,7 @@ func (b *bound) accept(l net.Listener) error {
 	}
 }
 
-// dialFor waits until the standby has written its log beforehand.
+// dialWithRetry connects to the standby, retrying while the standby prewrites its log.
 func dialFor(addr string) (net.Conn, error) {
 	for end := time.Now().Add(startBound); ; {
 		c, err := net.Dial("tcp", addr)
@@ -88,7 +93,7 @@ func dialFor(addr string) (net.Conn, error) {
 	}
 }
 
-// ring is a file of zeros that is overwritten from the beginning to the end again and again.
+// ring is a zero-filled file that is overwritten cyclically.
 type ring struct {
 	file     *os.File
 	at, size int
@@ -107,7 +112,7 @@ func openRing(path string, size int) (*ring, error) {
 	return &ring{file: file, size: size}, file.Sync()
 }
 
-// append returns when b is on the disk.
+// append writes b and syncs it to disk.
 func (r *ring) append(b []byte) error {
 	for len(b) > 0 {
 		n := min(len(b), r.size-r.at)
@@ -119,7 +124,7 @@ func (r *ring) append(b []byte) error {
 	return unix.Fdatasync(int(r.file.Fd()))
 }
 
-// boundStandby writes each frame and answers one byte.
+// referenceStandby persists each frame and acknowledges it with one byte.
 func boundStandby(l net.Listener, log *ring) error {
 	c, err := l.Accept()
 	if err != nil {
@@ -148,7 +153,7 @@ func boundStandby(l net.Listener, log *ring) error {
 	}
 }
 
-// bound is the active.
+// referenceServer is the active side of the reference server.
 type bound struct {
 	log     *ring
 	standby net.Conn
@@ -160,7 +165,8 @@ type bound struct {
 	values map[string][]byte
 }
 
-// group is what one commit writes; done is closed when it is durable on both and its values are visible.
+// commitGroup holds the writes of one group commit. done is closed once they are durable on both
+// nodes and visible.
 type group struct {
 	frame []byte // length of four bytes, then records: lengths of key and value, key, value
 	done  chan struct{}
@@ -182,7 +188,8 @@ func (b *bound) add(records []byte) *group {
 	return g
 }
 
-// commit makes one group after the other durable, here and there at the same time. A disk or a standby that fails ends the program.
+// commit persists groups one at a time, locally and on the standby in parallel. It exits the
+// process if the disk or the standby fails.
 func (b *bound) commit() {
 	acked := make([]byte, 1)
 	for {
@@ -223,7 +230,7 @@ func (b *bound) apply(records []byte) {
 	b.valuem.Unlock()
 }
 
-// serve takes all commands that have arrived as one batch.
+// serve handles one client, treating all buffered commands as one batch.
 func (b *bound) serve(c net.Conn) {
 	defer c.Close()
 	in := bufio.NewReaderSize(c, 64<<10)

@@ -5,7 +5,8 @@ import (
 	"io"
 )
 
-// readArgs reads one command of up to three arguments into args, whose memory it uses again; a line that begins with a letter is a command by itself.
+// readArgs reads a command of up to three arguments into args, reusing their memory. An inline
+// command is returned as a single argument.
 func readArgs(in *bufio.Reader, args *[3][]byte) (int, error) {
 	n, err := readNumber(in, '*', &args[0])
 	if err != nil || n == 0 {
@@ -31,7 +32,8 @@ func readArgs(in *bufio.Reader, args *[3][]byte) (int, error) {
 	return n, nil
 }
 
-// readNumber reads a line of a sign and a number; another line goes to inline and counts as 0.
+// readNumber reads a line that consists of the type byte sign and a number. For any other line, it
+// stores the line in *inline and returns 0.
 func readNumber(in *bufio.Reader, sign byte, inline *[]byte) (int, error) {
 	line, err := in.ReadSlice('\n')
 	if err != nil {

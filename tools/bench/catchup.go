@@ -14,7 +14,9 @@ import (
 	"repld/wal"
 )
 
-// catchup measures how a standby that was away comes back, of a cluster of three in which the other standby acks: from the log with idle clients, and with 16 clients writing; beside the write rate of the disk, and the rate at which the state takes records, in the same run.
+// catchup measures how fast a stopped standby catches up from the log, with idle clients and with
+// 16 writers. The cluster has three nodes, so the other standby acknowledges writes. For
+// comparison, it also measures the disk's write rate and the apply rate.
 func catchup(ctx context.Context, o options) (out []part, err error) {
 	newBlocks, over, err := diskRates(o.dir)
 	if err != nil {
@@ -51,20 +53,21 @@ func catchup(ctx context.Context, o options) (out []part, err error) {
 	return out, nil
 }
 
-// comeback is the cluster with the standby that is sent away.
+// catchupBench is a cluster with one standby that is stopped and restarted.
 type comeback struct {
 	o            options
 	run          *running
 	active, away *repldNode
 }
 
-// progress is the away node's at one moment.
+// progress is the status of that standby at one point in time.
 type progress struct {
 	at time.Time
 	admin.NodeStatus
 }
 
-// missed has the standby stop and every key written meanwhile; it returns the log that it has to catch up with.
+// buildBacklog stops the standby and writes every key. It returns the active's status, which has
+// the log position to catch up to.
 func (c *comeback) missed(ctx context.Context) (end admin.NodeStatus, bytesPerRecord float64, err error) {
 	before, err := c.active.status(ctx)
 	if err != nil {
@@ -83,7 +86,7 @@ func (c *comeback) missed(ctx context.Context) (end admin.NodeStatus, bytesPerRe
 	return end, float64(net) / float64(end.End.LSN-before.End.LSN), nil
 }
 
-// back starts the standby and notes its progress until until says that it is there.
+// restartStandby starts the standby and records its progress as long as until returns false.
 func (c *comeback) back(ctx context.Context, until func(admin.NodeStatus) bool) ([]progress, error) {
 	if err := c.run.launch(c.o, c.away); err != nil {
 		return nil, err
@@ -108,7 +111,7 @@ func (c *comeback) back(ctx context.Context, until func(admin.NodeStatus) bool) 
 	}
 }
 
-// rate is the records a second of of between the first progress and the last.
+// rate returns the records per second by which the LSN selected by of advanced.
 func rate(seen []progress, of func(admin.NodeStatus) uint64) float64 {
 	for i := 1; i < len(seen); i++ {
 		if of(seen[i].NodeStatus) > of(seen[0].NodeStatus) {
@@ -183,7 +186,8 @@ func (c *comeback) busy(ctx context.Context) ([]part, error) {
 	}, nil
 }
 
-// seeding has a standby lose its disk, again and again, when the log does not go back to its beginning any more, so that a snapshot has to come.
+// seeding repeatedly erases a standby's data after the log has been trimmed, so that the standby
+// needs a snapshot.
 func seeding(ctx context.Context, o options) ([]part, error) {
 	dir, err := o.folder("seed")
 	if err != nil {
@@ -210,7 +214,7 @@ func seeding(ctx context.Context, o options) ([]part, error) {
 	return medians(o.rounds, func(int) ([]part, error) { return c.seeded(ctx, end.End.LSN) })
 }
 
-// seeded has the standby come back with nothing.
+// measureSeeding restarts the standby without data and measures the snapshot transfer.
 func (c *comeback) seeded(ctx context.Context, end wal.LSN) ([]part, error) {
 	c.run.halt(c.away)
 	if err := os.RemoveAll(c.away.data); err != nil {
@@ -248,7 +252,7 @@ func (c *comeback) seeded(ctx context.Context, end wal.LSN) ([]part, error) {
 	}, nil
 }
 
-// diskRates writes a file of new blocks and then over it, in MB/s.
+// diskRates returns the rates, in MB/s, of writing a new file and of overwriting it.
 func diskRates(dir string) (fresh, again float64, err error) {
 	const size, piece = 512 << 20, 1 << 20
 	f, err := os.Create(filepath.Join(dir, "disk"))
@@ -273,7 +277,8 @@ func diskRates(dir string) (fresh, again float64, err error) {
 	return rates[0], rates[1], nil
 }
 
-// loopbackBytes are all that the loopback device has carried: clients use unix sockets, so that between two moments it is what nodes sent each other.
+// loopbackBytes returns the byte counter of the loopback device. Clients use Unix sockets, so it
+// measures the traffic between nodes.
 func loopbackBytes() int64 {
 	text, err := os.ReadFile("/proc/net/dev")
 	if err != nil {

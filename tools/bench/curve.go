@@ -10,15 +10,16 @@ import (
 	"time"
 )
 
-// offer is one system at one rate of arrivals.
+// rateResult holds the samples of one system at one arrival rate.
 type offer struct {
 	System  string   `json:"system"`
 	Rate    float64  `json:"offered_per_second"`
 	Clients int      `json:"clients"`
-	Samples []sample `json:"samples"` // per_second: accepted
+	Samples []sample `json:"samples"` // PerSecond is the accepted rate
 }
 
-// curves offer each rate to each system, in turns, on a system that was started once a round.
+// curves measures each system at each arrival rate. Systems alternate, and each is started once per
+// round.
 func (r *results) curves(ctx context.Context, o options) error {
 	all, left, err := systems(o)
 	if err != nil {
@@ -76,7 +77,8 @@ func (r *results) curve(ctx context.Context, o options, s system) error {
 	return r.memoryOf(s.name, run)
 }
 
-// microseconds are latencies of the open loop, which may be long.
+// microseconds is like latencies, for input in microseconds. The open loop uses that unit because
+// its latencies can be long.
 func microseconds(us []uint32) sample {
 	s := latencies(us)
 	s.P50, s.P99, s.P999 = s.P50*1000, s.P99*1000, s.P999*1000

@@ -1,18 +1,25 @@
-// Command bench measures repld beside others in one run, on one disk: durable SET and GET at several numbers of clients, pipelines and sizes of values. `make bench` runs it, piece by piece;
-// docs/performance.md is written from it.
+// Command bench compares repld with other systems in one run on one disk. It measures durable SET
+// and GET at several client counts, pipeline depths and value sizes. `make bench` runs it in
+// sections, and docs/performance.md reports the results.
 //
-// The others are redis-server (alone, and with one replica and WAIT 1), etcd (three members), PostgreSQL (one synchronous standby), NATS JetStream (three servers), and the bound: a reference server in
-// this program (bound.go) that does nothing but the commit path, so that a ratio to it says how much of what the machine allows is reached. What is not installed is left out, and that is said.
+// The other systems are redis-server (alone, and with one replica and WAIT 1), etcd (three
+// members), PostgreSQL (one synchronous standby), NATS JetStream (three servers), and "bound". The
+// last is a built-in reference server (reference.go) that implements only the commit path, and so
+// estimates the upper bound for the machine. Systems that are not installed are skipped and
+// reported.
 //
-// The systems take turns in every round, each started fresh, and the medians of all rounds are compared, because on a shared machine only ratios of neighbouring runs mean anything. Everything
-// lives below one folder that is removed at the end; only its own children are signalled.
+// Each round starts every system afresh, one after another, and the medians over all rounds are
+// compared. On a shared machine, only ratios between adjacent runs are meaningful. All files are
+// kept in one directory, which is removed at the end. bench signals only its own child processes.
 //
-//	bench                    rows of durable SET and GET, systems side by side
-//	bench -parts             the log alone, replay, what a record costs in the log and on the wire, a standby's catch-up, seeding
-//	bench -rate 5000,20000   open loop: requests arrive at a set rate; latency counts from the moment they were due
-//	bench -overload          twice the capacity is offered for a while: memory, latency, refusals, recovery, nothing lost
-//	bench -sweep clients     how cost grows with clients, value, keys or standbys
-//	bench -jobs 5000         job queues: jobs a second from enqueue to done
-//	bench -verify            what comparing all copies costs the clients
-//	bench -report FILE…      tables in Markdown from what -json wrote
+//	bench                   durable SET and GET, systems side by side
+//	bench -parts            log append, replay and log bytes per record
+//	bench -catchup          catch-up of a standby and network bytes per record
+//	bench -seeding          initialization of a standby from a snapshot
+//	bench -rate 5000,20000  open loop: fixed arrival rate, latency from the scheduled time
+//	bench -overload         twice the capacity: memory, latency, errors, recovery, data loss
+//	bench -sweep clients    scaling with clients, value, keys or standbys
+//	bench -jobs 5000        job queues: jobs per second from enqueue to completion
+//	bench -verify           effect of a consistency check on clients
+//	bench -report FILE...   Markdown tables from files written by -json
 package main

@@ -12,8 +12,9 @@ import (
 	"time"
 )
 
-// A job queue's program adds so many jobs, 64 at a time, then does them, 64 at a time, on the socket that it is given, and prints the seconds that both took. With "wait" it has a replica confirm each script,
-// which is what repld does by itself.
+// queues lists the job queue programs. Each connects to a socket, enqueues a number of jobs and
+// then processes them, 64 at a time, and prints the seconds that each phase took. With the argument
+// "wait" it waits for a replica to acknowledge each script, which repld does implicitly.
 var queues = []struct {
 	name string
 	argv func(o options) []string
@@ -27,7 +28,7 @@ const (
 	jobBytes   = 100
 )
 
-// jobs has job queues do as many jobs on each system in turn.
+// jobs runs each job queue against each system in turn.
 func (r *results) jobs(ctx context.Context, o options) error {
 	all, left, err := systems(o)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 type caller interface {
 	// call sends n requests and returns when all are answered.
 	call(ctx context.Context, n int) error
-	// bound makes calls that last longer than until t fail: a server that hangs is an error, not a hanging benchmark.
+	// setDeadline makes calls fail after t, so that a hung server causes an error.
 	bound(t time.Time) error
 	close()
 }
@@ -26,7 +26,8 @@ type sample struct {
 	Cost      *cost         `json:"cost,omitempty"`
 }
 
-// load runs the clients of a row in a closed loop for so long and returns what was answered in that time. With a pipeline, latency is that of the whole batch.
+// load runs the clients of x in a closed loop for o.seconds and returns the result. With
+// pipelining, latency is measured per batch.
 func load(ctx context.Context, run *running, x row, o options) (sample, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -34,7 +35,7 @@ func load(ctx context.Context, run *running, x row, o options) (sample, error) {
 	var ready, done sync.WaitGroup
 	begin := make(chan struct{})
 	var end time.Time
-	run.loads++ // no turn meets the very keys that the one before has left in every cache
+	run.loads++ // vary the seed, so that the keys are not all cached from the previous run
 	for i := range x.Clients {
 		c, err := run.dial(ctx, x, newWork(run.loads<<32|uint64(i), o.keys, x.Value))
 		if err != nil {
@@ -73,14 +74,14 @@ func load(ctx context.Context, run *running, x row, o options) (sample, error) {
 	return out, nil
 }
 
-// latencies sorts all and takes the usual percentiles.
+// latencies sorts all and returns its p50, p99 and p99.9.
 func latencies(all []uint32) sample {
 	slices.Sort(all)
 	at := func(q float64) time.Duration { return time.Duration(all[int(q*float64(len(all)-1))]) }
 	return sample{P50: at(0.50), P99: at(0.99), P999: at(0.999)}
 }
 
-// loop returns the latency of each call in nanoseconds, cut at 4 s.
+// loop calls c until end and returns the latency of each call in nanoseconds, capped at 4 s.
 func loop(ctx context.Context, c caller, n int, end time.Time) ([]uint32, error) {
 	out := make([]uint32, 0, 1<<16)
 	if err := c.bound(end.Add(20 * time.Second)); err != nil {

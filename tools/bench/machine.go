@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// machine are the facts that figures depend on.
+// machine describes the hardware and software of a run.
 type machine struct {
 	CPUs     int      `json:"cpus"`
 	CPU      string   `json:"cpu"`
@@ -59,7 +59,7 @@ func machineFacts(o options) machine {
 	return m
 }
 
-// mountOf tells device, type and options of the file system that holds dir.
+// mountOf returns the device, type and options of the file system that holds dir.
 func mountOf(dir string) string {
 	text, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {

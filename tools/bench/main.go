@@ -33,14 +33,15 @@ func run() error {
 	if o.report {
 		return report(os.Stdout, o.files)
 	}
-	// Children die with the thread that started them: main starts them all.
+	// Pdeathsig kills a child when the thread that started it exits, so start all children on the
+	// main thread.
 	runtime.LockOSThread()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	return within(ctx, o)
 }
 
-// within works in a folder of its own.
+// runInWorkDir runs the benchmark in a fresh working directory.
 func within(ctx context.Context, o options) (err error) {
 	if err := os.RemoveAll(o.dir); err != nil {
 		return err
@@ -67,7 +68,7 @@ func within(ctx context.Context, o options) (err error) {
 	return r.write(o.json)
 }
 
-// folder is an empty one for a system.
+// folder creates an empty directory for a system.
 func (o options) folder(id string) (string, error) {
 	dir := filepath.Join(o.dir, id)
 	return dir, os.MkdirAll(dir, 0o755)
@@ -112,7 +113,8 @@ func toFile(path string, write func(io.Writer) error) error {
 	return errors.Join(write(f), f.Close())
 }
 
-// compare has all systems take turns; who begins changes, because what is measured last meets a warmer disk.
+// compare measures all systems in each round. It rotates their order, because later measurements
+// benefit from a warmer disk.
 func (r *results) compare(ctx context.Context, o options) error {
 	all, left, err := systems(o)
 	if err != nil {
@@ -132,7 +134,7 @@ func (r *results) compare(ctx context.Context, o options) error {
 	return nil
 }
 
-// order has tables list the systems in one order, whoever began.
+// order sorts the results into the order of all, regardless of which system ran first.
 func (r *results) order(all []system) {
 	place := func(l line) int { return slices.IndexFunc(all, func(s system) bool { return s.name == l.System }) }
 	slices.SortStableFunc(r.Lines, func(a, b line) int { return place(a) - place(b) })

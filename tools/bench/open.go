@@ -10,47 +10,50 @@ import (
 	"time"
 )
 
-// phase is a time in which requests arrive at one rate, all connections together.
+// phase is a period with a constant arrival rate, summed over all connections.
 type phase struct {
 	rate   float64 // requests a second
 	length time.Duration
 }
 
-// openLoad is an open loop: requests arrive at a set rate (a Poisson process on each connection) whatever the server does, and latency counts from the moment a request was due, so that a server that
-// stands still is charged for all who would have come meanwhile.
+// openLoad is an open-loop load: requests arrive at a set rate (a Poisson process per connection)
+// regardless of the server's progress. Latency is measured from each request's scheduled time, so a
+// stall counts against every request that it delays.
 type openLoad struct {
 	conns    int
 	phases   []phase
-	under    int           // requests of a connection that may have no answer yet: then its sender waits, as it does when the socket is full
-	patience time.Duration // a client whose request could not be handed to the socket for so long gives it up; 0: none does
-	keys     int           // of each connection, which has its own
+	under    int           // per connection; at this limit the sender blocks, as on a full socket
+	patience time.Duration // a request is dropped if it cannot be sent in this time; 0 means never
+	keys     int           // per connection; connections do not share keys
 	value    int
 }
 
-// seen is one answered request: microseconds from the beginning until it was due, and from then until the answer.
+// requestTiming is the scheduled time (since the start) and the latency of an answered request, in
+// microseconds.
 type seen struct{ due, took uint32 }
 
-// flow is what became of the requests of one connection, or of all.
+// connResult holds the outcomes of one connection's requests.
 type flow struct {
 	accepted []seen
-	unsent   [][2]int       // of each phase: due, and given up unsent
-	refused  map[string]int // by the code of the error
+	unsent   [][2]int       // per phase: requests scheduled, and requests dropped unsent
+	refused  map[string]int // count per error code
 	keys     []keyState
 }
 
-// keyState says which write of a key was accepted last, and which was sent last. The first is 1.
+// keyState holds the sequence numbers of the last accepted and the last sent write of a key. They
+// start at 1.
 type keyState struct{ accepted, sent uint32 }
 
-// sent is a request under way.
+// inflightRequest is a request that awaits its reply.
 type sent struct {
 	due time.Duration
 	key int
 	seq uint32
-	// last says that a WAIT for this request and those before it follows.
+	// last marks the end of a batch, which is followed by a WAIT if the system needs one.
 	last bool
 }
 
-// run drives all connections and returns what became of each one's requests.
+// run generates the load and returns the result of each connection.
 func (l openLoad) run(ctx context.Context, r *running) ([]flow, error) {
 	out := make([]flow, l.conns)
 	var wg sync.WaitGroup
@@ -81,7 +84,8 @@ func (l openLoad) length() (d time.Duration) {
 	return d
 }
 
-// openConn is one connection. Its sender owns w and the sent of the keys, its receiver the rest of out.
+// openConn is one connection of an open-loop load. The sender owns w, seqs and out.unsent; the
+// receiver owns the rest of out.
 type openConn struct {
 	*respConn
 	load  openLoad
@@ -89,7 +93,7 @@ type openConn struct {
 	w     *work
 	first int // number of its first key
 	way   chan sent
-	held  sent // the newest request, of which the receiver has not been told
+	held  sent // the latest request, not yet passed to the receiver
 	out   *flow
 	seqs  []uint32
 }
@@ -116,7 +120,7 @@ func (c *openConn) send(ctx context.Context, start time.Time) error {
 				continue
 			}
 			if now > end {
-				break // what was due and never sent counts below
+				break // unsent requests are counted below
 			}
 			batch = batch[:0]
 			for ; due <= now && due < end && len(batch) < 64<<10 && c.room(len(batch)); due += gap() {
@@ -140,10 +144,12 @@ func (c *openConn) send(ctx context.Context, start time.Time) error {
 	return ctx.Err()
 }
 
-// room reports whether the receiver can be told of another request while others are not even written: it would wait for their answers.
+// canQueue reports whether another request can be passed to the receiver. The sender must not block
+// on the queue while it has unwritten requests, because the receiver would wait for their replies.
 func (c *openConn) room(unwritten int) bool { return unwritten == 0 || len(c.way) < cap(c.way)-1 }
 
-// next appends one request; the receiver is told of the one before it, because only then it is known whether a WAIT follows.
+// next appends a request to b. It passes the previous request to the receiver, since it is now
+// known that no WAIT follows that one.
 func (c *openConn) next(b []byte, due time.Duration) []byte {
 	c.w.next()
 	key := c.w.rng.IntN(c.load.keys)
@@ -157,7 +163,7 @@ func (c *openConn) next(b []byte, due time.Duration) []byte {
 	return appendRequest(b, false, c.w)
 }
 
-// endBatch has one WAIT follow all requests of a batch.
+// endBatch ends a batch, appending a WAIT if the system needs one.
 func (c *openConn) endBatch(b []byte) []byte {
 	if len(b) == 0 {
 		return b
@@ -204,7 +210,7 @@ func (c *openConn) receive(start time.Time) error {
 	return nil
 }
 
-// between returns the latencies in microseconds of what was due from until to, and how many were.
+// latenciesBetween returns the latencies, in microseconds, of the requests scheduled in [from, to).
 func between(flows []flow, from, to time.Duration) []uint32 {
 	var out []uint32
 	for _, f := range flows {
@@ -217,7 +223,8 @@ func between(flows []flow, from, to time.Duration) []uint32 {
 	return out
 }
 
-// took is how long it was from the first due request until the last answer, at least as long as requests arrived: throughput is of that time.
+// totalDuration returns the time from the start to the last reply, but no less than atLeast.
+// Throughput is computed over this time.
 func took(flows []flow, atLeast time.Duration) time.Duration {
 	for _, f := range flows {
 		for _, s := range f.accepted {

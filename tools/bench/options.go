@@ -9,7 +9,7 @@ import (
 
 // options are the flags.
 type options struct {
-	more     string // of repld's configuration
+	more     string // appended to repld's configuration
 	bin, dir string
 	seconds  float64
 	rounds   int
@@ -35,7 +35,7 @@ type options struct {
 	verify     bool
 	verifyRate string
 	report     bool
-	files      []string // of -report
+	files      []string // arguments of -report
 }
 
 func parse() (options, error) {

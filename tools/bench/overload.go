@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// overload is what became of a system to which twice its capacity was offered, between two times of half of it.
+// overloadResult is the result of loading a system at half, twice and again half its capacity.
 type overload struct {
 	System   string           `json:"system"`
 	Conns    int              `json:"connections"`
@@ -22,26 +22,26 @@ type overload struct {
 	Patience time.Duration    `json:"patience_ns"`
 	Phases   []overloadPhase  `json:"phases"`
 	Refused  map[string]int   `json:"refused"`
-	Lost     int              `json:"lost"` // keys whose last accepted write is not there
+	Lost     int              `json:"lost"` // keys that lack their last accepted write
 	Checked  int              `json:"checked"`
-	Recovery time.Duration    `json:"recovery_ns"` // from the fall of the load until the p99 of each tenth of a second is as before, -1: not within the phase
-	Memory   map[string][]int `json:"memory_mib"`  // of each process, every tenth of a second
+	Recovery time.Duration    `json:"recovery_ns"` // time until p99 is normal after the overload; -1 if it did not recover
+	Memory   map[string][]int `json:"memory_mib"`  // per process, sampled every memoryTick
 }
 
 type overloadPhase struct {
 	Name     string        `json:"name"`
 	Offered  float64       `json:"offered_per_second"`
 	Accepted float64       `json:"accepted_per_second"`
-	GivenUp  float64       `json:"given_up_per_second"` // its clients could not hand it to the socket in time
+	GivenUp  float64       `json:"given_up_per_second"` // requests that could not be sent in time
 	P50      time.Duration `json:"p50_ns"`
 	P99      time.Duration `json:"p99_ns"`
 	PeakMiB  int           `json:"peak_mib"`
 }
 
-// patienceDefault is after what time the client of an overloaded server turns away.
+// defaultSendTimeout is how long a client of an overloaded server tries to send a request.
 const patienceDefault = 250 * time.Millisecond
 
-// pipelineMost is how many requests a client has under way at most, as client libraries limit them.
+// maxPipeline limits the requests in flight per client, as client libraries do.
 const pipelineMost = 256
 
 const memoryTick = 100 * time.Millisecond
@@ -81,7 +81,7 @@ func overloadRun(ctx context.Context, o options) (*overload, error) {
 	return v, err
 }
 
-// watchMemory notes the resident memory of every process until the function that it returns is called.
+// watchMemory samples the resident memory of every process until the returned function is called.
 func watchMemory(r *running) func() map[string][]int {
 	out := map[string][]int{}
 	done := make(chan struct{})
@@ -138,7 +138,8 @@ func (v *overload) judge(l openLoad, flows []flow) {
 	v.Recovery = recovery(flows, from-l.phases[2].length, from, v.Phases[0].P99)
 }
 
-// recovery is how long after the load fell the last tenth of a second began whose p99 was over twice the usual one.
+// recovery returns the time from the end of the overload to the end of the last memoryTick whose
+// p99 exceeded twice the usual value. It returns -1 if latency did not recover.
 func recovery(flows []flow, fell, end time.Duration, usual time.Duration) time.Duration {
 	slow := fell
 	for at := fell; at < end; at += memoryTick {
@@ -152,7 +153,7 @@ func recovery(flows []flow, fell, end time.Duration, usual time.Duration) time.D
 	return slow - fell
 }
 
-// readBack counts the keys that hold an older write than the newest that was accepted.
+// readBack counts the keys that have lost their last accepted write.
 func readBack(socket string, l openLoad, flows []flow) (lost int, err error) {
 	c, err := dialResp(socket)
 	if err != nil {

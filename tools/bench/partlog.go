@@ -9,7 +9,7 @@ import (
 	"repld/wal"
 )
 
-// smallFrames is what the log adds to the effects of a SET that is alone in its frame.
+// smallFrames measures the log's overhead for a frame with a single SET.
 func smallFrames(o options) (part, error) {
 	const name = "a frame of one SET: bytes more than its effects"
 	store, err := kv.Open(kv.Options{Dir: filepath.Join(o.dir, "small")})
@@ -42,7 +42,7 @@ func smallFrames(o options) (part, error) {
 
 const chunk = 1000
 
-// logSize is what a log holds.
+// logSize holds the size statistics of a log.
 type logSize struct{ bytes, effects, frames float64 }
 
 // buildLog evaluates, logs and applies SETs as an active does, without waiting for each, and leaves the log for replayLog.
@@ -133,7 +133,8 @@ func applyTo(ctx context.Context, r *wal.Reader, store *kv.Store, lsn wal.LSN) e
 	return nil
 }
 
-// replayLog applies the whole log to an empty state, as a standby that catches up, or a recovery, does.
+// replayLog applies the whole log to an empty state, as in catch-up or recovery, and returns the
+// records per second.
 func replayLog(ctx context.Context, o options) (float64, error) {
 	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(o.dir, "log"), Identity: benchIdentity})
 	if err != nil {

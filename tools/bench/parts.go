@@ -11,7 +11,7 @@ import (
 	"repld/wal"
 )
 
-// benchIdentity names the logs of the parts.
+// benchIdentity is the identity of the logs that component benchmarks create.
 var benchIdentity = wal.Identity{Cluster: "bench", Group: "default", Incarnation: [16]byte{1}}
 
 // parts measures the log and the state without sockets and sessions.
@@ -41,7 +41,7 @@ func parts(ctx context.Context, o options) ([]part, error) {
 	return append(out, part{"replay of the log into an empty state", replay, "records/s"}), nil
 }
 
-// repeated measures parts in every round, each in a folder of its own, and takes the medians.
+// measureRounds runs measure once per round, each in its own directory, and returns the medians.
 func repeated(ctx context.Context, o options, measure func(context.Context, options) ([]part, error)) ([]part, error) {
 	return medians(o.rounds, func(round int) ([]part, error) {
 		v := o
@@ -57,7 +57,7 @@ func repeated(ctx context.Context, o options, measure func(context.Context, opti
 	})
 }
 
-// medians measures the same parts again and again.
+// medians runs measure for the given number of rounds and returns the median of each figure.
 func medians(rounds int, measure func(round int) ([]part, error)) ([]part, error) {
 	var out []part
 	values := map[[2]string][]float64{}
@@ -78,7 +78,8 @@ func medians(rounds int, measure func(round int) ([]part, error)) ([]part, error
 	return out, nil
 }
 
-// groupCommit has callers that each append a record of 128 bytes and wait until it is durable.
+// groupCommit measures concurrent callers that each append a 128-byte record and wait until it is
+// durable.
 func groupCommit(ctx context.Context, o options) ([]part, error) {
 	var out []part
 	for _, callers := range []int{1, 64, 256} {
@@ -131,7 +132,7 @@ func commitRate(ctx context.Context, o options, callers int) (float64, error) {
 	return float64(log.Durable().LSN) / took.Seconds(), log.Failed()
 }
 
-// durable lets callers wait for an LSN.
+// durableWaiter lets callers wait until an LSN is durable.
 type durable struct {
 	mu   sync.Mutex
 	cond *sync.Cond

@@ -44,7 +44,7 @@ const (
 
 var plotColors = []string{"#1b6ac9", "#c9371b", "#2a8f3c", "#8a4fc0", "#b8860b", "#444444", "#008b8b", "#c71585"}
 
-// axis maps values to a range of the picture, logarithmically.
+// axis maps values to image coordinates on a logarithmic scale.
 type axis struct{ lo, hi, from, to float64 }
 
 func newAxis(values []float64, from, to float64) axis {
@@ -65,7 +65,7 @@ func (a axis) at(v float64) float64 {
 	return a.from + (a.to-a.from)*math.Log(v/a.lo)/math.Log(a.hi/a.lo)
 }
 
-// marks are 1, 2 and 5 of each power of ten.
+// tickValues returns the values within the axis that are 1, 2 or 5 times a power of ten.
 func (a axis) marks() []float64 {
 	var out []float64
 	for e := math.Floor(math.Log10(a.lo)); e <= math.Ceil(math.Log10(a.hi)); e++ {

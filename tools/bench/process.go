@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// process is one child.
+// process is a child process.
 type process struct {
 	name string
 	cmd  *exec.Cmd
 	log  string
 	done chan struct{}
-	end  os.Signal // what asks it to stop
+	end  os.Signal // requests a graceful stop
 }
 
 func start(name, log, program string, args ...string) (*process, error) {
 	return startAs(nil, name, log, program, args...)
 }
 
-// startAs starts a child as another user, or as this one.
+// startAs starts a child process as user, or as the current user if user is nil.
 func startAs(user *syscall.Credential, name, log, program string, args ...string) (*process, error) {
 	out, err := os.Create(log)
 	if err != nil {
@@ -35,13 +35,13 @@ func startAs(user *syscall.Credential, name, log, program string, args ...string
 		return nil, fmt.Errorf("start %s: %w", program, err)
 	}
 	go func() {
-		_ = p.cmd.Wait() // how it ended is in ProcessState
+		_ = p.cmd.Wait() // the exit status is in ProcessState
 		close(p.done)
 	}()
 	return p, nil
 }
 
-// stop asks, then kills.
+// stop requests a graceful stop, and kills the process after a timeout.
 func (p *process) stop() {
 	_ = p.cmd.Process.Signal(p.end) // an error means that it ended already
 	select {
@@ -52,7 +52,7 @@ func (p *process) stop() {
 	}
 }
 
-// alive returns an error with the last of its log when the process has ended.
+// alive returns an error with the tail of the log if the process has exited.
 func (p *process) alive() error {
 	select {
 	case <-p.done:

@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// report prints what several runs wrote as Markdown, a section for each.
+// report prints result files as Markdown, one section per file.
 func report(w io.Writer, files []string) error {
 	last := ""
 	for _, path := range files {

@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// waitCommand gives a replica a second; a WAIT that one replica did not answer is an error of the measurement.
+// waitCommand waits up to a second for one replica. A timeout fails the measurement.
 const waitCommand = "*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$4\r\n1000\r\n"
 
-// errReply is an answer that the load does not expect.
+// errReply indicates an unexpected reply.
 var errReply = errors.New("unexpected answer")
 
 // respConn is one client of a server that speaks the Redis protocol.
@@ -32,7 +32,7 @@ func dialResp(path string) (*respConn, error) {
 	return &respConn{Conn: c, r: bufio.NewReaderSize(c, 64<<10)}, nil
 }
 
-// appendRequest encodes the present request of w.
+// appendRequest encodes the current request of w.
 func appendRequest(b []byte, get bool, w *work) []byte {
 	if get {
 		b = append(b, "*2\r\n$3\r\nGET\r\n$16\r\n"...)
@@ -45,12 +45,12 @@ func appendRequest(b []byte, get bool, w *work) []byte {
 	return append(b, '\r', '\n')
 }
 
-// errRefused is an error that the server answered.
+// errRefused is an error reply from the server.
 type errRefused string
 
 func (e errRefused) Error() string { return string(e) }
 
-// line reads one line, valid until the next read, without its end.
+// line reads a line without its terminator. It is valid until the next read.
 func (c *respConn) line() ([]byte, error) {
 	b, err := c.r.ReadSlice('\n')
 	if err != nil {
@@ -65,7 +65,7 @@ func (c *respConn) line() ([]byte, error) {
 	return b, nil
 }
 
-// simple reads an answer that has to be this line.
+// simple reads a reply and checks that it equals want.
 func (c *respConn) simple(want string) error {
 	b, err := c.line()
 	if err == nil && string(b) != want {
@@ -74,7 +74,7 @@ func (c *respConn) simple(want string) error {
 	return err
 }
 
-// bulk reads the value of a key that has to be there, into b when b is not nil.
+// bulk reads a bulk reply into *b, or discards it if b is nil. A null reply is an error.
 func (c *respConn) bulk(b *[]byte) error {
 	head, err := c.line()
 	if err != nil {
@@ -138,7 +138,7 @@ func (c *respCaller) answer() error {
 func (c *respCaller) bound(t time.Time) error { return c.SetDeadline(t) }
 func (c *respCaller) close()                  { c.Close() }
 
-// ask sends one inline command and returns the first piece of the answer.
+// sendInline sends an inline command and returns as much of the reply as one read yields.
 func ask(socket, command string) (string, error) {
 	c, err := net.DialTimeout("unix", socket, time.Second)
 	if err != nil {

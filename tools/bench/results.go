@@ -24,7 +24,7 @@ type results struct {
 	Over    *overload `json:"overload,omitempty"`
 }
 
-// line is one system in one row.
+// series holds the samples of one system for one workload.
 type line struct {
 	System string `json:"system"`
 	row
@@ -38,7 +38,7 @@ type memory struct {
 	RSS     int64  `json:"peak_rss_bytes"`
 }
 
-// part is one figure of a part of repld.
+// part is a single measurement of a repld component.
 type part struct {
 	Name  string  `json:"name"`
 	Value float64 `json:"value"`
@@ -65,7 +65,7 @@ func (r *results) memory(system, process string, rss int64) {
 	r.Memory = append(r.Memory, memory{System: system, Process: process, RSS: rss})
 }
 
-// find is what one system did in one row; nil if it did not run.
+// find returns the series of a system for a workload, or nil if it did not run.
 func (r *results) find(system string, x row) *line {
 	for i := range r.Lines {
 		if l := &r.Lines[i]; l.System == system && l.row == x {
@@ -75,7 +75,7 @@ func (r *results) find(system string, x row) *line {
 	return nil
 }
 
-// perSecond is the median throughput of a line, 0 if there is none.
+// perSecond returns the median throughput, or 0 if l is nil.
 func (l *line) perSecond() float64 {
 	if l == nil {
 		return 0
@@ -83,7 +83,8 @@ func (l *line) perSecond() float64 {
 	return l.median(func(s sample) float64 { return s.PerSecond })
 }
 
-// median of the samples for which of is known, that is not negative; -1 if it is of none.
+// median returns the median of a metric over the samples, ignoring negative (unknown) values. It
+// returns -1 if all are unknown.
 func (l *line) median(of func(sample) float64) float64 {
 	var v []float64
 	for _, s := range l.Samples {
@@ -102,7 +103,8 @@ func middle(v []float64) float64 {
 	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
 }
 
-// by is the median of l's throughput by that of other in the same round: neighbours meet the same machine.
+// ratioTo returns the median of the per-round throughput ratios of l to other. Runs in the same
+// round see similar machine load.
 func (l *line) by(other *line) float64 {
 	var v []float64
 	for i := range min(len(l.Samples), len(other.Samples)) {
@@ -111,7 +113,7 @@ func (l *line) by(other *line) float64 {
 	return middle(v)
 }
 
-// spread is the least and the highest throughput.
+// spread returns the minimum and maximum throughput.
 func (l *line) spread() (lo, hi float64) {
 	lo = l.Samples[0].PerSecond
 	for _, s := range l.Samples {

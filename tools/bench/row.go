@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// Requests, as in the tables.
+// Request names, as printed in the tables.
 const (
 	requestSet = "SET"
 	requestGet = "GET"
 )
 
-// row is one kind of load, asked of every system.
+// row is a workload that is run against every system: one row of the results table.
 type row struct {
 	Request  string `json:"request"`
 	Clients  int    `json:"clients"`
@@ -38,7 +38,7 @@ func (r row) String() string {
 	return s + fmt.Sprintf(", %d B", r.Value)
 }
 
-// parseRows reads "set:64,set:64x16,set:64:1024,get:64": request, clients, x pipeline, : bytes of the value.
+// parseRows parses a comma-separated list of REQUEST:CLIENTS[xPIPELINE][:VALUE_BYTES].
 func parseRows(text string, value int) ([]row, error) {
 	var out []row
 	for _, s := range strings.Split(text, ",") {
@@ -82,7 +82,8 @@ func positive(s string) (int, error) {
 	return n, err
 }
 
-// usualRows are those of the targets: SET and GET at every number of clients, a pipeline, a larger value.
+// defaultRows returns the workloads of the performance targets: SET and GET at each client count
+// and, if more is set, with pipelining and a larger value.
 func usualRows(clients []int, value int, more bool) []row {
 	var out []row
 	for _, request := range []string{requestSet, requestGet} {

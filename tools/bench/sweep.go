@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// sweepRows are the rows of a sweep that needs each system started once a round.
+// sweepRows returns the workloads for a sweep that needs no restart between its points.
 func sweepRows(what string, value int) []row {
 	var out []row
 	switch what {
@@ -27,16 +27,17 @@ func sweepRows(what string, value int) []row {
 	return out
 }
 
-// sweepKeys are numbers of keys up to the most that was asked for.
+// sweepKeys returns the key counts for a sweep, up to limit.
 func sweepKeys(most int) []int {
 	all := []int{10_000, 100_000, 1_000_000, 5_000_000, 20_000_000}
 	return slices.DeleteFunc(all, func(n int) bool { return n > most })
 }
 
-// sweepStandbys is one active with up to so many synchronous standbys; one of them has to have a write.
+// sweepStandbys is the maximum number of standbys in a sweep. One of them must acknowledge each
+// write.
 const sweepStandbys = 4
 
-// sweep shows how cost grows with one thing.
+// sweep measures how performance scales with one parameter.
 func (r *results) sweep(ctx context.Context, o options) error {
 	switch o.sweep {
 	case "clients", "value":
@@ -63,7 +64,7 @@ func (r *results) sweep(ctx context.Context, o options) error {
 	}
 }
 
-// eachVariant measures every system in variants, which take turns in each round.
+// eachVariant measures n variants of every system in each round.
 func (r *results) eachVariant(ctx context.Context, o options, n int, vary func(*options, system, int) system) error {
 	all, left, err := systems(o)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// startBoundPair starts this program twice as the reference server (bound.go): a standby and an active.
+// startReferencePair starts the reference server (reference.go) as a standby and an active.
 func startBoundPair(ctx context.Context, o options, dir string) (*running, error) {
 	run := &running{socket: filepath.Join(dir, "bound.sock")}
 	ports, err := freePorts(1)

@@ -12,7 +12,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// startEtcd starts three members with etcd's defaults. Clients speak to the leader, each through a connection of its own.
+// startEtcd starts three members with etcd's defaults. Each client has its own connection to the
+// leader.
 func startEtcd(ctx context.Context, o options, dir string) (*running, error) {
 	run := &running{}
 	ports, err := freePorts(6)
@@ -78,7 +79,7 @@ func dialEtcd(ctx context.Context, url string, get bool, w *work) (caller, error
 	if err != nil {
 		return nil, err
 	}
-	// Connections are made by the first request: that is not measured.
+	// The first request opens the connection, so send one before measuring.
 	if _, err := c.Get(ctx, "none"); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
@@ -110,7 +111,7 @@ func (e *etcdCaller) call(ctx context.Context, n int) error {
 	return nil
 }
 
-// fillEtcd writes as many keys in one transaction as etcd allows by default.
+// fillEtcd writes all keys, in transactions of etcd's default maximum size.
 func fillEtcd(ctx context.Context, url string, o options) error {
 	const most = 128
 	c, err := newEtcdClient(url)

@@ -15,7 +15,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// postgres are two servers, primary and synchronous standby. They refuse to run as root: then they run as the user postgres, or as nobody.
+// postgres manages a primary and a synchronous standby. PostgreSQL refuses to run as root, so under
+// root they run as the user postgres or nobody.
 type postgres struct {
 	o   options
 	dir string
@@ -23,7 +24,8 @@ type postgres struct {
 	run *running
 }
 
-// Nothing is tuned but what would come into the middle of a measurement (checkpoints) or refuse the clients. fsync and synchronous_commit are on, as by default.
+// postgresConfig only avoids checkpoints during a measurement and allows enough connections. fsync
+// and synchronous_commit keep their default, on.
 const postgresConfig = "listen_addresses = ''\nmax_connections = 600\nmax_wal_size = 8GB\ncheckpoint_timeout = 1h\nwal_keep_size = 1GB\nhot_standby = on\n"
 
 func startPostgres(ctx context.Context, o options, dir string) (*running, error) {
@@ -64,7 +66,7 @@ func (p *postgres) user() error {
 	return os.Chown(p.dir, int(uid), int(gid))
 }
 
-// tool runs one of PostgreSQL's programs to its end.
+// tool runs a PostgreSQL program and waits for it to exit.
 func (p *postgres) tool(ctx context.Context, name string, args ...string) error {
 	c := exec.CommandContext(ctx, p.o.program(name), args...)
 	c.Dir = p.dir
@@ -105,7 +107,7 @@ func (p *postgres) primary(ctx context.Context) error {
 	})
 }
 
-// standby copies the primary, follows it, and only then writes wait for it.
+// standby creates a standby from a base backup, starts it, and then makes it synchronous.
 func (p *postgres) standby(ctx context.Context) error {
 	if err := p.tool(ctx, "pg_basebackup", "-D", filepath.Join(p.dir, "b"), "-h", p.dir, "-p", primaryPort, "-U", "postgres", "-X", "stream", "-c", "fast"); err != nil {
 		return err

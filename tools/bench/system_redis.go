@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// redisArgs are the same for all: durable as repld is, no snapshots and no log rewrites in the middle of a measurement.
+// redisArgs returns the arguments for every Redis server: the same durability as repld, and no
+// snapshots or AOF rewrites during a measurement.
 func redisArgs(dir, name, socket string, more ...string) []string {
 	return append([]string{"--unixsocket", socket, "--dir", filepath.Join(dir, name), "--appendonly", "yes", "--appendfsync", "always",
 		"--save", "", "--auto-aof-rewrite-percentage", "0", "--bind", "127.0.0.1", "--daemonize", "no"}, more...)

@@ -25,7 +25,7 @@ func startRepldPair(ctx context.Context, o options, dir string) (*running, error
 	return startRepldWith(ctx, o, dir, 1)
 }
 
-// startOther is startRepldPair of another build.
+// startOther is like startRepldPair, but uses the build given by -other.
 func startOther(ctx context.Context, o options, dir string) (*running, error) {
 	if o.bin = o.other; o.bin == "" {
 		return nil, errors.New("-other names the folder of the other build")
@@ -33,7 +33,8 @@ func startOther(ctx context.Context, o options, dir string) (*running, error) {
 	return startRepldPair(ctx, o, dir)
 }
 
-// startRepldWith starts an active with so many standbys, one of which has to have a write before it is answered.
+// startRepldWith starts an active and the given number of standbys, one of which must acknowledge
+// each write.
 func startRepldWith(ctx context.Context, o options, dir string, standbys int) (*running, error) {
 	if standbys == 0 {
 		return startRepld(ctx, o, dir)
@@ -51,7 +52,8 @@ func startRepldWith(ctx context.Context, o options, dir string, standbys int) (*
 	return run, run.cluster(ctx, o, dir, standbys+1, more)
 }
 
-// startRepldWitness starts an active, a standby and a witness: what a witness costs.
+// startRepldWitness starts an active, a standby and a witness, to measure the overhead of the
+// witness.
 func startRepldWitness(ctx context.Context, o options, dir string) (*running, error) {
 	run := &running{}
 	ports, err := freePorts(3)
@@ -70,7 +72,7 @@ func startRepldWitness(ctx context.Context, o options, dir string) (*running, er
 	return run, run.cluster(ctx, o, dir, 2, more+"sync: {k: 1}\n")
 }
 
-// cluster starts the data nodes and returns when the first is active and all others count.
+// cluster starts the data nodes and waits until the first is active and the others are in sync.
 func (r *running) cluster(ctx context.Context, o options, dir string, data int, more string) error {
 	var nodes []*repldNode
 	for i := range data {
@@ -86,7 +88,7 @@ func (r *running) cluster(ctx context.Context, o options, dir string, data int, 
 			return err
 		}
 	}
-	// Until all have met, the promotion of a blank cluster is refused.
+	// A new cluster rejects the promotion until all nodes have connected.
 	var last error
 	err := poll(ctx, r, func(ctx context.Context) bool {
 		_, last = nodes[0].admin.Promote(ctx, admin.PromoteRequest{Reason: "benchmark"}, nil)
@@ -105,12 +107,13 @@ func (r *running) cluster(ctx context.Context, o options, dir string, data int, 
 
 func nodeName(i int) string { return string(rune('a' + i)) }
 
-// follows waits until a standby counts.
+// waitInSync waits until the node is a streaming standby whose acks count.
 func (n *repldNode) follows(ctx context.Context, r *running) error {
 	return n.wait(ctx, r, func(s admin.NodeStatus) bool { return s.Role == admin.RoleStandby && s.Link == "stream" && s.Voter })
 }
 
-// writable has a write accepted: the role is told a moment before the gate opens.
+// writable returns a check that the node accepts a write. A node reports the active role slightly
+// before it does.
 func writable(socket string) func(context.Context) bool {
 	return func(context.Context) bool {
 		text, err := ask(socket, "SET bench:ready 1")
@@ -138,7 +141,7 @@ func (r *running) repld(o options, dir, name, more string) (*repldNode, error) {
 	return n, r.launch(o, n)
 }
 
-// launch starts a node, again if it was stopped.
+// launch starts or restarts a node.
 func (r *running) launch(o options, n *repldNode) (err error) {
 	r.all = slices.DeleteFunc(r.all, func(p *process) bool { return p == n.process })
 	if n.process, err = start("repld "+n.name, filepath.Join(o.dir, n.name+".log"), filepath.Join(o.bin, "repld"), "--config", n.config); err == nil {
@@ -153,7 +156,7 @@ func (r *running) halt(n *repldNode) {
 	r.all = slices.DeleteFunc(r.all, func(p *process) bool { return p == n.process })
 }
 
-// status is what a node tells of itself.
+// status returns the node's own status.
 func (n *repldNode) status(ctx context.Context) (admin.NodeStatus, error) {
 	st, err := n.admin.Status(ctx, true)
 	if err == nil && len(st.Nodes) == 0 {

@@ -15,30 +15,30 @@ import (
 	"repld/internal/torture/freeport"
 )
 
-// system is one contender.
+// system is a system under test.
 type system struct {
 	id, name  string
-	gets      bool   // measured for GET too: one is enough of each kind of server
-	types     bool   // other than strings
-	pipelines bool   // its clients can send many requests at once
-	needs     string // a program that has to be installed; "": none
-	hint      string // how it comes there
+	gets      bool   // also measure GET; set for one configuration of each server
+	types     bool   // supports types other than strings
+	pipelines bool   // supports pipelining
+	needs     string // required program, if any
+	hint      string // how to install it
 	start     func(ctx context.Context, o options, dir string) (*running, error)
 }
 
-// running is a started system.
+// deployment is a running instance of a system.
 type running struct {
 	all   []*process
-	loads uint64 // so far
+	loads uint64 // number of loads run so far
 
-	// Of those that speak the Redis protocol: where, and whether a SET is followed by WAIT 1.
+	// For systems that use the Redis protocol: the socket, and whether WAIT 1 follows each SET.
 	socket string
 	wait   bool
-	// filled returns when all copies have what was written.
+	// waitReplicated waits until all replicas have caught up.
 	filled func(ctx context.Context) error
-	nodes  []*repldNode // of repld
+	nodes  []*repldNode // only for repld
 
-	// Of others: how a client is made, and how all keys are written once.
+	// For other systems: open creates a client, and fill writes every key once.
 	open func(ctx context.Context, x row, w *work) (caller, error)
 	fill func(ctx context.Context, o options) error
 	// closed is called before the processes are stopped.
@@ -104,7 +104,7 @@ func allSystems() []system {
 	}
 }
 
-// systems are those that were asked for and can run here; why the others cannot is the second result.
+// systems returns the requested systems that can run here, and the reasons why the others cannot.
 func systems(o options) (out []system, left []string, err error) {
 	all := allSystems()
 	for _, id := range o.systems {
@@ -124,7 +124,8 @@ func systems(o options) (out []system, left []string, err error) {
 	return out, left, err
 }
 
-// program is where a program is: below -bin, in the PATH, where Debian has those that it keeps out of the PATH; "" if nowhere.
+// program returns the path of a program, or "" if it is not found. It searches -bin, the PATH, and
+// Debian's PostgreSQL directories.
 func (o options) program(name string) string {
 	candidates, _ := filepath.Glob("/usr/lib/postgresql/*/bin/" + name)
 	for _, path := range append([]string{filepath.Join(o.bin, name), name}, candidates...) {
@@ -135,7 +136,7 @@ func (o options) program(name string) string {
 	return ""
 }
 
-// measures reports whether the system is asked for a row.
+// supports reports whether workload x applies to the system.
 func (s system) measures(x row) bool {
 	return (s.types || !x.typed()) && (s.gets || !x.get()) && (s.pipelines || x.Pipeline == 1)
 }
@@ -162,7 +163,8 @@ func measure(ctx context.Context, o options, s system, r *results) error {
 	return r.memoryOf(s.name, run)
 }
 
-// started is the system on an empty folder with all keys written, warm, and what stops it.
+// startAndWarm starts a system in an empty directory, writes all keys and warms it up. The returned
+// function stops it.
 func started(ctx context.Context, o options, s system) (_ *running, stop func(), err error) {
 	dir, err := o.folder(s.id)
 	if err != nil {
@@ -173,7 +175,7 @@ func started(ctx context.Context, o options, s system) (_ *running, stop func(),
 		if run != nil {
 			run.stop()
 		}
-		_ = os.RemoveAll(dir) // what is left is removed with its parent, which says if that fails
+		_ = os.RemoveAll(dir) // the removal of the parent directory reports any error
 	}
 	defer func() {
 		if err != nil {
@@ -186,13 +188,13 @@ func started(ctx context.Context, o options, s system) (_ *running, stop func(),
 	if err := fill(ctx, run, o); err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("write all keys: %w", err), run.dead())
 	}
-	// Everybody has buffers to flush: that is not what is measured.
+	// Let the system flush its buffers before the measurement.
 	warm := o
 	warm.seconds = min(2, o.seconds)
 	if _, err := load(ctx, run, row{requestSet, 16, 1, o.value}, warm); err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("warm up: %w", err), run.dead())
 	}
-	if s.gets && run.socket != "" && slices.ContainsFunc(o.rows, row.get) { // caches that reads fill are as full as they will be
+	if s.gets && run.socket != "" && slices.ContainsFunc(o.rows, row.get) { // warm the read caches
 		if err := touch(ctx, run, o, true); err != nil {
 			return nil, nil, errors.Join(fmt.Errorf("read all keys: %w", err), run.dead())
 		}
@@ -200,7 +202,7 @@ func started(ctx context.Context, o options, s system) (_ *running, stop func(),
 	return run, end, nil
 }
 
-// memoryOf notes the peaks of all processes of a system.
+// recordMemory records the peak memory of each process of a system.
 func (r *results) memoryOf(system string, run *running) error {
 	for _, p := range run.all {
 		n, err := p.peak()
@@ -220,7 +222,7 @@ func (r *running) dead() error {
 	return errors.Join(errs...)
 }
 
-// poll waits until ok, a child's death or the bound.
+// poll waits until ok returns true, a child process exits, or startTimeout elapses.
 func poll(ctx context.Context, r *running, ok func(ctx context.Context) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, startBound)
 	defer cancel()

@@ -47,7 +47,7 @@ func (t *table) print(w io.Writer, markdown bool) {
 	}
 }
 
-// title is a heading in either form.
+// title prints a heading as plain text or Markdown.
 func title(w io.Writer, markdown bool, format string, args ...any) {
 	if markdown {
 		fmt.Fprintf(w, "\n**"+format+"**\n\n", args...)
@@ -59,7 +59,7 @@ func title(w io.Writer, markdown bool, format string, args ...any) {
 // print shows everything that was measured.
 func (r *results) print(w io.Writer, markdown bool) {
 	fmt.Fprintln(w)
-	if r.Machine.CPUs > 0 && !markdown { // a report says it once for all its pieces
+	if r.Machine.CPUs > 0 && !markdown { // a report prints this once for all sections
 		fmt.Fprintf(w, "%s; ", r.Machine)
 	}
 	fmt.Fprintf(w, "rounds: %d, %g s for each measurement", r.Rounds, r.Seconds)
@@ -104,7 +104,7 @@ func (r *results) rows() []row {
 	return out
 }
 
-// printOverview has all rows in one table.
+// printOverview prints all workloads in one table.
 func (r *results) printOverview(w io.Writer, markdown bool) {
 	rows := r.rows()
 	if len(rows) < 2 {
@@ -133,7 +133,8 @@ func (r *results) printOverview(w io.Writer, markdown bool) {
 	t.print(w, markdown)
 }
 
-// printRow compares all systems in one row. The ratio is that of repld (with a standby, when something is written) to the system, the median over the rounds.
+// printRow compares all systems for one workload. The ratio is the median over the rounds of
+// repld's throughput (with a standby, for writes) divided by that of the system.
 func (r *results) printRow(w io.Writer, markdown bool, x row) {
 	ours := nameRepld1
 	if x.get() || r.find(ours, x) == nil {
@@ -161,7 +162,7 @@ func (r *results) printRow(w io.Writer, markdown bool, x row) {
 	}
 }
 
-// perProcess tells the processor seconds a second of each process: a machine of two processors has two to give.
+// perProcess describes the CPU usage of each process, in cores.
 func (r *results) perProcess(x row) string {
 	var out []string
 	for _, l := range r.Lines {
@@ -190,7 +191,8 @@ func (l *line) costs(of func(*cost) float64) float64 {
 	})
 }
 
-// figure has three digits at least and no more than are known.
+// formatNumber formats v with three significant digits below 100, and otherwise as an integer with
+// thousands separators.
 func figure(v float64) string {
 	if v != 0 && v < 100 && v > -100 {
 		return fmt.Sprintf("%.3g", v)
@@ -213,8 +215,9 @@ func ms(nanoseconds float64) string {
 	return fmt.Sprintf("%.3g", nanoseconds/float64(time.Millisecond))
 }
 
-// summary is the line that scripts read: the ratios at 64 clients, of throughput, that were measured. set64_vs_wait is a write on two nodes beside redis with
-// WAIT 1, set64_vs_alone the same beside redis alone.
+// summary prints the throughput ratios at 64 clients on one line, for scripts. set64_vs_wait
+// compares repld on two nodes with Redis and WAIT 1, and set64_vs_alone compares it with a single
+// Redis.
 func (r *results) summary(w io.Writer) {
 	text := ""
 	for _, p := range []struct{ name, request, ours, theirs string }{

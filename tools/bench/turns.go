@@ -7,8 +7,10 @@ import (
 	"os"
 )
 
-// together has all systems run at once and take turns of load, a short one each in every round. What else the machine does then meets neighbouring turns alike, so the median of their ratios tells a difference
-// of a few percent where whole runs differ by half. Who waits for its turn sends heartbeats and finishes its flushes.
+// interleave keeps all systems running and gives each a short period of load per round. Background
+// noise then affects adjacent measurements equally, so the median ratio resolves differences of a
+// few percent even if whole runs vary by half. Idle systems still send heartbeats and finish their
+// flushes.
 func (r *results) together(ctx context.Context, o options) error {
 	all, left, err := systems(o)
 	if err != nil {

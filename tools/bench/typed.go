@@ -11,12 +11,13 @@ import (
 	"strings"
 )
 
-// release is how locks are given up: only by who holds them.
+// releaseLockScript releases a lock only if the caller holds it.
 const release = `if redis.call("get",KEYS[1])==ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`
 
-// typed are the requests on other types than strings: each makes the command with a number, of one client. Only servers that speak the Redis protocol take part.
+// typedRequests defines the workloads other than SET and GET. Each function returns a client's i-th
+// command. They apply only to servers that use the Redis protocol.
 var typed = map[string]func(c *typedCaller, i int) []string{
-	"QUEUE": func(c *typedCaller, i int) []string { // pushed, and popped next
+	"QUEUE": func(c *typedCaller, i int) []string { // alternates push and pop
 		if i%2 == 0 {
 			return []string{"LPUSH", "queue:" + c.some(100), string(c.w.value)}
 		}
@@ -29,7 +30,7 @@ var typed = map[string]func(c *typedCaller, i int) []string{
 	"XADD": func(c *typedCaller, _ int) []string {
 		return []string{"XADD", "stream:" + c.some(100), "MAXLEN", "~", "10000", "*", "event", string(c.w.value)}
 	},
-	"LOCK": func(c *typedCaller, i int) []string { // taken, and given up next
+	"LOCK": func(c *typedCaller, i int) []string { // alternates acquire and release
 		if i%2 == 0 {
 			return []string{"SET", "lock:" + c.some(c.w.keys), c.id, "PX", "30000"}
 		}
@@ -47,7 +48,7 @@ func requests() string {
 	return strings.ToLower(strings.Join(names, ", "))
 }
 
-// typedCaller is one client of such requests.
+// typedCaller is a client for one of typedRequests.
 type typedCaller struct {
 	*respCaller
 	make    func(c *typedCaller, i int) []string
@@ -101,7 +102,7 @@ func (c *typedCaller) call(_ context.Context, n int) error {
 	return nil
 }
 
-// any passes over an answer that is no array.
+// skipReply discards a reply, which must not be an array.
 func (c *respConn) any() error {
 	b, err := c.line()
 	if err != nil || b[0] != '$' || string(b) == "$-1" {

@@ -12,24 +12,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cost is what a measurement used. What the kernel does not tell is negative.
+// cost is the resource usage of a measurement. Values that the kernel does not report are negative.
 type cost struct {
 	CPU       []processCost `json:"processes"`
-	Generator float64       `json:"generator_cpu_seconds"` // of this program: the clients
+	Generator float64       `json:"generator_cpu_seconds"` // CPU time of this program, which runs the clients
 	PerOp     float64       `json:"servers_cpu_us_per_operation"`
-	// Of the whole disk, whoever used it: the kernel's count of a process (written_bytes) is of the pages that it made dirty, and a page may be large.
+	// These cover the whole device, including other users. The per-process counter (written_bytes)
+	// counts dirtied pages instead, and a page may be large.
 	Flushes float64 `json:"device_flushes_per_second"`
 	Written float64 `json:"device_written_bytes_per_operation"`
 }
 
-// processCost is one server with its children.
+// processCost is the resource usage of one server and its children.
 type processCost struct {
 	Process string  `json:"process"`
 	CPU     float64 `json:"cpu_seconds"`
 	Written int64   `json:"written_bytes"`
 }
 
-// usage are counters at one moment.
+// usage is a snapshot of resource counters.
 type usage struct {
 	names   []string
 	cpu     []float64 // seconds
@@ -38,10 +39,11 @@ type usage struct {
 	disk    disk
 }
 
-// disk are counters of the device that holds the folder; zero where the kernel does not tell.
+// disk holds the counters of the working directory's device, or zeros if they are unavailable.
 type disk struct{ written, flushes int64 }
 
-// ticks a second of /proc/PID/stat: USER_HZ is 100 on every Linux that Go runs on.
+// ticks is the number of clock ticks per second in /proc/PID/stat. USER_HZ is 100 on every Linux
+// that Go supports.
 const ticks = 100
 
 func usageOf(r *running, dir string) usage {
@@ -62,10 +64,10 @@ func usageOf(r *running, dir string) usage {
 	return u
 }
 
-// since is what was used between two moments.
+// since returns the resources used between before and u.
 func (u usage) since(before usage, operations int, took time.Duration) *cost {
 	c := &cost{Generator: u.own - before.own, Flushes: -1, Written: -1}
-	// A device that counts no flushes stays where it was.
+	// On a device that does not count flushes, the counter never changes.
 	if n := u.disk.flushes - before.disk.flushes; n > 0 {
 		c.Flushes = float64(n) / took.Seconds()
 	}
@@ -136,7 +138,8 @@ func family(children map[int][]int, pid int) []int {
 	return out
 }
 
-// statFields are those after the name, which may hold spaces: state, parent, …
+// statFields returns the fields of a stat file (state, parent, ...) after the process name, which
+// may contain spaces.
 func statFields(path string) []string {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -145,7 +148,7 @@ func statFields(path string) []string {
 	return strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
 }
 
-// cpuOf is the processor time of a process and of its children that have ended.
+// cpuOf returns the CPU seconds of a process and of its exited children.
 func cpuOf(pid int) float64 {
 	f := statFields(fmt.Sprintf("/proc/%d/stat", pid))
 	if len(f) < 15 {
@@ -159,12 +162,12 @@ func cpuOf(pid int) float64 {
 	return total / ticks
 }
 
-// writtenBy is what a process caused to be sent to the disk, -1 if the kernel does not tell.
+// writtenBy returns the bytes that a process caused to be written to disk, or -1 if unavailable.
 func writtenBy(pid int) int64 {
 	return procField(pid, "io", "write_bytes:")
 }
 
-// procField is a number of /proc/PID/file after its name.
+// procField returns the number that follows name in /proc/PID/file, or -1.
 func procField(pid int, file, name string) int64 {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
 	if err != nil {
@@ -182,7 +185,8 @@ func procField(pid int, file, name string) int64 {
 	return -1
 }
 
-// peak is the highest resident set of a process in bytes; of a family of processes, what all hold now without counting shared pages twice.
+// peak returns the peak resident set size in bytes. For a process with children, it returns their
+// current total instead, counting shared pages once.
 func (p *process) peak() (int64, error) {
 	all := family(processTree(), p.cmd.Process.Pid)
 	if len(all) == 1 {
@@ -198,5 +202,5 @@ func (p *process) peak() (int64, error) {
 	return total, nil
 }
 
-// rss is the resident memory in bytes now.
+// rss returns the current resident set size in bytes.
 func (p *process) rss() int64 { return max(0, procField(p.cmd.Process.Pid, "status", "VmRSS:")) << 10 }

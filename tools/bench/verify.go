@@ -13,8 +13,9 @@ import (
 	"repld/internal/operate/config"
 )
 
-// verifyRun measures what a comparison of all copies costs the clients: an active and a synchronous standby with all keys; in each round the same load without and with verify going on, in
-// turns, and the ratio of the medians. A comparison that ends before the load does is begun again.
+// verifyRun measures how much a consistency check slows the clients of an active with one
+// synchronous standby. Each round runs the same load with and without verify, and the ratio of the
+// medians is reported. A check that finishes before the load is restarted.
 func verifyRun(ctx context.Context, o options) error {
 	dir, err := o.folder("s")
 	if err != nil {
@@ -46,7 +47,7 @@ func verifyRun(ctx context.Context, o options) error {
 		var done int64
 		for turn := range 2 {
 			var err error
-			if (round+turn)%2 == 0 { // the order changes: a state that grows slows whatever comes second
+			if (round+turn)%2 == 0 { // alternate the order, because the growing state slows the second run
 				plain, err = load(ctx, run, x, o)
 			} else {
 				verified, done, err = verifiedLoad(ctx, c, int64(size), run, x, o)
@@ -65,7 +66,8 @@ func verifyRun(ctx context.Context, o options) error {
 	return nil
 }
 
-// verifiedLoad is load while all copies are compared, again and again. The last comparison is waited for: nodes go on with a digest whose asker has left.
+// loadDuringVerify runs load while verify runs repeatedly. It waits for the last check, because
+// nodes continue a digest even after the requester has disconnected.
 func verifiedLoad(ctx context.Context, c *admin.Client, rate int64, run *running, x row, o options) (sample, int64, error) {
 	var over atomic.Bool
 	var done atomic.Int64

@@ -7,11 +7,12 @@ import (
 
 const keyBytes = 16
 
-// work is the endless series of keys and values of one client; the same seed gives the same series to every system.
+// generator produces the keys and values of one client. The same seed yields the same sequence for
+// every system.
 type work struct {
 	rng        *rand.Rand
 	keys       int
-	key, value []byte // of the present request
+	key, value []byte // the current request
 }
 
 func newWork(seed uint64, keys, valueBytes int) *work {
@@ -20,7 +21,8 @@ func newWork(seed uint64, keys, valueBytes int) *work {
 	return w
 }
 
-// next is another key and another value: the first half of the value is random, the rest compresses.
+// next generates a new key and value. The first half of the value is random, and the rest is
+// compressible.
 func (w *work) next() {
 	w.setKey(w.rng.IntN(w.keys))
 	w.setValue()

@@ -10,7 +10,8 @@ import (
 	"path/filepath"
 )
 
-// flips flips single bytes all over the archive and counts how many of them backup check finds. Every byte of a small archive is flipped by a test.
+// flips corrupts random bytes of the archive, one at a time, and counts how many of them backup
+// check detects. A separate test covers every byte of a small archive.
 func (b *bench) flips(ctx context.Context) (tried, found int, err error) {
 	var paths []string
 	var ends []int64

@@ -1,11 +1,15 @@
-// Command benchcopies measures what copies cost: `make bench-copies`. With one real node and an archive in a folder it loads -mib of data and prints
+// Command benchcopies measures the cost of backup, restore and verify. `make bench-copies` runs it.
+// It starts one node with an archive in a directory, loads -mib of data, and reports:
 //
-//   - what an incremental backup of 1 % changed data sends, of what the full one sent (limit 10 %),
-//   - how fast a restore replays the archived log, of how fast the log is replayed from the disk into an empty state (limit 60 %),
-//   - the memory of backup and of verify on the running node, above what the node has before, and of restore, check and verify DIR (limit 256 MiB each),
-//   - how many of a few single flipped bytes of the archive backup check finds.
+//   - the size of an incremental backup after 1% of the data changed, relative to the full backup
+//     (at most 10%),
+//   - the replay rate of a restore, relative to replaying the local log into an empty state (at
+//     least 60%),
+//   - the additional memory of backup and verify on the running node, and the memory of restore,
+//     backup check and verify DIR (at most 256 MiB each),
+//   - how many single-byte corruptions of the archive backup check detects.
 //
-// Its exit code is 1 when a limit does not hold. The last line is for programs.
+// It exits with 1 if a limit is violated. The last line of output is machine-readable.
 package main
 
 import (
@@ -48,12 +52,12 @@ const (
 // result is what was measured.
 type result struct {
 	full, increment   int64   // bytes sent
-	raw, replay       float64 // records a second
-	whole             float64 // of the restore as a whole, its digest included
-	backup            int64   // bytes of memory above the node's own
+	raw, replay       float64 // records per second
+	whole             float64 // records per second for the entire restore, including its digest
+	backup            int64   // additional memory of the node in bytes
 	restore           int64
 	check, verifyPeak int64
-	compare           int64 // of a digest of the running node, above its own
+	compare           int64 // additional memory of the node during verify
 	flips, found      int
 }
 

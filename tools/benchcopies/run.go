@@ -98,10 +98,11 @@ func (b *bench) run(ctx context.Context) (r result, err error) {
 	if r.verifyPeak, _, err = b.ctl(ctx, "verify", filepath.Join(b.dir, "data")); err != nil {
 		return r, err
 	}
-	return r, b.replays(ctx, &r, loaded-1) // just before the full backup: only the empty one lies before that
+	return r, b.replays(ctx, &r, loaded-1) // just before the full backup, so that the restore starts from the empty one
 }
 
-// replays restores the load from the log alone, and replays the same log from the node's own disk.
+// measureReplay restores the data from the archived log alone, and then replays the same log from
+// the node's disk.
 func (b *bench) replays(ctx context.Context, r *result, loaded wal.LSN) error {
 	peak, out, err := b.ctl(ctx, "restore", filepath.Join(b.dir, "restored"), "--from", b.url(), "--of", "bench", "--as", "bench-2", "--node", "a", "--to-lsn", strconv.FormatUint(uint64(loaded), 10), "-o", "json")
 	if err != nil {
@@ -121,7 +122,8 @@ func (b *bench) replays(ctx context.Context, r *result, loaded wal.LSN) error {
 	return err
 }
 
-// raw is the rate at which a log is replayed from the disk into an empty state, as a node does at its start and in a promotion.
+// localReplayRate measures replaying the local log into an empty state, as a node does on startup
+// and promotion.
 func (b *bench) raw(to wal.LSN) (float64, error) {
 	dir := filepath.Join(b.dir, "data", "groups", "default", "wal")
 	rep, err := wal.Verify(vfs.Default, dir, wal.VerifyOptions{})
@@ -170,7 +172,7 @@ func (b *bench) raw(to wal.LSN) (float64, error) {
 func (b *bench) url() string { return "file://" + filepath.Join(b.dir, "archive") }
 
 func (b *bench) start(ctx context.Context) (err error) {
-	if b.socks, err = os.MkdirTemp("", "bc"); err != nil { // a socket's path is short
+	if b.socks, err = os.MkdirTemp("", "bc"); err != nil { // socket paths must be short
 		return err
 	}
 	config := filepath.Join(b.dir, "a.yml")
@@ -207,7 +209,7 @@ func (b *bench) stop() error {
 	return err
 }
 
-// write writes n keys with values that do not shrink.
+// write writes n keys with incompressible values.
 func (b *bench) write(ctx context.Context, n int, key func(i int) int) error {
 	value := make([]byte, valueBytes)
 	for i := 0; i < n; {
@@ -228,9 +230,9 @@ func (b *bench) write(ctx context.Context, n int, key func(i int) int) error {
 	return nil
 }
 
-// settled waits until compactions have come to rest: the state's size does not change for a while.
+// waitForCompactions waits until the size of the state stops changing.
 func (b *bench) settled(ctx context.Context) (st admin.NodeStatus, err error) {
-	const rest = 8 // looks, 500 ms apart; the node measures every 5 s
+	const rest = 8 // polls, 500 ms apart; the node measures its size every 5 s
 	same := 0
 	var size int64
 	t := time.NewTicker(500 * time.Millisecond)
@@ -275,7 +277,7 @@ func (b *bench) backup(ctx context.Context) (r admin.BackupResult, above int64, 
 	return r, above, err
 }
 
-// above measures by how much the node's memory rises, while it does something, above what it is before.
+// memoryGrowth returns how far the node's memory peaks above its initial level while do runs.
 func (b *bench) above(do func() error) (int64, error) {
 	before, err := memory(b.node.Process.Pid, "VmRSS")
 	if err != nil {
@@ -292,7 +294,9 @@ func (b *bench) above(do func() error) (int64, error) {
 	return peak - before, err
 }
 
-// compare has the running node digest all of its state, as replctl verify does on each node. The first pass fills the node's cache up to state.cache, which is the node's own; the second is measured.
+// measureVerify measures the memory that the running node needs to digest its state, as for replctl
+// verify. Only the second pass is measured, because the first fills the node's regular cache
+// (state.cache).
 func (b *bench) compare(ctx context.Context) (int64, error) {
 	pass := func() error {
 		v, err := b.admin.Verify(ctx, admin.VerifyRequest{WaitSeconds: time.Hour.Seconds()}, nil)
@@ -310,7 +314,7 @@ func (b *bench) compare(ctx context.Context) (int64, error) {
 	return b.above(pass)
 }
 
-// memory reads a line of a process's status, in bytes.
+// memory returns a field of /proc/PID/status in bytes.
 func memory(pid int, name string) (int64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -325,7 +329,7 @@ func memory(pid int, name string) (int64, error) {
 	return 0, fmt.Errorf("process %d has no %s", pid, name)
 }
 
-// ctl runs replctl and returns its peak of memory and what it printed.
+// ctl runs replctl and returns its peak memory and its output.
 func (b *bench) ctl(ctx context.Context, args ...string) (peak int64, out []byte, err error) {
 	var said bytes.Buffer
 	cmd := exec.CommandContext(ctx, filepath.Join(b.bin, "replctl"), args...)

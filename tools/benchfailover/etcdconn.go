@@ -9,7 +9,7 @@ import (
 	"strconv"
 )
 
-// etcdConn speaks to etcd's JSON gateway.
+// etcdConn is a client of etcd's JSON gateway.
 type etcdConn struct {
 	url string
 	c   http.Client
@@ -68,7 +68,8 @@ func (c *etcdConn) value(key string) (int, error) {
 	return strconv.Atoi(string(out.Kvs[0].Value))
 }
 
-// leader reports whether this member leads, and whether it is well.
+// leader reports whether this member is the leader. It returns an error if the member is
+// unreachable or knows no leader.
 func (c *etcdConn) leader() (bool, error) {
 	var out struct {
 		Header struct {

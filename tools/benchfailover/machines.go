@@ -12,10 +12,11 @@ import (
 	"time"
 )
 
-// machines are the hosts of a system: network namespaces on one bridge, or this host when there is no right to make them.
+// machines simulates the hosts of a system with network namespaces on one bridge. Without
+// permission to create them, all processes share this host's network.
 type machines struct {
 	dir    string
-	prefix string // of the names of namespaces and links; "" without namespaces
+	prefix string // prefix for namespace and link names; "" without namespaces
 	procs  map[string]*proc
 }
 
@@ -77,7 +78,7 @@ func (m *machines) subnet() string {
 func (m *machines) namespaces() bool     { return m.prefix != "" }
 func (m *machines) path(n string) string { return filepath.Join(m.dir, n) }
 
-// addr is a machine's address; without namespaces all have the same.
+// addr returns a machine's IP address. Without namespaces, all machines share one.
 func (m *machines) addr(i int) string {
 	if !m.namespaces() {
 		return "127.0.0.1"
@@ -85,7 +86,7 @@ func (m *machines) addr(i int) string {
 	return fmt.Sprintf("%s.%d", m.subnet(), i+1)
 }
 
-// port is base, or without namespaces one that differs by machine.
+// port returns base or, without namespaces, a distinct port for each machine.
 func (m *machines) port(i, base int) int {
 	if m.namespaces() {
 		return base
@@ -97,11 +98,12 @@ func (m *machines) hostport(i, base int) string {
 	return fmt.Sprintf("%s:%d", m.addr(i), m.port(i, base))
 }
 
-// cut drops every packet from and to a machine; heal ends that. The link stays up: nobody is told.
+// isolate drops all packets to and from a machine until heal is called. The link stays up, so no
+// process is notified.
 func (m *machines) cut(i int) error  { return m.ip("link", "set", m.link(i), "nomaster") }
 func (m *machines) heal(i int) error { return m.ip("link", "set", m.link(i), "master", m.bridge()) }
 
-// start starts a process under a name, or starts it again.
+// start starts or restarts the named process.
 func (m *machines) start(name string, machine int, args ...string) error {
 	p := m.procs[name]
 	if p == nil {
@@ -115,7 +117,7 @@ func (m *machines) start(name string, machine int, args ...string) error {
 	defer out.Close()
 	full := p.args
 	if m.namespaces() {
-		full = append([]string{"ip", "netns", "exec", m.ns(p.machine)}, full...) // ip replaces itself by the program
+		full = append([]string{"ip", "netns", "exec", m.ns(p.machine)}, full...) // ip execs the program, so the PID is kept
 	}
 	p.cmd = exec.Command(full[0], full[1:]...)
 	p.cmd.Stdout, p.cmd.Stderr = out, out
@@ -126,7 +128,7 @@ func (m *machines) start(name string, machine int, args ...string) error {
 	done := make(chan struct{})
 	p.done = done
 	go func() {
-		_ = p.cmd.Wait() // how it ended is in its log
+		_ = p.cmd.Wait() // its log shows why it exited
 		close(done)
 	}()
 	return nil
@@ -143,7 +145,8 @@ func (m *machines) signal(name string, s syscall.Signal) error {
 	return nil
 }
 
-// logged is what the processes logged since a moment, in the order of the lines' times, each after the process' name. Only lines in slog's form are taken.
+// logsSince merges the slog lines that all processes wrote since the given time, in time order and
+// labeled with the process name.
 func (m *machines) logged(since time.Time) string {
 	const layout = "2006-01-02T15:04:05.000Z"
 	from := "time=" + since.UTC().Format(layout)

@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// failures are the kinds, in the order in which they are measured.
+// failures lists the failure modes in the order in which they are measured.
 var failures = []string{"kill9", "host", "pause", "switchover"}
 
-// system is one contender.
+// system is a system under test.
 type system struct {
-	name   string // for flags and folders
+	name   string // used in flags and directory names
 	title  string
 	ours   bool
 	modes  []string
@@ -24,23 +24,23 @@ type system struct {
 	make   func(o options, m *machines) (cluster, error)
 }
 
-// cluster is a system at work.
+// cluster is a running system.
 type cluster interface {
 	dial(node int) (conn, error)
 	process(node int) string // the name of a node's process
-	active() (int, error)    // the node that takes writes
-	healthy() error          // all nodes follow
+	active() (int, error)    // the node that accepts writes
+	healthy() error          // nil if all nodes are in sync
 	switchover() error
 }
 
 const (
 	settleLimit  = 90 * time.Second
 	resumeLimit  = 60 * time.Second
-	quietBefore  = 200 * time.Millisecond // of undisturbed writes in each round
+	quietBefore  = 200 * time.Millisecond // period of normal writes before each failure
 	measureAfter = 300 * time.Millisecond
 )
 
-// measure runs all rounds of a system. With an error it returns what was measured before, if that is something.
+// measure runs all rounds for a system. On error it also returns any results so far.
 func measure(ctx context.Context, o options, s system) (r *report, err error) {
 	dir := filepath.Join(o.dir, s.name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -97,7 +97,7 @@ func measure(ctx context.Context, o options, s system) (r *report, err error) {
 	return r, nil
 }
 
-// runRound brings one failure about and takes the longest time between two acked writes around it.
+// runRound injects one failure and returns the longest gap between two acknowledged writes.
 func runRound(m *machines, c cluster, w *writers, mode string) (gap time.Duration, errors, lost int, err error) {
 	if err := until(settleLimit, c.healthy); err != nil {
 		return 0, 0, 0, fmt.Errorf("before: %w", err)
@@ -112,7 +112,7 @@ func runRound(m *machines, c cluster, w *writers, mode string) (gap time.Duratio
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	// Writes are back when one is acked after another node was seen to have taken over.
+	// Wait until another node has taken over and a later write is acknowledged.
 	var taken time.Time
 	err = until(resumeLimit, func() error {
 		now, err := c.active()
@@ -142,7 +142,7 @@ func runRound(m *machines, c cluster, w *writers, mode string) (gap time.Duratio
 	return gap, errors, lost, back()
 }
 
-// nowActive is the node that takes writes, as soon as one says so.
+// waitForActive waits until a node reports that it accepts writes, and returns that node.
 func nowActive(c cluster) (node int, err error) {
 	err = until(settleLimit, func() (err error) {
 		node, err = c.active()
@@ -151,7 +151,7 @@ func nowActive(c cluster) (node int, err error) {
 	return node, err
 }
 
-// inject brings a failure about and returns what ends it.
+// inject injects a failure and returns a function that undoes it.
 func inject(m *machines, c cluster, mode string, active int) (back func() error, err error) {
 	name := c.process(active)
 	switch mode {

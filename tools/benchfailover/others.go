@@ -47,7 +47,8 @@ func (c *redisCluster) info(i int) (string, error) {
 	return x.(*redisConn).do("INFO replication")
 }
 
-// active is the master with replicas: a returning one says that it is a master until it is told otherwise.
+// active returns the master that has replicas. A restarted node also claims to be a master until
+// Sentinel reconfigures it.
 func (c *redisCluster) active() (int, error) {
 	for i := range machineCount {
 		s, err := c.info(i)
@@ -58,7 +59,8 @@ func (c *redisCluster) active() (int, error) {
 	return 0, fmt.Errorf("no master has replicas")
 }
 
-// stale: a cut-off master lists its replicas until their time-out; they have not acked for a while then.
+// stale reports whether no replica has acknowledged recently. An isolated master still lists its
+// replicas until they time out.
 func (c *redisCluster) stale(s string) bool {
 	for _, line := range strings.Split(s, "\n") {
 		if strings.HasPrefix(line, "slave") && strings.Contains(line, "lag=") && (strings.Contains(line, "lag=0") || strings.Contains(line, "lag=1")) {
@@ -85,7 +87,8 @@ func (c *redisCluster) healthy() error {
 	return nil
 }
 
-// sentinelReady: a sentinel hears of replicas and of the other sentinels seconds after it began; before that nobody would be promoted at all.
+// sentinelReady checks that a sentinel has discovered the replicas and the other sentinels. That
+// takes seconds, and no failover is possible until then.
 func (c *redisCluster) sentinelReady(i int) error {
 	x, err := dialRedisAt("tcp", c.m.hostport(i, 26379), opTimeout, false)
 	if err != nil {

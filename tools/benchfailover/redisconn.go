@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// refusal is an error reply; the connection is still good.
+// replyError is an error reply. The connection remains usable.
 type refusal struct{ text string }
 
 func (r *refusal) Error() string { return r.text }
@@ -22,8 +22,8 @@ func asRefusal(err error, r **refusal) bool { return errors.As(err, r) }
 type redisConn struct {
 	c       net.Conn
 	r       *bufio.Reader
-	timeout time.Duration // of each answer
-	wait    bool          // WAIT 1 after each SET: Redis' way to have a copy before the answer
+	timeout time.Duration // per request
+	wait    bool          // send WAIT 1 after each SET, so that a replica has the write
 }
 
 func dialRedis(socket string, timeout time.Duration, wait bool) (conn, error) {
@@ -40,7 +40,8 @@ func dialRedisAt(network, addr string, timeout time.Duration, wait bool) (*redis
 
 func (c *redisConn) close() { _ = c.c.Close() }
 
-// do sends a command, or several, and returns the last reply's text; the first error reply is an error.
+// do sends one or more commands and returns the last reply. The first error reply is returned as
+// the error.
 func (c *redisConn) do(cmds ...string) (last string, err error) {
 	all, err := c.pipeline(cmds)
 	if len(all) > 0 {
@@ -49,7 +50,8 @@ func (c *redisConn) do(cmds ...string) (last string, err error) {
 	return last, err
 }
 
-// pipeline returns the replies' texts, "" for null; the first error reply is an error.
+// pipeline sends commands and returns their replies, with "" for null. The first error reply is
+// returned as the error.
 func (c *redisConn) pipeline(cmds []string) (all []string, err error) {
 	_ = c.c.SetDeadline(time.Now().Add(c.timeout))
 	if _, err := c.c.Write([]byte(strings.Join(cmds, "\r\n") + "\r\n")); err != nil {

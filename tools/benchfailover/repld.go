@@ -13,10 +13,12 @@ import (
 
 var nodeNames = [machineCount]string{"a", "b", "c"}
 
-// settle is between rounds: a failure that follows another one within a second is another matter.
+// roundPause is the pause between rounds. Failures in quick succession would be a different
+// scenario.
 const settle = 500 * time.Millisecond
 
-// repldTimeout is how long a writer waits: its node's socket forwards, and says by itself what became of a write.
+// repldTimeout is a writer's timeout with repld, whose nodes forward writes and report their
+// outcome themselves.
 const repldTimeout = time.Second
 
 // repldCluster is three repld processes; with witness the third holds no data.
@@ -45,7 +47,9 @@ func startRepld(o options, m *machines, witness bool) (cluster, error) {
 	return c, nil
 }
 
-// config has the defaults, apart from the back-off, which would spread the rounds, and forwarding, so that writers stay on the socket of their own host.
+// config returns a node's configuration. It uses the defaults with two exceptions: no failover
+// backoff, which would delay later rounds, and forwarding, so that writers can stay on their local
+// socket.
 func (c *repldCluster) config(o options, i int) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -62,7 +66,7 @@ func (c *repldCluster) config(o options, i int) string {
 	} else {
 		policy := "block"
 		if c.witness {
-			policy = "shrink" // with one of two data nodes gone nobody is left to ack
+			policy = "shrink" // if one of two data nodes fails, no standby remains to ack
 		}
 		line("sync: {k: 1, policy: %s}", policy)
 		line("client: {socket: %s, forward: on}", c.socket(i))
@@ -89,7 +93,7 @@ func (c *repldCluster) dial(i int) (conn, error) {
 
 func (c *repldCluster) process(i int) string { return nodeNames[i] }
 
-// data are the nodes that hold data.
+// data returns the data nodes.
 func (c *repldCluster) data() []int {
 	if c.witness {
 		return []int{0, 1}
@@ -109,7 +113,8 @@ func (c *repldCluster) status(i int) (admin.NodeStatus, error) {
 	return s.Nodes[0], nil
 }
 
-// active is the node that is active in the highest epoch: a frozen or cut-off one may still say so of an older one.
+// active returns the active node with the highest epoch. A frozen or isolated node may still claim
+// an older one.
 func (c *repldCluster) active() (int, error) {
 	best, found := admin.NodeStatus{}, -1
 	for _, i := range c.data() {
@@ -133,7 +138,7 @@ func (c *repldCluster) healthy() error {
 		return err
 	}
 	if active.Sync.K < 1 {
-		return fmt.Errorf("the sync set has not grown back: %s", active.Sync) // losing the active now could lose writes, so nobody would follow it (R5)
+		return fmt.Errorf("the sync set has not grown back: %s", active.Sync) // a failover now could lose writes, so none would happen (R5)
 	}
 	following := 0
 	for _, s := range active.Standbys {

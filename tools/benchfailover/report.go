@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// report is what one system came out with. Reports of several runs add up.
+// report holds the results of one system. Reports from several runs can be merged.
 type report struct {
 	System string
 	Ours   bool
-	Order  []string                   // of failures, as first measured
-	Gaps   map[string][]time.Duration // by failure, one for each round
-	Errors map[string]int             // that writers saw, by failure
+	Order  []string                   // failure modes in the order first measured
+	Gaps   map[string][]time.Duration // per failure mode, one for each round
+	Errors map[string]int             // client errors per failure mode
 	Acked  int
 	Lost   int
 	Notes  []string
@@ -39,7 +39,7 @@ func (r *report) note(text string) {
 	}
 }
 
-// merge adds what another run of the same system came out with.
+// merge adds the results of another run of the same system.
 func (r *report) merge(other *report) {
 	for _, mode := range other.Order {
 		r.add(mode, other.Errors[mode], other.Gaps[mode]...)
@@ -79,7 +79,7 @@ func (r *report) print(w io.Writer) {
 	}
 }
 
-// reports are those of all systems, in the order in which they were measured.
+// reports holds the report of each system, in the order measured.
 type reports []*report
 
 // add merges r into the report of the same system.
@@ -93,7 +93,7 @@ func (all *reports) add(r *report) {
 	*all = append(*all, r)
 }
 
-// worst is ms of the system of ours that did worst.
+// worst returns the highest value of a percentile among the repld configurations, in milliseconds.
 func (all reports) worst(mode string, p int) string {
 	text, longest := "-", time.Duration(-1)
 	for _, r := range all {
@@ -104,7 +104,8 @@ func (all reports) worst(mode string, p int) string {
 	return text
 }
 
-// print shows all, and in the last line ours at its worst. client_errors are those of switchovers: after a crash a write in flight cannot be known.
+// print prints all reports, followed by a line with repld's worst values. client_errors counts only
+// switchovers, because a crash always leaves writes in flight with an unknown outcome.
 func (all reports) print(w io.Writer) {
 	lost, errors, ours := 0, 0, false
 	for _, r := range all {
@@ -121,7 +122,7 @@ func (all reports) print(w io.Writer) {
 	}
 }
 
-// load adds the reports that runs left in files, each with one report a line.
+// load merges the reports from files that contain one report per line.
 func (all *reports) load(files []string) error {
 	for _, name := range files {
 		f, err := os.Open(name)
@@ -135,7 +136,7 @@ func (all *reports) load(files []string) error {
 			}
 			all.add(r)
 		}
-		_ = f.Close() // only read
+		_ = f.Close() // the file is read-only
 		if err != io.EOF {
 			return fmt.Errorf("%s: %w", name, err)
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// What several runs kept adds up to what one run would have printed.
+// Merging the saved results of several runs gives the same output as a single run.
 func TestReportsMerge(t *testing.T) {
 	piece := func(system string, ours bool, mode string, errors, lost int, ms ...int) *report {
 		r := newReport(system, ours)

@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// systemNames are what -systems takes.
+// systemNames lists the valid values of -systems.
 var systemNames = []string{"data", "witness", "redis", "etcd"}
 
-// systems are those that are asked for and installed. Sentinel leaves a master alone for twice its failover-timeout after a failover, so that its rounds are long.
+// systems returns the requested systems that are installed. Redis needs a long pause between
+// rounds, because Sentinel starts no new failover for twice its failover-timeout.
 func systems(o options) (chosen []system) {
 	crashes := failures[:3]
 	repld := func(o options, m *machines) (cluster, error) { return startRepld(o, m, false) }

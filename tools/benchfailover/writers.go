@@ -10,25 +10,25 @@ import (
 
 const (
 	writerCount = 16
-	ringKeys    = 2048                   // of each writer; a write replaces the one that many before
+	ringKeys    = 2048                   // keys per writer, which it overwrites cyclically
 	opTimeout   = 100 * time.Millisecond // after which a writer tries another node
-	avoidFor    = 2 * time.Second        // a node that did not answer
+	avoidFor    = 2 * time.Second        // how long a writer avoids an unresponsive node
 )
 
 // conn writes and reads on one node.
 type conn interface {
 	set(key string, n int) error
-	get(keys []string) ([]int, error) // 0 for a key that is not there
+	get(keys []string) ([]int, error) // 0 for a missing key
 	close()
 }
 
-// writers write without pause, until told to rest.
+// writers is a set of clients that write continuously.
 type writers struct {
 	dial func(node int) (conn, error)
-	home []int // nodes that take writes: the writers live on their hosts, in turn, and try no others
+	home []int // writers are spread over these nodes and use no others
 	all  []*writer
 	stop atomic.Bool
-	rest sync.RWMutex // held for reading during a write; for writing while the writers rest
+	rest sync.RWMutex // read-locked during a write; write-locked to pause the writers
 	wg   sync.WaitGroup
 
 	mu struct {
@@ -44,7 +44,7 @@ type writers struct {
 
 type writer struct {
 	id    int
-	at    int // of home: where it writes now
+	at    int // index of its current node in dataNodes
 	conns [machineCount]conn
 	avoid [machineCount]time.Time
 	next  int
@@ -101,7 +101,7 @@ func (w *writers) once(x *writer) error {
 	if err != nil {
 		var refused *refusal
 		if asRefusal(err, &refused) {
-			if !strings.HasPrefix(refused.text, "UNKNOWN") { // a node that says so is well, however long that took, and takes or forwards the next write
+			if !strings.HasPrefix(refused.text, "UNKNOWN") { // a node that replies UNKNOWN, however late, is alive and will accept or forward the next write
 				w.moveOn(x)
 			}
 			return err
@@ -119,7 +119,7 @@ func (w *writers) once(x *writer) error {
 	return nil
 }
 
-// moveOn has the next write go to the next node.
+// switchNode directs the writer to the next node.
 func (w *writers) moveOn(x *writer) { x.at = (x.at + 1) % len(w.home) }
 
 func ringKey(writer, slot int) string { return fmt.Sprintf("w%02d:%04d", writer, slot) }
@@ -146,7 +146,7 @@ func (w *writers) failed(err error) {
 	w.mu.kinds[text]++
 }
 
-// seen is how often each error was seen since the last call.
+// takeErrorCounts returns how often each error occurred since the last call.
 func (w *writers) seen() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -155,7 +155,7 @@ func (w *writers) seen() map[string]int {
 	return kinds
 }
 
-// begin forgets what was measured before, and sends every writer home.
+// begin resets the measurements and returns each writer to its initial node.
 func (w *writers) begin() {
 	w.rest.Lock()
 	for _, x := range w.all {
@@ -167,14 +167,16 @@ func (w *writers) begin() {
 	w.mu.gap, w.mu.errors, w.mu.last = 0, 0, time.Time{}
 }
 
-// measured returns the longest gap since begin, the present one counted, how many acks there were in all, and the errors since begin.
+// stats returns the longest gap since begin, the total number of acks, the errors since begin, and
+// the time of the last ack.
 func (w *writers) measured() (gap time.Duration, acked, errors int, last time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.mu.gap, w.mu.acked, w.mu.errors, w.mu.last
 }
 
-// when tells when the longest gap since begin was, in the words of the nodes' logs.
+// describeGap returns the start and end of the longest gap since begin, in the time format of the
+// node logs.
 func (w *writers) when() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -182,10 +184,10 @@ func (w *writers) when() string {
 	return fmt.Sprintf("no ack from %s to %s", w.mu.gapAt.UTC().Format(clock), w.mu.gapAt.Add(w.mu.gap).UTC().Format(clock))
 }
 
-// checkAtOnce is how many keys are read back in one go.
+// checkBatchSize is the number of keys read back per request.
 const checkAtOnce = 128
 
-// check has the writers rest and counts acked writes that the node does not have.
+// check pauses the writers and counts the acknowledged writes that the node lacks.
 func (w *writers) check(node int) (lost int, err error) {
 	w.rest.Lock()
 	defer w.rest.Unlock()
@@ -205,7 +207,7 @@ func (w *writers) check(node int) (lost int, err error) {
 		for len(keys) > 0 {
 			some := keys[:min(len(keys), checkAtOnce)]
 			var have []int
-			err := until(settleLimit, func() (err error) { // a busy machine may take longer than a writer waits
+			err := until(settleLimit, func() (err error) { // retry, because a busy machine may exceed the writers' timeout
 				if have, err = c.get(some); err != nil {
 					c.close()
 					if again, e := w.dial(node); e == nil {
@@ -224,7 +226,7 @@ func (w *writers) check(node int) (lost int, err error) {
 			}
 			keys, acked = keys[len(some):], acked[len(some):]
 		}
-		clear(x.acked[:]) // the next round checks its own
+		clear(x.acked[:]) // the next round checks only its own writes
 	}
 	return lost, nil
 }

@@ -14,7 +14,7 @@ import (
 	"repld/wal"
 )
 
-// demo is the play: each act is a method, in the order of run.
+// demo holds the state of the demonstration. Each step is a method, and run calls them in order.
 type demo struct {
 	*cluster
 	writers writers
@@ -23,11 +23,11 @@ type demo struct {
 
 	acked   int
 	lost    int
-	promote time.Duration // of the first promotion after a death, as a person waits for it
-	epoch   wal.Epoch     // newest that was promoted
+	promote time.Duration // duration of replctl promote after the first failure
+	epoch   wal.Epoch     // epoch of the latest promotion
 }
 
-// say prints one line of narration with the time since the start.
+// logf prints one line of narration with the time since the start.
 func (d *demo) say(format string, args ...any) {
 	fmt.Printf("%5.1fs  %s\n", time.Since(d.start).Seconds(), fmt.Sprintf(format, args...))
 }
@@ -40,7 +40,7 @@ func (d *demo) show(text string) {
 	}
 }
 
-// begin starts three blank nodes and makes a the first active.
+// begin starts three empty nodes and promotes a.
 func (d *demo) begin(ctx context.Context) error {
 	d.title(fmt.Sprintf("Three nodes: a and b apply writes immediately; c is a delayed standby that applies them %s later", d.delay))
 	for _, name := range names {
@@ -114,7 +114,8 @@ func (d *demo) killActive(ctx context.Context) error {
 	return d.progress(ctx, 3*time.Second)
 }
 
-// returnOfA restarts the old active: it has to learn the new epoch, refuse writes and follow.
+// restartA restarts the old active, which must learn the new epoch, reject writes and become a
+// standby.
 func (d *demo) returnOfA(ctx context.Context) error {
 	d.title("The old active restarts")
 	a := d.nodes["a"]
@@ -166,7 +167,7 @@ func (d *demo) freezeActive(ctx context.Context) error {
 	return d.progress(ctx, 2*time.Second)
 }
 
-// returnOfB wakes b with clients that still trust it: it must not acknowledge one more write.
+// resumeB resumes b while clients are still connected to it. It must not acknowledge any new write.
 func (d *demo) returnOfB(ctx context.Context) error {
 	d.title("The frozen active resumes, unaware that it was replaced")
 	b := d.nodes["b"]
@@ -199,7 +200,8 @@ func (d *demo) returnOfB(ctx context.Context) error {
 	return d.progress(ctx, time.Second)
 }
 
-// count stops the writers, waits for all copies and reads every acknowledged write back.
+// checkNoLoss stops the writers, waits for all nodes to catch up, and reads back every acknowledged
+// write.
 func (d *demo) count(ctx context.Context) error {
 	d.title("Was anything lost?")
 	d.writers.stop()
@@ -236,7 +238,7 @@ func (d *demo) count(ctx context.Context) error {
 	return d.showStatus(ctx, "a")
 }
 
-// prove compares the running copies, stops all, and verifies each data directory.
+// verifyCopies compares the running nodes, stops them, and verifies each data directory.
 func (d *demo) prove(ctx context.Context) error {
 	d.title("Do all nodes hold the same data, and are their files intact?")
 	text, err := d.replctl(ctx, "--config", d.nodes["a"].config, "verify")
@@ -266,7 +268,7 @@ func (d *demo) prove(ctx context.Context) error {
 	return nil
 }
 
-// promoteNode runs replctl promote and returns how long a person waits for it.
+// promoteNode runs replctl promote and returns how long it took.
 func (d *demo) promoteNode(ctx context.Context, name, reason string) (time.Duration, error) {
 	begin := time.Now()
 	text, err := d.replctl(ctx, "--config", d.nodes[name].config, "-o", "json", "promote", name, "--reason", reason)
@@ -295,7 +297,7 @@ func (d *demo) moveWriters(ctx context.Context, name string) error {
 
 func (d *demo) firstAck() time.Time { return time.Unix(0, d.writers.first.Load()) }
 
-// refused waits until n answers a write with -READONLY; an acknowledgement is a failure.
+// waitReadOnly waits until n rejects a write with -READONLY. It fails if n acknowledges the write.
 func (d *demo) refused(ctx context.Context, n *node) (string, error) {
 	c := dial(n)
 	defer c.Close()
@@ -316,7 +318,7 @@ func (d *demo) refused(ctx context.Context, n *node) (string, error) {
 	return text, err
 }
 
-// rejoined waits until n follows the active in the newest epoch, with a log that counts.
+// waitRejoined waits until n is a streaming standby in the latest epoch and its acks count.
 func (d *demo) rejoined(ctx context.Context, n *node) error {
 	var st admin.NodeStatus
 	err := waitFor(ctx, 30*time.Second, n.name+" follows again", func(ctx context.Context) (bool, error) {
@@ -338,7 +340,8 @@ func dash(s string) string {
 	return s
 }
 
-// progress prints a line a second. It fails when nothing at all is acknowledged any more.
+// progress prints the write rate once a second. It fails if no write is acknowledged in the given
+// duration.
 func (d *demo) progress(ctx context.Context, how time.Duration) error {
 	begin := d.writers.acked.Load()
 	for end := time.Now().Add(how); time.Now().Before(end); {

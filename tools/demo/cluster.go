@@ -20,7 +20,7 @@ import (
 	"repld/wal"
 )
 
-// node is one repld and where it lives.
+// node is one repld process and its paths.
 type node struct {
 	name   string
 	config string
@@ -35,16 +35,16 @@ type node struct {
 type cluster struct {
 	bin   string
 	dir   string
-	delay time.Duration // of c
+	delay time.Duration // apply delay of c
 	nodes map[string]*node
 }
 
 var names = []string{"a", "b", "c"}
 
-// applyDelay is how far c's state stays behind.
+// applyDelay is the default apply delay of c.
 const applyDelay = 3 * time.Second
 
-// newCluster writes the configurations of three nodes, c of which applies delay later.
+// newCluster writes the configurations of three nodes. Node c applies writes after the given delay.
 func newCluster(bin, dir string, delay time.Duration) (*cluster, error) {
 	bin, err := filepath.Abs(bin)
 	if err != nil {
@@ -87,7 +87,7 @@ func newCluster(bin, dir string, delay time.Duration) (*cluster, error) {
 	return c, nil
 }
 
-// freePorts finds loopback ports that nobody listens on now.
+// freePorts returns loopback ports that are currently unused.
 func freePorts(n int) ([]int, error) {
 	var out []int
 	for range n {
@@ -146,7 +146,7 @@ func (c *cluster) replctl(ctx context.Context, args ...string) (string, error) {
 	return out.String(), nil
 }
 
-// status is what the node says of itself.
+// status returns the node's own status.
 func (n *node) status(ctx context.Context) (admin.NodeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -162,7 +162,8 @@ func (n *node) status(ctx context.Context) (admin.NodeStatus, error) {
 	return admin.NodeStatus{}, fmt.Errorf("%s says nothing of itself", n.name)
 }
 
-// epochOnDisk reads the epoch of a node that does not run, from a copy: opening the slots themselves could repair them.
+// epochOnDisk reads the epoch of a stopped node. It opens a copy of the epoch file, because opening
+// the original could repair it.
 func (n *node) epochOnDisk() (wal.Epoch, error) {
 	text, err := os.ReadFile(filepath.Join(n.data, "groups", "default", "epoch"))
 	if err != nil {
@@ -187,7 +188,7 @@ func (n *node) epochOnDisk() (wal.Epoch, error) {
 	return slots.State().Epoch(), nil
 }
 
-// waitFor polls until ok returns true; what says what is waited for.
+// waitFor polls until ok returns true. what describes the condition in the timeout error.
 func waitFor(ctx context.Context, limit time.Duration, what string, ok func(ctx context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -13,8 +13,8 @@ import (
 
 const loyalCount = 4
 
-// loyal are clients that keep writing to one node whatever happens, on bare connections: a client library would give up
-// on a frozen node, and its timeouts would hide what the node answers later.
+// pinnedClients keep writing to one node regardless of failovers. They use raw connections, because
+// a client library would time out on a frozen node and hide its later replies.
 type loyal struct {
 	conns []net.Conn
 
@@ -25,7 +25,7 @@ type loyal struct {
 	marked  [loyalCount]atomic.Int64 // the last write that was sent before mark, 0 before mark
 	refused atomic.Int64
 	unknown atomic.Int64
-	each    [loyalCount][]int // acknowledged writes, of each goroutine until stop has returned
+	each    [loyalCount][]int // each is owned by its goroutine until stop returns
 
 	once sync.Once
 	wg   sync.WaitGroup
@@ -47,7 +47,7 @@ func startLoyal(ctx context.Context, n *node) (*loyal, error) {
 	return l, nil
 }
 
-// write repeats one write until the connection ends.
+// write sends one write at a time until the connection ends.
 func (l *loyal) write(c net.Conn, id int) {
 	r := bufio.NewReader(c)
 	for seq := 1; ; seq++ {
@@ -77,8 +77,9 @@ func (l *loyal) write(c net.Conn, id int) {
 	}
 }
 
-// mark is called while the node is frozen: every connection waits for the answer to one write. From now on an answer to that one can only
-// have been decided before the freeze (then the write has to be in the history), and none to a later one may be an acknowledgement.
+// mark must be called while the node is frozen and each connection awaits one reply. If that write
+// is later acknowledged, it was committed before the freeze and must survive. No later write may be
+// acknowledged.
 func (l *loyal) mark() {
 	for id := range l.marked {
 		l.marked[id].Store(l.asked[id].Load())
@@ -102,7 +103,7 @@ func (l *loyal) missing(ctx context.Context, n *node) (total int, lost []string,
 	return total, lost, nil
 }
 
-// writing returns when acknowledgements flow.
+// waitForAcks waits until writes are being acknowledged.
 func (l *loyal) writing(ctx context.Context) error {
 	return waitFor(ctx, 5*time.Second, "writes on bare connections", func(context.Context) (bool, error) {
 		return l.acked.Load() >= 10*loyalCount, nil

@@ -1,11 +1,14 @@
-// Command demo shows repld's main job with real processes: three nodes on loopback, writers that count what was acknowledged, an
-// active that is killed and one that is frozen, and a proof at the end that nothing acknowledged was lost. `make demo` runs it.
+// Command demo demonstrates failover with real processes. It starts three nodes on the loopback
+// interface and writes to them, kills one active, freezes the next, and verifies that no
+// acknowledged write was lost. `make demo` runs it.
 //
-// It works below one folder, .demo, which it removes at the start and at the end, signals only its own children, and ends with one line:
+// It keeps its files in the directory .demo, which it removes before and after the run, and signals
+// only its own child processes. The last line of output is:
 //
 //	demo: acked=N lost=0 fenced=ok verify=ok promote_ms=…
 //
-// With -timetravel (`make demo-timetravel`) it plays another piece: a bad DEL in mid-traffic, undone by promoting the lagged standby to just before it.
+// With -timetravel (`make demo-timetravel`) it demonstrates point-in-time recovery instead: an
+// accidental DEL under load is undone by promoting the delayed standby to the point just before it.
 package main
 
 import (
@@ -31,7 +34,8 @@ func main() {
 	travel := flag.Bool("timetravel", false, "demonstrate point-in-time recovery from an accidental DEL instead")
 	keep := flag.Bool("keep", false, "keep the working directory, with its logs and data")
 	flag.Parse()
-	// Children die with the thread that started them (see process.go): main starts them all, from a thread that lasts as long as it.
+	// Pdeathsig (see process.go) kills a child when the thread that started it exits, so start all
+	// children on the main thread.
 	runtime.LockOSThread()
 	redis.SetLogger(quiet{})
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -46,7 +50,7 @@ func main() {
 	fmt.Println(line)
 }
 
-// run plays all acts and cleans up. It returns the closing line.
+// run executes all steps and cleans up. It returns the summary line.
 func run(ctx context.Context, bin, dir string, keep, travel bool) (line string, err error) {
 	dir, err = filepath.Abs(dir)
 	if err != nil {

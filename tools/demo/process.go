@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// process is one child. Its output goes to a file.
+// process is a child process whose output goes to a file.
 type process struct {
 	cmd  *exec.Cmd
 	done chan struct{} // closed when it has ended
@@ -30,7 +30,7 @@ func start(logPath, name string, args ...string) (*process, error) {
 	}
 	p := &process{cmd: cmd, done: make(chan struct{})}
 	go func() {
-		_ = cmd.Wait() // how it ended is in ProcessState
+		_ = cmd.Wait() // the exit status is in ProcessState
 		close(p.done)
 	}()
 	return p, nil
@@ -55,7 +55,7 @@ func (p *process) ended() bool {
 	}
 }
 
-// wait returns an error when the process has not ended in time or ended with another code than 0.
+// wait waits for the process to exit. It returns an error on timeout or a nonzero exit code.
 func (p *process) wait(limit time.Duration) error {
 	select {
 	case <-p.done:
@@ -68,7 +68,7 @@ func (p *process) wait(limit time.Duration) error {
 	return nil
 }
 
-// kill ends the process for sure, frozen or not.
+// kill kills the process, even if it is frozen, and waits for it.
 func (p *process) kill() {
 	if p == nil || p.ended() {
 		return

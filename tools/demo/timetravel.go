@@ -14,16 +14,17 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// The piece in numbers.
+// Parameters of the point-in-time recovery demo.
 const (
-	travelDelay  = 40 * time.Second // of c: longer than everything up to the hold takes
+	travelDelay  = 40 * time.Second // apply delay of c; must outlast all steps before the hold
 	fillKeys     = 1_000_000
-	userKeys     = 10_000 // of them, as user:N: what is deleted by mistake
+	userKeys     = 10_000 // the subset named user:N, which is deleted by mistake
 	orderKeys    = 1_000  // good writes after the mistake
-	changedAfter = 10     // of the orders, written again in the new history before the salvage: conflicts
+	changedAfter = 10     // orders overwritten before the salvage, to cause conflicts
 )
 
-// timeTravel fills the store, makes the mistake in mid-traffic, undoes it, salvages the good writes of after, and counts.
+// timeTravel fills the store, deletes keys by mistake under load, undoes the deletion, salvages the
+// valid later writes, and checks the result.
 func (d *demo) timeTravel(ctx context.Context) (string, error) {
 	if err := d.begin(ctx); err != nil {
 		return "", err
@@ -48,7 +49,7 @@ func (d *demo) timeTravel(ctx context.Context) (string, error) {
 		fillKeys, userKeys, userKeys, salvaged, conflicts, d.acked, d.promote.Milliseconds(), time.Since(d.start).Seconds()), nil
 }
 
-// patient is a client whose one trip may take long: it carries many commands.
+// bulkClient returns a client with timeouts that are long enough for large pipelines.
 func patient(n *node) *redis.Client {
 	o := redis.Options{Network: "unix", Addr: n.client, PoolSize: 1, MaxRetries: -1, DialTimeout: time.Second, DialerRetries: 1, DisableIdentity: true}
 	o.ReadTimeout, o.WriteTimeout = 30*time.Second, 30*time.Second
@@ -58,7 +59,7 @@ func patient(n *node) *redis.Client {
 func userKey(i int) string  { return fmt.Sprintf("user:%05d", i) }
 func orderKey(i int) string { return fmt.Sprintf("order:%04d", i) }
 
-// fill writes the keys, many with one command.
+// fill writes the keys in batches.
 func (d *demo) fill(ctx context.Context) error {
 	d.title(fmt.Sprintf("Loading %d keys, of which %d are users", fillKeys, userKeys))
 	c := patient(d.nodes["a"])
@@ -93,7 +94,7 @@ func (d *demo) fill(ctx context.Context) error {
 	return nil
 }
 
-// mistake deletes the users in mid-traffic, and goes on with good writes.
+// deleteUsers deletes the user keys under load, and then makes more valid writes.
 func (d *demo) mistake(ctx context.Context) error {
 	d.title("While 16 clients write, an operator accidentally deletes all keys that match user:*")
 	d.writers.start(ctx, d.nodes["a"])
@@ -136,7 +137,8 @@ func (d *demo) mistake(ctx context.Context) error {
 	return d.progress(ctx, time.Second)
 }
 
-// undo holds c, looks, and promotes it to just before the mistake, with the writers running.
+// undo holds c, shows the plan, and promotes c to the point just before the deletion, while the
+// writers run.
 func (d *demo) undo(ctx context.Context) error {
 	d.title("Recovery: pause replay on c, find the deletion, and promote c to the point just before it")
 	c := d.nodes["c"]
@@ -178,7 +180,7 @@ func (d *demo) undo(ctx context.Context) error {
 	return d.progress(ctx, time.Second)
 }
 
-// present counts which of n keys the active has, with the value wanted.
+// countPresent counts how many of n keys exist on the active with the expected value.
 func (d *demo) present(ctx context.Context, n int, name func(int) string, want func(key string) string) (int, error) {
 	c := patient(d.nodes["c"])
 	defer c.Close()
@@ -201,7 +203,8 @@ func (d *demo) present(ctx context.Context, n int, name func(int) string, want f
 	return found, nil
 }
 
-// salvageAll writes the good writes of after the mistake again, first from c's suffix, then from that of the old active, which may reach further.
+// salvageAll reapplies the valid writes made after the deletion: first from c's quarantined
+// records, then from those of the old active, which may have more.
 func (d *demo) salvageAll(ctx context.Context) (salvaged, conflicts uint64, err error) {
 	d.title(fmt.Sprintf("Salvage: reapply the later writes without the deletion; %d orders have changed in the meantime", changedAfter))
 	c := patient(d.nodes["c"])
@@ -234,7 +237,7 @@ func (d *demo) salvageAll(ctx context.Context) (salvaged, conflicts uint64, err 
 		}
 		conflicts = r.Conflicts
 	}
-	// A write with an unknown outcome may be in the suffix, or not.
+	// A write with an unknown outcome may or may not be among the quarantined records.
 	least := uint64(len(gone) + orderKeys - changedAfter)
 	if most := least + uint64(d.writers.unknown.Load()); salvaged < least || salvaged > most {
 		return 0, 0, fmt.Errorf("%d keys salvaged, want %d to %d", salvaged, least, most)
@@ -242,7 +245,7 @@ func (d *demo) salvageAll(ctx context.Context) (salvaged, conflicts uint64, err 
 	return salvaged, conflicts, nil
 }
 
-// salvage runs replctl salvage apply for the newest suffix of a node.
+// salvage runs replctl salvage apply on a node's most recently quarantined records.
 func (d *demo) salvage(ctx context.Context, name string) (admin.SalvageResult, error) {
 	var r admin.SalvageResult
 	all, err := d.nodes[name].admin.Diverged(ctx)
@@ -251,7 +254,7 @@ func (d *demo) salvage(ctx context.Context, name string) (admin.SalvageResult, e
 	}
 	text, err := d.replctl(ctx, "--config", d.nodes["c"].config, "-o", "json", "salvage", "apply", all[len(all)-1].Name, "--node", name, "--except", "DEL user:*", "--limit", "1")
 	var exit *exec.ExitError
-	if err != nil && !(errors.As(err, &exit) && exit.ExitCode() == 3) { // 3: conflicts were left
+	if err != nil && !(errors.As(err, &exit) && exit.ExitCode() == 3) { // exit code 3 means that conflicts remain
 		return r, err
 	}
 	if err := json.Unmarshal([]byte(text), &r); err != nil {
@@ -260,7 +263,7 @@ func (d *demo) salvage(ctx context.Context, name string) (admin.SalvageResult, e
 	return r, nil
 }
 
-// countTravel reads everything back and compares the copies.
+// verifyRecovery reads everything back and compares the nodes.
 func (d *demo) countTravel(ctx context.Context) error {
 	d.title("Is the recovered data complete?")
 	total, lost, err := d.writers.missing(ctx, d.nodes["c"])

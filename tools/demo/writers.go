@@ -16,13 +16,14 @@ import (
 
 const writerCount = 16
 
-// writers are clients that each write one new key after the other and remember which writes were acknowledged.
+// writers is a set of clients that each write new keys sequentially and record which writes were
+// acknowledged.
 type writers struct {
 	target  atomic.Pointer[node]
 	acked   atomic.Int64
 	unknown atomic.Int64 // the outcome is not known: connection lost, timeout, -UNKNOWN (R13)
-	refused atomic.Int64 // surely not written: -READONLY and the like
-	first   atomic.Int64 // unix ns of the first acknowledgement since moved
+	refused atomic.Int64 // definitely not written, e.g. -READONLY
+	first   atomic.Int64 // time of the first ack since move, in Unix nanoseconds
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -40,15 +41,15 @@ type writer struct {
 
 func key(writer, seq int) string { return fmt.Sprintf("w%02d:%07d", writer, seq) }
 
-// value is different for each write, so that a value in the wrong place is found.
+// value returns a unique value for each write, so that a value under the wrong key is detected.
 func value(writer, seq int) string { return fmt.Sprintf("%s by writer %d", key(writer, seq), writer) }
 
-// quiet takes what go-redis would print about lost connections, which are what this is about.
+// nopLogger discards go-redis messages about lost connections, which are expected here.
 type quiet struct{}
 
 func (quiet) Printf(context.Context, string, ...any) {}
 
-// dial returns a client with one connection that never repeats a command by itself: each write is counted once.
+// dial returns a client with one connection and no retries, so that each write is counted once.
 func dial(n *node) *redis.Client {
 	return redis.NewClient(&redis.Options{Network: "unix", Addr: n.client, PoolSize: 1, MaxRetries: -1,
 		DialTimeout: time.Second, DialerRetries: 1, ReadTimeout: time.Second, WriteTimeout: time.Second, DisableIdentity: true})
@@ -118,8 +119,8 @@ func (one *writer) close() {
 	}
 }
 
-// surelyRefused: the node said that the write was not taken, or nobody was there to send it to. Everything else, a lost
-// connection above all, leaves it open.
+// definitelyRejected reports whether a write certainly did not happen: the node rejected it, or the
+// dial failed. After any other error, especially a lost connection, the outcome is unknown.
 func surelyRefused(err error) bool {
 	var op *net.OpError
 	if errors.As(err, &op) && op.Op == "dial" {
@@ -153,7 +154,7 @@ func (w *writers) missing(ctx context.Context, n *node) (total int, lost []strin
 	return total, lost, nil
 }
 
-// absent returns the keys of acked writes that do not hold what was written.
+// missingKeys returns the keys of acknowledged writes that lack the written value.
 func absent(ctx context.Context, c *redis.Client, acked []int, write func(seq int) (key, value string)) (lost []string, err error) {
 	for part := range slices.Chunk(acked, 500) {
 		keys := make([]string, len(part))

@@ -1,14 +1,22 @@
 package main
 
-// row is one fault of the catalogue: what is done to the system and what it has to do then. The words of the answers: CUT drop an unacked tail
-// only; REP repair from a peer; REF refuse to start or join, with the reason; SD step down; FAIL clean exit, then recovery; RES resume without
-// duplicates; DEG keep serving, alarm.
+// row is one entry of the fault catalogue: a fault and the required response. Responses use these
+// abbreviations:
+//
+//	CUT   truncate only an unacknowledged tail
+//	REP   repair from a peer
+//	REF   refuse to start or join, and give the reason
+//	SD    step down
+//	FAIL  exit cleanly, then recover
+//	RES   resume without duplicates
+//	DEG   keep serving and raise an alarm
 type row struct {
 	ID, Fault, Required string
 }
 
-// catalogue lists all rows in their order. Under any of them an acked write is never lost, two actives never commit, copies never diverge
-// in silence, nothing is truncated in silence, and nothing hangs without an error or an alarm.
+// catalogue lists all faults in report order. None of them may lose an acknowledged write, let two
+// actives commit, cause silent divergence or truncation, or cause a hang without an error or an
+// alarm.
 var catalogue = []row{
 	{"P1", "kill -9 at each step (before/after write, fsync, send, ack, apply, flush, manifest)", "acked present; CUT"},
 	{"P2", "kill -9 during recovery, repeatedly", "recovery idempotent"},
@@ -96,5 +104,5 @@ var catalogue = []row{
 	{"R9", "WAIT after a write that was given up, or whose outcome is unknown", "counts copies of that write and of no other"},
 }
 
-// notApplicable says of rows why they do not apply. It is empty as long as all of them do.
+// notApplicable maps the ID of a row that does not apply to the reason.
 var notApplicable = map[string]string{}

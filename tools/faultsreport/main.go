@@ -1,12 +1,16 @@
-// Command faultsreport writes docs/faults.md: each row of the fault catalogue, how it is injected, which test asserts it, and the result of
-// running just these tests. `make faults-report` runs it.
+// Command faultsreport generates the table in docs/faults.md. For each row of the fault catalogue,
+// it lists how the fault is injected, which tests cover it, and the result of running those tests.
+// `make faults-report` runs it.
 //
-// Its source is the tests themselves. The doc comment of a test (or fuzz target) names the rows that it asserts, and how each is brought about:
+// The doc comment of a test or fuzz target declares the rows that it covers and how it injects each
+// fault:
 //
 //	// TestSalvage ... what it shows.
 //	// Faults: D8, D12 (a bit flipped in a closed log); D19 (a segment removed)
 //
-// With -packages it runs in pieces: what is not run keeps its result. A row that no test names is printed as NOT COVERED. A test that was skipped covers nothing, and the report says why it was.
+// With -packages, only some tests are run and the others keep their previous results. A row without
+// a test is printed as NOT COVERED. A skipped test does not count as coverage, and the report gives
+// the reason for the skip.
 package main
 
 import (
@@ -32,7 +36,7 @@ func main() {
 	}
 }
 
-// run makes the report. Failed tests and rows without a test are an error too, after the report is written.
+// run generates the report. If any test failed, it returns an error after writing the report.
 func run(root, out, packages string, list, short bool, timeout time.Duration) error {
 	only, err := regexp.Compile(packages)
 	if err != nil {

@@ -9,20 +9,20 @@ import (
 	"strings"
 )
 
-// The report stands between these lines; everything else in the file is written by hand and kept.
+// The generated report goes between these markers. The rest of the file is preserved.
 const (
 	beginMark = "<!-- report: begin. Written by make faults-report; do not edit. -->"
 	endMark   = "<!-- report: end -->"
 )
 
-// report is all that is known after the tests ran.
+// report holds the claims and the test results.
 type report struct {
 	claims  []claim
 	results map[testID]result
 	short   bool
 }
 
-// of returns the claims of a row.
+// claimsFor returns the claims for a row.
 func of(claims []claim, row string) []claim {
 	var out []claim
 	for _, c := range claims {
@@ -33,7 +33,7 @@ func of(claims []claim, row string) []claim {
 	return out
 }
 
-// covered tells whether a test that passed asserts the row, and none that asserts it failed.
+// covered reports whether at least one test for the row passed and none failed.
 func (r report) covered(row string) bool {
 	passed := false
 	for _, c := range of(r.claims, row) {
@@ -58,7 +58,7 @@ func (r report) failed() int {
 	return n
 }
 
-// summary is the one line that says how much is covered.
+// summary returns a one-line summary of the coverage.
 func (r report) summary() string {
 	covered, applies := 0, 0
 	var open []string
@@ -80,7 +80,7 @@ func (r report) summary() string {
 	return s
 }
 
-// markdown is the report itself.
+// markdown renders the report.
 func (r report) markdown() string {
 	var b strings.Builder
 	how := "in full"
@@ -110,7 +110,8 @@ func (r report) row(b *strings.Builder, row row) {
 	}
 }
 
-// String is the result as the report shows it. How long it took is left out, so that a run changes nothing in the file but results.
+// String formats the result for the report. It omits the duration, so that the file changes only
+// when a result does.
 func (r result) String() string {
 	switch r.outcome {
 	case "pass":
@@ -141,10 +142,11 @@ func listing(claims []claim) string {
 	return b.String()
 }
 
-// line is the end of a row of the report: test and result.
+// resultPattern matches the last two cells of a report row: test and result.
 var line = regexp.MustCompile("\\| `([^`]+)` ([A-Za-z0-9_]+) \\| (.*) \\|$")
 
-// former reads the results out of a report. What is not there, or was not run, has none.
+// previousResults reads the test results from an existing report. Tests that were not run are
+// omitted.
 func former(path string) (map[testID]result, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -170,7 +172,7 @@ func former(path string) (map[testID]result, error) {
 	return results, nil
 }
 
-// splice replaces what stands between the marks of a file.
+// splice replaces the text between the markers in a file.
 func splice(path, text string) error {
 	old, err := os.ReadFile(path)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// TestAnnotation reads claims as people write them, and refuses what would be overlooked.
+// TestAnnotation checks that typical annotations parse, and that malformed ones are rejected
+// instead of ignored.
 func TestAnnotation(t *testing.T) {
 	src := `package x
 // TestA shows something.
@@ -42,7 +43,8 @@ func TestA(t *testing.T) {}
 	}
 }
 
-// TestSources reads the annotations of this module: a wrong one fails here and not in the nightly run.
+// TestSources parses this module's annotations, so that a malformed one fails here instead of in
+// the nightly run.
 func TestSources(t *testing.T) {
 	claims, err := scan("../..")
 	if err != nil {
@@ -53,7 +55,7 @@ func TestSources(t *testing.T) {
 	}
 }
 
-// TestReport makes rows out of results: a skipped test covers nothing, a failed one uncovers.
+// A skipped test gives no coverage, and a failed test makes its row uncovered.
 func TestReport(t *testing.T) {
 	events := `{"Action":"run","Test":"TestA"}
 {"Action":"pass","Test":"TestA/sub","Elapsed":1}

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// result is how a test ended.
+// result is the outcome of a test.
 type result struct {
 	outcome string // "pass", "fail", "skip"; "" if the test was not run at all (build tag, or the package does not build)
-	why     string // of a skipped test: what it said
+	why     string // last message of a skipped test
 	took    time.Duration
 }
 
@@ -23,7 +23,8 @@ type event struct {
 	Elapsed              float64
 }
 
-// runTests runs the package's tests by name and notes how each ended. That a test fails is no error.
+// runTests runs the package's tests by name and records their outcomes. A failed test is not an
+// error.
 func runTests(root string, p testPackage, short bool, timeout time.Duration, into map[testID]result) error {
 	args := []string{"test", "-tags=pebblegozstd,integration,e2e", "-json", "-count=1", "-timeout", timeout.String(), "-run", "^(" + strings.Join(p.tests, "|") + ")$"}
 	if short {
@@ -46,7 +47,7 @@ func runTests(root string, p testPackage, short bool, timeout time.Duration, int
 	return readErr
 }
 
-// readEvents takes the results of the tests themselves; those of subtests are in them.
+// readEvents records the results of top-level tests, which include those of their subtests.
 func readEvents(r io.Reader, dir string, into map[testID]result) error {
 	said := make(map[string]string)
 	dec := json.NewDecoder(r)
@@ -76,7 +77,7 @@ func readEvents(r io.Reader, dir string, into map[testID]result) error {
 	}
 }
 
-// afterPlace drops "file_test.go:12: " in front of what a test said.
+// trimLocation removes the "file_test.go:12: " prefix from a test message.
 func afterPlace(line string) string {
 	if i := strings.Index(line, "_test.go:"); i >= 0 {
 		if _, rest, ok := strings.Cut(line[i+len("_test.go:"):], ": "); ok {

@@ -12,15 +12,15 @@ import (
 	"strings"
 )
 
-// testID names a test: the folder of its package below the module, and the function.
+// testID identifies a test by its package directory, relative to the module, and its function name.
 type testID struct {
 	dir, name string
 }
 
-// claim is one row that a test says to assert.
+// claim is a test's declaration that it covers a row.
 type claim struct {
 	row  string
-	how  string // how the fault is brought about; may be empty
+	how  string // how the fault is injected; may be empty
 	test testID
 }
 
@@ -124,13 +124,13 @@ func parse(text string) ([]claim, error) {
 	return out, nil
 }
 
-// testPackage is a package and the tests of it that claim something.
+// testPackage is a package and those of its tests that have claims.
 type testPackage struct {
 	dir   string
 	tests []string
 }
 
-// packagesOf groups the tests by package, both in order.
+// packagesOf groups the tests by package and sorts both.
 func packagesOf(claims []claim) []testPackage {
 	byDir := make(map[string][]string)
 	for _, c := range claims {

@@ -1,15 +1,19 @@
-// Command mutants plants the deliberate mistakes of package test/mutants, one after the other, and says who caught each.
+// Command mutants runs mutation tests. It applies the mutants of package test/mutants one at a time
+// and reports which tests caught each.
 //
-//	mutants                          all
-//	mutants -run '^wal|commit'       those whose names match
-//	mutants -part 2/5                the second fifth
-//	mutants -for 80s                 others each day, as many as begin within that time: what CI does
-//	mutants -missed                  only those that the document does not call caught
-//	mutants -o docs/faults.md        and write the outcomes to the table there; the others keep their lines
+//	mutants                     run all mutants
+//	mutants -run '^wal|commit'  run those whose names match
+//	mutants -part 2/5           run the second of five shards
+//	mutants -for 80s            run a daily random sample for that long, as CI does
+//	mutants -missed             run only those that the -o file does not list as caught
+//	mutants -o docs/faults.md   also update their rows in that file's table
 //
-// The last line is caught=C/P critical=C/P. It exits with 1 if a critical one was not caught, or less than 95 % of all, and with 2 if a mistake does not fit the code any
-// more, or if tests did not end in time, which says nothing. With -for it is a sample that must not depend on how fast the machine is: it ends after twice that time, and exits with 1
-// only if tests that ended all passed with a critical mistake.
+// The last line of output is caught=C/P critical=C/P. The exit code is 1 if a critical mutant
+// survived or fewer than 95% of all were caught. It is 2 if a mutant no longer applies to the code,
+// or if tests timed out, which is inconclusive.
+//
+// With -for, the result must not depend on the speed of the machine. The run stops after twice the
+// given time, and exits with 1 only if a critical mutant survived tests that all ran to completion.
 package main
 
 import (
@@ -53,7 +57,7 @@ func main() {
 	os.Exit(code)
 }
 
-// chosen are the mistakes to plant, in order.
+// selectMutants returns the mutants to run, in order.
 func chosen(o options, score *mutants.Score) ([]mutants.Mutant, error) {
 	re, err := regexp.Compile(o.run)
 	if err != nil {
@@ -133,7 +137,7 @@ func run(ctx context.Context, o options) (code int, err error) {
 // tally counts outcomes.
 type tally struct {
 	planted, caught, critical, criticalCaught, unfit, late int
-	survived                                               int // critical ones, with tests that ended
+	survived                                               int // critical mutants that passed all tests without a timeout
 	by                                                     map[string]int
 	sample                                                 bool
 }

@@ -7,7 +7,8 @@ import (
 	"repld/test/mutants"
 )
 
-// TestCode: a sample fails only for a critical mistake that survived tests which ended, or for one that does not fit; the whole list for all that is not shown.
+// A sample fails only if a critical mutant survives completed tests or a mutant no longer applies.
+// A full run also fails if the result is inconclusive.
 func TestCode(t *testing.T) {
 	caught := mutants.Outcome{By: "x", Mutant: mutants.Mutant{Critical: true}}
 	missed, critical := mutants.Outcome{}, mutants.Outcome{Mutant: mutants.Mutant{Critical: true}}

@@ -1,9 +1,11 @@
-// Command s3store serves S3 for tests that kill the object store: an object is there whole and durable when its PUT was answered.
+// Command s3store is an S3 server for tests that kill the object store. An object is complete and
+// durable once its PUT is acknowledged.
 //
 //	s3store -listen 127.0.0.1:0 -dir store -bucket copies
 //
-// The server is a module's, which keeps objects in memory. Each object is kept as a file of its own, too: the request that puts it, synced before it is carried out; at start they are all carried out
-// again. What is put together from parts or copied is kept before it is answered.
+// It wraps gofakes3, which keeps objects in memory. Each PUT request is also synced to a file
+// before it is executed, and all such files are replayed on startup. Objects created by a multipart
+// upload or a copy are persisted before the reply.
 package main
 
 import (
@@ -52,7 +54,7 @@ func run(listen, dir, bucket string) error {
 	return (&http.Server{Handler: s, ReadHeaderTimeout: 10 * time.Second}).Serve(l)
 }
 
-// server keeps what the inner one is told.
+// server adds persistence to an in-memory S3 handler.
 type server struct {
 	dir   string
 	inner http.Handler
@@ -66,12 +68,12 @@ func newServer(dir, bucket string) (*server, error) {
 
 const part = ".part"
 
-// path is the file of an object.
+// path returns the file that stores the request's object.
 func (s *server) path(r *http.Request) string {
 	return filepath.Join(s.dir, hex.EncodeToString([]byte(r.URL.Path)))
 }
 
-// load carries out again what is kept.
+// load replays the persisted requests.
 func (s *server) load() error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
@@ -124,7 +126,8 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.inner.ServeHTTP(w, r)
 }
 
-// made carries out a request that makes an object of what is in the store, and keeps that object before it answers.
+// serveDerived executes a copy or completes a multipart upload, and persists the new object before
+// replying.
 func (s *server) made(w http.ResponseWriter, r *http.Request) {
 	answer := httptest.NewRecorder()
 	s.inner.ServeHTTP(answer, r)
@@ -139,10 +142,10 @@ func (s *server) made(w http.ResponseWriter, r *http.Request) {
 	}
 	maps.Copy(w.Header(), answer.Header())
 	w.WriteHeader(answer.Code)
-	_, _ = w.Write(answer.Body.Bytes()) // who does not hear it asks again
+	_, _ = w.Write(answer.Body.Bytes()) // a client that misses the reply retries
 }
 
-// keep writes the request down and leaves it to be carried out.
+// persist syncs the request to a file, and resets its body so that it can still be executed.
 func (s *server) keep(r *http.Request) error {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -157,7 +160,7 @@ func (s *server) keep(r *http.Request) error {
 		return err
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	r.Header.Set("Content-Length", strconv.Itoa(len(body))) // the inner one looks here
+	r.Header.Set("Content-Length", strconv.Itoa(len(body))) // gofakes3 reads this header
 	f, err := os.CreateTemp(s.dir, "*"+part)
 	if err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 	"repld/internal/archive"
 )
 
-// Objects are there after a restart, however they were made: at once, from parts, or as copies.
+// Objects survive a restart, whether they were created by a PUT, a multipart upload or a copy.
 func TestRestart(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "test")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")

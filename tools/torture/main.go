@@ -1,10 +1,11 @@
-// Command torture hurts real repld processes and holds that no acknowledged write is lost: `make torture`. See internal/torture and docs/operating/torture.md.
+// Command torture injects faults into real repld processes and checks that no acknowledged write is
+// lost. `make torture` runs it; see internal/torture and docs/operating/torture.md.
 //
 // The last line that it prints is
 //
 //	torture: kills=N cuts=N acked=N unknown=N lost=0 result=passed
 //
-// and its exit code is 0 when nothing failed, 1 when a scenario failed, 2 when the run did not work.
+// The exit code is 0 on success, 1 if a scenario failed, and 2 if the run could not be completed.
 package main
 
 import (
@@ -46,7 +47,7 @@ func main() {
 		}
 		return
 	}
-	redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes have much to say
+	redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes log many expected errors
 	o := torture.Options{Repld: filepath.Join(*bin, "repld"), Failpoints: *failpoints, Dir: *dir, Budget: *budget, MinKills: *kills, MinCuts: *cuts, Seed: *seed,
 		Keep: *keep}
 	if *only != "" {

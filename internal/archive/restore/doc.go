@@ -1,2 +1,3 @@
-// Package restore makes a data directory from an archive: as it was last, or as it was at a given moment.
+// Package restore creates a data directory from an archive, at the latest position or at a given
+// point in time.
 package restore

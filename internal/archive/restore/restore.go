@@ -21,43 +21,44 @@ import (
 	"repld/wal"
 )
 
-// Options say what is restored, to which moment, and as whom.
+// Options specifies the archive, the recovery target and the identity of the new node.
 type Options struct {
 	Archive *archive.Archive
-	Of      string // cluster that the archive is of
+	Of      string // cluster that wrote the archive
 	Group   string // default "default"
 	Dir     string // data directory of the new node; must be empty
-	Cluster string // name of the new cluster, another one than Of (R11)
+	Cluster string // name of the new cluster; must differ from Of (R11)
 	Node    string // name of the new node
 	ToLSN   wal.LSN
-	ToTime  time.Time // neither: the newest
-	Epoch   wal.Epoch // of the history to follow: at most this one; 0: the newest
+	ToTime  time.Time // if neither target is set, restore to the end
+	Epoch   wal.Epoch // highest epoch to follow; 0 for the newest
 	Force   bool      // move what is in Dir aside instead of refusing
 	Logger  *slog.Logger
-	// Progress is told how far it is, in words and percent (0: not known).
+	// Progress receives a message and a percentage, which is 0 if unknown.
 	Progress func(message string, percent float64)
 }
 
-// Result is what was restored.
+// Result describes a completed restore.
 type Result struct {
 	Cluster  string       `json:"cluster"`
 	Node     string       `json:"node"`
 	Dir      string       `json:"dir"`
 	Backup   string       `json:"backup"`
-	From     wal.Position `json:"from"`     // of the backup
-	Position wal.Position `json:"position"` // of the restored state
-	Time     time.Time    `json:"time"`     // when its last frame was written, zero if that is the backup's
+	From     wal.Position `json:"from"`     // position of the backup
+	Position wal.Position `json:"position"` // position of the restored state
+	Time     time.Time    `json:"time"`     // time of the last replayed frame; zero if none
 	Replayed uint64       `json:"replayed"` // records
-	Rate     float64      `json:"rate"`     // of these, a second
+	Rate     float64      `json:"rate"`     // records replayed per second
 	Digest   kv.Digest    `json:"digest"`
 	Keys     int64        `json:"keys"`
 	Seconds  float64      `json:"seconds"`
-	Aside    string       `json:"aside,omitempty"` // where Force has moved what was there
-	Ends     time.Time    `json:"ends,omitzero"`   // of the archive's last record, if that lies before the moment that was asked for: what was written later is missing
+	Aside    string       `json:"aside,omitempty"` // where Force moved the existing data
+	Ends     time.Time    `json:"ends,omitzero"`   // Ends is the time of the last archived record if that is before the target time. Later writes are missing.
 }
 
-// Run makes a data directory from an archive: the newest backup at or before the moment, and the archived log from there on. The node is the only one of a new cluster of its
-// own: another cluster name keeps the nodes of the old one from talking to it, and it from them (R11). It may be killed at any moment and run again.
+// Run creates a data directory from the newest backup at or before the recovery target and the
+// archived log after it. The result is the only node of a new cluster, whose different name
+// prevents any contact with the old one (R11). Run may be killed at any point and repeated.
 func Run(ctx context.Context, o Options) (Result, error) {
 	r := &restoring{Options: o, began: time.Now()}
 	r.Group = cmp.Or(r.Group, "default")
@@ -85,11 +86,11 @@ type restoring struct {
 	Options
 	result Result
 	began  time.Time
-	dir    string // of the group, below datadir.Staging
+	dir    string // the group's directory under datadir.Staging
 	store  *kv.Store
-	rest   *wal.Frame // frame of which only a part is wanted
-	moment time.Time  // of the backup
-	past   bool       // the archive goes on behind the moment
+	rest   *wal.Frame // frame that extends beyond the target LSN
+	moment time.Time  // recovery time of the base backup
+	past   bool       // the archive continues after the target
 }
 
 func (r *restoring) run(ctx context.Context) error {
@@ -115,7 +116,8 @@ func (r *restoring) run(ctx context.Context) error {
 	return r.install(id)
 }
 
-// choose fetches the newest backup that lies at or before the moment, in the history that is wanted, and returns the log to replay behind it.
+// fetchBaseBackup downloads the newest backup of the requested history at or before the target, and
+// returns the log to replay after it.
 func (r *restoring) choose(ctx context.Context) ([]archive.Step, error) {
 	all, err := r.Archive.Backups(ctx)
 	if err != nil {
@@ -136,7 +138,7 @@ func (r *restoring) choose(ctx context.Context) ([]archive.Step, error) {
 		}
 		path, err := r.Archive.Follow(ctx, chunks, b.Position, r.ToLSN, r.Epoch)
 		if r.ToLSN == b.Position.LSN && errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory) {
-			err = nil // nothing behind it is wanted
+			err = nil // no log after the backup is needed
 		}
 		if err != nil {
 			why = errors.Join(why, fmt.Errorf("backup %s at LSN %d: %w", b.ID, b.Position.LSN, err))
@@ -162,23 +164,26 @@ func (r *restoring) choose(ctx context.Context) ([]archive.Step, error) {
 	return nil, errors.Join(fmt.Errorf("%w: no backup of cluster %s can be restored to the target: it is before the earliest recovery point, or the archived log does not lead to it (see replctl backup list)", archive.ErrNotFound, r.Of), why)
 }
 
-// A restore may run beside a node, so it takes less than a node: two memtables. (Smaller ones take more: below 32 MiB the C library keeps the room of freed ones in pieces.)
+// A restore may run beside a node, so it uses only two memtables. Smaller memtables would use more
+// memory, because the C allocator fragments blocks below 32 MiB.
 const (
 	restoreCache     = 16 << 20
 	restoreMemTable  = 32 << 20
 	restoreMemTables = 2
 )
 
-// RestoreStall is how long the disk may stand still under a restore, which nobody waits for as for an answer.
+// RestoreStall is how long the disk may stall during a restore. It is generous because no client is
+// waiting.
 const RestoreStall = 2 * time.Minute
 
-// Bounds of what is on its way between the archive and the state.
+// These limit the size of a replay batch.
 const (
 	RestoreBatch  = 4 << 20
 	RestoreFrames = 1024
 )
 
-// replay applies the archived log up to the moment; the next batch is fetched while one is applied.
+// replay applies the archived log up to the target. It fetches the next batch while one is being
+// applied.
 func (r *restoring) replay(ctx context.Context, path []archive.Step) error {
 	from := r.store.Applied()
 	if from != r.result.From {
@@ -215,7 +220,7 @@ func (r *restoring) replay(ctx context.Context, path []archive.Step) error {
 	if !r.ToTime.IsZero() && !r.past {
 		r.result.Ends = r.result.Time
 		if r.result.Ends.IsZero() {
-			r.result.Ends = r.moment // of the backup
+			r.result.Ends = r.moment // nothing was replayed
 		}
 	}
 	r.result.Replayed = uint64(r.store.Applied().LSN - from.LSN)
@@ -225,7 +230,7 @@ func (r *restoring) replay(ctx context.Context, path []archive.Step) error {
 	return nil
 }
 
-// read hands the wanted frames over in batches.
+// read sends the frames up to the target to out in batches.
 func (r *restoring) read(ctx context.Context, path []archive.Step, from wal.Position, out chan<- []*wal.Frame) error {
 	batches := wal.Batches{MaxBytes: RestoreBatch, MaxFrames: RestoreFrames, Take: func(b []*wal.Frame) error {
 		select {
@@ -252,8 +257,9 @@ func (r *restoring) read(ctx context.Context, path []archive.Step, from wal.Posi
 	return batches.Flush()
 }
 
-// finish begins the log at the state's position, with the records of a frame of which only a part is wanted, and writes the epoch file: the new cluster's
-// epochs are above all that the old one had, and this node's log counts.
+// finish starts a new log at the state's position, appends the needed records of a partial frame,
+// and writes the epoch file. The new cluster's epochs continue above the restored one, and this
+// node is a voter.
 func (r *restoring) finish(ctx context.Context, id datadir.Identity) error {
 	at := r.store.Applied()
 	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, "wal"), Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.Bytes()}, Logger: r.Logger})
@@ -297,7 +303,8 @@ func (r *restoring) finish(ctx context.Context, id datadir.Identity) error {
 	return errors.Join(err, fence.Close())
 }
 
-// applyPart writes the wanted records of a frame as a frame of the new cluster's own, and applies that.
+// applyPartialFrame appends the records of partialFrame up to the target to the new log, and
+// applies them.
 func (r *restoring) applyPart(log *wal.Log, at wal.Position) error {
 	w, err := log.NewWriter(wal.WriterOptions{Epoch: at.Epoch, Now: func() time.Time { return r.rest.Time }})
 	if err != nil {
@@ -328,7 +335,8 @@ func (r *restoring) applyPart(log *wal.Log, at wal.Position) error {
 	return nil
 }
 
-// install makes the directory a node's: identity, then the group, and the mark that nothing is open any more goes last.
+// install moves the restored copy into place. It writes the identity, moves the group, and removes
+// the restore marker last.
 func (r *restoring) install(id datadir.Identity) error {
 	fs := vfs.Default
 	if err := r.vacate(); err != nil {

@@ -26,16 +26,17 @@ import (
 // An empty directory gets the marker before step 1, so that no node serves an empty state there.
 
 const (
-	// movingNote is a file in datadir.Restoring: what was in the directory before is being moved to the folder that it names.
+	// moveTargetFile is a file in datadir.Restoring that names the directory to which the existing
+	// data is being moved.
 	movingNote = "moving"
-	// asidePrefix begins the name of that folder when it has to be within the directory.
+	// asidePrefix is the prefix of that directory's name if it must be inside the data directory.
 	asidePrefix = "before-"
 )
 
-// ErrUnfinished refuses to open a directory in which a restore was broken off.
+// ErrUnfinished means that a directory cannot be opened because a restore into it was interrupted.
 var ErrUnfinished = errors.New("a restore into this directory was interrupted")
 
-// ErrNotEmpty refuses to restore over data.
+// ErrNotEmpty means that the target directory already contains data.
 var ErrNotEmpty = errors.New("directory is not empty")
 
 // prepare locks the directory and creates an empty staging folder.
@@ -88,7 +89,7 @@ func (r *restoring) existing() (names []string, err error) {
 	}
 	for _, e := range entries {
 		switch name := e.Name(); {
-		case strings.HasPrefix(name, datadir.Other), e.Type() == os.ModeSocket: // of other groups
+		case strings.HasPrefix(name, datadir.Other), e.Type() == os.ModeSocket: // belongs to other groups
 		case name == datadir.Restoring, name == datadir.Staging, strings.HasPrefix(name, asidePrefix):
 		case name == "LOCK", name == "lost+found":
 		default:
@@ -121,8 +122,8 @@ func (r *restoring) vacate() error {
 	return r.moveAside(existing, note)
 }
 
-// writeNote records where the existing data goes. A new marker appears together with its note:
-// earlier releases delete whatever lies beside a marker that has none.
+// writeMoveTarget records where the existing data goes. A new marker appears atomically with that
+// file, because earlier releases delete everything beside a marker that lacks it.
 func (r *restoring) writeNote(aside string) error {
 	fs, marker := vfs.Default, r.path(datadir.Restoring)
 	if durable.Exists(fs, marker) {
@@ -141,7 +142,8 @@ func (r *restoring) writeNote(aside string) error {
 	return durable.SyncDir(fs, r.Dir)
 }
 
-// canResumeMove reports whether the note names a folder that takes names without overwriting any.
+// canResumeMove reports whether targetFile names a directory into which names can be moved without
+// overwriting anything.
 func canResumeMove(note string, names []string) bool {
 	aside, err := os.ReadFile(note)
 	if err != nil {
@@ -153,9 +155,10 @@ func canResumeMove(note string, names []string) bool {
 	})
 }
 
-// makeAside makes the folder for what is there: beside the directory, or within it when that is another file system, as it is for a volume, or not to be written.
+// makeAsideDir creates the directory for the existing data. It is next to the data directory, or
+// inside it if the parent is not writable or is on another file system, as with a mounted volume.
 func (r *restoring) makeAside() (string, error) {
-	dir, err := filepath.Abs(r.Dir) // whoever goes on with it may stand elsewhere
+	dir, err := filepath.Abs(r.Dir) // a resumed restore may have another working directory
 	if err != nil {
 		return "", err
 	}
@@ -174,7 +177,8 @@ func (r *restoring) makeAside() (string, error) {
 	return within, os.Mkdir(within, 0o700)
 }
 
-// moveAside moves names into the folder that the note names. While there is the note, no node starts here.
+// moveAside moves names into the directory that targetFile names. No node starts while that file
+// exists.
 func (r *restoring) moveAside(names []string, note string) error {
 	aside, err := os.ReadFile(note)
 	if err != nil {

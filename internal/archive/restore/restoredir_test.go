@@ -25,8 +25,8 @@ func names(t *testing.T, dir string) (all []string) {
 	return all
 }
 
-// A restore takes a new volume, which has lost+found, for empty, and moves what is in a directory aside: beside it, or within when that cannot be, as for a volume. Broken off while it moves, it
-// loses nothing of it.
+// A restore treats a volume with only lost+found as empty. It moves existing data next to the
+// directory or, if that is impossible, into a subdirectory. An interrupted move loses nothing.
 func TestRestoreDirectory(t *testing.T) {
 	t.Parallel()
 	prepare := func(dir string, force bool) (*restoring, error) {
@@ -37,7 +37,7 @@ func TestRestoreDirectory(t *testing.T) {
 		}
 		return r, err
 	}
-	long := strings.Repeat("x", 240) // no name beside it is short enough
+	long := strings.Repeat("x", 240) // makes a sibling's name too long
 	for _, tc := range []struct {
 		name, dir string
 		inside    bool
@@ -69,7 +69,7 @@ func TestRestoreDirectory(t *testing.T) {
 			if got := names(t, aside); !slices.Equal(got, []string{"groups", "identity"}) || (filepath.Dir(aside) == dir) != tc.inside {
 				t.Fatalf("moved to %s: %q", aside, got)
 			}
-			// As if it had been killed between the two, and run again without --force.
+			// Simulate a kill between the two moves, and a rerun without --force.
 			if err := errors.Join(os.Rename(filepath.Join(aside, "identity"), filepath.Join(dir, "identity")), os.WriteFile(filepath.Join(dir, datadir.Restoring, movingNote), []byte(aside), 0o600)); err != nil {
 				t.Fatal(err)
 			}

@@ -11,7 +11,8 @@ import (
 	"repld/wal"
 )
 
-// A backup with a record of after the moment is not restored, though the clock of the node that made it says that it was made before.
+// A backup that contains a record after the target time is not used, even if a wrong clock dates
+// the backup earlier.
 func TestRestoreToTimeWithWrongClock(t *testing.T) {
 	t.Parallel()
 	for _, late := range []bool{false, true} {

@@ -1,17 +1,22 @@
-// Package admit keeps those who have not shown who they are from taking what others need. Every listener of a process has a Gate.
+// Package connlimit prevents unauthenticated connections from exhausting file descriptors.
 //
-//	accept ──► Enter: a stranger ──► Known: logged in, showed a certificate ──► Leave
-//	               │ too many inside: the oldest stranger of the host that has the most is turned out
-//	               └ no login in time: turned out
+// Each listener has a [Limiter]. A connection starts as unauthenticated and becomes authenticated
+// after a login or a TLS client certificate. When the limiter is full, it evicts the oldest
+// unauthenticated connection of the host that has the most. It also evicts connections that do not
+// authenticate in time.
+//
+// [LogLimiter] logs a repeated message once per interval, with a count. [AuthThrottle] increasingly
+// delays the replies to wrong passwords.
 //
 // # Guarantees
 //
-//   - At most Max connections are inside, and of all gates of a process no more than Files allows: what the log, the state and the peers need is left over.
-//   - Who is known is never turned out. A flood costs its own connections, the oldest first, and not the one of somebody from another host.
-//   - The places that a gate keeps are there whatever happens at the others.
-//   - Notes say what one source does again and again once in an interval, with a count; Guesses answer who guesses passwords ever later.
+//   - A Limiter admits at most Max connections. Together, the limiters of a process stay within
+//     their [FDBudget], which leaves descriptors for the log, the state and the peers.
+//   - An authenticated connection is never evicted. A flood from one host evicts its own
+//     connections, oldest first, and not those of other hosts.
+//   - The descriptors reserved for a limiter are available regardless of the load on the others.
 //
 // # Assumptions
 //
-// Whoever is turned out leaves soon: its owner notices that the connection is closed and calls Leave.
+// The owner of an evicted connection promptly notices that it is closed, and calls Leave.
 package admit

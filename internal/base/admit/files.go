@@ -6,30 +6,33 @@ import (
 	"repld/internal/base/system"
 )
 
-// Files are the descriptors that the gates of a process may give to connections.
+// FDBudget is the number of file descriptors that the limiters of a process may use for
+// connections.
 type Files struct {
 	all  int
 	mu   sync.Mutex
-	free int // shared by all gates; each has its kept ones besides
+	free int // shared by all limiters; excludes their reserved descriptors
 }
 
-// NewFiles makes a budget of n descriptors.
+// NewFDBudget returns a budget of n descriptors.
 func NewFiles(n int) *Files { return &Files{all: n, free: n} }
 
-// What log, state and peers need at least, and at most.
+// Bounds on the descriptors reserved for the log, the state and the peers.
 const leastReserved, mostReserved = 128, 4096
 
-// Share divides the descriptors that this process may have between the connections of others and all that the node itself needs: its log, its state, its peers.
+// SplitFDLimit divides the process's descriptor limit between inbound connections and the node's
+// own needs: its log, state and peers.
 func Share() (connections, reserved int) {
 	n := system.OpenFiles()
 	reserved = min(max(n/4, leastReserved), mostReserved)
 	return max(n-reserved, 1), reserved
 }
 
-// All is how many there are.
+// Total returns the size of the budget.
 func (f *Files) All() int { return f.all }
 
-// keep sets percent of all aside.
+// reserve removes a percentage of the total from the shared pool, and returns that number of
+// descriptors.
 func (f *Files) keep(percent int) (n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

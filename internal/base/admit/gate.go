@@ -9,65 +9,69 @@ import (
 	"time"
 )
 
-// ErrFull is the answer to a connection that there is no place for.
+// ErrFull means that the limiter is full and has no connection to evict.
 var ErrFull = errors.New("too many connections")
 
-// Why a stranger was turned out.
+// Reasons for evicting an unauthenticated connection.
 var (
 	ErrFlood = errors.New("too many unauthenticated connections")
 	ErrLate  = errors.New("no login in time")
 )
 
-// Options configure a Gate. The zero value of a field means its default.
+// Options configure a Limiter. The zero value of a field selects its default.
 type Options struct {
-	// Max is how many connections may be inside. Required.
+	// Max is the maximum number of connections. Required.
 	Max int
-	// Login is how long a stranger may stay. Default 0: as long as there is room.
+	// LoginTimeout is how long a connection may stay unauthenticated. With the default, 0, it stays
+	// until its slot is needed.
 	Login time.Duration
-	// Brief: those who are known leave soon, too, so that Enter waits for one of them where there is nobody to turn out. Otherwise it fails.
+	// WaitWhenFull makes Enter wait instead of failing if no connection can be evicted. Set it if
+	// authenticated connections leave soon too.
 	Brief bool
-	// Files are shared with the other gates of the process, Keep percent of them are this gate's alone. nil: no bound but Max.
+	// Files is the descriptor budget shared with the other limiters of the process. ReservedPercent
+	// of it is reserved for this limiter. If Files is nil, only Max applies.
 	Files *Files
 	Keep  int
-	// TurnedOut is told of each stranger that had to leave, and why; of those that found no place, too (ErrFull). It must not block. May be nil.
+	// OnEvict, if set, is called with each evicted connection and the reason, and with ErrFull for
+	// each rejected one. It must not block.
 	TurnedOut func(c net.Conn, why error)
 }
 
-// Gate admits the connections of one listener, or of several that share their places.
+// Limiter limits the connections of one listener, or of several that share a limit.
 type Gate struct {
 	o    Options
-	kept int // places in Files
+	kept int // descriptors reserved in Options.Files
 
 	mu struct {
 		sync.Mutex
 		max    int
 		inside map[net.Conn]*guest
-		left   chan struct{} // closed when somebody leaves
-		on     int           // on their way out: turned out, but not gone
+		left   chan struct{} // closed and replaced by each Leave
+		on     int           // number of evicted connections that have not left yet
 		hosts  map[string]*host
-		levels map[int]*list.List // hosts by how many strangers each has; the one that came first to that number is in front
-		most   int                // the highest level with a host
+		levels map[int]*list.List // hosts by their number of unauthenticated connections, in the order in which they reached it
+		most   int                // highest key in levels
 	}
 }
 
-// guest is one connection.
+// conn is the state of one admitted connection.
 type guest struct {
 	c       net.Conn
 	out     func()
 	late    *time.Timer   // nil: no deadline
-	host    *host         // nil: known, or on its way out
-	at      *list.Element // in host.guests
+	host    *host         // nil once authenticated or evicted
+	at      *list.Element // in host.conns
 	leaving bool
 }
 
-// host is where strangers are from.
+// host holds the unauthenticated connections from one remote host.
 type host struct {
 	name   string
 	guests list.List     // oldest first
 	at     *list.Element // in its level
 }
 
-// New makes a Gate.
+// New returns a Limiter.
 func New(o Options) *Gate {
 	if o.TurnedOut == nil {
 		o.TurnedOut = func(net.Conn, error) {}
@@ -81,15 +85,19 @@ func New(o Options) *Gate {
 	return g
 }
 
-// SetMax changes how many may be inside. Nobody has to leave for it.
+// SetMax changes the connection limit. It does not evict existing connections.
 func (g *Gate) SetMax(n int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.max = n
 }
 
-// Enter gives c a place, as a stranger. Where there is none it turns another stranger out and waits until that one has gone, or until ctx ends. out ends the connection under whoever
-// uses it, without waiting; nil: Close does. Whoever entered has to Leave.
+// Enter admits c as an unauthenticated connection. If the limiter is full, it evicts another
+// unauthenticated connection and waits until that has left or ctx is done. After a successful
+// Enter, the caller must call Leave.
+//
+// evict is called if c is later evicted. It must interrupt the connection's user without blocking.
+// If it is nil, c.Close is used.
 func (g *Gate) Enter(ctx context.Context, c net.Conn, out func()) error {
 	if out == nil {
 		out = func() { _ = c.Close() }
@@ -123,13 +131,15 @@ func (g *Gate) Enter(ctx context.Context, c net.Conn, out func()) error {
 	}
 }
 
-// place finds room for one more. The lock is held. The first ones have the kept places, all others have taken one of Files each.
+// acquireSlot reports whether one more connection fits. The first connections use the reserved
+// descriptors, and each further one takes a descriptor from the shared budget. The caller must hold
+// g.mu.
 func (g *Gate) place() bool {
 	n := len(g.mu.inside)
 	return n < g.mu.max && (g.o.Files == nil || n < g.kept || g.o.Files.take())
 }
 
-// admit lets v in. The lock is held.
+// admit registers v as an unauthenticated connection. The caller must hold g.mu.
 func (g *Gate) admit(v *guest) {
 	g.mu.inside[v.c] = v
 	name := Host(v.c)
@@ -145,7 +155,8 @@ func (g *Gate) admit(v *guest) {
 	}
 }
 
-// level puts h where it belongs now that it has one stranger more or less than was. The lock is held.
+// updateLevel moves h to the right level after its connection count has changed by one. was is the
+// previous count. The caller must hold g.mu.
 func (g *Gate) level(h *host, was int) {
 	if h.at != nil {
 		g.mu.levels[was].Remove(h.at)
@@ -168,7 +179,8 @@ func (g *Gate) level(h *host, was int) {
 	}
 }
 
-// forget takes v out of those who may be turned out, false if it was not among them. The lock is held.
+// removeUnauthenticated removes v from the candidates for eviction, and reports whether it was one.
+// The caller must hold g.mu.
 func (g *Gate) forget(v *guest) bool {
 	if v == nil || v.host == nil {
 		return false
@@ -183,7 +195,8 @@ func (g *Gate) forget(v *guest) bool {
 	return true
 }
 
-// choose picks who has to go: the oldest stranger of the host that has the most, nil if there is none. The lock is held.
+// chooseVictim marks as evicted the oldest unauthenticated connection of the host that has the
+// most. It returns that connection, or nil if there is none. The caller must hold g.mu.
 func (g *Gate) choose() *guest {
 	if g.mu.most == 0 {
 		return nil
@@ -195,7 +208,7 @@ func (g *Gate) choose() *guest {
 	return v
 }
 
-// expire turns v out if it is still a stranger.
+// expire evicts v if it is still unauthenticated.
 func (g *Gate) expire(v *guest) {
 	g.mu.Lock()
 	late := g.forget(v)
@@ -210,7 +223,7 @@ func (g *Gate) expire(v *guest) {
 	}
 }
 
-// Known keeps c from being turned out: it has shown who it is. It is false if c was turned out before.
+// MarkAuthenticated protects c from eviction. It returns false if c has already been evicted.
 func (g *Gate) Known(c net.Conn) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -218,7 +231,7 @@ func (g *Gate) Known(c net.Conn) bool {
 	return g.forget(v) || v != nil && !v.leaving
 }
 
-// Leave gives the place of c back.
+// Leave releases the slot of c.
 func (g *Gate) Leave(c net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -238,14 +251,14 @@ func (g *Gate) Leave(c net.Conn) {
 	g.mu.left = make(chan struct{})
 }
 
-// Len is how many are inside.
+// Len returns the number of admitted connections.
 func (g *Gate) Len() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return len(g.mu.inside)
 }
 
-// Host is where a connection is from, without the port, which is another one each time.
+// Host returns the remote address of c without the port, which differs for each connection.
 func Host(c net.Conn) string {
 	a := c.RemoteAddr()
 	if a == nil {

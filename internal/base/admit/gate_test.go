@@ -48,7 +48,7 @@ func (c *addrConn) isClosed() bool {
 	}
 }
 
-// enter lets c in; it leaves when it is closed, as its goroutine would see to.
+// enter admits c and calls Leave when c is closed, as its owner would.
 func enter(t *testing.T, g *Gate, c *addrConn) {
 	t.Helper()
 	if err := g.Enter(t.Context(), c, nil); err != nil {
@@ -60,7 +60,8 @@ func enter(t *testing.T, g *Gate, c *addrConn) {
 	}()
 }
 
-// A flood from one host costs its own connections, the oldest first, and never one of a host with fewer, nor one that is known.
+// A flood from one host evicts its own connections, oldest first. It never evicts an authenticated
+// connection, or one from a host that has fewer.
 func TestGate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out []string
@@ -94,7 +95,8 @@ func TestGate(t *testing.T) {
 	})
 }
 
-// Where all are known nobody is turned out: one more is refused, or waits for those who leave soon.
+// If all connections are authenticated, none is evicted. A new one is rejected, or waits if
+// WaitWhenFull is set.
 func TestGateFull(t *testing.T) {
 	g := New(Options{Max: 1})
 	c := conns("h", 3)
@@ -118,7 +120,7 @@ func TestGateFull(t *testing.T) {
 	}
 }
 
-// Who does not log in has to go; who did stays.
+// The login timeout evicts only unauthenticated connections.
 func TestGateLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := New(Options{Max: 10, Login: 30 * time.Second})
@@ -136,7 +138,8 @@ func TestGateLogin(t *testing.T) {
 	})
 }
 
-// The gates of a process share its descriptors, and each has some that the others cannot take.
+// The limiters of a process share its descriptors, and each has a reserve that the others cannot
+// use.
 func TestFiles(t *testing.T) {
 	files := NewFiles(10)
 	a, b := New(Options{Max: 100, Files: files, Keep: 20}), New(Options{Max: 100, Files: files, Keep: 10})

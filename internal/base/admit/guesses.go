@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Guesses slow down who tries one password after the other. The zero value is ready.
+// AuthThrottle slows down password guessing. The zero value is ready to use.
 type Guesses struct {
 	mu    sync.Mutex
 	hosts map[string]*guesser
@@ -17,13 +17,14 @@ type guesser struct {
 }
 
 const (
-	freeGuesses = 3 // a person's mistakes
+	freeGuesses = 3 // not delayed, to allow for typos
 	mostHosts   = 4096
 	guessPause  = 50 * time.Millisecond
-	guessMost   = 2 * time.Second // so that the connection of one who waits is not taken for dead
+	guessMost   = 2 * time.Second // so that a waiting connection is not considered dead
 )
 
-// Wrong notes a wrong password from host and says how long to wait before that is answered. All of a host's connections wait in one line. Right passwords never wait.
+// RecordFailure records a wrong password from host and returns how long to delay the reply. The
+// delays accumulate across all of a host's connections. Correct passwords are never delayed.
 func (g *Guesses) Wrong(host string) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()

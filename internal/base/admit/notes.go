@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Notes say what one source does again and again once in an interval, with a count: a log line, and an event for those who keep them. The first time is said at once. A nil *Notes says
-// nothing.
+// LogLimiter rate-limits repeated messages by source. It emits the first occurrence immediately,
+// and later ones once per interval with a count. Each message goes to the log and, optionally, to
+// an event recorder. A nil *LogLimiter discards all messages.
 type Notes struct {
 	every  time.Duration
 	logger *slog.Logger
@@ -16,22 +17,23 @@ type Notes struct {
 
 	mu      sync.Mutex
 	notes   map[string]*note
-	sources map[string]int // in notes, by message
+	sources map[string]int // number of entries for each message
 }
 
 type note struct {
-	again int // times that were not said
+	again int // occurrences since the message was last emitted
 	last  []slog.Attr
 	timer *time.Timer
 }
 
-// NotesEvery is the interval.
+// LogInterval is how often a repeated message is emitted.
 const NotesEvery = time.Minute
 
-// mostSources is how many sources are told apart that do the same: a flood comes from anywhere. All others are counted as one.
+// maxSources is how many sources are tracked separately for each message. All others are counted
+// together, because a flood can have any number of sources.
 const mostSources = 8
 
-// NewNotes makes Notes that write to logger, and to record unless it is nil.
+// NewLogLimiter returns a LogLimiter that writes to logger, and to record unless that is nil.
 func NewNotes(logger *slog.Logger, record func(msg string, attrs ...slog.Attr)) *Notes {
 	if record == nil {
 		record = func(string, ...slog.Attr) {}
@@ -39,7 +41,7 @@ func NewNotes(logger *slog.Logger, record func(msg string, attrs ...slog.Attr)) 
 	return &Notes{every: NotesEvery, logger: logger, record: record, notes: map[string]*note{}, sources: map[string]int{}}
 }
 
-// Say notes that source did what msg says.
+// Log emits msg, or only counts it if source has caused it recently.
 func (n *Notes) Say(source, msg string, attrs ...slog.Attr) {
 	if n == nil {
 		return
@@ -63,7 +65,8 @@ func (n *Notes) Say(source, msg string, attrs ...slog.Attr) {
 	n.tell(msg, attrs)
 }
 
-// sum says how often it happened since it was last said. Who did nothing for an interval is forgotten.
+// flush emits the count of suppressed messages at the end of an interval. It removes the entry if
+// there were none.
 func (n *Notes) sum(key, msg string, one *note) {
 	n.mu.Lock()
 	if n.notes[key] != one { // closed
@@ -95,7 +98,7 @@ func (n *Notes) tell(msg string, attrs []slog.Attr) {
 	n.record(msg, attrs...)
 }
 
-// Close says what was counted and not said.
+// Close emits the counts of all suppressed messages.
 func (n *Notes) Close() {
 	if n == nil {
 		return
@@ -107,7 +110,7 @@ func (n *Notes) Close() {
 	for key, one := range all {
 		one.timer.Stop()
 		msg, _, _ := strings.Cut(key, "\x00")
-		if one.again > 0 { // nobody else has it any more
+		if one.again > 0 { // no other goroutine uses the entry any more
 			n.tell(msg, append(one.last, slog.Int("times", one.again)))
 		}
 	}

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// The first time is said at once, what follows once in an interval with a count, and what was counted at the end.
+// The first message is emitted immediately. Repeats are emitted with a count, once per interval and
+// on Close.
 func TestNotes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var said []string
@@ -26,7 +27,7 @@ func TestNotes(t *testing.T) {
 		if !slices.Equal(said, want) {
 			t.Errorf("%q, want %q", said, want)
 		}
-		for i := range 10000 { // strangers come from anywhere
+		for i := range 10000 { // a flood from many sources
 			n.Say(fmt.Sprint(i), "refused")
 		}
 		if len(said) > len(want)+mostSources+1 {
@@ -36,7 +37,8 @@ func TestNotes(t *testing.T) {
 	})
 }
 
-// A person's mistakes are answered at once, whoever guesses waits in one line, and another host does not.
+// The first few failures are not delayed. Further delays accumulate for that host, and do not
+// affect other hosts.
 func TestGuesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g Guesses

@@ -1,4 +1,5 @@
-// Package aio asks Linux for several reads, writes and syncs with one system call: io_submit(2) and io_getevents(2), as linux/aio_abi.h describes them.
+// Package aio wraps Linux asynchronous I/O, which submits several reads, writes and syncs with one
+// system call. See io_submit(2), io_getevents(2) and linux/aio_abi.h.
 package aio
 
 import (
@@ -7,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Request is struct iocb, on machines that store the low bytes first. What Buf points to must stay alive until the event came, by another reference.
+// Request is struct iocb in its little-endian layout. The caller must keep a reference to the
+// memory at Buf until the completion event arrives.
 type Request struct {
 	Data   uint64 // comes back in the Event
 	_      uint32 // aio_key
@@ -39,13 +41,13 @@ const (
 	UseEventFD = 1 // IOCB_FLAG_RESFD
 )
 
-// Context is where requests are made and their events are found (aio_context_t).
+// Context is an aio_context_t. It accepts requests and delivers their completion events.
 type Context struct{ id uintptr }
 
-// Call is unix.RawSyscall, or unix.Syscall for what may last.
+// Call is unix.RawSyscall, or unix.Syscall for a call that may block.
 type Call func(trap, a1, a2, a3 uintptr) (r1, r2 uintptr, e unix.Errno)
 
-// Setup makes a Context for n requests at a time.
+// Setup creates a Context for up to n concurrent requests.
 func Setup(n int) (*Context, error) {
 	c := new(Context)
 	if _, _, e := unix.RawSyscall(unix.SYS_IO_SETUP, uintptr(n), uintptr(unsafe.Pointer(&c.id)), 0); e != 0 {
@@ -54,10 +56,12 @@ func Setup(n int) (*Context, error) {
 	return c, nil
 }
 
-// Close gives the Context back to the kernel, once all requests have ended.
+// Close destroys the Context once all of its requests have completed.
 func (c *Context) Close() { _, _, _ = unix.RawSyscall(unix.SYS_IO_DESTROY, c.id, 0, 0) }
 
-// Submit makes requests, in their order, and returns how many. The first that is refused ends it, with its error if it is the first of all. Neither list nor what it points to may be on a stack, which moves.
+// Submit submits requests in order and returns how many were accepted. It stops at the first
+// rejected request, and returns an error only if that is list[0]. Neither list nor the memory it
+// points to may be on a goroutine stack, because stacks can move.
 func (c *Context) Submit(call Call, list []*Request) (int, error) {
 	n, _, e := call(unix.SYS_IO_SUBMIT, c.id, uintptr(len(list)), uintptr(unsafe.Pointer(&list[0])))
 	if e != 0 {
@@ -66,7 +70,8 @@ func (c *Context) Submit(call Call, list []*Request) (int, error) {
 	return int(n), nil
 }
 
-// Events fills in events that there are. With wait there is at least one when it returns without an error.
+// Events reads the available completion events and returns their number. If wait is true, it blocks
+// until there is at least one.
 func (c *Context) Events(events []Event, wait bool) (int, error) {
 	for {
 		var n uintptr

@@ -6,7 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// New returns fs with such files. It must be a file system of the kernel, as vfs.Default: of others, files without a descriptor, nothing is changed.
+// New wraps fs so that its files use asynchronous syncs. This requires operating system files, as
+// in vfs.Default; files without a descriptor are returned unchanged.
 func New(fs vfs.FS) vfs.FS { return aioFS{fs} }
 
 type aioFS struct{ vfs.FS }

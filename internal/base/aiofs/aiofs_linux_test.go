@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Syncs of many files at a time each end, with what the kernel says of theirs.
+// Concurrent syncs of many files all complete, each with its own result.
 func TestSyncData(t *testing.T) {
 	if s := take(); s == nil {
 		t.Log("this kernel has no AIO: what follows is fdatasync")
@@ -51,7 +51,7 @@ func TestSyncData(t *testing.T) {
 	}
 }
 
-// What cannot be synced says so: a file that was closed, and what is no file.
+// Syncing a closed file or a pipe returns an error.
 func TestSyncFails(t *testing.T) {
 	f, err := New(vfs.Default).OpenReadWrite(filepath.Join(t.TempDir(), "x"), vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -71,12 +71,12 @@ func TestSyncFails(t *testing.T) {
 	defer w.Close()
 	if s := take(); s != nil {
 		if done, err := s.sync(w.Fd()); done {
-			t.Errorf("pipe: %v", err) // left to fdatasync
+			t.Errorf("pipe: %v", err) // falls back to fdatasync
 		}
 	}
 }
 
-// Files of a file system that is none of the kernel's stay what they are.
+// Files of an in-memory file system are not wrapped.
 func TestMemory(t *testing.T) {
 	f, err := New(vfs.NewMem()).Create("x", vfs.WriteCategoryUnspecified)
 	if err != nil {

@@ -4,5 +4,5 @@ package aiofs
 
 import "github.com/cockroachdb/pebble/v2/vfs"
 
-// New returns fs itself: only Linux syncs without a thread.
+// New returns fs unchanged, because asynchronous syncs are supported only on Linux.
 func New(fs vfs.FS) vfs.FS { return fs }

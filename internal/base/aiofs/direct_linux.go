@@ -10,24 +10,26 @@ import (
 )
 
 const (
-	block     = 4096    // what O_DIRECT may ask for: offsets, lengths and memory are multiples of it
+	block     = 4096    // alignment of offsets, lengths and memory for O_DIRECT
 	maxDirect = 1 << 20 // larger writes gain nothing
 )
 
-// direct is the way past the kernel's cache into a file that is long enough already.
+// directWriter writes with O_DIRECT, bypassing the page cache. It never extends the file.
 type direct struct {
-	fd    int // 0: not opened yet, -1: there is none
+	fd    int // 0 if not opened yet; -1 if unavailable
 	size  int64
-	waits bool   // the file system cannot but wait
-	image []byte // of the file from base on, up to the end of the last write
+	waits bool   // the file system does not support RWF_NOWAIT
+	image []byte // file contents from base to the end of the last write
 	base  int64
 }
 
-// WriteSync writes b at off and returns when it is on the disk. Earlier writes are not synced with it. What follows b in its last block of 4096 bytes may become zeros. Nobody else may write to
-// the blocks that b touches meanwhile, nor through another file before.
+// WriteSync writes b at off and returns when it is durable. It does not sync earlier writes. It may
+// zero the rest of the last 4096-byte block after b. The blocks that b touches must not be written
+// concurrently, or have been written through another file handle.
 //
-// The disk gets one request, with a flush behind it or, where it knows that, none at all (FUA). There are no pages to copy, to mark and to write back, and no other thread has to be woken to begin it.
-// Where the kernel or the file system cannot do that, it is an ordinary write and a sync.
+// The disk gets a single request, followed by a flush unless it supports FUA. No pages are copied,
+// marked dirty or written back, and no other thread has to be woken. If the kernel or the file
+// system does not support this, WriteSync falls back to a normal write and sync.
 func (f *aioFile) WriteSync(b []byte, off int64) error {
 	done, err := f.writeDirect(b, off)
 	if done {
@@ -41,7 +43,8 @@ func (f *aioFile) WriteSync(b []byte, off int64) error {
 	return f.SyncData()
 }
 
-// writeDirect is done unless it has to be done in another way.
+// writeDirect attempts an O_DIRECT write. If done is false, the caller must fall back to a normal
+// write.
 func (f *aioFile) writeDirect(b []byte, off int64) (done bool, err error) {
 	d := &f.direct
 	from, to := off&^(block-1), (off+int64(len(b))+block-1)&^(block-1)
@@ -67,10 +70,10 @@ func (f *aioFile) writeDirect(b []byte, off int64) (done bool, err error) {
 	return err != nil || n == len(d.image), err
 }
 
-// forget is called before the file changes in another way.
+// invalidate drops the cached image. It is called before any other kind of write.
 func (d *direct) forget() { d.image = d.image[:0] }
 
-// open reports whether the file can be written in this way.
+// open reopens the file with O_DIRECT on first use, and reports whether direct writes are possible.
 func (d *direct) open(file uintptr) bool {
 	if d.fd == 0 {
 		if d.fd = -1; binary.NativeEndian.Uint16([]byte{1, 0}) != 1 {
@@ -91,7 +94,8 @@ func (d *direct) open(file uintptr) bool {
 	return d.fd > 0
 }
 
-// syncs reports whether a file system is known to sync an asynchronous write past the cache that asks for it (RWF_DSYNC). Others report it as done all the same, FUSE for one.
+// honorsDsync reports whether a file system is known to honor RWF_DSYNC on asynchronous direct
+// writes. Others, such as FUSE, report success without syncing.
 func syncs(fs int64) bool { return fs == unix.EXT4_SUPER_MAGIC || fs == unix.XFS_SUPER_MAGIC }
 
 func (d *direct) close() error {
@@ -103,7 +107,8 @@ func (d *direct) close() error {
 	return nil
 }
 
-// lay makes image what the blocks from from to to are to hold: what is before b there, b, zeros.
+// buildImage fills d.image with the new contents of the blocks in [from, to): the existing bytes
+// before off, then b, then zeros.
 func (d *direct) lay(r io.ReaderAt, b []byte, off, from, to int64) error {
 	known := from >= d.base && off <= d.base+int64(len(d.image))
 	before := d.image
@@ -124,7 +129,9 @@ func (d *direct) lay(r io.ReaderAt, b []byte, off, from, to int64) error {
 	return nil
 }
 
-// put writes image. It first asks for a write that does not wait, of which Go need not know. Every few milliseconds that is refused, because the time of the file's last change is to be noted too.
+// writeImage writes d.image. It first tries a non-blocking submit, which can bypass the Go
+// scheduler. The kernel rejects that every few milliseconds, when it has to update the file's
+// modification time.
 func (d *direct) put(s *syncer) (int, error) {
 	if !d.waits {
 		n, err := s.write(d.fd, d.image, d.base, unix.RWF_NOWAIT)
@@ -135,7 +142,7 @@ func (d *direct) put(s *syncer) (int, error) {
 	return s.write(d.fd, d.image, d.base, 0)
 }
 
-// aligned returns memory that O_DIRECT takes. Go does not move it.
+// aligned returns a buffer aligned for O_DIRECT. Go does not move heap memory.
 func aligned(size int) []byte {
 	b := make([]byte, size+block)
 	at := -int(uintptr(unsafe.Pointer(&b[0]))) & (block - 1)

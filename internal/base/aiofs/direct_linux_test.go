@@ -12,7 +12,8 @@ import (
 	"repld/test/chance"
 )
 
-// TestWriteSync: a file is what was written to it, however writes lie to its blocks, follow each other and are mixed with ordinary ones, and readers see each as soon as it is done.
+// TestWriteSync checks the file contents for any alignment and order of writes, including a mix
+// with normal writes. Readers must see each write as soon as it returns.
 func TestWriteSync(t *testing.T) {
 	const size = 4 << 20
 	fs, path := New(vfs.Default), filepath.Join(t.TempDir(), "x")
@@ -59,7 +60,7 @@ func TestWriteSync(t *testing.T) {
 		default:
 			err = f.WriteSync(b, off)
 		case 1:
-			_, err = f.WriteAt(b, off) // not synced: what follows may be written in another way all the same
+			_, err = f.WriteAt(b, off) // not synced; the next write may still be direct
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -80,7 +81,8 @@ func TestWriteSync(t *testing.T) {
 	t.Logf("%d writes past the kernel's cache", direct)
 }
 
-// Writes go past the cache where the kernel and the file system allow it, and otherwise are done all the same.
+// Writes bypass the page cache if the kernel and the file system allow it, and otherwise fall back
+// to normal writes.
 func TestWriteSyncFallsBack(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "x")
 	f, err := New(vfs.Default).Create(path, vfs.WriteCategoryUnspecified)
@@ -106,7 +108,7 @@ func TestWriteSyncFallsBack(t *testing.T) {
 	}
 }
 
-// Whoever reads what is written already does not disturb who writes behind it.
+// Reading data that is already written does not interfere with concurrent appends.
 func TestWriteSyncWhileRead(t *testing.T) {
 	fs, path := New(vfs.Default), filepath.Join(t.TempDir(), "x")
 	f, err := fs.Create(path, vfs.WriteCategoryUnspecified)

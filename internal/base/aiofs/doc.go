@@ -1,6 +1,9 @@
-// Package aiofs is a file system whose files are synced without a thread that waits.
+// Package aiofs wraps a vfs.FS so that syncing a file does not block a thread.
 //
-// Go learns only after 20 µs or more that a system call takes long, and until then nothing else runs on its processor. A log's sync takes some hundred µs, and what should run
-// meanwhile is the very frame's way to the standbys. So SyncData asks the kernel to sync (Linux AIO, io_submit(2) with IOCB_CMD_FDSYNC) and parks the goroutine until an eventfd, which Go's
-// poller watches, tells of the end. Where the kernel or the file system does not know that, it is an ordinary fdatasync. WriteSync writes and syncs in the same way, with one request.
+// The Go scheduler needs 20 µs or more to notice a blocking system call, and runs nothing else on
+// that processor until then. A log sync takes a few hundred µs, during which the same frame should
+// be sent to the standbys. SyncData therefore submits the sync through Linux AIO (io_submit(2) with
+// IOCB_CMD_FDSYNC), and parks the goroutine until an eventfd watched by Go's poller signals
+// completion. If the kernel or the file system does not support this, it falls back to fdatasync.
+// WriteSync uses the same mechanism to write and sync with a single request.
 package aiofs

@@ -12,27 +12,27 @@ import (
 	"repld/internal/base/aio"
 )
 
-// syncer has one sync, or write with its sync, done at a time.
+// syncer performs one asynchronous sync or synced write at a time.
 type syncer struct {
 	ctx   *aio.Context
 	raw   syscall.RawConn
 	ask   [1]*aio.Request
 	event [1]aio.Event
-	buf   []byte   // what is written
-	err   error    // why an end cannot be learned: what was asked for may still go on, so neither this nor buf is used again
+	buf   []byte   // keeps the data of the current write alive
+	err   error    // err is set if waiting for completion failed. The request may still be running, so neither the syncer nor buf is reused.
 	wake  *os.File // the eventfd
 	ended func(fd uintptr) bool
 }
 
-// spare are syncers that nobody uses; there are as many as there ever were syncs at a time.
+// syncerPool holds the idle syncers. It grows to the peak number of concurrent syncs.
 var spare struct {
 	sync.Mutex
 	list []*syncer
-	lost []*syncer // kept, because the kernel may still use their memory
-	none bool      // the kernel makes none
+	lost []*syncer // failed syncers, kept because the kernel may still use their memory
+	none bool      // creating a syncer has failed
 }
 
-// take returns a syncer, nil if there can be none.
+// acquireSyncer returns an idle or new syncer, or nil if AIO is unavailable.
 func take() *syncer {
 	spare.Lock()
 	defer spare.Unlock()
@@ -68,16 +68,18 @@ func newSyncer() *syncer {
 	return s
 }
 
-// sync is fdatasync of fd. It is done unless the kernel cannot do it in this way.
+// sync performs an fdatasync of fd and releases s. done is false if the kernel cannot do that
+// through AIO.
 func (s *syncer) sync(fd uintptr) (done bool, err error) {
 	_, err = s.run(unix.RawSyscall, aio.Request{Opcode: aio.Fdsync, FD: uint32(fd)})
 	s.give()
 	return !unable(err), err
 }
 
-// write writes b, which O_DIRECT takes, and syncs it. With unix.RWF_NOWAIT in flags the error is unix.EAGAIN if it would have to wait for anything but the disk's answer.
+// write writes and syncs b, which must be aligned for O_DIRECT. With unix.RWF_NOWAIT in flags, it
+// returns unix.EAGAIN if it would have to wait for anything other than the disk.
 func (s *syncer) write(fd int, b []byte, off int64, flags uint32) (int, error) {
-	submit := aio.Call(unix.Syscall) // Go is to know of a call that may last; knowing of each would cost few clients a fifth of their writes
+	submit := aio.Call(unix.Syscall) // The scheduler must know about a call that may block. Using Syscall for every call would cost a fifth of the write throughput with few clients.
 	if flags&unix.RWF_NOWAIT != 0 {
 		submit = unix.RawSyscall
 	}
@@ -88,14 +90,14 @@ func (s *syncer) write(fd int, b []byte, off int64, flags uint32) (int, error) {
 	})
 }
 
-// run has the kernel do what r says and returns what came of it, as a system call would.
+// run submits r, waits for it, and returns its result as a system call would.
 func (s *syncer) run(submit aio.Call, r aio.Request) (int, error) {
 	r.Use, r.Wake = aio.UseEventFD, s.ask[0].Wake
 	*s.ask[0] = r
 	if _, err := s.ctx.Submit(submit, s.ask[:]); err != nil {
 		return 0, err
 	}
-	// The eventfd is never read: each end is told as an event of its own.
+	// The eventfd is never read, because each completion triggers a new poller event.
 	if err := s.raw.Read(s.ended); err != nil {
 		s.err = err
 	}
@@ -108,7 +110,7 @@ func (s *syncer) run(submit aio.Call, r aio.Request) (int, error) {
 	return int(s.event[0].Res), nil
 }
 
-// unable reports whether err says that the kernel does not do this, or not now.
+// needsFallback reports whether err means that AIO is unsupported or temporarily unavailable.
 func unable(err error) bool {
 	switch err {
 	case unix.EAGAIN, unix.EINVAL, unix.ENOSYS, unix.EOPNOTSUPP, unix.EPERM:
@@ -117,7 +119,7 @@ func unable(err error) bool {
 	return false
 }
 
-// look reports whether the sync has ended, or its end cannot be learned.
+// poll reports whether the request has completed or polling has failed.
 func (s *syncer) look(uintptr) bool {
 	n, err := s.ctx.Events(s.event[:], false)
 	s.err = err

@@ -1,8 +1,9 @@
-// Package bulk handles large values without holding others up.
+// Package largevalue copies large values without stalling other goroutines.
 //
-// Go stops a goroutine between functions and at most instructions, but not within a copy of memory, and while one cannot be stopped a garbage collection makes all others wait. A copy of 400 MB into fresh memory takes
-// up to a second. So large values are copied a piece at a time. While one is handled, this process also has all its processors (package procs), and soon after the last
-// one the memory goes back to the system.
+// Go cannot preempt a goroutine during a memory copy, and a garbage collection makes all other
+// goroutines wait for it. Copying 400 MB into fresh memory takes up to a second, so large values
+// are copied in chunks. While a large value is being processed, the process uses all its processors
+// (see package maxprocs). Soon after the last one, it returns the memory to the operating system.
 package bulk
 
 import (
@@ -14,15 +15,15 @@ import (
 )
 
 const (
-	// Large is from how many bytes on something is large.
+	// Threshold is the size in bytes at which a value counts as large.
 	Large = 4 << 20
-	// Piece is how much is done at a time.
+	// ChunkSize is how many bytes are processed between preemption points.
 	Piece = 512 << 10
-	// slack is room behind what is copied, so that a few bytes more do not copy it again.
+	// slack is extra capacity, so that appending a few more bytes does not copy the value again.
 	slack = 16 << 10
 )
 
-// Append is append for bytes of any number.
+// Append is like the built-in append, but can be preempted while it copies a large slice.
 func Append(b, more []byte) []byte {
 	if len(more) < Large {
 		return append(b, more...)
@@ -33,7 +34,7 @@ func Append(b, more []byte) []byte {
 	return pieces(b, more)
 }
 
-// pieces appends to b, which has room.
+// appendChunks appends more to b, which must have enough capacity.
 func pieces(b, more []byte) []byte {
 	for len(more) > 0 {
 		n := min(len(more), Piece)
@@ -43,12 +44,13 @@ func pieces(b, more []byte) []byte {
 	return b
 }
 
-// piece is a function of its own because its call is where Go can stop the goroutine.
+// appendChunk is a separate function because calling it is a preemption point.
 //
 //go:noinline
 func piece(b, more []byte) []byte { return append(b, more...) }
 
-// Room is what n bytes take of a limit for what waits: beside a large value there is room for others.
+// QueueCost returns how much of a queue's byte limit a value of n bytes uses. A large value is
+// charged at most half the limit, which leaves capacity for others.
 func Room(n, limit int) int {
 	if n < Large {
 		return n
@@ -56,16 +58,17 @@ func Room(n, limit int) int {
 	return min(n, limit/2)
 }
 
-// linger is how long after the last large value the memory is given back.
+// linger is the delay between the last large value and the release of memory.
 const linger = time.Second
 
 var use struct {
 	sync.Mutex
-	now  int    // handled at the moment
-	ends uint64 // so far
+	now  int    // large values being processed
+	ends uint64 // large values finished so far
 }
 
-// Begin says that n bytes are handled from now on, and returns what is to be called at the end. It does nothing for few.
+// Begin marks the start of processing a value of n bytes, and returns a function to call at the
+// end. It does nothing if n is below Threshold.
 func Begin(n int) (end func()) {
 	if n < Large {
 		return nothing
@@ -91,7 +94,7 @@ func giveBack(ends uint64) {
 	use.Lock()
 	idle := use.now == 0 && use.ends == ends
 	use.Unlock()
-	if idle { // else there is another end
+	if idle { // otherwise a later call frees the memory
 		debug.FreeOSMemory()
 	}
 }

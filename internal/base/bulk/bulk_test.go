@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Large and small slices are appended alike, wherever they lie, and a few bytes more need no other copy.
+// Append gives the same result for large and small slices, and appending a few more bytes does not
+// copy again.
 func TestAppend(t *testing.T) {
 	b := make([]byte, 2*Large+7)
 	for i := range b {
@@ -27,7 +28,7 @@ func TestAppend(t *testing.T) {
 	}
 }
 
-// A large value leaves half of the room to others, however large it is.
+// A large value of any size leaves half of the queue's capacity to others.
 func TestRoom(t *testing.T) {
 	if a, b, c := Room(100, 10), Room(Large, 100*Large), Room(100*Large, 64<<20); a != 100 || b != Large || c != 32<<20 {
 		t.Error(a, b, c)

@@ -1,4 +1,4 @@
-// Package crew keeps one goroutine at work for each of a set of things that changes.
+// Package workers runs one goroutine for each key of a changing set.
 package crew
 
 import (
@@ -7,7 +7,9 @@ import (
 	"sync"
 )
 
-// Keep runs work for each key that list names, until it is named no more or ctx ends, and returns when all have returned. The channel of list is closed when it would say something else.
+// Run starts work for each key that list returns, and cancels it when the key is removed or ctx is
+// done. It returns after ctx is done and all workers have exited. The channel returned by list must
+// be closed when the set changes.
 func Keep[K comparable](ctx context.Context, list func() ([]K, <-chan struct{}), work func(context.Context, K)) {
 	var all sync.WaitGroup
 	defer all.Wait()

@@ -19,7 +19,7 @@ import (
 
 const lockFile = "LOCK"
 
-// Lock makes this process the only one that uses a data directory.
+// Lock acquires the exclusive lock on a data directory.
 func Lock(disk vfs.FS, dir string) (io.Closer, error) {
 	lock, err := disk.Lock(disk.PathJoin(dir, lockFile))
 	var path *fs.PathError
@@ -32,7 +32,8 @@ func Lock(disk vfs.FS, dir string) (io.Closer, error) {
 	return nil, fmt.Errorf("data directory %s is in use by another process: %w", dir, err)
 }
 
-// ExplainOwner adds whose a file is to an error about permissions: a start as root by mistake leaves files that the service cannot open.
+// ExplainOwner adds the file's owner and a remedy to a permission error. Accidentally starting the
+// node as root leaves files that the service user cannot open.
 func ExplainOwner(err error, dir string) error {
 	var path *fs.PathError
 	if !errors.Is(err, fs.ErrPermission) || !errors.As(err, &path) {
@@ -57,7 +58,9 @@ func userName(uid int) string {
 	return id
 }
 
-// Stay returns an error when the data directory is removed under the running node, by a clean-up job, say, or with its mount: all that is durable then lies in deleted files, and the next start would be a blank one.
+// WatchForRemoval blocks until ctx is done, or returns an error if the data directory disappears,
+// for example through a cleanup job or an unmount. The node would otherwise keep writing to deleted
+// files, and have no data at its next start.
 func Stay(ctx context.Context, disk vfs.FS, dir string) error {
 	t := grid.NewTicker(time.Second)
 	defer t.Stop()

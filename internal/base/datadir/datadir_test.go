@@ -14,9 +14,10 @@ import (
 	"repld/test/testenv"
 )
 
-// Why a data directory cannot be locked is told apart: another process has it, or its files are another user's.
+// The error from Lock distinguishes a directory that another process uses from one that another
+// user owns.
 func TestLockSaysWhy(t *testing.T) {
-	if dir := os.Getenv("REPLD_TEST_LOCK"); dir != "" { // the process without rights, see below
+	if dir := os.Getenv("REPLD_TEST_LOCK"); dir != "" { // the unprivileged subprocess started below
 		_, err := Lock(vfs.Default, dir)
 		t.Log(ExplainOwner(err, dir))
 		return

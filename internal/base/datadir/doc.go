@@ -1,17 +1,18 @@
-// Package datadir knows what lies below a node's data directory: whose it is, and that one process at a time uses it.
+// Package datadir defines the layout of a node's data directory, records which node owns it, and
+// locks it so that only one process uses it.
 //
 //	DATA/LOCK             held by the process that uses the directory
 //	DATA/identity         cluster, node and incarnation (Identity)
-//	DATA/reserve          room that is given back when the disk is nearly full
+//	DATA/reserve          reserved space, released when the disk is nearly full
 //	DATA/events/          the node's journal (package events)
 //	DATA/groups/GROUP/    epoch file, token, log and state of a group (package store)
-//	DATA/drill/           the fork of a drill, while it goes on
-//	DATA/restoring/       a restore that was not finished: no node starts beside it
+//	DATA/drill/           the forked copy that a running drill uses
+//	DATA/restoring/       an unfinished restore; the node does not start while it exists
 //	DATA/restoring.new/   the copy that a restore is building; nodes ignore it
-//	DATA/group-GROUP/     the whole data directory of another group than the default one
+//	DATA/group-GROUP/     the complete data directory of a non-default group
 package datadir
 
-// Names below the data directory.
+// Names of entries in the data directory.
 const (
 	Reserve   = "reserve"
 	Events    = "events"
@@ -19,5 +20,5 @@ const (
 	Drill     = "drill"
 	Restoring = "restoring"
 	Staging   = "restoring.new"
-	Other     = "group-" // and its name
+	Other     = "group-" // followed by the group's name
 )

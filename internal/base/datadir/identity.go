@@ -17,8 +17,9 @@ import (
 	"repld/internal/base/durable"
 )
 
-// Identity is who a data directory belongs to; written once, when the directory is new. Losing the directory loses the incarnation, so that a
-// node with an empty disk cannot be taken for its former self (R11).
+// Identity records the owner of a data directory. It is written once, when the directory is new.
+// The incarnation is lost with the directory, so a node with an empty disk cannot be mistaken for
+// its previous incarnation (R11).
 type Identity struct {
 	Format      int       `json:"format"`
 	Cluster     string    `json:"cluster"`
@@ -27,20 +28,23 @@ type Identity struct {
 	Created     time.Time `json:"created"`
 }
 
-// The file holds the same slot twice, so that one damaged sector does not cost the node its name (FAULTS D11): length (4, little endian),
-// JSON, zeros, xxhash64 over all that (8).
+// The identity file has two identical slots, so that it survives one corrupt sector (D11). A slot
+// consists of a length (4 bytes, little endian), JSON, zero padding, and the xxhash64 of all that
+// (8 bytes).
 const (
 	identityFormat = 1
 	identitySlot   = 1024
 )
 
-// ErrIdentity: the directory belongs to another node or cluster, or its identity cannot be read.
+// ErrIdentity means that the directory belongs to another node or cluster, or that its identity
+// file is unreadable.
 var ErrIdentity = errors.New("identity")
 
 func identityPath(fs vfs.FS, dir string) string { return fs.PathJoin(dir, "identity") }
 
-// OpenIdentity reads the identity of a data directory. When the directory is fresh it makes one up, which the caller writes once the epoch file is durable: a crash
-// before leaves a directory that is still fresh, one after a node that knows its promises (R3, R11).
+// OpenIdentity reads the identity of a data directory. For a fresh directory it generates one,
+// which the caller must write after the epoch file is durable. A crash then leaves either a
+// directory that is still fresh, or a node that has its epoch file (R3, R11).
 func OpenIdentity(fs vfs.FS, dir, cluster, node string, now time.Time) (id Identity, fresh bool, err error) {
 	path := identityPath(fs, dir)
 	f, err := fs.Open(path)
@@ -67,7 +71,8 @@ func OpenIdentity(fs vfs.FS, dir, cluster, node string, now time.Time) (id Ident
 	return id, false, nil
 }
 
-// CheckIdentity reads the identity file of a data directory, changing nothing, and says whose it is. Both copies must be whole.
+// CheckIdentity verifies both copies in the identity file and returns a description of the owner.
+// It modifies nothing.
 func CheckIdentity(fs vfs.FS, dir string) (string, error) {
 	path := identityPath(fs, dir)
 	f, err := fs.Open(path)
@@ -89,6 +94,7 @@ func CheckIdentity(fs vfs.FS, dir string) (string, error) {
 	return fmt.Sprintf("node %s of cluster %s, incarnation %s, since %s", id.Node, id.Cluster, id.Incarnation, id.Created.Format(time.RFC3339)), nil
 }
 
+// NewIdentity returns an identity with a new random incarnation.
 func NewIdentity(cluster, node string, now time.Time) (Identity, error) {
 	var inc [16]byte
 	if _, err := rand.Read(inc[:]); err != nil {
@@ -122,7 +128,7 @@ func encodeIdentity(id Identity) ([]byte, error) {
 	return bytes.Repeat(slot, 2), nil
 }
 
-// decodeIdentity returns the first slot that is whole.
+// decodeIdentity decodes the first slot that has a valid checksum.
 func decodeIdentity(raw []byte) (Identity, error) {
 	for ; len(raw) >= identitySlot; raw = raw[identitySlot:] {
 		slot := raw[:identitySlot]
@@ -145,7 +151,7 @@ func decodeIdentity(raw []byte) (Identity, error) {
 	return Identity{}, fmt.Errorf("%w: both copies in the file are corrupt; restore the file from a backup, or empty the directory so that the node is seeded again", ErrIdentity)
 }
 
-// WriteIdentity makes the file durable under its name, whole or not at all.
+// WriteIdentity writes the identity file atomically and durably.
 func WriteIdentity(fs vfs.FS, dir string, id Identity) error {
 	path := identityPath(fs, dir)
 	raw, err := encodeIdentity(id)

@@ -10,7 +10,8 @@ import (
 	"repld/test/chance"
 )
 
-// The identity file survives damage of one copy, and a directory of another node is refused (FAULTS D11, H3).
+// The identity file survives corruption of one copy, and another node's directory is rejected (D11,
+// H3).
 func TestIdentity(t *testing.T) {
 	fs := vfs.NewMem()
 	if err := fs.MkdirAll("d", 0o700); err != nil {
@@ -43,7 +44,7 @@ func TestIdentity(t *testing.T) {
 	}
 }
 
-// FuzzIdentity: whatever the bytes are, they are refused or taken whole.
+// FuzzIdentity checks that any input is either rejected or decoded to a valid identity.
 func FuzzIdentity(f *testing.F) {
 	raw, err := encodeIdentity(Identity{Format: 1, Cluster: "c", Node: "n", Incarnation: strings.Repeat("0f", 16)})
 	if err != nil {

@@ -1,13 +1,16 @@
-// Package doze lets the parts of a group slow down together while nothing happens, and wakes them when something does.
+// Package quiesce slows down a group's periodic work while the group is idle, and restores it when
+// there is activity.
 //
 // # Guarantees
 //
-//   - When Ring returns, the group does not doze, its tickers have their full pace, and it is not willing again before Rung has told of that ring.
-//   - A nil Bell never dozes.
+//   - When Wake returns, the group is not quiesced and its tickers run at their normal rate. It
+//     cannot be marked idle again until TakeWake has reported that call.
+//   - A nil Signal never quiesces.
 //
 // # Assumptions
 //
-// Whoever has work rings. A part that counts ticks rings before it counts one.
+// Every component calls Wake when it has work. A component that counts ticks calls Wake before it
+// counts one.
 package doze
 
 import (
@@ -18,22 +21,23 @@ import (
 	"repld/internal/base/grid"
 )
 
-// Bell is the state of one group on one node. Anybody rings; one goroutine calls Rung, Will and Doze.
+// Signal tracks the activity of one group on one node. Any goroutine may call Wake; only one may
+// call TakeWake, MarkIdle and SetQuiesced.
 type Bell struct {
-	state atomic.Int32 // changes under mu, but from rung to quiet
+	state atomic.Int32 // changed under mu, except by TakeWake
 
 	mu struct {
 		sync.Mutex
 		tickers   map[*ticker]bool
 		listeners []func(dozing bool)
-		woken     chan struct{} // open while dozing
+		woken     chan struct{} // open while quiesced, otherwise closed
 	}
 }
 
 const (
 	rung    int32 = iota
-	quiet         // not rung since somebody asked
-	willing       // the others are told that this node would doze
+	quiet         // no Wake since the last TakeWake
+	willing       // this node reports to its peers that it is ready to quiesce
 	dozing
 )
 
@@ -56,14 +60,15 @@ var closed = func() chan struct{} {
 	return c
 }()
 
-// NewBell returns the bell of a group that is awake.
+// NewSignal returns the Signal of a group that is awake.
 func NewBell() *Bell {
 	b := new(Bell)
 	b.mu.tickers, b.mu.woken = map[*ticker]bool{}, closed
 	return b
 }
 
-// Ring says that something happens. It costs a busy group one load, and may be called with any lock held that no listener takes.
+// Wake reports activity. In a busy group it costs one atomic load. The caller may hold any lock
+// that no listener acquires.
 func (b *Bell) Ring() {
 	if b != nil && b.state.Load() != rung {
 		b.ring()
@@ -77,23 +82,25 @@ func (b *Bell) ring() {
 	if was == dozing {
 		b.paceLocked(false)
 	}
-	b.state.Store(rung) // after the tickers: who finds it rung does not wait for them. Before the listeners, which tell the others
+	b.state.Store(rung) // Store after resetting the tickers, because a concurrent Wake returns as soon as it sees this state. Store before calling the listeners, which notify the peers.
 	if was >= willing {
 		b.tellLocked(false)
 	}
 }
 
-// Rung reports whether the bell was rung since the last call.
+// TakeWake reports whether Wake has been called since the last call to TakeWake.
 func (b *Bell) Rung() bool { return b.state.CompareAndSwap(rung, quiet) }
 
-// Will makes this node willing to doze, unless the bell was rung since Rung was asked.
+// MarkIdle marks this node as ready to quiesce. It has no effect if Wake has been called since the
+// last call to TakeWake.
 func (b *Bell) Will() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.state.CompareAndSwap(quiet, willing)
 }
 
-// Doze has a node that is willing doze, or not. It stays willing, or two nodes would keep each other awake for good.
+// SetQuiesced quiesces or resumes a node that is marked idle. A resumed node stays idle; otherwise
+// two nodes would keep each other awake forever.
 func (b *Bell) Doze(on bool) {
 	from, to := dozing, willing
 	if on {
@@ -124,13 +131,13 @@ func (b *Bell) tellLocked(dozes bool) {
 	}
 }
 
-// Willing reports whether this node dozes, or would if the others did.
+// Idle reports whether this node is quiesced, or is ready to quiesce when its peers are.
 func (b *Bell) Willing() bool { return b != nil && b.state.Load() >= willing }
 
-// Dozing reports whether it does.
+// Quiesced reports whether the group is quiesced on this node.
 func (b *Bell) Dozing() bool { return b != nil && b.state.Load() == dozing }
 
-// Woken is closed while the group is awake.
+// Woken returns a channel that is closed once the group is awake.
 func (b *Bell) Woken() <-chan struct{} {
 	if b == nil {
 		return closed
@@ -140,7 +147,8 @@ func (b *Bell) Woken() <-chan struct{} {
 	return b.mu.woken
 }
 
-// Listen has tell called when the group begins to doze, and when that or its willingness ends. tell neither blocks nor rings.
+// Listen registers notify to be called with true when the group quiesces, and with false when it
+// stops being quiesced or idle. notify must not block or call Wake.
 func (b *Bell) Listen(tell func(dozing bool)) {
 	if b == nil {
 		return
@@ -150,7 +158,8 @@ func (b *Bell) Listen(tell func(dozing bool)) {
 	b.mu.listeners = append(b.mu.listeners, tell)
 }
 
-// Ticker returns a ticker that has another period while the group dozes, if that is longer.
+// Ticker returns a ticker with period awake. While the group is quiesced, it uses the period
+// quiesced instead, if that is longer.
 func (b *Bell) Ticker(awake, dozing time.Duration) grid.Ticker {
 	t := &ticker{grid.NewTicker(awake), awake, dozing}
 	if b == nil || dozing <= awake {
@@ -169,5 +178,6 @@ func (b *Bell) Ticker(awake, dozing time.Duration) grid.Ticker {
 	}}
 }
 
-// Seldom is the period, while a group dozes, of a look that can find nothing new before somebody has rung.
+// QuiescedInterval is the period, in a quiesced group, of checks whose result cannot change without
+// a call to Wake.
 const Seldom = time.Minute

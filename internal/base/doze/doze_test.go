@@ -14,7 +14,7 @@ func dozes(b *Bell) bool {
 	return b.Dozing()
 }
 
-// Tickers, listeners and those who wait follow the bell.
+// Tickers, listeners and waiters follow the state of the Signal.
 func TestBell(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := NewBell()
@@ -64,7 +64,7 @@ func TestBell(t *testing.T) {
 	})
 }
 
-// No ring is lost, between whichever two steps towards a doze it comes.
+// A Wake between any two steps of quiescing is never lost.
 func TestRingIsNotLost(t *testing.T) {
 	for before := range 3 {
 		b := NewBell()

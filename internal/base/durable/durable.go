@@ -1,4 +1,5 @@
-// Package durable writes and reads small files whole. A file that is created, renamed or removed is so for good only once its directory is synced too: [SyncDir].
+// Package durable reads and durably writes small files. Creating, renaming or removing a file is
+// durable only after its directory has been synced with [SyncDir].
 package durable
 
 import (
@@ -9,11 +10,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// ErrTooLarge is wrapped by what [ReadFile] says of a file over its limit.
+// ErrTooLarge is wrapped by the error from [ReadFile] if a file exceeds the limit.
 var ErrTooLarge = errors.New("file is too large")
 
-// WriteFile creates a file with the bytes and syncs it. Its name is not durable yet, and a crash leaves any part of it: to replace a file, write another one and rename
-// it. The bytes may be changed: a vfs.File is allowed to.
+// WriteFile creates a file with contents b and syncs it. It does not sync the directory, and a
+// crash may leave a partial file; use [ReplaceFile] for an atomic update. Like a vfs.File, it may
+// modify b.
 func WriteFile(fs vfs.FS, path string, b []byte) error {
 	f, err := fs.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -29,7 +31,8 @@ func WriteFile(fs vfs.FS, path string, b []byte) error {
 	return nil
 }
 
-// ReplaceFile makes a small file durable under its name, whole or not at all: after a crash it has the old bytes or these.
+// ReplaceFile atomically and durably replaces a small file. After a crash, the file has either its
+// old contents or b.
 func ReplaceFile(fs vfs.FS, path string, b []byte) error {
 	next := path + ".new"
 	if err := WriteFile(fs, next, b); err != nil {
@@ -41,7 +44,7 @@ func ReplaceFile(fs vfs.FS, path string, b []byte) error {
 	return SyncDir(fs, fs.PathDir(path))
 }
 
-// Exists reports whether there is something of that name.
+// Exists reports whether path exists.
 func Exists(fs vfs.FS, path string) bool {
 	_, err := fs.Stat(path)
 	return err == nil
@@ -64,7 +67,7 @@ func ReadFile(fs vfs.FS, path string, limit int64) ([]byte, error) {
 	return b, nil
 }
 
-// SyncDir makes the names in a directory durable.
+// SyncDir makes the entries of a directory durable.
 func SyncDir(fs vfs.FS, dir string) error {
 	d, err := fs.OpenDir(dir)
 	if err != nil {
@@ -76,7 +79,7 @@ func SyncDir(fs vfs.FS, dir string) error {
 	return nil
 }
 
-// MakeDir makes a directory and what lacks above it, each durable in its parent.
+// MakeDir durably creates a directory and any missing parents.
 func MakeDir(fs vfs.FS, dir string) error {
 	parent := fs.PathDir(dir)
 	if parent != dir && parent != "." {

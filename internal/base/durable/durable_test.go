@@ -9,7 +9,7 @@ import (
 	"repld/test/crashmem"
 )
 
-// A file is there after a power cut once its directories are synced, and not before.
+// A file survives a power failure only if its directories have been synced.
 func TestCrash(t *testing.T) {
 	fs := crashmem.New()
 	if err := MakeDir(fs, "a/b"); err != nil {
@@ -25,7 +25,7 @@ func TestCrash(t *testing.T) {
 			}
 		}
 	}
-	after := fs.CrashClone(vfs.CrashCloneCfg{}) // nothing that was not synced
+	after := fs.CrashClone(vfs.CrashCloneCfg{}) // drops all unsynced data
 	if b, err := ReadFile(after, "a/b/kept", 8); err != nil || string(b) != "a/b/kept" {
 		t.Errorf("a synced file: %q, %v", b, err)
 	}

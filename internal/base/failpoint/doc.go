@@ -1,15 +1,16 @@
-// Package failpoint lets a test end, stop or delay this process at named places in the middle of protocols that matter: between a write and its sync, between a
-// sync and its ack, between the two slots of the epoch file. It exists only in binaries built with the tag failpoints; in all others Hit is an empty function that the
-// compiler removes, and Enabled is false.
+// Package failpoint lets a test kill, stop or delay the process at named points in critical
+// protocols, such as between a write and its sync, between a sync and its ack, or between the two
+// slots of the epoch file. Failpoints exist only in binaries built with the failpoints tag. In
+// other builds, Enabled is false and Hit is an empty function that the compiler removes.
 //
-// Places are armed by the environment of the process, once, at its first Hit:
+// An environment variable, read once at the first Hit, arms the failpoints:
 //
 //	REPLD_FAILPOINTS="wal.before-sync=kill:17;node.before-apply=sleep:200ms:3"
 //
-//	kill[:N]      SIGKILL to this process at the N-th hit (default: the first)
-//	stop[:N]      SIGSTOP to this process at the N-th hit; it goes on when somebody sends SIGCONT
-//	sleep:D[:N]   the N-th hit lasts D
-//	panic[:N]     the N-th hit panics
+//	kill[:N]      SIGKILL the process at the N-th hit (default: the first)
+//	stop[:N]      SIGSTOP the process at the N-th hit; SIGCONT resumes it
+//	sleep:D[:N]   sleep for D at the N-th hit
+//	panic[:N]     panic at the N-th hit
 //
-// A specification that cannot be understood ends the process: a test that arms nothing would prove nothing.
+// An invalid specification exits the process, so that a test cannot pass with nothing armed.
 package failpoint

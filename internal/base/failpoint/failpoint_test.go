@@ -36,7 +36,8 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestNames holds that every name of Names stands at exactly one place in the code, and that no call of Hit uses another one.
+// TestNames checks that each name in Names has exactly one call to Hit, and that no call uses
+// another name.
 func TestNames(t *testing.T) {
 	var called []string
 	fset := token.NewFileSet()

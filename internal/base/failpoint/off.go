@@ -2,7 +2,7 @@
 
 package failpoint
 
-// Enabled says whether this binary has failpoints.
+// Enabled reports whether this binary has failpoints.
 const Enabled = false
 
 // Hit does nothing in this binary.

@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// Enabled says whether this binary has failpoints.
+// Enabled reports whether this binary has failpoints.
 const Enabled = true
 
-// EnvName is the variable that arms places.
+// EnvName is the environment variable that arms failpoints.
 const EnvName = "REPLD_FAILPOINTS"
 
-// armed are the places of the environment. The sync.OnceValue parses them at the first Hit, when no other state of the process exists yet.
+// armed returns the failpoints set in the environment. They are parsed once, at the first Hit.
 var armed = sync.OnceValue(func() map[string]*counted {
 	points, err := parse(os.Getenv(EnvName))
 	if err != nil {
@@ -31,13 +31,13 @@ var armed = sync.OnceValue(func() map[string]*counted {
 	return all
 })
 
-// counted is a place and how often it was hit.
+// counted is an armed failpoint with its hit count.
 type counted struct {
 	*point
 	hits atomic.Uint64
 }
 
-// Hit does what the place is armed for, if it is.
+// Hit performs the action of the named failpoint, if it is armed for this hit.
 func Hit(name string) {
 	p := armed()[name]
 	if p == nil || p.hits.Add(1) != p.at {
@@ -47,7 +47,7 @@ func Hit(name string) {
 	switch p.action {
 	case "kill":
 		_ = syscall.Kill(syscall.Getpid(), syscall.SIGKILL)
-		select {} // nothing more may happen in this goroutine while the signal is on its way
+		select {} // block until the signal arrives
 	case "stop":
 		_ = syscall.Kill(syscall.Getpid(), syscall.SIGSTOP)
 	case "sleep":

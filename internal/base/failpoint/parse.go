@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// point is one armed place.
+// point is an armed failpoint.
 type point struct {
 	action string
-	wait   time.Duration // of sleep
-	at     uint64        // the hit that counts, from 1
+	wait   time.Duration // duration of the sleep action
+	at     uint64        // the hit that triggers the action, counted from 1
 }
 
 // parse reads NAME=ACTION;NAME=ACTION… (see the package comment).

@@ -1,9 +1,12 @@
-// Package grid has tickers that tick together.
+// Package aligntick provides tickers that fire at the same instants.
 //
-// Waking a thread costs more than most of what is done at a tick, and each group has some twenty tickers. On the grid they tick at multiples of their period since one origin, so that one wake-up
-// serves all groups, and a peer gets their heartbeats in one piece. What takes long at a tick does not belong here: all groups would do it at once.
+// Waking a thread costs more than most periodic work, and each group has about twenty tickers.
+// Aligned tickers fire at multiples of their period from a common origin, so one wake-up serves all
+// groups and a peer receives their heartbeats together. Do not use them for slow work, because all
+// groups would do it at once.
 //
-// It is a setting of the whole process, so the state is the package's. Until Align is called a Ticker is one of package time, and shares nothing.
+// Alignment is process-wide, so the state is global. Until Align is called, each Ticker is an
+// independent time.Ticker.
 package grid
 
 import (
@@ -16,24 +19,26 @@ import (
 type Ticker struct {
 	C     <-chan time.Time
 	Stop  func()
-	Reset func(period time.Duration) // not after Stop
+	Reset func(period time.Duration) // must not be called after Stop
 }
 
 var process grid
 
-// Align puts the tickers that are made from now on on the grid.
+// Align enables alignment for all tickers created from now on.
 func Align() { process.align() }
 
-// NewTicker returns a ticker of a period above 0. Ticks that are not taken in time are dropped.
+// NewTicker returns a ticker with the given period, which must be positive. Ticks are dropped if
+// the receiver is slow.
 func NewTicker(period time.Duration) Ticker { return process.newTicker(period) }
 
-// Until is how long it is to the next tick of a period; 0 before Align.
+// Until returns the time until the next aligned tick of the given period, or 0 if Align has not
+// been called.
 func Until(period time.Duration) time.Duration { return process.until(period) }
 
 type grid struct {
 	sync.Mutex
 	origin time.Time
-	lines  map[time.Duration][]chan time.Time // nil: not aligned. Each entry has a goroutine, which removes it
+	lines  map[time.Duration][]chan time.Time // byPeriod is nil until align is called. Each entry has a goroutine, which removes the entry when it is empty.
 }
 
 func (g *grid) align() {

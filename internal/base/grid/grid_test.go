@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Tickers that were made at different times tick at multiples of their periods; one that is not read holds up no other, and nothing is left running.
+// Tickers created at different times fire at multiples of their periods. An unread ticker does not
+// block the others, and no goroutine leaks.
 func TestTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g grid
@@ -33,7 +34,7 @@ func TestTogether(t *testing.T) {
 		b.Stop()
 		time.Sleep(250 * time.Nanosecond)
 
-		a = g.newTicker(100) // of a period that nobody had any more
+		a = g.newTicker(100) // a period that was no longer in use
 		ticksAt(a, 600)
 		a.Reset(400)
 		ticksAt(a, 800)

@@ -1,10 +1,12 @@
-// Package procs sets how many processors the Go code of this process uses at a time.
+// Package maxprocs adjusts GOMAXPROCS to the node's workload.
 //
-// A node answers a write by way of several goroutines, one after the other. With more processors than one, Go wakes a thread for each of them, which looks for work, finds little and
-// sleeps again: on a machine that clients and other nodes share, that takes more processor time than the work. So a node runs on a part of the processors, except while something goes
-// on that would keep one of them busy for long, as the flush or compaction of a state does: then it has all of them, and clients do not wait behind it.
+// A write passes through several goroutines in sequence. With more than one processor, Go wakes a
+// thread for each of them, which finds little work and sleeps again. On a machine shared with
+// clients and other nodes, that costs more CPU time than the work itself. A node therefore normally
+// uses only some of the processors. During long CPU-bound work, such as a flush or compaction, it
+// uses all of them, so that clients are not delayed.
 //
-// It is a setting of the whole process, so the state is the package's. Until Share is called nothing is changed.
+// The setting is process-wide, so the state is global. Nothing changes until Limit is called.
 package procs
 
 import (
@@ -13,17 +15,19 @@ import (
 	"time"
 )
 
-// linger is how long all processors stay in use after the last busy time: a change stops all goroutines for some microseconds.
+// linger is how long all processors stay in use after the last busy period, because changing
+// GOMAXPROCS stops the world for a few microseconds.
 const linger = 5 * time.Millisecond
 
 var use struct {
 	sync.Mutex
-	calm, all int // calm 0: not shared
-	busy      int // busy times under way
+	calm, all int // GOMAXPROCS normally and while busy; calm is 0 before Limit
+	busy      int // busy periods in progress
 	later     *time.Timer
 }
 
-// Share has this process run on n processors, at least 1 and at most as many as it has, whenever it is not busy. It returns what was chosen. n ≤ 0 means half of them.
+// Limit sets how many processors are used outside busy periods, and returns the effective number. n
+// is clamped to between 1 and the number available; n ≤ 0 means half of them.
 func Share(n int) int {
 	use.Lock()
 	defer use.Unlock()
@@ -40,7 +44,7 @@ func Share(n int) int {
 	return use.calm
 }
 
-// Busy says that work begins which keeps a processor busy, and returns what is to be called at its end.
+// Busy marks the start of CPU-bound work, and returns a function to call at its end.
 func Busy() (end func()) {
 	use.Lock()
 	defer use.Unlock()
@@ -53,7 +57,7 @@ func Busy() (end func()) {
 	return sync.OnceFunc(idle)
 }
 
-// idle is the end of a busy time.
+// endBusy ends a busy period.
 func idle() {
 	use.Lock()
 	defer use.Unlock()
@@ -73,7 +77,7 @@ func calm() {
 	}
 }
 
-// set leaves the world alone when nothing changes.
+// set changes GOMAXPROCS only if it differs, to avoid stopping the world.
 func set(n int) {
 	if runtime.GOMAXPROCS(0) != n {
 		runtime.GOMAXPROCS(n)

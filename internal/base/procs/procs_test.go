@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// TestShare: a part of the processors while calm, all of them while busy and for a moment after it.
+// TestLimit checks that the limit applies except during busy periods and shortly after them.
 func TestShare(t *testing.T) { synctest.Test(t, testShare) }
 
 func testShare(t *testing.T) {
 	all := runtime.GOMAXPROCS(4)
 	use.Lock()
-	use.calm, use.later = 0, nil // its timers are of this bubble
+	use.calm, use.later = 0, nil // the timer belongs to this synctest bubble
 	use.Unlock()
 	defer runtime.GOMAXPROCS(all)
 	now := func() int { return runtime.GOMAXPROCS(0) }
-	Busy()() // before Share nothing is changed
+	Busy()() // no effect before Limit
 	if got := now(); got != 4 {
 		t.Fatalf("%d processors before anything was said", got)
 	}
@@ -28,12 +28,12 @@ func testShare(t *testing.T) {
 	}
 	first, second := Busy(), Busy()
 	first()
-	first() // a second call of one end is nothing
+	first() // a second call has no effect
 	if got := now(); got != 4 {
 		t.Fatalf("%d processors while busy", got)
 	}
 	second()
-	Busy()() // before the moment is over
+	Busy()() // before linger has elapsed
 	if got := now(); got != 4 {
 		t.Fatalf("%d processors just after", got)
 	}

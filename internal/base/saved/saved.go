@@ -1,4 +1,4 @@
-// Package saved reads text files as people's editors leave them.
+// Package textfile decodes text files that an editor may have saved with a byte order mark.
 package saved
 
 import (
@@ -7,7 +7,8 @@ import (
 	"unicode/utf16"
 )
 
-// Text is b without the mark that some editors put before a text, in UTF-8 also where the mark says UTF-16. Nothing else is changed: a blank at a line's end may be meant.
+// Decode removes a byte order mark from b, and converts b to UTF-8 if the mark indicates UTF-16. It
+// changes nothing else, because trailing spaces may be intentional.
 func Text(b []byte) []byte {
 	if rest, ok := bytes.CutPrefix(b, []byte("\xef\xbb\xbf")); ok {
 		return rest

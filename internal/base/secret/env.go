@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// ForChild is an environment without the credentials of cloud stores: what a node needs for its archive is not for the programs that it runs.
+// ChildEnv returns environ without object store credentials. The node needs them for its archive,
+// but must not pass them to the programs that it runs.
 func ForChild(environ []string) []string {
 	return slices.DeleteFunc(slices.Clone(environ), func(kv string) bool {
 		return strings.HasPrefix(kv, "AWS_") || strings.HasPrefix(kv, "MINIO_")

@@ -1,4 +1,5 @@
-// Package secret says which files may hold secrets, and hides those that stand where they are shown: in URLs, in the environment of other programs.
+// Package secret checks the permissions of files that contain secrets, and removes secrets from
+// URLs and from the environment of child processes.
 package secret
 
 import (
@@ -9,8 +10,9 @@ import (
 	"repld/internal/base/system"
 )
 
-// Private reports why others than this process's user can read a file, nil if they cannot. A file of root's may be readable, not writable, for its group: Kubernetes mounts the
-// secrets of a pod so, and a service that is not root can read them in no other way.
+// CheckPrivate returns an error if other users can access a file. As an exception, a file owned by
+// root may be group-readable (but not group-writable). Kubernetes mounts a pod's secrets that way,
+// and a non-root service could not read them otherwise.
 func Private(path string, info fs.FileInfo) error {
 	if info.Mode().Type() != 0 {
 		return fmt.Errorf("%s has to be a file with mode 0600, found %v", path, info.Mode())

@@ -20,7 +20,8 @@ func (f file) ModTime() time.Time { return time.Time{} }
 func (f file) IsDir() bool        { return f.mode.IsDir() }
 func (f file) Sys() any           { return &syscall.Stat_t{Uid: f.uid, Gid: f.gid} }
 
-// Secrets are in files that nobody else can read, but for root's that a group may read: a pod finds its secrets so.
+// A secret file must be readable only by its owner. A file owned by root may also be
+// group-readable, as in a Kubernetes pod.
 func TestPrivate(t *testing.T) {
 	for f, ok := range map[file]bool{
 		{0o600, 1000, 1000}: true, {0o400, 1000, 1000}: true, {0o640, 1000, 2000}: false, {0o604, 1000, 1000}: false, {0o644, 0, 2000}: false,

@@ -2,7 +2,8 @@ package secret
 
 import "strings"
 
-// URL is a URL as it may be shown: without the password in front of its host. What cannot be parsed as a URL hides its password, too: those of cloud stores may have a slash.
+// RedactURL replaces the password in a URL with asterisks. It also works on text that does not
+// parse as a URL, because object store passwords may contain a slash.
 func URL(text string) string {
 	scheme, rest, ok := strings.Cut(text, "://")
 	user, _, with := strings.Cut(rest, ":")

@@ -11,12 +11,14 @@ import (
 // MaxBatch is how many calls a Batch holds.
 const MaxBatch = 128
 
-// Batch makes the calls of Recv and Send for many sockets with one system call: on sockets that do not block, io_submit(2) has done all when it returns.
+// Batch performs Recv and Send on many sockets with one system call. On non-blocking sockets,
+// io_submit(2) completes all requests before it returns.
 //
-// It saves more than the system calls. Each read and each write of a socket wakes the other end, which the kernel commonly lets run at once on the same processor: 64 clients of one process took turns with the server
-// for every single reply. After a batch they find all replies at once.
+// It also saves context switches. Each read or write wakes the other end, which the kernel often
+// runs immediately on the same processor, so a process with 64 clients would alternate with the
+// server for every reply. After a batch, it finds all replies at once.
 type Batch struct {
-	ctx    *aio.Context // nil: the kernel has none, each call is made by itself
+	ctx    *aio.Context // nil if AIO is unavailable; calls are then made one by one
 	calls  []call
 	ask    []*aio.Request
 	events [MaxBatch]aio.Event
@@ -30,7 +32,7 @@ type call struct {
 	err  error
 }
 
-// NewBatch returns an empty Batch. It is for one goroutine at a time.
+// NewBatch returns an empty Batch. A Batch is not safe for concurrent use.
 func NewBatch() *Batch {
 	b := &Batch{calls: make([]call, 0, MaxBatch), ask: make([]*aio.Request, MaxBatch)}
 	for i := range b.ask {
@@ -40,7 +42,7 @@ func NewBatch() *Batch {
 	return b
 }
 
-// Close gives back what the kernel holds for the Batch.
+// Close releases the Batch's kernel resources.
 func (b *Batch) Close() {
 	if b.ctx != nil {
 		b.ctx.Close()
@@ -48,15 +50,15 @@ func (b *Batch) Close() {
 	}
 }
 
-// Recv adds a call as of the function Recv. The descriptor must stay open until Do has returned.
+// Recv queues a call to the function [Recv]. The descriptor must stay open until Do returns.
 func (b *Batch) Recv(fd uintptr, buf []byte) { b.calls = append(b.calls, call{fd: fd, buf: buf}) }
 
-// Send adds a call as of the function Send.
+// Send queues a call to the function [Send].
 func (b *Batch) Send(fd uintptr, buf []byte) {
 	b.calls = append(b.calls, call{fd: fd, buf: buf[:min(len(buf), maxSend)], send: true})
 }
 
-// Do makes the calls, tells what came of each by its place, and empties the Batch.
+// Do performs the queued calls, reports each result with the call's index, and empties the Batch.
 func (b *Batch) Do(told func(i, n int, err error)) {
 	done := 0
 	if b.ctx != nil && len(b.calls) > 1 {
@@ -77,7 +79,7 @@ func (b *Batch) Do(told func(i, n int, err error)) {
 	b.calls = b.calls[:0]
 }
 
-// submit makes calls with one system call, and returns how many: the kernel may refuse some.
+// submit performs the calls with one system call, and returns how many the kernel accepted.
 func (b *Batch) submit() int {
 	for i, c := range b.calls {
 		*b.ask[i] = aio.Request{Data: uint64(i), Opcode: aio.Pread, FD: uint32(c.fd), Buf: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(c.buf)))), Bytes: uint64(len(c.buf))}
@@ -91,7 +93,7 @@ func (b *Batch) submit() int {
 	}
 	for ended := 0; ended < made; {
 		n, err := b.ctx.Events(b.events[:made-ended], false)
-		if n == 0 && err == nil { // not Linux itself: it does them later
+		if n == 0 && err == nil { // a Linux emulation may complete them later
 			n, err = b.ctx.Events(b.events[:made-ended], true)
 		}
 		if err != nil {

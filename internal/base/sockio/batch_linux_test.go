@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestBatch: each call of a batch has the result that it has by itself, also behind one that the kernel refuses, and where it has no AIO.
+// TestBatch checks that each call in a batch has the same result as on its own, even after a call
+// that the kernel rejects, and without AIO.
 func TestBatch(t *testing.T) {
 	for _, known := range []bool{true, false} {
 		b := NewBatch()

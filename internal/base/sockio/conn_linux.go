@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Conn returns c with reads and writes as those of this package. What is no TCP connection is returned as it is.
+// Conn wraps c so that its reads and writes use Recv and Send. It returns a non-TCP connection
+// unchanged.
 func Conn(c net.Conn) net.Conn {
 	t, ok := c.(*net.TCPConn)
 	if !ok {
@@ -28,15 +29,16 @@ func Conn(c net.Conn) net.Conn {
 }
 
 type conn struct {
-	*net.TCPConn // whatever else a connection does, deadlines among it
+	*net.TCPConn // provides all other methods, including deadlines
 	in, out      direction
 }
 
-// direction is one of the two of a connection. Go's poller waits for the socket between two calls.
+// direction is the read or write side of a connection. Between attempts, it waits for the socket in
+// Go's poller.
 type direction struct {
 	mu    sync.Mutex
 	when  func(func(fd uintptr) bool) error
-	try   func(fd uintptr) bool // made once: no allocation
+	try   func(fd uintptr) bool // created once, to avoid allocations
 	bytes []byte
 	n     int
 	err   error
@@ -50,7 +52,7 @@ func (d *direction) begin(when func(func(fd uintptr) bool) error, call func(fd u
 	}
 }
 
-// move waits until some of b was read or written. mu is held.
+// transfer blocks until part of b has been read or written. The caller must hold d.mu.
 func (d *direction) move(b []byte) (int, error) {
 	d.bytes = b
 	err := d.when(d.try)
@@ -93,14 +95,14 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 }
 
-// explain returns err as package net would have it.
+// opError wraps err as package net would.
 func (c *conn) explain(op, call string, err error) error {
 	if e, ok := err.(syscall.Errno); ok {
 		err = os.NewSyscallError(call, e)
 	}
 	var known *net.OpError
 	if errors.As(err, &known) {
-		err = known.Err // of a raw read or write
+		err = known.Err // unwrap the error of the raw read or write
 	}
 	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
 }

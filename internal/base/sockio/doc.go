@@ -1,5 +1,8 @@
-// Package sockio reads and writes sockets that do not block without telling Go's scheduler of the system calls.
+// Package sockio reads and writes non-blocking sockets with raw system calls, which bypass the Go
+// scheduler.
 //
-// Told of a call, the scheduler wakes its monitor, which looks every 20 µs whether the call lasts, and sleeps again when all is idle. Between the flushes of a disk a node is idle several times for
-// every write that it answers: that monitor and its timers took up to a third of a node's processor time with few clients. Calls that return at once need no monitor (docs/decisions/speed.md).
+// A normal system call wakes the runtime's monitor thread, which checks every 20 µs for blocked
+// calls and sleeps again when the process is idle. Between disk flushes, a node becomes idle
+// several times per write. With few clients, the monitor and its timers used up to a third of the
+// node's CPU time. Calls that never block do not need it (docs/decisions/speed.md).
 package sockio

@@ -9,11 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Poller tells which of many connections have something to read. It is an epoll instance, edge triggered, that Go's own poller watches: waiting
-// for all of them parks one goroutine and holds no thread, and no connection is read in vain just to find out that nothing is there.
+// Poller reports which of many connections are readable. It is an edge-triggered epoll instance
+// that Go's own poller watches. Waiting for all connections thus parks one goroutine and blocks no
+// thread, and no reads are wasted on connections without data.
 type Poller struct {
 	file   *os.File
-	fd     int // of file, for epoll_ctl
+	fd     int // descriptor of file, for epoll_ctl
 	raw    syscall.RawConn
 	events [MaxBatch]unix.EpollEvent
 	n      int
@@ -21,7 +22,7 @@ type Poller struct {
 	try    func(fd uintptr) bool
 }
 
-// NewPoller makes one that watches nothing.
+// NewPoller returns an empty Poller.
 func NewPoller() (*Poller, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
@@ -41,7 +42,7 @@ func NewPoller() (*Poller, error) {
 	return p, nil
 }
 
-// Add watches a connection until it is closed. What is there already is told too.
+// Add watches a connection until it is closed. Data that has already arrived is reported too.
 func (p *Poller) Add(conn syscall.RawConn, id int64) error {
 	var err error
 	e := conn.Control(func(fd uintptr) {
@@ -50,7 +51,8 @@ func (p *Poller) Add(conn syscall.RawConn, id int64) error {
 	return errors.Join(e, err)
 }
 
-// Wait waits for news and calls each with the id of a connection and whether its other end has stopped sending. It is for one goroutine.
+// Wait blocks until there are events, and then calls each for every ready connection. hangup is
+// true if the peer has stopped sending. Only one goroutine may call Wait.
 func (p *Poller) Wait(each func(id int64, hangup bool)) error {
 	if err := errors.Join(p.raw.Read(p.try), p.err); err != nil {
 		return err

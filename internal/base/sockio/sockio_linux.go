@@ -6,18 +6,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxSend is the most that one call writes, so that it stays short.
+// maxSend limits the bytes written by one call, so that it returns quickly.
 const maxSend = 64 << 10
 
-// Recv reads what there is; less than b holds means that there was no more. The descriptor must not block. Errors are of type unix.Errno; unix.EAGAIN when there is nothing.
+// Recv reads the available data from a non-blocking descriptor. A short read means that there was
+// no more. Errors have type unix.Errno; unix.EAGAIN means that no data is available.
 func Recv(fd uintptr, b []byte) (int, error) { return transfer(unix.SYS_RECVFROM, fd, b) }
 
-// Send writes what there is room for, at most 64 KiB. Errors as of Recv.
+// Send writes as much of b as the socket accepts, up to 64 KiB. Errors are as for Recv.
 func Send(fd uintptr, b []byte) (int, error) {
 	return transfer(unix.SYS_SENDTO, fd, b[:min(len(b), maxSend)])
 }
 
-// transfer uses recvfrom and sendto, because read and write look after files first.
+// transfer uses recvfrom and sendto, which skip the file-layer work of read and write.
 func transfer(call, fd uintptr, b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
@@ -25,12 +26,12 @@ func transfer(call, fd uintptr, b []byte) (int, error) {
 	return repeated(call, fd, uintptr(unsafe.Pointer(&b[0])), uintptr(len(b)))
 }
 
-// EpollWait returns what has happened, without waiting.
+// EpollWait returns the pending events without blocking.
 func EpollWait(fd uintptr, events []unix.EpollEvent) (int, error) {
 	return repeated(unix.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)))
 }
 
-// repeated makes a system call again while a signal interrupts it.
+// retryOnEINTR performs a raw system call, and repeats it if a signal interrupts it.
 //
 //go:uintptrescapes
 func repeated(call, fd, buf, size uintptr) (int, error) {
@@ -48,7 +49,8 @@ func repeated(call, fd, buf, size uintptr) (int, error) {
 	}
 }
 
-// Quiet reports whether the other end of a unix socket had read all that was sent to it, and after that nothing of its own was left to be read.
+// Quiet reports whether both queues of a unix socket are empty. It checks first that the peer has
+// read everything sent to it, and then that no input is pending.
 func Quiet(fd uintptr) bool {
 	for _, queue := range []uint{unix.SIOCOUTQ, unix.SIOCINQ} {
 		if n, err := unix.IoctlGetInt(int(fd), queue); err != nil || n > 0 {

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/net/nettest"
 )
 
-// TestConn: a connection keeps all that package net promises of one.
+// TestConn checks that a wrapped connection satisfies the net.Conn contract.
 func TestConn(t *testing.T) {
 	nettest.TestConn(t, func() (c1, c2 net.Conn, stop func(), err error) {
 		a, b := pair(t)
@@ -42,7 +42,7 @@ func pair(t *testing.T) (a, b net.Conn) {
 	return Conn(dialed), Conn(accepted)
 }
 
-// More than the socket holds arrives whole, whether it is written in one piece or gathered.
+// Data larger than the socket buffer arrives intact, from a single or a vectored write.
 func TestLarge(t *testing.T) {
 	a, b := pair(t)
 	defer b.Close()
@@ -66,7 +66,7 @@ func TestLarge(t *testing.T) {
 	}
 }
 
-// Errors are those of package net: people read them, and callers ask what they are.
+// Errors match those of package net, because operators read them and callers inspect them.
 func TestErrors(t *testing.T) {
 	a, b := pair(t)
 	defer a.Close()
@@ -78,7 +78,7 @@ func TestErrors(t *testing.T) {
 	if !errors.As(err, &n) || !n.Timeout() || !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("after the deadline: %v", err)
 	}
-	if err := b.(*conn).SetLinger(0); err != nil { // its end is a reset
+	if err := b.(*conn).SetLinger(0); err != nil { // makes Close send a reset
 		t.Fatal(err)
 	}
 	_ = b.Close()

@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// Other systems have no Poller, so a server gives each connection a goroutine, and comes to none of the calls that belong to one.
+// Other systems have no Poller. The server then uses one goroutine per connection, and never calls
+// the remaining stubs.
 
 type (
 	Poller struct{}

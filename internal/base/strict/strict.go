@@ -1,4 +1,5 @@
-// Package strict decodes JSON that was written by this program, or by a newer one that this one does not understand.
+// Package strictjson decodes JSON written by this program, and rejects fields that only a newer
+// version would understand.
 package strict
 
 import (
@@ -8,11 +9,12 @@ import (
 	"io"
 )
 
-// errMore: what follows the first value would be ignored.
+// errTrailingData rejects data after the first value, which would otherwise be ignored.
 var errMore = errors.New("there is more than one JSON value")
 
-// Decode decodes exactly one JSON value without fields that v does not have: a field that is not known is a promise that would not be kept. White space may follow it. Sizes are
-// the caller's to limit.
+// Decode decodes exactly one JSON value, optionally followed by white space. It rejects fields that
+// v does not have, because ignoring one could break a guarantee that the writer relies on. The
+// caller must limit the size of doc.
 func Decode(doc []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(doc))
 	d.DisallowUnknownFields()

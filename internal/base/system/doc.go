@@ -1,2 +1,2 @@
-// Package system asks the operating system what Linux, macOS and Windows answer in different ways.
+// Package platform wraps operating system calls that differ between Linux, macOS and Windows.
 package system

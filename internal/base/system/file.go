@@ -1,6 +1,6 @@
 package system
 
-// File is what Unix knows of a file beyond fs.FileInfo.
+// File holds the Unix file attributes that fs.FileInfo lacks.
 type File struct {
 	UID, GID      int
 	Device, Inode uint64

@@ -6,10 +6,10 @@ import (
 	"net"
 )
 
-// Process is the one at the other end of a unix socket.
+// Process identifies the process at the other end of a unix socket.
 type Process struct{ UID, GID, PID int }
 
-// PeerOf asks the kernel who is at the other end of a unix socket.
+// PeerOf returns the peer credentials of a unix socket.
 func PeerOf(c net.Conn) (p Process, err error) {
 	u, ok := c.(*net.UnixConn)
 	if !ok {

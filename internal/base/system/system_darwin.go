@@ -2,7 +2,7 @@ package system
 
 import "golang.org/x/sys/unix"
 
-// BootClock goes on while the machine sleeps, and nobody sets it.
+// BootClock is a monotonic clock that keeps running while the machine is suspended.
 const BootClock = unix.CLOCK_MONOTONIC_RAW
 
 func peerOf(fd int) (Process, error) {

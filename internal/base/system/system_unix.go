@@ -7,10 +7,10 @@ import (
 	"syscall"
 )
 
-// Modes says that the mode of a file tells who may read it.
+// Modes reports whether a file's permission bits determine who may read it.
 const Modes = true
 
-// FileOf is false for a file that is not the kernel's.
+// FileOf returns the Unix attributes of a file, or false if it is not an operating system file.
 func FileOf(info fs.FileInfo) (File, bool) {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
@@ -19,12 +19,12 @@ func FileOf(info fs.FileInfo) (File, bool) {
 	return File{UID: int(st.Uid), GID: int(st.Gid), Device: uint64(st.Dev), Inode: st.Ino}, true
 }
 
-// Umask sets which permissions new files never get, and returns the ones before.
+// Umask sets the process's umask and returns the previous one.
 func Umask(mask int) int { return syscall.Umask(mask) }
 
-// OpenFiles is how many descriptors this process may have.
+// OpenFiles returns the process's file descriptor limit.
 func OpenFiles() int {
 	limit := syscall.Rlimit{Cur: 1024}
-	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) // fails for no process
+	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) // cannot fail
 	return int(min(limit.Cur, 1<<30))
 }

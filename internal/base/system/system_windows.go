@@ -5,16 +5,16 @@ import (
 	"io/fs"
 )
 
-// Modes is false: access lists say who may read a file, and it inherits that of its folder.
+// Modes is false, because access is controlled by ACLs, which a file inherits from its folder.
 const Modes = false
 
-// FileOf knows nothing.
+// FileOf always returns false on Windows.
 func FileOf(fs.FileInfo) (File, bool) { return File{}, false }
 
-// Umask changes nothing.
+// Umask has no effect on Windows.
 func Umask(mask int) int { return mask }
 
 func peerOf(int) (Process, error) { return Process{}, errors.ErrUnsupported }
 
-// OpenFiles is how many handles a process may have.
+// OpenFiles returns the maximum number of handles per process.
 func OpenFiles() int { return 1 << 24 }

@@ -1,16 +1,18 @@
-// Package turn has a mutex for what is held while a disk or a peer is waited for.
+// Package chanmutex provides a mutex for locks that are held while waiting for a disk or a peer.
 //
-// It is a channel, because testing/synctest counts who waits for a channel as waiting: simulated time goes on while the holder waits for it, and with a sync.Mutex it would stand still for good.
+// It is built on a channel, because testing/synctest treats a goroutine that waits on a channel as
+// durably blocked. Simulated time can then advance while the holder sleeps. With a waiter on a
+// sync.Mutex, it would stop forever.
 package turn
 
-// Mutex is one; New makes it.
+// Mutex is a mutual exclusion lock. It must be created with New.
 type Mutex chan struct{}
 
-// New returns a Mutex that nobody holds.
+// New returns an unlocked Mutex.
 func New() Mutex { return make(Mutex, 1) }
 
-// Lock waits until nobody else has the turn.
+// Lock blocks until it has acquired m.
 func (m Mutex) Lock() { m <- struct{}{} }
 
-// Unlock gives the turn back.
+// Unlock releases m.
 func (m Mutex) Unlock() { <-m }

@@ -1,4 +1,5 @@
-// Package unixsocket listens on sockets in the file system, so that nobody connects before their permissions hold, and nobody takes over the socket of a process that lives.
+// Package unixsocket listens on unix domain sockets. It sets a socket's permissions before any
+// client can connect, and never takes over the socket of a running process.
 package unixsocket
 
 import (
@@ -15,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrInUse is a socket path at which another process answers, or that is not a socket.
+// ErrInUse means that another process listens at the path, or that the path is not a socket.
 var ErrInUse = errors.New("socket path in use")
 
 const (
@@ -24,10 +25,10 @@ const (
 	listenBacklog = 1024
 )
 
-// Listen listens on a unix socket with the given permission bits, which hold before anyone can connect: the socket's
-// file gets them between bind and listen. A missing directory is made, 0750. A socket file that is there already is
-// removed only if nobody listens on it (R12: the probe is bounded). Closing the listener removes the file if it is still
-// the listener's own.
+// Listen listens on a unix socket with the given permission bits. They are set between bind and
+// listen, before any client can connect. A missing directory is created with mode 0750. An existing
+// socket file is removed only if no process listens on it; that check has a timeout (R12). Closing
+// the listener removes the file, unless it has been replaced.
 func Listen(path string, mode fs.FileMode) (net.Listener, error) {
 	if len(path) == 0 || len(path) > maxSocketPath {
 		return nil, fmt.Errorf("socket path %q has %d bytes, must have 1 to %d", path, len(path), maxSocketPath)
@@ -49,7 +50,8 @@ func Listen(path string, mode fs.FileMode) (net.Listener, error) {
 	return &unixListener{Listener: l, path: path, own: own}, nil
 }
 
-// makeSocketDir makes dir with socketDirMode, whatever the process's umask. One that is there is left as it is.
+// makeSocketDir creates dir with socketDirMode, regardless of the umask. An existing directory is
+// left unchanged.
 func makeSocketDir(dir string) error {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -64,7 +66,7 @@ func makeSocketDir(dir string) error {
 const maxSocketPath = 107
 
 func bindAndListen(path string, mode fs.FileMode) (net.Listener, error) {
-	syscall.ForkLock.RLock() // so that no hook inherits it
+	syscall.ForkLock.RLock() // so that no child process inherits the descriptor
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM, 0)
 	if err == nil {
 		unix.CloseOnExec(fd)
@@ -87,7 +89,7 @@ func bindAndListen(path string, mode fs.FileMode) (net.Listener, error) {
 	return net.FileListener(file)
 }
 
-// removeStale removes a socket file on which nobody listens.
+// removeStale removes a socket file on which no process is listening.
 func removeStale(path string) error {
 	st, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -122,10 +124,11 @@ type unixListener struct {
 	err  error
 }
 
-// Addr is the socket's path.
+// Addr returns the socket's path.
 func (l *unixListener) Addr() net.Addr { return &net.UnixAddr{Name: l.path, Net: "unix"} }
 
-// Close stops listening and removes the file, unless another has taken its place. Later calls do nothing.
+// Close stops listening and removes the file, unless it has been replaced. Further calls do
+// nothing.
 func (l *unixListener) Close() error {
 	l.once.Do(func() {
 		if now, err := os.Lstat(l.path); err == nil && os.SameFile(now, l.own) {

@@ -10,13 +10,14 @@ import (
 	"repld/internal/operate/events"
 )
 
-// Board are the conditions that a person should know of, by name; each is one sentence, shown in status until it is cleared. Those of this node are told when they are raised and when they are
-// cleared. Those of the whole cluster every node has; one tells them (watchman).
+// Registry holds the raised alarms by name. Each has a one-sentence text that status shows until
+// the alarm is cleared. Local alarms are recorded in the journal when they are raised and cleared.
+// Cluster-wide alarms are held by every node but reported by only one; see ClusterMonitor.
 type Board struct {
 	journal *events.Log
 	mu      sync.Mutex
 	by      map[string]string
-	shared  map[string]bool // of the whole cluster: whether this node told it
+	shared  map[string]bool // the value is true if this node reported the alarm
 }
 
 func New(journal *events.Log) *Board {
@@ -26,7 +27,7 @@ func New(journal *events.Log) *Board {
 func (a *Board) Raise(name, text string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if _, raised := a.by[name]; !raised { // a text that changes, with a number in it, is the same alarm
+	if _, raised := a.by[name]; !raised { // a changed text, such as a new number, is not a new alarm
 		a.begins(name, text)
 	}
 	a.by[name] = text
@@ -72,7 +73,7 @@ func (a *Board) List() []string {
 	return all
 }
 
-// Names returns the names of the alarms in the order of list.
+// Names returns the alarm names in the same order as List.
 func (a *Board) Names() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -86,14 +87,15 @@ func (a *Board) Get(name string) string {
 	return a.by[name]
 }
 
-// Count is how many alarms there are, as far as this node knows.
+// Count returns the number of local and cluster-wide alarms that this node knows of.
 func (a *Board) Count() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.by) + len(a.shared)
 }
 
-// Share raises an alarm of the whole cluster, and tells it, once, if this node is to.
+// RaiseClusterWide raises a cluster-wide alarm. If report is set, it also records the alarm in the
+// journal, but only once.
 func (a *Board) Share(name, text string, tell bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -103,7 +105,8 @@ func (a *Board) Share(name, text string, tell bool) {
 	a.shared[name] = tell || a.shared[name]
 }
 
-// Unshare clears those alarms of the whole cluster that are over, and tells the end of those that this node told.
+// ClearClusterWide clears the cluster-wide alarms that are resolved. It writes a journal entry for
+// those that this node reported.
 func (a *Board) Unshare(over func(name string) bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -125,7 +128,7 @@ func (a *Board) IsShared(name string) bool {
 	return ok
 }
 
-// Told names the alarms of the whole cluster that this node told.
+// Reported returns the names of the cluster-wide alarms that this node reported.
 func (a *Board) Told() (names []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

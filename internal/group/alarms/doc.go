@@ -1,3 +1,4 @@
-// Package alarms keeps the conditions that a person should know of: those of this node (Board), and those of the whole cluster, which one node tells (Watchman). Each is told when it begins and when it
-// ends: in the journal, and so to the operator's hook.
+// Package alarms tracks conditions that need an operator's attention. [Registry] holds the alarms
+// of this node. [ClusterMonitor] detects cluster-wide alarms, which only one node reports. Raising
+// and clearing an alarm are recorded in the event journal, which triggers the operator's hook.
 package alarms

@@ -9,36 +9,41 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// Watchman has people told of alarms that concern the whole cluster: nobody is active, a node does not answer. It looks at the status that people see, so what is an alarm there reaches the
-// journal, the hook on_alarm and the metrics by itself. Every node has one and counts the alarms; one node tells them:
+// ClusterMonitor raises cluster-wide alarms, such as a missing active or an unreachable node. It
+// polls the same status that operators see, so every alarm in the status also reaches the journal,
+// the on_alarm hook and the metrics. Every node runs a monitor and counts the alarms, but only one
+// node reports each:
 //
-//   - the first that answers, in the order of teller, unless another one that answers has told the alarm already;
-//   - whoever told an alarm tells its end. If that node is gone, the alarm is told once more, by the next one.
+//   - The first reachable node in the order of chooseReporter reports an alarm, unless another
+//     reachable node already has.
+//   - The node that reported an alarm also reports its end. If that node fails, the next one
+//     reports the alarm again.
 //
-// So each alarm is told by somebody while any node lives, and on both sides of a cut.
+// Each alarm is therefore reported as long as any node is running, and on both sides of a network
+// partition.
 type Watchman struct {
 	node     string
 	alarms   *Board
 	status   func(ctx context.Context) admin.ClusterStatus
-	suspects func() []string // peers that are silent or dead
+	suspects func() []string // returns the peers that are unresponsive or dead
 	bell     *doze.Bell
 
-	seen map[string]time.Time // alarms that are not raised yet: since when
+	seen map[string]time.Time // when each alarm that is not raised yet was first seen
 }
 
 const (
-	watchEvery  = 5 * time.Second // and each second while something is not as it was
-	alarmsAfter = 3 * time.Second // for which an alarm of the whole cluster has to last: a restart, or a failover, is none
+	watchEvery  = 5 * time.Second // or every second while something is changing
+	alarmsAfter = 3 * time.Second // alarmDelay is how long a condition must last to raise an alarm, so that a restart or a failover raises none.
 )
 
-// Run looks after the cluster until ctx ends.
+// Run monitors the cluster until ctx is done.
 func (w *Watchman) Run(ctx context.Context) error {
 	w.seen = map[string]time.Time{}
 	t := w.bell.Ticker(time.Second, watchEvery)
 	defer t.Stop()
 	var last time.Time
 	var suspects []string
-	var lookedIn <-chan struct{} // the doze of the last look: what changes later wakes the group
+	var lookedIn <-chan struct{} // This identifies the quiesced period of the last check. Any later change wakes the group.
 	for {
 		select {
 		case <-t.C:
@@ -62,7 +67,7 @@ func (w *Watchman) Run(ctx context.Context) error {
 	}
 }
 
-// look compares the alarms of the cluster with those that are raised here.
+// check reconciles the registry with the alarms in the cluster status.
 func (w *Watchman) look(st admin.ClusterStatus, now time.Time) {
 	tell := teller(st) == w.node
 	for _, a := range st.Named {
@@ -87,10 +92,11 @@ func (w *Watchman) look(st admin.ClusterStatus, now time.Time) {
 	w.alarms.Unshare(over)
 }
 
-// teller is the node that tells alarms of the whole cluster: one whose hook somebody has set up, the active, the first by name.
+// chooseReporter returns the node that reports cluster-wide alarms. It prefers a node with an alarm
+// hook, then the active, then the first by name.
 func teller(st admin.ClusterStatus) (name string) {
 	best := 0
-	for _, n := range st.Nodes { // in the order of their names
+	for _, n := range st.Nodes { // sorted by name
 		if n.Error != "" || n.Watch == nil {
 			continue
 		}
@@ -108,17 +114,19 @@ func teller(st admin.ClusterStatus) (name string) {
 	return name
 }
 
-// toldBy reports whether a node that answers has told an alarm.
+// alreadyReported reports whether a reachable node has reported the alarm.
 func toldBy(st admin.ClusterStatus, alarm string) bool {
 	return slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Watch != nil && slices.Contains(n.Watch.Told, alarm) })
 }
 
-// NewWatchman makes the watchman of a node: status is the cluster as people see it, suspects are the peers that are silent or dead.
+// NewClusterMonitor returns the monitor of a node. status returns the cluster status as operators
+// see it, and suspects returns the peers that are unresponsive or dead.
 func NewWatchman(node string, a *Board, status func(ctx context.Context) admin.ClusterStatus, suspects func() []string, bell *doze.Bell) *Watchman {
 	return &Watchman{node: node, alarms: a, status: status, suspects: suspects, bell: bell}
 }
 
-// Watched is what the other nodes' watchmen need to know of this one; hook: somebody has set one up for alarms.
+// MonitorStatus returns what the other nodes' monitors need to know about this node. hook indicates
+// that an alarm hook is configured.
 func Watched(a *Board, hook bool) *admin.Watch {
 	return &admin.Watch{Hook: hook, Told: a.Told()}
 }

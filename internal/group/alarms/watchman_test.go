@@ -13,7 +13,7 @@ import (
 	"repld/internal/operate/events"
 )
 
-// watch is what one node's watchman does with a status, and what it told so far.
+// testMonitor drives one node's ClusterMonitor and records what it reports.
 type watch struct {
 	*Watchman
 	t       *testing.T
@@ -31,7 +31,7 @@ func newWatch(t *testing.T, name string) *watch {
 	return &watch{t: t, journal: journal, Watchman: w}
 }
 
-// said lists what was told, "+" and "-" before the names of alarms that began and ended.
+// reports lists the reported alarms, prefixed with "+" when raised and "-" when cleared.
 func (w *watch) said() (all []string) {
 	lines, _ := w.journal.Since(0, 0)
 	for _, e := range lines {
@@ -58,7 +58,9 @@ func (w *watch) sees(at int, told []string, raised ...string) {
 	w.look(st, time.Unix(int64(at), 0))
 }
 
-// An alarm of the whole cluster is told once when it has lasted, by one node, and once when it is over. All count it. When the node that told it is gone another one tells it again, and its end.
+// One node reports a cluster-wide alarm once after it has persisted and once when it is resolved.
+// All nodes count it. If the reporting node fails, another node reports the alarm again, and also
+// its end.
 func TestWatchman(t *testing.T) {
 	t.Parallel()
 	a, b := newWatch(t, "a"), newWatch(t, "b")
@@ -78,7 +80,7 @@ func TestWatchman(t *testing.T) {
 	step(2, nil, nil, 0, "long")
 	step(6, []string{"+long"}, nil, 1, "long")
 	step(9, []string{"+long"}, nil, 1, "long")
-	// For b, a is gone, and back before the end of the alarm.
+	// From b's point of view, a fails and returns before the alarm is resolved.
 	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "a", Error: "gone"}, {Node: "b", Watch: &admin.Watch{}}}}
 	st.Raise("long", "still")
 	b.look(st, time.Unix(10, 0))
@@ -86,7 +88,8 @@ func TestWatchman(t *testing.T) {
 	step(12, []string{"+long", "-long"}, []string{"+long", "-long"}, 0)
 }
 
-// Whoever has a hook for alarms tells them before the active does; nodes that are too old to have a watchman do not.
+// A node with an alarm hook is preferred over the active. Versions without a cluster monitor are
+// never chosen.
 func TestTeller(t *testing.T) {
 	t.Parallel()
 	st := admin.ClusterStatus{Active: "c", Nodes: []admin.NodeStatus{{Node: "a"}, {Node: "b", Watch: &admin.Watch{}}, {Node: "c", Watch: &admin.Watch{}}, {Node: "w", Watch: &admin.Watch{Hook: true}}}}

@@ -10,31 +10,37 @@ import (
 	"repld/internal/base/system"
 )
 
-// Boot is the clock of leases: CLOCK_BOOTTIME, which goes on while the machine sleeps and which nobody sets (FAULTS C1, C3).
+// Boot is the lease clock. It reads CLOCK_BOOTTIME, which keeps running while the machine is
+// suspended and cannot be set (docs/faults.md, C1 and C3).
 //
-// Each write asks it several times, and it costs a system call, which Go's own clocks do not. While the machine is awake all its clocks go on together. A sleep moves the wall clock and CLOCK_BOOTTIME
-// ahead of the monotonic clock at the same moment, so as long as the wall clock has kept its distance to the monotonic clock, so has CLOCK_BOOTTIME. A wall clock that was set costs one call.
+// Each write reads this clock several times. Unlike Go's clocks, CLOCK_BOOTTIME needs a system
+// call, so Boot extrapolates from the monotonic clock where it can. All clocks advance together
+// while the machine is awake. A suspend moves both the wall clock and CLOCK_BOOTTIME ahead of the
+// monotonic clock, so if the wall clock's offset is unchanged, so is that of CLOCK_BOOTTIME.
+// Setting the wall clock costs one system call.
 type Boot struct {
 	began    time.Time
 	compared atomic.Pointer[reading]
 }
 
-// reading is what the three of them said at one moment, in nanoseconds.
+// reading holds simultaneous values of the three clocks, in nanoseconds.
 type reading struct {
 	wall, mono int64
 	boot       failover.Mono
 }
 
 const (
-	// bootSlack is how much the distance may seem to change without a sleep, because one clock is read after the other. A lease gives away far more (election.LeaseMargin).
+	// bootSlack is how much the offset may appear to change without a suspend, because the clocks
+	// are read one after the other. The lease margin is much larger (election.LeaseMargin).
 	bootSlack = int64(200 * time.Microsecond)
-	// bootExact is how long a comparison may take to be kept: by so much, at most, two of them disagree.
+	// maxCalibrationTime is how long taking a reading may last for it to be cached. It bounds the
+	// error between two readings.
 	bootExact = int64(20 * time.Microsecond)
 )
 
 func NewBoot() *Boot { return &Boot{began: time.Now()} }
 
-// Now is the present moment.
+// Now returns the current time.
 func (b *Boot) Now() failover.Mono {
 	wall, mono := b.read()
 	if c := b.compared.Load(); c != nil {
@@ -58,7 +64,8 @@ func (b *Boot) read() (wall, mono int64) {
 	return t.UnixNano(), int64(t.Sub(b.began))
 }
 
-// later is CLOCK_BOOTTIME when the other clocks say wall and mono, false if it may have gone on without the monotonic clock.
+// extrapolate computes CLOCK_BOOTTIME from the wall and monotonic clocks. It returns false if
+// CLOCK_BOOTTIME may have advanced without the monotonic clock.
 func (c *reading) later(wall, mono int64) (boot failover.Mono, ok bool) {
 	if moved := (wall - c.wall) - (mono - c.mono); moved < -bootSlack || moved > bootSlack {
 		return 0, false

@@ -9,7 +9,7 @@ import (
 	"repld/failover"
 )
 
-// The clock of leases agrees with the kernel's, whether it asks it or not.
+// The lease clock agrees with the kernel's clock, whether it reads it or extrapolates.
 func TestBootClock(t *testing.T) {
 	b := NewBoot()
 	for range 10_000 {
@@ -31,7 +31,8 @@ func TestBootClock(t *testing.T) {
 	}
 }
 
-// A sleep of the machine, which the monotonic clock leaves out, makes the kernel be asked again: a lease that ended meanwhile must not live (R14, C3).
+// After a suspend, which the monotonic clock does not count, the kernel's clock is read again. A
+// lease that expired meanwhile must not appear valid (R14, C3).
 func TestBootClockAfterSleep(t *testing.T) {
 	c := reading{wall: 1000, mono: 50, boot: 70}
 	second := int64(time.Second)

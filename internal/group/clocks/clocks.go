@@ -13,40 +13,44 @@ import (
 	"repld/internal/group/alarms"
 )
 
-// Nodes compares the wall clocks of the nodes. No promise hangs on them (R19), but keys with a time to live, the delay of a lagged standby and every moment that a person names go by the active's, so a
-// difference has to be told before the active is another node.
+// SkewMonitor compares the wall clocks of the nodes. No guarantee depends on them (R19), but TTLs,
+// the delay of a lagged standby and all times given by operators use the active's clock. Skew must
+// therefore be reported before another node becomes active.
 //
-// What a peer's clock says is kept as its distance to this node's lease clock, which nobody sets: so this node's own clock may be set right at any time.
+// Each peer's time is stored as an offset from this node's lease clock, which cannot be set, so the
+// local wall clock can be corrected at any time.
 type Nodes struct {
 	lease func() failover.Mono
 	wall  func() time.Time
-	skew  time.Duration // of wall
-	nodes func() int    // this one among them
+	skew  time.Duration // offset included in wall
+	nodes func() int    // returns the number of nodes, including this one
 
-	correct atomic.Int64 // nanoseconds that make this node's clock agree with the majority's; 0 while it is not outvoted
+	correct atomic.Int64 // correction is the offset, in nanoseconds, from this node's clock to the majority's. It is 0 unless a majority disagrees with this node.
 
 	mu struct {
 		sync.Mutex
 		zero   map[string]int64 // peer → its clock, in Unix nanoseconds, when the lease clock was 0
-		differ bool             // more than clockSlack
+		differ bool             // the skew has exceeded skewThreshold
 	}
 }
 
 const (
-	// clockSlack is how far clocks may be apart before that is told.
+	// skewThreshold is the clock skew above which an alarm is raised.
 	clockSlack = time.Second
-	// clockExact is how inexact a comparison may be, by the time that the answer took.
+	// maxSampleError is the largest error that the round-trip time may add to a sample.
 	clockExact = 200 * time.Millisecond
 )
 
-// NewNodes compares the clocks of so many nodes. This node's is the host's, and skew.
+// NewSkewMonitor returns a monitor for a cluster whose size is given by nodes. The local clock is
+// the host's clock plus skew.
 func NewNodes(nodes func() int, lease func() failover.Mono, skew time.Duration) *Nodes {
 	c := &Nodes{lease: lease, wall: func() time.Time { return time.Now().Add(skew) }, skew: skew, nodes: nodes}
 	c.mu.zero = map[string]int64{}
 	return c
 }
 
-// Heard takes what a peer's clock said in the answer to something that was sent at sent, 0 if it is of a version that does not say.
+// Observe records the wall time in a peer's response to a request sent at sent. wall is 0 if the
+// peer's version does not report it.
 func (c *Nodes) Heard(peer string, wall int64, sent failover.Mono) {
 	now := c.lease()
 	if took := time.Duration(now - sent); wall == 0 || took > 2*clockExact {
@@ -58,14 +62,15 @@ func (c *Nodes) Heard(peer string, wall int64, sent failover.Mono) {
 	c.correct.Store(int64(c.outvotedLocked()))
 }
 
-// Ahead is by how much each peer's clock is ahead of this node's, as far as it was heard.
+// Offsets returns how far each peer's clock is ahead of this node's, for the peers that have been
+// sampled.
 func (c *Nodes) Ahead() map[string]time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Collect(c.aheadLocked)
 }
 
-// aheadLocked is by how much each peer's clock is ahead of this node's.
+// offsetsLocked yields how far each peer's clock is ahead of this node's.
 func (c *Nodes) aheadLocked(yield func(string, time.Duration) bool) {
 	own := c.wall().UnixNano() - int64(c.lease())
 	for peer, zero := range c.mu.zero {
@@ -75,7 +80,8 @@ func (c *Nodes) aheadLocked(yield func(string, time.Duration) bool) {
 	}
 }
 
-// outvotedLocked is by how much the clocks of a majority of all nodes are ahead of this node's, if they agree with each other and not with this one; else 0.
+// majorityOffsetLocked returns how far the clocks of a majority of all nodes are ahead of this
+// node's, if they agree with each other but not with this node. Otherwise it returns 0.
 func (c *Nodes) outvotedLocked() time.Duration {
 	var all []time.Duration
 	for _, d := range c.aheadLocked {
@@ -95,25 +101,28 @@ func (c *Nodes) outvotedLocked() time.Duration {
 	return 0
 }
 
-// Correction makes the host's wall clock agree with the other nodes' while they outvote it; else it is 0.
+// Correction returns the offset that aligns the host's wall clock with a majority that disagrees
+// with it. Without such a majority it is 0.
 func (c *Nodes) Correction() time.Duration { return c.skew + time.Duration(c.correct.Load()) }
 
-// Now is the wall clock, corrected.
+// Now returns the corrected wall time.
 func (c *Nodes) Now() time.Time { return c.wall().Add(time.Duration(c.correct.Load())) }
 
-// Own is the wall clock as it is, for others to compare.
+// Uncorrected returns the local wall time, which peers compare with their own.
 func (c *Nodes) Own() time.Time { return c.wall() }
 
-// Early is the wall clock, corrected only if it is ahead: for a delay, which must not be cut short by a wrong clock, nor by its correction.
+// Earliest returns the earlier of the corrected and uncorrected wall time. It is used for delays,
+// which neither a wrong clock nor its correction may shorten.
 func (c *Nodes) Early() time.Time { return c.wall().Add(min(time.Duration(c.correct.Load()), 0)) }
 
-// Apart is the largest difference to a peer's clock, and a sentence that says which clocks differ, "" while all agree.
+// MaxSkew returns the largest offset of a peer's clock and a message that names the clocks that
+// differ. The message is empty if all agree.
 func (c *Nodes) Apart(self string) (most time.Duration, text string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	limit := clockSlack
 	if c.mu.differ {
-		limit /= 2 // so that a difference of about a second is not told again and again
+		limit /= 2 // hysteresis, so that a skew near the threshold does not flap
 	}
 	var off []string
 	for peer, d := range c.aheadLocked {
@@ -150,7 +159,7 @@ func (c *Nodes) Apart(self string) (most time.Duration, text string) {
 
 const alarmClocks = "clocks-differ"
 
-// Tell raises the alarm, or clears it.
+// UpdateAlarm raises or clears the clock skew alarm.
 func (c *Nodes) Tell(to *alarms.Board, self string) {
 	if _, text := c.Apart(self); text != "" {
 		to.Raise(alarmClocks, text)
@@ -159,12 +168,14 @@ func (c *Nodes) Tell(to *alarms.Board, self string) {
 	}
 }
 
-// frameTime stamps frames. Their times never run back, so that a moment is one place in the log, and do not run away: behind a log whose last frames are ahead, because an earlier active's clock was, time
-// passes half as fast until the clock has come up. One goroutine uses it.
+// frameClock produces frame timestamps. They never decrease, so that a time identifies one position
+// in the log. If the last frames are in the future because an earlier active's clock was ahead, the
+// timestamps advance at half speed until the wall clock catches up. It is not safe for concurrent
+// use.
 type frameTime struct {
 	clock func() time.Time
-	last  time.Time // that was given
-	asked time.Time // when
+	last  time.Time // last timestamp returned
+	asked time.Time // when it was returned
 }
 
 func NewFrameTime(last time.Time, clock func() time.Time) *frameTime {
@@ -180,14 +191,17 @@ func (f *frameTime) Now() time.Time {
 	return f.last
 }
 
-// ResultTime is the clock by which results of writes by id are dropped: from the time of the last frame before this epoch it goes no faster than time passes. So a client that repeats a write soon after a
-// failover finds its result, however far this node's clock is ahead of the former active's (R13, R19). After a while in which the cluster stood still results are kept for as much longer.
+// ResultExpiryClock is the clock that expires the results of idempotent writes. It starts at the
+// time of the last frame before this epoch and advances no faster than real time. A client that
+// retries soon after a failover therefore finds its result, however far this node's clock is ahead
+// of the previous active's (R13, R19). After a period without writes, results are kept that much
+// longer.
 type ResultTime struct {
-	From  time.Time // zero: not known
-	Began time.Time // the epoch, with the monotonic clock
+	From  time.Time // time of that frame; zero if unknown
+	Began time.Time // start of the epoch, with a monotonic reading
 }
 
-// At is its time when the wall clock says now.
+// At returns the clock's time when the wall time is now.
 func (r *ResultTime) At(now time.Time) time.Time {
 	if r == nil || r.From.IsZero() {
 		return now

@@ -14,14 +14,15 @@ import (
 	"repld/internal/operate/events"
 )
 
-// R19: clocks that differ are an alarm, which names the one that is wrong where a majority can tell, and ends when it is set right.
+// R19: clock skew raises an alarm. The alarm names the wrong clock if a majority agrees, and is
+// cleared when the clock is corrected.
 // Faults: C1
 func TestClocksDiffer(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, c := range []struct {
 		name    string
 		nodes   int
-		ahead   map[string]time.Duration // of this node's clock
+		ahead   map[string]time.Duration // offsets from this node's clock
 		want    string
 		correct time.Duration
 	}{
@@ -42,8 +43,8 @@ func TestClocksDiffer(t *testing.T) {
 		clocks.wall = func() time.Time { return now }
 		for peer, d := range c.ahead {
 			clocks.Heard(peer, now.Add(d).UnixNano(), lease)
-			clocks.Heard(peer, 0, lease)                                                        // of an older version
-			clocks.Heard(peer, now.Add(time.Hour).UnixNano(), lease-failover.Mono(time.Second)) // an answer that took too long tells nothing
+			clocks.Heard(peer, 0, lease)                                                        // an older version
+			clocks.Heard(peer, now.Add(time.Hour).UnixNano(), lease-failover.Mono(time.Second)) // a slow response is ignored
 		}
 		clocks.Tell(alarms, "a")
 		if text := alarms.Get(alarmClocks); !strings.HasPrefix(text, c.want) || (text == "") != (c.want == "") {
@@ -64,7 +65,8 @@ func TestClocksDiffer(t *testing.T) {
 	}
 }
 
-// R19: times of frames never run back, and do not run away when the clock of an earlier active was ahead.
+// R19: frame timestamps never decrease, and return to real time if an earlier active's clock was
+// ahead.
 func TestFrameTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -87,10 +89,11 @@ func TestFrameTime(t *testing.T) {
 	})
 }
 
-// R13, R19: results of writes by id are kept for their time, though the clock of a new active is ahead of the one by which that time was set.
+// R13, R19: results of idempotent writes are kept for their full lifetime, even if the new active's
+// clock is ahead of the clock that set their expiry.
 func TestResultTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		frame := time.Now().Add(-24 * time.Hour) // the former active's clock a moment ago: this node's is a day ahead
+		frame := time.Now().Add(-24 * time.Hour) // this node's clock is a day ahead of the previous active's
 		r := &ResultTime{From: frame, Began: time.Now()}
 		time.Sleep(time.Minute)
 		if got := r.At(time.Now()); !got.Equal(frame.Add(time.Minute)) {

@@ -1,3 +1,3 @@
-// Package clocks tells time where a promise hangs on it: a clock for leases that nobody sets, a guard that notices when the process stood still, and what the wall
-// clocks of the other nodes say.
+// Package clocks provides the time sources that guarantees depend on: a lease clock that cannot be
+// set, a guard that detects process pauses, and a monitor of the wall clock skew between nodes.
 package clocks

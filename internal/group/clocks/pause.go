@@ -8,14 +8,16 @@ import (
 	"repld/internal/base/doze"
 )
 
-// PauseGuard notices that this process stood still (SIGSTOP, a frozen VM, a starved host) by a goroutine that should tick often. After a
-// pause an active asks its peers for their epoch before it answers anything that it committed: somebody may have been promoted meanwhile
-// (FAULTS P3). With k ≥ 1 the commit rule alone keeps R1; the guard also keeps the stale active from acking a write of a past epoch.
+// PauseGuard detects process pauses (SIGSTOP, a frozen VM, a starved host) with a goroutine that
+// ticks frequently. After a pause, the active checks its peers' epochs before it acknowledges
+// anything, because another node may have been promoted (docs/faults.md, P3). With k ≥ 1 the commit
+// rule alone ensures R1; the guard also keeps a stale active from acknowledging a write of a past
+// epoch.
 type PauseGuard struct {
 	limit time.Duration
 	start time.Time
 	tick  atomic.Int64 // nanoseconds since start
-	stood atomic.Bool  // a pause was seen that nobody has looked into
+	stood atomic.Bool  // a pause was detected and has not been cleared
 }
 
 func NewPauseGuard(limit time.Duration) *PauseGuard {
@@ -41,17 +43,17 @@ func (g *PauseGuard) Run(ctx context.Context, bell *doze.Bell) error {
 	}
 }
 
-// Suspect has the peers asked before anything is answered.
+// Suspect records a pause, so that the peers are checked before the next reply.
 func (g *PauseGuard) Suspect() { g.stood.Store(true) }
 
 func (g *PauseGuard) late() bool {
 	return time.Since(g.start)-time.Duration(g.tick.Load()) > g.limit
 }
 
-// Paused reports whether the process may have stood still since the last call of cleared.
+// Paused reports whether the process may have been paused since the last call to Clear.
 func (g *PauseGuard) Paused() bool { return g.stood.Load() || g.late() }
 
-// Cleared says that the peers were asked after the pause.
+// Clear records that the peers have been checked after the pause.
 func (g *PauseGuard) Cleared() {
 	g.tick.Store(int64(time.Since(g.start)))
 	g.stood.Store(false)

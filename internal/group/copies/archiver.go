@@ -16,21 +16,22 @@ import (
 	"repld/wal"
 )
 
-// ArchiveOptions say where copies are kept outside the cluster.
+// ArchiveOptions configure the archive, which stores backups and the log outside the cluster.
 type ArchiveOptions struct {
 	URL      string        // see archive.OpenStore; empty: no archive
-	KeyFile  string        // of client-side encryption; empty: none
-	Interval time.Duration // how old the newest record may get before it is archived. Default 10 s
+	KeyFile  string        // key for client-side encryption; empty: none
+	Interval time.Duration // maximum age of a record before it is archived. Default 10 s
 	Role     string        // which nodes archive the log: active (default), standby, any
 	Rate     int64         // bytes/s of backups and archiving, 0 = unlimited
 	Seed     string        // where a blank node takes its first state from: active (default), archive
 	Store    archive.Store // instead of URL, for tests
 
-	// CandidateWait is how long a candidate may take to become active before it is served in place of the archive being asked. Default 1 s.
+	// CandidateWait is how long a blank node waits for a candidate to become active. After that, it
+	// replicates from the candidate instead of seeding from the archive. Default 1 s.
 	CandidateWait time.Duration
 }
 
-// On reports whether there is an archive.
+// Enabled reports whether an archive is configured.
 func (o ArchiveOptions) On() bool { return o.URL != "" || o.Store != nil }
 
 // EnsureDefaults fills in the fields that are zero.
@@ -40,14 +41,16 @@ func (o *ArchiveOptions) EnsureDefaults() {
 
 func NewArchiver(o Options) *Archiver { return &Archiver{o: o} }
 
-// AlarmArchive is raised while the archive cannot be written, or misses records.
+// AlarmArchive is raised while the archive cannot be written or has a gap.
 const AlarmArchive = "archive"
 
-// archiver copies the committed log into the archive, piece by piece: a piece is closed at archive.ChunkBytes or when its oldest frame is Interval old. Where it stands it
-// learns from the archive itself, so that it needs no memory of its own, and another node can go on.
+// Archiver uploads the committed log to the archive in chunks. A chunk is closed when it reaches
+// archive.ChunkBytes or its oldest frame is Interval old. The Archiver reads its position from the
+// archive, so it needs no persistent state and another node can take over.
 //
-// It is never in the way: it reads the log as a standby does; while the store does not answer, writes go on, and the log waits for it within the
-// budget that it waits for standbys (retention). What is trimmed before it was archived is a gap, which is said until a backup closes it.
+// It never blocks writes, because it reads the log as a standby does. While the archive is
+// unavailable, the log is retained within the same budget as for standbys. Records that are trimmed
+// before they are archived leave a gap, which is reported until a backup closes it.
 
 type Archiver struct {
 	o     Options
@@ -57,16 +60,16 @@ type Archiver struct {
 		sync.Mutex
 		open   *archive.Archive
 		at     wal.Position // archived up to here
-		known  bool         // at is what the archive says
+		known  bool         // at has been read from the archive
 		gap    wal.LSN      // records up to here are missing in the archive, 0 = none
 		failed error
-		since  time.Time // of failed
-		looked time.Time // for backups
+		since  time.Time // when the failures began
+		looked time.Time // when backups were last listed
 		last   admin.LastBackup
 	}
 }
 
-// opened returns the archive, opened at the first use that succeeds.
+// ensureOpen returns the archive, opening it if necessary.
 func (a *Archiver) opened(ctx context.Context) (*archive.Archive, error) {
 	a.mu.Lock()
 	have := a.mu.open
@@ -84,7 +87,7 @@ func (a *Archiver) opened(ctx context.Context) (*archive.Archive, error) {
 	return ar, nil
 }
 
-// mine reports whether this node archives the log now.
+// responsible reports whether this node should archive the log now.
 func (a *Archiver) mine() bool {
 	switch a.o.Archive.Role {
 	case "active":
@@ -95,14 +98,14 @@ func (a *Archiver) mine() bool {
 	return true
 }
 
-// Bounds of one attempt, and between attempts.
+// Timeout of one attempt, and backoff between attempts.
 const (
 	archiveTry   = 2 * time.Minute
 	archiveAgain = time.Second
 	archiveSlow  = 30 * time.Second
 )
 
-// Run archives until ctx ends. Errors are said in status and tried again.
+// Run archives the log until ctx is done. It reports errors in the status and retries.
 func (a *Archiver) Run(ctx context.Context) error {
 	if !a.o.Archive.On() {
 		<-ctx.Done()
@@ -131,7 +134,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 	return nil
 }
 
-// note keeps the outcome for status.
+// recordResult updates the status and the alarm with the result of an attempt.
 func (a *Archiver) note(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -153,11 +156,12 @@ func (a *Archiver) note(err error) {
 	}
 }
 
-// follow archives from where the archive ends until nothing is left to do for this node, or an error.
+// follow uploads the log from the end of the archive until this node has nothing more to do or an
+// error occurs.
 func (a *Archiver) follow(ctx context.Context) error {
 	if !a.mine() || a.o.Store.Blank() {
 		a.mu.Lock()
-		a.mu.gap = 0 // whoever archives now finds it in the archive
+		a.mu.gap = 0 // the node that archives now detects the gap itself
 		a.mu.Unlock()
 		return nil
 	}
@@ -178,7 +182,7 @@ func (a *Archiver) follow(ctx context.Context) error {
 	for ctx.Err() == nil && a.mine() {
 		frames, err := a.gather(ctx, r, &next)
 		if errors.Is(err, wal.ErrDiverged) || errors.Is(err, wal.ErrTrimmed) {
-			return nil // look again where we are
+			return nil // the next attempt finds the position again
 		}
 		if err != nil || len(frames) == 0 {
 			return err
@@ -211,11 +215,12 @@ func (a *Archiver) moved(to wal.Position) {
 	a.mu.at, a.mu.known = to, true
 }
 
-// gather collects committed frames: a full piece, or what there is once its oldest frame is old enough. None when this node is not to archive any more.
+// collectFrames collects committed frames until they fill a chunk or the oldest is Interval old. It
+// returns none if this node is no longer responsible for archiving.
 func (a *Archiver) gather(ctx context.Context, r *wal.Reader, next **wal.Frame) ([]*wal.Frame, error) {
 	var frames []*wal.Frame
 	size := int64(0)
-	var began time.Time // of collecting: the clock that the frames tell may have gone back since
+	var began time.Time // The start of collecting is tracked too, because the clock may have been set back since the frames were stamped.
 	t := time.NewTicker(max(a.o.Archive.Interval/10, 10*time.Millisecond))
 	defer t.Stop()
 	for size < archive.ChunkBytes {
@@ -246,14 +251,15 @@ func (a *Archiver) gather(ctx context.Context, r *wal.Reader, next **wal.Frame) 
 		}
 		a.lookForBackup(ctx)
 	}
-	if err := r.Err(); err != nil { // what was collected may have been cut since
+	if err := r.Err(); err != nil { // the collected frames may have been truncated since
 		return nil, err
 	}
 	return frames, nil
 }
 
-// locate finds where to go on: at the newest archived position that is in this node's log and from which the archive reaches back to a backup, or to the first record. What is missing
-// before it is archived again, if this log still has it. If it does not there is a gap, which is said.
+// findResumePosition returns the newest archived position that is in this node's log and from which
+// the archive reaches back to a backup or to the first record. Missing ranges are thus archived
+// again if the log still has them. Otherwise they are reported as a gap.
 func (a *Archiver) locate(ctx context.Context, ar *archive.Archive) (wal.Position, error) {
 	ctx, cancel := context.WithTimeout(ctx, archiveTry)
 	defer cancel()
@@ -263,7 +269,7 @@ func (a *Archiver) locate(ctx context.Context, ar *archive.Archive) (wal.Positio
 	}
 	a.saw(all...)
 	start, backup := a.o.Store.Log.Start(), a.newestBackup(all).LSN
-	at, gap := start, start.LSN // if nothing that is archived is in this log
+	at, gap := start, start.LSN // used if no archived position is in this log
 	for limit := a.o.Store.Log.End().LSN; ; {
 		archived := a.archived(chunks, limit)
 		if archived == (wal.Position{}) {
@@ -279,7 +285,7 @@ func (a *Archiver) locate(ctx context.Context, ar *archive.Archive) (wal.Positio
 		}
 		limit = behind - 1
 	}
-	if start == (wal.Position{}) && gap != 0 { // this log has it all
+	if start == (wal.Position{}) && gap != 0 { // this log has every record
 		at, gap = start, 0
 	}
 	if gap <= backup {
@@ -290,14 +296,15 @@ func (a *Archiver) locate(ctx context.Context, ar *archive.Archive) (wal.Positio
 	return at, nil
 }
 
-// Missed notes that the archive lacks the records up to lsn, 0 for none, until a backup closes the gap.
+// SetGap records that the archive lacks the records up to lsn, until a backup closes the gap. Zero
+// means no gap.
 func (a *Archiver) Missed(lsn wal.LSN) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.gap = lsn
 }
 
-// newestBackup is where the newest backup is that may be of this log's history.
+// newestBackup returns the position of the newest backup that may belong to this log's history.
 func (a *Archiver) newestBackup(all []archive.Backup) (at wal.Position) {
 	for _, b := range all {
 		if p := b.Position; p.LSN > at.LSN && (p.LSN < a.o.Store.Log.Start().LSN || a.o.Store.Ours(p)) {
@@ -307,7 +314,8 @@ func (a *Archiver) newestBackup(all []archive.Backup) (at wal.Position) {
 	return at
 }
 
-// archived is the newest archived position that is in this log, up to limit; zero if there is none.
+// lastArchived returns the newest archived position up to limit that is in this log, or zero if
+// there is none.
 func (a *Archiver) archived(chunks []archive.Chunk, limit wal.LSN) (at wal.Position) {
 	start := a.o.Store.Log.Start().LSN
 	for _, c := range slices.Backward(chunks) {
@@ -318,8 +326,10 @@ func (a *Archiver) archived(chunks []archive.Chunk, limit wal.LSN) (at wal.Posit
 	return at
 }
 
-// chunks lists the archived log. It is refused if it is of another history, such as that of a cluster that was made anew under its old name, whose backups a restore might prefer: one that begins
-// in the same epoch with another record, or has records of this active's epoch, or of a later one, that it does not know.
+// chunks lists the archived log. It rejects an archive of another history, such as that of an
+// earlier cluster of the same name, because a restore might prefer its backups. An archive is
+// foreign if it starts with a different record in the same epoch, or if it has records of this
+// active's epoch or a later one that the active does not have.
 func (a *Archiver) chunks(ctx context.Context, ar *archive.Archive, backups []archive.Backup) ([]archive.Chunk, error) {
 	all, err := ar.Chunks(ctx)
 	if err != nil {
@@ -346,7 +356,8 @@ func (a *Archiver) chunks(ctx context.Context, ar *archive.Archive, backups []ar
 	return all, nil
 }
 
-// Needs is the first LSN that the archive wants from the log. Until the archive has said it, that is all there is.
+// Needs returns the first LSN that the log must retain for archiving. Until the archive's position
+// is known, that is the whole log.
 func (a *Archiver) Needs() (wal.LSN, bool) {
 	if !a.o.Archive.On() || !a.mine() {
 		return 0, false
@@ -359,7 +370,7 @@ func (a *Archiver) Needs() (wal.LSN, bool) {
 	return a.mu.at.LSN + 1, true
 }
 
-// Status is what a person sees of the archive.
+// Status returns the archive status, or nil if no archive is configured.
 func (a *Archiver) Status() *admin.ArchiveStatus {
 	if !a.o.Archive.On() {
 		return nil
@@ -378,13 +389,15 @@ func (a *Archiver) Status() *admin.ArchiveStatus {
 	return s
 }
 
-// How often the node that archives looks for backups that others have made: while it knows of a gap that one would close, and otherwise.
+// Intervals at which the archiving node polls for backups taken by other nodes, with and without a
+// known gap.
 const (
 	gapLook    = 5 * time.Second
 	backupLook = time.Hour
 )
 
-// lookForBackup learns of backups of any node, and forgets a gap that one has closed: they are best made by standbys.
+// pollBackups lists the backups of all nodes and clears a gap that one of them has closed. Polling
+// is needed because backups are best taken on standbys.
 func (a *Archiver) lookForBackup(ctx context.Context) {
 	a.mu.Lock()
 	ar, ago := a.mu.open, time.Since(a.mu.looked)
@@ -403,7 +416,7 @@ func (a *Archiver) lookForBackup(ctx context.Context) {
 	a.backedUp(a.newestBackup(all))
 }
 
-// saw notes a look at backups, and the newest of them for status.
+// recordBackups records the time of a poll and the newest backup, for the status.
 func (a *Archiver) saw(all ...archive.Backup) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -415,7 +428,7 @@ func (a *Archiver) saw(all ...archive.Backup) {
 	}
 }
 
-// backedUp forgets a gap that a backup has closed.
+// closeGap clears the gap if a backup at the given position covers it.
 func (a *Archiver) backedUp(at wal.Position) {
 	a.mu.Lock()
 	closed := a.mu.gap != 0 && at.LSN >= a.mu.gap

@@ -17,7 +17,8 @@ type allCommitted struct{ *wal.Log }
 func (l allCommitted) LSN() wal.LSN  { return l.End().LSN }
 func (allCommitted) Learned(wal.LSN) {}
 
-// Frames that were written before the clock went back are archived after the interval, too; and until the archive has said what it has, the log is kept for it.
+// Frames written before the clock was set back are still archived after the interval. The log is
+// retained until the archive's position is known.
 func TestArchiveClockWentBack(t *testing.T) {
 	t.Parallel()
 	log, _, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "wal", Identity: wal.Identity{Cluster: "shop", Group: "default"}})

@@ -12,7 +12,7 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// Backup copies a checkpoint of this node's state into the archive while writes go on.
+// Backup uploads a checkpoint of this node's state to the archive without blocking writes.
 func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit func(admin.Event)) (admin.BackupResult, error) {
 	began := time.Now()
 	ar, err := a.opened(ctx)
@@ -32,7 +32,8 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	defer snap.Release()
 	m := snap.Manifest()
 	emit(admin.Event{Message: fmt.Sprintf("checkpoint at LSN %d: %d files, %d bytes", m.Position.LSN, len(m.Files), m.Bytes())})
-	// Reading it proves that what is sent is sound, and gives the digest that a restore has to arrive at.
+	// Reading the checkpoint verifies it before the upload, and yields the digest that a restore
+	// must reproduce.
 	known, err := ar.Known(ctx)
 	if err != nil {
 		return admin.BackupResult{}, err
@@ -42,13 +43,13 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 		files[f.Name] = archive.File{Name: f.Name, Size: f.Size, Hash: f.Hash}
 	}
 	rep, err := kv.VerifyNew(ctx, a.o.FS, snap.Dir(), func(file string) bool { return known(files[file]) })
-	if errors.Is(err, kv.ErrInconsistent) { // one such key must not stop the backups of all others
+	if errors.Is(err, kv.ErrInconsistent) { // one inconsistent key must not prevent a backup of the others
 		emit(admin.Event{Message: "warning: the backup contains inconsistent keys; run replctl verify: " + rep.Problems[0]})
 	} else if err != nil {
 		return admin.BackupResult{}, fmt.Errorf("checkpoint: %w", err)
 	}
 	src := archive.Source{FS: a.o.FS, Dir: snap.Dir(), History: a.o.HistoryID(), Node: a.o.Node, Position: m.Position, Digest: rep.Digest.Hash, Keys: rep.Keys, Note: req.Note}
-	if t, err := a.o.Store.Log.TimeOf(m.Position.LSN); err == nil { // the log may begin there
+	if t, err := a.o.Store.Log.TimeOf(m.Position.LSN); err == nil { // fails if the log starts at this position
 		src.Written = t.UTC()
 	}
 	for _, f := range m.Files {

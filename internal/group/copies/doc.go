@@ -1,5 +1,9 @@
-// Package copies has a node keep copies outside the cluster and live from them: an Archiver copies the committed log and makes backups, a Seeder fills a standby from the archive of its own cluster, a
-// Shipper follows the archive of another one.
+// Package archiving connects a running group to an archive (see package archive for the format).
 //
-// The format is package archive's. None of the three is ever in the way: without the archive everything else goes on, and an alarm says what is missing.
+//   - [Archiver] uploads the committed log and takes backups.
+//   - [Seeder] initializes a standby from its own cluster's archive.
+//   - [Shipper] replays another cluster's archive (log shipping).
+//
+// None of them blocks writes or failover. If the archive is unavailable, the group keeps running
+// and raises an alarm.
 package copies

@@ -9,7 +9,9 @@ import (
 	"repld/snapshot"
 )
 
-// fetchBackup brings the files of a backup into a directory of the group. Every file is checked by its hashes; one that is here, whole, is not fetched again. got, if not nil, is told of bytes as they come.
+// fetchBackup downloads the files of a backup into a directory of the group and verifies their
+// hashes. It skips files that are already complete. If progress is not nil, it is called with each
+// number of bytes received.
 func (o *Options) fetchBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, dir string, got func(int64)) (*snapshot.Receiver, snapshot.Manifest, error) {
 	m := snapshot.Manifest{Format: snapshot.Format, Cluster: o.Cluster, Group: o.Group, ID: b.ID, Position: b.Position, Created: b.Created}
 	objects := map[string]archive.File{}
@@ -18,7 +20,7 @@ func (o *Options) fetchBackup(ctx context.Context, ar *archive.Archive, b archiv
 		objects[f.Name] = f
 	}
 	r := snapshot.NewReceiver(o.FS, o.Store.Path(dir))
-	defer r.Stop() // whoever tries again uses the same directory
+	defer r.Stop() // a retry reuses the directory
 	have, err := r.Begin(m)
 	if err != nil {
 		return nil, m, err
@@ -46,7 +48,7 @@ func (o *Options) fetchBackup(ctx context.Context, ar *archive.Archive, b archiv
 	return r, m, r.Wait()
 }
 
-// counted tells how many bytes pass.
+// countingWriter reports the number of bytes written to it.
 type counted struct {
 	io.Writer
 	got func(int64)
@@ -61,7 +63,7 @@ func (c counted) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// openArchive opens the archive of this cluster for reading; one that does not exist is not made.
+// openArchive opens this cluster's archive for reading. It does not create a missing archive.
 func (o *Options) openArchive(ctx context.Context) (*archive.Archive, error) {
 	a := o.Archive
 	return archive.Open(ctx, archive.Options{URL: a.URL, KeyFile: a.KeyFile, Cluster: o.Cluster, Group: o.Group, Rate: a.Rate, Store: a.Store})

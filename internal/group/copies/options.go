@@ -15,15 +15,15 @@ import (
 	"repld/wal"
 )
 
-// Options are what the archive's services need of their node.
+// Options hold the dependencies of Archiver, Seeder and Shipper.
 type Options struct {
 	Archive ArchiveOptions
 	Node    string
 	Cluster string
 	Group   string
 	FS      vfs.FS
-	Dir     string // of the node
-	Reserve int64  // bytes of the disk that stay free
+	Dir     string // data directory
+	Reserve int64  // bytes of disk space to keep free
 
 	// HistoryID returns the id of this node's history, "" while it is not known.
 	HistoryID func() string
@@ -39,24 +39,24 @@ type Options struct {
 	Logger     *slog.Logger
 }
 
-// Committed is how far the log is committed.
+// CommitTracker tracks the committed LSN.
 type Committed interface {
 	LSN() wal.LSN
-	// Learned is told what of the log is committed by somebody else's word.
+	// Learned advances the committed LSN to a value learned from another source.
 	Learned(wal.LSN)
 }
 
-// Group is the group on this node.
+// Group is the part of the local group that this package uses.
 type Group interface {
 	Active() bool
 	OtherHolder() string
 	Role() failover.Role
-	// Held reports whether a person keeps the state where it is.
+	// Held reports whether an operator has put this node on hold.
 	Held() bool
-	// Install has a received snapshot replace log and state.
+	// Install replaces the log and the state with a received snapshot.
 	Install(m snapshot.Manifest, dir string, known wal.LSN) error
 	SetVoter(bool) error
-	// StreamEnded looks at why following ended.
+	// StreamEnded handles the error that ended a log stream.
 	StreamEnded(error)
 	// RestartStream ends the log stream from the active and opens a new one.
 	RestartStream()

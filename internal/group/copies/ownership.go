@@ -42,8 +42,8 @@ func (a *Archiver) mayPrecedeLog(all []wal.Position) bool {
 		slices.ContainsFunc(all, func(p wal.Position) bool { return p.LSN < start.LSN })
 }
 
-// claim comes before each write. It labels an archive that inspect has found to be this history's,
-// and fails if another history has taken the archive since.
+// claim must be called before each write. It labels an archive that inspect has attributed to this
+// history, and fails if another history has claimed the archive since.
 func (a *Archiver) claim(ctx context.Context, ar *archive.Archive) error {
 	id := a.o.HistoryID()
 	if id != "" && a.owned.Load() {
@@ -61,8 +61,8 @@ func adviseWriter(err error) error {
 	return err
 }
 
-// positions returns where the chunks end and the backups lie. It leaves out the empty position,
-// which all histories share.
+// positions returns the end positions of the chunks and the positions of the backups. It omits the
+// empty position, which all histories share.
 func positions(chunks []archive.Chunk, backups []archive.Backup) (all []wal.Position) {
 	for _, c := range slices.Backward(chunks) { // the newest is the most likely to be in a log
 		all = append(all, c.End)

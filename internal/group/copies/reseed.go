@@ -18,14 +18,18 @@ import (
 	"repld/wal"
 )
 
-// A standby that has a log is given another state from the archive without touching the log: a backup, and archived frames until the log reaches back to it; the log itself does the rest. So the
-// node goes on acking and voting all the time (R1, R11), and serves its old state until the new one is whole.
+// A standby that has a log is reseeded from the archive without changing the log. The new state is
+// built from a backup and from archived frames up to the start of the local log, which supplies the
+// rest. The node therefore keeps acknowledging and voting (R1, R11), and serves its old state until
+// the new one is complete.
 //
-//	incoming.backup/     files of the backup as they come
-//	state.back.archive/  all of them; archived frames are applied here
-//	state.back/          complete, at a position of this node's log: put in the state's place, by the next start if a crash comes between (ring.go)
+//	incoming.backup/     backup files being downloaded
+//	state.back.archive/  the complete backup; archived frames are applied here
+//	state.back/          the finished state, at a position in the local log; it replaces the
+//	                     state, at the next start if the node crashes first (store/ring.go)
 
-// Reseed gives this standby another state, from the archive if that is asked for and possible, else from the active.
+// Reseed replaces this standby's state. It uses the archive if that is requested and possible, and
+// otherwise the active.
 func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(admin.Event)) (admin.ReseedResult, error) {
 	refused := func(format string, args ...any) (admin.ReseedResult, error) {
 		return admin.ReseedResult{Node: s.o.Node}, &admin.Error{Code: admin.CodeRefused, Message: "nothing was changed: " + fmt.Sprintf(format, args...)}
@@ -77,13 +81,14 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 	return out, err
 }
 
-// awaitApplied waits until the state is where the log was, or the delay lets it be, when it was replaced.
+// awaitApplied waits until the new state reaches the LSN that was committed when it was installed.
+// It does not wait on a lagged standby.
 func (s *Seeder) awaitApplied(ctx context.Context, emit func(admin.Event)) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceLimit, fmt.Errorf("log replay did not finish within %s", store.ReplaceLimit))
 	defer cancel()
 	end := s.o.Committed.LSN()
 	if s.o.ApplyDelay > 0 {
-		return nil // what is older than the delay is applied at once, and nobody waits for the rest
+		return nil // records older than the delay are applied at once; do not wait for the rest
 	}
 	said := time.Now()
 	for s.o.Store.State.Applied().LSN < end {
@@ -100,7 +105,8 @@ func (s *Seeder) awaitApplied(ctx context.Context, emit func(admin.Event)) error
 	return nil
 }
 
-// stateFromArchive replaces the state by one that is made from the newest backup that fits this node's log. With an error that is not ErrRewind nothing was changed.
+// stateFromArchive replaces the state with one built from the newest backup that matches this
+// node's log. After any error other than store.ErrRewind, nothing has changed.
 func (s *Seeder) stateFromArchive(ctx context.Context, emit func(admin.Event)) (archive.Backup, wal.Position, error) {
 	ctx, alive, stop := stalls(ctx)
 	defer stop()
@@ -108,7 +114,7 @@ func (s *Seeder) stateFromArchive(ctx context.Context, emit func(admin.Event)) (
 	if err != nil {
 		return archive.Backup{}, wal.Position{}, err
 	}
-	s.hold(max(s.o.Store.Log.Start().LSN, 1)) // the log goes on from there
+	s.hold(max(s.o.Store.Log.Start().LSN, 1)) // the new state continues from the start of the log
 	defer s.hold(0)
 	ar, err := s.o.openArchive(ctx)
 	if err != nil {
@@ -136,7 +142,8 @@ func (s *Seeder) stateFromArchive(ctx context.Context, emit func(admin.Event)) (
 	return archive.Backup{}, wal.Position{}, fmt.Errorf("%w: %w", errNoSeed, errors.Join(why...))
 }
 
-// reseedLimit is the LSN beyond which a new state must not be: what is committed (R7), and on a lagged standby what is applied, so that it does not get ahead of its delay.
+// reseedLimit returns the highest LSN that a new state may have. That is the committed LSN (R7) or,
+// on a lagged standby, the applied LSN, so that the delay is preserved.
 func (s *Seeder) reseedLimit() (wal.LSN, error) {
 	switch {
 	case s.o.ApplyDelay == 0:
@@ -147,14 +154,15 @@ func (s *Seeder) reseedLimit() (wal.LSN, error) {
 	return s.o.Store.State.Applied().LSN, nil
 }
 
-// hold keeps the log from lsn on, 0: not any more.
+// retainLog prevents trimming of the log from lsn on. Zero ends the retention.
 func (s *Seeder) hold(lsn wal.LSN) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.held = lsn
 }
 
-// stateFrom makes a state from one backup and puts it in the place of the present one. It returns where the new state begins.
+// stateFromBackup builds a state from one backup and replaces the current state with it. It returns
+// the position of the new state.
 func (s *Seeder) stateFrom(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, limit wal.LSN, alive func(), emit func(admin.Event)) (at wal.Position, err error) {
 	path, err := s.reseedPath(b, chunks, limit)
 	if err != nil {
@@ -187,7 +195,7 @@ func (s *Seeder) stateFrom(ctx context.Context, ar *archive.Archive, b archive.B
 	}
 	before := s.o.Store.State.Applied()
 	err = s.o.Store.PutBack(part, func() error {
-		switch { // a cut lowers the committed LSN before it waits for those who are here: so what is above the cut is seen here, or by the cut
+		switch { // A truncation lowers the committed LSN before it waits for this section, so either this check or the truncation notices a state beyond the new end of the log.
 		case !s.o.Store.Ours(at) || at.LSN > s.o.Committed.LSN():
 			return fmt.Errorf("the restored state at %s is not in this node's log, which starts after LSN %d and ends at %s", at, s.o.Store.Log.Start().LSN, s.o.Store.Log.End())
 		case s.o.Host.Role() != failover.RoleStandby || s.o.Host.Held():
@@ -198,7 +206,7 @@ func (s *Seeder) stateFrom(ctx context.Context, ar *archive.Archive, b archive.B
 	if err != nil {
 		return at, err
 	}
-	s.o.Store.Ring.Forget(0) // whoever replaces a state does not trust it, nor what was made from it
+	s.o.Store.Ring.Forget(0) // checkpoints of an untrusted state are not trusted either
 	s.o.Alarms.Clear(store.AlarmState)
 	s.Installed(admin.SeedStatus{From: SeedArchive, Snapshot: b.ID, Position: at, At: time.Now()})
 	s.o.Logger.Info("state replaced by one from the archive", "backup", b.ID, "position", at.String(), "before", before.String())
@@ -207,7 +215,8 @@ func (s *Seeder) stateFrom(ctx context.Context, ar *archive.Archive, b archive.B
 	return at, nil
 }
 
-// reseedPath is the archived log that leads from a backup to where this node's log begins; none if that reaches back to the backup.
+// reseedPath returns the archived log between a backup and the start of this node's log. The path
+// is empty if the log reaches back to the backup.
 func (s *Seeder) reseedPath(b archive.Backup, chunks []archive.Chunk, limit wal.LSN) ([]archive.Step, error) {
 	start := s.o.Store.Log.Start()
 	switch {
@@ -229,13 +238,15 @@ func (s *Seeder) reseedPath(b archive.Backup, chunks []archive.Chunk, limit wal.
 	return path, nil
 }
 
-// Bounds of the roll forward: frames of one commit, and how long the disk may stand still, for which nobody waits as for an answer.
+// Limits of the roll-forward: the frames per commit, and how long the disk may stall. The stall
+// limit is generous because no client is waiting.
 const (
 	batchFrames = 1024
 	rollStall   = 2 * time.Minute
 )
 
-// rollForward applies archived frames to the state in dir until the log of this node goes on from it.
+// rollForward applies archived frames to the state in dir until it reaches the start of this node's
+// log.
 func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive.Backup, path []archive.Step, dir string, alive func()) (at wal.Position, err error) {
 	if at, err = kv.ReadPosition(s.o.FS, dir); err != nil || at != b.Position {
 		return at, errors.Join(fmt.Errorf("%w: the files hold %s, not %s", archive.ErrDamaged, at, b.Position), err)
@@ -264,7 +275,7 @@ func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive
 	return at, errors.Join(err, st.Close())
 }
 
-// roomFor refuses what would fill the disk.
+// checkDiskSpace returns an error if a second state of the given size would fill the disk.
 func (s *Seeder) roomFor(bytes int64) error {
 	u, err := s.o.FS.GetDiskUsage(s.o.Dir)
 	if errors.Is(err, vfs.ErrUnsupported) {

@@ -33,7 +33,8 @@ const (
 
 var errHeld = errors.New("the node was put on hold during the transfer")
 
-// SnapshotReason says why this node needs a snapshot although its log is intact, "" if it does not.
+// SnapshotReason returns why this node needs a snapshot although its log is intact, or "" if it
+// needs none.
 func (s *Seeder) SnapshotReason() string {
 	if r := s.pending(); r != nil && !s.o.Host.Held() {
 		return "reseed: " + r.reason

@@ -18,55 +18,66 @@ import (
 	"repld/wal"
 )
 
-// Seeder fills a blank standby from the archive of its own cluster: the newest backup becomes its state, the archived log behind that its log. The active is spared the reading and the sending.
+// Seeder initializes a blank standby from its own cluster's archive. The newest backup becomes its
+// state, and the archived log after the backup becomes its log. This saves the active from reading
+// and sending the data.
 //
-// It runs in the place of a log stream, before the first one (Before): what ends a stream ends it, a newer epoch, a promotion of this node, a stop; and who waits for a stream to
-// end waits for it (R3). What it brings is worth what a stale standby has, and no more: the node does not count (R11) until the ordinary handshake with the active has found the place, by LSN and
-// chain hash, where both histories agree, has cut or replaced what the active does not have (R9, R15), and it has what the active had then. Nothing that was archived is taken for committed here: the
-// active says what is.
+// Seeding runs before the first log stream (BeforeStream) and is treated like one: a newer epoch, a
+// promotion of this node or a shutdown cancels it, and callers that wait for a stream to end also
+// wait for it (R3).
 //
-// Whatever the archive lacks is the active's to send, the whole state if need be. That is said, and is no reason to wait.
+// The result is trusted no more than a stale standby. The node becomes a data voter (R11) only
+// after the normal handshake with the active has found the common position by LSN and chain hash,
+// records that the active lacks have been truncated or replaced (R9, R15), and the node has caught
+// up. Archived records are not assumed to be committed; the active decides that.
+//
+// The active sends whatever the archive lacks, if necessary the whole state. The Seeder reports
+// this but does not wait for the archive.
 type Seeder struct {
 	o Options
 
 	mu struct {
 		sync.Mutex
-		over      bool // nothing is left to do
+		over      bool // seeding has finished
 		last      *admin.SeedStatus
-		candidate wal.Epoch // in which somebody was seen to be a candidate
-		since     time.Time // when
-		held      wal.LSN   // the log is kept from here while a state is made from the archive (reseed.go), 0 = not
+		candidate wal.Epoch // epoch in which the source was seen as a candidate
+		since     time.Time // when that was first seen
+		held      wal.LSN   // first LSN to retain during a reseed (reseed.go); 0 = none
 	}
-	one     sync.Mutex                      // one reseed at a time
+	one     sync.Mutex                      // held during a reseed
 	request atomic.Pointer[snapshotRequest] // of a reseed from the active; see pending
 }
 
 func NewSeeder(o Options) *Seeder { return &Seeder{o: o} }
 
-// batchBytes is how much archived log is on its way at a time.
+// batchBytes is the amount of archived log that is processed in one batch.
 const batchBytes = 4 << 20
 
 const (
 	SeedArchive = "archive" // ArchiveOptions.Seed, SeedStatus.From
-	// seedNote is a file: the state came from the archive, and the archived log is still to be fetched.
+	// seedMarker is a file that exists while the state has been seeded from the archive but the
+	// archived log has not been fetched yet.
 	seedNote = "seed.archive"
 
-	// seedTries bounds the attempts at what may pass, a network say; files that are here are not fetched again.
+	// seedAttempts limits the attempts after transient errors, such as network failures. Complete
+	// files are not downloaded again.
 	seedTries = 3
 	seedAgain = 500 * time.Millisecond
-	// seedStall is how long the archive may give nothing (R12).
+	// seedStallTimeout is how long the archive may deliver no data (R12).
 	seedStall = time.Minute
 )
 
 var (
-	// errSeedLater: nobody serves the log now, so that it is not known what is wanted.
+	// errSeedLater means that no node is serving the log, so the history to seed is not known yet.
 	errSeedLater = fmt.Errorf("seeding from the archive waits for the active: %w", replicate.ErrNotConnected)
-	// errSeedNotNow: a candidate serves its log, whose epoch begins only once it is acked. It may need this node for that, with whatever it can send.
+	// errSeedSkipped means that the source is a candidate. Its epoch starts only after an ack, for
+	// which it may need this node, so this node replicates from it directly.
 	errSeedNotNow = errors.New("seeding from the archive was skipped to replicate from a candidate")
 	errSeedStall  = fmt.Errorf("no data received from the archive for %s", seedStall)
 )
 
-// Before is what goes before a log stream: it returns nil when the stream may begin.
+// BeforeStream runs before each log stream and seeds the node if necessary. It returns nil if the
+// stream may start.
 func (s *Seeder) Before(ctx context.Context, active string) error {
 	if !s.wanted() {
 		return nil
@@ -76,16 +87,16 @@ func (s *Seeder) Before(ctx context.Context, active string) error {
 	case errors.Is(err, errSeedNotNow):
 		return nil
 	case ctx.Err() != nil:
-		return context.Cause(ctx) // the next stream, or the next life, goes on with it
+		return context.Cause(ctx) // seeding resumes with the next stream or after a restart
 	case errors.Is(err, errSeedLater):
 		return err
 	}
-	s.o.Host.StreamEnded(err) // it may be the disk's
+	s.o.Host.StreamEnded(err) // it may be a disk error
 	s.end(err)
 	return nil
 }
 
-// wanted reports whether the archive is to be asked before the active is.
+// shouldSeed reports whether to seed from the archive before replicating from the active.
 func (s *Seeder) wanted() bool {
 	s.mu.Lock()
 	over := s.mu.over
@@ -93,7 +104,7 @@ func (s *Seeder) wanted() bool {
 	return !over && s.o.Archive.Seed == SeedArchive && s.o.Archive.On() && (s.o.Store.Blank() || durable.Exists(s.o.FS, s.o.Store.Path(seedNote)))
 }
 
-// try seeds, again if what went wrong may pass.
+// seedWithRetry seeds the node and retries after transient errors.
 func (s *Seeder) try(ctx context.Context, active string) (err error) {
 	for attempt := 1; ; attempt++ {
 		if err = s.seed(ctx, active); err == nil || ctx.Err() != nil || attempt == seedTries {
@@ -112,7 +123,7 @@ func (s *Seeder) try(ctx context.Context, active string) (err error) {
 	}
 }
 
-// end notes how it came out: nothing is left to do for the archive.
+// finish records the result and marks seeding from the archive as done.
 func (s *Seeder) end(err error) {
 	if rmErr := s.o.FS.RemoveAll(s.o.Store.Path(seedNote)); rmErr != nil {
 		s.o.Logger.Warn("failed to remove the seed marker file", "error", rmErr)
@@ -143,7 +154,7 @@ func (s *Seeder) end(err error) {
 	s.mu.last = &done
 }
 
-// Installed notes where a state has come from.
+// Installed records the source of a newly installed state.
 func (s *Seeder) Installed(st admin.SeedStatus) {
 	defer s.completeRequest()
 	s.mu.Lock()
@@ -155,7 +166,7 @@ func (s *Seeder) Installed(st admin.SeedStatus) {
 	s.mu.last = &st
 }
 
-// note changes what status says of the work that goes on.
+// updateStatus applies change to the seeding status.
 func (s *Seeder) note(change func(*admin.SeedStatus)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,7 +178,7 @@ func (s *Seeder) note(change func(*admin.SeedStatus)) {
 	s.mu.last = &next
 }
 
-// Status is what a person sees of it.
+// Status adds the seeding status to out.
 func (s *Seeder) Status(out *admin.NodeStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -181,7 +192,7 @@ func (s *Seeder) Status(out *admin.NodeStatus) {
 	}
 }
 
-// Needs is the first LSN of the log that a state which is being made will go on from.
+// Needs returns the first LSN that the log must retain for a state that is being built.
 func (s *Seeder) Needs() (wal.LSN, bool) {
 	if r := s.pending(); r != nil {
 		return r.keepFrom, true
@@ -191,10 +202,11 @@ func (s *Seeder) Needs() (wal.LSN, bool) {
 	return s.mu.held, s.mu.held > 0
 }
 
-// errNoSeed: no backup can be used.
+// errNoSeed means that no backup is usable.
 var errNoSeed = errors.New("no backup can be used")
 
-// seed makes the newest usable backup the state of this blank node, and appends the archived log. It may be called again after it was broken off anywhere.
+// seed installs the newest usable backup on this blank node and appends the archived log. It can be
+// called again after an interruption at any point.
 func (s *Seeder) seed(ctx context.Context, active string) error {
 	epoch := s.o.Fence.Epoch()
 	st := s.o.Peers.Status(ctx, active)
@@ -219,7 +231,9 @@ func (s *Seeder) seed(ctx context.Context, active string) error {
 	return cause(ctx, s.follow(ctx, ar, epoch, alive))
 }
 
-// later says whether a candidate is waited for or served: for a second it may become active without this node's help. In the first epoch of all there is nothing that would be worth the wait.
+// waitOrSkip decides whether to wait for a candidate or replicate from it. The candidate gets
+// CandidateWait to become active without this node. In the first epoch there is no data worth
+// waiting for.
 func (s *Seeder) later(epoch wal.Epoch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -232,7 +246,8 @@ func (s *Seeder) later(epoch wal.Epoch) error {
 	return errSeedNotNow
 }
 
-// stalls returns a context that ends when alive was not called for seedStall.
+// withStallTimeout returns a context that is canceled when alive has not been called for
+// seedStallTimeout.
 func stalls(ctx context.Context) (_ context.Context, alive, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	t := time.AfterFunc(seedStall, func() { cancel(errSeedStall) })
@@ -242,7 +257,7 @@ func stalls(ctx context.Context) (_ context.Context, alive, stop func()) {
 	}
 }
 
-// cause names the stall behind an error.
+// stallCause returns errSeedStall if a stall caused err, and otherwise err.
 func cause(ctx context.Context, err error) error {
 	if err != nil && errors.Is(context.Cause(ctx), errSeedStall) {
 		return errSeedStall
@@ -279,7 +294,8 @@ func (s *Seeder) install(ctx context.Context, ar *archive.Archive, epoch wal.Epo
 	return fmt.Errorf("%w: %w", errNoSeed, errors.Join(why...))
 }
 
-// newestFirst orders backups by position. A lagged standby takes one that is older than its delay, if there is one: its state is behind for a reason.
+// newestFirst orders backups by descending position. For a lagged standby it returns only backups
+// older than the delay, if there are any, to preserve the delay.
 func (s *Seeder) newestFirst(all []archive.Backup) []archive.Backup {
 	all = slices.Clone(all)
 	slices.Reverse(all)
@@ -292,7 +308,8 @@ func (s *Seeder) newestFirst(all []archive.Backup) []archive.Backup {
 	return all
 }
 
-// usable says why a backup is of no use for a standby of that active: it is of another history, or the archived log does not reach to where the active's begins.
+// checkUsable returns an error if a standby of the given active cannot use a backup: it belongs to
+// another history, or the archived log does not reach the start of the active's log.
 func usable(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, active admin.NodeStatus) error {
 	if b.Position.Epoch > active.Epoch || b.Position.LSN > active.End.LSN {
 		return fmt.Errorf("backup %s is at %s, ahead of the active's log, which ends at %s in epoch %d", b.ID, b.Position, active.End, active.Epoch)
@@ -311,7 +328,7 @@ func usable(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks [
 	return nil
 }
 
-// take makes a backup the state of this node, whose log begins at the backup's position then.
+// installBackup makes a backup this node's state. The log then starts at the backup's position.
 func (s *Seeder) take(ctx context.Context, ar *archive.Archive, b archive.Backup, epoch wal.Epoch, alive func()) error {
 	s.o.Logger.Info("seeding from the archive", "backup", b.ID, "position", b.Position.String(), "bytes", b.Bytes())
 	s.note(func(x *admin.SeedStatus) { x.Snapshot, x.Bytes, x.Total = b.ID, 0, b.Bytes() })
@@ -322,7 +339,8 @@ func (s *Seeder) take(ctx context.Context, ar *archive.Archive, b archive.Backup
 	if err != nil {
 		return err
 	}
-	// Before the state has its final name: from then on a restart installs it (R11).
+	// This must happen before the state directory gets its final name, because a restart installs
+	// it from then on (R11).
 	if err := s.o.Host.SetVoter(false); err != nil {
 		return err
 	}
@@ -338,7 +356,7 @@ func (s *Seeder) take(ctx context.Context, ar *archive.Archive, b archive.Backup
 	return s.o.Host.Install(m, s.o.Store.Path("state.new"), 0)
 }
 
-// current returns an error when what goes on is not wanted any more.
+// checkCurrent returns an error if seeding was canceled or the epoch has changed.
 func (s *Seeder) current(ctx context.Context, epoch wal.Epoch) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -349,7 +367,7 @@ func (s *Seeder) current(ctx context.Context, epoch wal.Epoch) error {
 	return nil
 }
 
-// follow appends the archived log behind this node's.
+// appendArchivedLog appends the archived frames that follow this node's log.
 func (s *Seeder) follow(ctx context.Context, ar *archive.Archive, epoch wal.Epoch, alive func()) error {
 	chunks, err := ar.Chunks(ctx)
 	if err != nil {
@@ -371,5 +389,5 @@ func (s *Seeder) follow(ctx context.Context, ar *archive.Archive, epoch wal.Epoc
 		alive()
 		return batches.Add(f)
 	})
-	return errors.Join(err, batches.Flush()) // what was read before an error is sound
+	return errors.Join(err, batches.Flush()) // frames read before an error are valid
 }

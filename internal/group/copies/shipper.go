@@ -17,27 +17,32 @@ import (
 
 // ShipOptions make a node without peers a log-shipping standby: its log and state come from another cluster's archive, and from nowhere else.
 type ShipOptions struct {
-	URL     string // of the archive; empty: it is no such standby
+	URL     string // archive URL; empty disables log shipping
 	KeyFile string
-	Of      string        // cluster that the archive is of; another one than this node's (R11)
-	Every   time.Duration // between two looks; default 5 s
+	Of      string        // cluster that wrote the archive; must differ from this node's (R11)
+	Every   time.Duration // poll interval; default 5 s
 	Rate    int64         // bytes/s, 0 = unlimited
 	Store   archive.Store // instead of URL, for tests
 }
 
-// On reports whether this node is such a standby.
+// Enabled reports whether log shipping is configured.
 func (o ShipOptions) On() bool { return o.URL != "" || o.Store != nil }
 
-// shipEnded is a file: a person has promoted this node, so that its history is its own from there on.
+// shipEndedMarker is a file that records that an operator has promoted this node, which has had its
+// own history since.
 const shipEnded = "ship.ended"
 
 // AlarmShip is raised while the archive cannot be followed.
 const AlarmShip = "log-shipping"
 
-// Shipper follows an archive: it seeds a blank node from the newest backup and appends the archived log, again and again. The archive holds committed frames only, so what is appended is committed.
+// Shipper implements log shipping. It seeds a blank node from the newest backup and then keeps
+// appending the archived log. The archive holds only committed frames, so everything appended is
+// committed.
 //
-// It knows nobody of the cluster that the archive is of: it is no member of a sync set, has no vote, and is not counted in any promise (R1). For the same reason its promotion cannot fence that
-// cluster's active (R2): it becomes the active of a cluster with a name of its own, as a restored one does, and a person says that writes of after the archive's end may be missing.
+// The node has no contact with the source cluster. It is in no sync set, has no vote, and does not
+// count toward durability (R1). Its promotion therefore cannot fence the source's active (R2). Like
+// a restored node, it becomes the active of a cluster with its own name, and the operator must
+// accept that writes after the end of the archive may be lost.
 type Shipper struct {
 	o    Options
 	from ShipOptions
@@ -45,8 +50,8 @@ type Shipper struct {
 	mu struct {
 		sync.Mutex
 		cancel context.CancelFunc
-		done   chan struct{} // closed when run has ended; nil before it runs
-		newest wal.Position  // of the archive, at the last look
+		done   chan struct{} // closed when Run returns; nil before it starts
+		newest wal.Position  // end of the archive at the last poll
 		failed error
 		looked time.Time
 	}
@@ -54,12 +59,12 @@ type Shipper struct {
 
 func NewShipper(o Options, from ShipOptions) *Shipper { return &Shipper{o: o, from: from} }
 
-// Shipping reports whether this node lives from an archive and was not promoted yet.
+// Shipping reports whether this node is a log-shipping standby that has not been promoted.
 func (s *Shipper) Shipping() bool {
 	return s != nil && !durable.Exists(s.o.FS, s.o.Store.Path(shipEnded))
 }
 
-// Of is the cluster that the archive is of, and where that lies.
+// Source returns the name of the source cluster and the URL of its archive.
 func (s *Shipper) Of() (cluster, url string) { return s.from.Of, s.from.URL }
 
 // Run follows the archive until ctx ends or the node is promoted.
@@ -111,7 +116,7 @@ func (s *Shipper) note(err error) {
 	s.o.Alarms.Raise(AlarmShip, text)
 }
 
-// look appends what has come since the last time.
+// poll appends the frames that were archived since the last poll.
 func (s *Shipper) look(ctx context.Context) error {
 	ar, err := archive.Open(ctx, archive.Options{URL: s.from.URL, KeyFile: s.from.KeyFile, Cluster: s.from.Of, Group: s.o.Group, Rate: s.from.Rate, Store: s.from.Store})
 	if err != nil {
@@ -147,10 +152,11 @@ func (s *Shipper) look(ctx context.Context) error {
 		return err
 	}}
 	err = ar.Walk(ctx, path, from, batches.Add)
-	return errors.Join(err, batches.Flush()) // what was read before an error is sound
+	return errors.Join(err, batches.Flush()) // frames read before an error are valid
 }
 
-// seedFrom makes the newest backup of the newest history this node's state. Every file is checked by its hashes; a transfer that was broken off goes on where it was.
+// seedFrom installs the newest backup of the newest history as this node's state. It verifies the
+// hashes of every file and resumes an interrupted download.
 func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive) error {
 	all, why := ar.Backups(ctx)
 	id, err := ar.History(ctx, all...)
@@ -181,7 +187,7 @@ func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive) error {
 	return errors.Join(fmt.Errorf("%w: there is no backup of %s in its newest history", archive.ErrNotFound, s.from.Of), why)
 }
 
-// Status is what a person sees of it.
+// Status adds the log shipping status to out.
 func (s *Shipper) Status(out *admin.NodeStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -194,7 +200,7 @@ func (s *Shipper) Status(out *admin.NodeStatus) {
 	}
 }
 
-// End stops following the archive, for ever: from here on the log may go on with records of this node's own.
+// End stops log shipping permanently, so that this node can append its own records to the log.
 func (s *Shipper) End(ctx context.Context, epoch wal.Epoch) (err error) {
 	defer func() {
 		if err != nil {
@@ -215,7 +221,7 @@ func (s *Shipper) End(ctx context.Context, epoch wal.Epoch) (err error) {
 		}
 	}
 	epoch = max(epoch, s.o.Store.Log.End().Epoch)
-	if s.o.Fence.Epoch() < epoch { // the new cluster's epochs are above all that the archive has
+	if s.o.Fence.Epoch() < epoch { // the new cluster's epochs must be above those in the archive
 		if err := s.o.Fence.Grant(epoch, s.o.Node, wal.SyncSet{Version: 1}); err != nil {
 			return err
 		}

@@ -12,7 +12,8 @@ import (
 	"repld/internal/operate/events"
 )
 
-// A promotion that does not wait until the archive is followed no more says what is to be done.
+// A promotion that is canceled before log shipping has stopped raises an alarm that explains what
+// to do.
 func TestEndTooLate(t *testing.T) {
 	journal, err := events.Open(events.Options{FS: vfs.NewMem(), Dir: "events", Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

@@ -1,9 +1,15 @@
-// Package drill promotes a fork of a standby in a sandbox, and measures how long that takes and what would be missing:
+// Package drill runs failover drills. A drill promotes a copy (fork) of a standby in a sandbox, and
+// measures the recovery time and the data that would be lost.
 //
-//	checkpoint of the state ──links──> DATA/drill/groups/GROUP/state     tables are hard links and never written; everything else is copied
-//	log behind it ──────────copied──> DATA/drill/groups/GROUP/wal
-//	                                  a node of its own on that: cluster "drill-…", no peers, no listener but one unix socket for the probe, its own epoch file and token
+//	state checkpoint ──linked──> DATA/drill/groups/GROUP/state
+//	log after it     ──copied──> DATA/drill/groups/GROUP/wal
 //
-// The fork's epochs mean nothing to anybody else: no node of another cluster name is talked to (R11), and nothing of the fork can be reached from outside. The live state is read and linked, never
-// opened. What a crash leaves is removed at the next start, before anything is opened, and before the next drill.
+// Tables are hard links and are never written; all other files are copied. A separate node runs on
+// these files, with the cluster name "drill-…", its own epoch file and token, no peers, and no
+// listener except a Unix socket for the probe.
+//
+// The fork's epochs cannot affect other nodes: nodes with different cluster names do not
+// communicate (R11), and the fork is unreachable from outside. The live state is read and linked
+// but never opened. Files left by a crash are removed at the next start, before anything is opened,
+// and before the next drill.
 package drill

@@ -34,57 +34,58 @@ const (
 	drillBatch = 4 << 20
 )
 
-// Options are what a drill needs of its node.
+// Options configure a Runner.
 type Options struct {
 	Node, Cluster, Group string
-	Others               int // nodes that the cluster has besides
+	Others               int // number of other nodes in the cluster
 	FS                   vfs.FS
-	Dir                  string // of the node
-	Reserve              int64  // bytes of the disk that stay free
+	Dir                  string // data directory
+	Reserve              int64  // bytes of disk space to keep free
 
-	Every    time.Duration // between two drills of the node's own accord; 0: none
-	Command  []string      // after the fork answered SET and GET; empty: none
+	Every    time.Duration // interval of scheduled drills; 0: none
+	Command  []string      // runs after the fork has answered SET and GET; may be empty
 	Timeout  time.Duration // of Command
 	RTO, RPO time.Duration // objectives, as in the configuration
-	Detect   time.Duration // that passes in earnest before anybody acts
+	Detect   time.Duration // failure detection time of a real failover
 
 	Store  *store.Store
-	Log    wal.Options // sizes
+	Log    wal.Options // only the sizes are used
 	Peers  *peers.Others
 	Host   Group
-	Open   func(Sandbox) (Fork, error) // opens a node of its own on the sandbox
+	Open   func(Sandbox) (Fork, error) // opens a separate node in the sandbox
 	Stage  func(string)                // for tests; may be nil
 	Alarms *alarms.Board
 	Events *events.Log
 	Logger *slog.Logger
 }
 
-// Group is the group on this node.
+// Group is the part of the local group that a drill uses.
 type Group interface {
 	Active() bool
 	OtherHolder() string
-	// Stuck says why nobody would take over from the holder by itself, "" if somebody would.
+	// FailoverBlocker returns why no node would take over from holder automatically, or "" if one
+	// would.
 	Stuck(ctx context.Context, holder string) string
 }
 
-// Sandbox is where a fork lives.
+// Sandbox is the isolated environment in which a fork runs.
 type Sandbox struct {
-	Cluster string // its name: no other cluster has it
+	Cluster string // cluster name, used by no other cluster
 	Dir     string
 	FS      vfs.FS
 	Logger  *slog.Logger
 }
 
-// Fork is a node on a sandbox.
+// Fork is a node that runs in a sandbox.
 type Fork interface {
 	Run(ctx context.Context) error
 	Ready() <-chan struct{}
 	ServeClients(l net.Listener, auth bool) error
-	// Served is the epoch that it serves in, how many keys it has, and how long its log took to replay.
+	// Served returns the fork's epoch, its number of keys, and the time that its log replay took.
 	Served() (epoch wal.Epoch, keys int64, replay time.Duration)
 }
 
-// Driller makes the drills of a node.
+// Runner runs the drills of a node.
 type Driller struct {
 	o       Options
 	running sync.Mutex
@@ -93,7 +94,7 @@ type Driller struct {
 
 func New(o Options) *Driller { return &Driller{o: o} }
 
-// Last is how the last drill came out, nil if there was none.
+// Last returns the result of the last drill, or nil if there was none.
 func (g *Driller) Last() *admin.DrillResult { return g.last.Load() }
 
 type drill struct {
@@ -102,10 +103,11 @@ type drill struct {
 	dir string
 	out admin.DrillResult
 
-	stuck string // why the fork would serve, and nobody would in earnest
+	stuck string // why a real failover would not happen even if the fork serves
 }
 
-// Clean removes what a drill left. The directory is this node's alone: nothing else is ever put there.
+// Clean removes the files left by a drill. The directory belongs to this node and is used for
+// nothing else.
 func Clean(fs vfs.FS, dir string) error {
 	path := fs.PathJoin(dir, datadir.Drill)
 	if !durable.Exists(fs, path) {
@@ -117,10 +119,11 @@ func Clean(fs vfs.FS, dir string) error {
 	return durable.SyncDir(fs, dir)
 }
 
-// errDrilling refuses a second drill.
+// errDrillRunning rejects a concurrent drill.
 var errDrilling = &admin.Error{Code: admin.CodeRefused, Message: "a drill is already running on this node"}
 
-// Drill runs one drill on this node. An error is a drill that could not be carried through; objectives that are missed are in the result.
+// Drill runs one drill on this node. It returns an error if the drill could not be completed.
+// Missed objectives are reported in the result.
 func (g *Driller) Drill(ctx context.Context, scheduled bool, emit func(string)) (admin.DrillResult, error) {
 	if g.o.Host.Active() && g.o.Others > 0 {
 		return admin.DrillResult{}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is the active; run the drill on a standby", g.o.Node)}
@@ -166,14 +169,16 @@ func (d *drill) run(ctx context.Context, emit func(string)) error {
 	return d.serve(ctx, emit)
 }
 
-// stage is a place where tests look.
+// stage calls the test hook, if there is one.
 func (d *drill) stage(name string) {
 	if at := d.o.Stage; at != nil {
 		at(name)
 	}
 }
 
-// exposure notes what this node would lose if the active were gone now: committed there, not durable here. Nobody is asked in a real promotion either, if this node is all that is left.
+// measureLoss records what this node would lose if the active failed now: the records that are
+// committed there but not durable here. Other standbys are ignored, as in a real promotion of the
+// only surviving node.
 func (d *drill) exposure(ctx context.Context) {
 	holder := d.o.Host.OtherHolder()
 	if holder == "" {
@@ -191,7 +196,7 @@ func (d *drill) exposure(ctx context.Context) {
 	}
 }
 
-// fork makes the sandbox's files.
+// fork creates the sandbox's files.
 func (d *drill) fork(ctx context.Context) (at, end wal.Position, err error) {
 	if usage, err := d.o.FS.GetDiskUsage(d.o.Dir); err == nil && usage.AvailBytes < uint64(2*d.o.Store.Log.Bytes()+d.o.Reserve) {
 		return at, end, fmt.Errorf("not enough disk space for a copy of the log: %d bytes free", usage.AvailBytes)
@@ -227,13 +232,14 @@ func (d *drill) fork(ctx context.Context) (at, end wal.Position, err error) {
 	return at, end, errors.Join(err, fence.Close())
 }
 
-// cluster is the fork's name: no other cluster may have it, for a dash is followed by nothing that a person would choose.
+// cluster returns the fork's cluster name. No other cluster may have this name, so it has a form
+// that an operator would not choose.
 func (d *drill) cluster() string {
 	name := "drill-of-" + d.o.Cluster
 	return name[:min(len(name), 32)]
 }
 
-// forkState links the tables of a checkpoint, and copies what Pebble may write to.
+// forkState hard-links the tables of a checkpoint and copies the files that Pebble may modify.
 func (d *drill) forkState(ctx context.Context, to string) (wal.Position, error) {
 	snap, err := d.o.Store.Snapshot(ctx)
 	if err != nil {
@@ -255,7 +261,7 @@ func (d *drill) forkState(ctx context.Context, to string) (wal.Position, error) 
 	return snap.Manifest().Position, nil
 }
 
-// forkLog writes the log behind the state, durable frames only, as a log of the fork's own.
+// forkLog copies the durable frames after the state's position into a new log for the fork.
 func (d *drill) forkLog(ctx context.Context, to string, id datadir.Identity, at wal.Position) (wal.Position, error) {
 	if err := durable.MakeDir(d.fs, to); err != nil {
 		return at, err
@@ -310,7 +316,7 @@ func (d *drill) serve(ctx context.Context, emit func(string)) (err error) {
 	}
 	d.out.OpenSeconds = time.Since(opened).Seconds()
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var why error // of its end
+	var why error // result of Run
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -347,7 +353,7 @@ func (d *drill) serve(ctx context.Context, emit func(string)) (err error) {
 	return d.command(ctx, socket)
 }
 
-// judge holds the figures against the objectives.
+// checkObjectives compares the measurements with the objectives.
 func (d *drill) judge() {
 	o, out := d.o, &d.out
 	out.DetectSeconds = o.Detect.Seconds()

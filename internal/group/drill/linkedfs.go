@@ -10,7 +10,7 @@ import (
 	"repld/internal/base/durable"
 )
 
-// linkedFS keeps everybody from writing into a table, which may be a link to one of the live state.
+// linkedFS prevents writes to existing tables, which may be hard links to tables of the live state.
 type linkedFS struct{ vfs.FS }
 
 var errLinked = errors.New("a drill's tables are hard links to live tables and must not be written")
@@ -31,7 +31,8 @@ func (f linkedFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.
 	return f.FS.ReuseForWrite(old, name, c)
 }
 
-// Create implements vfs.FS. A table that is there is unlinked first: making one anew must not cut the live one.
+// Create implements vfs.FS. It unlinks an existing table first, so that the live table is not
+// truncated.
 func (f linkedFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.HasSuffix(name, ".sst") && durable.Exists(f.FS, name) {
 		if err := f.FS.Remove(name); err != nil {

@@ -8,7 +8,7 @@ import (
 	"repld/internal/base/durable"
 )
 
-// Nobody writes into a table of a fork.
+// The tables of a fork cannot be written.
 func TestLinkedFS(t *testing.T) {
 	mem := vfs.NewMem()
 	f, err := mem.Create("live.sst", vfs.WriteCategoryUnspecified)

@@ -19,7 +19,7 @@ import (
 
 const probeKey = "repld:drill"
 
-// listen serves the fork's clients on a socket of its own, in a folder that nobody else may enter.
+// listen serves the fork's clients on a Unix socket in a private directory.
 func (d *drill) listen(n Fork) (path string, closed func() error, err error) {
 	dir, err := os.MkdirTemp("", "repld-drill-")
 	if err != nil {
@@ -42,10 +42,11 @@ func (d *drill) listen(n Fork) (path string, closed func() error, err error) {
 	}, nil
 }
 
-// probe writes and reads a key as a client does, until that works: then the fork serves.
+// probe writes and reads a key like a client, retrying until the fork serves.
 func (d *drill) probe(ctx context.Context, socket string, ended <-chan struct{}) error {
 	value := fmt.Sprint(d.out.At.UnixNano())
-	// Each question has a connection of its own, because nothing is written on one behind a refusal.
+	// Each command uses a new connection, because a connection accepts no writes after one was
+	// refused.
 	ask := func(line string) (string, error) {
 		c, err := net.Dial("unix", socket)
 		if err != nil {
@@ -90,14 +91,15 @@ func (d *drill) probe(ctx context.Context, socket string, ended <-chan struct{})
 	return nil
 }
 
-// successor notes whether anybody would take over by itself in earnest: a fork needs nobody's vote and no token.
+// checkFailover records whether a real automatic failover would happen. The fork cannot show that,
+// because it needs neither votes nor the token.
 func (d *drill) successor(ctx context.Context) {
 	if holder := d.o.Host.OtherHolder(); holder != "" {
 		d.stuck = d.o.Host.Stuck(ctx, holder)
 	}
 }
 
-// command runs the probe of the configuration.
+// command runs the configured drill command.
 func (d *drill) command(ctx context.Context, socket string) error {
 	o := d.o
 	if len(o.Command) == 0 {
@@ -112,7 +114,7 @@ func (d *drill) command(ctx context.Context, socket string) error {
 	return nil
 }
 
-// drilled remembers and tells how a drill came out.
+// recordResult stores the result of a drill, logs it, and updates the alarm.
 func (g *Driller) drilled(r admin.DrillResult) {
 	g.last.Store(&r)
 	if r.OK {
@@ -125,7 +127,7 @@ func (g *Driller) drilled(r admin.DrillResult) {
 		slog.Any("missed", r.Missed), slog.String("error", r.Error), slog.Bool("scheduled", r.Scheduled))
 }
 
-// Run drills now and then, while this node is a standby.
+// Run runs drills periodically while this node is a standby.
 func (g *Driller) Run(ctx context.Context) error {
 	every := g.o.Every
 	if every <= 0 {

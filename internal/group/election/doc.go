@@ -1,10 +1,12 @@
-// Package election is a node's part in finding failure and in choosing the next active: its voter sends and answers heartbeats, owns the failover.Detector that draws the conclusions, and keeps the
-// promises that it gave.
+// Package election implements a node's part in failure detection and in electing the next active. A
+// [Voter] sends and answers heartbeats, runs the failover.Detector that makes the decisions, and
+// honors the leases that it has granted.
 //
-//   - Lease: until when the active may answer by its voters' support (R14).
-//   - Members: who votes and on which terms, in a record that travels with heartbeats (R16).
-//   - Sightings: how far the logs of the others were seen (R11).
-//   - Maintenance: a person's word that nothing is to happen by itself.
+//   - [Lease] tracks how long the voters allow the active to serve (R14).
+//   - [Members] stores the voters and their settings in a record that heartbeats propagate (R16).
+//   - [PeerPositions] stores the highest log position seen for each peer (R11).
+//   - [Maintenance] stores whether an operator has suspended automatic role changes.
 //
-// Data nodes and witnesses have the same voter. What they do with its findings is theirs: Node and Candidate.
+// Data nodes and witnesses use the same Voter. They act on its decisions through their
+// implementations of [Node] and [Candidate].
 package election

@@ -8,17 +8,18 @@ import (
 	"repld/internal/group/heartbeat"
 )
 
-// dozer decides when a voter's group dozes. The voter's goroutine owns it.
+// quiescer decides when a voter's group quiesces. It is owned by the voter's goroutine.
 type dozer struct {
 	*Voter
 	detector *failover.Detector
-	behind   bool          // the detector has not been told of all the time of a doze
-	quiet    failover.Mono // since when nobody has rung
-	looked   failover.Mono // when the node was last looked at
-	was      condition     // then
+	behind   bool          // some quiesced time has not been reported to the detector
+	quiet    failover.Mono // time of the last wake-up
+	looked   failover.Mono // when checkStable last ran
+	was      condition     // state at that time
 }
 
-// condition is what a node says of itself that decides who could take over, and that may change without anybody ringing.
+// selfState holds the parts of a node's state that affect which node can take over and that can
+// change without waking the group.
 type condition struct {
 	voter, held, full bool
 	unfit, sick       string
@@ -26,27 +27,29 @@ type condition struct {
 	service           *failover.Service
 }
 
-// look reports whether the node is calm, and as it was.
+// checkStable reports whether the node may quiesce and is unchanged since the last check.
 func (z *dozer) look() bool {
 	s, was := z.o.Node.Self(), z.was
 	z.was = condition{s.Voter, s.Held, s.Full, s.Unfit, s.Sick, s.Members, s.Service}
 	return z.was == was && s.Members.Settled() && z.o.Candidate.Calm()
 }
 
-// dozingTick is how often the detector of a dozing group looks at its own node.
+// quiescedTick returns the detector's tick interval while the group is quiesced.
 func (v *Voter) dozingTick() time.Duration { return heartbeat.DozingBeat * v.o.Interval }
 
-// catchUp tells the detector how much time has passed in a doze. It comes before all else that the detector is told or asked.
+// catchUp reports the time spent quiesced to the detector. It must precede every other call to the
+// detector.
 func (z *dozer) catchUp(step func(failover.Observation)) {
 	if !z.behind {
 		return
 	}
 	z.behind = z.o.Bell.Dozing()
-	z.o.Candidate.Traffic() // discarded: it may be seconds old, and would count as heard now
+	z.o.Candidate.Traffic() // discard it: traffic that is seconds old would count as new
 	step(failover.Dozed{Now: z.o.Clock(), Vouched: z.agent.Vouched})
 }
 
-// settle has the group doze once it has been calm for long enough, here and at all peers, and wakes it when that is over.
+// update quiesces the group once this node and all peers have been idle for long enough, and wakes
+// it when that is no longer so.
 func (z *dozer) settle() {
 	bell := z.o.Bell
 	if bell == nil {
@@ -72,12 +75,14 @@ func (z *dozer) settle() {
 	}
 }
 
-// Vouched is when a peer's process was last known to answer while this group dozed.
+// LastAlive returns when a peer's process last responded while this group was quiesced.
 func (v *Voter) Vouched(peer string) time.Time {
 	return time.Now().Add(time.Duration(v.agent.Vouched(peer) - v.o.Clock()))
 }
 
-// Excused reports whether a lease that does not live is no sign of trouble: the group dozes, or just woke, and the processes of a majority answered less than a lease ago. Nothing is answered by that (R14).
+// LapseExpected reports whether an expired lease is harmless: the group is quiesced or has just
+// woken, and the processes of a majority responded within one lease duration. It must not be used
+// to serve clients (R14).
 func (v *Voter) Excused() bool {
 	if v.o.Bell == nil {
 		return false
@@ -92,7 +97,9 @@ func (v *Voter) Excused() bool {
 	return heard > 0 && 2*(heard+1) > len(peers)+1
 }
 
-// Renew reports whether a lease lives. One that is excused gets a beat out of turn first; if that is not answered the group wakes, and Renew waits until the excuse is over.
+// Renew reports whether the lease is valid. If it has lapsed only because of quiescing, Renew first
+// sends an extra heartbeat. If that gets no response, Renew wakes the group and waits for as long
+// as the lapse is still expected.
 func (v *Voter) Renew(l *Lease) bool {
 	if live := l.Live(); live || !v.Excused() {
 		return live
@@ -105,5 +112,6 @@ func (v *Voter) Renew(l *Lease) bool {
 	return l.Wait(context.Background(), v.o.Lease, v.Excused)
 }
 
-// LeaseMargin is what the active gives away of the lease for clocks that run at different speeds: a tenth.
+// LeaseMargin returns the part of the lease, one tenth, that the active leaves unused to allow for
+// clock drift.
 func LeaseMargin(lease time.Duration) failover.Mono { return failover.Mono(lease / 10) }

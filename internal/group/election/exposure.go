@@ -10,22 +10,22 @@ import (
 	"repld/wal"
 )
 
-// Exposure is what this standby knows of the active's records that it does not have.
+// KnownLag tracks how far this standby is known to be behind the active.
 type Exposure struct {
-	end atomic.Uint64 // LSN, highest that the active was heard to have
+	end atomic.Uint64 // highest LSN that the active reported
 
 	mu struct {
 		sync.Mutex
-		at       failover.Mono // when everything that the active had then was known to be here
-		awaited  wal.LSN       // what it had at since; at becomes since when that is here
+		at       failover.Mono // this node has every record that the active had at this time
+		awaited  wal.LSN       // awaited is the active's LSN at awaitsAt. When this node reaches it, at advances to awaitsAt.
 		awaitsAt failover.Mono
 	}
 }
 
-// Seen is the highest LSN that the active was heard to have, 0 if it was not heard.
+// Seen returns the highest LSN that the active reported, or 0 if no heartbeat has arrived.
 func (e *Exposure) Seen() wal.LSN { return wal.LSN(e.end.Load()) }
 
-// Heard notes that the active has records up to end, of which this node has those up to have.
+// Observe records that the active's log ends at end and this node's at have.
 func (e *Exposure) Heard(end, have wal.LSN, now failover.Mono) {
 	e.end.Store(uint64(end))
 	e.mu.Lock()
@@ -39,7 +39,8 @@ func (e *Exposure) Heard(end, have wal.LSN, now failover.Mono) {
 	}
 }
 
-// Beyond is how many records the active is known to have had beyond have, and how old the newest moment is at which nothing was missing here.
+// Missing returns the number of records after have that the active is known to have had, and the
+// time since this node was last caught up.
 func (e *Exposure) Beyond(have wal.LSN, now failover.Mono) (records uint64, age time.Duration) {
 	if end := wal.LSN(e.end.Load()); end > have {
 		records = uint64(end - have)
@@ -51,7 +52,7 @@ func (e *Exposure) Beyond(have wal.LSN, now failover.Mono) (records uint64, age 
 		at = max(at, e.mu.awaitsAt)
 	}
 	if at == 0 {
-		return records, math.MaxInt64 // it never was
+		return records, math.MaxInt64 // never caught up
 	}
 	return records, time.Duration(now - at)
 }

@@ -11,29 +11,30 @@ import (
 	"repld/wal"
 )
 
-// Lease is the active's lease for linearizable reads (R14). While it lives a read costs a look at the clock, no disk and no round trip.
+// Lease is the active's lease for linearizable reads (R14). While it is valid, a read needs only a
+// clock check, with no disk access or round trip.
 type Lease struct {
 	clock func() failover.Mono
-	terms func() LeaseTerms // as they are now
+	terms func() LeaseTerms // returns the current settings
 
-	span atomic.Pointer[span] // of lease
+	span atomic.Pointer[span] // copy of mu.lease.Span for lock-free reads
 
 	mu struct {
 		sync.Mutex
 		lease *failover.ReadLease
-		moved chan struct{} // closed and forgotten when the span changed; made by wait
+		moved chan struct{} // created by await; closed and cleared when the span changes
 	}
 }
 
-// LeaseTerms are what failover.ReadLease.Away and Terms are told.
+// LeaseSettings hold the arguments for the Voters, Away and Terms methods of failover.ReadLease.
 type LeaseTerms struct {
 	Majority bool
-	Voters   []string // all but this node; nil: as they were
+	Voters   []string // excludes this node; nil: unchanged
 	Away     []string
 	Sets     []wal.SyncSet
 }
 
-// span is failover.ReadLease.Span.
+// span is the validity period returned by failover.ReadLease.Span.
 type span struct{ from, until failover.Mono }
 
 func NewLease(o failover.LeaseOptions, clock func() failover.Mono, terms func() LeaseTerms) *Lease {
@@ -43,7 +44,7 @@ func NewLease(o failover.LeaseOptions, clock func() failover.Mono, terms func() 
 	return l
 }
 
-// change has f change the lease, on today's terms.
+// change applies the current settings to the lease, calls f, and publishes the new span.
 func (l *Lease) change(f func(lease *failover.ReadLease, now failover.Mono)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -62,22 +63,24 @@ func (l *Lease) change(f func(lease *failover.ReadLease, now failover.Mono)) {
 	}
 }
 
-// Fenced begins the epoch that answers granted to node: they know how long older actives may still read.
+// Fenced starts the epoch that answers granted to node. The answers report how long earlier actives
+// may still serve reads.
 func (l *Lease) Fenced(epoch wal.Epoch, node string, answers []failover.Answer) {
 	l.change(func(lease *failover.ReadLease, now failover.Mono) { lease.Fenced(epoch, node, answers, now) })
 }
 
-// Ask says who must know the terms of this active before it serves.
+// RequireFormerVoters sets the former voter sets that must learn this active's settings before it
+// serves.
 func (l *Lease) Ask(former []failover.Electorate) {
 	l.change(func(lease *failover.ReadLease, now failover.Mono) { lease.Ask(former, now) })
 }
 
-// Begin names the sync set of the epoch, before its first record.
+// Begin sets the sync set of the epoch. It is called before the epoch's first record.
 func (l *Lease) Begin(epoch wal.Epoch, sync wal.SyncSet) {
 	l.change(func(lease *failover.ReadLease, now failover.Mono) { lease.Begin(epoch, sync, now) })
 }
 
-// Acked takes a voter's ack of a heartbeat that was sent at sent.
+// Acked records a voter's ack of a heartbeat that was sent at sent.
 func (l *Lease) Acked(voter string, a heartbeat.Ack, sent failover.Mono) {
 	if !a.Supports {
 		return
@@ -86,24 +89,27 @@ func (l *Lease) Acked(voter string, a heartbeat.Ack, sent failover.Mono) {
 	l.change(func(lease *failover.ReadLease, now failover.Mono) { lease.Acked(voter, s, now) })
 }
 
-// Changed takes note of other terms: before anybody may be promoted by them (R6), and when older ones are over.
+// Refresh applies changed settings. Call it before any node can be promoted under new settings
+// (R6), and again when the old ones no longer apply.
 func (l *Lease) Changed() { l.change(func(*failover.ReadLease, failover.Mono) {}) }
 
-// Live reports whether the lease lives now.
+// Live reports whether the lease is valid now.
 func (l *Lease) Live() bool {
 	s, now := l.span.Load(), l.clock()
 	return s.from <= now && now < s.until
 }
 
-// Until is when the lease ends as things are.
+// Until returns when the lease expires unless it is renewed.
 func (l *Lease) Until() failover.Mono { return l.span.Load().until }
 
-// Wait waits, at most for limit, until the lease lives, or until ok says that this is no use any more.
+// Wait waits up to limit for a valid lease and reports whether it got one. It stops early if ok
+// returns false.
 func (l *Lease) Wait(ctx context.Context, limit time.Duration, ok func() bool) bool {
 	return l.await(ctx, limit, l.Live, ok)
 }
 
-// Confirm is wait for a lease that was given by answers to heartbeats sent after now; ask has some sent.
+// Confirm is like Wait, but requires acks of heartbeats sent after the call. It calls ask to send
+// them.
 func (l *Lease) Confirm(ctx context.Context, limit time.Duration, ok func() bool, ask func()) bool {
 	now := l.clock()
 	ask()
@@ -114,7 +120,7 @@ func (l *Lease) Confirm(ctx context.Context, limit time.Duration, ok func() bool
 	}, ok)
 }
 
-// await waits, at most for limit, until the lease is such that done, or until ok says that this is no use any more.
+// await waits up to limit for done to return true. It stops early if ok returns false.
 func (l *Lease) await(ctx context.Context, limit time.Duration, done, ok func() bool) bool {
 	deadline := time.NewTimer(limit)
 	defer deadline.Stop()
@@ -128,7 +134,7 @@ func (l *Lease) await(ctx context.Context, limit time.Duration, done, ok func() 
 		if done() {
 			return true
 		}
-		look := time.NewTimer(limit / 10) // ok may change without us
+		look := time.NewTimer(limit / 10) // ok can change without a notification
 		select {
 		case <-moved:
 		case <-look.C:
@@ -146,13 +152,15 @@ func (l *Lease) await(ctx context.Context, limit time.Duration, done, ok func() 
 	}
 }
 
-// Owes takes a voter's newest word on what it owes older actives.
+// RecordOutstanding records how much longer a voter's lease to the earlier active named by of
+// remains valid.
 func (l *Lease) Owes(voter, of string, left failover.Mono) {
 	l.change(func(lease *failover.ReadLease, now failover.Mono) { lease.Owes(voter, of, left, now) })
 }
 
-// Older waits until no older active can answer reads any more, as far as the answers to the fence and the acks of this epoch show. Meanwhile it calls ask for newer ones: a process that
-// died a moment ago is known to be gone soon, long before its lease ends.
+// WaitForOlder waits until no earlier active can serve reads, according to the fence replies and
+// the acks of this epoch. Meanwhile it calls ask to get newer acks, because a dead process is often
+// detected long before its lease expires.
 func (l *Lease) Older(ctx context.Context, ask func()) error {
 	for {
 		l.mu.Lock()

@@ -8,7 +8,8 @@ import (
 	"repld/wal"
 )
 
-// leased is a read lease of a voter of three, in epoch 2, on a clock that the test sets.
+// newTestLease returns the read lease of one of three voters in epoch 2, with a clock that the test
+// controls.
 func leased(now *failover.Mono) *Lease {
 	l := NewLease(failover.LeaseOptions{Voters: []string{"b", "c"}, Majority: true, Length: 1000, Margin: 100},
 		func() failover.Mono { return *now }, func() LeaseTerms { return LeaseTerms{Majority: true} })
@@ -16,8 +17,8 @@ func leased(now *failover.Mono) *Lease {
 	return l
 }
 
-// R14: linearizable reads need the word of a majority that was given in this epoch, for something sent in it, and only for as long as that word lasts: length less
-// margin, from the sending.
+// R14: linearizable reads need acks from a majority, given in this epoch for heartbeats sent in it.
+// The acks are valid for the lease duration minus the margin, measured from the send time.
 // Faults: C2 (the active's clock against what the voters promised by theirs: the margin is given away)
 func TestReadLease(t *testing.T) {
 	t.Parallel()
@@ -52,7 +53,8 @@ func TestReadLease(t *testing.T) {
 	}
 }
 
-// R14: what a voter owes an older active is waited for, unless that one granted the epoch itself.
+// R14: a new active waits for a voter's lease to an earlier active, unless that active granted the
+// new epoch itself.
 func TestOlderLeaseIsOutlasted(t *testing.T) {
 	t.Parallel()
 	now := failover.Mono(5000)
@@ -69,7 +71,8 @@ func TestOlderLeaseIsOutlasted(t *testing.T) {
 	}
 }
 
-// R14: the wait for an older lease ends as soon as the voters know that its holder's process is gone, on a clock that stands still.
+// R14: the wait for an older lease ends as soon as the voters know that its holder's process is
+// dead, even if the clock does not advance.
 func TestOlderLeaseEndsWithItsHolder(t *testing.T) {
 	t.Parallel()
 	now := failover.Mono(5000)

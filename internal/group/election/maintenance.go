@@ -14,18 +14,19 @@ import (
 	"repld/internal/base/durable"
 )
 
-// Maintenance is the word of a person that nothing is to happen by itself, as this node knows it: persisted in the file `maintenance`, spread by heartbeats, the highest version
-// wins.
+// Maintenance stores this node's view of maintenance mode, in which automatic role changes are
+// suspended. The setting is persisted in the file `maintenance` and propagated by heartbeats. The
+// highest version wins.
 type Maintenance struct {
 	fs    vfs.FS
 	dir   string
-	write sync.Mutex // held while the file is written; whoever reads, heartbeats do, waits for no disk
+	write sync.Mutex // write serializes writes of the file. Readers, such as heartbeats, do not take it and so never wait for the disk.
 	value atomic.Pointer[failover.Maintenance]
 }
 
 const maxMaintenanceBytes = 16 << 10
 
-// Open reads what was said before the start.
+// Open loads the persisted setting.
 func (h *Maintenance) Open(files vfs.FS, dir string) error {
 	h.fs, h.dir = files, dir
 	said := new(failover.Maintenance)
@@ -44,7 +45,7 @@ func (h *Maintenance) path() string { return h.fs.PathJoin(h.dir, "maintenance")
 
 func (h *Maintenance) Get() failover.Maintenance { return *h.value.Load() }
 
-// Set persists next if it is newer than what is known; it reports whether it was.
+// Set persists next if it is newer than the current setting, and reports whether it was.
 func (h *Maintenance) Set(next failover.Maintenance) (bool, error) {
 	h.write.Lock()
 	defer h.write.Unlock()

@@ -19,23 +19,24 @@ import (
 	"repld/replicate"
 )
 
-// Members keeps this node's record of who votes and on which terms its active serves (failover.Members; R16). Data nodes and witnesses have one.
+// Members stores this node's membership record: the voters, and the settings under which the active
+// serves (failover.Members, R16). Both data nodes and witnesses have one.
 type Members struct {
 	fs          vfs.FS
-	dir         string // of the group
+	dir         string // group directory
 	node        string
 	incarnation string
-	run         string // tells this life of the process from any other one
+	run         string // identifies this run of the process
 	logger      *slog.Logger
-	fail        func(error)     // the record cannot be written: this node must not promise anything more (R10)
-	configured  failover.Roster // see Mistrust; nil on a witness
+	fail        func(error)     // fail stops the node if the record cannot be written, because it must then make no further promises (R10).
+	configured  failover.Roster // see DistrustWitnesses; nil on a witness
 
 	record  atomic.Pointer[failover.Members] // on disk; replaced, never changed in place
 	write   sync.Mutex
 	changed atomic.Pointer[chan struct{}]
 }
 
-// OpenMembers reads the record that lies in dir; node and incarnation are this node's own.
+// OpenMembers reads the record stored in dir. node and incarnation identify this node.
 func OpenMembers(files vfs.FS, dir, node, incarnation string, logger *slog.Logger, fail func(error)) (*Members, error) {
 	m := &Members{fs: files, dir: dir, node: node, incarnation: incarnation, run: rand.Text(), logger: logger, fail: fail}
 	record, err := failover.ReadMembers(m.fs, m.dir)
@@ -50,24 +51,25 @@ func OpenMembers(files vfs.FS, dir, node, incarnation string, logger *slog.Logge
 	return m, nil
 }
 
-// ErrRemoved says that this node was removed from its cluster.
+// ErrRemoved means that this node was removed from its cluster.
 var ErrRemoved = errors.New("this node was removed from the cluster")
 
 func (m *Members) errRemoved() error {
 	return fmt.Errorf("%w: it no longer serves clients, and its data is left in place. To reuse the machine, start a node with a new name and an empty data directory", ErrRemoved)
 }
 
-// Dismiss notes that another node says that this one was removed, and stops it.
+// MarkRemoved records that a peer has reported this node as removed, and stops the node.
 func (m *Members) Dismiss() {
-	_ = m.Change(func(now *failover.Members) *failover.Members { return now.Without(m.node) }) // told to fail
+	_ = m.Change(func(now *failover.Members) *failover.Members { return now.Without(m.node) }) // errors are passed to m.fail
 }
 
 func (m *Members) Get() *failover.Members { return m.record.Load() }
 
-// Changed is closed when the record is replaced after the call.
+// Changed returns a channel that is closed when the record is next replaced.
 func (m *Members) Changed() <-chan struct{} { return *m.changed.Load() }
 
-// Change replaces the record by what next makes of it: durable on return. next returns its argument if there is nothing to change.
+// Change durably replaces the record with the result of next. next returns its argument if there is
+// nothing to change.
 func (m *Members) Change(next func(*failover.Members) *failover.Members) error {
 	m.write.Lock()
 	defer m.write.Unlock()
@@ -92,10 +94,11 @@ func (m *Members) Change(next func(*failover.Members) *failover.Members) error {
 	return nil
 }
 
-// Mistrust has this node, which holds data, believe no witness that another one does. configured are the nodes of its configuration. Call it before any peer is heard.
+// DistrustWitnesses makes this data node treat a data role as unverified if only witnesses report
+// it. configured lists the nodes in its configuration. Call it before any heartbeat is received.
 func (m *Members) Mistrust(configured failover.Roster) { m.configured = configured }
 
-// merge returns now with what a peer tells.
+// merge returns the record now merged with a peer's record.
 func (m *Members) merge(now *failover.Members, peer string, told *failover.Members) *failover.Members {
 	if m.configured == nil {
 		return now.Merge(told)
@@ -103,13 +106,14 @@ func (m *Members) merge(now *failover.Members, peer string, told *failover.Membe
 	return now.Hear(told, peer, m.node, m.configured)
 }
 
-// Vouch notes a person's word that a node holds data.
+// ConfirmDataRole records an operator's confirmation that node is a data node.
 func (m *Members) Vouch(node string) error {
 	return m.Change(func(now *failover.Members) *failover.Members { return now.Vouch(node) })
 }
 
-// Hear takes over what a peer knows, before the peer is answered. A new incarnation takes the name from the former one when its log counts: until then that one may come back, as one does that was started
-// once without its disk.
+// MergeHeartbeat merges the membership in a peer's heartbeat. It is called before the heartbeat is
+// answered. A new incarnation takes over a node name only once it is a data voter. Until then the
+// previous incarnation may return, for example after the node was started once without its disk.
 func (m *Members) Hear(b failover.Beat) {
 	was := m.Get()
 	known := was.Incarnations[b.Node]
@@ -117,7 +121,7 @@ func (m *Members) Hear(b failover.Beat) {
 	if m.merge(was, b.Node, b.Members) == was && !binds {
 		return
 	}
-	_ = m.Change(func(now *failover.Members) *failover.Members { // told to fail
+	_ = m.Change(func(now *failover.Members) *failover.Members { // errors are passed to m.fail
 		if now = m.merge(now, b.Node, b.Members); binds {
 			now = bind(now, b.Node, b.Inc)
 		}
@@ -125,7 +129,7 @@ func (m *Members) Hear(b failover.Beat) {
 	})
 }
 
-// bind gives a name to an incarnation, unless that had it before.
+// bind assigns a node name to an incarnation, unless that incarnation has or had the name.
 func bind(now *failover.Members, node, incarnation string) *failover.Members {
 	l := now.Incarnations[node]
 	if l.Present == incarnation || slices.Contains(l.Replaced, incarnation) {
@@ -134,24 +138,27 @@ func bind(now *failover.Members, node, incarnation string) *failover.Members {
 	return now.Merge(&failover.Members{Incarnations: map[string]failover.Lineage{node: l.Next(incarnation)}})
 }
 
-// Bind notes who has the name of a node that is to be removed: the one that was heard last, though its log never counted. So it can be told for good.
+// Bind assigns the name of a node that is about to be removed to its last seen incarnation, even if
+// that was never a data voter. That incarnation can then be refused permanently.
 func (m *Members) Bind(node, incarnation string) error {
 	return m.Change(func(now *failover.Members) *failover.Members { return bind(now, node, incarnation) })
 }
 
-// Learn takes over what those who granted an epoch know, before it begins: they may have heard of a node that left when this one had not.
+// MergeAnswers merges the membership records of the nodes that granted an epoch, before the epoch
+// starts. They may know of a removal that this node missed.
 func (m *Members) Learn(answers []failover.Answer) {
 	for _, a := range answers {
-		_ = m.Change(func(now *failover.Members) *failover.Members { return m.merge(now, a.Node, a.Members) }) // told to fail
+		_ = m.Change(func(now *failover.Members) *failover.Members { return m.merge(now, a.Node, a.Members) }) // errors are passed to m.fail
 	}
 }
 
-// admit says why an incarnation of a peer is not to be let in (replicate.MeshOptions.Admit).
+// admit implements replicate.MeshOptions.Admit. It returns an error if the peer's incarnation must
+// be refused.
 func (m *Members) admit(node, incarnation string) error {
 	if r := m.Get(); r.IsOut(node) {
 		code := replicate.RefuseIncarnation
 		if l := r.Incarnations[node]; l.Present == incarnation || slices.Contains(l.Replaced, incarnation) {
-			code = replicate.RefuseRemoved // whatever the name stands for later: not for this disk
+			code = replicate.RefuseRemoved // permanent for this disk, even if the name is reused
 		}
 		return &replicate.HandshakeError{Code: code, Message: fmt.Sprintf("node %s was removed from the cluster", node)}
 	}
@@ -161,7 +168,8 @@ func (m *Members) admit(node, incarnation string) error {
 	return nil
 }
 
-// clusterID is replicate.MeshOptions.ClusterID: nothing is refused for an id that not every node has heard of yet.
+// clusterID implements replicate.MeshOptions.ClusterID. It returns "" until every node has the ID,
+// so that no peer is refused because of a provisional one.
 func (m *Members) clusterID() string {
 	if c := m.Get().Cluster; c.Final {
 		return c.ID
@@ -169,17 +177,20 @@ func (m *Members) clusterID() string {
 	return ""
 }
 
-// Identify puts what the record knows of nodes into the handshake with each peer.
+// Identify adds the record's identity checks to the handshake with each peer.
 func (m *Members) Identify(o *replicate.MeshOptions) {
 	o.Run, o.Admit, o.ClusterID = m.run, m.admit, m.clusterID
 }
 
-// mayVote reports whether this node's word may make a majority: its disk is not so new that too few others know it. Where nobody elects, it is asked for its copy only.
+// mayVote reports whether this node's vote may count toward a majority. A new incarnation may not
+// vote until enough peers know it. With manual failover only its data matters, so the result is
+// always true.
 func (m *Members) mayVote(automatic bool) bool {
 	return !automatic || m.Get().Incarnations[m.node].MayVote(m.incarnation)
 }
 
-// counted notes that enough of the other voters know this node's incarnation, by their newest heartbeats: a majority without it, or all of them where there are fewer.
+// enableVoteIfKnown lets this incarnation vote once the latest heartbeats show that enough other
+// voters know it: a majority without this node, or all of them if there are fewer.
 func (m *Members) counted(peers func() []string, told func(yield func(failover.Beat))) {
 	own := m.Get().Incarnations[m.node]
 	if own.Present != m.incarnation || own.MayVote(m.incarnation) {
@@ -188,13 +199,13 @@ func (m *Members) counted(peers func() []string, told func(yield func(failover.B
 	others, know := len(peers()), 0
 	told(func(b failover.Beat) {
 		if b.Members == nil || b.Members.Incarnations[m.node].Present == m.incarnation {
-			know++ // an older program believes whoever comes
+			know++ // an older version accepts any incarnation
 		}
 	})
 	if know < min(others, (others+1)/2+1) {
 		return
 	}
-	_ = m.Change(func(now *failover.Members) *failover.Members { // told to fail
+	_ = m.Change(func(now *failover.Members) *failover.Members { // errors are passed to m.fail
 		l := now.Incarnations[m.node]
 		if l.Present != m.incarnation || l.Votes {
 			return now
@@ -204,22 +215,27 @@ func (m *Members) counted(peers func() []string, told func(yield func(failover.B
 	})
 }
 
-// strangersEvery is how often the refusals of peers are looked at, and refusalLasts how long one counts: who is refused asks again every two seconds.
+// identityCheckInterval is how often handshake refusals are checked, and refusalTTL is how long a
+// refusal stays relevant. A refused node retries every two seconds.
 const (
 	strangersEvery = time.Second
 	refusalLasts   = 15 * time.Second
 )
 
-// knowsMembers is the version of the protocol between nodes whose programs know the record. An older one would count the votes of nodes that have left.
+// membersProtocolVersion is the first peer protocol version that supports the membership record. An
+// older version would count the votes of removed nodes.
 const knowsMembers = 3
 
-// alarmStranger begins the names of alarms about nodes that are not who they say, as this node or its peer sees it.
+// alarmUnknownNode is the name prefix of alarms about a node whose identity this node or its peer
+// rejects.
 const alarmStranger = "stranger "
 
-// Strangers raises an alarm while this node and a peer refuse each other for who they are, and ends sessions with incarnations that were let in before another node told that they were replaced.
-// doubt is called when this node is refused as the copy of another one, look each time.
+// WatchIdentities raises an alarm while this node or a peer refuses the other's identity. It also
+// closes sessions with incarnations that were admitted before another node reported their
+// replacement. It calls onClone when this node is refused as a clone, and onCheck after every
+// check.
 func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Board, bell *doze.Bell, doubt, look func()) error {
-	var before []string // hearsay at the last look: a witness may be a heartbeat ahead of the active
+	var before []string // Remember the unverified roles of the previous check, because a witness may be one heartbeat ahead of the active.
 	for {
 		hearsay := m.Get().Hearsay
 		for _, p := range mesh.Peers() {
@@ -266,7 +282,7 @@ func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *a
 			rest, woken = refusalLasts/2, bell.Woken()
 		}
 		select {
-		case <-time.After(rest): // no ticker: after a slow look the next would come at once
+		case <-time.After(rest): // a ticker would fire immediately after a slow check
 		case <-woken:
 		case <-ctx.Done():
 			return nil

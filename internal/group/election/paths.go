@@ -18,12 +18,14 @@ import (
 
 const (
 	alarmPath = "path "
-	// pathAlarmAfter is how long a path is down before somebody is paged, and pathSteady how long a better one has to work before the session goes back to it.
+	// pathAlarmAfter is how long a path must be down to raise an alarm. pathStableTime is how long
+	// a preferred path must work before the session returns to it.
 	pathAlarmAfter = failover.Mono(2 * time.Second)
 	pathSteady     = failover.Mono(10 * time.Second)
 )
 
-// route chooses among the paths to one peer. A path is down when it is silent while another one is answered: the silence of all says nothing about paths.
+// route chooses among the network paths to one peer. A path is down if it gets no responses while
+// another one does. If all paths are silent, nothing is known about any single one.
 type route struct {
 	now   int
 	paths []path
@@ -34,7 +36,8 @@ type path struct {
 	since failover.Mono
 }
 
-// look takes when each path was last answered, and returns the newest of these times.
+// update chooses a path, given the time of the last response on each. It returns the newest of
+// these times.
 func (r *route) look(heard []failover.Mono, silence failover.Mono) failover.Mono {
 	newest := slices.Max(heard)
 	for i, at := range heard {
@@ -51,7 +54,7 @@ func (r *route) look(heard []failover.Mono, silence failover.Mono) failover.Mono
 	return newest
 }
 
-// paths are those on which heartbeats are sent.
+// paths returns the network paths on which heartbeats are sent.
 func (v *Voter) paths() (all []heartbeat.Path, changed <-chan struct{}) {
 	named, changed := v.o.Mesh.Named()
 	for _, p := range named {

@@ -24,7 +24,7 @@ func beatOf(inc string, epoch wal.Epoch, lsn wal.LSN) failover.Beat {
 	return failover.Beat{Node: "b", Inc: inc, Position: wal.Position{Epoch: epoch, LSN: lsn, Hash: wal.Hash(lsn)}}
 }
 
-// TestSightings: of one incarnation the most advanced position stays, over restarts and power cuts (R11).
+// The highest position of an incarnation survives restarts and power failures (R11).
 // Faults: H2 (what others remember of a node)
 func TestSightings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -42,7 +42,7 @@ func TestSightings(t *testing.T) {
 		s.Heard(beatOf("1", 2, 20))
 		s.Heard(beatOf("1", 2, 10))
 		s.Heard(beatOf("1", 1, 30))
-		s.Heard(beatOf("", 9, 90)) // a version that does not say who it is
+		s.Heard(beatOf("", 9, 90)) // a version that sends no incarnation
 		expect("heard", s, "1", 2, 20)
 		time.Sleep(seenEvery + time.Millisecond) // simulated
 		cut := disk.Crash(disk.Clock().Now(), faultfs.Nothing())
@@ -60,7 +60,8 @@ func TestSightings(t *testing.T) {
 	})
 }
 
-// TestSightingsDamaged: what cannot be read is no evidence, and no reason not to start: every bit of the file flipped, every length.
+// An unreadable file is ignored and does not prevent startup. The test flips every bit and tries
+// every length.
 func TestSightingsDamaged(t *testing.T) {
 	write := func(b []byte) *Sightings {
 		files := vfs.NewMem()
@@ -95,7 +96,7 @@ func TestSightingsDamaged(t *testing.T) {
 	for i := range 8 * len(whole) {
 		b := append([]byte{}, whole...)
 		b[i/8] ^= 1 << (i % 8)
-		if got := write(b).All(); len(got) > 0 && got["b"] != want["b"] { // the names of the JSON's fields may change without harm: then there is nothing, or the same
+		if got := write(b).All(); len(got) > 0 && got["b"] != want["b"] { // A damaged JSON field name is harmless: the result is then empty or unchanged.
 			t.Errorf("bit %d: %+v", i, got)
 		}
 	}

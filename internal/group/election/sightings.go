@@ -19,11 +19,14 @@ import (
 	"repld/internal/base/grid"
 )
 
-// Sightings are how far this node saw the logs of its peers, by their heartbeats. A peer whose directory was put back from an older copy looks sound to itself: log, state and epoch file agree. Only
-// others can know better, and the promotion rule asks them (failover.Answer.Seen; R11, fault row H2).
+// PeerPositions stores the highest log position that each peer has reported in a heartbeat. A peer
+// that was restored from an older copy cannot detect that itself, because its log, state and epoch
+// file agree. Only other nodes can, so the promotion rule asks them (failover.Answer.Seen; R11,
+// fault H2).
 //
-// It is kept in the file `seen`, replaced as a whole: every seenEvery while something changes, and at a clean stop. What was acked after the last write is not known to a node that lost power since; one that runs
-// knows it to the last heartbeat. It is evidence and nothing else, so a file that cannot be read is none.
+// The file `seen` is replaced every seenSaveInterval while positions change, and at a clean
+// shutdown. A running node knows the positions up to the last heartbeat; after a power loss it
+// knows only those last saved. They are only supporting evidence, so an unreadable file is ignored.
 type Sightings struct {
 	mu struct {
 		sync.Mutex
@@ -41,7 +44,7 @@ const (
 	maxSeenBytes = 64 << 10
 )
 
-// seenRecord is the file: a checksum of Peers' bytes, and they.
+// seenRecord is the file format: the encoded positions and their checksum.
 type seenRecord struct {
 	Sum   uint32          `json:"crc32c"`
 	Peers json.RawMessage `json:"peers"`
@@ -49,7 +52,7 @@ type seenRecord struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Open reads what was seen before the start.
+// Open loads the persisted positions.
 func (s *Sightings) Open(files vfs.FS, dir string, logger *slog.Logger) {
 	s.fs, s.dir, s.logger = files, dir, logger
 	by, err := readSeen(files, s.path())
@@ -84,10 +87,11 @@ func readSeen(files vfs.FS, path string) (map[string]failover.Sighting, error) {
 	return by, nil
 }
 
-// Heard takes note of a peer's word. Of one incarnation the most advanced position stays; a new incarnation has forgotten what the former one had.
+// Observe records the position in a peer's heartbeat. Within one incarnation the highest position
+// is kept. A new incarnation starts over, because it lacks the previous one's data.
 func (s *Sightings) Heard(b failover.Beat) {
 	if b.Inc == "" {
-		return // of an older version
+		return // sent by an older version
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +109,8 @@ func (s *Sightings) All() map[string]failover.Sighting {
 	return maps.Clone(s.mu.by)
 }
 
-// Run writes what changed until ctx ends, and then once more. A write that fails is tried again with the next.
+// Run saves changes periodically, and once more when ctx is done. A failed write is retried at the
+// next interval.
 func (s *Sightings) Run(ctx context.Context) error {
 	t := grid.NewTicker(seenEvery)
 	defer t.Stop()
@@ -136,7 +141,7 @@ func (s *Sightings) save() {
 	}
 }
 
-// writeSeen makes the file durable, whole or not at all.
+// writeSeen replaces the file atomically and durably.
 func writeSeen(files vfs.FS, dir string, by map[string]failover.Sighting) error {
 	peers, err := json.Marshal(by)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"repld/failover"
 )
 
-// sayer numbers what this process says of itself, in the order in which it became true, so that others can tell the newest word (failover.Beat.OlderThan).
+// stateSequencer numbers this process's heartbeats in the order in which their state was read, so
+// that peers can identify the newest one (failover.Heartbeat.OlderThan).
 type sayer struct {
 	sync.Mutex
 	wall func() time.Time
@@ -28,17 +29,18 @@ func (s *sayer) say(self func() failover.Self) failover.Beat {
 	return b
 }
 
-// told is the newest word of each peer.
+// peerStates holds the newest heartbeat of each peer.
 type told struct {
-	peers sync.Map // name → *word
+	peers sync.Map // name → *peerState
 }
 
 type word struct {
-	sync.Mutex                               // held while somebody takes note of a beat, which may wait for the disk
+	sync.Mutex                               // held while a heartbeat is handled, which may wait for the disk
 	beat       atomic.Pointer[failover.Beat] // nil: none
 }
 
-// hear has note take b, one beat of a peer after the other, unless a newer one came before. It returns the newest, which is what an answer to b has to go by.
+// update passes b to handle unless a newer heartbeat has already arrived. Calls for one peer are
+// serialized. It returns the newest heartbeat, on which the response to b must be based.
 func (t *told) hear(b failover.Beat, note func(failover.Beat)) failover.Beat {
 	p, known := t.peers.Load(b.Node)
 	if !known {
@@ -55,7 +57,7 @@ func (t *told) hear(b failover.Beat, note func(failover.Beat)) failover.Beat {
 	return b
 }
 
-// last is the newest beat of a peer, false if there is none.
+// last returns the newest heartbeat of a peer, or false if there is none.
 func (t *told) last(peer string) (b failover.Beat, ok bool) {
 	if p, here := t.peers.Load(peer); here {
 		if last := p.(*word).beat.Load(); last != nil {

@@ -7,7 +7,8 @@ import (
 	"repld/failover"
 )
 
-// Beats of a peer come on two connections: one that was overtaken is not noted any more, and is answered by what is newer (R14).
+// A peer's heartbeats arrive on two connections. One that arrives out of order is not handled, and
+// its response is based on the newer one (R14).
 func TestTold(t *testing.T) {
 	var noted []uint64
 	note := func(b failover.Beat) { noted = append(noted, b.No) }

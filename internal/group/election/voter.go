@@ -18,35 +18,39 @@ import (
 	"repld/wal"
 )
 
-// LinkHeartbeat is the kind of the links that heartbeats travel on.
+// LinkHeartbeat is the link kind of heartbeat connections.
 const LinkHeartbeat = "heartbeat"
 
-// Node is the node that a voter speaks for, a data node or a witness.
+// Node is the data node or witness on whose behalf a Voter acts.
 type Node interface {
-	// Self is the node as it is now; cheap.
+	// Self returns the node's current state. It must be cheap.
 	Self() failover.Self
-	// Obeys is the epoch of the fence, and who holds it.
+	// CurrentEpoch returns the fence's epoch and its holder.
 	Obeys() (wal.Epoch, string)
-	// Heard takes every beat of a peer, before that is answered: it persists a newer epoch (R3).
+	// OnHeartbeat is called for each heartbeat from a peer, before the response is sent. It must
+	// persist a newer epoch (R3).
 	Heard(failover.Beat)
-	// Acked takes a peer's answer to a beat that was sent at sent.
+	// OnAck is called with a peer's ack of a heartbeat that was sent at sent.
 	Acked(peer string, ack heartbeat.Ack, sent failover.Mono)
-	// Gone is told that a peer is suspected, with proof that its process is dead; it does not block.
+	// OnSuspected is called when a peer becomes suspected. proof is set if its process is known to
+	// be dead. It must not block.
 	Gone(peer string, proof bool)
 }
 
-// Candidate is what a node that may be promoted does besides.
+// Candidate holds the additional methods of a node that can be promoted.
 type Candidate interface {
 	// Leased reports whether this node, if active, has its lease.
 	Leased() bool
-	// Calm reports whether the group may doze, for all that beats do not tell.
+	// CanQuiesce reports whether the conditions that heartbeats do not carry allow the group to
+	// quiesce.
 	Calm() bool
-	// Traffic is the log stream since the last call, as a sign of its source's life.
+	// Traffic reports whether the log stream has received data since the last call, which shows
+	// that its source is alive.
 	Traffic() (node string, epoch wal.Epoch, heard bool)
-	// Found and Voted are for the journal.
+	// RecordAction and RecordVote write to the event journal.
 	Found(failover.Measure)
 	Voted(failover.Poll, failover.Vote)
-	// CarryOut does what the detector wants; it does not block.
+	// Execute performs an action of the detector. It must not block.
 	CarryOut(ctx context.Context, m failover.Measure, v *Voter)
 }
 
@@ -60,31 +64,32 @@ type Options struct {
 	Lease     time.Duration
 	Detector  failover.DetectorOptions
 	Clock     func() failover.Mono
-	Clocks    *clocks.Nodes // default: by the host's
+	Clocks    *clocks.Nodes // default: a monitor that uses the host's clock
 	Members   *Members
 	Node      Node
 	Candidate Candidate  // nil: this node is a witness
-	Bell      *doze.Bell // nil: the group never dozes
+	Bell      *doze.Bell // nil: the group never quiesces
 	Turns     *heartbeat.Turns
-	DozeAfter time.Duration // of calm
+	DozeAfter time.Duration // idle time before quiescing
 	Logger    *slog.Logger
 }
 
-// Voter is a node's part in finding failure and in electing: it sends and answers heartbeats, owns the detector, and remembers what it promised (R14).
+// Voter is a node's part in failure detection and elections. It sends and answers heartbeats, runs
+// the detector, and tracks the leases that it has granted (R14).
 type Voter struct {
 	o            Options
 	agent        *heartbeat.Agent
 	observations chan failover.Observation
 	judged       chan judgement
-	done         chan struct{} // closed when run ends
+	done         chan struct{} // closed when Run returns
 	suspects     atomic.Pointer[[]string]
-	rounds       atomic.Uint64                 // polls asked
-	refusals     atomic.Uint64                 // polls refused
-	supported    atomic.Pointer[failover.Poll] // the last one that was
+	rounds       atomic.Uint64                 // number of polls started
+	refusals     atomic.Uint64                 // number of polls refused
+	supported    atomic.Pointer[failover.Poll] // the last poll that this node supported
 	sayer        *sayer
 	Clocks       *clocks.Nodes
 	told         told
-	waits        atomic.Pointer[string] // why there is no failover, "" if there is nothing to say
+	waits        atomic.Pointer[string] // why no failover has happened; may be ""
 	work         sync.WaitGroup
 
 	promise struct {
@@ -110,7 +115,7 @@ func New(o Options) (v *Voter, err error) {
 		v.o.Candidate = noCandidate{}
 	}
 	if epoch, holder := o.Node.Obeys(); epoch > 0 && len(named) > 0 {
-		v.promise.Length = failover.Mono(max(o.Lease, o.Members.Get().Lease)) // the lease may have been longer before the start
+		v.promise.Length = failover.Mono(max(o.Lease, o.Members.Get().Lease)) // the lease may have been longer before the restart
 		v.promise.Start(holder, epoch, o.Clock())
 	}
 	v.promise.Length = failover.Mono(o.Lease)
@@ -126,7 +131,7 @@ func New(o Options) (v *Voter, err error) {
 	return v, err
 }
 
-// Post tells the detector something.
+// Post sends an event to the detector.
 func (v *Voter) Post(ob failover.Observation) {
 	select {
 	case v.observations <- ob:
@@ -134,18 +139,20 @@ func (v *Voter) Post(ob failover.Observation) {
 	}
 }
 
-// quietRounds is of how many polls, and refusals of polls, one is told: they are repeated many times a second while a candidate is not supported.
+// pollLogSampling is the number of polls, or refusals, per log entry. A candidate without support
+// polls many times per second.
 const quietRounds = 20
 
-// TickEvery is the resolution of suspicion, and of waits for what heartbeats tell.
+// TickInterval is the time resolution of failure detection and of waits for heartbeat state.
 const TickEvery = 20 * time.Millisecond
 
-// tick is how often the detector looks at the clock: a 25th of the shortest of its times, so that a slow cluster does not look as often as a fast one.
+// tick returns the detector's tick interval. It is 1/25 of the shortest timeout, so that a cluster
+// with long timeouts ticks less often.
 func (v *Voter) tick() time.Duration {
 	return max(TickEvery, min(time.Duration(v.o.Detector.Suspect), v.o.Lease)/25)
 }
 
-// Run owns the detector until ctx ends.
+// Run runs the detector until ctx is done.
 func (v *Voter) Run(ctx context.Context) error {
 	defer v.work.Wait()
 	defer close(v.done)
@@ -154,7 +161,7 @@ func (v *Voter) Run(ctx context.Context) error {
 		for _, m := range d.Step(ob) {
 			if _, again := m.(failover.AskVotes); again && v.rounds.Add(1)%quietRounds != 1 {
 				v.o.Candidate.CarryOut(ctx, m, v)
-				continue // a poll that is repeated says nothing new
+				continue // do not log a repeated poll
 			}
 			v.note(m)
 			v.o.Candidate.Found(m)
@@ -192,7 +199,7 @@ func (v *Voter) Run(ctx context.Context) error {
 	}
 }
 
-// note keeps what others ask for.
+// handleAction logs an action of the detector and updates the state that other goroutines read.
 func (v *Voter) note(m failover.Measure) {
 	switch m := m.(type) {
 	case failover.Suspected:
@@ -223,13 +230,13 @@ func (v *Voter) note(m failover.Measure) {
 	}
 }
 
-// Poll asks the other voters.
+// Poll requests votes from the other voters.
 func (v *Voter) Poll(m failover.AskVotes) {
 	v.agent.Poll(m.Poll, func(peer string, vote *failover.Vote) {
 		if vote == nil {
 			vote = &failover.Vote{Reason: "it does not answer"}
 		}
-		// Not on this goroutine: it may be the detector's own.
+		// Post from another goroutine, because this one may be the detector's.
 		v.work.Go(func() { v.Post(failover.Voted{Round: m.Round, Node: peer, Vote: *vote}) })
 	})
 }
@@ -245,7 +252,7 @@ func (v *Voter) judge(p failover.Poll) failover.Vote {
 	}
 }
 
-// beat is this node's word of itself.
+// beat returns this node's next heartbeat.
 func (v *Voter) beat() failover.Beat {
 	return v.sayer.say(func() failover.Self {
 		s := v.o.Node.Self()
@@ -270,9 +277,9 @@ func (v *Voter) dropForeign(b failover.Beat) bool {
 	return true
 }
 
-// answer answers a peer's heartbeat or poll.
+// handleRequest responds to a peer's heartbeat or poll.
 func (v *Voter) answer(peer string, r heartbeat.Request) heartbeat.Response {
-	r.Beat.Node = peer // as the handshake says
+	r.Beat.Node = peer // trust only the name from the handshake
 	if v.dropForeign(r.Beat) {
 		return heartbeat.Response{Beat: v.beat(), Vote: &failover.Vote{Reason: errForeign.Error()}}
 	}
@@ -293,7 +300,8 @@ func (v *Voter) answer(peer string, r heartbeat.Request) heartbeat.Response {
 	return out
 }
 
-// isNews reports whether an answer is worth a line in the journal: a candidate that others refuse asks again and again.
+// shouldRecordVote reports whether a vote is worth a journal entry. A candidate that other voters
+// refuse polls repeatedly.
 func (v *Voter) isNews(p failover.Poll, vote failover.Vote) bool {
 	if !vote.Support {
 		return v.refusals.Add(1)%quietRounds == 1
@@ -302,8 +310,9 @@ func (v *Voter) isNews(p failover.Poll, vote failover.Vote) bool {
 	return last == nil || last.Candidate != p.Candidate || last.Epoch != p.Epoch
 }
 
-// ack is this voter's word to a node that serves, or is about to, in an epoch that it obeys (R14). The check of the fence and the promise are one step with regard to
-// left, which a candidate's fence asks after its grant is persisted.
+// ack returns the ack for a heartbeat. It grants a lease if the sender is the active or candidate
+// of this voter's current epoch (R14). Checking the fence and granting the lease are atomic with
+// respect to OutstandingLease, which a fence request calls after its grant is persisted.
 func (v *Voter) ack(b failover.Beat) heartbeat.Ack {
 	v.promise.Lock()
 	defer v.promise.Unlock()
@@ -325,7 +334,8 @@ func (v *Voter) ack(b failover.Beat) heartbeat.Ack {
 	return a
 }
 
-// backward says why this node supports nobody by the terms that a peer says, "" if it may (R16).
+// refusalReason returns why the membership forbids this node to support the sender of b, or "" if
+// it does not (R16).
 func (v *Voter) backward(b failover.Beat) string {
 	m := v.o.Members
 	if !m.mayVote(v.o.Detector.Automatic) {
@@ -337,14 +347,15 @@ func (v *Voter) backward(b failover.Beat) string {
 	return ""
 }
 
-// Left is for how much longer an active of an epoch below `epoch` may answer reads by this node's word.
+// OutstandingLease returns the active of an earlier epoch to which this node has granted a lease,
+// and how much longer that lease is valid.
 func (v *Voter) Left(epoch wal.Epoch) (of string, left failover.Mono) {
 	v.promise.Lock()
 	defer v.promise.Unlock()
 	return v.promise.Left(epoch, v.o.Clock())
 }
 
-// answered takes a peer's answer.
+// handleResponse processes a peer's response.
 func (v *Voter) answered(peer string, r heartbeat.Response, sent failover.Mono, _ bool) {
 	r.Beat.Node = peer
 	if v.dropForeign(r.Beat) {
@@ -356,13 +367,13 @@ func (v *Voter) answered(peer string, r heartbeat.Response, sent failover.Mono, 
 	v.o.Node.Acked(peer, r.Ack, sent)
 }
 
-// peers are those that were not removed.
+// peers returns the peers that have not been removed.
 func (v *Voter) peers() []string {
 	names, _ := v.o.Mesh.Names()
 	return v.o.Members.Get().Present(names)
 }
 
-// Beats yields the newest word of each peer.
+// Beats yields the newest heartbeat of each peer.
 func (v *Voter) Beats(yield func(failover.Beat)) {
 	for _, p := range v.peers() {
 		if b, ok := v.told.last(p); ok {
@@ -371,7 +382,8 @@ func (v *Voter) Beats(yield func(failover.Beat)) {
 	}
 }
 
-// Knows waits until a peer has said that it has a maintenance, or a newer one, on disk.
+// AwaitMaintenance waits until a peer reports that it has persisted m or a newer setting. It
+// returns false if ctx is done first.
 func (v *Voter) Knows(ctx context.Context, peer string, m failover.Maintenance) bool {
 	t := time.NewTicker(TickEvery)
 	defer t.Stop()
@@ -387,7 +399,8 @@ func (v *Voter) Knows(ctx context.Context, peer string, m failover.Maintenance) 
 	}
 }
 
-// PausedStill names a node, alive for all that is known, that said last that it is active and in maintenance, "" if there is none: an active serves on without a majority then.
+// PausedActive returns a peer that last reported being active in maintenance mode and is not known
+// to be dead, or "" if there is none. Such an active keeps serving without a majority.
 func (v *Voter) PausedStill() (node string) {
 	v.promise.Lock()
 	defer v.promise.Unlock()
@@ -399,10 +412,10 @@ func (v *Voter) PausedStill() (node string) {
 	return ""
 }
 
-// Last is the newest word of a peer, false if there is none.
+// Last returns the newest heartbeat of a peer, or false if there is none.
 func (v *Voter) Last(peer string) (failover.Beat, bool) { return v.told.last(peer) }
 
-// Kick wakes the group, and has heartbeats sent at once.
+// Kick wakes the group and sends heartbeats immediately.
 func (v *Voter) Kick() {
 	v.o.Bell.Ring()
 	v.agent.Kick()
@@ -411,19 +424,19 @@ func (v *Voter) Kick() {
 // Beating sends heartbeats until ctx ends.
 func (v *Voter) Beating(ctx context.Context) error { return v.agent.Run(ctx) }
 
-// Aside runs what the detector wants beside it; run waits for its end.
+// Go runs an action of the detector on a new goroutine. Run waits for it before returning.
 func (v *Voter) Aside(f func()) { v.work.Go(f) }
 
-// Why says why there is no failover, "" if there is nothing to say.
+// WaitReason returns why no failover has happened, or "" if there is no reason to report.
 func (v *Voter) Why() string { return *v.waits.Load() }
 
-// Polls is how many times the others were asked for support.
+// Polls returns how many times this node has requested votes.
 func (v *Voter) Polls() uint64 { return v.rounds.Load() }
 
-// Silent lists the peers that count as silent or dead.
+// Suspects returns the peers that are considered unresponsive or dead.
 func (v *Voter) Silent() []string { return *v.suspects.Load() }
 
-// Suspected reports whether a peer counts as silent or dead.
+// Suspected reports whether a peer is considered unresponsive or dead.
 func (v *Voter) Suspected(peer string) bool {
 	for _, n := range *v.suspects.Load() {
 		if n == peer {
@@ -433,7 +446,7 @@ func (v *Voter) Suspected(peer string) bool {
 	return false
 }
 
-// noCandidate is the candidate of a witness.
+// noCandidate is the no-op Candidate of a witness.
 type noCandidate struct{}
 
 func (noCandidate) Leased() bool                                        { return false }

@@ -11,8 +11,10 @@ import (
 	"repld/wal"
 )
 
-// Once the process of the active is known to be gone, a heartbeat of it that was read before and is answered late renews no promise: the next active would wait for the end of a
-// lease that nobody holds (R14 holds: the dead answer no reads). A process that is heard again is promised again.
+// Once the active's process is known to be dead, a heartbeat that was read earlier but answered
+// late does not renew its lease. Otherwise the next active would wait for a lease that no process
+// holds. R14 still holds, because a dead process serves no reads. A process that responds again
+// gets a lease again.
 func TestNoPromiseToTheDead(t *testing.T) {
 	now := failover.Mono(time.Hour)
 	known := new(Members)
@@ -29,7 +31,7 @@ func TestNoPromiseToTheDead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	now += failover.Mono(time.Second) // what it may have promised before its start is over
+	now += failover.Mono(time.Second) // any lease granted before the start has expired
 	beat := failover.Beat{Node: "a", Role: failover.RoleActive, Epoch: 3, Holder: "a"}
 	if !v.ack(beat).Supports {
 		t.Fatal("the active is not supported")
@@ -53,7 +55,7 @@ func TestNoPromiseToTheDead(t *testing.T) {
 	}
 }
 
-// obeysA is a node in epoch 3 of a.
+// followerOfA is a node in epoch 3, which a holds.
 type obeysA struct{}
 
 func (obeysA) Self() failover.Self                        { return failover.Self{} }

@@ -1,4 +1,6 @@
-// Package expiry removes what is due: keys, fields of hashes, results by id, and the rows of collections that no key holds any more.
+// Package expiry deletes expired keys, hash fields and results of idempotent writes, as well as the
+// rows of collections that no key references.
 //
-// The active alone decides that, by ordinary records. Readers hide keys from the moment they are due, so the pace only bounds how long dead keys take space.
+// Only the active deletes them, with ordinary log records. Readers hide a key as soon as it
+// expires, so the deletion rate affects only how long expired keys use space.
 package expiry

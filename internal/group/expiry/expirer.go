@@ -14,57 +14,59 @@ import (
 	"repld/internal/kv"
 )
 
-// Expiry gives way to clients: after each record they have the sequencer to themselves for wayTimes as long as the record held it. The longer a sweep finds no end, the
-// shorter that gets, so that dead keys never pile up without an end.
+// Expiry yields to clients. After each record, it leaves the sequencer to them for yieldFactor
+// times as long as the record held it. The pause shrinks as a sweep goes on, so that expired keys
+// cannot accumulate without bound.
 const (
 	expireEvery = 100 * time.Millisecond
-	expireKeys  = 250 // in one record
+	expireKeys  = 250 // keys per record
 	wayTimes    = 3
-	wayEnds     = 2 * time.Minute // of a sweep, after which clients wait as long as it takes
+	wayEnds     = 2 * time.Minute // sweep duration after which expiry no longer yields
 
-	garbageTicks       = 10 // looks for what is due between two for collections that no key holds any more
-	garbageCollections = 4  // in one record: each has up to a thousand rows that are removed one by one
+	garbageTicks       = 10 // expiry ticks per check for unreferenced collections
+	garbageCollections = 4  // collections per record; each has up to 1000 rows to delete individually
 )
 
-// Options are what an Expirer needs of its group.
+// Options hold the dependencies of an Expirer.
 type Options struct {
 	Seq      *writes.Sequencer
 	State    *store.State
-	Now      func() time.Time // by the clock that most nodes agree on (R19)
+	Now      func() time.Time // returns the time that most nodes agree on (R19)
 	Active   func() bool
-	Timeless func() bool // keys come from elsewhere, and expire there
-	// Remove deletes a key if its time is over, and tells the clients.
+	Timeless func() bool // reports whether an import source controls expiry
+	// Remove deletes a key if it has expired, and notifies clients.
 	Remove func(t *kv.Txn, row []byte) (bool, error)
-	// FieldsRemoved tells them of a hash.
+	// FieldsRemoved notifies clients that fields of a hash have expired.
 	FieldsRemoved func(*kv.Txn, kv.DueHash)
 	Bell          *doze.Bell
 	Logger        *slog.Logger
 }
 
-// Expirer removes what is due.
+// Expirer deletes expired data.
 type Expirer struct {
 	o       Options
 	expired atomic.Uint64
 	results atomic.Pointer[clocks.ResultTime]
 }
 
-// New makes an Expirer. Nothing runs yet.
+// New returns an Expirer. Call Run to start it.
 func New(o Options) *Expirer { return &Expirer{o: o} }
 
-// Begin is called when an epoch of this node begins: results by id age from the time of the log's newest frame on.
+// Begin is called when this node starts an epoch. Results of idempotent writes age from newest, the
+// time of the log's last frame.
 func (e *Expirer) Begin(newest time.Time) {
 	e.results.Store(&clocks.ResultTime{From: newest, Began: time.Now()})
 }
 
-// Expired counts the keys that were deleted.
+// Expired returns the number of expired keys that were deleted.
 func (e *Expirer) Expired() uint64 { return e.expired.Load() }
 
-// Run deletes due keys while this node is active.
+// Run deletes expired data while this node is active.
 func (e *Expirer) Run(ctx context.Context) error {
 	t := e.o.Bell.Ticker(expireEvery, doze.Seldom)
 	defer t.Stop()
 	for n := 1; ; n++ {
-		var soon <-chan time.Time // a key of a dozing group is removed on time, too
+		var soon <-chan time.Time // so that a quiesced group also deletes keys on time
 		if e.o.Bell != nil && e.o.Active() {
 			soon = time.After(max(e.o.Seq.NextExpiry().Sub(e.o.Now()), expireEvery))
 		}
@@ -89,7 +91,7 @@ func (e *Expirer) Run(ctx context.Context) error {
 	}
 }
 
-// sweep removes what is due, at most so much by a record, until nothing is left.
+// sweep calls batch, which deletes up to limit items in one record, until nothing is left.
 func (e *Expirer) sweep(ctx context.Context, some func(context.Context) (n int, held time.Duration), most int) {
 	began := time.Now()
 	for e.o.Active() && ctx.Err() == nil {
@@ -99,9 +101,9 @@ func (e *Expirer) sweep(ctx context.Context, some func(context.Context) (n int, 
 			return
 		}
 		if e.o.Seq.Submitted() == submitted+1 {
-			continue // nobody else wants anything
+			continue // no other writes were submitted, so do not yield
 		}
-		way := time.NewTimer(wayFor(held, start.Sub(began)) - (time.Since(start) - held)) // it had to wait for its own commit as well
+		way := time.NewTimer(wayFor(held, start.Sub(began)) - (time.Since(start) - held)) // The wait for the commit counts toward the pause.
 		select {
 		case <-way.C:
 		case <-ctx.Done():
@@ -110,18 +112,21 @@ func (e *Expirer) sweep(ctx context.Context, some func(context.Context) (n int, 
 	}
 }
 
-// wayFor is how long clients have the sequencer to themselves after it was held for so long, in a sweep that has gone on for so long.
+// yieldTime returns how long to leave the sequencer to clients, given how long a record held it and
+// how long the sweep has been running.
 func wayFor(held, sweeping time.Duration) time.Duration {
 	left := max(0, 1-float64(sweeping)/float64(wayEnds))
 	return time.Duration(wayTimes * left * float64(held))
 }
 
-// settleExpired reports whether anything may be due, and has the state ready to be walked then.
+// prepareExpiryScan reports whether anything may have expired and, if so, prepares the state for a
+// scan.
 func (e *Expirer) settleExpired() bool {
 	return e.o.Active() && e.o.Seq.MayExpire(e.o.Now(), e.results.Load().At(e.o.Now())) && e.settle()
 }
 
-// settle has the state ready to be walked, so that no write waits for that under the sequencer's lock.
+// prepareScan prepares the state for iteration, so that this work does not delay writes under the
+// sequencer's lock.
 func (e *Expirer) settle() bool {
 	st, err := e.o.State.Acquire()
 	if err != nil {
@@ -131,29 +136,33 @@ func (e *Expirer) settle() bool {
 	return st.Settle() == nil
 }
 
-// expireResults drops up to expireKeys results by id whose time is over. It returns what writes.Expire does.
+// expireResults deletes up to expireKeys expired results of idempotent writes. See writes.Expire
+// for the return values.
 func (e *Expirer) expireResults(ctx context.Context) (n int, held time.Duration) {
 	return e.dropped(writes.Expire(ctx, e.o.Seq, e.results.Load().At(e.o.Now()), (*kv.Sequencer).ExpiredResults, (*kv.Txn).DropResult, expireKeys))
 }
 
-// expireSome deletes up to expireKeys due keys. It returns what writes.Expire does.
+// expireKeyBatch deletes up to expireKeys expired keys. See writes.Expire for the return values.
 func (e *Expirer) expireSome(ctx context.Context) (n int, held time.Duration) {
 	n, held = e.dropped(writes.Expire(ctx, e.o.Seq, e.o.Now(), (*kv.Sequencer).Expired, e.o.Remove, expireKeys))
 	e.expired.Add(uint64(n))
 	return n, held
 }
 
-// sweepGarbage removes rows of collections that no key holds any more. It returns what writes.Expire does.
+// sweepGarbage deletes the rows of collections that no key references. See writes.Expire for the
+// return values.
 func (e *Expirer) sweepGarbage(ctx context.Context) (n int, held time.Duration) {
 	return e.dropped(writes.Expire(ctx, e.o.Seq, time.Now(), (*kv.Sequencer).Garbage, (*kv.Txn).Sweep, garbageCollections))
 }
 
-// dropAbandoned removes keys that no database has any more. It returns what writes.Expire does.
+// dropAbandoned deletes keys that no longer belong to any database. See writes.Expire for the
+// return values.
 func (e *Expirer) dropAbandoned(ctx context.Context) (n int, held time.Duration) {
 	return e.dropped(writes.Expire(ctx, e.o.Seq, time.Now(), (*kv.Sequencer).Abandoned, (*kv.Txn).DropAbandoned, expireKeys))
 }
 
-// dropped is what writes.Expire returned; why nothing was removed is no news.
+// logError passes on the results of writes.Expire. Its errors are expected, so they are logged only
+// at debug level.
 func (e *Expirer) dropped(n int, held time.Duration, err error) (int, time.Duration) {
 	if err != nil {
 		e.o.Logger.Debug("failed to delete expired data", "error", err)
@@ -161,7 +170,8 @@ func (e *Expirer) dropped(n int, held time.Duration, err error) (int, time.Durat
 	return n, held
 }
 
-// expireFields removes up to expireKeys fields of hashes that are due. It returns what expireSome does; a hash of which none is due yet counts for one.
+// expireFields deletes up to expireKeys expired hash fields. Its results are like those of
+// expireKeyBatch. A hash with no expired field counts as one.
 func (e *Expirer) expireFields(ctx context.Context) (n int, held time.Duration) {
 	left := expireKeys
 	remove := func(t *kv.Txn, due kv.DueHash) (bool, error) {

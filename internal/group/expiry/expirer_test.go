@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Expiry leaves clients three quarters of the time, and gives that up bit by bit when it finds no end.
+// Expiry leaves three quarters of the time to clients, and gradually less during a long sweep.
 func TestExpiryGivesWay(t *testing.T) {
 	const took = 10 * time.Millisecond
 	last := time.Hour

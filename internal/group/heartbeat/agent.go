@@ -17,24 +17,25 @@ import (
 	"repld/internal/base/doze"
 )
 
-// Options configure an Agent. All but Interval, Timeout, Logger, Bell and Turns are required.
+// Options configure an Agent. All except Interval, Timeout, Logger, Activity and RoundRobin are
+// required.
 type Options struct {
-	Peers    func() ([]Path, <-chan struct{})                             // the channel is closed when they are others
+	Peers    func() ([]Path, <-chan struct{})                             // the channel is closed when the paths change
 	Interval time.Duration                                                // between heartbeats to a peer, default 100 ms
-	Timeout  time.Duration                                                // of a dial, a write, and of waiting for answers; default ten intervals
-	Dial     func(ctx context.Context, to Path) (net.Conn, error)         // the node handshake included
-	Beat     func() failover.Beat                                         // what this node says of itself now
-	Clock    func() failover.Mono                                         // the clock of the lease
-	Answer   func(peer string, r Request) Response                        // to a peer's request; Seq is filled in. Must not block for long
-	Answered func(peer string, r Response, sent failover.Mono, poll bool) // a peer's answer to what was sent at sent
-	Lost     func(peer string)                                            // a connection was closed or reset by the peer's end
-	Refused  func(peer string)                                            // the peer's host says that nobody listens
+	Timeout  time.Duration                                                // limits a dial, a write, and the wait for a response; default ten intervals
+	Dial     func(ctx context.Context, to Path) (net.Conn, error)         // includes the node handshake
+	Beat     func() failover.Beat                                         // returns this node's current state
+	Clock    func() failover.Mono                                         // the lease clock
+	Answer   func(peer string, r Request) Response                        // OnRequest returns the response to a peer's request. The Agent fills in Seq. It must not block for long.
+	Answered func(peer string, r Response, sent failover.Mono, poll bool) // OnResponse receives a peer's response to the request that was sent at sent.
+	Lost     func(peer string)                                            // called when the peer closes or resets a connection
+	Refused  func(peer string)                                            // called when the peer's host refuses the connection
 	Logger   *slog.Logger                                                 // default: discard
-	Bell     *doze.Bell                                                   // of the group; default: it never dozes
-	Turns    *Turns                                                       // of the process; required with Bell
+	Bell     *doze.Bell                                                   // the group's signal; nil: it never quiesces
+	Turns    *Turns                                                       // shared by the process; required with Activity
 }
 
-// EnsureDefaults fills in what was left out.
+// EnsureDefaults sets the fields that are zero to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.Interval == 0 {
 		o.Interval = 100 * time.Millisecond
@@ -47,7 +48,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports what cannot work.
+// Validate returns an error if the options are invalid.
 func (o *Options) Validate() error {
 	if o.Peers == nil || o.Dial == nil || o.Beat == nil || o.Clock == nil || o.Answer == nil || o.Answered == nil || o.Lost == nil || o.Refused == nil || o.Interval < 0 || o.Bell != nil && o.Turns == nil {
 		return errors.New("heartbeat: all callbacks are required")
@@ -59,22 +60,23 @@ func (o *Options) Validate() error {
 type Agent struct {
 	o      Options
 	links  atomic.Pointer[map[string]paths] // replaced by Run
-	seated []*link                          // while the group dozes
+	seated []*link                          // links in a rotation, while the group is quiesced
 }
 
-// link is this node's own connection to a peer, on one path.
+// link is this node's outgoing connection to a peer on one path.
 type link struct {
 	agent   *Agent
 	peer    string
 	to      Path
-	heard   atomic.Int64  // when the last answer came, by Clock; 0: none yet
-	refused atomic.Bool   // the last dial was
+	heard   atomic.Int64  // Clock time of the last response; 0: none yet
+	refused atomic.Bool   // the last dial was refused
 	kick    chan struct{} // capacity 1: send a heartbeat now
 	polls   chan *ask     // capacity 1: send a poll
 	seat    seat
 }
 
-// ask is a poll to be sent; done is called once, with nil when there is no answer.
+// pollRequest is a poll that waits to be sent. done is called once, with nil if there is no
+// response.
 type ask struct {
 	poll failover.Poll
 	done func(*failover.Vote)
@@ -99,7 +101,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	return nil
 }
 
-// Kick sends everybody a heartbeat now: this node has news.
+// Kick sends a heartbeat to all peers immediately. Call it when this node's state changes.
 func (a *Agent) Kick() {
 	for l := range a.each {
 		l.beat()
@@ -113,20 +115,21 @@ func (l *link) beat() {
 	}
 }
 
-// Poll asks all peers and calls done for each, once, on some goroutine; with nil for one that is not connected or does not answer.
+// Poll requests votes from all peers. It calls done once per peer, on any goroutine. The vote is
+// nil if the peer is not connected or does not respond.
 func (a *Agent) Poll(p failover.Poll, done func(peer string, v *failover.Vote)) {
 	for _, all := range *a.links.Load() {
 		l := all.freshest()
 		q := &ask{poll: p, done: func(v *failover.Vote) { done(l.peer, v) }}
 		select {
 		case l.polls <- q:
-		default: // one is waiting already: the link is down
+		default: // a poll is still queued, so the link is down
 			q.done(nil)
 		}
 	}
 }
 
-// Serve answers a peer's requests on a connection that it dialed, until that ends.
+// Serve responds to a peer's requests on an incoming connection until the connection ends.
 func (a *Agent) Serve(peer string, c net.Conn) {
 	lowDelay(c)
 	var in, out brief
@@ -157,13 +160,14 @@ func (a *Agent) Serve(peer string, c net.Conn) {
 	}
 }
 
-// run keeps the link up. After a loss it dials again at once: if that is refused, the process at the other end is gone. A process that dies may lose its connections a moment before it
-// stops listening, so the next attempts follow soon.
+// run keeps the link connected. After a disconnect it redials immediately, because a refusal then
+// proves that the peer's process is dead. A dying process may close its connections shortly before
+// its listener, so the next attempts also follow quickly.
 func (l *link) run(ctx context.Context) {
 	o := l.agent.o
 	last, pause := "", o.Interval/2
 	for ctx.Err() == nil {
-		o.Bell.Ring() // no group dozes without all of its links
+		o.Bell.Ring() // a group must not quiesce while a link is down
 		began := time.Now()
 		c, err := l.dial(ctx)
 		l.refused.Store(refused(err))
@@ -199,7 +203,7 @@ func (l *link) dial(ctx context.Context) (net.Conn, error) {
 	return l.agent.o.Dial(ctx, l.to)
 }
 
-// rest waits, and answers polls meanwhile: the peer cannot be asked.
+// backoff waits for d. Polls fail meanwhile, because the peer is not connected.
 func (l *link) rest(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -215,7 +219,7 @@ func (l *link) rest(ctx context.Context, d time.Duration) {
 	}
 }
 
-// pending are requests that are not answered yet.
+// pendingRequests holds the requests that have no response yet.
 type pending struct {
 	sync.Mutex
 	sent map[uint64]sentRequest
@@ -226,7 +230,8 @@ type sentRequest struct {
 	poll *ask
 }
 
-// talk sends heartbeats and polls on c until it ends. The answers are read by a second goroutine.
+// sendLoop sends heartbeats and polls on c until the connection ends. A second goroutine reads the
+// responses.
 func (l *link) talk(ctx context.Context, c net.Conn) error {
 	o := l.agent.o
 	lowDelay(c)
@@ -236,7 +241,7 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 	fail := func(err error) error {
 		_ = c.Close()
 		if e := <-readErr; gone(e) {
-			err = e // the reader saw why
+			err = e // the reader has the actual cause
 		}
 		p.Lock()
 		defer p.Unlock()
@@ -247,12 +252,12 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 		}
 		return err
 	}
-	t := o.Bell.Ticker(o.Interval, doze.Seldom) // then it has turns
+	t := o.Bell.Ticker(o.Interval, doze.Seldom) // while quiesced, the rotation triggers heartbeats
 	defer t.Stop()
 	var seq uint64
 	var out brief
 	var to requests
-	var poll *ask // taken, to be sent next
+	var poll *ask // dequeued; sent with the next request
 	for {
 		seq++
 		q := Request{Seq: seq, Beat: o.Beat()}
@@ -264,7 +269,7 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 		if len(p.sent) == 0 {
 			_ = c.SetReadDeadline(time.Now().Add(o.Timeout))
 		}
-		p.sent[seq] = sentRequest{at: o.Clock(), poll: poll} // before it is sent: the lease counts from here
+		p.sent[seq] = sentRequest{at: o.Clock(), poll: poll} // Take the time before sending, because the lease is measured from it.
 		p.Unlock()
 		_ = c.SetWriteDeadline(time.Now().Add(o.Timeout))
 		if err := to.write(c, q); err != nil {
@@ -284,7 +289,7 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 	}
 }
 
-// listen reads the answers on a link.
+// receiveLoop reads the responses on a link.
 func (l *link) listen(c net.Conn, p *pending) error {
 	o := l.agent.o
 	var in brief
@@ -303,7 +308,7 @@ func (l *link) listen(c net.Conn, p *pending) error {
 			return fmt.Errorf("answer to heartbeat %d, which was not sent", r.Seq)
 		}
 		l.heard.Store(int64(o.Clock()))
-		l.seat.answer(min(l.heard.Load(), int64(s.at)+int64(unanswered*o.Interval))) // one that lay here while this process stood still is no news
+		l.seat.answer(min(l.heard.Load(), int64(s.at)+int64(unanswered*o.Interval))) // Cap the time: a response that was buffered during a process pause does not show that the peer is alive now.
 		o.Answered(l.peer, r, s.at, s.poll != nil)
 		if s.poll != nil {
 			s.poll.done(r.Vote)
@@ -325,7 +330,8 @@ func gone(err error) bool {
 
 func refused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
 
-// lowDelay asks the host to send these bytes before bulk ones. Without effect on what is no TCP connection.
+// setLowDelay asks the host to prioritize this connection over bulk traffic. It affects only TCP
+// connections.
 func lowDelay(c net.Conn) {
 	s, ok := c.(syscall.Conn)
 	if !ok {
@@ -337,6 +343,6 @@ func lowDelay(c net.Conn) {
 	}
 	_ = raw.Control(func(fd uintptr) {
 		const ipTOSLowDelay = 0x10
-		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_TOS, ipTOSLowDelay) // a courtesy: refused on IPv6 sockets, for one
+		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_TOS, ipTOSLowDelay) // best effort; IPv6 sockets, for example, reject it
 	})
 }

@@ -15,7 +15,7 @@ import (
 	"repld/test/chance"
 )
 
-// site is one node of a test: an agent, and what it was told.
+// testNode is an agent together with the callbacks that it has received.
 type site struct {
 	name     string
 	agent    *Agent
@@ -25,7 +25,7 @@ type site struct {
 	vote     failover.Vote
 }
 
-// fabric connects sites by pipes.
+// testNetwork connects test nodes with pipes.
 type fabric struct {
 	mu    sync.Mutex
 	sites map[string]*site
@@ -56,7 +56,7 @@ func (f *fabric) dial(ctx context.Context, from, to string) (net.Conn, error) {
 	return a, nil
 }
 
-// kill closes all connections that end at the site, as the kernel does, and refuses new ones.
+// kill closes all connections of a node, as the kernel would, and refuses new ones.
 func (f *fabric) kill(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -103,8 +103,9 @@ func newFabric(t *testing.T, ctx context.Context, names ...string) *fabric {
 	return f
 }
 
-// TestAgent holds what the detector relies on: an answer each interval, a poll answered by each peer or said to be unanswerable at once, and a dead process proven within
-// an interval: a loss, then a refusal. A host that drops packets is neither.
+// TestAgent checks what the detector relies on. There is a response in each interval. Each peer
+// answers a poll or is immediately reported as unavailable. A dead process is proven within one
+// interval, by a lost connection followed by a refusal. A host that drops packets causes neither.
 func TestAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -153,7 +154,8 @@ func TestAgent(t *testing.T) {
 	})
 }
 
-// FuzzRead holds that nonsense from a peer ends the connection and allocates no more than came.
+// FuzzRead checks that invalid input from a peer ends the connection and allocates no more than was
+// received.
 func FuzzRead(f *testing.F) {
 	chance.Add(f, []byte("\x02\x00\x00\x00{}"))
 	chance.Add(f, []byte("\xff\xff\xff\xff{}"))
@@ -175,7 +177,8 @@ func (n *nonsense) Read(p []byte) (int, error) {
 	return k, nil
 }
 
-// Each beat arrives with the record that it was said with (R16), and a record travels once.
+// Each heartbeat arrives with the membership record that it was sent with (R16), and each record is
+// transmitted only once.
 func TestBrief(t *testing.T) {
 	first, second := &failover.Members{Change: 1}, &failover.Members{Change: 2}
 	var out, in brief

@@ -14,26 +14,31 @@ import (
 // maxMessage bounds one message in bytes.
 const maxMessage = 64 << 10
 
-// counters are all that tells a message from the one before it while nothing happens: Seq, Beat.No and Beat.At.
+// counters holds Seq, Beat.No and Beat.At, the only fields that change between messages while the
+// node is idle.
 type counters [3]uint64
 
-// plain reports whether JSON has all of them, as digits alone: 0 is left out, and a time may be negative.
+// allPositive reports whether all counters appear in the JSON as plain digits. A zero is omitted,
+// and a time may be negative.
 func (c counters) plain() bool { return int64(c[0]) > 0 && int64(c[1]) > 0 && int64(c[2]) > 0 }
 
-// counterKeys stand before them. No text of JSON can hold one: it would have its quotes escaped.
+// counterKeys precede the counters in the JSON. They cannot occur inside a JSON string, where their
+// quotes would be escaped.
 var counterKeys = [len(counters{})][]byte{[]byte(`{"seq":`), []byte(`,"no":`), []byte(`,"at":`)}
 
 // message is a *Request or a *Response.
 type message[M any] interface {
 	*M
-	// swap sets the counters, and returns what they were.
+	// swap sets the counters and returns their previous values.
 	swap(counters) counters
 }
 
-// stencil is the JSON of a message around its counters; nil fits none.
+// jsonTemplate holds the parts of a message's JSON around its counters. A nil template matches no
+// message.
 type stencil [][]byte
 
-// newStencil cuts the counters c out of body, which it keeps. An older program sends only some of them.
+// newJSONTemplate splits body around the counters c and retains it. It returns nil if a counter is
+// missing, as in messages from an older version.
 func newStencil(body []byte, c counters) (s stencil) {
 	for i, key := range counterKeys {
 		at := bytes.Index(body, key)
@@ -58,7 +63,7 @@ func (s stencil) fill(to []byte, c counters) []byte {
 	return append(to, s[len(c)]...)
 }
 
-// match returns the counters of body, if nothing else is different in it.
+// match returns the counters of body if the rest of body matches the template.
 func (s stencil) match(body []byte) (c counters, ok bool) {
 	if s == nil {
 		return c, false
@@ -74,7 +79,7 @@ func (s stencil) match(body []byte) (c counters, ok bool) {
 	return c, bytes.Equal(body, s[len(c)])
 }
 
-// cutNumber takes a number above 0 from the beginning of b.
+// cutNumber parses a positive number at the start of b.
 func cutNumber(b []byte) (n uint64, rest []byte, ok bool) {
 	end := 0
 	for end < len(b) && '0' <= b[end] && b[end] <= '9' {
@@ -84,10 +89,11 @@ func cutNumber(b []byte) (n uint64, rest []byte, ok bool) {
 	return n, b[end:], err == nil && b[0] != '0'
 }
 
-// codec is one end of one direction of a connection. Most messages are the one before with other counters: those are copied, not encoded or decoded. So messages share their lists, which nobody
-// may change.
+// codec encodes or decodes one direction of a connection. Most messages differ from the previous
+// one only in their counters, and are copied instead of being encoded or decoded. Messages
+// therefore share their slices, which callers must not modify.
 type codec[M any, P message[M]] struct {
-	last, next M // last: without counters; next: here so that it need not be allocated
+	last, next M // last has zero counters; next is a field to avoid an allocation
 	stencil    stencil
 	buf        []byte
 }
@@ -145,7 +151,7 @@ func (c *codec[M, P]) take(r io.Reader, n int) error {
 	return err
 }
 
-// remember makes next, whose JSON is body, the message before.
+// remember stores next, whose JSON is body, as the previous message.
 func (c *codec[M, P]) remember(body []byte) {
 	c.last = c.next
 	c.stencil = newStencil(body, P(&c.last).swap(counters{}))

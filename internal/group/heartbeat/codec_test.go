@@ -9,13 +9,13 @@ import (
 	"repld/failover"
 )
 
-// Whatever came before it, a message is written as its JSON and read as it was said.
+// A message is encoded as its JSON and decoded unchanged, regardless of the previous message.
 func TestCodec(t *testing.T) {
 	var wire bytes.Buffer
 	var out, in responses
 	var m Response
 	for i, change := range []func(){
-		func() { m.Beat.Paused = failover.Maintenance{On: true, At: 7} }, // of a program that numbers no beats
+		func() { m.Beat.Paused = failover.Maintenance{On: true, At: 7} }, // a version without heartbeat numbers
 		func() { m.Beat.No = 9 },
 		func() { m.Beat.At = 7 },
 		func() { m.Beat.At = 1 << 62 },

@@ -1,22 +1,29 @@
-// Package heartbeat carries the signs of life between nodes, and the polls of candidates, on connections of their own.
+// Package heartbeat carries heartbeats and vote requests (polls) between nodes, on dedicated
+// connections.
 //
 // # Guarantees
 //
-//   - Each node sends every other one a heartbeat per interval and gets an answer: the active's are the push, those that a standby sends to
-//     the active are the pull. Both say the same (failover.Beat).
-//   - A heartbeat waits behind nothing but other heartbeats: its connection carries at most a few hundred bytes an interval, asks the host for low delay
-//     (IP_TOS), and may go to an address of its own.
-//   - A connection that the other end closed or reset is told at once, and so is a dial that is refused: together they prove that the process is gone.
-//   - Where several paths lead to a peer each has heartbeats of its own, and a refusal is told only when all of them refuse: one firewall proves no death.
-//   - While a group dozes its links beat in turns with those of the other groups (Turns), each at least once in ten intervals.
-//   - No write, read or dial lasts longer than the time-out; a connection without answers is replaced.
+//   - Each node sends every other node one heartbeat per interval and gets a response. The active's
+//     heartbeats are the push kind, and a standby's heartbeats to the active are the pull kind.
+//     Both carry a failover.Heartbeat.
+//   - A heartbeat queues only behind other heartbeats. Its connection carries at most a few hundred
+//     bytes per interval, requests low delay (IP_TOS), and can use a separate address.
+//   - A connection that the peer closes or resets is reported immediately, and so is a refused
+//     dial. Together they prove that the process is dead.
+//   - Each network path to a peer has its own heartbeats. A refusal is reported only if all paths
+//     refuse, because a single firewall does not prove that the process is dead.
+//   - The links of quiesced groups take turns sending heartbeats (RoundRobin), each at least once
+//     in ten intervals.
+//   - No write, read or dial lasts longer than the timeout. A connection without responses is
+//     replaced.
 //
 // # Assumptions
 //
-// Dial and the connections given to Serve have been introduced (the node handshake), so the peer's name is true as far as the transport can tell.
+// Connections returned by Dial or passed to Serve have completed the node handshake, so the peer's
+// name is as trustworthy as the transport.
 //
 // # Wire
 //
-// A message is length u32 (little endian, at most 64 KiB), then JSON: a request with a number, answered in order by a response with
-// the same number.
+// A message is a little-endian u32 length (at most 64 KiB) followed by JSON. Each request has a
+// sequence number and is answered, in order, by a response with the same number.
 package heartbeat

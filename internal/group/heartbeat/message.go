@@ -7,41 +7,45 @@ import (
 	"repld/wal"
 )
 
-// Request is a heartbeat, or with Poll a candidate's question.
+// Request is a heartbeat or, if Poll is set, a candidate's vote request.
 type Request struct {
 	Seq  uint64         `json:"seq"`
 	Beat failover.Beat  `json:"beat"`
-	Same bool           `json:"same,omitempty"` // see brief
+	Same bool           `json:"same,omitempty"` // see deltaState
 	Poll *failover.Poll `json:"poll,omitempty"`
 }
 
 // Response answers a Request.
 type Response struct {
 	Seq  uint64         `json:"seq"`
-	Beat failover.Beat  `json:"beat"`           // of the one who answers
-	Same bool           `json:"same,omitempty"` // see brief
+	Beat failover.Beat  `json:"beat"`           // the responder's state
+	Same bool           `json:"same,omitempty"` // see deltaState
 	Ack  Ack            `json:"ack"`            // to an active's heartbeat
 	Vote *failover.Vote `json:"vote,omitempty"` // to a poll
 }
 
-// Ack is a voter's word to an active (R14).
+// Ack is a voter's response to an active's heartbeat (R14).
 type Ack struct {
-	// Supports: the voter obeys the sender's epoch, and supports no other active for the length of its lease from now on.
+	// Supports means that the voter accepts the sender's epoch and will support no other active for
+	// the duration of its lease.
 	Supports bool `json:"supports,omitempty"`
-	// For is that length.
+	// For is the duration of the lease.
 	For time.Duration `json:"for_ns,omitempty"`
 	// Epoch and Holder are the newest that the voter knows.
 	Epoch  wal.Epoch `json:"epoch,omitempty"`
 	Holder string    `json:"holder,omitempty"`
-	// Left is how much longer an active of an older epoch may answer reads by this voter's word, and that active's name.
+	// Left is how much longer this voter's lease allows an earlier active to serve reads. Of is the
+	// name of that active.
 	Left time.Duration `json:"left_ns,omitempty"`
 	Of   string        `json:"of,omitempty"`
 }
 
-// brief is one end of one direction of a connection. The record of members is most of a beat and seldom changes, so it travels only when it is another one than in the message before.
+// deltaState tracks the last membership record on one direction of a connection. The record makes
+// up most of a heartbeat and rarely changes, so it is sent only if it differs from that in the
+// previous message.
 type brief struct{ last *failover.Members }
 
-// cut takes the record out of b if the other end has it.
+// strip removes the record from b if the receiver already has it.
 func (f *brief) cut(b *failover.Beat) (same bool) {
 	if same, f.last = b.Members != nil && b.Members == f.last, b.Members; same {
 		b.Members = nil
@@ -49,7 +53,7 @@ func (f *brief) cut(b *failover.Beat) (same bool) {
 	return same
 }
 
-// fill puts it back.
+// restore puts a stripped record back into b.
 func (f *brief) fill(b *failover.Beat, same bool) {
 	if same {
 		b.Members = f.last

@@ -10,12 +10,12 @@ import (
 // paths are the links to one peer.
 type paths []*link
 
-// Path is one way to a peer.
+// Path is one network path to a peer.
 type Path struct{ Peer, Addr string }
 
 func (a *Agent) paths(peer string) paths { return (*a.links.Load())[peer] }
 
-// relink has a link for each path that there is now, and returns them.
+// relink ensures that there is one link for each current path, and returns the links.
 func (a *Agent) relink() (all []*link, changed <-chan struct{}) {
 	named, changed := a.o.Peers()
 	next := map[string]paths{}
@@ -42,18 +42,20 @@ func (a *Agent) each(yield func(*link) bool) {
 	}
 }
 
-// freshest is the link that was answered last.
+// freshest returns the link with the most recent response.
 func (p paths) freshest() *link {
 	return slices.MaxFunc(p, func(a, b *link) int { return cmp.Compare(a.heard.Load(), b.heard.Load()) })
 }
 
-// refused reports whether nobody listens, wherever the peer has answered. At another address it may never have listened, and be alive.
+// refused reports whether connections are refused on every path on which the peer has ever
+// responded. Other paths prove nothing, because a live peer may never have listened there.
 func (p paths) refused() bool {
 	answered := slices.DeleteFunc(slices.Clone(p), func(l *link) bool { return l.heard.Load() == 0 })
 	return len(answered) > 0 && !slices.ContainsFunc(answered, func(l *link) bool { return !l.refused.Load() })
 }
 
-// Heard tells for each path to a peer when the last answer came, 0 if none did.
+// LastResponses returns the time of the last response on each path to a peer, or 0 for a path
+// without one.
 func (a *Agent) Heard(peer string) (at []failover.Mono) {
 	for _, l := range a.paths(peer) {
 		at = append(at, max(failover.Mono(l.heard.Load()), l.seat.vouch()))

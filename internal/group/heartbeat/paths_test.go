@@ -12,7 +12,8 @@ import (
 	"repld/failover"
 )
 
-// TestOnePathProvesNoDeath: while a peer answers on one path, refusals on another are not told, and polls go the way that works (R14).
+// While a peer responds on one path, refusals on another are not reported, and polls use the
+// working path (R14).
 func TestOnePathProvesNoDeath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFabric(t, t.Context(), "a", "b")
@@ -44,7 +45,8 @@ func TestOnePathProvesNoDeath(t *testing.T) {
 	})
 }
 
-// TestNewAddressProvesNoDeath: a peer that is refused where it never answered may well be alive where it was (R14).
+// A refusal at an address where the peer has never responded proves nothing. The peer may be alive
+// at its old address (R14).
 // Faults: M5 (dials refused)
 func TestNewAddressProvesNoDeath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -11,40 +11,46 @@ import (
 )
 
 const (
-	// DozingBeat is in how many intervals a link of a dozing group has its turn.
+	// QuiescedIntervals is the maximum number of intervals between heartbeats on a link of a
+	// quiesced group.
 	DozingBeat = 10
-	// unanswered is after how many turns without an answer a circle wakes its groups.
+	// maxMissedTicks is the number of ticks without a response after which a rotation wakes its
+	// groups.
 	unanswered = 2
 )
 
-// Turns has the links of a process's dozing groups beat in turns: each group seldom, and yet a peer's process is asked in every interval. The zero value is ready.
+// RoundRobin rotates heartbeats among the links of a process's quiesced groups. Each group sends
+// rarely, but each peer process is still contacted in every interval. The zero value is ready to
+// use.
 //
-// A circle decides nothing. When its peer falls silent it wakes its groups, and each finds out for itself.
+// A rotation does not detect failures. If its peer stops responding, it wakes its groups, and each
+// runs its own detection.
 type Turns struct {
 	mu      sync.Mutex
-	circles map[circleKey]*circle // each has links, and a goroutine
+	circles map[circleKey]*circle // each has at least one link and its own goroutine
 }
 
-// circleKey names one process on one path: a name at another address may be another one.
+// rotationKey identifies one process on one path. The same name at another address may be a
+// different process.
 type circleKey struct {
 	to       Path
 	interval time.Duration
 }
 
 type circle struct {
-	answered atomic.Int64  // when the last answer came, on any link
-	links    []*link       // whose turn is next comes first
+	answered atomic.Int64  // time of the last response on any link
+	links    []*link       // the next link to send comes first
 	empty    chan struct{} // closed when the last link has left
 }
 
-// seat is what a link has to do with its circle.
+// rotationSlot is a link's state in its rotation.
 type seat struct {
 	circle  atomic.Pointer[circle] // nil while its group is awake
-	vouched atomic.Int64           // circle.answered when it left
-	waited  atomic.Int64           // turns since it was told to beat, 0 once that is answered
+	vouched atomic.Int64           // the rotation's lastResponse when the link left it
+	waited  atomic.Int64           // ticks since a heartbeat was triggered; 0 after the response
 }
 
-// answer notes that a beat was answered.
+// recordResponse records the response to a heartbeat.
 func (s *seat) answer(at int64) {
 	s.waited.Store(0)
 	if c := s.circle.Load(); c != nil {
@@ -58,7 +64,8 @@ func (c *circle) answer(at int64) {
 	}
 }
 
-// vouch is when the peer's process was last known to answer while this link had a seat, 0 if it never had one.
+// lastAlive returns when the peer's process last responded while this link was in a rotation, or 0
+// if it never was in one.
 func (s *seat) vouch() failover.Mono {
 	if c := s.circle.Load(); c != nil {
 		return failover.Mono(c.answered.Load())
@@ -91,7 +98,7 @@ func (t *Turns) leave(l *link) {
 	defer t.mu.Unlock()
 	c := l.seat.circle.Load()
 	if c == nil {
-		return // a path that is named twice
+		return // duplicate path
 	}
 	l.seat.vouched.Store(c.answered.Load())
 	l.seat.circle.Store(nil)
@@ -101,7 +108,7 @@ func (t *Turns) leave(l *link) {
 	}
 }
 
-// run gives turns while the circle has links.
+// run advances the rotation until it is empty.
 func (t *Turns) run(c *circle, interval time.Duration) {
 	tick := grid.NewTicker(interval)
 	defer tick.Stop()
@@ -112,19 +119,21 @@ func (t *Turns) run(c *circle, interval time.Duration) {
 			return
 		}
 		for _, l := range t.turn(c, interval) {
-			l.agent.o.Bell.Ring() // not under mu: the link leaves
+			l.agent.o.Bell.Ring() // must not hold mu, because waking calls leave
 		}
 	}
 }
 
-// turn has the next links beat, or returns those that are to be woken: all, since one link cannot tell its own trouble from the machine's.
+// advance triggers heartbeats on the next links. If a response is overdue, it instead returns the
+// links to wake. These are all links, because one link cannot distinguish its own failure from that
+// of the machine.
 func (t *Turns) turn(c *circle, interval time.Duration) (wake []*link) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(c.links) == 0 {
 		return nil
 	}
-	// By the clock as well as by turns: a process that stood still had none.
+	// Check the clock as well as the tick counts, because a paused process has no ticks.
 	late := time.Duration(int64(c.links[0].agent.o.Clock())-c.answered.Load()) > (unanswered+2)*interval
 	for _, l := range c.links {
 		if n := l.seat.waited.Load(); n > 0 && l.seat.waited.CompareAndSwap(n, n+1) && n >= unanswered {
@@ -144,7 +153,8 @@ func (t *Turns) turn(c *circle, interval time.Duration) (wake []*link) {
 	return nil
 }
 
-// doze seats the links of a group that begins to doze, and has them tell the peers when that ends. The bell calls it, once at a time.
+// setQuiesced adds the group's links to their rotations when the group quiesces. When it wakes,
+// setQuiesced removes them and notifies the peers. The activity signal serializes the calls.
 func (a *Agent) doze(on bool) {
 	for _, l := range a.seated {
 		a.o.Turns.leave(l)
@@ -161,7 +171,8 @@ func (a *Agent) doze(on bool) {
 	}
 }
 
-// Vouched is when a peer's process was last known to answer while this group dozed, by a beat of any group; 0 if it never dozed.
+// LastAlive returns when a peer's process last responded to any group's heartbeat while this group
+// was quiesced, or 0 if this group has never quiesced.
 func (a *Agent) Vouched(peer string) (at failover.Mono) {
 	for _, l := range a.paths(peer) {
 		at = max(at, l.seat.vouch())

@@ -11,7 +11,8 @@ import (
 	"repld/failover"
 )
 
-// However many links a circle has, some beat in each interval and each in any ten. All are woken two turns after one of them was not answered, or after this process stood still.
+// In a rotation of any size, some link sends in each interval and every link sends within ten. All
+// links are woken two ticks after a missed response, or after a process pause.
 func TestTurns(t *testing.T) {
 	const interval = time.Second
 	for _, n := range []int{1, 2, 10, 11, 19, 64} {
@@ -24,7 +25,7 @@ func TestTurns(t *testing.T) {
 			c.links = append(c.links, l)
 		}
 		beaten := map[*link]int{}
-		// turn answers all beats but those of deaf.
+		// turn responds to all heartbeats except those of deaf.
 		turn := func(i int, deaf *link) (beats, woken int) {
 			now += int64(interval)
 			woken = len(turns.turn(c, interval))
@@ -63,7 +64,7 @@ func TestTurns(t *testing.T) {
 	}
 }
 
-// unread is a connection whose peer has written this, and then closed it.
+// bufferedConn is a connection whose peer wrote some data and then closed it.
 type unread struct {
 	net.Conn
 	io.Reader
@@ -72,7 +73,8 @@ type unread struct {
 func (c unread) Read(b []byte) (int, error)    { return c.Reader.Read(b) }
 func (unread) SetReadDeadline(time.Time) error { return nil }
 
-// An answer that lay unread while this process stood still vouches for the time of its beat, not for now: the peer may have died meanwhile.
+// A response that was buffered during a process pause shows only that the peer was alive when the
+// heartbeat was sent. It may have died since.
 func TestAnswerAfterStandstill(t *testing.T) {
 	const interval, sent = time.Second, failover.Mono(time.Hour)
 	for _, tt := range []struct{ readAfter, vouches time.Duration }{

@@ -1,3 +1,4 @@
-// Package history tells people what the log of a node holds: frames in words, the epochs of the group, the moment at which a history is to end, whether a receipt is of it, and what was given up and
-// can be written again. It changes nothing but by an ordinary write of a salvage.
+// Package history lets operators inspect a node's log. It describes frames, lists the group's
+// epochs, resolves point-in-time recovery targets, checks receipts, and salvages quarantined
+// writes. Only a salvage changes data, and it uses ordinary writes.
 package history

@@ -20,36 +20,37 @@ import (
 	"repld/wal"
 )
 
-// Options are what the past is told from.
+// Options hold the dependencies of a History.
 type Options struct {
 	Node    string
-	Others  func() []string // all other nodes with data
+	Others  func() []string // returns the other data nodes
 	FS      vfs.FS
-	Aside   string // directory of what was given up
+	Aside   string // directory of quarantined log ranges
 	Log     *wal.Log
 	Applied func() wal.Position
-	Tenures func() []failover.Tenure // of the epoch file
+	Tenures func() []failover.Tenure // from the epoch file
 	Events  *events.Log
 	Peers   *peers.Others
 	Group   Group
 	Logger  *slog.Logger
 }
 
-// Group is the group on this node, for a salvage.
+// Group is the part of the local group that a salvage uses.
 type Group interface {
 	Active() bool
-	// Submit and Unwatch are those of backend.Backend.
+	// Submit and Unwatch behave as in backend.Backend.
 	Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error))
 	Unwatch(w *backend.Watcher)
 }
 
-// History tells what the log of a node tells people.
+// History answers operators' queries about a node's log.
 type History struct{ o Options }
 
 func New(o Options) *History { return &History{o: o} }
 
-// Epochs lists the epochs of the group; with local only what this node knows. Each node knows from its log which epochs began where, from its epoch file which were granted, and from its journal how
-// long its own promotions took; together they know as much as there is.
+// Epochs lists the group's epochs, merged from all nodes unless local is set. Each node contributes
+// the epoch boundaries from its log, the grants from its epoch file, and the durations of its own
+// promotions from its journal.
 func (h *History) Epochs(ctx context.Context, local bool) ([]admin.Epoch, error) {
 	known := map[wal.Epoch]admin.Epoch{}
 	own, err := h.ownHistory()
@@ -70,7 +71,8 @@ func (h *History) Epochs(ctx context.Context, local bool) ([]admin.Epoch, error)
 	return out, nil
 }
 
-// askOthers adds what the other nodes know, and returns those that did not answer.
+// mergePeerEpochs merges the other nodes' epochs into known and returns the nodes that did not
+// respond.
 func (h *History) askOthers(ctx context.Context, known map[wal.Epoch]admin.Epoch) (unheard []string) {
 	ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
 	defer cancel()
@@ -92,14 +94,14 @@ func (h *History) askOthers(ctx context.Context, known map[wal.Epoch]admin.Epoch
 	return unheard
 }
 
-// sources of an epoch, from the best.
+// Sources of information about an epoch, most authoritative first.
 const (
 	FromLog     = "log"
 	fromJournal = "journal"
 	fromTenure  = "tenure"
 )
 
-// merge adds what more is known. What a log says is the history; the others only fill in.
+// merge adds more to known. The log is authoritative; other sources only fill in missing fields.
 func merge(known map[wal.Epoch]admin.Epoch, more []admin.Epoch) {
 	rank := map[string]int{FromLog: 2, fromJournal: 1}
 	for _, e := range more {
@@ -125,7 +127,7 @@ func merge(known map[wal.Epoch]admin.Epoch, more []admin.Epoch) {
 	}
 }
 
-// ownHistory is what this node knows by itself.
+// ownHistory returns the epochs known to this node.
 func (h *History) ownHistory() ([]admin.Epoch, error) {
 	known := map[wal.Epoch]admin.Epoch{}
 	logged, err := h.loggedEpochs()
@@ -144,7 +146,7 @@ func (h *History) ownHistory() ([]admin.Epoch, error) {
 	return out, nil
 }
 
-// journalEpochs are this node's own promotions.
+// journalEpochs returns this node's own promotions from the event journal.
 func (h *History) journalEpochs() []admin.Epoch {
 	var out []admin.Epoch
 	all, _ := h.o.Events.Since(0, 0)
@@ -163,10 +165,11 @@ func (h *History) journalEpochs() []admin.Epoch {
 	return out
 }
 
-// maxEpochs bounds how many epochs of the log are shown, the newest.
+// maxEpochs limits the epochs listed from the log. The newest are kept.
 const maxEpochs = 1000
 
-// loggedEpochs are those that the log knows, the newest first: it remembers where they began for longer than it has their records.
+// loggedEpochs returns the epochs known to the log, newest first. The log retains epoch boundaries
+// longer than the records.
 func (h *History) loggedEpochs() ([]admin.Epoch, error) {
 	all, err := h.o.Log.Epochs()
 	if err != nil {
@@ -186,10 +189,10 @@ func (h *History) loggedEpochs() ([]admin.Epoch, error) {
 		out = append(out, e)
 		end = o.After.LSN
 	}
-	if start := h.o.Log.Start(); end > start.LSN { // the log begins within an epoch whose beginning nobody remembers
+	if start := h.o.Log.Start(); end > start.LSN { // the log starts inside an epoch whose boundary is not recorded
 		f, err := h.o.Log.FrameAt(end)
 		if errors.Is(err, wal.ErrTrimmed) {
-			return out, nil // meanwhile
+			return out, nil // trimmed concurrently
 		}
 		if err != nil {
 			return out, fmt.Errorf("history: %w", err)
@@ -199,7 +202,7 @@ func (h *History) loggedEpochs() ([]admin.Epoch, error) {
 	return out, nil
 }
 
-// openingOf describes an epoch by its first record, if the log still has that.
+// describeEpoch describes an epoch, using its first record if the log still has it.
 func (h *History) openingOf(o wal.Opening) (admin.Epoch, error) {
 	e := admin.Epoch{Epoch: o.First.Epoch, Source: FromLog}
 	f, err := h.o.Log.FrameAt(o.After.LSN + 1)

@@ -10,7 +10,7 @@ import (
 	"repld/wal"
 )
 
-// Bounds of one answer of the log API.
+// Size limits of one response of the log API.
 const (
 	maxLogFrames  = 256
 	maxLogRecords = 4096
@@ -43,7 +43,7 @@ func (h *History) Frames(from, to wal.LSN) ([]admin.LogFrame, error) {
 	return frames, nil
 }
 
-// effectText is an effect in one line, without its value.
+// effectText formats an effect as one line, without its value.
 func effectText(e layout.Effect) (text string) {
 	if e.Op == layout.OpSwap {
 		return fmt.Sprintf("swap databases %d and %d", e.Database, e.Other)

@@ -13,7 +13,7 @@ import (
 	"repld/wal"
 )
 
-// moment is a place in this node's log at which a person wants the history to end.
+// resolvedTarget is the position in this node's log at which an operator wants the history to end.
 type moment struct {
 	admin.Moment
 	Cut failover.Cut
@@ -22,7 +22,7 @@ type moment struct {
 // errFound ends a walk.
 var errFound = errors.New("found")
 
-// walk calls fn with every frame behind lsn up to the durable end.
+// walk calls fn for every durable frame after the given LSN.
 func (h *History) walk(ctx context.Context, after wal.LSN, fn func(*wal.Frame) error) error {
 	end := h.o.Log.Durable().LSN
 	r, err := h.o.Log.NewReader(after)
@@ -45,7 +45,9 @@ func (h *History) walk(ctx context.Context, after wal.LSN, fn func(*wal.Frame) e
 	return nil
 }
 
-// FindMoment turns a person's words into a cut of this node's log, and shows what lies around it. What the state has applied cannot be left out any more, so the search begins there.
+// FindRecoveryTarget resolves the request's recovery target to a position in this node's log, and
+// lists the records around it. The search starts at the applied position, because applied records
+// cannot be undone.
 func (h *History) FindMoment(ctx context.Context, req admin.PromoteRequest) (m moment, err error) {
 	m.Applied = h.o.Applied()
 	var bad predicate.Effects
@@ -71,7 +73,7 @@ func (h *History) FindMoment(ctx context.Context, req admin.PromoteRequest) (m m
 	return m, err
 }
 
-// findBefore returns the LSN just before the first record that the predicate means.
+// findBefore returns the LSN just before the first record that matches the predicate.
 func (h *History) findBefore(ctx context.Context, bad predicate.Effects, req admin.PromoteRequest) (wal.LSN, error) {
 	var found wal.LSN
 	err := h.walk(ctx, h.o.Applied().LSN, func(f *wal.Frame) error {
@@ -96,7 +98,8 @@ func (h *History) findBefore(ctx context.Context, bad predicate.Effects, req adm
 		h.o.Applied().LSN, h.o.Node, req.Before)
 }
 
-// findTime returns the last LSN before the first frame that was written after t: a frame is written at one moment.
+// findTime returns the last LSN before the first frame written after t. All records of a frame
+// share one timestamp.
 func (h *History) findTime(ctx context.Context, t time.Time) (wal.LSN, error) {
 	at := h.o.Applied().LSN
 	err := h.walk(ctx, at, func(f *wal.Frame) error {
@@ -117,13 +120,14 @@ func (h *History) findTime(ctx context.Context, t time.Time) (wal.LSN, error) {
 	return at, nil
 }
 
-// Records shown before and behind a cut.
+// Number of records shown before and after the recovery target.
 const (
 	shownBefore = 3
 	shownBehind = 5
 )
 
-// describeMoment fills in the place of the cut and what lies around it.
+// describeTarget validates the target LSN and fills in its position and the counts of affected
+// records.
 func (h *History) describeMoment(ctx context.Context, m *moment, counted bool, bad predicate.Effects) error {
 	end := h.o.Log.Durable()
 	lsn := m.LSN
@@ -165,7 +169,7 @@ func (h *History) describeMoment(ctx context.Context, m *moment, counted bool, b
 	})
 }
 
-// around returns the records on both sides of a cut.
+// recordsAround returns the records just before and after lsn.
 func (h *History) around(lsn wal.LSN) ([]admin.MomentRecord, error) {
 	var out []admin.MomentRecord
 	from := wal.LSN(1)

@@ -12,7 +12,7 @@ import (
 	"repld/wal"
 )
 
-const peerReceipt = "/peer/v1/receipt" // POST: whether a receipt is of this node's history
+const peerReceipt = "/peer/v1/receipt" // POST: check a receipt against this node's history
 
 // Receipt implements backend.Historian.
 func (h *History) Receipt(lsn wal.LSN) (wal.Position, error) {
@@ -23,8 +23,8 @@ func (h *History) Receipt(lsn wal.LSN) (wal.Position, error) {
 	return wal.Position{Epoch: f.Epoch, LSN: lsn, Hash: f.End().Hash}, nil
 }
 
-// InHistory compares a receipt with this node's log. Only what the log shows is said: a log that does not reach the record says nothing, unless it has gone on without it in a newer
-// epoch.
+// InHistory checks a receipt against this node's log. If the log does not reach the record, the
+// verdict is unknown, unless the log has continued without it in a newer epoch.
 func (h *History) InHistory(p wal.Position) (backend.Verdict, string) {
 	start, end := h.o.Log.Start(), h.o.Log.Durable()
 	switch {
@@ -51,7 +51,7 @@ func (h *History) InHistory(p wal.Position) (backend.Verdict, string) {
 	return backend.VerdictIn, fmt.Sprintf("%s has the record in a frame written at %s that ends at LSN %d", h.o.Node, f.Time.UTC().Format("2006-01-02T15:04:05.000Z"), f.Last())
 }
 
-// receiptHere answers for this node.
+// checkLocalReceipt checks a receipt on this node only.
 func (h *History) receiptHere(_ context.Context, r admin.ReceiptRequest) (admin.ReceiptRow, error) {
 	p, err := wal.ParsePosition(r.Receipt)
 	if err != nil {
@@ -61,7 +61,7 @@ func (h *History) receiptHere(_ context.Context, r admin.ReceiptRequest) (admin.
 	return admin.ReceiptRow{Node: h.o.Node, Verdict: string(v), Why: why}, nil
 }
 
-// Check asks all nodes that hold data whether a receipt is of their history.
+// Check asks all data nodes whether their history contains a receipt.
 func (h *History) Check(ctx context.Context, req admin.ReceiptRequest) (admin.ReceiptResult, error) {
 	own, err := h.receiptHere(ctx, req)
 	if err != nil {

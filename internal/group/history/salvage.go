@@ -18,7 +18,7 @@ import (
 	"repld/wal"
 )
 
-// Bounds of a salvage: what it keeps in memory, and what it writes as one record.
+// Limits on the memory, the record size and the retries of a salvage.
 const (
 	salvageMemory = 32 << 20
 	salvageKeys   = 256
@@ -26,11 +26,13 @@ const (
 	salvageTries  = 50
 )
 
-// salvage is one look at a suffix that the history does not contain (R9), on the active.
+// salvage is one run, on the active, over a quarantined log suffix (R9).
 //
-// Effects are absolute, so of all effects on a key only the last one counts: the net effect. It is written again as an ordinary write, if
-// nothing has touched the key in the new history since the two parted; otherwise it is a conflict, listed and left. Keys are worked on in parts by
-// their hash, so that memory is bounded whatever the size of the suffix; each part reads suffix and history anew.
+// Effects are absolute, so only the last effect on a key matters: its net effect. It is reapplied
+// as an ordinary write if the new history has not modified the key since the histories diverged.
+// Otherwise it is listed as a conflict and skipped. Keys are processed in hash partitions (parts),
+// so that memory is bounded for a suffix of any size. Each part reads the suffix and the history
+// again.
 type salvage struct {
 	*History
 	req    admin.SalvageRequest
@@ -39,13 +41,14 @@ type salvage struct {
 	parts  uint64
 	now    time.Time
 
-	// Found by survey.
+	// These fields are set by survey.
 	swapped   [kv.Databases]bool // an operator must decide where the keys of these databases belong
 	moves     []move
 	libraries map[string]*netLibrary
 }
 
-// Salvage writes again what a suffix has and the history lacks, on the active, or only tells what it would write.
+// Salvage reapplies the writes of a quarantined suffix on the active. Unless req.Apply is set, it
+// only reports what it would write.
 func (h *History) Salvage(ctx context.Context, req admin.SalvageRequest, emit func(admin.Event)) (admin.SalvageResult, error) {
 	req.Node, req.Keys = cmp.Or(req.Node, h.o.Node), cmp.Or(req.Keys, "*")
 	req.Limit = min(max(cmp.Or(req.Limit, 100), 0), 1000)
@@ -118,7 +121,7 @@ func (s *salvage) eachRecord(ctx context.Context, fn func(wal.Record, keychange.
 	}
 }
 
-// part works on the keys of one hash class.
+// part processes the keys of one hash partition.
 func (s *salvage) part(ctx context.Context, part uint64) error {
 	keys, err := s.collect(ctx, part)
 	if err != nil {
@@ -151,8 +154,9 @@ func (s *salvage) part(ctx context.Context, part uint64) error {
 	return nil
 }
 
-// write decides on a batch of keys, and writes those that nothing has touched as one record. Between the look at the history and the write others may write too: a
-// watcher, set under the sequencer's lock before the look, finds that out.
+// write decides on a batch of keys and writes the unmodified ones as one record. Clients may write
+// between the history scan and this write. A watcher, registered under the sequencer's lock before
+// the scan, detects that.
 func (s *salvage) write(ctx context.Context, seen *touches, batch []unit) error {
 	if len(batch) == 0 {
 		return nil
@@ -204,7 +208,7 @@ func (s *salvage) evaluate(ctx context.Context, fn func(*kv.Txn) error) (wal.LSN
 	return s.submit(ctx, func(seq backend.Sequence) error { return seq.Record(s.now, fn) })
 }
 
-// submit evaluates fn in its turn and waits for its outcome.
+// submit evaluates fn in the sequencer and waits for its outcome.
 func (s *salvage) submit(ctx context.Context, fn func(backend.Sequence) error) (wal.LSN, error) {
 	type outcome struct {
 		lsn wal.LSN
@@ -254,13 +258,14 @@ func (s *salvage) count(item admin.SalvageItem) {
 	r.Items = r.Items[:min(len(r.Items), s.req.Limit)]
 }
 
-// touches marks the keys that were touched since the two histories parted.
+// conflictScanner reads the new history and marks the keys that were modified since the histories
+// diverged.
 type touches struct {
 	reader    *wal.Reader
 	from      wal.Position
 	keys      netEffects
 	libraries map[string]*netLibrary
-	carried   uint64 // records to come that a cut wrote again: they are the old history's own
+	carried   uint64 // carried is the number of upcoming records that a point-in-time promotion rewrote. They belong to the old history.
 }
 
 // upTo reads the log up to lsn.

@@ -17,7 +17,7 @@ import (
 type netLibrary struct {
 	keychange.Library
 	lsn     wal.LSN
-	touched bool // by the new history
+	touched bool // modified in the new history
 }
 
 // salvageLibraries loads the function libraries of the suffix again, unless only some keys are

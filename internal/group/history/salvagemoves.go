@@ -28,7 +28,8 @@ func (u unit) bytes() (n int) {
 	return n
 }
 
-// survey reads the suffix once for all that concerns more than one part, and returns its size.
+// survey reads the suffix once to collect everything that affects more than one part, and returns
+// its size.
 func (s *salvage) survey(ctx context.Context) (size int64, err error) {
 	s.libraries = map[string]*netLibrary{}
 	targets := map[keychange.Name]kv.ID{}

@@ -28,7 +28,7 @@ type netEffect struct {
 
 	exceptions   []exception
 	halfExcepted bool // see halfExcepts
-	touched      bool // by the new history
+	touched      bool // modified in the new history
 
 	exceptedExpiry   int64 // the expiry time that the last excepted change left
 	expiredByMistake bool  // the last change deletes the key while it has that time
@@ -45,11 +45,11 @@ type rowEffect struct {
 	del   bool
 }
 
-// exception is a change of a key that is left out.
+// exception is a change of a key that --except excludes.
 type exception struct {
 	lsn     wal.LSN
 	written bool    // the suffix had changed the key before
-	held    kv.Type // what it had left there
+	held    kv.Type // type that the suffix had left in the key
 }
 
 func (k *netEffect) deleted() bool { return k.entry.Type == 0 }

@@ -14,26 +14,27 @@ import (
 	"repld/wal"
 )
 
-// peerSuffix serves a saved suffix to the active: its description in a header, then its frames as they lie on disk.
+// PeerSuffix is the path that serves a quarantined suffix to the active. The response has the
+// metadata in a header, followed by the frames as stored on disk.
 const (
 	PeerSuffix  = "/peer/v1/diverged/"
 	suffixAbout = "Repld-About"
 )
 
-// Answer has mux answer what the other nodes ask of this one's past.
+// RegisterHandlers registers the peer calls of this package on mux.
 func (h *History) Answer(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+PeerSuffix+"{name}", h.serveSuffix)
 	mux.HandleFunc("POST "+peerReceipt, peers.Answer(h.receiptHere))
 }
 
-// suffix reads a piece of log that was set aside, here or at a peer, frame by frame.
+// suffix reads a quarantined log range frame by frame, from this node or a peer.
 type suffix struct {
 	about wal.Diverged
-	next  func() (*wal.Frame, error) // io.EOF behind the last one
+	next  func() (*wal.Frame, error) // returns io.EOF after the last frame
 	close func() error
 }
 
-// openSuffix opens what node set aside under name.
+// openSuffix opens the suffix that node has quarantined under name.
 func (h *History) openSuffix(ctx context.Context, node, name string) (*suffix, error) {
 	if node == "" || node == h.o.Node {
 		return h.ownSuffix(name)
@@ -64,7 +65,8 @@ func (h *History) openSuffix(ctx context.Context, node, name string) (*suffix, e
 	return s, nil
 }
 
-// ownSuffix opens a suffix of this node by its name, which may come from anybody: only names that are there are opened.
+// ownSuffix opens a local suffix by name. The name is untrusted, so only names from the directory
+// listing are opened.
 func (h *History) ownSuffix(name string) (*suffix, error) {
 	saved, listErr := wal.ListDiverged(h.o.FS, h.o.Aside)
 	for _, d := range saved {
@@ -80,7 +82,7 @@ func (h *History) ownSuffix(name string) (*suffix, error) {
 	return nil, errors.Join(admin.Usage("node %s has no quarantined log range named %q; see replctl salvage list", h.o.Node, name), listErr)
 }
 
-// serveSuffix answers a peer that wants to salvage.
+// serveSuffix sends a suffix to a peer that runs a salvage.
 func (h *History) serveSuffix(w http.ResponseWriter, r *http.Request) {
 	s, err := h.ownSuffix(r.PathValue("name"))
 	if err != nil {
@@ -99,7 +101,7 @@ func (h *History) serveSuffix(w http.ResponseWriter, r *http.Request) {
 		if errors.Is(err, io.EOF) {
 			return
 		}
-		if err != nil { // the reader finds that frames are missing
+		if err != nil { // the reader detects the missing frames
 			h.o.Logger.Error("failed to send quarantined records", "name", r.PathValue("name"), "error", err)
 			return
 		}

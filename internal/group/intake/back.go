@@ -14,7 +14,9 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// mayFollow says why a Redis could not follow this cluster at an address, if there is one. An older one would drop its keys, and then refuse the file.
+// checkCanReplicate returns an error if Redis is too old to replicate from this cluster. Such a
+// version would drop its keys and then reject the RDB file. The check is skipped if the address to
+// is empty.
 func mayFollow(c *psync.Conn, to string) error {
 	if to == "" {
 		return nil
@@ -27,7 +29,8 @@ func mayFollow(c *psync.Conn, to string) error {
 	return err
 }
 
-// Leads says why no Redis may begin to follow: one that has got the writes would drop them for this state.
+// Leads returns an error if no Redis may start replicating from this cluster. After a hand-back,
+// Redis would replace its newer writes with this outdated state.
 func (i *Intake) Leads() error {
 	if m, ok := i.mark(); ok && m.Back != nil {
 		return resp.Errorf("NOMASTERLINK", "This cluster has handed its writes back to %s, and its state is out of date", m.Back)
@@ -35,7 +38,8 @@ func (i *Intake) Leads() error {
 	return nil
 }
 
-// lead makes a Redis the replica of this cluster, and waits until it is being sent the state.
+// makeReplica makes Redis a replica of this cluster and waits until the synchronization has
+// started.
 func lead(ctx context.Context, c *psync.Conn, to string) error {
 	host, port, err := net.SplitHostPort(to)
 	if err != nil {
@@ -60,12 +64,16 @@ func lead(ctx context.Context, c *psync.Conn, to string) error {
 	}
 }
 
-// HandBack hands the clients' writes over to a Redis that follows this node.
+// HandBack moves client writes to a Redis that replicates from this node. The steps are:
 //
-//	take control ▸ clients write no more here ▸ that is committed as pending ▸
-//	the Redis holds all before it ▸ it takes writes ▸ the mark is no longer pending
+//  1. Take the control connection.
+//  2. Refuse client writes here, and commit a pending mark.
+//  3. Wait until Redis has all earlier writes.
+//  4. Promote Redis.
+//  5. Confirm the mark.
 //
-// What is known to have failed is taken back. Otherwise this cluster goes on refusing writes, and the call can be repeated: never do both take them.
+// A definite failure is rolled back. After any other error this cluster keeps refusing writes and
+// the call can be repeated, so the two sides never both accept writes.
 func (i *Intake) HandBack(ctx context.Context, to psync.Source, say func(string)) error {
 	if !i.cutting.TryLock() {
 		return ErrBusy
@@ -156,7 +164,8 @@ func (m mark) handBackProblem() string {
 		"run replctl import %[1]s --hand-back, or replctl import --abort", m.Back)
 }
 
-// release lets the Redis take writes once it holds everything. After an error, sure says that it takes none.
+// promoteRedis makes Redis a master once it has all writes. After an error, stillReplica reports
+// whether Redis is known not to accept writes.
 func (i *Intake) release(ctx context.Context, c control, m mark, say func(string)) (sure bool, err error) {
 	if err := i.drain(ctx, m); err != nil {
 		return true, err
@@ -169,7 +178,8 @@ func (i *Intake) release(ctx context.Context, c control, m mark, say func(string
 	return errors.As(err, new(psync.Error)), err
 }
 
-// obeyed says that a replica has refused commands, which it acknowledges all the same.
+// checkNoReplicaErrors returns an error if a replica has rejected replicated commands. Redis
+// acknowledges such commands anyway.
 func obeyed(c *psync.Conn) error {
 	r, err := c.Info("stats")
 	if n := r["unexpected_error_replies"]; err == nil && n != "0" {

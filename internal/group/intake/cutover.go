@@ -17,21 +17,25 @@ import (
 const fenced = "import-fenced"
 
 const (
-	pauseTime = 10 * time.Second // after which the source goes on by itself
+	pauseTime = 10 * time.Second // the source resumes by itself after this time
 	drainTime = 5 * time.Second
 
 	// pingBytes is the size of a PING in the replication stream. Every write is longer.
 	pingBytes = int64(len("*1\r\n$4\r\nPING\r\n"))
 )
 
-// CutOver hands the clients' writes over from the source to this cluster.
+// CutOver moves client writes from the source to this cluster. The steps are:
 //
-//	take control ▸ fenced ▸ source pauses writes ▸ all of it is committed here ▸
-//	same numbers of keys ▸ source is a replica of nobody ▸ its offset is unchanged ▸
-//	mark gone: clients write here ▸ source sends its clients away
+//  1. Take the control connection and commit fencedSetting.
+//  2. Pause writes on the source and wait until all of them are committed here.
+//  3. Compare the key counts.
+//  4. Make the source a replica without a master, and check that its offset is unchanged.
+//  5. Remove the mark, which lets clients write here.
+//  6. Disconnect the source's clients.
 //
-// What fails before the mark is gone is taken back, now or by whoever is the active next. So never do both take writes. With wayBack, the address at which the source reaches this cluster,
-// the source is its replica afterwards.
+// A failure before the mark is removed is rolled back, by this active or the next, so the two sides
+// never both accept writes. If reverseAddr is set, the source then replicates from this cluster at
+// that address.
 func (i *Intake) CutOver(ctx context.Context, wayBack string, say func(string)) error {
 	if !i.cutting.TryLock() {
 		return ErrBusy
@@ -76,7 +80,7 @@ func (tm *term) cutOver(ctx context.Context, conn *psync.Conn, m mark, say func(
 		return tm.failCutOver(ctx, c, m, err)
 	}
 	say(fmt.Sprintf("writes on %s are paused, and this cluster has caught up", m.Source))
-	tm.hold(true) // the fence breaks the link
+	tm.hold(true) // demoting the source breaks the link
 	defer tm.hold(false)
 	if !tm.lockSoon(ctx) {
 		return tm.failCutOver(ctx, c, m, ErrBusy)
@@ -133,10 +137,10 @@ func (c control) pause() error {
 	return err
 }
 
-func (c control) unpause() { _, _ = c.Ask("CLIENT", "UNPAUSE") } // else the pause ends by itself
+func (c control) unpause() { _, _ = c.Ask("CLIENT", "UNPAUSE") } // on error, the pause times out
 
-// demote makes the source a read-only replica of nobody. It fails if the stream with this id has a
-// write after the offset end: a pause can time out, and any client can end it.
+// demote makes the source a read-only replica without a master. It fails if the stream with this ID
+// has a write after the offset end, because a pause can time out and any client can end it.
 func (c control) demote(id string, end int64) error {
 	if err := c.pause(); err != nil { // renews the timeout
 		return err
@@ -177,7 +181,7 @@ func (tm *term) rollBack(ctx context.Context, c control, m mark) error {
 	return tm.record(ctx, m.guard(c.guard(func(t *kv.Txn) error { return t.DropSetting(fenced) })))
 }
 
-// readOnly says why a replica takes writes of clients all the same.
+// checkReadOnly returns an error if a replica accepts client writes.
 func readOnly(c *psync.Conn) error {
 	r, err := c.Info("replication")
 	if err == nil && r["slave_read_only"] != "1" {
@@ -219,7 +223,7 @@ func (i *Intake) compare(c *psync.Conn) error {
 	return nil
 }
 
-// hold ends the link to the source, and keeps others from beginning until it is over.
+// suspendLink closes the link to the source and prevents new ones, or allows them again.
 func (i *Intake) hold(yes bool) {
 	i.link.Lock()
 	i.link.held = yes
@@ -258,8 +262,8 @@ type AbortOptions struct {
 	Force bool
 }
 
-// Abort ends following, and removes what came from the source, which is as before. After HandBack
-// it lets clients write here again, and removes nothing.
+// Abort stops a live import and removes the imported data. The source is left as it was. After
+// HandBack, Abort makes this cluster writable again and removes nothing.
 func (i *Intake) Abort(ctx context.Context, o AbortOptions, say func(string)) (handedBack bool, err error) {
 	if !i.cutting.TryLock() {
 		return false, ErrBusy
@@ -303,7 +307,8 @@ func (i *Intake) Abort(ctx context.Context, o AbortOptions, say func(string)) (h
 	return m.Back != nil, err
 }
 
-// lockSoon takes busy unless an import has it: Run has it now and then, for as long as a commit takes.
+// lockWithTimeout acquires busy and fails if an import holds it. It waits briefly, because Run
+// occasionally holds busy for the duration of a commit.
 func (i *Intake) lockSoon(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()

@@ -14,14 +14,14 @@ import (
 	"repld/internal/redis/transfer"
 )
 
-// File is what is asked for a file.
+// FileOptions configure the import of a file.
 type File struct {
 	Name     string
-	Merge    bool // into a state that has keys: those of the file take the place of others of the same names
-	LeaveOut bool // what cannot be kept here, instead of refusing the file
+	Merge    bool // allow a non-empty state; the file's keys overwrite existing ones
+	LeaveOut bool // skip unsupported keys instead of rejecting the file
 }
 
-// Loaded is what became of it.
+// LoadResult holds the counts of a file import.
 type Loaded struct {
 	Keys, Libraries  int64
 	Expired, LeftOut int64
@@ -36,7 +36,7 @@ var (
 // begin closes the group to clients and commits the mark of a new import. busy is held.
 func (tm *term) begin(ctx context.Context, m mark) error {
 	if _, ok := tm.mark(); ok {
-		return ErrBusy // what was broken off is removed first
+		return ErrBusy // an interrupted import must be removed first
 	}
 	tm.shut(true, m)
 	err := tm.record(ctx, func(t *kv.Txn) error {
@@ -59,10 +59,10 @@ func (tm *term) begin(ctx context.Context, m mark) error {
 	return err
 }
 
-// undoTime is how long a failed import may take to leave nothing behind; what is left then is removed by Run.
+// undoTimeout limits the cleanup after a failed import. Run removes whatever remains.
 const undoTime = 10 * time.Second
 
-// Load brings a file into the state.
+// Load imports an RDB file into the state.
 func (i *Intake) Load(ctx context.Context, r io.Reader, req File) (done Loaded, err error) {
 	f, err := rdb.Open(r)
 	if err != nil {
@@ -95,7 +95,7 @@ func (i *Intake) Load(ctx context.Context, r io.Reader, req File) (done Loaded, 
 	return l.done, nil
 }
 
-// giveUp leaves nothing of an import that has failed. If that does not succeed Run does it.
+// cleanUp removes the data of a failed import. If that fails, Run retries.
 func (tm *term) giveUp(m mark) {
 	ctx, cancel := context.WithTimeout(tm.life, undoTime)
 	defer cancel()
@@ -109,7 +109,7 @@ func (tm *term) giveUp(m mark) {
 	}
 }
 
-// loading takes the parts of a file.
+// fileLoader writes the parts of an RDB file as batched records.
 type loading struct {
 	*stream
 	loader *transfer.Loader
@@ -122,13 +122,13 @@ type loading struct {
 	checked   int        // how many of them have passed a dry run
 
 	batch []rdb.Part
-	from  int64         // where in the file it begins
-	pass  bool          // the rest of the key is passed over
-	read  *atomic.Int64 // is told how far it is; may be nil
-	wrong bool          // something in the file cannot be kept
+	from  int64         // file offset at which the batch starts
+	pass  bool          // skip the remaining parts of the current key
+	read  *atomic.Int64 // receives the file offset; may be nil
+	wrong bool          // the file contains a key that cannot be imported
 }
 
-// So much of a file goes into one record.
+// Limits on the part of a file that goes into one record.
 const (
 	batchParts = 500
 	batchBytes = 256 << 10
@@ -144,7 +144,7 @@ func (l *loading) take(p *rdb.Part) error {
 		return err
 	}
 	if p.First {
-		l.pass = p.ExpireAt != 0 && p.ExpireAt <= l.now // 0: its source says when it is over
+		l.pass = p.ExpireAt != 0 && p.ExpireAt <= l.now // In a live import l.now is 0, because the source controls expiry.
 		if l.pass {
 			l.done.Expired++
 		}
@@ -246,7 +246,7 @@ func (l *loading) finish(complete func(*kv.Txn) error) error {
 	}))
 }
 
-// long writes a long string by several records.
+// writeLargeValue writes a large string as several records.
 func (l *loading) long(p rdb.Part) error {
 	u := kv.NewUpload(p.Key, p.Text)
 	defer u.End()

@@ -18,35 +18,36 @@ import (
 	"repld/internal/redis/transfer"
 )
 
-// progress is how far a source is followed.
+// progress tracks a live import.
 type progress struct {
-	read      atomic.Int64 // of the file, bytes
+	read      atomic.Int64 // bytes of the RDB file read
 	size      atomic.Int64 // 0: not known
 	committed atomic.Int64 // offset up to which everything is in the state
-	began     atomic.Int64 // unix ms: the file
+	began     atomic.Int64 // start of the RDB transfer, in Unix milliseconds
 	linked    atomic.Bool
 	problem   atomic.Pointer[string]
-	broken    atomic.Bool // it would fail again: a person has to do something
+	broken    atomic.Bool // a permanent error needs an operator's action
 }
 
-// Following is what is known about a source that is followed.
+// SourceStatus is the status of a live import.
 type Following struct {
 	Source     string
 	Loading    bool
 	Linked     bool
-	Read       int64 // of the file that is loaded, bytes
+	Read       int64 // bytes of the RDB file read
 	Size       int64 // 0: not known
 	Since      time.Time
 	Offset     int64
-	Behind     int64 // bytes of the source's stream; -1: not known
+	Behind     int64 // replication lag in bytes; -1 if unknown
 	HandedBack bool
 	Problem    string
 }
 
-// ErrNothing is returned where no source is followed.
+// ErrNoImport is returned when no live import is running.
 var ErrNothing = errors.New("no live import is running; start one with replctl import redis://HOST:PORT")
 
-// Follow begins to follow a source, if the state is empty. One that is followed already goes on.
+// Follow starts a live import from a source. The state must be empty. If an import from that source
+// exists, Follow resumes it.
 func (i *Intake) Follow(ctx context.Context, s psync.Source) error {
 	if m, ok := i.mark(); ok {
 		if m.Source == nil || m.Source.Addr != s.Addr {
@@ -101,7 +102,7 @@ func (i *Intake) wake() {
 	}
 }
 
-// follow keeps one link to the source until it breaks.
+// follow runs one replication link to the source until it fails.
 func (tm *term) follow(ctx context.Context, m mark) {
 	if _, rollback := tm.o.Setting(fenced); tm.state.broken.Load() && !rollback {
 		return
@@ -137,7 +138,7 @@ func (tm *term) follow(ctx context.Context, m mark) {
 	tm.o.Logger.Warn("live import failed", "source", m.Source.Addr, "error", err)
 }
 
-// finalError would come again.
+// permanentError wraps an error that a retry would not fix.
 type finalError struct{ error }
 
 func (e *finalError) Unwrap() error { return e.error }
@@ -165,7 +166,7 @@ func (tm *term) followOnce(ctx context.Context, m mark) error {
 	} else {
 		known := m.ID == from.ID
 		m.Place = from
-		if !known { // it has been a replica, and writes a history of its own now
+		if !known { // the source was promoted and has a new replication ID
 			if err := tm.update(ctx, m); err != nil {
 				return err
 			}
@@ -197,7 +198,7 @@ func (i *Intake) acknowledge(ctx context.Context, c *psync.Conn) {
 		select {
 		case <-t.C:
 			if c.Ack(i.state.committed.Load()) != nil {
-				return // who reads learns of it
+				return // the reader sees the failure too
 			}
 		case <-ctx.Done():
 			return
@@ -205,7 +206,7 @@ func (i *Intake) acknowledge(ctx context.Context, c *psync.Conn) {
 	}
 }
 
-// loadAll takes the source's file in the place of what the state has.
+// fullSync replaces the state with the source's RDB file.
 func (tm *term) loadAll(ctx context.Context, c *psync.Conn, m mark, from psync.Place) (mark, error) {
 	m.Place, m.DB = psync.Place{}, 0
 	tm.shut(true, m)
@@ -241,17 +242,18 @@ func (tm *term) loadAll(ctx context.Context, c *psync.Conn, m mark, from psync.P
 	return m, l.finish(func(t *kv.Txn) error { return keepMark(t, m) })
 }
 
-// following executes the commands of a stream, several in one record with the place behind them.
+// commandApplier executes the commands of a replication stream. It writes them in batches, each as
+// one record that includes the resulting offset.
 type following struct {
 	*stream
 	c      *psync.Conn
 	loader *transfer.Loader
-	m      mark // behind what was read
-	kept   mark // as the state has it when all records are there
+	m      mark // mark after the last command read
+	kept   mark // mark in the state once all submitted records commit
 	batch  []command
 	bytes  int64
 	multi  bool
-	size   int64 // of the newest command
+	size   int64 // size of the last command
 }
 
 type command struct {
@@ -298,7 +300,7 @@ func (f *following) take(args [][]byte) error {
 		f.multi = true
 	case "exec":
 		f.multi = false
-	case "ping", "replconf", "publish", "spublish", "pfcount": // change nothing
+	case "ping", "replconf", "publish", "spublish", "pfcount": // these modify no data
 	default:
 		if f.m.DB >= kv.Databases { // selected by the snapshot
 			return &finalError{fmt.Errorf("the source uses database %d, but only %d databases are supported", f.m.DB, kv.Databases)}
@@ -319,7 +321,7 @@ func (f *following) take(args [][]byte) error {
 
 func (f *following) flush() error { return f.write(f.batch, nil) }
 
-// write writes commands, and the place behind them: together, or not at all.
+// write atomically writes a batch of commands and the offset after them.
 func (f *following) write(batch []command, uploaded *kv.Upload) error {
 	was, is := f.kept, f.m
 	if len(batch) == 0 && was.Place == is.Place && was.DB == is.DB {
@@ -327,7 +329,7 @@ func (f *following) write(batch []command, uploaded *kv.Upload) error {
 	}
 	err := f.writeThen(func(t *kv.Txn) error {
 		if len(batch) == 0 {
-			return nil // the place alone is not worth a record: who comes back here changes nothing
+			return nil // An offset alone needs no record, because replaying this range changes nothing.
 		}
 		now, _, err := markOf(t)
 		if err != nil {
@@ -352,11 +354,12 @@ func (f *following) write(batch []command, uploaded *kv.Upload) error {
 	return err
 }
 
-// long writes a command with a long string: the string first, by records of its own.
+// writeLargeValue writes a command that contains a large string. The string is written first, in
+// separate records.
 func (f *following) long(c command, at int) error {
 	here := f.m
 	f.m.Offset -= f.size
-	if err := f.flush(); err != nil { // what is before it
+	if err := f.flush(); err != nil { // write the earlier commands first
 		return err
 	}
 	f.m = here
@@ -374,7 +377,8 @@ func (f *following) long(c command, at int) error {
 	return f.write([]command{c}, u)
 }
 
-// absolute has a command say when something expires, not for how long it lives: a Redis before 7.0 sends some as its clients did.
+// withAbsoluteExpiry converts a relative TTL in a command to an absolute time. Redis before 7.0
+// replicates some commands as its clients sent them.
 func absolute(name string, args [][]byte, now time.Time) [][]byte {
 	at := func(arg []byte, unit int64) []byte {
 		v, ok := resp.ParseInt(arg)
@@ -408,7 +412,7 @@ func absolute(name string, args [][]byte, now time.Time) [][]byte {
 	return args
 }
 
-// Status says how far the source is followed.
+// Status returns the status of the live import.
 func (i *Intake) Status(ctx context.Context) (s Following, err error) {
 	m, ok := i.mark()
 	if ok && m.Back != nil {
@@ -425,7 +429,7 @@ func (i *Intake) Status(ctx context.Context) (s Following, err error) {
 	if !s.Linked {
 		return s, nil
 	}
-	_ = psync.Once(ctx, *m.Source, func(c *psync.Conn) error { // without it the distance is not known, and that is said
+	_ = psync.Once(ctx, *m.Source, func(c *psync.Conn) error { // on error, the lag is reported as unknown
 		end, err := c.Offset(m.ID)
 		if err == nil {
 			s.Behind = max(0, end-i.state.committed.Load())
@@ -435,7 +439,7 @@ func (i *Intake) Status(ctx context.Context) (s Following, err error) {
 	return s, nil
 }
 
-// differs says where two servers have other numbers of keys, "" if nowhere.
+// keyCountDiff describes how the key counts of two servers differ, or returns "" if they are equal.
 func differs(there, here map[int]int64) string {
 	if maps.Equal(there, here) {
 		return ""

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestAbsolute: a Redis before 7.0 sends how long something lives; that is counted from when it arrives, once.
+// Redis before 7.0 sends relative TTLs. They are converted once, relative to their arrival time.
 func TestAbsolute(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	for line, want := range map[string]string{

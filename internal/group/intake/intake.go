@@ -17,75 +17,78 @@ import (
 	"repld/wal"
 )
 
-// Options are what an Intake needs of its group.
+// Options hold the dependencies of an Importer.
 type Options struct {
-	// Submit is that of the sequencer, for the group itself.
+	// Submit submits an internal write to the sequencer.
 	Submit func(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error))
-	// Keep refuses what clients write, nil: no more.
+	// BlockClients rejects client writes with why. A nil error allows them again.
 	Keep func(why error)
 	// Active reports whether this node is the active.
 	Active func() bool
-	// Setting is one that the state has.
+	// Setting returns a setting from the replicated state.
 	Setting func(name string) (value string, ok bool)
-	// Loader writes with the commands that clients have; nil until there are any.
+	// Loader returns a loader that writes through the server's commands, or nil if there is no
+	// server yet.
 	Loader func() *transfer.Loader
-	// Drain waits until a Redis that follows this node, named by its master_replid, holds all that is visible.
+	// Drain waits until the Redis replica with the given master_replid has all visible writes.
 	Drain func(ctx context.Context, id string) error
-	// Keys are the numbers of keys in the databases that have any.
+	// Keys returns the number of keys in each non-empty database.
 	Keys func() (map[int]int64, error)
-	// Alarm tells the operator what is wrong, "": nothing any more.
+	// Alarm raises the import alarm, or clears it if text is empty.
 	Alarm func(text string)
-	// Audit notes what a client has asked for, and then how it came out.
+	// Audit records a client's request. The returned function records the result.
 	Audit func(what string) (done func(error))
-	// Dir is where what a source sends waits until it is read; Room says why there is none for so many bytes.
+	// Dir is the directory in which data from the source is spooled. CheckSpace returns an error if
+	// there is no space for a spool file of the given size.
 	Dir  string
 	Room func(bytes int64) error
-	// Cluster is the name of this one.
+	// Cluster is the name of this cluster.
 	Cluster string
 	// Sandbox is set in a drill, which ends an interrupted merge as a successor would.
 	Sandbox bool
 	Logger  *slog.Logger
 }
 
-// Intake is what a group takes in from elsewhere.
+// Importer runs the imports, cut-overs and hand-backs of a group.
 type Intake struct {
 	o       Options
 	loading atomic.Bool
-	source  atomic.Pointer[psync.Source] // that is followed; nil: none
+	source  atomic.Pointer[psync.Source] // source of the live import; nil: none
 	handed  atomic.Bool                  // writes were handed back
-	asked   chan struct{}                // capacity 1: a Sentinel wants the cut-over
-	busy    sync.Mutex                   // by whoever writes on behalf of mark
-	look    chan struct{}                // capacity 1: there may be a mark that nobody works on
+	asked   chan struct{}                // capacity 1; a Sentinel has requested the cut-over
+	busy    sync.Mutex                   // held while writing the records of an operation
+	look    chan struct{}                // capacity 1; tells Run that a mark may need work
 	state   progress
-	cutting sync.Mutex // one CutOver or Abort at a time
+	cutting sync.Mutex // serializes CutOver, HandBack and Abort
 	role    struct {
-		sync.Mutex // also held by shut, so that an ended term cannot open or close the group
+		sync.Mutex // also held by restrictClients, so that an ended term cannot open or close the group
 		current    *term
 	}
 	link struct {
 		sync.Mutex
-		end  context.CancelFunc // of the link to the source, nil if there is none
-		held bool               // nobody may begin one
+		end  context.CancelFunc // closes the link to the source; nil if there is none
+		held bool               // no new link may be opened
 	}
 }
 
-// New makes the Intake of a group.
+// New returns the Importer of a group.
 func New(o Options) *Intake {
 	i := &Intake{o: o, look: make(chan struct{}, 1), asked: make(chan struct{}, 1)}
 	i.nextTerm()
 	return i
 }
 
-// Timeless reports whether expiry is suspended: a Redis has the writes, or keys are being loaded.
+// ExpirySuspended reports whether expiry is suspended because Redis owns the writes or keys are
+// being loaded.
 func (i *Intake) Timeless() bool {
 	return i.source.Load() != nil || i.handed.Load() || i.loading.Load()
 }
 
-// Loading reports whether the state is half a file, which nobody may read.
+// Loading reports whether the state holds a partial import, which clients must not read.
 func (i *Intake) Loading() bool { return i.loading.Load() }
 
-// Opened is told that this node is about to let clients write. It must be called before the
-// sequencer admits a record of the new epoch.
+// Opened notifies the Importer that this node is about to accept client writes. It must be called
+// before the sequencer admits a record of the new epoch.
 func (i *Intake) Opened() {
 	m, ok := i.mark()
 	i.nextTerm().shut(ok, m)
@@ -95,7 +98,8 @@ func (i *Intake) Opened() {
 	}
 }
 
-// shut keeps clients out while there is a mark: they may read once a source is followed closely.
+// restrictClients blocks clients while there is a mark, or unblocks them. Reads are allowed once a
+// live import has loaded the snapshot.
 func (tm *term) shut(yes bool, m mark) {
 	tm.role.Lock()
 	defer tm.role.Unlock()
@@ -125,10 +129,10 @@ func (tm *term) shut(yes bool, m mark) {
 	tm.loading.Store(m.partial())
 }
 
-// retry is between two tries to end what was broken off.
+// retryInterval is the delay between attempts to resume or undo an interrupted operation.
 const retry = time.Second
 
-// Run ends imports that were broken off, and follows a source, while this node is the active.
+// Run undoes interrupted imports and runs live imports while this node is the active.
 func (i *Intake) Run(ctx context.Context) error {
 	var sentinels sync.WaitGroup
 	defer sentinels.Wait()
@@ -157,7 +161,8 @@ func (i *Intake) Run(ctx context.Context) error {
 	}
 }
 
-// settle works on the mark, and reports whether something is left to be done.
+// reconcile continues or undoes the operation that the mark describes, and reports whether work
+// remains.
 func (i *Intake) settle(ctx context.Context) bool {
 	tm, ctx, leave := i.enter(ctx)
 	defer leave()
@@ -208,8 +213,8 @@ func (tm *term) forget(ctx context.Context, m mark) error {
 	return err
 }
 
-// undo removes an import and its mark; of a merge, only the incomplete key. If the mark is gone,
-// the keys belong to clients, and undo fails with ErrNothing.
+// undo removes an import and its mark. For a merge, it removes only the incomplete key. If the mark
+// is gone, the keys belong to clients, and undo fails with ErrNoImport.
 func (tm *term) undo(ctx context.Context, m mark) error {
 	err := tm.record(ctx, m.guard(func(t *kv.Txn) error {
 		if err := m.removeData(t); err != nil {
@@ -240,7 +245,7 @@ func (m mark) removeData(t *kv.Txn) error {
 	return nil
 }
 
-// stream has records written one behind the other, without waiting for each.
+// stream pipelines records: it writes them in order without waiting for each to commit.
 type stream struct {
 	*term
 	op    mark // the operation that the records belong to
@@ -249,7 +254,7 @@ type stream struct {
 	err   atomic.Pointer[error]
 }
 
-// inFlight is how many records may be on their way.
+// maxInFlight limits the uncommitted records of a stream.
 const inFlight = 16
 
 func (tm *term) newStream(ctx context.Context, op mark) *stream {
@@ -259,7 +264,7 @@ func (tm *term) newStream(ctx context.Context, op mark) *stream {
 // write evaluates fn before it returns. Its error may be that of an earlier record.
 func (s *stream) write(fn func(*kv.Txn) error) error { return s.writeThen(fn, func() {}) }
 
-// writeThen is write, and calls then when the record is committed.
+// writeThen is like write, and calls then when the record is committed.
 func (s *stream) writeThen(fn func(*kv.Txn) error, then func()) error {
 	select {
 	case s.slots <- struct{}{}:

@@ -9,7 +9,7 @@ import (
 	"repld/internal/redis/psync"
 )
 
-// setting is where the state has the mark.
+// markSetting is the name of the replicated setting that stores the mark.
 const setting = "import"
 
 // mark describes an import or hand-back in progress. It is part of the replicated state.
@@ -17,12 +17,12 @@ type mark struct {
 	Cluster string `json:"cluster"`      // a drill or a restored copy must not touch the source
 	Op      string `json:"op,omitempty"` // id of the operation; older releases write none
 
-	File  string `json:"file,omitempty"`  // that is being loaded
-	Merge bool   `json:"merge,omitempty"` // into a state that had keys
+	File  string `json:"file,omitempty"`  // name of the file being loaded
+	Merge bool   `json:"merge,omitempty"` // the state already had keys
 
-	Source *psync.Source `json:"source,omitempty"` // that is followed instead
+	Source *psync.Source `json:"source,omitempty"` // set instead of File for a live import
 	psync.Place
-	DB int `json:"db,omitempty"` // that the source's next command is about
+	DB int `json:"db,omitempty"` // database selected in the source's stream
 
 	// Back is the target of a hand-back. The keys stay (Merge), and ID names its replication link.
 	Back      *psync.Source `json:"back,omitempty"`

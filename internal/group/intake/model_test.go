@@ -16,8 +16,8 @@ import (
 	"repld/wal"
 )
 
-// model is a group whose nodes run real Intakes on one shared state, as synchronous replication
-// gives it to them. It can stop an operation at any step and run a fault there.
+// model is a group whose nodes run real Importers on one shared state, as synchronous replication
+// would provide. It can stop an operation at any step and inject a fault there.
 type model struct {
 	t    *testing.T
 	a, b *node
@@ -34,7 +34,7 @@ type model struct {
 
 type node struct {
 	*Intake
-	refusal error // of clients' writes; guarded by model.mu
+	refusal error // error for client writes; guarded by model.mu
 }
 
 // observed is the context key of the operation whose records count as steps.

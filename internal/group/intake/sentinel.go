@@ -6,7 +6,7 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// Watched is that of a backend.Importer.
+// Watched implements backend.Importer.
 func (i *Intake) Watched() (up backend.Upstream, ok bool) {
 	s := i.source.Load()
 	if s == nil || s.Announce == "" || !i.o.Active() {
@@ -15,7 +15,8 @@ func (i *Intake) Watched() (up backend.Upstream, ok bool) {
 	return backend.Upstream{Addr: s.Addr, Linked: i.state.linked.Load(), Offset: i.state.committed.Load()}, true
 }
 
-// BeginCutOver is that of a backend.Importer. A Sentinel reads no answer: it waits until INFO calls this node a master.
+// BeginCutOver implements backend.Importer. It returns no result, because Sentinel ignores the
+// reply and waits until INFO reports this node as a master.
 func (i *Intake) BeginCutOver() {
 	select {
 	case i.asked <- struct{}{}:
@@ -23,7 +24,7 @@ func (i *Intake) BeginCutOver() {
 	}
 }
 
-// obey does the cut-overs that Sentinels ask for.
+// serveSentinelRequests runs the cut-overs that Sentinels request.
 func (i *Intake) obey(ctx context.Context) {
 	for {
 		select {

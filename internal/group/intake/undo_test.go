@@ -38,7 +38,8 @@ func (m *memory) Record(now time.Time, fn func(*kv.Txn) error) error {
 	return nil
 }
 
-// TestUndoSparesWhatIsNotImported: an import that was refused, or cut over by a record that is still in flight, has nothing to remove, whatever its caller believes (R1).
+// undo removes nothing if the import was refused, or was cut over by a record that is still in
+// flight, whatever its caller assumes (R1).
 func TestUndoSparesWhatIsNotImported(t *testing.T) {
 	own, other := mark{Source: &psync.Source{}}, mark{Back: &psync.Source{}, Merge: true}
 	for name, has := range map[string]*mark{"no mark": nil, "another one": &other, "a later import": {Op: "later", Source: own.Source}, "its own": &own} {

@@ -11,7 +11,7 @@ import (
 	"repld/internal/operate/certs"
 )
 
-// Add takes a node in that is new or had left, in the place of another one if that is asked for.
+// Add adds a new or previously removed node, optionally as the replacement of another node.
 func (c *Changes) Add(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) (admin.AddResult, error) {
 	m := c.settled(ctx)
 	r, next, err := c.planAdd(m, req)
@@ -36,7 +36,8 @@ func (c *Changes) Add(ctx context.Context, req admin.AddRequest, emit func(admin
 	return r, c.await(ctx, req.Node, emit, func(*failover.Members) bool { return false })
 }
 
-// await watches a node that joins until it votes everywhere, or has come far enough.
+// await waits until a joining node votes in elections and in the token store, or until enough
+// returns true.
 func (c *Changes) await(ctx context.Context, node string, emit func(admin.Event), enough func(*failover.Members) bool) error {
 	return c.watch(ctx, node, emit, func(m *failover.Members) (done, on bool) {
 		s := c.Spread()
@@ -45,7 +46,9 @@ func (c *Changes) await(ctx context.Context, node string, emit func(admin.Event)
 	})
 }
 
-// makeRoom removes the node that is replaced, once the new one has a copy: so no write has fewer than before. One that is dead goes before the new one votes, which would be needed at once beside it.
+// removeReplaced removes the replaced node once the new one has caught up, so that no write has
+// fewer copies than before. A dead node is removed before the new one votes; otherwise the new node
+// would immediately be required for a majority.
 func (c *Changes) makeRoom(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) error {
 	err := c.await(ctx, req.Node, emit, func(m *failover.Members) bool { return m.Joining.Filled && !c.answers(req.Replaces) })
 	if err == nil {
@@ -54,7 +57,8 @@ func (c *Changes) makeRoom(ctx context.Context, req admin.AddRequest, emit func(
 	return err
 }
 
-// planAdd says what would follow, or why it is refused, and returns the first step; m if that was taken before.
+// planAdd returns the expected result or the reasons for a refusal, and the membership after the
+// first step. That is m if the step was already taken.
 func (c *Changes) planAdd(m *failover.Members, req admin.AddRequest) (r admin.AddResult, next *failover.Members, err error) {
 	all := c.Named()
 	was, known := all.Find(req.Node)
@@ -80,7 +84,7 @@ func (c *Changes) planAdd(m *failover.Members, req admin.AddRequest) (r admin.Ad
 	case inside:
 		joined := !m.Joins(p.Name) && (!slices.Contains(m.Voters, p.Name) || c.inTokenLog(p.Name))
 		r.Already, no = joined && (req.Replaces == "" || m.IsOut(req.Replaces)), nil
-	case same: // the peers of the files are still good for it
+	case same: // its entry in the configuration files is still valid
 		next = m.Join(p.Name, "a person at "+c.Node)
 	default:
 		if next, err = m.Enroll(all, p, "a person at "+c.Node); err != nil {
@@ -98,7 +102,7 @@ func (c *Changes) inTokenLog(node string) bool {
 	return voters == nil || slices.Contains(voters, node)
 }
 
-// newcomer is the node that a request means.
+// peerFromRequest validates a request and returns the node that it describes.
 func newcomer(all failover.Roster, req admin.AddRequest) (failover.Peer, error) {
 	was, known := all.Find(req.Node)
 	old, replaces := all.Find(req.Replaces)
@@ -116,7 +120,8 @@ func newcomer(all failover.Roster, req admin.AddRequest) (failover.Peer, error) 
 	return placed(failover.Peer{Name: req.Node, Witness: req.Witness || old.Witness}, req.Addrs)
 }
 
-// describe says what the cluster is once the node has joined those that stay.
+// describe fills in the nodes and the sync set that the cluster will have after the node has
+// joined.
 func (c *Changes) describe(r *admin.AddResult, stay failover.Roster) {
 	r.Nodes = slices.Sorted(slices.Values(append(stay.Names(), r.Node)))
 	for _, p := range stay {

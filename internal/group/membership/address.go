@@ -12,10 +12,11 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// reachWithin bounds the look at each new address of a node.
+// dialCheckTimeout limits the test connection to each new address of a node.
 const reachWithin = 2 * time.Second
 
-// SetAddress has all nodes look for one of them elsewhere. When it returns, every later active knows.
+// SetAddress changes the addresses at which the other nodes reach a node. When it returns, every
+// future active will know them.
 func (c *Changes) SetAddress(ctx context.Context, req admin.AddressRequest, emit func(admin.Event)) (r admin.AddressResult, err error) {
 	m, all := c.settled(ctx), c.Named()
 	was, known := all.Without(m.Left...).Find(req.Node)
@@ -31,7 +32,7 @@ func (c *Changes) SetAddress(ctx context.Context, req admin.AddressRequest, emit
 	addressTaken(&no, all.Without(m.Left...).Without(p.Name), p)
 	switch {
 	case slices.Equal(r.Was, r.Addrs):
-		r.Already, p = true, was // written all the same: it may be this node's file alone that says so
+		r.Already, p = true, was // Write it anyway, because the address may be only in this node's configuration file.
 	case p.Name == c.Node:
 		no.add("%s is the active; run replctl switchover first", p.Name)
 	case c.answers(p.Name):
@@ -64,13 +65,13 @@ func (c *Changes) SetAddress(ctx context.Context, req admin.AddressRequest, emit
 	return r, c.barrier(ctx, "node "+p.Name+" has another address")
 }
 
-// placed returns p at addresses that a person gave.
+// withAddrs validates the addresses given by an operator and returns p with them.
 func placed(p failover.Peer, addrs []string) (failover.Peer, error) {
 	if len(addrs) == 0 {
 		return p, admin.Usage("the address of %s is required; use --addr HOST:PORT", p.Name)
 	}
 	for i, addr := range addrs {
-		host, port, _ := net.SplitHostPort(addr) // which leaves both empty
+		host, port, _ := net.SplitHostPort(addr) // on error, both are empty
 		n, err := strconv.ParseUint(port, 10, 16)
 		if err != nil || n == 0 || host == "" || net.ParseIP(host).IsUnspecified() || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' }) {
 			return p, admin.Usage("%q is not a HOST:PORT address that other machines can connect to", addr)

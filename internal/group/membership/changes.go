@@ -1,7 +1,8 @@
-// Package membership adds nodes to a group and removes them while it works.
+// Package membership adds and removes nodes while a group is running.
 //
-// The record of members has the steps (failover.Members.Advance): the active writes them, and whoever is active next goes on with them. A person's command writes the first one and watches, so it
-// may end, or be repeated, at any time.
+// The steps of a change are stored in the membership record (failover.Members.Advance). The active
+// writes them, and the next active continues them after a failover. An operator's command only
+// writes the first step and watches the progress, so it can be interrupted or repeated at any time.
 package membership
 
 import (
@@ -20,41 +21,41 @@ import (
 	"repld/wal"
 )
 
-// Options are what changes need of their group. All but Raft are required.
+// Options hold the dependencies of a Manager. All except Raft are required.
 type Options struct {
 	Node    string
-	Named   func() failover.Roster // all nodes, those that have left too
+	Named   func() failover.Roster // includes removed nodes
 	Members *election.Members
 	Lease   *election.Lease
 	Voter   *election.Voter
 	Fence   *failover.Fence
 	Token   failover.Store
-	Raft    *raftstore.Store // Token, when it is that
+	Raft    *raftstore.Store // the same store as Token, if that is Raft
 	Mesh    *replicate.Mesh
 	Sender  *replicate.Sender
-	K       int           // as configured, however few nodes are left
-	Timeout time.Duration // of writing the token
+	K       int           // configured k, even if fewer nodes remain
+	Timeout time.Duration // limits a write of the token
 	Logger  *slog.Logger
 
 	Active   func() bool
-	SyncSets func() []wal.SyncSet                    // in force
-	NextSync func() wal.SyncSet                      // as configured
-	LeftOut  func(node string) bool                  // a data node that the configuration has in no sync set
-	Shrinks  func(without string) bool               // the policy is shrink once that node has left; "": now
-	Prospect func(context.Context) failover.Prospect // of this node's death
+	SyncSets func() []wal.SyncSet                    // returns the sync sets in effect
+	NextSync func() wal.SyncSet                      // returns the configured sync set
+	LeftOut  func(node string) bool                  // reports whether the configuration omits a data node from the sync set
+	Shrinks  func(without string) bool               // Shrinks reports whether the policy is shrink after the given node has left, or now if the name is empty.
+	Prospect func(context.Context) failover.Prospect // assumes that this node has failed
 	HandOver func(ctx context.Context, reason string) error
 }
 
-// Changes are those of one group on this node. Its commands are for the active.
+// Manager runs the membership changes of one group. Its commands must be called on the active.
 type Changes struct {
 	Options
-	waits atomic.Pointer[string] // for what the next step waits
+	waits atomic.Pointer[string] // what the next step is waiting for
 }
 
-// lookEvery is how often the active looks whether a change can go a step on.
+// pollInterval is how often the active checks whether a change can advance.
 const lookEvery = 100 * time.Millisecond
 
-// Run has the active go on with what was begun, until ctx ends.
+// Run advances pending changes while this node is the active, until ctx is done.
 func (c *Changes) Run(ctx context.Context) error {
 	for last := ""; ; {
 		changed, pause := c.Members.Changed(), lookEvery
@@ -80,21 +81,22 @@ func (c *Changes) Run(ctx context.Context) error {
 	}
 }
 
-// moving is the node whose step is next, "" if there is none.
+// changingNode returns the node that the next step concerns, or "" if no change is pending.
 func moving(m *failover.Members) string { return cmp.Or(m.Leaving.Node, m.Joining.Node) }
 
-// writesTerms reports whether this node is the active that wrote the terms it knows.
+// ownsRecord reports whether this node is the active and wrote m in its current epoch.
 func (c *Changes) writesTerms(m *failover.Members) bool {
 	return c.Active() && m.Holder == c.Node && m.Epoch == c.Fence.Epoch()
 }
 
-// step writes the next one, if there is one and it is its turn, or says what it waits for.
+// step writes the next step of a pending change if it is ready. Otherwise it returns what the step
+// is waiting for.
 func (c *Changes) step(ctx context.Context) (waits string, err error) {
 	m := c.Members.Get()
 	if !c.writesTerms(m) || moving(m) == "" {
 		return "", nil
 	}
-	if m.Leaves(c.Node) { // it took over meanwhile
+	if m.Leaves(c.Node) { // the leaving node has become the active
 		return "", c.HandOver(ctx, "node "+c.Node+" leaves the cluster")
 	}
 	next, waits := m.Advance(c.Spread())
@@ -107,7 +109,7 @@ func (c *Changes) step(ctx context.Context) (waits string, err error) {
 	return "", c.write(m, next)
 }
 
-// write puts the next terms in force, unless others came meanwhile.
+// write replaces the membership was with next. It fails if the record has changed concurrently.
 func (c *Changes) write(was, next *failover.Members) error {
 	written := false
 	err := c.Members.Change(func(now *failover.Members) *failover.Members {
@@ -132,7 +134,8 @@ func (c *Changes) write(was, next *failover.Members) error {
 	return nil
 }
 
-// barrier writes the token once more: a candidate that read it before cannot take it. A change of the sync set may write it at the same moment; then one of the two tries again.
+// barrier rewrites the token, so that a candidate that read it earlier cannot acquire it. If a sync
+// set change writes it concurrently, one of the two retries.
 func (c *Changes) barrier(ctx context.Context, reason string) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
@@ -149,7 +152,8 @@ func (c *Changes) barrier(ctx context.Context, reason string) error {
 	return err
 }
 
-// Spread is how far this active's terms have come, by the newest heartbeats.
+// Propagation returns how far this active's membership record has propagated, according to the
+// latest heartbeats.
 func (c *Changes) Spread() failover.Spread {
 	s := failover.Spread{Sets: c.SyncSets(), Filled: c.filled, Apart: c.apart, Knows: c.knows}
 	if c.Raft != nil {
@@ -159,7 +163,8 @@ func (c *Changes) Spread() failover.Spread {
 	return s
 }
 
-// knows reports whether a node has exactly the terms that this active wrote last, by its newest heartbeat.
+// hasLatest reports whether a node's latest heartbeat carries the record that this active wrote
+// last.
 func (c *Changes) knows(node string) bool {
 	m := c.Members.Get()
 	b, ok := c.Voter.Last(node)
@@ -167,12 +172,12 @@ func (c *Changes) knows(node string) bool {
 		return false
 	}
 	if ok && b.Members == nil {
-		return m.Told() == nil // an older program: it is believed to be configured alike, until a node leaves
+		return m.Told() == nil // An older version is assumed to have the same configuration, until a node is removed.
 	}
 	return ok && b.Epoch == m.Epoch && b.Members.Epoch == m.Epoch && b.Members.Holder == m.Holder && b.Members.Change >= m.Change
 }
 
-// filled reports whether a node that joins can be counted on.
+// caughtUp reports whether a joining node is ready to be relied on.
 func (c *Changes) filled(node string) bool {
 	if c.isWitness(node) || node == c.Node {
 		return node == c.Node || c.knows(node)
@@ -190,15 +195,15 @@ func (c *Changes) isWitness(node string) bool {
 	return p.Witness
 }
 
-// apart is failover.Spread.Apart.
+// outsideSyncSet implements failover.Propagation.Apart.
 func (c *Changes) apart(node string) bool { return c.isWitness(node) || c.LeftOut(node) }
 
-// others are the other nodes that have not left.
+// others returns the other nodes that have not been removed.
 func (c *Changes) others() []string {
 	return c.Members.Get().Present(c.Named().Without(c.Node).Names())
 }
 
-// answers reports whether a node is there.
+// reachable reports whether a node has sent a heartbeat and is not suspected.
 func (c *Changes) answers(node string) bool {
 	_, heard := c.Voter.Last(node)
 	return heard && !c.Voter.Suspected(node)

@@ -12,7 +12,7 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// objections are the reasons for which a command is refused.
+// refusalReasons lists why a command is refused.
 type objections []string
 
 func (o *objections) add(format string, args ...any) { *o = append(*o, fmt.Sprintf(format, args...)) }
@@ -21,7 +21,8 @@ func refused(why []string) error {
 	return &admin.Error{Code: admin.CodeRefused, Message: strings.Join(why, "; ")}
 }
 
-// object says what is in the way of any change. leaving is a node whose program does not matter.
+// checkPreconditions returns the problems that prevent any membership change. The version of the
+// node named by leaving is not checked.
 func (c *Changes) object(m *failover.Members, leaving string) (no objections) {
 	switch {
 	case len(c.Named()) == 1:
@@ -42,7 +43,8 @@ func (c *Changes) object(m *failover.Members, leaving string) (no objections) {
 	return no
 }
 
-// fewerCopies names the way out where only the sync set lacks nodes, "" elsewhere. Writes wait for those nodes as well, and going on without them is a person's decision.
+// lowerSyncHint suggests lowering k if only the sync set lacks nodes, and otherwise returns "".
+// Writes are waiting for those nodes too, and only an operator may decide to continue without them.
 func (c *Changes) fewerCopies(m *failover.Members) string {
 	s := c.Spread()
 	k := len(slices.DeleteFunc(c.NextSync().Members, func(n string) bool { return !s.Knows(n) }))
@@ -52,26 +54,28 @@ func (c *Changes) fewerCopies(m *failover.Members) string {
 	return fmt.Sprintf(", or first require fewer synchronous standbys with replctl promote %s --sync %d", c.Node, k)
 }
 
-// settled returns the record, once what was written a moment ago is spread and done with: one command may follow another at once.
+// awaitSettled waits briefly for a recent change to propagate and finish, so that one command can
+// directly follow another. It returns the current record.
 func (c *Changes) settled(ctx context.Context) *failover.Members {
 	ctx, cancel := context.WithTimeout(ctx, 10*lookEvery)
 	defer cancel()
 	_ = c.watch(ctx, "", func(admin.Event) {}, func(m *failover.Members) (done, on bool) {
 		return len(m.Former) == 0 && m.Unspread(c.Spread()) == "", true
-	}) // object says why not
+	}) // on timeout, checkPreconditions reports the cause
 	return c.Members.Get()
 }
 
-// changeWithin bounds how long a command watches without news: the steps go on without it.
+// stallTimeout is how long a command waits without progress. The change continues after the command
+// returns.
 const changeWithin = 5 * time.Minute
 
-// watch tells how a change goes on until it is done.
+// watch reports the progress of a change until it is done.
 func (c *Changes) watch(ctx context.Context, node string, emit func(admin.Event), look func(*failover.Members) (done, on bool)) error {
 	quiet := time.NewTimer(changeWithin)
 	defer quiet.Stop()
 	t := time.NewTicker(lookEvery)
 	defer t.Stop()
-	reported := map[string]bool{} // a wait that comes back is no progress
+	reported := map[string]bool{} // a recurring wait reason is not progress
 	for last, looks := "", 0; ; looks++ {
 		done, on := look(c.Members.Get())
 		if done {
@@ -86,7 +90,7 @@ func (c *Changes) watch(ctx context.Context, node string, emit func(admin.Event)
 		}
 		if why := cmp.Or(c.seeding(node), admin.Value(c.waits.Load())); why != last {
 			last, looks = why, 0
-		} else if why != "" && !reported[why] && looks >= 3 { // most waits are over before anybody has read of them
+		} else if why != "" && !reported[why] && looks >= 3 { // most waits are too short to be worth reporting
 			reported[why] = true
 			quiet.Reset(changeWithin)
 			emit(admin.Event{Message: "waiting: " + why})
@@ -115,7 +119,8 @@ func (c *Changes) stallCause(node, wait string) string {
 	return cause
 }
 
-// seeding says how far a node is filled, "" if it is not just now.
+// seedProgress describes the progress of a node's snapshot transfer, or returns "" if there is
+// none.
 func (c *Changes) seeding(node string) string {
 	for _, p := range c.Sender.Standbys() {
 		if s := p.Seeding; p.Name == node && s != nil && s.Total > 0 {
@@ -125,7 +130,7 @@ func (c *Changes) seeding(node string) string {
 	return ""
 }
 
-// List tells people what the record says of each node.
+// List returns the membership status of each node, sorted by name.
 func List(m *failover.Members, named failover.Roster) (all []admin.Member) {
 	if m == nil {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"repld/wal"
 )
 
-// Remove takes a node out.
+// Remove removes a node from the group.
 func (c *Changes) Remove(ctx context.Context, req admin.RemoveRequest, emit func(admin.Event)) (admin.RemoveResult, error) {
 	m := c.settled(ctx)
 	r, err := c.planRemoval(ctx, m, req)
@@ -34,7 +34,7 @@ func (c *Changes) Remove(ctx context.Context, req admin.RemoveRequest, emit func
 	return r, c.watch(ctx, req.Node, emit, func(m *failover.Members) (done, on bool) { return m.IsOut(req.Node), m.Leaves(req.Node) })
 }
 
-// planRemoval says what a removal would leave behind, and why it is refused.
+// planRemoval returns the cluster that would remain after a removal, and any reasons to refuse it.
 func (c *Changes) planRemoval(ctx context.Context, m *failover.Members, req admin.RemoveRequest) (r admin.RemoveResult, err error) {
 	node := req.Node
 	r = admin.RemoveResult{Node: node, Plan: req.Plan, Told: c.answers(node)}
@@ -67,7 +67,8 @@ func (c *Changes) planRemoval(ctx context.Context, m *failover.Members, req admi
 	return r, nil
 }
 
-// outlookWithout asks who would take over from this active once the node has left (R18): a person has to say so if nobody would, though somebody does now.
+// checkFailoverAfterRemoval determines which nodes could take over from this active after the
+// removal (R18). If the removal would leave none, the operator must allow that explicitly.
 func (c *Changes) outlookWithout(ctx context.Context, req admin.RemoveRequest, r *admin.RemoveResult, no func(string, ...any)) {
 	p := c.Prospect(ctx)
 	heirs := func(p failover.Prospect) ([]string, []string) {
@@ -81,7 +82,7 @@ func (c *Changes) outlookWithout(ctx context.Context, req admin.RemoveRequest, r
 	gone := func(n string) bool { return n == req.Node }
 	p.Nodes, p.Witnesses = slices.DeleteFunc(slices.Clone(p.Nodes), gone), slices.DeleteFunc(slices.Clone(p.Witnesses), gone)
 	p.Answers = slices.DeleteFunc(slices.Clone(p.Answers), func(x failover.Answer) bool { return gone(x.Node) })
-	if p.Members != nil { // as they are once everybody has heard of the change
+	if p.Members != nil { // the membership after the change has propagated
 		terms := *p.Members
 		terms.Voters, terms.Former = slices.DeleteFunc(slices.Clone(terms.Voters), gone), nil
 		p.Members = &terms
@@ -101,7 +102,7 @@ func (c *Changes) outlookWithout(ctx context.Context, req admin.RemoveRequest, r
 	}
 }
 
-// without is a sync set without a member.
+// withoutMember returns s without node, lowering k if necessary.
 func without(s wal.SyncSet, node string) wal.SyncSet {
 	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(n string) bool { return n == node })
 	s.K = min(s.K, len(s.Members))

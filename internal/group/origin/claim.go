@@ -8,7 +8,7 @@ import (
 	"repld/wal"
 )
 
-// Claim is what a node says about its history in the handshake. Unknown fields are ignored.
+// Claim describes a node's history in the handshake. Unknown fields are ignored.
 type Claim struct {
 	Node  string             `json:"-"`
 	ID    failover.ClusterID `json:"id"`
@@ -16,10 +16,10 @@ type Claim struct {
 	// Root is the hash of the first frame, if that is known and committed. It tells histories apart
 	// whose ids are missing or provisional.
 	Root  wal.Hash  `json:"root,omitempty"`
-	Epoch wal.Epoch `json:"epoch,omitempty"` // the highest that the node obeys
+	Epoch wal.Epoch `json:"epoch,omitempty"` // the highest epoch that the node has accepted
 	// ClusterEpoch is the epoch of the node's membership, if that names several nodes.
 	ClusterEpoch wal.Epoch `json:"cluster_epoch,omitempty"`
-	// SoloEpoch is the node's last epoch as a single node, if its membership names nobody else.
+	// SoloEpoch is the node's last epoch as a single node, if its membership names no other node.
 	SoloEpoch   wal.Epoch `json:"solo_epoch,omitempty"`
 	Detached    wal.Epoch `json:"detached,omitempty"` // see Record
 	SharedToken bool      `json:"shared_token,omitempty"`
@@ -34,7 +34,7 @@ func (c Claim) String() string {
 const reseedAdvice = "To reseed the node whose data is not wanted, stop it, move its data " +
 	"directory aside (mv DIR DIR.old) and start it again; see docs/operating/histories.md"
 
-// conflict says why two nodes must not exchange epochs, or returns nil. It is symmetric.
+// conflict returns an error if two nodes must not exchange epochs. It is symmetric.
 func conflict(a, b Claim) error {
 	if differentIDs(a, b) || a.Root != 0 && b.Root != 0 && a.Root != b.Root {
 		return fmt.Errorf("nodes %s and %s belong to two clusters of the same name. %s",

@@ -11,7 +11,7 @@ import (
 	"repld/wal"
 )
 
-// History describes a node's log to a peer that is about to give up records for it.
+// History describes a node's log to a peer that is about to discard records in order to follow it.
 type History struct {
 	Node      string             `json:"node"`
 	ID        failover.ClusterID `json:"id"`
@@ -43,7 +43,8 @@ func CheckDiscard(own, next History, committed, common wal.LSN) error {
 }
 
 // commonInFirstEpoch returns the last LSN that both logs have of the epoch in which own begins, or
-// 0 if next does not list the end of that epoch. A log seeded from a backup lacks its opening.
+// 0 if next does not list the end of that epoch. A log seeded from a backup lacks the start of its
+// first epoch.
 func commonInFirstEpoch(own, next wal.Epochs) wal.LSN {
 	end := own.End
 	if len(own.List) > 0 {

@@ -18,7 +18,7 @@ import (
 // Options configure a Guard. All are required.
 type Options struct {
 	FS          vfs.FS
-	Dir         string // of the group
+	Dir         string // group directory
 	Node        string
 	SharedToken bool // the node uses a shared token store
 	Members     *election.Members
@@ -103,14 +103,16 @@ func (g *Guard) Solo() bool {
 	return c.SoloEpoch > 0
 }
 
-// Adopt durably merges id into the membership. A final id gives way only to its replacement.
+// Adopt durably merges id into the membership. A final ID is superseded only by its designated
+// replacement.
 func (g *Guard) Adopt(id failover.ClusterID) error {
 	return g.o.Members.Change(func(m *failover.Members) *failover.Members {
 		return m.Merge(&failover.Members{Cluster: id})
 	})
 }
 
-// Finalize makes the id final. The caller knows that no node can draw another one for this history.
+// Finalize makes the ID final. The caller must know that no node can generate another one for this
+// history.
 func (g *Guard) Finalize() error {
 	id := g.o.Members.Get().Cluster
 	id.Final = id.ID != ""

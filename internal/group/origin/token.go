@@ -63,7 +63,8 @@ func (t *Token) Own(ctx context.Context) error {
 	return t.owned.SetOwner(ctx, owner)
 }
 
-// OwnOnce is Own until it has succeeded, so that a store that skips the write warns only once.
+// OwnOnce calls Own until it has succeeded once, so that a store that skips the write warns only
+// once.
 func (t *Token) OwnOnce(ctx context.Context) error {
 	if t.done.Load() {
 		return nil

@@ -12,7 +12,8 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// Answer decodes one JSON request and encodes one JSON answer.
+// JSONHandler returns a handler that decodes a JSON request, calls do, and encodes the JSON
+// response.
 func Answer[In, Out any](do func(context.Context, In) (Out, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var in In
@@ -28,11 +29,11 @@ func Answer[In, Out any](do func(context.Context, In) (Out, error)) http.Handler
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(out) // a caller that left needs no answer
+		_ = json.NewEncoder(w).Encode(out) // the caller may have disconnected
 	}
 }
 
-// Fail answers a call with an error, and the code that the operator's tool turns into an exit code.
+// WriteError writes an error response, with the code that replctl maps to an exit code.
 func Fail(w http.ResponseWriter, status int, err error) {
 	e := Error{Code: admin.CodeFailed, Message: err.Error()}
 	var coded *admin.Error

@@ -1,4 +1,6 @@
-// Package peers has nodes ask each other: typed calls over the sessions between them, and the roster, in which each node knows what the others say of their roles.
+// Package peers implements RPC between nodes over their mesh sessions. It also provides the
+// [Roster], which tracks the role that each node reports.
 //
-// A call ends within its context, whatever the other side does (R12). Nothing here decides anything: answers are the callers' to weigh.
+// A call returns when its context is done, whatever the peer does (R12). The package makes no
+// decisions; callers interpret the responses.
 package peers

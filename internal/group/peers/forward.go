@@ -13,7 +13,7 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// Forward passes a request on to another node's admin API and its events back.
+// Forward sends a request to another node's admin API and relays its events to emit.
 func (p *Others) Forward(ctx context.Context, peer, path string, req any, emit func(admin.Event)) (admin.Event, error) {
 	body, err := json.Marshal(req)
 	if err != nil {
@@ -22,7 +22,7 @@ func (p *Others) Forward(ctx context.Context, peer, path string, req any, emit f
 	return p.ForwardBody(ctx, peer, path, bytes.NewReader(body), emit)
 }
 
-// ForwardBody is Forward for a request that is no document: path says what is to be done with body.
+// ForwardBody is like Forward for a raw body. The request's parameters are in path.
 func (p *Others) ForwardBody(ctx context.Context, peer, path string, body io.Reader, emit func(admin.Event)) (admin.Event, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+peer+PathAdmin+path, body)
 	if err != nil {
@@ -36,7 +36,7 @@ func (p *Others) ForwardBody(ctx context.Context, peer, path string, body io.Rea
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		e := &admin.Error{Code: admin.CodeFailed, Message: resp.Status}
-		_ = json.NewDecoder(resp.Body).Decode(e) // the status says enough
+		_ = json.NewDecoder(resp.Body).Decode(e) // on error, the HTTP status is the message
 		return admin.Event{}, e
 	}
 	lines := bufio.NewScanner(resp.Body)

@@ -14,18 +14,19 @@ import (
 	"repld/wal"
 )
 
-// PathFrames is the call by which a node that repairs its log gets frames, byte for byte: GET ?lsn=&hash=&to=.
-// They follow the frame that ends at (lsn, hash), and end with LSN to.
+// PathFrames is the path from which a node that repairs its log fetches raw frames: GET
+// ?lsn=&hash=&to=. The response starts after the frame that ends at (lsn, hash) and ends at LSN to.
 const PathFrames = "/peer/v1/frames"
 
-// FramesChunk is what is written at once.
+// FramesChunk is the number of bytes per write.
 const FramesChunk = 256 << 10
 
-// FramesIdle is how long the source of frames, or their reader, may take for framesChunk (R12).
+// FramesIdle is how long the sender or the receiver may take for one FramesChunk (R12).
 const FramesIdle = 10 * time.Second
 
-// ServeFrames answers peerFrames from a durable log. Whoever asks checks the frames against what its own log says, so no epoch is asked for: equal
-// (LSN, hash) is equal history.
+// ServeFrames returns the handler for PathFrames, which serves durable frames from log. It checks
+// no epoch, because the caller verifies the frames against its own log, and an equal LSN and hash
+// imply an equal history.
 func ServeFrames(log *wal.Log, logger *slog.Logger) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		from, to, err := framesQuery(r.URL.Query())
@@ -49,7 +50,7 @@ func ServeFrames(log *wal.Log, logger *slog.Logger) http.HandlerFunc {
 			}
 			for b := f.Bytes; len(b) > 0; {
 				n := min(len(b), FramesChunk)
-				_ = out.SetWriteDeadline(time.Now().Add(FramesIdle)) // the session below has a bound of its own
+				_ = out.SetWriteDeadline(time.Now().Add(FramesIdle)) // the underlying session has its own timeout
 				if _, err := w.Write(b[:n]); err != nil {
 					return
 				}
@@ -75,7 +76,7 @@ func framesQuery(q url.Values) (from wal.Position, to wal.LSN, err error) {
 	return wal.Position{LSN: wal.LSN(lsn), Hash: wal.Hash(hash)}, wal.LSN(end), nil
 }
 
-// framesAfter opens the log behind a position that it has.
+// framesAfter returns a reader for the frames after from, which must be in the log.
 func framesAfter(log *wal.Log, from wal.Position, to wal.LSN) (*wal.Reader, error) {
 	if end := log.Durable(); end.LSN < to {
 		return nil, fmt.Errorf("the log ends at LSN %d", end.LSN)
@@ -90,7 +91,8 @@ func framesAfter(log *wal.Log, from wal.Position, to wal.LSN) (*wal.Reader, erro
 	return log.NewReader(from.LSN)
 }
 
-// Frames asks a peer for the frames between from and to. The stream ends with an error when it stands still, or drips.
+// Frames fetches the frames between from and to from a peer. The stream fails if it stalls or is
+// too slow.
 func (p *Others) Frames(ctx context.Context, peer string, from wal.Position, to wal.LSN) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	idle := time.AfterFunc(FramesIdle, func() { cancel(errors.New("timed out waiting for frames")) })
@@ -104,11 +106,11 @@ func (p *Others) Frames(ctx context.Context, peer string, from wal.Position, to 
 	return &FrameStream{ReadCloser: resp.Body, Idle: idle, Stop: func() { cancel(nil) }}, nil
 }
 
-// FrameStream is the body of an answer; each framesChunk that was read puts off the end.
+// FrameStream is a response body whose idle timer is reset after every FramesChunk bytes.
 type FrameStream struct {
 	io.ReadCloser
 	Idle *time.Timer
-	read int // since idle was reset
+	read int // bytes since Idle was last reset
 	Stop func()
 }
 

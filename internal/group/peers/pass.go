@@ -10,16 +10,17 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// Pass has a peer's admin API answer a request to ours. The answer is passed back as it comes.
+// Proxy forwards an admin API request to a peer and streams the response back.
 func (p *Others) Pass(w http.ResponseWriter, r *http.Request, peer string) {
-	// Read whole first: our server closes the body when the answer begins, and a transport that is not done with it then hangs up on the peer.
+	// Read the whole body first. The server closes it when the response starts, and a transport
+	// that is still reading it would then drop the connection to the peer.
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxPeerBody))
 	if err != nil {
 		Fail(w, http.StatusBadRequest, &admin.Error{Code: admin.CodeUsage, Message: "read request: " + err.Error()})
 		return
 	}
 	proxy := httputil.ReverseProxy{
-		Transport: p.http.Transport, FlushInterval: -1, // progress is told at once
+		Transport: p.http.Transport, FlushInterval: -1, // relay progress immediately
 		Rewrite: func(x *httputil.ProxyRequest) {
 			x.Out.URL.Scheme, x.Out.URL.Host, x.Out.Host = "http", peer, peer
 			x.Out.URL.Path = PathAdmin + x.In.URL.Path

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// passing is the address of a server that passes every request on to peer.
+// startProxy returns the address of a server that proxies every request to peer.
 func passing(t *testing.T, peer roundTripper) string {
 	p := &Others{http: http.Client{Transport: peer}}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.Pass(w, r, "b") }))
@@ -18,7 +18,8 @@ func passing(t *testing.T, peer roundTripper) string {
 	return s.URL
 }
 
-// The transport may still read a request when the answer has begun. If that read fails it hangs up, and the peer gives up the work.
+// The transport may still read the request after the response has started. If that read fails, it
+// drops the connection and the peer cancels the operation.
 func TestPassedRequestOutlastsFirstAnswer(t *testing.T) {
 	const request = `{"node":"b"}`
 	answer, peer := io.Pipe()

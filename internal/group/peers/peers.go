@@ -23,7 +23,7 @@ const (
 	StreamLog  = "log"
 	StreamHTTP = "http"
 
-	StreamForward = "forward" // commands of a standby's clients: package server's links
+	StreamForward = "forward" // client commands that a standby forwards to the active
 )
 
 // Paths of the calls between nodes: HTTP over streams of the yamux session.
@@ -36,15 +36,15 @@ const (
 	PathStatus   = "/peer/v1/status"        // GET: admin.NodeStatus
 	PathDigest   = "/peer/v1/digest"        // POST: admin.NodeDigest of a mark
 	PathMark     = "/peer/v1/mark"          // POST: append a digest mark
-	PathReplace  = "/peer/v1/replace-state" // POST: set the state aside and take the active's
-	PathRoster   = "/peer/v1/roster"        // POST: profile, when it changes
+	PathReplace  = "/peer/v1/replace-state" // POST: quarantine the state and fetch the active's
+	PathRoster   = "/peer/v1/roster"        // POST: long poll for the node's Profile
 	PathAdmin    = "/admin"                 // the admin API, for commands that concern another node
 )
 
-// maxPeerBody bounds what a peer may say in one call.
+// maxPeerBody limits the size of a request or response body.
 const maxPeerBody = 1 << 20
 
-// NodeState is what nodes tell each other to find the newest epoch (R3, R15).
+// NodeState is the message that nodes exchange to find the newest epoch (R3, R15).
 type NodeState struct {
 	Epoch  wal.Epoch   `json:"epoch"`
 	Holder string      `json:"holder"`
@@ -66,10 +66,10 @@ type TakeOverAnswer struct {
 	Epoch wal.Epoch `json:"epoch"`
 }
 
-// ReplaceRequest is that of PathReplace.
+// ReplaceRequest is the request body of PathReplace.
 type ReplaceRequest struct {
 	Reason string `json:"reason"`
-	Asked  string `json:"asked"` // by which node
+	Asked  string `json:"asked"` // node name
 }
 
 type MarkRequest struct {
@@ -80,10 +80,10 @@ type MarkAnswer struct {
 	LSN wal.LSN `json:"lsn"`
 }
 
-// ErrUnreached says that there is no connection to a node.
+// ErrNotConnected means that there is no connection to a node.
 var ErrUnreached = errors.New("not connected to node")
 
-// Error is an error that a peer answered with.
+// Error is an error response from a peer.
 type Error struct {
 	Peer    string `json:"-"`
 	Status  int    `json:"-"`
@@ -93,10 +93,10 @@ type Error struct {
 
 func (e *Error) Error() string { return fmt.Sprintf("node %s: %s", e.Peer, e.Message) }
 
-// Others calls the other nodes.
+// Client makes calls to other nodes.
 type Others struct {
 	Mesh *replicate.Mesh
-	Data func() []string // those that hold data
+	Data func() []string // returns the data nodes, which Survey queries
 	http http.Client
 }
 
@@ -115,7 +115,7 @@ func New(mesh *replicate.Mesh, data func() []string) *Others {
 	}}}
 }
 
-// Among is p with other names to be asked.
+// WithPeers returns a copy of p that surveys the given nodes.
 func (p *Others) Among(names []string) *Others {
 	q := *p
 	q.Data = func() []string { return names }
@@ -146,12 +146,13 @@ func (p *Others) Call(ctx context.Context, peer, path string, in, out any) error
 	return nil
 }
 
-// Get asks a peer for something that is not JSON. The caller closes the body.
+// Get requests a non-JSON response from a peer. The caller must close the body.
 func (p *Others) Get(ctx context.Context, peer, path string) (*http.Response, error) {
 	return p.do(ctx, http.MethodGet, peer, path, nil)
 }
 
-// do makes a call, and ends with ctx. Whatever the peer says but OK is a *peerError.
+// do makes a call and returns when ctx is done at the latest. Any status other than OK is returned
+// as an *Error.
 func (p *Others) do(ctx context.Context, method, peer, path string, body io.Reader) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+peer+path, body)
 	if err != nil {
@@ -169,11 +170,12 @@ func (p *Others) do(ctx context.Context, method, peer, path string, body io.Read
 	}
 	defer resp.Body.Close()
 	e := &Error{Peer: peer, Status: resp.StatusCode, Message: resp.Status}
-	_ = json.NewDecoder(io.LimitReader(resp.Body, maxPeerBody)).Decode(e) // the status says enough
+	_ = json.NewDecoder(io.LimitReader(resp.Body, maxPeerBody)).Decode(e) // on error, the HTTP status is the message
 	return nil, e
 }
 
-// send is http.Client.Do, which waits for the end of a write after its context has ended: as long as the session is full.
+// send is like http.Client.Do, but returns as soon as the request's context is done. Do waits for a
+// pending write, which blocks for as long as the session's buffer is full.
 func (p *Others) send(req *http.Request) (*http.Response, error) {
 	type reply struct {
 		resp *http.Response
@@ -226,25 +228,29 @@ func Linked(mesh *replicate.Mesh) []string {
 	return names
 }
 
-// AskTimeout is how long a promotion waits for a node that shows no sign of life, in each of its rounds of questions.
+// SurveyTimeout is how long each round of a promotion waits for an unresponsive node.
 const AskTimeout = 500 * time.Millisecond
 
-// suspectGrace is how long a peer that is suspected to be gone is waited for once all others have answered, if their answers are enough.
+// suspectGrace is how long a survey still waits for a suspected peer after the other peers have
+// given sufficient answers.
 const suspectGrace = 20 * time.Millisecond
 
-// Terms say whom a survey need not wait for. The zero value waits for everybody.
+// SurveyOptions specify the peers that a survey need not wait for. The zero value waits for all
+// peers.
 type Terms struct {
-	Suspected func(peer string) bool               // gone, as far as this node knows
-	Enough    func(answers []failover.Answer) bool // these answers, without those of the suspected, decide
+	Suspected func(peer string) bool               // reports whether a peer is believed to have failed
+	Enough    func(answers []failover.Answer) bool // reports whether the unsuspected peers' answers suffice
 }
 
-// Survey asks all peers that hold data the same question at once. A peer that does not answer within askTimeout is given up, and reported as unreachable; one that is suspected
-// already, soon after the others have answered, if that is enough. With patient, a peer that is alive but slow (its disk is) is waited for until ctx ends.
+// Survey calls ask for all data peers concurrently. A peer that does not respond within
+// SurveyTimeout is reported as unreachable. A suspected peer gets only suspectGrace once the other
+// answers suffice. With waitForSlow, Survey waits until ctx is done for a peer that is alive but
+// has a slow disk.
 func (p *Others) Survey(ctx context.Context, patient bool, terms Terms, ask func(ctx context.Context, peer string) (failover.Answer, error)) []failover.Answer {
 	names := p.Data()
 	answers := make([]failover.Answer, len(names))
 	var all, healthy sync.WaitGroup
-	others := make(chan struct{}) // closed when all that are not suspected have answered
+	others := make(chan struct{}) // closed when the unsuspected peers' answers suffice
 	doubt := make([]bool, len(names))
 	for i, name := range names {
 		if doubt[i] = terms.Suspected != nil && terms.Suspected(name); !doubt[i] {
@@ -291,9 +297,10 @@ func (p *Others) Survey(ctx context.Context, patient bool, terms Terms, ask func
 	return answers
 }
 
-// listened waits for AskTimeout of time in which this process ran, false if ctx ends before. One that stood still has not read its sockets: the answers may be waiting there.
+// waitSurveyTimeout waits for SurveyTimeout, not counting process pauses. It returns false if ctx
+// is done first. A paused process has not read its sockets, where responses may be waiting.
 func listened(ctx context.Context) bool {
-	const steps = 5 // a standstill counts as one, however long
+	const steps = 5 // a pause of any length counts as one step
 	t := time.NewTicker(AskTimeout / steps)
 	defer t.Stop()
 	for range steps {
@@ -306,7 +313,8 @@ func listened(ctx context.Context) bool {
 	return true
 }
 
-// giveUpAfter cancels a question to a suspected peer suspectGrace after others is closed, unless stop is called before.
+// cancelAfterGrace cancels the call to a suspected peer suspectGrace after others is closed, unless
+// stop is called first.
 func giveUpAfter(ctx context.Context, others <-chan struct{}, cancel context.CancelCauseFunc) (stop func()) {
 	ended := make(chan struct{})
 	go func() {
@@ -330,7 +338,7 @@ func giveUpAfter(ctx context.Context, others <-chan struct{}, cancel context.Can
 	}
 }
 
-// alive asks a peer something that costs it no disk access.
+// alive reports whether a peer responds to a call that needs no disk access.
 func (p *Others) alive(ctx context.Context, peer string) bool {
 	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
 	defer cancel()
@@ -338,7 +346,7 @@ func (p *Others) alive(ctx context.Context, peer string) bool {
 	return p.Call(ctx, peer, PathSurvey, nil, &a) == nil
 }
 
-// StatusTimeout is how long a question to a person's benefit waits for another node.
+// StatusTimeout is how long an operator's query waits for another node.
 const StatusTimeout = 2 * time.Second
 
 // Status asks a peer for its own row of the status table.

@@ -19,7 +19,8 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// A call ends with its context, also when the session takes no more and net/http waits for that: a promotion would else wait for a node that is cut off.
+// A call returns when its context is done, even if net/http is blocked on a full session. Otherwise
+// a promotion would wait for a partitioned node.
 func TestCallEndsWithContext(t *testing.T) {
 	stuck := make(chan struct{})
 	defer close(stuck)
@@ -31,7 +32,8 @@ func TestCallEndsWithContext(t *testing.T) {
 	}
 }
 
-// A survey takes the answer that came while this process stood still: a promotion would else be refused for the silence of nodes that are well.
+// A survey accepts a response that arrived during a process pause. Otherwise a promotion would be
+// refused because healthy nodes seemed unreachable.
 func TestSurveyOverStandstill(t *testing.T) {
 	p := &Others{Data: func() []string { return []string{"b"} }}
 	answers := p.Survey(t.Context(), false, Terms{}, func(ctx context.Context, _ string) (failover.Answer, error) {
@@ -39,7 +41,7 @@ func TestSurveyOverStandstill(t *testing.T) {
 		err := exec.Command("sh", "-c", stand).Run()
 		select {
 		case <-ctx.Done():
-		case <-time.After(time.Millisecond): // timers that are overdue go first
+		case <-time.After(time.Millisecond): // let overdue timers fire first
 		}
 		return failover.Answer{}, errors.Join(err, ctx.Err())
 	})

@@ -13,14 +13,15 @@ import (
 	"repld/wal"
 )
 
-// Profile is what a node tells the others of itself, so that each of them can tell clients where the active is.
+// Profile is the state that a node publishes to its peers, so that any node can direct clients to
+// the active.
 type Profile struct {
 	Node        string    `json:"node"`
 	Incarnation string    `json:"incarnation"`
 	Epoch       wal.Epoch `json:"epoch"`
 	Holder      string    `json:"holder"`
-	Open        bool      `json:"open"`     // clients may write here, in Epoch
-	Lapsed      bool      `json:"lapsed"`   // Open, but its lease is over: another node may be the active by now
+	Open        bool      `json:"open"`     // accepts client writes in Epoch
+	Lapsed      bool      `json:"lapsed"`   // Open, but the lease has expired, so another node may be active
 	Client      string    `json:"client"`   // host:port where clients reach it over TCP, "" if they cannot
 	Sentinel    string    `json:"sentinel"` // host:port of its Sentinel API, "" if it has none
 	Mode        string    `json:"mode"`
@@ -29,31 +30,35 @@ type Profile struct {
 	Reads       bool      `json:"reads"`  // serves reads as a standby
 	Durable     wal.LSN   `json:"durable"`
 	Applied     wal.LSN   `json:"applied"`
-	Stuck       string    `json:"stuck,omitempty"` // on the active: why nobody would take over from it by itself
-	Version     uint64    `json:"version"`         // another number when Epoch, Holder or Open changed; what a call waits for
+	Stuck       string    `json:"stuck,omitempty"` // on the active: why no automatic failover would happen
+	Version     uint64    `json:"version"`         // changes with Epoch, Holder or Open; long polls wait for that
 }
 
-// rosterRequest asks a node for its profile. It answers at once when its version is another than Seen, else after a while.
+// rosterRequest is a long poll for a node's profile. The node responds as soon as its version
+// differs from Seen, or after an interval.
 type rosterRequest struct {
 	Seen uint64 `json:"seen"`
 }
 
-// Heard is a profile and when this node asked for it: what it says was true at that time or later.
+// TimedProfile is a profile with the time at which this node requested it. The profile was current
+// at that time or later.
 type Heard struct {
 	Profile
 	Asked time.Time
 }
 
-// Roster is what this node knows of the roles of all nodes. It keeps one call open to each peer, which the peer answers as soon as its role changes:
-// news travel in half a round trip, and silence is noticed. Nothing here decides who may write: it is what clients are told. A node without a Sentinel API asks only those that it needs.
+// Roster tracks the roles of all nodes. It keeps a long poll open to each peer, so it learns of a
+// role change in half a round trip and notices an unresponsive peer. The roster only informs
+// clients; it does not decide which node may write. A node without a Sentinel API polls only the
+// peers that it needs.
 type Roster struct {
-	self     func() Profile // without Version
+	self     func() Profile // returns the local profile, without Version
 	ask      func(ctx context.Context, peer string, in rosterRequest, out *Profile) error
-	names    func() ([]string, <-chan struct{}) // of the peers
+	names    func() ([]string, <-chan struct{}) // returns the peer names
 	sendsTo  func(peer string) bool
 	interval time.Duration
 	bell     *doze.Bell
-	vouched  func(peer string) time.Time // see Dozes
+	vouched  func(peer string) time.Time // see EnableQuiescing
 
 	mu struct {
 		sync.Mutex
@@ -61,31 +66,33 @@ type Roster struct {
 		own      chan struct{} // closed when version changes
 		news     chan struct{} // closed when anything changes
 		by       map[string]Heard
-		standing map[string]bool // answers that hold while the peer's process is heard
+		standing map[string]bool // peers whose profile stays current while their process responds
 	}
 }
 
-// NewRoster makes one. sendsTo reports whether clients of this node would be sent to a peer, were that the active.
+// NewRoster returns a Roster. redirectsTo reports whether this node would direct its clients to a
+// peer if that peer were the active.
 func NewRoster(self func() Profile, p *Others, sendsTo func(peer string) bool, interval time.Duration) *Roster {
 	r := &Roster{self: self, names: p.Mesh.Names, sendsTo: sendsTo, interval: interval}
 	r.ask = func(ctx context.Context, peer string, in rosterRequest, out *Profile) error {
 		return p.Call(ctx, peer, PathRoster, in, out)
 	}
-	r.mu.version = uint64(time.Now().UnixNano()) // another one than before a restart
+	r.mu.version = uint64(time.Now().UnixNano()) // must differ from the version before a restart
 	r.mu.own, r.mu.news = make(chan struct{}), make(chan struct{})
 	r.mu.by, r.mu.standing = map[string]Heard{}, map[string]bool{}
 	return r
 }
 
-// Dozes has the roster ask nobody while its group dozes. A peer whose role changes wakes the group, so its last answer counts as given when vouched says that its process was last heard.
+// EnableQuiescing stops polling while the group is quiesced. A peer whose role changes wakes the
+// group, so its last profile is considered current as of the time that lastAlive returns.
 func (r *Roster) Dozes(bell *doze.Bell, vouched func(peer string) time.Time) {
 	r.bell, r.vouched = bell, vouched
 }
 
-// Bump says that this node's role changed.
+// RoleChanged notifies the roster that this node's role has changed.
 func (r *Roster) Bump() {
 	if r == nil {
-		return // while the node is opened
+		return // the node is still being opened
 	}
 	r.bell.Ring()
 	r.mu.Lock()
@@ -101,14 +108,14 @@ func (r *Roster) tellLocked() {
 	r.mu.news = make(chan struct{})
 }
 
-// Changed is closed when anything that is known changes after the call.
+// Changed returns a channel that is closed at the next change of the roster.
 func (r *Roster) Changed() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.mu.news
 }
 
-// Answer answers a peer's call.
+// HandlePoll responds to a peer's long poll.
 func (r *Roster) Answer(ctx context.Context, req rosterRequest) (Profile, error) {
 	r.mu.Lock()
 	own, same := r.mu.own, r.mu.version == req.Seen
@@ -126,17 +133,17 @@ func (r *Roster) Answer(ctx context.Context, req rosterRequest) (Profile, error)
 	return r.Me(), nil
 }
 
-// Me is this node's own profile.
+// Local returns this node's profile.
 func (r *Roster) Me() Profile {
 	r.mu.Lock()
-	version := r.mu.version // taken first: a change in between makes the next call return at once
+	version := r.mu.version // read first, so that a concurrent change ends the next poll at once
 	r.mu.Unlock()
 	m := r.self()
 	m.Version = version
 	return m
 }
 
-// Run keeps asking all peers until ctx ends.
+// Run polls the peers until ctx is done.
 func (r *Roster) Run(ctx context.Context) error {
 	crew.Keep(ctx, r.names, r.listen)
 	return nil
@@ -147,7 +154,7 @@ func (r *Roster) listen(ctx context.Context, name string) {
 	for ctx.Err() == nil {
 		if !r.needs(name) {
 			r.rest(ctx, name)
-			seen = 0 // to be answered at once
+			seen = 0 // request an immediate response
 			continue
 		}
 		asked := time.Now()
@@ -172,7 +179,7 @@ func (r *Roster) listen(ctx context.Context, name string) {
 	}
 }
 
-// doze has a peer's answer stand until the group wakes.
+// waitQuiesced keeps a peer's last profile current until the group wakes.
 func (r *Roster) doze(ctx context.Context, peer string) {
 	r.mu.Lock()
 	r.mu.standing[peer] = true
@@ -197,19 +204,21 @@ func (r *Roster) heardLocked(peer string) Heard {
 	return h
 }
 
-// needs reports whether anybody here would look at what a peer says. Sentinel clients are told of all nodes; the others only have to find the active while this node is not it.
+// needs reports whether this node uses a peer's profile. Sentinel clients need all nodes. Other
+// clients only need to find the active, and only while that is another node.
 func (r *Roster) needs(peer string) bool {
 	me := r.self()
 	return me.Sentinel != "" || !me.Open && r.sendsTo(peer)
 }
 
-// rest waits until a peer is needed. An active knows that before the next one opens, which fences it first.
+// waitUntilNeeded waits until a peer's profile is needed. On an active that happens before its
+// successor opens, because the successor fences it first.
 func (r *Roster) rest(ctx context.Context, peer string) {
-	t := r.bell.Ticker(r.interval, doze.Seldom) // nobody tells when a name goes from a witness to a data node
+	t := r.bell.Ticker(r.interval, doze.Seldom) // there is no notification when a witness becomes a data node
 	defer t.Stop()
 	for {
 		r.mu.Lock()
-		own := r.mu.own // taken first: no change is missed
+		own := r.mu.own // read first, so that no change is missed
 		r.mu.Unlock()
 		if r.needs(peer) {
 			return
@@ -233,7 +242,7 @@ func (r *Roster) record(h Heard) {
 	}
 }
 
-// All returns what is known of the peers, however old, in order of their names.
+// All returns the last profile of each peer, however old, sorted by name.
 func (r *Roster) All() []Heard {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -244,10 +253,11 @@ func (r *Roster) All() []Heard {
 	return all
 }
 
-// Window is how old an answer may be to count as being heard.
+// Window returns the maximum age at which a profile is considered current.
 func (r *Roster) Window() time.Duration { return 5 * r.interval }
 
-// Active is the node where clients may write, as this node has heard within the window: the open one with the highest epoch.
+// Active returns the node that accepts writes: the open node with the highest epoch among the
+// profiles that are no older than Window.
 func (r *Roster) Active() (m Profile, ok bool) {
 	best := r.Me()
 	if !best.Open {

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// A node without a Sentinel API asks no witness, and nobody while it is the active; it asks the moment that it is the active no more.
+// A node without a Sentinel API never polls a witness, and polls no peer while it is the active. It
+// starts polling as soon as it steps down.
 func TestRosterAsksWhomItNeeds(t *testing.T) {
 	for _, c := range []struct {
 		sentinel     string

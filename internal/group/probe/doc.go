@@ -1,2 +1,2 @@
-// Package probe asks the application that a node serves whether it is well.
+// Package healthcheck checks the health of the application that a node serves.
 package probe

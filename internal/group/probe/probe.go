@@ -19,15 +19,16 @@ import (
 	"repld/internal/base/secret"
 )
 
-// Options say how a node asks the application that it serves whether it is well. At most one of RESP, Command and HTTP is set; none: it is not asked.
+// Options configure the application health check. At most one of RESP, Command and HTTP may be set.
+// If none is, the check is disabled.
 type Options struct {
 	RESP     string        // command, like PING, sent to Addr; an error or no reply is a failure
 	Addr     string        // host:port or the path of a unix socket; for RESP
 	Command  []string      // program and arguments; an exit code other than 0 is a failure
 	HTTP     string        // URL; a status other than 2xx is a failure
 	Interval time.Duration // default 2 s
-	Timeout  time.Duration // of one question. Default 1 s
-	Failures int           // in a row that make the application sick. Default 3
+	Timeout  time.Duration // per check. Default 1 s
+	Failures int           // consecutive failures that mark the application unhealthy. Default 3
 }
 
 // ensureDefaults fills in the fields that are zero.
@@ -35,12 +36,13 @@ func (o *Options) ensureDefaults() {
 	o.Interval, o.Timeout, o.Failures = cmp.Or(o.Interval, 2*time.Second), cmp.Or(o.Timeout, time.Second), cmp.Or(o.Failures, 3)
 }
 
-// Probe asks the application on this host. An active whose application is sick hands over to a node whose application is not; a standby with a sick application goes
-// last among candidates.
+// Probe checks the application on this host. An active with an unhealthy application switches over
+// to a node with a healthy one. A standby with an unhealthy application ranks last among
+// candidates.
 type Probe struct {
 	o      Options
 	logger *slog.Logger
-	why    atomic.Pointer[string] // it is sick; nil or "" while it is not
+	why    atomic.Pointer[string] // why the application is unhealthy; otherwise nil or ""
 }
 
 func New(o Options, logger *slog.Logger) *Probe {
@@ -48,7 +50,7 @@ func New(o Options, logger *slog.Logger) *Probe {
 	return &Probe{o: o, logger: logger}
 }
 
-// Sick says why the application is not well, "" if it is or is not asked.
+// Failure returns why the application is unhealthy, or "" if it is healthy or not checked.
 func (p *Probe) Sick() string {
 	if why := p.why.Load(); why != nil {
 		return *why
@@ -56,7 +58,7 @@ func (p *Probe) Sick() string {
 	return ""
 }
 
-// Run asks until ctx ends.
+// Run checks the application periodically until ctx is done.
 func (p *Probe) Run(ctx context.Context) error {
 	if p.o.RESP == "" && p.o.HTTP == "" && len(p.o.Command) == 0 {
 		return nil
@@ -92,7 +94,7 @@ func (p *Probe) Run(ctx context.Context) error {
 	}
 }
 
-// ask asks once.
+// check runs one health check.
 func (p *Probe) ask(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, p.o.Timeout)
 	defer cancel()
@@ -128,7 +130,7 @@ func askHTTP(ctx context.Context, url string) error {
 	return nil
 }
 
-// askRESP sends one inline command and wants a reply that is no error.
+// checkRESP sends one inline command and expects a reply that is not an error.
 func askRESP(ctx context.Context, addr, command string) error {
 	network := "tcp"
 	if strings.HasPrefix(addr, "/") {

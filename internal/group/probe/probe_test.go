@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestProbe asks real applications: a command, an HTTP address and a RESP one.
+// TestProbe checks real applications: a command, an HTTP server and a RESP server.
 func TestProbe(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

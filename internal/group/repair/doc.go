@@ -1,3 +1,4 @@
-// Package repair mends what a disk has lost with what the peers still have (R8): a Repairer opens a damaged log, a Scrubber reads log and state of a running node now and then, so that damage is
-// found while somebody can help.
+// Package repair repairs disk damage with data from peers (R8). A [Repairer] opens a damaged log at
+// startup. A [Scrubber] periodically reads the log and the state of a running node, to find damage
+// while a peer still has the data.
 package repair

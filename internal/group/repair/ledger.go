@@ -11,7 +11,8 @@ import (
 
 const AlarmLog = "log-repaired"
 
-// Ledger counts the places of the log that were repaired, at start or by the scrub, and tells of them. The alarm stays until the node is started again: a disk that lost something once will do it again.
+// Counter counts and reports the log regions that were repaired at startup or by the scrub. Its
+// alarm stays raised until a restart, because a disk that has lost data is likely to do so again.
 type Ledger struct {
 	alarms *alarms.Board
 	logger *slog.Logger
@@ -22,10 +23,10 @@ func NewLedger(a *alarms.Board, logger *slog.Logger) *Ledger {
 	return &Ledger{alarms: a, logger: logger}
 }
 
-// Count is how many there were since the start.
+// Count returns the number of repairs since the process started.
 func (r *Ledger) Count() uint64 { return r.n.Load() }
 
-// repaired says what was repaired, and with whose help.
+// record counts a repair, logs the peer that supplied the data, and raises the alarm.
 func (r *Ledger) repaired(hole wal.Hole, peer string) {
 	r.n.Add(1)
 	r.logger.Warn("damaged log repaired", "hole", hole.String(), "found", hole.Found, "peer", peer)

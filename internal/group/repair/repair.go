@@ -20,39 +20,43 @@ import (
 	"repld/wal"
 )
 
-// Repairer opens a log that may be damaged. What recovery refuses is mended with the help of peers before the node is open: until then it is connected to them, but
-// does not vote, ack or serve (R8, R11); to all calls it answers that it is being repaired.
+// Repairer opens a log that may be damaged. If recovery rejects the log, the Repairer repairs it
+// from peers before the node opens. Meanwhile the node is connected but does not vote, acknowledge
+// or serve (R8, R11), and responds to all calls that it is being repaired.
 //
-//  1. A hole whose both ends this node's own records know is filled with a peer's frames (wal.Fill): nothing is lost, nobody's word is needed, and the node is what it was.
-//  2. What cannot be filled is given up only when another node is active: history was decided without this one. The log is cut at the damage (wal.Salvage), or, if the state is further, begins
-//     anew at the state's position (wal.Discard); all its files are kept, and the node does not count before it has caught up.
-//  3. Otherwise the node refuses to start, and says what is damaged and what each peer said.
+//  1. If this node's own records identify both ends of a hole, the hole is filled with a peer's
+//     frames (wal.Fill). No data is lost, no peer has to be trusted, and the node keeps its status.
+//  2. Damage that cannot be filled is discarded only if another node is active, because the history
+//     was then decided without this node. The log is truncated at the damage (wal.Salvage) or, if
+//     the state is ahead of that, restarts at the state's position (wal.Discard). All files are
+//     kept, and the node is not a data voter until it has caught up.
+//  3. Otherwise the node refuses to start, and reports the damage and each peer's response.
 type Repairer struct {
 	o Options
 
-	peers *peers.Others // once a repair began
+	peers *peers.Others // nil until a repair starts
 	stop  func()
-	now   atomic.Pointer[string] // what is being done, for the peers
+	now   atomic.Pointer[string] // current activity, reported to peers
 }
 
 const (
 	repairPoll   = 50 * time.Millisecond
-	repairRounds = 1000 // holes of one log
+	repairRounds = 1000 // maximum number of holes in one log
 )
 
-// Options are what a repair needs of its node.
+// Options configure a Repairer.
 type Options struct {
 	Node   string
-	Others []string                        // that hold data
-	Mesh   func() (*replicate.Mesh, error) // sessions of its own: those of the node do not run yet
-	Wait   time.Duration                   // for a peer that can help
+	Others []string                        // the other data nodes
+	Mesh   func() (*replicate.Mesh, error) // creates a separate mesh, as the node's is not running yet
+	Wait   time.Duration                   // how long to wait for a peer that can help
 	Fence  Fence
-	Aside  string // directory for what is given up
+	Aside  string // directory for quarantined files
 	Ledger *Ledger
 	Logger *slog.Logger
 }
 
-// Fence is the epoch that the node obeys, and whether its log counts.
+// Fence gives access to the node's epoch and its data voter flag.
 type Fence interface {
 	Epoch() wal.Epoch
 	SetVoter(bool) error
@@ -80,7 +84,8 @@ func (r *Repairer) Open(o wal.Options, known wal.Position) (log *wal.Log, rec wa
 	return nil, rec, err
 }
 
-// OpenFor implements store.LogOpener. A damaged log begins anew there: this node has not counted since before the snapshot had its name (R11).
+// OpenFor implements store.LogOpener. A damaged log is restarted at the snapshot's position. That
+// is safe because the node ceased to be a data voter before the snapshot got its final name (R11).
 func (r *Repairer) OpenFor(o wal.Options, at wal.Position) (*wal.Log, wal.Recovery, error) {
 	o.KnownDurable = 0
 	log, rec, err := wal.Open(o)
@@ -93,7 +98,7 @@ func (r *Repairer) OpenFor(o wal.Options, at wal.Position) (*wal.Log, wal.Recove
 	return wal.Open(o)
 }
 
-// mend does something about the damage, after which the log is opened again.
+// repair handles one damaged region. The caller then opens the log again.
 func (r *Repairer) mend(o wal.Options, damage *wal.CorruptError, known wal.Position) error {
 	hole, holeErr := wal.FindHole(o, known)
 	if holeErr == nil && hole.Empty() {
@@ -112,7 +117,7 @@ func (r *Repairer) mend(o wal.Options, damage *wal.CorruptError, known wal.Posit
 	return r.ask(o, damage, hole, holeErr, known)
 }
 
-// ask tries all peers until one has helped or the time is up.
+// repairFromPeers tries all peers until the damage is resolved or the time is up.
 func (r *Repairer) ask(o wal.Options, damage *wal.CorruptError, hole wal.Hole, holeErr error, known wal.Position) error {
 	ctx, cancel := context.WithTimeout(context.Background(), r.o.Wait)
 	defer cancel()
@@ -125,7 +130,7 @@ func (r *Repairer) ask(o wal.Options, damage *wal.CorruptError, hole wal.Hole, h
 		if holeErr == nil && r.fillFromPeers(ctx, o, hole, said) {
 			return nil
 		}
-		// Every peer was asked, or those that cannot be reached had their chance.
+		// Every peer has refused, or the unreachable ones have had enough time.
 		if len(said) == len(r.o.Others) || holeErr != nil || time.Now().After(half) {
 			if active := r.activePeer(ctx); active != "" {
 				return r.giveUp(o, damage, known, active, errors.Join(holeErr, whatPeersSaid(said)))
@@ -139,7 +144,8 @@ func (r *Repairer) ask(o wal.Options, damage *wal.CorruptError, hole wal.Hole, h
 	}
 }
 
-// fillFromPeers asks the connected peers for the frames. said holds each peer's refusal; a peer that may say something else later has none.
+// fillFromPeers tries to fill the hole from each connected peer. It records permanent refusals in
+// refusals, but not transient errors.
 func (r *Repairer) fillFromPeers(ctx context.Context, o wal.Options, hole wal.Hole, said map[string]error) bool {
 	for _, p := range r.peers.Mesh.Peers() {
 		if !p.Connected || !slices.Contains(r.peers.Data(), p.Name) {
@@ -159,7 +165,8 @@ func (r *Repairer) fillFromPeers(ctx context.Context, o wal.Options, hole wal.Ho
 	return false
 }
 
-// fill fills a hole from a source, and the one beyond it if a frame behind it is not where it belongs.
+// fill fills a hole from a source. If the frame after the hole is not at its expected offset, it
+// extends the hole and retries.
 func (r *Repairer) fill(o wal.Options, hole wal.Hole, peer string, frames func(wal.Hole) (io.ReadCloser, error)) error {
 	for {
 		in, err := frames(hole)
@@ -179,8 +186,9 @@ func (r *Repairer) fill(o wal.Options, hole wal.Hole, peer string, frames func(w
 	}
 }
 
-// giveUp lets go what cannot be repaired: another node is active, so its history is the one that counts. Everything is kept aside (R9), and before anything is changed this node
-// ceases to be a voter, durably (R11).
+// discardDamaged drops the part of the log that cannot be repaired. Another node is active, so that
+// node's history is authoritative. Everything is quarantined (R9), and this node durably ceases to
+// be a data voter before anything is changed (R11).
 func (r *Repairer) giveUp(o wal.Options, damage *wal.CorruptError, known wal.Position, active string, why error) error {
 	r.o.Logger.Warn("log cannot be repaired in place; this node does not count in commits or promotions until it has caught up with the active", "active", active, "reason", why)
 	if err := r.o.Fence.SetVoter(false); err != nil {
@@ -226,7 +234,7 @@ func (r *Repairer) say(format string, args ...any) {
 	r.now.Store(&text)
 }
 
-// connect joins the peers with a mesh of its own: the node's is not running yet.
+// connect connects to the peers with a separate mesh, because the node's mesh is not running yet.
 func (r *Repairer) connect() error {
 	if r.peers != nil {
 		return nil
@@ -258,7 +266,7 @@ func (r *Repairer) connect() error {
 	return nil
 }
 
-// busy answers every call of a peer: this node takes part in nothing.
+// serveUnavailable rejects every peer call during a repair.
 func (r *Repairer) busy(w http.ResponseWriter, _ *http.Request) {
 	text := "is being repaired"
 	if p := r.now.Load(); p != nil {
@@ -267,5 +275,5 @@ func (r *Repairer) busy(w http.ResponseWriter, _ *http.Request) {
 	peers.Fail(w, http.StatusServiceUnavailable, errors.New(text))
 }
 
-// End leaves the peers.
+// End disconnects from the peers.
 func (r *Repairer) End() { r.stop() }

@@ -17,9 +17,11 @@ import (
 	"repld/wal"
 )
 
-// Scrubber reads the whole log and all tables of the state now and then, at a set rate, so that what a disk has lost is found while a peer still has it (FAULTS D25).
-// A hole of the log is filled from a peer at once, while everything goes on. A damaged table is answered as at any other time: an alarm, and where the state can be
-// built anew the node ends and does so when it is started again.
+// Scrubber periodically reads the whole log and all tables of the state at a limited rate, to find
+// disk damage while a peer still has the data (docs/faults.md, D25). A hole in the log is filled
+// from a peer immediately, without interrupting service. A damaged table is handled as usual: an
+// alarm is raised and, if the state can be rebuilt, the node exits and rebuilds it at the next
+// start.
 type Scrubber struct {
 	o    ScrubOptions
 	kick chan struct{} // capacity 1: scrub now
@@ -29,32 +31,32 @@ type Scrubber struct {
 
 	tail struct {
 		sync.Mutex
-		well wal.LSN // up to here the log's tail was well
+		well wal.LSN // the tail was verified up to this LSN
 		at   time.Time
 	}
 }
 
-// ScrubStatus is how far a scrub is, and how the last one ended.
+// ScrubStatus holds the progress of the current scrub and the result of the last one.
 type ScrubStatus struct {
 	Running  bool      `json:"running"`
-	Bytes    int64     `json:"bytes"`              // read by the present or the last round
-	Rounds   uint64    `json:"rounds"`             // that came to their end
-	Finished time.Time `json:"finished,omitempty"` // the last of them
-	Found    uint64    `json:"found"`              // damaged places, since the start
-	Repaired uint64    `json:"repaired"`           // of these
-	Last     string    `json:"last"`               // what the last round found, in words
+	Bytes    int64     `json:"bytes"`              // read by the current or last round
+	Rounds   uint64    `json:"rounds"`             // completed rounds
+	Finished time.Time `json:"finished,omitempty"` // end of the last completed round
+	Found    uint64    `json:"found"`              // damaged regions since startup
+	Repaired uint64    `json:"repaired"`           // how many of them were repaired
+	Last     string    `json:"last"`               // description of the last round's result
 }
 
 const (
 	alarmScrub = "scrub"
-	scrubRetry = time.Minute     // before a place that no peer could repair is tried again
-	scrubTail  = 4 << 20         // bytes of log that a candidate reads again
-	tailKeeps  = 5 * time.Second // for which it need not do that once more
+	scrubRetry = time.Minute     // delay before retrying damage that no peer could repair
+	scrubTail  = 4 << 20         // bytes of the log tail that a candidate verifies
+	tailKeeps  = 5 * time.Second // how long that result stays valid
 )
 
-// ScrubOptions say what is scrubbed, how fast, and who helps.
+// ScrubOptions configure a Scrubber.
 type ScrubOptions struct {
-	Every  time.Duration // between two scrubs
+	Every  time.Duration // scrub interval
 	Rate   int64         // bytes/s that are read; negative: unlimited
 	Store  *store.Store
 	Peers  *peers.Others
@@ -86,7 +88,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 	}
 }
 
-// Now asks for a round at once.
+// Trigger requests an immediate scrub.
 func (s *Scrubber) Now() {
 	select {
 	case s.kick <- struct{}{}:
@@ -94,7 +96,7 @@ func (s *Scrubber) Now() {
 	}
 }
 
-// Status returns how far it is.
+// Status returns the scrub status.
 func (s *Scrubber) Status() ScrubStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,7 +109,7 @@ func (s *Scrubber) note(change func(*ScrubStatus)) {
 	change(&s.status)
 }
 
-// round reads everything once. The error is what is damaged still.
+// round reads the log and the state once. The error describes any damage that remains.
 func (s *Scrubber) round(ctx context.Context) error {
 	s.note(func(st *ScrubStatus) { st.Running, st.Bytes = true, 0 })
 	err := errors.Join(s.log(ctx), s.State(ctx, s.pace))
@@ -129,7 +131,7 @@ func (s *Scrubber) round(ctx context.Context) error {
 	return err
 }
 
-// pace counts what is read and keeps the rate.
+// throttle counts n bytes as read and sleeps to enforce the rate limit.
 func (s *Scrubber) pace(ctx context.Context, n int) error {
 	s.note(func(st *ScrubStatus) { st.Bytes += int64(n) })
 	if s.o.Rate <= 0 {
@@ -205,7 +207,8 @@ func (s *Scrubber) fillFrom(ctx context.Context, hole wal.Hole, peer string) err
 	}
 }
 
-// State scrubs the tables. It holds the state only until they are listed: the files are read apart from it, at leisure, and it may be replaced meanwhile (R15).
+// ScrubState scrubs the tables. It holds a reference to the state only until the tables are listed.
+// The files are then read independently, so the state can be replaced meanwhile (R15).
 func (s *Scrubber) State(ctx context.Context, pace func(context.Context, int) error) error {
 	st, err := s.o.Store.State.Acquire()
 	if err != nil {
@@ -226,15 +229,16 @@ func (s *Scrubber) State(ctx context.Context, pace func(context.Context, int) er
 	}
 	defer s.o.Store.State.Release()
 	if now != st {
-		return nil // what was read is of another state, which may have been writing it
+		return nil // the files belonged to another state, which may have been writing them
 	}
 	s.note(func(st *ScrubStatus) { st.Found++ })
 	s.o.Store.Damaged(err)
 	return err
 }
 
-// CheckTail is a candidate's look at the newest part of its log, as it lies on the disk: what nobody could read again must not become the history of all.
-// What was found well a moment ago is not read again: the first look is before the token is taken, the second while nobody writes.
+// CheckTail verifies the newest part of a candidate's log on disk, because unreadable records must
+// not become the group's history. It skips the part that was verified recently: the first check
+// runs before the token is acquired, and the second while writes are stopped.
 func (s *Scrubber) CheckTail(ctx context.Context) error {
 	tail := &s.tail
 	tail.Lock()

@@ -1,6 +1,10 @@
-// Package space keeps the disk that the data directory lies on from filling up (fault D5).
+// Package diskspace prevents the disk of the data directory from filling up (fault D5).
 //
-// Before it is full, writes are refused with -OOM, which clients do not retry blindly, a standby stops taking the log, and a file that was held in reserve is given back, so that what is in memory can be
-// flushed and the node can be stopped cleanly. Reads go on, and so do writes that only remove: they live on what was the reserve, down to half the floor, and are how people make room on a volume that
-// holds nothing else. When there is room for the reserve again it is taken, and then writes are taken.
+// When the disk is nearly full, writes are refused with -OOM, which clients do not retry blindly,
+// and a standby stops receiving the log. A reserve file is deleted, so that the node can flush its
+// memory and stop cleanly.
+//
+// Reads continue, and so do writes that only delete. These use the released reserve, down to half
+// of the minimum free space, and let operators free up a volume that holds nothing else. When there
+// is enough space again, the reserve is recreated and writes resume.
 package space

@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// giveBackEvery is how often the room of large collections that are gone is given back.
+// shrinkInterval is how often the disk space of large deleted collections is reclaimed.
 const giveBackEvery = 5 * time.Second
 
-// GiveBack has the state's files shrink by what was deleted, on each node.
+// Shrink periodically reclaims the disk space of deleted data until ctx is done. It runs on every
+// node.
 func (w *Watcher) GiveBack(ctx context.Context) error {
 	t := time.NewTicker(giveBackEvery)
 	defer t.Stop()

@@ -23,16 +23,17 @@ import (
 	"repld/wal"
 )
 
-// Options are what a Watcher looks at, and what it stops.
+// Options configure a Watcher.
 type Options struct {
 	FS      vfs.FS
 	Dir     string // the data directory
-	Reserve int64  // bytes of the file that is held back; 0: nothing is watched
+	Reserve int64  // size of the reserve file; 0 disables the Watcher
 	Store   *store.Store
 	Seq     *writes.Sequencer
-	// HoldStream has a standby take no log, or take it again.
+	// HoldStream suspends or resumes replication on a standby.
 	HoldStream func(on bool)
-	// ActiveFull reports whether another node is the active and says that its disk is full: it writes only what removes.
+	// ActiveFull reports whether another node is the active and reports a full disk. That node then
+	// writes only deletions.
 	ActiveFull func() bool
 	Bell       *doze.Bell
 	Alarms     *alarms.Board
@@ -42,27 +43,28 @@ type Options struct {
 // Watcher watches one disk.
 type Watcher struct {
 	o     Options
-	short bool // owned by the goroutine of Run, as is reclaimed
+	short bool // space is low; like reclaimed, owned by the Run goroutine
 
-	reclaimed wal.LSN       // up to there, removals gave their room back
-	work      chan struct{} // capacity 1: held while they do
+	reclaimed wal.LSN       // space has been reclaimed for deletions up to this LSN
+	work      chan struct{} // capacity 1; a semaphore held while space is reclaimed
 }
 
-// New makes a Watcher. Nothing runs yet.
+// New returns a Watcher. Call Run to start it.
 func New(o Options) *Watcher { return &Watcher{o: o} }
 
-// Alarm is raised while writes are refused for want of room.
+// Alarm is raised while writes are refused for lack of disk space.
 const Alarm = "disk-full"
 
 const (
 	lookEvery = 100 * time.Millisecond
-	fewInodes = 64 // files that have to be possible: a node makes some in each minute
+	fewInodes = 64 // a node creates a few files every minute
 )
 
-// floor is what has to be free besides the reserve.
+// minFree returns the free space that is required in addition to the reserve.
 func (w *Watcher) floor() int64 { return w.o.Reserve / 4 }
 
-// wanted is what has to be free for the reserve to be taken, and writes with it; more than that after a shortage, so that it does not go by turns.
+// requiredFree returns the free space needed to create the reserve and accept writes. It is higher
+// after a shortage, to avoid flapping.
 func (w *Watcher) wanted() int64 {
 	if w.short {
 		return w.o.Reserve + w.floor() + w.floor()/2
@@ -78,10 +80,10 @@ func (w *Watcher) Run(ctx context.Context) error {
 		return nil
 	}
 	w.work = make(chan struct{}, 1)
-	defer func() { w.work <- struct{}{} }() // once it is over
+	defer func() { w.work <- struct{}{} }() // wait for reclamation to finish
 	t := w.o.Bell.Ticker(lookEvery, 10*lookEvery)
 	defer t.Stop()
-	said := "" // not ten times a second
+	said := "" // avoids logging the same error on every check
 	for first := true; ; first = false {
 		err := w.look(ctx, first)
 		if errors.Is(err, vfs.ErrUnsupported) {
@@ -99,7 +101,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	}
 }
 
-// look compares what is free with what has to be.
+// check compares the free space with the thresholds and blocks or unblocks writes.
 func (w *Watcher) look(ctx context.Context, first bool) error {
 	u, err := w.o.FS.GetDiskUsage(w.o.Dir)
 	if err != nil {
@@ -107,9 +109,9 @@ func (w *Watcher) look(ctx context.Context, first bool) error {
 	}
 	free := int64(u.AvailBytes)
 	if w.o.Store.Short(free < w.o.Reserve); free < w.o.Reserve {
-		if n := w.o.Store.Ring.Clear(); n > 0 { // before anything that somebody needs
+		if n := w.o.Store.Ring.Clear(); n > 0 { // drop checkpoints before anything essential
 			w.o.Logger.Warn("checkpoints deleted because disk space is low", "checkpoints", n, "free", free)
-			return nil // look again
+			return nil // measure again on the next tick
 		}
 	}
 	held, inodes := durable.Exists(w.o.FS, w.path()), w.inodes()
@@ -129,7 +131,8 @@ func (w *Watcher) look(ctx context.Context, first bool) error {
 	return nil
 }
 
-// inodes is how many files can still be made, as far as the file system has a limit.
+// freeInodes returns the number of free inodes, or minFreeInodes if the file system reports no
+// limit.
 func (w *Watcher) inodes() uint64 {
 	var st unix.Statfs_t
 	if unix.Statfs(w.o.Dir, &st) != nil || st.Files == 0 {
@@ -138,7 +141,7 @@ func (w *Watcher) inodes() uint64 {
 	return st.Ffree
 }
 
-// refuse gives the reserve back and stops what needs more space.
+// blockWrites stops everything that needs more space and deletes the reserve file.
 func (w *Watcher) refuse(free int64, inodes uint64) error {
 	w.short = true
 	w.o.Logger.Error("disk nearly full", "free", free, "wanted", w.wanted(), "inodes_free", inodes)
@@ -151,7 +154,7 @@ func (w *Watcher) refuse(free int64, inodes uint64) error {
 	return nil
 }
 
-// say tells clients and people what is short.
+// report updates the alarm and the error that clients receive.
 func (w *Watcher) say(free int64, inodes uint64) {
 	what := fmt.Sprintf("%d MiB free, %d MiB required", free>>20, w.wanted()>>20)
 	if inodes < fewInodes {
@@ -164,7 +167,8 @@ func (w *Watcher) say(free int64, inodes uint64) {
 	}
 }
 
-// makeRoom lets what removes go on while there is room for that, here or, on a standby, on an active whose disk is full too, and has the state's files shrink by it.
+// reclaim allows deletions while there is space for them, and shrinks the state's files
+// accordingly. A standby keeps replicating only if the active's disk is full too.
 func (w *Watcher) makeRoom(ctx context.Context, free int64) {
 	room := free >= w.floor()/2
 	w.o.Seq.LetFree(room)
@@ -192,7 +196,7 @@ func (w *Watcher) makeRoom(ctx context.Context, free int64) {
 	}()
 }
 
-// accept takes the reserve and lets everything go on.
+// unblockWrites creates the reserve and resumes writes and replication.
 func (w *Watcher) accept() error {
 	if err := w.take(); err != nil {
 		return errors.Join(err, w.o.FS.Remove(w.path()))
@@ -207,7 +211,8 @@ func (w *Watcher) accept() error {
 	return nil
 }
 
-// take makes the reserve's file. Its blocks are allocated, not written, where that holds them.
+// createReserve creates the reserve file. It only preallocates the blocks if that is enough to
+// reserve them, and otherwise writes them.
 func (w *Watcher) take() error {
 	if durable.Exists(w.o.FS, w.path()) {
 		return nil
@@ -226,13 +231,14 @@ func (w *Watcher) take() error {
 	return errors.Join(err, f.Close())
 }
 
-// holds reports whether the reserve's file has its blocks. A file system that copies on write may only have looked whether there is room (ZFS).
+// reserveAllocated reports whether the reserve file occupies its blocks. A copy-on-write file
+// system such as ZFS may only check for free space on preallocation.
 func (w *Watcher) holds() bool {
 	var st unix.Stat_t
 	return unix.Stat(w.path(), &st) != nil || st.Blocks*512 >= w.o.Reserve/2
 }
 
-// write fills the reserve with what no file system can compress.
+// fillReserve fills the reserve file with incompressible data.
 func (w *Watcher) write(f vfs.File) error {
 	w.o.Logger.Info("the file system does not support preallocation; writing the disk reserve file", "bytes", w.o.Reserve)
 	noise, buf := rand.NewChaCha8([32]byte{1}), make([]byte, 1<<20)

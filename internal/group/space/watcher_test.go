@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sparse is a file system that agrees to allocate and holds nothing back, as ZFS does.
+// sparseFS is a file system that accepts preallocation but reserves no blocks, like ZFS.
 type sparse struct{ vfs.FS }
 
 type sparseFile struct{ vfs.File }
@@ -20,7 +20,8 @@ func (s sparse) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 
 func (sparseFile) Preallocate(_, _ int64) error { return nil }
 
-// The reserve has its blocks, whether or not allocating holds them: giving it back has to make room.
+// The reserve occupies its blocks even if preallocation has no effect, because deleting it must
+// free space.
 func TestReserveHasItsBlocks(t *testing.T) {
 	const reserve = 3 << 19
 	for name, fs := range map[string]vfs.FS{"allocated": vfs.Default, "written": sparse{vfs.Default}} {

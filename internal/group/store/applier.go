@@ -13,32 +13,33 @@ import (
 	"repld/wal"
 )
 
-// Applier is the one goroutine that moves committed frames from the log into the state (R7: applied ⊆ committed, in LSN order). It runs
-// in every role: on the active it goes on to answer the clients, on a hot standby it applies what the active says is committed, on a lagged
-// standby the same, apply_delay after the frame's commit time, until a promotion rushes it.
+// Applier applies committed frames from the log to the state, on a single goroutine (R7: applied ⊆
+// committed, in LSN order). It runs in every role. On the active, it also triggers the replies to
+// clients. On a hot standby, it applies what the active reports as committed. A lagged standby does
+// so apply_delay after each frame's commit time, until a promotion lifts the delay.
 type Applier struct {
 	log     *wal.Log
 	state   *State
-	limit   func() wal.LSN // committed, as far as this node knows
+	limit   func() wal.LSN // returns the committed LSN known to this node
 	delay   time.Duration
-	applies func(wal.Position, []*wal.Frame) // before each step, on this goroutine
-	applied func(wal.Position, []*wal.Frame) // after each step
+	applies func(wal.Position, []*wal.Frame) // called before each step, on the applier's goroutine
+	applied func(wal.Position, []*wal.Frame) // called after each step
 
-	step   turn.Mutex    // held from the look at limit to the end of the step
+	step   turn.Mutex    // held from reading limit to the end of the step
 	rush   atomic.Bool   // ignore the delay
-	held   atomic.Bool   // apply nothing, unless in a rush
-	moved  atomic.Bool   // the state was put back: the reader stands elsewhere
-	kicked chan struct{} // capacity 1: limit or rush changed, or frames came
+	held   atomic.Bool   // apply nothing unless skipDelay is set
+	moved  atomic.Bool   // the state was replaced, so the reader must be reopened
+	kicked chan struct{} // capacity 1: limit or skipDelay changed, or frames arrived
 
 	reader *wal.Reader
 	next   *wal.Frame // read but not yet due
-	seen   *arrivals  // of a lagged standby
+	seen   *arrivals  // used only on a lagged standby
 
 	mu struct {
 		sync.Mutex
 		waiting  []appliedWaiter
-		busy     time.Duration // spent in the state
-		expected time.Duration // of what was applied in busy, by replayCost
+		busy     time.Duration // time spent applying
+		expected time.Duration // replayCost of the same records
 	}
 }
 
@@ -64,21 +65,24 @@ func (a *Applier) Kick() {
 	}
 }
 
-// Hurry lifts the delay of a lagged standby.
+// SkipDelay disables or restores the delay of a lagged standby.
 func (a *Applier) Hurry(on bool) {
 	a.rush.Store(on)
 	a.Kick()
 }
 
-// replayCost is what applying records of so many bytes of log takes on a machine of today: 300,000 small ones or 128 MiB a second.
+// replayCost estimates the time to apply records on typical hardware: 300,000 small records or 128
+// MiB per second.
 func replayCost(records uint64, bytes int64) time.Duration {
 	return time.Duration(float64(time.Second) * (float64(records)/300_000 + float64(bytes)/(128<<20)))
 }
 
-// enoughSeen is what this node has to have applied, by replayCost, before its own speed is known.
+// minCalibration is the work, measured by replayCost, that this node must have applied before its
+// own speed is used.
 const enoughSeen = 30 * time.Millisecond
 
-// takes is how long this node needs to apply so much while it does nothing else, by what it needed lately.
+// estimate returns how long this node needs to apply the given records when otherwise idle, based
+// on its recent speed.
 func (a *Applier) takes(records uint64, bytes int64) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -89,7 +93,8 @@ func (a *Applier) takes(records uint64, bytes int64) time.Duration {
 	return time.Duration(float64(cost) * float64(a.mu.busy) / float64(a.mu.expected))
 }
 
-// measured remembers the recent past: the sums are halved now and then.
+// recordSample adds a measurement. The sums are halved occasionally, so that recent samples
+// dominate.
 func (a *Applier) measured(records uint64, bytes int64, took time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -142,7 +147,7 @@ func (a *Applier) run(ctx context.Context) error {
 	return nil
 }
 
-// once applies what is due and returns how many frames that were, or how long to wait.
+// applyOnce applies the frames that are due. It returns their number, or how long to wait.
 func (a *Applier) once(frames []*wal.Frame) (n int, wait time.Duration, err error) {
 	a.step.Lock()
 	defer a.step.Unlock()
@@ -157,9 +162,11 @@ func (a *Applier) once(frames []*wal.Frame) (n int, wait time.Duration, err erro
 	return len(frames), 0, a.apply(frames)
 }
 
-// due collects the frames that may be applied now, or says how long until the next one is due (0: when something happens).
+// dueFrames collects the frames that may be applied now and returns the time until the next one is
+// due. Zero means to wait for a notification.
 func (a *Applier) due(frames []*wal.Frame) ([]*wal.Frame, time.Duration, error) {
-	// The limit first, then the reader: if the tail was not cut since next was read, then next is of the history that limit speaks of.
+	// Read the limit before checking the reader. If the tail has not been truncated since next was
+	// read, next belongs to the history that the limit refers to.
 	limit, bytes := a.limit(), 0
 	if a.moved.Swap(false) || a.next != nil && a.reader.Err() != nil {
 		a.drop()
@@ -188,8 +195,9 @@ func (a *Applier) due(frames []*wal.Frame) ([]*wal.Frame, time.Duration, error) 
 	return frames, 0, nil
 }
 
-// peek returns the next frame after the applied position, nil if the log has none yet. A reader whose place is gone, because the tail was cut or log and state were replaced, is opened again at
-// the applied position at once: what woke the applier may have been the last that will for a long time.
+// peek returns the next frame after the applied position, or nil if there is none yet. If a
+// truncation or a snapshot has invalidated the reader, peek reopens it immediately, because the
+// applier may not be woken again for a long time.
 func (a *Applier) peek() (*wal.Frame, error) {
 	if a.next != nil {
 		return a.next, nil
@@ -220,8 +228,8 @@ func (a *Applier) peek() (*wal.Frame, error) {
 	}
 }
 
-// apply commits frames to the state. A frame that a snapshot install made obsolete in between is skipped by the store; one that no longer
-// follows the state makes the reader start again.
+// apply commits frames to the state. The store skips frames that a snapshot installation has made
+// obsolete. If the frames no longer follow the state, the reader is reopened.
 func (a *Applier) apply(frames []*wal.Frame) error {
 	st, err := a.state.Acquire()
 	if err != nil {
@@ -271,7 +279,7 @@ func (a *Applier) wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// drop forgets the reader and what was read ahead.
+// closeReader closes the reader and discards the frame that was read ahead.
 func (a *Applier) drop() {
 	if a.reader != nil {
 		a.reader.Close()
@@ -279,11 +287,12 @@ func (a *Applier) drop() {
 	a.reader, a.next = nil, nil
 }
 
-// Hold stops the applier, or lets it go on. When hold(true) returns, a step that was going on has ended, and no other begins but in a promotion (hurry).
+// Hold pauses or resumes the applier. When Hold(true) returns, any running step has finished, and
+// no other starts except during a promotion (SkipDelay).
 func (a *Applier) Hold(on bool) {
 	a.held.Store(on)
 	func() {
-		a.step.Lock() // waits for the step that may be going on
+		a.step.Lock() // wait for a running step
 		defer a.step.Unlock()
 	}()
 	a.Kick()

@@ -11,7 +11,7 @@ import (
 	"repld/wal"
 )
 
-// logAndState are an empty log and an empty state, open until the test ends.
+// logAndState returns an empty log and an empty state, which stay open until the test ends.
 func logAndState(t *testing.T) (*wal.Log, *State) {
 	t.Helper()
 	disk := vfs.NewMem()
@@ -31,7 +31,8 @@ func logAndState(t *testing.T) (*wal.Log, *State) {
 	return log, st
 }
 
-// A state that was put back behind a cut of the log, and one word about what is committed: that is enough for the applier to go on, whatever it had read ahead of the cut (R7, R12).
+// After a log truncation and a state rewind, a single commit notification lets the applier
+// continue, whatever it had read ahead (R7, R12).
 func TestApplierAfterCut(t *testing.T) {
 	t.Parallel()
 	log, st := logAndState(t)
@@ -100,7 +101,7 @@ func TestApplierAfterCut(t *testing.T) {
 	step(3)
 }
 
-// frameOf is a frame of several records.
+// frameOf returns a frame with count records.
 func frameOf(t *testing.T, prev wal.Position, at time.Time, count int) *wal.Frame {
 	t.Helper()
 	var records []wal.Record

@@ -7,26 +7,27 @@ import (
 	"repld/wal"
 )
 
-// arrivals tell a lagged standby how old a frame is at least, whatever its time says: the clock of the active that stamped it may have been ahead, by a day for one, and this node would apply nothing for
-// that long (R19). A frame is as old as the moment at which it was seen in the log, and as any frame behind it.
+// arrivals gives a lagged standby a lower bound for the age of a frame, independent of its
+// timestamp. If the active's clock was a day ahead, the standby would otherwise apply nothing for a
+// day (R19). A frame is at least as old as its arrival in the local log, and as any later frame.
 type arrivals struct {
 	now   func() time.Time
-	pace  time.Duration // between two marks
-	marks []arrival     // of frames that are not applied, in order
+	pace  time.Duration // minimum time between marks
+	marks []arrival     // for unapplied frames, in LSN order
 }
 
-// arrival: the log reached lsn at the latest at that time.
+// arrival records that the log had reached lsn by a certain time.
 type arrival struct {
 	lsn wal.LSN
 	at  time.Time
 }
 
-// newArrivals is exact to a hundredth of the delay.
+// newArrivals returns a tracker with a resolution of 1% of the delay.
 func newArrivals(delay time.Duration, now func() time.Time) *arrivals {
 	return &arrivals{now: now, pace: max(delay/100, 10*time.Millisecond)}
 }
 
-// look marks how far the log has come, and forgets what is applied.
+// sample marks the current end of the log and drops the marks of applied frames.
 func (a *arrivals) look(log *wal.Log, applied wal.LSN) {
 	a.marks = slices.DeleteFunc(a.marks, func(m arrival) bool { return m.lsn <= applied })
 	now, end := a.now(), log.End().LSN
@@ -39,7 +40,7 @@ func (a *arrivals) look(log *wal.Log, applied wal.LSN) {
 	a.marks = append(a.marks, arrival{end, now})
 }
 
-// written is when f was written at the latest.
+// writtenBy returns the latest time at which f can have been written.
 func (a *arrivals) written(f *wal.Frame) time.Time {
 	at := f.Time
 	for _, m := range a.marks {

@@ -8,7 +8,8 @@ import (
 	"repld/wal"
 )
 
-// R12, R19: a lagged standby applies a frame once it is as old as the delay, though it was stamped by a clock that was a day ahead; and not before, whatever the clock.
+// R12, R19: a lagged standby applies a frame when it is as old as the delay, even if its timestamp
+// is a day ahead, and never earlier.
 // Faults: C1
 func TestLaggedBehindAFastClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -67,7 +68,7 @@ func TestLaggedBehindAFastClock(t *testing.T) {
 		time.Sleep(delay / 2)
 		applied(2)
 		write(24 * time.Hour)
-		write(0) // the clock was set right: what comes before it is older, though nobody has looked since
+		write(0) // The clock was corrected. Earlier frames are older than this one, even though no sample was taken since.
 		time.Sleep(delay)
 		applied(4)
 	})

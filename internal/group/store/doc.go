@@ -1,17 +1,25 @@
-// Package store is the log and the state of one group on this disk, kept fitting together: the state always lies on the log's history, and the log reaches back to it.
+// Package store manages the log and the state of one group on disk and keeps them consistent: the
+// state's position is always in the log's history, and the log reaches back to it.
 //
-//	DATA/groups/GROUP/wal/            the log's segments
-//	                  state/          what the log made, in Pebble
-//	                  state.new/      a snapshot that is to replace both, complete
-//	                  state.back/     a state of this log's history that is to replace the present one, complete; state.back.* while it is made
-//	                  state.damaged/  one that was found damaged, until there is a sound one
-//	                  state.suspect   why the state is to be checked at the next start
-//	                  incoming/       files of a snapshot as they come
-//	                  ring/           checkpoints that this node keeps for itself
-//	                  checkpoints/    those that are handed out
-//	                  diverged/       records that the history does not have any more (R9)
+// The group directory DATA/groups/GROUP contains:
 //
-// Each replacement is complete under its last name before what it replaces goes, so a start after a crash finishes or forgets it. What cannot be trusted any more ends the node (R10).
+//	wal/            log segments
+//	state/          the Pebble database built from the log
+//	state.new/      a complete snapshot that will replace both
+//	state.back/     a complete state of this log's history that will replace state/
+//	state.back.*/   such a state while it is being built
+//	state.damaged/  a damaged state, kept until there is a valid one
+//	state.suspect   the reason why the state must be verified at the next start
+//	incoming/       snapshot files being received
+//	ring/           checkpoints that this node keeps for itself
+//	checkpoints/    checkpoints that are handed out as snapshots
+//	diverged/       quarantined records that are no longer in the history (R9)
 //
-// One goroutine applies what is committed (Store.Apply, R7). Install, Replace, PutBack, Rewind, SetAside, EndAt and Trim keep out of its way and of each other's by three locks, whose order is at Store.
+// A replacement is complete under its final name before the old data is removed, so recovery after
+// a crash either finishes or discards it. The node stops if its data can no longer be trusted
+// (R10).
+//
+// One goroutine applies committed records (Store.Apply, R7). Three locks synchronize it with
+// Install, Replace, SwapState, Rewind, QuarantineState, TruncateAt and Trim. See [Store] for their
+// order.
 package store

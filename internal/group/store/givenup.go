@@ -7,20 +7,24 @@ import (
 	"repld/wal"
 )
 
-// Records that the new history does not have leave a copy before they go (R9), in a directory of diverged/ for each piece of log:
+// Records that are not in the new history are quarantined before they are removed (R9). Each log
+// range gets its own directory:
 //
-//	diverged/NAME/frames  about.json   the records that the log held
-//	diverged/NAME/state/               what it did not hold any more: the state that was made of them. Only where the histories part before the log's start
+//	diverged/NAME/frames, about.json  the records that were still in the log
+//	diverged/NAME/state/              the state, which holds the effects of trimmed records;
+//	                                  only if the histories diverge before the log's start
 //
-// It takes at most what log and state took, and nothing but a person removes it. Without room on the disk the node keeps what it has, and follows nobody.
+// This uses at most as much space as the log and the state did, and only an operator removes it.
+// Without enough disk space, the node keeps its data and does not replicate.
 
 const asideState = "state"
 
-// resetLog makes the log begin at a snapshot's position, saving what the new history may not contain: records behind known. The state is closed. It may be called again after a crash.
+// resetLog restarts the log at a snapshot's position. It first quarantines the records after known,
+// which the new history may lack. The state must be closed. The call can be repeated after a crash.
 func (s *Store) resetLog(at wal.Position, known wal.LSN) error {
 	save := wal.SaveOptions{Dir: s.Path(DivergedDir), Reason: fmt.Sprintf("replaced by a snapshot at %s", at), Known: known}
 	d, err := s.Log.Save(at, save)
-	if err == nil && d.From != at && known < d.From.LSN { // what is between them was not in the log any more
+	if err == nil && d.From != at && known < d.From.LSN { // the records in between were already trimmed
 		err = s.keepState(d)
 	}
 	if err == nil {
@@ -32,11 +36,11 @@ func (s *Store) resetLog(at wal.Position, known wal.LSN) error {
 	return nil
 }
 
-// keepState sets the state aside, beside the log that it went before.
+// saveDivergedState moves the state into the directory of the quarantined log range.
 func (s *Store) keepState(d wal.Diverged) error {
 	fs, from, to := s.o.FS, s.Path("state"), s.o.FS.PathJoin(d.Path, asideState)
 	if !durable.Exists(fs, from) {
-		return nil // it is there already, or was damaged
+		return nil // already moved, or damaged
 	}
 	if err := fs.RemoveAll(to); err != nil {
 		return err

@@ -12,7 +12,8 @@ import (
 	"repld/wal"
 )
 
-// logFS is fs for the log. Only on the kernel's own file system are its syncs asynchronous: what stands between in a test is to see them.
+// logFS returns the file system for the log. Syncs are asynchronous only on the real file system,
+// so that wrappers in tests can observe them.
 func logFS(fs vfs.FS) vfs.FS {
 	if fs == vfs.Default {
 		return aiofs.New(fs)
@@ -20,8 +21,9 @@ func logFS(fs vfs.FS) vfs.FS {
 	return fs
 }
 
-// open opens the state, then the log, which must reach at least as far as the state surely did (R8), then checks that the state lies on the log's history. What is damaged is repaired or built
-// anew (logOpener, rebuild.go).
+// open opens the state and then the log, which must reach at least the state's durable position
+// (R8). It then checks that the state's position is in the log's history. A damaged log is repaired
+// (LogOpener), and a damaged state is rebuilt (rebuild.go).
 func (s *Store) open() error {
 	o := &s.o
 	o.State.FS, o.State.Dir, o.State.OnFatal, o.State.OnMark, o.State.Logger = o.FS, s.Path("state"), s.stateFailed, o.Marks.Marked, o.Logger
@@ -31,7 +33,7 @@ func (s *Store) open() error {
 		return err
 	}
 	err := s.openState(func(at wal.Position) (err error) {
-		// A crash interrupted the install of a snapshot: the log begins anew at its position.
+		// A crash interrupted the installation of a snapshot. Restart the log at its position.
 		if s.Log, s.Recovery, err = o.Opener.OpenFor(o.Log, at); err != nil {
 			return err
 		}
@@ -54,8 +56,9 @@ func (s *Store) open() error {
 	return s.fitState(at)
 }
 
-// fitState checks that the state lies on the log's history. One that does not is no state: its MANIFEST was damaged in a way that Pebble takes for an older or an
-// empty one, or it is of another copy than the log.
+// checkStateMatchesLog rebuilds the state unless its position is in the log's history. A mismatch
+// means that the state comes from a different copy than the log, or that Pebble read a damaged
+// MANIFEST as an older or empty one.
 func (s *Store) fitState(at wal.Position) error {
 	have, err := s.Log.PositionAt(at.LSN)
 	if s.State.Lacking() == "" && err == nil && have == at {

@@ -13,11 +13,13 @@ import (
 	"repld/wal"
 )
 
-// A state that is damaged is built anew: from the log if that reaches back to the beginning, otherwise from a peer's snapshot. The log is whole, so the node keeps its
-// vote and serves its log to a candidate; but it serves no client and is not promoted until it has a state again.
+// A damaged state is rebuilt from the log if the log has never been trimmed, and otherwise from a
+// peer's snapshot. The log is intact, so the node keeps its vote and serves its log to a candidate.
+// It serves no clients and cannot be promoted until it has a state again.
 //
-//	state          → state.damaged     when it is found to be damaged; removed once there is a sound one
-//	state.suspect  why the state is to be checked, block by block, at the next start: Pebble notices a damaged table only when it reads it
+//	state.damaged  the renamed damaged state; removed once there is a valid one
+//	state.suspect  the reason to verify every block of the state at the next start, since
+//	               Pebble detects a damaged table only when it reads it
 
 const (
 	damagedSuffix = ".damaged"
@@ -25,7 +27,8 @@ const (
 	AlarmState    = "state-damaged"
 )
 
-// openState opens the state. One that is damaged is set aside; then none is open, and the state says why.
+// openState opens the state. A damaged state is quarantined instead, and State.MissingReason then
+// reports why there is none.
 func (s *Store) openState(prepare func(wal.Position) error) error {
 	if err := s.checkSuspect(); err != nil {
 		return err
@@ -34,7 +37,7 @@ func (s *Store) openState(prepare func(wal.Position) error) error {
 	if !damagedState(err) {
 		return err
 	}
-	if durable.Exists(s.o.FS, s.Path("state.new")) { // the snapshot itself is damaged: the state that it was to replace may be sound
+	if durable.Exists(s.o.FS, s.Path("state.new")) { // the snapshot is damaged, but the old state may be valid
 		if err := setAside(s.o.FS, s.Path("state.new")); err != nil {
 			return err
 		}
@@ -46,16 +49,17 @@ func (s *Store) openState(prepare func(wal.Position) error) error {
 	return s.dropState(err)
 }
 
-// damagedState reports whether a state has to be built anew. Other errors may pass: a disk that cannot be read now is no reason to give its contents up.
+// isStateDamaged reports whether err means that the state must be rebuilt. Other errors may be
+// transient, and a temporarily unreadable disk is no reason to discard data.
 func damagedState(err error) bool {
 	return errors.Is(err, kv.ErrCorrupt) || errors.Is(err, kv.ErrNotExist)
 }
 
-// dropState sets the state aside, durably.
+// dropState durably quarantines the state.
 func (s *Store) dropState(why error) error {
 	s.o.Logger.Error("state is damaged", "error", why)
 	if s.Ring != nil {
-		s.Ring.Clear() // what is wrong with the state may be wrong with its checkpoints
+		s.Ring.Clear() // the checkpoints may share the damage
 	}
 	if durable.Exists(s.o.FS, s.Path("state")) {
 		if err := setAside(s.o.FS, s.Path("state")); err != nil {
@@ -69,7 +73,8 @@ func (s *Store) dropState(why error) error {
 	return nil
 }
 
-// rebuild finds a way to a state for the log that is open.
+// rebuild starts to rebuild the state for the open log, from the log itself or from a peer's
+// snapshot.
 func (s *Store) rebuild(why error) error {
 	start := s.Log.Start().LSN
 	if s.o.Alone && start > 0 {
@@ -96,7 +101,7 @@ func (s *Store) rebuild(why error) error {
 	return nil
 }
 
-// rebuilt is called when there is a sound state: what was kept of a damaged one goes.
+// removeDamaged deletes quarantined damaged states. It is called once there is a valid state.
 func (s *Store) rebuilt() {
 	for _, name := range []string{"state", "state.new"} {
 		if path := s.Path(name + damagedSuffix); durable.Exists(s.o.FS, path) {
@@ -107,8 +112,8 @@ func (s *Store) rebuilt() {
 	}
 }
 
-// stateFailed is the state's word that it cannot go on. If damage is the reason, the next start checks all of it: otherwise it would open, and fail, again and
-// again (P6).
+// stateFailed handles a fatal error of the state. After corruption, it makes the next start verify
+// the whole state; otherwise the node would crash in a loop (P6).
 func (s *Store) stateFailed(err error) {
 	if errors.Is(err, kv.ErrCorrupt) {
 		if err := s.Suspect(err); err != nil {
@@ -118,12 +123,13 @@ func (s *Store) stateFailed(err error) {
 	s.o.Fatal(fmt.Errorf("state: %w", err))
 }
 
-// Suspect notes, durably, that the state is to be checked at the next start.
+// MarkSuspect durably records that the state must be verified at the next start.
 func (s *Store) Suspect(why error) error {
 	return durable.ReplaceFile(s.o.FS, s.Path(suspectNote), []byte(why.Error()+"\n"))
 }
 
-// Damaged is told of damage that was found by reading. Where the state can be built anew the node ends, to do so at its next start; elsewhere it goes on with what can be read.
+// ReportDamage handles damage that a read has found. If the state can be rebuilt, the node stops
+// and rebuilds it at the next start. Otherwise it keeps serving the readable data.
 func (s *Store) Damaged(err error) {
 	s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state is damaged (%v); check the disk", err))
 	if s.o.Alone && s.Log.Start().LSN > 0 {
@@ -135,7 +141,8 @@ func (s *Store) Damaged(err error) {
 	s.o.Fatal(fmt.Errorf("state is damaged and will be rebuilt at the next start: %w", err))
 }
 
-// checkSuspect verifies a state that is suspected, and sets it aside if it is damaged and can be built anew.
+// checkSuspect verifies a state that is marked as suspect, and quarantines it if it is damaged and
+// can be rebuilt.
 func (s *Store) checkSuspect() error {
 	fs, note := s.o.FS, s.Path(suspectNote)
 	if !durable.Exists(fs, note) {
@@ -165,16 +172,17 @@ func (s *Store) checkSuspect() error {
 	return durable.SyncDir(fs, fs.PathDir(note))
 }
 
-// logWhole reports whether the log, which is not open yet, begins with the first record of all.
+// logIsComplete reports whether the log, which is not open yet, starts at LSN 1.
 func (s *Store) logWhole() (whole bool) {
-	_, _ = wal.Verify(s.o.FS, s.Path("wal"), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { // what is wrong with the log is found when it is opened
+	_, _ = wal.Verify(s.o.FS, s.Path("wal"), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { // Log damage is detected later, when the log is opened.
 		whole = f.First == 1
-		return io.EOF // one is enough
+		return io.EOF // only the first frame is needed
 	}})
 	return whole
 }
 
-// setAside renames a directory, replacing what was set aside before.
+// quarantineDir appends damagedSuffix to the name of a directory, replacing any earlier directory
+// of that name.
 func setAside(fs vfs.FS, path string) error {
 	to := path + damagedSuffix
 	if err := fs.RemoveAll(to); err != nil {

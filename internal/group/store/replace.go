@@ -10,14 +10,16 @@ import (
 	"repld/wal"
 )
 
-// stopApplying has nothing above to applied from now on, before the tail of the log is cut, and returns what is applied.
+// stopApplying prevents records after to from being applied, and returns the applied position. It
+// is called before the log tail is truncated.
 func (s *Store) stopApplying(to wal.Position) wal.Position {
 	s.o.Committed.Rewind(to.LSN)
-	defer s.Rest()() // a step that is going on ends
+	defer s.Rest()() // wait for a running step
 	return s.State.Applied()
 }
 
-// Rewind is called before the tail of the log is cut because the new history does not contain it. A state that holds some of that goes back to a checkpoint, if it can.
+// Rewind is called before a log tail that is not in the new history is truncated. If the state
+// contains effects of that tail, Rewind restores an earlier checkpoint if possible.
 func (s *Store) Rewind(to wal.Position) (wal.Position, error) {
 	if at := s.stopApplying(to); at.LSN <= to.LSN {
 		return at, nil
@@ -25,13 +27,14 @@ func (s *Store) Rewind(to wal.Position) (wal.Position, error) {
 	return s.rewindState(to)
 }
 
-// Install replaces log and state by a received snapshot, which lies in dir, complete. Records of the log behind known are saved aside.
+// Install replaces the log and the state with the complete snapshot in dir. Log records after known
+// are quarantined.
 func (s *Store) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
 	s.o.Logger.Info("installing snapshot", "position", m.Position, "bytes", m.Bytes())
-	defer s.Rest()() // until log and state fit together again
+	defer s.Rest()() // until the log and the state match again
 	s.cutting.Lock()
 	defer s.cutting.Unlock()
-	s.o.Marks.Cancel() // they hold snapshots of the state
+	s.o.Marks.Cancel() // marks hold snapshots of the state
 	s.Ring.Forget(known)
 	if err := s.State.Replace(dir, func(at wal.Position) error { return s.resetLog(at, known) }); err != nil {
 		err = fmt.Errorf("install snapshot at %s: %w", m.Position, err)
@@ -46,11 +49,12 @@ func (s *Store) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
 	return nil
 }
 
-// Replace replaces the state by a received snapshot that lies on the log. The log stays.
+// Replace replaces the state with a received snapshot whose position is in the log. The log is
+// unchanged.
 func (s *Store) Replace(m snapshot.Manifest, known wal.LSN) error {
 	sound := known
 	if s.State.Lacking() != "" {
-		sound = 0 // what was wrong with the state may be wrong with its checkpoints, one that is being made too
+		sound = 0 // All checkpoints, including one in progress, may share the state's damage.
 	}
 	s.Ring.Forget(sound)
 	defer s.Ring.Forget(sound)
@@ -60,7 +64,7 @@ func (s *Store) Replace(m snapshot.Manifest, known wal.LSN) error {
 	})
 }
 
-// newSnapshots forgets the checkpoints of the state: a replaced state has another history.
+// resetSnapshots discards the cached snapshots, because a replaced state has a different history.
 func (s *Store) newSnapshots() {
 	s.snapshots.Lock()
 	defer s.snapshots.Unlock()
@@ -75,10 +79,12 @@ func (s *Store) newSnapshots() {
 	})
 }
 
-// Keep has the log keep what somebody needs, as long as the budget allows: needs says from which LSN on, false for nothing. It is called before anything runs.
+// RetainFor registers a consumer for which the log is retained, within the budget. needs returns
+// the first LSN that the consumer needs, or false for none. Call RetainFor before the store runs.
 func (s *Store) Keep(needs func() (wal.LSN, bool)) { s.needs = append(s.needs, needs) }
 
-// Needed is the first LSN that anybody needs from the log, connected standbys and the archive, say, or will need after a snapshot that was made for them.
+// FirstNeeded returns the first LSN that any consumer, such as a standby or the archiver, needs now
+// or will need after installing its snapshot.
 func (s *Store) Needed() (lsn wal.LSN, ok bool) {
 	for _, needs := range s.needs {
 		if at, wants := needs(); wants && (!ok || at < lsn) {
@@ -122,7 +128,9 @@ func (c checkpointer) Checkpoint(dir string) (wal.Position, error) {
 	return st.Checkpoint(dir)
 }
 
-// SetAside takes the state from its readers and keeps it beside, damaged or not, until another one is installed; the log stays. With ErrBusy it stays as it is: some did not leave in time.
+// QuarantineState closes the state and keeps its files, damaged or not, until another state is
+// installed. The log is unchanged. If readers do not finish in time, it returns ErrBusy and changes
+// nothing.
 func (s *Store) SetAside(why error) error {
 	defer s.Rest()()
 	s.o.Marks.Cancel()
@@ -137,14 +145,15 @@ func (s *Store) SetAside(why error) error {
 	}
 	if err != nil {
 		err = fmt.Errorf("quarantine the state: %w", err)
-		s.o.Fatal(err) // it serves nobody any more, and was not replaced: the next start opens it as it is
+		s.o.Fatal(err) // the state is closed but not replaced; the next start reopens it
 		return err
 	}
-	s.newSnapshots() // none of the state that was wrong is handed out any more
+	s.newSnapshots() // stop serving snapshots of the bad state
 	return nil
 }
 
-// EndAt ends the log at a position that the state has not passed. What comes after is saved first (R9).
+// TruncateAt truncates the log at a position that the state has not passed. The later records are
+// quarantined first (R9).
 func (s *Store) EndAt(to wal.Position, save wal.SaveOptions) (wal.Diverged, error) {
 	if applied := s.stopApplying(to); applied.LSN > to.LSN {
 		return wal.Diverged{}, fmt.Errorf("the state is at LSN %d, past the truncation point %d", applied.LSN, to.LSN)
@@ -153,15 +162,16 @@ func (s *Store) EndAt(to wal.Position, save wal.SaveOptions) (wal.Diverged, erro
 	return s.Log.TruncateTail(to, save)
 }
 
-// ReplaceLimit bounds the wait for a new state; the transfer itself goes on, and is the log stream's to bound.
+// ReplaceTimeout limits the wait for a new state. The transfer itself continues, subject to the log
+// stream's timeouts.
 const ReplaceLimit = time.Hour
 
-// AwaitState waits until there is a state, within ReplaceLimit.
+// AwaitState waits up to ReplaceTimeout until this node has a state.
 func (s *Store) AwaitState(ctx context.Context) error {
 	return Await(ctx, func(context.Context) bool { return s.State.Applied().LSN > 0 })
 }
 
-// Await is AwaitState for another node's state.
+// Await is like AwaitState for another node, whose state ready checks.
 func Await(ctx context.Context, there func(context.Context) bool) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, ReplaceLimit, fmt.Errorf("no new state was installed within %s", ReplaceLimit))
 	defer cancel()

@@ -6,7 +6,8 @@ import (
 	"repld/wal"
 )
 
-// ReplayTime is how long this node needs to apply what its log has, or is about to get, behind from and up to to.
+// ReplayTime estimates how long this node needs to apply the records in (from, to], including those
+// that it has yet to receive.
 func (s *Store) ReplayTime(from, to wal.LSN) time.Duration {
 	if to <= from {
 		return 0
@@ -14,7 +15,8 @@ func (s *Store) ReplayTime(from, to wal.LSN) time.Duration {
 	return s.Applier.takes(uint64(to-from), logBytes(s.Log.Segments(), from, to))
 }
 
-// logBytes estimates how much log the records behind from and up to to are: within a segment, and beyond the last one, records are taken to be of one size.
+// logBytes estimates the log size of the records in (from, to]. It assumes a uniform record size
+// within each segment and beyond the last one.
 func logBytes(segments []wal.SegmentInfo, from, to wal.LSN) int64 {
 	var bytes, perRecord float64
 	seen := from // records up to here are counted
@@ -30,7 +32,7 @@ func logBytes(segments []wal.SegmentInfo, from, to wal.LSN) int64 {
 	return int64(bytes + perRecord*float64(to-seen))
 }
 
-// Age is how many seconds ago the frame that holds lsn was written, 0 if the log does not have it.
+// Age returns the age in seconds of the frame that contains lsn, or 0 if the log does not have it.
 func (s *Store) Age(lsn wal.LSN) float64 {
 	t, err := s.Log.TimeOf(lsn)
 	if err != nil || t.IsZero() {

@@ -7,7 +7,8 @@ import (
 	"repld/wal"
 )
 
-// How long a replay takes is estimated by records and by bytes: large values take longer than small ones.
+// The replay time is estimated from both records and bytes, because large values take longer than
+// small ones.
 func TestReplayTime(t *testing.T) {
 	t.Parallel()
 	segments := []wal.SegmentInfo{{First: 1, Last: 100, Bytes: 1000}, {First: 101, Last: 200, Bytes: 100_000}, {First: 201, Last: 200}}

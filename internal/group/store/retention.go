@@ -9,21 +9,23 @@ import (
 	"repld/wal"
 )
 
-// retention cuts the head of the log. The log keeps as much history as its budget allows: a standby that was away for a while then catches
-// up from the log instead of from a snapshot. Over the budget the oldest segments go, except what a connected standby still needs or will need
-// after the snapshot that it is receiving, up to twice the budget; beyond that they go whoever wants them: the disk never fills because of a
-// standby. What the state has not surely flushed is never cut.
+// retention trims the head of the log. The log keeps as much history as its budget allows, so that
+// a returning standby can catch up from the log instead of a snapshot.
+//
+// Above the budget, the oldest segments are removed. Segments that a connected standby needs now or
+// after its snapshot are kept up to twice the budget, but no further, so that a standby cannot fill
+// the disk. Records that the state may not have flushed are never removed.
 type retention struct {
 	log      *wal.Log
 	state    *State
 	budget   int64                  // bytes
 	needed   func() (wal.LSN, bool) // the first LSN that standbys need, if any does
-	cutting  turn.Mutex             // held while the log's head is cut, and while the state goes back
+	cutting  turn.Mutex             // held while the log is trimmed or the state is rewound
 	every    time.Duration
 	measured func(stateBytes int64)
 	logger   *slog.Logger
 
-	before struct { // what needed said at the trim before
+	before struct { // result of needed at the previous trim
 		lsn wal.LSN
 		ok  bool
 	}
@@ -59,7 +61,7 @@ func (r *retention) trim() error {
 	if ok && lsn <= target {
 		target = max(lsn-min(lsn, 1), r.excess(2*r.budget))
 	}
-	r.cutting.Lock() // what is flushed now stays the state
+	r.cutting.Lock() // prevents a rewind below the flushed position
 	defer r.cutting.Unlock()
 	flushed, err := r.flushed(target)
 	if err != nil {
@@ -72,8 +74,9 @@ func (r *retention) trim() error {
 	return err
 }
 
-// held is the first LSN that standbys need now or needed at the trim before: for a moment, between the end of its snapshot and the begin of its stream, a standby does
-// not say what it needs.
+// retainFrom returns the first LSN that standbys need now or needed at the previous trim. The
+// latter covers the short time between a standby's snapshot and its stream, when it reports no
+// position.
 func (r *retention) held() (wal.LSN, bool) {
 	lsn, ok := r.needed()
 	before := r.before
@@ -98,7 +101,8 @@ func (r *retention) excess(budget int64) wal.LSN {
 	return target
 }
 
-// flushed returns up to where the state is surely on disk, after flushing it if that holds back the cut.
+// flushed returns the LSN up to which the state is durable. It first flushes the state if that
+// allows trimming up to target.
 func (r *retention) flushed(target wal.LSN) (wal.LSN, error) {
 	st, err := r.state.Acquire()
 	if err != nil {

@@ -15,29 +15,32 @@ import (
 	"repld/wal"
 )
 
-// CheckpointOptions say which checkpoints of the state a node keeps for itself.
+// CheckpointOptions configure the state checkpoints that a node keeps for itself.
 type CheckpointOptions struct {
-	Every time.Duration // between two; 0 = only on request (the default)
+	Every time.Duration // interval; 0 = only on request (the default)
 	Count int           // default 3
-	Age   time.Duration // 0 = any; the newest stays
-	Bytes int64         // that they may take beyond the state itself; 0 = no bound
+	Age   time.Duration // maximum age; 0 = unlimited. The newest is always kept
+	Bytes int64         // maximum disk space in addition to the state; 0 = unlimited
 }
 
-// Directories of the group: the ring of checkpoints, and the state that the present one is being replaced by (see PutBack), with the names it has before it is whole.
+// Subdirectories of the group: the checkpoint ring, the state that is about to replace the current
+// one (see SwapState), and the directories in which that state is built.
 const (
 	ringName    = "ring"
 	backName    = "state.back"
 	rewindPart  = backName + ".ring"    // from a checkpoint
 	ArchivePart = backName + ".archive" // from the archive
 	SeedPart    = backName + ".seed"    // from the active
-	// IncomingBackup has the files of a backup as they come.
+	// IncomingBackup holds backup files while they are downloaded.
 	IncomingBackup = "incoming.backup"
 )
 
-// checkpointRate bounds what digests and hashes of checkpoints read a second, where nothing else is configured.
+// checkpointRate is the default read rate, in bytes per second, for the digests and hashes of
+// checkpoints.
 const checkpointRate = 32 << 20
 
-// openRing opens the ring and drops what is not of the log's history: a cut may have come between.
+// openRing opens the checkpoint ring. It drops checkpoints that are not in the log's history, which
+// may have been truncated since they were taken.
 func (s *Store) openRing() (err error) {
 	rate := cmp.Or(s.o.DigestRate, checkpointRate)
 	c := s.o.Checkpoints
@@ -58,13 +61,13 @@ func (s *Store) openRing() (err error) {
 	return nil
 }
 
-// Ours reports whether a position lies on this node's log.
+// OnLocalLog reports whether this node's log contains position p.
 func (s *Store) Ours(p wal.Position) bool {
 	at, err := s.Log.PositionAt(p.LSN)
 	return err == nil && at == p
 }
 
-// KeepCheckpoints makes a checkpoint now and then, until ctx ends.
+// RunCheckpoints takes checkpoints periodically until ctx is done.
 func (s *Store) KeepCheckpoints(ctx context.Context) error {
 	defer s.Ring.Close()
 	every := s.o.Checkpoints.Every
@@ -80,7 +83,8 @@ func (s *Store) KeepCheckpoints(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		// Without a state, or room, there is none; both are said elsewhere.
+		// Skip the checkpoint if the state is missing or disk space is low. Both are reported
+		// elsewhere.
 		if s.State.Lacking() == "" && !s.tight.Load() {
 			if _, err := s.Ring.Take(ctx); err != nil && ctx.Err() == nil {
 				s.o.Logger.Warn("failed to create a checkpoint", "error", err)
@@ -91,7 +95,8 @@ func (s *Store) KeepCheckpoints(ctx context.Context) error {
 	}
 }
 
-// checkpointIn is how long until the first checkpoint of this life: the newest one counts across a restart.
+// firstCheckpointDelay returns the time until this process takes its first checkpoint. It takes the
+// newest checkpoint from before the restart into account.
 func (s *Store) checkpointIn(every time.Duration) time.Duration {
 	if all := s.Ring.List(); len(all) > 0 {
 		return min(every, max(time.Second, every-time.Since(all[0].Created)))
@@ -99,10 +104,13 @@ func (s *Store) checkpointIn(every time.Duration) time.Duration {
 	return min(every, time.Minute)
 }
 
-// rewindState replaces a state that holds effects beyond to, which is common with the new history, by the newest checkpoint that lies at or below that, if the log still reaches back to it: what
-// is between is applied again (R15). It returns what is applied then; if that is still beyond to, only a peer's snapshot helps.
+// rewindState rewinds a state that has effects after to, the last position shared with the new
+// history. It restores the newest checkpoint at or before to that the log still reaches, and the
+// records in between are applied again (R15). It returns the resulting applied position. If that is
+// still after to, a peer's snapshot is required.
 //
-// The log is cut afterwards by the caller. A crash in between leaves a complete state.back, which the next start puts in the state's place; the log then has more than the state, as any log may.
+// The caller truncates the log afterwards. A crash in between leaves a complete state.back, which
+// the next start installs. The log is then ahead of the state, which is normal.
 func (s *Store) rewindState(to wal.Position) (wal.Position, error) {
 	s.Ring.Forget(to.LSN)
 	for {
@@ -127,10 +135,11 @@ func (s *Store) rewindState(to wal.Position) (wal.Position, error) {
 	}
 }
 
-// ErrRewind is in errors behind the point of no return: the node stops, and its next start finishes the work.
+// ErrRewind wraps errors that occur after the point of no return. The node stops, and its next
+// start finishes the replacement.
 var ErrRewind = errors.New("state replacement did not finish")
 
-// RewindTo has a checkpoint replace the state.
+// RewindTo replaces the state with a checkpoint.
 func (s *Store) RewindTo(held *snapshot.Held) error {
 	m, began := held.Manifest(), time.Now()
 	if err := held.Check(context.Background()); err != nil {
@@ -157,7 +166,7 @@ func (s *Store) RewindTo(held *snapshot.Held) error {
 	return nil
 }
 
-// reaches says whether the log goes on from a position.
+// checkOnLocalLog returns an error unless the log contains the position.
 func (s *Store) reaches(at wal.Position) error {
 	if !s.Ours(at) {
 		return fmt.Errorf("%s is not in this node's log, which starts after LSN %d and ends at %s", at, s.Log.Start().LSN, s.Log.End())
@@ -165,11 +174,13 @@ func (s *Store) reaches(at wal.Position) error {
 	return nil
 }
 
-// PutBack makes the state that lies in part, complete and of this log's history, the group's state; the log stays as it is. still is called when nothing is applied or
-// installed and the log's head is not cut any more: with its error nothing is changed. An error with ErrRewind is behind the point of no return.
+// SwapState replaces the group's state with the one in directory part, which must be complete and
+// belong to this log's history. The log is unchanged. validate is called while applying, installing
+// and trimming are blocked; if it fails, nothing is changed. An error that wraps ErrRewind occurred
+// after the point of no return.
 func (s *Store) PutBack(part string, still func() error) error {
 	fs, whole := s.o.FS, s.Path(backName)
-	defer s.Rest()() // until the state is there again
+	defer s.Rest()() // until the new state is open
 	s.cutting.Lock()
 	defer s.cutting.Unlock()
 	if err := still(); err != nil {
@@ -180,7 +191,7 @@ func (s *Store) PutBack(part string, still func() error) error {
 	}
 	err := durable.SyncDir(fs, s.o.Dir)
 	if err == nil {
-		s.o.Marks.Cancel() // they hold snapshots of the state
+		s.o.Marks.Cancel() // marks hold snapshots of the state
 		err = s.State.Replace(whole, func(wal.Position) error { return nil })
 	}
 	if err != nil {
@@ -188,20 +199,21 @@ func (s *Store) PutBack(part string, still func() error) error {
 		s.o.Fatal(err)
 		return err
 	}
-	s.Applier.moved.Store(true) // it reads the log from there
+	s.Applier.moved.Store(true) // the applier continues from the new position
 	s.rebuilt()
 	s.newSnapshots()
 	return nil
 }
 
-// finishRewind puts a checkpoint in the state's place that a crash has left beside it. One that is damaged is given up: the state that it was to replace is there, or is built anew.
+// finishRewind completes a state replacement that a crash interrupted. A damaged replacement is
+// discarded; the old state then either still exists or is rebuilt.
 func (s *Store) finishRewind() error {
 	fs, back := s.o.FS, s.Path(backName)
 	if err := errors.Join(fs.RemoveAll(s.Path(rewindPart)), fs.RemoveAll(s.Path(ArchivePart)), fs.RemoveAll(s.Path(SeedPart)), fs.RemoveAll(s.Path(IncomingBackup))); err != nil {
 		return err
 	}
 	if !durable.Exists(fs, back) || durable.Exists(fs, s.Path("state.new")) {
-		return fs.RemoveAll(back) // a snapshot is newer
+		return fs.RemoveAll(back) // a pending snapshot is newer
 	}
 	if _, err := kv.ReadPosition(fs, back); damagedState(err) {
 		s.o.Logger.Error("a checkpoint that was to replace the state is damaged", "error", err)

@@ -12,37 +12,40 @@ import (
 	"repld/wal"
 )
 
-// errStateGone is what a reader meets while the state is being replaced or closed.
+// errStateClosed is returned to readers while the state is closed or being replaced.
 var errStateGone = errors.New("state is closed")
 
-// ErrBusy says that readers did not leave in time for the state to be replaced.
+// ErrBusy means that the state could not be replaced because readers did not finish in time.
 var ErrBusy = errors.New("state is still being read")
 
-// LeftOpen reports whether an error of opening or closing says that the state still holds its directory.
+// LeftOpen reports whether an error from opening or closing means that the state still holds its
+// directory.
 func LeftOpen(err error) bool {
 	return errors.Is(err, kv.ErrParked) || errors.Is(err, kv.ErrBusy) || errors.Is(err, ErrBusy)
 }
 
-// State holds the group's Pebble store, which a snapshot install replaces. Users hold it by acquire and release, so that it is
-// never closed under them. While it is being replaced, new users are refused at once and those inside are waited for, within a bound (R12).
+// State is a reference-counted handle to the group's Pebble store, which a snapshot can replace.
+// The store is never closed between Acquire and Release. A replacement refuses new users
+// immediately and waits a limited time for existing ones (R12).
 type State struct {
 	options  kv.Options
-	drain    time.Duration // how long replace and close wait for users
-	replaced func()        // called after replace; may be nil
+	drain    time.Duration // how long replacing and closing wait for users
+	replaced func()        // called after Replace; may be nil
 
-	now atomic.Pointer[kv.Store] // for applied, which never waits; stays while the store is closed
+	now atomic.Pointer[kv.Store] // lets Applied run without a lock; stays set while the store is closed
 
 	mu struct {
 		sync.Mutex
 		store *kv.Store // nil while closed
-		left  *kv.Store // refuses users and is not closed yet, because some did not leave in time
+		left  *kv.Store // a store that refuses new users but is not closed yet
 		lacks string    // why there is no state, until a snapshot is installed; "" if there is one
 		users int
 		idle  chan struct{} // closed when users falls to 0; nil if nobody waits
 	}
 }
 
-// Acquire returns the store; the caller calls release when it is done with all that it got from the store.
+// Acquire returns the store. The caller must call Release when it no longer uses the store or
+// anything obtained from it.
 func (s *State) Acquire() (*kv.Store, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,7 +73,8 @@ func (s *State) Applied() wal.Position {
 	return wal.Position{}
 }
 
-// shut refuses new users, waits for those inside, and closes the store. It may be called again: after errStateBusy it waits again.
+// drainAndClose refuses new users, waits for existing ones, and closes the store. After ErrBusy, it
+// can be called again to keep waiting.
 func (s *State) shut() error {
 	s.mu.Lock()
 	if s.mu.store != nil {
@@ -106,8 +110,9 @@ func (s *State) shut() error {
 	return nil
 }
 
-// open opens the store, finishing an install that a crash interrupted: between closing the state and here, incoming is either complete
-// under its final name or not there at all. prepare is called with the position of the new state before the old one is removed.
+// open opens the store. If the directory incoming exists, open first installs it, which also
+// finishes an installation that a crash interrupted. incoming is either complete or absent. prepare
+// is called with the position of the new state before the old one is removed.
 func (s *State) open(incoming string, prepare func(wal.Position) error) error {
 	fs := s.options.FS
 	if durable.Exists(fs, incoming) {
@@ -139,29 +144,32 @@ func (s *State) open(incoming string, prepare func(wal.Position) error) error {
 	return nil
 }
 
-// Lacking says why this node has no state, "" if it has one. A node without a state keeps its log, but serves nothing and may not become active.
+// MissingReason returns why this node has no state, or "" if it has one. A node without a state
+// keeps its log, but serves no clients and cannot become active.
 func (s *State) Lacking() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.lacks
 }
 
-// Lack says why this node is about to have no state, so that nobody counts on it from now on; "" takes that back.
+// SetMissing marks the state as missing before it is removed, so that nothing relies on it any
+// longer. An empty reason removes the mark.
 func (s *State) Lack(why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.lacks = why
 }
 
-// stay lets users in again, after shut has said that some did not leave.
+// cancelClose admits users again after drainAndClose has returned ErrBusy.
 func (s *State) stay() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.store, s.mu.left, s.mu.lacks = s.mu.left, nil, ""
 }
 
-// Replace closes the store, lets prepare make the log fit the complete snapshot in incoming, and opens that in its place. Each step can be
-// repeated by open after a crash: the presence of incoming alone says that the install is to be finished.
+// Replace closes the store, calls prepare to align the log with the complete snapshot in incoming,
+// and opens the snapshot as the new state. After a crash, open can repeat every step: the existence
+// of incoming shows that the installation is unfinished.
 func (s *State) Replace(incoming string, prepare func(wal.Position) error) error {
 	if err := s.shut(); err != nil {
 		return fmt.Errorf("close state: %w", err)
@@ -175,7 +183,7 @@ func (s *State) Replace(incoming string, prepare func(wal.Position) error) error
 	return nil
 }
 
-// Size is about how many bytes a digest of the state reads.
+// Size estimates the number of bytes that a digest of the state reads.
 func (s *State) Size() int64 {
 	st, err := s.Acquire()
 	if err != nil {

@@ -21,17 +21,17 @@ import (
 // Options configure a Store.
 type Options struct {
 	FS             vfs.FS
-	Dir            string // of the group
+	Dir            string // group directory
 	Cluster, Group string
 	Incarnation    [16]byte
-	Alone          bool // there is no other node that a state could be taken from
+	Alone          bool // no other data node can supply a state
 
-	Log   wal.Options // sizes; what is above is filled in
-	State kv.Options  // sizes and limits; the same
-	// Drain is how long those who read a state may take to leave when it is replaced or closed.
+	Log   wal.Options // only sizes; Open fills in the rest
+	State kv.Options  // only sizes and limits; Open fills in the rest
+	// DrainTimeout is how long readers may take to finish when the state is replaced or closed.
 	Drain       time.Duration
 	ApplyDelay  time.Duration    // of a lagged standby
-	Now         func() time.Time // by which that is measured
+	Now         func() time.Time // clock for ApplyDelay
 	LogBudget   int64            // bytes of log kept on disk
 	Trim        time.Duration    // interval of log trimming
 	Checkpoints CheckpointOptions
@@ -40,29 +40,29 @@ type Options struct {
 	Committed Committed
 	Marks     Marks
 	Opener    LogOpener
-	Applies   func(from wal.Position, frames []*wal.Frame) // before frames are applied
-	Applied   func(at wal.Position, frames []*wal.Frame)   // after that, on the goroutine that applies
-	Replaced  func()                                       // after another state took the place of the one that was applied to
+	Applies   func(from wal.Position, frames []*wal.Frame) // called before frames are applied
+	Applied   func(at wal.Position, frames []*wal.Frame)   // called afterwards, on the applier's goroutine
+	Replaced  func()                                       // called after the state was replaced
 
 	Alarms *alarms.Board
 	Events *events.Log
 	Logger *slog.Logger
-	Fatal  func(error) // log or state can no longer be trusted: the node must stop (R10)
+	Fatal  func(error) // stops the node if the log or state cannot be trusted (R10)
 }
 
-// Committed is what of the log may be applied.
+// CommitTracker provides the committed LSN, up to which the log may be applied.
 type Committed interface {
 	LSN() wal.LSN
-	// Rewind takes back what was heard to be committed beyond an LSN: the log is about to be cut there.
+	// Rewind lowers the committed LSN before the log is truncated at to.
 	Rewind(to wal.LSN)
 	// Reset is called after log and state were replaced by a snapshot.
 	Reset(wal.LSN)
 }
 
-// Marks take snapshots of the state that were asked for through the log.
+// Marks receives the state snapshots that digest marks in the log request.
 type Marks interface {
 	Marked(kv.Mark)
-	// Cancel gives them up: the state is about to be replaced.
+	// Cancel releases the snapshots before the state is replaced.
 	Cancel()
 }
 
@@ -74,21 +74,22 @@ type LogOpener interface {
 	OpenFor(o wal.Options, at wal.Position) (*wal.Log, wal.Recovery, error)
 }
 
-// Store is the log and the state of one group on this disk, kept fitting together.
+// Store holds the log and the state of one group and keeps them consistent.
 //
-// Lock order: applier.step, which rests the applier, then cutting, then state.mu. Who replaces the state holds the first two: nothing is applied or cut meanwhile.
+// The lock order is Applier.step, which pauses the applier, then truncateMu, then State.mu.
+// Replacing the state holds the first two, so that nothing is applied or trimmed meanwhile.
 type Store struct {
 	o         Options
-	Log       *wal.Log // never another one
+	Log       *wal.Log // never replaced
 	Recovery  wal.Recovery
 	State     *State
 	Applier   *Applier
 	Ring      *snapshot.Ring
-	needs     []func() (wal.LSN, bool) // see Keep
+	needs     []func() (wal.LSN, bool) // see RetainFor
 	retention *retention
 
-	cutting   turn.Mutex   // held while the log's head is cut, and while the state is replaced by what may be an older one
-	tight     atomic.Bool  // the disk is short: no checkpoints are made
+	cutting   turn.Mutex   // held while the log is trimmed, or the state is replaced by a possibly older one
+	tight     atomic.Bool  // no checkpoints are taken while it is set
 	onDisk    atomic.Int64 // bytes of the state, as of the last trimming round
 	snapshots struct {
 		sync.Mutex
@@ -96,10 +97,10 @@ type Store struct {
 	}
 }
 
-// DivergedDir has what was given up, see givenup.go.
+// DivergedDir is the directory for quarantined data; see diverged.go.
 const DivergedDir = "diverged"
 
-// Open opens state and log and makes them fit. Nothing is applied yet.
+// Open opens the state and the log and makes them consistent. It applies nothing.
 func Open(o Options) (_ *Store, err error) {
 	s := &Store{o: o, cutting: turn.New()}
 	defer func() {
@@ -121,15 +122,16 @@ func Open(o Options) (_ *Store, err error) {
 	return s, nil
 }
 
-// Path is where something of the group lies.
+// Path returns the path of name in the group directory.
 func (s *Store) Path(name string) string { return s.o.FS.PathJoin(s.o.Dir, name) }
 
-// Blank reports whether there is nothing here: no log, and no state that one could go on from.
+// Blank reports whether the node has no data: neither a log nor a state that a log could continue
+// from.
 func (s *Store) Blank() bool {
 	return s.Log.End() == (wal.Position{}) && s.Log.Start() == (wal.Position{})
 }
 
-// KnownCommitted is what this node's own disk proves to be committed.
+// KnownCommitted returns the highest LSN that this node's own disk proves to be committed.
 func (s *Store) KnownCommitted() wal.LSN {
 	known := s.State.Applied().LSN
 	if end := s.Log.End(); end.LSN > known {
@@ -140,10 +142,10 @@ func (s *Store) KnownCommitted() wal.LSN {
 	return known
 }
 
-// Apply applies what is committed until ctx ends.
+// Apply applies committed records until ctx is done.
 func (s *Store) Apply(ctx context.Context) error { return s.Applier.run(ctx) }
 
-// ApplyTo applies what is committed, at most up to lsn, while Apply does not run.
+// ApplyTo applies committed records up to lsn. Apply must not be running.
 func (s *Store) ApplyTo(lsn wal.LSN) error {
 	committed := s.Applier.limit
 	defer func() {
@@ -158,31 +160,32 @@ func (s *Store) ApplyTo(lsn wal.LSN) error {
 	}
 }
 
-// Rest returns when nothing is applied, and nothing is until resume is called.
+// PauseApplier waits for the applier's current step and blocks it until resume is called.
 func (s *Store) Rest() (resume func()) {
 	s.Applier.step.Lock()
 	return s.Applier.step.Unlock
 }
 
-// Beyond is the hole behind one for whose frames there is no room.
+// ExtendHole returns the next hole to try when the frames for h do not fit into it.
 func (s *Store) Beyond(h wal.Hole) (wal.Hole, error) { return h.Beyond(s.o.Log) }
 
-// Trim cuts the log's head now and then until ctx ends.
+// Trim trims the log periodically until ctx is done.
 func (s *Store) Trim(ctx context.Context) error { return s.retention.run(ctx) }
 
-// TrimOnce cuts the log's head if it is over its budget.
+// TrimOnce trims the log if it exceeds its budget.
 func (s *Store) TrimOnce() error { return s.retention.trim() }
 
-// Bytes is how much disk the state takes, as of the last trimming round.
+// Bytes returns the disk usage of the state as of the last trim.
 func (s *Store) Bytes() int64 { return s.onDisk.Load() }
 
-// Short says whether the disk is short: then no checkpoints are made, and no state beside the present one.
+// SetDiskLow sets whether disk space is low. While it is, neither checkpoints nor a second state
+// are created.
 func (s *Store) Short(yes bool) { s.tight.Store(yes) }
 
-// IsShort reports it.
+// DiskLow reports whether disk space is low.
 func (s *Store) IsShort() bool { return s.tight.Load() }
 
-// Close closes what is open.
+// Close flushes the state and closes the store, which may be only partly open.
 func (s *Store) Close() error {
 	var errs []error
 	if s.Ring != nil {

@@ -9,13 +9,14 @@ import (
 	"repld/wal"
 )
 
-// Watchdog returns an error when the log's present write or sync has been running for longer than limit (FAULTS D16, D17): the node steps down, and nothing that it completes later
-// is acked (R10).
+// Watchdog returns an error when a log write or sync has been running for longer than limit
+// (docs/faults.md, D16 and D17). The node then steps down, and nothing that completes later is
+// acknowledged (R10).
 func Watchdog(ctx context.Context, log *wal.Log, limit time.Duration, bell *doze.Bell) error {
 	every := limit / 10
 	t := bell.Ticker(every, limit)
 	defer t.Stop()
-	var seen time.Duration // how long the present write was seen to run; a process that stood still saw one tick of it
+	var seen time.Duration // observed duration of the current write; a process pause adds one tick
 	for {
 		select {
 		case <-t.C:

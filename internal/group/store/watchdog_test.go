@@ -14,8 +14,9 @@ import (
 	"repld/wal"
 )
 
-// A write that the watchdog saw only once, because this process stood still for longer than StallLimit, is no stall. One that it saw for StallLimit is (R10; FAULTS
-// D16, P3).
+// A write that the watchdog observed only once, because the process was paused for longer than
+// StallLimit, is not a stall. A write observed for StallLimit is one (R10; docs/faults.md, D16 and
+// P3).
 func TestFreezeIsNoStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var stuck atomic.Pointer[chan struct{}]
@@ -51,7 +52,7 @@ func TestFreezeIsNoStall(t *testing.T) {
 		defer cancel()
 		watched := make(chan error, 1)
 
-		// A watchdog that begins when the write has been running for long is one that did not run meanwhile.
+		// Starting the watchdog long after the write simulates a process pause.
 		release := hang()
 		time.Sleep(20 * limit)
 		go func() { watched <- Watchdog(ctx, log, limit, nil) }()
@@ -62,7 +63,7 @@ func TestFreezeIsNoStall(t *testing.T) {
 		release()
 		time.Sleep(2 * limit)
 
-		// Many writes that are not long ones.
+		// Many short writes are not a stall.
 		for range 5 {
 			release := hang()
 			time.Sleep(limit * 2 / 3)

@@ -1,10 +1,11 @@
-// Package switchover hands a group over with the help of its active, now or at a time that a person names.
+// Package switchover moves the active role to a standby with the cooperation of the current active,
+// immediately or at a scheduled time.
 //
-//	Source (the active)                      Target (a standby)
-//	  Plan: who, and is it ready
-//	  prepare ───────────────────────────▶   asks the operator's hook, surveys     clients write
-//	  failover.Runner.Switchover: drains
-//	  take over ─────────────────────────▶   failover.Runner.Promote               writes wait
+//	Source (the active)                   Target (a standby)
+//	  Plan: choose and check the target
+//	  prepare ────────────────────────▶   pre_promote hook, survey    writes continue
+//	  failover.Runner.Switchover: drain
+//	  take over ──────────────────────▶   failover.Runner.Promote     writes wait
 //
-// What fails in the first half has changed nothing, and no write has waited for it.
+// A failure in the first phase changes nothing and delays no write.
 package switchover

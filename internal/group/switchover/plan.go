@@ -16,19 +16,22 @@ import (
 )
 
 const (
-	// ScheduleFile, in the directory of the group, has what is planned.
+	// ScheduleFile is the file in the group directory that stores a scheduled switchover.
 	ScheduleFile = "switchover"
-	// MaxSchedule is how far ahead a switchover may be scheduled: nobody remembers for longer what is to happen by itself.
+	// MaxSchedule is how far ahead a switchover can be scheduled. Operators would forget one that
+	// is further away.
 	MaxSchedule = 7 * 24 * time.Hour
-	// ScheduleGrace is how late a scheduled switchover may begin: the node was restarting, or the target was not ready. Later it would come as a surprise.
+	// ScheduleGrace is how late a scheduled switchover may start, for example after a restart or if
+	// the target was not ready. A later start would surprise the operator.
 	ScheduleGrace = time.Minute
 	scheduleLook  = 100 * time.Millisecond
-	scheduleAgain = time.Second // between tries, each of which asks the operator's hook
-	maxScheduled  = 16 << 10    // bytes of the file
+	scheduleAgain = time.Second // each attempt runs the pre_promote hook
+	maxScheduled  = 16 << 10
 )
 
-// plan is the switchover that a person planned for later, on the node that is to hand over: the file `switchover`, so that it outlives a restart. One at a time. It ends when it
-// was tried, was cancelled, comes too late, or another node holds the epoch: then what the person had in mind is over.
+// scheduleStore holds at most one scheduled switchover, on the node that will hand over. It is
+// persisted in the file `switchover`. The entry is removed when it has been attempted or canceled,
+// is overdue, or has become obsolete because another node holds the epoch.
 type plan struct {
 	fs      vfs.FS
 	path    string
@@ -37,11 +40,12 @@ type plan struct {
 	mu struct {
 		sync.Mutex
 		next  *admin.Scheduled
-		begun bool // next is under way
+		begun bool // next is in progress
 	}
 }
 
-// open reads what was planned before the start. A file that cannot be understood plans nothing: bad says why.
+// open loads the persisted schedule. If the file is invalid, nothing is scheduled and bad describes
+// the problem.
 func (s *plan) open(files vfs.FS, path string) (bad, err error) {
 	s.fs, s.path, s.changed = files, path, make(chan struct{}, 1)
 	f, err := files.Open(path)
@@ -69,7 +73,8 @@ func (s *plan) get() *admin.Scheduled {
 	return s.mu.next
 }
 
-// set plans next, durably. Asked for the same again it changes nothing and says so.
+// set durably schedules next. If the same switchover is already scheduled, it reports that and
+// changes nothing.
 func (s *plan) set(next admin.Scheduled) (already bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +96,8 @@ func (s *plan) set(next admin.Scheduled) (already bool, err error) {
 	return false, nil
 }
 
-// cancel forgets what is planned, unless it has begun; nil when there was nothing.
+// cancel removes and returns the scheduled switchover, or nil if there is none. It fails if the
+// switchover has started.
 func (s *plan) cancel() (*admin.Scheduled, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +107,7 @@ func (s *plan) cancel() (*admin.Scheduled, error) {
 	return s.forgetLocked()
 }
 
-// begin marks next as under way, false if it was cancelled meanwhile.
+// begin marks next as in progress. It returns false if next has been canceled.
 func (s *plan) begin(next *admin.Scheduled) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,7 +115,7 @@ func (s *plan) begin(next *admin.Scheduled) bool {
 	return s.mu.begun
 }
 
-// end forgets next after it was tried, or will not be.
+// end removes next after it was attempted or abandoned.
 func (s *plan) end(next *admin.Scheduled) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +127,8 @@ func (s *plan) end(next *admin.Scheduled) error {
 	return err
 }
 
-// forgetLocked removes the file first: what is not planned here must not be planned after a restart either. If that fails it is forgotten all the same, by the running node.
+// clearLocked removes the file first, so that the switchover does not reappear after a restart. If
+// that fails, it still clears the schedule in memory.
 func (s *plan) forgetLocked() (old *admin.Scheduled, err error) {
 	if s.mu.next == nil {
 		return nil, nil

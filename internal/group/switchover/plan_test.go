@@ -10,7 +10,8 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// What cannot be made durable is not planned; what cannot be understood plans nothing and stops nobody.
+// A switchover that cannot be persisted is not scheduled. An invalid file schedules nothing and
+// does not prevent startup.
 func TestScheduleFile(t *testing.T) {
 	files := vfs.NewMem()
 	var s plan

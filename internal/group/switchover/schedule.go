@@ -14,22 +14,22 @@ import (
 	"repld/internal/operate/events"
 )
 
-// ScheduleOptions are what a Schedule needs besides its Source.
+// ScheduleOptions configure a Schedule.
 type ScheduleOptions struct {
 	FS     vfs.FS
-	Dir    string // of the group
+	Dir    string // group directory
 	Alone  bool   // the configuration has no peers
 	Events *events.Log
 }
 
-// Schedule has a Source hand over at the time that a person has named.
+// Schedule runs a switchover at a time chosen by an operator.
 type Schedule struct {
 	o      ScheduleOptions
 	source *Source
 	plan   plan
 }
 
-// OpenSchedule reads what was planned before the start. Nothing runs yet.
+// OpenSchedule loads the persisted schedule. Call Run to start it.
 func (h *Source) OpenSchedule(o ScheduleOptions) (*Schedule, error) {
 	s := &Schedule{o: o, source: h}
 	bad, err := s.plan.open(o.FS, o.FS.PathJoin(o.Dir, ScheduleFile))
@@ -39,10 +39,10 @@ func (h *Source) OpenSchedule(o ScheduleOptions) (*Schedule, error) {
 	return s, err
 }
 
-// Get returns what is planned, nil for nothing.
+// Get returns the scheduled switchover, or nil.
 func (s *Schedule) Get() *admin.Scheduled { return s.plan.get() }
 
-// Set plans a switchover at a person's word.
+// Set schedules a switchover.
 func (s *Schedule) Set(req admin.SwitchoverRequest) (admin.PromoteResult, error) {
 	if ahead := time.Until(req.At); ahead > MaxSchedule || ahead < 0 {
 		return admin.PromoteResult{}, &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("%s is not within the next %s", req.At.Format(time.RFC3339), MaxSchedule)}
@@ -61,7 +61,7 @@ func (s *Schedule) Set(req admin.SwitchoverRequest) (admin.PromoteResult, error)
 	return admin.PromoteResult{Node: req.To, Allowed: true, Already: already, Previous: s.source.o.Fence.Epoch(), Scheduled: &next}, nil
 }
 
-// Cancel cancels what is planned here. Without a plan it changes nothing.
+// Cancel cancels the switchover that is scheduled on this node, if there is one.
 func (s *Schedule) Cancel() (admin.PromoteResult, error) {
 	old, err := s.plan.cancel()
 	if old != nil {
@@ -70,11 +70,11 @@ func (s *Schedule) Cancel() (admin.PromoteResult, error) {
 	return admin.PromoteResult{Scheduled: old}, err
 }
 
-// Run carries a scheduled switchover out when its time has come.
+// Run executes scheduled switchovers when they are due.
 func (s *Schedule) Run(ctx context.Context) error {
 	look := time.NewTimer(scheduleLook)
 	defer look.Stop()
-	var reason string // why it was not possible so far
+	var reason string // why the last attempt could not start
 	for {
 		next := s.Get()
 		if next == nil {
@@ -115,8 +115,10 @@ func (s *Schedule) Run(ctx context.Context) error {
 	}
 }
 
-// scheduled looks at what is planned and carries it out if it is time. It says how that ended, "" while there is more to wait for, and why it is not possible yet: that is tried again
-// until the grace is over. A hand-over that failed is not: it has held writes up once.
+// runIfDue executes next if it is due. It returns the final outcome, or "" while the switchover is
+// pending. notReady explains why it cannot start yet, in which case it is retried until
+// ScheduleGrace has passed. A failed handover is not retried, because it has already paused writes
+// once.
 func (s *Schedule) scheduled(ctx context.Context, next *admin.Scheduled) (outcome string, not error) {
 	if holder := s.source.o.Fence.Holder(); holder != "" && holder != s.source.o.Node {
 		return fmt.Sprintf("abandoned: %s holds epoch %d now", holder, s.source.o.Fence.Epoch()), nil
@@ -134,7 +136,7 @@ func (s *Schedule) scheduled(ctx context.Context, next *admin.Scheduled) (outcom
 	}
 	r, err = s.source.handOver(ctx, r, reason, nil)
 	if ctx.Err() != nil {
-		return "", nil // the node stops: whoever starts it again finds the plan as it is
+		return "", nil // the node is stopping; keep the schedule for the next start
 	}
 	if err != nil {
 		return "failed: " + err.Error(), nil

@@ -22,7 +22,7 @@ import (
 	"repld/wal"
 )
 
-// SourceOptions are what the active needs of its group to hand it over.
+// SourceOptions hold the dependencies of a Source.
 type SourceOptions struct {
 	Node  string
 	Nodes func() []string // all data nodes
@@ -33,22 +33,23 @@ type SourceOptions struct {
 	Runner *failover.Runner
 	Sender *replicate.Sender
 	Peers  *peers.Others
-	Hooks  *hooks.Runner // the target's are taken to have the same time
+	Hooks  *hooks.Runner // the target's hooks are assumed to have the same timeout
 
 	Active       func() bool
 	Suspected    func(node string) bool
-	SecondChoice func(node string) bool // it is chosen only if no other standby is ready
+	SecondChoice func(node string) bool // such a node is chosen only if no other standby is ready
 	Logger       *slog.Logger
 }
 
 // Source is the active's side of a switchover.
 type Source struct{ o SourceOptions }
 
-// NewSource makes one.
+// NewSource returns a Source.
 func NewSource(o SourceOptions) *Source { return &Source{o: o} }
 
-// Run hands the group over to another node with this node's help: the target prepares, then new writes wait, what is in flight is committed and reaches the target, the target
-// promotes itself, and the waiting writes are told where the active is now. If the target fails in between, this node goes on as the active.
+// Run moves the active role to another node. The target prepares first. New writes then wait while
+// those in flight commit and reach the target. The target promotes itself, and the waiting writes
+// are redirected to it. If the target fails in between, this node remains the active.
 func (h *Source) Run(ctx context.Context, to, reason string, emit func(admin.Event)) (admin.PromoteResult, error) {
 	began := time.Now()
 	r, err := h.readyOther(ctx, to, reason)
@@ -60,7 +61,8 @@ func (h *Source) Run(ctx context.Context, to, reason string, emit func(admin.Eve
 	return r, err
 }
 
-// readyOther chooses the target of a switchover and has it prepare. Nothing is changed and clients write as ever: what fails here may be tried again.
+// chooseAndPrepare chooses the target and asks it to prepare. It changes nothing and does not pause
+// writes, so it can be retried.
 func (h *Source) readyOther(ctx context.Context, to, reason string) (admin.PromoteResult, error) {
 	r, err := h.Plan(to)
 	if err != nil {
@@ -73,7 +75,7 @@ func (h *Source) readyOther(ctx context.Context, to, reason string) (admin.Promo
 	return r, h.prepareOther(ctx, r.Node, h.reason(reason))
 }
 
-// handOver has writes wait until the target, which is ready, has taken over or has failed to.
+// handOver pauses writes until the prepared target has taken over or failed.
 func (h *Source) handOver(ctx context.Context, r admin.PromoteResult, reason string, emit func(admin.Event)) (admin.PromoteResult, error) {
 	say := func(format string, args ...any) {
 		h.o.Logger.Info("switchover", "progress", fmt.Sprintf(format, args...))
@@ -104,7 +106,7 @@ func (h *Source) Plan(to string) (admin.PromoteResult, error) {
 	if !h.o.Active() {
 		return refuse("node %s is not active", h.o.Node)
 	}
-	if to == h.o.Node { // asked twice
+	if to == h.o.Node { // a repeated request
 		e := h.o.Fence.Epoch()
 		return admin.PromoteResult{Node: to, Allowed: true, Plan: true, Already: true, Epoch: e, Previous: e, From: h.o.Store.Log.End(), Source: to, Sync: h.o.Fence.State().Sync()}, nil
 	}
@@ -147,14 +149,16 @@ func (h *Source) Plan(to string) (admin.PromoteResult, error) {
 	return r, nil
 }
 
-// syncWithout is the sync set that an epoch of node will start with, as far as it is configured like this one.
+// syncWithout returns the sync set with which node will start its epoch, assuming that it is
+// configured like this node.
 func (h *Source) syncWithout(node string) wal.SyncSet {
 	members := slices.DeleteFunc(h.o.Nodes(), func(n string) bool { return n == node })
 	slices.Sort(members)
 	return wal.SyncSet{Members: members, K: h.o.K}
 }
 
-// bestStandby is the one that counts and has applied most, so that a hot standby goes before a lagged one.
+// bestStandby returns the eligible standby with the highest applied LSN, so that a hot standby is
+// preferred over a lagged one.
 func bestStandby(streams map[string]replicate.StandbyStatus) (best string) {
 	for name, s := range streams {
 		if s.State != replicate.StateStream || !s.Counts {
@@ -168,10 +172,11 @@ func bestStandby(streams map[string]replicate.StandbyStatus) (best string) {
 	return best
 }
 
-// prepareLimit bounds the preparation, the operator's hook apart, which has a limit of its own.
+// prepareTimeout limits the preparation, excluding the pre_promote hook, which has its own timeout.
 const prepareLimit = 10 * time.Second
 
-// prepareOther asks the target of a switchover to prepare. Clients still write, so a refusal costs them nothing.
+// prepareTarget asks the target to prepare. Writes continue meanwhile, so a refusal does not affect
+// clients.
 func (h *Source) prepareOther(ctx context.Context, to, reason string) error {
 	ctx, cancel := h.WhileWell(ctx, to)
 	defer cancel()
@@ -180,7 +185,7 @@ func (h *Source) prepareOther(ctx context.Context, to, reason string) error {
 	err := h.o.Peers.Call(ctx, to, peers.PathPrepare, prepareRequest{Epoch: h.o.Fence.Epoch(), Reason: reason}, new(struct{}))
 	var fault *peers.Error
 	if err == nil || errors.As(err, &fault) && fault.Status == http.StatusNotFound {
-		return nil // or an older version: it does everything when it takes over
+		return nil // an older version returns 404 and does all work when it takes over
 	}
 	said := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("switchover to %s: nothing was changed: %v", to, err)}
 	if fault != nil {
@@ -189,7 +194,8 @@ func (h *Source) prepareOther(ctx context.Context, to, reason string) error {
 	return said
 }
 
-// WhileWell returns a context that ends when a node is suspected to be gone: a switchover to it must not hold writes any longer.
+// CancelOnSuspicion returns a context that is canceled when node is suspected to have failed, so
+// that a switchover to it stops blocking writes.
 func (h *Source) WhileWell(ctx context.Context, node string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {

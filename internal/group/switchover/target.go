@@ -14,48 +14,51 @@ import (
 	"repld/wal"
 )
 
-// TargetOptions are what a standby needs of its group to take it over.
+// TargetOptions hold the dependencies of a Target.
 type TargetOptions struct {
 	Node   string
 	Log    *wal.Log
 	Fence  *failover.Fence
 	Runner *failover.Runner
-	// Ask returns why the operator's hook does not allow the promotion.
+	// PrePromote runs the pre_promote hook and returns an error if it rejects the promotion.
 	Ask func(ctx context.Context, opts failover.PromoteOptions, progress func(string)) error
-	// CheckTail returns what is wrong with the end of the log.
+	// CheckTail returns an error if the log tail is damaged.
 	CheckTail func(context.Context) error
 	Logger    *slog.Logger
 }
 
-// Target is the standby's side of a switchover, in two calls of the active: prepare, while clients still write, and take over, while they wait.
-// What may take long, or refuse, is in the first: the operator's hook, the survey, memory. The active may ask for the second without the first (one of an older
-// version does), or too late: then everything happens in the second.
+// Target is the standby's side of a switchover. The active makes two calls: prepare, while writes
+// continue, and take over, while they wait. Work that may be slow or may refuse is done in the
+// first call: the hook, the survey and memory allocation. If the active skips that call, as older
+// versions do, or the preparation has expired, the second call does everything.
 type Target struct {
 	o        TargetOptions
 	prepared preparation
 }
 
-// NewTarget makes one.
+// NewTarget returns a Target.
 func NewTarget(o TargetOptions) *Target { return &Target{o: o} }
 
-// Answer adds the two calls to those that other nodes may make.
+// RegisterHandlers registers the two peer calls on mux.
 func (t *Target) Answer(mux *http.ServeMux) {
 	mux.HandleFunc("POST "+peers.PathPrepare, peers.Answer(t.prepare))
 	mux.HandleFunc("POST "+peers.PathTakeOver, peers.Answer(t.takeOver))
 }
 
-// preparation is what the first call leaves for the second.
+// preparation holds the result of prepare for use by takeOver.
 type preparation struct {
 	sync.Mutex
 	seen   *failover.SurveyDone // nil: nothing is prepared
-	epoch  wal.Epoch            // obeyed when it was
-	before time.Time            // until when it counts
+	epoch  wal.Epoch            // epoch at the time of the preparation
+	before time.Time
 }
 
-// prepareKeeps is how long a preparation counts. The hook allowed the promotion of now, not one of later.
+// preparationTTL is how long a preparation is valid. The hook approved a promotion now, not at some
+// later time.
 const prepareKeeps = 5 * time.Second
 
-// take returns what was prepared while the node obeyed epoch, once.
+// take consumes the preparation. It returns nil if the preparation has expired or was made in
+// another epoch.
 func (p *preparation) take(epoch wal.Epoch) *failover.SurveyDone {
 	p.Lock()
 	defer p.Unlock()
@@ -72,7 +75,8 @@ type prepareRequest struct {
 	Reason string    `json:"reason"`
 }
 
-// prepare does what of a promotion can be done ahead. It changes nothing that lasts: a switchover that is not carried out leaves nothing to be undone.
+// prepare performs the steps of a promotion that can be done in advance. It makes no lasting
+// change, so an abandoned switchover needs no cleanup.
 func (t *Target) prepare(ctx context.Context, r prepareRequest) (struct{}, error) {
 	if at := t.o.Fence.Epoch(); at != r.Epoch {
 		return struct{}{}, fmt.Errorf("node %s is in epoch %d, not %d", t.o.Node, at, r.Epoch)
@@ -94,7 +98,7 @@ func (t *Target) prepare(ctx context.Context, r prepareRequest) (struct{}, error
 	return struct{}{}, nil
 }
 
-// takeOver is the active asking this node to promote itself.
+// takeOver promotes this node at the active's request.
 func (t *Target) takeOver(ctx context.Context, r peers.TakeOverRequest) (peers.TakeOverAnswer, error) {
 	if at := t.o.Log.Durable(); at != r.Position {
 		return peers.TakeOverAnswer{}, fmt.Errorf("log ends at %s, not at %s", at, r.Position)
@@ -107,7 +111,7 @@ func (t *Target) takeOver(ctx context.Context, r peers.TakeOverRequest) (peers.T
 		if !errors.Is(err, failover.ErrConflict) {
 			return peers.TakeOverAnswer{Epoch: res.Epoch}, err
 		}
-		opts.Surveyed = nil // the token was written since (a sync set that changed): look again
+		opts.Surveyed = nil // a sync set change has rewritten the token, so survey again
 		res, err = t.o.Runner.Promote(ctx, opts, say)
 		return peers.TakeOverAnswer{Epoch: res.Epoch}, err
 	}

@@ -9,7 +9,7 @@ import (
 	"repld/failover"
 )
 
-// A preparation counts once, in the epoch in which it was made, and not for long.
+// A preparation can be used once, only in its own epoch, and only for a short time.
 func TestPreparationExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var h preparation

@@ -1,5 +1,7 @@
-// Package syncset changes the sync set of the epoch that this node holds, in the order of R6: tighten the commit rule, record the set, loosen.
+// Package syncset changes the sync set of the epoch that this node holds. It follows the order of
+// R6: tighten the commit rule, record the new set, then loosen the rule.
 //
-// With policy "shrink", when a commit has waited for ShrinkAfter because too few members ack, the set is made smaller. A set that is smaller than configured, by that or by the word of a person,
-// grows again when enough members are there. What is promised meanwhile is said in status, log and metrics.
+// With the policy "shrink", the set is reduced when a commit has waited ShrinkAfter for acks. A set
+// that was reduced this way or by an operator grows back when enough members have caught up. The
+// status, the log and the metrics report the reduced durability meanwhile.
 package syncset

@@ -19,18 +19,20 @@ import (
 	"repld/wal"
 )
 
-// AlarmDegraded is raised while fewer copies are promised than configured.
+// AlarmDegraded is raised while the sync set is smaller than configured.
 const AlarmDegraded = "degraded"
 
-// AlarmToken is raised while the token names another node that never told this one of its epoch: it took the token and was gone, say. Then no change of the sync set can be recorded.
+// AlarmToken is raised while the token names another node whose epoch never reached this one, for
+// example because it failed right after acquiring the token. Sync set changes cannot be recorded
+// meanwhile.
 const AlarmToken = "token-taken"
 
-// Options are what a Keeper needs of its group.
+// Options configure a Manager.
 type Options struct {
 	Node        string
-	ShrinkAfter time.Duration // for which a commit waits before the set is made smaller
-	StepDown    time.Duration // for which an elected active goes on without a lease
-	Timeout     time.Duration // of each step of a change
+	ShrinkAfter time.Duration // how long a commit waits before the set is reduced
+	StepDown    time.Duration // how long an elected active continues without a lease
+	Timeout     time.Duration // limits each step of a change
 
 	Log     *wal.Log
 	Commit  *writes.Commit
@@ -42,30 +44,30 @@ type Options struct {
 	Bell    *doze.Bell
 
 	Active    func() bool
-	Elected   func() bool // the lease needs a majority of the voters
-	Shrinks   func() bool // the policy is "shrink" now, and all nodes see the token
+	Elected   func() bool // reports whether the lease needs a majority of the voters
+	Shrinks   func() bool // reports whether the policy is "shrink" and the token is shared
 	Suspected func(node string) bool
-	Full      func() wal.SyncSet // the set as configured
+	Full      func() wal.SyncSet // returns the configured set
 
 	Alarms *alarms.Board
 	Events *events.Log
 	Logger *slog.Logger
 }
 
-// Keeper looks after the sync set of the epoch that this node holds.
+// Manager shrinks and restores the sync set of the epoch that this node holds.
 type Keeper struct {
 	o        Options
 	changing turn.Mutex // one change at a time
 
 	// Owned by the goroutine of Run.
-	stuckAt wal.LSN   // committed LSN when it was first seen not to move
-	since   time.Time // of that
+	stuckAt wal.LSN   // committed LSN at which the stall was first seen
+	since   time.Time // when it was first seen
 }
 
-// New makes a Keeper. Nothing runs yet.
+// New returns a Manager. Call Run to start it.
 func New(o Options) *Keeper { return &Keeper{o: o, changing: turn.New()} }
 
-// Run looks after the sync set while this node is active.
+// Run manages the sync set while this node is active.
 func (s *Keeper) Run(ctx context.Context) error {
 	t := s.o.Bell.Ticker(min(s.o.ShrinkAfter/10, time.Second), doze.Seldom)
 	defer t.Stop()
@@ -93,7 +95,7 @@ func (s *Keeper) look(ctx context.Context) error {
 	current, pending := s.rule()
 	if pending != nil {
 		s.o.Bell.Ring()
-		return s.settle(ctx, *pending, (*replicate.CommitRule).Recorded) // an earlier attempt did not get through
+		return s.settle(ctx, *pending, (*replicate.CommitRule).Recorded) // an earlier attempt failed
 	}
 	if current.Version == 0 {
 		return nil
@@ -117,7 +119,7 @@ func (s *Keeper) look(ctx context.Context) error {
 		staying := slices.DeleteFunc(current.Members, s.o.Members.Get().Leaves)
 		return s.change(ctx, wal.SyncSet{Version: current.Version + 1, Members: staying}, (*replicate.CommitRule).Recorded)
 	}
-	// k falls only as far as there is nobody left to ack.
+	// Lower k only to the number of members that can still acknowledge.
 	here := slices.DeleteFunc(s.present(current.Members, 0), s.o.Suspected)
 	if !s.o.Shrinks() || !s.stuck(len(here) < current.K) {
 		return nil
@@ -126,17 +128,19 @@ func (s *Keeper) look(ctx context.Context) error {
 	if sameSet(next, current) {
 		return nil
 	}
-	if _, err := s.o.Token.Load(ctx); err != nil { // begun without the token, the change would stay half done
+	if _, err := s.o.Token.Load(ctx); err != nil { // without the token, the change would remain half done
 		return fmt.Errorf("too few members ack, and the token cannot be read: %w", err)
 	}
 	return s.change(ctx, next, (*replicate.CommitRule).Recorded)
 }
 
-// closeWithin is how far behind, in time, members may be to be counted on again: so long writes wait at most when the set grows.
+// catchUpWindow is the maximum lag at which members count as caught up. It bounds how long writes
+// wait when the set grows.
 const closeWithin = 100 * time.Millisecond
 
-// close reports whether k members have what was committed a moment ago. Under load nobody ever has what is committed now, and a set that waits for that promises fewer
-// copies for seconds more.
+// caughtUp reports whether k members reach the current committed LSN within catchUpWindow. Under
+// load no standby ever has the very latest commit, and waiting for that would keep the group
+// degraded for seconds longer.
 func (s *Keeper) close(ctx context.Context, full wal.SyncSet) bool {
 	ctx, cancel := context.WithTimeout(ctx, closeWithin)
 	defer cancel()
@@ -161,8 +165,10 @@ func (s *Keeper) silentSinceChange(standby string) (silent bool) {
 	return silent
 }
 
-// stuck reports whether the committed LSN has stood still for ShrinkAfter although there is more in the log. With alone, too few members are left: then there need be nothing in the log, because
-// reads wait for them as well, and an active that elects has to go on with fewer before it would step down for want of a lease.
+// stuck reports whether the committed LSN has not advanced for ShrinkAfter although the log has
+// more records. If tooFew members remain, no pending record is required, because reads wait for the
+// members too. With automatic failover, the set must then also shrink before the active would step
+// down for lack of a lease.
 func (s *Keeper) stuck(alone bool) bool {
 	at, limit := s.o.Commit.LSN(), s.o.ShrinkAfter
 	if alone && s.o.Elected() {
@@ -179,7 +185,8 @@ func (s *Keeper) stuck(alone bool) bool {
 	return time.Since(s.since) >= limit
 }
 
-// change goes through the steps of R6 in their order: tighten the commit rule, record the set, loosen. recorded is when enough members know the set, without a shared token store.
+// change performs the steps of R6 in order: tighten the commit rule, record the set, loosen the
+// rule. Without a shared token store, recorded reports whether enough members have stored the set.
 func (s *Keeper) change(ctx context.Context, to wal.SyncSet, recorded func(*replicate.CommitRule) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
@@ -197,8 +204,9 @@ func (s *Keeper) change(ctx context.Context, to wal.SyncSet, recorded func(*repl
 	return s.settle(ctx, to, recorded)
 }
 
-// settle records the pending set and puts it in force alone. Once it has begun there is no way back, whatever the store answers: until it succeeds a commit
-// needs both sets. It may be called again.
+// finishChange records the pending set and makes it the only one in effect. Once started, the
+// change cannot be undone, whatever the store returns: commits need both sets until it succeeds. It
+// can be retried.
 func (s *Keeper) settle(ctx context.Context, to wal.SyncSet, recorded func(*replicate.CommitRule) bool) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
@@ -247,7 +255,7 @@ func (s *Keeper) rule() (current wal.SyncSet, pending *wal.SyncSet) {
 	return current, pending
 }
 
-// until waits until the commit rule says so.
+// waitFor waits until cond is true for the commit rule.
 func (s *Keeper) until(ctx context.Context, so func(*replicate.CommitRule) bool) error {
 	for {
 		changed := s.o.Commit.Wait()
@@ -290,7 +298,7 @@ func (s *Keeper) record(ctx context.Context, to wal.SyncSet) error {
 	return s.o.Fence.Observe(rec.Epoch, s.o.Node, to)
 }
 
-// present lists the members whose acks count now and reach lsn.
+// ackingMembers returns the members whose acks currently count and have reached lsn.
 func (s *Keeper) present(members []string, lsn wal.LSN) []string {
 	here := []string{}
 	for _, p := range s.o.Sender.Standbys() {

@@ -11,11 +11,14 @@ import (
 	"repld/replicate"
 )
 
-// Promise changes how many copies a commit needs while this node is active: by the word of a person who wants writes to go on without the standbys that are gone. The set grows back by
-// itself when they are here again.
+// SetRequiredAcks changes the number of acks that a commit needs while this node is active. An
+// operator uses it to let writes continue without failed standbys. The set grows back automatically
+// when they return.
 //
-// R6: whoever is promoted later has to learn of it. A shared token store tells; where each node keeps the token, k members of the old set must have heard. If they cannot, one of them could be
-// promoted alone and believe that it has every acked write: that is data loss, for which a person has to consent.
+// Any node that is promoted later must learn of the change (R6). A shared token store ensures that.
+// With private token stores, k members of the old set must have received it. Otherwise one of them
+// could be promoted alone and wrongly assume that it has every acknowledged write, so the operator
+// must allow data loss.
 func (s *Keeper) Promise(ctx context.Context, k int, req admin.PromoteRequest) (admin.PromoteResult, error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -47,7 +50,7 @@ func (s *Keeper) Promise(ctx context.Context, k int, req admin.PromoteRequest) (
 	if req.Plan {
 		return r, nil
 	}
-	if pending != nil { // the standbys were gone in the middle of a change
+	if pending != nil { // the standbys failed during an earlier change
 		if err := s.settle(ctx, *pending, recorded); err != nil {
 			return r, err
 		}

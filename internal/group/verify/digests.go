@@ -20,15 +20,15 @@ import (
 type Digests struct {
 	node   string
 	rate   int64       // bytes per second, 0 = unlimited
-	Busy   func() bool // clients want the processor; nil: nobody does
+	Busy   func() bool // reports whether to yield the CPU to clients; may be nil
 	logger *slog.Logger
 
 	work chan waitingMark
 
 	mu struct {
 		sync.Mutex
-		installs uint64             // calls of Cancel
-		stop     context.CancelFunc // ends the latest digest, if it is still going on
+		installs uint64             // number of calls to Cancel
+		stop     context.CancelFunc // cancels the latest digest
 		order    []string
 		results  map[string]admin.NodeDigest
 		ranges   map[string]kv.Ranges
@@ -37,13 +37,15 @@ type Digests struct {
 	}
 }
 
-// waitingMark is a mark of the state before install number installs+1.
+// queuedMark is a mark that waits to be digested. installs identifies the generation of the state
+// that it belongs to.
 type waitingMark struct {
 	kv.Mark
 	installs uint64
 }
 
-// keptDigests bounds what is remembered, and what waits: a mark that finds the queue full takes the place of the oldest one, which somebody asked for longest ago.
+// maxDigests limits both the stored results and the queued marks. If the queue is full, the oldest
+// mark is dropped.
 const keptDigests = 16
 
 func NewDigests(node string, rate int64, logger *slog.Logger) *Digests {
@@ -53,7 +55,7 @@ func NewDigests(node string, rate int64, logger *slog.Logger) *Digests {
 	return d
 }
 
-// Marked is kv's OnMark: it must not block the applier.
+// Marked implements kv.Options.OnMark. It must not block the applier.
 func (d *Digests) Marked(m kv.Mark) {
 	d.mu.Lock()
 	w := waitingMark{m, d.mu.installs}
@@ -67,7 +69,7 @@ func (d *Digests) Marked(m kv.Mark) {
 		select {
 		case oldest := <-d.work:
 			d.giveUp(oldest.Mark, "too many digests are waiting")
-		default: // just taken
+		default: // Run has just dequeued it
 		}
 	}
 }
@@ -92,10 +94,11 @@ func (d *Digests) Run(ctx context.Context) error {
 	}
 }
 
-// replaced is what a mark is answered with whose state is gone.
+// reasonReplaced is the error for a mark whose state is being replaced.
 const replaced = "the state is being replaced by a snapshot"
 
-// Cancel gives up what waits and what is going on: the state is about to be replaced. The caller sees to it that no marks come meanwhile.
+// Cancel aborts all queued and running digests before the state is replaced. The caller must ensure
+// that no marks arrive meanwhile.
 func (d *Digests) Cancel() {
 	d.dropStates()
 	d.mu.Lock()
@@ -114,7 +117,8 @@ func (d *Digests) Cancel() {
 	}
 }
 
-// begin notes the digest that is going on, unless its state is being replaced since it was taken from the queue.
+// begin registers the running digest. It returns false if Cancel was called after the mark was
+// queued.
 func (d *Digests) begin(w waitingMark, stop context.CancelFunc) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -141,7 +145,7 @@ func (d *Digests) digest(ctx context.Context, m waitingMark) {
 	m.Snapshot.YieldTo(d.Busy)
 	sum, ranges, err := m.Snapshot.DigestRanges(ctx, markRate(m.ID, d.rate))
 	if err != nil {
-		_ = m.Snapshot.Close() // what was read is of no use
+		_ = m.Snapshot.Close() // the result is discarded anyway
 		r.Error = fmt.Sprintf("digest state: %v", err)
 		d.logger.Error("state digest failed", "mark", m.ID, "position", m.Position, "error", err)
 	} else {
@@ -155,11 +159,13 @@ func (d *Digests) digest(ctx context.Context, m waitingMark) {
 	d.keep(m.ID, r)
 }
 
-// rateSeparator stands between the name of a mark and the bytes a second that its digests may read: a mark's id is all that the log carries of a request. A node that does
-// not know of it takes the whole for a name.
+// rateSeparator separates the name of a mark from the read rate of its digests, in bytes per
+// second. The rate is part of the ID because the log carries nothing else from a request. A version
+// without this feature treats the whole ID as the name.
 const rateSeparator = ";rate="
 
-// markRate is the rate of a mark's digests: its own, but never above the node's.
+// markRate returns the read rate for a mark's digests: the rate in its ID, capped at the node's own
+// limit.
 func markRate(id string, own int64) int64 {
 	_, text, _ := strings.Cut(id, rateSeparator)
 	rate, err := strconv.ParseInt(text, 10, 64)
@@ -185,7 +191,7 @@ func (d *Digests) keep(id string, r admin.NodeDigest) {
 	d.mu.changed = make(chan struct{})
 }
 
-// wait returns the digest of mark id as soon as it is there; errNoDigest when ctx ends before.
+// wait waits for the digest of mark id. It returns errNoDigest if ctx is done first.
 func (d *Digests) wait(ctx context.Context, id string) (admin.NodeDigest, error) {
 	for {
 		d.mu.Lock()
@@ -203,10 +209,10 @@ func (d *Digests) wait(ctx context.Context, id string) (admin.NodeDigest, error)
 	}
 }
 
-// errNoDigest says that a mark is not applied or not yet digested here.
+// errNoDigest means that this node has not yet applied or digested a mark.
 var errNoDigest = errors.New("not digested yet")
 
-// answer waits a while for the digest of a mark.
+// handleDigest waits up to digestPoll for the digest of a mark.
 func (d *Digests) answer(ctx context.Context, r peers.MarkRequest) (admin.NodeDigest, error) {
 	ctx, cancel := context.WithTimeout(ctx, digestPoll)
 	defer cancel()

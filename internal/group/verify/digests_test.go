@@ -16,7 +16,8 @@ import (
 	"repld/wal"
 )
 
-// TestDigestsBacklog: a node that comes upon many old marks, as after a restart, answers the newest: somebody waits for that one.
+// A node that applies many old marks, as after a restart, still digests the newest one, for which a
+// caller is waiting.
 func TestDigestsBacklog(t *testing.T) {
 	st, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state"})
 	if err != nil {
@@ -49,7 +50,8 @@ func TestDigestsBacklog(t *testing.T) {
 	}
 }
 
-// Marks whose state is about to be replaced are answered with an error, whether they wait or are being digested, and give the state free. Later ones are digested.
+// Before the state is replaced, queued and running digests fail and release the state. Later marks
+// are digested normally.
 func TestDigestsAreGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state"})
@@ -68,7 +70,7 @@ func TestDigestsAreGivenUp(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := NewDigests("a", 1, slog.New(slog.DiscardHandler)) // a byte a second: it takes hours
+		d := NewDigests("a", 1, slog.New(slog.DiscardHandler)) // at one byte per second, a digest takes hours
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- d.Run(ctx) }()

@@ -9,29 +9,31 @@ import (
 	"repld/internal/kv"
 )
 
-// keptState is the snapshot of a digested state, kept for a while: when digests differ the states are compared range by range, at the same position (kv.Ranges). Old versions
-// of rows stay on the disk until it is let go.
+// retainedSnapshot is the snapshot of a digested state. It is kept for a while, so that states with
+// different digests can be compared range by range at the same position (kv.Ranges). Old row
+// versions stay on disk until it is released.
 type keptState struct {
 	id     string
 	sn     *kv.Snapshot
 	expire *time.Timer
 
-	// guarded by digests.mu
+	// The fields below are guarded by Digests.mu.
 	users  int
-	gone   bool // closed by whoever uses it last
+	gone   bool // the last user closes sn
 	ctx    context.Context
-	cancel context.CancelFunc // of all that read it
+	cancel context.CancelFunc // cancels all readers
 }
 
 const (
-	keptStates  = 2               // at most
-	keepStateOf = 2 * time.Minute // since somebody asked for it last
+	keptStates  = 2
+	keepStateOf = 2 * time.Minute // measured from the last use
 )
 
-// errStateNotKept says that the snapshot of a mark was let go.
+// errSnapshotReleased means that the snapshot of a mark is no longer retained.
 var errStateNotKept = errors.New("the snapshot for this verification has been released")
 
-// keepState takes over the mark's snapshot. One that the state's replacement has made useless is closed.
+// retainSnapshot takes ownership of the mark's snapshot. It closes the snapshot if the state has
+// been replaced.
 func (d *Digests) keepState(m waitingMark, r kv.Ranges) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -53,7 +55,7 @@ func (d *Digests) keepState(m waitingMark, r kv.Ranges) {
 	})
 }
 
-// dropLocked lets a snapshot go, at the latest when those that read it have ended.
+// dropLocked releases a snapshot. It is closed when its last reader has finished.
 func (d *Digests) dropLocked(k *keptState) {
 	if k.gone {
 		return
@@ -72,7 +74,7 @@ func (d *Digests) dropLocked(k *keptState) {
 	}
 }
 
-// dropStates lets all snapshots go.
+// dropSnapshots releases all snapshots.
 func (d *Digests) dropStates() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -81,7 +83,7 @@ func (d *Digests) dropStates() {
 	}
 }
 
-// touch prolongs the life of a mark's snapshot: somebody is still waiting for other nodes.
+// touch extends the lifetime of a mark's snapshot while a verification waits for other nodes.
 func (d *Digests) touch(id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -92,7 +94,8 @@ func (d *Digests) touch(id string) {
 	}
 }
 
-// use returns the snapshot of a mark, and what is called when it is not read any more.
+// acquire returns the snapshot of a mark, and a function that the caller must call when it has
+// finished reading.
 func (d *Digests) use(ctx context.Context, id string) (context.Context, *kv.Snapshot, func(), error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -117,7 +120,8 @@ func (d *Digests) use(ctx context.Context, id string) (context.Context, *kv.Snap
 	return nil, nil, nil, errStateNotKept
 }
 
-// rangesRequest asks a node for the ranges of its state at a mark: for all of it, or read anew within [From, To).
+// rangesRequest requests the range digests of a node's state at a mark: the stored ones for the
+// whole state, or newly computed ones for [From, To).
 type rangesRequest struct {
 	ID    string `json:"id"`
 	Whole bool   `json:"whole,omitempty"`
@@ -125,7 +129,7 @@ type rangesRequest struct {
 	To    []byte `json:"to,omitempty"`
 }
 
-// rangesAt answers it.
+// rangesAt handles a rangesRequest.
 func (d *Digests) rangesAt(ctx context.Context, r rangesRequest) (kv.Ranges, error) {
 	if r.Whole {
 		d.mu.Lock()

@@ -1,4 +1,8 @@
-// Package verify proves that the copies agree. A mark goes through the log, each node digests its state where it applies the mark, and positions and digests have to be equal everywhere; where they
-// are not, states are compared range by range, and replaced if a person asks for it. The active compares all copies by itself now and then, and every node compares the ends of the logs as
-// heartbeats tell them.
+// Package verify checks that all data nodes have the same data. The active appends a mark to the
+// log, each node computes a digest of its state when it applies the mark, and the positions and
+// digests are compared. States that differ are compared range by range, and replaced if an operator
+// requests it.
+//
+// The active also runs this check periodically, and every node compares its log with the log
+// positions in its peers' heartbeats.
 package verify

@@ -13,11 +13,12 @@ import (
 
 const (
 	alarmChain   = "history-differs-"
-	compareHeads = time.Second // how often, at most
+	compareHeads = time.Second
 )
 
-// CompareHeads compares the ends of the peers' logs as their heartbeats say them, (epoch, LSN, chain hash), with this log, until ctx ends. It runs apart from the heartbeats: finding a place in the
-// log may read a segment, and they do not wait.
+// CompareHeads compares the log positions (epoch, LSN, chain hash) in the peers' heartbeats with
+// the local log until ctx is done. It runs on its own goroutine, because a log lookup may read a
+// segment and must not delay heartbeats.
 func (v *Verifier) CompareHeads(ctx context.Context) error {
 	t := v.o.Bell.Ticker(compareHeads, doze.Seldom)
 	defer t.Stop()
@@ -37,8 +38,10 @@ func (v *Verifier) CompareHeads(ctx context.Context) error {
 	}
 }
 
-// compareHead: one LSN of one epoch with two hashes cannot be, because who holds an epoch writes an LSN once (R2). Suffixes of different epochs are another matter, which the peers
-// settle when they meet on a log stream (R9, R15). A head that this log does not reach is compared by the other side.
+// compareHead raises an alarm if a peer has a different hash at the same LSN and epoch. That must
+// never happen, because the holder of an epoch writes each LSN once (R2). Suffixes from different
+// epochs are normal and are resolved by the log stream handshake (R9, R15). A position beyond the
+// local log is checked by the peer.
 func (v *Verifier) compareHead(peer string, theirs wal.Position) {
 	if theirs.LSN == 0 || theirs.LSN > v.o.Store.Log.End().LSN || theirs.LSN <= v.o.Store.Log.Start().LSN {
 		return

@@ -18,7 +18,8 @@ import (
 	"repld/wal"
 )
 
-// onlyLog is a verifier of an active that knows its log, which holds a record, and what heads tells of the other nodes.
+// newLogVerifier returns the Verifier of an active that has only a log with one record. heads
+// supplies the peers' positions.
 func onlyLog(t *testing.T, heads *sync.Map) *Verifier {
 	t.Helper()
 	disk, logger := vfs.NewMem(), slog.New(slog.DiscardHandler)
@@ -61,7 +62,8 @@ func (activeGroup) OtherHolder() string                                { return 
 func (activeGroup) Mark(context.Context, string) (wal.LSN, error)      { return 0, errors.ErrUnsupported }
 func (activeGroup) ReplaceState(context.Context, string, string) error { return errors.ErrUnsupported }
 
-// Chain heads that differ at one LSN of one epoch are an alarm on whoever hears of it; equal ones, and suffixes of other epochs, are none.
+// Different hashes at the same LSN and epoch raise an alarm on the node that notices them. Equal
+// hashes and suffixes from other epochs do not.
 func TestChainHeads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		heads := new(sync.Map)
@@ -71,7 +73,7 @@ func TestChainHeads(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- v.CompareHeads(ctx) }()
 		says := func(at wal.Position) string {
-			heads.Store("b", at) // between two looks
+			heads.Store("b", at) // between two checks
 			time.Sleep(compareHeads)
 			synctest.Wait()
 			return v.o.Alarms.Get(alarmChain + "b")
@@ -95,7 +97,8 @@ func TestChainHeads(t *testing.T) {
 	})
 }
 
-// A comparison that finds a difference counts though the clock of the node that made the one before is ahead; nor does that clock put off the next one for ever.
+// A result that shows a mismatch is recorded even if the previous result came from a node whose
+// clock is ahead. That clock also does not postpone the next verification indefinitely.
 func TestVerifiedWithWrongClock(t *testing.T) {
 	v := onlyLog(t, nil)
 	now, every := time.Now(), 24*time.Hour

@@ -11,15 +11,16 @@ import (
 
 const (
 	peerRanges   = "/peer/v1/ranges"   // POST: kv.Ranges of a state at a mark
-	peerVerified = "/peer/v1/verified" // POST: how a verification came out
+	peerVerified = "/peer/v1/verified" // POST: the result of a verification
 
-	// maxDifferences bounds what is said of one node; what is beyond is counted.
+	// maxDifferences limits the differences listed per node. Further ones are only counted.
 	maxDifferences = 50
-	// maxNarrow bounds the steps from the whole state to a row.
+	// maxBisectDepth limits the recursion from the whole state down to a row.
 	maxNarrow = 12
 )
 
-// keepStates has all nodes keep the state of a mark while the slowest of them is waited for.
+// keepSnapshotsAlive makes all nodes retain the snapshot of a mark while the verification waits for
+// the slowest one.
 func (v *Verifier) keepStates(ctx context.Context, id string) {
 	t := time.NewTicker(keepStateOf / 4)
 	defer t.Stop()
@@ -32,18 +33,18 @@ func (v *Verifier) keepStates(ctx context.Context, id string) {
 		v.o.Digests.touch(id)
 		for _, peer := range v.o.Others() {
 			var r kv.Ranges
-			_ = v.o.Peers.Call(ctx, peer, peerRanges, rangesRequest{ID: id, Whole: true}, &r) // the question is what counts
+			_ = v.o.Peers.Call(ctx, peer, peerRanges, rangesRequest{ID: id, Whole: true}, &r) // the request itself renews the snapshot
 		}
 	}
 }
 
-// ranges answers a peer that compares.
+// handleRanges handles a peer's request for range digests.
 func (v *Verifier) ranges(ctx context.Context, r rangesRequest) (kv.Ranges, error) {
 	v.o.Digests.touch(r.ID)
 	return v.o.Digests.rangesAt(ctx, r)
 }
 
-// rangesOf asks a node.
+// rangesOf returns the range digests of a node.
 func (v *Verifier) rangesOf(ctx context.Context, node string, r rangesRequest) (out kv.Ranges, err error) {
 	if node == v.o.Node {
 		return v.ranges(ctx, r)
@@ -56,7 +57,8 @@ func (v *Verifier) rangesOf(ctx context.Context, node string, r rangesRequest) (
 	return out, out.Check(r.From, r.To)
 }
 
-// narrow finds out where the states differ that were digested at one position, and says so in v.
+// bisect locates the differences between states that were digested at the same position, and adds
+// them to out.
 func (v *Verifier) narrow(ctx context.Context, id string, keys int, out *admin.VerifyResult) {
 	for _, d := range out.Nodes {
 		if d.Error != "" || d.Node == out.Reference || d.Position != out.Mark || sameDigest(*out, d) {
@@ -82,17 +84,18 @@ func sameDigest(v admin.VerifyResult, d admin.NodeDigest) bool {
 	return false
 }
 
-// narrowing compares one node with the reference. It holds two sets of ranges a step: its memory does not depend on the state's size.
+// bisection compares one node with the reference node. It holds two sets of ranges per step, so its
+// memory use does not depend on the size of the state.
 type narrowing struct {
 	v         *Verifier
 	id        string
 	ref, node string
-	keys      int // still to be listed
+	keys      int // number of keys that may still be listed
 	found     []admin.Difference
 	more      int
 }
 
-// step compares the ranges of a part of the state and goes into each that differs.
+// step compares the ranges of a part of the state and recurses into each one that differs.
 func (n *narrowing) step(ctx context.Context, r rangesRequest, depth int) error {
 	a, err := n.v.rangesOf(ctx, n.ref, r)
 	if err != nil {
@@ -118,7 +121,7 @@ func (n *narrowing) step(ctx context.Context, r rangesRequest, depth int) error 
 			continue
 		}
 		if err := n.step(ctx, rangesRequest{ID: n.id, From: d.From, To: d.To}, depth+1); err != nil {
-			n.add(d) // what is known
+			n.add(d) // report the enclosing range
 			return err
 		}
 	}
@@ -137,7 +140,7 @@ func (n *narrowing) difference(d kv.RangeDiff) admin.Difference {
 	return admin.Difference{Node: n.node, From: kv.DescribeRow(d.From), To: to, RefRows: d.A.Rows, Rows: d.B.Rows}
 }
 
-// rows adds rows that differ as ranges: rows that follow each other as one.
+// addRows records differing rows, merging adjacent rows into one range.
 func (n *narrowing) rows(all []kv.RangeDiff) {
 	for i := 0; i < len(all); {
 		d := all[i]

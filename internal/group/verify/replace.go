@@ -10,15 +10,19 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// A standby whose state differs is given a whole new one, never single rows: what made one row differ may have made more, and a row written beside the log would be one more state that
-// no log explains. The standby sets its state aside, and from that moment it serves nothing and is not promotable (failover.Answer.Stateless), until the active's snapshot, with
-// the hash of every file, is installed. The log stays, and so does the node's vote; only if the snapshot is newer than the log, as it is beside writers, does the log begin there, and the
-// node votes again once it has caught up.
+// A standby whose state differs gets a whole new state, never single rows. Whatever corrupted one
+// row may have corrupted others, and a row written outside the log would create another state that
+// no log explains.
 //
-// The new state is the active's, so the node to repair from has to be equal to the active. When it is the active that is wrong, its place is taken first: switch over to
-// a node that is right, then repair.
+// The standby quarantines its state. It serves nothing and cannot be promoted
+// (failover.Answer.Stateless) until the active's snapshot is installed and the hash of every file
+// is verified. It keeps its log and its vote. Only if the snapshot is ahead of the log, as happens
+// under write load, does the log restart there; the node then votes again once it has caught up.
+//
+// The new state comes from the active, so the node to repair from must match the active. If the
+// active itself is wrong, switch over to a correct node first and then repair.
 
-// checkVerify refuses what cannot be done before anything is written.
+// validateRequest rejects an invalid request before anything is written.
 func (v *Verifier) checkVerify(req admin.VerifyRequest) error {
 	if req.RepairFrom != "" && !slices.Contains(v.nodes(), req.RepairFrom) {
 		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("repair from %q: no such node with data", req.RepairFrom)}
@@ -35,7 +39,8 @@ func (v *Verifier) checkVerify(req admin.VerifyRequest) error {
 	return nil
 }
 
-// repairable returns the standbys whose states differ from node's, which has to be equal to the active.
+// nodesToRepair returns the standbys whose state differs from that of node, which must match the
+// active.
 func repairable(v admin.VerifyResult, node, active string) ([]string, error) {
 	var from, act *admin.NodeDigest
 	for i := range v.Nodes {
@@ -69,7 +74,8 @@ func repairable(v admin.VerifyResult, node, active string) ([]string, error) {
 	return names, nil
 }
 
-// repairStates has each standby that differs replace its state, one after the other: the others keep the copies that a commit needs.
+// repairStates replaces the state of each differing standby. It repairs one at a time, so that the
+// others can still acknowledge commits.
 func (v *Verifier) repairStates(ctx context.Context, from string, found admin.VerifyResult, emit func(admin.Event)) ([]string, error) {
 	active := v.o.Node
 	if !v.o.Group.Active() {

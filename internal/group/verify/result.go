@@ -21,15 +21,16 @@ const (
 	// AlarmInconsistent is raised while the last verification has found inconsistent keys.
 	AlarmInconsistent = "keys-inconsistent"
 
-	// Between verifyFirst and five times as long after it became active a node compares all copies for the first time: nodes are restarted more often than they compare.
+	// A new active runs its first verification after one to five times firstVerifyDelay. It does
+	// not wait for a full interval, because nodes restart more often than that.
 	verifyFirst = 2 * time.Minute
-	// verifyLook is how often it looks whether it is due.
+	// verifyPollInterval is how often the active checks whether a verification is due.
 	verifyLook = 5 * time.Second
-	// tellWithin bounds the telling of a result.
+	// broadcastTimeout limits sending a result to the peers.
 	tellWithin = 5 * time.Second
 )
 
-// verification puts a result into the words of status.
+// summarize converts a result to the form shown in the status.
 func verification(v admin.VerifyResult, by string, self bool, began time.Time) admin.Verification {
 	out := admin.Verification{At: time.Now(), Took: time.Since(began).Seconds(), By: by, Self: self, OK: v.OK, Mark: v.Mark, Odd: odd(v)}
 	for _, d := range v.Nodes {
@@ -59,7 +60,8 @@ func verification(v admin.VerifyResult, by string, self bool, began time.Time) a
 	return out
 }
 
-// tellVerified has every node remember how a comparison came out: each may be asked, and may be the next active.
+// broadcastResult records the result on every node, because any node may be asked for it or become
+// the next active.
 func (v *Verifier) tellVerified(ctx context.Context, found admin.Verification) {
 	v.learnVerified(found)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tellWithin)
@@ -72,13 +74,15 @@ func (v *Verifier) tellVerified(ctx context.Context, found admin.Verification) {
 	}
 }
 
-// learned answers tellVerified.
+// handleResult receives a result from broadcastResult.
 func (v *Verifier) learned(_ context.Context, found admin.Verification) (struct{}, error) {
 	v.learnVerified(found)
 	return struct{}{}, nil
 }
 
-// learnVerified remembers the newest result, by its place in the log: clocks differ. The alarm is raised on those that differ and on the active; it stays until a comparison of all copies finds them equal.
+// recordResult keeps the newest result, ordered by log position because clocks may differ. It
+// raises an alarm on the active and on the nodes that differ. The alarm stays until a verification
+// finds all nodes equal.
 func (v *Verifier) learnVerified(found admin.Verification) {
 	if old := v.verified.Load(); old != nil && found.Mark != (wal.Position{}) && old.Mark.Ahead(found.Mark) {
 		return
@@ -103,7 +107,8 @@ func (v *Verifier) learnVerified(found admin.Verification) {
 		slog.Any("odd", found.Odd), slog.String("result", found.Said))
 }
 
-// Run compares all copies now and then while this node is the active. With the log as it is, and the nodes' digests at a low rate, it costs a record and some reading.
+// Run verifies all data nodes periodically while this node is the active. Each run costs one log
+// record and a rate-limited read of each state.
 func (v *Verifier) Run(ctx context.Context) error {
 	o := v.o
 	if o.Every < 0 {
@@ -136,7 +141,8 @@ func (v *Verifier) Run(ctx context.Context) error {
 	}
 }
 
-// firstVerify is when a node that is active now compares next: when it would have been due, or soon after it took over.
+// firstVerify returns when a new active runs its first verification: at the regular time, or soon
+// if that has passed.
 func (v *Verifier) firstVerify(now time.Time, every time.Duration) time.Time {
 	soon := now.Add(min(every, verifyFirst+rand.N(4*verifyFirst)))
 	if last := v.verified.Load(); last != nil && last.At.Add(every).After(soon) {
@@ -145,7 +151,8 @@ func (v *Verifier) firstVerify(now time.Time, every time.Duration) time.Time {
 	return soon
 }
 
-// selfVerifyWait is how long a comparison waits for a node: for its delay, and for reading the state at that rate twice over.
+// periodicVerifyTimeout returns how long a periodic verification waits for a node: the longest
+// apply delay plus twice the time to read the state at the given rate.
 func (v *Verifier) selfVerifyWait(rate int64) time.Duration {
 	wait := verifySlack + v.o.ApplyDelay
 	for _, peer := range v.o.Others() {

@@ -24,42 +24,43 @@ import (
 	"repld/wal"
 )
 
-// Options are what a comparison needs of its node.
+// Options configure a Verifier.
 type Options struct {
 	Node       string
-	Others     func() []string // that hold data
-	Every      time.Duration   // between two comparisons of the active's own accord; negative: never
-	Rate       int64           // bytes/s that each node reads for those; negative: as fast as it can
-	DigestRate int64           // most that this node reads for any; 0: no bound
+	Others     func() []string // returns the other data nodes
+	Every      time.Duration   // interval of periodic verifications; negative: never
+	Rate       int64           // their read rate per node, in bytes/s; negative: unlimited
+	DigestRate int64           // this node's maximum read rate for any digest; 0: unlimited
 	ApplyDelay time.Duration   // of this node
 	Store      *store.Store
 	Digests    *Digests
 	Peers      *peers.Others
 	Group      Group
-	Head       func(peer string) (wal.Position, bool) // the end of a peer's log by its newest heartbeat
+	Head       func(peer string) (wal.Position, bool) // returns the log position in a peer's latest heartbeat
 	Bell       *doze.Bell
 	Alarms     *alarms.Board
 	Events     *events.Log
 	Logger     *slog.Logger
 }
 
-// Group is the group on this node.
+// Group is the part of the local group that a Verifier uses.
 type Group interface {
 	Active() bool
-	// OtherHolder is the other node that holds the epoch, "" if there is none.
+	// OtherHolder returns the holder of the epoch, or "" if that is not another node.
 	OtherHolder() string
-	// Mark appends a digest mark to the log of the active, which this node is, and returns once it is applied.
+	// Mark appends a digest mark to the log and returns once it is applied. This node must be the
+	// active.
 	Mark(ctx context.Context, id string) (wal.LSN, error)
-	// ReplaceState has this standby give its state up for the active's.
+	// ReplaceState replaces this standby's state with the active's.
 	ReplaceState(ctx context.Context, reason, askedBy string) error
-	// Submit is that of backend.Backend.
+	// Submit behaves as in backend.Backend.
 	Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error))
 }
 
-// Verifier compares the copies.
+// Verifier checks that all data nodes have the same data.
 type Verifier struct {
 	o        Options
-	marks    atomic.Uint64 // numbers digest marks
+	marks    atomic.Uint64 // counter for mark IDs
 	verified atomic.Pointer[admin.Verification]
 }
 
@@ -68,19 +69,20 @@ func New(o Options) *Verifier { return &Verifier{o: o} }
 // nodes lists all data nodes, this one first.
 func (v *Verifier) nodes() []string { return append([]string{v.o.Node}, v.o.Others()...) }
 
-// Last is how the newest comparison came out, nil if none is known.
+// Last returns the result of the latest verification, or nil if none is known.
 func (v *Verifier) Last() *admin.Verification { return v.verified.Load() }
 
-// Answer has mux answer what the other nodes' verifiers ask.
+// RegisterHandlers registers the peer calls of this package on mux.
 func (v *Verifier) Answer(mux *http.ServeMux) {
 	mux.HandleFunc("POST "+peers.PathDigest, peers.Answer(v.o.Digests.answer))
 	mux.HandleFunc("POST "+peerRanges, peers.Answer(v.ranges))
 	mux.HandleFunc("POST "+peerVerified, peers.Answer(v.learned))
 }
 
-// Verify proves that the copies agree: a mark goes through the log, every node digests its state where it applies the mark, and the digests
-// and positions must be the same everywhere. Equal positions include equal chain hashes, so the logs agree up to there too. States that differ are compared range by range,
-// and replaced if that is asked for.
+// Verify checks that all data nodes have the same data. It appends a mark to the log, and each node
+// computes a digest of its state at the mark. All digests and positions must be equal. Positions
+// include the chain hash, so the logs then agree up to the mark too. States that differ are
+// compared range by range, and replaced if requested.
 func (v *Verifier) Verify(ctx context.Context, req admin.VerifyRequest, emit func(admin.Event)) (admin.VerifyResult, error) {
 	if err := v.checkVerify(req); err != nil {
 		return admin.VerifyResult{}, err
@@ -101,7 +103,7 @@ func (v *Verifier) Verify(ctx context.Context, req admin.VerifyRequest, emit fun
 	return again, err
 }
 
-// verifyOnce makes one comparison, and tells all nodes how it came out.
+// verifyOnce runs one verification and sends the result to all nodes.
 func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, self bool, emit func(admin.Event)) (admin.VerifyResult, error) {
 	active := v.o.Node
 	if !v.o.Group.Active() {
@@ -166,10 +168,10 @@ func (v *Verifier) askMark(ctx context.Context, active, id string) (wal.LSN, err
 	return a.LSN, err
 }
 
-// verifySays is how often a comparison that lasts says for whom it waits.
+// progressInterval is how often a long verification reports which nodes it is waiting for.
 const verifySays = 5 * time.Second
 
-// each calls fn now and then until ctx ends.
+// runPeriodically calls fn at the given interval until ctx is done.
 func each(ctx context.Context, every time.Duration, fn func()) {
 	t := time.NewTicker(every)
 	defer t.Stop()
@@ -186,7 +188,8 @@ func each(ctx context.Context, every time.Duration, fn func()) {
 // verifySlack is how long a node may take beyond its delay.
 const verifySlack = 30 * time.Second
 
-// nodeDigest asks a node until it has the digest, for as long as its delay allows and the reading may take; a node that is not heard is given verifySlack.
+// nodeDigest polls a node for its digest. By default, the timeout covers the node's apply delay and
+// the time to read its state, but an unreachable node gets only verifySlack.
 func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64) admin.NodeDigest {
 	limit, silence := time.Duration(wait*float64(time.Second)), time.Duration(0)
 	if limit <= 0 {
@@ -214,7 +217,7 @@ func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64
 		}
 		var said *peers.Error
 		switch {
-		case node == v.o.Node || errors.As(err, &said): // it has none yet
+		case node == v.o.Node || errors.As(err, &said): // reachable, but the digest is not ready
 			heard = time.Now()
 		case silence > 0 && time.Since(heard) > silence:
 			return admin.NodeDigest{Node: node, Error: fmt.Sprintf("no digest within %s: %v", silence, err)}
@@ -226,7 +229,7 @@ func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64
 	}
 }
 
-// delayOf is the apply delay of a node.
+// delayOf returns the apply delay of a node.
 func (v *Verifier) delayOf(ctx context.Context, node string) time.Duration {
 	if node == v.o.Node {
 		return v.o.ApplyDelay
@@ -234,7 +237,8 @@ func (v *Verifier) delayOf(ctx context.Context, node string) time.Duration {
 	return v.o.Peers.Status(ctx, node).ApplyDelay
 }
 
-// compare holds every digest against the active's, or the first one that there is.
+// compare compares every digest with the active's, or with the first available one if the active
+// has none.
 func compare(results []admin.NodeDigest, active string) admin.VerifyResult {
 	v := admin.VerifyResult{Nodes: results, OK: true}
 	var ref *admin.NodeDigest

@@ -8,7 +8,7 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// admit returns with s.turn locked and the gate open, or with an error and s.turn unlocked.
+// admit returns with s.mu locked and the gate open, or with an error and s.mu unlocked.
 func (s *Sequencer) admit(ctx context.Context) error {
 	for {
 		if w := s.writer.Load(); w != nil {
@@ -40,19 +40,20 @@ func (s *Sequencer) admit(ctx context.Context) error {
 	}
 }
 
-// Ready reports whether admit would not wait now.
+// Ready reports whether admit would return without blocking.
 func (s *Sequencer) Ready() bool {
 	if w := s.writer.Load(); w != nil && w.Full() {
 		return false
 	}
 	if !s.turn.TryLock() && !s.lockSoon() {
-		return false // a script, perhaps
+		return false // probably held by a script
 	}
 	defer s.turn.Unlock()
 	return s.turn.gate == gateClosed || s.turn.gate == gateOpen && s.answers.hasRoom()
 }
 
-// lockSoon locks s.turn unless another evaluation keeps it for longer than most take: whoever serves many connections must not stand still for that.
+// spinLock tries to lock s.mu for up to maxSpin. An event loop that serves many connections must
+// not block behind a long evaluation.
 func (s *Sequencer) lockSoon() bool {
 	began := time.Now()
 	for !s.turn.TryLock() {
@@ -64,11 +65,12 @@ func (s *Sequencer) lockSoon() bool {
 	return true
 }
 
-// longTurn is longer than evaluations take but for scripts and very large commands.
+// maxSpin is longer than any evaluation except scripts and very large commands.
 const longTurn = time.Millisecond
 
-// awaitRoom waits until less is in flight: records that are in the log and not committed cannot be trimmed from it nor dropped from the overlay, so they must
-// not pile up while no standby acks (R12). An error refuses the submission, of which nothing is written.
+// awaitCapacity waits until the bytes in flight fall to the limit. Uncommitted records can be
+// neither trimmed from the log nor dropped from the overlay, so they must not accumulate while no
+// standby acknowledges (R12). An error rejects the submission before anything is written.
 func (s *Sequencer) awaitRoom(ctx context.Context) error {
 	room, bytes := s.answers.room(), s.Uncommitted()
 	late := time.NewTimer(s.wait)

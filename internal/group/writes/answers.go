@@ -11,41 +11,44 @@ import (
 	"repld/wal"
 )
 
-// answers holds submissions between their evaluation and their answer. It has a lock of its own, so that a script that keeps the sequencer's turn for seconds holds up neither the
-// applier nor the answers to what was committed before it.
+// replyQueue holds submissions between their evaluation and their reply. It has its own lock, so
+// that a script that holds the sequencer's lock for seconds delays neither the applier nor the
+// replies to earlier writes.
 type answers struct {
-	applied func() wal.LSN // what the state holds
+	applied func() wal.LSN // returns the applied LSN
 	limit   int64          // bytes of records that may be in the log and not yet applied
 
-	// Both change with mu held.
-	finished atomic.Uint64 // the LSN up to which all are answered
-	bytes    atomic.Int64  // of mu.flight
+	// These two fields are written with mu held.
+	finished atomic.Uint64 // all submissions up to this LSN have their reply
+	bytes    atomic.Int64  // total size of mu.flight
 
 	mu struct {
 		sync.Mutex
 		waiting []waiter      // in LSN order
 		flight  []inFlight    // submissions that are not applied, in LSN order
-		room    chan struct{} // closed and forgotten when bytes falls to limit; nil if nobody waits
-		sweeps  uint64        // clock of the waits: one each sweepEvery
+		room    chan struct{} // closed and cleared when bytes falls to limit; nil without waiters
+		sweeps  uint64        // timeout clock; advances once per sweepInterval
 	}
-	done []waiter // scratch of finish; owned by the applier
+	done []waiter // scratch buffer of finish; owned by the applier
 }
 
-// inFlight is what one submission wrote.
+// inflightWrite describes the records that one submission wrote.
 type inFlight struct {
 	lsn   wal.LSN // its last record
 	bytes int64
 }
 
-// waiter is a submission whose answer waits until lsn, the last record that it saw or wrote, is applied.
+// waiter is a submission whose reply waits until lsn, the last record that it read or wrote, is
+// applied.
 type waiter struct {
 	lsn   wal.LSN
-	since uint64 // sweep in which it began to wait
+	since uint64 // value of sweeps when the wait began
 	done  func(wal.LSN, error)
 }
 
-// hold takes what a turn wrote, and who is to be answered for it, in LSN order. The applier did not wait for the turn's end, and will not come again for what it has
-// passed: hold returns those who need not wait, for the caller to answer.
+// enqueue adds the records and the waiters of one evaluation, in LSN order. The applier runs
+// concurrently and may already have passed their LSNs, in which case it will not revisit them.
+// enqueue returns such waiters, and the caller must notify them.
 func (a *answers) hold(wrote inFlight, all []waiter) (ready []waiter) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -64,7 +67,7 @@ func (a *answers) hold(wrote inFlight, all []waiter) (ready []waiter) {
 	return ready
 }
 
-// finish answers the submissions up to lsn.
+// finish replies to the submissions up to lsn.
 func (a *answers) finish(lsn wal.LSN) {
 	a.mu.Lock()
 	a.finished.Store(uint64(lsn))
@@ -83,14 +86,14 @@ func (a *answers) finish(lsn wal.LSN) {
 	tell(a.done, nil)
 }
 
-// begin begins an epoch. The log may have been cut since the last one here.
+// begin starts an epoch. The log may have been truncated since this node's previous one.
 func (a *answers) begin() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.finished.Store(uint64(a.applied()))
 }
 
-// forget ends an epoch, and returns who waited.
+// reset ends an epoch and returns the remaining waiters.
 func (a *answers) forget() (lost []waiter) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -100,17 +103,17 @@ func (a *answers) forget() (lost []waiter) {
 	return lost
 }
 
-// none reports whether nobody waits.
+// empty reports whether there are no waiters.
 func (a *answers) none() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.mu.waiting) == 0
 }
 
-// sweepEvery is the resolution of the bound on a wait.
+// sweepInterval is the resolution of the commit timeout.
 const sweepEvery = 100 * time.Millisecond
 
-// sweep is Sequencer.Sweep.
+// sweep implements Sequencer.Sweep.
 func (a *answers) sweep(ctx context.Context, limit time.Duration, bell *doze.Bell) {
 	t := bell.Ticker(sweepEvery, doze.Seldom)
 	defer t.Stop()
@@ -145,7 +148,7 @@ func (a *answers) takeLocked(buf []waiter, n int) []waiter {
 	return buf
 }
 
-// tell answers waiters and lets go of them. No lock is held.
+// notifyWaiters completes the waiters with err and clears the list. The caller must hold no lock.
 func tell(list []waiter, err error) {
 	for _, w := range list {
 		w.done(w.lsn, err)
@@ -156,7 +159,7 @@ func tell(list []waiter, err error) {
 // hasRoom reports whether more may be written.
 func (a *answers) hasRoom() bool { return a.bytes.Load() <= a.limit }
 
-// room returns a channel that is closed once there is room, or the epoch has ended.
+// capacityChan returns a channel that is closed when there is capacity or the epoch has ended.
 func (a *answers) room() <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -168,7 +171,7 @@ func (a *answers) room() <-chan struct{} {
 	return room
 }
 
-// roomLocked tells those who wait that there is room again.
+// signalCapacityLocked wakes the submissions that wait for capacity, if there is any.
 func (a *answers) roomLocked() {
 	if a.mu.room != nil && a.hasRoom() {
 		close(a.mu.room)

@@ -12,14 +12,15 @@ import (
 	"repld/wal"
 )
 
-// gated is a sequencer whose log holds records up to last, of which none is applied. What submissions write is marked by hand: there is no log.
+// newTestSequencer returns a sequencer with unapplied records up to last. It has no log, so tests
+// mark writes manually.
 func gated(last wal.LSN) *Sequencer {
 	s := NewSequencer(func() wal.LSN { return 0 }, 1<<20, time.Hour, nil, nil)
 	s.turn.gate, s.turn.last = gateOpen, last
 	return s
 }
 
-// outcome is what a submission was told.
+// outcome records the replies that a submission received.
 type outcome struct {
 	told int
 	err  error
@@ -29,7 +30,8 @@ func (o *outcome) done(_ wal.LSN, err error) { o.told, o.err = o.told+1, err }
 
 func nothing(backend.Sequence) error { return nil }
 
-// R1, R7: who saw a record that is not applied is not answered before it is, not by the record before it either, and then once.
+// R1, R7: a submission that saw an unapplied record gets exactly one reply, when that record is
+// applied and not when the previous one is.
 func TestAnswerWaitsForItsRecord(t *testing.T) {
 	s := gated(5)
 	var o, later outcome
@@ -47,7 +49,8 @@ func TestAnswerWaitsForItsRecord(t *testing.T) {
 	}
 }
 
-// R7: answers leave in the order of the log. Who has nothing to wait for waits for those before it.
+// R7: replies are sent in log order. A submission with nothing to wait for still waits for earlier
+// ones.
 func TestAnswersKeepTheirOrder(t *testing.T) {
 	s := gated(5)
 	var first, second outcome
@@ -63,7 +66,8 @@ func TestAnswersKeepTheirOrder(t *testing.T) {
 	}
 }
 
-// A script that keeps the turn holds up no answer to what was written before it. The applier passes its records meanwhile, and will not come again for them.
+// A script that holds the sequencer's lock does not delay the replies to earlier writes. The
+// applier passes the script's records meanwhile and does not revisit them.
 func TestAnswersPassALongTurn(t *testing.T) {
 	s := gated(5)
 	var before, long outcome
@@ -82,7 +86,8 @@ func TestAnswersPassALongTurn(t *testing.T) {
 	}
 }
 
-// R13: when the node steps down, whoever waits is told that the outcome is unknown; who comes later is refused as not written.
+// R13: when the node steps down, waiting submissions get an unknown outcome. Later ones are
+// rejected as not written.
 func TestOutcomesAtStepDown(t *testing.T) {
 	s := gated(1)
 	var waits, late outcome
@@ -102,7 +107,7 @@ func TestOutcomesAtStepDown(t *testing.T) {
 	}
 }
 
-// R12, R13: who waits for too long is told that the outcome is unknown, neither success nor failure.
+// R12, R13: a submission that times out gets an unknown outcome, not success or failure.
 func TestOutcomeOfALongWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := gated(1)
@@ -157,7 +162,7 @@ func TestIdle(t *testing.T) {
 	}
 }
 
-// A submission that waits for room leaves with its client.
+// A submission that waits for capacity is canceled when its client disconnects.
 func TestRoomIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewSequencer(func() wal.LSN { return 0 }, 10, time.Hour, nil, nil)
@@ -174,7 +179,7 @@ func TestRoomIsLeft(t *testing.T) {
 		refusal := backend.ReadOnly(3, "b")
 		go s.Submit(t.Context(), func(backend.Sequence) error { return errors.New("evaluated") }, func(_ wal.LSN, err error) { refused <- err })
 		synctest.Wait()
-		s.Stop(refusal) // the node steps down: those who wait for room are told, at once
+		s.Stop(refusal) // a step-down immediately ends the wait for capacity
 		if err := <-refused; !errors.Is(err, refusal) {
 			t.Fatal(err)
 		}

@@ -5,26 +5,27 @@ import (
 	"time"
 )
 
-// Busyness says whether clients, or the log of those on the active, want this node's processor now: what can wait then leaves it to them (kv.Snapshot.YieldTo).
+// LoadSignal reports whether client commands or replicated writes currently need this node's CPU.
+// Background work then yields to them (kv.Snapshot.YieldTo).
 type Busyness struct {
 	ops func() uint64 // commands and committed records so far
 
 	mu    sync.Mutex
-	then  time.Time // of the last look
+	then  time.Time // time of the last sample
 	had   uint64
-	rate  float64   // operations a second, between the last two looks
-	lasts time.Time // busy at least until then
+	rate  float64 // operations per second between the last two samples
+	lasts time.Time
 }
 
 const (
-	busyRate  = 200                    // operations a second
-	busyLook  = 20 * time.Millisecond  // a look counts at least so long
-	busyLasts = 500 * time.Millisecond // a short rest between two batches is not idleness
+	busyRate  = 200                    // operations per second
+	busyLook  = 20 * time.Millisecond  // a sample is reused for this long
+	busyLasts = 500 * time.Millisecond // a short pause between batches does not count as idle
 )
 
 func NewBusyness(ops func() uint64) *Busyness { return &Busyness{ops: ops} }
 
-// Now reports whether somebody is busy. It may be called as often as one likes.
+// Busy reports whether the node is under load. It can be called at any frequency.
 func (b *Busyness) Now() bool { return b.at(time.Now(), b.ops) }
 
 func (b *Busyness) at(now time.Time, ops func() uint64) bool {

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A node is busy while operations come at some rate, and for a moment after; a look after a long time says nothing of now.
+// A node is busy while operations exceed a certain rate, and briefly afterwards. A sample that
+// spans a long time is ignored.
 func TestBusyness(t *testing.T) {
 	t.Parallel()
 	var n uint64

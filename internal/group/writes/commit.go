@@ -8,11 +8,12 @@ import (
 	"repld/wal"
 )
 
-// Commit knows how far the log is committed. On the active the commit rule decides (durable here and acked by k of V, in this
-// epoch); on a standby the active's word does.
+// Commit tracks the committed LSN. On the active, the commit rule determines it: a record must be
+// durable locally and acknowledged in this epoch by k members of the sync set. A standby learns it
+// from the active.
 type Commit struct {
 	kick func()                   // wakes the applier
-	told func(wal.Epoch, wal.LSN) // the rule says that so much is committed; the lock is held and nobody knows yet
+	told func(wal.Epoch, wal.LSN) // onCommit is called when the rule commits an LSN, with the lock held and before the LSN is published.
 
 	committed atomic.Uint64
 
@@ -20,8 +21,8 @@ type Commit struct {
 		sync.Mutex
 		rule  *replicate.CommitRule // nil unless active or about to be
 		epoch wal.Epoch             // of the rule
-		// changed is closed and forgotten whenever committed, the acks or the rule changed; made by wait, for rare waiters
-		// (WAIT, promotion, drain).
+		// changed is closed and cleared whenever the committed LSN, the acks or the rule change.
+		// Wait creates it on demand, because waiters are rare (WAIT, promotion, drain).
 		changed chan struct{}
 	}
 }
@@ -33,8 +34,8 @@ func NewCommit(kick func(), told func(wal.Epoch, wal.LSN)) *Commit {
 // LSN returns the highest LSN known to be committed.
 func (c *Commit) LSN() wal.LSN { return wal.LSN(c.committed.Load()) }
 
-// Start makes rule decide from now on, if its epoch is still ours: epochRose persists a higher one before it calls stop, so asking under the lock leaves no
-// gap between the two.
+// Start installs rule if ours reports that this node still holds the epoch. A higher epoch is
+// persisted before Stop is called, so checking under the lock leaves no race between the two.
 func (c *Commit) Start(rule *replicate.CommitRule, epoch wal.Epoch, ours func() bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -46,8 +47,8 @@ func (c *Commit) Start(rule *replicate.CommitRule, epoch wal.Epoch, ours func() 
 	return true
 }
 
-// Stop ends the rule: from its return on nothing more is committed by this node's word (R3: a node persists a higher epoch, stops, and only
-// then answers).
+// Stop removes the rule. After it returns, this node commits nothing on its own authority. R3
+// requires a node to persist a higher epoch, then stop, and only then respond.
 func (c *Commit) Stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -55,7 +56,8 @@ func (c *Commit) Stop() {
 	c.broadcastLocked()
 }
 
-// Update lets fn feed the rule; it does nothing when there is none.
+// Update calls fn to modify the rule and then advances the committed LSN. It does nothing if there
+// is no rule.
 func (c *Commit) Update(fn func(*replicate.CommitRule)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,7 +69,7 @@ func (c *Commit) Update(fn func(*replicate.CommitRule)) {
 	c.broadcastLocked()
 }
 
-// Inspect lets fn read the rule; it does nothing when there is none.
+// Inspect calls fn to read the rule. It does nothing if there is no rule.
 func (c *Commit) Inspect(fn func(*replicate.CommitRule)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -76,7 +78,7 @@ func (c *Commit) Inspect(fn func(*replicate.CommitRule)) {
 	}
 }
 
-// Learned is a standby hearing from the active that lsn is committed.
+// Learned records on a standby that the active has reported lsn as committed.
 func (c *Commit) Learned(lsn wal.LSN) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,7 +87,7 @@ func (c *Commit) Learned(lsn wal.LSN) {
 	}
 }
 
-// Rewind takes back what a standby has heard to be committed, before its log is cut there.
+// Rewind lowers a standby's committed LSN before its log is truncated at to.
 func (c *Commit) Rewind(to wal.LSN) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,7 +96,7 @@ func (c *Commit) Rewind(to wal.LSN) {
 	}
 }
 
-// Reset sets what is committed after the state was replaced by a snapshot.
+// Reset sets the committed LSN after a snapshot has replaced the state.
 func (c *Commit) Reset(lsn wal.LSN) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

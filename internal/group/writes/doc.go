@@ -1,13 +1,17 @@
-// Package writes is the way of a write on the active, but for the log itself:
+// Package writes implements the write path on the active, except for the log itself:
 //
-//	session ── Submit ──▶ Sequencer (one turn: evaluate, append) ──▶ wal.Writer (one frame, one pwrite, one fsync)
-//	                          │                                        │ published before the fsync
-//	                          │                                        ├──▶ replicate.Sender ──▶ standbys: append, fsync, ack
-//	                          │                                        ▼                              │
-//	                          │                                      Commit (the rule) ◀──────────────┘
-//	                          │                                        │ committed
-//	                          ▼                                        ▼
-//	                  answers, in LSN order  ◀──────────── store.Applier ──▶ state (Pebble)
+//	session
+//	   │ Submit
+//	   ▼
+//	Sequencer ─────────────▶ wal.Writer (one frame, one pwrite, one fsync)
+//	   │ evaluates and         │ publishes before the fsync
+//	   │ appends under         ├──▶ replicate.Sender ──▶ standbys: append, fsync, ack
+//	   │ one lock              ▼                            │
+//	   │                     Commit (the rule) ◀────────────┘
+//	   ▼                       ▼ committed
+//	replies, in LSN order ◀─ store.Applier ──▶ state (Pebble)
 //
-// A submission is answered once everything that it saw and wrote is committed and applied (R1, R7); when the role ends before, as unknown (R13). Phases tell how long each part took.
+// A submission gets its reply once everything that it read and wrote is committed and applied (R1,
+// R7). If the node steps down first, the outcome is reported as unknown (R13). [Phases] measures
+// the duration of each stage.
 package writes

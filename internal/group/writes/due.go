@@ -9,7 +9,8 @@ import (
 	"repld/wal"
 )
 
-// Expire removes what is due, up to most, in one record, waits for it to be applied, and returns how many they were and for how long the sequencer was held.
+// Expire removes up to limit expired items in one record and waits until it is applied. It returns
+// the number of items and how long it held the sequencer.
 func Expire[K any](ctx context.Context, s *Sequencer, now time.Time, find func(*kv.Sequencer, time.Time, int) ([]K, error), remove func(*kv.Txn, K) (bool, error), most int) (int, time.Duration, error) {
 	type outcome struct {
 		n    int

@@ -11,22 +11,23 @@ import (
 	"repld/wal"
 )
 
-// A phase is a part of a write's way on the active. They follow each other, so their sums tell what bounds the clients. All but the last are measured once a frame, from its oldest record.
+// A phase is a stage of the write path on the active. The phases are consecutive, so their totals
+// show the bottleneck. All but the last are measured once per frame, from its oldest record.
 type phase int
 
 const (
-	phaseQueue     phase = iota // from its record to the frame being made: the frame before is under way, or this one gathers
+	phaseQueue     phase = iota // waiting for the previous frame or the group-commit delay
 	phaseEncode                 // checksum and compression
-	phaseSync                   // write and fsync of the own log
-	phaseReplicate              // from there until the commit rule holds: 0 without sync standbys, short if they are as fast
-	phaseApply                  // until it is in the state
-	phaseReply                  // from the answer to its bytes being given to the kernel, once a batch of a connection
+	phaseSync                   // write and fsync of the local log
+	phaseReplicate              // until committed: 0 without sync standbys, short if they are equally fast
+	phaseApply                  // until applied to the state
+	phaseReply                  // until the reply is passed to the kernel; once per batch of a connection
 	phaseCount
 )
 
 var phaseNames = [phaseCount]string{"queue", "encode", "fsync", "replicate", "apply", "reply"}
 
-// Phases are the histograms, and the frames on their way.
+// Phases holds the latency histograms and tracks the frames in flight.
 type Phases struct {
 	of [phaseCount]prometheus.Histogram
 
@@ -39,7 +40,7 @@ type Phases struct {
 type frameOnItsWay struct {
 	last      wal.LSN
 	durable   time.Time
-	committed time.Time // zero until then
+	committed time.Time // zero until committed
 }
 
 func NewPhases() *Phases {
@@ -55,7 +56,7 @@ func NewPhases() *Phases {
 
 func (p *Phases) observe(i phase, d time.Duration) { p.of[i].Observe(max(d, 0).Seconds()) }
 
-// Frame is wal.WriterOptions.OnFrame.
+// Frame implements wal.WriterOptions.OnFrame.
 func (p *Phases) Frame(f wal.FrameTimes) {
 	p.observe(phaseQueue, f.Queued)
 	p.observe(phaseEncode, f.Encoded)
@@ -65,7 +66,7 @@ func (p *Phases) Frame(f wal.FrameTimes) {
 	p.mu.flight = append(p.mu.flight, frameOnItsWay{last: f.Last, durable: time.Now()})
 }
 
-// Committed is told how far the log is committed.
+// Committed records that the log is committed up to lsn.
 func (p *Phases) Committed(lsn wal.LSN) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,7 +86,7 @@ func (p *Phases) Committed(lsn wal.LSN) {
 	}
 }
 
-// Applied is told what is in the state.
+// Applied records that the log is applied up to lsn.
 func (p *Phases) Applied(lsn wal.LSN) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,30 +99,31 @@ func (p *Phases) Applied(lsn wal.LSN) {
 	p.mu.flight = append(p.mu.flight[:0], p.mu.flight[n:]...)
 }
 
-// Forget drops the frames of an epoch that ended here: their records may never be committed.
+// DropInflight drops the frames of an epoch that has ended on this node, because they may never
+// commit.
 func (p *Phases) Forget() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.flight = nil
 }
 
-// Replied is server.Options.OnReply.
+// Replied implements server.Options.OnReply.
 func (p *Phases) Replied(d time.Duration) { p.observe(phaseReply, d) }
 
-// Collect gives the histograms to a scrape.
+// Collect sends the histograms to out.
 func (p *Phases) Collect(out chan<- prometheus.Metric) {
 	for _, h := range p.of {
 		out <- h
 	}
 }
 
-// List is what INFO shows.
+// List returns the phase statistics that INFO shows.
 func (p *Phases) List() []backend.Phase {
 	out := make([]backend.Phase, 0, phaseCount)
 	for i, h := range p.of {
 		var m dto.Metric
 		if h.Write(&m) != nil {
-			continue // of a histogram without labels that cannot be
+			continue // cannot happen for a histogram without labels
 		}
 		s := backend.Phase{Name: phaseNames[i], Count: m.Histogram.GetSampleCount(), Sum: time.Duration(m.Histogram.GetSampleSum() * float64(time.Second))}
 		s.P50, s.P99 = quantile(m.Histogram, 0.50), quantile(m.Histogram, 0.99)

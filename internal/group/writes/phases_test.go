@@ -8,7 +8,7 @@ import (
 	"repld/wal"
 )
 
-// The parts of a frame's way follow each other, whatever order their ends are told in.
+// The phases of a frame are consecutive, whatever the order in which their ends are reported.
 func TestPhases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := NewPhases()

@@ -11,15 +11,15 @@ import (
 	"repld/wal"
 )
 
-// sequence is the backend.Sequence of the evaluation that has the turn.
+// sequence is the backend.Sequence of the evaluation that holds the sequencer's lock.
 type sequence struct {
 	s     *Sequencer
 	wrote bool     // a record of this submission is in the log
 	bytes int64    // of its records
 	err   error    // first failure to append; nothing more is written after it
-	waits bool     // the submission is answered when its waiter is
-	serve bool     // commands that waited are being served
-	due   []waiter // those that were, and at last the submission itself
+	waits bool     // the submission blocks, and is answered through its waiter
+	serve bool     // blocked commands are being served
+	due   []waiter // the served commands, followed by the submission itself
 }
 
 // Record implements backend.Sequence: one atomic record.
@@ -51,7 +51,8 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 	return nil
 }
 
-// serveWaiters has those try that wait for what was just written. Each writes a record of its own, before anybody else does.
+// serveWaiters retries the commands that are blocked on the keys just written. Each writes its own
+// record before any other command runs.
 func (b *sequence) serveWaiters() {
 	if b.serve || !b.s.turn.waits.Ready() {
 		return

@@ -15,32 +15,33 @@ import (
 	"repld/wal"
 )
 
-// Sequencer gives writes their order: one lock, the turn, and one order. Sessions evaluate their commands under
-// it, on their own goroutines; the records go straight into the log writer's pending frame. A submission is answered when
-// everything that it saw or wrote is applied, in LSN order.
+// Sequencer orders all writes with a single lock. Sessions evaluate their commands under it, on
+// their own goroutines, and the records go directly into the log writer's pending frame.
+// Submissions get their replies in LSN order, once everything that they read or wrote is applied.
 //
-// Lock order: turn, then that of answers or the log writer's. The applier never waits for the turn.
+// The lock order is mu, then the lock of the reply queue or the log writer. The applier never
+// blocks on mu.
 type Sequencer struct {
 	answers answers
-	wait    time.Duration // how long a submission waits for room
+	wait    time.Duration // how long a submission waits for capacity
 	bell    *doze.Bell
 	watches backend.Watches
-	full    atomic.Pointer[resp.Error] // why records are refused one by one; nil while there is room on the disk
-	mayFree atomic.Bool                // while full: records that make room are taken
+	full    atomic.Pointer[resp.Error] // error for each record; nil while there is disk space
+	mayFree atomic.Bool                // accept deletions while the disk is full
 	writer  atomic.Pointer[wal.Writer] // not nil while the gate is open or paused
 
 	turn struct {
 		sync.Mutex
 		gate    gate
 		epoch   wal.Epoch
-		refusal error         // what a submission is told while the gate is closed
-		kept    error         // what clients are told while the group is somebody else's; nil: it is theirs
+		refusal error         // error for submissions while the gate is closed
+		kept    error         // error for clients, set by BlockClients; otherwise nil
 		resumed chan struct{} // closed when a pause ends
 		overlay *kv.Sequencer // effects in the log that are not applied yet
 		last    wal.LSN       // last record that was appended
-		count   uint64        // of submissions that were evaluated
-		batch   sequence      // the one evaluation that is going on
-		waits   backend.Waits // commands that wait for a key to have something
+		count   uint64        // number of evaluated submissions
+		batch   sequence      // the evaluation in progress
+		waits   backend.Waits // commands that are blocked on keys
 	}
 }
 
@@ -59,7 +60,8 @@ func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refus
 	return s
 }
 
-// Start hands the sequencer its epoch's writer. The gate stays paused until open.
+// Start gives the sequencer the log writer of a new epoch. The gate stays paused until Open is
+// called.
 func (s *Sequencer) Start(w *wal.Writer, epoch wal.Epoch, overlay *kv.Sequencer, last wal.LSN) {
 	overlay.Touched(s.touched)
 	s.turn.Lock()
@@ -73,7 +75,7 @@ func (s *Sequencer) Start(w *wal.Writer, epoch wal.Epoch, overlay *kv.Sequencer,
 	s.turn.resumed = make(chan struct{})
 }
 
-// touched is told of each key that a record changes, and of whole databases.
+// onTouch is called for each key or whole database that a record changes.
 func (s *Sequencer) touched(db int, key []byte, how kv.Touch) {
 	s.watches.Touch(db, key, how, s.turn.overlay)
 	s.turn.waits.Touch(db, key, how)
@@ -90,7 +92,7 @@ func (s *Sequencer) EndWait(w *backend.Waiter, why error) bool {
 	return waited
 }
 
-// Open lets submissions through.
+// Open admits submissions.
 func (s *Sequencer) Open() {
 	s.turn.Lock()
 	defer s.turn.Unlock()
@@ -100,7 +102,8 @@ func (s *Sequencer) Open() {
 	}
 }
 
-// Pause makes new submissions wait until open or close. What is in the log stays on its way.
+// Pause makes new submissions wait until Open or Stop is called. Records that are already in the
+// log continue to commit.
 func (s *Sequencer) Pause() {
 	s.turn.Lock()
 	defer s.turn.Unlock()
@@ -130,7 +133,7 @@ func (s *Sequencer) Stop(refusal error) *wal.Writer {
 	return w
 }
 
-// Refuse changes what submissions are told while the gate is closed.
+// Refuse sets the error that submissions receive while the gate is closed.
 func (s *Sequencer) Refuse(refusal error) {
 	s.turn.Lock()
 	defer s.turn.Unlock()
@@ -144,7 +147,8 @@ func (s *Sequencer) Idle() bool {
 	return s.answers.none() && s.turn.last <= s.answers.applied()
 }
 
-// Keep refuses all submissions of clients from now on, with why, and ends what they wait for; nil: no more.
+// BlockClients rejects all client submissions with why and cancels blocked commands. A nil error
+// admits clients again.
 func (s *Sequencer) Keep(why error) {
 	s.turn.Lock()
 	s.turn.kept = why
@@ -158,12 +162,12 @@ func (s *Sequencer) Keep(why error) {
 	}
 }
 
-// Submit is backend.Backend.Submit, for the group itself.
+// Submit is like backend.Backend.Submit, for the group's internal writes.
 func (s *Sequencer) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
 	s.submit(ctx, false, fn, done)
 }
 
-// SubmitForClient is backend.Backend.Submit.
+// SubmitForClient implements backend.Backend.Submit.
 func (s *Sequencer) SubmitForClient(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
 	s.submit(ctx, true, fn, done)
 }
@@ -173,7 +177,7 @@ func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Seq
 		done(0, err)
 		return
 	}
-	// s.turn is locked from here on.
+	// s.mu is locked from here on.
 	if why := s.turn.kept; client && why != nil {
 		s.turn.Unlock()
 		done(0, why)
@@ -185,7 +189,7 @@ func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Seq
 	b.wrote, b.err, b.bytes, b.waits = false, nil, 0, false
 	err := fn(b)
 	err = cmp.Or(b.err, err)
-	if client || b.wrote { // the look for keys that are due wakes nobody
+	if client || b.wrote { // an expiry scan that finds nothing must not wake the group
 		s.bell.Ring()
 	}
 	last := s.turn.last
@@ -195,7 +199,7 @@ func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Seq
 	}
 	switch {
 	case b.waits:
-		err = nil // its waiter is told
+		err = nil // the reply goes through its waiter
 	case err == nil:
 		b.due = append(b.due, waiter{lsn: last, done: done})
 	case b.wrote:
@@ -211,28 +215,28 @@ func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Seq
 	}
 }
 
-// dropAppliedLocked has the overlay let go of what the state holds.
+// dropAppliedLocked removes applied effects from the overlay.
 func (s *Sequencer) dropAppliedLocked() {
 	if s.turn.overlay != nil {
 		s.turn.overlay.Applied(wal.LSN(s.answers.finished.Load()))
 	}
 }
 
-// Submitted is how many submissions were evaluated so far.
+// Submitted returns the number of submissions evaluated so far.
 func (s *Sequencer) Submitted() uint64 {
 	s.turn.Lock()
 	defer s.turn.Unlock()
 	return s.turn.count
 }
 
-// MayExpire reports whether a key, or a result by id, may be due.
+// MayExpire reports whether a key or the result of an idempotent write may have expired.
 func (s *Sequencer) MayExpire(keys, results time.Time) bool {
 	s.turn.Lock()
 	defer s.turn.Unlock()
 	return s.turn.overlay != nil && s.turn.overlay.MayExpire(keys, results)
 }
 
-// NextExpiry is the time before which no key is due.
+// NextExpiry returns a time before which no key expires.
 func (s *Sequencer) NextExpiry() (at time.Time) {
 	s.turn.Lock()
 	defer s.turn.Unlock()
@@ -242,7 +246,8 @@ func (s *Sequencer) NextExpiry() (at time.Time) {
 	return at
 }
 
-// MayHaveGarbage reports whether there may be collections that no key holds any more, or keys that no database has.
+// MayHaveGarbage reports whether there may be collections that no key references, or keys that
+// belong to no database.
 func (s *Sequencer) MayHaveGarbage() bool {
 	s.turn.Lock()
 	defer s.turn.Unlock()
@@ -252,7 +257,7 @@ func (s *Sequencer) MayHaveGarbage() bool {
 // Finish answers the submissions up to lsn. Only the applier calls it.
 func (s *Sequencer) Finish(lsn wal.LSN) {
 	s.answers.finish(lsn)
-	if s.turn.TryLock() { // else the next turn does it
+	if s.turn.TryLock() { // otherwise the next submission does it
 		s.dropAppliedLocked()
 		s.turn.Unlock()
 	}
@@ -273,24 +278,25 @@ func (s *Sequencer) Mark(ctx context.Context, id string, done func(wal.LSN, erro
 	}, done)
 }
 
-// Progress tells the log writer what is committed.
+// Progress passes the committed LSN to the log writer.
 func (s *Sequencer) Progress(lsn wal.LSN) {
 	if w := s.writer.Load(); w != nil {
 		w.Progress(lsn)
 	}
 }
 
-// Uncommitted is how many bytes of records are in the log and not applied.
+// Uncommitted returns the size in bytes of the records that are in the log but not applied.
 func (s *Sequencer) Uncommitted() int64 { return s.answers.bytes.Load() }
 
-// Short refuses records, because the disk is nearly full, with why; nil: no more.
+// SetDiskFull rejects records with why because the disk is nearly full. A nil error accepts them
+// again.
 func (s *Sequencer) Short(why *resp.Error) { s.full.Store(why) }
 
-// IsShort reports it.
+// DiskFull reports whether records are rejected for lack of disk space.
 func (s *Sequencer) IsShort() bool { return s.full.Load() != nil }
 
-// LetFree says whether records that make room are taken all the same.
+// AllowDeletes sets whether records that only delete are accepted while the disk is full.
 func (s *Sequencer) LetFree(yes bool) { s.mayFree.Store(yes) }
 
-// Unwatch forgets what w watches.
+// Unwatch removes all watches of w.
 func (s *Sequencer) Unwatch(w *backend.Watcher) { s.watches.Remove(w) }

@@ -7,7 +7,9 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// Who waits for a key does so from the turn on in which it found nothing, so that no wake-up is lost, and hears that the role is lost, so that nobody waits at a node that serves nobody.
+// A blocking command is registered in the same evaluation that found no data, so no wake-up is
+// lost. It is notified of a step-down, so that it does not keep waiting on a node that no longer
+// serves.
 func TestWaitersKeepTheirTurn(t *testing.T) {
 	s := gated(0)
 	var o outcome

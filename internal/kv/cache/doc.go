@@ -1,2 +1,3 @@
-// Package cache keeps what a state knows of its keys in memory: Reads for those who read, Recent and Sieve for the evaluation of writes.
+// Package cache provides the in-memory caches of a state. [ReadCache] holds recently read values.
+// [MetaCache] and [BloomFilter] avoid Pebble lookups while writes are evaluated.
 package cache

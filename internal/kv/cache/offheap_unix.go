@@ -9,14 +9,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// offHeap returns n zeroed values of a type without pointers, outside Go's heap. Only what is used of them is resident. They are given back when owner, through which all use has to go, is collected.
+// offHeap allocates n zeroed values outside the Go heap. T must not contain pointers. Only the
+// pages in use are resident. The memory is released when owner is garbage collected, so all access
+// must go through owner.
 func offHeap[T, O any](owner *O, n int64) []T {
 	if n == 0 {
 		return nil
 	}
 	b, err := unix.Mmap(-1, 0, int(n)*int(unsafe.Sizeof(*new(T))), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
-		return make([]T, n) // a limit on address space, perhaps
+		return make([]T, n) // fall back to the heap, e.g. under an address space limit
 	}
 	runtime.AddCleanup(owner, func(b []byte) { _ = unix.Munmap(b) }, b)
 	return unsafe.Slice((*T)(unsafe.Pointer(&b[0])), n)

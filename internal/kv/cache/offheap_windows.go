@@ -1,4 +1,4 @@
 package cache
 
-// offHeap takes Go's heap: here a state is only opened for a look.
+// offHeap allocates on the Go heap. On Windows a state is opened only for inspection.
 func offHeap[T, O any](_ *O, n int64) []T { return make([]T, n) }

@@ -10,29 +10,33 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Reads keeps what lately read keys hold in the newest state, so that a read of one costs a lookup here instead of one in each memtable and level of
-// Pebble. Its invariant: what it answers for a key is what the newest visible commit left there. Three rules keep it:
+// ReadCache caches the current values of recently read keys, replacing a search of every Pebble
+// memtable and level with one lookup. A hit always returns the value as of the latest visible
+// commit. Three rules ensure this:
 //
-//   - the applier calls begin before a commit becomes visible, which makes the version odd, then forgets the keys that the commit touches, and calls end
-//     after it. If the commit is sure, known keys get their new values instead, which are hidden until end;
-//   - a reader notes the version before it reads Pebble and keeps what it found only if that version was even and still is the present one, looked at under
-//     the lock under which keys are forgotten;
-//   - only reads of the newest state use it: those of a pinned view do not.
+//   - The applier calls Begin before a commit becomes visible, and End afterwards. Begin makes the
+//     version odd and invalidates the keys that the commit changes. If the commit cannot fail,
+//     Begin updates the cached keys instead, and their new values stay hidden until End.
+//   - A reader calls Version before it reads Pebble. Put caches the result only if that version is
+//     even and still current, which it checks under the lock that invalidation takes.
+//   - Only reads of the latest state use the cache. Pinned views do not.
 //
-// Entries are kept in rings, so the first in are the first out, and are found by a hash of the key. A key has at most one that lives. All of it is outside Go's heap, which would keep room for a
-// fifth more beside it.
+// Entries are stored in ring buffers, evicted in FIFO order, and indexed by key hash. A key has at
+// most one live entry. The memory is outside the Go heap, where it would need a fifth more as
+// headroom.
 type Reads struct {
 	seed    maphash.Seed
-	version atomic.Uint64 // commits begun and commits ended: odd during one
-	used    atomic.Bool   // something was kept since everything was forgotten; set before version is looked at, so that begin may trust it
+	version atomic.Uint64 // incremented by Begin and End, so odd during a commit
+	used    atomic.Bool   // false if the cache is empty; Put sets it before checking version, so Begin can rely on it
 	shards  [readCacheShards]readCacheShard
 }
 
 const (
 	readCacheShards = 16
-	// readCacheIndex is the part of the memory that the index takes, as a divisor: there is room for a slot for each 96 bytes.
+	// The index takes 1/readCacheIndexDivisor of the memory, which is one slot per 96 bytes.
 	readCacheIndex = 12
-	// readCacheLargest is the part of a ring that one entry may take, as a divisor: large values must not drive everything else out.
+	// An entry may take at most 1/readCacheEntryDivisor of a ring, so that large values do not
+	// evict everything else.
 	readCacheLargest = 64
 )
 
@@ -40,15 +44,18 @@ type readCacheShard struct {
 	sync.Mutex
 	index []readCacheBucket
 	ring  []byte
-	head  uint64 // where the next entry goes, counted on over all rounds of the ring; the ring's length at first, so that 0 is nowhere
+	head  uint64 // offset of the next entry, not wrapped; starts at len(ring), so that 0 is never valid
 }
 
-// readCacheBucket is two neighbouring cache lines. While a quarter of all slots is free, one of a hundred keys finds none.
+// readCacheBucket fills two adjacent cache lines. At 75% load, one key in a hundred finds its
+// bucket full.
 type readCacheBucket [readCacheBucketBytes / 8]readCacheSlot
 
 const readCacheBucketBytes = 128
 
-// readCacheSlot tells where a key's entry is: 12 bits of the key's hash, the lower 12 bits of the version in which a commit wrote it (0 if a reader did), and 40 of its place, counted as head. 0: empty.
+// readCacheSlot locates an entry. It packs 12 bits of the key's hash, the low 12 bits of the
+// version of the commit that wrote the entry (0 if a reader did), and a 40-bit offset, counted like
+// head. An empty slot is 0.
 type readCacheSlot uint64
 
 const (
@@ -60,22 +67,25 @@ func newReadCacheSlot(hash, version, at uint64) readCacheSlot {
 	return readCacheSlot(hash>>readCacheHashShift<<52 | version%readCacheVersions<<40 | at)
 }
 
-// readCacheHashShift: the bits below choose the shard, and the highest the bucket.
+// readCacheHashShift skips the low hash bits, which select the shard. The highest bits select the
+// bucket.
 const readCacheHashShift = 4
 
 func (s readCacheSlot) at() uint64 { return uint64(s) % readCachePlaces }
 
-// may reports whether the slot can be of a key with this hash.
+// mayMatch reports whether the slot may belong to a key with this hash.
 func (s readCacheSlot) may(hash uint64) bool {
 	return uint64(s)>>52 == hash>>readCacheHashShift%(1<<12)
 }
 
-// hidden reports whether the entry is of a commit that is not visible yet. After 2,048 others it may be taken for one, and is looked for in Pebble.
+// hidden reports whether the entry belongs to a commit that is not visible yet. The stored version
+// wraps every 2,048 commits; a false positive only causes a read from Pebble.
 func (s readCacheSlot) hidden(version uint64) bool {
 	return version%2 == 1 && uint64(s)/readCachePlaces%readCacheVersions == version%readCacheVersions
 }
 
-// NewReads takes at most limit bytes, of which only what is used is resident; nil, which is always empty, if that is too little to be of use.
+// NewReadCache returns a cache of at most limit bytes, of which only the used pages are resident.
+// If limit is too small to be useful, it returns nil, which acts as an empty cache.
 func NewReads(limit int64) *Reads {
 	each := min(limit/readCacheShards, readCachePlaces/4)
 	if each < 64<<10 {
@@ -102,17 +112,22 @@ func (c *Reads) find(in layout.Space, key []byte) (s *readCacheShard, b *readCac
 	return s, &s.index[at], hash
 }
 
-// readCacheEntry is what stands in a ring: uvarint 4 × length of the key, + 1 if it expires, + 2 if it is no string of space 0; uvarint length of the value; if it expires, when, u64; if it is no
-// string of space 0, its type + 8 × space, u8; key; value.
+// readCacheEntry is a decoded ring entry. Its encoding is:
+//
+//	uvarint  4 × key length, + 1 if it expires, + 2 unless it is a string in keyspace 0
+//	uvarint  value length
+//	u64      expiry time, if it expires
+//	u8       type + 8 × keyspace, unless it is a string in keyspace 0
+//	bytes    key, then value
 type readCacheEntry struct {
 	key, value []byte
 	typ        layout.Type
 	space      layout.Space
 	expireAt   int64
-	size       int // of all
+	size       int // total encoded size
 }
 
-// entry returns the entry of a slot; false if the ring has overwritten it. The shard is locked.
+// entry returns the entry of a slot, or false if it has been overwritten. The shard must be locked.
 func (s *readCacheShard) entry(slot readCacheSlot) (e readCacheEntry, ok bool) {
 	if slot == 0 || s.head-slot.at() > uint64(len(s.ring)) {
 		return e, false
@@ -136,7 +151,8 @@ func (s *readCacheShard) entry(slot readCacheSlot) (e readCacheEntry, ok bool) {
 	return e, true
 }
 
-// of returns key's slot in its bucket, nil if it has none, and its entry. The shard is locked.
+// lookup returns the slot and entry of key. The slot is nil if key is not cached. The shard must be
+// locked.
 func (s *readCacheShard) of(in layout.Space, key []byte, b *readCacheBucket, hash uint64) (slot *readCacheSlot, e readCacheEntry) {
 	for i := range b {
 		if !b[i].may(hash) {
@@ -150,7 +166,7 @@ func (s *readCacheShard) of(in layout.Space, key []byte, b *readCacheBucket, has
 	return nil, e
 }
 
-// Get appends key's value to buf and returns what it holds. known is false for a key that the cache does not have.
+// Get returns the cached entry of key, with its value appended to buf. known is false on a miss.
 func (c *Reads) Get(in layout.Space, key, buf []byte) (e layout.Entry, known bool) {
 	if c == nil {
 		return layout.Entry{}, false
@@ -164,12 +180,12 @@ func (c *Reads) Get(in layout.Space, key, buf []byte) (e layout.Entry, known boo
 	}
 	e = layout.Entry{Type: kept.typ, Value: append(buf, kept.value...), ExpireAt: kept.expireAt}
 	if e.Type != layout.TypeString {
-		_ = e.ReadBody(e.Value) // it was checked before it was kept
+		_ = e.ReadBody(e.Value) // validated before it was cached
 	}
 	return e, true
 }
 
-// Put keeps what key holds, which was read after version was noted.
+// Put caches the entry of key. version must have been obtained before the entry was read.
 func (c *Reads) Put(in layout.Space, key []byte, e layout.Entry, version uint64) {
 	if c == nil || version%2 != 0 {
 		return
@@ -186,7 +202,7 @@ func (c *Reads) Put(in layout.Space, key []byte, e layout.Entry, version uint64)
 	if c.version.Load() != version {
 		return
 	}
-	to, _ := s.of(in, key, b, hash) // another reader was faster
+	to, _ := s.of(in, key, b, hash) // another reader may have added it
 	if to == nil {
 		to = &b[0]
 		for i := range b {
@@ -202,7 +218,9 @@ func (s *readCacheShard) fits(key []byte, e layout.Entry) bool {
 	return len(key)+len(e.Value) <= len(s.ring)/readCacheLargest
 }
 
-// write puts an entry into slot and into the ring, in the place of what the slot had if that is as long: keys that share a full bucket do not drive others out. The shard is locked.
+// write stores an entry in the ring and points slot at it. It overwrites the slot's previous entry
+// if the size is the same, so that keys competing for a full bucket do not evict others. The shard
+// must be locked.
 func (s *readCacheShard) write(slot *readCacheSlot, hash, version uint64, in layout.Space, key []byte, e layout.Entry) {
 	var buf [2*binary.MaxVarintLen64 + 9]byte
 	head := binary.AppendUvarint(buf[:0], 4*uint64(len(key)))
@@ -226,7 +244,7 @@ func (s *readCacheShard) write(slot *readCacheSlot, hash, version uint64, in lay
 		if rest := n - s.head%n; rest < uint64(size) {
 			s.head += rest
 		}
-		if s.head >= readCachePlaces-n { // counted to the end: begin anew, with nothing
+		if s.head >= readCachePlaces-n { // the offset would overflow, so reset the shard
 			clear(s.index)
 			s.head = n
 		}
@@ -240,7 +258,7 @@ func (s *readCacheShard) write(slot *readCacheSlot, hash, version uint64, in lay
 	copy(w, e.Value)
 }
 
-// Now is the version to be noted before a read of Pebble.
+// Version returns the version to pass to Put. Call it before reading Pebble.
 func (c *Reads) Now() uint64 {
 	if c == nil {
 		return 0
@@ -248,7 +266,9 @@ func (c *Reads) Now() uint64 {
 	return c.version.Load()
 }
 
-// Begin forgets the keys that ops, the operations of a Pebble batch, touch, and keeps nothing that is read until end. With sure, ops will be visible at end: known keys that they set get their new values. The applier calls it.
+// Begin invalidates the keys changed by ops, the operations of a Pebble batch, and disables Put
+// until End. If sure is true, ops are guaranteed to be visible by End, and cached keys that they
+// set are updated instead. Only the applier calls Begin.
 func (c *Reads) Begin(ops []byte, sure bool) {
 	if c == nil {
 		return
@@ -257,7 +277,7 @@ func (c *Reads) Begin(ops []byte, sure bool) {
 	for len(ops) > 0 && c.used.Load() {
 		op, rest, err := layout.NextOperation(ops)
 		switch {
-		case err == nil && op.Kind == layout.KindRangeDelete && layout.Row(op.Key[0]) == layout.RowCollection: // nobody can name these rows
+		case err == nil && op.Kind == layout.KindRangeDelete && layout.Row(op.Key[0]) == layout.RowCollection: // these rows are already unreachable
 		case err != nil || op.Kind == layout.KindRangeDelete:
 			c.forgetAll()
 			return
@@ -275,7 +295,7 @@ func (c *Reads) End() {
 	}
 }
 
-// replace forgets the key of op, or with sure puts its new value in the place of the old one.
+// replace invalidates the key of op or, if sure is true, updates its cached value.
 func (c *Reads) replace(op layout.Operation, version uint64, sure bool) {
 	in, key := layout.SplitKeyRow(op.Key)
 	s, b, hash := c.find(in, key)
@@ -295,7 +315,7 @@ func (c *Reads) replace(op layout.Operation, version uint64, sure bool) {
 }
 
 func (c *Reads) forgetAll() {
-	c.used.Store(false) // what is kept from now on is of after this commit
+	c.used.Store(false) // anything cached from now on is read after this commit
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.Lock()

@@ -9,12 +9,13 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// What the cache answers is what was put last and not forgotten since, whatever it has to throw away, and it keeps what was put lately.
+// Despite evictions, a hit returns the latest value that has not been invalidated, and recent
+// entries stay cached.
 func TestReadCacheModel(t *testing.T) {
 	c := NewReads(readCacheShards * (64 << 10))
 	for i := range c.shards {
 		s := &c.shards[i]
-		s.head = readCachePlaces - uint64(i+2)*uint64(len(s.ring)) // the count of places ends, in each at another time
+		s.head = readCachePlaces - uint64(i+2)*uint64(len(s.ring)) // make the offset overflow at a different time in each shard
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
 	model := map[string]layout.Entry{}
@@ -22,7 +23,7 @@ func TestReadCacheModel(t *testing.T) {
 	for range 200_000 {
 		key := []byte(strconv.Itoa(rng.IntN(10_000)))
 		switch n := rng.IntN(100); {
-		case n < 15: // keys that were known stay so, with what the commit leaves, from its end on
+		case n < 15: // cached keys stay cached, with their new value visible after End
 			e := layout.Entry{Type: layout.TypeString, Value: bytes.Repeat([]byte{byte(rng.Uint32())}, rng.IntN(3)*300)}
 			_, before := c.Get(0, key, nil)
 			var p layout.Payload
@@ -50,7 +51,7 @@ func TestReadCacheModel(t *testing.T) {
 			p.SetMeta(layout.TypeString, layout.AppendKeyRow(nil, 0, key), e.Value, 0)
 			c.Begin(p.Buf[layout.PayloadHead:], false)
 			delete(model, string(key))
-			c.Put(0, key, e, c.Now()) // a commit goes on: not kept
+			c.Put(0, key, e, c.Now()) // during a commit: not cached
 			c.End()
 			if v := c.Now(); n%2 == 0 {
 				c.Put(0, key, e, v)
@@ -60,7 +61,7 @@ func TestReadCacheModel(t *testing.T) {
 			} else {
 				c.Begin(nil, false)
 				c.End()
-				c.Put(0, key, e, v) // one has gone on since: not kept
+				c.Put(0, key, e, v) // outdated version: not cached
 			}
 		case n == 45 && rng.IntN(200) == 0:
 			var p layout.Payload

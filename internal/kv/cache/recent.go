@@ -8,19 +8,23 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Recent remembers of recently used keys what a write has to know about them: whether they are there, and when they expire. Without it every SET
-// looks its key up in Pebble's memtables and tables, which costs more than all else that a SET does; with it, most cost a cache miss or two.
+// MetaCache caches what a write must know about recently used keys: whether they exist and when
+// they expire. Without it, every SET would search Pebble's memtables and tables, which costs more
+// than the rest of the command. A hit costs one or two CPU cache misses.
 //
-// It says what a key holds after the newest record that was evaluated, so only the Sequencer may use it, and only for keys that are not in the overlay. Keys are
-// known by two seeded hashes of their meta rows, one for the place and 62 bits of the other, which are kept: that two keys meet in both is less likely than an undetected error of the memory.
+// The cache reflects the latest evaluated record, so only the Sequencer may use it, and only for
+// keys that are not in the overlay. A key is identified by two seeded hashes of its meta row: one
+// selects the bucket, and 62 bits of the other are stored as a tag. A collision of both is less
+// likely than an undetected memory error.
 type Recent struct {
 	place, tag maphash.Seed
-	buckets    []recentBucket // the first recentSmall of its capacity, until those are too few
-	lost       int            // entries that fell out
+	buckets    []recentBucket // starts at initialMetaBuckets and grows to its capacity when needed
+	lost       int            // number of evicted entries
 }
 
-// recentBucket is two neighbouring cache lines of entries, the newest first; 0 is behind the last one. An entry is a word, the tag with a recentKind in its low bits, and for a key that expires a second word that
-// says when, in unix milliseconds.
+// metaBucket fills two adjacent cache lines with entries, newest first and followed by zeros. An
+// entry is one word: the tag, with a metaKind in its low bits. For a key with a TTL, a second word
+// holds the expiry time in Unix milliseconds.
 type recentBucket [16]uint64
 
 type recentKind = uint64
@@ -29,14 +33,15 @@ const (
 	recentAbsent  recentKind = 1
 	recentPresent recentKind = 2
 	recentExpires recentKind = 3
-	recentKinds              = 3 // mask
+	recentKinds              = 3
 
 	recentBucketBytes = 128
-	// recentSmall buckets have room for 200,000 keys. Spread over more, as few keys would miss the processor's caches more often, and make every page resident.
+	// initialMetaBuckets is enough for 200,000 keys. Spreading so few keys over more buckets would
+	// cause more CPU cache misses and make every page resident.
 	recentSmall = 16 << 10
 )
 
-// NewRecent takes at most limit bytes, of which only what is used is resident.
+// NewMetaCache returns a cache of at most limit bytes, of which only the used pages are resident.
 func NewRecent(limit int64) *Recent {
 	r := &Recent{place: maphash.MakeSeed(), tag: maphash.MakeSeed()}
 	r.buckets = offHeap[recentBucket](r, max(limit/recentBucketBytes, 1))
@@ -44,16 +49,16 @@ func NewRecent(limit int64) *Recent {
 	return r
 }
 
-// Hash is how one Recent knows a key.
+// Hash identifies a key. Hashes from different MetaCaches are not comparable.
 type Hash struct{ place, tag uint64 }
 
-// Index is one of n places for the key.
+// Index maps the hash to an index in [0, n).
 func (h Hash) Index(n int) int {
 	at, _ := bits.Mul64(h.place, uint64(n))
 	return int(at)
 }
 
-// Hash is that of a meta row.
+// Hash returns the hash of a meta row.
 func (r *Recent) Hash(row []byte) Hash {
 	s, key := layout.SplitKeyRow(row)
 	return Hash{s.Salt(maphash.Bytes(r.place, key)), s.Salt(maphash.Bytes(r.tag, key)) &^ recentKinds}
@@ -64,7 +69,7 @@ func (r *Recent) bucket(h Hash) (*recentBucket, uint64) {
 	return &r.buckets[h.Index(len(r.buckets))], h.tag
 }
 
-// recentSize is how many words an entry takes that begins so.
+// entryWords returns the size in words of the entry that starts with word.
 func recentSize(word uint64) int {
 	if word&recentKinds == recentExpires {
 		return 2
@@ -72,13 +77,14 @@ func recentSize(word uint64) int {
 	return 1
 }
 
-// other returns the bucket that has the entry of a tag if its own was full: then a key is asked for in Pebble only when both were. An entry is in one of them.
+// overflowBucket returns the second bucket for a tag, which is used when the first is full. An
+// entry is in at most one of them, and is evicted only if both are full.
 func (r *Recent) other(tag uint64) *recentBucket {
 	at, _ := bits.Mul64(tag*0x9e3779b97f4a7c15, uint64(len(r.buckets)))
 	return &r.buckets[at]
 }
 
-// find returns where the entry of a tag begins, -1 if it is not here.
+// find returns the index of the entry for tag, or -1 if there is none.
 func (b *recentBucket) find(tag uint64) int {
 	for i := 0; i < len(b) && b[i] != 0; i += recentSize(b[i]) {
 		if b[i]&^recentKinds == tag {
@@ -88,7 +94,7 @@ func (b *recentBucket) find(tag uint64) int {
 	return -1
 }
 
-// Get returns what is known of a key. known is false for a key that was not used recently.
+// Get returns the cached metadata of a key. known is false on a miss.
 func (r *Recent) Get(h Hash) (present bool, expireAt int64, known bool) {
 	b, tag := r.bucket(h)
 	i := b.find(tag)
@@ -105,7 +111,8 @@ func (r *Recent) Get(h Hash) (present bool, expireAt int64, known bool) {
 	return b[i]&recentKinds == recentPresent, 0, true
 }
 
-// Note is put for what is known of an entry. One with rows of its own, or fields that expire, is forgotten: whoever replaces it has to know which.
+// Update caches the metadata of e. An entry with collection rows or field TTLs is removed instead,
+// because a write that replaces it needs those details.
 func (r *Recent) Note(h Hash, present bool, e layout.Entry) {
 	if e.Rows == 0 && e.Fields == 0 {
 		r.put(h, present, e.ExpireAt)
@@ -116,7 +123,7 @@ func (r *Recent) Note(h Hash, present bool, e layout.Entry) {
 	r.other(tag).remove(tag)
 }
 
-// put notes what a key holds from now on. The oldest entries make room.
+// put stores the metadata of a key, displacing the oldest entries if necessary.
 func (r *Recent) put(h Hash, present bool, expireAt int64) {
 	b, tag := r.bucket(h)
 	word, when := tag|recentAbsent, uint64(0)
@@ -129,7 +136,7 @@ func (r *Recent) put(h Hash, present bool, expireAt int64) {
 	switch i := b.find(tag); {
 	case i < 0:
 		r.other(tag).remove(tag)
-	case i < len(b)/2 && b[i] == word: // among the newest anyway
+	case i < len(b)/2 && b[i] == word: // already near the front
 		if when != 0 {
 			b[i+1] = when
 		}
@@ -149,12 +156,12 @@ func (r *Recent) put(h Hash, present bool, expireAt int64) {
 	}
 	*b = next
 	if r.lost > len(r.buckets) && len(r.buckets) < cap(r.buckets) {
-		r.Forget() // a key's bucket is another one from now on
+		r.Forget() // growing changes the bucket of every key
 		r.buckets = r.buckets[:cap(r.buckets)]
 	}
 }
 
-// move puts an entry that falls out of a bucket into its other one, if that has room.
+// moveToOverflow moves a displaced entry to its overflow bucket, if that has space.
 func (r *Recent) move(from *recentBucket, entry []uint64) {
 	to, n := r.other(entry[0]&^recentKinds), 0
 	if to == from {
@@ -170,7 +177,7 @@ func (r *Recent) move(from *recentBucket, entry []uint64) {
 	}
 }
 
-// remove forgets the entry of a tag.
+// remove deletes the entry for tag.
 func (b *recentBucket) remove(tag uint64) {
 	if i := b.find(tag); i >= 0 {
 		n := copy(b[i:], b[i+recentSize(b[i]):])
@@ -178,5 +185,5 @@ func (b *recentBucket) remove(tag uint64) {
 	}
 }
 
-// Forget forgets every key.
+// Clear removes all entries.
 func (r *Recent) Forget() { clear(r.buckets) }

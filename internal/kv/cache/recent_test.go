@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// What recent knows of a key is what was put last, or nothing.
+// The cache returns either the latest metadata of a key or a miss.
 func TestRecentNeverLies(t *testing.T) {
 	type meta struct {
 		present  bool
@@ -46,7 +46,8 @@ func TestRecentNeverLies(t *testing.T) {
 	}
 }
 
-// With a quarter of the room left hardly any key is forgotten, though some buckets would be full: each that is costs a search through all levels of the state.
+// At 75% load hardly any key is evicted, although some buckets overflow. Each eviction costs a
+// search of all Pebble levels.
 func TestRecentRemembers(t *testing.T) {
 	r := NewRecent(1 << 20)
 	n := len(r.buckets) * len(r.buckets[0]) / 4 * 3
@@ -65,7 +66,7 @@ func TestRecentRemembers(t *testing.T) {
 	}
 }
 
-// Keys that are too many for the first buckets get the others, and nothing is known wrongly meanwhile.
+// The cache grows when the initial buckets are too few, and returns no wrong result meanwhile.
 func TestRecentGrows(t *testing.T) {
 	r := NewRecent(4 * recentSmall * recentBucketBytes)
 	const n = recentSmall * len(recentBucket{}) * 3 / 4

@@ -2,22 +2,27 @@ package cache
 
 import "sync/atomic"
 
-// Sieve tells of most keys that are not there that they are not. A job queue asks for half a dozen such keys with each job, and a new session is one, and Pebble looks into every level for it.
+// BloomFilter rejects most lookups of missing keys before they reach Pebble, which would search
+// every level. Such lookups are common: a job queue makes about six per job, and each new session
+// makes one. The filter has no false negatives: every existing key has been added.
 //
-// It is a Bloom filter whose invariant is that every key which is there has been added. Keys that go stay in it, so it is made anew once it has let enough absent keys through to pay for a walk
-// over all. That happens beside the writes: a key that is there from before the walk until after it is found by the walk, and every other one is added as it comes.
+// Deleted keys stay in the filter, so it is rebuilt once false positives have cost as much as a
+// scan of all keys. Writes continue during a rebuild. The scan finds every key that exists
+// throughout it, and all other keys are added when they are written.
+//
 // Only the Sequencer may use it.
 type Sieve struct {
-	Least int64 // keys that a filter has room for
-	Limit int64 // bytes of a filter; there are two during a walk
+	Least int64 // minimum capacity of a filter
+	Limit int64 // maximum size of a filter; two exist during a rebuild
 
-	now    filter     // nil: there is none yet
-	next   filter     // that a walk fills; nil: none goes on
-	walked chan error // its end
-	missed int64      // absent keys that were let through since the last walk began
+	now    filter     // nil if there is no filter yet
+	next   filter     // the filter being built; nil if no rebuild is running
+	walked chan error // receives the result of the rebuild
+	missed int64      // false positives since the last rebuild began
 }
 
-// filter has four bits of one word for a key. With four keys a word it lets one absent key of 200 through.
+// filter sets four bits within one word for each key. At four keys per word, the false positive
+// rate is 1 in 200.
 type filter []uint64
 
 const keysPerWord = 4
@@ -33,7 +38,7 @@ func (f filter) add(h Hash) {
 	}
 }
 
-// Lacks reports whether a key is surely not there.
+// DefinitelyAbsent reports whether the key is known not to exist.
 func (s *Sieve) Lacks(h Hash) bool {
 	if s.now == nil {
 		return false
@@ -42,20 +47,21 @@ func (s *Sieve) Lacks(h Hash) bool {
 	return *word&bits != bits
 }
 
-// Add is told of a key before it comes to be there.
+// Add adds a key. It must be called before the key becomes visible.
 func (s *Sieve) Add(h Hash) {
 	s.now.add(h)
 	s.next.add(h)
 }
 
-// Missed is told when Pebble was asked for a key that is not there.
+// RecordMiss counts a Pebble lookup of a missing key.
 func (s *Sieve) Missed() { s.missed++ }
 
-// Due reports whether Tend may have something to do.
+// NeedsMaintenance reports whether Maintain may have work to do.
 func (s *Sieve) Due() bool { return s.next != nil || s.missed > s.Least/32 }
 
-// Tend ends a walk that is over, or begins one that is worth it among so many keys. Then it reports true, and the caller is to Add the keys that walk may not find yet. walk runs on a
-// goroutine of its own.
+// Maintain completes a finished rebuild, or starts one if that is worthwhile for the given number
+// of keys. It returns true if it started one; the caller must then Add the keys that walk may not
+// see yet. walk runs on its own goroutine.
 func (s *Sieve) Tend(keys int64, walk func(found func(Hash)) error) (begun bool) {
 	if s.next != nil {
 		s.finish()
@@ -66,7 +72,7 @@ func (s *Sieve) Tend(keys int64, walk func(found func(Hash)) error) (begun bool)
 		return false
 	}
 	if s.missed = 0; words*keysPerWord <= keys {
-		s.now = nil // too many for it
+		s.now = nil // too many keys for MaxBytes
 		return false
 	}
 	next, walked := make(filter, words), make(chan error, 1)
@@ -75,7 +81,8 @@ func (s *Sieve) Tend(keys int64, walk func(found func(Hash)) error) (begun bool)
 	return true
 }
 
-// finish takes the new filter if its walk has ended well. A failure is the state's to report, whose files it is about.
+// finish installs the new filter if its rebuild has succeeded. A failure concerns the state's
+// files, so the state reports it.
 func (s *Sieve) finish() {
 	select {
 	case err := <-s.walked:

@@ -10,42 +10,48 @@ import (
 	"repld/internal/base/procs"
 )
 
-// Scheduler permits Pebble's compactions: as many at once as Pebble thinks right at the time, and not before they are worth their cost.
+// Scheduler grants Pebble's compactions, up to Pebble's current concurrency limit and only once
+// they are worth their cost.
 //
-// What is flushed becomes a sublevel of L0, and a compaction merges sublevels into the level below. Most of its work is to write that level anew, so one that merges 32 of them costs
-// little more than one that merges 8. Until then each read looks into all of them. So a compaction begins when
+// Each flush adds a sublevel to L0, and a compaction merges sublevels into the level below. Most of
+// that work is rewriting the lower level, so merging 32 sublevels costs little more than merging 8.
+// Until then, however, every read searches all sublevels. A compaction therefore starts when one of
+// these holds:
 //
-//   - there are deepest sublevels,
-//   - or reads have lost as much time to the sublevels as a compaction takes: then it costs at most twice of what it would if the future were known (the "ski rental" problem),
-//   - or nothing was flushed for a while, and the machine has time for it.
+//   - L0 has MaxSublevels sublevels.
+//   - The sublevels have cost reads as much time as a compaction takes. The total cost is then at
+//     most twice the optimum (the ski rental problem).
+//   - Nothing has been flushed for IdleAfter, so the machine has spare capacity.
 //
-// Pebble's own scheduler has a goroutine, which pebble.Open starts and which stays for ever when Open fails after that (v2.1.7), and with it all that the state had in memory: a node
-// whose disk has trouble opens its state again and again. Nothing needs a look now and then, as that one takes: what Pebble allows changes with a new version, that is when a compaction
-// or a flush has ended, and both are told.
+// Pebble's default scheduler (v2.1.7) leaks its goroutine, and with it the state's memory, if
+// pebble.Open fails. That matters because a node with a failing disk reopens its state repeatedly.
+// Scheduler needs no polling goroutine: Pebble's limit changes only when a flush or compaction
+// ends, and Scheduler is notified of both.
 //
-// Once the state has failed none is permitted: Pebble repeats one that met a damaged block at once, for ever, and would take a processor until the node has left.
+// Nothing is granted after the state has failed. Pebble would retry a compaction that hit a corrupt
+// block in a tight loop, occupying a CPU until the node exits.
 type Scheduler struct {
 	db     compacted       // set by Register, before anything else is called
 	failed <-chan struct{} // closed when the state has failed
-	timer  *time.Timer     // runs since the last flush
+	timer  *time.Timer     // reset by each flush
 
-	calm      atomic.Bool  // that was a while ago
-	resting   atomic.Bool  // see Rest
-	sublevels atomic.Int64 // of L0, when Pebble last wanted a compaction
-	lost      atomic.Int64 // what reads have lost to them since the last compaction began, in sublevels looked into
+	calm      atomic.Bool  // no flush for IdleAfter
+	resting   atomic.Bool  // see Pause
+	sublevels atomic.Int64 // L0 sublevels when Pebble last requested a compaction
+	lost      atomic.Int64 // sublevels searched by reads since the last compaction began
 
 	Mu struct {
-		sync.Mutex            // taken inside Pebble's DB.mu, so never held while calling what takes that
-		idle       *sync.Cond // neither granting nor asked
+		sync.Mutex            // taken under Pebble's DB.mu; never hold it across a call that takes DB.mu
+		idle       *sync.Cond // signaled when grant finishes
 		Running    int
-		busy       func() // ends the busy time that began with the first of them
+		busy       func() // ends the busy period that the first running compaction began
 		granting   bool
 		asked      bool // a goroutine is about to grant
 		over       bool
 	}
 }
 
-// compacted is what compactions need of a *pebble.DB.
+// compactableDB is the subset of *pebble.DB that Scheduler uses.
 type compacted interface {
 	pebble.DBForCompaction
 	Metrics() *pebble.Metrics
@@ -54,15 +60,18 @@ type compacted interface {
 var _ pebble.CompactionScheduler = (*Scheduler)(nil)
 
 const (
-	// Shallow is the number of sublevels at which Pebble first wants a compaction.
+	// MinSublevels is the number of sublevels at which Pebble first requests a compaction.
 	Shallow = 8
-	// Deepest is the number at which it begins, whatever reads do. They hold as many memtables on the disk.
+	// MaxSublevels is the number of sublevels at which a compaction starts regardless of reads.
+	// Each sublevel holds one flushed memtable.
 	Deepest = 64
-	// CompactionPrice is what reads lose before a compaction begins, in sublevels looked into, each of which takes a point read some 0.4 µs.
+	// CompactionCost is the read cost that triggers a compaction, counted in sublevels searched. A
+	// point read spends about 0.4 µs on each.
 	CompactionPrice = 500_000
-	// RangeReadPrice is what a range read loses to each sublevel, as a multiple of what a point read does: no filter tells it that a file has nothing for it.
+	// RangeReadCost is the cost of a range read per sublevel, relative to a point read. It is
+	// higher because a range read cannot use Bloom filters to skip files.
 	RangeReadPrice = 25
-	// CalmAfter is the time without a flush after which compactions are not put off.
+	// IdleAfter is the time without a flush after which compactions are no longer deferred.
 	CalmAfter = 2 * time.Second
 )
 
@@ -93,7 +102,7 @@ func (c *Scheduler) Unregister() {
 	}
 }
 
-// freeLocked is how many more compactions may run.
+// freeLocked returns how many more compactions may run.
 func (c *Scheduler) freeLocked() int {
 	select {
 	case <-c.failed:
@@ -106,7 +115,8 @@ func (c *Scheduler) freeLocked() int {
 	return c.db.GetAllowedWithoutPermission() - c.Mu.Running // one atomic load
 }
 
-// TrySchedule implements pebble.CompactionScheduler. Permission is given a moment later, as it takes a look at what Pebble wants, which holds DB.mu now.
+// TrySchedule implements pebble.CompactionScheduler. It always grants asynchronously, because the
+// decision queries Pebble, which holds DB.mu during this call.
 func (c *Scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	c.Ask()
 	return false, nil
@@ -115,20 +125,22 @@ func (c *Scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 // UpdateGetAllowedWithoutPermission implements pebble.CompactionScheduler. Pebble calls it after each flush, with DB.mu held.
 func (c *Scheduler) UpdateGetAllowedWithoutPermission() { c.Ask() }
 
-// Flushed notes that something was. A flush that failed does not count: Pebble repeats it at once, and when the disk is full a compaction is what makes room.
+// Flushed records a successful flush. Failed flushes must not defer compactions: Pebble retries
+// them immediately, and on a full disk only a compaction frees space.
 func (c *Scheduler) Flushed() {
 	c.calm.Store(false)
 	c.resting.Store(false)
 	c.timer.Reset(CalmAfter)
 }
 
-// Rest permits none until the next flush, or for CalmAfter: one has found no room, and would fill the disk again at once.
+// Pause stops granting until the next flush, or for IdleAfter. It is called when a compaction runs
+// out of disk space, because an immediate retry would fill the disk again.
 func (c *Scheduler) Rest() {
 	c.resting.Store(true)
 	c.timer.Reset(CalmAfter)
 }
 
-// Read counts a read of the files that loses price to each sublevel.
+// RecordRead records a read with the given cost per sublevel.
 func (c *Scheduler) Read(price int64) {
 	n := c.sublevels.Load()
 	if n < Shallow {
@@ -140,7 +152,7 @@ func (c *Scheduler) Read(price int64) {
 	}
 }
 
-// Ask has a goroutine grant what is due.
+// GrantAsync starts a goroutine that grants any compactions that are due.
 func (c *Scheduler) Ask() {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
@@ -150,7 +162,7 @@ func (c *Scheduler) Ask() {
 	}
 }
 
-// runLocked counts one compaction more, or less.
+// addRunningLocked adjusts the number of running compactions.
 func (c *Scheduler) runLocked(change int) {
 	before := c.Mu.Running
 	c.Mu.Running += change
@@ -162,7 +174,8 @@ func (c *Scheduler) runLocked(change int) {
 	}
 }
 
-// Done implements pebble.CompactionGrantHandle. What reads lost meanwhile is paid for.
+// Done implements pebble.CompactionGrantHandle. It resets the read cost that accrued during the
+// compaction.
 func (c *Scheduler) Done() {
 	c.lost.Store(0)
 	c.Mu.Lock()
@@ -171,7 +184,7 @@ func (c *Scheduler) Done() {
 	c.grant()
 }
 
-// grant has Pebble start what is due, as far as there is room.
+// grant starts the compactions that are due, up to the concurrency limit.
 func (c *Scheduler) grant() {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
@@ -186,13 +199,13 @@ func (c *Scheduler) grant() {
 		if !started {
 			break
 		}
-		c.runLocked(1) // late: it may be done already
+		c.runLocked(1) // the compaction may have finished already
 	}
 	c.Mu.granting = false
 	c.Mu.idle.Broadcast()
 }
 
-// due tells whether Pebble wants a compaction that is not to be put off.
+// due reports whether Pebble has a waiting compaction that should not be deferred.
 func (c *Scheduler) due() bool {
 	waiting, _ := c.db.GetWaitingCompaction()
 	if !waiting {

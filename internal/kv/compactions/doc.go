@@ -1,2 +1,3 @@
-// Package compactions decides when Pebble may compact: it puts that off while clients write, until reads suffer from it.
+// Package compactions schedules Pebble's compactions. Under write load it defers them until the
+// backlog slows down reads.
 package compactions

@@ -16,7 +16,7 @@ type Record struct {
 	Keys []*Key
 	// Libraries are the function libraries that are loaded or deleted.
 	Libraries []Library
-	// Rows are all writes of rows of collections and long strings, whether a key holds them or not.
+	// Rows are all writes to rows of collections and large strings, whether or not a key owns them.
 	Rows []layout.Effect
 }
 
@@ -37,13 +37,14 @@ type Key struct {
 	Deleted bool
 	// Entry is what the key holds after the record. Without Meta only Type and Rows are known.
 	Entry layout.Entry
-	// Meta says that the record writes or deletes the key's meta row.
+	// Meta is true if the record writes or deletes the key's meta row.
 	Meta bool
-	// Assigned says that the key got Entry.Rows in this record: they are new, or were another key's.
+	// Assigned is true if the key acquired Entry.Rows in this record: they are new, or belonged to
+	// another key.
 	Assigned bool
 	// Elements are the writes and deletions of elements of Entry.Rows, in the order of their rows.
 	Elements []layout.Effect
-	// Groups says that consumer groups of the stream have changed.
+	// Groups is true if consumer groups of the stream have changed.
 	Groups bool
 	// OldExpireAt is the expiry time that the record removes or replaces, 0 if there is none.
 	OldExpireAt int64
@@ -52,7 +53,7 @@ type Key struct {
 // Library is the change of a function library.
 type Library struct {
 	Name      string
-	Source    []byte // nil: it is deleted
+	Source    []byte // nil if the library is deleted
 	Functions []string
 }
 
@@ -70,13 +71,13 @@ func (k *Key) Whole() bool {
 	return n == 0
 }
 
-// Decode translates a record. One without effects changes nothing.
+// Decode translates a record into key changes. The result is empty for a record without effects.
 func Decode(r wal.Record) (Record, error) {
 	var d decoder
 	if err := layout.WalkEffects(r, func(e layout.Effect) error { d.add(e); return nil }); err != nil {
 		return Record{}, fmt.Errorf("record %d: %w", r.LSN, err)
 	}
-	for _, e := range d.Rows { // only now: meta rows of other databases than 0 follow the elements
+	for _, e := range d.Rows { // second pass, because meta rows outside database 0 follow the elements
 		if k := d.byName[Name{e.Database, string(e.Key)}]; k != nil && e.Key != nil {
 			k.addRow(e)
 		}
@@ -149,7 +150,7 @@ func (d *decoder) mayHaveMoved(k *Key) bool {
 	return false
 }
 
-// addRow takes a row that the record attributes to the key.
+// addRow adds a row that the record attributes to the key.
 func (k *Key) addRow(e layout.Effect) {
 	typ := typeOf(e.Name)
 	isGroup := typ == layout.TypeStream && e.Name[0] != layout.NameEntry
@@ -169,7 +170,7 @@ func (k *Key) addRow(e layout.Effect) {
 	}
 }
 
-// typeOf is the type of collection whose contents a row holds; 0 for owners, indexes and chunks.
+// typeOf returns the collection type of an element row, or 0 for owner, index and chunk rows.
 func typeOf(name []byte) layout.Type {
 	switch name[0] {
 	case layout.NameField:

@@ -7,10 +7,12 @@ import (
 	"math/bits"
 )
 
-// ID names the rows of one collection. IDs come from one counter of the state, so none is used twice: whatever refers to one that is gone finds nothing.
+// ID identifies the rows of one collection. IDs come from a single counter and are never reused, so
+// a stale reference finds no rows.
 type ID uint64
 
-// Append appends the id as it stands in rows: its length in bytes, then these, the first not 0. So ids sort as numbers, and mostly take 3 to 5 bytes.
+// Append appends the encoded ID: a length byte, then the big-endian value without leading zeros.
+// Encoded IDs sort numerically and usually take 3 to 5 bytes.
 func (id ID) Append(b []byte) []byte {
 	n := (bits.Len64(uint64(id)) + 7) / 8
 	b = append(b, byte(n))
@@ -20,7 +22,7 @@ func (id ID) Append(b []byte) []byte {
 	return b
 }
 
-// SplitID is the inverse of Append; ok is false for what that does not write.
+// SplitID is the inverse of Append. ok is false if the encoding is invalid.
 func SplitID(b []byte) (id ID, rest []byte, ok bool) {
 	if len(b) == 0 {
 		return 0, nil, false
@@ -35,7 +37,7 @@ func SplitID(b []byte) (id ID, rest []byte, ok bool) {
 	return id, b[1+n:], true
 }
 
-// RowHead is how many bytes of a collection's rows stand before the id: the class, and the space, of which there is one.
+// RowHead is the length of the key prefix before a collection ID: the class and a zero byte.
 const RowHead = 2
 
 // AppendRow appends the Pebble key of a collection's row.
@@ -52,16 +54,17 @@ func SplitRow(row []byte) (id ID, name []byte, ok bool) {
 	return SplitID(row[RowHead:])
 }
 
-// AppendGarbage appends the Pebble key of the row that says that a collection has no key any more.
+// AppendGarbage appends the Pebble key of the row that marks a collection as garbage.
 func AppendGarbage(b []byte, id ID) []byte { return id.Append(append(b, byte(RowGarbage), 0)) }
 
-// The first byte of a row's name says what it is, so that it can be read without its meta row. What each holds is package collection's, but for the first two.
+// The first byte of a row's name is its kind, so a row can be decoded without its meta row. Package
+// collection defines the contents of all kinds but the first two.
 const (
 	// NameOwner is the row that holds the key of the collection.
 	NameOwner = 0x00
-	// NameStream is that of a consumer group: it holds the stream's id.
+	// NameStream is the owner row of a consumer group. It holds the stream's ID.
 	NameStream = 0x01
-	// NameField … are elements and what finds them.
+	// NameField and the following kinds are elements and their indexes.
 	NameField     = 0x10
 	NameExpiry    = 0x11
 	NameMember    = 0x20
@@ -76,35 +79,37 @@ const (
 	NameChunk     = 0x60
 )
 
-// OfStream reports whether a row, by its name, belongs to a stream or to one of its consumer groups.
+// IsStreamRow reports whether the named row belongs to a stream or to one of its consumer groups.
 func OfStream(name []byte) bool {
 	return name[0] == NameStream || name[0] >= NameEntry && name[0] <= NameDelivered
 }
 
-// FieldHead is how many bytes of a field's row stand before the field: the kind, and a hash.
+// FieldHead is the length of the prefix before the field in a row name: the kind and a hash.
 const FieldHead = 1 + 4
 
-// Flags of a collection's meta row, its first byte.
+// Flags in the first byte of a collection's meta row. Any change to the format of collection rows
+// must add a flag, so that older versions reject the record with ErrVersion.
 const (
-	// FlagRows: the elements are rows of their own, and the collection's id follows.
+	// FlagRows means that each element has its own row. The collection's ID follows the flags.
 	FlagRows = 1
-	// FlagTimes: fields of the hash expire. Whoever changes what rows of a collection hold adds a flag: a program that does not know it refuses the record by name.
+	// FlagTimes means that the hash has fields with a TTL.
 	FlagTimes = 2
-	// FlagLarge: Redis would have taken its encoding for large collections, and would not go back.
+	// FlagLarge means that Redis would have switched permanently to its encoding for large
+	// collections.
 	FlagLarge = 4
-	// FlagIntegers: all members so far are integers.
+	// FlagIntegers means that all members so far have been integers.
 	FlagIntegers = 8
 
 	knownFlags = FlagRows | FlagTimes | FlagLarge | FlagIntegers
 )
 
-// WithID is a collection's meta row that names other rows.
+// WithID returns a copy of a collection's meta row with its ID replaced.
 func WithID(body []byte, id ID) []byte {
 	_, rest, _ := SplitID(body[1:])
 	return append(id.Append([]byte{body[0]}), rest...)
 }
 
-// checkRow accepts the rows that collections have.
+// checkRow validates an operation on a collection row.
 func (op Operation) checkRow() error {
 	if len(op.Key) > 1 && op.Key[1] != 0 {
 		return fmt.Errorf("%w: %w: database %d", ErrBadEffects, ErrVersion, op.Key[1])
@@ -133,13 +138,13 @@ func (op Operation) checkGarbage() error {
 	return nil
 }
 
-// isCollection reports whether a range is that of all rows of one collection.
+// isCollectionRange reports whether a range covers exactly the rows of one collection.
 func isCollection(from, to []byte) bool {
 	id, name, ok := SplitRow(from)
 	return ok && len(name) == 0 && from[0] == byte(RowCollection) && bytes.Equal(to, AppendRow(nil, id+1, nil))
 }
 
-// NextIDRow holds the id that the next collection gets.
+// NextIDRow holds the ID for the next collection.
 const NextIDRow = "\x00i"
 
 func DecodeNextID(b []byte) (ID, error) {
@@ -149,7 +154,7 @@ func DecodeNextID(b []byte) (ID, error) {
 	return ID(binary.BigEndian.Uint64(b)), nil
 }
 
-// IsElement reports whether a row, by its name, is one of those that the meta row counts.
+// IsElement reports whether the named row counts toward the element count in the meta row.
 func IsElement(name []byte) bool {
 	switch name[0] {
 	case NameField, NameMember, NameScore, NameElement, NameEntry, NameChunk:

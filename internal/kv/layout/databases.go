@@ -8,24 +8,27 @@ import (
 	"slices"
 )
 
-// Databases is how many databases a state has.
+// Databases is the number of databases in a state.
 //
-// Each stands in a space, which is what its rows begin with. Which database has which space is one row: SWAPDB writes that, and no key. So does FLUSHDB of a large database, which gets an empty
-// space; the keys in its old one, which nobody can name any more, are removed later (Abandoned).
+// Each database maps to a keyspace, and a single row stores this mapping. SWAPDB rewrites only that
+// row. So does FLUSHDB on a large database, which is assigned an empty keyspace. The unreachable
+// keys in the old keyspace are deleted later (Abandoned).
 const Databases = 16
 
+// KeyspaceID identifies a keyspace: the prefix under which the keys of one database are stored.
 type Space uint8
 
-// Spaces is how many there are: those that databases have, and as many for what is still to be removed.
+// Keyspaces is the number of keyspaces: one per database, and as many for flushed keys that await
+// removal.
 const Spaces = 2 * Databases
 
-// Salt makes hashes of the same key in several spaces others.
+// Salt mixes the keyspace into a hash, so that equal keys in different keyspaces hash differently.
 func (s Space) Salt(hash uint64) uint64 { return hash ^ uint64(s)*0x9e3779b97f4a7c15 }
 
-// Places are the spaces of the databases.
+// DBMapping maps each database to its keyspace.
 type Places [Databases]Space
 
-// OwnPlaces are those that databases have until one is swapped or emptied.
+// DefaultMapping is the identity mapping, which applies until a database is swapped or flushed.
 var OwnPlaces = func() (p Places) {
 	for n := range p {
 		p[n] = Space(n)
@@ -33,10 +36,11 @@ var OwnPlaces = func() (p Places) {
 	return p
 }()
 
-// NoDatabase stands for none in particular: keys that no database has any more are of it, and what concerns all databases.
+// NoDatabase is the database of keys in an unmapped keyspace. For an operation on databases, it
+// means all of them.
 const NoDatabase = -1
 
-// Database is the one that has a space.
+// Database returns the database that maps to s, or NoDatabase.
 func (p *Places) Database(s Space) int { return slices.Index(p[:], s) }
 
 func DecodePlaces(b []byte) (p Places, err error) {
@@ -61,7 +65,8 @@ func (p *Places) Encode() []byte {
 	return b
 }
 
-// AppendKeyRow appends the Pebble key of a user key's meta row. In this package a key is known by that: it tells the database as well.
+// AppendKeyRow appends the Pebble key of a user key's meta row. This package identifies keys in
+// that form, because it includes the keyspace.
 func AppendKeyRow(b []byte, s Space, key []byte) []byte {
 	if s == 0 {
 		b = append(b, byte(RowKey))
@@ -71,7 +76,7 @@ func AppendKeyRow(b []byte, s Space, key []byte) []byte {
 	return append(b, key...)
 }
 
-// SplitKeyRow is the inverse of appendKeyRow.
+// SplitKeyRow is the inverse of AppendKeyRow.
 func SplitKeyRow(row []byte) (s Space, key []byte) {
 	if Row(row[0]) == RowKey {
 		return 0, row[1:]
@@ -79,7 +84,8 @@ func SplitKeyRow(row []byte) (s Space, key []byte) {
 	return Space(row[1]), row[2:]
 }
 
-// AppendExpiryRow appends the Pebble key of the expiry index row for a meta row. Spaces other than 0 have one index together.
+// AppendExpiryRow appends the Pebble key of the expiry index row for a meta row. All keyspaces
+// other than 0 share one index.
 func AppendExpiryRow(b []byte, expireAt int64, row []byte) []byte {
 	index := RowExpiry
 	if Row(row[0]) == RowOtherKey {
@@ -90,7 +96,7 @@ func AppendExpiryRow(b []byte, expireAt int64, row []byte) []byte {
 	return append(b, row[1:]...)
 }
 
-// ExpiringRow is the meta row that a row of an expiry index speaks of.
+// ExpiringRow returns the meta row that an expiry index row refers to.
 func ExpiringRow(index Row, name []byte) []byte {
 	row := RowKey
 	if index == RowOtherExpiry {
@@ -99,7 +105,8 @@ func ExpiringRow(index Row, name []byte) []byte {
 	return append([]byte{byte(row)}, name...)
 }
 
-// checkOther accepts the rows of spaces other than 0, of which head bytes stand before the space.
+// checkKeyspaceRow validates a row of a keyspace other than 0. head is the offset of the keyspace
+// ID in the key.
 func (op Operation) checkOther(head int, then func(Operation, int) error) error {
 	if len(op.Key) <= head || op.Key[head] == 0 || op.Key[head] >= Spaces {
 		return badEffects("invalid keyspace ID")
@@ -107,7 +114,7 @@ func (op Operation) checkOther(head int, then func(Operation, int) error) error 
 	return then(op, head+1)
 }
 
-// CountRowOf is the row that holds the number of keys in a space.
+// CountRowOf returns the row that holds the key count of a keyspace.
 func CountRowOf(s Space) string {
 	if s == 0 {
 		return CountRow
@@ -115,7 +122,7 @@ func CountRowOf(s Space) string {
 	return CountRow + string([]byte{byte(s)})
 }
 
-// SpaceSet is a set of spaces, a bit for each.
+// KeyspaceSet is a bit set of keyspaces.
 type SpaceSet uint32
 
 func (set SpaceSet) Each() iter.Seq[Space] {
@@ -128,7 +135,7 @@ func (set SpaceSet) Each() iter.Seq[Space] {
 	}
 }
 
-// Counted is how many keys a space has.
+// KeyCount is the number of keys in a keyspace.
 type Counted struct {
 	Space Space
 	Keys  int64

@@ -1,44 +1,66 @@
-// Package layout is the bytes of a state: its rows, and the effects on them that records of the log hold. It opens no file.
+// Package layout defines the encoding of a state's rows (its Pebble key-value pairs), and of the
+// effects on them that log records contain. It performs no I/O.
 //
 // # Rows
 //
-// Every key of Pebble begins with its class. Numbers in keys are big endian, so that rows sort by them.
+// Every Pebble key begins with a class byte. Numbers in keys are big-endian, so that rows sort by
+// them. In the table, ks is a one-byte keyspace ID.
 //
-//	00 'p'                      -> version u8 · epoch u64 · LSN u64 · chain hash u64     applied position
-//	00 'd'                      -> 16 × space u8                                         where the databases stand; absent: each in the space of its number
-//	00 'n' [space]              -> u64                                                   number of user keys in space 0, or another
-//	00 'i'                      -> u64                                                   id of the next collection
-//	01 userkey                  -> head u8 · uvarint expireAt · value                    meta row: what the key holds
-//	02 00 id name               -> …                                                     rows of collections
-//	03 expireAt(8) userkey      -> empty                                                 expiry index
-//	04 id                       -> version u8 · expireAt u64 · hash u64 · reply          result of the write with that id
-//	05 expireAt(8) id           -> empty                                                 when it may go
-//	06 00 id                    -> empty                                                 a collection that no key holds any more
-//	07 's' sha1(20)             -> uvarint number · source                               a script that clients have run; the lowest number goes first
-//	07 'f' library              -> uvarint 0 · source                                    a library of functions
-//	07 'c' function             -> uvarint 0 · sha1(20) of that source · library         where a function is, by its lower-case name
-//	10 space userkey            -> as 01                                                 meta rows of spaces other than 0 …
-//	11 expireAt(8) space userkey -> empty                                                … and their expiry index
-//	12 expireAt(8) space userkey -> empty                                                a hash, of any space, of which no field expires before
+//	key                        value                               purpose
+//	00 'p'                     version u8 · epoch u64 ·            applied position
+//	                             LSN u64 · chain hash u64
+//	00 'd'                     16 × ks                             database mapping
+//	00 'n' [ks]                u64                                 key count (ks omitted if 0)
+//	00 'i'                     u64                                 next collection ID
+//	01 userkey                 head u8 · uvarint expireAt · value  meta row of a key
+//	02 00 id name              see package collection              collection row
+//	03 expireAt(8) userkey     empty                               expiry index
+//	04 writeID                 version u8 · expireAt u64 ·         idempotent write result
+//	                             hash u64 · reply
+//	05 expireAt(8) writeID     empty                               result expiry index
+//	06 00 id                   empty                               unreferenced collection
+//	07 's' sha1(20)            uvarint number · source             script
+//	07 'f' library             uvarint 0 · source                  function library
+//	07 'c' function            uvarint 0 · sha1(20) of the         index by lower-case name
+//	                             source · library
+//	07 'o' name                uvarint 0 · value                   replicated setting
+//	10 ks userkey              as for 01                           meta row, ks other than 0
+//	11 expireAt(8) ks userkey  empty                               expiry index for class 10
+//	12 expireAt(8) ks userkey  empty                               hash field expiry index
 //
-//	head: high half version (0), low half Type.   expireAt: unix milliseconds, 0 = never.
-//	id of a collection: its length in bytes u8 · these bytes, big endian, the first not 0.
+//	head      version (0) in the high four bits, Type in the low four
+//	expireAt  Unix milliseconds; 0 means never
+//	id        length u8 · big-endian bytes without leading zeros
+//	number    eviction order of a script, lowest first; 0 means permanent
 //
-// User keys stand unescaped, so they iterate in byte order. A group has its own directory and its own Pebble, so rows need no group prefix.
+// User keys are not escaped, so they iterate in byte order. Each group has its own directory and
+// Pebble instance, so rows need no group prefix.
 //
-// A database stands in a space: 0 to 15 have those of their numbers, until SWAPDB exchanges two, or FLUSHDB gives a large one an empty space. Then no row of a key is written. What stands in a space that no
-// database has is removed by the active later (Abandoned, DropAbandoned). In memory a key is known by its meta row's name, which tells the space.
+// Each database maps to a keyspace. Without a row 00 'd', databases 0 to 15 use the keyspaces of
+// the same numbers. SWAPDB exchanges two keyspaces, and FLUSHDB assigns an empty keyspace to a
+// large database; neither rewrites any key. The active later deletes the keys of unmapped keyspaces
+// (Abandoned, DropAbandoned). In memory, a key is identified by the Pebble key of its meta row,
+// which includes the keyspace.
 //
-// A string's value is the string. A long one (TypeLong) may stand in rows 02 instead, in chunks of 64 KiB, each named 60 · its number u32. They come by records of their own, before the key takes them (Upload),
-// so that no record is long. Its meta row: flags · id · uvarint number of chunks · uvarint length of the last one.
+// A string is stored in its meta row. A large one (TypeLargeString) may instead be stored in class
+// 02, in chunks of 64 KiB named 60 · index u32. To keep records small, separate records write the
+// chunks before the key refers to them (Upload). The meta row then holds flags · id · uvarint chunk
+// count · uvarint length of the last chunk.
 //
-// The value of another type begins with flags, and with FlagRows an id: then the elements are rows 02 of that id, each with a kind as the first byte of its name
-// (NameOwner and what follows it). What they hold is package collection's. An id is used once: deleting a key writes one row 06, however large the collection is, and the active sweeps its rows
-// later by records of their own (Garbage, Sweep). Row 00 of an id names its key, so neither a rename nor a MOVE to another database moves elements. The second byte is 00: ids are those of all databases.
+// The value of any other type begins with flags. With FlagRows an ID follows, and the elements are
+// the class 02 rows of that ID. The first byte of a row's name is its kind (NameOwner and the
+// following constants), and package collection defines the contents. IDs are never reused. Deleting
+// a collection of any size writes one class 06 row, and the active removes its rows later in
+// separate records (Garbage, Sweep). The row named 00 holds the collection's key, so RENAME and
+// MOVE rewrite no elements. The second key byte is always 00, because all databases share one ID
+// space.
 //
-// With FlagTimes fields of a hash expire. Behind their number stands a time before which none does, and a row 12 has it as well: by that the active finds hashes with fields to be removed (DueFields).
+// FlagTimes marks a hash with field TTLs. Its field count is followed by a time before which no
+// field expires. A class 12 row holds the same time, which lets the active find hashes with expired
+// fields (ExpiringHashes).
 //
-// The version of the applied position is 2 from the first record with collections on: a program that knows none refuses the state by name.
+// The version in the applied position becomes 2 with the first KindEffects2 record, so that a
+// release without collections rejects the state with a version error.
 //
 // # Effects
 //
@@ -49,18 +71,21 @@
 //	|           |   kind u8 · uvarint length · key [· uvarint length · value]  |
 //	+-----------+--------------------------------------------------------------+
 //
-// Kinds are 0 (delete), 1 (set) and 15 (range delete, value = exclusive end), for rows of classes 01, 03, 04 and 05; the only range
-// is [01, 04), everything that users put: results by id stay, so that a FLUSHALL between two tries of a write does not make it happen
-// twice. A record that changes the number of keys carries one more operation, the last, which sets the row
-// 00 'n'. Anything else is refused (ErrBadEffects), so a payload can neither move the applied position nor smuggle in
-// what a later version writes.
+// The kinds are 0 (delete), 1 (set) and 15 (range delete, whose value is the exclusive end). They
+// apply to classes 01, 03, 04 and 05. The only valid range is [01, 04), which covers all user data.
+// It excludes the results of idempotent writes, so that a FLUSHALL between two attempts does not
+// make a write execute twice. A record that changes the key count ends with one more operation,
+// which sets row 00 'n'. Anything else is rejected with ErrBadEffects, so a payload can neither
+// change the applied position nor introduce rows of a later format.
 //
-// Records that collections, scripts, garbage or other databases than 0 have a part in are wal.KindEffects2. They hold the same operations on more classes, in an order of their own:
+// Records that involve collections, scripts, garbage or a database other than 0 are
+// wal.KindEffects2. They use the same operations on more classes, in this order:
 //
-//	notes      kind 7e                      for those who read the log, by a letter: noteKey … Others are passed over
-//	ranges     kind 0f                      all that users put, or one id
-//	rows       kind 0, 1                    00 'd', classes 01 to 07 and 10 to 12, ascending, each once
-//	system     kind 1                       00 'i', 00 'n', 00 'n' space
+//	notes   kind 7e    annotations for log readers (NoteKey, ...); unknown ones are skipped
+//	ranges  kind 0f    all user data, or one collection ID
+//	rows    kind 0, 1  00 'd', classes 01 to 07 and 10 to 12; ascending, each row once
+//	system  kind 1     00 'i', 00 'n', 00 'n' ks
 //
-// The active writes the first of them when every data node has spoken a version of the protocol that knows them; until then one step back is possible.
+// The active writes the first such record only after every data node has used a protocol version
+// that supports them. Until then, a downgrade by one release is possible.
 package layout

@@ -19,7 +19,8 @@ type Operation struct {
 	Key, Value []byte
 }
 
-// NextOperation decodes the first operation of b and returns what follows it. It does not judge the rows.
+// NextOperation decodes the first operation of b and returns the remaining bytes. It does not
+// validate the row.
 func NextOperation(b []byte) (op Operation, rest []byte, err error) {
 	if len(b) == 0 {
 		return op, nil, badEffects("payload ends before its last operation")
@@ -57,27 +58,28 @@ func nextString(b []byte) (s, rest []byte, ok bool) {
 	return b[:n:n], b[n:], true
 }
 
-// parsed is a payload that may be applied.
+// parsedEffects is a validated payload that is ready to be applied.
 type parsed struct {
 	Ops    []byte // the encoded operations, without the one that sets the number of keys
-	N      uint32 // how many
-	Count  int64  // the number of keys in space 0 after the record, if counts
+	N      uint32 // number of operations in Ops
+	Count  int64  // key count of keyspace 0 after the record, if HasCount
 	Counts bool
-	Clears bool // everything was removed before the rows
+	Clears bool // all user data is deleted before the rows are written
 
-	// Of KindEffects2.
+	// The following fields are set only for KindEffects2.
 	Two    bool
-	Others []Counted // numbers of keys in other spaces
-	Places *Places   // nil: as before
-	Next   ID        // that the next collection gets, if nexts
-	Nexts  bool      //
-	notes  []byte    // for readers of the log
-	Swept  []ID      // collections whose rows were removed as a range
+	Others []Counted // key counts of the other keyspaces
+	Places *Places   // nil if unchanged
+	Next   ID        // next collection ID, if HasNext
+	Nexts  bool
+	notes  []byte // for readers of the log
+	Swept  []ID   // collections whose rows were removed as a range
 
 	DropsScripts bool // a script is removed
 }
 
-// ParseEffects checks a payload in one walk, so that what it lets through can be committed as it is.
+// ParseEffects validates a KindEffects payload in one pass, so that its operations can be committed
+// unchanged.
 func ParseEffects(payload []byte) (parsed, error) {
 	var p parsed
 	n, size := binary.Uvarint(payload)
@@ -121,7 +123,8 @@ func ParseEffects(payload []byte) (parsed, error) {
 	return p, nil
 }
 
-// checkCount accepts the only operation that may touch a system row.
+// checkCount validates and decodes an update of the key count. It rejects any other operation on a
+// system row.
 func checkCount(op Operation) (int64, error) {
 	if op.Kind != KindSet || string(op.Key) != CountRow {
 		return 0, badEffects("operation on a system row")
@@ -133,7 +136,7 @@ func checkCount(op Operation) (int64, error) {
 	return n, nil
 }
 
-// Check accepts exactly what a Txn writes.
+// Check returns an error unless a Txn could have written op to a KindEffects record.
 func (op Operation) Check() error {
 	if op.Kind == KindRangeDelete {
 		if string(op.Key) != clearFrom || string(op.Value) != clearTo {
@@ -156,7 +159,7 @@ func (op Operation) Check() error {
 	return fmt.Errorf("%w: %w: row of class %02x", ErrBadEffects, ErrVersion, op.Key[0])
 }
 
-// checkKey checks a meta row, of which head bytes stand before the key.
+// checkKey validates a meta row whose user key starts at offset head.
 func (op Operation) checkKey(head int) error {
 	if len(op.Key) > head+MaxKeyBytes {
 		return badEffects("key is too long")

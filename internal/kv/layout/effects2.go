@@ -8,40 +8,44 @@ import (
 	"repld/wal"
 )
 
-// The payload of a wal.KindEffects2 record: see the package's documentation. Each row stands in it once, as the record leaves it: three commands of a transaction on one small hash log it once.
+// This file encodes and parses wal.KindEffects2 payloads; see the package documentation. Each row
+// appears once, with its final value, so a transaction that changes a small hash three times logs
+// it once.
 
-// kindNote marks what is for readers of the log. The state takes no notice.
+// kindNote marks a note: an annotation for readers of the log, which is not applied to the state.
 const kindNote = 0x7e
 
-// Notes, by the letter that each begins with. A database is a byte, ff that of keys that none has any more.
+// The first byte of a note is its type. A database is encoded as one byte, with 0xff for
+// NoDatabase.
 const (
 	// NoteKey names the key of a collection: database · id · key.
 	NoteKey = 'k'
-	// NoteSpace names the database of a space: space · database.
+	// NoteKeyspace names the database of a keyspace: keyspace · database.
 	NoteSpace = 'd'
-	// NoteSwapped and noteEmptied tell of two databases that were swapped, and of one that was emptied, which is then named twice.
+	// NoteSwapped names two swapped databases. NoteEmptied names a flushed database twice.
 	NoteSwapped = 's'
 	NoteEmptied = 'f'
 )
 
-// clearRanges are what a FLUSHALL removes: all that users put. Results by id stay, as in KindEffects.
+// clearRanges are the ranges that FLUSHALL deletes: all user data. As in KindEffects, the results
+// of idempotent writes are kept.
 var clearRanges = [][2]string{{"\x01", "\x04"}, {"\x06", "\x07"}, {"\x10", "\x13"}}
 
-// OrderedOp is an operation in a payload that is being put in order.
+// OrderedOp is an operation of a payload that is being sorted.
 type OrderedOp struct {
-	key []byte // of the row
-	op  []byte // whole
+	key []byte // the row's key
+	op  []byte // the whole encoded operation
 }
 
-// Ordered appends to b what the operations of p make as a payload of KindEffects2.
+// EncodeV2 appends the operations of p to b as a KindEffects2 payload.
 func (p *Payload) Ordered(b []byte, scratch []OrderedOp, notes [][]byte, system func([]byte) ([]byte, int)) ([]byte, []OrderedOp) {
 	ops, ranges := scratch[:0], [][2]string(nil)
 	for rest := p.Buf[PayloadHead:]; len(rest) > 0; {
-		op, after, _ := NextOperation(rest) // our own
+		op, after, _ := NextOperation(rest) // p encoded it, so it is valid
 		switch {
 		case op.Kind != KindRangeDelete:
 			ops = append(ops, OrderedOp{op.Key, rest[:len(rest)-len(after)]})
-		case string(op.Key) == clearFrom: // what was written before it has no effect
+		case string(op.Key) == clearFrom: // a Clear cancels earlier writes
 			ranges = slices.Clone(clearRanges)
 			ops = slices.DeleteFunc(ops, func(o OrderedOp) bool {
 				c := Row(o.key[0])
@@ -56,7 +60,7 @@ func (p *Payload) Ordered(b []byte, scratch []OrderedOp, notes [][]byte, system 
 	n := len(notes) + len(ranges)
 	for i := range ops {
 		if i+1 < len(ops) && bytes.Equal(ops[i].key, ops[i+1].key) {
-			ops[i].op = nil // a later one has the row
+			ops[i].op = nil // superseded by a later operation
 			continue
 		}
 		n++
@@ -91,7 +95,8 @@ func AppendSystem(b []byte, row string, value uint64) []byte {
 	return binary.BigEndian.AppendUint64(b, value)
 }
 
-// Parse checks a payload of either kind in one walk, so that what it lets through can be committed as it is.
+// Parse validates a payload of either kind in one pass, so that its operations can be committed
+// unchanged.
 func Parse(kind wal.Kind, payload []byte) (parsed, error) {
 	if kind == wal.KindEffects {
 		return ParseEffects(payload)
@@ -153,7 +158,7 @@ func parseEffects2(payload []byte) (parsed, error) {
 				return p, err
 			}
 			if string(op.Key) == PlacesRow {
-				at, _ := DecodePlaces(op.Value) // checked
+				at, _ := DecodePlaces(op.Value) // validated by CheckV2
 				p.Places = &at
 			}
 			if op.Kind == KindDelete && Row(op.Key[0]) == RowScript && op.Key[1] == SectionScript {
@@ -171,7 +176,8 @@ func parseEffects2(payload []byte) (parsed, error) {
 	return p, nil
 }
 
-// system takes an operation on a system row, of which there is one each: the next id, then the numbers of keys by their spaces.
+// addSystemOp records an operation on a system row. Each row may appear once: first the next ID,
+// then the key counts in keyspace order.
 func (p *parsed) system(op Operation) (err error) {
 	switch {
 	case op.Kind == KindSet && len(op.Key) == len(CountRow)+1 && string(op.Key[:len(CountRow)]) == CountRow:
@@ -201,13 +207,14 @@ func (p *parsed) system(op Operation) (err error) {
 	return err
 }
 
-// Check2 accepts what a Txn writes into a record of KindEffects2, ranges excepted.
+// CheckV2 returns an error unless a Txn could have written op to a KindEffects2 record. The caller
+// checks range deletions.
 func (op Operation) Check2() error {
 	if len(op.Key) == 0 {
 		return badEffects("empty row")
 	}
 	switch Row(op.Key[0]) {
-	case RowSystem: // where databases stand
+	case RowSystem: // the database mapping
 		if _, err := DecodePlaces(op.Value); err != nil || op.Kind != KindSet {
 			return badEffects("invalid database mapping")
 		}

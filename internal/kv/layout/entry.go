@@ -2,7 +2,8 @@ package layout
 
 import "fmt"
 
-// ReadBody checks as much of a collection's meta row as the state has to know, and takes that.
+// ReadBody validates the header of a collection's meta row, and sets e.Rows and e.FieldExpireAt
+// from it.
 func (e *Entry) ReadBody(body []byte) (err error) {
 	switch {
 	case len(body) < 2:
@@ -23,23 +24,25 @@ func (e *Entry) ReadBody(body []byte) (err error) {
 	return err
 }
 
-// Type says what a user key holds.
+// Type is the type of a key's value.
 type Type uint8
 
 const (
 	// TypeString is a value of bytes, stored inline in the key's meta row.
 	TypeString Type = 1
-	// The others are collections: the meta row says how they are kept (package collection).
+	// The following types are collections. Their meta row specifies the encoding; see package
+	// collection.
 	TypeList   Type = 2
 	TypeSet    Type = 3
 	TypeZSet   Type = 4
 	TypeHash   Type = 5
 	TypeStream Type = 6
-	// TypeLong is a string in chunks, which are rows: see Upload. Views answer it as TypeString.
+	// TypeLargeString is a string stored in chunk rows; see kv.Upload. Views return it as
+	// TypeString.
 	TypeLong Type = 7
 )
 
-// String returns the name that the Redis command TYPE answers.
+// String returns the name that the Redis command TYPE uses.
 func (t Type) String() string {
 	switch t {
 	case TypeString, TypeLong:
@@ -58,13 +61,13 @@ func (t Type) String() string {
 	return "none"
 }
 
-// Entry is what a user key holds.
+// Entry is the value and metadata of a user key.
 type Entry struct {
 	Type     Type
 	Value    []byte // the string, or a collection's meta row; its capacity equals its length, so append copies
 	ExpireAt int64  // unix milliseconds, 0 = never
-	Rows     ID     // of a collection that has rows of its own
-	Fields   int64  // a time before which no field of a hash expires, unix milliseconds, 0 = none does
+	Rows     ID     // ID of the collection's rows; 0 if it has none
+	Fields   int64  // no hash field expires before this time (Unix milliseconds); 0 if none has a TTL
 }
 
 // Expired reports whether the entry is hidden at now (unix milliseconds).

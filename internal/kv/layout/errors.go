@@ -3,11 +3,11 @@ package layout
 import "errors"
 
 var (
-	// ErrCorrupt is in every error that tells of damaged files or of rows that contradict each other. The state must be
-	// built anew: from a peer's snapshot, or from the log.
+	// ErrCorrupt means that files are damaged or rows contradict each other. The state must be
+	// rebuilt from a peer's snapshot or from the log.
 	ErrCorrupt = errors.New("state is damaged")
-	// ErrVersion is in errors about rows of a format that this version does not know.
+	// ErrVersion means that a row has a format that this version does not support.
 	ErrVersion = errors.New("unknown state format")
-	// ErrBadEffects is in errors about a record whose payload is not an effects payload that this version writes.
+	// ErrBadEffects means that a record's payload is not a valid effects payload for this version.
 	ErrBadEffects = errors.New("malformed effects")
 )

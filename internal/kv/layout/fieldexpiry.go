@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// fieldsTime reads a time before which no field of a hash expires, which stands behind the number of fields.
+// decodeFieldExpiry decodes the time before which no field of a hash expires. It follows the field
+// count.
 func fieldsTime(b []byte) (int64, error) {
 	_, n := binary.Uvarint(b)
 	if n <= 0 || len(b) < n+8 || b[n]&0x80 != 0 {
@@ -14,7 +15,8 @@ func fieldsTime(b []byte) (int64, error) {
 	return int64(binary.BigEndian.Uint64(b[n:])), nil
 }
 
-// AppendFieldExpiry appends the Pebble key of the row by which a hash is found when a field of it may have expired. All spaces have one index together.
+// AppendFieldExpiry appends the Pebble key of a hash's row in the field expiry index. All keyspaces
+// share this index.
 func AppendFieldExpiry(b []byte, at int64, row []byte) []byte {
 	s, key := SplitKeyRow(row)
 	b = append(b, byte(RowFieldExpiry))
@@ -22,7 +24,8 @@ func AppendFieldExpiry(b []byte, at int64, row []byte) []byte {
 	return append(append(b, byte(s)), key...)
 }
 
-// MoveFieldExpiry keeps the index of fields that expire when a meta row gets another time, 0 = none.
+// MoveFieldExpiry updates the field expiry index when the time in a meta row changes. A time of 0
+// means no index row.
 func (p *Payload) MoveFieldExpiry(row []byte, was, is int64) {
 	if was == is {
 		return

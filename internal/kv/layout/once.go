@@ -5,25 +5,26 @@ import (
 	"fmt"
 )
 
-// Result is what a write with an id was answered, kept so that a repetition of it is answered the same instead of being executed again. It is put in the
-// same record as the write's effects, so that both survive or neither.
+// Result is the stored reply of an idempotent write. A retry with the same ID receives this reply
+// instead of executing again. It is written in the same record as the write's effects, so both
+// survive or neither does.
 type Result struct {
-	ExpireAt int64  // unix milliseconds, never 0: from then on it may be dropped
-	Hash     uint64 // of the command: another command under the same id is a mistake
+	ExpireAt int64  // when it may be dropped, in Unix milliseconds; never 0
+	Hash     uint64 // hash of the command, to detect reuse of the ID for another command
 	Reply    []byte
 }
 
 const (
-	// MaxIDBytes is the longest id.
+	// MaxIDBytes is the maximum length of the ID of an idempotent write.
 	MaxIDBytes = 256
-	// MaxReplyBytes is the longest reply that is kept.
+	// MaxReplyBytes is the maximum length of a stored reply.
 	MaxReplyBytes = 1 << 20
 
 	resultVersion = 1
 	resultHead    = 1 + 8 + 8
 )
 
-// OnceOp writes one operation; value nil means that the kind has none.
+// ResultOp appends one operation on a result row. value must be nil for a kind that has no value.
 func (p *Payload) OnceOp(kind byte, key, value []byte) {
 	p.op(kind, len(key))
 	p.Buf = append(p.Buf, key...)
@@ -47,7 +48,7 @@ func AppendResult(b []byte, r Result) []byte {
 	return append(b, r.Reply...)
 }
 
-// DecodeResult splits the value of a RowOnce row; Reply aliases b.
+// DecodeResult decodes the value of a RowResult row. Reply aliases b.
 func DecodeResult(b []byte) (Result, error) {
 	switch {
 	case len(b) > 0 && b[0] != resultVersion:
@@ -58,7 +59,7 @@ func DecodeResult(b []byte) (Result, error) {
 	return Result{ExpireAt: int64(binary.BigEndian.Uint64(b[1:])), Hash: binary.BigEndian.Uint64(b[9:]), Reply: b[resultHead:]}, nil
 }
 
-// CheckOnce accepts exactly what a Txn writes into rows of results by id.
+// CheckResult validates an operation on a stored result or on the result expiry index.
 func (op Operation) CheckOnce() error {
 	head := 1
 	if Row(op.Key[0]) == RowOnceExpiry {

@@ -6,33 +6,37 @@ import (
 	"slices"
 )
 
-// BatchHeader is that of Pebble's batches: sequence number u64 (0), number of operations u32.
+// BatchHeader is the length of a Pebble batch header: sequence number u64 (0), operation count u32.
 const BatchHeader = 12
 
-// Sorter brings the operations of a batch into the order of their keys: Pebble finds the place of a key in its memtable from the place of the one before, in fewer steps the nearer they are.
+// Sorter sorts the operations of a batch by key. Pebble starts each memtable search at the
+// previously inserted key, so nearby keys are inserted faster.
 type Sorter struct {
 	ops   []place
-	spare []place // as long, to sort into
+	spare []place // scratch space for the radix sort
 	Buf   []byte
 }
 
 type place struct {
-	first uint64 // bytes of the key behind what all keys begin with, which decide most comparisons
-	at    uint32 // of the operation in the batch
+	first uint64 // 8 key bytes after the common prefix; they decide most comparisons
+	at    uint32 // offset of the operation in the batch
 	size  uint32
 }
 
-// sortFrom is the least number of operations that is worth it: with 500 of a million keys the neighbours are too far away, with 4000 it saves a quarter of the time (BenchmarkApply).
+// minSortOps is the smallest batch that is worth sorting. Among a million keys, 500 are too far
+// apart to benefit, while sorting 4000 saves a quarter of the time (BenchmarkApply).
 const sortFrom = 1024
 
-// keepPlaces is the most operations whose places keep their memory for the next batch.
+// maxRetainedOps limits the scratch space that is kept for the next batch.
 const keepPlaces = 128 << 10
 
-// systemRows is room for what a batch is given besides (Store.write).
+// systemRowBytes is spare capacity for the system rows that Store.write appends.
 const systemRows = 64
 
-// Sort returns a batch with the operations of b, n of them behind room for a header, in the order of their keys: the newest one of each key, the others have no effect. What removes a range, and so must keep its place, leaves
-// all as it is. The result is b itself, or valid until the next call. It also returns the number of operations.
+// Sort sorts the n operations that follow the batch header in b by key, and keeps only the last
+// operation for each key. It returns the new batch and its operation count. A batch with a range
+// deletion is returned unchanged, because its order matters. The result is either b or a buffer
+// that is valid until the next call.
 func (s *Sorter) Sort(b []byte, n uint32) ([]byte, uint32) {
 	if n < sortFrom {
 		return b, n
@@ -46,8 +50,8 @@ func (s *Sorter) Sort(b []byte, n uint32) ([]byte, uint32) {
 			s.ops, s.spare = nil, nil
 		}
 	}()
-	var one []byte // of the keys
-	same := 0      // bytes that all keys begin with
+	var one []byte // the first key
+	same := 0      // length of the prefix that all keys share
 	for rest := b[BatchHeader:]; len(rest) > 0; {
 		op, after, err := NextOperation(rest)
 		if err != nil || op.Kind == KindRangeDelete {
@@ -97,7 +101,8 @@ func (s *Sorter) Sort(b []byte, n uint32) ([]byte, uint32) {
 	return s.Buf, left
 }
 
-// radix sorts by first, its last byte first; what is equal keeps its order (Knuth, The Art of Computer Programming 3, 5.2.5, algorithm R). It takes a fifth of the time of a sort by comparison.
+// radix sorts by abbrev with a stable LSD radix sort (Knuth, The Art of Computer Programming 3,
+// 5.2.5, algorithm R). It takes a fifth of the time of a comparison sort.
 func (s *Sorter) radix() {
 	var counts [8][256]uint32
 	for _, p := range s.ops {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// A sorted batch holds the newest operation of each key, in the order of the keys; one that clears stays as it is, and so does a small one.
+// A sorted batch holds the last operation for each key, in key order. Small batches and batches
+// with a range deletion are unchanged.
 func TestSorter(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	var s Sorter
@@ -17,7 +18,7 @@ func TestSorter(t *testing.T) {
 		want := map[string][]string{}
 		for i := range n {
 			key := fmt.Appendf(nil, "%d", rng.IntN(1000))
-			if n%2 == 1 { // what tells keys apart is not in the same few bytes of all
+			if n%2 == 1 { // keys that differ at distant offsets
 				key = fmt.Appendf(nil, "%d, with the same for long, %d%s", rng.IntN(10), rng.IntN(30), "\x00\x00"[:rng.IntN(3)])
 			}
 			if rng.IntN(4) == 0 {

@@ -2,11 +2,11 @@ package layout
 
 import "encoding/binary"
 
-// PayloadHead is room in front of the operations for the largest uvarint of their number.
+// PayloadHead is the space reserved before the operations for their count, a uvarint.
 const PayloadHead = binary.MaxVarintLen32
 
-// Payload builds an effects payload. Slices that its methods return stay valid while the payload grows: the array
-// they lie in is only ever appended to.
+// Payload builds an effects payload. Slices returned by its methods stay valid while the payload
+// grows, because their backing array is only appended to.
 type Payload struct {
 	Buf []byte
 	N   uint32
@@ -23,7 +23,7 @@ func (p *Payload) op(kind byte, keyLen int) {
 	p.Buf = binary.AppendUvarint(p.Buf, uint64(keyLen))
 }
 
-// SetMeta writes a meta row and returns the copies of it and of value that lie in the payload.
+// SetMeta writes a meta row. It returns the copies of row and value within the payload.
 func (p *Payload) SetMeta(typ Type, row, value []byte, expireAt int64) (k, v []byte) {
 	p.op(KindSet, len(row))
 	p.Buf = append(p.Buf, row...)
@@ -35,7 +35,7 @@ func (p *Payload) SetMeta(typ Type, row, value []byte, expireAt int64) (k, v []b
 	return k, p.Buf[end-len(value) : end : end]
 }
 
-// SetRow writes a row and returns the copies of it that lie in the payload.
+// SetRow writes a row. It returns the copies of row and value within the payload.
 func (p *Payload) SetRow(row, value []byte) (k, v []byte) {
 	k = p.DeleteRow(row)
 	p.Buf[len(p.Buf)-len(row)-uvarintLen(uint64(len(row)))-1] = KindSet
@@ -45,7 +45,7 @@ func (p *Payload) SetRow(row, value []byte) (k, v []byte) {
 	return k, p.Buf[end-len(value) : end : end]
 }
 
-// DeleteRow removes a row and returns the copy of its key that lies in the payload.
+// DeleteRow deletes a row. It returns the copy of row within the payload.
 func (p *Payload) DeleteRow(row []byte) []byte {
 	p.op(KindDelete, len(row))
 	p.Buf = append(p.Buf, row...)
@@ -62,7 +62,7 @@ func (p *Payload) DeleteRows(id ID) {
 	p.Buf = append(p.Buf, to...)
 }
 
-// SetExpiry notes when the key of a meta row expires.
+// SetExpiry writes the expiry index row for a meta row.
 func (p *Payload) SetExpiry(expireAt int64, row []byte) {
 	p.op(KindSet, 8+len(row))
 	p.Buf = AppendExpiryRow(p.Buf, expireAt, row)
@@ -81,7 +81,8 @@ func (p *Payload) Clear() {
 	p.Buf = append(p.Buf, clearTo...)
 }
 
-// Finish returns the whole payload, with the number of keys if it changed; nil if there is nothing in it.
+// Finish returns the complete payload, including the key count if it changed. It returns nil if
+// there are no operations.
 func (p *Payload) Finish(count int64, changed bool) []byte {
 	if p.N == 0 {
 		return nil
@@ -96,6 +97,6 @@ func (p *Payload) Finish(count int64, changed bool) []byte {
 	}
 	start := PayloadHead - uvarintLen(uint64(n))
 	binary.PutUvarint(b[start:], uint64(n))
-	p.Buf = b[:len(p.Buf)] // keeps a grown array
+	p.Buf = b[:len(p.Buf)] // retain the array if append has grown it
 	return b[start:]
 }

@@ -14,24 +14,24 @@ type Row uint8
 const (
 	// RowSystem rows describe the state itself.
 	RowSystem Row = 0x00
-	// RowKey rows say what a user key holds.
+	// RowKey rows are the meta rows of user keys.
 	RowKey Row = 0x01
 	// RowCollection rows hold elements of collections.
 	RowCollection Row = 0x02
 	// RowExpiry rows are the expiry index.
 	RowExpiry Row = 0x03
-	// RowOnce rows are the results of writes that clients named by an id.
+	// RowResult rows hold the results of idempotent writes.
 	RowOnce Row = 0x04
-	// RowOnceExpiry rows say when a RowOnce row may go.
+	// RowResultExpiry rows are the expiry index for RowResult rows.
 	RowOnceExpiry Row = 0x05
-	// RowGarbage rows name collections that no key holds any more.
+	// RowGarbage rows mark collections that no key refers to.
 	RowGarbage Row = 0x06
 	// RowScript rows are scripts that clients have run.
 	RowScript Row = 0x07
-	// RowOtherKey and RowOtherExpiry rows are RowKey and RowExpiry of spaces other than 0.
+	// RowOtherKey and RowOtherExpiry are RowKey and RowExpiry for keyspaces other than 0.
 	RowOtherKey    Row = 0x10
 	RowOtherExpiry Row = 0x11
-	// RowFieldExpiry rows are the index of hashes of which a field expires.
+	// RowFieldExpiry rows index the hashes that have field TTLs.
 	RowFieldExpiry Row = 0x12
 )
 
@@ -62,13 +62,14 @@ func (r Row) String() string {
 
 const (
 	PositionRow = "\x00p"
-	CountRow    = "\x00n" // and the space, unless it is 0
+	CountRow    = "\x00n" // followed by the keyspace ID, unless that is 0
 	PlacesRow   = "\x00d"
-	clearFrom   = "\x01" // a Clear removes all rows of users …
-	clearTo     = "\x04" // … up to here, exclusively
+	clearFrom   = "\x01" // start of the range that Clear deletes
+	clearTo     = "\x04" // exclusive end of that range
 
 	PositionVersion = 1
-	// From the first KindEffects2 on: an older program refuses the state by name, instead of serving half of it.
+	// PositionVersion2 is used from the first KindEffects2 record on, so that an older version
+	// rejects the state instead of serving part of it.
 	PositionVersion2 = 2
 
 	PositionLen = 1 + 3*8
@@ -104,7 +105,8 @@ func DecodeCount(b []byte) (int64, error) {
 	return int64(binary.BigEndian.Uint64(b)), nil
 }
 
-// SplitExpiryRow splits a row of an expiry index, which has at least expiryHead bytes, into the time and the name of what expires then.
+// SplitExpiryRow splits an expiry index key into the time and the name of the expiring item. row
+// must have at least ExpiryHead bytes.
 func SplitExpiryRow(row []byte) (expireAt int64, name []byte) {
 	return int64(binary.BigEndian.Uint64(row[1:])), row[ExpiryHead:]
 }
@@ -121,7 +123,8 @@ func AppendMeta(b []byte, typ Type, value []byte, expireAt int64) []byte {
 	return bulk.Append(b, value)
 }
 
-// DecodeMeta splits a meta row's value; Entry.Value aliases b, its capacity clipped so that an append copies.
+// DecodeMeta decodes the value of a meta row. Entry.Value aliases b, with its capacity clipped so
+// that an append copies.
 func DecodeMeta(b []byte) (Entry, error) {
 	if len(b) < 2 {
 		return Entry{}, fmt.Errorf("meta row: %w: %d bytes", ErrCorrupt, len(b))

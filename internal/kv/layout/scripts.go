@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// The second byte of a RowScript says what the row holds.
+// The second byte of a RowScript key is its section.
 const (
 	SectionScript   = 's'
 	SectionLibrary  = 'f'
@@ -16,7 +16,7 @@ func LibraryRow(name string) []byte { return append([]byte{byte(RowScript), 'f'}
 
 func FunctionRow(name string) []byte { return append([]byte{byte(RowScript), 'c'}, name...) }
 
-// CheckLibrary is checkScript for the rows of functions.
+// CheckLibrary validates an operation on a library or function row.
 func (op Operation) CheckLibrary() error {
 	if len(op.Key) == 2 {
 		return badEffects("library or function without a name")
@@ -36,11 +36,12 @@ func (op Operation) CheckLibrary() error {
 	return nil
 }
 
-// Scripts that clients have run are part of the state, so that whoever becomes the active knows them as well:
+// Scripts that clients have run are part of the state, so they survive a failover:
 //
 //	07 's' sha1(20 bytes) -> uvarint number · source
 //
-// The number orders them by age; 0 is kept until all are dropped.
+// The number orders scripts by age for eviction. A script with number 0 is kept until all scripts
+// are dropped.
 
 const SHABytes = 20
 
@@ -72,10 +73,10 @@ func ScriptSource(value []byte) []byte {
 //
 //	07 'o' name -> uvarint 0 · value
 
-// SettingRow is that of a setting.
+// SettingRow returns the Pebble key of a setting.
 func SettingRow(name string) []byte { return append([]byte{byte(RowScript), 'o'}, name...) }
 
-// checkSetting is checkScript for settings.
+// checkSetting validates an operation on a setting row.
 func (op Operation) checkSetting() error {
 	if len(op.Key) == 2 {
 		return badEffects("setting without a name")

@@ -7,7 +7,7 @@ import (
 	"repld/wal"
 )
 
-// Op is what an effect does to a row.
+// Op is the kind of an Effect.
 type Op uint8
 
 const (
@@ -19,7 +19,7 @@ const (
 	OpClear
 	// OpSweep removes the rows of a collection that no key holds any more.
 	OpSweep
-	// OpSwap has two databases change their keys (SWAPDB).
+	// OpSwap exchanges the contents of two databases (SWAPDB).
 	OpSwap
 )
 
@@ -40,24 +40,26 @@ func (o Op) String() string {
 	return fmt.Sprintf("op-%d", uint8(o))
 }
 
-// Effect is one operation of a record, decoded for people. Its slices alias the payload.
+// Effect is one operation of a record, decoded for readers of the log. Its slices alias the
+// payload.
 type Effect struct {
 	Op       Op
 	Row      Row
-	Database int    // that has the key, or is cleared; NoDatabase: all are cleared
-	Other    int    // that it is swapped with
-	Key      []byte // the user key (RowKey, RowExpiry, RowCollection; nil where the record does not name it), the id (RowOnce, RowOnceExpiry)
-	Type     Type   // of a RowKey that is set
-	Value    []byte // of a RowKey or RowCollection that is set
-	ExpireAt int64  // unix milliseconds: of a RowKey that is set, 0 = never; of a RowExpiry
+	Database int    // the key's database, or the cleared one (NoDatabase for all)
+	Other    int    // the second database of an OpSwap
+	Key      []byte // Key is the user key for RowKey, RowExpiry and RowCollection (nil if the record does not name it), or the write ID for RowResult and RowResultExpiry.
+	Type     Type   // for an OpSet of a RowKey
+	Value    []byte // for an OpSet of a RowKey or RowCollection
+	ExpireAt int64  // Unix milliseconds, for a RowExpiry or an OpSet of a RowKey; 0 means never
 	Count    int64  // number of keys after the record (RowSystem)
-	ID       ID     // of the collection (RowCollection, RowGarbage, RowKey with rows)
-	Name     []byte // of the row (RowCollection)
-	Section  byte   // of a RowScript
+	ID       ID     // collection ID (RowCollection, RowGarbage, RowKey with rows)
+	Name     []byte // row name (RowCollection)
+	Section  byte   // for a RowScript
 }
 
-// WalkEffects calls fn for each operation of a record whose kind has effects, in order, until fn returns an error. A malformed payload is ErrBadEffects before fn is called at all. Of other
-// records there is nothing to tell, nor of keys that no database has any more.
+// WalkEffects calls fn for each operation of r, in order, until fn returns an error. For a
+// malformed payload it returns ErrBadEffects without calling fn. It skips record kinds without
+// effects, and keys that no longer belong to a database.
 func WalkEffects(r wal.Record, fn func(Effect) error) error {
 	if !r.Kind.Effects() {
 		return nil
@@ -89,7 +91,7 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 			e.Key, e.Database = names[e.ID].key, names[e.ID].db
 		}
 		switch {
-		case e.Op == OpClear && string(op.Key) != clearFrom: // a part of the same
+		case e.Op == OpClear && string(op.Key) != clearFrom: // a further range of the same FLUSHALL
 			continue
 		case e.Op != OpClear && e.Database == NoDatabase, e.Row == RowSystem:
 			continue
@@ -104,13 +106,14 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 	return fn(Effect{Op: OpSet, Row: RowSystem, Count: p.Count})
 }
 
-// named is the key of a collection.
+// collectionKey is the key that owns a collection.
 type named struct {
 	db  int
 	key []byte
 }
 
-// names are the keys of the collections whose rows the record changes, and the databases of the spaces: notes tell them, or meta rows.
+// collectionKeys returns the key of each collection that the record changes, and the database of
+// each keyspace. It takes them from the record's notes and meta rows.
 func (p *parsed) names() (names map[ID]named, databases [Spaces]int) {
 	for s := range databases {
 		databases[s] = databaseOf(byte(s))
@@ -130,7 +133,7 @@ func (p *parsed) names() (names map[ID]named, databases [Spaces]int) {
 		}
 	}
 	for rest := p.Ops; len(rest) > 0; {
-		op, after, _ := NextOperation(rest) // checked by parse
+		op, after, _ := NextOperation(rest) // validated by Parse
 		if s, ok := op.Space(); ok && op.Kind == KindSet && len(op.Value) > 0 {
 			if e, err := DecodeMeta(op.Value); err == nil && e.Rows != 0 {
 				_, key := SplitKeyRow(op.Key)
@@ -142,7 +145,7 @@ func (p *parsed) names() (names map[ID]named, databases [Spaces]int) {
 	return names, databases
 }
 
-// databaseOf reads a database as notes tell it.
+// databaseOf decodes a database number from a note.
 func databaseOf(b byte) int {
 	if b >= Databases {
 		return NoDatabase
@@ -153,7 +156,7 @@ func databaseOf(b byte) int {
 func (p *parsed) eachNote() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for rest := p.notes; len(rest) > 0; {
-			note, after, _ := nextString(rest[1:]) // checked by parse
+			note, after, _ := nextString(rest[1:]) // validated by Parse
 			if !yield(note) {
 				return
 			}
@@ -162,7 +165,7 @@ func (p *parsed) eachNote() iter.Seq[[]byte] {
 	}
 }
 
-// moves are what the record does to whole databases, but for clearing all.
+// databaseEffects returns the record's swaps and flushes of databases, except FLUSHALL.
 func (p *parsed) moves() (list []Effect) {
 	for note := range p.eachNote() {
 		if len(note) != 3 {
@@ -178,7 +181,8 @@ func (p *parsed) moves() (list []Effect) {
 	return list
 }
 
-// Space is that of an operation on a row of a key.
+// Keyspace returns the keyspace of an operation on a meta row or on a key's index row. ok is false
+// for other operations.
 func (op Operation) Space() (s Space, ok bool) {
 	if op.Kind == KindRangeDelete {
 		return 0, false
@@ -194,7 +198,7 @@ func (op Operation) Space() (s Space, ok bool) {
 	return 0, false
 }
 
-// effect decodes an operation that parse has accepted.
+// effect decodes an operation that Parse has validated.
 func (op Operation) effect() (Effect, error) {
 	e := Effect{Op: OpSet, Row: Row(op.Key[0])}
 	switch {

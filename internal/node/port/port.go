@@ -1,10 +1,11 @@
-// Package port lets the groups of a process take their peers' connections at one address.
+// Package port multiplexes the peer connections of a process's groups on one address.
 //
 // A connection for a named group begins, before TLS, with
 //
 //	"GRP1" | length u8 | name
 //
-// Any other one is for the group "", as it was before there were groups. The name only finds the group: whether it is the right one is for the handshake to say.
+// Any other connection belongs to the group "", for compatibility with versions without groups. The
+// name is used only for routing. The handshake verifies the group.
 package port
 
 import (
@@ -21,26 +22,30 @@ import (
 
 const (
 	magic = "GRP1"
-	// maxUnsorted bounds the connections that have not said their group, each to sortTimeout.
+	// maxUnrouted limits the connections that have not sent their group yet. Each has routeTimeout
+	// to do so.
 	maxUnsorted = 256
 	sortTimeout = 3 * time.Second
 	acceptRetry = 50 * time.Millisecond
 )
 
-// Say begins a connection for a group.
+// WriteGroupHeader writes the header that routes c to the named group.
 func Say(c net.Conn, group string) error {
 	_, err := c.Write(append(append([]byte(magic), byte(len(group))), group...))
 	return err
 }
 
-// Port is open while any group listens: peers take a refused connection for the death of all (R14). The zero value is ready.
+// Port is a TCP port shared by several groups. It stays open while any group listens, because peers
+// treat a refused connection as proof that all groups are dead (R14). The zero value is ready to
+// use.
 type Port struct {
 	mu     sync.Mutex
 	shared net.Listener
 	groups map[string]*listener
 }
 
-// Listen returns the listener of a group. The first one opens the port, which has to be one of TCP.
+// Listen returns a group's listener. The first call opens the port with open, which must return a
+// TCP listener.
 func (p *Port) Listen(group string, open func() (net.Listener, error)) (_ net.Listener, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -63,7 +68,7 @@ func (p *Port) accept(l net.Listener) {
 		switch {
 		case errors.Is(err, net.ErrClosed):
 			return
-		case err != nil: // out of files, for one
+		case err != nil: // for example, out of file descriptors
 			time.Sleep(acceptRetry)
 		case gate.Enter(context.Background(), c, nil) != nil:
 			_ = c.Close()
@@ -78,7 +83,7 @@ func (p *Port) accept(l net.Listener) {
 	}
 }
 
-// sort hands c to its group, and reports whether that took it.
+// routeConn passes c to its group and reports whether the group accepted it.
 func (p *Port) sort(c net.Conn) bool {
 	_ = c.SetReadDeadline(time.Now().Add(sortTimeout))
 	group, err := readGroup(c)
@@ -111,7 +116,8 @@ func readGroup(c net.Conn) (string, error) {
 	return string(name), err
 }
 
-// peek leaves the byte with the kernel, so that c needs no wrapper that would hide its fast paths.
+// peek returns the next byte without consuming it, so c needs no wrapper that would hide its fast
+// paths.
 func peek(c net.Conn) (byte, error) {
 	raw, err := c.(syscall.Conn).SyscallConn()
 	if err != nil {
@@ -120,7 +126,7 @@ func peek(c net.Conn) (byte, error) {
 	var b [1]byte
 	err = raw.Read(func(fd uintptr) bool {
 		_, _, err := syscall.Recvfrom(int(fd), b[:], syscall.MSG_PEEK)
-		return err != syscall.EAGAIN // whoever reads next meets any other error, too
+		return err != syscall.EAGAIN // the next read reports any other error
 	})
 	return b[0], err
 }

@@ -18,7 +18,7 @@ import (
 	"repld/internal/base/unixsocket"
 )
 
-// fakeInterface tells of each call, and refuses while it holds an error.
+// fakeInterface reports each call, and fails while an error is set.
 type fakeInterface struct {
 	calls chan string
 	err   chan error
@@ -71,7 +71,7 @@ func serve(t *testing.T, allowed func(net.Conn) error) (*fakeInterface, string) 
 
 func everybody(net.Conn) error { return nil }
 
-// The address is held for one process, and goes with its connection, however that ends.
+// The address is held for one process and is released when its connection closes for any reason.
 func TestHoldEndsWithTheConnection(t *testing.T) {
 	f, socket := serve(t, everybody)
 	a, b := NewClient(socket), NewClient(socket)
@@ -102,7 +102,8 @@ func TestHoldEndsWithTheConnection(t *testing.T) {
 	}
 }
 
-// Who is not the node gets no answer, and one that never answers holds nobody up for longer than he waits.
+// An unauthorized client gets no reply. An unresponsive server blocks a client only until the
+// client's deadline.
 func TestStrangersAndSilence(t *testing.T) {
 	f, socket := serve(t, func(net.Conn) error { return errors.New("a stranger") })
 	if err := NewClient(socket).Take(t.Context()); err == nil {
@@ -123,7 +124,7 @@ func TestStrangersAndSilence(t *testing.T) {
 	}
 }
 
-// A request whose time is over ends with that cause, whichever step it has reached, and the client can ask again.
+// A request that times out at any step returns the context's cause, and the client remains usable.
 func TestRequestsThatRunOutOfTime(t *testing.T) {
 	silent, err := unixsocket.Listen(filepath.Join(t.TempDir(), "silent"), 0o600)
 	if err != nil {

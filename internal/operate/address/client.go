@@ -10,7 +10,7 @@ import (
 	"sync"
 )
 
-// The requests are lines, and so are the answers: ok, or error and why.
+// Each request and each reply is one line. A reply is "ok", or "error" followed by the reason.
 const (
 	wordHold  = "hold"
 	wordDrop  = "drop"
@@ -19,10 +19,10 @@ const (
 	maxLine   = 512
 )
 
-// ErrRefused is the word of repld-address that it cannot hold the address.
+// ErrRefused means that repld-address reported that it cannot hold the address.
 var ErrRefused = errors.New("the address is not held")
 
-// Client speaks for this node at the socket of repld-address.
+// Client is the node's connection to the socket of repld-address.
 type Client struct {
 	path string
 	mu   struct {
@@ -34,10 +34,11 @@ type Client struct {
 
 func NewClient(socket string) *Client { return &Client{path: socket} }
 
-// Take takes the address, or keeps it for another Life.
+// Acquire assigns the address to this host, or renews it for another Lifetime.
 func (c *Client) Take(ctx context.Context) error { return c.ask(ctx, wordHold) }
 
-// Give gives it up. Without a connection there is nothing to give up: the address went with that.
+// Release removes the address. It does nothing if there is no connection, because the address was
+// released when the connection closed.
 func (c *Client) Give(ctx context.Context) error {
 	c.mu.Lock()
 	none := c.mu.conn == nil
@@ -48,7 +49,7 @@ func (c *Client) Give(ctx context.Context) error {
 	return c.ask(ctx, wordDrop)
 }
 
-// Close ends the connection, and with it the hold.
+// Close closes the connection, which releases the address.
 func (c *Client) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -62,7 +63,8 @@ func (c *Client) hangUp() {
 	}
 }
 
-// ask sends one request and reads its answer. After any trouble with the connection the next request makes a new one.
+// roundTrip sends one request and reads the reply. After a connection error, the next request
+// reconnects.
 func (c *Client) ask(ctx context.Context, word string) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,7 +75,7 @@ func (c *Client) ask(ctx context.Context, word string) (err error) {
 		}
 		c.mu.conn, c.mu.in = conn, bufio.NewReaderSize(conn, maxLine)
 	}
-	conn := c.mu.conn // what ends the wait runs without the lock, perhaps after hangUp
+	conn := c.mu.conn // the AfterFunc runs without the lock, possibly after disconnect
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer func() {
 		if !stop() {

@@ -1,16 +1,19 @@
-// Package address moves the network address at which clients find the active.
+// Package vip moves the virtual IP address at which clients reach the active.
 //
-// repld may not touch the network of its machine. A small program, repld-address, may: it holds one address on one interface, both fixed by its own command line, for as long as the node on this
-// machine says so, once each Renew:
+// repld has no privilege to configure the host's network. A small helper, repld-address, does. It
+// holds one address on one interface, both fixed by its own command line, for as long as the local
+// node renews it every RenewInterval:
 //
-//	repld (Client) ── hold, drop ──▶ socket ──▶ repld-address (Serve) ── Interface ──▶ kernel
+//	repld (Client) ─ hold, drop ─▶ socket ─▶ repld-address (Serve) ─ Interface ─▶ kernel
 //
-// An address that nobody renews is gone after Life: the kernel itself removes it when both programs are killed or frozen. When only repld ends, its connection does, and the address with it, at once.
+// An address that is not renewed expires after Lifetime, so the kernel removes it even if both
+// programs are killed or frozen. If only repld exits, its connection closes and the helper removes
+// the address immediately.
 package address
 
 import "time"
 
 const (
-	Life  = 3 * time.Second // of an address in the kernel, which counts in seconds
+	Life  = 3 * time.Second // address lifetime in the kernel, which counts whole seconds
 	Renew = time.Second
 )

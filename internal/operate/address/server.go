@@ -10,9 +10,9 @@ import (
 	"sync"
 )
 
-// Interface is where the address is held.
+// Interface is the network interface that holds the address.
 type Interface interface {
-	Hold() error // for another Life
+	Hold() error // adds the address, or renews it for another Lifetime
 	Drop() error
 }
 
@@ -22,11 +22,12 @@ type server struct {
 	logger *slog.Logger
 	mu     struct {
 		sync.Mutex
-		owner net.Conn // nil: nobody has the address
+		owner net.Conn // nil if the address is not held
 	}
 }
 
-// Serve answers the connections of l until ctx ends. allowed says whether a connection comes from the node: others are closed without an answer. At the end the address is dropped.
+// Serve handles connections on l until ctx is done, then drops the address. allowed checks that a
+// connection comes from the node; other connections are closed without a reply.
 func Serve(ctx context.Context, l net.Listener, iface Interface, allowed func(net.Conn) error, logger *slog.Logger) error {
 	s := &server{iface: iface, logger: logger}
 	ctx, cancel := context.WithCancel(ctx)
@@ -54,7 +55,7 @@ func Serve(ctx context.Context, l net.Listener, iface Interface, allowed func(ne
 	}
 }
 
-// serve answers one connection. Its end, whatever ended it, is the end of its hold.
+// serve handles one connection and releases its address when it closes for any reason.
 func (s *server) serve(conn net.Conn) {
 	defer conn.Close()
 	defer s.leave(conn)
@@ -95,13 +96,13 @@ func (s *server) do(conn net.Conn, word string) error {
 	return nil
 }
 
-// drop removes the address, if conn's owner had it. s.mu is held.
+// drop removes the address if it is held. The caller must hold s.mu.
 func (s *server) drop() error {
 	if s.mu.owner == nil {
 		return nil
 	}
 	if err := s.iface.Drop(); err != nil {
-		return err // it ends by itself
+		return err // the address expires after Lifetime anyway
 	}
 	s.mu.owner = nil
 	s.logger.Info("address released")

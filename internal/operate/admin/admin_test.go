@@ -19,7 +19,7 @@ import (
 	"repld/wal"
 )
 
-// fake answers with what the test put into it.
+// fakeHandler returns the responses that the test configures.
 type fake struct {
 	promote  func(req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error)
 	verify   admin.VerifyResult
@@ -120,7 +120,7 @@ func TestPromoteRefused(t *testing.T) {
 	}
 }
 
-// A node that dies in the middle has not said how it came out: the client must not take that for success (R13).
+// If the node dies before it reports the outcome, the client must not report success (R13).
 func TestStreamEndsEarly(t *testing.T) {
 	h := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		io.WriteString(w, `{"message":"asking peers"}`+"\n")
@@ -134,7 +134,8 @@ func TestStreamEndsEarly(t *testing.T) {
 	}
 }
 
-// An order that a node finds when it wakes up is not carried out if whoever gave it has left: another node may have been promoted since.
+// A node that resumes after a freeze does not execute a queued request whose client has
+// disconnected, because another node may have been promoted since.
 func TestOrderOfOneWhoLeft(t *testing.T) {
 	orders := make(chan string, 2)
 	f := &fake{promote: func(req admin.PromoteRequest, _ func(admin.Event)) (admin.PromoteResult, error) {

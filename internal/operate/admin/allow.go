@@ -9,13 +9,16 @@ import (
 	"repld/internal/base/system"
 )
 
-// Allow says who may connect to a unix socket, or from this host to a TCP port, by the kernel's word. The zero value lets everybody in whom the permissions of the socket's file let in.
+// PeerAllowlist lists the users and groups that may connect to a unix socket, or to a TCP port from
+// the same host. The kernel identifies the peer. The zero value adds no restriction to the socket's
+// file permissions.
 type Allow struct {
 	Users  []int // user ids
-	Groups []int // primary group ids: the kernel tells no others
+	Groups []int // primary group ids; the kernel does not report supplementary groups
 }
 
-// Permits reports whether a process may connect. Besides those who are listed, root and the node's own user always may: neither could be kept out.
+// Permits reports whether a process may connect. Root and the node's own user are always permitted,
+// because they could bypass the check anyway.
 func (a Allow) Permits(uid, gid int) bool {
 	if len(a.Users) == 0 && len(a.Groups) == 0 {
 		return true
@@ -23,7 +26,8 @@ func (a Allow) Permits(uid, gid int) bool {
 	return uid == 0 || uid == os.Geteuid() || slices.Contains(a.Users, uid) || slices.Contains(a.Groups, gid)
 }
 
-// Restrict returns a listener that closes the connections of everybody else, after sending them text. refused is told of each; it must not block.
+// Restrict returns a listener that sends text to each peer that a does not permit, and then closes
+// the connection. It calls refused for each such peer; refused must not block.
 func Restrict(l net.Listener, a Allow, text string, refused func(Caller)) net.Listener {
 	if len(a.Users) == 0 && len(a.Groups) == 0 {
 		return l
@@ -55,7 +59,7 @@ func (r *restricted) Accept() (net.Conn, error) {
 			return c, nil
 		}
 		r.refused(who)
-		_ = c.SetWriteDeadline(time.Now().Add(time.Second)) // the socket's buffer is empty: this does not wait
+		_ = c.SetWriteDeadline(time.Now().Add(time.Second)) // the socket buffer is empty, so the write does not block
 		_, _ = c.Write([]byte(r.text))
 		_ = c.Close()
 	}

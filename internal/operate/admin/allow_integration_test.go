@@ -16,10 +16,11 @@ import (
 	"repld/test/testenv"
 )
 
-// A process of a user who is not listed is refused although the file's permissions let it connect, and is told so; the one that is listed gets through.
+// An unlisted user is refused with a message even if the file permissions allow the connection. A
+// listed user is accepted.
 func TestRestrict(t *testing.T) {
 	if os.Geteuid() != 0 {
-		// Only root can become somebody else. The decision itself is in TestPermits.
+		// Only root can switch users. TestPermits covers the decision itself.
 		t.Run("other users", func(t *testing.T) { testenv.Missing(t, "root", "change the user id") })
 	}
 	dir, err := os.MkdirTemp("", "allow")

@@ -9,18 +9,19 @@ import (
 	"repld/internal/base/system"
 )
 
-// Auditor is what a Handler has that keeps account of who changed what.
+// Auditor is an optional extension of Handler that keeps an audit trail.
 type Auditor interface {
-	// Audit is called before a request that changes something is worked on; what it returns is called with the outcome.
+	// Audit is called before a mutating request runs. done is called with the outcome.
 	Audit(who Caller, verb, request string) (done func(err error))
 }
 
-// Caller is who asked: a process on this host, known by its socket, or another node that passes the request of one on.
+// Caller identifies the sender of a request: a local process, identified by its socket credentials,
+// or another node that forwards a request.
 type Caller struct {
 	UID, GID, PID int
-	Known         bool   // UID, GID and PID are the kernel's word
-	Node          string // that passed the request on
-	For           string // whom, as that node says
+	Known         bool   // UID, GID and PID were reported by the kernel
+	Node          string // the node that forwarded the request
+	For           string // the original caller, as reported by Node
 }
 
 // String names the caller: "uid 1000 pid 4711", or "node a for uid 1000 pid 4711".
@@ -34,12 +35,14 @@ func (c Caller) String() string {
 	return "unknown"
 }
 
-// headerCaller carries Caller.String between nodes, whose connection says which node it is.
+// headerCaller carries Caller.String in a forwarded request. The connection itself identifies the
+// forwarding node.
 const headerCaller = "X-Repld-Caller"
 
 type callerKey struct{}
 
-// WithCaller puts who is at the other end into the context of a connection's requests: for http.Server.ConnContext.
+// WithCaller returns a context that carries the identity of c's peer. Use it as
+// http.Server.ConnContext.
 func WithCaller(ctx context.Context, c net.Conn) context.Context {
 	who := Caller{}
 	if cred, err := system.PeerOf(c); err == nil {
@@ -50,18 +53,19 @@ func WithCaller(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, callerKey{}, who)
 }
 
-// CallerOf returns who asked.
+// CallerOf returns the Caller stored in ctx.
 func CallerOf(ctx context.Context) Caller {
 	who, _ := ctx.Value(callerKey{}).(Caller)
 	return who
 }
 
-// Forward notes on a request to another node for whom it is.
+// Forward adds the original caller to a request that is forwarded to another node.
 func Forward(ctx context.Context, r *http.Request) {
 	r.Header.Set(headerCaller, CallerOf(ctx).String())
 }
 
-// caller is who asked, with the word of a node that passes the request on. Nobody but a node is believed that word.
+// caller returns the sender of r, including the original caller of a forwarded request. It trusts
+// headerCaller only on connections from other nodes.
 func caller(r *http.Request) Caller {
 	who := CallerOf(r.Context())
 	if who.Node != "" {

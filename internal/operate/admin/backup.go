@@ -10,13 +10,13 @@ import (
 // PathBackup makes a backup: POST BackupRequest → Events; Result is a BackupResult.
 const PathBackup = "/v1/backup"
 
-// BackupRequest asks Node (empty: the node that is asked) to copy its state into its archive.
+// BackupRequest asks Node (by default, the receiving node) to back up its state to its archive.
 type BackupRequest struct {
 	Node string `json:"node,omitempty"`
 	Note string `json:"note,omitempty"`
 }
 
-// BackupResult is a backup that was made.
+// BackupResult describes a completed backup.
 type BackupResult struct {
 	ID       string       `json:"id"`
 	Node     string       `json:"node"`
@@ -26,31 +26,31 @@ type BackupResult struct {
 	Keys     int64        `json:"keys"`
 	Files    int          `json:"files"`
 	Bytes    int64        `json:"bytes"`
-	Sent     int64        `json:"sent"` // bytes that the archive did not have
+	Sent     int64        `json:"sent"` // bytes uploaded; the archive already had the rest
 	Seconds  float64      `json:"seconds"`
 }
 
-// ArchiveStatus is how far the log is archived.
+// ArchiveStatus reports the progress of log archiving.
 type ArchiveStatus struct {
 	URL        string       `json:"url"`
-	Archives   bool         `json:"archives"` // this node does it now
+	Archives   bool         `json:"archives"` // this node is the current archiver
 	Archived   wal.Position `json:"archived"`
 	LagRecords uint64       `json:"lag_records"`
 	LagSeconds float64      `json:"lag_seconds"` // age of the oldest committed record that is not archived
 	Gap        wal.LSN      `json:"gap,omitempty"`
 	Error      string       `json:"error,omitempty"`
-	Since      time.Time    `json:"since,omitzero"` // of the error
+	Since      time.Time    `json:"since,omitzero"` // when Error first occurred
 	Backup     LastBackup   `json:"backup,omitzero"`
 }
 
 // LastBackup is the newest backup that a node has made, or has seen in the archive.
 type LastBackup struct {
-	Node    string    `json:"node"` // that made it
+	Node    string    `json:"node"` // the node that took the backup
 	LSN     wal.LSN   `json:"lsn"`
 	Created time.Time `json:"created"`
 }
 
-// LastBackup is the newest that any node knows of; zero if there is none.
+// LastBackup returns the newest backup known to any node, or the zero value if there is none.
 func (s ClusterStatus) LastBackup() (last LastBackup) {
 	for _, n := range s.Nodes {
 		if n.Archive != nil && n.Archive.Backup.Created.After(last.Created) {
@@ -60,7 +60,7 @@ func (s ClusterStatus) LastBackup() (last LastBackup) {
 	return last
 }
 
-// Backup has a node copy its state into its archive.
+// Backup asks a node to back up its state to its archive.
 func (c *Client) Backup(ctx context.Context, req BackupRequest, on func(Event)) (BackupResult, error) {
 	end, err := c.stream(ctx, PathBackup, req, on)
 	if end.Backup == nil {

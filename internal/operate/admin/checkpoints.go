@@ -10,7 +10,8 @@ import (
 // PathCheckpoints lists the checkpoints that a node keeps: POST CheckpointsRequest → Events; Result is a CheckpointsResult.
 const PathCheckpoints = "/v1/checkpoints"
 
-// CheckpointsRequest asks Node (empty: the node that is asked) for its checkpoints, after making one if Create is set.
+// CheckpointsRequest asks Node (by default, the receiving node) to list its checkpoints. If Create
+// is set, the node creates one first.
 type CheckpointsRequest struct {
 	Node   string `json:"node,omitempty"`
 	Create bool   `json:"create,omitempty"`
@@ -19,11 +20,11 @@ type CheckpointsRequest struct {
 // CheckpointsResult lists checkpoints, the newest first.
 type CheckpointsResult struct {
 	Node        string       `json:"node"`
-	Extra       int64        `json:"extra_bytes"` // that they take beyond the state itself
+	Extra       int64        `json:"extra_bytes"` // disk space used in addition to the state
 	Checkpoints []Checkpoint `json:"checkpoints"`
 }
 
-// Checkpoint is one that a node keeps.
+// Checkpoint describes a checkpoint retained by a node.
 type Checkpoint struct {
 	ID       string       `json:"id"`
 	Position wal.Position `json:"position"`
@@ -33,15 +34,15 @@ type Checkpoint struct {
 	Digest   wal.Hash     `json:"digest,omitempty"` // absent while it is being computed
 	Keys     int64        `json:"keys,omitempty"`
 	Dir      string       `json:"dir"`
-	Rewind   bool         `json:"rewind"` // the log reaches back to it: the node can be rewound to it
+	Rewind   bool         `json:"rewind"` // the log still covers it, so the node can rewind to it
 }
 
-// CheckpointStatus sums them up.
+// CheckpointStatus summarizes a node's checkpoints.
 type CheckpointStatus struct {
 	Count   int           `json:"count"`
 	Every   time.Duration `json:"every_ns"` // 0: only on request
 	Newest  wal.Position  `json:"newest"`
-	Created time.Time     `json:"created,omitzero"` // of the newest
+	Created time.Time     `json:"created,omitzero"` // creation time of the newest checkpoint
 	Extra   int64         `json:"extra_bytes"`
 }
 

@@ -6,65 +6,67 @@ import (
 	"time"
 )
 
-// PathCheckup is where nodes tell what a person has to know before the cluster is relied on.
+// PathCheckup serves the diagnostics that replctl doctor evaluates.
 const PathCheckup = "/v1/checkup" // GET → []Checkup, of all nodes (?local=1: only this one)
 
-// CheckupTimeout bounds how long a node looks at itself and its ways to the others.
+// CheckupTimeout limits how long a node spends checking itself and its links to other nodes.
 const CheckupTimeout = 5 * time.Second
 
-// Checkup is what a node found out about itself, its host, and the ways to the other nodes.
+// Checkup holds the diagnostics of one node, its host and its links to the other nodes.
 type Checkup struct {
 	Node  string `json:"node"`
-	Error string `json:"error,omitempty"` // it could not be asked
+	Error string `json:"error,omitempty"` // why the node could not be queried
 
-	// Settings are those that have to agree between nodes. Of a secret there is a short fingerprint, which tells two of them apart and nothing else.
+	// Settings holds the settings that must match on all nodes. A secret is represented by a short
+	// fingerprint that is only useful for comparison.
 	Settings map[string]string `json:"settings,omitempty"`
-	Findings []Finding         `json:"findings,omitempty"` // on this node alone
+	Findings []Finding         `json:"findings,omitempty"` // problems local to this node
 
-	FileSystem string  `json:"file_system,omitempty"`    // that data is on
-	SyncMillis float64 `json:"sync_ms,omitempty"`        // what a sync of the log took, on average since the start
-	Syncs      uint64  `json:"syncs,omitempty"`          // of how many
-	Files      uint64  `json:"open_files_max,omitempty"` // that the process may have open
+	FileSystem string  `json:"file_system,omitempty"`    // file system type of the data directory
+	SyncMillis float64 `json:"sync_ms,omitempty"`        // mean fsync latency of the log since startup
+	Syncs      uint64  `json:"syncs,omitempty"`          // number of fsyncs in that mean
+	Files      uint64  `json:"open_files_max,omitempty"` // the process's open file limit
 
 	Ways []Way `json:"ways,omitempty"`
 }
 
-// Way is the one from this node to another.
+// PeerPath describes the network path from this node to another.
 type Way struct {
 	To         string    `json:"to"`
 	Connected  bool      `json:"connected"`
 	RTTMillis  float64   `json:"rtt_ms,omitempty"`
-	Sent       uint32    `json:"sent,omitempty"`            // segments of the present connection
-	Resent     uint32    `json:"resent,omitempty"`          // of these, sent again
-	ClockAhead float64   `json:"clock_ahead_seconds"`       // of the other node's clock
+	Sent       uint32    `json:"sent,omitempty"`            // TCP segments sent on the current connection
+	Resent     uint32    `json:"resent,omitempty"`          // TCP segments retransmitted
+	ClockAhead float64   `json:"clock_ahead_seconds"`       // seconds by which the peer's clock is ahead
 	Blocked    []Blocked `json:"blocked,omitempty"`         // addresses that this node cannot connect to
 	Clocked    bool      `json:"clock_known,omitempty"`     // ClockAhead was measured
 	Session    string    `json:"session_trouble,omitempty"` // why there is no session
 }
 
-// Blocked is an address that a node cannot connect to.
+// BlockedAddress is an address that a node cannot connect to.
 type Blocked struct {
 	Address string `json:"address"`
 	How     string `json:"how"` // one of the How… values
 	Error   string `json:"error"`
 }
 
-// How an address is blocked.
+// Reasons why an address is unreachable.
 const (
-	HowRefused = "refused" // its host says that nobody listens
-	HowSilent  = "silent"  // nothing came back
-	HowFailed  = "failed"  // somebody answered, and it came to nothing
+	HowRefused = "refused" // the host refused the connection
+	HowSilent  = "silent"  // there was no response
+	HowFailed  = "failed"  // the host responded, but the connection failed
 )
 
-// Finding is something to mend, and how.
+// Finding describes a problem and how to fix it.
 type Finding struct {
-	Node  string `json:"node,omitempty"` // where; empty: between nodes
-	About string `json:"about"`          // stays the same while the text changes
+	Node  string `json:"node,omitempty"` // the affected node; empty for a problem between nodes
+	About string `json:"about"`          // stable identifier, unlike Message
 	Says  string `json:"says"`
-	Cure  string `json:"cure"` // a line to type or a setting to write
+	Cure  string `json:"cure"` // a command to run or a setting to change
 }
 
-// Examined is what a Handler may do beyond: looking at itself and at all nodes. NewHandler serves it when its Handler is one.
+// DiagnosticsHandler is an optional extension of Handler that collects diagnostics from one or all
+// nodes. NewHandler serves it if the Handler implements it.
 type Examined interface {
 	Checkups(ctx context.Context, local bool) ([]Checkup, error)
 }
@@ -81,7 +83,7 @@ func serveCheckup(mux *http.ServeMux, s *service, handler Handler) {
 	}
 }
 
-// Checkups has all nodes examine themselves and their ways to each other.
+// Checkups returns the diagnostics of all nodes, including the links between them.
 func (c *Client) Checkups(ctx context.Context) ([]Checkup, error) {
 	var out []Checkup
 	return out, c.get(ctx, PathCheckup, &out)

@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	maxAnswerBytes = 64 << 20 // of a document
-	maxEventBytes  = 1 << 20  // of one event
+	maxAnswerBytes = 64 << 20 // size limit of a JSON response
+	maxEventBytes  = 1 << 20  // size limit of one event
 	dialTimeout    = 5 * time.Second
 )
 
-// Client asks one node. It is safe for concurrent use. Requests last as long as their context: long work has no bound of its own here,
-// the node bounds each of its steps (R12).
+// Client sends admin requests to one node. It is safe for concurrent use. Only the context limits
+// the duration of a long-running operation here; the node bounds each of its steps (R12).
 type Client struct {
 	http   *http.Client
-	name   string // of what is asked, for errors
-	prefix string // of all paths
+	name   string // names the node in errors
+	prefix string // prepended to every path
 }
 
 // NewClient returns a client for the admin socket at path.
@@ -38,7 +38,7 @@ func NewClient(path string) *Client {
 	})
 }
 
-// NewClientDial returns a client that reaches the node, called name in errors, through dial.
+// NewClientDial returns a client that connects with dial. name identifies the node in errors.
 func NewClientDial(name string, dial func(ctx context.Context) (net.Conn, error)) *Client {
 	t := &http.Transport{
 		DialContext:           func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
@@ -52,7 +52,7 @@ func NewClientDial(name string, dial func(ctx context.Context) (net.Conn, error)
 // Close drops idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Status asks for the cluster as the node sees it; with local only for the node itself.
+// Status returns the node's view of the cluster, or only the node's own status if local is set.
 func (c *Client) Status(ctx context.Context, local bool) (ClusterStatus, error) {
 	var out ClusterStatus
 	path := PathStatus
@@ -68,7 +68,7 @@ func (c *Client) Promote(ctx context.Context, req PromoteRequest, on func(Event)
 	return promoteResult(c.stream(ctx, PathPromote, req, on))
 }
 
-// Switchover hands the activity over; see Promote for on and the error.
+// Switchover transfers the active role to another node. See Promote for on and the error.
 func (c *Client) Switchover(ctx context.Context, req SwitchoverRequest, on func(Event)) (PromoteResult, error) {
 	return promoteResult(c.stream(ctx, PathSwitchover, req, on))
 }
@@ -79,7 +79,7 @@ func (c *Client) Demote(ctx context.Context, req DemoteRequest, on func(Event)) 
 	return err
 }
 
-// Verify compares the copies of all nodes. Copies that differ are a result with OK false, not an error.
+// Verify compares the data of all nodes. A mismatch is a result with OK false, not an error.
 func (c *Client) Verify(ctx context.Context, req VerifyRequest, on func(Event)) (VerifyResult, error) {
 	end, err := c.stream(ctx, PathVerify, req, on)
 	if end.Verify == nil {
@@ -91,7 +91,7 @@ func (c *Client) Verify(ctx context.Context, req VerifyRequest, on func(Event)) 
 	return *end.Verify, err
 }
 
-// Hold makes a standby apply nothing more, or go on.
+// Hold pauses or resumes log replay on a standby.
 func (c *Client) Hold(ctx context.Context, req HoldRequest) (HoldResult, error) {
 	end, err := c.stream(ctx, PathHold, req, nil)
 	if end.Hold == nil {
@@ -100,7 +100,7 @@ func (c *Client) Hold(ctx context.Context, req HoldRequest) (HoldResult, error) 
 	return *end.Hold, err
 }
 
-// Salvage writes records that were set aside again, or says what that would do.
+// Salvage reapplies quarantined records, or reports what reapplying them would do.
 func (c *Client) Salvage(ctx context.Context, req SalvageRequest, on func(Event)) (SalvageResult, error) {
 	end, err := c.stream(ctx, PathSalvage, req, on)
 	if end.Salvage == nil {
@@ -116,20 +116,22 @@ func noResult(name string, err error) error {
 	return err
 }
 
-// Diverged lists the suffixes that the node saved aside (R9).
+// Diverged lists the log suffixes that the node has quarantined (R9).
 func (c *Client) Diverged(ctx context.Context) ([]Diverged, error) {
 	var out []Diverged
 	return out, c.get(ctx, PathDiverged, &out)
 }
 
-// Log returns the frames with records in [from, to], as many as fit one answer; to 0 means up to the end.
+// Log returns as many frames with records in [from, to] as fit in one response. If to is 0, the
+// range extends to the end of the log.
 func (c *Client) Log(ctx context.Context, from, to wal.LSN) ([]LogFrame, error) {
 	q := url.Values{"from": {strconv.FormatUint(uint64(from), 10)}, "to": {strconv.FormatUint(uint64(to), 10)}}
 	var out []LogFrame
 	return out, c.get(ctx, PathLog+"?"+q.Encode(), &out)
 }
 
-// Ready returns nil when the node is of use to clients or follows, else an *Error that says why not.
+// Ready returns nil if the node is serving clients or replicating. Otherwise it returns an *Error
+// with the reason.
 func (c *Client) Ready(ctx context.Context) error { return c.get(ctx, PathReady, nil) }
 
 func promoteResult(end Event, err error) (PromoteResult, error) {
@@ -154,7 +156,7 @@ func (c *Client) get(ctx context.Context, path string, into any) error {
 	return decode(io.LimitReader(body, maxAnswerBytes), into)
 }
 
-// open asks and returns the answer, which the caller closes.
+// open sends a GET request and returns the response body, which the caller must close.
 func (c *Client) open(ctx context.Context, path string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://repld"+c.prefix+path, nil)
 	if err != nil {
@@ -167,8 +169,8 @@ func (c *Client) open(ctx context.Context, path string) (io.ReadCloser, error) {
 	return resp.Body, nil
 }
 
-// stream posts body and hands each event to on, up to the one with Done, which it returns. A connection that ends before is a failure:
-// nothing is concluded from silence.
+// stream posts body, passes each progress event to on, and returns the event that has Done set. It
+// fails if the connection closes before that event.
 func (c *Client) stream(ctx context.Context, path string, body any, on func(Event)) (Event, error) {
 	text, err := json.Marshal(body)
 	if err != nil {
@@ -192,7 +194,7 @@ func (c *Client) do(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		var ue *url.Error
 		if errors.As(err, &ue) {
-			err = ue.Err // the URL says nothing: the socket does
+			err = ue.Err // the URL is a placeholder; name the socket instead
 		}
 		return nil, fmt.Errorf("cannot reach the node at %s: %w", c.name, err)
 	}

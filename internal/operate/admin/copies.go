@@ -5,17 +5,18 @@ import (
 	"net/http"
 )
 
-// Copies is what a Handler may do beyond: copies in time. NewHandler serves it when its Handler is one.
+// RecoveryHandler is an optional extension of Handler for backup and point-in-time recovery.
+// NewHandler serves it if the Handler implements it.
 type Copies interface {
-	// Hold makes a standby apply nothing more, or go on.
+	// Hold pauses or resumes log replay on a standby.
 	Hold(ctx context.Context, req HoldRequest, emit func(Event)) (HoldResult, error)
-	// Salvage writes records that were set aside again, or says what that would do.
+	// Salvage reapplies quarantined records, or reports what reapplying them would do.
 	Salvage(ctx context.Context, req SalvageRequest, emit func(Event)) (SalvageResult, error)
 	// Backup copies a node's state into its archive.
 	Backup(ctx context.Context, req BackupRequest, emit func(Event)) (BackupResult, error)
 	// Checkpoints lists the checkpoints that a node keeps.
 	Checkpoints(ctx context.Context, req CheckpointsRequest, emit func(Event)) (CheckpointsResult, error)
-	// Reseed gives a standby another state, from the active or from the archive.
+	// Reseed replaces a standby's state with a copy from the active or the archive.
 	Reseed(ctx context.Context, req ReseedRequest, emit func(Event)) (ReseedResult, error)
 }
 

@@ -1,16 +1,19 @@
-// Package admin is the operator's API of a node: HTTP and JSON on a unix socket, and the client that replctl uses.
+// Package admin implements a node's admin API (HTTP and JSON on a unix socket) and the client that
+// replctl uses.
 //
-//	replctl ──unix socket──▶ node a ──mesh──▶ nodes b, c        any node answers for the cluster and
-//	                                                            forwards what another one has to do
+//	replctl ──unix socket──▶ node a ──mesh──▶ nodes b, c
 //
-// Short questions answer with one JSON document. Long work (promote, demote, switchover, verify) answers at once with status 200 and
-// streams one Event a line; the last one has Done set and carries either the result or a code and an error, so a person sees
-// progress and a program never has to guess whether a connection that ended early meant success: without a Done event the
-// client reports a failure of unknown outcome.
+// Any node answers for the whole cluster, and forwards requests that another node must execute.
 //
-// What it guarantees: every request body is limited and decoded strictly (an unknown field is refused, so that a newer replctl
-// cannot ask an older node for a --plan that it would ignore); every answer is limited on the client; all failures of a request carry one
-// of the Code… values.
+// Queries return one JSON document. Long-running operations (promote, demote, switchover, verify)
+// respond immediately with status 200 and stream one Event per line, so the operator sees progress.
+// The last event has Done set and carries either the result or a code and an error. If the
+// connection closes before that event, the client reports a failure with an unknown outcome.
 //
-// What it assumes: whoever can open the socket may administer the node; the socket's file permissions are the access control.
+// Request bodies are limited in size and decoded strictly. Unknown fields are rejected, so that an
+// older node cannot ignore an option such as --plan from a newer replctl. The client limits the
+// size of each response. Every failure carries one of the Code… values.
+//
+// The socket's file permissions are the access control: any process that can open the socket may
+// administer the node.
 package admin

@@ -9,8 +9,9 @@ import (
 	"net/http"
 )
 
-// readEvents reads one JSON object a line until one has Done set. A line above maxEventBytes and an end without Done are errors; a Done event with
-// a code becomes an *Error next to the event.
+// readEvents reads one JSON event per line until one has Done set. It fails if a line exceeds
+// maxEventBytes or the stream ends early. If the final event carries a code, readEvents returns
+// both the event and an *Error.
 func readEvents(r io.Reader, on func(Event)) (Event, error) {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 0, 4096), maxEventBytes)
@@ -48,8 +49,8 @@ func eventError(e Event) error {
 	return &Error{Code: code, Message: e.Error}
 }
 
-// eventWriter sends events as they come. After the first failed write (the client left) it stays silent: the work goes on, because half a
-// promotion is worse than one that nobody watches.
+// eventWriter streams events to a client. After a write fails because the client disconnected, it
+// drops further events. The operation continues, so that a promotion is not left half done.
 type eventWriter struct {
 	w      http.ResponseWriter
 	flush  *http.ResponseController
@@ -60,7 +61,7 @@ func newEventWriter(w http.ResponseWriter) *eventWriter {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.WriteHeader(http.StatusOK)
 	e := &eventWriter{w: w, flush: http.NewResponseController(w)}
-	e.sent(e.flush.Flush()) // the client's bound on the answer's head ends here
+	e.sent(e.flush.Flush()) // send the headers now, before the client's header timeout
 	return e
 }
 

@@ -6,52 +6,53 @@ import (
 	"time"
 )
 
-// PathPause is where a person stops automatic failover for maintenance, and lets it go on.
+// PathPause pauses automatic failover for maintenance, or resumes it.
 const PathPause = "/v1/pause" // POST PauseRequest → Events; Result is a PauseResult
 
-// PauseRequest pauses automatic failover on all nodes, or with Resume lets it go on.
+// PauseRequest pauses automatic failover on all nodes, or resumes it if Resume is set.
 type PauseRequest struct {
 	Resume bool   `json:"resume,omitempty"`
 	Reason string `json:"reason,omitempty"`
 }
 
-// PauseResult is what is in force after a PauseRequest.
+// PauseResult is the failover state after a PauseRequest.
 type PauseResult struct {
 	Mode   string `json:"mode"` // manual or automatic
 	Paused *Pause `json:"paused,omitempty"`
-	// Knows are the nodes that have it on disk; Silent those that did not say so in time. They learn of it when they are reached.
+	// Confirmed lists the nodes that persisted the change. Unconfirmed lists those that did not
+	// confirm in time; they receive the change once they are reachable.
 	Knows  []string `json:"knows"`
 	Silent []string `json:"silent,omitempty"`
 }
 
-// Pause says since when and why nothing happens by itself.
+// Pause records when and why automatic failover was paused.
 type Pause struct {
 	Since  time.Time `json:"since"`
 	Reason string    `json:"reason,omitempty"`
-	Node   string    `json:"node"` // that was asked
+	Node   string    `json:"node"` // the node that received the request
 }
 
-// FailoverStatus is what a node knows about failure.
+// FailoverStatus is the state of a node's failure detection and automatic failover.
 type FailoverStatus struct {
 	Mode     string   `json:"mode"`
 	Paused   *Pause   `json:"paused,omitempty"`
-	Lease    string   `json:"lease,omitempty"`    // of the active: live, dozing, lost, or "not asked for"
-	Suspects []string `json:"suspects,omitempty"` // nodes that count as gone
+	Lease    string   `json:"lease,omitempty"`    // the active's lease: live, dozing, lost, or "not asked for"
+	Suspects []string `json:"suspects,omitempty"` // nodes suspected to have failed
 	Waiting  string   `json:"waiting,omitempty"`  // why there is no failover although there is no active
 	Sick     string   `json:"sick,omitempty"`     // why the application's probe fails
-	// Scheduled is the switchover that this node will begin, if it is the active then.
+	// Scheduled is the switchover that this node will start if it is still the active at that time.
 	Scheduled *Scheduled `json:"scheduled,omitempty"`
 }
 
-// Scheduled is a switchover to come. The node that is to hand over keeps it on disk.
+// ScheduledSwitchover is a future switchover. The node that will hand over persists it.
 type Scheduled struct {
 	At     time.Time `json:"at"`
 	From   string    `json:"from,omitempty"`
-	To     string    `json:"to,omitempty"` // empty: the best standby then
+	To     string    `json:"to,omitempty"` // empty selects the best standby at that time
 	Reason string    `json:"reason,omitempty"`
 }
 
-// Whom is To in words.
+// TargetText returns the target of the switchover for display.
 func (s Scheduled) Whom() string {
 	if s.To == "" {
 		return "the best standby"
@@ -59,7 +60,8 @@ func (s Scheduled) Whom() string {
 	return s.To
 }
 
-// Maintenance is what a Handler may do beyond: pausing automatic failover. NewHandler serves it when its Handler is one.
+// MaintenanceHandler is an optional extension of Handler that pauses automatic failover. NewHandler
+// serves it if the Handler implements it.
 type Maintenance interface {
 	Pause(ctx context.Context, req PauseRequest, emit func(Event)) (PauseResult, error)
 }
@@ -73,7 +75,7 @@ func serveMaintenance(mux *http.ServeMux, s *service, handler Handler) {
 	}
 }
 
-// Pause pauses automatic failover, or lets it go on.
+// Pause pauses or resumes automatic failover.
 func (c *Client) Pause(ctx context.Context, req PauseRequest) (PauseResult, error) {
 	end, err := c.stream(ctx, PathPause, req, nil)
 	if end.Pause == nil {

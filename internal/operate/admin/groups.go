@@ -7,13 +7,14 @@ import (
 )
 
 const (
-	// PathGroups lists the groups of a node whose configuration lists them: GET → their names.
+	// PathGroups returns the group names of a node that is configured with groups (GET).
 	PathGroups = "/v1/groups"
-	// GroupPrefix and the name of a group go before any other path there.
+	// GroupPrefix, followed by a group name, precedes all other paths on such a node.
 	GroupPrefix = "/groups/"
 )
 
-// Groups asks for their names. A node with nothing but the default group knows no such question: then there are none.
+// Groups returns the names of the node's groups. It returns none for a node that has only the
+// default group, because such a node does not serve PathGroups.
 func (c *Client) Groups(ctx context.Context) (names []string, err error) {
 	var answered *Error
 	if err := c.get(ctx, PathGroups, &names); err != nil && (!errors.As(err, &answered) || answered.Code != CodeUsage) {
@@ -22,7 +23,7 @@ func (c *Client) Groups(ctx context.Context) (names []string, err error) {
 	return names, nil
 }
 
-// Of returns a client for one of those groups, on the same connections.
+// ForGroup returns a client for one group. It shares the connections of c.
 func (c *Client) Of(group string) *Client {
 	return &Client{http: c.http, name: c.name, prefix: GroupPrefix + url.PathEscape(group)}
 }

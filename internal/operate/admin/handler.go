@@ -12,19 +12,21 @@ import (
 type Handler interface {
 	// Status describes the cluster; with local set only this node, without asking peers.
 	Status(ctx context.Context, local bool) (ClusterStatus, error)
-	// Promote makes a node the active (R5) or says with Plan what would happen. A refusal returns the result with its reasons and an *Error of CodeRefused.
+	// Promote makes a node the active (R5), or does a dry run if Plan is set. A refusal returns the
+	// result with its reasons and an *Error with CodeRefused.
 	Promote(ctx context.Context, req PromoteRequest, emit func(Event)) (PromoteResult, error)
 	// Demote makes a node step down.
 	Demote(ctx context.Context, req DemoteRequest, emit func(Event)) error
-	// Switchover hands the activity over with the old active's help.
+	// Switchover transfers the active role with the cooperation of the current active.
 	Switchover(ctx context.Context, req SwitchoverRequest, emit func(Event)) (PromoteResult, error)
 	// Verify compares chain heads and state digests of all nodes. A difference is a result with OK false, not an error.
 	Verify(ctx context.Context, req VerifyRequest, emit func(Event)) (VerifyResult, error)
-	// Diverged lists the suffixes that were saved aside (R9).
+	// Diverged lists the quarantined log suffixes (R9).
 	Diverged(ctx context.Context) ([]Diverged, error)
-	// Log returns the frames that hold records in [from, to], as many as fit the answer.
+	// Log returns as many frames with records in [from, to] as fit in one response.
 	Log(ctx context.Context, from, to wal.LSN) ([]LogFrame, error)
-	// Ready returns nil when the node answers clients (active) or follows (standby), else why not.
+	// Ready returns nil if the node is serving clients (active) or replicating (standby), and the
+	// reason otherwise.
 	Ready(ctx context.Context) error
 }
 
@@ -37,7 +39,7 @@ type Error struct {
 // Error returns the message.
 func (e *Error) Error() string { return e.Message }
 
-// Usage says what is wrong with a request.
+// Usage returns an *Error with CodeUsage for an invalid request.
 func Usage(format string, args ...any) error {
 	return &Error{Code: CodeUsage, Message: fmt.Sprintf(format, args...)}
 }

@@ -14,38 +14,39 @@ import (
 	"repld/wal"
 )
 
-// Paths of what a node remembers.
+// Paths of the event journal and the epoch history.
 const (
-	PathEvents  = "/v1/events"  // GET ?since=SEQ&limit=N&follow=1 → events.Event, one JSON object a line
+	PathEvents  = "/v1/events"  // GET ?since=SEQ&limit=N&follow=1 → one JSON events.Event per line
 	PathHistory = "/v1/history" // GET → []Epoch (?local=1: no peers asked)
 )
 
-// Journal is what a Handler has that remembers what happened.
+// Journal is an optional extension of Handler that serves past events and epochs.
 type Journal interface {
-	// Events returns the events after seq, oldest first, at most limit of the newest (0: all), and a channel that is closed when there are more.
+	// Events returns the events after seq, oldest first, and a channel that is closed when more
+	// arrive. If limit is not 0, it returns only the newest limit events.
 	Events(seq uint64, limit int) ([]events.Event, <-chan struct{})
-	// History lists the epochs, oldest first; with local only from what this node has.
+	// History lists the epochs, oldest first. If local is set, it does not query other nodes.
 	History(ctx context.Context, local bool) ([]Epoch, error)
 }
 
-// Epoch is one grant of the token that was used, or that may have been.
+// Epoch describes one grant of the token that was, or may have been, used.
 type Epoch struct {
 	Epoch    wal.Epoch    `json:"epoch"`
 	Holder   string       `json:"holder"`
-	Time     time.Time    `json:"time,omitzero"` // of its first record
+	Time     time.Time    `json:"time,omitzero"` // time of the epoch's first record
 	Reason   string       `json:"reason,omitempty"`
-	From     wal.Position `json:"from"`            // end of the log that it continues
-	Start    wal.LSN      `json:"start,omitempty"` // of its first record; 0: no record of it is in a log that was looked at
-	Records  uint64       `json:"records"`         // written in it, up to the next epoch or the log's end
+	From     wal.Position `json:"from"`            // end of the log when the epoch began
+	Start    wal.LSN      `json:"start,omitempty"` // LSN of the first record; 0 if no inspected log has a record of the epoch
+	Records  uint64       `json:"records"`         // records up to the next epoch or the end of the log
 	Sync     wal.SyncSet  `json:"sync"`
-	LostFrom wal.LSN      `json:"lost_from,omitempty"` // given up with consent
+	LostFrom wal.LSN      `json:"lost_from,omitempty"` // start of the range that was discarded with consent
 	LostTo   wal.LSN      `json:"lost_to,omitempty"`
-	Millis   float64      `json:"took_ms,omitempty"` // from candidate to active, 0 if not known
-	Source   string       `json:"source"`            // log, tenure or journal: where this is known from
-	Unheard  []string     `json:"unheard,omitempty"` // nodes that did not answer: they may know more of it, and other epochs
+	Millis   float64      `json:"took_ms,omitempty"` // time from candidate to active; 0 if unknown
+	Source   string       `json:"source"`            // source of this entry: log, tenure or journal
+	Unheard  []string     `json:"unheard,omitempty"` // nodes that did not respond; they may know more about this and other epochs
 }
 
-// remembers serves what h remembers, if it does.
+// serveJournal registers the journal endpoints if the handler implements Journal.
 func (s *service) remembers(mux *http.ServeMux) {
 	j, ok := s.h.(Journal)
 	if !ok {
@@ -73,9 +74,10 @@ func (s *service) remembers(mux *http.ServeMux) {
 	})
 }
 
-// streamEvents writes events until there are no more, or with follow until the client leaves. An error is one of the request: nothing was written yet.
+// streamEvents writes all existing events and, with follow, new ones until the client disconnects.
+// It returns an error only for an invalid request, before it has written anything.
 func streamEvents(w http.ResponseWriter, r *http.Request, j Journal) error {
-	since, err := lsnParam(r, "since") // a number like any other
+	since, err := lsnParam(r, "since") // a sequence number parses like an LSN
 	if err != nil {
 		return err
 	}
@@ -96,11 +98,11 @@ func streamEvents(w http.ResponseWriter, r *http.Request, j Journal) error {
 		all, more := j.Events(at, limit)
 		for _, e := range all {
 			if out.Encode(e) != nil {
-				return nil // the client left
+				return nil // the client disconnected
 			}
 			at = e.Seq
 		}
-		limit = 0 // what comes later is told in full
+		limit = 0 // the limit does not apply to new events
 		if f, ok := w.(http.Flusher); ok {
 			f.Flush()
 		}
@@ -121,11 +123,11 @@ func (c *Client) History(ctx context.Context) ([]Epoch, error) {
 	return out, c.get(ctx, PathHistory, &out)
 }
 
-// EventsRequest says which events are wanted.
+// EventsRequest selects events from the journal.
 type EventsRequest struct {
 	Since  uint64 // only events with a higher number
-	Limit  int    // of what is there now, the newest; 0: all
-	Follow bool   // go on until the context ends
+	Limit  int    // maximum number of existing events, keeping the newest; 0 means all
+	Follow bool   // stream new events until the context is done
 }
 
 // Events calls on for each event, oldest first.

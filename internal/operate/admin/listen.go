@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Listen opens the admin socket at path with mode 0600, or with group access when mode says so. A socket file that nobody answers on is
-// removed; one that answers, and a file that is no socket, are errors.
+// Listen opens the admin socket at path with the given mode (0600, or with group access). It
+// removes a stale socket file. It fails if the socket is in use or the file is not a socket.
 func Listen(path string, mode fs.FileMode) (net.Listener, error) {
 	if err := makeDir(filepath.Dir(path)); err != nil {
 		return nil, fmt.Errorf("directory of admin socket: %w", err)
@@ -57,7 +57,8 @@ func removeStale(path string) error {
 		c.Close()
 		return fmt.Errorf("admin socket %s: in use by another process", path)
 	}
-	// Only a refused connection proves that nobody listens; a timeout may be a stopped process.
+	// Only a refused connection proves that the socket is stale. A timeout may mean a stopped
+	// process.
 	if !errors.Is(err, syscall.ECONNREFUSED) {
 		return fmt.Errorf("admin socket %s: cannot tell whether it is in use: %w", path, err)
 	}

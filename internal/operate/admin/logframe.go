@@ -11,11 +11,11 @@ type LogFrame struct {
 	Epoch     wal.Epoch   `json:"epoch"`
 	First     wal.LSN     `json:"first"`
 	Last      wal.LSN     `json:"last"`
-	Committed wal.LSN     `json:"committed"` // known when the frame was written
+	Committed wal.LSN     `json:"committed"` // commit LSN when the frame was written
 	Time      time.Time   `json:"time"`
 	Prev      wal.Hash    `json:"prev"`
 	Hash      wal.Hash    `json:"hash"`
-	Bytes     int         `json:"bytes"` // stored, with the header
+	Bytes     int         `json:"bytes"` // stored size, including the header
 	Records   []LogRecord `json:"records,omitempty"`
 }
 
@@ -23,5 +23,5 @@ type LogFrame struct {
 type LogRecord struct {
 	LSN     wal.LSN  `json:"lsn"`
 	Kind    string   `json:"kind"`
-	Effects []string `json:"effects,omitempty"` // one line of text an effect
+	Effects []string `json:"effects,omitempty"` // one line of text per effect
 }

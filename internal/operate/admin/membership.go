@@ -7,69 +7,70 @@ import (
 	"repld/wal"
 )
 
-// PathRemove takes a node out of the cluster: POST RemoveRequest → Events; Result is a RemoveResult.
+// PathRemove removes a node from the cluster: POST RemoveRequest → Events; Result is a
+// RemoveResult.
 const PathRemove = "/v1/nodes/remove"
 
-// RemoveRequest takes Node out of the cluster, for good.
+// RemoveRequest permanently removes Node from the cluster.
 type RemoveRequest struct {
 	Node string `json:"node"`
-	Plan bool   `json:"plan,omitempty"` // say what would follow, and change nothing
-	// WithoutFailover: although nobody could take over afterwards.
+	Plan bool   `json:"plan,omitempty"` // dry run
+	// WithoutFailover allows the removal even if no node could take over afterwards.
 	WithoutFailover bool `json:"without_failover,omitempty"`
 }
 
-// RemoveResult is what was done, or with Plan would be.
+// RemoveResult describes a removal or its dry run.
 type RemoveResult struct {
 	Node    string      `json:"node"`
 	Plan    bool        `json:"plan,omitempty"`
 	Allowed bool        `json:"allowed"`
-	Already bool        `json:"already,omitempty"` // it had left before
+	Already bool        `json:"already,omitempty"` // the node had already been removed
 	Reasons []string    `json:"reasons,omitempty"` // why it is refused
-	Stay    []string    `json:"stay"`              // nodes of the cluster afterwards
-	Sync    wal.SyncSet `json:"sync"`              // afterwards
+	Stay    []string    `json:"stay"`              // members after the removal
+	Sync    wal.SyncSet `json:"sync"`              // sync set after the removal
 	SyncWas wal.SyncSet `json:"sync_was"`
-	Heirs   []string    `json:"heirs,omitempty"` // who would take over from the active afterwards: by itself, or in manual mode by a person's word
-	Told    bool        `json:"told"`            // the node was there to learn of it
+	Heirs   []string    `json:"heirs,omitempty"` // nodes that could take over after the removal, automatically or by manual promotion
+	Told    bool        `json:"told"`            // the removed node was reachable and was notified
 }
 
-// PathAdd takes a node in: POST AddRequest → Events; Result is an AddResult.
+// PathAdd adds a node to the cluster: POST AddRequest → Events; Result is an AddResult.
 const PathAdd = "/v1/nodes/add"
 
-// AddRequest takes Node in, with an empty data directory.
+// AddRequest adds Node, which starts with an empty data directory.
 type AddRequest struct {
 	Node       string   `json:"node"`
-	Addrs      []string `json:"addrs,omitempty"` // where the others reach it; none: where it was before it left
+	Addrs      []string `json:"addrs,omitempty"` // peer addresses; if empty, those the node had before it was removed
 	Witness    bool     `json:"witness,omitempty"`
-	Everywhere bool     `json:"everywhere,omitempty"` // it is added to all groups: of one that names its data nodes it is a witness
-	Replaces   string   `json:"replaces,omitempty"`   // is removed for it; a witness is replaced by one
+	Everywhere bool     `json:"everywhere,omitempty"` // the node is added to all groups, as a witness in those that list their data nodes
+	Replaces   string   `json:"replaces,omitempty"`   // the node to remove in exchange; a witness is replaced by a witness
 	Plan       bool     `json:"plan,omitempty"`
 }
 
-// AddResult is what was done, or with Plan would be.
+// AddResult describes the addition of a node, or its dry run.
 type AddResult struct {
 	Node     string      `json:"node"`
 	Plan     bool        `json:"plan,omitempty"`
 	Allowed  bool        `json:"allowed"`
-	Already  bool        `json:"already,omitempty"` // it was a member before
+	Already  bool        `json:"already,omitempty"` // the node was already a member
 	Reasons  []string    `json:"reasons,omitempty"` // why it is refused
 	Witness  bool        `json:"witness,omitempty"`
 	Replaces string      `json:"replaces,omitempty"`
-	Nodes    []string    `json:"nodes"` // afterwards
-	Sync     wal.SyncSet `json:"sync"`  // afterwards
-	Join     []string    `json:"join"`  // for its configuration
+	Nodes    []string    `json:"nodes"` // members after the change
+	Sync     wal.SyncSet `json:"sync"`  // sync set after the change
+	Join     []string    `json:"join"`  // join addresses for the new node's configuration
 }
 
-// PathAddress gives a node other addresses: POST AddressRequest → Events; Result is an AddressResult.
+// PathAddress changes a node's addresses: POST AddressRequest → Events; Result is an AddressResult.
 const PathAddress = "/v1/nodes/address"
 
-// AddressRequest says where the others reach Node from now on.
+// AddressRequest sets the addresses at which other nodes reach Node.
 type AddressRequest struct {
 	Node  string   `json:"node"`
 	Addrs []string `json:"addrs"`
 	Plan  bool     `json:"plan,omitempty"`
 }
 
-// AddressResult is what was done, or with Plan would be.
+// AddressResult describes an address change or its dry run.
 type AddressResult struct {
 	Node    string   `json:"node"`
 	Plan    bool     `json:"plan,omitempty"`
@@ -88,16 +89,17 @@ const (
 	StageLeft    = "left"
 )
 
-// Member is what the cluster has decided about a node.
+// Member is a node's entry in the cluster membership.
 type Member struct {
 	Node  string `json:"node"`
 	Addr  string `json:"addr,omitempty"`
-	Stage string `json:"stage"`           // member, leaving or left
-	Vote  bool   `json:"vote"`            // it counts when the nodes decide who is active
-	Waits string `json:"waits,omitempty"` // of one that leaves: for what
+	Stage string `json:"stage"`           // one of the Stage… values
+	Vote  bool   `json:"vote"`            // the node votes in elections
+	Waits string `json:"waits,omitempty"` // what the pending membership change is waiting for
 }
 
-// Membership is what a Handler may do beyond: change who belongs to the cluster. NewHandler serves it when its Handler is one.
+// MembershipHandler is an optional extension of Handler that changes the cluster membership.
+// NewHandler serves it if the Handler implements it.
 type Membership interface {
 	Remove(ctx context.Context, req RemoveRequest, emit func(Event)) (RemoveResult, error)
 	Add(ctx context.Context, req AddRequest, emit func(Event)) (AddResult, error)
@@ -121,7 +123,8 @@ func serveMembership(mux *http.ServeMux, s *service, handler Handler) {
 	}
 }
 
-// Remove takes a node out of the cluster. A refusal returns the result with its reasons and an *Error of CodeRefused.
+// Remove removes a node from the cluster. A refusal returns the result with its reasons and an
+// *Error with CodeRefused.
 func (c *Client) Remove(ctx context.Context, req RemoveRequest, on func(Event)) (RemoveResult, error) {
 	end, err := c.stream(ctx, PathRemove, req, on)
 	if end.Remove == nil {
@@ -130,7 +133,7 @@ func (c *Client) Remove(ctx context.Context, req RemoveRequest, on func(Event)) 
 	return *end.Remove, err
 }
 
-// Add takes a node in.
+// Add adds a node to the cluster.
 func (c *Client) Add(ctx context.Context, req AddRequest, on func(Event)) (AddResult, error) {
 	end, err := c.stream(ctx, PathAdd, req, on)
 	if end.Add == nil {
@@ -139,7 +142,7 @@ func (c *Client) Add(ctx context.Context, req AddRequest, on func(Event)) (AddRe
 	return *end.Add, err
 }
 
-// SetAddress gives a node other addresses.
+// SetAddress changes a node's addresses.
 func (c *Client) SetAddress(ctx context.Context, req AddressRequest, on func(Event)) (AddressResult, error) {
 	end, err := c.stream(ctx, PathAddress, req, on)
 	if end.Address == nil {

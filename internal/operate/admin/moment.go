@@ -6,28 +6,29 @@ import (
 	"repld/wal"
 )
 
-// Paths of what concerns copies in time.
+// Paths for point-in-time recovery.
 const (
 	PathHold    = "/v1/hold"    // POST HoldRequest → Events; Result is a HoldResult
 	PathSalvage = "/v1/salvage" // POST SalvageRequest → Events; Result is a SalvageResult
 )
 
-// Moment is where a promotion ends the history, in a node's own log.
+// RecoveryTarget is the point in a node's own log at which a point-in-time promotion ends the
+// history.
 type Moment struct {
 	At             wal.Position   `json:"at"`      // end of the last frame that is kept whole
 	LSN            wal.LSN        `json:"lsn"`     // the last record kept
-	Time           time.Time      `json:"time"`    // of its frame
-	Why            string         `json:"why"`     // in the person's words
-	Carried        uint64         `json:"carried"` // records behind At that are written again in the new epoch
-	Aside          uint64         `json:"aside"`   // records of this log that are set aside
+	Time           time.Time      `json:"time"`    // time of that record's frame
+	Why            string         `json:"why"`     // the target as the operator specified it
+	Carried        uint64         `json:"carried"` // records after At that are rewritten in the new epoch
+	Aside          uint64         `json:"aside"`   // number of quarantined records
 	Matched        uint64         `json:"matched,omitempty"`
-	MatchedEffects uint64         `json:"matched_effects,omitempty"` // effects behind the cut that the predicate means
-	Applied        wal.Position   `json:"applied"`                   // of the state that becomes the active one
+	MatchedEffects uint64         `json:"matched_effects,omitempty"` // effects after the target that match the predicate
+	Applied        wal.Position   `json:"applied"`                   // applied position of the state being promoted
 	Held           bool           `json:"held"`
 	Around         []MomentRecord `json:"around,omitempty"`
 }
 
-// MomentRecord is one record near a cut.
+// NearbyRecord is a record just before or after the recovery target.
 type MomentRecord struct {
 	LSN     wal.LSN   `json:"lsn"`
 	Time    time.Time `json:"time"`
@@ -36,47 +37,48 @@ type MomentRecord struct {
 	Kept    bool      `json:"kept"`
 }
 
-// ToMoment reports whether the request is for a promotion to a moment.
+// IsPointInTime reports whether the request is for a point-in-time promotion.
 func (r PromoteRequest) ToMoment() bool { return r.ToLSN != 0 || r.ToTime != nil || r.Before != "" }
 
-// Hold says since when and why a standby applies nothing.
+// Hold records when and why log replay was paused on a standby.
 type Hold struct {
 	Since  time.Time `json:"since"`
 	Reason string    `json:"reason"`
 }
 
-// HoldRequest makes a standby stop applying, or go on.
+// HoldRequest pauses log replay on a standby, or resumes it if Release is set.
 type HoldRequest struct {
 	Node    string `json:"node,omitempty"`
 	Release bool   `json:"release,omitempty"`
 	Reason  string `json:"reason,omitempty"`
 }
 
-// HoldResult is where the state of a standby stands.
+// HoldResult reports the replay position of a standby.
 type HoldResult struct {
 	Node    string       `json:"node"`
-	Hold    *Hold        `json:"hold,omitempty"` // nil: it applies
+	Hold    *Hold        `json:"hold,omitempty"` // nil if replay is not paused
 	Applied wal.Position `json:"applied"`
 	Durable wal.Position `json:"durable"`
-	Next    time.Time    `json:"next,omitzero"` // when the first record that is not applied was written
+	Next    time.Time    `json:"next,omitzero"` // write time of the first unapplied record
 }
 
-// SalvageRequest asks the active for records that were set aside: what they would do now, and with Apply that they are written again.
+// SalvageRequest asks the active what reapplying quarantined records would do. If Apply is set, the
+// active reapplies them.
 type SalvageRequest struct {
-	Node   string `json:"node,omitempty"`   // that set them aside; default: the one that is asked
-	Name   string `json:"name"`             // of the suffix
-	Keys   string `json:"keys,omitempty"`   // only keys like this
-	Except string `json:"except,omitempty"` // leave these effects out: 'DEL user:*'
+	Node   string `json:"node,omitempty"`   // the node that has the records; by default, the receiving node
+	Name   string `json:"name"`             // name of the quarantined suffix
+	Keys   string `json:"keys,omitempty"`   // include only keys that match this pattern
+	Except string `json:"except,omitempty"` // effects to exclude, such as 'DEL user:*'
 	Apply  bool   `json:"apply,omitempty"`
 	Limit  int    `json:"limit,omitempty"` // items listed; default 100, at most 1000
 }
 
-// Verdicts on a key of a suffix.
+// Salvage outcomes for a key in a quarantined suffix.
 const (
-	SalvageApply    = "apply"    // nothing has touched the key since: it is, or would be, written again
+	SalvageApply    = "apply"    // the key is unchanged, so the write is (or would be) reapplied
 	SalvageConflict = "conflict" // the key is left as it is; see SalvageItem.Reason
-	SalvageSame     = "same"     // the key holds this already
-	SalvageExpired  = "expired"  // its time to live is over
+	SalvageSame     = "same"     // the key already has this value
+	SalvageExpired  = "expired"  // the key's TTL has expired
 )
 
 // SalvageItem is the net effect of a suffix on one key.
@@ -85,24 +87,24 @@ type SalvageItem struct {
 	Key      string  `json:"key"`
 	Op       string  `json:"op"` // set or del; function if Key names a function library
 	Bytes    int     `json:"bytes"`
-	LSN      wal.LSN `json:"lsn"` // of the newest effect, in the suffix
+	LSN      wal.LSN `json:"lsn"` // LSN of the key's last effect in the suffix
 	Verdict  string  `json:"verdict"`
 	Reason   string  `json:"reason,omitempty"` // of a conflict
 }
 
-// SalvageResult counts keys by what became of them.
+// SalvageResult counts keys by outcome.
 type SalvageResult struct {
 	Node      string        `json:"node"`
 	Name      string        `json:"name"`
 	From      wal.Position  `json:"from"`
 	To        wal.Position  `json:"to"`
-	Applied   bool          `json:"applied"` // false: only looked at
-	Records   uint64        `json:"records"` // of the suffix
-	Effects   uint64        `json:"effects"` // on keys that were asked for
+	Applied   bool          `json:"applied"` // false for a dry run
+	Records   uint64        `json:"records"` // records in the suffix
+	Effects   uint64        `json:"effects"` // effects on the selected keys
 	Excepted  uint64        `json:"excepted"`
-	Clears    uint64        `json:"clears"`          // of all keys: never written again
+	Clears    uint64        `json:"clears"`          // effects that delete all keys; never reapplied
 	Swaps     uint64        `json:"swaps,omitempty"` // of databases: never written again
-	Keys      uint64        `json:"keys"`            // with a net effect
+	Keys      uint64        `json:"keys"`            // keys with a net effect
 	Apply     uint64        `json:"apply"`           // keys that were, or would be, written again
 	Conflicts uint64        `json:"conflicts"`
 	Same      uint64        `json:"same"`

@@ -21,52 +21,54 @@ const (
 	PathExport = "/v1/export" // GET, with an ExportRequest in the query → an RDB file; the trailer trailerExport is an ExportResult
 )
 
-// trailerExport comes behind a file: without it the file is not whole.
+// trailerExport is the HTTP trailer that follows an exported file. If it is missing, the file is
+// incomplete.
 const trailerExport = "Repld-Export"
 
-// ImportRequest asks the active to take in a file of Redis.
+// ImportRequest asks the active to import an RDB file.
 type ImportRequest struct {
 	Name     string `json:"name"`
-	Merge    bool   `json:"merge,omitempty"`     // into a state that has keys
-	LeaveOut bool   `json:"leave_out,omitempty"` // what cannot be kept, instead of refusing the file
+	Merge    bool   `json:"merge,omitempty"`     // allow importing into a non-empty state
+	LeaveOut bool   `json:"leave_out,omitempty"` // skip unsupported data instead of rejecting the file
 }
 
-// ImportResult is what the active has taken in.
+// ImportResult describes a completed import.
 type ImportResult struct {
 	Keys      int64   `json:"keys"`
-	Libraries int64   `json:"libraries,omitempty"` // of functions
-	Expired   int64   `json:"expired,omitempty"`   // keys whose time was over
+	Libraries int64   `json:"libraries,omitempty"` // function libraries
+	Expired   int64   `json:"expired,omitempty"`   // keys that had already expired
 	LeftOut   int64   `json:"left_out,omitempty"`
 	Seconds   float64 `json:"seconds"`
 }
 
-// ExportRequest asks a node for its state as a file of Redis.
+// ExportRequest asks a node for its state as an RDB file.
 type ExportRequest struct {
-	Times bool `json:"times,omitempty"` // fields of hashes keep their times to live: for Redis 7.4 and later
+	Times bool `json:"times,omitempty"` // keep hash field TTLs; needs Redis 7.4 or later
 }
 
-// ExportResult is what a file holds.
+// ExportResult describes an exported file.
 type ExportResult struct {
 	Node  string  `json:"node"`
-	LSN   wal.LSN `json:"lsn"` // the file is no older than that
+	LSN   wal.LSN `json:"lsn"` // the file includes at least this LSN
 	Keys  int64   `json:"keys"`
 	Bytes int64   `json:"bytes"`
 	Error string  `json:"error,omitempty"`
 }
 
-// What a FollowRequest may ask for.
+// Actions of a FollowRequest.
 const (
-	FollowBegin    = "begin"     // take over what a Redis has, and follow it; one that is followed already goes on
-	FollowStatus   = "status"    // tell how far that is
-	FollowCutOver  = "cut-over"  // clients write here from now on, and not there
-	FollowHandBack = "hand-back" // clients write to a Redis that follows the active from now on, and not here
-	FollowAbort    = "abort"     // end following, and remove what came from there
+	FollowBegin    = "begin"     // start a live import, or continue the running one
+	FollowStatus   = "status"    // report progress
+	FollowCutOver  = "cut-over"  // move client writes from Redis to this cluster
+	FollowHandBack = "hand-back" // move client writes to a Redis that replicates from the active
+	FollowAbort    = "abort"     // stop the live import and delete the imported data
 
 	// FollowForceAbort aborts even if an interrupted cut-over or hand-back cannot be rolled back.
 	FollowForceAbort = "force-abort"
 )
 
-// FollowRequest is about a running Redis that the active follows. Its files are read by whichever node is the active.
+// FollowRequest controls a live import, in which the active replicates from a running Redis. The
+// files that it names are read by whichever node is the active.
 type FollowRequest struct {
 	Do           string `json:"do"`
 	Addr         string `json:"addr,omitempty"`
@@ -74,35 +76,38 @@ type FollowRequest struct {
 	PasswordFile string `json:"password_file,omitempty"`
 	TLS          bool   `json:"tls,omitempty"`
 	CA           string `json:"ca,omitempty"`
-	// Announce is where the Redis reaches the active. With begin its Sentinels may cut over; with that or cut-over it follows this cluster afterwards.
+	// Announce is the address at which the Redis reaches the active. If it is set with begin, the
+	// Sentinels of that Redis may cut over. If it is set with begin or cut-over, the Redis becomes
+	// a replica of this cluster after the cut-over.
 	Announce string `json:"announce,omitempty"`
 }
 
-// asks reports whether it changes nothing, and is no news.
+// asks reports whether the request is a read-only query, which is neither logged nor audited.
 func (r FollowRequest) asks() bool { return r.Do == FollowStatus }
 
-// FollowResult is how far a Redis is followed.
+// FollowResult reports the progress of a live import.
 type FollowResult struct {
-	Done       bool      `json:"done,omitempty"` // cut over, or given up: nothing is followed any more
+	Done       bool      `json:"done,omitempty"` // the import was cut over or aborted
 	Source     string    `json:"source,omitempty"`
-	HandedBack bool      `json:"handed_back,omitempty"` // writes were given to Source
-	Loading    bool      `json:"loading"`               // its file: clients cannot read yet
-	Linked     bool      `json:"linked"`                // each of its changes comes at once
-	Read       int64     `json:"read"`                  // of the file, bytes
-	Size       int64     `json:"size"`                  // 0: not known
+	HandedBack bool      `json:"handed_back,omitempty"` // writes were handed back to Source
+	Loading    bool      `json:"loading"`               // the RDB file is loading; clients cannot read yet
+	Linked     bool      `json:"linked"`                // the replication stream is connected
+	Read       int64     `json:"read"`                  // bytes of the RDB file read so far
+	Size       int64     `json:"size"`                  // size of the RDB file; 0 if unknown
 	Since      time.Time `json:"since,omitzero"`
-	Offset     int64     `json:"offset"` // in its stream, up to which all is committed
-	Behind     int64     `json:"behind"` // bytes of its stream; -1: not known
+	Offset     int64     `json:"offset"` // committed replication offset
+	Behind     int64     `json:"behind"` // replication lag in bytes; -1 if unknown
 	Problem    string    `json:"problem,omitempty"`
 }
 
-// Moves is what a Handler may do beyond: moving in and out. NewHandler serves it when its Handler is one.
+// ImportExportHandler is an optional extension of Handler that migrates data from and to Redis.
+// NewHandler serves it if the Handler implements it.
 type Moves interface {
-	// Import reads a file of Redis to its end into the state.
+	// Import loads a whole RDB file into the state.
 	Import(ctx context.Context, req ImportRequest, file io.Reader) (ImportResult, error)
-	// Follow begins, tells of, and ends following a running Redis.
+	// Follow starts, reports on or ends a live import from a running Redis.
 	Follow(ctx context.Context, req FollowRequest, emit func(Event)) (FollowResult, error)
-	// Export writes the state, as it is at one moment.
+	// Export writes a consistent snapshot of the state as an RDB file.
 	Export(ctx context.Context, req ExportRequest, file io.Writer) (ExportResult, error)
 }
 
@@ -132,7 +137,7 @@ func serveMoves(mux *http.ServeMux, s *service, handler Handler) {
 		audited(err)
 		s.logger.Info("admin request done", "path", r.URL.Path, "request", requestText(req), "err", err)
 		events.finish(Event{Import: &out}, err)
-		_, _ = io.Copy(io.Discard, r.Body) // who sends reads the answer first
+		_, _ = io.Copy(io.Discard, r.Body) // drain the upload, so that the sender can read the response
 	})
 	mux.HandleFunc(PathFollow, work(s, true, func(ctx context.Context, r FollowRequest, emit func(Event)) (Event, error) {
 		out, err := h.Follow(ctx, r, emit)
@@ -168,7 +173,7 @@ func (r ImportRequest) query() string {
 	return q.Encode()
 }
 
-// Path is where the request goes, for who passes it on.
+// Path returns the URL path and query of the request, for use when forwarding it.
 func (r ImportRequest) Path() string { return PathImport + "?" + r.query() }
 
 func importOf(q url.Values) (r ImportRequest, err error) {
@@ -190,7 +195,7 @@ func importOf(q url.Values) (r ImportRequest, err error) {
 	return r, nil
 }
 
-// Import has the active take in a file.
+// Import sends an RDB file to the active.
 func (c *Client) Import(ctx context.Context, req ImportRequest, file io.Reader) (ImportResult, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://repld"+c.prefix+req.Path(), io.NopCloser(file))
 	if err != nil {
@@ -208,7 +213,7 @@ func (c *Client) Import(ctx context.Context, req ImportRequest, file io.Reader) 
 	return *end.Import, err
 }
 
-// Follow asks for one of the things that Follow… name.
+// Follow performs one of the Follow… actions.
 func (c *Client) Follow(ctx context.Context, req FollowRequest, on func(Event)) (FollowResult, error) {
 	end, err := c.stream(ctx, PathFollow, req, on)
 	if end.Follow == nil {

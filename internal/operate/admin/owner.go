@@ -12,10 +12,11 @@ import (
 	"strings"
 )
 
-// errNotHere is a TCP connection from another host, or one that is over.
+// errNotLocal means that a TCP connection comes from another host or is already closed.
 var errNotHere = errors.New("the peer is not a process on this host")
 
-// tcpOwner is the user, and his primary group, whose process on this host is at the other end of a TCP connection.
+// tcpOwner returns the user and primary group of the local process at the other end of a TCP
+// connection.
 func tcpOwner(c net.Conn) (uid, gid int, err error) {
 	theirs, ok := c.RemoteAddr().(*net.TCPAddr)
 	ours, ok2 := c.LocalAddr().(*net.TCPAddr)
@@ -29,7 +30,7 @@ func tcpOwner(c net.Conn) (uid, gid int, err error) {
 		}
 		u, err := user.LookupId(strconv.Itoa(uid))
 		if err != nil {
-			return uid, -1, nil // no name, so no primary group that could be listed
+			return uid, -1, nil // a user without an account entry has no primary group
 		}
 		gid, err := strconv.Atoi(u.Gid)
 		return uid, gid, err
@@ -37,7 +38,8 @@ func tcpOwner(c net.Conn) (uid, gid int, err error) {
 	return -1, -1, errNotHere
 }
 
-// ownerIn looks a socket up in the kernel's table: "sl local rem st queues timer retransmits uid …".
+// ownerIn returns the uid of a socket from a kernel table with the columns "sl local rem st queues
+// timer retransmits uid …".
 func ownerIn(table, local, remote string) (int, error) {
 	f, err := os.Open(table)
 	if err != nil {
@@ -52,7 +54,7 @@ func ownerIn(table, local, remote string) (int, error) {
 	return -1, errNotHere
 }
 
-// kernelAddr4 writes an address as /proc/net/tcp does: words of the processor's byte order, in hexadecimal digits.
+// kernelAddr4 formats an address as /proc/net/tcp does: hexadecimal words in native byte order.
 func kernelAddr4(a *net.TCPAddr) string { return kernelWords(a.IP.To4(), a.Port) }
 
 func kernelAddr6(a *net.TCPAddr) string { return kernelWords(a.IP.To16(), a.Port) }

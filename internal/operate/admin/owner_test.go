@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A TCP connection from this host is the user's whose process made it, whichever family of addresses it has.
+// tcpOwner finds the user of a local TCP connection over both IPv4 and IPv6.
 func TestTCPOwner(t *testing.T) {
 	for _, x := range []struct{ listen, dial string }{{"127.0.0.1:0", "tcp4"}, {"[::1]:0", "tcp6"}} {
 		l, err := net.Listen("tcp", x.listen)

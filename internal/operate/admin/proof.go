@@ -19,28 +19,28 @@ type DrillRequest struct {
 	Node string `json:"node,omitempty"`
 }
 
-// DrillResult is what a drill measured. Times are seconds.
+// DrillResult holds the measurements of a drill. Durations are in seconds.
 type DrillResult struct {
 	Node          string       `json:"node"`
 	At            time.Time    `json:"at"` // when it began
 	Scheduled     bool         `json:"scheduled,omitempty"`
 	OK            bool         `json:"ok"`
-	Missed        []string     `json:"missed,omitempty"` // objectives, in words
-	Error         string       `json:"error,omitempty"`  // why it did not come to its end
+	Missed        []string     `json:"missed,omitempty"` // descriptions of the missed objectives
+	Error         string       `json:"error,omitempty"`  // why the drill did not complete
 	Unknown       []string     `json:"unknown,omitempty"`
-	Position      wal.Position `json:"position"` // of the forked state
-	End           wal.Position `json:"end"`      // of the forked log
-	Epoch         wal.Epoch    `json:"epoch"`    // of the fork, which nobody else knows
+	Position      wal.Position `json:"position"` // position of the forked state
+	End           wal.Position `json:"end"`      // end of the forked log
+	Epoch         wal.Epoch    `json:"epoch"`    // the fork's epoch, unknown to the cluster
 	Keys          int64        `json:"keys"`
-	Records       uint64       `json:"records"` // that were replayed
+	Records       uint64       `json:"records"` // records replayed
 	ForkSeconds   float64      `json:"fork_seconds"`
 	OpenSeconds   float64      `json:"open_seconds"`
 	ReplaySeconds float64      `json:"replay_seconds"`
-	ReplayRate    float64      `json:"replay_rate"`    // records a second; 0: there was nothing to replay
+	ReplayRate    float64      `json:"replay_rate"`    // records per second; 0 if there was nothing to replay
 	ServeSeconds  float64      `json:"serve_seconds"`  // from opening the fork's files to the first answered SET and GET
-	DetectSeconds float64      `json:"detect_seconds"` // that the configuration takes to notice a loss; 0 in manual mode: a person's time is not counted
+	DetectSeconds float64      `json:"detect_seconds"` // configured failure detection time; 0 in manual mode, where the operator's reaction time is not counted
 	RTO           float64      `json:"rto"`            // DetectSeconds + ServeSeconds
-	RPO           float64      `json:"rpo"`            // age of what is committed and was not durable here
+	RPO           float64      `json:"rpo"`            // age of the committed data that was not yet durable on this node
 	RPORecords    uint64       `json:"rpo_records"`
 	ObjectiveRTO  float64      `json:"objective_rto"` // 0: none
 	ObjectiveRPO  float64      `json:"objective_rpo"` // negative: none
@@ -48,7 +48,8 @@ type DrillResult struct {
 	Took          float64      `json:"took"`
 }
 
-// Drill has a standby promote a fork of itself. on, which may be nil, is called for each line of progress.
+// Drill asks a standby to promote a fork of itself. on, which may be nil, is called for each line
+// of progress.
 func (c *Client) Drill(ctx context.Context, req DrillRequest, on func(Event)) (DrillResult, error) {
 	end, err := c.stream(ctx, PathDrill, req, on)
 	if end.Drill == nil {
@@ -57,27 +58,28 @@ func (c *Client) Drill(ctx context.Context, req DrillRequest, on func(Event)) (D
 	return *end.Drill, err
 }
 
-// ReceiptRequest asks whether a receipt (EPOCH/LSN/HASH) is of the cluster's history.
+// ReceiptRequest asks whether a receipt (EPOCH/LSN/HASH) is part of the cluster's history.
 type ReceiptRequest struct {
 	Receipt string `json:"receipt"`
 }
 
-// ReceiptRow is what one node says: in, not-in or unknown.
+// ReceiptRow is one node's verdict: in, not-in or unknown.
 type ReceiptRow struct {
 	Node    string `json:"node"`
 	Verdict string `json:"verdict"`
 	Why     string `json:"why"`
 }
 
-// ReceiptResult is what all of them say.
+// ReceiptResult holds the verdicts of all nodes.
 type ReceiptResult struct {
 	Receipt string       `json:"receipt"`
 	Nodes   []ReceiptRow `json:"nodes"`
 }
 
-// Proof is what a Handler may do beyond: receipts and drills. NewHandler serves it when its Handler is one.
+// ProofHandler is an optional extension of Handler that checks receipts and runs drills. NewHandler
+// serves it if the Handler implements it.
 type Proof interface {
-	// Receipt says whether a receipt is of the history of each node.
+	// Receipt reports for each node whether a receipt is part of its history.
 	Receipt(ctx context.Context, req ReceiptRequest, emit func(Event)) (ReceiptResult, error)
 	// Drill promotes a fork of a standby and measures how long that takes. Objectives that are missed are a result with OK false, not an error.
 	Drill(ctx context.Context, req DrillRequest, emit func(Event)) (DrillResult, error)
@@ -98,7 +100,7 @@ func serveProof(mux *http.ServeMux, s *service, handler Handler) {
 	}))
 }
 
-// Receipt asks all nodes whether a receipt is of their history.
+// Receipt asks all nodes whether a receipt is part of their history.
 func (c *Client) Receipt(ctx context.Context, req ReceiptRequest) (ReceiptResult, error) {
 	end, err := c.stream(ctx, PathReceipt, req, nil)
 	if end.Receipt == nil {

@@ -17,13 +17,14 @@ import (
 
 const (
 	maxRequestBytes = 64 << 10
-	maxReasonBytes  = 1 << 10 // of a reason: it is kept in small files and in the token, and goes with heartbeats
+	maxReasonBytes  = 1 << 10 // a reason is stored in small files and in the token, and sent in heartbeats
 )
 
-// NewHandler serves the admin API from h. It logs each request that changes something, with its outcome.
+// NewHandler serves the admin API from h. It logs each mutating request with its outcome.
 //
-// Work that changes something is detached from the request's context: a client that goes away in the middle of a promotion does not leave the
-// cluster without an active. Verify and the questions end with their client.
+// Mutating operations are detached from the request's context, so that a client that disconnects
+// during a promotion does not leave the cluster without an active. Verify and queries are canceled
+// when their client disconnects.
 func NewHandler(h Handler, logger *slog.Logger) http.Handler {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
@@ -106,7 +107,7 @@ func (s *service) ready(r *http.Request) (any, error) {
 	return map[string]bool{"ready": true}, nil
 }
 
-// question answers a GET with one document.
+// getHandler returns a handler that responds to a GET with one JSON document.
 func (s *service) question(ask func(r *http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !allow(w, r, http.MethodGet) {
@@ -122,7 +123,8 @@ func (s *service) question(ask func(r *http.Request) (any, error)) http.HandlerF
 	}
 }
 
-// work answers a POST with events. detach keeps the work going when the client leaves.
+// streamHandler returns a handler that responds to a POST with a stream of events. If detach is
+// set, the operation continues after the client disconnects.
 func work[R any](s *service, detach bool, do func(ctx context.Context, req R, emit func(Event)) (Event, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !allow(w, r, http.MethodPost) {
@@ -140,7 +142,7 @@ func work[R any](s *service, detach bool, do func(ctx context.Context, req R, em
 		events := newEventWriter(w)
 		if detach && (events.failed || r.Context().Err() != nil) {
 			s.logger.Warn("admin request not executed: the client has disconnected", "path", r.URL.Path, "request", requestText(req))
-			return // it may be old: this process stood still, say, and another node was asked since
+			return // the request may be stale: this process may have been frozen while the client retried on another node
 		}
 		if q, ok := any(req).(interface{ asks() bool }); ok && q.asks() {
 			end, err := do(ctx, req, events.emit)
@@ -175,7 +177,8 @@ func allow(w http.ResponseWriter, r *http.Request, method string) bool {
 	return false
 }
 
-// decodeRequest reads one limited JSON object and nothing behind it. An empty body is an empty request.
+// decodeRequest reads one JSON object of limited size and rejects trailing data. An empty body is
+// an empty request.
 func decodeRequest(w http.ResponseWriter, r *http.Request, into any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequestBytes))
 	if err != nil {
@@ -221,7 +224,7 @@ func flagParam(r *http.Request, name string) (bool, error) {
 	return v, nil
 }
 
-// asError returns err as an *Error; what is not one becomes CodeFailed.
+// asError converts err to an *Error. An error without a code gets CodeFailed.
 func asError(err error) *Error {
 	var fault *Error
 	if errors.As(err, &fault) {
@@ -251,7 +254,7 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	// A failed write means that the client left; there is nobody to tell.
+	// A failed write means that the client disconnected, so the error cannot be reported.
 	_, _ = w.Write(append(text, '\n'))
 }
 

@@ -6,8 +6,8 @@ import (
 	"repld/wal"
 )
 
-// Paths of the admin API. Requests and answers are JSON; long work answers with a stream of Events, one JSON object a line, the last
-// of which has Done set.
+// Paths of the admin API. Requests and responses are JSON. A long-running operation responds with a
+// stream of Events, one per line, the last of which has Done set.
 const (
 	PathStatus     = "/v1/status"     // GET  → ClusterStatus (?local=1: only this node, no peers asked)
 	PathPromote    = "/v1/promote"    // POST PromoteRequest → Events; Result is a PromoteResult
@@ -16,7 +16,7 @@ const (
 	PathVerify     = "/v1/verify"     // POST VerifyRequest → Events; Result is a VerifyResult
 	PathDiverged   = "/v1/diverged"   // GET → []Diverged
 	PathLog        = "/v1/log"        // GET ?from=LSN&to=LSN → []LogFrame, bounded
-	PathReady      = "/readyz"        // GET → 200 when the node answers clients (active) or is a copy that counts (standby)
+	PathReady      = "/readyz"        // GET → 200 if the node is an active that serves clients, or an in-sync standby
 )
 
 // Role names as they appear in JSON, logs and tables.
@@ -28,25 +28,26 @@ const (
 	RoleWitness   = "witness"
 )
 
-// ClusterStatus is what one node knows of the whole cluster at Time.
+// ClusterStatus is one node's view of the whole cluster at Time.
 type ClusterStatus struct {
 	Cluster string       `json:"cluster"`
-	Group   string       `json:"group,omitempty"` // unless it is the default one
+	Group   string       `json:"group,omitempty"` // empty for the default group
 	Asked   string       `json:"asked"`           // the node that answered
 	Time    time.Time    `json:"time"`
 	Epoch   wal.Epoch    `json:"epoch"`            // the highest epoch among the nodes that answered
-	Active  string       `json:"active,omitempty"` // its active, empty if no node that answered is active at it
+	Active  string       `json:"active,omitempty"` // the active of Epoch; empty if no responding node is active in that epoch
 	Sync    wal.SyncSet  `json:"sync"`
 	Nodes   []NodeStatus `json:"nodes"`
-	Members []Member     `json:"members,omitempty"` // as the asked node knows them, those that have left too
+	Members []Member     `json:"members,omitempty"` // membership as known to the reporting node, including removed nodes
 	AtRisk  AtRisk       `json:"at_risk"`
-	// TakeOver is absent when only the node itself was asked.
+	// TakeOver is nil in a local status.
 	TakeOver *TakeOver `json:"take_over,omitempty"`
 	Alarms   []string  `json:"alarms,omitempty"`
-	Named    []Alarm   `json:"-"` // the same: see Raise
+	Named    []Alarm   `json:"-"` // Alarms with their names; see Raise
 }
 
-// Ships names the cluster from whose archive this one lives, "" if it is no log-shipping standby. Such a one is a single node.
+// ShipSource returns the cluster whose archive this one replays, or "" if it is not a log-shipping
+// standby. A log-shipping standby is always a single node.
 func (c *ClusterStatus) Ships() string {
 	if len(c.Nodes) != 1 {
 		return ""
@@ -54,47 +55,51 @@ func (c *ClusterStatus) Ships() string {
 	return c.Nodes[0].Ships
 }
 
-// LacksActive reports whether nobody is active although somebody is to be. A log-shipping standby is well without.
+// LacksActive reports whether the cluster should have an active but has none. A log-shipping
+// standby is healthy without one.
 func (c *ClusterStatus) LacksActive() bool { return c.Active == "" && c.Ships() == "" }
 
-// Alarm is one of the whole cluster.
+// Alarm is a cluster-wide alarm.
 type Alarm struct {
-	Name string // stays the same while the text changes
+	Name string // stable identifier, unlike Text
 	Text string
 }
 
-// Raise adds an alarm of the whole cluster. It is told to people when it lasts: journal, on_alarm, metrics.
+// Raise adds a cluster-wide alarm. If it persists, it is reported in the journal, to on_alarm and
+// in the metrics.
 func (c *ClusterStatus) Raise(name, text string) {
 	c.Named = append(c.Named, Alarm{Name: name, Text: text})
 	c.Alarms = append(c.Alarms, text)
 }
 
-// TakeOver says whether somebody would take over by itself if the active died now.
+// TakeOver forecasts whether a node would take over automatically if the active failed now.
 type TakeOver struct {
-	Meant bool     `json:"meant"`           // somebody is to: failover is automatic, and not paused
-	Heirs []string `json:"heirs,omitempty"` // nodes that would
-	Why   []string `json:"why,omitempty"`   // nobody would, and what to do
+	Meant bool     `json:"meant"`           // failover is automatic and not paused
+	Heirs []string `json:"heirs,omitempty"` // nodes that would take over
+	Why   []string `json:"why,omitempty"`   // why no node would take over, and how to fix it
 
 	// Mismatches describes nodes that differ in client port, TLS, password, users or archive.
 	Mismatches []string `json:"mismatches,omitempty"`
 }
 
-// Stuck reports whether nobody would take over although somebody is to.
+// Blocked reports whether automatic failover is enabled but no node would take over.
 func (t *TakeOver) Stuck() bool { return t != nil && t.Meant && len(t.Heirs) == 0 }
 
-// AtRisk says what would be lost if the active died now, with its disk.
+// AtRisk describes what would be lost if the active and its disk failed now.
 type AtRisk struct {
-	// Promotable are the nodes whom the promotion rule (R5) accepts without consent to loss while the active, or the last one, stays away. Asked of all nodes
-	// and of the token at the time of the status; absent when only the node itself was asked.
+	// Promotable lists the nodes that the promotion rule (R5) accepts without consent to data loss
+	// while the current or last active is unreachable. It is computed from all nodes and the token
+	// at the time of the status, and is absent in a local status.
 	Promotable []string `json:"promotable,omitempty"`
 
-	Lossless  []string `json:"lossless"`  // standbys to whom a promotion would lose no acked write
+	Lossless  []string `json:"lossless"`  // standbys that can be promoted without losing an acked write
 	Records   uint64   `json:"records"`   // acked records that the best standby lacks
-	Statement string   `json:"statement"` // one sentence for a person
-	Known     bool     `json:"known"`     // false when the active did not answer: then Records is as of what the standbys know
+	Statement string   `json:"statement"` // summary for the operator
+	Known     bool     `json:"known"`     // false if the active did not respond; Records is then based on what the standbys know
 }
 
-// NodeStatus is one node of the group, as it says itself, or with Error set when it could not be asked.
+// NodeStatus is the status that one node of the group reports. Error is set if the node could not
+// be queried.
 type NodeStatus struct {
 	Node        string        `json:"node"`
 	Address     string        `json:"address,omitempty"`
@@ -107,7 +112,7 @@ type NodeStatus struct {
 	PID         int           `json:"pid,omitempty"`
 	Started     time.Time     `json:"started,omitzero"`
 	Epoch       wal.Epoch     `json:"epoch"`
-	Holder      string        `json:"holder,omitempty"` // who, as far as this node knows, holds Epoch
+	Holder      string        `json:"holder,omitempty"` // the holder of Epoch, as far as this node knows
 	Sync        wal.SyncSet   `json:"sync"`
 	Voter       bool          `json:"voter"`
 	Blank       bool          `json:"blank,omitempty"`
@@ -116,53 +121,56 @@ type NodeStatus struct {
 	End         wal.Position  `json:"end"`     // end of the log
 	Committed   wal.LSN       `json:"committed"`
 	Applied     wal.Position  `json:"applied"`
-	Source      string        `json:"source,omitempty"` // whom it follows
+	Source      string        `json:"source,omitempty"` // the node that it replicates from
 	Link        string        `json:"link,omitempty"`   // connecting, probe, stream, snapshot
-	Ships       string        `json:"ships,omitempty"`  // the cluster from whose archive it lives, until it is promoted
+	Ships       string        `json:"ships,omitempty"`  // the cluster whose archive it replays until it is promoted
 	Lag         Lag           `json:"lag"`
-	Hold        *Hold         `json:"hold,omitempty"`     // it applies nothing, at a person's word
-	Standbys    []Standby     `json:"standbys,omitempty"` // on the active: what it knows of each standby
+	Hold        *Hold         `json:"hold,omitempty"`     // set while an operator has paused replay
+	Standbys    []Standby     `json:"standbys,omitempty"` // the active's view of each standby
 	LogBytes    int64         `json:"log_bytes"`
 	StateBytes  int64         `json:"state_bytes"`
 	Keys        int64         `json:"keys"`
 	Clients     int           `json:"clients"`
-	Diverged    int           `json:"diverged,omitempty"` // saved suffixes waiting in diverged/
-	Token       *TokenVoter   `json:"token,omitempty"`    // its part in the token log, when the token store is raft
-	Degraded    string        `json:"degraded,omitempty"` // set when fewer copies are promised than configured
+	Diverged    int           `json:"diverged,omitempty"` // number of quarantined suffixes in diverged/
+	Token       *TokenVoter   `json:"token,omitempty"`    // voter state, if the token store is raft
+	Degraded    string        `json:"degraded,omitempty"` // set if writes need fewer synchronous standbys than configured
 	Alarms      []string      `json:"alarms,omitempty"`
-	AlarmNames  []string      `json:"alarm_names,omitempty"` // the kind of each
+	AlarmNames  []string      `json:"alarm_names,omitempty"` // the name of each entry in Alarms
 
-	CertificateEnd time.Time `json:"certificate_not_after,omitzero"` // of the certificate that peers see, zero if nodes talk in plain text
-	// Watch is this node's part in telling alarms of the whole cluster; nil without peers, and on nodes of older versions.
+	CertificateEnd time.Time `json:"certificate_not_after,omitzero"` // expiry of the node's certificate; zero without TLS between nodes
+	// Monitor is this node's state in reporting cluster-wide alarms. It is nil without peers and on
+	// older versions.
 	Watch *Watch `json:"watch,omitempty"`
-	// Waiting are settings that were read again and count from the next start on.
+	// PendingRestart lists the reloaded settings that take effect at the next start.
 	Waiting []string `json:"waiting_for_restart,omitempty"`
 	// Failover is nil on a node without peers.
 	Failover *FailoverStatus `json:"failover,omitempty"`
 
-	// Verified is how the last comparison of all copies that this node knows of came out; nil: none since it started.
+	// Verified is the last consistency check known to this node, or nil if there was none since it
+	// started.
 	Verified    *Verification     `json:"verified,omitempty"`
 	Archive     *ArchiveStatus    `json:"archive,omitempty"`
 	Checkpoints *CheckpointStatus `json:"checkpoints,omitempty"`
-	// Seed is where its state came from; nil: it has the one that it started with.
+	// Seed is the origin of the node's state, or nil if the node has not been seeded since it
+	// started.
 	Seed *SeedStatus `json:"seed,omitempty"`
-	// Drill is how its last drill came out; nil: none since it started.
+	// Drill is the result of the node's last drill, or nil if there was none since it started.
 	Drill *DrillResult `json:"drill,omitempty"`
 }
 
-// Watch is a node's part in telling alarms of the whole cluster.
+// MonitorStatus is a node's state in reporting cluster-wide alarms.
 type Watch struct {
-	Hook bool     `json:"hook,omitempty"` // it has a hook for alarms
-	Told []string `json:"told,omitempty"` // names of those that it told, and that are not over
+	Hook bool     `json:"hook,omitempty"` // the node has an on_alarm hook
+	Told []string `json:"told,omitempty"` // alarms that it reported and that have not cleared
 }
 
-// TokenVoter is a node's view of the token log that the voters keep by majority.
+// TokenVoter is a node's view of the Raft log that holds the token.
 type TokenVoter struct {
-	Started bool     `json:"started"`          // it takes part
-	Waits   string   `json:"waits,omitempty"`  // why it does not
-	Leader  string   `json:"leader,omitempty"` // empty when it knows none
+	Started bool     `json:"started"`          // the voter participates
+	Waits   string   `json:"waits,omitempty"`  // why it does not participate yet
+	Leader  string   `json:"leader,omitempty"` // empty if unknown
 	Voters  []string `json:"voters,omitempty"`
-	Rev     uint64   `json:"rev"` // revision of the token as this node has it
+	Rev     uint64   `json:"rev"` // token revision on this node
 }
 
 // Lag is how far a standby's log and state are behind the active, as the standby knows it.
@@ -186,26 +194,27 @@ type Standby struct {
 	Bytes   int64     `json:"bytes_behind"`
 }
 
-// PromoteRequest asks for an unplanned take-over by Node (empty: the node that is asked).
+// PromoteRequest asks for an unplanned takeover by Node (by default, the receiving node).
 type PromoteRequest struct {
 	Node          string `json:"node,omitempty"`
-	Plan          bool   `json:"plan,omitempty"` // say what would happen, change nothing
+	Plan          bool   `json:"plan,omitempty"` // dry run
 	AllowDataLoss bool   `json:"allow_data_loss,omitempty"`
-	Bootstrap     bool   `json:"bootstrap,omitempty"` // first start of a cluster although not all nodes answer
+	Bootstrap     bool   `json:"bootstrap,omitempty"` // start a new cluster even if some nodes are unreachable
 	Sync          *int   `json:"sync,omitempty"`      // k of the new epoch, default: as configured
 	Reason        string `json:"reason,omitempty"`
 
-	// A promotion to a moment: one of the three says where the history ends.
-	ToLSN     wal.LSN    `json:"to_lsn,omitempty"`     // behind this record
-	ToTime    *time.Time `json:"to_time,omitempty"`    // behind the last frame that was written by then
-	Before    string     `json:"before,omitempty"`     // before the first record with such an effect: 'DEL user:*'
-	After     wal.LSN    `json:"after,omitempty"`      // Before looks behind this LSN only
-	AfterTime *time.Time `json:"after_time,omitempty"` // and from this time on
-	CutWhy    string     `json:"cut_why,omitempty"`    // how a person put it, when ToLSN was found by other means
-	AcceptCut bool       `json:"accept_cut,omitempty"` // consent that what comes after leaves the history (it is kept aside)
+	// For a point-in-time promotion, one of ToLSN, ToTime and Before sets where the history ends.
+	ToLSN     wal.LSN    `json:"to_lsn,omitempty"`     // after this record
+	ToTime    *time.Time `json:"to_time,omitempty"`    // after the last frame written by this time
+	Before    string     `json:"before,omitempty"`     // before the first record with a matching effect, such as 'DEL user:*'
+	After     wal.LSN    `json:"after,omitempty"`      // Before searches only after this LSN
+	AfterTime *time.Time `json:"after_time,omitempty"` // Before searches only from this time
+	CutWhy    string     `json:"cut_why,omitempty"`    // the operator's original target, if ToLSN was derived from it
+	AcceptCut bool       `json:"accept_cut,omitempty"` // consent to quarantine all records after the target
 }
 
-// DemoteRequest asks Node (empty: the node that is asked) to step down; the cluster then has no active.
+// DemoteRequest asks Node (by default, the receiving node) to step down. The cluster then has no
+// active.
 type DemoteRequest struct {
 	Node   string `json:"node,omitempty"`
 	Reason string `json:"reason,omitempty"`
@@ -216,23 +225,23 @@ type SwitchoverRequest struct {
 	To     string    `json:"to,omitempty"`
 	Plan   bool      `json:"plan,omitempty"`
 	Reason string    `json:"reason,omitempty"`
-	At     time.Time `json:"at,omitzero"`      // begin then; the node that is active now keeps it on disk
-	Cancel bool      `json:"cancel,omitempty"` // forget what was scheduled
+	At     time.Time `json:"at,omitzero"`      // scheduled start; the current active persists it
+	Cancel bool      `json:"cancel,omitempty"` // cancel the scheduled switchover
 }
 
-// PromoteResult is how a promotion, switchover or its plan came out.
+// PromoteResult is the outcome of a promotion, a switchover, or a dry run of either.
 type PromoteResult struct {
 	Node      string       `json:"node"`
 	Allowed   bool         `json:"allowed"`
 	Plan      bool         `json:"plan,omitempty"`
-	Already   bool         `json:"already,omitempty"` // it was the active before
+	Already   bool         `json:"already,omitempty"` // the node was already the active
 	Epoch     wal.Epoch    `json:"epoch"`
 	Previous  wal.Epoch    `json:"previous_epoch"`
 	From      wal.Position `json:"from"` // end of the log that the new epoch continues
 	Source    string       `json:"source,omitempty"`
 	Sync      wal.SyncSet  `json:"sync"`
-	SyncWas   *wal.SyncSet `json:"sync_before,omitempty"` // the node was active already, and only this was changed
-	GivenUp   []string     `json:"given_up,omitempty"`    // voters that the token goes on without, until they are back
+	SyncWas   *wal.SyncSet `json:"sync_before,omitempty"` // set if the node was already active and only the sync set changed
+	GivenUp   []string     `json:"given_up,omitempty"`    // voters excluded from the token's quorum until they return
 	Replay    uint64       `json:"replay_records"`
 	ReplaySec float64      `json:"replay_seconds"` // measured, or estimated in a plan
 	LostFrom  wal.LSN      `json:"lost_from,omitempty"`
@@ -243,17 +252,18 @@ type PromoteResult struct {
 	Reasons   []string     `json:"reasons,omitempty"`
 	Millis    float64      `json:"millis"` // from the request to the first accepted client
 	Moment    *Moment      `json:"moment,omitempty"`
-	// WithoutActive says, in a plan that is allowed, why it would not be if the active did not answer.
+	// WithoutActive explains why an allowed dry run would be refused if the active were
+	// unreachable.
 	WithoutActive string     `json:"without_active,omitempty"`
-	Scheduled     *Scheduled `json:"scheduled,omitempty"` // nothing was done yet, or what was cancelled
+	Scheduled     *Scheduled `json:"scheduled,omitempty"` // the switchover that was scheduled or canceled
 }
 
-// VerifyRequest asks for a proof that the copies agree.
+// VerifyRequest asks for a consistency check of all nodes.
 type VerifyRequest struct {
-	WaitSeconds float64 `json:"wait_seconds,omitempty"` // for lagged standbys to reach the mark, default their delay + 30 s
+	WaitSeconds float64 `json:"wait_seconds,omitempty"` // time for lagged standbys to reach the mark; default: their delay + 30 s
 	BytesPerSec int64   `json:"bytes_per_second,omitempty"`
-	Keys        int     `json:"keys,omitempty"`        // list so many keys that differ, at most MaxVerifyKeys
-	RepairFrom  string  `json:"repair_from,omitempty"` // standbys that differ from this node are given its state
+	Keys        int     `json:"keys,omitempty"`        // number of differing keys to list, at most MaxVerifyKeys
+	RepairFrom  string  `json:"repair_from,omitempty"` // reseed the standbys that differ from this node
 	RepairKeys  bool    `json:"repair_keys,omitempty"` // repair inconsistent keys; the active must be asked
 }
 
@@ -266,7 +276,7 @@ type VerifyResult struct {
 
 	Reference   string       `json:"reference,omitempty"` // the node that the others are compared with: the active, if it answered
 	Differences []Difference `json:"differences,omitempty"`
-	Repaired    []string     `json:"repaired,omitempty"` // standbys whose state was replaced; everything else is then as of after it
+	Repaired    []string     `json:"repaired,omitempty"` // standbys that were reseeded; the other fields describe the state after the repair
 
 	RepairedKeys []string `json:"repaired_keys,omitempty"` // inconsistencies that RepairKeys has removed
 }
@@ -296,12 +306,12 @@ type Diverged struct {
 	Time    time.Time    `json:"time"`
 }
 
-// Event is one line of a long answer: progress, or, with Done, the end.
+// Event is one line of a streamed response. It reports progress or, if Done is set, the result.
 type Event struct {
 	Message string  `json:"message,omitempty"`
 	Percent float64 `json:"percent,omitempty"`
 	Done    bool    `json:"done,omitempty"`
-	Code    string  `json:"code,omitempty"` // of a failure: see Code…
+	Code    string  `json:"code,omitempty"` // one of the Code… values on failure
 	Error   string  `json:"error,omitempty"`
 
 	Remove  *RemoveResult  `json:"remove,omitempty"`
@@ -322,7 +332,7 @@ type Event struct {
 	Follow      *FollowResult      `json:"follow,omitempty"`
 }
 
-// Value is what p points to, or nothing.
+// Value returns *p, or the zero value if p is nil.
 func Value[T any](p *T) (v T) {
 	if p != nil {
 		v = *p
@@ -336,5 +346,5 @@ const (
 	CodeRefused  = "refused" // a safety rule forbids it
 	CodeNoActive = "no-active"
 	CodeDegraded = "degraded"
-	CodeFailed   = "failed" // it was tried and did not work
+	CodeFailed   = "failed" // the operation was attempted and failed
 )

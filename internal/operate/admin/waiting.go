@@ -2,13 +2,13 @@ package admin
 
 import "sync/atomic"
 
-// Waiting are keys of settings that were changed, and that the process takes at its next start.
+// PendingRestart holds the keys of changed settings that take effect at the next start.
 type Waiting struct{ keys atomic.Pointer[[]string] }
 
-// Set replaces them.
+// Set replaces the keys.
 func (w *Waiting) Set(keys []string) { w.keys.Store(&keys) }
 
-// Get returns them; none of nil.
+// Get returns the keys. A nil receiver has none.
 func (w *Waiting) Get() []string {
 	if w == nil {
 		return nil

@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// authority makes a CA and certificates of nodes below a folder of its own.
+// newTestCA creates a CA and node certificates in a new directory.
 func authority(t *testing.T, cluster, algorithm string, nodes ...string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "tls")
@@ -43,7 +43,8 @@ func load(t *testing.T, dir, node string) *Identity {
 	return id
 }
 
-// Everything is made 0600 in a folder 0700, and nothing that is there is replaced.
+// Files are created with mode 0600 in a directory with mode 0700, and existing files are not
+// overwritten.
 func TestMade(t *testing.T) {
 	for _, algorithm := range []string{Ed25519, P256} {
 		dir := authority(t, "shop", algorithm, "a")
@@ -105,7 +106,7 @@ func TestIssueRefuses(t *testing.T) {
 	}
 }
 
-// What does not fit is refused when it is loaded, with the file's name.
+// Load rejects invalid files and names the file in the error.
 func TestLoadRefuses(t *testing.T) {
 	dir, other := authority(t, "shop", Ed25519, "a", "b"), authority(t, "shop", P256, "a")
 	mixed := files(dir, "a")
@@ -149,7 +150,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// A renewed certificate is taken while the node runs, a damaged one is not and the old one stays; the end of one is said in time.
+// A running node loads a renewed certificate, keeps the old one if the new one is damaged, and
+// warns before expiry.
 func TestReload(t *testing.T) {
 	dir := authority(t, "shop", Ed25519)
 	if _, err := Issue(Request{Dir: dir, Node: "a", Valid: time.Hour}); err != nil {

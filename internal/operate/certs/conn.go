@@ -10,17 +10,18 @@ import (
 	"time"
 )
 
-// Conn is a connection whose other end has shown a certificate of the authority.
+// Conn is a connection whose peer has presented a certificate from the CA.
 type Conn struct {
 	*tls.Conn
 	cluster string
 }
 
-// Close closes the connection at once. tls.Conn would first send a farewell and wait for room in the socket's buffer, up to 5 s with a peer that stands
-// still; between nodes the end of a connection says nothing that this would protect: streams resume by LSN.
+// Close closes the connection immediately. tls.Conn.Close would first send close_notify, which can
+// block for up to 5 s if the peer is stalled. Nodes do not need that protection from truncation,
+// because streams resume by LSN.
 func (c *Conn) Close() error { return c.Conn.NetConn().Close() }
 
-// Verify reports whether the other end may call itself node.
+// Verify returns an error unless the peer's certificate is valid for node.
 func (c *Conn) Verify(node string) error {
 	certs := c.ConnectionState().PeerCertificates
 	if len(certs) == 0 {
@@ -29,7 +30,8 @@ func (c *Conn) Verify(node string) error {
 	return checkName(certs[0], c.cluster, node)
 }
 
-// Verify is Conn.Verify for a connection that WrapServer or WrapClient returned; any other has shown no certificate.
+// Verify calls Conn.Verify on a connection returned by WrapServer or WrapClient. It fails for any
+// other connection.
 func Verify(c net.Conn, node string) error {
 	wrapped, ok := c.(*Conn)
 	if !ok {
@@ -38,12 +40,14 @@ func Verify(c net.Conn, node string) error {
 	return wrapped.Verify(node)
 }
 
-// WrapServer runs the acceptor's handshake. Who is there is not known yet: the caller has to Verify the name that the other end will say.
+// WrapServer runs the server side of the handshake. The peer's name is not known yet, so the caller
+// must Verify the name that the peer claims later.
 func (i *Identity) WrapServer(ctx context.Context, c net.Conn) (net.Conn, error) {
 	return i.shake(ctx, tls.Server(c, i.config()))
 }
 
-// WrapClient runs the dialer's handshake with the node that it wants to reach; with "" the caller has to Verify who is there.
+// WrapClient runs the client side of the handshake and checks that the server is peer. If peer is
+// "", the caller must call Verify.
 func (i *Identity) WrapClient(ctx context.Context, c net.Conn, peer string) (net.Conn, error) {
 	cfg := i.config()
 	cfg.ServerName = peer
@@ -64,8 +68,8 @@ func (i *Identity) shake(ctx context.Context, c *tls.Conn) (net.Conn, error) {
 	return &Conn{Conn: c, cluster: i.o.Cluster}, nil
 }
 
-// config is the same for both ends but for the name. The standard verification is replaced, not skipped: Go's looks for the host name of the address that
-// was dialed, ours for the name of the node.
+// config returns the TLS configuration common to both ends. The standard verification is replaced,
+// not skipped: Go checks the dialed host name, whereas repld checks the node name.
 func (i *Identity) config() *tls.Config {
 	m := i.current()
 	return &tls.Config{
@@ -86,7 +90,8 @@ func (i *Identity) config() *tls.Config {
 	}
 }
 
-// explain says which certificate is refused: the other end's log and ours should be enough to find it.
+// wrapVerifyError adds the names and serial number of the rejected certificate, so that it can be
+// identified from the logs.
 func explain(err error, c *x509.Certificate) error {
 	return fmt.Errorf("certificate of %v (serial %x) is refused: %w", Names(c), c.SerialNumber, err)
 }

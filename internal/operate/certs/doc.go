@@ -1,21 +1,26 @@
-// Package certs is who is who between nodes: it makes a cluster's certificate authority and the certificates of its nodes, and it is the TLS of the
-// connections between them.
+// Package certs implements mutual TLS between nodes. It also creates a cluster's certificate
+// authority (CA) and issues node certificates.
 //
 //	CA ──signs──▶ certificate of node a   SAN URI repld://CLUSTER/node/a, SAN DNS a
 //	   ──signs──▶ certificate of node b   …
 //
-// Clients have an authority of their own (Request.Clients). Its certificates name no node, and no server can show them.
+// Clients have a separate CA (Request.Clients). Its certificates name no node and cannot be used as
+// server certificates.
 //
 // Guarantees:
 //
-//   - Both ends show a certificate of the CA and speak TLS 1.3; nothing older, nothing without a certificate, no resumed session that would skip the look
-//     at it.
-//   - A certificate counts for the node that it names, and for no other: the dialer checks the name of the node that it dials, and both check the name that
-//     the other says in the preface (Conn.Verify). A stolen certificate of one node does not make another.
-//   - A private key is read only from a file that nobody but its owner can read; files that this package makes are 0600 and never replace one that is
-//     there, except by Renew, which replaces a certificate (never a key) at once or not at all.
-//   - New files are taken while the node runs; files that do not fit leave the old ones in force, and say so.
+//   - Both ends use TLS 1.3 and present a certificate from the CA. Session resumption is disabled,
+//     because it would skip certificate verification.
+//   - A certificate is valid only for the node that it names. The dialer checks the name of the
+//     node that it dials, and both ends check the name that the peer claims in the preface
+//     (Conn.Verify). A stolen certificate cannot impersonate a different node.
+//   - A private key is read only from a file that only its owner can read. New files have mode 0600
+//     and never overwrite existing ones, except that Renew atomically replaces a certificate (never
+//     a key).
+//   - Changed files are reloaded while the node runs. If they are invalid, the error is reported
+//     and the previous certificates remain in use.
 //
-// A name is pinned by a URI with cluster and node. For certificates of an authority that issues no such URIs, a DNS name that is exactly the node's
-// name counts as well; then the authority must not sign these names for anybody else.
+// A URI with the cluster and node names identifies a node. For a CA that does not issue such URIs,
+// a DNS name equal to the node name is accepted too. That CA must then not issue those names to any
+// other party.
 package certs

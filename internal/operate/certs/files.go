@@ -15,7 +15,7 @@ import (
 	"repld/internal/base/secret"
 )
 
-// maxFile bounds what is read of a certificate or key file.
+// maxFileBytes is the size limit of a certificate or key file.
 const maxFile = 1 << 20
 
 const (
@@ -68,7 +68,7 @@ func createFile(path string, content []byte) error {
 	return nil
 }
 
-// replaceFile puts content in the place of path's, at once or not at all.
+// replaceFile atomically replaces the contents of path.
 func replaceFile(path string, content []byte) error {
 	tmp := path + ".new"
 	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) { // left over by a crash

@@ -16,20 +16,21 @@ import (
 	"repld/internal/base/system"
 )
 
-// Files are where a node finds who it is and whom it believes.
+// Files holds the paths of a node's certificate, its key and the CAs that it trusts.
 type Files struct {
-	CA, Cert, Key string // paths of PEM files; CA may hold several certificates, while one replaces another
+	CA, Cert, Key string // PEM files; CA may hold several certificates during a CA rotation
 }
 
 // Options configure an Identity.
 type Options struct {
 	Files
 	Cluster, Node string
-	// Soon is how long before its end a certificate is said to end. Default 30 days.
+	// ExpiryWarning is how long before expiry Problem starts to warn. Default 30 days.
 	Soon time.Duration
-	// Every is how often the files are looked at for a change. Default 10 s.
+	// PollInterval is how often the files are checked for changes. Default 10 s.
 	Every time.Duration
-	// OnReload is told of each reload, by hand or by a change: err is nil when the new files are in force. May be nil.
+	// OnReload, if set, is called after each manual or automatic reload. err is nil if the new
+	// files are in use.
 	OnReload func(err error)
 	Logger   *slog.Logger // default: discards
 }
@@ -50,19 +51,19 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Identity is this node's certificate and the authorities that it believes, as they are in its files now.
+// Identity holds this node's current certificate and trusted CAs.
 type Identity struct {
 	o Options
 
 	mu struct {
 		sync.Mutex
 		now   material
-		tried stamps // of the files at the last attempt to read them
-		err   error  // why the files that are there are not in force
+		tried stamps // file versions at the last load attempt
+		err   error  // why the current files could not be loaded
 	}
 }
 
-// material is what one reading of the files gave. It is not changed.
+// loadedCerts is the immutable result of reading the files once.
 type material struct {
 	cert  tls.Certificate
 	leaf  *x509.Certificate
@@ -70,8 +71,9 @@ type material struct {
 	cas   []*x509.Certificate
 }
 
-// Load reads the files. Contents that do not fit each other or this node are an error; a certificate that has expired is not, because it can be renewed while
-// the node runs: peers refuse it, and Problem says so.
+// Load reads the files. It fails if they do not match each other or this node. An expired
+// certificate is not an error, because it can be renewed while the node runs; peers reject it, and
+// Problem reports it.
 func Load(o Options) (*Identity, error) {
 	o.EnsureDefaults()
 	i := &Identity{o: o}
@@ -112,7 +114,7 @@ func read(o Options) (m material, err error) {
 	if err := checkName(m.leaf, o.Cluster, o.Node); err != nil {
 		return m, fmt.Errorf("%s: %w", o.Cert, err)
 	}
-	// Within the certificate's own time: whether it has expired is another question.
+	// Verify at a time within the validity period. Expiry is reported separately.
 	at := time.Now()
 	if at.After(m.leaf.NotAfter) {
 		at = m.leaf.NotAfter
@@ -126,7 +128,7 @@ func read(o Options) (m material, err error) {
 	return m, nil
 }
 
-// belongs reports whether key is the certificate's.
+// checkKeyPair returns an error unless key matches the certificate.
 func belongs(key crypto.Signer, c *x509.Certificate) error {
 	if p, ok := key.Public().(interface{ Equal(x crypto.PublicKey) bool }); !ok || !p.Equal(c.PublicKey) {
 		return errors.New("the key does not match the certificate")
@@ -134,7 +136,8 @@ func belongs(key crypto.Signer, c *x509.Certificate) error {
 	return nil
 }
 
-// verify checks that chain leads to a root, now, for both ends of a connection.
+// verify checks that chain leads to a root at the given time, for both client and server
+// authentication.
 func verify(roots *x509.CertPool, chain []*x509.Certificate, now time.Time) error {
 	between := x509.NewCertPool()
 	for _, c := range chain[1:] {
@@ -154,9 +157,10 @@ func (i *Identity) current() material {
 	return i.mu.now
 }
 
-// Reload reads the files again. What is read is for connections that are made from now on; if it does not fit, what was read before stays in force.
+// Reload rereads the files for use by new connections. If they are invalid, the previous
+// certificates remain in use.
 func (i *Identity) Reload() error {
-	at := stamp(i.o.Files) // before reading: a change in between is seen as one
+	at := stamp(i.o.Files) // stat first, so that a concurrent change triggers another reload
 	m, err := read(i.o)
 	i.mu.Lock()
 	i.mu.tried, i.mu.err = at, err
@@ -187,17 +191,18 @@ func (i *Identity) Run(ctx context.Context) error {
 	}
 }
 
-// look reloads if a file is another than at the last attempt.
+// reloadIfChanged reloads if a file has changed since the last attempt.
 func (i *Identity) look() {
 	i.mu.Lock()
 	same := i.mu.tried == stamp(i.o.Files)
 	i.mu.Unlock()
 	if !same {
-		_ = i.Reload() // said by Reload
+		_ = i.Reload() // Reload logs the error
 	}
 }
 
-// NotAfter is when this node's certificate, or the last of its authorities, ends; the earlier of both.
+// NotAfter returns the expiry of this node's certificate or of its longest-lived CA, whichever is
+// earlier.
 func (i *Identity) NotAfter() time.Time {
 	m := i.current()
 	var ca time.Time
@@ -212,7 +217,7 @@ func (i *Identity) NotAfter() time.Time {
 	return m.leaf.NotAfter
 }
 
-// Problem is a sentence on what a person should do about the certificates, "" if nothing.
+// Problem describes a certificate problem that needs the operator's attention, or returns "".
 func (i *Identity) Problem(now time.Time) string {
 	end := i.NotAfter()
 	at := end.UTC().Format(time.RFC3339)
@@ -230,7 +235,8 @@ func (i *Identity) Problem(now time.Time) string {
 	return ""
 }
 
-// stamps tell whether files have changed. The inode is among them because two files of one size may be written within one tick of the file system's clock.
+// fileVersions detects changes to the files. It includes the inode because two files of the same
+// size may be written within one tick of the file system's clock.
 type stamps [3]struct {
 	mod  int64
 	size int64

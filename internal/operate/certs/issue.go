@@ -18,13 +18,13 @@ import (
 	"time"
 )
 
-// Algorithms of keys.
+// Key algorithms.
 const (
 	Ed25519 = "ed25519"
 	P256    = "p256"
 )
 
-// Names of the authority's files in its folder; those of a node are NAME.crt and NAME.key.
+// File names of the CA. A node's files are NAME.crt and NAME.key.
 const (
 	CACert = "ca.crt"
 	CAKey  = "ca.key"
@@ -36,24 +36,24 @@ const (
 	NodeValid = 365 * 24 * time.Hour
 )
 
-// Paths in the URI of an authority.
+// Paths in the URI of a CA certificate.
 const (
 	ofNodes   = "/ca"
 	ofClients = "/client-ca"
 )
 
-// backdate is how long before now a certificate begins, for clocks that are behind.
+// backdate moves the start of validity into the past, to tolerate clock skew.
 const backdate = 5 * time.Minute
 
-// Request says what to make.
+// Request describes a CA or certificate to create.
 type Request struct {
-	Dir       string        // where the authority's files are, and the new ones will be
-	Cluster   string        // required for the authority; a node's is the authority's
-	Clients   bool          // of the authority: it signs for clients, and what it signs is good for nothing else
-	Node      string        // for a node, or a client
-	Hosts     []string      // names and addresses under which clients reach it, beside its own name; Renew keeps them
-	Algorithm string        // of the key; default ed25519
-	Valid     time.Duration // default CAValid or NodeValid
+	Dir       string        // directory of the CA's files and of the new files
+	Cluster   string        // required for a CA; other certificates inherit it
+	Clients   bool          // the CA issues only client certificates
+	Node      string        // name of the node or client
+	Hosts     []string      // additional host names and addresses that clients use; Renew keeps them
+	Algorithm string        // key algorithm; default ed25519
+	Valid     time.Duration // default CALifetime or NodeLifetime
 	Now       time.Time     // default now
 	Rand      io.Reader     // default crypto/rand
 }
@@ -75,12 +75,12 @@ func (r *Request) defaults(valid time.Duration) {
 
 var clusterPattern = regexp.MustCompile(`^[a-z0-9-]{1,32}$`)
 
-// NodeNames says which names nodes may have.
+// NodeNameRule describes valid node names in error messages.
 const NodeNames = "a-z, 0-9, -, _ and . between them, at most 63 characters"
 
 var nodePattern = regexp.MustCompile(`^[a-z0-9_-]+(\.[a-z0-9_-]+)*$`)
 
-// NodeName reports whether a node may have this name: files are named by it.
+// ValidNodeName reports whether name is a valid node name. Node names are used in file names.
 func NodeName(name string) bool { return len(name) <= 63 && nodePattern.MatchString(name) }
 
 // InitCA makes a certificate authority: ca.crt and ca.key in r.Dir. It refuses to replace files.
@@ -118,7 +118,8 @@ func InitCA(r Request) (*x509.Certificate, error) {
 	return x509.ParseCertificate(der)
 }
 
-// Issue makes key and certificate of a node, NAME.key and NAME.crt in r.Dir, signed by the authority there; of a client, if it is one for clients. It refuses to replace files.
+// Issue creates NAME.key and NAME.crt in r.Dir, signed by the CA there. The certificate is for a
+// node, or for a client if the CA is a client CA. Issue does not overwrite files.
 func Issue(r Request) (*x509.Certificate, error) {
 	r.defaults(NodeValid)
 	ca, caKey, err := r.authority()
@@ -139,8 +140,8 @@ func Issue(r Request) (*x509.Certificate, error) {
 	return x509.ParseCertificate(der)
 }
 
-// Renew replaces a node's certificate by one with a new lifetime, for the key that is there. The change is atomic: whoever reads the file has the old
-// certificate or the new one, and both fit the key.
+// Renew issues a new certificate for a node's existing key. It replaces the file atomically, so a
+// reader sees either the old or the new certificate, and both match the key.
 func Renew(r Request) (*x509.Certificate, error) {
 	r.defaults(NodeValid)
 	ca, caKey, err := r.authority()
@@ -176,7 +177,7 @@ func hostsOf(path string) (hosts []string) {
 	return append(hosts, all[0].DNSNames...)
 }
 
-// authority reads the CA that signs. The cluster is the one that the CA was made for.
+// loadCA reads the signing CA and takes the cluster name from it.
 func (r *Request) authority() (*x509.Certificate, crypto.Signer, error) {
 	if !NodeName(r.Node) || r.Node == "ca" {
 		return nil, nil, fmt.Errorf("%q is not a valid node name (%s, not ca)", r.Node, NodeNames)
@@ -185,7 +186,7 @@ func (r *Request) authority() (*x509.Certificate, crypto.Signer, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	ca := all[0] // a bundle holds the signing one first
+	ca := all[0] // the signing CA is first in a bundle
 	key, err := readKey(filepath.Join(r.Dir, CAKey))
 	if err != nil {
 		return nil, nil, err
@@ -202,7 +203,7 @@ func (r *Request) authority() (*x509.Certificate, crypto.Signer, error) {
 		return nil, nil, fmt.Errorf("%s does not name a cluster: it was not created by replctl certs init", CACert)
 	}
 	if end := r.Now.Add(r.Valid); end.After(ca.NotAfter) {
-		r.Valid = ca.NotAfter.Sub(r.Now) // no certificate outlives its authority
+		r.Valid = ca.NotAfter.Sub(r.Now) // a certificate must not outlive its CA
 	}
 	if r.Valid <= 0 {
 		return nil, nil, fmt.Errorf("the CA in %s expired at %s", r.Dir, ca.NotAfter.UTC().Format(time.RFC3339))
@@ -228,7 +229,8 @@ func (r Request) sign(ca *x509.Certificate, caKey crypto.Signer, pub crypto.Publ
 	return der, nil
 }
 
-// nameNode makes t the certificate of a node, which others dial, too.
+// setNodeIdentity adds the node's names to t and makes it valid for both server and client
+// authentication.
 func (r Request) nameNode(t *x509.Certificate) {
 	t.URIs, t.DNSNames = []*url.URL{nodeURI(r.Cluster, r.Node)}, []string{r.Node}
 	for _, host := range r.Hosts {

@@ -20,7 +20,7 @@ import (
 
 const patience = 20 * time.Second
 
-// half is one node of the mesh, on the loopback interface. Node b listens, node a dials.
+// testNode is one node of the mesh, on the loopback interface. Node b listens and node a dials.
 type half struct {
 	*replicate.Mesh
 	addr    string
@@ -34,7 +34,7 @@ func (h *half) said() string {
 	return strings.Join(h.refused, "\n")
 }
 
-// run starts a node; wrap nil is plain text.
+// run starts a node. If id is nil, the node uses plain text.
 func run(t *testing.T, name, peer, peerAddr string, id *Identity, tune func(*replicate.MeshOptions)) *half {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -89,7 +89,7 @@ func until(t *testing.T, what string, ok func() bool) {
 
 func (h *half) connected() bool { return h.Peers()[0].Connected }
 
-// Two nodes of one authority meet, with either algorithm.
+// Two nodes with the same CA connect, with either key algorithm.
 func TestMeet(t *testing.T) {
 	for _, algorithm := range []string{Ed25519, P256} {
 		dir := authority(t, "shop", algorithm, "a", "b")
@@ -99,7 +99,8 @@ func TestMeet(t *testing.T) {
 	}
 }
 
-// Whoever cannot show by a certificate of the authority that he is the node that he says to be does not become a peer, and the side that refuses says why.
+// A peer is rejected unless a certificate from the CA proves its claimed name. The rejecting side
+// reports the reason.
 //
 // Faults: W10 (certificate of another authority, expired, of another node, none, plain text, TLS 1.2)
 func TestRefused(t *testing.T) {
@@ -114,7 +115,7 @@ func TestRefused(t *testing.T) {
 	}
 	expired.mu.now.cert, expired.mu.now.leaf = old.cert, old.leaf
 
-	// The dialer's own checks are taken away: it is the acceptor that has to refuse.
+	// Disable the dialer's checks, so that the acceptor must reject the connection.
 	blind := func(id *Identity, change func(*tls.Config)) func(*replicate.MeshOptions) {
 		return func(o *replicate.MeshOptions) {
 			o.Authenticate = nil
@@ -154,7 +155,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// The dialer refuses a node that has the right authority and another node's name, before it says a word of its own, and one of another authority.
+// The dialer rejects a certificate from the right CA with the wrong node name before it sends any
+// data. It also rejects a certificate from another CA.
 //
 // Faults: W10 (an impostor at a peer's address), H1 (certificate of another node)
 func TestDialerRefuses(t *testing.T) {
@@ -180,7 +182,8 @@ func TestPlainServer(t *testing.T) {
 	}
 }
 
-// While strangers open connections as fast as they can and say nothing, or half of a handshake, a good peer gets in.
+// A valid peer can connect during a flood of connections that send nothing or only part of a
+// handshake.
 //
 // Faults: R5 (handshake flood at the peer port)
 func TestFlood(t *testing.T) {
@@ -195,7 +198,7 @@ func TestFlood(t *testing.T) {
 	for i := range 4 {
 		strangers.Go(func() {
 			var open []net.Conn
-			pace := time.NewTicker(time.Millisecond) // connections are what floods, not the CPU of the machine that tests
+			pace := time.NewTicker(time.Millisecond) // flood the listener without saturating the CPU
 			defer pace.Stop()
 			for ctx.Err() == nil {
 				<-pace.C
@@ -204,7 +207,7 @@ func TestFlood(t *testing.T) {
 					continue
 				}
 				if i%2 == 0 {
-					_, _ = c.Write([]byte{22, 3, 1, 2, 0, 1}) // a ClientHello that does not go on
+					_, _ = c.Write([]byte{22, 3, 1, 2, 0, 1}) // a truncated ClientHello
 				}
 				open = append(open, c)
 				if len(open) > 20 {
@@ -229,10 +232,11 @@ func TestFlood(t *testing.T) {
 
 const errFloodText = "too many unauthenticated"
 
-// A new authority is brought in without a stop: first believed beside the old one, then the certificates change, then the old one goes.
+// A CA is rotated without downtime: trust both CAs, replace the certificates, then remove the old
+// CA.
 func TestNewAuthority(t *testing.T) {
 	first, second := authority(t, "shop", Ed25519, "a", "b"), authority(t, "shop", Ed25519, "a", "b")
-	both := authority(t, "shop", Ed25519) // a folder
+	both := authority(t, "shop", Ed25519) // only the directory is used
 	var bundle []byte
 	for _, d := range []string{first, second} {
 		b, _, err := readFile(filepath.Join(d, CACert))
@@ -259,7 +263,7 @@ func TestNewAuthority(t *testing.T) {
 	until(t, "old and new meet", func() bool { return a.connected() && b.connected() })
 }
 
-// A wrapped connection names only whom its certificate names; what is not wrapped names nobody.
+// Verify accepts only the name in the certificate, and rejects a connection without TLS.
 func TestVerify(t *testing.T) {
 	dir := authority(t, "shop", Ed25519, "a", "b")
 	x, y := net.Pipe()

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// ErrWrongNode is matched when a certificate does not name the node that it should.
+// ErrWrongNode means that a certificate does not name the expected node.
 var ErrWrongNode = errors.New("certificate belongs to another node")
 
 // scheme of the URI that pins a node's name.
@@ -20,7 +20,7 @@ func nodeURI(cluster, node string) *url.URL {
 	return &url.URL{Scheme: scheme, Host: cluster, Path: "/node/" + node}
 }
 
-// Names lists who a certificate says to be: its repld URIs as CLUSTER/NAME, and its DNS names.
+// Names returns the identities in a certificate: its repld URIs as CLUSTER/NAME, and its DNS names.
 func Names(c *x509.Certificate) []string {
 	var all []string
 	for _, u := range c.URIs {
@@ -31,8 +31,9 @@ func Names(c *x509.Certificate) []string {
 	return append(all, c.DNSNames...)
 }
 
-// checkName reports whether c may speak for a node of the cluster. A certificate that names nodes by URI is held to them: its DNS names do not widen it, so
-// that the certificate of one cluster's node a is not one of another cluster's node a.
+// checkName returns an error unless c is valid for the given node of the cluster. If c has repld
+// URIs, its DNS names are ignored, so that it is not accepted for a node of the same name in
+// another cluster.
 func checkName(c *x509.Certificate, cluster, node string) error {
 	pinned := false
 	for _, u := range c.URIs {

@@ -17,12 +17,12 @@ import (
 // ServerOptions configure a listener for clients. The zero value of a field means its default.
 type ServerOptions struct {
 	Cert, Key string        // PEM files, required
-	ClientCA  string        // clients have to show a certificate of this authority; empty: they show none
-	Timeout   time.Duration // of a handshake. Default 10 s
-	Max       int           // handshakes in flight; one more turns the oldest of the host with the most out. Default 64
+	ClientCA  string        // CA of the required client certificates; if empty, none is required
+	Timeout   time.Duration // handshake timeout. Default 10 s
+	Max       int           // limit on concurrent handshakes; when it is reached, the oldest one of the host with the most is closed. Default 64
 	Logger    *slog.Logger  // default: discards
-	Files     *admit.Files  // bound the connections of all listeners of the process. Default nil: no bound but Max
-	Notes     *admit.Notes  // told of floods and failed handshakes. Default: Logger is
+	Files     *admit.Files  // connection budget shared by all listeners of the process; if nil, only Max applies
+	Notes     *admit.Notes  // logs floods and failed handshakes. Default: writes to Logger
 }
 
 // Check reads the files as NewServer does.
@@ -31,14 +31,15 @@ func (o ServerOptions) Check() error {
 	return err
 }
 
-// Server is a listener whose connections have done their TLS handshake, 1.2 or newer, before Accept returns them. Handshakes run beside each other, so that
-// one that stands still holds up nobody, and are bounded in number and time.
+// Server is a listener that completes the TLS handshake (1.2 or newer) before Accept returns a
+// connection. Handshakes run concurrently, so a stalled one blocks no other, and are limited in
+// number and duration.
 type Server struct {
 	net.Listener
 	o     ServerOptions
 	ready chan net.Conn
 	door  *admit.Gate
-	ctx   context.Context // ends with Close
+	ctx   context.Context // canceled by Close
 	stop  context.CancelFunc
 	err   error // why accepting ended; set before ended is closed
 	ended chan struct{}
@@ -51,7 +52,7 @@ type Server struct {
 	}
 }
 
-// NewServer reads the files and serves l. Close ends it and l.
+// NewServer reads the files and starts accepting on l. Closing the Server closes l.
 func NewServer(l net.Listener, o ServerOptions) (*Server, error) {
 	if o.Timeout == 0 {
 		o.Timeout = 10 * time.Second
@@ -112,7 +113,8 @@ func (s *Server) read() (*tls.Config, error) {
 	return config, nil
 }
 
-// current is the configuration of the files as they are; files that do not fit leave the one before in force.
+// current returns the TLS configuration, reloading the files if they have changed. If they are
+// invalid, it keeps the previous configuration.
 func (s *Server) current() *tls.Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +131,7 @@ func (s *Server) current() *tls.Config {
 	return s.mu.config
 }
 
-// acceptRetry is the pause after running out of file descriptors, say.
+// acceptRetry is the delay after a temporary error, such as running out of file descriptors.
 const acceptRetry = 50 * time.Millisecond
 
 func (s *Server) accept() {
@@ -164,7 +166,7 @@ func (s *Server) shake(c net.Conn) {
 	defer s.door.Leave(c)
 	stays := s.door.Known(c)
 	if err != nil {
-		if stays { // else it was said
+		if stays { // otherwise the eviction was already logged
 			s.o.Notes.Say(admit.Host(c), "tls handshake of a client failed", slog.String("addr", c.RemoteAddr().String()), slog.Any("error", err))
 		}
 		_ = c.Close()

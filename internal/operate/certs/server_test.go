@@ -66,8 +66,8 @@ func say(addr string, c *tls.Config) error {
 	return err
 }
 
-// Clients get in with TLS 1.2 or newer, with the certificate that is asked for, and while strangers hold half-open handshakes; a certificate that is replaced is
-// shown to those who come then.
+// Clients can connect with TLS 1.2 or newer and the required certificate, even while other
+// connections hold handshakes half open. New connections get a replaced certificate.
 //
 // Faults: R3 (half-open TLS handshakes), R5 (handshake flood at the client port)
 func TestServer(t *testing.T) {

@@ -11,7 +11,8 @@ import (
 	"repld/internal/operate/doctor"
 )
 
-// agree are the settings that have to be the same on all nodes, so that a failover changes nothing but who is active.
+// clusterWideKeys lists the settings that must match on all nodes, so that a failover changes only
+// which node is active.
 var agree = []string{
 	"insecure", "sync.k", "sync.members", "sync.policy", "token.store", "token.shared", "token.etcd.endpoints", "token.etcd.prefix",
 	"client.insecure", "client.max_bulk", "client.reads", "client.events", "sentinel.name", "limits.commit_timeout",
@@ -19,7 +20,8 @@ var agree = []string{
 	"failover.max_loss_records", "failover.max_loss_bytes", "failover.max_loss_time", "archive.url",
 }
 
-// ToAgree returns the settings that have to be the same on all nodes, by key; of secrets it has fingerprints. A setting that nothing reads on this node is left out.
+// ClusterWideSettings returns, by key, the settings that must match on all nodes. Secrets are
+// replaced by fingerprints. Settings that are unused on this node are omitted.
 func (c *Config) ToAgree() map[string]string {
 	out := map[string]string{}
 	for _, f := range fields(c) {
@@ -37,7 +39,7 @@ func (c *Config) ToAgree() map[string]string {
 		}
 	}
 	if _, read := out["sync.policy"]; read {
-		out["sync.policy"] = c.SyncPolicy() // files that name other peers may both leave it to the roster
+		out["sync.policy"] = c.SyncPolicy() // files with different peer lists still agree if both leave the policy to the membership
 	}
 	for _, p := range c.Peers {
 		text := strings.Join(p.addrs(), ", ")
@@ -49,7 +51,7 @@ func (c *Config) ToAgree() map[string]string {
 		out[doctor.PeerSetting+p.Name] = text
 	}
 	if c.Role != RoleWitness {
-		key, _ := os.ReadFile(c.Archive.KeyFile) // a missing one is said by who needs it
+		key, _ := os.ReadFile(c.Archive.KeyFile) // a missing file is reported where the key is used
 		out["archive.key_file"] = c.fingerprint("archive.key_file", string(key))
 		out["client.password_file"], out["client.acl_file"] = c.LoginFingerprints()
 	}
@@ -62,7 +64,8 @@ func (c *Config) LoginFingerprints() (password, users string) {
 		c.fingerprint("client.acl_file", usersOf(string(c.Client.ACL)))
 }
 
-// fingerprint tells two secrets apart. It has 16 bits: of a password that could be guessed it rules out too little to be of use.
+// fingerprint returns a hash for comparing secrets. It has only 16 bits, too few to be useful for
+// guessing a password.
 func (c *Config) fingerprint(key, secret string) string {
 	if secret == "" {
 		return ""
@@ -72,7 +75,7 @@ func (c *Config) fingerprint(key, secret string) string {
 	return fmt.Sprintf("%s%x", doctor.SecretSetting, h.Sum(nil)[:2])
 }
 
-// usersOf are the lines of an ACL file that count.
+// normalizeACL returns the sorted lines of an ACL file without comments and extra white space.
 func usersOf(text string) string {
 	var lines []string
 	for line := range strings.Lines(text) {

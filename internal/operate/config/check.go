@@ -22,14 +22,14 @@ const (
 	maxACLFile      = 1 << 20
 	minBulk         = Size(1 << 10)
 	maxBulk         = Size(512 << 20)
-	minSegment      = Size(4 << 10)  // of package wal
-	minMemtable     = Size(64 << 10) // of package kv, and
+	minSegment      = Size(4 << 10)  // limit of package wal
+	minMemtable     = Size(64 << 10) // limits of package kv
 	maxMemtable     = Size(1 << 30)
 )
 
 var clusterPattern = regexp.MustCompile(`^[a-z0-9-]{1,32}$`)
 
-// complete fills in the defaults that depend on other settings.
+// deriveDefaults fills in the defaults that depend on other settings.
 func (c *Config) complete() {
 	if c.Listen == "" {
 		c.Listen = defaultListen
@@ -62,7 +62,7 @@ func (c *Config) complete() {
 	if c.Sync.Policy == "" {
 		c.Sync.Policy = PolicyBlock
 		if len(c.DataNodes()) == 2 && c.Token.EveryNodeSees() {
-			c.Sync.Policy = PolicyShrink // a single standby that takes over has nobody left to acknowledge
+			c.Sync.Policy = PolicyShrink // after a failover, no standby is left to acknowledge writes
 		}
 	}
 }
@@ -85,7 +85,7 @@ func (c *Config) check(p *problems) {
 	c.checkSockets(p)
 	c.checkClient(p)
 	if c.HasToJoin() {
-		return // the rest hangs on what it will be told
+		return // the remaining checks depend on the invitation
 	}
 	c.checkSync(p)
 	c.checkToken(p)
@@ -99,7 +99,7 @@ func (c *Config) check(p *problems) {
 	c.checkSafety(p)
 }
 
-// checkSizes refuses what the log and the state would refuse.
+// checkSizes rejects sizes that the log or the state store would reject.
 func (c *Config) checkSizes(p *problems) {
 	if c.WAL.SegmentSize < minSegment {
 		c.wrong(p, "wal.segment_size", "%v is less than %v", c.WAL.SegmentSize, minSegment)
@@ -112,7 +112,8 @@ func (c *Config) checkSizes(p *problems) {
 	}
 }
 
-// checkShip: a log-shipping standby is of a cluster of its own, because nobody can fence the one that its archive is of (R2, R11).
+// checkShip requires a log-shipping standby to be a separate cluster, because it cannot fence the
+// source cluster (R2, R11).
 func (c *Config) checkShip(p *problems) {
 	switch {
 	case c.Ship.URL == "" && c.Ship.Of != "":
@@ -127,7 +128,8 @@ func (c *Config) checkShip(p *problems) {
 	}
 }
 
-// wrong reports a contradiction, unless the value could not even be read, which says enough.
+// reportError records an invalid setting, unless the value has already failed to parse or comes
+// from the invitation.
 func (c *Config) wrong(p *problems, key, format string, args ...any) {
 	if p.unread[key] || c.told(key) {
 		return
@@ -135,7 +137,8 @@ func (c *Config) wrong(p *problems, key, format string, args ...any) {
 	p.add(key, c.sources[key], format, args...)
 }
 
-// unwise reports what has no effect, or cannot do what it is there for. A start accepts it with a warning, because it always did; whoever checks the settings is refused.
+// reportWarning records a setting that has no effect or cannot serve its purpose. For
+// compatibility, a node still starts, with a warning. A strict check rejects it.
 func (c *Config) unwise(p *problems, key, format string, args ...any) {
 	if !p.unread[key] && !c.told(key) {
 		from := c.sources[key]
@@ -143,7 +146,8 @@ func (c *Config) unwise(p *problems, key, format string, args ...any) {
 	}
 }
 
-// missing reports a required setting that is left out, or empty, as a template leaves it whose variable is not set.
+// reportMissing records a required setting that is absent or empty. An unset template variable
+// produces an empty value.
 func (c *Config) missing(p *problems, key string) {
 	if c.sources[key].kind == "default" {
 		c.wrong(p, key, "has to be set")
@@ -237,7 +241,7 @@ func (c *Config) checkPeers(p *problems) {
 	}
 }
 
-// checkTLS: with peers, TLS or written consent to do without, never both and never neither.
+// checkTLS requires a node with peers to set exactly one of tls and insecure.
 func (c *Config) checkTLS(p *problems) {
 	for _, x := range []struct{ key, path string }{{"tls.ca", c.TLS.CA}, {"tls.cert", c.TLS.Cert}, {"tls.key", c.TLS.Key}} {
 		if c.TLS.Set() && x.path == "" {
@@ -261,7 +265,8 @@ func (c *Config) checkMode(p *problems) {
 	}
 }
 
-// checkSync: at most all members but one count for a commit, because the active never counts.
+// checkSync validates the sync set. The active never counts toward k, so k can be at most the
+// number of other members.
 func (c *Config) checkSync(p *problems) {
 	data := c.DataNodes()
 	known := func(name string) bool {
@@ -279,7 +284,7 @@ func (c *Config) checkSync(p *problems) {
 	}
 	most := len(members)
 	if members[c.Node] || (most > 0 && most == len(data)) {
-		most-- // this node would be the active; a witness never is, but one of them all has to be
+		most-- // exclude the active: this node or, on a witness, one of the data nodes
 	}
 	switch {
 	case c.Sync.K < 0:
@@ -334,7 +339,7 @@ func (c *Config) checkClient(p *problems) {
 	}
 }
 
-// checkAccess: what other hosts can reach is encrypted, or consented to.
+// checkAccess requires TLS, or an explicit opt-out, for a client port that other hosts can reach.
 func (c *Config) checkAccess(p *problems) {
 	cl := c.Client
 	checkServerTLS(c, p, "client", cl.TLSCert, cl.TLSKey, cl.TLSCA)
@@ -354,10 +359,10 @@ func (c *Config) checkAccess(p *problems) {
 	}
 }
 
-// Program is one that a setting names.
+// Program is an executable named by a setting.
 type Program struct{ Key, Path string }
 
-// Programs are those that a node runs.
+// Programs returns the configured hook and drill executables.
 func (c *Config) Programs() (all []Program) {
 	for _, x := range []struct {
 		key     string
@@ -370,14 +375,15 @@ func (c *Config) Programs() (all []Program) {
 	return all
 }
 
-// checkPrograms looks for programs that cannot be run: one that is to allow promotions forbids them all.
+// checkPrograms reports programs that cannot be run. A pre_promote hook that cannot be run would
+// block every promotion.
 func (c *Config) checkPrograms(p *problems) {
 	if c.Role == RoleWitness {
-		return // it runs none
+		return // a witness runs none
 	}
 	for _, x := range c.Programs() {
 		if !filepath.IsAbs(x.Path) {
-			continue // said already
+			continue // already reported
 		}
 		if _, err := exec.LookPath(x.Path); err != nil {
 			c.unwise(p, x.Key, "%s cannot be run: %v", x.Path, errors.Unwrap(err))
@@ -385,7 +391,7 @@ func (c *Config) checkPrograms(p *problems) {
 	}
 }
 
-// checkServerTLS: the certificate of a listener for clients, by the keys tls_cert, tls_key and tls_ca of section.
+// checkServerTLS validates tls_cert, tls_key and tls_ca in the section of a client listener.
 func checkServerTLS(c *Config, p *problems, section, cert, key, ca string) {
 	if (cert == "") != (key == "") {
 		c.wrong(p, section+".tls_cert", "%s.tls_cert and %[1]s.tls_key must be set together", section)

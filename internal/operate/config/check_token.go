@@ -8,10 +8,12 @@ import (
 	"repld/internal/base/secret"
 )
 
-// minElection is below what a busy machine takes to run a process again.
+// minElection is the lowest election timeout allowed. Scheduling delays on a busy machine can
+// exceed even this.
 const minElection = 50 * time.Millisecond
 
-// checkToken: each store has settings of its own, and those of another one would be believed to have an effect.
+// checkToken validates the token store. It rejects settings of other stores, which the operator
+// would expect to have an effect.
 func (c *Config) checkToken(p *problems) {
 	set := func(key string) bool { return c.sources[key].kind != "default" }
 	for key, on := range map[string]bool{"token.path": c.Token.Path != "", "token.shared": c.Token.Shared} {
@@ -36,7 +38,8 @@ func (c *Config) checkToken(p *problems) {
 	}
 }
 
-// checkEtcd: a password or certificate goes over an encrypted connection only.
+// checkEtcd validates the etcd settings. Passwords and certificates require an encrypted
+// connection.
 func (c *Config) checkEtcd(p *problems) {
 	e := &c.Token.Etcd
 	if c.Token.Store != StoreEtcd {
@@ -74,7 +77,7 @@ func (c *Config) checkEtcd(p *problems) {
 	}
 }
 
-// checkRole: a witness has neither clients nor a state.
+// checkRole validates the settings of a witness, which has no clients and no state.
 func (c *Config) checkRole(p *problems) {
 	if c.Role != RoleWitness {
 		return
@@ -95,8 +98,10 @@ func (c *Config) checkRole(p *problems) {
 	}
 }
 
-// completeToken: nodes that fail over by themselves, or have a witness, need a token that all see, and have one in themselves when there are enough of them. A cluster in
-// which a person promotes keeps what it has: with raft, promoting would need a majority where now the last active with k others is enough.
+// completeToken defaults the token store to raft if there are at least three voters and the cluster
+// has automatic failover or a witness, both of which need a shared token. Other clusters keep the
+// file store: with raft, a manual promotion would need a majority, whereas the last active and k
+// other nodes are enough without it.
 func (c *Config) completeToken() {
 	for _, key := range []string{"token.store", "token.path", "token.shared"} {
 		if c.sources[key].kind != "default" {

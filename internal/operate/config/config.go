@@ -27,19 +27,20 @@ const (
 
 // Token stores.
 const (
-	StoreFile = "file" // in each node's folder, or a folder that all share
-	StoreRaft = "raft" // in the nodes and witnesses themselves, by majority
+	StoreFile = "file" // in each node's directory, or in a shared one
+	StoreRaft = "raft" // replicated among the nodes and witnesses
 	StoreEtcd = "etcd" // in an etcd cluster
 )
 
 // Policies for a sync set that cannot be met.
 const (
 	PolicyBlock  = "block"  // writes wait, then are answered with an unknown outcome
-	PolicyShrink = "shrink" // after shrink_after the set is reduced, said loudly
-	PolicyAuto   = "auto"   // not written: see Config.SyncPolicy
+	PolicyShrink = "shrink" // the set is reduced after shrink_after, with an alarm
+	PolicyAuto   = "auto"   // not valid in a file; see Config.SyncPolicy
 )
 
-// Config is everything that one repld process is told. Sizes are bytes; paths are absolute after Load.
+// Config holds all settings of one repld process. Sizes are in bytes, and paths are absolute after
+// Load.
 type Config struct {
 	Cluster  string   `key:"cluster" doc:"name of the cluster, the same on every node (a-z, 0-9, -, at most 32)"`
 	Node     string   `key:"node" doc:"name of this node, unique in the cluster, like a, db_1 or db1.example.com (a-z, 0-9, -, _ and ., at most 63)"`
@@ -82,45 +83,46 @@ type Config struct {
 	Checkpoints Checkpoints `key:"checkpoints"`
 	Ship        Ship        `key:"ship"`
 
-	// Group is the one that these settings are for.
+	// Group is the name of the group that these settings apply to.
 	Group string `key:"-"`
-	// Placed: its entry says which nodes hold its data.
+	// HasNodeList reports whether the group's entry lists its data nodes.
 	Placed bool `key:"-"`
-	// Groups are the settings of each entry of groups; none without that list.
+	// Groups holds the settings of each entry in the groups list, if there is one.
 	Groups []*Config `key:"-"`
 
-	// Warnings are oddities that are not errors, for the log.
+	// Warnings lists non-fatal problems to log.
 	Warnings []string `key:"-"`
-	// Dangers are those of them that let strangers in, for an alarm.
+	// SecurityWarnings lists the warnings about unauthorized access. They raise an alarm.
 	Dangers []string `key:"-"`
 
-	listed  *yaml.Node        // groups, as in the file
+	listed  *yaml.Node        // the groups list as written in the file
 	sources map[string]source // key → where its value came from
 }
 
 // Peer is one node of the cluster.
 type Peer struct {
-	Name   string   // as its own `node` says
+	Name   string   // matches the peer's `node` setting
 	Addr   string   // host:port that the other nodes connect to
-	More   []string // the rest of addr, where that is a list: the same on further networks
-	Client string   // host:port or socket path that its clients connect to, told to clients of other nodes; may be empty
-	// Heartbeat is the host:port where it takes heartbeats, its heartbeat.listen; empty: Addr.
+	More   []string // addresses on other networks, if addr is a list
+	Client string   // client host:port or socket path, to which other nodes refer clients; may be empty
+	// Heartbeat is the host:port of the peer's heartbeat.listen. If it is empty, Addr is used.
 	Heartbeat string
-	Mode      Mode // as its own `mode` says, for display before it was reached; may be empty
-	Role      Role // as its own `role` says; empty means data
+	Mode      Mode // the peer's `mode`, displayed until the peer is reached; may be empty
+	Role      Role // the peer's `role`; empty means data
 }
 
-// addrs are all of addr.
+// addrs returns all addresses of the peer.
 func (p Peer) addrs() []string { return append([]string{p.Addr}, p.More...) }
 
-// TLS is how nodes show each other who they are: files of PEM, made by replctl certs or by an authority of your own.
+// TLS configures mutual TLS between nodes. The PEM files come from replctl certs or from an
+// external CA.
 type TLS struct {
 	CA   string `key:"ca" kind:"path" doc:"CA certificates that nodes trust"`
 	Cert string `key:"cert" kind:"path" doc:"certificate of this node; it must contain the node's name"`
 	Key  string `key:"key" kind:"path" doc:"private key of this node, mode 0600"`
 }
 
-// Set reports whether nodes talk TLS.
+// Enabled reports whether nodes use TLS.
 func (t TLS) Set() bool { return t != TLS{} }
 
 // Sync is the sync set and what happens when it cannot be met.
@@ -131,7 +133,9 @@ type Sync struct {
 	ShrinkAfter time.Duration `key:"shrink_after" default:"auto" doc:"how long writes wait for an unresponsive standby before policy shrink drops it (default: half of limits.commit_timeout, so that those writes still succeed)"`
 }
 
-// SyncPolicy is Sync.Policy, or PolicyAuto where nobody chose one and both could work: then Sync.Policy is right for the peers of the file, and the node goes by the roster.
+// SyncPolicy returns Sync.Policy, or PolicyAuto if no policy was set and both could work. In that
+// case Sync.Policy reflects only the peers in the file, and the node derives the policy from the
+// current membership.
 func (c *Config) SyncPolicy() string {
 	if c.sources["sync.policy"].kind == "default" && c.Token.EveryNodeSees() {
 		return PolicyAuto
@@ -139,7 +143,7 @@ func (c *Config) SyncPolicy() string {
 	return c.Sync.Policy
 }
 
-// Token is where the epoch token lives.
+// Token configures the store of the epoch token.
 type Token struct {
 	Store    string        `key:"store" default:"file" oneof:"file raft etcd" doc:"where the token (leader lock) is stored: file, raft (embedded; needs at least three nodes, including witnesses) or etcd"`
 	Path     string        `key:"path" kind:"path" doc:"for file: an existing directory for the token files (default: in DATA)"`
@@ -148,7 +152,7 @@ type Token struct {
 	Etcd     Etcd          `key:"etcd"`
 }
 
-// Etcd is where the etcd cluster is that keeps the token.
+// Etcd configures the connection to the etcd cluster that stores the token.
 type Etcd struct {
 	Endpoints    []string `key:"endpoints" doc:"addresses of the etcd cluster, like https://192.0.2.21:2379"`
 	Prefix       string   `key:"prefix" default:"/repld" doc:"the token is the key PREFIX/CLUSTER/GROUP/token"`
@@ -162,10 +166,11 @@ type Etcd struct {
 	Password string `key:"-"`
 }
 
-// EveryNodeSees reports whether all nodes see the same token, so that a changed sync set is known to whoever promotes.
+// IsShared reports whether all nodes see the same token, so that a node being promoted knows of any
+// change to the sync set.
 func (t *Token) EveryNodeSees() bool { return t.Store != StoreFile || t.Shared }
 
-// Client is the Redis protocol side.
+// Client configures the Redis protocol server.
 type Client struct {
 	Socket       string        `key:"socket" kind:"path" doc:"unix socket for clients (default: DATA/client.sock)"`
 	SocketMode   fs.FileMode   `key:"socket_mode" default:"0660" doc:"permissions of the socket, octal"`
@@ -211,7 +216,7 @@ type Sentinel struct {
 	Password Secret `key:"-"`
 }
 
-// Admin is the operator's side.
+// Admin configures the admin API.
 type Admin struct {
 	Socket string      `key:"socket" kind:"path" doc:"unix socket of the admin API (default: DATA/admin.sock)"`
 	Mode   fs.FileMode `key:"socket_mode" default:"0600" doc:"permissions of the socket, octal; anyone who can open it can administer the node"`
@@ -228,7 +233,7 @@ type Hooks struct {
 	Timeout      time.Duration `key:"timeout" default:"10s" doc:"time after which a hook is killed and counts as failed"`
 }
 
-// Log is about messages, not about the write-ahead log.
+// Log configures diagnostic logging, not the write-ahead log.
 type Log struct {
 	Level  string `key:"level" default:"info" oneof:"debug info warn error" doc:"minimum log level; reloaded on SIGHUP"`
 	Format string `key:"format" default:"text" oneof:"text json" doc:"text or json, on standard error"`
@@ -259,7 +264,7 @@ type Limits struct {
 	QueueBytes    Size          `key:"queue_bytes" default:"64MiB" doc:"size of queued writes at which clients are throttled"`
 }
 
-// Heartbeat is how nodes notice each other, and their own pauses.
+// Heartbeat configures failure detection, including detection of the node's own stalls.
 type Heartbeat struct {
 	Listen   string        `key:"listen" doc:"host:port for heartbeats, to separate them from bulk traffic (default: same as listen)"`
 	Interval time.Duration `key:"interval" default:"100ms" doc:"interval between heartbeats of nodes and of idle replication streams"`
@@ -269,7 +274,7 @@ type Heartbeat struct {
 	Doze     time.Duration `key:"doze" default:"5s" doc:"with several groups: idle time after which a group slows its heartbeats and periodic checks; 0: never"`
 }
 
-// Failover is who takes over, and when.
+// Failover configures which node takes over, and when.
 type Failover struct {
 	Mode           string        `key:"mode" default:"manual" oneof:"manual automatic" doc:"manual: an operator promotes a standby; automatic: a majority of the nodes elects one"`
 	Lease          time.Duration `key:"lease" default:"500ms" doc:"duration of the active's lease after each heartbeat; at most heartbeat.suspect"`
@@ -286,7 +291,7 @@ type Failover struct {
 	MaxLossTime    time.Duration `key:"max_loss_time" default:"0s" zero:"ok" doc:"like max_loss_records, as the time since the standby was last caught up; 0s: no limit by time. If none of the three is set, no loss is allowed"`
 }
 
-// Probe is how a node asks the application on its host whether it is well.
+// Probe configures the health check of the application on the node's host.
 type Probe struct {
 	RESP     string        `key:"resp" doc:"command, like PING, that the application at probe.addr must answer without an error"`
 	Addr     string        `key:"addr" doc:"host:port or the path of a unix socket, for probe.resp"`
@@ -297,42 +302,42 @@ type Probe struct {
 	Failures int           `key:"failures" default:"3" doc:"consecutive failures after which the active switches over (automatic)"`
 }
 
-// Disk is about the disk that data lies on.
+// Disk configures disk space management.
 type Disk struct {
 	Reserve Size `key:"reserve" default:"64MiB" zero:"ok" doc:"reserved disk space, so that the node can refuse writes and stop cleanly before the disk is full; 0: none"`
 }
 
-// Scrub reads what is on the disk before it is needed.
+// Scrub configures the background scan for corruption on disk.
 type Scrub struct {
 	Rate  Size          `key:"rate" default:"8MiB" zero:"ok" doc:"rate limit in bytes per second for the scrub (corruption scan) of log and state; 0: unlimited"`
 	Every time.Duration `key:"every" default:"6h" doc:"time between two scrubs"`
 }
 
-// Verify has the active compare all copies by itself.
+// Verify configures the active's scheduled consistency check of all nodes.
 type Verify struct {
 	Every time.Duration `key:"every" default:"24h" zero:"ok" doc:"interval between consistency checks of all nodes; 0s: only on request"`
 	Rate  Size          `key:"rate" default:"8MiB" zero:"ok" doc:"rate limit in bytes per second for the consistency check on each node; 0: adapt to client load"`
 }
 
-// Objectives are what a failover may cost; drills are held against them.
+// Objectives holds the recovery objectives that drills are measured against.
 type Objectives struct {
 	RTO time.Duration `key:"rto" default:"2s" zero:"ok" doc:"recovery time objective: maximum time from losing the active to the first reply of the new one; 0s: none"`
 	RPO time.Duration `key:"rpo" default:"0s" zero:"ok" doc:"recovery point objective: maximum period of writes that a failover may lose; 0s: no loss"`
 }
 
-// Drill has a standby promote a fork of itself in a sandbox.
+// Drill configures failover drills, in which a standby promotes a fork of itself in a sandbox.
 type Drill struct {
 	Every   time.Duration `key:"every" default:"0s" zero:"ok" doc:"interval between failover drills of a standby; 0s: only on request"`
 	Command []string      `key:"command" doc:"program that runs checks beyond SET and GET against the drill's sandbox; it gets {\"socket\": ...} on standard input"`
 	Timeout time.Duration `key:"timeout" default:"10s" doc:"timeout of drill.command"`
 }
 
-// Stop is a clean stop.
+// Stop configures graceful shutdown.
 type Stop struct {
 	Timeout time.Duration `key:"timeout" default:"30s" doc:"how long SIGTERM may take to drain and flush before the process exits hard"`
 }
 
-// Ship makes a node without peers a standby of another cluster that lives from its archive alone.
+// Ship configures log shipping: a node without peers replays another cluster's archive.
 type Ship struct {
 	URL     string        `key:"url" doc:"archive that this log-shipping standby replays; needs its own cluster name and no peers (default: none)"`
 	Of      string        `key:"of" doc:"name of the cluster that writes the archive"`
@@ -341,7 +346,7 @@ type Ship struct {
 	Rate    Size          `key:"rate" default:"0" zero:"ok" doc:"rate limit in bytes per second for reading the archive; 0: unlimited"`
 }
 
-// Checkpoints are copies of the state that a node keeps for itself, as links.
+// Checkpoints configures local copies of the state, made of hard links.
 type Checkpoints struct {
 	Every time.Duration `key:"every" default:"15m" zero:"ok" doc:"interval between local checkpoints, to which the node can rewind; 0s: only on request"`
 	Count int           `key:"count" default:"3" doc:"number of checkpoints to keep"`
@@ -349,7 +354,7 @@ type Checkpoints struct {
 	Bytes Size          `key:"bytes" default:"0" zero:"ok" doc:"maximum additional disk space for checkpoints; 0: no limit, but they are deleted first when space is low"`
 }
 
-// Archive is where copies are kept outside the cluster.
+// Archive configures storage outside the cluster for backups and the log.
 type Archive struct {
 	URL      string        `key:"url" doc:"where backups and the log go: file:///path, or s3://bucket/prefix?endpoint=host:port&region=…&insecure=true with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (default: no archive)"`
 	KeyFile  string        `key:"key_file" kind:"path" doc:"key file for client-side encryption, created by replctl backup keygen"`
@@ -370,7 +375,8 @@ func (c *Config) Others() []Peer {
 	return out
 }
 
-// Voters returns the names of all nodes that vote on a token of store raft, and on who is alive: data nodes and witnesses, this one too. Alone it is this node.
+// Voters returns the names of all data nodes and witnesses, including this node. They vote in the
+// raft token store and in failure detection.
 func (c *Config) Voters() []string {
 	if len(c.Peers) == 0 {
 		return []string{c.Node}

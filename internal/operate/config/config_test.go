@@ -26,7 +26,8 @@ func write(t *testing.T, text string) string {
 	return path
 }
 
-// The annotated example is the documentation of the settings: it has to load, and what it shows as defaults has to be the defaults.
+// The annotated example documents the settings. It must load, and the defaults that it shows must
+// be the real ones.
 func TestExample(t *testing.T) {
 	c, err := config.Load(config.LoadOptions{File: "../../../repld.yml"})
 	if err != nil {
@@ -66,7 +67,7 @@ func TestExample(t *testing.T) {
 	})
 }
 
-// topKey is a setting or a section of the example, which may be a comment.
+// topKey matches a top-level key of the example, even if it is commented out.
 var topKey = regexp.MustCompile(`^(?:# )?([a-z_]+):`)
 
 // values is Print without the comments.
@@ -114,7 +115,7 @@ func TestPrecedence(t *testing.T) {
 			t.Errorf("print has no %q:\n%s", want, text)
 		}
 	}
-	// What is printed is itself a configuration with the same meaning.
+	// The printed output is itself an equivalent configuration.
 	again, err := config.Load(config.LoadOptions{File: write(t, string(text)), Flags: set})
 	if err != nil {
 		t.Fatal(err)
@@ -148,7 +149,8 @@ func TestEnvironmentOnly(t *testing.T) {
 	}
 }
 
-// Each transcript is a file and everything that is wrong with it: load as a start finds it, check for what a start accepts and whoever checks the settings is told.
+// Each transcript holds a file and all its problems. "load" shows the errors at startup; "check"
+// also shows those that only a strict check rejects.
 // Faults: H4 (unknown keys and bad values)
 func TestRefused(t *testing.T) {
 	datadriven.RunTest(t, "testdata/refused.txt", func(t *testing.T, d *datadriven.TestData) string {
@@ -200,7 +202,7 @@ func TestPasswordFile(t *testing.T) {
 	}
 }
 
-// Who only looks for a socket need not be allowed to read the passwords.
+// A caller that only needs a socket path does not need access to the password files.
 func TestWithoutSecrets(t *testing.T) {
 	c, err := config.Load(config.LoadOptions{WithoutSecrets: true, File: write(t, `{cluster: x, node: a, data: /d, client: {tcp: "127.0.0.1:6379", password_file: none, acl_file: none},
 		sentinel: {listen: "127.0.0.1:26379", password_file: none}, token: {store: etcd, etcd: {endpoints: ["https://h:1"], user: u, password_file: none}}}`)})
@@ -209,7 +211,7 @@ func TestWithoutSecrets(t *testing.T) {
 	}
 }
 
-// What is printed has all that was said of a peer.
+// Print includes every field of a peer.
 func TestPrintPeers(t *testing.T) {
 	load := func(text string) *config.Config {
 		c, err := config.Load(config.LoadOptions{File: write(t, text)})
@@ -229,7 +231,8 @@ func TestPrintPeers(t *testing.T) {
 	}
 }
 
-// A file with users is as secret as one with a password, and lets other hosts in as well.
+// An ACL file needs the same permissions as a password file, and likewise allows listening for
+// other hosts.
 func TestACLFile(t *testing.T) {
 	dir := t.TempDir()
 	load := func() (*config.Config, error) {
@@ -280,7 +283,7 @@ func TestSize(t *testing.T) {
 	}
 }
 
-// TestSpellings: what people write means what they mean, and what the last release read it reads alike.
+// Common spellings of values are accepted, and those of the previous release keep their meaning.
 func TestSpellings(t *testing.T) {
 	const base = "cluster: shop\nnode: a\ndata: /d\n"
 	for spelled, plain := range map[string]string{
@@ -319,7 +322,8 @@ func TestSpellings(t *testing.T) {
 	}
 }
 
-// TestSavedSecrets: files with passwords and users mean the same however an editor left them. A blank may be meant, and is told.
+// Password and ACL files mean the same however an editor saved them. White space around a password
+// may be intended, so it is kept, with a warning.
 func TestSavedSecrets(t *testing.T) {
 	for saved, want := range map[string]string{
 		"secret": "secret", "secret\n": "secret", "secret\r\n": "secret", "\ufeffsecret\r\n": "secret", "\xff\xfes\x00e\x00c\x00\r\x00\n\x00": "sec", "secret \n": "secret ",
@@ -343,7 +347,7 @@ func TestSavedSecrets(t *testing.T) {
 	}
 }
 
-// A required setting that is there but empty is refused with its place.
+// An empty required setting is rejected with its location.
 func TestEmptyRequiredSettings(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f.yml")
 	if err := os.WriteFile(path, []byte("cluster: ''\nnode: |\ndata: \"\"\n"), 0o600); err != nil {
@@ -380,7 +384,7 @@ func FuzzLoad(f *testing.F) {
 	})
 }
 
-// Credentials in URLs are not printed, and what lets strangers in is told to a start, which goes on.
+// Credentials in URLs are not printed. Unsafe settings cause a warning but do not prevent startup.
 func TestSafety(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(dir+"/key", []byte("AGE-SECRET-KEY-1\n"), 0o644); err != nil {
@@ -406,7 +410,8 @@ func TestSafety(t *testing.T) {
 	}
 }
 
-// TestReloadSettings: a running node takes some settings, and is told of the others. Whether a password is asked for at all is settled at its start.
+// A reload applies some settings and reports the others as needing a restart. Whether a password is
+// required is fixed at startup.
 func TestReloadSettings(t *testing.T) {
 	load := func(text string) *config.Config {
 		t.Helper()
@@ -431,7 +436,7 @@ func TestReloadSettings(t *testing.T) {
 		{"client: {password_file: p}", "client: {}", "client.password_file", "one"},
 		{"client: {}", "client: {password_file: p}", "client.password_file", ""},
 		{"wal: {retain: 2G}", "limits: {stall: 9s}", "wal.retain limits.stall", ""},
-		{"client: {max_bulk: 1M}", "client: {max_bulk: 2M}", "client.max_bulk", ""}, // and not output_limit, which follows from it
+		{"client: {max_bulk: 1M}", "client: {max_bulk: 2M}", "client.max_bulk", ""}, // not output_limit, which is derived from it
 	} {
 		was, is := load(x.was), load(x.is)
 		now, waiting := was.Reload(is)

@@ -50,10 +50,10 @@ func (f field) setText(text string) error {
 	return nil
 }
 
-// truth are the words for true and false.
+// boolWords maps the accepted spellings of true and false.
 var truth = map[string]bool{"true": true, "yes": true, "on": true, "1": true, "false": false, "no": false, "off": false, "0": false}
 
-// choice is the word of f.oneOf that text means.
+// normalizeChoice returns the entry of f.oneOf that text denotes, or text if there is none.
 func (f field) choice(text string) string {
 	small := strings.ToLower(text)
 	yes, isBool := truth[small]
@@ -69,12 +69,12 @@ func (f field) choice(text string) string {
 	return text
 }
 
-// onOff reports whether f is a text that says yes or no.
+// onOff reports whether f is a string setting with the values on and off.
 func (f field) onOff() bool {
 	return len(f.oneOf) == 2 && slices.Contains(f.oneOf, "on") && slices.Contains(f.oneOf, "off")
 }
 
-// longTimes are days and weeks, which Go does not know.
+// dayWeekPattern matches days and weeks, which time.ParseDuration does not support.
 var longTimes = regexp.MustCompile(`([0-9]+(?:\.[0-9]+)?)([dw])`)
 
 // parseDuration reads 200ms, 5 s, 1d12h.
@@ -119,7 +119,7 @@ func (f field) setSize(text string) error {
 
 func (f field) setMode(text string) error {
 	n, err := strconv.ParseUint(strings.TrimPrefix(text, "0o"), 8, 32)
-	if err != nil || n > 0o777 || !strings.HasPrefix(text, "0") && len(text) != 3 { // as chmod takes them
+	if err != nil || n > 0o777 || !strings.HasPrefix(text, "0") && len(text) != 3 { // same syntax as chmod
 		return fmt.Errorf("%q is not octal permissions like 0660", text)
 	}
 	f.value.Set(reflect.ValueOf(fs.FileMode(n)))
@@ -150,7 +150,8 @@ func splitList(text string) []string {
 	return out
 }
 
-// setNode decodes a setting of the file, whose YAML type has to fit: `node: 1` is an error although 1 could be a name.
+// setNode decodes a setting from the file. The YAML type must match: `node: 1` is an error although
+// 1 could be a name.
 func (f field) setNode(n *yaml.Node, file *file, p *problems) {
 	switch f.value.Type() {
 	case typePeers:
@@ -170,7 +171,7 @@ func (f field) setNode(n *yaml.Node, file *file, p *problems) {
 	}
 }
 
-// tags are the YAML types that the field takes.
+// tags returns the YAML types that the field accepts.
 func (f field) tags() []string {
 	switch f.value.Type() {
 	case typeSize:
@@ -235,7 +236,7 @@ func (f field) peer(n *yaml.Node, file *file, p *problems) Peer {
 		case unset(v):
 		case seen[k.Value]:
 			p.add(key, file.at(k), "set twice in one peer")
-		case into == &peer.Addr && v.Kind == yaml.SequenceNode && len(v.Content) > 0: // what is no address is said with the others
+		case into == &peer.Addr && v.Kind == yaml.SequenceNode && len(v.Content) > 0: // invalid addresses are reported by checkPeers
 			peer.Addr = v.Content[0].Value
 			for _, more := range v.Content[1:] {
 				peer.More = append(peer.More, more.Value)

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Problem is one thing that is wrong.
+// Problem is one configuration error or warning.
 type Problem struct {
 	Key     string // as in the file, with dots; empty when no single key is at fault
 	Place   string // file:line, environment variable, flag, or empty when the setting is missing
@@ -16,7 +16,7 @@ type Problem struct {
 	line int // for ordering
 }
 
-// String returns "place: key: message".
+// String returns "location: key: message".
 func (p Problem) String() string {
 	var parts []string
 	for _, s := range []string{p.Place, p.Key, p.Message} {
@@ -30,7 +30,7 @@ func (p Problem) String() string {
 // Error lists everything that is wrong with the settings.
 type Error struct{ Problems []Problem }
 
-// Error returns one line a problem.
+// Error returns one line per problem.
 func (e *Error) Error() string {
 	if len(e.Problems) == 1 {
 		return "configuration: " + e.Problems[0].String()
@@ -46,7 +46,7 @@ func (e *Error) Error() string {
 // problems collects what is wrong while loading.
 type problems struct {
 	list   []Problem
-	unwise []Problem       // what a start accepts all the same
+	unwise []Problem       // problems that do not prevent startup
 	unread map[string]bool // keys whose value has the wrong type or text
 }
 
@@ -70,7 +70,7 @@ type source struct {
 	line int    // in the file
 }
 
-// String returns the place as messages show it; empty for a default.
+// String returns the location for messages, or "" for a default.
 func (s source) String() string {
 	switch s.kind {
 	case "file":

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// checkFailover refuses what could not work, or would fail over for nothing.
+// checkFailover rejects settings that cannot work or would cause needless failovers.
 func (c *Config) checkFailover(p *problems) {
 	f := &c.Failover
 	beats := func(key string, d, least int64) {

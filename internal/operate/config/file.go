@@ -15,18 +15,18 @@ import (
 	"repld/internal/base/saved"
 )
 
-// maxFileBytes bounds what is parsed.
+// maxFileBytes is the size limit of the configuration file.
 const maxFileBytes = 1 << 20
 
-// file is the parsed YAML: each setting's node, for its value, its place and its exact text.
+// file is the parsed YAML. It keeps each setting's node for its value, location and exact text.
 type file struct {
 	name  string
 	nodes map[string]*yaml.Node // leaf settings by key
 	keys  map[string]int        // line of each key, mappings too
 
-	groups *yaml.Node // nil if it has none
+	groups *yaml.Node // nil if the file has no groups list
 
-	broken bool // it is no YAML: nothing is known of its settings
+	broken bool // the file could not be parsed, so its settings are unknown
 }
 
 func newFile(name string) *file {
@@ -105,7 +105,7 @@ func (f *file) values() map[string]any {
 	return out
 }
 
-// walk records the places of all keys below n and reports those that no field has.
+// walk records the locations of all keys below n and reports unknown keys.
 func (f *file) walk(n *yaml.Node, prefix string, known []field, p *problems) {
 	if n.Kind == yaml.ScalarNode && n.Tag == "!!null" {
 		return
@@ -136,7 +136,8 @@ func (f *file) walk(n *yaml.Node, prefix string, known []field, p *problems) {
 	}
 }
 
-// unset reports whether n says that a setting is to have its default. Where nothing stands at all a value may have been forgotten, or a variable been empty: that is refused.
+// unset reports whether n is an explicit null, which selects the default. An empty value is
+// rejected instead, because it may be an omission or an empty template variable.
 func unset(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" && n.Value != "" }
 
 func (f *file) at(n *yaml.Node) source { return source{kind: "file", name: f.name, line: n.Line} }
@@ -166,9 +167,9 @@ func describe(n *yaml.Node) string {
 	return "the number " + n.Value
 }
 
-// suggest returns ", did you mean x?" for the known key next to key.
+// suggest returns ", did you mean x?" for the known key most similar to key.
 func suggest(key string, known []field) string {
-	best, at := "", 4 // more than three changes are another word
+	best, at := "", 4 // suggest only keys within three edits
 	for _, f := range known {
 		section, name, nested := strings.Cut(f.key, ".")
 		candidates := map[string]string{f.key: f.key, section: section}

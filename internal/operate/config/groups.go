@@ -16,35 +16,37 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// DefaultGroup is the group of a file without the list groups.
+// DefaultGroup is the name of the only group if the file has no groups list.
 const DefaultGroup = "default"
 
-// maxGroups bounds that list.
+// maxGroups is the maximum length of the groups list.
 const maxGroups = 64
 
 var (
-	// ofProcess are the settings that all groups have in common.
+	// processWideKeys lists the settings that all groups share.
 	ofProcess = []string{
 		"cluster", "node", "listen", "announce", "peers", "join", "insecure", "role", "tls.", "admin.", "log.", "stop.", "heartbeat.listen", "limits.processors", "client.allow_shutdown",
 		"sentinel.listen", "sentinel.announce", "sentinel.password_file", "sentinel.tls_",
 	}
-	// ofOneGroup are those that no two groups can have alike. Outside of groups they are those of the default one.
+	// uniquePerGroupKeys lists the settings that must differ between groups. At the top level of
+	// the file they apply to the default group.
 	ofOneGroup = []string{"data", "client.socket", "client.tcp", "client.address_from", "sentinel.name", "token.path"}
-	// divided are the sizes and rates that the groups share in equal parts, with the least that a part is.
+	// sharedBudgets maps the sizes and rates that are divided equally among groups to the minimum
+	// share of a group.
 	divided = map[string]Size{
 		"state.cache": 1 << 20, "state.memtable": 4 << 20, "wal.segment_size": 4 << 20, "wal.retain": 32 << 20, "wal.memory_tail": 1 << 20, "disk.reserve": 16 << 20, "limits.queue_bytes": 8 << 20,
 		"limits.bulk_rate": 1, "limits.digest_rate": 1, "scrub.rate": 1, "verify.rate": 1, "archive.rate": 1, "ship.rate": 1, "checkpoints.bytes": 1,
 	}
 )
 
-// entry is one of groups.
+// groupEntry is one entry of the groups list.
 type entry struct {
 	Name  string   `key:"name"`
-	Nodes []string `key:"nodes"` // that hold its data; the others are its witnesses
+	Nodes []string `key:"nodes"` // data nodes; all other nodes are witnesses of the group
 	file  *file
 }
 
-// Each returns the settings of each group that the process has.
+// GroupConfigs returns the settings of each group of the process.
 func (c *Config) Each() []*Config {
 	if c.listed == nil {
 		return []*Config{c}
@@ -52,7 +54,7 @@ func (c *Config) Each() []*Config {
 	return c.Groups
 }
 
-// GroupNames lists them.
+// GroupNames returns the names of all groups.
 func (c *Config) GroupNames() (names []string) {
 	for _, g := range c.Each() {
 		names = append(names, g.Group)
@@ -60,7 +62,7 @@ func (c *Config) GroupNames() (names []string) {
 	return names
 }
 
-// Of returns the settings of a group; "" means the only one, or the default one.
+// ForGroup returns the settings of a group. "" selects the only group or the default group.
 func (c *Config) Of(group string) (*Config, error) {
 	all := c.Each()
 	for _, g := range all {
@@ -71,7 +73,7 @@ func (c *Config) Of(group string) (*Config, error) {
 	return nil, fmt.Errorf("specify one of the configured groups: %s", strings.Join(c.GroupNames(), ", "))
 }
 
-// loadGroups makes the settings of each group: c as it was read, with those of its entry on top.
+// loadGroups builds each group's settings by applying its entry on top of c.
 func (c *Config) loadGroups(in *file, o LoadOptions, p *problems) {
 	c.listed = in.groups
 	entries := readEntries(in, p)
@@ -87,7 +89,8 @@ func (c *Config) loadGroups(in *file, o LoadOptions, p *problems) {
 	c.checkGroups(in.at(in.groups), p)
 }
 
-// union says once what is wrong with many groups.
+// union appends the elements of more that all lacks, so that a problem shared by several groups is
+// reported once.
 func union[T comparable](all, more []T) []T {
 	for _, x := range more {
 		if !slices.Contains(all, x) {
@@ -131,7 +134,7 @@ func readEntries(in *file, p *problems) (all []entry) {
 	return all
 }
 
-// group returns the settings of one of so many.
+// group returns the settings for entry e. groups is the total number of groups.
 func (c *Config) group(e entry, groups int, o LoadOptions, p *problems) *Config {
 	g := new(*c)
 	g.Group, g.Groups, g.listed, g.Warnings, g.sources, g.Peers = e.Name, nil, nil, nil, maps.Clone(c.sources), slices.Clone(c.Peers)
@@ -151,15 +154,15 @@ func (c *Config) group(e entry, groups int, o LoadOptions, p *problems) *Config 
 	g.place(e, p)
 	g.Placed = e.Nodes != nil
 	g.readJoined(o, p)
-	if g.Role == RoleWitness { // so that one list does for all nodes
+	if g.Role == RoleWitness { // lets all nodes use the same groups list
 		g.forget(append([]string{"mode", "apply_delay"}, ofData...))
-	} else if g.Client.TCP == "" { // what is said for the ports of other groups
+	} else if g.Client.TCP == "" { // these settings are meant for other groups' ports
 		g.forget([]string{"client.tls_", "client.insecure"})
 	}
 	return g
 }
 
-// forget gives settings their defaults back.
+// resetToDefaults resets the given settings to their defaults.
 func (c *Config) forget(keys []string) {
 	for _, f := range fields(c) {
 		if among(f.key, keys) {
@@ -170,7 +173,7 @@ func (c *Config) forget(keys []string) {
 	}
 }
 
-// place says what each peer is to a group.
+// assignRoles sets each peer's role and client address for a group.
 func (c *Config) place(e entry, p *problems) {
 	for _, name := range e.Nodes {
 		if !hasPeer(c.DataNodes(), name) && len(c.Join) == 0 {
@@ -191,7 +194,7 @@ func (c *Config) place(e entry, p *problems) {
 	}
 }
 
-// atPortOf is the host of one address with the port of another; "" unless both are addresses.
+// withPortOf returns the host of addr with the port of other, or "" if either is missing.
 func atPortOf(addr, other string) string {
 	host, _, _ := net.SplitHostPort(addr)
 	_, port, _ := net.SplitHostPort(other)
@@ -201,7 +204,8 @@ func atPortOf(addr, other string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// checkGroups refuses groups that would be in each other's way, and a list that would hide data.
+// checkGroups rejects groups with conflicting settings, and a list that would leave existing data
+// unserved.
 func (c *Config) checkGroups(at source, p *problems) {
 	owners := map[[2]string]string{}
 	for _, g := range c.Groups {

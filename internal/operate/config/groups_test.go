@@ -72,12 +72,13 @@ func TestGroupsRefused(t *testing.T) {
 	}
 }
 
-// A node that joins takes how the cluster works, below its own settings, and nothing that would run a program.
+// A joining node inherits the cluster-wide settings, with lower precedence than its own. It
+// inherits no setting that runs a program.
 func TestInvitation(t *testing.T) {
 	host := strictly(t, write(t, threeNodes+"heartbeat: {suspect: 2s}"))
 	file := write(t, "{cluster: shop, node: d, data: ., insecure: true, join: ['ha:1'], failover: {lease: 1s}}")
 	c := strictly(t, file)
-	text, err := host.Invitation("d", []config.Peer{host.Self(), {Name: "d", Addr: "hd:1"}}) // two voters, which no file may say
+	text, err := host.Invitation("d", []config.Peer{host.Self(), {Name: "d", Addr: "hd:1"}}) // two voters, which a configuration file may not have
 	if err != nil || !c.HasToJoin() {
 		t.Fatal(err, c.HasToJoin())
 	}

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// ineffective lists settings that nothing reads, and when: who writes one believes that it has an effect. A key that ends with a dot or a low line stands for all that begin so. What was refused at a start
-// already is in the checks of its section.
+// unusedRules lists the conditions under which settings have no effect, which would mislead an
+// operator who sets them. A key that ends with a dot or an underscore is a prefix. Unused settings
+// that prevent startup are handled by the checks of their section.
 var ineffective = []struct {
 	when func(*Config) bool
 	why  string
@@ -34,13 +35,14 @@ var ineffective = []struct {
 	{func(c *Config) bool { return len(c.Drill.Command) == 0 }, "drill.command is not set", []string{"drill.timeout"}},
 }
 
-// ofData are the settings of nodes that hold data.
+// dataNodeKeys lists the settings that apply only to data nodes.
 var ofData = []string{
 	"client.", "sync.", "hooks.on_role_change", "hooks.pre_promote", "wal.", "state.", "limits.bulk_rate", "limits.digest_rate", "limits.commit_timeout", "limits.script", "limits.queue_bytes", "disk.", "scrub.", "verify.",
 	"objectives.", "drill.", "archive.", "checkpoints.", "ship.", "probe.", "failover.priority", "failover.max_loss_",
 }
 
-// idle says which settings nothing reads, and why. One that is as declared is harmless: print-config writes them all.
+// unusedSettings maps each unused setting to the reason. It ignores settings that have their
+// default value, because print-config writes those out.
 func (c *Config) idle() map[string]string {
 	out, declared := map[string]string{}, fields(&Config{})
 	for i, f := range fields(c) {
@@ -64,7 +66,7 @@ func (c *Config) whyIdle(key string) string {
 	return ""
 }
 
-// checkIdle refuses settings without effect, unless something was said about them already.
+// checkUnused warns about settings that have no effect, unless they already have an error.
 func (c *Config) checkIdle(p *problems) {
 	said := map[string]bool{}
 	for _, x := range p.list {

@@ -11,23 +11,27 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// invited are the settings that a node takes from the cluster that it joins, where its own say nothing. None is a secret, names a program, or lets anybody in.
+// invitationKeys lists the settings that a joining node inherits from the cluster unless it sets
+// them itself. None of them is a secret, names a program or grants access.
 var invited = []string{
 	"peers", "role", "sync.k", "sync.members", "sync.policy", "token.store", "token.path", "token.shared", "token.election", "token.etcd.endpoints", "token.etcd.prefix",
 	"client.max_bulk", "client.reads", "client.events", "limits.commit_timeout", "heartbeat.interval", "heartbeat.suspect", "heartbeat.epochs",
 	"failover.mode", "failover.lease", "failover.step_down", "failover.startup", "failover.backoff", "failover.prefer_zone", "failover.preferred", "failover.take_back", "failover.max_loss_",
 }
 
-// JoinedFile is where a node keeps its Invitation.
+// JoinedFile returns the path at which the node stores its Invitation.
 func (c *Config) JoinedFile() string { return filepath.Join(c.Data, "joined.yml") }
 
 // HasToJoin reports whether this node has to ask for its Invitation before it can start.
 func (c *Config) HasToJoin() bool { return len(c.Join) > 0 && len(c.Peers) == 0 && c.listed == nil }
 
-// told reports whether a setting is from the Invitation. The cluster works with it, however odd it is after nodes have left, and no person could mend it here.
+// fromInvitation reports whether a setting came from the Invitation. Such settings are not
+// validated: the cluster runs with them, even if node removals made them unusual, and the operator
+// could not fix them on this node.
 func (c *Config) told(key string) bool { return c.sources[key].name == c.JoinedFile() }
 
-// Invitation is what this node tells one that joins, as YAML. peers are all nodes now, that one too.
+// Invitation returns the settings for a joining node as YAML. peers is the current membership,
+// including that node.
 func (c *Config) Invitation(node string, peers []Peer) ([]byte, error) {
 	theirs := *c
 	theirs.Node, theirs.Peers, theirs.Sync.Members = node, peers, nil
@@ -40,7 +44,7 @@ func (c *Config) Invitation(node string, peers []Peer) ([]byte, error) {
 	root := &yaml.Node{Kind: yaml.MappingNode, HeadComment: "Received from node " + c.Node + ". This node's own configuration takes precedence. Delete this file to fetch it again."}
 	for _, f := range fields(&theirs) {
 		if f.key == "sync.policy" && c.SyncPolicy() == PolicyAuto {
-			continue // it follows the roster there, too
+			continue // the joining node also derives it from the membership
 		}
 		if n := f.node(); n != nil && among(f.key, invited) {
 			root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: f.key}, n)
@@ -53,7 +57,8 @@ func hasPeer(peers []Peer, name string) bool {
 	return slices.ContainsFunc(peers, func(p Peer) bool { return p.Name == name })
 }
 
-// readJoined takes the Invitation, if there is one, also when a person has written peers since.
+// readJoined applies the stored Invitation, if any, even if the operator has since configured
+// peers.
 func (c *Config) readJoined(o LoadOptions, p *problems) {
 	for _, addr := range c.Join {
 		if err := checkAddr(addr); err != nil {
@@ -64,7 +69,7 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 		c.wrong(p, "join", "cannot be combined with peers: remove one of them")
 		return
 	}
-	in, err := readFile(c.JoinedFile(), fields(c), &problems{}) // a later program may tell more than this one knows
+	in, err := readFile(c.JoinedFile(), fields(c), &problems{}) // ignore unknown keys from a newer version
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err != nil && (o.WithoutSecrets || len(c.Join) == 0):
 		return
@@ -93,7 +98,7 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 // formed and name this node and at least one other.
 func (c *Config) withInvitation(in *file) (Config, bool) {
 	wanted := func(key string) bool {
-		return among(key, invited) && c.sources[key].kind == "default" && (key != "sync.members" || len(c.Join) > 0) // which goes with the peers
+		return among(key, invited) && c.sources[key].kind == "default" && (key != "sync.members" || len(c.Join) > 0) // sync.members is inherited only together with peers
 	}
 	try, damage := *c, &problems{unread: map[string]bool{}}
 	try.sources = maps.Clone(c.sources)

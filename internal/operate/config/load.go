@@ -19,10 +19,12 @@ type LoadOptions struct {
 	File  string         // YAML file; empty: none
 	Flags *pflag.FlagSet // a set that Flags filled; nil: no flags
 
-	// WithoutSecrets leaves files with passwords and users unread: who only looks for a socket may not be allowed to.
+	// WithoutSecrets skips the password and ACL files. A caller that only needs a socket path may
+	// lack permission to read them.
 	WithoutSecrets bool
 
-	// Strict refuses also what a start accepts with a warning: settings without effect, and what could not do its work when it is needed.
+	// Strict turns startup warnings into errors: settings that have no effect or would fail when
+	// needed.
 	Strict bool
 }
 
@@ -31,7 +33,7 @@ func Flags(set *pflag.FlagSet) {
 	for _, f := range fields(&Config{}) {
 		set.String(f.flagName(), f.def, f.doc)
 		flag := set.Lookup(f.flagName())
-		flag.DefValue = "" // the text of the setting names it where it is not obvious
+		flag.DefValue = "" // the usage text gives the default where it is not obvious
 		if f.def != "" && f.def != "false" && f.def != "auto" && f.def != "0" && f.def != "0s" {
 			flag.Usage += " (default " + f.def + ")"
 		}
@@ -41,8 +43,9 @@ func Flags(set *pflag.FlagSet) {
 	}
 }
 
-// Load reads, merges and checks the settings. Its error is an *Error when the settings are at fault; then they are returned as far as they could be read, for whoever looks for more that is wrong. Paths of the file are relative to the file's
-// folder, all others to the working directory.
+// Load reads, merges and validates the settings. If they are invalid, it returns an *Error together
+// with the settings that could be read, so that the caller can run further checks. Paths in the
+// file are relative to the file's directory; all others are relative to the working directory.
 func Load(o LoadOptions) (*Config, error) {
 	c := &Config{Group: DefaultGroup, sources: map[string]source{}}
 	all := fields(c)
@@ -94,7 +97,7 @@ func (c *Config) finish(o LoadOptions, p *problems) {
 	}
 }
 
-// merged lets viper put flag, environment, file and default in their order.
+// mergeSources uses viper to merge flags, environment, file and defaults in order of precedence.
 func merged(all []field, in *file, flags *pflag.FlagSet) (*viper.Viper, error) {
 	v := viper.New()
 	v.SetEnvPrefix(envPrefix)
@@ -136,7 +139,8 @@ func origin(f field, in *file, flags *pflag.FlagSet) source {
 	return source{kind: "default"}
 }
 
-// set decodes f. A value of the file is decoded from its node, because viper has lost its place and exact text by then.
+// set decodes f. A value from the file is decoded from its YAML node, because viper does not keep
+// its location and exact text.
 func (c *Config) set(f field, text string, from source, in *file, p *problems) {
 	before := len(p.list)
 	defer func() { p.unread[f.key] = len(p.list) > before }()
@@ -165,7 +169,7 @@ func (c *Config) set(f field, text string, from source, in *file, p *problems) {
 	}
 }
 
-// take sets what a further file says, of the keys that are wanted.
+// overlay applies the settings of another file whose keys are accepted by wanted.
 func (c *Config) take(in *file, wanted func(key string) bool, p *problems) {
 	for _, f := range fields(c) {
 		if n := in.nodes[f.key]; n != nil && wanted(f.key) {
@@ -175,7 +179,7 @@ func (c *Config) take(in *file, wanted func(key string) bool, p *problems) {
 	}
 }
 
-// checkUnit tells of a number that was meant to have a unit.
+// checkUnit warns about a size that probably lacks its unit.
 func (c *Config) checkUnit(f field, text string, from source, p *problems) {
 	usual, err := ParseSize(f.def)
 	if n, bare := strconv.Atoi(text); from.kind != "default" && bare == nil && err == nil && usual >= 1<<20 && n > 0 && n < 64<<10 {
@@ -193,11 +197,12 @@ func (c *Config) absolute(path string, from source) string {
 	if abs, err := filepath.Abs(path); err == nil {
 		return abs
 	}
-	return path // the working directory is gone: the kernel will resolve it, or not
+	return path // the working directory is gone; leave the path relative
 }
 
-// unknownEnv names REPLD_ variables that set nothing. They are warnings, because a container platform makes up variables of its own
-// (a Kubernetes service called repld yields REPLD_SERVICE_HOST).
+// unknownEnv returns a warning for each REPLD_ variable that matches no setting. These are not
+// errors, because container platforms define their own variables: a Kubernetes service called repld
+// yields REPLD_SERVICE_HOST.
 func unknownEnv(all []field) []string {
 	known := []string{"REPLD_CONFIG", "REPLD_ADMIN_SOCKET"}
 	for _, f := range all {

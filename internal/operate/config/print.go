@@ -13,7 +13,7 @@ import (
 	"repld/internal/base/secret"
 )
 
-// Redacted returns a copy without secrets, fit for logs and answers.
+// Redacted returns a copy without secrets, for use in logs and responses.
 func (c *Config) Redacted() *Config {
 	out := *c
 	if out.Client.Password != "" {
@@ -28,17 +28,17 @@ func (c *Config) Redacted() *Config {
 	return &out
 }
 
-// Print returns the settings in force as YAML that Load accepts, each with a comment that says where it came from. Passwords are in
-// files of their own and never part of it.
+// Print returns the effective settings as YAML that Load accepts, each with a comment that names
+// its source. Passwords are stored in separate files and are never included.
 func (c *Config) Print() ([]byte, error) {
 	root, idle := &yaml.Node{Kind: yaml.MappingNode}, c.idle()
 	for _, f := range fields(c) {
 		n := f.node()
 		if c.told(f.key) || (c.listed != nil || len(c.Join) > 0) && c.sources[f.key].kind == "default" {
-			continue // written out, it would go before what follows from the cluster or for a group
+			continue // an explicit value would override the one derived from the cluster or for a group
 		}
 		if n == nil || (f.key == "sync.shrink_after" && c.Sync.Policy == PolicyBlock) || (idle[f.key] != "" && c.sources[f.key].kind == "default") {
-			continue // it would be refused when it is written
+			continue // Load would reject an explicit value
 		}
 		into := root
 		section, name, nested := strings.Cut(f.key, ".")
@@ -70,7 +70,7 @@ func (c *Config) Print() ([]byte, error) {
 	return text, nil
 }
 
-// withoutSecrets copies a part of the file, but for comments and for passwords in addresses.
+// withoutSecrets returns a copy of n without comments and without passwords in URLs.
 func withoutSecrets(n *yaml.Node) *yaml.Node {
 	out := &yaml.Node{Kind: n.Kind, Style: n.Style, Tag: n.Tag, Value: secret.URL(n.Value)}
 	for _, inner := range n.Content {
@@ -141,7 +141,7 @@ func peersNode(peers []Peer) *yaml.Node {
 			}
 		}
 		if len(p.More) > 0 {
-			_ = m.Content[3].Encode(p.addrs()) // the value of addr; texts always can be
+			_ = m.Content[3].Encode(p.addrs()) // the value of addr; encoding strings cannot fail
 		}
 		list.Content = append(list.Content, m)
 	}

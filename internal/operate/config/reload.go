@@ -6,24 +6,26 @@ import (
 	"strings"
 )
 
-// live are the settings that a running node takes. A key that ends with a dot stands for all that begin so.
+// reloadableKeys lists the settings that can change without a restart. A key that ends with a dot
+// is a prefix.
 var live = []string{"log.level", "hooks.", "client.max_clients", "client.idle_timeout", "limits.bulk_rate", "limits.script", "limits.processors", "client.password_file", "client.acl_file", "sentinel.password_file", "token.etcd.password_file"}
 
-// Reload returns the settings that are in force once a running node has taken what it can of next, and the keys of those that wait for a restart.
+// Reload returns c updated with the reloadable settings of next, and the keys of changed settings
+// that need a restart.
 func (c *Config) Reload(next *Config) (now *Config, waiting []string) {
 	copied := *c
 	now = &copied
 	now.sources = maps.Clone(c.sources)
 	secrets := now.secrets()
 	for i, s := range next.secrets() {
-		if (*s == "") == (*secrets[i] == "") { // whether one is asked for at all is settled when a listener opens
+		if (*s == "") == (*secrets[i] == "") { // whether a secret is required is fixed when the listener opens
 			*secrets[i] = *s
 		}
 	}
 	later := fields(next)
 	for i, f := range fields(now) {
 		n := later[i]
-		chosen := c.sources[f.key].kind != "default" || next.sources[f.key].kind != "default" // what follows from others changes with them
+		chosen := c.sources[f.key].kind != "default" || next.sources[f.key].kind != "default" // a derived default changes with the settings that it depends on
 		if reflect.DeepEqual(f.value.Interface(), n.value.Interface()) || !chosen {
 			continue
 		}
@@ -37,7 +39,7 @@ func (c *Config) Reload(next *Config) (now *Config, waiting []string) {
 	return now, waiting
 }
 
-// secrets are the contents of the files that hold some, always in the same order.
+// secrets returns the contents of the secret files in a fixed order.
 func (c *Config) secrets() []*Secret {
 	return []*Secret{&c.Client.Password, &c.Client.ACL, &c.Sentinel.Password, (*Secret)(&c.Token.Etcd.Password)}
 }

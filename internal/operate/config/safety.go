@@ -6,7 +6,8 @@ import (
 	"repld/internal/base/secret"
 )
 
-// unsafe reports what lets in whom nobody means. Whoever checks the settings is refused; a start goes on as it always did, with an alarm.
+// reportUnsafe records a setting that allows unintended access. A strict check rejects it. For
+// compatibility, a node still starts, with an alarm.
 func (c *Config) unsafe(p *problems, key, format string, args ...any) {
 	n := len(p.unwise)
 	if c.unwise(p, key, format, args...); len(p.unwise) > n {
@@ -14,7 +15,7 @@ func (c *Config) unsafe(p *problems, key, format string, args ...any) {
 	}
 }
 
-// checkSafety refuses combinations that admit more than they say.
+// checkSafety reports combinations of settings that grant more access than they appear to.
 func (c *Config) checkSafety(p *problems) {
 	cl, s := &c.Client, &c.Sentinel
 	if cl.TCP != "" && cl.PasswordFile == "" && cl.ACLFile == "" && cl.TLSCA == "" {
@@ -29,14 +30,14 @@ func (c *Config) checkSafety(p *problems) {
 	}
 }
 
-// checkKeys looks at the key files that are not read here.
+// checkKeys checks the permissions of the key files that this package does not read.
 func (c *Config) checkKeys(p *problems) {
 	for key, path := range map[string]string{"archive.key_file": c.Archive.KeyFile, "ship.key_file": c.Ship.KeyFile} {
 		if path == "" {
 			continue
 		}
 		if info, err := os.Stat(path); err != nil {
-			continue // said by who reads it
+			continue // reported where the file is read
 		} else if err := secret.Private(path, info); err != nil {
 			c.unsafe(p, key, "%v", err)
 		}

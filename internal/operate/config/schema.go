@@ -49,7 +49,7 @@ func appendFields(out []field, prefix string, v reflect.Value) []field {
 	return out
 }
 
-// kind names what the file has to hold for the field, for messages.
+// kind describes the field's expected type for messages.
 func (f field) kind() string {
 	switch f.value.Type() {
 	case typeDuration:
@@ -80,7 +80,8 @@ func (f field) envName() string {
 	return envPrefix + "_" + strings.ToUpper(strings.ReplaceAll(f.key, ".", "_"))
 }
 
-// among reports whether keys has key. One that ends with a dot or a low line stands for all that begin so.
+// matchesKey reports whether key is in keys. An entry that ends with a dot or an underscore is a
+// prefix.
 func among(key string, keys []string) bool {
 	return slices.ContainsFunc(keys, func(k string) bool {
 		return k == key || (strings.HasSuffix(k, ".") || strings.HasSuffix(k, "_")) && strings.HasPrefix(key, k)

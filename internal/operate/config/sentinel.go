@@ -6,7 +6,9 @@ import (
 	"strings"
 )
 
-// checkSentinel: Sentinel clients dial host:port only, and are sent to host:port only. A witness sends them to others.
+// checkSentinel validates the Sentinel settings. Sentinel clients support only host:port addresses,
+// both for the Sentinel and for the node that it names. A witness only refers clients to other
+// nodes.
 func (c *Config) checkSentinel(p *problems) {
 	s := &c.Sentinel
 	checkServerTLS(c, p, "sentinel", s.TLSCert, s.TLSKey, s.TLSCA)
@@ -29,13 +31,14 @@ func (c *Config) checkSentinel(p *problems) {
 	}
 }
 
-// Reach is the host:port where clients reach this node over TCP: what peers says of it, else client.tcp; "" if they cannot.
+// ClientAddr returns the host:port at which TCP clients reach this node, from its entry in peers or
+// else from client.tcp. It returns "" if there is none.
 func (c *Config) Reach() string {
 	if own := c.Self().Client; own != "" && checkAddr(own) == nil {
 		return own
 	}
 	if len(c.Join) > 0 && c.Client.TCP != "" && anyHost(c.Client.TCP) {
-		return atPortOf(c.Self().Addr, c.Client.TCP) // its file has no peers in which to name the host
+		return atPortOf(c.Self().Addr, c.Client.TCP) // a node that uses join has no peers list in which to name its host
 	}
 	if c.Client.TCP == "" || anyHost(c.Client.TCP) {
 		return ""
@@ -51,14 +54,14 @@ func (c *Config) SentinelAddr() string {
 	return c.Sentinel.Listen
 }
 
-// anyHost reports whether addr is of a listener on all addresses.
+// isWildcardAddr reports whether addr listens on all interfaces.
 func anyHost(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	ip := net.ParseIP(host)
 	return err == nil && (host == "" || ip != nil && ip.IsUnspecified())
 }
 
-// SentinelName is what Sentinel clients call the group.
+// SentinelName returns the master name by which Sentinel clients refer to the group.
 func (c *Config) SentinelName() string {
 	if c.Group == DefaultGroup {
 		return cmp.Or(c.Sentinel.Name, c.Cluster)

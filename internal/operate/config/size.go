@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// Size is a number of bytes. Its text is a number with a unit: K, M, G, T, also written Ki or KiB (powers of 1024), or KB, MB, GB, TB (powers of 1000); in capitals or not. Without a unit it is bytes.
+// Size is a number of bytes. Its text form is a number with an optional, case-insensitive unit: K,
+// M, G or T, also written Ki or KiB (powers of 1024), or KB, MB, GB or TB (powers of 1000).
 type Size int64
 
 // units is in the order in which String prefers them.
@@ -17,7 +18,7 @@ var units = []struct {
 	bytes int64
 }{{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}}
 
-// factors of the units as people write them, in small letters.
+// factors maps each lower-case unit to its size in bytes.
 var factors = map[string]int64{
 	"": 1, "b": 1, "kb": 1e3, "mb": 1e6, "gb": 1e9, "tb": 1e12,
 	"k": 1 << 10, "ki": 1 << 10, "kib": 1 << 10, "m": 1 << 20, "mi": 1 << 20, "mib": 1 << 20, "g": 1 << 30, "gi": 1 << 30, "gib": 1 << 30, "t": 1 << 40, "ti": 1 << 40, "tib": 1 << 40,
@@ -25,7 +26,7 @@ var factors = map[string]int64{
 
 var sizePattern = regexp.MustCompile(`^([+-]?)([0-9]+(?:\.[0-9]+)?)\s*([A-Za-z]*)$`)
 
-// ParseSize reads the text of a Size. It refuses what is no whole number of bytes, and unknown units.
+// ParseSize parses a Size. It rejects fractions of a byte and unknown units.
 func ParseSize(text string) (Size, error) {
 	m := sizePattern.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil {

@@ -2,7 +2,8 @@ package config
 
 import "slices"
 
-// checkTakeOver refuses what is to fail over by itself and never could (R18). What keeps a running cluster from it is asked by the nodes.
+// checkTakeOver reports configurations in which automatic failover could never succeed (R18). The
+// nodes check for obstacles that arise at run time.
 func (c *Config) checkTakeOver(p *problems) {
 	if c.sources["failover.mode"].kind == "default" && len(c.DataNodes()) < len(c.Peers) {
 		c.Warnings = append(c.Warnings, "failover.mode: the cluster has a witness, but failover is manual by default: set failover: {mode: automatic}, or mode: manual if that is intended")

@@ -2,9 +2,10 @@ package doctor
 
 import "strings"
 
-// Kind is what people are told of one kind of alarm, where its own text, which may quote keys and reasons, is not for all who read it.
+// AlarmKind is a generic description of one kind of alarm. It is shown to readers who must not see
+// the alarm's own text, which may quote keys and reasons.
 type Kind struct {
-	Prefix     string // of the alarm's name
+	Prefix     string // prefix of the alarm's name
 	Says, Cure string
 }
 

@@ -1,5 +1,7 @@
-// Package doctor tells what is wrong with the set-up of a cluster, and the cure of each thing in a line to type or a setting to write.
+// Package doctor diagnoses problems in a cluster's setup, and suggests a command or setting that
+// fixes each.
 //
-// Each node looks at its own host (package host) and at its ways to the others; what lies between nodes is judged here, from the answers of all. Whether somebody would take over is not judged
-// here: one function knows (R18), and its answer comes with the status.
+// Each node checks its own host (package host) and its links to the others. This package compares
+// the reports of all nodes. It does not decide whether failover would succeed: a single function
+// does that (R18), and its result is part of the status.
 package doctor

@@ -12,16 +12,16 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// What is told, and from when on.
+// Thresholds for findings.
 const (
-	clockSlack  = time.Second // R19: keys expire by clocks
-	syncSlow    = 100.0       // ms that a sync of the log takes on average
-	syncsEnough = 50          // of which an average is told
+	clockSlack  = time.Second // key expiry depends on clocks (R19)
+	syncSlow    = 100.0       // mean fsync latency of the log
+	syncsEnough = 50          // fsyncs needed before the mean is judged
 	lossPercent = 3
-	lossEnough  = 500 // segments of which losses are told
+	lossEnough  = 500 // TCP segments needed before loss is judged
 )
 
-// Examine finds what is wrong, from what all nodes say of themselves and of each other.
+// Diagnose derives findings from the status and the diagnostics of all nodes.
 func Examine(st admin.ClusterStatus, all []admin.Checkup) []admin.Finding {
 	e := &exam{st: st, all: slices.Clone(all), rows: map[string]admin.NodeStatus{}, found: []admin.Finding{}}
 	slices.SortFunc(e.all, func(a, b admin.Checkup) int { return strings.Compare(a.Node, b.Node) })
@@ -60,7 +60,7 @@ func (e *exam) add(node, about, cure, format string, args ...any) {
 
 func (e *exam) silent(node string) bool { return e.rows[node].Error != "" }
 
-// silence tells of nodes that do not answer, and what those that do ran into on the way there.
+// checkReachability reports unreachable nodes, with the connection errors that other nodes saw.
 func (e *exam) silence() {
 	for _, n := range e.st.Nodes {
 		if n.Error == "" {
@@ -95,7 +95,7 @@ func (e *exam) silence() {
 	}
 }
 
-// LetThrough is how a firewall of node is told to let others connect to addr.
+// FirewallFix returns the commands that open the port of addr in the firewall of node.
 func LetThrough(node, addr string) string {
 	_, port, _ := net.SplitHostPort(addr)
 	return fmt.Sprintf("on %s: ufw allow %s/tcp, or: firewall-cmd --permanent --add-port=%[2]s/tcp && firewall-cmd --reload", node, port)
@@ -113,7 +113,7 @@ func (e *exam) versions() {
 	}
 }
 
-// spread says who has which value, the most common first.
+// describeValues lists which nodes have which value, the most common first.
 func spread(by map[string][]string) string {
 	var parts []string
 	for _, v := range byCount(by) {
@@ -138,13 +138,14 @@ func names(all []string) string {
 }
 
 const (
-	// PeerSetting begins the keys of a checkup's settings that stand for entries of peers.
+	// PeerSetting is the key prefix of the entries of peers in a checkup's settings.
 	PeerSetting = "peers."
-	// SecretSetting begins the values that are fingerprints.
+	// SecretSetting is the prefix of values that are fingerprints.
 	SecretSetting = "fingerprint "
 )
 
-// settings tells of those that differ. One that a node does not have, as a witness has none for clients, is no difference; an entry of peers is.
+// checkSettings reports settings that differ between nodes. A setting that a node lacks, such as a
+// client setting on a witness, is not a difference. A missing entry in peers is.
 func (e *exam) settings() {
 	by := map[string]map[string][]string{}
 	for _, c := range e.all {
@@ -185,7 +186,7 @@ func (e *exam) settings() {
 	}
 }
 
-// line is how a setting is written.
+// settingYAML formats a setting as one line of YAML.
 func line(key, value string) string {
 	section, name, nested := strings.Cut(key, ".")
 	if !nested {
@@ -194,7 +195,7 @@ func line(key, value string) string {
 	return fmt.Sprintf("%s: {%s}", section, line(name, value))
 }
 
-// ways tells of connections between nodes that answer: blocked, slow, or losing what is sent.
+// checkPaths reports blocked, slow or lossy links between reachable nodes.
 func (e *exam) ways() {
 	said := map[[2]string]bool{}
 	for _, c := range e.all {
@@ -243,10 +244,10 @@ func (e *exam) quality(c admin.Checkup, w admin.Way) {
 	}
 }
 
-// clocks names the nodes whose clocks are not those of the most.
+// checkClocks reports nodes whose clocks differ from the median.
 func (e *exam) clocks() {
 	ahead := map[string]time.Duration{}
-	for _, c := range e.all { // as seen by the node that heard the most others
+	for _, c := range e.all { // use the node that measured the most peers
 		seen := map[string]time.Duration{c.Node: 0}
 		for _, w := range c.Ways {
 			if w.Clocked {
@@ -281,7 +282,7 @@ func (e *exam) disk(c admin.Checkup) {
 	}
 }
 
-// covered are alarms that are told here in other words, by what those are about.
+// alarmSubjects maps an alarm to the subject of the finding that already covers it.
 var covered = map[string]string{"certificate": "certificate", "archive": "archive", "clocks-differ": "clock"}
 
 func (e *exam) alarms() {
@@ -298,7 +299,7 @@ func (e *exam) alarms() {
 	}
 }
 
-// takeOver passes on what the one function says that knows.
+// checkTakeOver reports the failover forecast of the status (R18).
 func (e *exam) takeOver() {
 	t := e.st.TakeOver
 	switch {
@@ -324,7 +325,7 @@ func (e *exam) takeOver() {
 	}
 }
 
-// because adds a finding whose reasons end with what to do.
+// addWithReasons adds a finding. The text after the last "; " of the first reason becomes its fix.
 func (e *exam) because(about, says string, why []string) {
 	cure := "replctl status"
 	for i, w := range why {

@@ -7,7 +7,7 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// healthy are three nodes that have nothing to mend.
+// healthy returns a three-node cluster without problems.
 func healthy() (admin.ClusterStatus, []admin.Checkup) {
 	st := admin.ClusterStatus{Cluster: "shop", Active: "a", TakeOver: &admin.TakeOver{Meant: true, Heirs: []string{"b"}}}
 	var all []admin.Checkup
@@ -24,7 +24,7 @@ func healthy() (admin.ClusterStatus, []admin.Checkup) {
 	return st, all
 }
 
-// TestExamine holds what is said of each mistake alone: one finding, with its cure.
+// Each misconfiguration produces exactly one finding, with its fix.
 func TestExamine(t *testing.T) {
 	const b = 1
 	for name, x := range map[string]struct {

@@ -1,10 +1,12 @@
-// Package escape keeps text text, whoever wrote it: a key, a reason, what a hook printed. There is one function for each kind of place.
+// Package escape makes untrusted text, such as keys, reasons and hook output, safe to display. It
+// has one function for each kind of output:
 //
-//	Line    a cell of a table, one line on a terminal
-//	Writer  all that a program prints: whatever slipped through
-//	JSON    a document that is encoded already
-//	YAML    a document, out of JSON
+//	Line    a table cell, or one line on a terminal
+//	Writer  a program's whole output, as a safety net
+//	JSON    a document that is already encoded
+//	YAML    a document converted from JSON
 //
-// Unsafe are runes that nobody sees and that have an effect: control characters, of which terminals take orders, marks that turn the direction of text around, line ends that are none
-// in ASCII. They are written as \u and their number, which JSON and YAML read back.
+// A rune is unsafe if it is invisible but has an effect: terminal control characters, bidirectional
+// marks and non-ASCII line separators. Such runes are written as \u escapes, which JSON and YAML
+// parsers decode.
 package escape

@@ -9,10 +9,10 @@ import (
 	"unicode/utf8"
 )
 
-// unsafe reports whether r must not reach a terminal as it is.
+// isUnsafe reports whether r must be escaped before it reaches a terminal.
 func unsafe(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }
 
-// Line is s without line ends and without what a terminal would obey.
+// Line escapes line breaks and terminal control characters in s.
 func Line(s string) string {
 	if !strings.ContainsFunc(s, unsafe) {
 		return s
@@ -25,7 +25,7 @@ func Line(s string) string {
 		case r == '\t':
 			b.WriteString(`\t`)
 		case r == utf8.RuneError:
-			b.WriteRune(r) // a byte that is no text, or the sign for one
+			b.WriteRune(r) // an invalid byte, or U+FFFD itself
 		default:
 			put(&b, r)
 		}
@@ -33,7 +33,8 @@ func Line(s string) string {
 	return b.String()
 }
 
-// put writes r, as \u and its number if it is unsafe; what has a larger one as the two that JSON has for it.
+// writeRune writes r, as a \u escape if it is unsafe. Runes above U+FFFF are escaped as a surrogate
+// pair, as in JSON.
 func put(b *strings.Builder, r rune) {
 	switch {
 	case !unsafe(r):
@@ -46,7 +47,8 @@ func put(b *strings.Builder, r rune) {
 	}
 }
 
-// JSON is a JSON document that a terminal can show. It says the same: unsafe runes are in its strings only.
+// JSON escapes a JSON document for display on a terminal. Its meaning does not change, because
+// unsafe runes occur only in strings.
 func JSON(text []byte) []byte {
 	if !strings.ContainsFunc(string(text), func(r rune) bool { return r != '\n' && unsafe(r) }) {
 		return text
@@ -54,7 +56,7 @@ func JSON(text []byte) []byte {
 	return []byte(lines(string(text)))
 }
 
-// lines escapes all but line ends and tabs.
+// escapeMultiline escapes all unsafe runes except newlines and tabs.
 func lines(s string) string {
 	var b strings.Builder
 	for _, r := range s {
@@ -67,7 +69,8 @@ func lines(s string) string {
 	return b.String()
 }
 
-// Writer passes text on to w without what a terminal would obey. Each Write has whole runes.
+// Writer returns a writer that escapes terminal control characters before it writes to w. Each
+// Write must contain whole runes.
 func Writer(w io.Writer) io.Writer { return writer{w} }
 
 type writer struct{ w io.Writer }

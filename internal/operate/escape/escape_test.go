@@ -13,14 +13,15 @@ import (
 	"repld/test/chance"
 )
 
-// nasty are texts that something takes for more than text: terminals, readers of YAML 1.1, spreadsheets, tables.
+// nasty holds strings that have a special meaning to terminals, YAML 1.1 parsers, spreadsheets or
+// tables.
 var nasty = []string{
 	"", "plain", "a\x1b[2J\x1b]0;t\a", "l1\nALARM  all is lost", "l1\r\nl2\r\n", "no", "yes", "on", "y", "N", "null", "~", "0x1F", "0o17", "017", "1e3", "1:30", "12:30:45", "2026-01-01", "2026-01-01 10:00:00",
 	"- a: b", "a: b # c", "{x}", "&a *b", "!!python/object:os.system x", " lead", "trail ", "\t", "\x7f", "\u0085", "\u009b2J", "\u2028", "\ufeff", "\ufffe", "\u202egnp.exe", "%s%n", "'", `"`, `\`, "---", "...", "\n",
 	"é", "=", "<<", "\U000E0041", "1_000", ".inf", ".5", "+1", "true", "0b1", "=cmd|' /C calc'!A0", "<script>alert(1)</script>",
 }
 
-// some is a text of runes that matter.
+// randomText returns a random string of runes that are relevant to escaping.
 func some(r *rand.Rand) string {
 	if r.IntN(3) == 0 {
 		return nasty[r.IntN(len(nasty))]
@@ -47,7 +48,8 @@ func quiet(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r != '\n' && r != utf8.RuneError && unsafe(r) })
 }
 
-// Whatever the text is: nothing that comes out is obeyed by a terminal, a line is one line, and documents give the text back.
+// For any input, the output has no terminal control characters, Line returns a single line, and
+// documents decode to the original text.
 func TestTextStaysText(t *testing.T) {
 	seed := chance.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -85,7 +87,7 @@ func TestTextStaysText(t *testing.T) {
 	}
 }
 
-// Readers of YAML 1.1 take these for other values unless they are quoted.
+// YAML 1.1 parsers read these as non-strings unless they are quoted.
 func TestOldYAML(t *testing.T) {
 	for _, s := range []string{"no", "yes", "on", "off", "y", "N", "null", "~", "0x1F", "0o17", "017", "1e3", "1:30", "12:30:45", "2026-01-01", "1_000", ".inf", "=", "<<", "", "+1", "0b1"} {
 		doc, err := json.Marshal(s)

@@ -10,7 +10,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// YAML turns a JSON document into YAML with the same names in the same order. Its strings are strings for readers of YAML 1.1, too, who take no for false and 1:30 for ninety.
+// YAML converts a JSON document to YAML, keeping the keys and their order. It quotes strings that a
+// YAML 1.1 parser would misread, such as no (false) and 1:30 (90).
 func YAML(text []byte) ([]byte, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
@@ -39,7 +40,7 @@ func node(d *json.Decoder) (*yaml.Node, error) {
 			n.Kind = yaml.SequenceNode
 		}
 		for d.More() {
-			inner, err := node(d) // a name is a string like others
+			inner, err := node(d) // keys are read like any other string
 			if err != nil {
 				return nil, err
 			}
@@ -64,7 +65,8 @@ func node(d *json.Decoder) (*yaml.Node, error) {
 	return n, nil
 }
 
-// old reports whether readers of YAML 1.1 may take s for something else than text: a truth value, or a number, of which they know more kinds.
+// ambiguousInYAML11 reports whether a YAML 1.1 parser might read s as a non-string, such as a
+// boolean or one of its additional number formats.
 func old(s string) bool {
 	switch strings.ToLower(s) {
 	case "", "y", "n", "yes", "no", "on", "off", "=", "<<":
@@ -73,7 +75,8 @@ func old(s string) bool {
 	return strings.ContainsAny(s[:1], "0123456789+-.") && !strings.ContainsFunc(s, func(r rune) bool { return !strings.ContainsRune("0123456789abcdefoxABCDEF_+-.:TZ ", r) })
 }
 
-// inYAML escapes what the encoder leaves in double quotes. YAML has a longer escape for large numbers.
+// escapeYAML escapes the unsafe runes that the encoder leaves in double-quoted strings. YAML uses
+// \U for runes above U+FFFF.
 func inYAML(text []byte) []byte {
 	var b strings.Builder
 	for _, r := range string(text) {

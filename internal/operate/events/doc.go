@@ -1,19 +1,25 @@
-// Package events keeps a node's journal: what happened to it, in its own words, for the person who asks afterwards.
+// Package events implements a node's event journal, which operators read after an incident.
 //
-// The journal answers "why did it fail over last night", so it outlives restarts and stays small. It is no part of the node's safety: nothing waits for
-// it, nothing is decided by it, and a disk that refuses it raises an alarm and stops nothing.
+// The journal answers questions such as "why did it fail over last night", so it survives restarts
+// and stays small. Safety does not depend on it: no operation waits for it or bases a decision on
+// it, and a write error only raises an alarm.
 //
 // Guarantees:
 //
-//   - Record never waits for a disk or a lock that is held during I/O. Events beyond the queue's limit are dropped and counted; the next line that is
-//     written says how many.
-//   - Two files of at most MaxBytes each hold the newest events: events.jsonl, and events.old.jsonl, which is replaced when the first one is full.
-//   - What people did (Audit) is in two files of its own, audit.jsonl and audit.old.jsonl: nothing else pushes it out.
-//   - A line that is damaged (a torn write, a flipped bit, zeros after a power cut) is skipped and counted; lines around it are read.
-//   - An event is synced to disk within moments of Record returning, not before: the last ones before a power cut may be missing.
+//   - Record never waits for the disk or for a lock that is held during I/O. Events beyond the
+//     queue limit are dropped and counted, and the next write records the count.
+//   - Two files of at most MaxBytes each hold the newest events: events.jsonl, and
+//     events.old.jsonl, which is replaced when the first one is full.
+//   - Operator actions (Audit) go to audit.jsonl and audit.old.jsonl, so that other events cannot
+//     displace them.
+//   - A damaged line (a torn write, a flipped bit, zeros after a power cut) is skipped and counted.
+//     The lines around it are still read.
+//   - An event is synced shortly after Record returns, so the last events before a power cut may be
+//     missing.
 //
-// A line is one JSON object, whose last member is the xxhash64 of the text before it, so that any tool for JSON lines reads the journal:
+// Each line is a JSON object, so any JSON Lines tool can read the journal. Its last member is the
+// xxhash64 of the preceding text:
 //
-//	{"seq":17,"time":"2026-11-24T16:02:11.123456789Z","kind":"role","msg":"role changed","attrs":{"new":"active","old":"candidate"},"sum":"81b2c3d4e5f60718"}
-//	└──────────────────────────────────── hashed ──────────────────────────────────────────────────────────────────────────────┘
+//	{"seq":17,"time":"…","kind":"role","msg":"…","attrs":{…},"sum":"81b2c3d4e5f60718"}
+//	└─────────────────────── hashed ───────────────────────┘
 package events

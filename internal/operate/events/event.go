@@ -8,44 +8,44 @@ import (
 	"time"
 )
 
-// Kind says what sort of thing happened.
+// Kind is the category of an event.
 type Kind string
 
 // Kinds of events.
 const (
-	Start     Kind = "start"         // the node was opened, and how its last life ended
-	Stop      Kind = "stop"          // the node closes, and why
+	Start     Kind = "start"         // the node started; includes how its previous run ended
+	Stop      Kind = "stop"          // the node is stopping; includes the reason
 	Role      Kind = "role"          // this node's role changed
-	Epoch     Kind = "epoch"         // a higher epoch was promised to somebody
-	Suspicion Kind = "suspicion"     // a node is suspected, with the evidence; or is not any more
+	Epoch     Kind = "epoch"         // this node accepted a higher epoch
+	Suspicion Kind = "suspicion"     // a node is suspected to have failed (with the evidence), or no longer is
 	Vote      Kind = "vote"          // this node supported or refused a candidate
-	Promotion Kind = "promotion"     // a promotion or switchover ended, well or not
+	Promotion Kind = "promotion"     // a promotion or switchover succeeded or failed
 	SyncSet   Kind = "sync-set"      // the set of standbys that count for a commit changed
-	Peer      Kind = "peer"          // a session with a peer came up or went away
+	Peer      Kind = "peer"          // a peer connected or disconnected
 	Repair    Kind = "repair"        // damage was found or repaired
-	Diverged  Kind = "diverged"      // a suffix that the history does not contain was set aside
-	Refused   Kind = "refused"       // something was refused for safety: a peer, a request
-	Alarm     Kind = "alarm"         // a condition that a person should know of began
-	Cleared   Kind = "alarm-cleared" // it is over
+	Diverged  Kind = "diverged"      // a diverged log suffix was quarantined
+	Refused   Kind = "refused"       // a peer or a request was refused for safety
+	Alarm     Kind = "alarm"         // an alarm was raised
+	Cleared   Kind = "alarm-cleared" // an alarm was cleared
 	Snapshot  Kind = "snapshot"      // a snapshot was taken, sent or installed
-	Audit     Kind = "audit"         // a person changed something through the admin socket
+	Audit     Kind = "audit"         // an operator made a change through the admin socket
 	Hook      Kind = "hook"          // a hook ended, with its output
 	Security  Kind = "security"      // certificates, passwords, clients that were refused
-	Verified  Kind = "verified"      // the copies were compared, or found to differ
-	Drill     Kind = "drill"         // a fork of this node was promoted to see how long that takes
+	Verified  Kind = "verified"      // a consistency check finished or found a mismatch
+	Drill     Kind = "drill"         // a failover drill ran on this node
 	Dropped   Kind = "dropped"       // events before this one are missing
 )
 
-// Event is one thing that happened.
+// Event is one entry of the journal.
 type Event struct {
-	Seq   uint64         `json:"seq"` // from 1, rising over restarts; a gap is an event that was dropped or damaged
+	Seq   uint64         `json:"seq"` // starts at 1 and increases across restarts; a gap means a dropped or damaged event
 	Time  time.Time      `json:"time"`
 	Kind  Kind           `json:"kind"`
 	Msg   string         `json:"msg"`
 	Attrs map[string]any `json:"attrs,omitempty"`
 }
 
-// journal is the one that e belongs to.
+// journalIndex returns the index in Log.j of the journal that stores e.
 func (e Event) journal() int {
 	if e.Kind == Audit {
 		return 0
@@ -53,7 +53,8 @@ func (e Event) journal() int {
 	return 1
 }
 
-// maxText bounds each text of an event: a peer's words and a hook's output end up here too.
+// maxText limits each string in an event, because events include messages from peers and the output
+// of hooks.
 const maxText = 2 << 10
 
 func clip(s string) string {
@@ -66,9 +67,9 @@ func clip(s string) string {
 // maxAttrs bounds the attributes of one event.
 const maxAttrs = 64
 
-// add puts an attribute into into; groups become dotted names.
+// addAttr adds an attribute to into, flattening groups to dotted names.
 func add(into map[string]any, prefix string, a slog.Attr) {
-	v := a.Value.Resolve() // a secret hides itself here
+	v := a.Value.Resolve() // resolving a LogValuer redacts secrets
 	if a.Equal(slog.Attr{}) || len(into) >= maxAttrs {
 		return
 	}
@@ -84,7 +85,8 @@ func add(into map[string]any, prefix string, a slog.Attr) {
 	into[prefix+a.Key] = plain(v)
 }
 
-// plain is a value as JSON should show it: numbers and booleans as they are, all else as text.
+// jsonValue converts v for JSON encoding. Numbers and booleans keep their type; all other values
+// become strings.
 func plain(v slog.Value) any {
 	switch v.Kind() {
 	case slog.KindInt64:
@@ -92,7 +94,7 @@ func plain(v slog.Value) any {
 	case slog.KindUint64:
 		return v.Uint64()
 	case slog.KindFloat64:
-		if _, err := json.Marshal(v.Float64()); err != nil { // not a number, infinite
+		if _, err := json.Marshal(v.Float64()); err != nil { // NaN or infinity
 			return v.String()
 		}
 		return v.Float64()
@@ -115,7 +117,7 @@ func (e Event) Text(name string) string {
 	if !ok {
 		return ""
 	}
-	if f, ok := v.(float64); ok { // as numbers come out of JSON: whole ones without an exponent
+	if f, ok := v.(float64); ok { // decoded JSON numbers are float64; avoid exponents
 		return strconv.FormatFloat(f, 'f', -1, 64)
 	}
 	return fmt.Sprint(v)

@@ -11,35 +11,37 @@ import (
 	"repld/internal/base/durable"
 )
 
-// names are the two files of a journal: the one that is written and the one before.
+// fileNames names the current and the previous file of a journal.
 type names struct{ now, old string }
 
-// What people did is in files of its own: however much else happens, it does not push that out.
+// Audit events have their own files, so that other events cannot displace them.
 var (
 	others = names{"events.jsonl", "events.old.jsonl"}
 	audits = names{"audit.jsonl", "audit.old.jsonl"}
 )
 
-// journal is two files. It belongs to the goroutine of Run.
+// journal is a pair of rotating files. Only the goroutine of Run uses it.
 type journal struct {
 	names
 	fs    vfs.FS
 	dir   string
 	limit int64
 	file  vfs.File // nil until something is written
-	at    int64    // where the next line goes
-	fresh bool     // a new line begins at at
+	at    int64    // offset of the next write
+	fresh bool     // offset is at the start of a line
 }
 
 func (j *journal) path(name string) string { return j.fs.PathJoin(j.dir, name) }
 
-// open finds the end of what is there. Nothing is written: a node that cannot be opened should leave its files as they are.
+// open positions the journal after the existing content. It writes nothing, so that a node that
+// fails to start leaves its files unchanged.
 func (j *journal) open(content []byte) {
 	j.at = int64(len(content))
 	j.fresh = len(content) == 0 || content[len(content)-1] == '\n'
 }
 
-// write appends lines and syncs them. After an error the next call writes behind whatever came to be, on a line of its own.
+// write appends lines and syncs them. After an error, the next call starts a new line after any
+// partial write.
 func (j *journal) write(lines []byte) error {
 	if j.at > 0 && j.at+int64(len(lines)) > j.limit {
 		if err := j.rotate(); err != nil {
@@ -72,7 +74,8 @@ func (j *journal) write(lines []byte) error {
 	return nil
 }
 
-// rotate makes the file the old one. A crash in between leaves one or both names: readers take what is there.
+// rotate renames the current file to the old one. A crash leaves one or both names, and readers
+// handle either case.
 func (j *journal) rotate() error {
 	if err := j.close(); err != nil {
 		return err
@@ -96,7 +99,8 @@ func (j *journal) close() error {
 	return nil
 }
 
-// read returns the content of one file, nothing if it is not there. More than a file of twice the limit is not read.
+// read returns the contents of a file, up to twice the size limit, or nil if the file does not
+// exist.
 func (j *journal) read(name string) ([]byte, error) {
 	f, err := j.fs.Open(j.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -113,8 +117,8 @@ func (j *journal) read(name string) ([]byte, error) {
 	return content, nil
 }
 
-// Read returns the events in the journal at dir, oldest first, and how many lines were damaged. It is for a node that does not run; a running one is
-// asked for its Log's events.
+// Read returns the events in the journal at dir, oldest first, and the number of damaged lines. Use
+// it for a stopped node; a running node serves events from its Log.
 func Read(fs vfs.FS, dir string) (all []Event, damaged int, err error) {
 	j := &journal{fs: fs, dir: dir, limit: DefaultMaxBytes}
 	for _, name := range []string{others.old, others.now, audits.old, audits.now} {
@@ -126,8 +130,9 @@ func Read(fs vfs.FS, dir string) (all []Event, damaged int, err error) {
 	return ordered(all), damaged, err
 }
 
-// ordered sorts by number and drops repeated ones, which a rotation that a crash cut off could leave. An older version that ran in between knows one journal only, and may have used
-// numbers of the other's again: those are other events.
+// sortAndDedup sorts events by sequence number and removes duplicates, which a crash during
+// rotation can leave. It keeps different events with the same number: an older version knows only
+// one journal and may have reused numbers of the other.
 func ordered(all []Event) []Event {
 	slices.SortStableFunc(all, func(a, b Event) int {
 		switch {

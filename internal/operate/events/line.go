@@ -11,18 +11,19 @@ import (
 // tailLen is the length of `,"sum":"0123456789abcdef"}`.
 const tailLen = 26
 
-// appendLine appends e as a line, its end included.
+// appendLine appends e as a line, including the newline.
 func appendLine(b []byte, e Event) ([]byte, error) {
 	text, err := json.Marshal(e)
 	if err != nil {
 		return b, err
 	}
-	text = text[:len(text)-1] // the brace comes back after the sum
+	text = text[:len(text)-1] // the closing brace is added again after the checksum
 	b = append(b, text...)
 	return fmt.Appendf(b, ",\"sum\":\"%016x\"}\n", xxhash.Sum64(text)), nil
 }
 
-// parseLine reads a line without its end. What is not exactly as appendLine wrote it is not ok.
+// parseLine parses a line without its newline. ok is false unless the line is exactly as appendLine
+// wrote it.
 func parseLine(line []byte) (e Event, ok bool) {
 	if len(line) <= tailLen {
 		return e, false
@@ -37,7 +38,7 @@ func parseLine(line []byte) (e Event, ok bool) {
 	return e, true
 }
 
-// parse returns the sound events of a file's content and how many lines were damaged.
+// parse returns the valid events in content and the number of damaged lines.
 func parse(content []byte) (all []Event, damaged int) {
 	for len(content) > 0 {
 		line, rest, _ := bytes.Cut(content, []byte("\n"))

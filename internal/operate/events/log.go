@@ -18,12 +18,13 @@ const DefaultMaxBytes = 2 << 20
 // Options configure a Log. The zero value of a field means its default.
 type Options struct {
 	FS       vfs.FS           // required
-	Dir      string           // an existing folder of the journal's own; required
-	MaxBytes int64            // of each of two files. Default DefaultMaxBytes
+	Dir      string           // an existing directory used only by the journal; required
+	MaxBytes int64            // size limit of each file. Default DefaultMaxBytes
 	Queue    int              // events that may wait to be written. Default 1024
-	Keep     int              // newest events kept in memory for those who follow. Default 4096
+	Keep     int              // recent events kept in memory for Since. Default 4096
 	Now      func() time.Time // default time.Now
-	// OnTrouble is told, by Run's goroutine, of each change: an error that keeps the journal from being written, nil once it is written again. May be nil.
+	// OnWriteError, if set, is called on Run's goroutine with the error when writes start to fail,
+	// and with nil when they succeed again.
 	OnTrouble func(error)
 	Logger    *slog.Logger // default: discards
 }
@@ -50,7 +51,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports the first field that cannot be worked with.
+// Validate reports the first invalid field.
 func (o *Options) Validate() error {
 	if o.FS == nil || o.Dir == "" {
 		return fmt.Errorf("event journal options: file system and directory are required")
@@ -61,25 +62,26 @@ func (o *Options) Validate() error {
 	return nil
 }
 
-// Log is a node's journal. A nil *Log takes events and forgets them.
+// Log is a node's journal. A nil *Log discards events.
 type Log struct {
 	o Options
-	j [2]journal // owned by Run: of people's acts and of all else
+	j [2]journal // audit events and all others; owned by Run
 
 	mu struct { // never held during I/O
 		sync.Mutex
 		next    uint64     // number of the next event
 		queue   []Event    // not yet written
-		recent  [2][]Event // the newest, written or not, as in j
-		lost    uint64     // dropped since the last one that was queued
-		dropped uint64     // in all
+		recent  [2][]Event // newest events, written or not; indexed like j
+		lost    uint64     // dropped events not yet reported in the journal
+		dropped uint64     // total dropped events
 		changed chan struct{}
 		over    bool // Run has ended
 	}
 	wake chan struct{} // capacity 1: something is queued
 }
 
-// Open reads what is there. Unreadable or damaged files are logged and never an error: the journal of a node must not keep it from starting.
+// Open reads the existing journal. It only logs unreadable or damaged files, because the journal
+// must not prevent a node from starting.
 func Open(o Options) (*Log, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -121,8 +123,9 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// Record notes that something happened now. It does not wait: the event is written by Run, or dropped and counted if too many wait already. The message
-// is constant and lower-case; what varies is an attribute, as in a log.
+// Record adds an event without blocking. Run writes it later; if the queue is full, it is dropped
+// and counted. As in structured logging, msg is a lower-case constant and variable data goes in
+// attrs.
 func (l *Log) Record(kind Kind, msg string, attrs ...slog.Attr) {
 	if l == nil {
 		return
@@ -139,7 +142,7 @@ func (l *Log) Record(kind Kind, msg string, attrs ...slog.Attr) {
 	e.Seq = l.mu.next
 	l.mu.next++
 	l.keep(e)
-	if l.mu.over || len(l.mu.queue) >= l.o.Queue && (e.Kind != Audit || len(l.mu.queue) >= 2*l.o.Queue) { // people's acts find room where there is none for others
+	if l.mu.over || len(l.mu.queue) >= l.o.Queue && (e.Kind != Audit || len(l.mu.queue) >= 2*l.o.Queue) { // audit events may use twice the queue limit
 		l.mu.lost++
 		l.mu.dropped++
 		return
@@ -151,10 +154,10 @@ func (l *Log) Record(kind Kind, msg string, attrs ...slog.Attr) {
 	}
 }
 
-// keep remembers e for those who follow, and wakes them. The lock is held.
+// addRecent stores e for Since and wakes its callers. The caller must hold l.mu.
 func (l *Log) keep(e Event) {
 	recent := &l.mu.recent[e.journal()]
-	if len(*recent) >= 2*l.o.Keep { // trimmed rarely, so that it costs little
+	if len(*recent) >= 2*l.o.Keep { // trim in batches to amortize the copy
 		*recent = append([]Event(nil), (*recent)[len(*recent)-l.o.Keep:]...)
 	}
 	*recent = append(*recent, e)
@@ -162,8 +165,9 @@ func (l *Log) keep(e Event) {
 	l.mu.changed = make(chan struct{})
 }
 
-// Since returns the events in memory with a higher number than seq, oldest first, at most limit of the newest (0: all), and a channel that is closed when
-// there are more. The events are shared: do not change them.
+// Since returns the in-memory events after seq, oldest first, and a channel that is closed when
+// more arrive. If limit is not 0, it returns only the newest limit events. The caller must not
+// modify them.
 func (l *Log) Since(seq uint64, limit int) ([]Event, <-chan struct{}) {
 	if l == nil {
 		return nil, nil
@@ -173,7 +177,7 @@ func (l *Log) Since(seq uint64, limit int) ([]Event, <-chan struct{}) {
 	var out []Event
 	left := [2]int{len(l.mu.recent[0]), len(l.mu.recent[1])}
 	for limit == 0 || len(out) < limit {
-		newest := -1 // of the two
+		newest := -1 // index of the journal with the newer event
 		for i, n := range left {
 			if n > 0 && l.mu.recent[i][n-1].Seq > seq && (newest < 0 || l.mu.recent[i][n-1].Seq > l.mu.recent[newest][left[newest]-1].Seq) {
 				newest = i
@@ -209,7 +213,7 @@ func (l *Log) Lost() uint64 {
 	return l.mu.dropped
 }
 
-// Run writes what is recorded until ctx ends, then what is left, and closes the file.
+// Run writes recorded events until ctx is done. It then flushes the queue and closes the files.
 func (l *Log) Run(ctx context.Context) error {
 	var trouble error
 	for {
@@ -231,7 +235,8 @@ func (l *Log) Run(ctx context.Context) error {
 	}
 }
 
-// end writes the last events. A journal that cannot be written or closed does not make the end of a node unclean.
+// shutdown flushes and closes the journal. It only logs errors, so that they do not make the node's
+// shutdown unclean.
 func (l *Log) end() error {
 	err := errors.Join(l.flush(), l.j[0].close(), l.j[1].close())
 	if err != nil {
@@ -283,7 +288,8 @@ func (l *Log) write(journal int, batch []Event) error {
 	return nil
 }
 
-// take empties the queue. If events were dropped before, it says so in front of what it returns.
+// drainQueue empties the queue and returns its events. If events were dropped, it appends a Dropped
+// event with the count.
 func (l *Log) take() []Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()

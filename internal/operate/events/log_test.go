@@ -22,12 +22,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// secret is typed as the passwords of the node are.
+// secret redacts itself like the node's passwords.
 type secret string
 
 func (secret) LogValue() slog.Value { return slog.StringValue("***") }
 
-// life opens the journal, records n events while it runs, and stops it.
+// runOnce opens the journal, records n events while it runs, and stops it.
 func life(t *testing.T, o Options, n int) *Log {
 	t.Helper()
 	l, err := Open(o)
@@ -127,7 +127,7 @@ func TestBounded(t *testing.T) {
 	}
 }
 
-// What people did is found again, in memory and after restarts, whatever else has happened since.
+// Audit events remain in memory and across restarts, however many other events follow.
 func TestAuditIsNotPushedOut(t *testing.T) {
 	o := Options{FS: folder(t), Dir: "j", MaxBytes: 8 << 10, Keep: 20}
 	check := func(all []Event, want ...string) {
@@ -180,7 +180,8 @@ func TestAuditIsNotPushedOut(t *testing.T) {
 	}
 }
 
-// Every cut and every flipped bit of the newest file costs at most the lines that it hits, and what is recorded afterwards is whole.
+// Truncating the newest file or flipping a bit in it loses only the affected lines, and later
+// events are intact.
 func TestDamage(t *testing.T) {
 	fs := folder(t)
 	life(t, Options{FS: fs, Dir: "j"}, 4)
@@ -199,7 +200,7 @@ func TestDamage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := f.Write(bytes.Clone(content)); err != nil { // under the race detector MemFS spoils what it was given
+		if _, err := f.Write(bytes.Clone(content)); err != nil { // under the race detector, MemFS overwrites the caller's buffer
 			t.Fatal(err)
 		}
 		if err := f.Close(); err != nil {
@@ -222,7 +223,8 @@ func TestDamage(t *testing.T) {
 	try("zeros behind", append([]byte(string(sound)), make([]byte, 4096)...), 4)
 }
 
-// A disk that refuses the journal is told as trouble, stops nobody, and the journal says later how much is missing.
+// A write error is reported and blocks no caller. The journal later records how many events are
+// missing.
 func TestTrouble(t *testing.T) {
 	mem := folder(t)
 	var broken atomic.Bool
@@ -263,13 +265,13 @@ func TestTrouble(t *testing.T) {
 	}
 }
 
-// Record does not wait for a writer that stands still: what does not fit is counted.
+// Record does not wait for a stalled writer. It counts the events that it drops.
 func TestFull(t *testing.T) {
 	l, err := Open(Options{FS: folder(t), Dir: "j", Queue: 8, Keep: 4})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 100 { // nobody runs it
+	for range 100 { // Run is not running
 		l.Record(Peer, "flood")
 	}
 	if l.Lost() != 92 {

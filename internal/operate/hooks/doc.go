@@ -1,6 +1,7 @@
-// Package hooks runs an operator's programs when something happens on a node.
+// Package hooks runs operator-supplied programs in response to events on a node.
 //
-// A hook gets one JSON object on its standard input, an environment of its own (PATH and three REPLD_… variables, nothing of the node's), and a process
-// group of its own. It has until its time limit; then the whole group is killed, so that a hook that hangs, or a child that it left, holds nothing up for
-// longer. What it prints is kept, up to a limit, for the node's journal. No shell is involved.
+// A hook runs without a shell, in its own process group, and receives one JSON object on standard
+// input. Its environment has only PATH and three REPLD_… variables. At its timeout the whole
+// process group is killed, so neither a hung hook nor its children can block the node for longer.
+// Its output is saved in the node's journal, up to a limit.
 package hooks

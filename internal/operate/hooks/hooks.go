@@ -14,38 +14,38 @@ import (
 	"repld/internal/operate/escape"
 )
 
-// MaxOutput is how many bytes of a hook's output are kept, the first ones.
+// MaxOutput is the number of bytes kept from the start of a hook's output.
 const MaxOutput = 1 << 10
 
-// grace is how long after the end of a hook its output may be held open by processes that it left.
+// waitDelay is how long child processes may keep a hook's output open after the hook exits.
 const grace = 500 * time.Millisecond
 
-// path is where a hook finds programs.
+// pathEnv is the PATH of a hook.
 const path = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // Hook is one program to run.
 type Hook struct {
 	Name    string        // as in the configuration: on_alarm
 	Command []string      // program and arguments; empty: there is no such hook
-	Timeout time.Duration // until it is killed
+	Timeout time.Duration // the hook is killed after this time
 	Cluster string
 	Node    string
 }
 
-// Set reports whether there is anything to run.
+// Configured reports whether the hook has a command.
 func (h Hook) Set() bool { return len(h.Command) > 0 }
 
-// Result is how it went.
+// Result is the outcome of running a hook.
 type Result struct {
-	Output string // of both its streams, cut at MaxOutput
+	Output string // stdout and stderr, truncated to MaxOutput
 	Took   time.Duration
 }
 
-// ErrTimeout is why a hook failed that did not end in time.
+// ErrTimeout means that a hook was killed at its timeout.
 var ErrTimeout = errors.New("killed at its time limit")
 
-// Run runs the hook with input as JSON on its standard input and waits for it, at most for its time limit and a moment. An error means that it did not end
-// with exit code 0.
+// Run runs the hook with input as JSON on its standard input, and waits at most for the timeout
+// plus waitDelay. It returns an error unless the hook exits with code 0.
 func (h Hook) Run(ctx context.Context, input any) (Result, error) {
 	text, err := json.Marshal(input)
 	if err != nil {
@@ -64,21 +64,21 @@ func (h Hook) Run(ctx context.Context, input any) (Result, error) {
 	began := time.Now()
 	err = cmd.Run()
 	if cmd.Process != nil {
-		_ = killGroup() // what it left behind; usually nothing
+		_ = killGroup() // kill any remaining children
 	}
 	r := Result{Output: strings.TrimSpace(string(out.b)), Took: time.Since(began)}
 	switch {
 	case ctx.Err() != nil:
 		return r, fmt.Errorf("hook %s: %w after %v", h.Name, context.Cause(ctx), r.Took.Round(time.Millisecond))
 	case errors.Is(err, exec.ErrWaitDelay):
-		return r, nil // it ended well; a process that it left held its output open
+		return r, nil // the hook succeeded, but a child kept its output open
 	case err != nil:
 		return r, fmt.Errorf("hook %s: %w", h.Name, err)
 	}
 	return r, nil
 }
 
-// limited keeps the first bytes and takes all.
+// limitedBuffer keeps the first MaxOutput bytes and discards the rest.
 type limited struct{ b []byte }
 
 // Write implements io.Writer.

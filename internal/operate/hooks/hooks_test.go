@@ -42,10 +42,11 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// A hook that hangs is killed with its children, at its limit; one that leaves a child is not waited for.
+// A hung hook and its children are killed at the timeout. Run does not wait for a child that
+// outlives its hook.
 func TestHang(t *testing.T) {
 	pid := filepath.Join(t.TempDir(), "pid")
-	for limit := 300 * time.Millisecond; limit < time.Minute; limit *= 2 { // it may be over before the hook has a child
+	for limit := 300 * time.Millisecond; limit < time.Minute; limit *= 2 { // the timeout may fire before the hook starts its child
 		if _, err := shell(`sleep 1000 & echo $! > `+pid+`; wait`, limit).Run(t.Context(), nil); !errors.Is(err, ErrTimeout) {
 			t.Fatal(err)
 		}
@@ -60,7 +61,7 @@ func TestHang(t *testing.T) {
 	gone(t, pid)
 }
 
-// gone waits until the process that a hook noted has ended.
+// waitForExit waits until the process whose pid is in file has exited.
 func gone(t *testing.T, file string) {
 	t.Helper()
 	text, err := os.ReadFile(file)

@@ -14,25 +14,25 @@ import (
 // Options are programs to run, each with its arguments.
 type Options struct {
 	OnRoleChange []string      // after each change of this node's role
-	OnAlarm      []string      // after each alarm that begins or ends here
+	OnAlarm      []string      // after an alarm is raised or cleared on this node
 	PrePromote   []string      // before this node is promoted; a failure aborts the promotion
-	Timeout      time.Duration // of each; then it is killed and has failed. Default 10 s
+	Timeout      time.Duration // time after which a hook is killed and counts as failed. Default 10 s
 }
 
-// Input is what hooks read.
+// Input is the JSON object that a hook receives.
 type Input struct {
 	Hook    string        `json:"hook"`
 	Cluster string        `json:"cluster"`
 	Group   string        `json:"group"`
 	Node    string        `json:"node"`
-	Event   *events.Event `json:"event,omitempty"` // for on_…
+	Event   *events.Event `json:"event,omitempty"` // for on_role_change and on_alarm
 
 	// For pre_promote.
-	Epoch    wal.Epoch `json:"epoch,omitempty"`  // that is obeyed now
-	Holder   string    `json:"holder,omitempty"` // of that
+	Epoch    wal.Epoch `json:"epoch,omitempty"`  // the current epoch
+	Holder   string    `json:"holder,omitempty"` // the holder of Epoch
 	Reason   string    `json:"reason,omitempty"`
 	MayLose  bool      `json:"allow_data_loss,omitempty"`
-	Position string    `json:"position,omitempty"` // of this node's log
+	Position string    `json:"position,omitempty"` // this node's log position
 }
 
 // Runner runs the operator's programs for a node.
@@ -40,7 +40,7 @@ type Runner struct {
 	o      atomic.Pointer[Options]
 	who    Input // cluster, group and node
 	events *events.Log
-	from   uint64 // number of the last event before this life
+	from   uint64 // last event before this process started
 	logger *slog.Logger
 }
 
@@ -51,13 +51,13 @@ func NewRunner(o Options, who Input, journal *events.Log, logger *slog.Logger) *
 	return r
 }
 
-// Set puts other programs in force, from the next one that is run on.
+// Set replaces the options. It does not affect a running hook.
 func (r *Runner) Set(o Options) { r.o.Store(&o) }
 
-// Options are the programs in force.
+// Options returns the current options.
 func (r *Runner) Options() Options { return *r.o.Load() }
 
-// one runs a hook and notes how it went.
+// runHook runs a hook and records the outcome in the journal.
 func (r *Runner) one(ctx context.Context, name string, command []string, in Input) error {
 	h := Hook{Name: name, Command: command, Timeout: cmp.Or(r.Options().Timeout, 10*time.Second), Cluster: r.who.Cluster, Node: r.who.Node}
 	in.Hook, in.Cluster, in.Group, in.Node = name, r.who.Cluster, r.who.Group, r.who.Node
@@ -71,15 +71,16 @@ func (r *Runner) one(ctx context.Context, name string, command []string, in Inpu
 	return err
 }
 
-// Asks reports whether promotions have to be allowed by pre_promote.
+// HasPrePromote reports whether promotions need the approval of a pre_promote hook.
 func (r *Runner) Asks() bool { return len(r.Options().PrePromote) > 0 }
 
-// Ask asks pre_promote: an error does not allow the promotion.
+// RunPrePromote runs the pre_promote hook. An error vetoes the promotion.
 func (r *Runner) Ask(ctx context.Context, in Input) error {
 	return r.one(ctx, "pre_promote", r.Options().PrePromote, in)
 }
 
-// Run runs hooks for what the journal tells, one after the other in its order, until ctx ends. They are behind when they are slow; nothing else is.
+// Run runs the hooks for journal events, one at a time and in order, until ctx is done. A slow hook
+// delays only later hooks.
 func (r *Runner) Run(ctx context.Context) error {
 	at := r.from
 	for {
@@ -95,7 +96,7 @@ func (r *Runner) Run(ctx context.Context) error {
 				continue
 			}
 			if len(command) > 0 && ctx.Err() == nil {
-				_ = r.one(ctx, name, command, Input{Event: &e}) // noted; there is nobody to ask
+				_ = r.one(ctx, name, command, Input{Event: &e}) // the error is already recorded
 			}
 		}
 		select {

@@ -1,4 +1,5 @@
-// Package kube writes the role of a node on its pod, so that a Kubernetes Service can lead to the active.
+// Package kube labels a node's pod with its role, so that a Kubernetes Service can route to the
+// active.
 package kube
 
 import (
@@ -16,26 +17,26 @@ import (
 	"time"
 )
 
-// Label is what a Service selects.
+// Label is the pod label that a Service selects on.
 const Label = "repld.io/role"
 
-// Pod is where the process runs, as Kubernetes tells each one.
+// Pod identifies a pod and its access to the Kubernetes API.
 type Pod struct {
 	API     string // URL of the API server
-	Account string // folder of the service account: token, namespace, ca.crt
+	Account string // service account directory: token, namespace, ca.crt
 	Name    string
 }
 
-// Here is the pod of this process.
+// CurrentPod returns the pod of this process.
 func Here() (Pod, error) {
 	name, err := os.Hostname()
 	return Pod{API: "https://kubernetes.default.svc", Account: "/var/run/secrets/kubernetes.io/serviceaccount", Name: name}, err
 }
 
-// patience is for one request: the hook that asks has ten seconds by default.
+// requestTimeout is below the default hook timeout of ten seconds.
 const patience = 8 * time.Second
 
-// SetRole sets the label. It takes the right to patch the pod.
+// SetRole sets the label. It needs permission to patch the pod.
 func (p Pod) SetRole(ctx context.Context, role string) error {
 	account := map[string]string{}
 	for _, name := range []string{"token", "namespace", "ca.crt"} {

@@ -13,7 +13,8 @@ import (
 	"testing"
 )
 
-// The pod gets its label by one request that the API server accepts, with the rights of the service account, and a refusal is said in its words.
+// SetRole labels the pod with one valid request, authenticated as the service account. A refusal
+// includes the API server's message.
 func TestSetRole(t *testing.T) {
 	var asked []string
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -1,6 +1,8 @@
-// Package logpipe keeps a program going while nobody reads its log: a pipe whose reader stands still blocks whoever writes to it, and every part of a program logs.
+// Package logpipe provides a non-blocking log writer. Without it, a stalled reader of the log would
+// block every goroutine that logs.
 //
-// Lines are queued, up to a limit, and written by one goroutine, in order. What does not fit is dropped and counted, and the count is reported once lines are read again.
+// Lines are queued up to a limit and written in order by one goroutine. Excess lines are dropped
+// and counted, and the count is reported when the reader resumes.
 package logpipe
 
 import (
@@ -10,8 +12,8 @@ import (
 )
 
 const (
-	limit    = 1 << 20         // bytes that wait for the reader
-	patience = 2 * time.Second // that Close has for the rest
+	limit    = 1 << 20
+	patience = 2 * time.Second // how long Close waits for the queue to drain
 )
 
 // Pipe is an io.Writer that never blocks and never fails. One call writes one line.
@@ -25,14 +27,14 @@ type Pipe struct {
 		wake    sync.Cond
 		lines   [][]byte
 		bytes   int
-		lost    uint64 // lines, ever
-		told    uint64 // of them, reported
+		lost    uint64 // total dropped lines
+		told    uint64 // dropped lines already reported
 		closing bool
-		ended   bool // nobody writes what is queued from now on
+		ended   bool // the writer goroutine has exited
 	}
 }
 
-// New returns a pipe to w. Close ends it.
+// New returns a pipe to w. The caller must Close it.
 func New(w io.Writer) *Pipe {
 	p := &Pipe{w: w, stopped: make(chan struct{}), reported: func(uint64) {}}
 	p.mu.wake.L = &p.mu
@@ -40,7 +42,8 @@ func New(w io.Writer) *Pipe {
 	return p
 }
 
-// OnLost sets who is told, each time when lines are read again, how many were dropped meanwhile. It may write to the pipe. It is called before the first Write.
+// OnLost sets a function that is called with the number of dropped lines when the reader resumes.
+// fn may write to the pipe. OnLost must be called before the first Write.
 func (p *Pipe) OnLost(fn func(lines uint64)) { p.reported = fn }
 
 // Write implements io.Writer.
@@ -64,7 +67,7 @@ func (p *Pipe) Lost() uint64 {
 	return p.mu.lost
 }
 
-// Close writes what waits, if somebody reads it within a moment. Later lines are dropped.
+// Close waits up to closeTimeout for the queued lines to be written. Later lines are dropped.
 func (p *Pipe) Close() {
 	p.mu.Lock()
 	p.mu.closing = true
@@ -96,7 +99,8 @@ func (p *Pipe) run() {
 	}
 }
 
-// next waits for a line; ok is false after the last one. lost are lines that were dropped and not reported, once half of the queue was read.
+// next waits for a line; ok is false after the last one. Once the queue is less than half full,
+// lost is the number of dropped lines not yet reported.
 func (p *Pipe) next() (line []byte, lost uint64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 )
 
-// reader reads a log when it is let, and fails when it is told to.
+// reader is a log consumer that the test can stall or fail.
 type reader struct {
 	gate chan struct{}
 	err  error
@@ -28,7 +28,8 @@ func (r *reader) Write(b []byte) (int, error) {
 	return r.got.Write(b)
 }
 
-// While the reader stands still nobody waits for it; afterwards the oldest lines are there, in order, and it is said how many are missing.
+// A stalled reader blocks no writer. When it resumes, it gets the oldest lines in order, and the
+// number of dropped lines is reported.
 // Faults: P9 (a reader that takes nothing)
 func TestReaderStandsStill(t *testing.T) { synctest.Test(t, readerStandsStill) }
 
@@ -38,7 +39,7 @@ func readerStandsStill(t *testing.T) {
 	p.OnLost(func(n uint64) { fmt.Fprintf(p, "lost %d\n", n) })
 	line := strings.Repeat("x", 1000)
 	const lines = 3000
-	for i := range lines { // would never end if it waited
+	for i := range lines { // would hang if Write blocked
 		fmt.Fprintf(p, "%d %s\n", i, line)
 		synctest.Wait() // the pipe has taken what it can
 	}
@@ -59,7 +60,7 @@ func readerStandsStill(t *testing.T) {
 	}
 }
 
-// A reader that died is no reason to stop, and its lines are counted.
+// A failed reader does not stop the program, and the lost lines are counted.
 // Faults: P9 (every write to the reader fails)
 func TestReaderIsGone(t *testing.T) {
 	r := &reader{gate: make(chan struct{}), err: errors.New("broken pipe")}

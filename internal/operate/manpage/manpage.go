@@ -1,4 +1,4 @@
-// Package manpage writes the manual page of a program from what its commands say of themselves.
+// Package manpage generates a program's man page from the help texts of its commands.
 package manpage
 
 import (
@@ -10,14 +10,15 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Command is a hidden verb that prints the page of root.
+// Command returns a hidden subcommand that prints the man page of root.
 func Command(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{Use: "man", Short: "Print the manual page", Hidden: true, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 		return Write(cmd.OutOrStdout(), root)
 	}}
 }
 
-// Write writes the page of a program, with all its verbs, for section 8 (system administration).
+// Write writes the man page of a program and all its subcommands, for section 8 (system
+// administration).
 func Write(w io.Writer, root *cobra.Command) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, ".TH %s 8 \"\" \"repld %s\"\n.SH NAME\n%s \\- %s\n", strings.ToUpper(root.Name()), text(root.Version), root.Name(), text(root.Short))
@@ -75,7 +76,7 @@ func flags(b *strings.Builder, head string, set *pflag.FlagSet) {
 	})
 }
 
-// text keeps what people wrote from being taken for requests of roff.
+// escapeRoff escapes s so that roff does not interpret it.
 func text(s string) string {
 	s = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(strings.TrimRight(s, "\n"))
 	lines := strings.Split(s, "\n")

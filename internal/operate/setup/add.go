@@ -18,7 +18,7 @@ import (
 	"repld/internal/operate/certs"
 )
 
-// Added describes the folder that Add wrote.
+// AddResult describes the folder that Add wrote.
 type Added struct {
 	Cluster *Cluster // the settings that were read back
 	Model   string   // configuration file of the data node that they come from
@@ -73,7 +73,7 @@ func Add(cluster, dir string, n Node) (Added, error) {
 // folder is the folder of a node. The exported fields are the settings that Config writes.
 type folder struct {
 	dir  string
-	text []byte // of ConfigFile
+	text []byte // contents of ConfigFile
 
 	Cluster, Node, Role string
 	Peers               []struct{ Name, Addr, Role string }

@@ -39,7 +39,7 @@ func loadJoined(t *testing.T, c *Cluster, active *config.Config, n Node) *config
 	return joined
 }
 
-// An added node offers clients what the first nodes offer. A witness gets no secrets.
+// An added node gets the same client settings as the initial nodes. A witness gets no secrets.
 func TestAdd(t *testing.T) {
 	for _, address := range []string{"", "192.0.2.50/24"} {
 		c := cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness")
@@ -77,7 +77,7 @@ func TestAdd(t *testing.T) {
 func TestAddRepeated(t *testing.T) {
 	c := cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness")
 	noError(t, c.Write())
-	_, err := certs.Issue(c.request(AuthorityDir, "c")) // as far as an interrupted run came
+	_, err := certs.Issue(c.request(AuthorityDir, "c")) // simulate an interrupted run
 	noError(t, err)
 	for range 2 {
 		_, err := Add("shop", c.Dir, Node{Name: "c", Host: "192.0.2.14"})

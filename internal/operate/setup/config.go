@@ -7,7 +7,7 @@ import (
 	"text/template"
 )
 
-// Config is the configuration of a node. Relative paths in it start at its folder.
+// Config returns the configuration file of a node. Its paths are relative to the node's folder.
 func (c *Cluster) Config(n Node) ([]byte, error) {
 	var b bytes.Buffer
 	err := configText.Execute(&b, struct {
@@ -26,7 +26,8 @@ func named(host string) bool { return net.ParseIP(host) == nil }
 
 var configText = template.Must(template.New("config").Funcs(template.FuncMap{
 	"at": at,
-	// A machine often knows its own name as a loopback address: then only the port is given.
+	// A host often resolves its own name to a loopback address, so for a host name only the port is
+	// given.
 	"here": func(host string, port int) string {
 		if named(host) {
 			host = ""

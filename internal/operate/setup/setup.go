@@ -1,8 +1,9 @@
-// Package setup writes what the nodes of a new cluster need to start: a folder for each, and one for each of its first users.
+// Package setup generates the files that a new cluster needs: one folder for each node and one for
+// each initial user.
 //
-//	ca/, client-ca/   the authorities of nodes and of clients, with all that they have issued: for a safe place
-//	NODE/             configuration and certificate; with data also the operator's password and the users
-//	users/NAME/       what a service connects with: certificate and password
+//	ca/, client-ca/   the node and client CAs and all they have issued; store these securely
+//	NODE/             configuration and certificate; on data nodes also password and users
+//	users/NAME/       the certificate and password that a service connects with
 package setup
 
 import (
@@ -26,14 +27,14 @@ type Node struct {
 	Join       []string // hosts that a node added later asks for its peers
 }
 
-// Cluster is what is to be set up.
+// Cluster describes the cluster to set up.
 type Cluster struct {
 	Name                           string
 	Nodes                          []Node
 	Users                          []User
-	Dir                            string // gets all folders
+	Dir                            string // output directory
 	Port, ClientPort, SentinelPort int
-	Address                        string    // with its prefix length: moves with the active; "" for none
+	Address                        string    // virtual IP of the active, with prefix length; "" for none
 	Archive                        string    // URL that backups and the log go to; "" for none
 	Also                           []string  // further names under which clients reach the active
 	Rand                           io.Reader // default crypto/rand
@@ -55,7 +56,8 @@ const (
 	UsersDir           = "users"
 )
 
-// ParseNode reads NAME=HOST or NAME=HOST:witness. An IPv6 address stands in brackets before a role.
+// ParseNode parses NAME=HOST or NAME=HOST:witness. An IPv6 address needs brackets if a role
+// follows.
 func ParseNode(s string) (n Node, err error) {
 	name, host, ok := strings.Cut(s, "=")
 	if host, n.Witness = strings.CutSuffix(host, ":witness"); n.Witness || strings.HasPrefix(host, "[") {
@@ -78,7 +80,8 @@ func checkName(name string) error {
 	return nil
 }
 
-// Check says why these nodes cannot be a cluster that takes care of itself.
+// Check returns an error if the description is invalid or the nodes could not fail over
+// automatically.
 func (c *Cluster) Check() error {
 	data, names, hosts := 0, map[string]bool{}, map[string]string{}
 	for _, n := range c.Nodes {
@@ -112,7 +115,7 @@ func (c *Cluster) Check() error {
 	return checkUsers(c.Users)
 }
 
-// Write makes all files. Nothing that exists is replaced.
+// Write creates all files. It does not overwrite existing ones.
 func (c *Cluster) Write() error {
 	if err := c.Check(); err != nil {
 		return err
@@ -135,10 +138,11 @@ func (c *Cluster) Write() error {
 	return nil
 }
 
-// files are contents by name.
+// files maps file names to contents.
 type files map[string][]byte
 
-// writeNode makes a node's folder. access is what all nodes with data let clients in by.
+// writeNode creates a node's folder. access holds the client authentication files that all data
+// nodes share.
 func (c *Cluster) writeNode(n Node, access files) error {
 	config, err := c.Config(n)
 	if err != nil {
@@ -159,12 +163,14 @@ func (c *Cluster) writeNode(n Node, access files) error {
 	return c.writeFolder(n.Name, r, own)
 }
 
-// request asks the authority in a folder for a certificate, with a kind of key that the clients of all languages know.
+// request returns a certificate request for the CA in the given folder. It uses P-256, which
+// clients in all languages support.
 func (c *Cluster) request(authority, name string) certs.Request {
 	return certs.Request{Dir: filepath.Join(c.Dir, authority), Cluster: c.Name, Clients: authority == ClientAuthorityDir, Node: name, Algorithm: certs.P256, Rand: c.Rand}
 }
 
-// writeFolder makes a folder with own, with key and certificate as r asks, and with the certificate that nodes are checked by. The authority keeps what it has issued: it renews by that.
+// writeFolder creates a folder with the files in own, the key and certificate requested by r, and
+// the node CA's certificate. The CA's folder keeps the issued files, which renewal needs.
 func (c *Cluster) writeFolder(name string, r certs.Request, own files) (err error) {
 	issue := certs.Issue
 	if _, err := os.Stat(filepath.Join(r.Dir, r.Node+".key")); err == nil {
@@ -179,7 +185,7 @@ func (c *Cluster) writeFolder(name string, r certs.Request, own files) (err erro
 		}
 	}
 	dir := filepath.Join(c.Dir, name)
-	partial := filepath.Join(filepath.Dir(dir), ".partial-"+r.Node) // so that dir is whole or absent
+	partial := filepath.Join(filepath.Dir(dir), ".partial-"+r.Node) // renamed later, so that dir appears atomically
 	if err := errors.Join(os.RemoveAll(partial), os.MkdirAll(partial, 0o700)); err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ func cluster(t *testing.T, nodes ...string) *Cluster {
 	return c
 }
 
-// TestWrite: what is written is a configuration that a node accepts as it is, with certificates that name the machine.
+// The generated configuration loads unchanged, and the certificates name the host.
 func TestWrite(t *testing.T) {
 	for _, nodes := range [][]string{
 		{"a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness"},
@@ -63,7 +63,8 @@ func TestWrite(t *testing.T) {
 	}
 }
 
-// TestSecretsStayApart: a node gets no key but its own and no user's password, and a user's certificate is not a node's.
+// A node gets only its own key and no user's password. A user's certificate is not valid for a
+// node.
 func TestSecretsStayApart(t *testing.T) {
 	c := cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness")
 	if err := c.Write(); err != nil {
@@ -105,9 +106,9 @@ func TestCheck(t *testing.T) {
 		"two nodes are named a":     {"a=192.0.2.11", "a=192.0.2.12", "b=192.0.2.13"},
 		"both at 192.0.2.11":        {"a=192.0.2.11", "b=192.0.2.11", "c=192.0.2.13"},
 		"another folder":            {"users=192.0.2.11"},
-		"not a valid node name":    {"../a=192.0.2.11"},
+		"not a valid node name":     {"../a=192.0.2.11"},
 		"no node holds data":        {"a=192.0.2.11:witness"},
-		"no standby to fail over":       {"a=192.0.2.11", "v=192.0.2.12:witness", "w=192.0.2.13:witness"},
+		"no standby to fail over":   {"a=192.0.2.11", "v=192.0.2.12:witness", "w=192.0.2.13:witness"},
 		"a failure of that machine": {"a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.12:witness"},
 	} {
 		if err := cluster(t, nodes...).Check(); err == nil || !strings.Contains(err.Error(), want) {

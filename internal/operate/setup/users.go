@@ -23,7 +23,8 @@ func ParseUser(s string) (u User) {
 	return u
 }
 
-// rules say what u may do, in the words of an ACL file. ROLE is among the commands of administrators, but clients that ask a Sentinel check its answer by it.
+// rules returns u's permissions in ACL file syntax. ROLE is an admin command, but Sentinel clients
+// need it to verify the node that they were sent to.
 func (u User) rules() string {
 	if u.ReadOnly {
 		return "%R~* &* +@read +@connection +@transaction +@pubsub -publish -spublish -@admin +info +role"
@@ -45,7 +46,8 @@ func checkUsers(users []User) error {
 	return nil
 }
 
-// writeUsers makes the authority of clients and a folder for each user. It returns the files by which a node knows them, and the operator.
+// writeUsers creates the client CA and a folder for each user. It returns the files with which a
+// node authenticates those users and the operator.
 func (c *Cluster) writeUsers() (files, error) {
 	authority := c.request(ClientAuthorityDir, "")
 	if _, err := certs.InitCA(authority); err != nil {
@@ -63,7 +65,7 @@ func (c *Cluster) writeUsers() (files, error) {
 		}
 		list = fmt.Appendf(list, "user %s on #%x %s\n", u.Name, sha256.Sum256([]byte(password)), u.rules())
 		r := c.request(ClientAuthorityDir, u.Name)
-		r.Valid = certs.CAValid // no node could warn of an earlier end, and the list shuts a user out
+		r.Valid = certs.CAValid // nodes cannot warn of a client certificate's expiry, and the ACL file can revoke a user
 		if err := c.writeFolder(filepath.Join(UsersDir, u.Name), r, files{PasswordFile: []byte(password + "\n")}); err != nil {
 			return nil, fmt.Errorf("user %s: %w", u.Name, err)
 		}

@@ -18,7 +18,7 @@ import (
 	"repld/wal"
 )
 
-// alive is a cluster in which two seconds pass, and some thousand writes, with each look.
+// advancingSource is a cluster that advances by two seconds and thousands of writes on each query.
 type alive struct{ *fixed }
 
 func living() alive {
@@ -55,7 +55,7 @@ func (a alive) Status(ctx context.Context) admin.ClusterStatus {
 	return s
 }
 
-// chromium is a browser without a window, which ends with the test at the latest.
+// chromium returns a headless browser that is stopped when the test ends.
 func chromium(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	browser := testenv.Program(t, "chromium")
@@ -71,7 +71,9 @@ func chromium(t *testing.T, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, browser, append(all, args...)...)
 }
 
-// TestBrowser opens the page in Chromium: its script runs under its own policy, draws the curves and complains about nothing. REPLD_PICTURES=DIR has it take the pictures of the manual.
+// TestBrowser opens the page in Chromium and checks that the script runs under the Content Security
+// Policy, draws the charts and logs no errors. With REPLD_PICTURES=DIR it takes the screenshots for
+// the manual.
 func TestBrowser(t *testing.T) {
 	t.Parallel()
 	srv := httptest.NewServer(Handler(Options{Source: living(), Every: time.Nanosecond}))
@@ -88,7 +90,7 @@ func TestBrowser(t *testing.T) {
 	}
 	page, said := open("--dump-dom")
 	for _, line := range strings.Split(said, "\n") {
-		if strings.Contains(line, "CONSOLE") && strings.Contains(line, srv.URL) { // the browser talks to itself, too
+		if strings.Contains(line, "CONSOLE") && strings.Contains(line, srv.URL) { // ignore the browser's own messages
 			t.Error(line)
 		}
 	}

@@ -1,12 +1,16 @@
-// Package web is the status page for people: one page, served by every node, that says who is active, whether somebody would take over, and what is wrong.
+// Package web serves the status page. Every node serves it, and it shows which node is active,
+// whether failover would succeed, and any problems.
 //
-// # Who sees what
+// # Privacy
 //
-// The page has no login, so it tells only what monitoring may know: names of nodes, roles, positions, numbers, and alarms by their kind with their cure. It never shows keys, addresses, or what persons and
-// programs wrote (reasons, errors, texts of alarms may quote them): those are for `replctl`, behind the admin socket.
+// The page has no login, so it shows only what a monitoring system may know: node names, roles,
+// positions, counts, and generic alarm descriptions with their fixes. It never shows keys,
+// addresses, or free text that may quote them (reasons, errors and alarm texts). Those are
+// available through replctl and the admin socket.
 //
-// # How
+// # Implementation
 //
-// Everything is embedded; the browser asks nobody else, and the policy that is sent with the page forbids it to. The page is whole without scripts. With them it asks for View as JSON every two seconds,
-// and draws the curves. However many look, the cluster is asked once a second at most.
+// All assets are embedded, and the Content Security Policy forbids requests to other origins. The
+// page works without JavaScript. With it, the page fetches View as JSON every two seconds and draws
+// charts. The cluster is queried at most once a second, regardless of the number of viewers.
 package web

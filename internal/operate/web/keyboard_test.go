@@ -15,7 +15,7 @@ import (
 
 type object = map[string]any
 
-// tab is a page in Chromium, which is told what to do over a pair of pipes, by its DevTools protocol.
+// tab is a Chromium page controlled by the DevTools protocol over a pair of pipes.
 type tab struct {
 	t       *testing.T
 	to      io.Writer
@@ -24,7 +24,7 @@ type tab struct {
 	session string
 }
 
-// answer has what the calls here are answered with.
+// devtoolsResult holds the result fields of the calls that these tests make.
 type answer struct {
 	TargetID, SessionID string
 	Result              struct{ Value any }
@@ -56,7 +56,7 @@ func (p *tab) try(method string, params object) (answer, error) {
 		request["sessionId"] = p.session
 	}
 	text, _ := json.Marshal(request)
-	_, _ = p.to.Write(append(text, 0)) // if the browser is gone, reading tells it
+	_, _ = p.to.Write(append(text, 0)) // the read below fails if the browser has exited
 	for {
 		var reply struct {
 			ID     int
@@ -86,7 +86,7 @@ func (p *tab) call(method string, params object) answer {
 	return a
 }
 
-// until waits for an expression to be true in the page, which may be loading.
+// waitUntil waits for an expression to be true in the page, which may still be loading.
 func (p *tab) until(expression string) {
 	p.t.Helper()
 	for end, tick := time.Now().Add(time.Minute), time.Tick(20*time.Millisecond); ; <-tick {
@@ -106,7 +106,8 @@ func (p *tab) press(key string, code int, text string) {
 	p.call("Input.dispatchKeyEvent", object{"type": "keyUp", "key": key, "windowsVirtualKeyCode": code})
 }
 
-// TestKeyboard: all that can be done on the page is done with Tab and Enter, one sees where one is, and news take nothing of it away.
+// The page can be operated with Tab and Enter alone. The focus is visible, and a refresh preserves
+// it and the state of the page.
 func TestKeyboard(t *testing.T) {
 	t.Parallel()
 	srv := httptest.NewServer(Handler(Options{Source: living(), Every: time.Nanosecond}))

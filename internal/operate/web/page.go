@@ -21,7 +21,7 @@ import (
 	"repld/internal/operate/events"
 )
 
-// Source is what a node knows of its cluster.
+// Source provides the data that the page shows.
 type Source interface {
 	Status(ctx context.Context) admin.ClusterStatus
 	History(ctx context.Context) ([]admin.Epoch, error)
@@ -31,9 +31,10 @@ type Source interface {
 // Options configure the page.
 type Options struct {
 	Source Source
-	// Hosts are names by which browsers may ask for the page, besides addresses, localhost and the host's own name. Any other is refused, so that a page of somebody else cannot read this one under a name of its own.
+	// Hosts lists the accepted Host headers besides IP addresses, localhost and the host's own
+	// name. Other names are rejected to prevent DNS rebinding.
 	Hosts []string
-	// Every is how often the cluster is asked at most. Default 1 s.
+	// CacheTTL is the minimum interval between queries of the cluster. Default 1 s.
 	Every time.Duration
 }
 
@@ -42,7 +43,7 @@ type page struct {
 	o Options
 
 	mu struct {
-		turn.Mutex // held while the cluster is asked: all who come meanwhile get that answer
+		turn.Mutex // held during a query, so that concurrent requests share its result
 		view       View
 		at         time.Time
 		epochs     []admin.Epoch
@@ -50,7 +51,7 @@ type page struct {
 	}
 }
 
-// historyEvery is how often the epochs are looked up, which reads the log.
+// historyInterval is how often the epoch history is refreshed. A refresh reads the log.
 const historyEvery = 30 * time.Second
 
 // Handler serves the page at / and what it shows as JSON at /view.json. It answers GET and HEAD only.
@@ -80,7 +81,7 @@ var (
 	policy = fmt.Sprintf("default-src 'none'; style-src '%s'; script-src '%s'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'", hashOf(style), hashOf(script))
 )
 
-// hashOf is how a policy names the one script, or style, that may run.
+// cspHash returns the hash by which the Content Security Policy allows an inline script or style.
 func hashOf(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return "sha256-" + base64.StdEncoding.EncodeToString(sum[:])
@@ -93,7 +94,7 @@ func clock(t time.Time) string {
 	return t.UTC().Format("2006-01-02 15:04:05") + " UTC"
 }
 
-// guarded refuses foreign names and sends the policy.
+// secure rejects unknown Host headers and sets the security headers.
 func (p *page) guarded(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !p.known(r.Host) {
@@ -128,22 +129,22 @@ func (p *page) html(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = w.Write(b.Bytes()) // the browser may have gone
+	_, _ = w.Write(b.Bytes()) // the browser may have disconnected
 }
 
 func (p *page) json(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(p.look(r.Context())) // the same
+	_ = json.NewEncoder(w).Encode(p.look(r.Context())) // the browser may have disconnected
 }
 
-// look asks the cluster, unless that was done a moment ago.
+// currentView returns the cached view, or queries the cluster if it is stale.
 func (p *page) look(ctx context.Context) View {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.mu.at.IsZero() && time.Since(p.mu.at) < p.o.Every {
 		return p.mu.view
 	}
-	ctx = context.WithoutCancel(ctx) // others wait for this answer, too
+	ctx = context.WithoutCancel(ctx) // other requests share this result
 	s := p.o.Source.Status(ctx)
 	if n := len(p.mu.epochs); p.mu.history.IsZero() || time.Since(p.mu.history) > historyEvery || n > 0 && p.mu.epochs[n-1].Epoch != s.Epoch {
 		if epochs, err := p.o.Source.History(ctx); err == nil {

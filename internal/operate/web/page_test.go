@@ -16,7 +16,7 @@ import (
 	"repld/wal"
 )
 
-// fixed is a cluster that says always the same, and counts who asks.
+// staticSource returns a fixed status and counts the queries.
 type fixed struct {
 	status admin.ClusterStatus
 	epochs []admin.Epoch
@@ -30,7 +30,7 @@ func (f *fixed) History(context.Context) ([]admin.Epoch, error) { return f.epoch
 
 func (f *fixed) Events(int) []events.Event { return f.events }
 
-// secret stands for all that persons and programs write: keys, reasons, errors, addresses.
+// secret represents all free text: keys, reasons, errors and addresses.
 const secret = `S3CRET<script>alert(1)</script>`
 
 func three() *fixed {
@@ -67,7 +67,7 @@ func get(o Options, method, host, path string) *httptest.ResponseRecorder {
 	return w
 }
 
-// TestPageTellsNoSecrets: whoever has no login sees nothing that persons or programs wrote, in the page and in its data.
+// Neither the page nor its JSON contains free text, because they need no login.
 func TestPageTellsNoSecrets(t *testing.T) {
 	for _, path := range []string{"/", "/view.json"} {
 		w := get(Options{Source: three()}, "GET", "192.0.2.1:7680", path)
@@ -83,7 +83,8 @@ func TestPageTellsNoSecrets(t *testing.T) {
 	}
 }
 
-// TestPageIsRestricted: nothing but reading, under known names, with a policy that names the one script and the one style that the page has.
+// The page is read-only and is served only for known hosts. Its policy allows exactly its own
+// script and style.
 func TestPageIsRestricted(t *testing.T) {
 	o := Options{Source: three(), Hosts: []string{"db1.example.com"}}
 	for host, want := range map[string]int{"127.0.0.1:7680": 200, "[::1]:7680": 200, "localhost": 200, "DB1.example.com:7680": 200, "rebound.example.net:7680": 421, "": 421} {
@@ -113,7 +114,7 @@ func TestPageIsRestricted(t *testing.T) {
 	}
 }
 
-// TestPageAsksSeldom: however many look, the cluster is asked once in a while.
+// Many requests share one query of the cluster.
 func TestPageAsksSeldom(t *testing.T) {
 	f := three()
 	h := Handler(Options{Source: f, Every: time.Hour})
@@ -151,7 +152,8 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-// TestNewestBackup: whichever node knows of it; and where the log is archived, that there is none.
+// The page shows the newest backup known to any node, and warns if the log is archived but there is
+// no backup.
 func TestNewestBackup(t *testing.T) {
 	s := three().status
 	shown := func() Check {
@@ -175,7 +177,7 @@ func TestNewestBackup(t *testing.T) {
 	}
 }
 
-// TestViewIsWhole: the script reads lists, never null.
+// The script needs empty lists instead of null.
 func TestViewIsWhole(t *testing.T) {
 	b, err := json.Marshal(look(admin.ClusterStatus{}, nil, nil))
 	if err != nil || strings.Contains(string(b), "null") {

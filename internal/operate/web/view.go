@@ -12,24 +12,24 @@ import (
 	"repld/internal/operate/events"
 )
 
-// View is all that the page shows.
+// View holds everything that the page shows. page.html refers to its fields by name.
 type View struct {
 	Cluster string    `json:"cluster"`
 	Asked   string    `json:"asked"` // the node that serves the page
 	Time    time.Time `json:"time"`
 	Level   Level     `json:"level"`
-	Title   string    `json:"title"` // one sentence on the whole
-	Text    string    `json:"text"`  // what follows from it
+	Title   string    `json:"title"` // one-sentence summary
+	Text    string    `json:"text"`  // the consequence or next step
 	Active  string    `json:"active"`
 	Epoch   uint64    `json:"epoch"`
 	Nodes   []Node    `json:"nodes"`
 	Alarms  []Alarm   `json:"alarms"`
 	Checks  []Check   `json:"checks"`
 	Epochs  []Epoch   `json:"epochs"` // the newest first
-	Events  []Event   `json:"events"` // of the node that serves the page, the newest first
+	Events  []Event   `json:"events"` // events of the serving node, newest first
 }
 
-// Level is how well something is.
+// Level is a health rating.
 type Level string
 
 // Levels.
@@ -39,22 +39,22 @@ const (
 	Bad  Level = "bad"
 )
 
-// Node is one row.
+// Node is one row of the node table.
 type Node struct {
 	Name      string  `json:"name"`
 	Role      string  `json:"role"` // as in replctl status, or "silent"
 	Mode      string  `json:"mode"`
 	Level     Level   `json:"level"`
-	Copy      string  `json:"copy"` // how its copy is, in a few words
+	Copy      string  `json:"copy"` // short description of the replication status
 	Committed uint64  `json:"committed"`
-	Behind    uint64  `json:"behind"` // records that its disk lacks
+	Behind    uint64  `json:"behind"` // replication lag in records
 	Seconds   float64 `json:"seconds"`
 	Keys      int64   `json:"keys"`
 	Clients   int     `json:"clients"`
 	Version   string  `json:"version"`
 }
 
-// Alarm is one kind of alarm of a node, with its cure.
+// Alarm is the generic description of a node's alarm, with its fix.
 type Alarm struct {
 	Node string `json:"node"`
 	Kind string `json:"kind"`
@@ -62,7 +62,7 @@ type Alarm struct {
 	Cure string `json:"cure"`
 }
 
-// Check is a proof that was made: of copies, of a failover, of backups.
+// Check is the result of a consistency check, a drill, archiving or a backup.
 type Check struct {
 	Name  string    `json:"name"`
 	Level Level     `json:"level"`
@@ -70,7 +70,7 @@ type Check struct {
 	At    time.Time `json:"at,omitzero"`
 }
 
-// Epoch is a time with one active.
+// Epoch is a period during which one node was the active.
 type Epoch struct {
 	Epoch  uint64    `json:"epoch"`
 	Holder string    `json:"holder"`
@@ -79,20 +79,20 @@ type Epoch struct {
 	Lost   bool      `json:"lost"` // it began with consent to data loss
 }
 
-// Event is something that happened.
+// Event is an entry of the event journal.
 type Event struct {
 	Time time.Time `json:"time"`
 	Kind string    `json:"kind"`
 	Text string    `json:"text"`
 }
 
-// most that the page lists.
+// Limits on the lists that the page shows.
 const (
 	mostEpochs = 10
 	mostEvents = 30
 )
 
-// look makes a View of what the nodes say.
+// buildView builds a View from the status, the epoch history and the journal.
 func look(s admin.ClusterStatus, epochs []admin.Epoch, happened []events.Event) View {
 	v := View{Cluster: s.Cluster, Asked: s.Asked, Time: s.Time, Active: s.Active, Epoch: uint64(s.Epoch), Nodes: []Node{}, Alarms: []Alarm{}, Checks: []Check{}, Epochs: []Epoch{}, Events: []Event{}}
 	for _, n := range s.Nodes {
@@ -105,7 +105,7 @@ func look(s admin.ClusterStatus, epochs []admin.Epoch, happened []events.Event) 
 	}
 	v.Checks = append(v.Checks, backup(s)...)
 	slices.SortStableFunc(v.Checks, func(a, b Check) int { return cmp.Compare(a.Name, b.Name) })
-	v.Checks = slices.CompactFunc(v.Checks, func(a, b Check) bool { return a.Name == b.Name }) // nodes tell each other
+	v.Checks = slices.CompactFunc(v.Checks, func(a, b Check) bool { return a.Name == b.Name }) // several nodes report the same check
 	for _, e := range slices.Backward(epochs) {
 		if len(v.Epochs) < mostEpochs {
 			v.Epochs = append(v.Epochs, Epoch{Epoch: uint64(e.Epoch), Holder: e.Holder, Time: e.Time, Took: e.Millis, Lost: e.LostFrom > 0})
@@ -120,7 +120,7 @@ func look(s admin.ClusterStatus, epochs []admin.Epoch, happened []events.Event) 
 	return v
 }
 
-// verdict is the first thing that somebody reads at night.
+// verdict returns the level, headline and explanation at the top of the page.
 func verdict(s admin.ClusterStatus, v View) (Level, string, string) {
 	silent := 0
 	for _, n := range v.Nodes {
@@ -158,7 +158,7 @@ func count(n int, one, many string) string {
 
 func either(names []string) string { return strings.Join(names, " or ") }
 
-// roleSilent stands for a node that does not answer.
+// roleSilent is the role shown for an unreachable node.
 const roleSilent = "silent"
 
 func row(s admin.ClusterStatus, n admin.NodeStatus) Node {
@@ -223,7 +223,8 @@ func checks(n admin.NodeStatus) (all []Check) {
 	return all
 }
 
-// backup tells of the newest backup. That there is none is said once a node has reached the archive.
+// backup reports the newest backup. It reports a missing backup only once a node has reached the
+// archive.
 func backup(s admin.ClusterStatus) []Check {
 	if b := s.LastBackup(); !b.Created.IsZero() {
 		return []Check{{Name: "Backup", Level: OK, Text: "last taken by " + b.Node, At: b.Created}}
@@ -234,7 +235,8 @@ func backup(s admin.ClusterStatus) []Check {
 	return nil
 }
 
-// said is an event in words that hold nothing of what persons or programs wrote: its constant message, and names of nodes. "" for those that only fill the page.
+// eventText describes an event without free text, using only its constant message and node names.
+// It returns "" for events that would only clutter the page.
 func said(e events.Event) string {
 	switch e.Kind {
 	case events.Role:

@@ -12,18 +12,18 @@ import (
 	"repld/internal/redis/glob"
 )
 
-// List says which named users there are, and what each may do, in the words of Redis' ACL files:
+// List holds the users of an ACL file and their permissions. The syntax is that of Redis:
 //
 //	user shop on >password ~cart:* +@read +@write +@connection
 //	user report on #sha256-of-a-password %R~* +@read +@connection
 //
-// A user begins with nothing: off, no password, no commands, no keys. Rules apply from left to right.
+// A user starts disabled, with no passwords, commands or keys. Rules apply from left to right.
 type List struct {
 	Users map[string]*User
 	Names []string // in the order of the file
 }
 
-// User is one user. It does not change once the file is read.
+// User is an ACL user. It is immutable once the file has been parsed.
 type User struct {
 	Name      string
 	Rules     string // as written, passwords hidden
@@ -33,25 +33,25 @@ type User struct {
 	keys      []aclPattern
 	channels  [][]byte // patterns
 	nopass    bool
-	open      bool // see isOpen
+	open      bool // see isOpenDefault
 
 	rights            string // see Rights
 	scriptsRestricted bool   // see ScriptsRestricted
 }
 
-// aclPattern lets read or write keys that match.
+// aclPattern grants read or write access to the keys that match a glob pattern.
 type aclPattern struct {
 	glob        []byte
 	read, write bool
 }
 
-// ErrFile is an ACL file that cannot be understood.
+// ErrFile is wrapped by all errors about an invalid ACL file.
 var ErrFile = errors.New("acl")
 
 const longestUser = 64
 
-// Parse reads an ACL file. Lines that begin with '#' and empty ones are passed over. Every rule is understood or refused: one that was passed over would let somebody do what
-// the file forbids.
+// Parse parses an ACL file, skipping empty lines and lines that begin with '#'. An unknown rule is
+// an error, because ignoring it could allow something that the file forbids.
 func Parse(t *commands.Table, text string) (*List, error) {
 	a, seen := &List{Users: map[string]*User{}}, map[string]bool{}
 	for i, line := range strings.Split(text, "\n") {
@@ -87,7 +87,7 @@ func parseUser(t *commands.Table, words []string) (*User, error) {
 	said := []string{"user", u.Name}
 	for i, rule := range words[2:] {
 		if err := u.apply(t, rule); err != nil {
-			return nil, fmt.Errorf("user %s: rule %d: %w", u.Name, i+1, err) // not the rule's text: it may be a password
+			return nil, fmt.Errorf("user %s: rule %d: %w", u.Name, i+1, err) // omit the rule's text, which may be a password
 		}
 		if rule[0] == '>' || rule[0] == '#' {
 			rule = rule[:1] + "***"
@@ -170,7 +170,8 @@ func (u *User) apply(t *commands.Table, rule string) error {
 	return nil
 }
 
-// addKeys lets the user access keys of a pattern. As in Redis a pattern that is there already gets the rights besides its own: %R~x %W~x is ~x.
+// addKeys grants access to the keys that match a pattern. As in Redis, permissions for the same
+// pattern are merged: %R~x %W~x equals ~x.
 func (u *User) addKeys(p aclPattern) {
 	for i, q := range u.keys {
 		if string(q.glob) == string(p.glob) {
@@ -181,7 +182,7 @@ func (u *User) addKeys(p aclPattern) {
 	u.keys = append(u.keys, p)
 }
 
-// allow lets the user execute a command, a subcommand or a category, or not.
+// setAllowed allows or denies a command, a subcommand or a category.
 func (u *User) allow(t *commands.Table, what string, yes bool) error {
 	found := false
 	t.Each(func(c *commands.Command) {
@@ -202,15 +203,18 @@ const (
 	errNoPermChannel = "NOPERM this user has no permissions to access one of the channels used as arguments"
 )
 
-// MayChannel reports whether the user may publish to a channel or subscribe to it. A pattern to subscribe to has to be one of the user's own, word for word: what it matches cannot be
-// compared with what others match.
+// MayAccessChannel reports whether the user may publish or subscribe to a channel. Unless the user
+// may access all channels, a subscription pattern must equal one of the user's patterns literally,
+// because the sets of names that two patterns match cannot be compared.
 func (u *User) MayChannel(name []byte, pattern bool) bool {
 	return slices.ContainsFunc(u.channels, func(p []byte) bool {
 		return string(p) == "*" || pattern && string(p) == string(name) || !pattern && glob.Match(p, name, false)
 	})
 }
 
-// Refuses is the error that keeps a user from executing a command, "" if none does. What authenticates is open to all. Commands inside REPLD.ONCE and REPLD.RECEIPT are looked at, too.
+// DenyReason returns the error reply if the user may not execute a command, or "" if the user may.
+// Authentication commands are always allowed. Commands wrapped in REPLD.ONCE and REPLD.RECEIPT are
+// checked too.
 func (u *User) Refuses(t *commands.Table, cmd *commands.Command, args [][]byte) string {
 	for cmd != nil && cmd.ArityOK(len(args)) {
 		if !cmd.Has(commands.NoAuth) && !u.Commands[cmd.Full] {
@@ -232,10 +236,10 @@ func (u *User) Refuses(t *commands.Table, cmd *commands.Command, args [][]byte) 
 		}
 		cmd, _ = t.Lookup(args)
 	}
-	return "" // the command itself says what is wrong
+	return "" // an unknown or malformed command fails with its own error
 }
 
-// mayChannels reports whether the user may publish to, or listen to, all channels that args name.
+// mayAccessChannels reports whether the user may publish or subscribe to all channels in args.
 func (u *User) mayChannels(cmd *commands.Command, args [][]byte) bool {
 	switch cmd.Name {
 	case "publish", "spublish":
@@ -247,7 +251,8 @@ func (u *User) mayChannels(cmd *commands.Command, args [][]byte) bool {
 	return !slices.ContainsFunc(args[1:], func(name []byte) bool { return !u.MayChannel(name, cmd.Name == "psubscribe") })
 }
 
-// mayKeys reports whether all keys that args name may be accessed as the command does. KV.RANGE names none and answers values of any: it is for those who may read all.
+// mayAccessKeys reports whether the user has the access that the command needs to all keys in args.
+// KV.RANGE can return the value of any key, so it requires read access to all keys.
 func (u *User) mayKeys(cmd *commands.Command, args [][]byte) bool {
 	if cmd.Name == "kv.range" {
 		return slices.ContainsFunc(u.keys, func(p aclPattern) bool { return p.read && string(p.glob) == "*" })
@@ -261,7 +266,7 @@ func (u *User) mayKeys(cmd *commands.Command, args [][]byte) bool {
 	case "sort", "sort_ro":
 		may = may && u.maySort(args)
 	}
-	return may || !ok // the command itself refuses what has no such keys
+	return may || !ok // the command itself rejects malformed key arguments
 }
 
 // MayReadAll reports whether the user may read every key.
@@ -269,7 +274,8 @@ func (u *User) MayReadAll() bool {
 	return slices.ContainsFunc(u.keys, func(p aclPattern) bool { return p.read && string(p.glob) == "*" })
 }
 
-// maySort looks at what SORT names behind its key: patterns of other keys, which are for those who may read all.
+// maySort checks the BY and GET options of SORT. Patterns that refer to other keys require read
+// access to all keys.
 func (u *User) maySort(args [][]byte) bool {
 	all := u.MayReadAll()
 	for i := 2; i+1 < len(args); i++ {
@@ -288,13 +294,15 @@ func (u *User) maySort(args [][]byte) bool {
 	return true
 }
 
+// MayAccessKey reports whether a single pattern of the user grants the given access to key.
 func (u *User) MayKey(key []byte, read, write bool) bool {
 	return slices.ContainsFunc(u.keys, func(p aclPattern) bool {
 		return (!read || p.read) && (!write || p.write) && glob.Match(p.glob, key, false)
 	})
 }
 
-// Same reports whether a user is what it was; nil is one who is not in the file.
+// Equal reports whether u and v have the same rules and passwords. Nil stands for a user that is
+// not in the file.
 func (u *User) Same(v *User) bool {
 	if u == nil || v == nil {
 		return u == v

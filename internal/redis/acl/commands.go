@@ -9,7 +9,8 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// Commands show who may do what. The ACL file is the operator's: nothing is changed by clients.
+// Commands returns the ACL command and its subcommands. Clients can inspect users but not change
+// them; only the operator edits the ACL file.
 func Commands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
 	const admin = base | commands.Admin
@@ -33,9 +34,10 @@ func Commands() []*commands.Command {
 
 // Host is a commands.Host that has users.
 type Host interface {
-	// UserName is that of the session's user.
+	// UserName returns the name of the session's user.
 	UserName() string
-	// Users are those of the file, nil if there is none, and whether "default" has a password without it.
+	// Users returns the users of the ACL file, or nil if there is no file. It also reports whether
+	// a password for "default" is configured outside the file.
 	Users() (list *List, password bool)
 }
 
@@ -44,7 +46,8 @@ func cmdACLWhoAmI(c *commands.Call) error {
 	return nil
 }
 
-// allRules are the users in the order of the file, "default" before them if it is not in it.
+// allRules returns the names and rules of all users in file order. If the file does not define
+// "default", that user comes first.
 func allRules(c *commands.Call) (names, rules []string) {
 	a, _ := c.Host.(Host).Users()
 	if a == nil || a.Users["default"] == nil {
@@ -99,7 +102,8 @@ func cmdACLCat(c *commands.Call) error {
 	return nil
 }
 
-// userOf is a user by its name; all is true for "default" if it is not in the file: then it may do everything.
+// lookupUser finds a user by name. The result all is true for a "default" user that is not in the
+// file, and therefore has all permissions.
 func userOf(c *commands.Call, name []byte) (u *User, all bool) {
 	if a, _ := c.Host.(Host).Users(); a != nil {
 		u = a.Users[string(name)]
@@ -136,7 +140,7 @@ func cmdACLGetUser(c *commands.Call) error {
 	return nil
 }
 
-// cmdACLDryRun is ACL DRYRUN user command …: nothing is executed.
+// cmdACLDryRun implements ACL DRYRUN user command [arg ...]. It does not execute the command.
 func cmdACLDryRun(c *commands.Call) error {
 	u, all := userOf(c, c.Args[2])
 	args := c.Args[3:]
@@ -159,7 +163,8 @@ func cmdACLDryRun(c *commands.Call) error {
 	return nil
 }
 
-// cmdACLGenPass is ACL GENPASS [bits]: hexadecimal digits of so many random bits, 256 if it is not said.
+// cmdACLGenPass implements ACL GENPASS [bits]. It returns that many random bits (default 256) in
+// hexadecimal.
 func cmdACLGenPass(c *commands.Call) error {
 	bits := int64(256)
 	if len(c.Args) > 3 {

@@ -8,7 +8,7 @@ type Description struct {
 	Commands, Keys, Channels string
 }
 
-// Describe returns what a user may do, in the words of its rules. Passwords are only counted.
+// Describe returns the user's permissions in ACL syntax. Each password is shown as "***".
 func (u *User) Describe() Description {
 	d := Description{Flags: []string{"off"}, Commands: "-@all"}
 	if u.On {

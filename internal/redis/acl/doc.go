@@ -1,2 +1,3 @@
-// Package acl reads files of users in the words of Redis, and says what each may do.
+// Package acl parses Redis ACL files and checks which commands, keys and channels a user may
+// access.
 package acl

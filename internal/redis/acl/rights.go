@@ -9,7 +9,7 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// rightsOf returns the line of a user without the rules for logging in.
+// rightsOf returns a user's ACL line without the authentication rules.
 func rightsOf(words []string) string {
 	rules := slices.DeleteFunc(slices.Clone(words[2:]), func(rule string) bool {
 		return rule[0] == '>' || rule[0] == '#' || strings.EqualFold(rule, "on")
@@ -17,8 +17,8 @@ func rightsOf(words []string) string {
 	return strings.Join(slices.Concat(words[:2], rules), " ")
 }
 
-// Rights returns what the user may do, without passwords, for RightsCache.User on another node.
-// It returns "" for nil, the default user who may do everything.
+// Rights returns the user's permissions without passwords, for RightsCache.User to parse on another
+// node. It returns "" for nil, which is the unrestricted default user.
 func (u *User) Rights() string {
 	if u == nil {
 		return ""
@@ -59,7 +59,8 @@ func (c *RightsCache) User(t *commands.Table, rights string) (*User, error) {
 	return u, nil
 }
 
-// ScriptsRestricted reports whether the user may run scripts, but not all that a script can call.
+// ScriptsRestricted reports whether the user may run scripts but lacks access to some command, key
+// or channel that a script can use.
 func (u *User) ScriptsRestricted() bool { return u != nil && u.scriptsRestricted }
 
 func (u *User) restrictsScripts(t *commands.Table) bool {
@@ -76,8 +77,8 @@ func (u *User) mayAllKeysAndChannels() bool {
 	return slices.ContainsFunc(u.keys, all) && u.MayChannel([]byte("*"), true)
 }
 
-// MayMonitor reports whether MONITOR shows the user a command that author has sent. That takes the
-// right to send the command, and to read all that its arguments are about.
+// MayMonitor reports whether MONITOR shows the user a command sent by author. The user must be
+// allowed to run the command and to read all data that its arguments refer to.
 func (u *User) MayMonitor(t *commands.Table, author *User, cmd *commands.Command, args [][]byte) bool {
 	switch {
 	case u == nil:
@@ -87,9 +88,9 @@ func (u *User) MayMonitor(t *commands.Table, author *User, cmd *commands.Command
 	case author != nil && author.Name == u.Name, u.MayReadAll():
 		return true
 	case len(args) == 1, cmd.Name == "auth", cmd.Name == "publish", cmd.Name == "spublish":
-		return true // no arguments, redacted ones, or a channel that Refuses has checked
+		return true // no arguments, redacted ones, or a channel that DenyReason has checked
 	case cmd.RunsScript():
-		return false // source and arguments can be about any key
+		return false // the source and arguments can refer to any key
 	}
 	keys, readable := 0, true
 	valid := cmd.EachKey(args, func(i int, _ commands.Access) bool {

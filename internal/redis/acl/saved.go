@@ -6,7 +6,9 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// foreign are commands of Redis 7.0 that this server does not have. Files that Redis saved name them, for it writes out what a category was made of. To allow or forbid them changes nothing.
+// unsupportedCommands lists Redis 7.0 commands that an ACL file may name even if this server does
+// not have them. They appear in files saved by Redis, which expands categories into commands.
+// Allowing or denying a missing command has no effect.
 var foreign = strings.Fields(`
 	acl|dryrun acl|genpass acl|getuser acl|log asking bgrewriteaof bgsave client|pause client|unpause
 	cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|count-failure-reports cluster|delslots cluster|delslotsrange cluster|failover cluster|flushslots cluster|forget
@@ -14,11 +16,14 @@ var foreign = strings.Fields(`
 	lastsave latency|doctor latency|graph lolwut memory|doctor memory|malloc-stats memory|stats migrate module module|help module|list module|load module|loadex module|unload
 	monitor pfdebug pfselftest psync replconf replicaof restore-asking save script|debug slaveof sync`)
 
-// idle are rules of Redis that have no effect here: every payload is checked, and there are no selectors to clear.
+// ignoredRules lists Redis rules that have no effect here: every payload is checked, and there are
+// no selectors to clear.
 var idle = []string{"sanitize-payload", "skip-sanitize-payload", "clearselectors"}
 
-// isOpen reports whether u is the "default" that Redis writes when it asks nobody to log in: on, without a password, allowed everything. That is what "default" is here without a line of its own: so on
-// the unix socket, whose permissions say who may connect, while everybody logs in over TCP.
+// isOpenDefault reports whether u is the "default" user that Redis writes when it requires no
+// authentication: enabled, without a password, and unrestricted. Such a line is treated as absent.
+// The default user then has that access on the unix socket, whose file permissions control who may
+// connect, while all TCP clients must authenticate.
 func (u *User) isOpen(t *commands.Table) bool {
 	all := u.mayAllKeysAndChannels()
 	t.Each(func(c *commands.Command) { all = all && u.Commands[c.Full] })

@@ -13,7 +13,8 @@ user ops on #2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881 ~*
 user shop on #2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b ~cart:* resetchannels &news -@all +@string +@hash +@connection +@keyspace -object|help +lolwut -pfselftest +function|restore -sort -migrate -client|pause -restore -flushall -restore-asking
 `
 
-// TestSavedByRedis: such a file is taken as it is. Its "default" is who "default" is here anyway, and not an entry that would have services on the unix socket log in.
+// A file saved by Redis is accepted unchanged. Its "default" line is treated as absent, so services
+// on the unix socket do not have to authenticate.
 func TestSavedByRedis(t *testing.T) {
 	a, err := server.ParseACL(saved)
 	if err != nil {
@@ -35,7 +36,7 @@ func TestSavedByRedis(t *testing.T) {
 	}
 }
 
-// TestNopass: nobody else is let in without a password.
+// Only the unrestricted default user may have nopass.
 func TestNopass(t *testing.T) {
 	for _, line := range []string{"user default on nopass ~* &* +get", "user default on nopass ~* &* +@all -flushall", "user default on nopass ~a &* +@all", "user a on nopass ~* &* +@all", "user a on >x resetpass", "user a on >x nopass +@all"} {
 		if _, err := server.ParseACL(line); err == nil {

@@ -8,101 +8,122 @@ import (
 	"repld/wal"
 )
 
-// Backend is what sessions need of a group. internal/node implements it; all methods may be called by many sessions at
-// the same time.
+// Backend is the interface through which sessions use a group. Package group implements it. All
+// methods are safe for concurrent use.
 type Backend interface {
 	// View returns committed and applied state for reading, or an *Error (LOADING, MASTERDOWN …) when reads may not be
 	// served here. The caller closes it.
 	View(now time.Time) (View, error)
 
-	// Submit evaluates fn under the sequencer lock on the calling goroutine and returns; fn must not block, and it
-	// never panics and returns only errors that concern the whole submission. done is called exactly once, in LSN order,
-	// from another goroutine, or from Submit itself when the submission is refused before fn ran:
+	// Submit runs fn under the sequencer lock on the calling goroutine. fn must not block or panic,
+	// and must only return errors that concern the whole submission. done is called exactly once,
+	// in LSN order, from another goroutine, or by Submit itself if the submission is refused before
+	// fn runs. The error passed to done is one of:
 	//
-	//	nil          everything that fn saw and wrote is committed and applied; lsn is the last one that it depends on
-	//	*Error       refused: fn did not run, or nothing of it reached the log
-	//	anything else, ErrUnknown usually: the outcome is unknown (R13)
+	//   - nil: everything that fn read and wrote is committed and applied. lsn is the last record
+	//     that the submission depends on.
+	//   - *resp.Error: the submission was refused. fn did not run, or none of its writes reached
+	//     the log.
+	//   - any other error, usually ErrUnknown: the outcome is unknown (R13).
 	//
-	// Nothing else is ever waited for, so done must come within a bound (R12). done does not block.
+	// The caller waits only for done, so done must be called within a bounded time (R12). done must
+	// not block.
 	Submit(ctx context.Context, fn func(seq Sequence) error, done func(lsn wal.LSN, err error))
 
-	// Release is asked before the replies of a submission that succeeded go out, well under a millisecond before, unless the process stands still just then: what it tells then was committed all the same.
-	// It returns false when this process stood still since, and another node was promoted meanwhile: then the outcome is unknown to the client as well (R2, R13).
+	// ConfirmActive is called before the replies of a successful submission are sent. It returns
+	// false if this process has stalled since the commit and another node was promoted meanwhile.
+	// The client is then told that the outcome is unknown (R2, R13).
+	//
+	// The replies follow well under a millisecond later. If the process stalls in that gap, the
+	// writes that they acknowledge were still committed.
 	Release() bool
 
-	// Released is a Release that does not wait: false where that one would have to ask somebody.
+	// TryConfirmActive is a non-blocking ConfirmActive. It also returns false if ConfirmActive
+	// would have to ask other nodes.
 	Released() bool
 
-	// Ready is a guess, and cheap: whether View, Submit and Release would answer now without waiting, for a lease or for room, say.
+	// Ready is a cheap estimate of whether View, Submit and ConfirmActive would return now without
+	// waiting, for example for a lease or for write capacity.
 	Ready() bool
 
-	// Unwatch forgets what w watches. It does not take the sequencer lock.
+	// Unwatch removes all keys that w watches. It does not take the sequencer lock.
 	Unwatch(w *Watcher)
 
-	// EndWait ends the waiting of w and reports whether it still waited: then Done is told why. It takes the sequencer lock.
+	// EndWait unblocks w and reports whether it was still blocked. If so, w.Done is called with
+	// why. It takes the sequencer lock.
 	EndWait(w *Waiter, why error) bool
 
-	// WaitAcked waits until so many standbys hold a record durably or ctx ends, and returns how many do (WAIT): none if the group's history has another record
-	// there. In one epoch only one node appends (R2), so epoch and LSN name a record; epoch 0 is not known, and not looked at.
+	// WaitAcked implements WAIT. It waits until the given number of standbys hold a record durably
+	// or ctx is done, and returns how many do. It returns 0 if the group's history has a different
+	// record at that LSN. Only one node appends in an epoch (R2), so epoch and LSN identify a
+	// record. Epoch 0 means unknown and is not checked.
 	WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.LSN, standbys int) int
 
-	// Status is a picture of the group for ROLE, INFO, HELLO and READONLY answers. It must be cheap and must not take the
-	// sequencer lock.
+	// Status returns the group's current status for ROLE, INFO, HELLO and READONLY replies. It must
+	// be cheap and must not take the sequencer lock.
 	Status() Status
 
-	// Switchover hands the group over to the named standby, "" for the best one, and returns when that is done (FAILOVER).
+	// Switchover makes the named standby the active, or the best standby if to is "". It returns
+	// when the switchover is complete. It implements FAILOVER.
 	Switchover(ctx context.Context, to string) error
 }
 
 // View is a kv.View of committed state that the reader closes.
 type View interface {
 	kv.View
-	// Pin makes all following reads see one state: needed by commands and transactions that read several keys.
+	// Pin makes all following reads see the same state. Commands and transactions that read several
+	// keys need this.
 	Pin() error
-	// Changes is another number after anything has become visible, and odd while something does: what was read between two looks at the same even number is of one state.
+	// Changes returns a counter that works like a seqlock. It advances whenever writes become
+	// visible and is odd while they are being applied. Reads between two calls that return the same
+	// even number saw the same state.
 	Changes() uint64
 	// LinearizeExpiry is called before the first read for a client; see kv.ReadView.
 	LinearizeExpiry()
-	// Close gives the view back.
+	// Close releases the view.
 	Close() error
 }
 
-// Sequence is what an evaluation writes with; it is valid only inside the fn of one Submit, under the sequencer lock.
+// Sequence is the handle through which a submission writes. It is valid only inside the fn of one
+// Submit, under the sequencer lock.
 type Sequence interface {
-	// Record evaluates fn as one atomic write and appends its effects as one record. Without effects nothing is
-	// appended. An error from fn aborts the effects and is returned as it is; an error of the log is returned too, and
-	// then nothing of this record reached it.
+	// Record runs fn as one atomic write and appends its effects, if any, as one record. An error
+	// from fn discards the effects and is returned unchanged. An error from the log is also
+	// returned, and means that no part of the record was appended.
 	Record(now time.Time, fn func(t *kv.Txn) error) error
-	// Epoch is that of the records.
+	// Epoch returns the epoch in which the records are written.
 	Epoch() wal.Epoch
-	// Watch makes w dirty when one of keys, of a database, is touched by an evaluation from now on. keys are copied.
+	// Watch marks w dirty when a later write touches one of keys in database db. The keys are
+	// copied.
 	Watch(db int, keys [][]byte, w *Watcher)
-	// Wait has the submission be answered only when w was served or has left: done of Submit is not called, w.Done is. The submission is w's only command.
+	// Wait blocks the submission on keys until w is served or unblocked. w.Done is then called
+	// instead of the done function passed to Submit. The submission must consist only of w's
+	// command.
 	Wait(db int, keys [][]byte, w *Waiter)
 }
 
-// Role is what the node is in the group.
+// Role is a node's role in a group.
 type Role string
 
-// Roles as Status tells them.
+// The roles that Status reports.
 const (
 	RoleActive  Role = "active"
 	RoleStandby Role = "standby"
 	RoleWitness Role = "witness"
 )
 
-// LinkState is how far a standby's log stream is.
+// LinkState is the state of a standby's replication stream.
 type LinkState string
 
-// Link states, named as ROLE answers them.
+// The link states. The values are those in the reply to ROLE.
 const (
-	LinkConnect    LinkState = "connect"    // not yet tried or between two tries
+	LinkConnect    LinkState = "connect"    // before the first attempt, or between attempts
 	LinkConnecting LinkState = "connecting" // handshake
-	LinkSync       LinkState = "sync"       // receives a snapshot
-	LinkConnected  LinkState = "connected"  // follows the log
+	LinkSync       LinkState = "sync"       // receiving a snapshot
+	LinkConnected  LinkState = "connected"  // streaming the log
 )
 
-// Status is a picture of a group as one node sees it.
+// Status describes a group as one node sees it.
 type Status struct {
 	Cluster, Group, Node string
 	Incarnation          string
@@ -111,7 +132,7 @@ type Status struct {
 	Mode                 string // "hot" or "lagged", for a standby
 	Epoch                wal.Epoch
 	Active               string // name of the active, "" if unknown
-	ActiveHost           string // where clients reach it, "" if unknown
+	ActiveHost           string // the active's client address, "" if unknown
 	ActivePort           int
 	Loading              bool // recovering: not yet able to serve
 	Durable              wal.LSN
@@ -129,26 +150,27 @@ type Status struct {
 	// Active only.
 	Standbys []StandbyStatus
 
-	// What state and log take on disk, bytes; 0 if unknown.
+	// Disk usage of the state and the log in bytes; 0 if unknown.
 	DiskBytes, LogBytes int64
 	ExpiredKeys         uint64 // deleted by expiry since start
 
-	// Phases are the parts of a write's way and how long they take, in their order; may be nil.
+	// Phases returns the latency of each phase of the write path, in order. It may be nil.
 	Phases func() []Phase
 }
 
-// Phase is what a part of a write's way took since the node started.
+// Phase holds latency statistics for one phase of the write path since the node started.
 type Phase struct {
 	Name     string
-	Count    uint64        // how often it was measured
-	Sum      time.Duration // of all
+	Count    uint64        // number of samples
+	Sum      time.Duration // total of all samples
 	P50, P99 time.Duration
 }
 
-// StandbyStatus is one standby as the active sees it. Only those are listed whose acks count.
+// StandbyStatus describes a standby as the active sees it. Only standbys whose acks count are
+// listed.
 type StandbyStatus struct {
 	Name    string
-	Host    string // where clients reach it
+	Host    string // client address
 	Port    int
 	State   LinkState
 	Durable wal.LSN
@@ -156,17 +178,19 @@ type StandbyStatus struct {
 	LastAck time.Time
 }
 
-// Importer is a Backend that may follow a Redis, and that the Sentinels of that Redis may take for its replica.
+// Importer is a Backend that can replicate from a Redis server and appear as a replica to that
+// server's Sentinels.
 type Importer interface {
-	// Watched describes the Redis that this node follows, if the operator lets its Sentinels cut over.
+	// SentinelUpstream returns the Redis server that this node replicates from, if the operator
+	// allows its Sentinels to trigger the cut-over.
 	Watched() (s Upstream, ok bool)
-	// BeginCutOver has the cut-over done in the background.
+	// BeginCutOver starts the cut-over in the background.
 	BeginCutOver()
 }
 
-// Upstream is a Redis that is followed.
+// Upstream describes the Redis server that is the source of a live import.
 type Upstream struct {
 	Addr   string
 	Linked bool
-	Offset int64 // in its stream, up to which all is committed
+	Offset int64 // replication offset up to which everything is committed
 }

@@ -1,15 +1,17 @@
 package backend
 
-// Member is a Backend that can be cut off from the other nodes of its group.
+// ContactReporter is a Backend that can lose contact with the other nodes of its group.
 type Member interface {
-	// Contact is cheap, and does not wake a dozing group.
+	// Contact returns the node's connectivity. It is cheap and does not wake a quiesced group.
 	Contact() Contact
 }
 
-// Contact says what a node still hears of its group.
+// Contact describes a node's connectivity to its group.
 type Contact struct {
-	// Active: this node is an active with a lease, or hears one. Published messages arrive.
+	// Active is true if this node is an active with a lease, or is in contact with one. Published
+	// messages then reach it.
 	Active bool
-	// Log: in addition, it writes or receives that active's log. Changes of keys arrive.
+	// Log is true if, in addition, the node writes or receives that active's log. Key changes then
+	// reach it.
 	Log bool
 }

@@ -1,4 +1,6 @@
-// Package backend is what sessions of the Redis protocol need of the group whose state they serve: views to read, an order for writes, and its status. Package group implements it.
+// Package backend defines the interface between Redis sessions and the group that they serve: read
+// views, a sequencer that orders writes, and the group's status. Package group implements it.
 //
-// Waits and Watches belong to that order: they know which commands wait for a key, and which transactions watch one.
+// [WaitTable] and [WatchTable] are helpers for the sequencer. They track the commands that are
+// blocked on a key and the transactions that watch one.
 package backend

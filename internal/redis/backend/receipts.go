@@ -8,14 +8,14 @@ type Verdict string
 // Verdicts.
 const (
 	VerdictIn      Verdict = "in"
-	VerdictNotIn   Verdict = "not-in"  // this history holds something else there: the write was lost, or given up
-	VerdictUnknown Verdict = "unknown" // this node's log does not reach there: it was trimmed, or has not come so far
+	VerdictNotIn   Verdict = "not-in"  // the history has another record there: the write was lost or discarded
+	VerdictUnknown Verdict = "unknown" // this node's log was trimmed past the position, or has not reached it
 )
 
-// Historian is a Backend that knows receipts.
+// ReceiptChecker is a Backend that issues and checks durability receipts.
 type Historian interface {
 	// Receipt returns the position of the frame that holds a committed record, with the record's LSN.
 	Receipt(lsn wal.LSN) (wal.Position, error)
-	// InHistory says whether a receipt is of this node's history, and why.
+	// InHistory reports whether a receipt belongs to this node's history, and gives the reason.
 	InHistory(p wal.Position) (Verdict, string)
 }

@@ -9,39 +9,46 @@ import (
 	"repld/wal"
 )
 
-// Waiter is a command that waits for one of its keys to have something: BLPOP and its like. While it waits its session belongs to the sequencer: nobody else touches it.
+// Waiter is a command such as BLPOP that is blocked until one of its keys has data. While it is
+// blocked, the sequencer has exclusive use of its session.
 type Waiter struct {
 	// Try executes the command again, under the sequencer lock, and reports whether it was served. It writes a record of its own.
 	Try func(seq Sequence) bool
-	// Done is called once, like that of a submission: after the record that served it is committed, or with the reason that ended the waiting.
+	// Done is called once, like the done callback of Submit: after the record that served the
+	// command is committed, or with the reason why it was unblocked.
 	Done func(lsn wal.LSN, err error)
-	// Kind is what it waits for. When one of a kind gets nothing from a key, the others would not either; 0 is a kind that each looks for itself.
+	// Kind classifies what the command waits for. If one waiter gets nothing from a key, the others
+	// of the same kind are skipped. Waiters of kind 0 are never skipped.
 	Kind byte
-	// Woken is the key at which it is its turn, during Try.
+	// Woken is the key for which Try is being called. It is valid only during Try.
 	Woken string
 
-	keys []string // nil: it does not wait
+	keys []string // nil if not blocked
 }
 
-// ErrLeft tells a Waiter that it waits no more, for a reason of its session's.
+// ErrWaitCanceled is passed to a Waiter whose session canceled the wait.
 var ErrLeft = errors.New("wait canceled")
 
-// ErrMoved tells a Waiter that the node is not the active any more. Nothing was executed.
+// ErrNoLongerActive is passed to a Waiter when the node stops being the active. The command was not
+// executed.
 var ErrMoved = errors.New("the node is no longer the active")
 
-// Waits are the commands that wait for keys, for Backends: Sequence.Wait calls Add, kv.Sequencer.Touched is given Touch, and after each record Serve is called. All of it happens under the
-// sequencer lock: looking for something, and waiting because there is nothing, are one step, so no wake-up is lost.
+// WaitTable tracks the commands that are blocked on keys. A Backend calls Add from Sequence.Wait,
+// calls Touch for each key that kv.Sequencer reports as changed, and calls Serve after each record.
+// All calls are made under the sequencer lock. Checking a key and blocking on it are therefore
+// atomic, and no wake-up is lost.
 type Waits struct {
-	keys  map[string][]*Waiter // in the order in which they came
+	keys  map[string][]*Waiter // waiters in arrival order
 	ready []string             // keys that were touched, in that order
 	count int
 	name  []byte // scratch
 }
 
-// appendName appends how a key of a database is called here and in Watches.
+// appendName appends the map key that WaitTable and WatchTable use for a key in database db.
 func appendName(b []byte, db int, key []byte) []byte { return append(append(b, byte(db)), key...) }
 
-// Add has w wait for keys of a database, behind those that wait already. One that waits keeps its place.
+// Add queues w on keys in database db, after the existing waiters. If w is already blocked, it
+// keeps its position.
 func (t *Waits) Add(w *Waiter, db int, keys [][]byte) {
 	if w.keys != nil {
 		return
@@ -59,7 +66,7 @@ func (t *Waits) Add(w *Waiter, db int, keys [][]byte) {
 	t.count++
 }
 
-// Remove ends the waiting of w; false if it does not wait.
+// Remove removes w from all queues. It returns false if w was not blocked.
 func (t *Waits) Remove(w *Waiter) bool {
 	if w.keys == nil {
 		return false
@@ -67,10 +74,10 @@ func (t *Waits) Remove(w *Waiter) bool {
 	for _, name := range w.keys {
 		list := t.keys[name]
 		switch i := slices.Index(list, w); {
-		case i == 0: // as a rule the first is served
+		case i == 0: // usually the first waiter is the one served
 			list = list[1:]
 		case i > 0:
-			list = append(list[:i:i], list[i+1:]...) // a copy: Serve may be walking the old one
+			list = append(list[:i:i], list[i+1:]...) // copy, because Serve may be iterating over the old slice
 		}
 		if len(list) == 0 {
 			delete(t.keys, name)
@@ -83,7 +90,8 @@ func (t *Waits) Remove(w *Waiter) bool {
 	return true
 }
 
-// Touch notes that a record has changed a key, or all keys of a database: then those that wait for one to go want to know, too.
+// Touch records that a key, or a whole database, has changed. In the second case all keys with
+// waiters become ready, because some commands must also notice that their key is gone.
 func (t *Waits) Touch(db int, key []byte, how kv.Touch) {
 	switch {
 	case t.count == 0:
@@ -103,11 +111,12 @@ func (t *Waits) Touch(db int, key []byte, how kv.Touch) {
 // Ready reports whether Serve has something to do.
 func (t *Waits) Ready() bool { return len(t.ready) > 0 }
 
-// Count is how many wait.
+// Count returns the number of blocked commands.
 func (t *Waits) Count() int { return t.count }
 
-// Serve has those try whose keys were touched, in the order in which the keys were and in which they came, and calls served for each that got something. What they change may be what others wait
-// for: it goes on until nobody gets anything.
+// Serve retries the commands whose keys were touched, ordered by when the key was touched and then
+// by arrival. It calls served for each one that completes. Their writes may unblock other commands,
+// so it continues until no more can be served.
 func (t *Waits) Serve(seq Sequence, served func(w *Waiter)) {
 	for len(t.ready) > 0 {
 		name := t.ready[0]
@@ -129,7 +138,7 @@ func (t *Waits) Serve(seq Sequence, served func(w *Waiter)) {
 	t.ready = nil
 }
 
-// Clear ends all waiting and returns who waited.
+// Clear removes all waiters and returns them.
 func (t *Waits) Clear() (all []*Waiter) {
 	for _, list := range t.keys {
 		for _, w := range list {

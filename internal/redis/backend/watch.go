@@ -11,26 +11,28 @@ import (
 // until the session starts a new one.
 type Watcher struct {
 	dirty atomic.Bool
-	// Existing is set by the session, under the sequencer lock and before Watch, when one of the keys exists: only then
-	// can deleting everything touch it (a key that came into being later made the watcher dirty already).
+	// Existing is set by the session, under the sequencer lock and before Watch, if one of the keys
+	// exists. Only then does a flush make the watcher dirty. A key that is created later has
+	// already made it dirty.
 	Existing atomic.Bool
-	keys     []string // owned by Watches, under its lock
-	Bytes    int      // what keys take, about; changes under the sequencer lock only, until Remove
+	keys     []string // guarded by the WatchTable's lock
+	Bytes    int      // approximate memory used by keys; guarded by the sequencer lock until Remove
 }
 
-// WatchedKey is about what a watched key takes beside its name.
+// WatchedKeyOverhead is the approximate memory in bytes that a watched key uses beyond its name.
 const WatchedKey = 128
 
 // Dirty reports whether a watched key was touched.
 func (w *Watcher) Dirty() bool { return w.dirty.Load() }
 
-// Expect makes w dirty also when everything is deleted, as if one of its keys existed. Called before Watch.
+// MarkExisting makes a flush mark w dirty, as if one of its keys existed. Call it before Watch.
 func (w *Watcher) Expect() { w.Existing.Store(true) }
 
-// Watches is the table of watched keys of one group, for Backends: Sequence.Watch calls Add, Backend.Unwatch calls Remove,
-// and kv.Sequencer.Touched is given Touch. It has its own lock, which is the innermost one.
+// WatchTable tracks the watched keys of one group. A Backend calls Add from Sequence.Watch, Remove
+// from Backend.Unwatch, and Touch for each key that kv.Sequencer reports as changed. The table has
+// its own lock, which is last in the lock order.
 type Watches struct {
-	any atomic.Int64 // watchers; lets Touch return at once when nobody watches
+	any atomic.Int64 // number of watchers; lets Touch skip the lock if there are none
 	mu  struct {
 		sync.Mutex
 		keys map[string]map[*Watcher]struct{} // by appendName
@@ -39,7 +41,8 @@ type Watches struct {
 	}
 }
 
-// Add makes w dirty once one of keys, of a database, is touched. The caller holds the sequencer lock, so that it is ordered with writes.
+// Add registers w to become dirty when one of keys in database db is touched. The caller must hold
+// the sequencer lock, which orders the call with writes.
 func (t *Watches) Add(db int, keys [][]byte, w *Watcher) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -81,7 +84,8 @@ func (t *Watches) Remove(w *Watcher) {
 	t.any.Store(int64(len(t.mu.all)))
 }
 
-// Invalidate makes every watcher dirty: the node stops being active, and what others write meanwhile is not seen here.
+// Invalidate marks every watcher dirty. It is called when the node stops being the active, because
+// the table does not see writes made on other nodes.
 func (t *Watches) Invalidate() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,7 +94,8 @@ func (t *Watches) Invalidate() {
 	}
 }
 
-// Touch makes the watchers of a key dirty. Those of a whole database are dirty if one of their keys existed, or does so now that the database has another one's: q tells.
+// Touch marks the watchers of a key dirty. If a whole database changed, a watcher becomes dirty if
+// one of its keys existed before or, according to q, exists after a SWAPDB.
 func (t *Watches) Touch(db int, key []byte, how kv.Touch, q *kv.Sequencer) {
 	if t.any.Load() == 0 {
 		return

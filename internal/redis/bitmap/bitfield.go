@@ -18,7 +18,7 @@ type bitOp struct {
 	overflow byte // 'w'rap, 's'at, 'f'ail
 }
 
-// bitType reads a type like i16 or u8.
+// bitType parses a type such as i16 or u8.
 func bitType(c *commands.Call, i int) (signed bool, width int, err error) {
 	b := c.Args[i]
 	if len(b) > 1 && (b[0] == 'i' || b[0] == 'u') {
@@ -32,7 +32,7 @@ func bitType(c *commands.Call, i int) (signed bool, width int, err error) {
 
 var fieldReads, fieldWrites = commands.AccessOf("RO access"), commands.AccessOf("RW access update")
 
-// fieldAccess is what the arguments of BITFIELD do with its key.
+// fieldAccess returns how BITFIELD accesses its key, which depends on the operations in args.
 func fieldAccess(args [][]byte) commands.Access {
 	for i := 2; i < len(args); i++ {
 		left := len(args) - i - 1
@@ -91,7 +91,7 @@ func bitOps(c *commands.Call) (ops []bitOp, end int64, err error) {
 	return ops, end, nil
 }
 
-// cmdBitField is BITFIELD and BITFIELD_RO.
+// cmdBitField implements BITFIELD and BITFIELD_RO.
 func cmdBitField(c *commands.Call) error {
 	ops, end, err := bitOps(c)
 	if err != nil {
@@ -138,7 +138,7 @@ func cmdBitField(c *commands.Call) error {
 
 func (op *bitOp) read(b []byte) int64 { return op.extend(readBits(b, op.at, op.width)) }
 
-// extend is the value of the lowest bits of v.
+// extend sign-extends or zero-extends the low op.width bits of v.
 func (op *bitOp) extend(v uint64) int64 {
 	unused := 64 - op.width
 	if op.signed {
@@ -147,7 +147,8 @@ func (op *bitOp) extend(v uint64) int64 {
 	return int64(v << unused >> unused)
 }
 
-// result is what is written over old, brought into the range of the type if it does not fit.
+// result returns the value that replaces old. A value that does not fit the type is wrapped or
+// saturated.
 func (op *bitOp) result(old int64) (v int64, fits bool) {
 	low, high := int64(0), int64(math.MaxInt64)
 	if op.signed {

@@ -1,4 +1,4 @@
-// Package bitmap has the commands on the bits of strings.
+// Package bitmap implements the Redis bitmap and bitfield commands, which operate on strings.
 package bitmap
 
 import (
@@ -10,7 +10,7 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Commands are those on the bits of strings.
+// Commands returns the bitmap commands.
 func Commands() []*commands.Command {
 	return commands.InGroup("bitmap", []*commands.Command{
 		{Name: "setbit", Arity: 4, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW access update", Since: "2.2.0", Doc: "Sets a bit and returns its previous value.", Do: cmdSetBit},
@@ -23,7 +23,7 @@ func Commands() []*commands.Command {
 	})
 }
 
-// bitArg is argument i as the place of a bit. With width, #n stands for the nth field of so many bits.
+// bitOffsetArg parses argument i as a bit offset. If width is positive, "#n" means n times width.
 func bitArg(c *commands.Call, i, width int) (int64, error) {
 	const wrong = "ERR bit offset is not an integer or out of range"
 	b := c.Args[i]
@@ -38,7 +38,7 @@ func bitArg(c *commands.Call, i, width int) (int64, error) {
 	return v * times, nil
 }
 
-// grown is a copy of a string that has at least size bytes.
+// paddedCopy returns a copy of value, padded with zeros to at least size bytes.
 func grown(value []byte, size int64) []byte {
 	b := make([]byte, max(int64(len(value)), size))
 	copy(b, value)
@@ -88,7 +88,7 @@ func cmdGetBit(c *commands.Call) error {
 	return nil
 }
 
-// readBits returns n bits, up to 64, from a place on; behind the end of the string they are 0.
+// readBits returns n bits (at most 64) starting at bit offset at. Bits past the end of b are 0.
 func readBits(b []byte, at int64, n int) (v uint64) {
 	for i := range int64(n) {
 		v <<= 1
@@ -108,7 +108,8 @@ func writeBits(b []byte, at int64, n int, v uint64) {
 	}
 }
 
-// bitRange reads the range that BITCOUNT and BITPOS take: two ends, and whether they count bits or bytes. It returns bits from a place to another, the last one excluded.
+// bitRange parses "start end [BYTE|BIT]" for BITCOUNT and BITPOS and returns the bit range [from,
+// to).
 func bitRange(c *commands.Call, i, size int) (from, to int64, err error) {
 	low, err := c.IntArg(i)
 	if err != nil {
@@ -121,7 +122,7 @@ func bitRange(c *commands.Call, i, size int) (from, to int64, err error) {
 		}
 		return err
 	}
-	if c.Cmd.Name == "bitcount" { // which mistake is told first
+	if c.Cmd.Name == "bitcount" { // the two commands report errors in a different order
 		if err := end(); err != nil {
 			return 0, 0, err
 		}
@@ -214,7 +215,7 @@ func cmdBitPos(c *commands.Call) error {
 	default:
 		return c.Fail(commands.SyntaxError)
 	}
-	skip := byte(0) // a byte without such a bit
+	skip := byte(0) // the byte value that contains no matching bit
 	if bit == 0 {
 		skip = 0xff
 	}
@@ -231,7 +232,7 @@ func cmdBitPos(c *commands.Call) error {
 		}
 	}
 	if bit == 0 && !empty && len(c.Args) < 5 {
-		c.W.Int(to) // behind the end of the string all are 0
+		c.W.Int(to) // bits past the end of the string are 0
 		return nil
 	}
 	c.W.Int(-1)

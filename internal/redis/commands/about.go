@@ -7,7 +7,7 @@ import (
 	"repld/internal/redis/glob"
 )
 
-// Categories are the ACL categories of a command.
+// Categories returns the ACL categories of the command.
 func (c *Command) Categories() []string {
 	var list []string
 	if c.Has(Write) && !c.Has(Unsaid) {
@@ -50,8 +50,8 @@ func (c *Command) Categories() []string {
 	return list
 }
 
-// describe answers one element of COMMAND: name, arity, flags, first, last and step of the keys, categories, tips, key
-// specifications, subcommands.
+// writeCommandInfo writes one element of the COMMAND reply: name, arity, flags, first key, last
+// key, key step, categories, tips, key specifications and subcommands.
 func (c *Call) describe(cmd *Command) {
 	w := c.W
 	w.Array(10)
@@ -196,7 +196,7 @@ func cmdCommandList(c *Call) error {
 	return nil
 }
 
-// cmdCommandGetKeys is COMMAND GETKEYS and GETKEYSANDFLAGS.
+// cmdCommandGetKeys implements COMMAND GETKEYS and COMMAND GETKEYSANDFLAGS.
 func cmdCommandGetKeys(c *Call) error {
 	args, flags := c.Args[2:], c.Cmd.Name == "getkeysandflags"
 	cmd, _ := c.Home.Table.Lookup(args)
@@ -231,7 +231,7 @@ func cmdCommandGetKeys(c *Call) error {
 	return nil
 }
 
-// Container answers a container command without a subcommand.
+// Container handles a container command that was sent without a subcommand.
 func Container(c *Call) error { return c.FailArity() }
 
 // cmdHelp lists the subcommands of the container that was called.

@@ -2,8 +2,8 @@ package commands
 
 import "repld/internal/redis/resp"
 
-// Budget limits the values that a command copies into memory, where a short command line can name
-// a value many times. A command may copy as much as its reply may hold.
+// Budget limits how many bytes a command copies into memory, because a short command can name the
+// same value many times. The limit is the maximum reply size, but at least minBudget.
 type Budget struct{ used, limit int }
 
 // NewBudget returns the budget of one command.

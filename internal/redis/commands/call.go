@@ -13,22 +13,23 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Call is the execution of one command. There is one a session, used again and again.
+// Call holds the state of one command execution. Each session has one Call and reuses it.
 type Call struct {
 	W       *resp.Writer
 	Cmd     *Command
-	Args    [][]byte // memory of the reader: valid while the command runs
+	Args    [][]byte // owned by the reader; valid only while the command runs
 	Now     time.Time
 	NowMs   int64
-	View    kv.View // for fRead and fWrite commands
-	Txn     *kv.Txn // for fWrite commands
-	DB      int     // that its keys are looked for in; see Use
+	View    kv.View // set for Read and Write commands
+	Txn     *kv.Txn // set for Write commands
+	DB      int     // the selected database; see Use
 	InExec  bool
-	Script  bool   // a script asks
-	Again   bool   // the command waits already: one of its keys has changed …
-	Woken   string // … this one
-	Scratch []byte // for a value that is put together
-	// Scattered is set by a command that has read a collection with rows of its own: they must be of one state.
+	Script  bool   // the command was called from a script
+	Again   bool   // the command is blocked and is being retried because a key changed
+	Woken   string // the key that changed, if Blocked is set
+	Scratch []byte // reusable buffer for building a value
+	// MultiRow is set by a command that has read a collection stored in multiple rows. All of those
+	// rows must come from the same snapshot.
 	Scattered bool
 	Home      *Home
 	Host      Host
@@ -40,7 +41,7 @@ type Call struct {
 	stream collection.Stream
 }
 
-// Home is what the commands of a server share.
+// Shared holds the state that all commands of a server share.
 type Home struct {
 	Table        *Table
 	Cursors      cursors
@@ -51,15 +52,20 @@ type Home struct {
 
 // Host is the session that a command was sent to.
 type Host interface {
-	// OpenView makes what the call reads from now on committed state; with pin it is one state.
+	// OpenView directs the call's further reads to the committed state. If pin is set, they all see
+	// the same snapshot.
 	OpenView(pin bool) error
-	// GoOn has the rest of a reply written in pieces, after the command; false where it has to be written now.
+	// StreamReply arranges for the rest of a reply to be written in chunks after the command
+	// returns. It returns false if the caller must write the reply now.
 	GoOn(l *Listing) bool
-	// Refuses says why the session's user may not execute a command, "" if it may.
+	// Refuses returns the reason why the session's user may not execute the command, or "" if it is
+	// allowed.
 	Refuses(cmd *Command, args [][]byte) string
-	// Patience is how long a script may hold up the caller; 0: as long as it may run at all. One that takes longer ends with ErrOverrun.
+	// ScriptBudget returns how long a script may block the calling goroutine; 0 means the full
+	// script timeout. A script that exceeds the budget fails with ErrOverrun.
 	Patience() time.Duration
-	// Wait has the command executed again when one of its keys may have something; false where it must not wait.
+	// Wait blocks the command and retries it when one of its keys may have data. It returns false
+	// if blocking is not allowed.
 	Wait(w Waiting) bool
 }
 
@@ -72,10 +78,10 @@ const (
 	ErrNoKey    = "ERR no such key"
 )
 
-// ErrReplied is a handler's way to stop after it has answered.
+// ErrReplied is returned by a handler that stops early after writing its reply.
 var ErrReplied = errors.New("the command has answered")
 
-// Fail answers an error and stops the handler.
+// Fail writes an error reply and returns ErrReplied, which stops the handler.
 func (c *Call) Fail(text string) error {
 	c.W.Error(text)
 	return ErrReplied
@@ -85,13 +91,13 @@ func (c *Call) FailArity() error {
 	return c.Fail("ERR wrong number of arguments for '" + c.Cmd.Full + "' command")
 }
 
-// FailSubArity is what subcommands answer that count their arguments themselves.
+// FailSubArity writes the arity error for subcommands that check their own argument count.
 func (c *Call) FailSubArity() error {
 	container, _, _ := strings.Cut(strings.ToUpper(c.Cmd.Full), "|")
 	return c.Fail("ERR unknown subcommand or wrong number of arguments for '" + Short(c.Args[1]) + "'. Try " + container + " HELP.")
 }
 
-// IntArg is argument i as an integer.
+// IntArg parses argument i as an integer.
 func (c *Call) IntArg(i int) (int64, error) {
 	v, ok := resp.ParseInt(c.Args[i])
 	if !ok {
@@ -100,7 +106,7 @@ func (c *Call) IntArg(i int) (int64, error) {
 	return v, nil
 }
 
-// IntOr is argument i as an integer; another one is answered with text.
+// IntArgOrFail parses argument i as an integer. If it is not one, it replies with the error text.
 func (c *Call) IntOr(i int, text string) (int64, error) {
 	v, ok := resp.ParseInt(c.Args[i])
 	if !ok {
@@ -109,7 +115,7 @@ func (c *Call) IntOr(i int, text string) (int64, error) {
 	return v, nil
 }
 
-// RangeArg is argument i as an integer within bounds.
+// RangeArg parses argument i as an integer in [lo, hi].
 func (c *Call) RangeArg(i int, lo, hi int64) (int64, error) {
 	v, err := c.IntArg(i)
 	if err == nil && (v < lo || v > hi) {
@@ -118,12 +124,13 @@ func (c *Call) RangeArg(i int, lo, hi int64) (int64, error) {
 	return v, err
 }
 
-// Is reports whether argument i is the option name, which is lower-case.
+// Is reports whether argument i equals name, ignoring case. name must be in lower case.
 func (c *Call) Is(i int, name string) bool { return EqualFold(c.Args[i], name) }
 
 func (c *Call) LowerArg(i int) string { return strings.ToLower(string(c.Args[i])) }
 
-// Str is the string that key holds; its Value is valid until the next use of the view.
+// GetString returns the string stored at key. The entry's Value is valid until the view is used
+// again.
 func (c *Call) Str(key []byte) (e kv.Entry, ok bool, err error) {
 	e, ok, err = c.View.Get(key)
 	if err != nil {
@@ -135,7 +142,7 @@ func (c *Call) Str(key []byte) (e kv.Entry, ok bool, err error) {
 	return e, ok, nil
 }
 
-// Hit counts a lookup of a command that reads.
+// CountLookup counts a keyspace hit or miss of a read command.
 func (c *Call) Hit(ok bool) {
 	if ok {
 		c.Home.Hits.Add(1)
@@ -144,7 +151,8 @@ func (c *Call) Hit(ok bool) {
 	c.Home.Misses.Add(1)
 }
 
-// put sets a string. An expiry that has passed deletes the key at once: no record keeps a key that nobody could see.
+// put stores a string. If expireAt has passed, it deletes the key instead, so that no record
+// contains a key that is never visible.
 func (c *Call) put(key, value []byte, expireAt int64) error {
 	if expireAt != 0 && expireAt <= c.NowMs {
 		_, err := c.Txn.Delete(key)
@@ -153,8 +161,8 @@ func (c *Call) put(key, value []byte, expireAt int64) error {
 	return c.Txn.Set(key, value, expireAt)
 }
 
-// expireArg is argument i as the time at which a key expires, unix milliseconds. unit is how many milliseconds 1 stands
-// for, and it counts from now if relative.
+// expireArg parses argument i as an expiry time and returns it in Unix milliseconds. unit is the
+// argument's unit in milliseconds. If relative is set, the time counts from now.
 func (c *Call) expireArg(i int, unit int64, relative bool) (int64, error) {
 	v, err := c.IntArg(i)
 	if err != nil {
@@ -177,13 +185,15 @@ func (c *Call) failExpire() error {
 	return c.Fail("ERR invalid expire time in '" + c.Cmd.Full + "' command")
 }
 
-// Text ends at the first zero byte, as Redis prints arguments.
+// CString returns b up to its first zero byte, which is how Redis prints arguments.
 func Text(b []byte) string {
 	if i := bytes.IndexByte(b, 0); i >= 0 {
 		b = b[:i]
 	}
 	return string(b)
 }
+
+// TruncateArg shortens an argument for use in an error reply.
 func Short(b []byte) string {
 	s := Text(b)
 	return s[:min(len(s), MaxShown)]
@@ -191,7 +201,7 @@ func Short(b []byte) string {
 
 const MaxShown = 128
 
-// NameOK allows printable ASCII without the space, because CLIENT LIST separates by spaces.
+// NameOK reports whether b is printable ASCII without spaces, which CLIENT LIST uses as separators.
 func NameOK(b []byte) bool {
 	for _, c := range b {
 		if c < '!' || c > '~' {
@@ -201,7 +211,7 @@ func NameOK(b []byte) bool {
 	return true
 }
 
-// SingleLine makes a text fit into an error reply.
+// SingleLine replaces line breaks with spaces so that s can be used in an error reply.
 func SingleLine(s string) string {
 	return strings.NewReplacer("\r", " ", "\n", " ").Replace(s)
 }

@@ -9,7 +9,8 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// openSource opens a key that the command may wait for. Once it waits, a value of another type is as good as none: it goes on waiting.
+// openSource opens a key that the command may block on. Once the command is blocked, a value of
+// another type is treated as missing, so the command stays blocked.
 func (c *Call) openSource(o Opener, typ kv.Type, key []byte) error {
 	if !c.MayTake(key) {
 		return o.Open(c.View, key, kv.Entry{}, false)
@@ -22,7 +23,7 @@ func (c *Call) openSource(o Opener, typ kv.Type, key []byte) error {
 	return c.open(o, typ, key)
 }
 
-// typed is what key holds, if it is of a type.
+// getTyped returns the entry stored at key. It replies WRONGTYPE if the entry is not of type typ.
 func (c *Call) typed(key []byte, typ kv.Type) (e kv.Entry, ok bool, err error) {
 	e, ok, err = c.View.Get(key)
 	if err != nil {
@@ -35,7 +36,7 @@ func (c *Call) typed(key []byte, typ kv.Type) (e kv.Entry, ok bool, err error) {
 	return e, ok, nil
 }
 
-// Opener is a collection of any type.
+// Collection is the interface that all collection types implement.
 type Opener interface {
 	Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error
 	Save() error
@@ -43,7 +44,8 @@ type Opener interface {
 	Keep()
 }
 
-// open opens what key holds as a collection of its type; it is empty if there is none. It is valid until another key is read, unless it is kept.
+// open loads the collection at key into o, which is empty if the key does not exist. Unless Keep is
+// called, o is valid only until another key is read.
 func (c *Call) open(o Opener, typ kv.Type, key []byte) error {
 	e, ok, err := c.typed(key, typ)
 	if err != nil {
@@ -71,7 +73,7 @@ func (c *Call) OpenStream(key []byte) (*collection.Stream, error) {
 	return &c.stream, c.open(&c.stream, kv.TypeStream, key)
 }
 
-// OpenStreamSource opens a stream that the command may wait for.
+// OpenStreamSource opens a stream that the command may block on.
 func (c *Call) OpenStreamSource(key []byte) (*collection.Stream, error) {
 	if IsFeed(key) {
 		return nil, c.Fail(errFeed)
@@ -83,12 +85,13 @@ func (c *Call) OpenZSet(key []byte) (*collection.ZSet, error) {
 	return &c.zset, c.open(&c.zset, kv.TypeZSet, key)
 }
 
-// OpenZSetSource opens a sorted set that the command may wait for.
+// OpenZSetSource opens a sorted set that the command may block on.
 func (c *Call) OpenZSetSource(key []byte) (*collection.ZSet, error) {
 	return &c.zset, c.openSource(&c.zset, kv.TypeZSet, key)
 }
 
-// Changed turns the error of a change into an answer, where the command is to blame. Not by Fail: what the command has changed before must not stay.
+// MapWriteError converts a write error that the command's arguments caused into a client error. It
+// does not use Fail, because the command's earlier changes must be rolled back.
 func (c *Call) Changed(err error) error {
 	if errors.Is(err, collection.ErrTooLong) {
 		return resp.Errorf("ERR", "%v. Nothing was done", err)
@@ -96,15 +99,15 @@ func (c *Call) Changed(err error) error {
 	return err
 }
 
-// ScanOptions are what HSCAN, SSCAN and ZSCAN take.
+// ScanOptions holds the arguments of HSCAN, SSCAN and ZSCAN.
 type ScanOptions struct {
 	Cursor  uint64
 	Pattern []byte
 	Count   int
-	names   bool // without values
+	names   bool // NOVALUES was given
 }
 
-// scanArgs reads the cursor, argument 2, and what stands behind it.
+// scanArgs parses the options after the cursor, which is argument 2.
 func (c *Call) scanArgs() (o ScanOptions, err error) {
 	o.Count = 10
 	for i := 3; i < len(c.Args); i += 2 {
@@ -131,7 +134,8 @@ func (c *Call) scanArgs() (o ScanOptions, err error) {
 	return o, nil
 }
 
-// ScanCollection answers HSCAN, SSCAN or ZSCAN: each writes what belongs to an element, and returns of how many parts that is.
+// ScanCollection implements HSCAN, SSCAN and ZSCAN. scan writes the elements and returns the next
+// cursor and the number of reply items it wrote.
 func (c *Call) ScanCollection(o Opener, typ kv.Type, scan func(ScanOptions) (next uint64, parts int, err error)) error {
 	cursor, ok := parseCursor(c.Args[2])
 	if !ok {
@@ -158,7 +162,7 @@ func (c *Call) ScanCollection(o Opener, typ kv.Type, scan func(ScanOptions) (nex
 	return nil
 }
 
-// copyTo makes key hold what e is.
+// copyTo stores a copy of e, including its rows, at key.
 func (c *Call) copyTo(key []byte, e kv.Entry) error {
 	if e.Type == kv.TypeString {
 		return c.Txn.Set(key, e.Value, e.ExpireAt)
@@ -181,7 +185,7 @@ func (c *Call) copyTo(key []byte, e kv.Entry) error {
 	return c.Txn.Put(key, e.Type, layout.WithID(e.Value, id), e.ExpireAt)
 }
 
-// encodingOf is what OBJECT ENCODING answers.
+// encodingOf returns the encoding that OBJECT ENCODING reports for e.
 func encodingOf(e kv.Entry) string {
 	var o interface {
 		Opener

@@ -7,8 +7,9 @@ import (
 	"sync"
 )
 
-// cursors turns positions of SCAN into numbers. A position is the next key to look at, of any length, and a cursor is a
-// number below 2^53, because some clients keep it in a floating-point number. So the server remembers the latest positions:
+// cursorTable maps SCAN positions to numeric cursors. A position is the next key to visit and can
+// have any length. A cursor must be below 2^53, because some clients store it as a floating-point
+// number. The server therefore keeps the most recent positions in a table:
 //
 //	bit 52      37 36                14 13         0
 //	+-------------+--------------------+------------+
@@ -16,9 +17,10 @@ import (
 //	| bytes of key|                    | the table  |
 //	+-------------+--------------------+------------+
 //
-// A cursor that is no longer remembered (16384 later ones were given out, the server restarted, another node answers)
-// resumes at the first two bytes of its key: the scan then sees some keys again and misses none, which is what SCAN
-// promises: a key that exists during the whole scan is returned at least once.
+// A cursor can be missing from the table because 16384 newer ones were issued, the server
+// restarted, or another node issued it. The scan then resumes at the first two bytes of the key. It
+// repeats some keys but misses none, which meets the guarantee of SCAN: a key that exists during
+// the whole scan is returned at least once.
 type cursors struct {
 	mu struct {
 		sync.Mutex
@@ -36,10 +38,10 @@ const (
 	cursorSlots  = 1 << 14
 	slotBits     = 14
 	randomBits   = 23
-	maxCursorKey = 4 << 10 // longer keys are remembered by their beginning: seen again, not missed
+	maxCursorKey = 4 << 10 // longer keys are truncated, which can repeat keys but not miss any
 )
 
-// remember returns a cursor for the position before key.
+// issue returns a new cursor for the position just before key.
 func (t *cursors) remember(key []byte) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -54,14 +56,14 @@ func (t *cursors) remember(key []byte) uint64 {
 	return cursor
 }
 
-// Forget forgets all positions, as another node has none.
+// Forget drops all stored positions, as if the scan continued on another node.
 func (t *cursors) Forget() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.slots = nil
 }
 
-// position is where a cursor resumes; nil is the beginning.
+// resumeKey returns the key at which a cursor resumes; nil means the start of the keyspace.
 func (t *cursors) position(cursor uint64) []byte {
 	if cursor == 0 {
 		return nil
@@ -75,7 +77,7 @@ func (t *cursors) position(cursor uint64) []byte {
 	return bytes.TrimRight([]byte{byte(prefix >> 8), byte(prefix)}, "\x00")
 }
 
-// parseCursor reads a number as strtoul does: a sign may stand before it, and nothing at all is 0.
+// parseCursor parses a number as strtoul does: a leading sign is allowed, and an empty string is 0.
 func parseCursor(b []byte) (uint64, bool) {
 	digits := b
 	if len(b) > 1 && (b[0] == '-' || b[0] == '+') {

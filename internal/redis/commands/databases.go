@@ -10,13 +10,13 @@ const (
 	errSameObject = "ERR source and destination objects are the same"
 )
 
-// Database is the number that an argument says, if there is such a database.
+// ParseDatabase parses a database number and reports whether that database exists.
 func Database(arg []byte) (db int, ok bool) {
 	v, ok := resp.ParseInt(arg)
 	return int(v), ok && v >= 0 && v < kv.Databases
 }
 
-// databaseArg is argument i as the number of a database.
+// databaseArg parses argument i as a database number.
 func (c *Call) databaseArg(i int) (int, error) {
 	if _, err := c.RangeArg(i, -1<<31, 1<<31-1); err != nil {
 		return 0, err
@@ -28,7 +28,7 @@ func (c *Call) databaseArg(i int) (int, error) {
 	return db, nil
 }
 
-// Use has the keys of what follows looked for in a database.
+// Use selects the database for subsequent key lookups.
 func (c *Call) Use(db int) {
 	c.DB = db
 	if c.View != nil {
@@ -36,7 +36,7 @@ func (c *Call) Use(db int) {
 	}
 }
 
-// CmdSelect is SELECT. In a script it is about what the script does only.
+// CmdSelect implements SELECT. Inside a script, it affects only that script.
 func CmdSelect(c *Call) error {
 	db, err := c.databaseArg(1)
 	if err != nil {
@@ -91,16 +91,16 @@ func cmdMove(c *Call) error {
 	return c.Txn.Move(key, to)
 }
 
-// existsIn reports whether another database has a key.
+// existsIn reports whether key exists in database db.
 func (c *Call) existsIn(db int, key []byte) (bool, error) {
 	defer c.View.Use(c.View.Use(db))
 	return c.View.Exists(key)
 }
 
-// cmdFlushDB is FLUSHDB.
+// cmdFlushDB implements FLUSHDB.
 func cmdFlushDB(c *Call) error { return c.flush((*kv.Txn).Empty) }
 
-// cmdFlushAll is FLUSHALL.
+// cmdFlushAll implements FLUSHALL.
 func cmdFlushAll(c *Call) error { return c.flush((*kv.Txn).Clear) }
 
 func (c *Call) flush(what func(*kv.Txn) error) error {

@@ -1,6 +1,7 @@
 package commands
 
-// DebugProtocol answers a reply of a type, for those who test how a client reads it.
+// DebugProtocol implements DEBUG PROTOCOL, which writes a sample reply of a given RESP type for
+// testing clients.
 func DebugProtocol(c *Call) error {
 	w := c.W
 	switch c.LowerArg(2) {

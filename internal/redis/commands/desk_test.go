@@ -14,7 +14,7 @@ import (
 	"repld/wal"
 )
 
-// desk executes commands on a state in memory, each at the time that the test says.
+// harness executes commands on an in-memory state, with a clock that the test controls.
 type desk struct {
 	testing.TB
 	table *Table
@@ -25,7 +25,7 @@ type desk struct {
 	end   wal.Position
 }
 
-// For commands of packages that import this one.
+// NewHarness is exported to test the commands of packages that import this one.
 var NewDesk = newDesk
 
 func (d *desk) Do(args ...string) string { return d.do(args...) }
@@ -44,7 +44,7 @@ func newDesk(t testing.TB, more ...*Command) *desk {
 	return d
 }
 
-// do executes a command and returns its reply as it stands on the wire, with spaces for the ends of lines.
+// do executes a command and returns its RESP reply, with line endings replaced by spaces.
 func (d *desk) do(args ...string) string {
 	d.Helper()
 	c := &d.call

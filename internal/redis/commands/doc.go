@@ -1,5 +1,6 @@
-// Package commands executes commands on the keys of a group: each is a row of a Table and a function that reads a View, or reads and writes a kv.Txn, and
-// writes its reply. It knows nothing of connections, batches and transactions, which are package server's.
+// Package commands executes Redis commands on the keys of a group. A command is an entry in a Table
+// plus a handler, which reads from a kv.View or modifies a kv.Txn and then writes the reply.
+// Connections, batches and MULTI/EXEC are handled by package server.
 //
-// Replies and error texts are those of Redis 7.0, byte for byte: package difftest compares them.
+// Replies and error texts match Redis 7.0 byte for byte; package difftest compares them.
 package commands

@@ -10,7 +10,7 @@ import (
 	"repld/internal/redis/transfer"
 )
 
-// TestDumpFieldExpiry: fields keep their times through DUMP and RESTORE.
+// TestDumpFieldExpiry checks that DUMP and RESTORE preserve the expiry of hash fields.
 func TestDumpFieldExpiry(t *testing.T) {
 	d := commands.NewDesk(t, transfer.Commands()...)
 	d.Do("HSET", "h", "a", "1", "b", "2", "c", "3")

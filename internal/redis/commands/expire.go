@@ -27,7 +27,7 @@ func (c *Call) parseExpireOptions() (o expireOptions, err error) {
 	return o, nil
 }
 
-// allow reports whether a key that expires at old (0: never) may be given the time when.
+// allow reports whether the options permit changing an expiry from old (0 for none) to when.
 func (o expireOptions) allow(old, when int64) bool {
 	switch {
 	case o.nx && old != 0, o.xx && old == 0:
@@ -40,7 +40,7 @@ func (o expireOptions) allow(old, when int64) bool {
 	return true
 }
 
-// cmdExpire is EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT.
+// cmdExpire implements EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT.
 func cmdExpire(c *Call) error {
 	o, err := c.parseExpireOptions()
 	if err != nil {
@@ -67,8 +67,8 @@ func cmdExpire(c *Call) error {
 	return c.setExpire(key, when)
 }
 
-// cmdTTL is TTL, PTTL, EXPIRETIME and PEXPIRETIME: -2 for a missing key, -1 for one that does not expire. Seconds are
-// rounded to the nearest.
+// cmdTTL implements TTL, PTTL, EXPIRETIME and PEXPIRETIME. It replies -2 for a missing key and -1
+// for a key without expiry. Seconds are rounded to the nearest integer.
 func cmdTTL(c *Call) error {
 	e, ok, err := c.View.Get(c.Args[1])
 	if err != nil {
@@ -83,7 +83,7 @@ func cmdTTL(c *Call) error {
 		c.W.Int(-1)
 		return nil
 	}
-	left := max(e.ExpireAt-c.View.Now().UnixMilli(), 1) // overdue while its renewal is not applied
+	left := max(e.ExpireAt-c.View.Now().UnixMilli(), 1) // a key can be past its expiry while a renewal is waiting to be applied
 	switch c.Cmd.Name {
 	case "ttl":
 		c.W.Int(roundSeconds(left))
@@ -97,7 +97,7 @@ func cmdTTL(c *Call) error {
 	return nil
 }
 
-// roundSeconds does not overflow.
+// roundSeconds rounds milliseconds to the nearest second without overflowing.
 func roundSeconds(ms int64) int64 { return ms/1000 + (ms%1000+500)/1000 }
 
 func cmdPersist(c *Call) error {

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// extended is a number as INCRBYFLOAT computes with: x87 extended precision, the "long double" of Redis on amd64, so that
-// sums agree to the last digit. It is a binary float with a 64-bit mantissa; NaN does not occur.
+// longDouble is the number type of INCRBYFLOAT. It emulates x87 extended precision, the "long
+// double" that Redis uses on amd64, so that sums match to the last digit. It is a binary float with
+// a 64-bit mantissa and is never NaN.
 type extended struct {
-	f   big.Float // valid unless inf
-	inf int       // sign of an infinity
+	f   big.Float // valid only if inf is 0
+	inf int       // +1 or -1 for an infinity, otherwise 0
 }
 
 const (
@@ -22,7 +23,8 @@ const (
 	maxText     = 5 << 10
 )
 
-// parseExtended reads a number as strtold does, but nothing may be left over: decimal or hexadecimal, inf, infinity.
+// parseLongDouble parses a number as strtold does (decimal, hexadecimal, "inf" or "infinity"), but
+// rejects trailing characters.
 func parseExtended(b []byte) (extended, bool) {
 	var x extended
 	if len(b) == 0 || len(b) >= maxText {
@@ -49,8 +51,8 @@ func parseExtended(b []byte) (extended, bool) {
 	return x, x.inRange()
 }
 
-// isNumber reports whether b is an unsigned number of C's syntax: big.Float's own is wider (0b, 0o, underscores) and takes
-// leading zeros for octal when followed by no point.
+// isNumber reports whether b is an unsigned number in C syntax. The syntax of big.Float is wider
+// (0b, 0o, underscores) and treats leading zeros as octal if no point follows.
 func isNumber(b []byte) bool {
 	const decimal, hex = "0123456789", "0123456789abcdefABCDEF"
 	digits, exponent := decimal, "eE"
@@ -81,7 +83,7 @@ func isNumber(b []byte) bool {
 	return len(b) > 0 && len(bytes.TrimLeft(b, decimal)) == 0
 }
 
-// inRange: a number too large or, other than zero, too small is not taken.
+// inRange reports whether x fits in a long double without overflow or underflow.
 func (x *extended) inRange() bool {
 	if x.f.IsInf() {
 		return false
@@ -90,7 +92,7 @@ func (x *extended) inRange() bool {
 	return x.f.Sign() == 0 || e <= maxExponent && e > minExponent
 }
 
-// add returns the sum, false when it is infinite or not a number.
+// add returns x+y, or false if the sum is infinite or NaN.
 func (x extended) add(y extended) (extended, bool) {
 	if x.inf != 0 || y.inf != 0 {
 		return extended{}, false
@@ -100,7 +102,7 @@ func (x extended) add(y extended) (extended, bool) {
 	return sum, sum.f.Sign() == 0 || sum.f.MantExp(nil) <= maxExponent
 }
 
-// Format writes the number with 17 digits after the point, zeros at the end taken away: "%.17Lf" made friendly.
+// format formats x like "%.17Lf" and removes trailing zeros.
 func (x extended) format() []byte {
 	b := x.f.Append(nil, 'f', 17)
 	if bytes.IndexByte(b, '.') >= 0 {
@@ -113,14 +115,14 @@ func (x extended) format() []byte {
 	return b
 }
 
-// HumanFloat writes a number with 17 digits after the point at most.
+// HumanFloat formats v with at most 17 decimal places.
 func HumanFloat(v float64) []byte {
 	var x extended
 	x.f.SetPrec(mantissa).SetFloat64(v)
 	return x.format()
 }
 
-// ParseDouble reads a number as strtod does, with nothing left over.
+// ParseDouble parses a number as strtod does, but rejects trailing characters.
 func ParseDouble(b []byte) (v float64, inRange, ok bool) {
 	digits := strings.TrimLeft(string(b), "+-")
 	if len(b)-len(digits) > 1 || len(b) == 0 {
@@ -138,13 +140,13 @@ func ParseDouble(b []byte) (v float64, inRange, ok bool) {
 	}
 	text := string(b)
 	if strings.HasPrefix(strings.ToLower(digits), "0x") && !strings.ContainsAny(digits, "pP") {
-		text += "p0" // Go wants the exponent
+		text += "p0" // Go requires an exponent in hexadecimal floats
 	}
 	v, err := strconv.ParseFloat(text, 64)
 	return v, err == nil && (v != 0 || strings.Trim(mantissaOf(digits), "0.") == ""), true
 }
 
-// mantissaOf is a number without its sign and exponent.
+// mantissaOf returns an unsigned number without its exponent and "0x" prefix.
 func mantissaOf(digits string) string {
 	lower := strings.ToLower(digits)
 	if hex, ok := strings.CutPrefix(lower, "0x"); ok {

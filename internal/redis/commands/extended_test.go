@@ -6,7 +6,7 @@ import (
 	"repld/test/chance"
 )
 
-// FuzzExtended: whatever is taken for a number can be written, and what was written is taken again.
+// FuzzExtended checks that every accepted number can be formatted and parsed again.
 func FuzzExtended(f *testing.F) {
 	for _, s := range []string{"3.0e3", "0x1p-3", "-inf", "1e4932", ".5", "5.", "1e-4950", "-0", "123456789012345678901234567890"} {
 		chance.Add(f, []byte(s))

@@ -2,12 +2,13 @@ package commands
 
 import "bytes"
 
-// FeedName begins the names of the stream that the log is: see package feed.
+// FeedName is the key prefix of the change feed, which presents the log as a stream. See package
+// feed.
 const FeedName = "repld:log"
 
 const errFeed = "ERR " + FeedName + " is the stream of all changes: it is read by XREAD, alone, outside of transactions and scripts. See docs/operating/change-feed.md"
 
-// IsFeed reports whether a key names the stream that the log is.
+// IsFeed reports whether key names the change feed.
 func IsFeed(key []byte) bool {
 	rest, ok := bytes.CutPrefix(key, []byte(FeedName))
 	return ok && (len(rest) == 0 || rest[0] == ':' || rest[0] == '@')

@@ -13,7 +13,8 @@ import (
 	"repld/internal/redis/script"
 )
 
-// Functions are FUNCTION and FCALL. A library is part of the state, as a key is: whoever becomes the active has it, and a standby that serves reads runs its functions that only read.
+// Functions returns the FUNCTION and FCALL commands. Libraries are replicated like keys, so they
+// survive a failover, and a standby that serves reads can run their read-only functions.
 func Functions() []*Command {
 	const call = NoScript | Stale | SkipMonitor | NoKeys | Movable
 	const all, tip = "request_policy:all_shards response_policy:all_succeeded", "nondeterministic_output"
@@ -34,10 +35,10 @@ func Functions() []*Command {
 	})
 }
 
-// cmdFCall is FCALL and FCALL_RO.
+// cmdFCall implements FCALL and FCALL_RO.
 func cmdFCall(c *Call) error {
 	name := strings.ToLower(string(c.Args[1]))
-	c.Scattered = true // several rows are read, which must be of one state
+	c.Scattered = true // the rows read below must come from the same snapshot
 	library, sha, ok, err := c.View.Function(name)
 	if err != nil {
 		return err
@@ -62,7 +63,7 @@ func cmdFCall(c *Call) error {
 	})
 }
 
-// loadLibrary is one that the state has.
+// loadLibrary returns the compiled form of a stored library.
 func (c *Call) loadLibrary(name string, sha [sha1.Size]byte) (*script.Library, error) {
 	b, err := c.Home.Scripts.loadLibrary(sha, func() ([]byte, error) {
 		source, ok, err := c.View.Library(name)
@@ -77,7 +78,7 @@ func (c *Call) loadLibrary(name string, sha [sha1.Size]byte) (*script.Library, e
 	return b, nil
 }
 
-// eachLibrary calls fn for all libraries of the state.
+// eachLibrary calls fn for each stored library.
 func (c *Call) eachLibrary(fn func(b *script.Library, source []byte)) error {
 	return c.View.EachLibrary(func(name, source []byte) error {
 		b, err := c.Home.Scripts.loadLibrary(sha1.Sum(source), func() ([]byte, error) { return source, nil })
@@ -89,7 +90,7 @@ func (c *Call) eachLibrary(fn func(b *script.Library, source []byte)) error {
 	})
 }
 
-// load reads a library that a client has sent.
+// compileLibrary compiles a library that a client has sent.
 func (c *Call) load(source []byte) (*script.Library, error) {
 	b, err := c.Home.Scripts.loadLibrary(sha1.Sum(source), func() ([]byte, error) { return source, nil })
 	var wrong *rejected
@@ -129,7 +130,8 @@ func cmdFunctionLoad(c *Call) error {
 	return c.keepLibrary(b, source)
 }
 
-// noneTaken fails if a function has the name of one in a library that list does not replace.
+// checkFunctionNames fails if a function in list is already defined by a stored library that list
+// does not replace.
 func (c *Call) noneTaken(list []*script.Library) error {
 	replaced := map[string]bool{}
 	for _, b := range list {
@@ -193,7 +195,7 @@ func cmdFunctionList(c *Call) error {
 			}
 			pattern = c.Args[i]
 		default:
-			// Redis does not trim this text, as it does others: line ends become spaces.
+			// Unlike other error texts, Redis does not trim this one; line breaks become spaces.
 			return c.Fail("ERR Unknown argument " + strings.NewReplacer("\r", " ", "\n", " ").Replace(Text(c.Args[i])))
 		}
 	}
@@ -211,7 +213,7 @@ func cmdFunctionList(c *Call) error {
 	return err
 }
 
-// tellLibrary describes a library, with its source if that is given.
+// writeLibraryInfo writes one entry of FUNCTION LIST. It includes source unless that is nil.
 func (c *Call) tellLibrary(b *script.Library, source []byte) {
 	w := c.W
 	if source == nil {
@@ -328,7 +330,8 @@ func cmdFunctionRestore(c *Call) error {
 	return nil
 }
 
-// restored reads the libraries of a dump, of which no two may have a name in common; with fresh neither may the state have one of theirs.
+// compileDumpedLibraries compiles the libraries of a dump and rejects duplicate library and
+// function names. If mustBeNew is set, it also rejects libraries that are already stored.
 func (c *Call) restored(sources [][]byte, fresh bool) ([]*script.Library, error) {
 	list, taken := make([]*script.Library, len(sources)), map[string]bool{}
 	for i, source := range sources {

@@ -8,7 +8,7 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// BenchmarkFunction is BenchmarkScript as one of ten functions.
+// BenchmarkFunction runs the script of BenchmarkScript as one of ten functions in a library.
 func BenchmarkFunction(b *testing.B) {
 	var source strings.Builder
 	source.WriteString("#!lua name=locks\nlocal function mine(key, token) return redis.call('get', key) == token end\n")

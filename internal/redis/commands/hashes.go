@@ -11,7 +11,7 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Hashes are the commands on hashes.
+// Hashes returns the hash commands.
 func Hashes() []*Command {
 	const add, order = Write | DenyOOM | Fast, "nondeterministic_output_order"
 	return InGroup("hash", append([]*Command{
@@ -34,7 +34,7 @@ func Hashes() []*Command {
 	}, fieldExpiry()...))
 }
 
-// cmdHSet is HSET and HMSET, which only differ in the answer.
+// cmdHSet implements HSET and HMSET, which differ only in their reply.
 func cmdHSet(c *Call) error {
 	if len(c.Args)%2 != 0 {
 		return c.FailArity()
@@ -77,7 +77,7 @@ func cmdHSetNX(c *Call) error {
 	return h.Save()
 }
 
-// field is a field of the hash that argument 1 names.
+// getField returns the field named by argument i from the hash named by argument 1.
 func (c *Call) field(i int) (value []byte, ok bool, err error) {
 	h, err := c.openHash(c.Args[1])
 	if err != nil || h.Len() == 0 {
@@ -240,7 +240,7 @@ func cmdHExists(c *Call) error {
 	return nil
 }
 
-// cmdHGetAll is HGETALL, HKEYS and HVALS.
+// cmdHGetAll implements HGETALL, HKEYS and HVALS.
 func cmdHGetAll(c *Call) error {
 	h, err := c.openHash(c.Args[1])
 	if err != nil {
@@ -284,7 +284,8 @@ func cmdHScan(c *Call) error {
 	})
 }
 
-// RandomCount is the count of HRANDFIELD, SRANDMEMBER and ZRANDMEMBER: different elements, or with a negative number each may come again.
+// RandomCount parses the count argument of HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. A positive
+// count requests distinct elements, and a negative count allows repeats.
 func (c *Call) RandomCount(i int) (n int, again bool, err error) {
 	v, err := c.RangeArg(i, -math.MaxInt64, math.MaxInt64)
 	if err != nil {
@@ -296,7 +297,8 @@ func (c *Call) RandomCount(i int) (n int, again bool, err error) {
 	return int(v), false, nil
 }
 
-// Draw calls take with the index of each element that was drawn out of n, in any order, and how often it was. It stops when the reply is too long.
+// Sample picks count random indexes in [0, n) and returns how often each was picked. Without
+// repeats, it picks at most n.
 func (c *Call) Draw(n, count int, again bool) map[int]int {
 	drawn := map[int]int{}
 	if again {
@@ -305,7 +307,7 @@ func (c *Call) Draw(n, count int, again bool) map[int]int {
 		}
 		return drawn
 	}
-	for i := n - min(count, n); i < n; i++ { // Floyd's way to draw without repetition
+	for i := n - min(count, n); i < n; i++ { // Floyd's algorithm for sampling without replacement
 		at := rand.IntN(i + 1)
 		if drawn[at] > 0 {
 			at = i
@@ -315,7 +317,7 @@ func (c *Call) Draw(n, count int, again bool) map[int]int {
 	return drawn
 }
 
-// maxDraw bounds how many elements with repetitions are drawn at once.
+// maxSampleSize limits the size of a sample with repeats.
 const maxDraw = 1 << 24
 
 func cmdHRandField(c *Call) error {
@@ -366,7 +368,7 @@ func cmdHRandField(c *Call) error {
 	})
 }
 
-// randomField is one of the n fields of a hash.
+// randomField returns a random field of h, which has n fields.
 func randomField(h *collection.Hash, n int) (field []byte, err error) {
 	at := rand.IntN(n)
 	err = h.Each(func(f, _ []byte) bool {
@@ -380,8 +382,8 @@ func randomField(h *collection.Hash, n int) (field []byte, err error) {
 	return field, err
 }
 
-// AnswerDrawn draws count of n elements, as Draw does, and answers them, with their values if they
-// are wanted: in RESP3 as pairs.
+// ReplySample picks count of n elements with Sample and writes them as the reply. If values is set,
+// it includes their values, as pairs in RESP3.
 func (c *Call) AnswerDrawn(n, count int, again, values bool, each func(fn func(member []byte, value func()) bool) error) error {
 	if again && count > maxDraw {
 		return c.Fail("ERR value is out of range: a negative count draws at most 16777216 elements")

@@ -14,20 +14,21 @@ import (
 	"repld/internal/kv"
 )
 
-// modelField is a field as a client thinks of it.
+// modelField is a hash field as a client sees it.
 type modelField struct {
 	value string
-	at    int64 // unix milliseconds, 0: for ever
+	at    int64 // expiry in Unix milliseconds; 0 means none
 }
 
-// modelHash answers commands on one hash out of a map. What has expired is deleted before each command.
+// modelHash is a map-based reference model of one hash. Expired fields are deleted before each
+// command.
 type modelHash struct {
 	*rand.Rand
 	fields map[string]modelField
 	now    int64
 }
 
-// some are a few names of fields.
+// randomFields returns a few random field names.
 func (m *modelHash) some(names int) []string {
 	list := make([]string, 1+m.IntN(3))
 	for i := range list {
@@ -36,7 +37,7 @@ func (m *modelHash) some(names int) []string {
 	return list
 }
 
-// each is the array that fn answers for the fields, one by one.
+// each builds an array reply by calling fn for each field.
 func (m *modelHash) each(fields []string, fn func(name string, f modelField, ok bool) string) string {
 	reply := "*" + strconv.Itoa(len(fields))
 	for _, name := range fields {
@@ -53,7 +54,7 @@ func bulkOf(s string, ok bool) string {
 	return fmt.Sprintf("$%d %s", len(s), s)
 }
 
-// command is a random command with the reply that the model gives.
+// command returns a random command and the model's reply to it.
 func (m *modelHash) command(names int) (args []string, reply string) {
 	fields := m.some(names)
 	counted := append([]string{"FIELDS", strconv.Itoa(len(fields))}, fields...)
@@ -143,7 +144,8 @@ func (m *modelHash) command(names int) (args []string, reply string) {
 	})
 }
 
-// TestHashLikeModel compares random commands with a model that knows nothing of how hashes are kept. Now and then it does what the active does: it removes fields that have expired.
+// TestHashMatchesModel compares the replies to random commands with a model that is independent of
+// the storage format. Like the active, it periodically removes expired fields.
 func TestHashLikeModel(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// fieldExpiry are the commands on when fields of a hash expire.
+// fieldExpiryCommands returns the commands for the expiry of hash fields.
 func fieldExpiry() []*Command {
 	set := func(name, doc string) *Command {
 		return &Command{Name: name, Arity: -6, Flags: Write | Fast, Keys: Key1, Specs: "RW update", Since: "7.4.0", Doc: doc, Do: cmdHExpire}
@@ -31,12 +31,13 @@ func fieldExpiry() []*Command {
 	}
 }
 
-// maxFieldTime is the last time at which a field may expire, unix milliseconds: Redis takes none above.
+// maxFieldExpireAt is the latest field expiry that Redis accepts, in Unix milliseconds.
 const maxFieldTime = 1<<46 - 1
 
 const noFieldCount = "ERR Number of fields must be a positive integer"
 
-// fieldTime is argument i as the time at which fields expire, unix milliseconds. unit is how many of them 1 stands for, and it counts from now if relative.
+// fieldExpireArg parses argument i as a field expiry and returns it in Unix milliseconds. unit is
+// the argument's unit in milliseconds. If relative is set, the time counts from now.
 func (c *Call) fieldTime(i int, unit int64, relative bool) (int64, error) {
 	v, err := c.IntArg(i)
 	if err != nil {
@@ -52,10 +53,10 @@ func (c *Call) fieldTime(i int, unit int64, relative bool) (int64, error) {
 	if v > (maxFieldTime-from)/unit {
 		return 0, c.failExpire()
 	}
-	return max(from+v*unit, 1), nil // 0 would be never
+	return max(from+v*unit, 1), nil // 0 would mean no expiry
 }
 
-// fieldArgs are the fields behind FIELDS, which is argument i, and their number.
+// fieldArgs parses "FIELDS numfields field ..." starting at argument i and returns the fields.
 func (c *Call) fieldArgs(i int, noCount string) ([][]byte, error) {
 	if !c.Is(i, "fields") {
 		return nil, c.Fail("ERR Mandatory argument FIELDS is missing or not at the right position")
@@ -71,7 +72,8 @@ func (c *Call) fieldArgs(i int, noCount string) ([][]byte, error) {
 	return c.Args[i+2:], nil
 }
 
-// eachField answers an array with what fn answers for each field, if it is there or not, and saves the hash if it was changed.
+// eachField writes an array reply by calling fn for each of fields, including missing ones. It then
+// saves the hash if it changed.
 func (c *Call) eachField(h *collection.Hash, fields [][]byte, fn func(field, value []byte, expireAt int64, ok bool) error) error {
 	c.W.Array(len(fields))
 	for _, f := range fields {
@@ -86,7 +88,8 @@ func (c *Call) eachField(h *collection.Hash, fields [][]byte, fn func(field, val
 	return h.Save()
 }
 
-// expireField changes when a field expires, 0 for never; a time that has passed deletes it.
+// expireField sets the expiry of a field. A time of 0 removes the expiry, and a time in the past
+// deletes the field.
 func (c *Call) expireField(h *collection.Hash, field []byte, at int64) error {
 	if at != 0 && at <= c.NowMs {
 		_, err := h.Delete(field)
@@ -95,7 +98,7 @@ func (c *Call) expireField(h *collection.Hash, field []byte, at int64) error {
 	return h.SetExpire(field, at)
 }
 
-// cmdHExpire is HEXPIRE, HPEXPIRE, HEXPIREAT and HPEXPIREAT.
+// cmdHExpire implements HEXPIRE, HPEXPIRE, HEXPIREAT and HPEXPIREAT.
 func cmdHExpire(c *Call) error {
 	h, err := c.openHash(c.Args[1])
 	if err != nil {
@@ -136,7 +139,8 @@ func cmdHExpire(c *Call) error {
 	})
 }
 
-// cmdHTTL is HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME: -2 for a missing field, -1 for one that does not expire. Seconds are rounded up.
+// cmdHTTL implements HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME. It replies -2 for a missing field
+// and -1 for a field without expiry. Seconds are rounded up.
 func cmdHTTL(c *Call) error {
 	h, err := c.openHash(c.Args[1])
 	if err != nil {
@@ -208,7 +212,7 @@ func cmdHGetDel(c *Call) error {
 	})
 }
 
-// expiryOption is the time that argument i and the one behind it set, if it is EX, PX, EXAT or PXAT.
+// expiryOption parses an EX, PX, EXAT or PXAT option at argument i. ok is false if there is none.
 func (c *Call) expiryOption(i int) (at int64, ok bool, err error) {
 	if i+1 >= len(c.Args) {
 		return 0, false, nil
@@ -255,10 +259,10 @@ func cmdHGetEX(c *Call) error {
 	})
 }
 
-// fieldSetting is what HSETEX takes before its fields.
+// hsetexArgs holds the parsed arguments of HSETEX.
 type fieldSetting struct {
 	fnx, fxx, keepTTL bool
-	at                int64    // 0: for ever
+	at                int64    // 0 means no expiry
 	pairs             [][]byte // field, value, field, value …
 }
 
@@ -291,7 +295,8 @@ func (c *Call) fieldSetting() (o fieldSetting, err error) {
 	return o, c.Fail("ERR missing FIELDS argument")
 }
 
-// pairArgs are the fields and values behind FIELDS, which is argument i, and their number.
+// pairArgs parses "FIELDS numfields field value ..." starting at argument i and returns the fields
+// and values.
 func (c *Call) pairArgs(i int) ([][]byte, error) {
 	if i+1 >= len(c.Args) {
 		return nil, c.FailArity()

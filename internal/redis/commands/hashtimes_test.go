@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// TestFieldExpiry holds what Redis' documentation says of these commands, and how they refuse what is wrong. A row is a command line and its reply; a duration alone has time pass.
+// TestFieldExpiry checks the field expiry commands against the Redis documentation, including
+// invalid input. Each row is a command and its reply, or a duration that advances the clock.
 func TestFieldExpiry(t *testing.T) {
 	for name, rows := range map[string]string{
 		"hexpire": `

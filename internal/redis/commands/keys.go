@@ -20,7 +20,7 @@ func cmdDel(c *Call) error {
 	return nil
 }
 
-// cmdExists is EXISTS and TOUCH. A key named twice counts twice.
+// cmdExists implements EXISTS and TOUCH. A key named twice counts twice.
 func cmdExists(c *Call) error {
 	n := int64(0)
 	for _, key := range c.Args[1:] {
@@ -71,7 +71,8 @@ func cmdRenameNX(c *Call) error {
 	return nil
 }
 
-// rename moves a key with its expiry; done is false only when the target was in the way.
+// rename renames a key and keeps its expiry. done is false if unlessExists is set and the target
+// exists.
 func (c *Call) rename(unlessExists bool) (done bool, err error) {
 	from, to := c.Args[1], c.Args[2]
 	ok, err := c.View.Exists(from)
@@ -147,7 +148,8 @@ func cmdDBSize(c *Call) error {
 	return nil
 }
 
-// object answers a subcommand of OBJECT about a key that exists.
+// object calls answer with the entry that an OBJECT subcommand names, or replies null if the key is
+// missing.
 func (c *Call) object(answer func(e kv.Entry)) error {
 	e, ok, err := c.View.Get(c.Args[2])
 	if err != nil {
@@ -161,7 +163,8 @@ func (c *Call) object(answer func(e kv.Entry)) error {
 	return nil
 }
 
-// cmdObjectEncoding tells what Redis would have chosen for a value that was set whole.
+// cmdObjectEncoding replies with the encoding that Redis would choose if the value had been written
+// by a single command.
 func cmdObjectEncoding(c *Call) error {
 	return c.object(func(e kv.Entry) { c.W.BulkString(encodingOf(e)) })
 }
@@ -175,7 +178,8 @@ func cmdObjectFreq(c *Call) error {
 func cmdObjectIdleTime(c *Call) error { return c.object(func(kv.Entry) { c.W.Int(0) }) }
 func cmdObjectRefCount(c *Call) error { return c.object(func(kv.Entry) { c.W.Int(1) }) }
 
-// DescribeObject answers DEBUG OBJECT. There are no addresses, and nothing is kept of when a key was used.
+// DescribeObject implements DEBUG OBJECT. The address and access times are always 0, because repld
+// does not track them.
 func (c *Call) DescribeObject(key []byte) error {
 	e, ok, err := c.View.Get(key)
 	if err != nil {

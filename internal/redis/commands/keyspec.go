@@ -9,35 +9,36 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// keySpec says where keys stand among a command's arguments and what is done with them. It is written as flags, and where they are not what Command.Keys says, '@' and a place:
+// keySpec describes which arguments of a command are keys and how they are accessed. Its text form
+// is a list of flags, followed by '@' and a position if that differs from Command.Keys:
 //
-//	RO access               at Keys
+//	RO access               the positions in Command.Keys
 //	OW update @1            argument 1
-//	RO access @2:-1         from argument 2 to the last one
-//	RO access @2#           argument 2 says how many follow
-//	RO access @STREAMS:2    behind that word, the first half of what follows
-//	RO access @STREAMS:2:4  the same, and the word is argument 4 or a later one
-//	OW update @STORE:0:6    behind that word, if it is there
-//	RO access @?            patterns of keys, which name none
-//	OW update @?            behind the option STORE of SORT
+//	RO access @2:-1         from argument 2 to the last argument
+//	RO access @2#           argument 2 is the number of keys that follow
+//	RO access @STREAMS:2    the first half of the arguments after the keyword
+//	RO access @STREAMS:2:4  the same, with the keyword at argument 4 or later
+//	OW update @STORE:0:6    the argument after the keyword, if present
+//	RO access @?            key patterns, which name no specific key
+//	OW update @?            the argument after the STORE option of SORT
 type keySpec struct {
 	Access
-	notKey     bool   // the arguments name something else
-	index      int    // of the first key, or of their number
-	last, step int    // of a range: 0 is index itself, negative ones count from the end
-	counted    bool   // index holds the number of keys
-	keyword    string // the keys stand behind it
+	notKey     bool   // the arguments are not keys
+	index      int    // index of the first key or of the key count
+	last, step int    // last is relative to index, or to the end if negative
+	counted    bool   // the argument at index is the number of keys
+	keyword    string // the keys follow this keyword
 	limit      int
 	unknown    bool
 }
 
-// Access is what a command does with a key.
+// Access describes how a command uses a key.
 type Access struct {
-	flags       []string // COMMAND's words for it
-	Read, Write bool     // the value is read, changed; neither, as EXISTS does
+	flags       []string // the flags as COMMAND reports them
+	Read, Write bool     // whether the value is read or changed; EXISTS does neither
 }
 
-// AccessOf takes flags as Command.Specs has them.
+// AccessOf parses flags in the format of Command.Specs.
 func AccessOf(flags string) Access {
 	a := Access{flags: strings.Fields(flags)}
 	for _, word := range a.flags {
@@ -79,7 +80,7 @@ func (s *keySpec) at(place string) {
 	}
 	if n, err := strconv.Atoi(first); err == nil {
 		s.index = n
-		s.last, _ = strconv.Atoi(rest) // nothing is 0
+		s.last, _ = strconv.Atoi(rest) // an empty string yields 0
 		return
 	}
 	s.keyword, s.index, s.last = first, 1, -1
@@ -93,7 +94,8 @@ func (s *keySpec) at(place string) {
 	}
 }
 
-// EachKey calls fn with the place of each key in args, and what is done with it, until it returns false. ok is false when args are not what the command takes.
+// EachKey calls fn with the index and access mode of each key in args, until fn returns false. ok
+// is false if args are invalid for the command.
 func (c *Command) EachKey(args [][]byte, fn func(i int, a Access) bool) (ok bool) {
 	for i := range c.specs {
 		s := &c.specs[i]
@@ -149,8 +151,9 @@ func (s *keySpec) find(args [][]byte) (first, last int, ok bool) {
 	return first, first + s.last, first+s.last < len(args)
 }
 
-// afterKeyword returns the index of the argument after the keyword, or len(args). It reads options
-// as the commands do: the name of a key, group or consumer is no keyword, and the last STORE counts.
+// afterKeyword returns the index of the argument after the keyword, or len(args). It parses options
+// as the commands do: the name of a key, group or consumer is never a keyword, and the last STORE
+// wins.
 func (s *keySpec) afterKeyword(args [][]byte) int {
 	if s.keyword == "STREAMS" {
 		for i := 1; i < len(args); i++ {
@@ -175,7 +178,7 @@ func (s *keySpec) afterKeyword(args [][]byte) int {
 	return at
 }
 
-// describe answers the specification as COMMAND does.
+// describe writes the specification in the format of the COMMAND reply.
 func (s *keySpec) describe(w *resp.Writer) {
 	w.Map(3)
 	w.BulkString("flags")
@@ -215,7 +218,7 @@ func (s *keySpec) describe(w *resp.Writer) {
 	}
 }
 
-// pairs writes the map behind "spec".
+// writeSpecMap writes the "spec" key, followed by a map of the alternating keys and values in list.
 func pairs(w *resp.Writer, list ...any) {
 	w.BulkString("spec")
 	w.Map(len(list) / 2)

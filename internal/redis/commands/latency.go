@@ -5,10 +5,11 @@ import (
 	"sync/atomic"
 )
 
-// latencies are the times that the executions of a command took, in nanoseconds: their sum, and how many took up to 1, 2, 4, … microseconds.
+// latencies is a histogram of a command's execution times. sum is in nanoseconds, and the buckets
+// have upper bounds of 1, 2, 4, … microseconds.
 type latencies struct {
 	sum     atomic.Uint64
-	buckets [26]atomic.Uint64 // the last one takes all that are longer
+	buckets [26]atomic.Uint64 // the last bucket has no upper bound
 }
 
 func (l *latencies) Add(nanos uint64) {
@@ -26,7 +27,8 @@ func (l *latencies) reset() {
 	}
 }
 
-// LatencyHistogram is LATENCY HISTOGRAM [command …]: of each command that was executed how many took up to so many microseconds. A container stands for its subcommands.
+// LatencyHistogram implements LATENCY HISTOGRAM [command …]. It writes a cumulative histogram in
+// microseconds for each command that has run. A container command includes its subcommands.
 func LatencyHistogram(c *Call) error {
 	at, n := c.W.Len(), 0
 	answer := func(cmd *Command) {
@@ -55,7 +57,7 @@ func LatencyHistogram(c *Call) error {
 	return nil
 }
 
-// answer writes what is known of a command, false if that is nothing.
+// writeHistogram writes the histogram of one command. It returns false if there are no samples.
 func (l *latencies) answer(c *Call, name string) bool {
 	var counts [len(l.buckets)]int64
 	total, n := int64(0), 0
@@ -84,7 +86,7 @@ func (l *latencies) answer(c *Call, name string) bool {
 	return true
 }
 
-// Quantile is a time, in microseconds, that a part p of the executions took at most; of the bucket that it falls into the upper end.
+// Quantile returns the upper bound, in microseconds, of the bucket that contains the p-quantile.
 func (l *latencies) Quantile(p float64) float64 {
 	total := uint64(0)
 	for i := range l.buckets {

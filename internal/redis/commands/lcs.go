@@ -6,10 +6,11 @@ import (
 	"repld/internal/kv"
 )
 
-// errCommonTooLong is Redis' text: it keeps a number of four bytes for each pair of bytes, and takes as many pairs as fit into the longest string.
+// errLCSTooLong is the Redis error text. Redis uses four bytes for each pair of input bytes and
+// limits that table to the maximum string size.
 const errCommonTooLong = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
 
-// cmdLCS is LCS a b [LEN] [IDX [MINMATCHLEN length] [WITHMATCHLEN]].
+// cmdLCS implements LCS a b [LEN] [IDX [MINMATCHLEN length] [WITHMATCHLEN]].
 func cmdLCS(c *Call) error {
 	var texts [2][]byte
 	for i := range texts {
@@ -65,7 +66,7 @@ func cmdLCS(c *Call) error {
 	return nil
 }
 
-// run are n bytes that stand at a in one string and at b in another one.
+// lcsMatch is a run of n equal bytes at offset a in the first string and offset b in the second.
 type run struct{ a, b, n int }
 
 func (c *Call) answerRuns(runs []run, total int, least int64, lengths bool) {
@@ -98,10 +99,11 @@ func (c *Call) answerRuns(runs []run, total int, least int64, lengths bool) {
 	c.W.Int(int64(total))
 }
 
-// common finds the longest sequence of bytes that a and b have in common, with others in between: its runs, the last one first, and its length. Among several it takes the one that Redis does.
+// longestCommonSubsequence returns the matching runs of a and b, last run first, and their total
+// length. It breaks ties as Redis does.
 func common(a, b []byte) (runs []run, length int) {
-	best := make([]uint32, len(b)+1)         // the length for a up to here, and each beginning of b
-	up := make([]uint64, len(a)*len(b)/64+1) // a bit for each pair of bytes that differ: the best is without that of a
+	best := make([]uint32, len(b)+1)         // LCS length of the current prefix of a and each prefix of b
+	up := make([]uint64, len(a)*len(b)/64+1) // one bit per pair of differing bytes, set if it is best to skip the byte of a
 	at := func(i, j int) int { return i*len(b) + j }
 	for i, x := range a {
 		corner := uint32(0)

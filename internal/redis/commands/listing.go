@@ -9,23 +9,26 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Listing is an array for the keys of a range that is too long to be held at once. It was counted first, because its length goes before it, and is written in
-// pieces that the client takes in between.
+// StreamedArray is an array reply for a key range that is too large to buffer. Its elements are
+// counted first, because RESP sends the length before them. They are then written in chunks as the
+// client reads them.
 type Listing struct {
 	it    kv.Iterator
 	each  func(it kv.Iterator) bool
-	Left  int64     // keys that are still to be written
-	Until time.Time // so long the client is waited for: the state that is read cannot be replaced meanwhile
+	Left  int64     // keys not yet written
+	Until time.Time // when to stop waiting for the client; until then, the state being read cannot be replaced
 }
 
-// PieceBytes is about how long the pieces are in which replies are sent.
+// ChunkBytes is the approximate size of the chunks in which replies are sent.
 const PieceBytes = 256 << 10
 
-// listWait bounds how long a listing waits for its client in all. What that has not taken by then is kept for it, as any reply.
+// streamReplyTimeout limits the total time that a streamed reply waits for its client. After that,
+// the rest is buffered like any other reply.
 const listWait = 2 * time.Second
 
-// listKeys answers an array of what each writes for the keys of a range, in so many parts a key; it returns false for a key that it leaves out. At most limit keys are
-// answered, all if it is negative.
+// listKeys writes an array reply for the keys of a range. For every key, each either writes parts
+// items or returns false to skip the key. The reply has at most limit keys; a negative limit means
+// no limit.
 func (c *Call) listKeys(o kv.RangeOptions, limit int64, parts int, each func(it kv.Iterator) bool) error {
 	if limit < 0 {
 		limit = math.MaxInt64
@@ -46,7 +49,7 @@ func (c *Call) listKeys(o kv.RangeOptions, limit int64, parts int, each func(it 
 }
 
 func (c *Call) listLong(o kv.RangeOptions, limit int64, parts int, each func(it kv.Iterator) bool) error {
-	if !c.InExec { // there is one state only in a transaction
+	if !c.InExec { // a transaction already reads from one snapshot
 		if err := c.Host.OpenView(true); err != nil {
 			return err
 		}
@@ -81,7 +84,7 @@ func (c *Call) listLong(o kv.RangeOptions, limit int64, parts int, each func(it 
 	return c.goOn(l)
 }
 
-// goOn has a listing written after the command, or writes it now.
+// streamOrWrite passes l to the session for streaming if possible, and otherwise writes it now.
 func (c *Call) goOn(l *Listing) error {
 	if !c.InExec && c.Txn == nil && c.Host.GoOn(l) {
 		return nil
@@ -94,7 +97,7 @@ func (c *Call) goOn(l *Listing) error {
 	return fmt.Errorf("%w: the value is shorter than its length; run replctl verify", kv.ErrInconsistent)
 }
 
-// Next writes what the answer has for the next key; false if there is none.
+// Next writes the reply items for the next key. It returns false if there are no more keys.
 func (l *Listing) Next() bool {
 	if !l.it.Next() {
 		return false
@@ -113,7 +116,7 @@ func (l *Listing) End() error {
 	return err
 }
 
-// TooLong answers in the place of a reply over the output limit.
+// OutputLimitError returns the error that replaces a reply that exceeds the output limit.
 func (c *Call) TooLong() error {
 	return resp.Errorf("ERR", "the reply is longer than client.output_limit, %d bytes: ask for less at a time, with LIMIT, COUNT or fewer keys. Nothing was done", c.W.Limit())
 }

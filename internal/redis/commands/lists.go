@@ -7,7 +7,7 @@ import (
 	"repld/internal/kv"
 )
 
-// Lists are the commands on lists.
+// Lists returns the list commands.
 func Lists() []*Command {
 	const add = Write | DenyOOM | Fast
 	push := func(name, since, doc string) *Command {
@@ -37,7 +37,7 @@ func Lists() []*Command {
 	})
 }
 
-// cmdPush is LPUSH, RPUSH, LPUSHX and RPUSHX.
+// cmdPush implements LPUSH, RPUSH, LPUSHX and RPUSHX.
 func cmdPush(c *Call) error {
 	l, err := c.openList(c.Args[1])
 	if err != nil {
@@ -56,7 +56,7 @@ func cmdPush(c *Call) error {
 	return l.Save()
 }
 
-// cmdPop is LPOP and RPOP.
+// cmdPop implements LPOP and RPOP.
 func cmdPop(c *Call) error {
 	if len(c.Args) > 3 {
 		return c.FailArity()
@@ -88,7 +88,7 @@ func cmdPop(c *Call) error {
 	return c.pop(l, count, c.Cmd.Name[0] == 'l')
 }
 
-// pop removes elements from one end and answers each.
+// pop removes count elements from one end of l and writes each to the reply.
 func (c *Call) pop(l *collection.List, count int64, left bool) (err error) {
 	for range count {
 		if c.Scratch, err = l.Pop(left, c.Scratch[:0]); err != nil {
@@ -101,7 +101,7 @@ func (c *Call) pop(l *collection.List, count int64, left bool) (err error) {
 	return l.Save()
 }
 
-// end is argument i as an end of a list.
+// listEndArg parses argument i as LEFT or RIGHT.
 func (c *Call) end(i int) (left bool, err error) {
 	if i < len(c.Args) && (c.Is(i, "left") || c.Is(i, "right")) {
 		return c.Is(i, "left"), nil
@@ -109,7 +109,8 @@ func (c *Call) end(i int) (left bool, err error) {
 	return false, c.Fail(SyntaxError)
 }
 
-// MPopArgs are the arguments of LMPOP and ZMPOP, and of their blocking forms, from the number of keys on.
+// MPopArgs parses the arguments of LMPOP, ZMPOP and their blocking variants. from is the index of
+// numkeys.
 func (c *Call) MPopArgs(from int, end func(c *Call, i int) (bool, error)) (keys [][]byte, first bool, count int64, err error) {
 	if keys, err = c.NumKeys(from, 1, errNumKeys, SyntaxError); err != nil {
 		return nil, false, 0, err
@@ -152,7 +153,7 @@ func cmdLMPop(c *Call) error {
 	return nil
 }
 
-// popFrom answers the key, and what was popped.
+// popFrom pops up to count elements and replies with the key and the elements.
 func (c *Call) popFrom(l *collection.List, key []byte, count int64, left bool) error {
 	count = min(count, int64(l.Len()))
 	c.W.Array(2)
@@ -171,7 +172,8 @@ func cmdLLen(c *Call) error {
 	return nil
 }
 
-// index is argument i as an index into n elements; negative ones count from the end. ok is false for one outside.
+// indexArg parses argument i as an index into n elements. Negative indexes count from the end. ok
+// is false if the index is out of range.
 func (c *Call) index(i, n int) (at int, ok bool, err error) {
 	v, err := c.IntArg(i)
 	if err != nil {
@@ -207,7 +209,7 @@ func cmdLIndex(c *Call) error {
 	return err
 }
 
-// placeOf is where the element at an index stands.
+// listPosAt returns the position of the element with index at.
 func placeOf(l *collection.List, at int) (place collection.Place, err error) {
 	err = l.Each(at, at > l.Len()/2, func(p collection.Place, _ []byte) bool { place = p.Keep(); return false })
 	return place, err
@@ -239,7 +241,8 @@ func cmdLSet(c *Call) error {
 	return l.Save()
 }
 
-// between are arguments i and i+1 as the first and the last index of a range of n elements; from > to for an empty one.
+// indexRangeArgs parses arguments i and i+1 as an inclusive range of indexes into n elements. It
+// returns from > to for an empty range.
 func (c *Call) between(i, n int) (from, to int, err error) {
 	a, err := c.IntArg(i)
 	if err != nil {
@@ -394,7 +397,7 @@ func cmdLRem(c *Call) error {
 	return l.Save()
 }
 
-// lposOptions are RANK, COUNT and MAXLEN.
+// lposOptions parses the RANK, COUNT and MAXLEN options.
 func (c *Call) lposOptions() (rank, count, longest int64, err error) {
 	rank, count = 1, -1
 	for i := 3; i < len(c.Args); i += 2 {
@@ -477,7 +480,7 @@ func cmdLPos(c *Call) error {
 	return nil
 }
 
-// cmdLMove is LMOVE and RPOPLPUSH.
+// cmdLMove implements LMOVE and RPOPLPUSH.
 func cmdLMove(c *Call) error {
 	fromLeft, toLeft := false, true
 	if c.Cmd.Name == "lmove" {
@@ -496,7 +499,8 @@ func cmdLMove(c *Call) error {
 	return err
 }
 
-// move takes an element from one list to another, which may be the same, and answers it; false if there is none.
+// moveElement moves one element from source to target, which may be the same list, and replies with
+// it. It returns false if source is empty.
 func (c *Call) move(source, target []byte, fromLeft, toLeft bool) (bool, error) {
 	from := &c.list
 	if err := c.openSource(from, kv.TypeList, source); err != nil || from.Len() == 0 {

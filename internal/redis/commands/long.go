@@ -6,11 +6,12 @@ import (
 	"repld/internal/kv"
 )
 
-// A long string is answered in pieces, as its client takes them: it is never in memory as a whole.
+// A large string is streamed in chunks as the client reads it, so the whole value is never in
+// memory.
 
-// replyLong answers a long string that View.Look has found.
+// replyLargeValue replies with a large string that View.Lookup has found.
 func (c *Call) replyLong(key []byte, e kv.Entry) error {
-	if !c.InExec && c.Txn == nil { // else there is one state anyway
+	if !c.InExec && c.Txn == nil { // otherwise the view is already consistent
 		if err := c.Host.OpenView(true); err != nil {
 			return err
 		}
@@ -46,7 +47,7 @@ func (c *Call) replyLong(key []byte, e kv.Entry) error {
 
 var lineEnd = []byte("\r\n")
 
-// replyFound answers a string that was read.
+// replyEntry replies with the result of a string lookup.
 func (c *Call) replyFound(e kv.Entry, ok bool, err error) error {
 	switch {
 	case err != nil:

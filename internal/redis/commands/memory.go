@@ -1,6 +1,6 @@
 package commands
 
-// keyOverhead is about what a key takes besides its bytes and its value's, in the store's memory table.
+// keyOverhead is the approximate memtable space that a key uses in addition to its name and value.
 const keyOverhead = 56
 
 func MemoryUsage(c *Call) error {

@@ -6,9 +6,10 @@ import (
 	"repld/internal/kv"
 )
 
-// cmdKVRange is KV.RANGE start end [LIMIT n] [REV]: the keys k with start <= k < end in byte order, with REV from the
-// highest down, at most n. "-" as start and "+" as end leave that side open. RESP2 is answered with a flat array of keys
-// and values; RESP3 with an array of pairs, because a map would lose the order in most clients.
+// cmdKVRange implements KV.RANGE start end [LIMIT n] [REV]. It returns at most n keys k with start
+// <= k < end in byte order, descending with REV. A start of "-" or an end of "+" is unbounded. The
+// RESP2 reply is a flat array of keys and values. The RESP3 reply is an array of pairs, because
+// most clients lose the order of a map.
 func cmdKVRange(c *Call) error {
 	limit, o := int64(-1), kv.RangeOptions{}
 	for i := 3; i < len(c.Args); i++ {

@@ -2,7 +2,8 @@ package commands
 
 import "time"
 
-// Saving are for scripts that have a Redis write its file before they go on: here all that was acknowledged is on disk already.
+// SaveCommands returns SAVE, BGSAVE and LASTSAVE, for scripts that ask Redis to write its dump file
+// before they continue. They do no work, because every acknowledged write is already on disk.
 func Saving() []*Command {
 	const flags = Admin | NoScript | NoAsync
 	return InGroup("server", []*Command{

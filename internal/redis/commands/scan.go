@@ -9,7 +9,7 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// encoding is what Redis chooses for a string that is set whole.
+// stringEncoding returns the encoding that Redis chooses for a string written by SET.
 func encoding(value []byte) string {
 	switch _, isInt := resp.ParseInt(value); {
 	case isInt:
@@ -21,7 +21,7 @@ func encoding(value []byte) string {
 	}
 }
 
-// walk calls fn for the keys of a range until it returns false.
+// iterate calls fn for each key in a range until fn returns false.
 func (c *Call) walk(o kv.RangeOptions, fn func(it kv.Iterator) bool) error {
 	it, err := c.View.Iter(o)
 	if err != nil {
@@ -51,7 +51,8 @@ func cmdKeys(c *Call) error {
 	})
 }
 
-// successor is the least key that is greater than every key with the prefix; nil if there is none.
+// prefixEnd returns the smallest key that is greater than every key with the prefix, or nil if
+// there is none.
 func successor(prefix []byte) []byte {
 	next := bytes.Clone(prefix)
 	for i := len(next) - 1; i >= 0; i-- {
@@ -63,8 +64,9 @@ func successor(prefix []byte) []byte {
 	return nil
 }
 
-// cmdRandomKey looks at a random place between the first and the last key and walks a few keys up or down from there:
-// every key may come, though not each as often as another, since the state is ordered and not hashed.
+// cmdRandomKey seeks to a random point between the first and last keys and then steps a few keys
+// forward or backward. Any key can be returned, but the distribution is not uniform, because the
+// keys are sorted rather than hashed.
 func cmdRandomKey(c *Call) error {
 	first, any, err := c.keyAfter(kv.RangeOptions{}, 0)
 	if err != nil {
@@ -101,10 +103,10 @@ func cmdRandomKey(c *Call) error {
 	return nil
 }
 
-// randomSteps is how far RANDOMKEY walks on at most.
+// randomSteps limits how many keys RANDOMKEY steps over after seeking.
 const randomSteps = 32
 
-// keyAfter is the key that many steps after the first of a range, or the last if there are fewer.
+// keyAfter returns the key at offset steps in a range, or the last key if the range is shorter.
 func (c *Call) keyAfter(o kv.RangeOptions, steps int) (key []byte, any bool, err error) {
 	o.KeysOnly = true
 	err = c.walk(o, func(it kv.Iterator) bool {
@@ -115,7 +117,8 @@ func (c *Call) keyAfter(o kv.RangeOptions, steps int) (key []byte, any bool, err
 	return key, any, err
 }
 
-// between is a random string from first to last, as far as 8 bytes after what they have in common tell them apart.
+// randomKeyBetween returns a random string between first and last. It considers only the 8 bytes
+// after their common prefix.
 func between(first, last []byte) []byte {
 	n := 0
 	for n < len(first) && n < len(last) && first[n] == last[n] {
@@ -133,7 +136,7 @@ func between(first, last []byte) []byte {
 	return key
 }
 
-// word is the first 8 bytes as a big-endian number, zeros after the end.
+// prefixUint64 returns the first 8 bytes of b, padded with zeros, as a big-endian number.
 func word(b []byte) uint64 {
 	var v uint64
 	for i := range 8 {
@@ -178,7 +181,7 @@ func cmdScan(c *Call) error {
 	return c.scan(cursor, pattern, wantType, int(count))
 }
 
-// scan examines up to count keys from where the cursor stands and answers those that match.
+// scan examines up to count keys starting at the cursor and replies with those that match.
 func (c *Call) scan(cursor uint64, pattern, wantType []byte, count int) error {
 	o := kv.RangeOptions{KeysOnly: true, Lower: c.Home.Cursors.position(cursor)}
 	if prefix := glob.Prefix(pattern); len(prefix) > 0 {

@@ -9,7 +9,8 @@ import (
 	"repld/internal/redis/script"
 )
 
-// Scripting are the commands that run scripts. A script is evaluated as a transaction is: all that it writes is one record. One that reads only and says so (EVAL_RO) does not wait for writes.
+// Scripting returns the commands that run scripts. Like a transaction, a script puts all of its
+// writes in one record. A script that is declared read-only (EVAL_RO) does not wait for writes.
 func Scripting() []*Command {
 	const base = NoScript | Stale | SkipMonitor | NoKeys | Movable
 	eval := func(name, since string, flags Flag, spec, doc string) *Command {
@@ -31,7 +32,7 @@ func Scripting() []*Command {
 	})
 }
 
-// cmdEval is EVAL, EVALSHA and their forms that only read.
+// cmdEval implements EVAL, EVALSHA and their read-only variants.
 func cmdEval(c *Call) error {
 	keys, args, err := c.keysAndArgs(errNotInt)
 	if err != nil {
@@ -44,7 +45,7 @@ func cmdEval(c *Call) error {
 	return c.run("", p.Flags, func(ctx context.Context, e *script.Engine, host script.Host) { e.Run(ctx, p, keys, args, host, c.W) })
 }
 
-// program is the script that argument 1 is, or names.
+// program returns the compiled script for argument 1, which is either its source or its SHA-1.
 func (c *Call) program() (*script.Program, error) {
 	named := strings.HasPrefix(c.Cmd.Name, "evalsha")
 	sha := strings.ToLower(string(c.Args[1]))
@@ -88,7 +89,8 @@ func parseSHA(text string) (sha [20]byte, ok bool) {
 	return [20]byte(b), true
 }
 
-// keepScript makes a script part of the state, so that the next active knows it, unless it is.
+// storeScript adds a script to the replicated state, if it is not there yet, so that it survives a
+// failover.
 func (c *Call) keepScript(sha string, source []byte, forGood bool) error {
 	s := c.Home.Scripts
 	k, current := s.lookup(c.View, sha)
@@ -161,14 +163,15 @@ func cmdScriptKill(c *Call) error {
 	return nil
 }
 
-// Reading returns the command by which a script or function is run that says that it writes nothing (no-writes), if c is about to run one; nil for all else. It reads the state.
+// ReadOnlyVariant returns the *_RO variant of the current command if the command runs a script or
+// function with the no-writes flag. Otherwise it returns nil. It reads from c.View.
 func (c *Call) Reading() *Command {
 	reads := map[string]string{"eval": "eval_ro", "evalsha": "evalsha_ro", "fcall": "fcall_ro"}[c.Cmd.Name]
 	if reads == "" || !c.Cmd.ArityOK(len(c.Args)) {
 		return nil
 	}
 	from := c.W.Len()
-	defer c.W.Truncate(from) // what is wrong is said when it is run
+	defer c.W.Truncate(from) // errors are reported when the command runs
 	if reads != "fcall_ro" {
 		if p, err := c.program(); err != nil || p.Flags&script.NoWrites == 0 {
 			return nil

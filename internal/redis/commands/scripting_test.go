@@ -8,7 +8,7 @@ import (
 	"repld/internal/redis/script"
 )
 
-// echoHost answers each call of a script with a string.
+// echoHost replies with a string to every command that a script calls.
 type echoHost struct{ w *resp.Writer }
 
 func (h echoHost) Call([][]byte) []byte {
@@ -23,12 +23,12 @@ func (h echoHost) Speak(int) {}
 
 func (h echoHost) Allows([][]byte) (yes, known bool) { return true, true }
 
-// anyHost has time.
+// noBudgetHost is a Host that sets no script time budget.
 type anyHost struct{ Host }
 
 func (anyHost) Patience() time.Duration { return 0 }
 
-// BenchmarkScript gives up a lock, without what the commands inside cost.
+// BenchmarkScript measures a lock-release script, excluding the cost of the commands it calls.
 func BenchmarkScript(b *testing.B) {
 	p, err := script.Compile([]byte(`if redis.call("get",KEYS[1])==ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`))
 	if err != nil {

@@ -10,20 +10,22 @@ import (
 )
 
 const (
-	// lookEvery is how often a script that runs for long is looked at.
+	// limitCheckInterval is how often a running script is checked against its limits.
 	lookEvery = 10 * time.Millisecond
-	// scriptMemory is far more than scripts need, and less than kills a node: a string that is appended to itself has any size after 40 times.
+	// defaultScriptMemory is far more than normal scripts need, but too little to crash a node.
+	// Without a limit, a script could exhaust memory by doubling a string 40 times.
 	scriptMemory = 512 << 20
 )
 
-// SetLimit puts another Limit in force, for scripts that run, too.
+// SetLimit changes Limit. The new value also applies to running scripts.
 func (s *Scripts) SetLimit(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.Limit = d
 }
 
-// look ends a run whose time is over, or that takes too much memory. The interpreter does not count that, so whatever the process holds more is taken for the script's.
+// checkLimits cancels a run that has exceeded its time or memory limit. The interpreter does not
+// track memory, so all heap growth of the process is attributed to the script.
 func (s *Scripts) look(r *scriptRun) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -44,7 +46,7 @@ func (s *Scripts) look(r *scriptRun) {
 	r.timer.Reset(min(left, lookEvery))
 }
 
-// heldMemory is what the last garbage collection has left.
+// liveHeapBytes returns the size of the live heap after the last garbage collection.
 func heldMemory() uint64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(sample)

@@ -9,7 +9,7 @@ import (
 	"repld/internal/redis/script"
 )
 
-// TestScriptMemory: a script that keeps on taking memory is ended long before its time is over.
+// TestScriptMemory checks that a script that keeps allocating is stopped long before its timeout.
 func TestScriptMemory(t *testing.T) {
 	p, err := script.Compile([]byte("local s, t = string.rep('x', 2^20), {} while true do t[#t+1] = s .. #t end"))
 	if err != nil {

@@ -10,19 +10,20 @@ import (
 	"repld/internal/redis/script"
 )
 
-// scriptRun executes the commands of one run.
+// scriptRun is one execution of a script or function. It executes the commands that the script
+// calls.
 type scriptRun struct {
 	outer    *Call
 	inner    *Call
 	readOnly bool
-	failure  error // of the state: nothing of the script may be kept
+	failure  error // if set, all of the script's writes must be discarded
 	log      func(level int, line string)
 
-	// Others look at these with Scripts.mu.
+	// Other goroutines access the fields below while holding Scripts.mu.
 	function string // "" for a script
 	begun    time.Time
-	heap     uint64 // what the process held when it was first looked at; 0: not yet
-	swollen  bool   // it was ended for its memory
+	heap     uint64 // smallest live heap seen during the run; 0 before the first check
+	swollen  bool   // the run was canceled for exceeding the memory limit
 	cancel   context.CancelCauseFunc
 	timer    *time.Timer
 }
@@ -73,7 +74,7 @@ func (r *scriptRun) refuses(cmd *Command, args [][]byte) string {
 	return r.outer.Host.Refuses(cmd, args)
 }
 
-// Speak implements script.Host.
+// SetProtocol implements script.Host.
 func (r *scriptRun) Speak(version int) { r.inner.W.SetProto(version) }
 
 // Allows implements script.Host.
@@ -89,7 +90,7 @@ func (r *scriptRun) Log(level int, line string) {
 	}
 }
 
-// keysAndArgs are the arguments behind the number of keys.
+// keysAndArgs splits the arguments after numkeys into KEYS and ARGV.
 func (c *Call) keysAndArgs(notInt string) (keys, args [][]byte, err error) {
 	n, err := c.IntOr(2, notInt)
 	if err != nil {
@@ -104,10 +105,11 @@ func (c *Call) keysAndArgs(notInt string) (keys, args [][]byte, err error) {
 	return c.Args[3 : 3+n], c.Args[3+n:], nil
 }
 
-// ErrOverrun ends a script that takes longer than the caller may be held up. Nothing of it was done: it is to be executed again where it may take its time.
+// ErrOverrun is returned when a script exceeds Host.ScriptBudget. The script had no effect, and the
+// caller must rerun it on a goroutine where it may use the full timeout.
 var ErrOverrun = errors.New("the script exceeded its time budget")
 
-// within makes c the call of the commands of a script that outer runs.
+// enterScript prepares c to execute the commands of the script that outer runs.
 func (c *Call) within(outer *Call) {
 	if c.W == nil || c.W.Limit() != outer.W.Limit() {
 		c.W = resp.NewWriter(outer.W.Limit())
@@ -117,14 +119,15 @@ func (c *Call) within(outer *Call) {
 	c.InExec, c.Script, c.Scattered = true, true, false
 }
 
-// leave lets go of what the script has used.
+// leaveScript releases the references and buffers that the script used.
 func (c *Call) leave() {
-	c.W.Truncate(0) // forgets a reply that was too long
+	c.W.Truncate(0) // clears the overflow state
 	c.W.Reset(keepReply)
 	c.Args, c.View, c.Txn, c.Host, c.Scratch = nil, nil, nil, nil, nil
 }
 
-// run has a script or a function of these flags run by start. function is the latter's name.
+// runScript calls start to run a script or function with the given flags. function is the
+// function's name, or "" for a script.
 func (c *Call) run(function string, flags script.Flags, start func(context.Context, *script.Engine, script.Host)) error {
 	reads := !c.Cmd.Has(Write)
 	if reads && flags&(script.Plain|script.NoWrites) == 0 {
@@ -137,7 +140,7 @@ func (c *Call) run(function string, flags script.Flags, start func(context.Conte
 	ctx := s.begin(r)
 	from := c.W.Len()
 	start(ctx, e.Engine, r)
-	c.View.Use(c.DB) // what a script selects is its own
+	c.View.Use(c.DB) // SELECT in a script does not affect the caller
 	ended := context.Cause(ctx)
 	c.Scattered = c.Scattered || r.inner.Scattered || c.Txn == nil
 	e.call.leave()
@@ -145,9 +148,9 @@ func (c *Call) run(function string, flags script.Flags, start func(context.Conte
 	if ended == ErrOverrun {
 		return ErrOverrun
 	}
-	if r.failure == nil && ended != nil { // the error of the record, so that nothing of it is kept
+	if r.failure == nil && ended != nil { // return the reply as an error so that the record is discarded
 		text, isError := strings.CutPrefix(string(c.W.Bytes()[from:]), "-")
-		if !isError { // the script finished before it noticed
+		if !isError { // the script finished before it noticed the cancellation
 			return resp.Errorf("ERR", "the script was stopped and its writes were discarded: %v", ended)
 		}
 		code, message, _ := strings.Cut(strings.TrimSuffix(text, "\r\n"), " ")

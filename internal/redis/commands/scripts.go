@@ -13,24 +13,26 @@ import (
 	"repld/wal"
 )
 
-// Scripts are what the sessions of a server share to run scripts.
+// Scripts holds the script cache, interpreters and limits that the sessions of a server share.
 type Scripts struct {
-	// Limit ends a script that runs for longer. It holds up all writes meanwhile.
+	// Limit is the maximum run time of a script. A script blocks all writes while it runs.
 	Limit time.Duration
-	// Memory ends a script while which the process comes to hold so many bytes more. Default 512 MiB.
+	// Memory is how many bytes the process heap may grow during a script before the script is
+	// stopped. The default is 512 MiB.
 	Memory uint64
-	// Log takes what scripts say, and where.
+	// Log receives the messages that scripts log, with their level.
 	Log func(level int, line string)
 
-	// BusyAfter is how long a script holds up writes before further ones are refused instead; nanoseconds, 0: for as long as it may run.
+	// BusyAfter is how long, in nanoseconds, a script may block writes before new writes are
+	// rejected with BUSY. 0 means that they are never rejected.
 	BusyAfter atomic.Int64
-	holder    atomic.Pointer[scriptRun] // the run that holds up writes
+	holder    atomic.Pointer[scriptRun] // the run that currently blocks writes
 
 	mu        sync.Mutex
 	known     map[string]knownScript // by SHA-1
 	libraries map[[20]byte]*script.Library
 	running   map[*scriptRun]bool
-	engines   []*engine // that do nothing
+	engines   []*engine // idle interpreters
 }
 
 const (
@@ -38,15 +40,15 @@ const (
 	keptEngines  = 4
 )
 
-// knownScript is a compiled script. It counts as loaded only while the state has the same
+// cachedScript is a compiled script. It counts as loaded only while the state has the same
 // ScriptsVersion, because another active may have flushed it since.
 type knownScript struct {
 	program *script.Program
 	version wal.Position
-	stored  bool // the state was seen to have it
+	stored  bool // the script is known to be in the replicated state
 }
 
-// lookup returns what is known of a script, and whether that is still true for v.
+// lookup returns the cache entry of a script and reports whether it is still valid for v.
 func (s *Scripts) lookup(v kv.View, sha string) (k knownScript, current bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,13 +86,13 @@ func (s *Scripts) program(v kv.View, sha string, source func() ([]byte, error)) 
 	return k.program, nil
 }
 
-// rejected is what is wrong with a source, in words for the client.
+// compileError reports invalid source code. Its text is sent to the client.
 type rejected struct{ error }
 
 // loadLimit is how long a library may take to register its functions.
 const loadLimit = 500 * time.Millisecond
 
-// loadLibrary returns a library that is ready to be called. source is called if it is not known yet.
+// loadLibrary returns a compiled library. It calls source only if the library is not cached.
 func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*script.Library, error) {
 	s.mu.Lock()
 	b := s.libraries[sha]
@@ -118,14 +120,15 @@ func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*scr
 	return b, nil
 }
 
-// Cached is how many scripts are compiled.
+// Cached returns the number of compiled scripts in the cache.
 func (s *Scripts) Cached() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.known)
 }
 
-// engine is an interpreter, and the call by which its scripts execute commands: both keep their memory from run to run.
+// engine is an interpreter plus the Call through which its scripts execute commands. Both reuse
+// their memory between runs.
 type engine struct {
 	*script.Engine
 	call Call
@@ -185,11 +188,12 @@ func (s *Scripts) end(r *scriptRun, e *engine) {
 	}
 	s.mu.Unlock()
 	if r.swollen {
-		runtime.GC() // or the next script is granted its limit on top of what this one took
+		runtime.GC() // otherwise this script's garbage would raise the next script's baseline
 	}
 }
 
-// Busy is the refusal for a write while a script holds up writes for long, nil if none does.
+// Busy returns a BUSY error if a script has blocked writes for at least BusyAfter, and nil
+// otherwise.
 func (s *Scripts) Busy() error {
 	r, after := s.holder.Load(), time.Duration(s.BusyAfter.Load())
 	if r == nil || after == 0 || time.Since(r.begun) < after {
@@ -198,16 +202,18 @@ func (s *Scripts) Busy() error {
 	return resp.Errorf("BUSY", "%s", busy[r.function != ""])
 }
 
-// busy tells how to end a script, or a function.
+// busyMessages holds the BUSY texts for a script (false) and a function (true).
 var busy = map[bool]string{
 	false: "Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.",
 	true:  "Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.",
 }
 
-// slowScript is how long a script runs before it can be killed: others are over before anybody could mean them.
+// minKillAge is how long a script must run before it can be killed. A shorter script cannot be the
+// one that the client meant to kill.
 const slowScript = 100 * time.Millisecond
 
-// kill ends the scripts that run for long, or the functions. It returns the error reply, "" if there were any.
+// kill cancels the long-running scripts, or the long-running functions if functions is set. It
+// returns an error reply, or "" if it canceled at least one.
 func (s *Scripts) kill(functions bool) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -225,7 +231,7 @@ func (s *Scripts) kill(functions bool) string {
 	return problem
 }
 
-// tellRunning answers which function runs, the oldest if there are several.
+// writeRunningFunction describes the longest-running function, or writes null if none is running.
 func (s *Scripts) tellRunning(w *resp.Writer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -244,7 +250,7 @@ func (s *Scripts) tellRunning(w *resp.Writer) {
 	w.BulkString(oldest.function)
 	w.BulkString("command")
 	w.Array(len(oldest.outer.Args))
-	for _, a := range oldest.outer.Args { // they stay until the run has ended, which takes s.mu
+	for _, a := range oldest.outer.Args { // Args stays valid because ending the run requires s.mu
 		w.Bulk(a)
 	}
 	w.BulkString("duration_ms")

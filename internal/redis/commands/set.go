@@ -5,15 +5,16 @@ import (
 	"slices"
 )
 
-// setOptions are what SET and GETEX take after their fixed arguments.
+// setOptions holds the options of SET and GETEX.
 type setOptions struct {
 	nx, xx, get, keepTTL, persist bool
 	expire                        string // "ex", "px", "exat" or "pxat"; "" if none
 	at                            int    // index of the expiry's argument
 }
 
-// parseSetOptions reads the options from argument i on. SET and GETEX each take their own; what excludes what is as in
-// Redis' parseExtendedStringArgumentsOrReply, including that an expiry may be given twice, the last counting.
+// parseSetOptions parses the options of SET (if set is true) or GETEX, starting at argument i.
+// Conflicts are handled as in parseExtendedStringArgumentsOrReply of Redis. For example, an expiry
+// may be repeated, and the last one wins.
 func (c *Call) parseSetOptions(i int, set bool) (setOptions, error) {
 	var o setOptions
 	for ; i < len(c.Args); i++ {
@@ -39,7 +40,7 @@ func (c *Call) parseSetOptions(i int, set bool) (setOptions, error) {
 	return o, nil
 }
 
-// expireAt is the time that the options set, unix milliseconds; 0 without one.
+// expireAt returns the expiry that the options specify in Unix milliseconds, or 0 if there is none.
 func (c *Call) expireAt(o setOptions) (int64, error) {
 	switch o.expire {
 	case "ex":
@@ -119,7 +120,8 @@ func cmdGetEX(c *Call) error {
 	return c.setExpire(key, at)
 }
 
-// setExpire changes when an existing key expires, 0 for never; a time that has passed deletes it.
+// setExpire sets the expiry of an existing key. A time of 0 removes the expiry, and a time in the
+// past deletes the key.
 func (c *Call) setExpire(key []byte, at int64) error {
 	if at != 0 && at <= c.NowMs {
 		_, err := c.Txn.Delete(key)
@@ -129,7 +131,8 @@ func (c *Call) setExpire(key []byte, at int64) error {
 	return err
 }
 
-// expiryWhen is argument 2 of the EXPIRE family, unix milliseconds. Negative times are allowed: they delete.
+// parseExpireTime parses argument 2 of the EXPIRE family and returns it in Unix milliseconds.
+// Negative times are allowed and delete the key.
 func (c *Call) expiryWhen() (int64, error) {
 	when, err := c.IntArg(2)
 	if err != nil {
@@ -152,7 +155,7 @@ func (c *Call) expiryWhen() (int64, error) {
 
 var setsOnly, setsAndGets = AccessOf("OW update"), AccessOf("RW access update")
 
-// setAccess is what the arguments of SET do with its key.
+// setAccess returns how SET accesses its key, which depends on the GET option.
 func setAccess(args [][]byte) Access {
 	if len(args) > 3 && slices.ContainsFunc(args[3:], func(a []byte) bool { return EqualFold(a, "get") }) {
 		return setsAndGets

@@ -9,7 +9,7 @@ import (
 	"repld/internal/redis/glob"
 )
 
-// Sets are the commands on sets.
+// Sets returns the set commands.
 func Sets() []*Command {
 	const order = "nondeterministic_output_order"
 	combine := func(name, doc string, do func(*Call) error) *Command {
@@ -39,7 +39,8 @@ func Sets() []*Command {
 	})
 }
 
-// CountChanges applies change to each argument from 2 on and answers how often it did something.
+// CountChanges calls change for each argument after the key and replies with the number of calls
+// that returned true.
 func (c *Call) CountChanges(change func([]byte) (bool, error)) error {
 	n := int64(0)
 	for _, m := range c.Args[2:] {
@@ -160,7 +161,7 @@ func cmdSCard(c *Call) error {
 	return nil
 }
 
-// PositiveArg is argument i, which counts something.
+// PositiveArg parses argument i as a non-negative count.
 func (c *Call) PositiveArg(i int) (int64, error) {
 	v, err := c.IntOr(i, "ERR value is out of range, must be positive")
 	if err == nil && v < 0 {
@@ -290,7 +291,8 @@ func (c *Call) openSets(keys [][]byte) ([]*collection.Set, error) {
 	return list, nil
 }
 
-// combined answers a combination of sets, or stores it in the set that argument 1 names. combine calls add with each member.
+// runSetOperation replies with a union, intersection or difference. A write command stores it in
+// the key named by argument 1 instead. combine calls add for each member of the result.
 func (c *Call) combined(combine func(sets []*collection.Set, add func([]byte) bool) error) error {
 	keys, store := c.Args[1:], c.Cmd.Has(Write)
 	if store {
@@ -335,7 +337,7 @@ func (c *Call) combined(combine func(sets []*collection.Set, add func([]byte) bo
 
 func cmdSInter(c *Call) error { return c.combined(intersect) }
 
-// intersect walks the smallest set and asks the others.
+// intersect iterates over the smallest set and looks up each member in the others.
 func intersect(sets []*collection.Set, add func([]byte) bool) error {
 	slices.SortStableFunc(sets, func(a, b *collection.Set) int { return a.Len() - b.Len() })
 	if sets[0].Len() == 0 {
@@ -359,7 +361,8 @@ func intersect(sets []*collection.Set, add func([]byte) bool) error {
 
 const errNumKeys = "ERR numkeys should be greater than 0"
 
-// NumKeys are the keys whose number argument i tells. least and most are the errors for too few and too many; behind them there are at least so many arguments more.
+// NumKeys parses argument i as numkeys and returns the keys after it. At least trailing arguments
+// must follow the keys. tooFew and tooMany are the error replies for an invalid count.
 func (c *Call) NumKeys(i, behind int, least, most string) (keys [][]byte, err error) {
 	notInt := least
 	if least != errNumKeys {
@@ -378,7 +381,7 @@ func (c *Call) NumKeys(i, behind int, least, most string) (keys [][]byte, err er
 	return c.Args[i+1 : i+1+int(n)], nil
 }
 
-// LimitArg is the option LIMIT, the last one there may be, of SINTERCARD and ZINTERCARD; 0 is none.
+// LimitArg parses the trailing LIMIT option of SINTERCARD and ZINTERCARD. 0 means no limit.
 func (c *Call) LimitArg(from int) (limit int64, err error) {
 	for i := from; i < len(c.Args); i++ {
 		if !c.Is(i, "limit") || i+1 == len(c.Args) {

@@ -10,7 +10,7 @@ import (
 	"repld/internal/kv"
 )
 
-// Sorting is SORT and its form that only reads.
+// SortCommands returns SORT and SORT_RO.
 func Sorting() []*Command {
 	const cats = "@set @sortedset @list @dangerous"
 	return InGroup("generic", []*Command{
@@ -20,11 +20,11 @@ func Sorting() []*Command {
 }
 
 type sorting struct {
-	by            []byte   // weights are in keys of this pattern
-	get           [][]byte // patterns of what is returned
+	by            []byte   // BY pattern for the keys that hold the weights
+	get           [][]byte // GET patterns
 	offset, count int64
 	desc, alpha   bool
-	native        bool // the order is that of the collection
+	native        bool // keep the collection's own order
 	store         []byte
 }
 
@@ -64,7 +64,7 @@ func (c *Call) sortOptions() (o sorting, err error) {
 	return o, nil
 }
 
-// sortTarget is where the key stands that SORT stores to, 0 if there is none. Of several the last one counts.
+// sortTarget returns the index of the key in the last STORE option of SORT, or 0 if there is none.
 func sortTarget(args [][]byte) (at int) {
 	for i := 2; i+1 < len(args); i++ {
 		switch {
@@ -80,11 +80,11 @@ func sortTarget(args [][]byte) (at int) {
 	return at
 }
 
-// sorted is an element with what it is sorted by.
+// sortItem is an element and its sort key.
 type sorted struct {
 	element []byte
 	weight  float64
-	text    []byte // nil: none
+	text    []byte // sort key for ALPHA; nil if missing
 }
 
 func (c *Call) sortElements(o *sorting) (list []sorted, err error) {
@@ -103,7 +103,7 @@ func (c *Call) sortElements(o *sorting) (list []sorted, err error) {
 			err = c.list.Each(0, false, func(_ collection.Place, element []byte) bool { return add(element) })
 		}
 	case kv.TypeSet:
-		if o.native && (o.store != nil || c.Script) { // a set has no order of its own, and what scripts write must not depend on it
+		if o.native && (o.store != nil || c.Script) { // sets are unordered, but stored results and scripts need a deterministic order
 			o.native, o.alpha, o.by = false, true, nil
 		}
 		if err = c.set.Open(c.View, c.Args[1], e, ok); err == nil {
@@ -119,7 +119,8 @@ func (c *Call) sortElements(o *sorting) (list []sorted, err error) {
 	return list, err
 }
 
-// lookup is what a pattern stands for: the string of a key, or pattern->field of a hash, with * replaced by the element. nil is nothing.
+// lookupPattern replaces * in pattern with element and returns the string at that key, or the hash
+// field for "key->field". It returns nil if there is no such value.
 func (c *Call) lookup(pattern, element []byte) ([]byte, error) {
 	if string(pattern) == "#" {
 		return element, nil
@@ -154,10 +155,10 @@ func (c *Call) lookup(pattern, element []byte) ([]byte, error) {
 // longWeight is the length above which equal elements share one copy of their weight.
 const longWeight = 64
 
-// weigh finds what the elements are sorted by.
+// loadWeights fills in the sort key of each element.
 func (c *Call) weigh(o *sorting, list []sorted) error {
 	wrong, budget := false, c.NewBudget()
-	weighed := map[string]*sorted{} // elements with a long weight: a list may repeat them
+	weighed := map[string]*sorted{} // elements with a long weight, which a list may repeat
 	for i := range list {
 		s := &list[i]
 		if same := weighed[string(s.element)]; same != nil {
@@ -180,7 +181,7 @@ func (c *Call) weigh(o *sorting, list []sorted) error {
 			}
 		}
 		if !o.alpha && s.text != nil {
-			text, _, _ := bytes.Cut(s.text, []byte{0}) // as strtod has it
+			text, _, _ := bytes.Cut(s.text, []byte{0}) // strtod stops at a zero byte
 			v, inRange, ok := ParseDouble(bytes.TrimLeft(text, " \t\n\v\f\r"))
 			wrong = wrong || len(text) > 0 && (!ok || !inRange) || math.IsNaN(v)
 			s.weight, s.text = v, nil
@@ -212,7 +213,7 @@ func (o *sorting) compare(a, b sorted) int {
 	return n
 }
 
-// cmdSort is SORT and SORT_RO.
+// cmdSort implements SORT and SORT_RO.
 func cmdSort(c *Call) error {
 	o, err := c.sortOptions()
 	if err != nil {

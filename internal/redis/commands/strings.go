@@ -8,7 +8,7 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// replyString answers what str found.
+// replyString replies with the string at key, or null, and returns its entry.
 func (c *Call) replyString(key []byte) (kv.Entry, bool, error) {
 	e, ok, err := c.Str(key)
 	if err != nil {
@@ -62,7 +62,7 @@ func cmdSetNX(c *Call) error {
 	return c.Txn.Set(c.Args[1], c.Args[2], 0)
 }
 
-// cmdSetEX is SETEX and PSETEX.
+// cmdSetEX implements SETEX and PSETEX.
 func cmdSetEX(c *Call) error {
 	unit := int64(1000)
 	if c.Cmd.Name == "psetex" {
@@ -188,7 +188,8 @@ func cmdSetRange(c *Call) error {
 	return c.Txn.Set(key, value, e.ExpireAt)
 }
 
-// cmdGetRange is GETRANGE and SUBSTR: both ends are included, negative ones count from the end.
+// cmdGetRange implements GETRANGE and SUBSTR. Both offsets are inclusive, and negative offsets
+// count from the end.
 func cmdGetRange(c *Call) error {
 	from, err := c.IntArg(2)
 	if err != nil {

@@ -9,13 +9,20 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// syntaxText has a line for each command with arguments, as manuals write them: WORD is sent as it is, name stands for a value, [ ] need not be given, | separates choices, < > keep together,
-// ... may be repeated, and ,,, may be repeated with the word before it.
+// syntaxText has one line for each command that takes arguments, in this notation:
+//
+//	WORD   a literal keyword
+//	name   a value
+//	[ ]    an optional part
+//	< >    a group
+//	|      separates alternatives
+//	...    the preceding part may be repeated
+//	,,,    the preceding part may be repeated together with its keyword
 //
 //go:embed syntax.txt
 var syntaxText string
 
-// argument is a part of a command's syntax, as COMMAND DOCS answers it.
+// argument is one part of a command's syntax, as COMMAND DOCS reports it.
 type argument struct {
 	name, kind, token string
 	optional          bool
@@ -23,7 +30,7 @@ type argument struct {
 	parts             []argument
 }
 
-// syntaxes are the arguments of the commands, by their full names.
+// syntaxes returns the parsed arguments of all commands, keyed by full name.
 var syntaxes = sync.OnceValue(func() map[string][]argument {
 	all := map[string][]argument{}
 	for line := range strings.Lines(syntaxText) {
@@ -45,7 +52,7 @@ func (p *syntaxParser) next() string {
 	return p.words[0]
 }
 
-// sequence reads parts up to what ends them.
+// sequence parses parts up to a "|", a closing bracket or the end of the line.
 func (p *syntaxParser) sequence() (parts []argument) {
 	for {
 		switch word := p.next(); {
@@ -62,11 +69,11 @@ func (p *syntaxParser) sequence() (parts []argument) {
 	}
 }
 
-// group reads what stands in brackets: choices, or parts that belong together.
+// group parses the contents of a pair of brackets: alternatives or a block.
 func (p *syntaxParser) group() argument {
 	var choices []argument
 	for p.next() != "]" && p.next() != ">" {
-		p.words = p.words[1:] // the bracket, or |
+		p.words = p.words[1:] // skip the opening bracket or "|"
 		parts := p.sequence()
 		if len(parts) == 1 {
 			choices = append(choices, parts[0])
@@ -81,7 +88,7 @@ func (p *syntaxParser) group() argument {
 	return argument{name: choices[0].name, kind: "oneof", parts: choices}
 }
 
-// single is a value, or a word with the value that belongs to it, if there is one.
+// single parses a value, or a keyword and its value if it has one.
 func (p *syntaxParser) single(word string) argument {
 	if !isToken(word) {
 		return argument{name: word, kind: kindOfValue(word)}
@@ -106,7 +113,7 @@ func (p *syntaxParser) repeated(a argument) argument {
 	return a
 }
 
-// isToken reports whether a word is sent as it is.
+// isToken reports whether word is a literal keyword.
 func isToken(word string) bool {
 	return word == strings.ToUpper(word) && word != "..." && word != ",,,"
 }
@@ -123,7 +130,7 @@ func kindOfValue(name string) string {
 	return "string"
 }
 
-// describe answers the argument as COMMAND DOCS does.
+// describe writes the argument in the format of COMMAND DOCS.
 func (a *argument) describe(w *resp.Writer) {
 	var flags []string
 	if a.optional {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// text writes parts as syntax.txt has them.
+// formatSyntax formats parts in the notation of syntax.txt.
 func text(parts []argument, between string) string {
 	var all []string
 	for _, a := range parts {
@@ -35,7 +35,7 @@ func text(parts []argument, between string) string {
 	return strings.Join(all, between)
 }
 
-// What was read is what is written there, but for brackets that say nothing.
+// TestSyntax checks that syntax.txt round-trips through the parser, except for redundant brackets.
 func TestSyntax(t *testing.T) {
 	plain := strings.NewReplacer("<", "", ">", "", "[", "", "]", "")
 	for line := range strings.Lines(syntaxText) {

@@ -6,75 +6,79 @@ import (
 	"sync/atomic"
 )
 
-// Flag says how a command is treated. The first group goes over the wire in answers to COMMAND, in this order.
+// Flag is a set of command properties. COMMAND reports the first group of flags, in this order.
 type Flag uint32
 
 const (
-	Write       Flag = 1 << iota // makes effects: its batch goes through the sequencer
+	Write       Flag = 1 << iota // modifies data, so its batch goes through the sequencer
 	Read                         // needs a view
-	DenyOOM                      // may take memory
+	DenyOOM                      // may increase memory use
 	Admin                        // for operators
-	NoScript                     //
-	Loading                      // answered while the node recovers
-	Stale                        // answered by a standby without a link
-	SkipSlowlog                  //
+	NoScript                     // not allowed in scripts
+	Loading                      // allowed while the node recovers
+	Stale                        // allowed on a disconnected standby
+	SkipSlowlog                  // omitted from SLOWLOG
 	Fast                         // constant time
-	NoAuth                       // answered before the password
-	AllowBusy                    //
+	NoAuth                       // allowed before authentication
+	AllowBusy                    // allowed while a script is running
 	NoMulti                      // refused inside MULTI
-	Waits                        // for a key to have something
-	Movable                      // its keys are not always in the same places
-	PubSub                       //
-	SkipMonitor                  //
+	Waits                        // may block until a key has data
+	Movable                      // key positions depend on the arguments
+	PubSub                       // a Pub/Sub command
+	SkipMonitor                  // omitted from MONITOR
 	NoKeys                       // may be called without keys
-	NoAsync                      // not while a replica loads beside what it serves
+	NoAsync                      // Redis rejects it during asynchronous loading
 
-	// Not on the wire.
-	Control   // steers the transaction: executed, not queued, inside MULTI
+	// The remaining flags are internal; COMMAND does not report them.
+	Control   // transaction control: executed, not queued, inside MULTI
 	Sequence  // needs the sequencer without writing: WATCH
-	Pin       // reads several keys, which must be of one state
-	Alone     // is a batch of its own: must not, or should not for its length, run under the sequencer lock
-	Blocking  // may wait: runs outside Step. Implies Alone
-	Dangerous // ACL category of its own accord
-	NoCats    // no ACL category but its speed's: containers
-	Unsaid    // writes, or reads, and Redis does not call it so
-	NotTwice  // though it writes nothing: must not be sent again when its answer is lost
-	ByActive  // looks at no key, and is for the active all the same
-	Own       // changes the connection that it comes over: not for a transaction that another node may execute
+	Pin       // reads several keys, which must come from one snapshot
+	Alone     // runs as its own batch: unsafe or too slow under the sequencer lock
+	Blocking  // may block, so it runs outside Step; implies Unbatched
+	Dangerous // is in the @dangerous ACL category even without Admin
+	NoCats    // has no ACL category except @fast or @slow (containers)
+	Unsaid    // hides Read and Write from COMMAND and ACLs, to match Redis
+	NotTwice  // writes nothing, but must not be resent if its reply is lost
+	ByActive  // uses no key, but must run on the active
+	Own       // changes connection state, so a transaction with it cannot be forwarded
 )
 
-// wireFlags names the flags that COMMAND answers, by bit.
+// wireFlags holds the flag names that COMMAND reports, indexed by bit.
 var wireFlags = [...]string{
 	"write", "readonly", "denyoom", "admin", "noscript", "loading", "stale", "skip_slowlog", "fast", "no_auth", "allow_busy", "no_multi", "blocking", "movablekeys", "pubsub", "skip_monitor", "no_mandatory_keys", "no_async_loading",
 }
 
-// Command is a row of the table: what COMMAND answers about it, and how it is executed.
+// Command is an entry of the command table: the metadata that COMMAND reports and the handler.
 type Command struct {
-	Name  string // lower-case; full is "client|list" for a subcommand
+	Name  string // lower case; for a subcommand, Full has the form "client|list"
 	Full  string
-	Arity int // exact number of arguments, the name included; negative: at least so many
+	Arity int // number of arguments including the name; -n means at least n
 	Flags Flag
 	Keys  KeyRange
-	Specs string // what is done with the keys, '|' between two: see keySpec
-	// Access is what is done with the keys of these arguments, where Specs says variable_flags.
+	Specs string // key specifications separated by '|'; see keySpec
+	// Access returns how the keys are accessed for the given arguments. It is set if Specs contains
+	// variable_flags.
 	Access func(args [][]byte) Access
-	Tips   string // space between two
+	Tips   string // separated by spaces
 	Group  string
-	Cats   string // ACL categories of the group, if not the usual ones
+	Cats   string // overrides the ACL categories derived from Group
 	Since  string
 	Doc    string
 	Subs   []*Command
 	Do     func(*Call) error
-	// Timeout is the argument that says how long a command with Waits waits; negative: counted from the end.
+	// Timeout is the index of the timeout argument of a WaitsForKey command. A negative index
+	// counts from the end.
 	Timeout int
-	// TimeoutWord stands before it instead, in milliseconds. Without it the command does not wait.
+	// TimeoutKeyword, if set, is the option that precedes the timeout, which is then in
+	// milliseconds. The command blocks only if the option is present.
 	TimeoutWord string
 
 	specs []keySpec
 	Stats commandStats
 }
 
-// KeyRange says which arguments are keys: from first to last (negative: from the end) by step. Zero: none.
+// KeyRange describes which arguments are keys: First to Last in increments of Step. A negative Last
+// counts from the end. The zero value means no keys.
 type KeyRange struct{ First, Last, Step int }
 
 var (
@@ -108,21 +112,21 @@ func (c *Command) ArityOK(n int) bool {
 	return n >= -c.Arity
 }
 
-// IsWait is WAIT and WAITAOF.
+// IsWait reports whether the command is WAIT or WAITAOF.
 func (c *Command) IsWait() bool { return c.Name == "wait" || c.Name == "waitaof" }
 
-// RunsScript is EVAL, FCALL and their variants.
+// RunsScript reports whether the command is EVAL, FCALL or one of their variants.
 func (c *Command) RunsScript() bool {
 	return strings.HasPrefix(c.Name, "eval") || strings.HasPrefix(c.Name, "fcall")
 }
 
-// Table is the commands of one server, by lower-case name, and in the order of their definition.
+// Table holds the commands of one server, both by lower-case name and in definition order.
 type Table struct {
 	ByName map[string]*Command
 	list   []*Command
 }
 
-// NewTable makes a table of the commands of some groups, in their order.
+// NewTable returns a table of the given commands, in order.
 func NewTable(groups ...[]*Command) *Table {
 	t := &Table{ByName: make(map[string]*Command)}
 	for _, group := range groups {
@@ -133,7 +137,7 @@ func NewTable(groups ...[]*Command) *Table {
 	return t
 }
 
-// Add puts a command behind the others.
+// Add appends a command to the table.
 func (t *Table) Add(c *Command) {
 	c.Full, c.specs = c.Name, parseSpecs(c)
 	t.ByName[c.Name] = c
@@ -146,8 +150,8 @@ func (t *Table) Add(c *Command) {
 
 const longestName = 32
 
-// Lookup finds the command, or subcommand, that args call. With a container and an unknown subcommand it returns nil and
-// the container.
+// Lookup returns the command or subcommand that args invoke. For an unknown subcommand, it returns
+// nil and the container command.
 func (t *Table) Lookup(args [][]byte) (cmd, container *Command) {
 	var lower [longestName]byte
 	name := args[0]
@@ -172,7 +176,7 @@ func (t *Table) Lookup(args [][]byte) (cmd, container *Command) {
 	return nil, cmd
 }
 
-// find resolves "name" or "name|sub" as the COMMAND subcommands take it.
+// find resolves "name" or "name|sub", the form that COMMAND subcommands accept.
 func (t *Table) find(name []byte) *Command {
 	parts := strings.SplitN(strings.ToLower(string(name)), "|", 2)
 	cmd := t.ByName[parts[0]]
@@ -197,7 +201,7 @@ func (t *Table) Each(fn func(*Command)) {
 	}
 }
 
-// EqualFold compares without regard to ASCII case; lower is lower-case.
+// EqualFold reports whether b equals lower, ignoring ASCII case. lower must be in lower case.
 func EqualFold(b []byte, lower string) bool {
 	if len(b) != len(lower) {
 		return false

@@ -105,7 +105,7 @@ func Help(group string) *Command {
 	return &Command{Name: "help", Arity: 2, Flags: Loading | Stale, Group: group, Doc: "Lists the subcommands.", Do: cmdHelp}
 }
 
-// About is COMMAND.
+// Introspection returns COMMAND and its subcommands.
 func About() *Command {
 	const quiet, order = Loading | Stale, "nondeterministic_output_order"
 	return &Command{Name: "command", Arity: -1, Flags: quiet, Tips: order, Group: "connection", Since: "2.8.13", Doc: "Describes all commands.", Do: cmdCommand, Subs: []*Command{

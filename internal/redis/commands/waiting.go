@@ -8,15 +8,16 @@ import (
 	"repld/internal/kv"
 )
 
-// Waiting is what a command tells its Host when its keys have nothing for it yet.
+// BlockRequest asks the Host to block a command whose keys have no data yet.
 type Waiting struct {
 	Keys    [][]byte
-	Timeout time.Duration // 0: as long as it takes
-	Kind    byte          // of what it waits for: see backend.Waiter
-	Null    func()        // answers when the time is over
+	Timeout time.Duration // 0 means no timeout
+	Kind    byte          // the kind of data to wait for; see backend.Waiter
+	Null    func()        // writes the reply when the timeout expires
 }
 
-// Wait has the command executed again when one of its keys may have something. Inside of a transaction or a script its time is over at once.
+// Wait blocks the command and retries it when one of its keys may have data. Inside a transaction
+// or script, it times out immediately.
 func (c *Call) Wait(w Waiting) error {
 	if c.InExec || !c.Host.Wait(w) {
 		w.Null()
@@ -24,10 +25,11 @@ func (c *Call) Wait(w Waiting) error {
 	return ErrReplied
 }
 
-// MayTake reports whether it is the command's turn at a key. One that waits gets its turn at each key by itself: others may have waited longer for another one.
+// MayConsume reports whether the command may take data from key. A blocked command may use only the
+// key that woke it, because other clients may have waited longer on its other keys.
 func (c *Call) MayTake(key []byte) bool { return !c.Again || c.Woken == string(key) }
 
-// SecondsArg is argument i, seconds to wait for.
+// SecondsArg parses argument i as a timeout in seconds.
 func (c *Call) SecondsArg(i int) (time.Duration, error) {
 	x, ok := parseExtended(c.Args[i])
 	if !ok {
@@ -45,10 +47,10 @@ func (c *Call) SecondsArg(i int) (time.Duration, error) {
 	return time.Duration(min(math.Ceil(seconds*1000), float64(LongestWait))) * time.Millisecond, nil
 }
 
-// LongestWait is as many milliseconds as a Duration takes.
+// MaxTimeoutMs caps timeouts, in milliseconds, so that they fit in a time.Duration.
 const LongestWait = math.MaxInt64 / 2 / int64(time.Millisecond)
 
-// TimeoutAt returns where the arguments of a command that waits say how long, 0 if it is not to wait.
+// TimeoutIndex returns the index of the timeout in args, or 0 if the command does not block.
 func (c *Command) TimeoutAt(args [][]byte) int {
 	switch {
 	case !c.Has(Waits):
@@ -71,7 +73,8 @@ func (c *Command) TimeoutAt(args [][]byte) int {
 	return 0
 }
 
-// Shorten takes the time that a command has waited elsewhere off what it may wait. over says that nothing is left: then it may wait for a millisecond.
+// ReduceTimeout returns args with the timeout reduced by the time that the command has already
+// waited elsewhere. If no time remains, expired is true and the timeout is one millisecond.
 func (c *Command) Shorten(args [][]byte, waited time.Duration) (shorter [][]byte, over bool) {
 	i, unit := c.TimeoutAt(args), time.Second
 	if c.TimeoutWord != "" {
@@ -92,7 +95,7 @@ func (c *Command) Shorten(args [][]byte, waited time.Duration) (shorter [][]byte
 	return shorter, left < 1
 }
 
-// Blockers are the commands that wait until a list has something.
+// BlockingCommands returns the blocking list commands.
 func Blockers() []*Command {
 	const list = Write | NoScript | Waits
 	many := KeyRange{1, -2, 1}
@@ -105,10 +108,10 @@ func Blockers() []*Command {
 	})
 }
 
-// forList is a Waiting.Kind.
+// waitKindList is the BlockRequest.Kind for lists.
 const forList = 'l'
 
-// cmdBPop is BLPOP and BRPOP.
+// cmdBPop implements BLPOP and BRPOP.
 func cmdBPop(c *Call) error {
 	timeout, err := c.SecondsArg(len(c.Args) - 1)
 	if err != nil {
@@ -150,7 +153,7 @@ func cmdBLMPop(c *Call) error {
 	return c.Wait(Waiting{keys, timeout, forList, c.W.NullArray})
 }
 
-// cmdBLMove is BLMOVE and BRPOPLPUSH.
+// cmdBLMove implements BLMOVE and BRPOPLPUSH.
 func cmdBLMove(c *Call) error {
 	fromLeft, toLeft := false, true
 	if c.Cmd.Name == "blmove" {
@@ -172,12 +175,12 @@ func cmdBLMove(c *Call) error {
 	}
 	null := c.W.NullArray
 	if c.InExec {
-		null = c.W.Null // as LMOVE answers
+		null = c.W.Null // the same reply as LMOVE
 	}
 	return c.Wait(Waiting{c.Args[1:2], timeout, forList, null})
 }
 
-// MillisArg is a number of milliseconds, 0 for no end.
+// MillisArg parses argument i as a timeout in milliseconds. 0 means no timeout.
 func (c *Call) MillisArg(i int) (time.Duration, error) {
 	ms, err := c.IntOr(i, "ERR timeout is not an integer or out of range")
 	if err != nil {

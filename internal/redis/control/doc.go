@@ -1,2 +1,3 @@
-// Package control has the commands by which an operator steers a server and its clients: FAILOVER, CLIENT PAUSE, and whom CLIENT KILL means.
+// Package control implements administrative commands: FAILOVER, CLIENT PAUSE and the filters of
+// CLIENT KILL.
 package control

@@ -9,7 +9,7 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// failoverOptions is FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT ms].
+// failoverOptions holds the arguments of FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT ms].
 type failoverOptions struct {
 	host, port   string
 	force, abort bool
@@ -43,7 +43,8 @@ func parseFailover(c *commands.Call) (o failoverOptions, err error) {
 	return o, nil
 }
 
-// Failover hands the group over and answers when that is done, unlike Redis, which answers when it has begun.
+// Failover implements FAILOVER as a switchover. It replies when the switchover is complete, whereas
+// Redis replies when it has started.
 func Failover(ctx context.Context, c *commands.Call, b backend.Backend) error {
 	o, err := parseFailover(c)
 	if err != nil {
@@ -76,7 +77,8 @@ func Failover(ctx context.Context, c *commands.Call, b backend.Backend) error {
 	return nil
 }
 
-// standbyAt finds the standby with the address, or with the name if it is given as the host; "" is any.
+// findStandby returns the standby that has the given address, or whose name equals host. An empty
+// host selects any standby.
 func standbyAt(st *backend.Status, host, port string) (name string, ok bool) {
 	if host == "" {
 		return "", true

@@ -10,7 +10,8 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// ClientType returns who is of a type that may be asked for, nil if there is no such type.
+// ClientType returns a predicate that matches clients of the named type, or nil if the type is
+// unknown.
 func ClientType(name string) func(*info.Client) bool {
 	switch name {
 	case "normal":
@@ -25,25 +26,25 @@ func ClientType(name string) func(*info.Client) bool {
 	return nil
 }
 
-// killFilter is which connections CLIENT KILL closes; zero fields do not matter.
+// killFilter selects the connections that CLIENT KILL closes. Zero fields match every connection.
 type killFilter struct {
 	id          int64
 	addr, laddr *string
 	user        *string
 	ofType      func(*info.Client) bool
-	age         int64     // seconds that a connection has lived at least …
-	now         time.Time // … by then
+	age         int64     // minimum connection age in seconds
+	now         time.Time // time at which the age is measured
 	keepMe      bool
 }
 
-// Match reports whether a client is meant by me.
+// Match reports whether the filter selects client s. me is the client that sent CLIENT KILL.
 func (f *killFilter) Match(s *info.Client, me *info.Client) bool {
 	return !(f.keepMe && s == me) && (f.id == 0 || f.id == s.ID) && (f.addr == nil || *f.addr == s.Addr) &&
 		(f.laddr == nil || *f.laddr == s.Laddr) && (f.user == nil || *f.user == s.User()) && (f.ofType == nil || f.ofType(s)) &&
 		(f.age == 0 || s.Age(f.now) >= f.age)
 }
 
-// ParseKill reads the arguments of CLIENT KILL; a are the users that there are.
+// ParseKill parses the arguments of CLIENT KILL. User names are checked against a.
 func ParseKill(c *commands.Call, a *acl.List) (killFilter, error) {
 	if len(c.Args) == 3 { // the old form
 		return killFilter{addr: new(string(c.Args[2]))}, nil

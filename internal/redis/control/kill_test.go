@@ -9,7 +9,7 @@ import (
 	"repld/internal/redis/info"
 )
 
-// CLIENT KILL MAXAGE means the connections that have lived for so many seconds.
+// CLIENT KILL MAXAGE selects the connections that are at least that many seconds old.
 func TestKillByAge(t *testing.T) {
 	var client, me info.Client
 	client.Init(1, "", "")

@@ -8,18 +8,21 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// Pause holds up what clients of this node send, for a while (CLIENT PAUSE).
+// Pause is the state of CLIENT PAUSE, which temporarily suspends the commands of this node's
+// clients.
 type Pause struct {
-	until atomic.Int64 // unix ns; 0: nothing is held up
-	all   atomic.Bool  // reads, too
+	until atomic.Int64 // unix ns; 0 if not paused
+	all   atomic.Bool  // reads are paused too
 	mu    sync.Mutex
 	over  chan struct{} // closed by CLIENT UNPAUSE, and by another pause
 }
 
-// longestPause is how long clients are held up at most: one who forgets them must not stop a service for good (R12).
+// maxPause caps the duration of a pause, so that a forgotten pause cannot stop a service forever
+// (R12).
 const longestPause = time.Hour
 
-// Begin is CLIENT PAUSE timeout [WRITE | ALL]. A pause that goes on is made longer, never shorter, and what it holds up is what the new one says.
+// Begin implements CLIENT PAUSE timeout [WRITE | ALL]. A pause in progress can be extended but not
+// shortened, and takes on the new mode.
 func (p *Pause) Begin(c *commands.Call) error {
 	if len(c.Args) > 4 {
 		return c.FailSubArity()
@@ -41,7 +44,7 @@ func (p *Pause) Begin(c *commands.Call) error {
 	return nil
 }
 
-// End is CLIENT UNPAUSE.
+// End implements CLIENT UNPAUSE.
 func (p *Pause) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -56,7 +59,7 @@ func (p *Pause) wakeLocked() {
 	p.over = make(chan struct{})
 }
 
-// On reports whether writes are held up, and reads.
+// Paused reports whether writes and reads are paused.
 func (p *Pause) On() (writes, reads bool) {
 	until := p.until.Load()
 	if until == 0 {
@@ -69,7 +72,8 @@ func (p *Pause) On() (writes, reads bool) {
 	return true, p.all.Load()
 }
 
-// Left is how long the pause lasts, unless it changes before.
+// Remaining returns the time until the pause ends, and a channel that is closed if the pause
+// changes before then.
 func (p *Pause) Left() (time.Duration, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,12 +10,12 @@ import (
 	"repld/wal"
 )
 
-// Op is what a change does.
+// Op is the kind of a change.
 type Op string
 
-// Ops, as entries name them.
+// Values of the "op" field of a feed entry.
 const (
-	OpSet    Op = "set"    // the key holds what is told, and nothing else
+	OpSet    Op = "set"    // the entry replaces the whole value of the key
 	OpChange Op = "change" // some elements changed
 	OpDel    Op = "del"
 	OpFlush  Op = "flush"
@@ -23,33 +23,33 @@ const (
 	OpMark   Op = "mark"
 )
 
-// Change is one entry of the feed. Its slices alias a frame, and are not to be changed.
+// Change is one entry of the feed. Its slices alias a frame and must not be modified.
 type Change struct {
 	ID       ID
 	Op       Op
 	TimeMs   int64
 	Database int
 	With     int    // the other database of OpSwap
-	Key      []byte // nil if the change is of no key
+	Key      []byte // nil if the change is not about a key
 	Type     kv.Type
-	Value    []byte // of a string
+	Value    []byte // set for strings
 	Elements []Element
-	Omitted  string // what is not told: "value" or "elements"
+	Omitted  string // the part that was left out: "value", "elements" or ""
 	ExpireAt int64  // unix milliseconds, 0 = never
-	Expires  bool   // ExpireAt is told
+	Expires  bool   // whether ExpireAt is reported
 }
 
-// Element is one that is there now, or is gone.
+// Element is a collection element that was set or, if Gone is true, removed.
 type Element struct {
 	Gone        bool
 	Name, Value []byte
-	Until       int64 // when the field of a hash expires, 0 = never
+	Until       int64 // expiry of a hash field; 0 means none
 }
 
-// Tells reports whether the change has a Value.
+// HasValue reports whether the change includes a Value.
 func (c *Change) Tells() bool { return c.Type == kv.TypeString && c.Omitted == "" }
 
-// size is about what an answer with the change takes.
+// size estimates the bytes that the change takes in a reply.
 func (c *Change) size() int {
 	n := 200 + len(c.Key) + len(c.Value)
 	for i := range c.Elements {
@@ -61,11 +61,11 @@ func (c *Change) size() int {
 const (
 	omittedValue    = "value"
 	omittedElements = "elements"
-	// longest is the size of a value, or of all elements, that is not told.
+	// maxReportedBytes is the size at which a value, or the list of elements, is omitted.
 	longest = 1 << 20
 )
 
-// changesOf decodes a frame.
+// changesOf decodes the changes in a frame.
 func changesOf(f *wal.Frame) (list []Change, err error) {
 	err = f.Each(func(r wal.Record) error {
 		from := len(list)
@@ -78,7 +78,8 @@ func changesOf(f *wal.Frame) (list []Change, err error) {
 	return list, err
 }
 
-// recordChanges appends what a record does: first to whole databases, then to keys, in the order in which the record names them.
+// recordChanges appends the changes of a record: first those to whole databases, then those to
+// keys, each in record order.
 func recordChanges(list []Change, r wal.Record) ([]Change, error) {
 	record, err := keychange.Decode(r)
 	for _, e := range record.Databases {
@@ -101,7 +102,7 @@ func recordChanges(list []Change, r wal.Record) ([]Change, error) {
 	return list, err
 }
 
-// changeOf is the entry for the change of a key.
+// changeOf returns the feed entry for a changed key.
 func changeOf(k *keychange.Key) Change {
 	e := k.Entry
 	c := Change{Op: OpSet, Database: k.Database, Key: []byte(k.Key), Type: e.Type, ExpireAt: e.ExpireAt, Expires: k.Meta}
@@ -116,7 +117,7 @@ func changeOf(k *keychange.Key) Change {
 		c.packed(e.Value)
 	case k.Whole():
 		c.elements(k.Elements)
-	case k.Assigned: // it brought elements from another key, which the record does not hold
+	case k.Assigned: // the elements came from another key and are not in the record
 		c.Omitted = omittedElements
 	default:
 		c.Op = OpChange
@@ -125,7 +126,7 @@ func changeOf(k *keychange.Key) Change {
 	return c
 }
 
-// packed tells a small collection.
+// addPackedElements adds the elements of a small collection, which is stored as one value.
 func (c *Change) packed(body []byte) {
 	for i, e := range collection.Elements(c.Type, body) {
 		if c.Type == kv.TypeList {
@@ -135,8 +136,8 @@ func (c *Change) packed(body []byte) {
 	}
 }
 
-// elements reports the rows of a large collection. The log gives the indexes of list elements only
-// if it holds all of them.
+// addRowElements adds the changed rows of a large collection. The indexes of list elements are
+// known only if the record contains the whole list.
 func (c *Change) elements(rows []layout.Effect) {
 	size := 0
 	for _, r := range rows {

@@ -1,14 +1,18 @@
-// Package feed tells clients each committed change of a group's keys, once and in order: docs/operating/change-feed.md is what it promises.
+// Package feed implements the change feed (change data capture). It delivers each committed change
+// to a group's keys once and in order, as specified in docs/operating/change-feed.md.
 //
-//	log ─► frames, as soon as they are visible ─► page: changes, decoded once for all readers ─► Read: those that a query asks for
+//	log ─► visible frames ─► page (decoded once for all readers) ─► Read (filtered by Query)
 //
-// A reader has no place here between two questions: its ID says where it is, on every node. Nothing is kept for it, and what it costs is its own goroutine's time. Frames that became visible lately are in memory
-// while anybody reads; older ones are read from the log.
+// The server keeps no state for a reader between requests: the reader's ID gives its position and
+// is valid on every node. A read does its work on the caller's goroutine. Recent frames are cached
+// in memory while the feed is in use, and older ones are read from the log.
 //
 // # Guarantees
 //
-//   - Nothing is told that is not committed and visible here.
-//   - An ID whose record is not in this node's history any more, or not in its log, is a *LostError, never a gap.
-//   - The changes of one record are told together.
-//   - What is kept in memory is bounded, whatever the number of readers and the length of the log.
+//   - Only changes that are committed and visible on this node are delivered.
+//   - If the record of an ID is no longer in this node's history or log, Read returns a *LostError.
+//     It never skips changes silently.
+//   - The changes of one record are delivered together.
+//   - The memory that the feed retains is bounded, regardless of the number of readers and the
+//     length of the log.
 package feed

@@ -8,36 +8,38 @@ import (
 	"repld/wal"
 )
 
-// Source is the log that is told.
+// Source provides the log that the feed reads.
 type Source interface {
-	// Changes returns the log and up to where its records are committed and visible to clients of this node.
+	// Changes returns the log and the position up to which it is committed and visible to clients
+	// of this node.
 	Changes() (log *wal.Log, visible wal.Position)
 }
 
-// Feed is what the readers of one node share.
+// Feed is the change feed of one node, shared by all readers.
 type Feed struct {
 	source Source
 
-	used    atomic.Int64 // unix seconds, when somebody last read
-	waiting atomic.Int64 // readers that wait for something new
-	waking  atomic.Bool  // they will be woken
-	slots   chan struct{}
+	used    atomic.Int64 // time of the last Read, in Unix seconds
+	waiting atomic.Int64 // number of readers waiting for changes
+	waking  atomic.Bool  // a call to notifyWaiters is scheduled
+	// slots is a semaphore that limits how many readers read from the log.
+	slots chan struct{}
 
 	mu struct {
 		sync.Mutex
-		recent []*page // that became visible last, without a gap
-		bytes  int64   // of recent, decompressed
+		recent []*page // the latest visible frames, contiguous
+		bytes  int64   // decompressed size of recent
 	}
 
-	// Never taken while mu is: changes are decoded under it.
+	// waits must not be locked while mu is held, because changes are decoded under waits.
 	waits struct {
 		sync.Mutex
 		all    map[*waiter]struct{}
-		looked wal.Position // up to where look has been
+		looked wal.Position // notifyWaiters has checked up to here
 	}
 }
 
-// page is a frame whose changes are decoded when the first reader asks.
+// page is a frame whose changes are decoded on first use.
 type page struct {
 	*wal.Frame
 	once    sync.Once
@@ -54,10 +56,10 @@ func (p *page) read() ([]Change, error) {
 const (
 	keepPages    = 4096
 	keepBytes    = 16 << 20
-	keepFor      = 60                    // seconds after the last question
-	fromLog      = 8                     // readers that read the log at a time
-	lookEach     = 2 * time.Microsecond  // for each who waits, between two looks
-	longestPause = 50 * time.Millisecond // between a change and its readers, however many they are
+	keepFor      = 60                    // caching stops this long after the last Read
+	fromLog      = 8                     // limit on concurrent readers of the log
+	lookEach     = 2 * time.Microsecond  // delay before notifyWaiters, per waiting reader
+	longestPause = 50 * time.Millisecond // upper bound on that delay
 )
 
 // New returns the feed of a source.
@@ -67,7 +69,8 @@ func New(source Source) *Feed {
 	return f
 }
 
-// Applied is told, in their order, of the frames that have become visible. It decodes nothing: whoever writes must not wait for readers.
+// Applied must be called with newly visible frames, in log order. It does not decode them, so that
+// writers never wait for readers.
 func (f *Feed) Applied(frames []*wal.Frame) {
 	if f.waiting.Load() > 0 || time.Now().Unix()-f.used.Load() <= keepFor {
 		f.keep(frames)
@@ -75,7 +78,7 @@ func (f *Feed) Applied(frames []*wal.Frame) {
 	f.wake()
 }
 
-// Replaced is told that the state is another one.
+// Replaced must be called after the state has been replaced.
 func (f *Feed) Replaced() {
 	f.mu.Lock()
 	f.mu.recent, f.mu.bytes = nil, 0
@@ -100,7 +103,7 @@ func (f *Feed) keep(frames []*wal.Frame) {
 	}
 }
 
-// wake has those who wait looked after soon, and the later the more they are.
+// wake schedules notifyWaiters after a delay that grows with the number of waiting readers.
 func (f *Feed) wake() {
 	n := f.waiting.Load()
 	if n == 0 || f.waking.Swap(true) {
@@ -112,7 +115,7 @@ func (f *Feed) wake() {
 	})
 }
 
-// held returns the page that holds a record, if it is in memory.
+// cachedPage returns the cached page that contains lsn, or nil.
 func (f *Feed) held(lsn wal.LSN) *page {
 	f.mu.Lock()
 	defer f.mu.Unlock()

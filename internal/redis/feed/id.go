@@ -8,25 +8,26 @@ import (
 	"repld/wal"
 )
 
-// ID is a place in the history of a group: behind a change, or behind all changes of a record. As text it is the id of an entry of a stream, LSN-SEQ with SEQ = epoch·2³² + number of the change.
+// ID is a position in a group's history: just after one change, or after all changes of a record.
+// Its text form is the stream entry ID LSN-SEQ, where SEQ = epoch·2³² + the index of the change.
 type ID struct {
 	LSN    wal.LSN
-	Epoch  wal.Epoch // of the record; 0 is not known, and not looked at
-	Change uint32    // of the record's, from 0 on; All: behind them
+	Epoch  wal.Epoch // epoch of the record; 0 means unknown and is not checked
+	Change uint32    // zero-based index in the record, or All
 }
 
-// All is the number behind all changes of a record.
+// All is the value of ID.Change for the position after all changes of a record.
 const All = math.MaxUint32
 
-// After is the place behind a position.
+// After returns the ID just after the log position p.
 func After(p wal.Position) ID { return ID{p.LSN, p.Epoch, All} }
 
-// String returns the id as ParseID reads it.
+// String formats id in the form that ParseID accepts.
 func (id ID) String() string {
 	return strconv.FormatUint(uint64(id.LSN), 10) + "-" + strconv.FormatUint(uint64(id.Epoch)<<32|uint64(id.Change), 10)
 }
 
-// ParseID reads an id, or an LSN alone, which is the place before that record.
+// ParseID parses an ID. A bare LSN means the position just before that record.
 func ParseID(text string) (id ID, ok bool) {
 	first, second, _ := strings.Cut(text, "-")
 	lsn, err := strconv.ParseUint(first, 10, 64)

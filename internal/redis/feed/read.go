@@ -8,32 +8,34 @@ import (
 	"repld/internal/redis/glob"
 )
 
-// Query says what a reader wants.
+// Query selects the changes that Read returns.
 type Query struct {
 	After    ID
-	Now      bool   // instead of After: what becomes visible from now on
-	Database int    // AllDatabases: of any
-	Pattern  []byte // of keys; nil: all
+	Now      bool   // ignore After and start at the current position
+	Database int    // a database number or AllDatabases
+	Pattern  []byte // glob pattern for keys; nil matches all
 	May      func(key []byte) bool
-	Count    int           // of changes, about; 0: as many as fit
-	Block    bool          // wait if there are none
-	Timeout  time.Duration // of that; 0: as long as it takes
-	Begun    func()        // if not nil, is called once the place is fixed from which changes are told
+	Count    int           // approximate limit on changes; 0 means as many as fit
+	Block    bool          // wait if there are no changes
+	Timeout  time.Duration // limit for Block; 0 means none
+	Begun    func()        // optional; called once the start position is fixed
 }
 
-// AllDatabases is a Query.Database.
+// AllDatabases is the value of Query.Database that matches every database.
 const AllDatabases = -1
 
 const (
-	answerBytes = 1 << 20         // an answer is longer only if one record makes it so
-	scanBytes   = 64 << 20        // of log that is looked through for one answer
-	markAfter   = 5 * time.Second // a reader that waits is told that others wrote
+	answerBytes = 1 << 20         // exceeded only to keep a record's changes together
+	scanBytes   = 64 << 20        // log bytes scanned for one reply
+	markAfter   = 5 * time.Second // a blocked reader then gets an OpMark if other keys changed
 )
 
-// ErrLoading says that this node has no state just now.
+// ErrLoading is returned while this node has no usable state.
 var ErrLoading = errors.New("the node is loading its state")
 
-// Read returns the next changes that q asks for. If there are none, but others, it is one of OpMark. It is empty when the time is over. Errors: *LostError, those of the log, the context's.
+// Read returns the next changes that match q. If the log advanced but nothing matched, it returns a
+// single OpMark entry. If the timeout expires without any change, the result is empty. The error is
+// a *LostError, ErrLoading, or an error from the log or ctx.
 func (f *Feed) Read(ctx context.Context, q Query) ([]Change, error) {
 	f.used.Store(time.Now().Unix())
 	waits := f.enter(&q)
@@ -85,14 +87,15 @@ func (f *Feed) Read(ctx context.Context, q Query) ([]Change, error) {
 	}
 }
 
-// collect returns what q asks for from the walk's place on, as much as fits; all is false if more may be visible. Records are not torn.
+// collect returns the matching changes after the cursor, up to the size limits. all is false if
+// more may be visible. It never splits a record.
 func (w *walk) collect(ctx context.Context, q *Query) (list []Change, all bool, err error) {
 	size, scanned := 0, 0
 	for scanned < scanBytes {
 		p, changes, err := w.next(ctx)
 		if err != nil || p == nil {
 			if len(list) > 0 {
-				err = nil // first these
+				err = nil // deliver the collected changes first
 			}
 			return list, true, err
 		}

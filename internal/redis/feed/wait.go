@@ -6,25 +6,26 @@ import (
 	"repld/wal"
 )
 
-// waiter is a reader between two looks at the log. Most changes are for others, so it is not woken for each: look knows what it wants, and how far there was nothing of that.
+// waiter is a reader that is waiting for changes. Most changes do not match its filter, so
+// notifyWaiters wakes it only for those that do, and otherwise records how far it can skip.
 type waiter struct {
 	interest
 	wake chan struct{} // capacity 1
 
 	// Guarded by Feed.waits.
-	from   wal.LSN      // where look stood at the last arm
-	passed wal.Position // from there up to here there was nothing; zero: not known
-	woken  bool         // since then
+	from   wal.LSN      // how far notifyWaiters had checked at the last call to arm
+	passed wal.Position // nothing matched between from and here; zero if unknown
+	woken  bool         // woken since the last call to arm
 }
 
-// interest is what many readers may have in common.
+// filter is the part of a query that is evaluated once for all waiters that share it.
 type interest struct {
 	database int
-	all      bool // keys
+	all      bool // there is no pattern
 	pattern  string
 }
 
-// enter begins to look after a reader, leave ends it.
+// addWaiter registers a reader for wakeups. The caller must call removeWaiter.
 func (f *Feed) enter(q *Query) *waiter {
 	w := &waiter{interest: interest{q.Database, q.Pattern == nil, string(q.Pattern)}, wake: make(chan struct{}, 1)}
 	f.waits.Lock()
@@ -41,7 +42,9 @@ func (f *Feed) leave(w *waiter) {
 	f.waiting.Add(-1)
 }
 
-// arm is called before a reader that has read up to an LSN looks at the log: it will be woken for what becomes visible from now on. It returns up to where the reader need not look, zero if that is not known.
+// arm must be called before a reader checks the log, so that it is woken for changes that become
+// visible afterwards. read is the last LSN that the reader has read. arm returns the position that
+// the reader can skip to, or zero if that is unknown.
 func (f *Feed) arm(w *waiter, read wal.LSN) (passed wal.Position) {
 	f.waits.Lock()
 	defer f.waits.Unlock()
@@ -52,7 +55,8 @@ func (f *Feed) arm(w *waiter, read wal.LSN) (passed wal.Position) {
 	return passed
 }
 
-// look wakes the readers that want something of what has become visible since the last look, and all if that is not in memory.
+// notifyWaiters wakes the readers whose filter matches a change that became visible since the last
+// call. It wakes all readers if those changes are not cached.
 func (f *Feed) look() {
 	f.waits.Lock()
 	defer f.waits.Unlock()
@@ -84,7 +88,7 @@ func (f *Feed) look() {
 	}
 }
 
-// since returns the pages behind a position, and where they end.
+// pagesAfter returns the cached pages after p and the position at which the cache ends.
 func (f *Feed) since(p wal.Position) (pages []*page, end wal.Position) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -99,7 +103,8 @@ func (f *Feed) since(p wal.Position) (pages []*page, end wal.Position) {
 	return slices.Clone(f.mu.recent[from:]), f.mu.recent[n-1].End()
 }
 
-// in reports whether any of the pages has something of interest. What cannot be read is the reader's to say.
+// matchesAny reports whether any of the pages has a matching change. It also returns true for a
+// decoding error, so that the reader reports it.
 func (i interest) in(pages []*page) bool {
 	q := Query{Database: i.database}
 	if !i.all {

@@ -8,10 +8,11 @@ import (
 	"repld/wal"
 )
 
-// LostError says that what follows an ID cannot be told here, and from where one can begin.
+// LostError reports that this node cannot deliver the changes after an ID. Begin is where the
+// reader can restart.
 type LostError struct {
-	GivenUp bool // what was read up to the ID is not in the history any more; else it was trimmed
-	ID      ID   // that was asked for
+	GivenUp bool // changes up to ID left the history; if false, the log was trimmed
+	ID      ID   // the requested ID
 	Begin   ID
 }
 
@@ -23,16 +24,16 @@ func (e *LostError) Error() string {
 	return fmt.Sprintf("TRIMMED %s is the oldest id from which this node can resume: changes after %s are no longer in its log (wal.retain). Copy the keys again, then resume the feed", e.Begin, e.ID)
 }
 
-// walk is the way of one question through the log.
+// cursor is the position of one Read call in the log.
 type walk struct {
 	feed   *Feed
-	at     ID           // behind what was told
-	end    wal.Position // of the frame that was read last; zero: at is not looked up yet
+	at     ID           // all changes up to here have been processed
+	end    wal.Position // end of the last frame read; zero until at has been located
 	known  bool
-	reader *wal.Reader // at end; nil while the frames are in memory
+	reader *wal.Reader // positioned at end; nil while frames come from the cache
 }
 
-// close gives back what reading the log takes. The walk can go on.
+// close releases the log reader and its slot. The cursor remains usable.
 func (w *walk) close() {
 	if w.reader != nil {
 		w.reader.Close()
@@ -41,14 +42,15 @@ func (w *walk) close() {
 	}
 }
 
-// skip goes on to a position up to which there is nothing to tell.
+// skip advances to a position before which no change matches.
 func (w *walk) skip(to wal.Position) {
 	if w.known && to.LSN > w.end.LSN {
 		w.at, w.end = After(to), to
 	}
 }
 
-// next returns the page behind the walk's place, and those of its changes that are behind it; a nil page if nothing more is visible. Errors: *LostError, those of the log, the context's.
+// next returns the next page and those of its changes that follow the cursor. The page is nil if
+// nothing more is visible. The error is a *LostError or an error from the log or ctx.
 func (w *walk) next(ctx context.Context) (*page, []Change, error) {
 	log, visible := w.feed.source.Changes()
 	if !w.known {
@@ -61,7 +63,7 @@ func (w *walk) next(ctx context.Context) (*page, []Change, error) {
 	switch {
 	case errors.Is(err, wal.ErrTrimmed), errors.Is(err, wal.ErrDiverged), errors.Is(err, wal.ErrGap), err == nil && p != nil && p.Prev != w.end.Hash:
 		w.close()
-		w.known = false // the log is another one: where was the place?
+		w.known = false // the log has changed, so locate the position again
 		return w.begin(ctx, log, visible)
 	case err != nil || p == nil:
 		return nil, nil, err
@@ -69,9 +71,10 @@ func (w *walk) next(ctx context.Context) (*page, []Change, error) {
 	return w.take(p, 0)
 }
 
-// take goes on to the end of a page, if all of it is visible.
+// consumePage advances to the end of p if all of p is visible.
 func (w *walk) take(p *page, from int) (*page, []Change, error) {
-	// Asked for after the frame was read: the log may have been cut, and have grown again in another epoch, before.
+	// Check visibility after reading the frame: the log may have been truncated and then extended
+	// in another epoch before that read.
 	if _, visible := w.feed.source.Changes(); p.Last() > visible.LSN || p.Epoch > visible.Epoch {
 		w.close()
 		return nil, nil, nil
@@ -84,7 +87,7 @@ func (w *walk) take(p *page, from int) (*page, []Change, error) {
 	return p, changes[min(from, len(changes)):], nil
 }
 
-// follow returns the frame behind end.
+// nextPage returns the frame after w.end.
 func (w *walk) follow(ctx context.Context, log *wal.Log) (*page, error) {
 	if p := w.feed.held(w.end.LSN + 1); p != nil {
 		w.close()
@@ -110,7 +113,7 @@ func (w *walk) follow(ctx context.Context, log *wal.Log) (*page, error) {
 	return &page{Frame: f}, nil
 }
 
-// begin finds the place of an ID, and returns what is left of its record's frame.
+// seek locates w.at in the log and returns the remaining changes of its frame.
 func (w *walk) begin(ctx context.Context, log *wal.Log, visible wal.Position) (*page, []Change, error) {
 	start := log.Start()
 	switch {
@@ -131,7 +134,7 @@ func (w *walk) begin(ctx context.Context, log *wal.Log, visible wal.Position) (*
 		case errors.Is(err, wal.ErrTrimmed):
 			return nil, nil, w.trimmed(log)
 		case errors.Is(err, wal.ErrGap):
-			return nil, nil, nil // it was cut just now
+			return nil, nil, nil // the log was just truncated
 		case err != nil:
 			return nil, nil, err
 		}
@@ -151,12 +154,14 @@ func (w *walk) begin(ctx context.Context, log *wal.Log, visible wal.Position) (*
 	return w.take(p, from)
 }
 
-// before reports whether a change of the same history is behind the place.
+// before reports whether id precedes change. Both must be in the same history.
 func (id ID) before(change ID) bool {
 	return id.LSN < change.LSN || id.LSN == change.LSN && id.Change < change.Change
 }
 
-// leftBehind is an error if the history has gone on, in a later epoch, without a place that is at or behind all that is visible. Else this node has not come so far.
+// checkDiverged handles a position at or past the visible end of the log. If the log is already in
+// a later epoch, the position was discarded and it returns an error. Otherwise this node has not
+// reached the position yet.
 func (w *walk) leftBehind(log *wal.Log, visible wal.Position, lsn wal.LSN, epoch wal.Epoch) error {
 	if epoch != 0 && visible.Epoch > epoch && visible.LSN >= log.Start().LSN {
 		return w.givenUp(log)
@@ -166,7 +171,7 @@ func (w *walk) leftBehind(log *wal.Log, visible wal.Position, lsn wal.LSN, epoch
 
 func (w *walk) trimmed(log *wal.Log) error { return &LostError{ID: w.at, Begin: After(log.Start())} }
 
-// givenUp names where the history has left the epoch of the place.
+// discardedError returns a *LostError whose Begin is where the history left the cursor's epoch.
 func (w *walk) givenUp(log *wal.Log) error {
 	e, err := log.Epochs()
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Named reports whether XREAD names the stream of changes.
+// IsFeedRead reports whether the arguments of XREAD name the change feed.
 func Named(args [][]byte) bool {
 	i := slices.IndexFunc(args, func(a []byte) bool { return commands.EqualFold(a, "streams") })
 	return i > 0 && slices.ContainsFunc(args[i:], commands.IsFeed)
@@ -17,7 +17,7 @@ func Named(args [][]byte) bool {
 
 const errFeedAlone = "ERR " + commands.FeedName + " is read alone: XREAD [COUNT n] [BLOCK ms] STREAMS " + commands.FeedName + ":PATTERN ID"
 
-// ParseQuery reads the arguments of XREAD into q, and returns the name of the stream.
+// ParseQuery parses the arguments of XREAD into q and returns the name of the stream.
 func ParseQuery(c *commands.Call, q *Query) ([]byte, error) {
 	i := 1
 	for ; i < len(c.Args) && !c.Is(i, "streams"); i += 2 {
@@ -55,7 +55,7 @@ func ParseQuery(c *commands.Call, q *Query) ([]byte, error) {
 	return name, nil
 }
 
-// feedName reads what stands behind repld:log: the database and the pattern.
+// parseFeedName parses the database and key pattern that follow "repld:log" in name.
 func feedName(q *Query, name []byte) bool {
 	db, pattern, some := bytes.Cut(name[len(commands.FeedName):], []byte{':'})
 	if some {
@@ -73,7 +73,7 @@ func feedName(q *Query, name []byte) bool {
 	return ok
 }
 
-// Reply writes changes as XREAD answers entries.
+// Reply writes changes in the format of an XREAD reply.
 func Reply(w *resp.Writer, name []byte, changes []Change) {
 	if w.Proto() == 2 {
 		w.Array(1)
@@ -88,7 +88,8 @@ func Reply(w *resp.Writer, name []byte, changes []Change) {
 	}
 }
 
-// answerChange writes an entry of the stream. No name stands in it twice: most clients make a map of it.
+// writeChange writes one stream entry. Its field names are unique, because most clients convert an
+// entry to a map.
 func answerChange(w *resp.Writer, c *Change) {
 	w.Array(2)
 	w.BulkString(c.ID.String())

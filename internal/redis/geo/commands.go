@@ -12,7 +12,8 @@ import (
 	"repld/internal/redis/zsets"
 )
 
-// Commands are those on places: members of a sorted set whose scores say where they are.
+// Commands returns the geospatial commands. A location is a member of a sorted set whose score
+// encodes its coordinates.
 func Commands() []*commands.Command {
 	read := func(name string, arity int, since, doc string, do func(*commands.Call) error) *commands.Command {
 		return &commands.Command{Name: name, Arity: arity, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: since, Doc: doc, Do: do}
@@ -35,7 +36,7 @@ func Commands() []*commands.Command {
 	})
 }
 
-// pointArg are arguments i and i+1, longitude and latitude.
+// pointArg parses arguments i and i+1 as longitude and latitude.
 func pointArg(c *commands.Call, i int) (p Point, err error) {
 	if p.Lon, err = zsets.ScoreArg(c, i); err == nil {
 		p.Lat, err = zsets.ScoreArg(c, i+1)
@@ -47,7 +48,7 @@ func pointArg(c *commands.Call, i int) (p Point, err error) {
 	return p, err
 }
 
-// unitArg is argument i, a unit of length, in metres.
+// unitArg parses argument i as a unit of length and returns its size in meters.
 func unitArg(c *commands.Call, i int) (float64, error) {
 	switch c.LowerArg(i) {
 	case "m":
@@ -62,7 +63,7 @@ func unitArg(c *commands.Call, i int) (float64, error) {
 	return 0, c.Fail("ERR unsupported unit provided. please use M, KM, FT, MI")
 }
 
-// lengthArg is argument i, a number that is not negative.
+// lengthArg parses argument i as a non-negative number.
 func lengthArg(c *commands.Call, i int, wrong, negative string) (float64, error) {
 	v, ok := zsets.ParseScore(c.Args[i])
 	switch {
@@ -94,7 +95,7 @@ func cmdGeoAdd(c *commands.Call) error {
 	return zsets.Add(c)
 }
 
-// pointOf is where a member is.
+// pointOf returns the coordinates of a member.
 func pointOf(z *collection.ZSet, member []byte) (p Point, ok bool, err error) {
 	if z.Len() == 0 {
 		return p, false, nil
@@ -149,7 +150,7 @@ func cmdGeoDist(c *commands.Call) error {
 	return nil
 }
 
-// eachPlace answers something for each member that is named.
+// eachMemberPoint writes an array reply by calling answer or missing for each member argument.
 func eachPlace(c *commands.Call, answer func(p Point), missing func()) error {
 	z, err := c.OpenZSet(c.Args[1])
 	if err != nil {
@@ -179,7 +180,7 @@ func cmdGeoPos(c *commands.Call) error {
 	return eachPlace(c, func(p Point) { answerPoint(c, p) }, c.W.NullArray)
 }
 
-// geoSearch is what GEOSEARCH, GEORADIUS and their like are told.
+// geoSearch holds the parsed arguments of GEOSEARCH, GEORADIUS and their variants.
 type geoSearch struct {
 	area                  Area
 	unit                  float64
@@ -189,12 +190,12 @@ type geoSearch struct {
 	dist, hash, coords    bool
 	store                 []byte
 	storeDist             bool
-	from, by              byte // how it is given: 'm'ember or 'p'oint, 'r'adius or 'b'ox
-	first                 int  // argument that is an option
+	from, by              byte // from is 'm' (member) or 'p' (point); by is 'r' (radius) or 'b' (box)
+	first                 int  // index of the first option
 	search, withoutSource bool
 }
 
-// geoCenter takes the place of a member as the middle.
+// centerOnMember sets the center of the search to the location of a member.
 func geoCenter(c *commands.Call, o *geoSearch, z *collection.ZSet, member []byte) error {
 	if o.from = 'm'; o.withoutSource {
 		return nil
@@ -235,7 +236,7 @@ func geoBox(c *commands.Call, o *geoSearch, i int) (err error) {
 	return err
 }
 
-// geoStart reads what stands at fixed places.
+// parsePositionalArgs parses the arguments that precede the options.
 func geoStart(c *commands.Call, z *collection.ZSet) (o geoSearch, err error) {
 	o.unit, o.withoutSource = 1, z.Len() == 0
 	switch c.Cmd.Name {
@@ -326,14 +327,15 @@ func geoOptions(c *commands.Call, o *geoSearch, z *collection.ZSet) (err error) 
 	return err
 }
 
-// found is a place in the area.
+// match is a member inside the search area.
 type found struct {
 	collection.Scored
 	distance float64
 	point    Point
 }
 
-// cmdGeoSearch is GEOSEARCH, GEOSEARCHSTORE, GEORADIUS, GEORADIUSBYMEMBER and their forms that only read.
+// cmdGeoSearch implements GEOSEARCH, GEOSEARCHSTORE, GEORADIUS, GEORADIUSBYMEMBER and their
+// read-only variants.
 func cmdGeoSearch(c *commands.Call) error {
 	source := 1
 	if c.Cmd.Name == "geosearchstore" {

@@ -1,4 +1,5 @@
-// Package geo turns places on the earth into numbers whose order keeps neighbours together, as Redis does: the scores of sorted sets.
+// Package geo implements the Redis geospatial commands. Like Redis, it encodes coordinates as
+// geohashes, which keep nearby points close in sort order, and stores them as sorted set scores.
 package geo
 
 import (
@@ -7,24 +8,24 @@ import (
 	"slices"
 )
 
-// Point is a place, in degrees.
+// Point is a longitude and a latitude in degrees.
 type Point struct{ Lon, Lat float64 }
 
-// Bounds of what can be kept.
+// Limits of the coordinates that can be stored.
 const (
 	MaxLon = 180
 	MaxLat = 85.05112878
-	steps  = 26 // bits of either coordinate
+	steps  = 26 // bits per coordinate
 )
 
 const earthRadius = 6372797.560856 // metres
 
-// Valid reports whether a place can be kept.
+// Valid reports whether p is within the limits that can be stored.
 func (p Point) Valid() bool {
 	return p.Lon >= -MaxLon && p.Lon <= MaxLon && p.Lat >= -MaxLat && p.Lat <= MaxLat
 }
 
-// Encode returns the number of a place: the bits of latitude and longitude take turns, that of the longitude first.
+// Encode returns the geohash of p: the interleaved bits of longitude and latitude, longitude first.
 func (p Point) Encode() uint64 { return p.encode(MaxLat) }
 
 func (p Point) encode(maxLat float64) uint64 {
@@ -33,7 +34,7 @@ func (p Point) encode(maxLat float64) uint64 {
 	return spread(uint32(lat)) | spread(uint32(lon))<<1
 }
 
-// Decode returns the middle of the cell that a number stands for.
+// Decode returns the center of the cell that a geohash identifies.
 func Decode(v uint64) Point {
 	middle := func(i uint32, most float64) float64 {
 		low := -most + float64(i)/(1<<steps)*(2*most)
@@ -43,7 +44,7 @@ func Decode(v uint64) Point {
 	return Point{middle(gather(v>>1), MaxLon), middle(gather(v), MaxLat)}
 }
 
-// spread puts a 0 before each bit.
+// spreadBits inserts a zero bit before each bit of v.
 func spread(v uint32) uint64 {
 	x := uint64(v)
 	x = (x | x<<16) & 0x0000ffff0000ffff
@@ -53,7 +54,7 @@ func spread(v uint32) uint64 {
 	return (x | x<<1) & 0x5555555555555555
 }
 
-// gather takes every other bit.
+// compactBits extracts every other bit of x. It is the inverse of spreadBits.
 func gather(x uint64) uint32 {
 	x &= 0x5555555555555555
 	x = (x | x>>1) & 0x3333333333333333
@@ -63,7 +64,7 @@ func gather(x uint64) uint32 {
 	return uint32(x | x>>16)
 }
 
-// Hash is the place in the letters of geohash.org.
+// Hash returns the base-32 geohash string of p, as used by geohash.org.
 func (p Point) Hash() string {
 	const letters = "0123456789bcdefghjkmnpqrstuvwxyz"
 	v := p.encode(90)
@@ -79,7 +80,7 @@ func (p Point) Hash() string {
 
 func radians(degrees float64) float64 { return degrees * (math.Pi / 180) }
 
-// Distance is that between two places, in metres.
+// Distance returns the distance between two points in meters.
 func Distance(a, b Point) float64 {
 	v := math.Sin((radians(b.Lon) - radians(a.Lon)) / 2)
 	if v == 0 {
@@ -92,7 +93,7 @@ func Distance(a, b Point) float64 {
 
 func latDistance(a, b Point) float64 { return earthRadius * math.Abs(radians(b.Lat)-radians(a.Lat)) }
 
-// Area is a circle or, with a Width, a box around a place; lengths in metres.
+// Area is a circle or, if Box is set, a rectangle around Center. Lengths are in meters.
 type Area struct {
 	Center        Point
 	Radius        float64
@@ -100,7 +101,7 @@ type Area struct {
 	Width, Height float64
 }
 
-// Contains reports whether a place is in the area, and how far it is from the middle.
+// Contains reports whether p is in the area and returns its distance from the center.
 func (a *Area) Contains(p Point) (distance float64, ok bool) {
 	if a.Box && (latDistance(p, a.Center) > a.Height/2 || Distance(p, Point{a.Center.Lon, p.Lat}) > a.Width/2) {
 		return 0, false
@@ -109,13 +110,15 @@ func (a *Area) Contains(p Point) (distance float64, ok bool) {
 	return distance, a.Box || distance <= a.Radius
 }
 
-// Range are numbers from From on, To excluded.
+// Range is the geohash interval [From, To).
 type Range struct{ From, To uint64 }
 
-// coverCells is about how many cells an area is covered with: more of them hold fewer places outside of it, and cost a search each.
+// coverCells is roughly how many cells cover an area. More cells include fewer points outside the
+// area, but each cell costs one seek.
 const coverCells = 12
 
-// Cover returns ranges that hold the numbers of all places in the area, in the order of Redis.
+// Cover returns geohash ranges that include every point of the area, in the order in which Redis
+// searches them.
 func (a *Area) Cover() []Range {
 	height, width := a.halves()
 	const margin = 1e-9

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestCover: each place in an area is in one of the ranges that cover it, wherever on earth that is.
+// TestCover checks that every point of an area falls in one of its covering ranges, anywhere on
+// earth.
 func TestCover(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	place := func() Point { return Point{rng.Float64()*360 - 180, rng.Float64()*2*MaxLat - MaxLat} }
@@ -20,7 +21,7 @@ func TestCover(t *testing.T) {
 		ranges := a.Cover()
 		for range 200 {
 			p := place()
-			if rng.IntN(2) == 0 { // near the middle
+			if rng.IntN(2) == 0 { // near the center
 				scale := size / 50000
 				p = Point{a.Center.Lon + rng.NormFloat64()*scale, a.Center.Lat + rng.NormFloat64()*scale}
 				if !p.Valid() {
@@ -28,7 +29,7 @@ func TestCover(t *testing.T) {
 				}
 			}
 			v := p.Encode()
-			p = Decode(v) // where it is found again
+			p = Decode(v) // the coordinates as stored
 			if _, ok := a.Contains(p); !ok {
 				continue
 			}

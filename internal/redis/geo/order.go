@@ -2,7 +2,8 @@ package geo
 
 import "math"
 
-// order cuts ranges so that places come in the order in which Redis finds them. Nothing promises it, and whoever asks for any few, or does not ask for an order, sees it all the same.
+// order splits and reorders ranges so that members are found in the same order as in Redis. That
+// order is unspecified, but clients see it if they use ANY or request no sorting.
 func (a *Area) order(ranges []Range) (ordered []Range) {
 	for _, c := range a.cells() {
 		var rest []Range
@@ -28,7 +29,7 @@ func (a *Area) order(ranges []Range) (ordered []Range) {
 // grid divides the earth into 2^step columns and as many rows.
 type grid struct {
 	step int
-	x, y uint32 // the cell of a place
+	x, y uint32 // column and row of one cell
 }
 
 func (p Point) grid(step int) grid {
@@ -36,18 +37,18 @@ func (p Point) grid(step int) grid {
 	return grid{step, gather(v >> 1), gather(v)}
 }
 
-// beside is a cell so many columns and rows away; the last ones are followed by the first.
+// neighbor returns the cell x columns and y rows away, wrapping around at the edges.
 func (g grid) beside(x, y int) (column, row uint32) {
 	last := uint32(1)<<g.step - 1
 	return (g.x + uint32(x)) & last, (g.y + uint32(y)) & last
 }
 
-// edge is the beginning of a column, or row, in degrees.
+// edge returns where column or row i starts, in degrees.
 func (g grid) edge(i uint32, most float64) float64 {
 	return -most + float64(i)/float64(uint64(1)<<g.step)*2*most
 }
 
-// cells are those that Redis looks into, one after another: that of the middle, and the eight around it.
+// cells returns the cells that Redis searches, in order: the center cell and its eight neighbors.
 func (a *Area) cells() (list [9]Range) {
 	g := a.Center.grid(a.step())
 	if g.step > 1 && !a.within(g) {
@@ -61,7 +62,7 @@ func (a *Area) cells() (list [9]Range) {
 	return list
 }
 
-// halves are half the height and half the width of the area.
+// halfSize returns half the height and half the width of the area.
 func (a *Area) halves() (height, width float64) {
 	if a.Box {
 		return a.Height / 2, a.Width / 2
@@ -69,7 +70,7 @@ func (a *Area) halves() (height, width float64) {
 	return a.Radius, a.Radius
 }
 
-// step is how fine a grid is whose cells are about as large as the area.
+// step returns the precision of a grid whose cells are about as large as the area.
 func (a *Area) step() int {
 	const halfEquator = 20037726.37
 	reach := a.Radius
@@ -83,7 +84,7 @@ func (a *Area) step() int {
 	for ; reach < halfEquator; reach *= 2 {
 		step++
 	}
-	for _, lat := range [...]float64{66, 80} { // cells are narrow there
+	for _, lat := range [...]float64{66, 80} { // cells are narrower near the poles
 		if math.Abs(a.Center.Lat) > lat {
 			step--
 		}
@@ -91,7 +92,7 @@ func (a *Area) step() int {
 	return min(max(step, 1), steps)
 }
 
-// within reports whether the area ends within the cells around its middle.
+// within reports whether the area fits in the center cell and its neighbors.
 func (a *Area) within(g grid) bool {
 	height, width := a.halves()
 	lat := height / earthRadius * (180 / math.Pi)

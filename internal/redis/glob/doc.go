@@ -1,2 +1,3 @@
-// Package glob matches names with patterns as Redis does: in KEYS, SCAN, PSUBSCRIBE, CONFIG GET and the rules of users.
+// Package glob implements Redis glob patterns, as used by KEYS, SCAN, PSUBSCRIBE, CONFIG GET and
+// ACL rules.
 package glob

@@ -1,12 +1,12 @@
 package glob
 
-// Match matches like Redis' stringmatchlen: * ? [set] [^set] [a-b] and \ before a character to take as it is. An
-// unclosed set ends with the pattern.
+// Match reports whether s matches pattern, like stringmatchlen in Redis. It supports *, ?, [set],
+// [^set], [a-b], and \ as an escape. An unclosed set extends to the end of the pattern.
 //
-// Each '*' is tried only at the places from the previous '*' on, never again at earlier ones: a pattern of many stars costs
-// at most len(pattern) × len(s) steps instead of an exponential number, with the same result.
+// Match backtracks only to the most recent '*'. The result is the same, but a pattern with many
+// stars takes at most len(pattern) × len(s) steps instead of an exponential number.
 func Match(pattern, s []byte, fold bool) bool {
-	if len(s) == 0 { // only the bare star matches nothing, oddly
+	if len(s) == 0 { // a Redis quirk: "*" matches the empty string, but "**" does not
 		return len(pattern) == 0 || string(pattern) == "*"
 	}
 	p, i := 0, 0
@@ -95,7 +95,7 @@ func lower(c byte, fold bool) byte {
 	return c
 }
 
-// Prefix is what every match of the pattern begins with.
+// Prefix returns the literal prefix that all matches of pattern share.
 func Prefix(pattern []byte) []byte {
 	for i, c := range pattern {
 		switch c {

@@ -7,7 +7,7 @@ import (
 	"repld/test/chance"
 )
 
-// referenceMatch is Redis' algorithm, recursion and all.
+// referenceMatch is the recursive algorithm that Redis uses.
 func referenceMatch(p, s []byte) bool {
 	for len(p) > 0 && len(s) > 0 {
 		switch p[0] {
@@ -50,7 +50,7 @@ func referenceMatch(p, s []byte) bool {
 	return len(p) == 0 && len(s) == 0
 }
 
-// FuzzGlob: the matcher without recursion equals the one with it.
+// FuzzGlob checks that Match agrees with referenceMatch.
 func FuzzGlob(f *testing.F) {
 	for _, s := range [][2]string{{"a*b?[c-e]*", "aXXbZdYY"}, {"*a*a*a", "aaaaaaaab"}, {"[^a]\\*", "b*"}, {"[a", "a"}, {"**", ""}, {"*[", "x["}, {"a\\", "a\\"}} {
 		chance.Add(f, []byte(s[0]), []byte(s[1]))

@@ -6,7 +6,7 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// Commands are those that estimate how many different elements there were.
+// Commands returns the HyperLogLog commands.
 func Commands() []*commands.Command {
 	return commands.InGroup("hyperloglog", []*commands.Command{
 		{Name: "pfadd", Arity: -2, Flags: commands.Write | commands.DenyOOM | commands.Fast, Keys: commands.Key1, Specs: "RW insert", Since: "2.8.9", Doc: "Adds elements.", Do: cmdPFAdd},
@@ -48,7 +48,7 @@ func cmdPFAdd(c *commands.Call) error {
 	return c.Txn.Set(c.Args[1], s.Encode(), expireAt)
 }
 
-// merged is what all keys from argument i on have.
+// mergeKeys merges the sketches of the keys in c.Args[i:] into all.
 func merged(c *commands.Call, i int, all *Sketch) error {
 	for ; i < len(c.Args); i++ {
 		var s Sketch

@@ -1,4 +1,5 @@
-// Package hyperloglog estimates how many different elements a set has had, from 12 KB at most, in the format of Redis.
+// Package hyperloglog implements the Redis HyperLogLog format and commands. A HyperLogLog estimates
+// the number of distinct elements in at most 12 KB.
 package hyperloglog
 
 import (
@@ -13,30 +14,30 @@ const (
 	registers = 1 << indexBits
 	indexBits = 14
 	restBits  = 64 - indexBits
-	width     = 6 // bits of a register
+	width     = 6 // bits per register
 	headLen   = 16
 	denseLen  = headLen + registers*width/8
-	sparseMax = headLen + 3000 // a longer one is kept dense
+	sparseMax = headLen + 3000 // larger sketches use the dense encoding
 
-	dense, sparse = 0, 1 // the byte behind the magic
-	stale         = 0x80 // in the last byte of the head: the estimate that Redis would keep there is not up to date
+	dense, sparse = 0, 1 // values of the encoding byte, which follows the magic
+	stale         = 0x80 // flag in the last header byte: the cardinality that Redis caches there is out of date
 )
 
 var magic = []byte("HYLL")
 
-// Errors that tell what a string is not.
+// Errors returned by Decode.
 var (
 	ErrFormat  = errors.New("not a HyperLogLog")
 	ErrCorrupt = errors.New("corrupted HyperLogLog")
 )
 
-// Sketch is what is known of a set. The zero value is that of an empty one.
+// Sketch holds the registers of a HyperLogLog. The zero value is an empty sketch.
 type Sketch struct {
 	registers [registers]uint8
 	dense     bool
 }
 
-// Decode reads a string.
+// Decode parses a HyperLogLog in the Redis format.
 func (s *Sketch) Decode(b []byte) error {
 	*s = Sketch{}
 	switch {
@@ -84,7 +85,7 @@ func (s *Sketch) Decode(b []byte) error {
 	return nil
 }
 
-// Encode returns the string.
+// Encode returns the sketch in the Redis format.
 func (s *Sketch) Encode() []byte {
 	b := make([]byte, headLen, sparseMax+2)
 	copy(b, magic)
@@ -135,7 +136,7 @@ func (s *Sketch) Add(element []byte) bool {
 	return true
 }
 
-// Merge adds what another sketch knows.
+// Merge makes s the union of s and o.
 func (s *Sketch) Merge(o *Sketch) {
 	s.dense = s.dense || o.dense
 	for i, v := range o.registers {

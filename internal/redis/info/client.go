@@ -11,14 +11,14 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// Client is what other sessions may see of one, for CLIENT LIST and KILL.
+// Client is the part of a session that other sessions may access, for CLIENT LIST and CLIENT KILL.
 type Client struct {
-	// Fixed.
+	// Immutable once the session is registered.
 	ID          int64
 	Addr, Laddr string
 	Unix        bool
 	created     time.Time
-	Blocked     func() bool // a command waits for a key
+	Blocked     func() bool // reports whether a command is blocked on a key
 
 	// Set by the session, read by all.
 	LastActive atomic.Int64 // unix ns
@@ -27,20 +27,20 @@ type Client struct {
 	input      atomic.Int64 // bytes received of an incomplete request
 	Proto      atomic.Int64
 	db         atomic.Int64
-	Listens    [3]atomic.Int64 // names, by pubsub.Kind
+	Listens    [3]atomic.Int64 // counts, indexed by pubsub.Kind
 	Monitors   atomic.Bool
 	Replica    atomic.Bool
-	Tracks     func() (flags string, redirect int64) // see tracks.describe
+	Tracks     func() (flags string, redirect int64) // see trackingState.describe in package server
 	Names      struct {
 		sync.Mutex
 		name, LibName, LibVer, user string
 	}
 
-	// Set by others.
+	// Used by other goroutines to signal the session.
 	Kick   atomic.Bool     // close when the running batch is done
-	Nudge  func()          // has the session look around; set before it is listed
-	Wake   func()          // interrupts a read and ends kicked; set before the session is listed
-	Kicked context.Context // ends the waiting of a blocking command
+	Nudge  func()          // makes the session recheck its state; set before the session is registered
+	Wake   func()          // interrupts a read and cancels CloseCtx; set before the session is registered
+	Kicked context.Context // canceled on close, which ends a blocking command
 }
 
 func (c *Client) Init(id int64, addr, laddr string) {
@@ -62,21 +62,22 @@ func (c *Client) Command(cmd *commands.Command) {
 	}
 }
 
-// Use is told which database the session has chosen.
+// SetDB records the database that the session has selected.
 func (c *Client) Use(db int) {
 	if c.db.Load() != int64(db) {
 		c.db.Store(int64(db))
 	}
 }
 
-// Active is told at the end of each batch; queued is -1 outside of a transaction.
+// RecordActivity is called at the end of each batch. queued is -1 outside a transaction.
 func (c *Client) Active(now time.Time, buffered, queued int) {
 	c.LastActive.Store(now.UnixNano())
 	c.input.Store(int64(buffered))
 	c.multi.Store(int64(queued))
 }
 
-// Close asks the session to end after its running batch, false if that was asked before.
+// Close asks the session to end after its current batch. It returns false if that was already
+// requested.
 func (c *Client) Close() bool {
 	first := !c.Kick.Swap(true)
 	c.Wake()
@@ -107,7 +108,7 @@ func (c *Client) Name() string {
 	return c.Names.name
 }
 
-// Age is how many whole seconds the connection has lived.
+// Age returns the age of the connection in whole seconds.
 func (c *Client) Age(now time.Time) int64 { return int64(now.Sub(c.created) / time.Second) }
 
 // Line describes the session as CLIENT LIST does.
@@ -128,7 +129,7 @@ func (c *Client) Line(now time.Time) string {
 		c.input.Load(), cmd, user, redirect, c.Proto.Load(), libName, libVer)
 }
 
-// flags are letters for the state of the connection, N for none.
+// flags returns the flag letters for CLIENT LIST, or "N" if none apply.
 func (c *Client) flags(inMulti bool, more string) string {
 	flags := ""
 	for _, f := range []struct {
@@ -149,7 +150,7 @@ func (c *Client) flags(inMulti bool, more string) string {
 	return cmp.Or(flags+more, "N")
 }
 
-// Subscribed reports whether the client listens to any channel.
+// Subscribed reports whether the client has any subscription.
 func (c *Client) Subscribed() bool {
 	return c.Listens[0].Load()+c.Listens[1].Load()+c.Listens[2].Load() > 0
 }

@@ -10,18 +10,18 @@ import (
 
 // Stats are counters since start or CONFIG RESETSTAT, and two gauges.
 type Stats struct {
-	Clients, Blocked               int    // connected now; of them, waiting for a key
+	Clients, Blocked               int    // current connections; those blocked on a key
 	Connections, Rejected          uint64 // accepted; refused because there were too many
 	Commands, Errors               uint64 // executed; answered with an error
 	NetInput, NetOutput            uint64 // bytes
 	KeyspaceHits, KeyspaceMisses   uint64
 	ProtocolErrors, Panics         uint64
-	UnknownOutcomes                uint64 // batches (R13)
+	UnknownOutcomes                uint64 // batches with an unknown outcome (R13)
 	IdleTimeouts, PartialTimeouts  uint64
 	OutputOverflows, WriteTimeouts uint64
 }
 
-// Counters are what Stats are read from.
+// Counters holds the atomic counters from which Stats is read.
 type Counters struct {
 	Connections, Rejected, Commands, Errors, NetInput, NetOutput             atomic.Uint64
 	ProtocolErrors, Panics, Unknown, Idle, Partial, overflows, WriteTimeouts atomic.Uint64
@@ -29,7 +29,7 @@ type Counters struct {
 	rates                                                                    rates
 }
 
-// Reset sets to zero what CONFIG RESETSTAT does; what tells of faults stays.
+// Reset zeroes the counters that CONFIG RESETSTAT resets. Fault counters keep their values.
 func (c *Counters) Reset() {
 	for _, n := range []*atomic.Uint64{&c.Connections, &c.Rejected, &c.Commands, &c.Errors, &c.NetInput, &c.NetOutput} {
 		n.Store(0)
@@ -37,7 +37,7 @@ func (c *Counters) Reset() {
 	c.Kinds.reset()
 }
 
-// Read returns them as they are now.
+// Read returns the current values.
 func (c *Counters) Read(home *commands.Home, clients, blocked int) Stats {
 	return Stats{
 		Clients: clients, Blocked: blocked, Connections: c.Connections.Load(), Rejected: c.Rejected.Load(), Commands: c.Commands.Load(),
@@ -48,7 +48,7 @@ func (c *Counters) Read(home *commands.Home, clients, blocked int) Stats {
 	}
 }
 
-// cpuTimes are what the process used; zero if the system does not tell.
+// cpuTimes returns the CPU time used by the process, or zero if it is unavailable.
 func cpuTimes() (user, system time.Duration) {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

@@ -1,2 +1,3 @@
-// Package info is what a server tells of itself and of its clients: counters, INFO, ROLE, SLOWLOG, and the lines of CLIENT LIST and MONITOR.
+// Package info reports on a server and its clients. It provides the counters, INFO, ROLE and
+// SLOWLOG, and formats the output of CLIENT LIST and MONITOR.
 package info

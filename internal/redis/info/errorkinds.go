@@ -13,7 +13,7 @@ type errorKinds struct {
 	counts map[string]uint64
 }
 
-// maxErrorKinds bounds them: scripts answer codes of their own.
+// maxErrorKinds limits the number of distinct codes, because scripts can return arbitrary ones.
 const maxErrorKinds = 128
 
 // Add counts a reply that is an error.
@@ -32,7 +32,7 @@ func (k *errorKinds) Add(reply []byte) {
 	}
 }
 
-// each calls fn for each code, in their order.
+// each calls fn for each code in sorted order.
 func (k *errorKinds) each(fn func(code string, count uint64)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	monitorArgs   = 64  // arguments told of a command
-	monitorArgLen = 256 // bytes told of an argument
+	monitorArgs   = 64  // maximum arguments shown per command
+	monitorArgLen = 256 // maximum bytes shown per argument
 )
 
-// Monitored is a command of the client as MONITOR shows it.
+// MonitorLine formats one of the client's commands for MONITOR.
 func (c *Client) Monitored(args [][]byte, db int) []byte {
 	from := c.Addr
 	if c.Unix {
@@ -44,7 +44,7 @@ func secret(args [][]byte, i int) bool {
 	return i > 0 && (commands.EqualFold(args[0], "auth") || commands.EqualFold(args[0], "hello"))
 }
 
-// quoted is an argument as Redis shows it.
+// quoted quotes and escapes an argument as Redis does.
 func quoted(b []byte) []byte {
 	out := []byte{'"'}
 	for _, c := range b {

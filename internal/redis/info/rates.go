@@ -7,7 +7,8 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// rates tell how much happens in a second: on the average since somebody last asked, at least over rateTime.
+// rates computes per-second rates, averaged since the previous sample and over at least
+// minRateInterval.
 type rates struct {
 	sync.Mutex
 	at     time.Time
@@ -26,7 +27,7 @@ func (r *rates) now(s Stats, now time.Time) rate {
 	if elapsed < rateTime.Seconds() {
 		return r.last
 	}
-	per := func(now, before uint64) float64 { return max(float64(now)-float64(before), 0) / elapsed } // CONFIG RESETSTAT counts from 0
+	per := func(now, before uint64) float64 { return max(float64(now)-float64(before), 0) / elapsed } // the difference can be negative after CONFIG RESETSTAT
 	if r.last = (rate{per(s.Commands, r.before.Commands), per(s.NetInput, r.before.NetInput), per(s.NetOutput, r.before.NetOutput)}); r.at.IsZero() {
 		r.last = rate{}
 	}
@@ -34,7 +35,7 @@ func (r *rates) now(s Stats, now time.Time) rate {
 	return r.last
 }
 
-// totalMemory is that of the host, in bytes, 0 where there is no /proc.
+// totalMemory returns the host's memory in bytes, or 0 if /proc is unavailable.
 func totalMemory() uint64 {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Role is ROLE: the active as "master" with its committed LSN and its standbys, a standby as "slave". Redis' offsets
-// are LSNs here.
+// Role writes the reply to ROLE. The active is reported as "master", with its committed LSN and its
+// standbys, and a standby as "slave". LSNs replace the replication offsets of Redis.
 func Role(w *resp.Writer, st *backend.Status) error {
 	if st.Role == backend.RoleActive {
 		w.Array(3)

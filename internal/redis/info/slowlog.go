@@ -9,7 +9,8 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// Slowlog keeps the latest commands that took long to evaluate; waiting for the commit does not count.
+// Slowlog keeps the most recent commands that were slow to execute. Time spent waiting for the
+// commit is not counted.
 type Slowlog struct {
 	Threshold atomic.Int64 // ns, negative: off
 	mu        struct {
@@ -31,8 +32,8 @@ type slowEntry struct {
 }
 
 const (
-	slowArgs   = 32  // arguments kept of a command
-	slowArgLen = 128 // bytes kept of an argument
+	slowArgs   = 32  // maximum arguments kept per command
+	slowArgLen = 128 // maximum bytes kept per argument
 )
 
 func (l *Slowlog) Slow(took time.Duration) bool {
@@ -57,7 +58,7 @@ func (l *Slowlog) trimLocked() {
 	}
 }
 
-// slowArguments shortens a command line; a password is not kept.
+// slowArguments truncates a command's arguments and redacts passwords.
 func slowArguments(args [][]byte) []string {
 	var list []string
 	for i, a := range args {
@@ -89,7 +90,7 @@ func (l *Slowlog) reset() {
 	l.mu.entries = nil
 }
 
-// latest returns up to n entries, newest first; negative: all.
+// latest returns up to n entries, newest first, or all entries if n is negative.
 func (l *Slowlog) latest(n int64) []slowEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -100,7 +101,7 @@ func (l *Slowlog) latest(n int64) []slowEntry {
 	return list
 }
 
-// Get is SLOWLOG GET. It redacts the arguments of the commands that the caller may not see.
+// Get implements SLOWLOG GET. It redacts the arguments of commands that the caller may not see.
 func (l *Slowlog) Get(c *commands.Call, maySee func(user string, cmd *commands.Command) bool) error {
 	n := int64(10)
 	if len(c.Args) == 3 {
@@ -136,13 +137,13 @@ func (l *Slowlog) Get(c *commands.Call, maySee func(user string, cmd *commands.C
 	return nil
 }
 
-// Len is SLOWLOG LEN.
+// Len implements SLOWLOG LEN.
 func (l *Slowlog) Len(c *commands.Call) error {
 	c.W.Int(int64(len(l.latest(-1))))
 	return nil
 }
 
-// Reset is SLOWLOG RESET.
+// Reset implements SLOWLOG RESET.
 func (l *Slowlog) Reset(c *commands.Call) error {
 	l.reset()
 	c.W.OK()

@@ -21,7 +21,8 @@ import (
 	"repld/internal/redis/tracking"
 )
 
-// sections in the order in which INFO answers them. The last two come only when asked for, or with all.
+// sections lists the INFO sections in output order. The extra sections are included only if
+// requested by name or with "all".
 var sections = []struct {
 	name  string
 	extra bool
@@ -43,7 +44,7 @@ var sections = []struct {
 	{"latencystats", true, (*text).latencystats},
 }
 
-// Facts are the parts of a server that INFO tells of.
+// Sources holds the server components from which INFO gets its data.
 type Facts struct {
 	Version    string // of Redis
 	Started    time.Time
@@ -59,7 +60,7 @@ type Facts struct {
 	Census     *keyspace.Census
 }
 
-// text is the answer of INFO being written.
+// replyBuilder builds the reply to INFO.
 type text struct {
 	strings.Builder
 	Facts
@@ -70,8 +71,8 @@ type text struct {
 
 func (t *text) f(format string, args ...any) { fmt.Fprintf(t, format+"\r\n", args...) }
 
-// Answer is INFO [section …]: the fields that clients, redis_exporter and its dashboards read. Fields that Redis has and
-// that mean nothing here are left out rather than invented.
+// WriteReply implements INFO [section ...]. It writes the fields that clients, redis_exporter and
+// its dashboards read. Redis fields that have no meaning here are omitted rather than invented.
 func Answer(c *commands.Call, f Facts) error {
 	all, def := false, len(c.Args) == 1
 	var names []string
@@ -117,12 +118,13 @@ func (t *text) server() {
 	t.f("hz:10")
 }
 
-// runID has 40 hex digits, as clients expect, and is the same as long as the node keeps its data directory.
+// runID returns 40 hex digits, as clients expect. The value is stable as long as the node keeps its
+// data directory.
 func (t *text) runID() string {
 	return hex40(t.st.Cluster, t.st.Group, t.st.Node, t.st.Incarnation)
 }
 
-// replID names a history: every promotion begins a new one.
+// replID returns the replication ID, which changes with every promotion.
 func (t *text) replID() string {
 	return hex40(t.st.Cluster, t.st.Group, fmt.Sprint(t.st.Epoch))
 }
@@ -143,7 +145,8 @@ func (t *text) clients() {
 	t.f("clients_in_timeout_table:0")
 }
 
-// resident is the memory that this process has now, and the most that it ever had, in bytes: Go's heap is the smaller part. 0 where there is no /proc.
+// residentMemory returns the current and peak resident set size in bytes, of which the Go heap is
+// the smaller part. It returns 0 if /proc is unavailable.
 func resident() (now, peak uint64) {
 	p, err := procfs.Self()
 	if err != nil {
@@ -165,9 +168,9 @@ func (t *text) memory() {
 	t.f("used_memory_rss_human:%.2fM", float64(used)/(1<<20))
 	t.f("used_memory_peak:%d", peak)
 	t.f("used_memory_peak_human:%.2fM", float64(peak)/(1<<20))
-	t.f("used_memory_dataset:%d", t.st.DiskBytes) // it is on disk
+	t.f("used_memory_dataset:%d", t.st.DiskBytes) // the dataset is on disk
 	t.f("total_system_memory:%d", totalMemory())
-	t.f("used_memory_lua:0") // it is in Go's heap, with all else
+	t.f("used_memory_lua:0") // Lua shares the Go heap
 	t.f("used_memory_scripts:0")
 	t.f("number_of_cached_scripts:%d", t.c.Home.Scripts.Cached())
 	t.f("maxmemory:0")
@@ -243,7 +246,7 @@ func (t *text) replication() {
 	} else {
 		t.standby()
 	}
-	for i, r := range t.Replicas.List() { // not among the slaves: they are no copies that count, and nobody may promote them
+	for i, r := range t.Replicas.List() { // not listed as slaves: they do not count as copies and must not be promoted
 		t.f("redis_replica%d:addr=%s,offset=%d", i, r.Addr, r.LSN)
 	}
 	t.f("master_failover_state:%s", map[bool]string{false: "no-failover", true: "failover-in-progress"}[t.st.SwitchingOver])
@@ -276,7 +279,8 @@ func (t *text) standby() {
 	t.f("connected_slaves:0")
 }
 
-// upstream is what a Sentinel reads of a replica. It promotes the one with the lowest priority above 0.
+// upstream writes the fields that a Sentinel reads from a replica. A Sentinel promotes the replica
+// with the lowest priority above 0.
 func (t *text) upstream(up backend.Upstream) {
 	host, port, _ := net.SplitHostPort(up.Addr) // checked when the import began
 	link, priority := "down", 0                 // a cut-over needs the source
@@ -293,7 +297,7 @@ func (t *text) upstream(up backend.Upstream) {
 	t.f("connected_slaves:0")
 }
 
-// seconds since at, -1 if it never was.
+// secondsSince returns the seconds elapsed since at, or -1 if at is zero.
 func (t *text) seconds(at time.Time) int64 {
 	if at.IsZero() {
 		return -1
@@ -322,7 +326,8 @@ func (t *text) cluster() {
 	t.f("cluster_enabled:0")
 }
 
-// keyspace asks the state for its number of keys; without state the section is empty, as in an empty Redis.
+// keyspace writes the key count of each database. If the state is unavailable, the section is
+// empty, as in an empty Redis.
 func (t *text) keyspace() {
 	t.f("# Keyspace")
 	if t.c.View == nil {
@@ -389,7 +394,7 @@ func (t *text) latencystats() {
 	})
 }
 
-// trackers is how many clients keep values.
+// trackingClients returns the number of clients with CLIENT TRACKING enabled.
 func (t *text) trackers() int {
 	_, _, _, clients := t.Tracking.Stats()
 	return clients

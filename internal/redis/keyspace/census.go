@@ -7,7 +7,8 @@ import (
 	"repld/internal/kv"
 )
 
-// Census tells how many keys have a time to live. The state keeps no such number, because each write would pay for it: they are counted when somebody asks, for a hundredth of the time at most.
+// TTLStats reports how many keys have a TTL. The state has no such counter, because every write
+// would pay for it. The keys are counted on demand instead, using at most 1% of the time.
 type Census struct {
 	Count func() ([kv.Databases]kv.Expiring, error)
 
@@ -17,10 +18,10 @@ type Census struct {
 	due      time.Time
 }
 
-// censusWait is how long somebody who asks waits for a count; then the one before it has to do.
+// countWait is how long Get waits for a new count before it returns the previous one.
 const censusWait = 20 * time.Millisecond
 
-// Get returns the newest count.
+// Get returns the latest count, and starts a new one if it is due.
 func (c *Census) Get() [kv.Databases]kv.Expiring {
 	c.mu.Lock()
 	begin := !c.counting && !time.Now().Before(c.due)

@@ -2,7 +2,7 @@ package keyspace
 
 import "strings"
 
-// Class is a set of classes of events, and of ways to tell them.
+// Class is a bit set of event classes and of the channel types on which events are published.
 type Class uint32
 
 // The classes, in the order in which CONFIG GET names them.
@@ -14,19 +14,19 @@ const (
 	Hash
 	ZSet
 	Expired
-	Evicted // nothing is
+	Evicted // never emitted: repld does not evict
 	Stream
-	Module // there are none
+	Module // never emitted: repld has no modules
 	New
-	ByKey   // told to those who listen to __keyspace@0__:key
-	ByEvent // told to those who listen to __keyevent@0__:event
-	Missed  // a command that reads found no key
+	ByKey   // publish on __keyspace@0__:key
+	ByEvent // publish on __keyevent@0__:event
+	Missed  // a read command did not find its key
 
 	all     = Generic | String | List | Set | Hash | ZSet | Expired | Evicted | Stream | Module
 	letters = "g$lshzxetdnKEm"
 )
 
-// Parse reads the letters of notify-keyspace-events.
+// Parse parses a value of notify-keyspace-events.
 func Parse(text string) (c Class, ok bool) {
 	for _, letter := range []byte(text) {
 		i := strings.IndexByte(letters, letter)
@@ -42,7 +42,7 @@ func Parse(text string) (c Class, ok bool) {
 	return c, true
 }
 
-// String is the shortest text that Parse reads so.
+// String returns the shortest text that parses to c.
 func (c Class) String() string {
 	var b strings.Builder
 	if c&all == all {

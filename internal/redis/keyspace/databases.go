@@ -2,13 +2,13 @@ package keyspace
 
 import "repld/internal/redis/commands"
 
-// in has what fn tells be of another database.
+// inDatabase attributes the events that fn emits to database db.
 func (x *execution) in(db int, fn func()) {
 	defer x.c.Txn.Use(x.c.Txn.Use(db))
 	fn()
 }
 
-// transferred is a key that goes to another database.
+// moveKey emits the events of MOVE.
 func (x *execution) transferred() {
 	if !x.wrote {
 		return
@@ -20,7 +20,8 @@ func (x *execution) transferred() {
 	x.in(db, func() { x.tell(Generic, "move_to", t) })
 }
 
-// copied makes a new key, even in the place of another, perhaps in another database.
+// copyKey emits the events of COPY in the target database. The target counts as new even if it
+// replaces a key.
 func (x *execution) copied() {
 	if !x.wrote {
 		return

@@ -1,10 +1,15 @@
-// Package keyspace tells what happens to keys: the events of notify-keyspace-events, as Redis 7.0 names them.
+// Package keyspace generates keyspace notifications (notify-keyspace-events) with the event names
+// of Redis 7.0.
 //
-//	command ─► Events.Watch: looks at its keys, executes it, looks again ─► events of its record
-//	                                                                            │ kv.Txn.Then: the record is in the log
-//	                                                                            ▼
-//	listeners of all nodes ◄── pubsub ◄── Applied: what they tell is visible ◄── row, in the order of the log
+//	command ─► Events.Watch inspects its keys before and after ─► events of the record
+//	                                                                │ kv.Txn.OnAppend
+//	                                                                ▼
+//	subscribers on all nodes ◄── pubsub ◄── Events.Applied ◄── eventQueue, in log order
 //
-// No command knows of it. Watch stands around the handlers of those that write, whoever calls them: a client, EXEC, a script, a key that somebody waited for. Which event a command makes is one table;
-// whether it made it follows from what it wrote. So a record that was given up, or whose outcome is unknown, tells nothing, and while nobody wants events all this costs one look at a number.
+// Command handlers are unaware of notifications. Watch wraps the handlers, so it covers every
+// caller: clients, EXEC, scripts and unblocked commands. One table maps commands to events, and a
+// command's writes determine whether its event occurred. Events are queued when their record is
+// appended to the log and published once it is visible. A record that is discarded or has an
+// unknown outcome therefore publishes nothing. While notifications are disabled, the cost is one
+// atomic load per command.
 package keyspace

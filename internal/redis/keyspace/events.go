@@ -9,19 +9,20 @@ import (
 	"repld/wal"
 )
 
-// Events are those of one server.
+// Events generates the keyspace notifications of one server.
 type Events struct {
-	// Publish tells those who listen, on all nodes.
+	// Publish delivers events to the subscribers on all nodes.
 	Publish func([]Event)
-	// Read is given the events of a command that is executed outside of a record, to be published after its batch.
+	// OnReadEvents receives the events of a command that ran outside a record. They are to be
+	// published after its batch.
 	Read func(c *commands.Call, list []Event)
 
-	wanted atomic.Uint32 // a Class
+	wanted atomic.Uint32 // the enabled Class bits
 	row    row
-	does   map[string]func(*commands.Call) error // what commands do, unwatched
+	does   map[string]func(*commands.Call) error // the original, unwrapped handlers
 }
 
-// Want chooses the classes of events that are published.
+// SetClasses selects the classes of events that are published.
 func (e *Events) Want(c Class) {
 	if c&(ByKey|ByEvent) == 0 {
 		c = 0
@@ -29,13 +30,13 @@ func (e *Events) Want(c Class) {
 	e.wanted.Store(uint32(c))
 }
 
-// wants reports whether any of some classes is published.
+// enabled reports whether any class in c is published.
 func (e *Events) wants(c Class) bool { return Class(e.wanted.Load())&c != 0 }
 
-// Ways are how events are told: by key, by event, or both.
+// ChannelTypes returns the enabled channel types: ByKey, ByEvent or both.
 func (e *Events) Ways() Class { return Class(e.wanted.Load()) & (ByKey | ByEvent) }
 
-// Watch has all commands of a table tell what they do to keys.
+// Watch wraps the handlers in t so that they emit events.
 func (e *Events) Watch(t *commands.Table) {
 	e.does = map[string]func(*commands.Call) error{}
 	table := rules()
@@ -63,7 +64,7 @@ func (e *Events) Watch(t *commands.Table) {
 	})
 }
 
-// look tells which keys a command that reads has not found.
+// emitKeyMisses emits a keymiss event for each key that a read command did not find.
 func (e *Events) look(c *commands.Call) {
 	var list []Event
 	database := c.View.Use(0)
@@ -81,20 +82,21 @@ func (e *Events) look(c *commands.Call) {
 	}
 }
 
-// Applied is told that the records up to lsn are visible: their events are published.
+// Applied publishes the events of the records up to lsn, which must now be visible.
 func (e *Events) Applied(lsn wal.LSN) { e.row.reached(lsn, e.Publish) }
 
-// Forget is told that the outcome of records that are not applied is unknown: they have no events.
+// Forget drops the events of unapplied records. It is called when their outcome becomes unknown.
 func (e *Events) Forget() { e.row.forget() }
 
-// Expired tells that t has removed the key of a meta row, because its time was over.
+// Expired emits an expired event for the key of a meta row that t has removed.
 func (e *Events) Expired(t *kv.Txn, row []byte) {
 	if database, key := t.KeyOf(row); e.wants(Expired) && database != kv.NoDatabase {
 		e.then(t, []Event{{Expired, "expired", database, string(key)}})
 	}
 }
 
-// FieldsExpired tells that t has removed fields of a hash, because their time was over, and the hash with the last one.
+// FieldsExpired emits hexpired for a hash whose expired fields t has removed, and del if no field
+// remains.
 func (e *Events) FieldsExpired(t *kv.Txn, hash kv.DueHash) {
 	if !e.wants(Hash | Generic) {
 		return
@@ -108,7 +110,7 @@ func (e *Events) FieldsExpired(t *kv.Txn, hash kv.DueHash) {
 	e.then(t, slices.DeleteFunc(list, func(x Event) bool { return !e.wants(x.Class) }))
 }
 
-// then has events published with their record.
+// queueOnAppend queues events when the record of t is appended to the log.
 func (e *Events) then(t *kv.Txn, list []Event) {
 	if len(list) > 0 {
 		t.Then(func(lsn wal.LSN) { e.row.add(lsn, list, e.Publish) })

@@ -1,6 +1,7 @@
 package keyspace
 
-// fieldRules are those of commands on when fields of hashes expire. A time that has passed deletes the field, and that is told then.
+// fieldRules adds the rules of the field expiry commands. An expiry in the past deletes the field
+// and is reported as a deletion.
 func fieldRules(table map[string]*rule) {
 	for _, cmd := range []string{"hexpire", "hpexpire", "hexpireat", "hpexpireat", "hgetex"} {
 		table[cmd] = &rule{tell: (*execution).fieldsExpire, measure: length("hlen")}

@@ -6,7 +6,7 @@ import (
 	"repld/wal"
 )
 
-// Event is one thing that happened to a key.
+// Event is one keyspace notification.
 type Event struct {
 	Class    Class
 	Name     string
@@ -14,11 +14,11 @@ type Event struct {
 	Key      string
 }
 
-// row are the events of records that are in the log, in its order, until what they tell is visible.
+// eventQueue holds the events of appended records, in log order, until those records are visible.
 type row struct {
 	sync.Mutex
 	applied wal.LSN
-	last    wal.LSN // of the newest record with events
+	last    wal.LSN // LSN of the latest record with events
 	waiting []told
 }
 
@@ -27,7 +27,8 @@ type told struct {
 	events []Event
 }
 
-// add puts the events of a record behind the others. Those of one that turned out to change nothing, whose lsn is 0, come with the record before it.
+// add appends the events of a record. lsn is 0 if the record changed nothing; its events are then
+// published with those of the previous record.
 func (r *row) add(lsn wal.LSN, events []Event, publish func([]Event)) {
 	r.Lock()
 	defer r.Unlock()
@@ -35,14 +36,14 @@ func (r *row) add(lsn wal.LSN, events []Event, publish func([]Event)) {
 		lsn = r.last
 	}
 	if lsn < r.last {
-		r.waiting = nil // the log has another history now
+		r.waiting = nil // the log's history has changed
 	}
 	r.last = lsn
 	r.waiting = append(r.waiting, told{lsn, events})
 	r.publish(publish)
 }
 
-// reached publishes the events up to a record.
+// advance publishes the events of the records up to lsn.
 func (r *row) reached(lsn wal.LSN, publish func([]Event)) {
 	r.Lock()
 	defer r.Unlock()

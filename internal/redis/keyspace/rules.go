@@ -10,15 +10,17 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// rule says which events a command makes.
+// rule defines the events that a command emits.
 type rule struct {
-	// tell is called when the command has answered no error.
+	// emit is called after the command, unless its reply is an error.
 	tell func(x *execution)
-	// measure returns a number that is another one once the command has changed the key in a way that its own answer does not tell; may be nil.
+	// measure is optional. It returns a number that is compared before and after the command, to
+	// detect a change that the reply does not show.
 	measure func(x *execution, key []byte) int
 }
 
-// Most commands make one event, of their first key, if they have changed something: COMMAND, or COMMAND:EVENT.
+// eventsOnWrite lists the commands that emit one event for their first key if they changed
+// anything. Each item is COMMAND, or COMMAND:EVENT if the names differ.
 var plain = map[Class]string{
 	Generic: "persist",
 	String:  "append setrange incr:incrby decr:incrby incrby decrby:incrby incrbyfloat getset:set setnx:set pfadd pfmerge:pfadd",
@@ -29,12 +31,14 @@ var plain = map[Class]string{
 	Stream:  "xtrim xdel xsetid xgroup|create:xgroup-create xgroup|setid:xgroup-setid xgroup|destroy:xgroup-destroy xgroup|createconsumer:xgroup-createconsumer xgroup|delconsumer:xgroup-delconsumer",
 }
 
-// These make theirs of every key that there is, even if they leave it as it was.
+// eventsIfExists lists the commands that emit their event whenever the key exists, even if it is
+// unchanged.
 var steady = map[Class]string{
 	List: "ltrim",
 }
 
-// Those that keep a result make theirs if there is any; else the key goes.
+// eventsOnStore lists the commands that store a result. They emit their event unless the result is
+// empty, which deletes the key.
 var results = map[Class]string{
 	Generic: "restore",
 	String:  "bitop:set",
@@ -43,7 +47,7 @@ var results = map[Class]string{
 	ZSet:    "zunionstore zinterstore zdiffstore zrangestore geosearchstore georadius:georadiusstore georadiusbymember:georadiusstore",
 }
 
-// rules are all of them, by command.
+// rules returns all rules, keyed by full command name.
 func rules() map[string]*rule {
 	table := map[string]*rule{
 		"setbit": {tell: (*execution).bits, measure: hash}, "bitfield": {tell: (*execution).bits, measure: hash}, "mset": {tell: (*execution).setAll}, "msetnx": {tell: (*execution).setAll},
@@ -103,12 +107,13 @@ func length(cmd string) func(x *execution, key []byte) int {
 func hash(x *execution, key []byte) int {
 	e, _, err := x.c.Txn.Get(key)
 	if err != nil {
-		return 0 // the record is given up
+		return 0 // the record will be discarded
 	}
 	return int(xxhash.Sum64(e.Value))
 }
 
-// eachKey calls fn with the keys that the command may change. XREADGROUP says that it only reads them.
+// eachWrittenKey calls fn for each key that the command may change. That includes the keys of
+// XREADGROUP, which are declared read-only.
 func eachKey(c *commands.Call, fn func(key []byte)) {
 	c.Cmd.EachKey(c.Args, func(i int, a commands.Access) bool {
 		if a.Write || c.Cmd.Name == "xreadgroup" {
@@ -118,7 +123,7 @@ func eachKey(c *commands.Call, fn func(key []byte)) {
 	})
 }
 
-// result is told of a key that holds what the command has found, or nothing if that is nothing.
+// emitOrDel emits event if the key exists after the command, or del if the command deleted it.
 func (x *execution) result(class Class, event string, t *target) {
 	if x.exists(t) {
 		x.happened(class, event, t)
@@ -135,7 +140,7 @@ func (x *execution) setAll() {
 	}
 }
 
-// bits makes a key even if all that was to be written did not fit.
+// bits emits the events of SETBIT and BITFIELD. The key is created even if every write overflowed.
 func (x *execution) bits() {
 	t := x.keys[0]
 	x.came(t)
@@ -150,11 +155,11 @@ func (x *execution) removed() {
 	}
 }
 
-// set may come with an expiry, even one that is over.
+// set emits the events of SET, SETEX and PSETEX, whose expiry may already be in the past.
 func (x *execution) set() {
 	t := x.keys[0]
 	if !x.wrote && x.reply[0] != '+' && (t.was || slices.ContainsFunc(x.c.Args[3:], func(option []byte) bool { return commands.EqualFold(option, "xx") })) {
-		return // it did not come to it; with GET the answer does not say so
+		return // NX or XX prevented the write; with GET, the reply does not show that
 	}
 	over := !x.exists(t)
 	if over && !t.was {
@@ -191,7 +196,8 @@ func (x *execution) expire() {
 	}
 }
 
-// rename makes a new key, even in the place of another.
+// rename emits the events of RENAME and RENAMENX. The target counts as new even if it replaces a
+// key.
 func (x *execution) rename() {
 	if x.wrote {
 		x.tell(New, "new", x.keys[1])
@@ -200,10 +206,10 @@ func (x *execution) rename() {
 	}
 }
 
-// side is which end of a list an argument names.
+// listEnd returns "l" or "r" for argument i, which is LEFT or RIGHT.
 func (x *execution) side(i int) string { return string(x.c.Args[i][0] | 0x20) }
 
-// moved is an element that goes from one list to another, or to the other end.
+// lmove emits the events of LMOVE, RPOPLPUSH and their blocking variants.
 func (x *execution) moved() {
 	from, to := "r", "l"
 	if strings.HasSuffix(x.c.Cmd.Name, "move") {
@@ -237,7 +243,7 @@ func (x *execution) zadd() {
 	}
 }
 
-// xadd may drop old entries.
+// xadd emits xadd, and also xtrim if the command removed old entries.
 func (x *execution) xadd() {
 	if t := x.keys[0]; x.wrote {
 		x.happened(Stream, "xadd", t)
@@ -247,7 +253,7 @@ func (x *execution) xadd() {
 	}
 }
 
-// consumers are made by the first command that names them.
+// consumers emits xgroup-createconsumer if the command created a consumer implicitly.
 func (x *execution) consumers() {
 	for _, t := range x.keys {
 		if x.changed(t) {
@@ -256,7 +262,8 @@ func (x *execution) consumers() {
 	}
 }
 
-// popped is the rule of commands that take something from the first of several keys that has it, and answer which that was.
+// popRule returns the rule for a command that pops from the first non-empty of several keys and
+// names that key in its reply.
 func popped(class Class, event string) *rule {
 	return &rule{tell: func(x *execution) {
 		name := event
@@ -274,7 +281,8 @@ func popped(class Class, event string) *rule {
 	}}
 }
 
-// popEvent is that of LMPOP, ZMPOP and the like: which end they take is said behind the keys.
+// popEvent returns the event name for LMPOP, ZMPOP and their blocking variants. It depends on the
+// argument after the keys.
 func (x *execution) popEvent(class Class) string {
 	at := 2 + len(x.keys)
 	if x.c.Cmd.Name[0] == 'b' {

@@ -5,22 +5,22 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// execution is one command that is watched.
+// execution collects the events of one command execution.
 type execution struct {
 	e     *Events
 	c     *commands.Call
 	rule  *rule
-	keys  []*target // one that is named twice is the same
+	keys  []*target // a repeated key shares one keyState
 	reply []byte
-	wrote bool // the record has grown
+	wrote bool // the command added effects to the record
 	list  []Event
 }
 
-// target is one of the command's keys.
+// keyState tracks one of the command's keys.
 type target struct {
 	key      []byte
 	seen     bool
-	was      bool // it was there before
+	was      bool // the key existed before the command, or at its last event
 	measured int  // see rule.measure
 }
 
@@ -39,7 +39,8 @@ func (e *Events) watch(c *commands.Call, r *rule, do func(*commands.Call) error)
 	return err
 }
 
-// look finds the keys, and sees how they are. One whose time is over goes now.
+// inspectKeys records the state of the command's keys before it runs. It first deletes those that
+// have expired.
 func (x *execution) look() error {
 	known := map[string]*target{}
 	eachKey(x.c, func(key []byte) {
@@ -67,21 +68,22 @@ func (x *execution) look() error {
 	return nil
 }
 
-// tell notes an event, if anybody wants it.
+// addEvent records an event if its class is enabled.
 func (x *execution) tell(class Class, name string, t *target) {
 	if x.e.wants(class) {
 		x.list = append(x.list, Event{class, name, x.c.Txn.Database(), string(t.key)})
 	}
 }
 
-// happened notes an event, and that the key came with it, or went.
+// emit records an event, preceded by "new" if the key was created and followed by "del" if it was
+// deleted.
 func (x *execution) happened(class Class, name string, t *target) {
 	x.came(t)
 	x.tell(class, name, t)
 	x.gone(t)
 }
 
-// came notes that there is a new key, if it is.
+// emitIfNew records a "new" event if the key was created.
 func (x *execution) came(t *target) {
 	if !t.was && x.exists(t) {
 		x.tell(New, "new", t)
@@ -89,7 +91,7 @@ func (x *execution) came(t *target) {
 	}
 }
 
-// gone notes that a key went, if it did.
+// emitIfDeleted records a "del" event if the key was deleted.
 func (x *execution) gone(t *target) {
 	is := x.exists(t)
 	if t.was && !is {
@@ -100,7 +102,7 @@ func (x *execution) gone(t *target) {
 
 func (x *execution) exists(t *target) bool {
 	ok, err := x.c.Txn.Exists(t.key)
-	return ok && err == nil // with an error the record is given up
+	return ok && err == nil // on error, the record is discarded anyway
 }
 
 func (x *execution) measure(t *target) int {
@@ -113,7 +115,7 @@ func (x *execution) measure(t *target) int {
 // changed reports whether the command has changed what the rule measures.
 func (x *execution) changed(t *target) bool { return x.measure(t) != t.measured }
 
-// ask has a command that reads answer a number.
+// queryCount runs a read command and returns the leadingNumber of its reply.
 func (x *execution) ask(name string, args ...[]byte) int {
 	inner := *x.c
 	inner.W, inner.Args = resp.NewWriter(1<<30), append([][]byte{[]byte(name)}, args...)
@@ -124,7 +126,7 @@ func (x *execution) ask(name string, args ...[]byte) int {
 	return number(inner.W.Bytes())
 }
 
-// number is that in the first line of a reply, an integer or the length of an array.
+// leadingNumber returns the number in the first line of a reply: an integer or an array length.
 func number(reply []byte) int {
 	n := 0
 	for _, c := range reply[min(1, len(reply)):] {

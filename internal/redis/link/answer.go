@@ -9,18 +9,18 @@ import (
 	"repld/wal"
 )
 
-// What the active sends begins with one of these, from version Outcomes on.
+// From VersionOutcomes on, each message after the active's greeting begins with one of these bytes.
 const (
 	kindAnswer   = 0
 	kindProgress = 1
 )
 
-// Answer is what an answer begins with.
+// Answer is the header of the active's response to a request or query.
 type Answer struct {
 	Last    Place
 	Written wal.LSN  // the last record that the request itself wrote; 0: none, or not known
-	Lengths []uint32 // of the replies of the commands that were executed
-	Refusal string   // why the others were not
+	Lengths []uint32 // reply length of each executed command
+	Refusal string   // why the remaining commands were not executed
 }
 
 // Append encodes a for a link of version v. The replies follow it.
@@ -40,12 +40,13 @@ func (a Answer) Append(b []byte, v Version) []byte {
 	return append(b, a.Refusal...)
 }
 
-// Progress encodes the message that a blocked request has saved no reply yet, and has a new stamp.
+// Progress encodes a message that gives a new stamp to a blocked request that has not saved a reply
+// yet.
 func Progress(stamp wal.LSN) []byte {
 	return binary.BigEndian.AppendUint64([]byte{kindProgress}, uint64(stamp))
 }
 
-// ReceiveHead reads an answer up to its replies.
+// ReceiveHead reads the header of an answer. The replies follow it.
 func (l *Link) ReceiveHead() (a Answer, err error) {
 	d := decoder{r: l.r}
 	if l.Version >= Outcomes {
@@ -73,7 +74,8 @@ func (l *Link) ReceiveHead() (a Answer, err error) {
 	return a, d.err
 }
 
-// ReceiveReplies reads replies and returns the last one, or an error reply in the place of one that is longer than this node's limit.
+// ReceiveReplies reads replies of the given lengths and returns the last one. A reply longer than
+// limit is replaced by an error reply.
 func (l *Link) ReceiveReplies(lengths []uint32, limit int) (last []byte, err error) {
 	for _, n := range lengths {
 		if int64(n) > int64(limit) {

@@ -1,7 +1,8 @@
-// Package link is the protocol by which a standby has the active execute commands.
+// Package forward implements the protocol with which a standby forwards commands to the active.
 //
-// A link carries one request or query at a time, and its answer. Numbers are big endian. A field
-// marked ² exists from version 2 (Epochs) on, one marked ³ from version 3 (Outcomes) on.
+// A link is one connection to the active. It carries one request or query at a time, followed by
+// its answer. Numbers are big endian. Fields marked ² were added in version 2 (VersionEpochs), and
+// fields marked ³ in version 3 (VersionOutcomes).
 //
 //	greeting³  link id [16] · epoch u64                          (from the active, once)
 //	request    version u8 · RESP version u8 · LSN u64 · commands u32 · bytes u64 ·
@@ -12,8 +13,8 @@
 //	answer     0x00³ · written LSN³ u64 · LSN u64 · replies u32 · epoch² u64 ·
 //	           reply lengths, u32 each · length u16 · refusal · replies
 //
-// LSN and epoch are those of the connection's last write, for WAIT. Commands without a reply were
-// not executed, for the reason that the refusal gives.
+// LSN and epoch identify the client connection's last write, for WAIT. Commands without a reply
+// were not executed, and the refusal gives the reason.
 //
 // A request that may have written is never sent twice. If its answer is lost, the standby sends a
 // Query on another link. docs/decisions/clients.md explains why that is safe (R21).

@@ -5,15 +5,16 @@ import (
 	"net"
 )
 
-// Forwarder reaches the active from a standby. internal/node implements it.
+// Forwarder connects a standby to the active. internal/node implements it.
 type Forwarder interface {
-	// Active reports whether this node is the active: then commands are executed here.
+	// Active reports whether this node is the active, in which case commands are executed locally.
 	Active() bool
-	// Open opens a link to the active, which serves it with Server.ServeForwarded. It fails at once if no active is known. The link's Write returns ErrNotSent if
-	// it is sure that the active will not get all of what was written.
+	// Open opens a link to the active, which serves it with Server.ServeForwarded. It fails
+	// immediately if no active is known. The link's Write returns ErrNotSent if the active is
+	// certain not to receive all of the data.
 	Open(ctx context.Context) (net.Conn, Version, error)
-	// Former reports whether another node than the one that a link leads to is known as the active.
+	// IsStaleLink reports whether the active is known to be a node other than the link's peer.
 	Former(link net.Conn) bool
-	// Changed is closed when it may be worth to call Open again.
+	// Changed returns a channel that is closed when it may be worth calling Open again.
 	Changed() <-chan struct{}
 }

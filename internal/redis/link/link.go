@@ -16,22 +16,23 @@ import (
 	"repld/wal"
 )
 
-// Version is that of the protocol on a link. It follows from the protocol between the nodes.
+// Version is the protocol version of a link. It is derived from the version of the peer protocol.
 type Version uint8
 
 const (
-	// Plain knows no epochs, and only database 0.
+	// VersionPlain has no epochs and supports only database 0.
 	Plain Version = iota + 1
-	// Epochs adds both.
+	// VersionEpochs adds epochs and database selection.
 	Epochs
 	// Outcomes adds the user's rights, saved replies and queries.
 	Outcomes
 )
 
-// ID is the random name that an active gives to a link.
+// ID is the random identifier that an active assigns to a link.
 type ID [16]byte
 
-// Identity is the active's greeting: it names the link, and the only epoch in which it may write.
+// Identity is the active's greeting. It holds the link's ID and the only epoch in which the link
+// may write.
 type Identity struct {
 	ID    ID
 	Epoch wal.Epoch
@@ -52,13 +53,13 @@ func (d *decoder) identity() (i Identity) {
 type Link struct {
 	Conn     net.Conn
 	Version  Version
-	Identity Identity // from version Outcomes on
+	Identity Identity // set from VersionOutcomes on
 
 	r       *bufio.Reader
 	buf     []byte
-	numbers uint64  // given out by NextNumber
+	numbers uint64  // last value returned by NextNumber
 	number  uint64  // of the last request
-	stamp   wal.LSN // of the last request, as the active has raised it
+	stamp   wal.LSN // stamp of the last request; raised by progress messages
 }
 
 // Open opens a link to the active.
@@ -70,7 +71,7 @@ func Open(ctx context.Context, from Forwarder) (*Link, error) {
 	return New(ctx, conn, version)
 }
 
-// New makes a link of conn and waits for the greeting. It closes conn if that fails.
+// New wraps conn in a Link and waits for the greeting. It closes conn on failure.
 func New(ctx context.Context, conn net.Conn, v Version) (*Link, error) {
 	l := &Link{Conn: conn, Version: v, r: bufio.NewReader(conn)}
 	if v < Outcomes {
@@ -95,13 +96,14 @@ func (l *Link) NextNumber() uint64 {
 	return l.numbers
 }
 
-// Cut ends the link under whoever reads from it. Closing a stream wakes nobody.
+// Abort closes the link and interrupts a blocked read. Closing the stream alone would not wake the
+// reader.
 func (l *Link) Cut() {
-	_ = l.Conn.SetDeadline(time.Unix(1, 0)) // an error means that it is closed
+	_ = l.Conn.SetDeadline(time.Unix(1, 0)) // fails only if already closed
 	_ = l.Conn.Close()
 }
 
-// Ask has the active execute one command of this node's own and returns its answer, an array of strings.
+// Call executes an internal command on the active and returns its reply, an array of strings.
 func (l *Link) Ask(ctx context.Context, limits resp.Limits, args ...string) ([][]byte, error) {
 	defer context.AfterFunc(ctx, l.Cut)()
 	command := make([][]byte, len(args))
@@ -147,7 +149,8 @@ func AppendCommand(b []byte, args [][]byte) []byte {
 	return b
 }
 
-// Place is where a connection's last write is in the log. WAIT counts the copies of that very record, not of another one in its place.
+// WritePos is the log position of a connection's last write. WAIT counts the copies of exactly that
+// record, not of a different record with the same LSN.
 type Place struct {
 	Epoch wal.Epoch // 0: not known
 	LSN   wal.LSN

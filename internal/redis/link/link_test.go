@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// recorded is a connection that plays back what the active sent, and keeps what it is sent.
+// playbackConn is a connection that plays back the active's bytes and records what is written to
+// it.
 type recorded struct {
 	net.Conn
 	from io.Reader
@@ -37,7 +38,7 @@ const (
 	goldenQuery    = "80" + goldenGreeting + "0000000000000005 000000000000000b 00000002 00000003"
 )
 
-// The bytes of version Outcomes are those that the package comment describes.
+// The encoding of VersionOutcomes matches the package comment.
 func TestWireFormat(t *testing.T) {
 	same := func(got, want any, err error) {
 		t.Helper()

@@ -13,8 +13,8 @@ const (
 	maxOpening = 32
 )
 
-// Pool reuses links to the active. Links in use have no limit of their own, which clients that
-// block or watch keys could exhaust: each connection holds at most one.
+// Pool reuses links to the active. The number of links in use is not limited, because clients that
+// block or watch keys could exhaust any limit. Each client connection holds at most one link.
 type Pool struct {
 	from    Forwarder
 	opening chan struct{} // one token for each link that is being opened

@@ -10,7 +10,7 @@ import (
 	"repld/wal"
 )
 
-// QueryByte begins a query, where a request has its version.
+// QueryByte is the first byte of a query. The first byte of a request is its version.
 const QueryByte = 0x80
 
 // Query fences a link, so that it executes nothing more, and asks what its last request did. It
@@ -18,7 +18,7 @@ const QueryByte = 0x80
 type Query struct {
 	Link         Identity
 	Number       uint64  // of the request
-	Stamp        wal.LSN // no saved reply of the request has a lower one
+	Stamp        wal.LSN // lower bound for the stamps of the request's saved replies
 	First, Count int     // the commands asked about; a Count of 0 only fences
 }
 
@@ -36,7 +36,7 @@ func (l *Link) QueryLast(first, count int) Query {
 	return Query{Link: l.Identity, Number: l.number, Stamp: l.stamp, First: first, Count: count}
 }
 
-// Query sends q and returns the answer. limit is that of ReceiveReplies.
+// Query sends q and returns the answer. limit is passed to ReceiveReplies.
 func (l *Link) Query(ctx context.Context, q Query, limit int) (Outcome, error) {
 	defer context.AfterFunc(ctx, l.Cut)()
 	b := q.Link.Append([]byte{QueryByte})

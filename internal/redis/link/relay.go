@@ -15,10 +15,11 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Relay brings what is published on the active to the listeners of this node while it is a standby, and tells the active who listens here. Each does so over a link of its own, which an active
-// serves like any other: an older one answers that it does not know the command.
+// Relay delivers messages published on the active to this node's subscribers while it is a standby,
+// and reports the local subscriptions to the active. Each direction uses its own ordinary link. An
+// active of an older version replies that the command is unknown.
 type Relay struct {
-	ctx    context.Context // ends with the server
+	ctx    context.Context // canceled when the server closes
 	from   Forwarder       // nil: there is no active to ask
 	to     *pubsub.Hub
 	limits resp.Limits
@@ -26,30 +27,30 @@ type Relay struct {
 
 	begin sync.Once
 	done  sync.WaitGroup
-	place pubsub.Place // of fetch
+	place pubsub.Place // owned by fetch
 
 	mu struct {
 		sync.Mutex
-		live  bool          // messages come in, or this node is the active
-		alive chan struct{} // closed when they do
+		live  bool          // messages are arriving, or this node is the active
+		alive chan struct{} // closed when live becomes true
 	}
 }
 
 const (
 	relayRetry = 100 * time.Millisecond
-	relayOlder = 10 * time.Second // until an active that does not know the command is asked again
-	relayLook  = time.Second      // until an active looks whether it still is one
+	relayOlder = 10 * time.Second // retry interval if the active does not know the command
+	relayLook  = time.Second      // how often an active rechecks its role
 )
 
-// NewRelay makes one that does nothing before Wait, and ends with ctx.
+// NewRelay returns a Relay that starts at the first call to WaitLive and stops when ctx is done.
 func NewRelay(ctx context.Context, from Forwarder, to *pubsub.Hub, limits resp.Limits, logger *slog.Logger) *Relay {
 	return &Relay{ctx: ctx, from: from, to: to, limits: limits, logger: logger}
 }
 
-// Ended returns when its goroutines have.
+// WaitStopped waits for the relay's goroutines to exit.
 func (r *Relay) Ended() { r.done.Wait() }
 
-// Wait begins to bring messages, and waits until they come in or ctx ends.
+// WaitLive starts the relay if necessary, and waits until it can receive messages or ctx is done.
 func (r *Relay) Wait(ctx context.Context) {
 	if r.from == nil {
 		return
@@ -84,20 +85,20 @@ func (r *Relay) setLive(live bool) {
 	}
 }
 
-// run follows the active, whoever that is, until the server closes.
+// run follows the current active until the server closes.
 func (r *Relay) run() {
 	for r.ctx.Err() == nil {
 		changed := r.from.Changed()
 		pause := relayRetry
 		if r.from.Active() {
-			r.place = pubsub.Place{Name: "own"} // of the next active it wants all messages
+			r.place = pubsub.Place{Name: "own"} // fetch all messages of the next active
 			r.setLive(true)
 			pause = relayLook
 		} else {
 			err := r.follow()
 			var unknown *resp.Error
 			older := errors.As(err, &unknown)
-			if r.setLive(older); older { // nobody need wait for it
+			if r.setLive(older); older { // subscribers need not wait for an older active
 				pause = relayOlder
 			}
 			r.logger.Debug("pub/sub relay from the active interrupted", "error", err)
@@ -112,7 +113,9 @@ func (r *Relay) run() {
 	}
 }
 
-// follow fetches and reports until either fails or another node is the active. Not for less: the active counts this node's listeners only while it has the link that told of them.
+// follow runs fetch and report until either fails or another node becomes the active. It does not
+// reconnect for any other reason, because the active counts this node's subscribers only while the
+// link that reported them is open.
 func (r *Relay) follow() error {
 	all, ctx := errgroup.WithContext(r.ctx)
 	for _, over := range []func(context.Context, *Link) error{r.fetch, r.report} {
@@ -126,7 +129,7 @@ func (r *Relay) follow() error {
 	return all.Wait()
 }
 
-// outdated returns when a link leads to the active no more.
+// waitStale returns an error once l no longer leads to the active, or ctx is done.
 func (r *Relay) outdated(ctx context.Context, l *Link) error {
 	for {
 		changed := r.from.Changed()
@@ -141,7 +144,7 @@ func (r *Relay) outdated(ctx context.Context, l *Link) error {
 	}
 }
 
-// Open has a link to the active for the time of over.
+// WithLink opens a link to the active, calls over with it, and closes it.
 func (r *Relay) Open(ctx context.Context, over func(ctx context.Context, l *Link) error) error {
 	l, err := Open(ctx, r.from)
 	if err != nil {
@@ -151,9 +154,10 @@ func (r *Relay) Open(ctx context.Context, over func(ctx context.Context, l *Link
 	return over(ctx, l)
 }
 
-// fetch takes messages from the active. The place in their row is kept over links: what came in between is not lost if the active is the same.
+// fetch receives messages from the active. The cursor survives reconnects, so messages published in
+// between are not lost if the active is the same.
 func (r *Relay) fetch(ctx context.Context, l *Link) error {
-	r.setLive(r.place.Name != "") // with a place nothing is missed, however late the first answer comes
+	r.setLive(r.place.Name != "") // with a cursor nothing is missed, however late the first reply arrives
 	for {
 		reply, err := l.Ask(ctx, r.limits, "repld.messages", r.place.Name, strconv.FormatUint(r.place.Next, 10))
 		if err != nil {
@@ -181,13 +185,13 @@ func (r *Relay) fetch(ctx context.Context, l *Link) error {
 	}
 }
 
-// ShardMark stands before a message to a shard channel.
+// ShardMark precedes a message to a shard channel.
 const ShardMark = "s"
 
-// reportPause is the least time between two reports of who listens.
+// minReportInterval is the minimum time between two subscription reports.
 const reportPause = 10 * time.Millisecond
 
-// report tells the active who listens here, whenever that changes.
+// report sends this node's subscription counts to the active whenever they change.
 func (r *Relay) report(ctx context.Context, l *Link) error {
 	for {
 		table, changed := r.to.Listening()

@@ -24,7 +24,7 @@ type Request struct {
 	DB       int
 	Commands int
 
-	// Number is unique on the link, and has the active save the replies to writes. 0: save none.
+	// Number is unique on the link. If it is not 0, the active saves the replies to writes.
 	Number uint64
 	// Stamp is stored with each saved reply: see kv.Txn.RepliesKept.
 	Stamp wal.LSN
@@ -61,7 +61,7 @@ func (l *Link) Send(r Request, appendCommands func([]byte) []byte) error {
 	return err
 }
 
-// ReadRequest reads a request of version v up to its commands, which take size more bytes.
+// ReadRequest reads the header of a request of version v. It is followed by size bytes of commands.
 func ReadRequest(from io.Reader, v Version) (r Request, size uint64, err error) {
 	d := decoder{r: from}
 	version := Version(d.uint(1))

@@ -1,2 +1,3 @@
-// Package outbox keeps what is sent to clients that do not take it at once, and notices when they have gone.
+// Package outbox buffers output for clients that do not read it immediately, and detects when
+// clients disconnect.
 package outbox

@@ -8,10 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tlsAlert begins the record by which the other end of a TLS connection says that it closes.
+// tlsAlert is the first byte of the record with which a TLS peer announces that it is closing.
 const tlsAlert = 21
 
-// WatchHangup calls gone when the other end of a connection closes it while nobody reads it. stop ends that, and must be called before anybody does.
+// WatchHangup calls gone if the peer closes a connection that is not being read. The caller must
+// call stop before reading from the connection again.
 func WatchHangup(conn net.Conn, gone func()) (stop func()) {
 	plain := conn
 	if c, ok := conn.(interface{ NetConn() net.Conn }); ok {
@@ -33,14 +34,14 @@ func WatchHangup(conn net.Conn, gone func()) (stop func()) {
 			var first [1]byte
 			n, _, err := unix.Recvfrom(int(fd), first[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
 			closed = err == nil && (n == 0 || first[0] == tlsAlert && plain != conn) || err != nil && err != unix.EAGAIN
-			return err != unix.EAGAIN // what it sends meanwhile is read later, and hides its end until then
+			return err != unix.EAGAIN // pending input is read later, and hides a hangup until then
 		})
 		if err == nil && closed {
 			gone()
 		}
 	}()
 	return func() {
-		_ = conn.SetReadDeadline(time.Unix(1, 0)) // wakes the reader; an error means that it is closed
+		_ = conn.SetReadDeadline(time.Unix(1, 0)) // wakes the reader; fails only if already closed
 		<-ended
 		_ = conn.SetReadDeadline(time.Time{})
 	}

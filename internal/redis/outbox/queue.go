@@ -10,27 +10,29 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// Queue are the replies that a client has not taken yet. They are kept and sent while its requests are read on, because many clients send a whole pipeline,
-// however long it is, before they read the first reply: a server that waited for them would be waited for.
+// Queue buffers the replies that a client has not read yet, and sends them while the server keeps
+// reading requests. Many clients send a whole pipeline of any length before they read the first
+// reply, so a server that blocked on writing would deadlock with them.
 //
-// Whoever takes its replies slowly is made to wait before more are made; so only a client that takes nothing and goes on sending has them pile up, as far as the
-// output limit. One that neither takes nor sends anything for WriteTimeout is closed.
+// A client that reads slowly gets backpressure. Replies accumulate, up to the output limit, only
+// for a client that keeps sending and reads nothing. A client that neither reads nor sends for
+// WriteTimeout is disconnected.
 type Queue struct {
 	conn    net.Conn
 	limit   int           // MaxOutputBytes
 	timeout time.Duration // WriteTimeout
 	sent    func(n int)
-	late    func(unsent int) // the client was closed
-	Heard   atomic.Int64     // when it last sent something, unix ns
-	sender  sync.WaitGroup   // a goroutine that lives as long as there are replies
+	late    func(unsent int) // called when a slow client is disconnected
+	Heard   atomic.Int64     // when the client last sent data, unix ns
+	sender  sync.WaitGroup   // the sending goroutine, which runs while replies are queued
 	moved   chan struct{}    // capacity 1: something was sent, or nothing more will be
 
 	mu struct {
 		sync.Mutex
 		queue   [][]byte
-		spare   []byte // the last piece that was sent
-		bytes   int    // of all that is not sent
-		ahead   int    // so many may be kept before requests have to wait
+		spare   []byte // last sent chunk, kept for reuse
+		bytes   int    // total unsent bytes
+		ahead   int    // unsent bytes above which requests must wait
 		sending bool
 		failed  bool
 		watch   *time.Timer
@@ -39,9 +41,9 @@ type Queue struct {
 }
 
 const (
-	keptAhead = 16 << 20               // is kept for every client without a second thought
-	lull      = 250 * time.Millisecond // without any progress, until twice as much is kept
-	OwnPiece  = 64 << 10               // replies from this length on are not copied
+	keptAhead = 16 << 20               // bytes that any client may leave unread without backpressure
+	lull      = 250 * time.Millisecond // the buffer limit doubles after this long without progress
+	OwnPiece  = 64 << 10               // replies of at least this length are not copied
 )
 
 func New(conn net.Conn, limit int, timeout time.Duration, sent, late func(n int)) *Queue {
@@ -50,7 +52,8 @@ func New(conn net.Conn, limit int, timeout time.Duration, sent, late func(n int)
 	return u
 }
 
-// None reports whether everything was sent: then the connection may be written to by others.
+// Empty reports whether everything has been sent, so that the caller may write to the connection
+// directly. u may be nil.
 func (u *Queue) None() bool {
 	if u == nil {
 		return true
@@ -60,7 +63,8 @@ func (u *Queue) None() bool {
 	return !u.mu.sending
 }
 
-// Add keeps replies and has them sent. With own, b is not used by the caller any more.
+// Add queues replies for sending. If own is true, the queue takes ownership of b instead of copying
+// it.
 func (u *Queue) Add(b []byte, own bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -89,10 +93,11 @@ func (u *Queue) Add(b []byte, own bool) {
 	}
 }
 
-// maxBehind is how many bytes wait at most for a client that listens to channels: publishers do not wait for it.
+// maxPushBacklog is the maximum number of unsent bytes for a subscriber. Publishers do not wait for
+// subscribers.
 const maxBehind = 32 << 20
 
-// Push adds a message that the client has not asked for just now. A client that is too far behind is closed.
+// Push queues an unsolicited message. It disconnects a client that is too far behind.
 func (u *Queue) Push(b []byte) {
 	u.mu.Lock()
 	behind := u.mu.bytes+len(b) > min(maxBehind, u.limit) && !u.mu.failed
@@ -102,13 +107,13 @@ func (u *Queue) Push(b []byte) {
 	}
 	u.mu.Unlock()
 	if behind {
-		_ = u.conn.Close() // wakes whoever reads
+		_ = u.conn.Close() // wakes the reader
 		return
 	}
 	u.Add(b, false)
 }
 
-// send sends what is kept until nothing is left or the connection breaks.
+// send writes queued chunks until the queue is empty or the connection fails.
 func (u *Queue) send() {
 	for {
 		u.mu.Lock()
@@ -120,12 +125,12 @@ func (u *Queue) send() {
 			return
 		}
 		b := u.mu.queue[0]
-		u.mu.queue[0] = nil // it may be large, and is sent soon
+		u.mu.queue[0] = nil // do not keep a possibly large chunk alive
 		u.mu.queue = u.mu.queue[1:]
 		u.mu.Unlock()
 		end := bulk.Begin(len(b))
 		for rest := b; len(rest) > 0; {
-			n, err := u.conn.Write(rest[:min(len(rest), commands.PieceBytes)]) // in pieces, so that progress is seen
+			n, err := u.conn.Write(rest[:min(len(rest), commands.PieceBytes)]) // write in chunks so that progress is visible
 			rest = rest[n:]
 			u.progress(n, err)
 			if err != nil {
@@ -150,7 +155,7 @@ func (u *Queue) progress(n int, err error) {
 	u.mu.failed = u.mu.failed || err != nil
 	u.mu.Unlock()
 	if err != nil {
-		_ = u.conn.Close() // wakes whoever reads
+		_ = u.conn.Close() // wakes the reader
 	}
 	u.signal()
 }
@@ -162,7 +167,7 @@ func (u *Queue) signal() {
 	}
 }
 
-// overdue closes the connection of a client that neither takes nor sends anything.
+// closeIfOverdue disconnects a client that has neither read nor sent anything within the timeout.
 func (u *Queue) overdue() {
 	if u.isOverdue() {
 		_ = u.conn.Close()
@@ -188,7 +193,8 @@ func (u *Queue) isOverdue() bool {
 	return true
 }
 
-// Pace waits until more replies may be made, but not beyond until, unless that is zero; false if the connection is broken.
+// WaitForCapacity waits until more replies may be queued, or until the given time if it is not
+// zero. It returns false if the connection is broken.
 func (u *Queue) Pace(until time.Time) bool {
 	for {
 		u.mu.Lock()

@@ -1,2 +1,2 @@
-// Package params has the parameters of CONFIG GET and CONFIG SET.
+// Package params implements the parameters of CONFIG GET and CONFIG SET.
 package params

@@ -16,8 +16,10 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Table is what CONFIG GET and SET see. A few parameters act on the server until it stops: repld is configured by its file. Of the others a value
-// is refused if somebody would rely on what it promises. The rest is taken, so that scripts and test suites that set it go on.
+// Table holds the parameters of CONFIG GET and CONFIG SET. repld is configured by its configuration
+// file, so only a few parameters affect the server, and only until it stops. A value is rejected if
+// a client would rely on behavior that repld does not provide. All other values are accepted, so
+// that scripts and test suites that set them keep working.
 type Table struct {
 	mu struct {
 		sync.Mutex
@@ -36,16 +38,16 @@ const (
 	paramBytes // a number with b, k, kb, m, mb, g or gb
 	paramShare // the same, or a percentage of the memory
 	paramEvents
-	paramLimits // classes of clients, each with three numbers
+	paramLimits // client classes, each with three numbers
 )
 
 type Param struct {
 	kind   paramKind
 	fixed  bool
-	never  string // why no other value than the first is taken
-	stays  bool   // others are taken, since they ask for less than is done; CONFIG GET goes on to tell what is done
-	hidden bool   // from patterns
-	shared bool   // it is the group's
+	never  string // if set, why only the initial value is accepted
+	stays  bool   // other values are accepted but ignored, because they ask for weaker guarantees; CONFIG GET still reports the real one
+	hidden bool   // not matched by glob patterns
+	shared bool   // applies to the whole group
 	value  string
 	lo, hi int64
 	apply  func(v int64) // not for paramText and paramBool
@@ -63,7 +65,7 @@ const (
 	readOnly   = "standbys are always read-only: set client.forward in the configuration file to forward writes to the active"
 )
 
-// only is p with no other value than its first.
+// rejectChanges returns a copy of p that accepts only its initial value.
 func (p Param) only(why string) Param {
 	p.never = why
 	return p
@@ -71,20 +73,22 @@ func (p Param) only(why string) Param {
 
 const many = 1<<63 - 1
 
-// Number is an integer within bounds; apply, which may be nil, is told of each new value.
+// Number returns an integer parameter with bounds. apply, if not nil, is called with each new
+// value.
 func Number(v, lo, hi int64, apply func(int64)) Param {
 	return Param{kind: paramInt, value: resp.FormatInt(v), lo: lo, hi: hi, apply: apply}
 }
 
-// Fixed only tells a value.
+// Fixed returns a read-only parameter.
 func Fixed(v string) Param { return Param{value: v, fixed: true} }
 
-// Events is notify-keyspace-events, which is the whole group's.
+// Events returns the notify-keyspace-events parameter, which applies to the whole group.
 func Events(want func(keyspace.Class)) Param {
 	return Param{kind: paramEvents, shared: true, apply: func(v int64) { want(keyspace.Class(v)) }}
 }
 
-// New has a server's own parameters, and those that are the same for all. common returns the group's value of a shared one, as far as this node knows it.
+// New returns a table of the built-in parameters plus the server-specific ones in own. common
+// returns the group's value of a replicated parameter, as far as this node knows it.
 func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 	text := func(v string) Param { return Param{value: v} }
 	delay := Param{kind: paramInt, value: "0", lo: -1 << 31, hi: 1<<31 - 1, hidden: true}
@@ -92,19 +96,19 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 	none := Number(0, 0, 1<<31-1, nil)
 	size := func(v string) Param { return Param{kind: paramBytes, value: v, hi: many} }
 	c := &Table{common: common, params: map[string]Param{
-		// These tell.
+		// Read-only parameters.
 		"databases": Fixed(strconv.Itoa(kv.Databases)), "cluster-enabled": Fixed("no"),
 		"port": Fixed("0"), "bind": Fixed(""), "unixsocket": Fixed(""), "dir": Fixed(""), "daemonize": Fixed("no"),
 		"enable-debug-command": Fixed("no"), "io-threads": Fixed("1"), "dbfilename": Fixed(""), "replicaof": Fixed(""), "slaveof": Fixed(""),
-		// These would promise what is not done.
+		// Changing these would promise behavior that repld does not provide.
 		"maxmemory": size("0").only(noEviction), "maxmemory-policy": text("noeviction").only(noEviction), "save": text("").only(noDumps),
 		"min-replicas-to-write": none.only(bySync), "min-slaves-to-write": none.only(bySync), "latency-monitor-threshold": Number(0, 0, many, nil).only(noMonitor),
 		"client-output-buffer-limit": {kind: paramLimits, value: noLimits, never: byOutput}, "maxmemory-clients": {kind: paramShare, value: "0", hi: many, never: byOutput},
 		"replica-priority": Number(100, 0, 1<<31-1, nil).only(byPriority), "replica-serve-stale-data": yes.only(byReads),
 		"replica-read-only": yes.only(readOnly), "slave-read-only": yes.only(readOnly),
-		// These can only ask for less than is done.
+		// Changing these can only ask for weaker guarantees than repld gives.
 		"appendonly": {kind: paramBool, value: "yes", stays: true}, "appendfsync": {value: "always", stays: true},
-		// These are kept: they tune what only Redis has.
+		// These are stored but have no effect, because they tune Redis internals.
 		"maxmemory-samples": Number(5, 1, 1<<31-1, nil), "client-query-buffer-limit": size("1073741824"),
 		"tcp-keepalive": Number(300, 0, 1<<31-1, nil), "loglevel": text("notice"), "hz": Number(10, 0, 1<<31-1, nil), "dynamic-hz": yes,
 		"latency-tracking": no, "lfu-log-factor": Number(10, 0, 1<<31-1, nil),
@@ -132,7 +136,7 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 	return c
 }
 
-// Begin gives a parameter the value that it has at first.
+// SetInitial sets and applies the initial value of a parameter.
 func (cfg *Table) Begin(name, text string) error {
 	p := cfg.params[name]
 	value, n, problem := p.parse(text)
@@ -144,7 +148,7 @@ func (cfg *Table) Begin(name, text string) error {
 	return nil
 }
 
-// take is parse for what a client asks for.
+// parseSet parses a value given to CONFIG SET, and also enforces rejectReason.
 func (p Param) take(text string) (value string, n int64, problem string) {
 	if value, n, problem = p.parse(text); problem == "" && !strings.EqualFold(value, p.value) {
 		problem = p.never
@@ -197,7 +201,8 @@ func (p Param) parse(text string) (value string, n int64, problem string) {
 	return text, 0, ""
 }
 
-// noLimits are the limits of Redis' classes of clients here; zeros are the ways to ask for some of that.
+// noLimits is the only supported value of client-output-buffer-limit. zeroLimitsPattern matches the
+// equivalent spellings for any subset of the client classes.
 const noLimits = "normal 0 0 0 slave 0 0 0 pubsub 0 0 0"
 
 var zeros = regexp.MustCompile(`(?i)^( *(normal|slave|replica|pubsub)( +0[kmgb]*){3})+ *$`)
@@ -214,7 +219,7 @@ func parseBytes(text string) (int64, bool) {
 	return v * unit, true
 }
 
-// Get is CONFIG GET.
+// Get implements CONFIG GET.
 func (cfg *Table) Get(c *commands.Call) error {
 	cfg.mu.Lock()
 	defer cfg.mu.Unlock()
@@ -242,14 +247,15 @@ func (cfg *Table) Get(c *commands.Call) error {
 	return nil
 }
 
-// setParam is one that CONFIG SET was given.
+// setParam is a parameter with the value given to CONFIG SET.
 type setParam struct {
 	Param
 	name, value string
 	n           int64
 }
 
-// Set is CONFIG SET: all or none. share has the active keep a parameter that is the group's.
+// Set implements CONFIG SET. It sets all parameters or none. It calls share to store a replicated
+// parameter through the active.
 func (cfg *Table) Set(c *commands.Call, share func(name, value string) error) error {
 	changes, err := cfg.changes(c)
 	if err != nil {
@@ -305,7 +311,8 @@ func (cfg *Table) changes(c *commands.Call) (changes []setParam, err error) {
 	return changes, nil
 }
 
-// Configure gives numeric parameters of CONFIG another value, as the settings of the node have them now. All are set, or none.
+// Configure updates numeric parameters to match the node's current settings. It sets all of them or
+// none.
 func (cfg *Table) Configure(values map[string]int64) error {
 	cfg.mu.Lock()
 	defer cfg.mu.Unlock()
@@ -321,7 +328,7 @@ func (cfg *Table) Configure(values map[string]int64) error {
 	return nil
 }
 
-// Adopt puts the group's values in force.
+// ApplyReplicated applies the group's values of the replicated parameters.
 func (cfg *Table) Adopt() {
 	cfg.mu.Lock()
 	defer cfg.mu.Unlock()

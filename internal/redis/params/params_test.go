@@ -2,7 +2,8 @@ package params
 
 import "testing"
 
-// TestPromises: a value is refused if it promises what will not happen, and taken in any spelling if it says what holds.
+// A value is rejected if it promises unsupported behavior. A value that describes the actual
+// behavior is accepted in any spelling.
 func TestPromises(t *testing.T) {
 	all := New(nil, nil).params
 	for _, x := range []struct{ name, holds, promises string }{
@@ -23,7 +24,7 @@ func TestPromises(t *testing.T) {
 			t.Errorf("%s %q is taken", x.name, x.promises)
 		}
 	}
-	for name, p := range all { // tools put back what they have read
+	for name, p := range all { // tools write back the values that they have read
 		if _, _, problem := p.take(p.value); problem != "" {
 			t.Errorf("%s %q: %s", name, p.value, problem)
 		}

@@ -22,8 +22,8 @@ type Conn struct {
 	left    func() bool
 	spool   *spool
 	writing sync.Mutex
-	mark    string // that stands behind the file
-	failed  error  // of an Ask whose reply may still arrive
+	mark    string // delimiter that follows a diskless snapshot
+	failed  error  // error of an earlier Do whose reply may still arrive
 }
 
 func (c *Conn) read(from io.Reader) { c.r = bufio.NewReaderSize(from, 64<<10) }
@@ -58,8 +58,8 @@ func (c *Conn) send(words ...string) error {
 	return err
 }
 
-// Ask sends a command whose reply is one text or number. After a failure other than an Error, all
-// later calls fail too: they could read the reply of the earlier command.
+// Do sends a command whose reply is a single string or integer. After a failure other than an
+// Error, all later calls fail too, because they could read the reply to the earlier command.
 func (c *Conn) Ask(words ...string) (string, error) {
 	if c.failed != nil {
 		return "", c.failed
@@ -108,19 +108,22 @@ func (c *Conn) line() (string, error) {
 	return strings.TrimRight(string(b), "\r\n"), err
 }
 
-// Place is where in the stream of a source somebody is.
+// ReplOffset is a position in the replication stream of a source.
 type Place struct {
-	ID     string `json:"id,omitempty"` // of the source's history
+	ID     string `json:"id,omitempty"` // the source's replication ID
 	Offset int64  `json:"offset,omitempty"`
 }
 
-// Follow asks for what comes behind a place; an empty one is before everything. With whole a file comes first (File), and what follows it begins at the place that is returned. What arrives in the meantime is
-// kept in a file in dir; room says whether there is any for so many bytes.
+// Follow sends PSYNC to request the stream after at; the zero value requests everything. If
+// fullSync is true, a snapshot comes first (see File), and the commands after it start at from.
+// Unread data is spooled to a file in dir. checkSpace is called with the size of that file and
+// returns an error if it must not grow.
 func (c *Conn) Follow(at Place, dir string, room func(int64) error) (from Place, whole bool, err error) {
 	if _, err := c.Ask("REPLCONF", "capa", "eof", "capa", "psync2"); err != nil {
 		return from, false, err
 	}
-	// Valkey 9 sends fields that expire only to a replica of its own age. Redis does not know the option.
+	// Valkey 9 sends hash field expiry only to replicas that report version 9. Redis rejects this
+	// option.
 	if _, err := c.Ask("REPLCONF", "version", "9.0.0"); err != nil && !errors.As(err, new(Error)) {
 		return from, false, err
 	}
@@ -136,7 +139,7 @@ func (c *Conn) Follow(at Place, dir string, room func(int64) error) (from Place,
 		return from, false, err
 	}
 	line := ""
-	for line == "" && err == nil { // it sends empty lines while it thinks
+	for line == "" && err == nil { // the source sends empty lines as keepalives
 		line, err = c.line()
 	}
 	words := strings.Fields(line)
@@ -158,7 +161,7 @@ func (c *Conn) Follow(at Place, dir string, room func(int64) error) (from Place,
 	return from, false, errReply
 }
 
-// File returns the file, and how large it is; 0 if the source does not say.
+// File returns the RDB snapshot and its size, which is 0 if the source does not report it.
 func (c *Conn) File() (*rdb.File, int64, error) {
 	line, err := "", error(nil)
 	for line == "" && err == nil {
@@ -177,7 +180,7 @@ func (c *Conn) File() (*rdb.File, int64, error) {
 	return f, size, err
 }
 
-// Stream goes on behind the file, which was read to its end.
+// Stream switches to the command stream that follows f. f must have been read to its end.
 func (c *Conn) Stream(f *rdb.File) error {
 	c.read(f.Rest())
 	b := make([]byte, len(c.mark))
@@ -193,7 +196,7 @@ func (c *Conn) Stream(f *rdb.File) error {
 // ErrTooLong is returned by Command. A new connection would deliver the same command again.
 var ErrTooLong = errors.New("the source has sent an argument of more than 512 MiB")
 
-// Command is the next one, and how many bytes of the stream it takes.
+// Command reads the next command and returns it with its size in the stream, in bytes.
 func (c *Conn) Command() (args [][]byte, size int64, err error) {
 	number := func(kind byte) (int, error) {
 		b, err := c.r.ReadSlice('\n')
@@ -218,7 +221,7 @@ func (c *Conn) Command() (args [][]byte, size int64, err error) {
 		if b[0] != '\n' {
 			break
 		}
-		_, _ = c.r.Discard(1) // was peeked at
+		_, _ = c.r.Discard(1) // cannot fail after Peek
 		size++
 	}
 	n, err := number('*')
@@ -244,15 +247,17 @@ func (c *Conn) Command() (args [][]byte, size int64, err error) {
 	return args, size, nil
 }
 
-// Waits reports whether the next Command has to be waited for.
+// WouldBlock reports whether no data is buffered, so that Command would have to wait.
 func (c *Conn) Waits() bool { return c.r.Buffered() == 0 && c.spool.empty() }
 
-// Ack tells the source up to where everything is kept.
+// Ack reports to the source that everything up to offset has been stored.
 func (c *Conn) Ack(offset int64) error {
 	return c.send("REPLCONF", "ACK", strconv.FormatInt(offset, 10))
 }
 
-// Offset asks a source for the end of the stream with this id. A link may still deliver that stream when the source has another, whose offsets say nothing of it.
+// Offset returns the source's current offset in the stream with replication ID id. It fails if the
+// source has switched to another ID: an open connection may still deliver the old stream, and
+// offsets of different streams are not comparable.
 func (c *Conn) Offset(id string) (int64, error) {
 	r, err := c.Info("replication")
 	if err != nil {
@@ -264,7 +269,7 @@ func (c *Conn) Offset(id string) (int64, error) {
 	return strconv.ParseInt(r["master_repl_offset"], 10, 64)
 }
 
-// Keys asks for the number of keys in each database that has any.
+// Keys returns the number of keys in each non-empty database of the source.
 func (c *Conn) Keys() (map[int]int64, error) {
 	text, err := c.Ask("INFO", "keyspace")
 	if err != nil {
@@ -281,7 +286,7 @@ func (c *Conn) Keys() (map[int]int64, error) {
 	return out, nil
 }
 
-// Info asks for the fields of a section of INFO.
+// Info returns the fields of a section of the source's INFO.
 func (c *Conn) Info(section string) (map[string]string, error) {
 	text, err := c.Ask("INFO", section)
 	fields := map[string]string{}
@@ -293,7 +298,8 @@ func (c *Conn) Info(section string) (map[string]string, error) {
 	return fields, err
 }
 
-// Announce has the source list this replica under an address, if there is one: there its Sentinels look for it.
+// Announce asks the source to list this replica under addr, which is where its Sentinels will
+// connect. It does nothing if addr is empty.
 func (c *Conn) Announce(addr string) error {
 	if addr == "" {
 		return nil
@@ -305,7 +311,7 @@ func (c *Conn) Announce(addr string) error {
 	return err
 }
 
-// Once asks a source some commands on a connection of their own.
+// WithConn opens a new connection to the source, calls do, and closes the connection.
 func Once(ctx context.Context, s Source, do func(*Conn) error) error {
 	c, err := Dial(ctx, s)
 	if err != nil {

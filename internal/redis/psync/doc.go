@@ -1,8 +1,10 @@
-// Package psync speaks with a Redis or Valkey as its replica does: it gets a file of all that there is, and then each command that changes something, with its place in the stream.
+// Package psyncclient connects to a Redis or Valkey server as a replica. It receives an RDB
+// snapshot and then every write command with its replication offset.
 //
 // # Guarantees
 //
-//   - An offset names what follows behind it: who asks for it gets the next command, each once, or a new file.
-//   - What the source sends is taken at once, into a file if need be: it never waits for who reads, so its buffer for a replica does not overflow while a large state is loaded.
-//   - Every wait has a bound: a source that says nothing for Silence is taken for dead.
+//   - Resuming at an offset delivers either each later command exactly once, or a new snapshot.
+//   - Incoming data is read immediately and spooled to a file. The source never waits for the
+//     consumer, so its replica output buffer does not overflow while a large snapshot is loaded.
+//   - Every wait has a timeout. A source that sends nothing for IdleTimeout is considered dead.
 package psync

@@ -25,7 +25,8 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestSpool: what was sent is read in its order, whoever is faster, and then why nothing more comes.
+// TestSpool checks that the reader gets all data in order and then the final error, whichever side
+// is faster.
 func TestSpool(t *testing.T) {
 	here, there := net.Pipe()
 	s, err := newSpool(here, t.TempDir(), nil)
@@ -53,7 +54,7 @@ func TestSpool(t *testing.T) {
 	s.end()
 }
 
-// ended is a connection that was closed, and has bytes left that come together with the end.
+// closedConn is a closed connection that returns its remaining bytes together with EOF.
 type ended struct {
 	net.Conn
 	left io.Reader
@@ -81,7 +82,7 @@ func TestSpoolWithoutRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer there.Close()
-	for range 2 { // nobody reads yet
+	for range 2 { // there is no reader yet
 		if _, err := there.Write(make([]byte, 1000)); err != nil {
 			t.Fatal(err)
 		}
@@ -94,7 +95,8 @@ func TestSpoolWithoutRoom(t *testing.T) {
 	s.end()
 }
 
-// FuzzCommand: whatever a source sends is a command or an error, and its size is what was read.
+// FuzzCommand checks that any input yields a command or an error, and that the reported size equals
+// the bytes consumed.
 func FuzzCommand(f *testing.F) {
 	chance.Add(f, []byte("*2\r\n$3\r\nDEL\r\n$1\r\na\r\n"))
 	chance.Add(f, []byte("\n*1\r\n$4\r\nPING\r\n"))

@@ -15,17 +15,18 @@ import (
 	"repld/internal/base/secret"
 )
 
-// Source says where a Redis is. It holds no secret: those stand in files.
+// Source describes how to connect to a Redis server. It contains no secrets, only the paths of
+// their files.
 type Source struct {
 	Addr         string `json:"addr"`
 	User         string `json:"user,omitempty"`
 	PasswordFile string `json:"password_file,omitempty"`
 	TLS          bool   `json:"tls,omitempty"`
-	CA           string `json:"ca,omitempty"`       // file with the authorities; default: those of the system
-	Announce     string `json:"announce,omitempty"` // where it and its Sentinels reach this cluster; "": they need not
+	CA           string `json:"ca,omitempty"`       // file with CA certificates; the default is the system pool
+	Announce     string `json:"announce,omitempty"` // optional address at which the source and its Sentinels reach this cluster
 }
 
-// Parse reads redis://[USER@]HOST[:PORT], or rediss:// for TLS.
+// Parse parses redis://[USER@]HOST[:PORT], or rediss:// for TLS.
 func Parse(text string) (s Source, err error) {
 	u, err := url.Parse(text)
 	if err != nil {
@@ -47,7 +48,7 @@ func Parse(text string) (s Source, err error) {
 	return Source{Addr: net.JoinHostPort(u.Hostname(), port), User: u.User.Username(), TLS: u.Scheme == "rediss"}, nil
 }
 
-// String is the address as people write it.
+// String returns the address as a URL.
 func (s Source) String() string {
 	if s.TLS {
 		return "rediss://" + s.Addr
@@ -58,7 +59,8 @@ func (s Source) String() string {
 const (
 	dialTime = 10 * time.Second
 	askTime  = 30 * time.Second
-	// Silence is how long a source may say nothing: it sends something every 10 s.
+	// IdleTimeout is how long a source may send nothing. A healthy source sends data every 10
+	// seconds.
 	Silence = 60 * time.Second
 )
 

@@ -8,15 +8,16 @@ import (
 	"time"
 )
 
-// spool takes what a connection brings at once, and keeps in a file what nobody has read yet.
+// spool drains a connection as fast as data arrives and buffers the unread data in a temporary
+// file.
 type spool struct {
 	f  *os.File
 	mu struct {
 		sync.Mutex
 		come    sync.Cond
-		to, at  int64 // written, read
-		largest int64 // of the file
-		err     error // why nothing more comes
+		to, at  int64 // write offset and read offset
+		largest int64 // size of the file
+		err     error // why receiving stopped
 	}
 	done chan struct{}
 }
@@ -28,7 +29,7 @@ func newSpool(from net.Conn, dir string, room func(int64) error) (*spool, error)
 	if err != nil {
 		return nil, err
 	}
-	if err := os.Remove(f.Name()); err != nil { // it lives until it is closed, and no longer
+	if err := os.Remove(f.Name()); err != nil { // the file disappears when it is closed
 		_ = f.Close()
 		return nil, err
 	}
@@ -45,13 +46,13 @@ func newSpool(from net.Conn, dir string, room func(int64) error) (*spool, error)
 	return s, nil
 }
 
-// take keeps all that arrives, and returns why nothing more does.
+// receive stores incoming data until an error occurs, and returns that error.
 func (s *spool) take(from net.Conn, room func(int64) error) error {
 	buf := make([]byte, spoolPiece)
 	for {
-		_ = from.SetReadDeadline(time.Now().Add(Silence)) // fails on a connection that has ended, and Read says how it did
+		_ = from.SetReadDeadline(time.Now().Add(Silence)) // fails on a closed connection, which Read then reports
 		n, ended := from.Read(buf)
-		if n > 0 { // TLS hands over the last bytes together with the end
+		if n > 0 { // TLS can return the last bytes together with EOF
 			if err := s.keep(buf[:n], room); err != nil {
 				return err
 			}
@@ -62,10 +63,10 @@ func (s *spool) take(from net.Conn, room func(int64) error) error {
 	}
 }
 
-// keep writes b behind what is unread.
+// store appends b to the unread data.
 func (s *spool) keep(b []byte, room func(int64) error) (err error) {
 	s.mu.Lock()
-	if s.mu.at == s.mu.to { // all was read: begin anew
+	if s.mu.at == s.mu.to { // everything has been read, so reuse the file from the start
 		s.mu.at, s.mu.to = 0, 0
 		if s.mu.largest > 64*spoolPiece {
 			err, s.mu.largest = s.f.Truncate(0), 0
@@ -117,8 +118,8 @@ func (s *spool) empty() bool {
 	return s.mu.at == s.mu.to
 }
 
-// end is called when the connection is closed.
+// close releases the file. The connection must already be closed.
 func (s *spool) end() {
 	<-s.done
-	_ = s.f.Close() // nobody wants what is in it
+	_ = s.f.Close() // the contents are no longer needed
 }

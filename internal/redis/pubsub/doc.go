@@ -1,9 +1,13 @@
-// Package pubsub brings messages from those who publish them to those who listen, on all nodes of a group.
+// Package pubsub delivers published messages to subscribers on all nodes of a group.
 //
-//	PUBLISH ──► Hub of the active ──► its own listeners
-//	                   │
-//	                   └─ newest messages ──► After, asked by each standby ──► Hub of the standby ──► its listeners
+//	PUBLISH ──► active's Hub ──► local subscribers
+//	                 │
+//	                 └─► backlog ──► Hub.After ──► standby's Hub ──► its subscribers
 //
-// The active gives messages their order, and keeps the newest ones in memory, so that none is lost between two questions, or between two actives after the second one has begun. Nothing of this is in the log: who does
-// not listen when a message is published does not get it, and what is under way when the active ends is gone, as with Redis.
+// The active orders the messages and keeps the newest in memory, where each standby polls for them.
+// This backlog prevents loss between two polls, and between the start of a new active and a
+// standby's first poll of it.
+//
+// Messages are not written to the log. As in Redis, a client that is not subscribed when a message
+// is published does not get it, and messages in flight are lost when the active stops.
 package pubsub

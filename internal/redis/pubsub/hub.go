@@ -8,33 +8,34 @@ import (
 	"repld/internal/redis/glob"
 )
 
-// Kind is what listeners name.
+// Kind is the kind of a subscription.
 type Kind uint8
 
 const (
 	Channel Kind = iota
-	Pattern      // of the names of channels
-	Shard        // channels apart from the others, for clients that expect a cluster
+	Pattern      // glob pattern over channel names
+	Shard        // separate channel namespace, for clients that expect Redis Cluster
 	kinds
 )
 
-// Listener is who gets messages. Message must not wait, and must not call the Hub.
+// Subscriber receives messages. Message must not block or call the Hub.
 type Listener interface {
 	Message(m *Message, pattern *string)
 }
 
-// Hub knows the listeners of one node.
+// Hub tracks the subscribers of one node.
 type Hub struct {
 	mu struct {
 		sync.Mutex
 		listeners [kinds]map[string]map[Listener]struct{}
 		changed   chan struct{} // closed at the next change of listeners
+		// elsewhere holds the subscription counts that other nodes have reported.
 		elsewhere map[string]Table
 		recent    recent
 	}
 }
 
-// Subscribe has l get the messages of a name; false if it does already.
+// Subscribe subscribes l to a channel or pattern. It returns false if l is already subscribed.
 func (h *Hub) Subscribe(l Listener, kind Kind, name string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -53,7 +54,7 @@ func (h *Hub) Subscribe(l Listener, kind Kind, name string) bool {
 	return true
 }
 
-// Unsubscribe ends that.
+// Unsubscribe removes a subscription of l.
 func (h *Hub) Unsubscribe(l Listener, kind Kind, name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,9 +72,8 @@ func (h *Hub) touch() {
 	}
 }
 
-// Publish gives a message to all listeners, here and elsewhere, and returns how many there are.
-//
-// tenure is that of the active: see After.
+// Publish sends a message to the subscribers on all nodes and returns their number. tenure
+// identifies the active's current tenure; see After.
 func (h *Hub) Publish(tenure string, m *Message) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -86,7 +86,7 @@ func (h *Hub) Publish(tenure string, m *Message) int {
 	return n
 }
 
-// Audience is how many would get a message.
+// CountReceivers returns the number of subscribers on all nodes that would receive m.
 func (h *Hub) Audience(m *Message) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -97,7 +97,7 @@ func (h *Hub) Audience(m *Message) int {
 	return n
 }
 
-// Deliver gives the listeners of this node messages that came from another one.
+// Deliver passes messages from another node to this node's subscribers.
 func (h *Hub) Deliver(list []*Message) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -117,7 +117,7 @@ func (h *Hub) deliver(m *Message) int {
 	}
 	for pattern, all := range h.mu.listeners[Pattern] {
 		if glob.Match([]byte(pattern), m.Channel, false) {
-			matched := pattern // only this one escapes
+			matched := pattern // copy, so that only matching patterns escape to the heap
 			for l := range all {
 				l.Message(m, &matched)
 				n++
@@ -127,7 +127,7 @@ func (h *Hub) deliver(m *Message) int {
 	return n
 }
 
-// Table says how many listen to each name, by kind.
+// Table holds the number of subscribers of each channel or pattern, indexed by Kind.
 type Table [kinds]map[string]int
 
 func (t Table) listeners(m *Message) int {
@@ -153,7 +153,8 @@ func (h *Hub) table() Table {
 	return t
 }
 
-// Listening is the table of this node. changed is closed when it is out of date.
+// LocalSubscriptions returns this node's subscription counts, and a channel that is closed when
+// they change.
 func (h *Hub) Listening() (t Table, changed <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -163,7 +164,8 @@ func (h *Hub) Listening() (t Table, changed <-chan struct{}) {
 	return h.table(), h.mu.changed
 }
 
-// Elsewhere takes the table of another node; an empty one forgets the node.
+// SetRemoteSubscriptions stores another node's subscription counts. An empty table removes the
+// node.
 func (h *Hub) Elsewhere(node string, t Table) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -175,7 +177,7 @@ func (h *Hub) Elsewhere(node string, t Table) {
 	}
 }
 
-// Names are those that anybody listens to, on any node, in their order.
+// Names returns the sorted channels or patterns that have a subscriber on any node.
 func (h *Hub) Names(kind Kind) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -191,7 +193,7 @@ func (h *Hub) Names(kind Kind) []string {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// Count is how many listen to a name, on all nodes.
+// Count returns the number of subscribers of a channel or pattern on all nodes.
 func (h *Hub) Count(kind Kind, name string) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()

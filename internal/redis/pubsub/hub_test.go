@@ -9,11 +9,11 @@ import (
 
 func text(s string) *Message { return &Message{Channel: []byte("c"), Payload: []byte(s)} }
 
-// ask takes what there is behind a place.
+// poll returns the messages that are available after a cursor.
 func ask(t *testing.T, h *Hub, tenure string, at Place) (got []string, next Place) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // it waits for nothing
+	cancel() // do not block
 	list, next := h.After(ctx, tenure, at)
 	for _, m := range list {
 		got = append(got, string(m.Payload[:min(len(m.Payload), 10)]))
@@ -21,7 +21,8 @@ func ask(t *testing.T, h *Hub, tenure string, at Place) (got []string, next Plac
 	return got, next
 }
 
-// TestAfter: a standby gets each message once, in order, and after a change of the active all that was published since.
+// A standby gets each message once and in order. After the active changes, it gets everything
+// published since the change.
 func TestAfter(t *testing.T) {
 	var a, b Hub
 	a.Publish("1", text("before"))
@@ -32,7 +33,7 @@ func TestAfter(t *testing.T) {
 	for _, s := range []string{"x", "y", string(make([]byte, recentBytes+1))} {
 		a.Publish("1", text(s))
 	}
-	if got, at = ask(t, &a, "1", at); len(got) != 1 { // the large one has taken the room of the others
+	if got, at = ask(t, &a, "1", at); len(got) != 1 { // the large message has evicted the others
 		t.Errorf("after a message larger than all that is kept: %q", got)
 	}
 	if got, next := ask(t, &a, "1", at); len(got) > 0 || next != at {
@@ -46,7 +47,8 @@ func TestAfter(t *testing.T) {
 	}
 }
 
-// TestAfterWaits: who asks before anything was published gets it as soon as it is.
+// A poll that starts before anything is published returns the first message immediately when it
+// arrives.
 func TestAfterWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var h Hub

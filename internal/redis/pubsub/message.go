@@ -6,17 +6,18 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Message is what was published. It does not change.
+// Message is a published message. It is immutable.
 type Message struct {
 	Kind    Kind // Channel or Shard
 	Channel []byte
 	Payload []byte
 
-	once    [2]sync.Once // by protocol: most listeners get the same bytes
+	once    [2]sync.Once // per RESP version; most subscribers get the same bytes
 	encoded [2][]byte
 }
 
-// Encode is the message as a client gets it; pattern is the one that it matched, nil for a listener to the channel.
+// Encode returns the message in RESP. pattern is the pattern that matched, or nil for a channel
+// subscription.
 func (m *Message) Encode(proto int, pattern *string) []byte {
 	if pattern != nil {
 		return m.encode(proto, pattern)

@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// recent are the newest messages of one tenure of an active. They are kept before anybody asks for them: a standby that comes from the former active gets all since then.
+// backlog holds the newest messages of one tenure of an active. It fills before any standby polls,
+// so that a standby coming from the former active gets all messages since the tenure began.
 type recent struct {
-	process string // of this node: the epoch may outlive it
+	process string // random ID of this process, because an epoch can outlive it
 	tenure  string
-	first   uint64 // number of list[0]
+	first   uint64 // sequence number of list[0]
 	list    []*Message
 	bytes   int
 	asked   time.Time
@@ -20,10 +21,10 @@ type recent struct {
 const (
 	recentBytes = 32 << 20
 	recentCount = 1 << 16
-	// quietBytes is how much is kept if nobody has asked for quietAfter.
+	// idleBacklogBytes is the size limit when no standby has polled for backlogIdleAfter.
 	quietBytes = 1 << 20
 	quietAfter = 30 * time.Second
-	// messageCost is what a message takes besides its texts.
+	// messageOverhead is the memory that a message uses beyond its channel name and payload.
 	messageCost = 128
 )
 
@@ -59,17 +60,20 @@ func (r *recent) add(m *Message) {
 
 func (m *Message) cost() int { return len(m.Channel) + len(m.Payload) + messageCost }
 
-// Place is up to where a node has got the messages of the active; the zero value is a node that begins to listen.
+// Cursor is a node's position in the active's message sequence. A node that has not polled yet uses
+// the zero value.
 type Place struct {
 	Name string
 	Next uint64
 }
 
-// answerBytes is about how much After returns at once.
+// maxPollBytes is the approximate maximum size of the messages that one call to After returns.
 const answerBytes = 1 << 20
 
-// After returns the messages behind a place, and the place behind these. If there are none it waits for some until ctx ends. Who begins to listen gets a place alone, behind the newest message; who
-// comes from another active, or from another tenure of this one, begins with the first of this one.
+// After returns the messages after a cursor, and the cursor that follows them. If there are none,
+// it waits for some until ctx is done. For the zero cursor it returns only a cursor after the
+// newest message. A cursor from another active or another tenure restarts at the oldest retained
+// message of this tenure.
 func (h *Hub) After(ctx context.Context, tenure string, at Place) ([]*Message, Place) {
 	for {
 		list, next, arrived := h.after(tenure, at)

@@ -69,7 +69,7 @@ func beginsAOF(head string) bool {
 	return strings.HasPrefix(head, "*") || strings.HasPrefix(head, "#TS:")
 }
 
-// otherFormat returns ErrNoFile, and names the format if its first bytes are known.
+// otherFormat returns ErrNotRDB, and names the actual format if it recognizes the first bytes.
 func otherFormat(head string) error {
 	switch {
 	case beginsAOF(head) || strings.HasPrefix(head, "file "): // the latter is a manifest

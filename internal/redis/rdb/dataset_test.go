@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// R24: a file that is only a part of a dataset is refused.
+// TestEachOfDataset checks that a file with only part of a dataset is rejected (R24).
 func TestEachOfDataset(t *testing.T) {
 	const command = "*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n"
 	snapshot := func(field, value string) string {

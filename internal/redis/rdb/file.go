@@ -8,9 +8,9 @@ import (
 	"strconv"
 )
 
-// What stands between the values of a file.
+// Opcodes that appear between the values of a file.
 const (
-	opSlotImport   = 243 // of a Valkey that takes slots of a cluster over; in files of Redis: what modules know of the next key
+	opSlotImport   = 243 // Valkey: a cluster slot import; Redis: module metadata for the next key
 	opSlotInfo     = 244
 	opLibraryEarly = 246
 	opModule       = 247
@@ -27,27 +27,30 @@ const (
 	typeModule    = 7
 )
 
-// A part of a large value has about so much.
+// A large value is split into parts of about this size.
 const (
 	partItems = 1000
 	partBytes = 256 << 10
 )
 
-// Part is a piece of what a file holds: a key with its value, a part of a large value, or a library of functions.
+// Part is one unit of an RDB file: a key with its value, a chunk of a large value, or a function
+// library.
 type Part struct {
 	DB          int
 	Key         []byte
 	ExpireAt    int64 // unix milliseconds, 0 = never
-	First, Last bool  // of its key
-	*Object           // nil for what is Unknown, and for a library
-	Unknown     string
-	Library     []byte // source of a library of functions
+	First, Last bool  // whether this is the first or last part of its key
+	*Object           // nil if Unknown or Library is set
+	// Unknown describes a value of an unsupported type, which was skipped.
+	Unknown string
+	Library []byte // source code of a function library
 }
 
-// File reads a file as Redis and Valkey write it, a part after the other: of a large collection only some elements are in memory. A string, and what the file has packed into one, is held whole.
+// File reads an RDB file of Redis or Valkey one Part at a time, so a large collection is never
+// fully in memory. A string, including a collection encoded as one string, is read whole.
 type File struct {
 	reader
-	Format string // what the file begins with: REDIS0011, VALKEY080 …
+	Format string // the file header, such as REDIS0011 or VALKEY080
 
 	// StreamDB is the database that is selected in the replication stream after the file. A replica
 	// relays its master's stream and does not repeat the SELECT. It is valid after Each.
@@ -57,13 +60,13 @@ type File struct {
 
 	part Part
 	each func(*Part) error
-	left error // of each
+	left error // error from each, or for an unsupported value type
 }
 
-// ErrNoFile is returned for what does not begin as a file of Redis or Valkey.
+// ErrNotRDB is returned if the input does not start with an RDB header of Redis or Valkey.
 var ErrNoFile = errors.New("not an RDB file of Redis or Valkey")
 
-// Open reads the beginning of a file.
+// Open reads the header of an RDB file.
 func Open(r io.Reader) (*File, error) {
 	f := &File{reader: reader{src: newSource(r)}}
 	f.Format = string(f.take(9))
@@ -83,15 +86,16 @@ func Open(r io.Reader) (*File, error) {
 	return f, nil
 }
 
-// Position is how many bytes of the file were read.
+// Position returns the number of bytes consumed so far.
 func (f *File) Position() int64 { return f.src.position() }
 
-// Rest is what follows behind the file's end, once Each has returned nil.
+// Rest returns the input that follows the end of the RDB data. It is valid after Each has returned
+// nil.
 func (f *File) Rest() io.Reader {
 	return io.MultiReader(&tail{f.src}, f.src.r)
 }
 
-// tail is what a source has read and nobody has taken.
+// unreadBuffer reads the bytes that a source has buffered but not consumed.
 type tail struct{ *source }
 
 // Read implements io.Reader.
@@ -104,7 +108,9 @@ func (t *tail) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// Each calls fn for all parts, in the order of the file, until fn fails. It returns nil only when the file was there to its end, with the right checksum. What fn is given is its own, but for the Part itself.
+// Each calls fn for every part in file order and stops at the first error. It returns nil only if
+// the file is complete and its checksum is correct. fn may keep the data that a Part refers to, but
+// not the Part itself.
 func (f *File) Each(fn func(*Part) error) error {
 	f.each = fn
 	f.parts = func(o *Object) { f.emit(o, false) }
@@ -156,7 +162,7 @@ func (f *File) Each(fn func(*Part) error) error {
 func (f *File) end() error {
 	if f.err == nil && (f.valkey || f.Format >= "REDIS0005") {
 		sum := f.src.sum()
-		if written := f.u64(); f.err == nil && written != 0 && written != sum { // 0: its writer was told to make none
+		if written := f.u64(); f.err == nil && written != 0 && written != sum { // 0 means that the writer had checksums disabled
 			return fmt.Errorf("the file is damaged: %w", ErrChecksum)
 		}
 	}
@@ -179,7 +185,7 @@ func (f *File) problem() error {
 	return nil
 }
 
-// value reads a key and what it holds.
+// readKey reads a key and its value.
 func (f *File) value(kind byte) {
 	f.part.Key, f.part.First = f.text(), true
 	f.from = f.src.position()
@@ -231,7 +237,7 @@ func (f *File) give(p *Part) {
 	}
 }
 
-// filled hands on what o has so far, if that is much and somebody takes parts.
+// flushIfFull passes the elements collected in o to r.parts, if that is set, once they fill a part.
 func (r *reader) filled(o *Object) {
 	if r.parts == nil || r.err != nil || len(o.Items) < partItems && r.src.position()-r.from < partBytes {
 		return
@@ -244,7 +250,7 @@ func (r *reader) filled(o *Object) {
 	}
 }
 
-// module passes over what a module has written: marks, each with a value, up to 0.
+// skipModule skips module data: a sequence of opcodes with one value each, terminated by opcode 0.
 func (r *reader) module() {
 	for r.err == nil {
 		switch r.plain() {
@@ -264,7 +270,8 @@ func (r *reader) module() {
 	}
 }
 
-// moduleName is the name that the id of a module's type stands for: 9 letters of 6 bits each, and a version.
+// moduleName decodes the name from a module type ID, which consists of nine 6-bit characters and a
+// version.
 func moduleName(id uint64) string {
 	const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 	name := make([]byte, 9)

@@ -14,7 +14,7 @@ import (
 	"repld/test/chance"
 )
 
-// file is one of a version, with the right checksum.
+// buildFile returns an RDB file of the given version with a correct checksum.
 func file(version string, body ...any) []byte {
 	b := []byte(version)
 	for _, part := range body {
@@ -33,10 +33,10 @@ func file(version string, body ...any) []byte {
 
 func u64(v uint64) []byte { return binary.LittleEndian.AppendUint64(nil, v) }
 
-// module is a value of a module, as one writes it.
+// moduleValue is a serialized module value.
 var module = append(appendLength(nil, 0x45e25238df912c03), 1, 7, 2, 9, 3, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 0, 5, 2, 'a', 'b', 0)
 
-// made are files with what the redis-server of a developer's machine does not write.
+// syntheticFiles use features that a typical local redis-server does not write.
 var made = map[string]struct {
 	file []byte
 	want string
@@ -89,7 +89,7 @@ func TestFileOfOthers(t *testing.T) {
 	}
 }
 
-// large is a file of collections that are read in several parts.
+// buildLargeFile returns a file whose collections are large enough to be read in several parts.
 func large(n int) (b []byte, want []*Object) {
 	var buf bytes.Buffer
 	f := NewWriter(&buf, true)
@@ -129,7 +129,8 @@ func large(n int) (b []byte, want []*Object) {
 	return buf.Bytes(), []*Object{list, set, hash, zset, timed, {Type: StreamType, Stream: stream}}
 }
 
-// TestFileInParts: a large value comes in parts, none of them large, and together they are what was written.
+// TestFileInParts checks that a large value is delivered in small parts that add up to the
+// original.
 func TestFileInParts(t *testing.T) {
 	b, want := large(9000)
 	f, err := Open(io.MultiReader(bytes.NewReader(b), strings.NewReader("what follows")))
@@ -175,7 +176,7 @@ func TestFileInParts(t *testing.T) {
 	}
 }
 
-// TestFileDamaged: a file that was cut, or of which a byte is another one, is never taken for whole.
+// TestFileDamaged checks that a truncated file or a changed byte is always detected.
 func TestFileDamaged(t *testing.T) {
 	whole, _ := large(3)
 	read := func(b []byte) error {
@@ -194,7 +195,7 @@ func TestFileDamaged(t *testing.T) {
 		}
 		other := bytes.Clone(whole)
 		other[i] ^= 0x11
-		if read(other) == nil && i > 8 { // the version is not covered where it turns the checksum off
+		if read(other) == nil && i > 8 { // a changed version can disable the checksum
 			t.Fatalf("byte %d of %d changed: taken", i, len(whole))
 		}
 	}
@@ -221,7 +222,8 @@ func TestFileWithALengthBeyondItsEnd(t *testing.T) {
 	}
 }
 
-// FuzzFile: whatever a file holds, it is read to its end or refused, and a length in it costs no memory by itself.
+// FuzzFile checks that any input is either read to its end or rejected, and that a length field
+// alone cannot cause a large allocation.
 func FuzzFile(f *testing.F) {
 	for _, c := range made {
 		chance.Add(f, c.file)

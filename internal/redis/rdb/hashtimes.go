@@ -8,23 +8,24 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Hashes of which fields expire are values of their own types since Redis 7.4. Both begin with the earliest time, in 8 bytes.
+// Since Redis 7.4, hashes with field expiry have their own value types. Both start with the
+// earliest expiry in 8 bytes:
 //
-//	24   number of fields · for each: time since the earliest one + 1, 0 if it does not expire · field · value
-//	25   a listpack of field, value, time, field …
+//	24   field count · per field: (expiry - earliest + 1, or 0 for none) · field · value
+//	25   a listpack of field, value, expiry, field …
 //
-// Valkey from 9.0 on has one of its own:
+// Valkey 9.0 and later use a different type:
 //
-//	22   number of fields · for each: field · value · time in 8 bytes, -1 if it does not expire
+//	22   field count · per field: field · value · expiry in 8 bytes (-1 for none)
 const (
 	typeHashTimes     = 24
 	typeHashTimesPack = 25
 	versionTimes      = 12
 
-	lastTime = 1<<48 - 1 // that Redis takes, unix milliseconds
+	lastTime = 1<<48 - 1 // the latest expiry that Redis accepts, in Unix milliseconds
 )
 
-// Time is when the field with that number expires, 0 = never.
+// FieldExpiry returns the expiry of field i, or 0 if it has none.
 func (o *Object) Time(i int) int64 {
 	if i < len(o.Times) {
 		return o.Times[i]

@@ -2,10 +2,11 @@ package rdb
 
 import "encoding/binary"
 
-// typeLibrary stands before the source of each library of functions.
+// typeLibrary is the opcode that precedes the source code of a function library.
 const typeLibrary = 245
 
-// EncodeLibraries returns the sources of libraries as FUNCTION DUMP does. Redis from 7.0 on reads it.
+// EncodeLibraries encodes library sources as a FUNCTION DUMP payload, which Redis 7.0 and later can
+// read.
 func EncodeLibraries(sources [][]byte) []byte {
 	var b []byte
 	for _, source := range sources {
@@ -15,7 +16,7 @@ func EncodeLibraries(sources [][]byte) []byte {
 	return binary.LittleEndian.AppendUint64(b, sum(b))
 }
 
-// DecodeLibraries reads what FUNCTION DUMP has returned, here or in Redis.
+// DecodeLibraries decodes a FUNCTION DUMP payload from repld or Redis.
 func DecodeLibraries(b []byte) (sources [][]byte, err error) {
 	b, err = checked(b)
 	r := &reader{b: b}
@@ -28,7 +29,7 @@ func DecodeLibraries(b []byte) (sources [][]byte, err error) {
 	return sources, err
 }
 
-// checked returns b without its foot, if that is right.
+// stripFooter verifies the version and checksum at the end of b and returns b without them.
 func checked(b []byte) ([]byte, error) {
 	if len(b) < footLen {
 		return nil, ErrChecksum

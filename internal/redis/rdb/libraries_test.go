@@ -18,7 +18,7 @@ func TestLibraries(t *testing.T) {
 	if got, err := DecodeLibraries(EncodeLibraries(nil)); err != nil || len(got) != 0 {
 		t.Errorf("none: %q, %v", got, err)
 	}
-	// Redis 7.0 wrote this one, compressed.
+	// A compressed payload written by Redis 7.0.
 	const dumped = "\xf5\xc3\x40\x48\x40\x66\x1f#!lua name=abc\nredis.register_fu\x0bnction('f', \xe0\x00\x0d\x0ck,a) return a\xe0\x16\x00\x04 end)\x0a\x00\x21\x4c\x13\x70\x37\xaa\x9b\xdf"
 	const source = "#!lua name=abc\nredis.register_function('f', function(k,a) return aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa end)"
 	if got, err := DecodeLibraries([]byte(dumped)); err != nil || len(got) != 1 || string(got[0]) != source {
@@ -32,12 +32,12 @@ func TestLibraries(t *testing.T) {
 	}
 }
 
-// FuzzDecodeLibraries: whatever a client restores, it is read within its own size, or refused.
+// FuzzDecodeLibraries checks that any payload is either decoded within its bounds or rejected.
 func FuzzDecodeLibraries(f *testing.F) {
 	b := EncodeLibraries([][]byte{[]byte("#!lua name=a\n")})
 	chance.Add(f, b[:len(b)-footLen])
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		b = binary.LittleEndian.AppendUint16(b, version)
-		_, _ = DecodeLibraries(binary.LittleEndian.AppendUint64(b, sum(b))) // it must come back
+		_, _ = DecodeLibraries(binary.LittleEndian.AppendUint64(b, sum(b))) // must not panic or hang
 	})
 }

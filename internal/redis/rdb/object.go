@@ -5,17 +5,17 @@ import "repld/internal/collection"
 // Object is a value of any type.
 type Object struct {
 	Type   Type
-	Text   []byte    // of a string
-	Items  [][]byte  // elements of a list, members, or field, value, field, value … of a hash
-	Scores []float64 // of a sorted set, one for each item
-	Times  []int64   // of a hash of which fields expire, one for each field: unix milliseconds, 0 = never
+	Text   []byte    // the value of a string
+	Items  [][]byte  // list elements, set members, or alternating hash fields and values
+	Scores []float64 // for a sorted set, one per item
+	Times  []int64   // for a hash with field expiry, one per field in Unix milliseconds; 0 means none
 	Stream *Stream
 }
 
-// Type is what an Object is.
+// Type is the Redis data type of an Object.
 type Type uint8
 
-// Types.
+// The supported data types.
 const (
 	String Type = iota
 	List
@@ -31,10 +31,10 @@ type Stream struct {
 	Last, First, Deleted collection.StreamID
 	Added                uint64
 	Groups               []Group
-	Old                  bool // from before Redis 7, which counts what groups have read
+	Old                  bool // the old format has no entries-read counters for groups
 }
 
-// Entry is one of a stream.
+// Entry is a stream entry. Fields holds alternating names and values.
 type Entry struct {
 	ID    collection.StreamID
 	Texts [][]byte
@@ -44,18 +44,18 @@ type Entry struct {
 type Group struct {
 	Name      []byte
 	Last      collection.StreamID
-	Read      int64                // -1: not known
-	Pending   []collection.Pending // Consumer is a place in Consumers
+	Read      int64                // entries read; -1 if unknown
+	Pending   []collection.Pending // Consumer is an index into Consumers
 	Consumers []Consumer
 }
 
-// Consumer is one of a group.
+// Consumer is a member of a consumer group.
 type Consumer struct {
 	Name []byte
 	Seen int64 // unix milliseconds
 }
 
-// String is the name that the command TYPE answers.
+// String returns the name that the TYPE command reports.
 func (t Type) String() string {
 	return [...]string{String: "string", List: "list", Set: "set", ZSet: "zset", Hash: "hash", StreamType: "stream"}[t]
 }

@@ -35,7 +35,8 @@ func (r *reader) listpack(b []byte) (items [][]byte) {
 	return nil
 }
 
-// backLength is how many bytes behind an element tell its size.
+// backLength returns the size in bytes of the length field that follows a listpack element of the
+// given size.
 func backLength(size int) int {
 	n := 1
 	for size >>= 7; size > 0; size >>= 7 {
@@ -44,10 +45,13 @@ func backLength(size int) int {
 	return n
 }
 
-// disputed reports whether servers disagree on the backLength of a size: Redis 7.4 and those before write a zero byte first, Redis 8.8 and Valkey 9.1 do not, and each trusts its own way.
+// ambiguousBackLength reports whether servers disagree on the backLength of a size. Redis 7.4 and
+// earlier write an extra leading zero byte, Redis 8.8 and Valkey 9.1 do not, and each assumes its
+// own encoding.
 func disputed(size int) bool { return size > 127 && backLength(size+1) > backLength(size) }
 
-// Disputed reports whether no file has a text of a stream's entry in a form that all servers read. It is written as Redis 7 does.
+// NonPortable reports whether a field or value of a stream entry has no encoding that all servers
+// can read. Such a string is written in the Redis 7 encoding.
 func Disputed(text []byte) bool { return len(text) >= 1<<12 && disputed(5+len(text)) }
 
 func (r *reader) element(first byte) []byte {
@@ -59,7 +63,7 @@ func (r *reader) element(first byte) []byte {
 		return r.take(uint64(first & 0x3f))
 	case first < 0xe0:
 		v := int64(first&0x1f)<<8 | int64(r.u8())
-		return number(v << 51 >> 51) // 13 bits with a sign
+		return number(v << 51 >> 51) // sign-extend 13 bits
 	case first < 0xf0:
 		return r.take(uint64(first&0x0f)<<8 | uint64(r.u8()))
 	case first == 0xf0:
@@ -86,7 +90,7 @@ func (r *reader) ziplist(b []byte) (items [][]byte) {
 	number := func(v int64) []byte { return strconv.AppendInt(nil, v, 10) }
 	p := &reader{b: b[head:]}
 	for p.err == nil {
-		before := p.u8() // length of the element before
+		before := p.u8() // length of the previous element
 		if before == 0xff && len(p.b) == 0 && p.err == nil {
 			return items
 		}
@@ -147,10 +151,11 @@ func (r *reader) stream(kind byte) *Stream {
 	return s
 }
 
-// producers passes over what Redis 8.6 knows of producers that number what they send: what they sent last is not known here.
+// skipProducers skips the idempotent producer state of a Redis 8.6 stream, which repld does not
+// keep.
 func (r *reader) producers() {
-	r.plain() // for how long
-	r.plain() // how many
+	r.plain() // retention time
+	r.plain() // maximum number of IDs
 	for i := r.count(2); i > 0 && r.err == nil; i-- {
 		r.text()
 		for n := r.count(3); n > 0 && r.err == nil; n-- {
@@ -158,11 +163,11 @@ func (r *reader) producers() {
 			r.id()
 		}
 	}
-	r.plain() // numbers that were seen
-	r.plain() // … twice
+	r.plain() // IDs seen
+	r.plain() // duplicates seen
 }
 
-// entries reads one listpack of a stream, whose ids begin with that of its key.
+// streamNode reads one listpack of a stream. Its entry IDs are relative to the ID in key.
 func (r *reader) entries(s *Stream, key, pack []byte) {
 	k := &reader{b: key}
 	first := k.rawID()
@@ -190,8 +195,8 @@ func (r *reader) entries(s *Stream, key, pack []byte) {
 		list, parts = parts[:n], parts[n:]
 		return list
 	}
-	number() // entries
-	number() // deleted ones
+	number() // entry count
+	number() // deleted entry count
 	fields := several(number())
 	next() // end of the fields
 	for len(parts) > 0 && r.err == nil && k.err == nil {
@@ -207,7 +212,7 @@ func (r *reader) entries(s *Stream, key, pack []byte) {
 		} else {
 			r.fail()
 		}
-		next() // how many parts it has
+		next() // number of listpack elements in the entry
 		if flags&deleted == 0 {
 			s.Entries = append(s.Entries, e)
 		}
@@ -243,11 +248,11 @@ func (r *reader) group(kind byte) Group {
 	for i, n := 0, r.count(10); i < n && r.err == nil; i++ {
 		g.Consumers = append(g.Consumers, Consumer{Name: r.text(), Seen: int64(r.u64())})
 		if kind >= typeStream3 {
-			r.u64() // when it was last given something
+			r.u64() // time of the last delivery
 		}
 		own(i)
 	}
-	if kind >= typeStream5 { // entries that were given back (XNACK) go to a consumer without a name, from which others claim them
+	if kind >= typeStream5 { // entries released with XNACK go to an unnamed consumer, from which others can claim them
 		nobody := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return len(c.Name) == 0 })
 		if nobody < 0 && owned < len(g.Pending) {
 			nobody, g.Consumers = len(g.Consumers), append(g.Consumers, Consumer{})

@@ -28,7 +28,7 @@ func TestEncode(t *testing.T) {
 	}
 }
 
-// FuzzDecode: whatever a client restores, it is read within its own size, or refused.
+// FuzzDecode checks that any payload is either decoded within its bounds or rejected.
 func FuzzDecode(f *testing.F) {
 	for _, o := range objects {
 		b := Encode(o)

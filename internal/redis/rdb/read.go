@@ -9,21 +9,21 @@ import (
 	"repld/internal/collection"
 )
 
-// Errors of Decode.
+// Errors returned by Decode.
 var (
 	ErrChecksum = errors.New("version or checksum are wrong")
 	ErrFormat   = errors.New("bad data format")
 )
 
-// reader reads one value. After the first error all that it returns is nothing.
+// reader decodes RDB values. Its first error is sticky: later reads return zero values.
 type reader struct {
 	b   []byte
 	err error
 
-	src    *source       // a file, in the place of b
-	valkey bool          // which has a type of its own for a number
-	parts  func(*Object) // takes large values in parts; nil: they are held whole
-	from   int64         // where in the file the part begins
+	src    *source       // if set, input comes from this file instead of b
+	valkey bool          // the input is from Valkey, where type 22 has its own meaning
+	parts  func(*Object) // receives large values in parts; if nil, they are read whole
+	from   int64         // file offset at which the current part starts
 }
 
 func (r *reader) fail() {
@@ -47,7 +47,7 @@ func (r *reader) take(n uint64) []byte {
 }
 
 func (r *reader) u8() byte {
-	if r.src != nil && r.err == nil && r.src.at < r.src.end { // spares the memory
+	if r.src != nil && r.err == nil && r.src.at < r.src.end { // avoids an allocation
 		r.src.at++
 		return r.src.buf[r.src.at-1]
 	}
@@ -64,7 +64,7 @@ func (r *reader) u64() uint64 {
 	return 0
 }
 
-// length reads a length, or how a text is encoded.
+// length reads a length. If encoded is true, n is a string encoding instead.
 func (r *reader) length() (n uint64, encoded bool) {
 	first := r.u8()
 	switch first >> 6 {
@@ -98,11 +98,12 @@ func (r *reader) plain() uint64 {
 	return n
 }
 
-// count reads how many things of at least size bytes follow.
+// count reads an element count and checks it against the remaining input. Each element takes at
+// least size bytes.
 func (r *reader) count(size int) int {
 	n := r.plain()
 	if r.src != nil && n <= math.MaxInt/2 {
-		return int(n) // the file ends in time
+		return int(n) // a wrong count fails at the end of the file
 	}
 	if n > uint64(len(r.b)/size) {
 		r.fail()
@@ -137,10 +138,11 @@ func (r *reader) text() []byte {
 	return nil
 }
 
-// maxUnpacked bounds what a compressed text may become: it comes from a client.
+// maxDecompressedBytes limits the size of a decompressed string, because the input comes from a
+// client.
 const maxUnpacked = 512 << 20
 
-// unpack undoes LZF: literal runs, and copies of what was before.
+// decompressLZF decodes LZF data, which consists of literal runs and back references.
 func (r *reader) unpack(b []byte, size uint64) []byte {
 	if size > maxUnpacked || size > uint64(len(b))*300 {
 		r.fail()
@@ -192,7 +194,7 @@ func (r *reader) rawID() collection.StreamID {
 	return collection.StreamID{Ms: binary.BigEndian.Uint64(b), Seq: binary.BigEndian.Uint64(b[8:])}
 }
 
-// Decode reads what DUMP has returned, here or in Redis.
+// Decode decodes a DUMP payload from repld or Redis.
 func Decode(b []byte) (*Object, error) {
 	if len(b) < footLen+1 {
 		return nil, ErrChecksum
@@ -209,7 +211,7 @@ func Decode(b []byte) (*Object, error) {
 	return o, r.err
 }
 
-// known reports whether the version behind a value is one that is read.
+// supportedVersion reports whether the version in a payload's footer can be read.
 func known(foot []byte) bool {
 	v := binary.LittleEndian.Uint16(foot)
 	return v <= newest || v == versionValkey
@@ -276,7 +278,7 @@ func (r *reader) paired(o *Object) *Object {
 	return o
 }
 
-// scored takes members and scores in turns.
+// zsetFromPairs builds a sorted set from alternating members and scores.
 func (r *reader) scored(items [][]byte) *Object {
 	o := &Object{Type: ZSet}
 	if len(items)%2 != 0 {
@@ -293,7 +295,7 @@ func (r *reader) scored(items [][]byte) *Object {
 	return o
 }
 
-// scoreText is a score as Redis wrote it before 4.0.
+// scoreText reads a score in the text format that Redis used before 4.0.
 func (r *reader) scoreText() float64 {
 	switch n := r.u8(); n {
 	case 253:
@@ -328,7 +330,7 @@ func (r *reader) integers() (items [][]byte) {
 	return items
 }
 
-// little is a signed number of 1 to 8 bytes.
+// littleEndianInt decodes a signed little-endian integer of 1 to 8 bytes.
 func little(b []byte) int64 {
 	v := uint64(0)
 	for i, c := range b {

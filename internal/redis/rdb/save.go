@@ -7,9 +7,10 @@ import (
 	"math"
 )
 
-// Writer writes a file, a key after the other and each element by element. After the first error it does nothing; End returns it.
+// Writer streams an RDB file, key by key and element by element. After the first error it writes
+// nothing more, and End returns that error.
 type Writer struct {
-	// Times lets fields of hashes keep their times to live: only Redis from 7.4 on reads the file then.
+	// FieldTTLs preserves the expiry of hash fields. The file then requires Redis 7.4 or later.
 	Times bool
 
 	w    io.Writer
@@ -19,7 +20,7 @@ type Writer struct {
 	size int64
 }
 
-// NewWriter begins a file that Redis 7.0 loads.
+// NewWriter starts a file that Redis 7.0 can load, or Redis 7.4 if fieldTTLs is set.
 func NewWriter(w io.Writer, times bool) *Writer {
 	f := &Writer{Times: times, w: w, crc: math.MaxUint64}
 	f.b = append(f.b, "REDIS0010"...)
@@ -45,10 +46,10 @@ func (f *Writer) flush(least int) {
 	f.b = f.b[:0]
 }
 
-// Library writes the source of a library of functions. These come first.
+// Library writes the source code of a function library. Libraries must come first in the file.
 func (f *Writer) Library(source []byte) { f.b = appendText(append(f.b, typeLibrary), source) }
 
-// Database begins one that has so many keys.
+// Database starts a database with the given number of keys.
 func (f *Writer) Database(db int, keys int64) {
 	f.b = appendLength(append(f.b, opDatabase), uint64(db))
 	f.b = append(appendLength(append(f.b, opSizes), uint64(keys)), 0)
@@ -67,13 +68,15 @@ func (f *Writer) String(key, value []byte, expireAt int64) {
 	f.Text(value)
 }
 
-// Collection begins a key that holds n elements: Text follows for each, Field for those of a hash, Scored for those of a sorted set.
+// Collection starts a key with n elements. The caller then calls Text for each element (twice for a
+// hash field), or Scored for each member of a sorted set.
 func (f *Writer) Collection(t Type, key []byte, expireAt int64, n int) {
 	f.key(map[Type]byte{List: typeList, Set: typeSet, Hash: typeHash, ZSet: typeZSet}[t], key, expireAt)
 	f.b = appendLength(f.b, uint64(n))
 }
 
-// TimedHash begins a hash of which fields expire, the first of them at a time: Timed follows for each.
+// HashWithTTL starts a hash with n fields whose earliest expiry is first. The caller then calls
+// FieldWithTTL for each field.
 func (f *Writer) TimedHash(key []byte, expireAt int64, n int, first int64) {
 	f.key(typeHashTimes, key, expireAt)
 	f.b = appendLength(binary.LittleEndian.AppendUint64(f.b, uint64(first)), uint64(n))
@@ -85,7 +88,7 @@ func (f *Writer) Text(s []byte) {
 	f.flush(sourceBytes)
 }
 
-// Timed writes a field of a TimedHash.
+// FieldWithTTL writes one field of a hash started with HashWithTTL.
 func (f *Writer) Timed(field, value []byte, expireAt, first int64) {
 	if expireAt != 0 {
 		expireAt -= first - 1
@@ -100,13 +103,14 @@ func (f *Writer) Scored(member []byte, score float64) {
 	f.flush(sourceBytes)
 }
 
-// Stream begins a stream of n entries: Entries follow, then Groups.
+// Stream starts a stream with n entries. The caller then calls Entries until all are written, and
+// finally Groups.
 func (f *Writer) Stream(key []byte, expireAt int64, n int) {
 	f.key(typeStream2, key, expireAt)
 	f.b = appendLength(f.b, nodes(n))
 }
 
-// Entries writes the next EntriesAtOnce of a stream, or what is left of it.
+// Entries writes the next EntriesPerNode entries of a stream. Only the last call may pass fewer.
 func (f *Writer) Entries(list []Entry) {
 	f.b = appendNode(f.b, list)
 	f.flush(sourceBytes)
@@ -115,13 +119,13 @@ func (f *Writer) Entries(list []Entry) {
 // EntriesAtOnce is how many entries of a stream are written together.
 const EntriesAtOnce = nodeLength
 
-// Groups ends a stream of n entries.
+// Groups finishes a stream of n entries by writing its metadata and consumer groups.
 func (f *Writer) Groups(s *Stream, n int) {
 	f.b = appendGroups(f.b, s, n)
 	f.flush(sourceBytes)
 }
 
-// End ends the file, and returns its size.
+// End writes the end marker and checksum and returns the size of the file.
 func (f *Writer) End() (int64, error) {
 	f.b = append(f.b, opEnd)
 	f.flush(1)
@@ -130,5 +134,5 @@ func (f *Writer) End() (int64, error) {
 	return f.size, f.err
 }
 
-// Err is the first error.
+// Err returns the first write error.
 func (f *Writer) Err() error { return f.err }

@@ -6,15 +6,15 @@ import (
 	"math"
 )
 
-// source is a file that is read once, from the beginning to the end.
+// source is a buffered sequential reader that computes the checksum of the bytes it consumes.
 type source struct {
 	r      io.Reader
 	buf    []byte
-	at     int // what is read next
+	at     int // index of the next unread byte in buf
 	end    int
-	summed int    // up to here buf is in crc
-	crc    uint64 // as crc64.Update has it
-	before int64  // bytes that buf no longer holds
+	summed int    // crc includes buf[:summed]
+	crc    uint64 // in the inverted form that crc64.Update uses
+	before int64  // file offset of buf[0]
 }
 
 const sourceBytes = 64 << 10
@@ -23,17 +23,17 @@ func newSource(r io.Reader) *source {
 	return &source{r: r, buf: make([]byte, sourceBytes), crc: math.MaxUint64}
 }
 
-// position is how many bytes were read.
+// position returns the number of bytes consumed.
 func (s *source) position() int64 { return s.before + int64(s.at) }
 
-// sum is the checksum of all that was read.
+// sum returns the checksum of the bytes consumed.
 func (s *source) sum() uint64 {
 	s.crc = crc64.Update(s.crc, table, s.buf[s.summed:s.at])
 	s.summed = s.at
 	return ^s.crc
 }
 
-// fill reads on when buf has been read.
+// fill refills buf after it has been fully consumed.
 func (s *source) fill() error {
 	s.sum()
 	s.before += int64(s.at)
@@ -53,7 +53,8 @@ func (s *source) fill() error {
 	return io.ErrNoProgress
 }
 
-// fromFile takes bytes of the file. A length that is a lie costs no more memory than the file has bytes.
+// fromFile reads n bytes from the file. The result grows as data arrives, so a corrupt length
+// cannot allocate much more than the size of the file.
 func (r *reader) fromFile(n uint64) []byte {
 	if r.err != nil {
 		return nil

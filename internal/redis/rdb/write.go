@@ -9,7 +9,7 @@ import (
 	"repld/internal/collection"
 )
 
-// Types of values, as the first byte tells.
+// Value types, stored in the first byte of a value.
 const (
 	typeString      = 0
 	typeList        = 1
@@ -35,21 +35,22 @@ const (
 )
 
 const (
-	version       = 9  // of what is written: Redis from 5.0 on reads it
-	version2      = 10 // the same with streams of 7.0
-	newest        = 14 // that is read: Redis 8.8
-	versionValkey = 80 // of Valkey 9
+	version       = 9  // written by default; Redis 5.0 and later can read it
+	version2      = 10 // written for streams and functions
+	newest        = 14 // the newest version that can be read (Redis 8.8)
+	versionValkey = 80 // written by Valkey 9
 	footLen       = 2 + 8
-	nodeLength    = 100 // entries of a stream in one listpack
+	nodeLength    = 100 // stream entries per listpack
 )
 
-// table is that of the CRC-64 by Jones.
+// crcTable is the CRC-64 table for the Jones polynomial.
 var table = crc64.MakeTable(0x95ac9329ac4bc9b5)
 
-// sum is the CRC as Redis has it: Go's inverts before and after.
+// crcSum returns the CRC-64 that Redis uses. It undoes the inversions that Go applies before and
+// after.
 func sum(b []byte) uint64 { return ^crc64.Update(math.MaxUint64, table, b) }
 
-// Encode returns o as DUMP does.
+// Encode returns the DUMP payload for o.
 func Encode(o *Object) []byte {
 	known := uint16(version)
 	var b []byte
@@ -101,7 +102,7 @@ func appendID(b []byte, id collection.StreamID) []byte {
 	return appendLength(appendLength(b, id.Ms), id.Seq)
 }
 
-// rawID is an id as it stands in trees.
+// appendRawID appends id in the 16-byte form that Redis uses for radix tree keys.
 func rawID(b []byte, id collection.StreamID) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, id.Ms), id.Seq)
 }
@@ -116,14 +117,14 @@ func appendStream(b []byte, s *Stream) []byte {
 	return appendGroups(b, s, len(s.Entries))
 }
 
-// nodes is how many listpacks that many entries take.
+// nodeCount returns the number of listpacks needed for the given number of entries.
 func nodes(entries int) uint64 { return uint64((entries + nodeLength - 1) / nodeLength) }
 
 func appendNode(b []byte, entries []Entry) []byte {
 	return appendText(appendText(b, rawID(nil, entries[0].ID)), pack(entries))
 }
 
-// appendGroups appends what follows the entries of a stream.
+// appendGroups appends the metadata and consumer groups that follow the entries of a stream.
 func appendGroups(b []byte, s *Stream, entries int) []byte {
 	b = appendLength(b, uint64(entries))
 	b = appendID(appendID(appendID(b, s.Last), s.First), s.Deleted)
@@ -152,12 +153,12 @@ func appendGroups(b []byte, s *Stream, entries int) []byte {
 	return b
 }
 
-// pack makes a listpack of entries, which tell their ids as differences to the first.
+// encodeStreamNode encodes entries as a listpack, with IDs stored as deltas from the first.
 func pack(list []Entry) []byte {
 	w := listpack{b: make([]byte, 6)}
 	w.number(uint64(len(list)))
 	w.number(0) // deleted
-	w.number(0) // fields that all have
+	w.number(0) // number of shared fields
 	w.number(0)
 	for _, e := range list {
 		w.number(0) // flags
@@ -167,7 +168,7 @@ func pack(list []Entry) []byte {
 		for _, t := range e.Texts {
 			w.text(t)
 		}
-		w.number(uint64(len(e.Texts) + 4)) // parts before this one
+		w.number(uint64(len(e.Texts) + 4)) // number of preceding elements in this entry
 	}
 	b := append(w.b, 0xff)
 	binary.LittleEndian.PutUint32(b, uint32(len(b)))
@@ -175,13 +176,15 @@ func pack(list []Entry) []byte {
 	return b
 }
 
-// listpack is one that is being written.
+// listpackWriter builds a listpack.
 type listpack struct {
 	b []byte
 	n int
 }
 
-// number writes a small one in a single byte: XTRIM replaces the flags of an entry in place, and ruins the listpack if that changes their length. Redis takes all other numbers as texts, too.
+// number appends an integer. Small integers must take one byte, because XTRIM overwrites an entry's
+// flags in place and corrupts the listpack if their length changes. Redis accepts all other numbers
+// as strings.
 func (w *listpack) number(v uint64) {
 	if v >= 0x80 {
 		w.text(strconv.AppendInt(nil, int64(v), 10))
@@ -207,7 +210,7 @@ func (w *listpack) text(s []byte) {
 	if disputed(size) {
 		back++
 	}
-	for i := back - 1; i >= 0; i-- { // the highest bits first; all bytes but that are marked
+	for i := back - 1; i >= 0; i-- { // most significant bits first; every byte but the first has its top bit set
 		part := byte(size>>(7*i)) & 0x7f
 		if i < back-1 {
 			part |= 0x80

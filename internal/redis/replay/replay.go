@@ -48,14 +48,15 @@ func Write(w io.Writer, records func(each func(wal.Record) error) error) (Report
 	return report, nil
 }
 
-// pass is one reading of the records.
+// pass holds the state of one pass over the records.
 type pass struct {
 	*Report
 	out    *bufio.Writer
 	db     int
-	chunks map[kv.ID][]byte // of long strings that no key holds yet
-	// expiries of large values are sent last. A time that has passed, and that a later record extends,
-	// would delete elements that no later command restores.
+	chunks map[kv.ID][]byte // data of large strings that no key refers to yet
+	// expiries holds the expiry times of large values, which are sent last. Otherwise a time that
+	// has passed, but that a later record extends, would delete elements that no later command
+	// restores.
 	expiries [kv.Databases]map[string]int64
 }
 
@@ -103,7 +104,7 @@ func (p *pass) omitMoves(keys []*keychange.Key) {
 		case !k.Whole():
 			reason = errMoved
 		case k.Entry.Type == kv.TypeStream && slices.ContainsFunc(keys, func(k *keychange.Key) bool { return k.Deleted }):
-			reason = errMoved // it may have brought consumer groups
+			reason = errMoved // the stream may have had consumer groups
 		}
 	}
 	for _, k := range keys {

@@ -1,17 +1,24 @@
-// Package replica lets a Redis or Valkey, or a tool that speaks as its replica does, follow the state of this node (PSYNC).
+// Package psyncserver lets Redis, Valkey or a compatible tool replicate from this node with PSYNC.
 //
-// The log holds effects on rows, and a replica wants commands on keys. So a replica is led from one pinned state to the next: the log between the two only says what was touched, and the states
-// say what it held and holds.
+// The log contains effects on rows, but a replica needs commands on keys. The server therefore
+// sends the delta between one pinned snapshot and the next. The log between them identifies what
+// changed, and the two snapshots supply the old and new values.
 //
-//	file of state 0 ─► MULTI step 0→1 EXEC ─► MULTI step 1→2 EXEC ─► …
+//	RDB file of snapshot 0 ─► MULTI delta 0→1 EXEC ─► MULTI delta 1→2 EXEC ─► …
 //
 // # Guarantees
 //
-//   - A replica holds a committed state at every moment: no record in part, and none that is not committed. It need not pass through each.
-//   - No write waits for a replica, and no log is kept for it. A slow one gets longer steps, until the names of what it lacks take behindBytes: then its link ends.
-//   - Each link is a history of its own, and begins with a file. So a replica never joins two histories, whatever became of the node in between.
-//   - A link ends when the node serves no reads, so that it does not hold up the replacement of a state.
+//   - A replica always holds a committed state, with no partial or uncommitted records. It may skip
+//     intermediate states.
+//   - No write waits for a replica, and no log is retained for one. A slow replica gets larger
+//     deltas. It is disconnected when the names of its pending changes exceed maxChangeSetBytes.
+//   - Each connection has its own replication ID and starts with an RDB file. A replica therefore
+//     never mixes two histories, whatever happened to the node between connections.
+//   - A replica is disconnected when the node stops serving reads, so that it does not delay
+//     replacing the state.
 //
-// Times to live of single fields follow behind the file or the step, outside of it: a Redis before 7.4 would refuse the whole for their sake. It logs that it does not know the command, and is
-// sent HDEL when the time has come. The rare stream that no file can hold for all servers (rdb.Disputed) follows behind the file, too.
+// The expiry of hash fields is sent after the RDB file or transaction, because Redis before 7.4
+// would otherwise reject all of it. Such a server logs an unknown command, and receives HDEL when
+// the field expires. The rare stream without a portable RDB encoding (rdb.NonPortable) is also sent
+// after the file.
 package replica

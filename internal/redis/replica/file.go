@@ -12,7 +12,9 @@ import (
 	"repld/internal/redis/transfer"
 )
 
-// sendFile sends a state; times says that fields of it expire. For a replica that has to know the size first the file is made twice, which takes neither memory nor disk.
+// sendFile sends v as an RDB file. fieldTTLs reports whether v has hash fields with an expiry. If
+// the replica needs the size in advance, the file is generated twice, so that it need not be
+// buffered in memory or on disk.
 func (l *link) sendFile(v kv.View, times bool) error {
 	mark := newID()
 	head := "$EOF:" + mark + "\r\n"
@@ -48,7 +50,8 @@ func (l *link) file(w io.Writer, v kv.View, times bool) (size int64, err error) 
 	return f.End()
 }
 
-// measuring drops a file, and sends the empty lines by which the replica knows that it is worked for.
+// sizeCounter discards an RDB file that is generated only to measure its size. Meanwhile it sends
+// empty lines to the replica as keepalives.
 type measuring struct {
 	out  *wire
 	said time.Time
@@ -62,7 +65,7 @@ func (m *measuring) Write(b []byte) (int, error) {
 	return len(b), m.out.say("\n")
 }
 
-// sendTimes tells when the fields of a state's hashes expire.
+// sendFieldTTLs sends the expiry of every hash field in v that has one.
 func (l *link) sendTimes(v kv.View) error {
 	var h collection.Hash
 	for db := range kv.Databases {

@@ -20,16 +20,17 @@ import (
 	"repld/wal"
 )
 
-// Source is the state that replicas follow, and its log.
+// Source provides the state and the log that replicas follow.
 type Source interface {
 	feed.Source
-	// Whole returns a view in which nothing has expired, because a replica removes a key when it is told to; or why reads are not served now.
+	// UnexpiredView returns a view that ignores expiry, because a replica deletes a key only when
+	// its master says so. It returns an error if the node does not serve reads.
 	Whole() (View, error)
-	// Leads says why no replica may begin to follow.
+	// CheckReplicasAllowed returns an error if the node does not currently accept new replicas.
 	Leads() error
 }
 
-// View is a backend.View that knows more of its state.
+// View is a backend.View that also reports its log position and expiry statistics.
 type View interface {
 	backend.View
 	Position() (wal.Position, error)
@@ -37,7 +38,7 @@ type View interface {
 	Expiring(stop func() error) ([kv.Databases]kv.Expiring, error)
 }
 
-// state is one committed state.
+// pinnedState is a snapshot of the committed state and its log position.
 type state struct {
 	View
 	at wal.Position
@@ -56,20 +57,22 @@ func pin(source Source) (s state, err error) {
 	return s, nil
 }
 
-// Hub has the replicas of a node.
+// Hub manages the Redis replicas of a node.
 type Hub struct {
-	Source Source // nil: there is no log to follow
+	Source Source // nil if the server has no log
 	Logger *slog.Logger
-	Syncs  atomic.Uint64 // links that were begun
+	Syncs  atomic.Uint64 // number of full syncs started
 
 	mu    sync.Mutex
 	links []*link
 }
 
-// maxLinks is how many replicas a node serves at a time: each reads the log and pins states by itself.
+// maxLinks limits the concurrent replicas of a node, because each one reads the log and pins
+// snapshots separately.
 const maxLinks = 8
 
-// Serve has a replica follow until ctx or its link ends, and closes the connection. A refusal is an error, and leaves the connection as it was.
+// Serve replicates to conn until ctx is canceled or the connection fails, and then closes it. If it
+// rejects the replica, it returns an error and leaves conn untouched.
 func (h *Hub) Serve(ctx context.Context, conn net.Conn, w Wish) error {
 	if h.Source == nil {
 		return resp.Errorf("ERR", "this server has no log")
@@ -89,7 +92,7 @@ func (h *Hub) Serve(ctx context.Context, conn net.Conn, w Wish) error {
 	l.log.to, l.log.touched = l.holds.at, newTouched()
 	h.Syncs.Add(1)
 	h.Logger.Info("full sync to a Redis replica started", "addr", w.Addr, "lsn", l.holds.at.LSN, "follows", !w.FileOnly)
-	_ = conn.SetDeadline(time.Time{}) // those of a client
+	_ = conn.SetDeadline(time.Time{}) // clear the deadlines of a normal client
 	err = l.run(ctx)
 	h.Logger.Info("Redis replica disconnected", "addr", w.Addr, "reason", errors.Join(err, l.holds.Close()))
 	return nil
@@ -111,13 +114,13 @@ func (h *Hub) leave(l *link) {
 	h.links = slices.DeleteFunc(h.links, func(other *link) bool { return other == l })
 }
 
-// Status is how far a replica is.
+// Status is the progress of one replica.
 type Status struct {
 	Addr string
-	LSN  wal.LSN // of the newest state that it has acknowledged; 0: none yet
+	LSN  wal.LSN // the latest acknowledged LSN; 0 if there is none yet
 }
 
-// List describes the replicas, the oldest link first.
+// List returns the status of all replicas, oldest connection first.
 func (h *Hub) List() (list []Status) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -127,10 +130,11 @@ func (h *Hub) List() (list []Status) {
 	return list
 }
 
-// ErrNoLink says that a replica does not follow this node.
+// ErrNoLink is returned for a server that is not replicating from this node.
 var ErrNoLink = errors.New("it is not a replica of this node")
 
-// Drain waits until a replica, named by its master_replid, holds all that is visible now.
+// Drain waits until the replica whose master_replid is id has acknowledged all writes that are
+// visible now.
 func (h *Hub) Drain(ctx context.Context, id string) error {
 	_, visible := h.Source.Changes()
 	tick := time.NewTicker(stepEvery)
@@ -161,7 +165,7 @@ func (h *Hub) find(id string) *link {
 	return nil
 }
 
-// newID is 40 random hex digits.
+// newID returns 40 random hexadecimal digits.
 func newID() string {
 	var b [20]byte
 	rand.Read(b[:])

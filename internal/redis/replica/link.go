@@ -16,33 +16,34 @@ import (
 )
 
 const (
-	stepEvery = 10 * time.Millisecond // a step pins the state, which costs writers a batch of Pebble
+	stepEvery = 10 * time.Millisecond // each delta pins a snapshot, which costs the writers a Pebble batch
 	lookEvery = 100 * time.Millisecond
 	pingEvery = time.Second
-	silence   = time.Minute // of a replica that has something to take or to say
-	keptSteps = 1024        // that wait for their acknowledgement
+	silence   = time.Minute // for a replica that is expected to read or reply
+	keptSteps = 1024        // deltas tracked until they are acknowledged
 )
 
-// link is one replica's connection. Three goroutines serve it: lead writes, listen reads, and watch reads the log, also while lead waits for the replica.
+// link is the connection to one replica. Three goroutines serve it: sendLoop writes to the replica,
+// ackLoop reads from it, and pollLoop reads the log, even while sendLoop is blocked.
 type link struct {
 	Wish
 	id     string
 	source Source
 	conn   net.Conn
 	loaded chan struct{} // closed at the first acknowledgement
-	asked  atomic.Bool   // somebody waits for the next one
+	asked  atomic.Bool   // Drain is waiting for an acknowledgement
 
-	// Of lead.
+	// Owned by sendLoop.
 	out     *wire
-	holds   state   // what the replica has once it has read all that was sent
-	leftOut touched // of the file
+	holds   state   // the replica's state once it has applied everything sent
+	leftOut touched // keys omitted from the RDB file
 	pinged  time.Time
 
 	log struct {
 		sync.Mutex
-		to      wal.Position // up to where it was read
-		touched *touched     // since holds
-		err     error        // why touched is not whole
+		to      wal.Position // the log has been read up to here
+		touched *touched     // changes since sentState
+		err     error        // if set, touched is incomplete
 	}
 	acks struct {
 		sync.Mutex
@@ -52,13 +53,14 @@ type link struct {
 	}
 }
 
-// sent says that a replica which has come to an offset holds the state of an LSN.
+// sentDelta records that a replica that has reached offset holds the state at lsn.
 type sent struct {
 	offset int64
 	lsn    wal.LSN
 }
 
-// run returns why the link has ended, nil when a file was all that was wanted.
+// run serves the link and returns the error that ended it. It returns nil after serving a replica
+// that requested only the RDB file.
 func (l *link) run(ctx context.Context) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer context.AfterFunc(ctx, func() { _ = l.conn.Close() })()
@@ -74,7 +76,8 @@ func (l *link) run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// guarded has a panic end this link only, as one in a command ends its connection.
+// recoverPanic converts a panic in work to an error, so that it ends only this link, just as a
+// panic in a command ends only its connection.
 func guarded(work func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -110,7 +113,7 @@ func (l *link) lead(ctx context.Context) error {
 	}
 }
 
-// begin sends the first state.
+// fullSync sends the initial snapshot.
 func (l *link) begin(ctx context.Context) error {
 	times, err := l.holds.FieldsExpire()
 	times = times && !l.NoKeys
@@ -123,7 +126,7 @@ func (l *link) begin(ctx context.Context) error {
 	if err != nil || l.FileOnly {
 		return err
 	}
-	if l.Marks { // the replica finds the mark only at the end of what it has received
+	if l.Marks { // the replica detects the EOF mark only if no data follows it yet
 		_ = l.conn.SetReadDeadline(time.Now().Add(silence))
 		select {
 		case <-l.loaded:
@@ -154,7 +157,7 @@ func (l *link) ping() error {
 	return l.out.w.Flush()
 }
 
-// step sends what has changed up to now.
+// sendChanges sends the delta from sentState to the current state.
 func (l *link) step() error {
 	next, touched, err := l.next()
 	if err != nil {
@@ -169,7 +172,7 @@ func (l *link) step() error {
 	return err
 }
 
-// next pins the present state, and takes what was touched up to it.
+// next pins the current state and returns it with the change set up to that state, which it resets.
 func (l *link) next() (state, *touched, error) {
 	l.log.Lock()
 	defer l.log.Unlock()
@@ -194,7 +197,8 @@ func (l *link) readLocked(to wal.Position) error {
 	return l.log.err
 }
 
-// watch reads the log before it is trimmed, and ends the link when the state is not to be read any more.
+// pollLoop reads the log before it can be trimmed, and ends the link when the node stops serving
+// reads.
 func (l *link) watch(ctx context.Context) error {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
@@ -223,12 +227,12 @@ func (l *link) look() error {
 	return errors.Join(err, v.Close())
 }
 
-// listen takes acknowledgements, and passes over all else.
+// ackLoop reads acknowledgements from the replica and ignores all other input.
 func (l *link) listen() error {
 	var limits resp.Limits
 	limits.EnsureDefaults()
 	in := resp.NewReader(limits)
-	in.SetAuthenticated(false) // a stranger's limits are enough
+	in.SetAuthenticated(false) // the limits for unauthenticated connections are enough
 	for loaded := false; ; {
 		switch args, err := in.Next(); {
 		case err != nil:
@@ -239,7 +243,7 @@ func (l *link) listen() error {
 				return err
 			}
 			in.Advance(n)
-			if !loaded && l.Marks { // it sends empty lines while it loads
+			if !loaded && l.Marks { // the replica sends empty lines while it loads the file
 				_ = l.conn.SetReadDeadline(time.Now().Add(silence))
 			}
 		case len(args) >= 3 && commands.EqualFold(args[0], "replconf") && commands.EqualFold(args[1], "ack"):
@@ -254,15 +258,16 @@ func (l *link) listen() error {
 	}
 }
 
-// sent notes that all of holds is on its way.
+// recordSent records the stream offset at which the replica will hold sentState.
 func (l *link) sent() {
 	l.acks.Lock()
 	l.acks.steps = append(l.acks.steps[:min(len(l.acks.steps), keptSteps)], sent{l.out.offset, l.holds.at.LSN})
 	l.acks.Unlock()
-	l.acked(0) // a step may be empty
+	l.acked(0) // an empty delta may already be acknowledged
 }
 
-// acked returns the LSN of the newest state that the replica is known to hold.
+// acked records an acknowledged offset and returns the LSN of the latest state that the replica is
+// known to hold.
 func (l *link) acked(offset int64) wal.LSN {
 	a := &l.acks
 	a.Lock()

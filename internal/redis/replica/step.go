@@ -10,24 +10,25 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// step leads a replica from one state to a later one, in one transaction.
+// delta generates the transaction that takes a replica from one state to a later one.
 type step struct {
 	out     *wire
 	was, is kv.View
 	patch   collection.Patch
-	db      int  // of the key in hand
+	db      int  // database of the current key
 	begun   bool // MULTI was sent
 	timed   []timedField
 }
 
-// timedField is a field of a hash that expires.
+// fieldTTL is the expiry of one hash field.
 type timedField struct {
 	db         int
 	key, field []byte
 	at         int64
 }
 
-// sendStep sends nothing if the two states hold the same for clients. After an error the transaction stays open, so the replica drops it with the link.
+// sendDelta sends the difference between two states, or nothing if they look the same to clients.
+// After an error the transaction stays open, so the replica discards it when the connection closes.
 func sendStep(out *wire, was, is kv.View, t *touched) error {
 	s := &step{out: out, was: was, is: is}
 	s.patch = collection.Patch{Was: was, Is: is, Touched: t.rows, Send: s.send, Expire: func(key, field []byte, at int64) {
@@ -79,7 +80,8 @@ func (s *step) move(m layout.Effect) {
 	}
 }
 
-// libraries sends all of them if any differs: a function may have gone from one to another.
+// sendLibraries resends all libraries if any has changed, because a function may have moved between
+// them.
 func (s *step) libraries() error {
 	was, err1 := sources(s.was)
 	is, err2 := sources(s.is)
@@ -98,7 +100,8 @@ func sources(v kv.View) (list []string, err error) {
 	return list, err
 }
 
-// key sends what has become of a key, whose database had another number before.
+// sendKey sends the changes to one key. prevDB is the number that its database had in the earlier
+// state.
 func (s *step) key(key []byte, before int) error {
 	was, err1 := look(s.was, before, key)
 	is, err2 := look(s.is, s.db, key)
@@ -106,7 +109,7 @@ func (s *step) key(key []byte, before int) error {
 		return err
 	}
 	switch same := was.Type == is.Type && bytes.Equal(was.Value, is.Value) && len(s.patch.Touched[is.Rows]) == 0; {
-	case same && is.Type != kv.TypeStream: // whose groups have rows of their own
+	case same && is.Type != kv.TypeStream: // streams are excluded because their consumer groups are in separate rows
 	case is.Type == 0:
 		s.send([]byte("DEL"), key)
 		return nil
@@ -145,7 +148,7 @@ func (s *step) text(key []byte, e kv.Entry) (err error) {
 	return nil
 }
 
-// look returns a copy of a key's meta row, zero if there is none.
+// lookupEntry returns a copy of a key's meta row, or the zero Entry if the key does not exist.
 func look(v kv.View, db int, key []byte) (kv.Entry, error) {
 	if db == kv.NoDatabase {
 		return kv.Entry{}, nil

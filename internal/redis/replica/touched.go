@@ -11,23 +11,23 @@ import (
 	"repld/wal"
 )
 
-// touched is what the records between two states have written to.
+// changeSet identifies everything that the records between two states modified.
 type touched struct {
-	databases [kv.Databases]database // by their numbers in the later state
-	moves     []layout.Effect        // of whole databases, in their order
+	databases [kv.Databases]database // indexed by database number in the later state
+	moves     []layout.Effect        // swaps and flushes, in log order
 	rows      collection.Touched
 	libraries bool
-	bytes     int // that all this takes, about
+	bytes     int // approximate memory use
 }
 
 type database struct {
-	was  int // its number in the earlier state; kv.NoDatabase: it was emptied since
+	was  int // number in the earlier state, or kv.NoDatabase if flushed since
 	keys map[string]struct{}
 }
 
 const (
 	behindBytes = 256 << 20
-	nameBytes   = 64 // that a map takes for a name, besides its own
+	nameBytes   = 64 // bytes per map entry in addition to its name
 )
 
 var (
@@ -95,7 +95,7 @@ func (t *touched) add(r wal.Record) error {
 	return nil
 }
 
-// lacks notes a key that the replica has nothing of.
+// addMissingKey adds a key that the replica does not have, so that it is sent in full.
 func (t *touched) lacks(db int, key []byte) {
 	t.databases[db].was = kv.NoDatabase
 	t.key(keychange.Name{Database: db, Key: string(key)})

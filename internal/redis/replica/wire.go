@@ -9,11 +9,12 @@ import (
 	"repld/internal/kv"
 )
 
-// wire writes commands to a replica and counts their bytes, as the replica does. After an error it writes nothing.
+// commandWriter writes commands to a replica and tracks the replication offset as the replica does.
+// After an error it writes nothing more.
 type wire struct {
 	w      *bufio.Writer
 	offset int64
-	db     int // that the replica has chosen
+	db     int // database selected on the replica
 	err    error
 }
 
@@ -23,12 +24,12 @@ func newWire(conn net.Conn) *wire {
 	return &wire{w: bufio.NewWriterSize(patient{conn}, pieceBytes), db: kv.NoDatabase}
 }
 
-// patient gives a replica the time silence for each piece.
+// deadlineWriter gives the replica replicaTimeout to accept each chunk.
 type patient struct{ conn net.Conn }
 
 func (p patient) Write(b []byte) (n int, err error) {
 	for n < len(b) && err == nil {
-		_ = p.conn.SetWriteDeadline(time.Now().Add(silence)) // fails on a connection that has ended, and Write says so
+		_ = p.conn.SetWriteDeadline(time.Now().Add(silence)) // fails on a closed connection, which Write then reports
 		var more int
 		more, err = p.conn.Write(b[n:min(len(b), n+pieceBytes)])
 		n += more
@@ -36,7 +37,7 @@ func (p patient) Write(b []byte) (n int, err error) {
 	return n, err
 }
 
-// command reports whether the link still works.
+// command writes a command and reports whether all writes so far have succeeded.
 func (w *wire) command(words ...[]byte) bool {
 	w.head('*', len(words))
 	for _, word := range words {
@@ -53,7 +54,7 @@ func (w *wire) head(kind byte, n int) {
 
 func (w *wire) write(b []byte) {
 	w.offset += int64(len(b))
-	_, w.err = w.w.Write(b) // it keeps its first error
+	_, w.err = w.w.Write(b) // bufio.Writer keeps its first error
 }
 
 func (w *wire) use(db int) {
@@ -68,9 +69,9 @@ func (w *wire) expire(f timedField) bool {
 	return w.command([]byte("HPEXPIREAT"), f.key, number(f.at), []byte("FIELDS"), number(1), f.field)
 }
 
-// say sends at once what is no part of the stream of commands.
+// sendRaw writes and flushes text that does not count toward the replication offset.
 func (w *wire) say(text string) error {
-	_, _ = w.w.WriteString(text) // Flush tells
+	_, _ = w.w.WriteString(text) // Flush reports any error
 	return w.w.Flush()
 }
 

@@ -4,16 +4,16 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// Wish is what a replica has asked for.
+// ReplConf holds the options that a replica has requested.
 type Wish struct {
-	Addr     string // of its connection
-	Offsets  bool   // it counts the bytes of the stream: PSYNC, not SYNC
-	Marks    bool   // it finds the end of a file by a mark, and need not know its size
-	FileOnly bool   // no changes behind the file
-	NoKeys   bool   // only libraries of functions in the file
+	Addr     string // remote address of the connection
+	Offsets  bool   // the replica sent PSYNC rather than SYNC, so it tracks offsets
+	Marks    bool   // the replica accepts an EOF mark instead of the file size
+	FileOnly bool   // send the RDB file but no later changes
+	NoKeys   bool   // the RDB file contains only function libraries
 }
 
-// Configure is REPLCONF.
+// Configure implements REPLCONF.
 func (w *Wish) Configure(c *commands.Call) error {
 	if len(c.Args)%2 == 0 {
 		return c.Fail(commands.SyntaxError)

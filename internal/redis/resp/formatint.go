@@ -2,5 +2,5 @@ package resp
 
 import "strconv"
 
-// FormatInt is v as ParseInt reads it.
+// FormatInt formats v in the form that ParseInt accepts.
 func FormatInt(v int64) string { return strconv.FormatInt(v, 10) }

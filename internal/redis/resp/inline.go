@@ -2,8 +2,8 @@ package resp
 
 import "bytes"
 
-// inline reads a request that is a line of words, as a person types it and as health checks send it. Blank lines are no
-// request. more tells that the line is not complete, or is wrong.
+// inline parses an inline request, which is a line of words as typed by hand or sent by health
+// checks. Blank lines are skipped. more is true if the line is incomplete or invalid.
 func (r *Reader) inline() (args [][]byte, more bool) {
 	from := max(r.scan, r.pos)
 	i := bytes.IndexByte(r.buf[from:], '\n')
@@ -36,8 +36,8 @@ func (r *Reader) inline() (args [][]byte, more bool) {
 	return r.args[first:len(r.args):len(r.args)], false
 }
 
-// split appends the words of a line to r.args. Quoted words are unescaped in place: that never makes them longer. False
-// when quotes do not match.
+// split appends the words of a line to r.args. Quoted words are unescaped in place, which never
+// makes them longer. It returns false if the quotes are unbalanced.
 func (r *Reader) split(line []byte) bool {
 	for i := 0; ; {
 		for i < len(line) && isSpace(line[i]) {

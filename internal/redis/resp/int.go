@@ -33,7 +33,7 @@ func ParseInt(b []byte) (int64, bool) {
 		if v > 1<<63 {
 			return 0, false
 		}
-		return -int64(v), true // of 1<<63 too: it wraps to the least integer
+		return -int64(v), true // also correct for 1<<63, which wraps to math.MinInt64
 	}
 	return int64(v), v <= math.MaxInt64
 }

@@ -2,21 +2,25 @@ package resp
 
 import "fmt"
 
-// Limits bound what one request may hold. The zero value of a field means its default.
+// Limits restricts the size of a request. A zero field selects its default.
 type Limits struct {
-	// MaxBulk is the longest argument, bytes. Default and greatest value: 512 MiB.
+	// MaxBulk is the maximum length of an argument in bytes. Default and upper bound: 512 MiB.
 	MaxBulk int
-	// MaxArgs is the most arguments, the command's name included. Default and greatest value: 1 Mi.
+	// MaxArgs is the maximum number of arguments, including the command name. Default and upper
+	// bound: 1 Mi.
 	MaxArgs int
-	// MaxInline is the longest inline request and the longest length line, bytes. Default 64 KiB.
+	// MaxInline is the maximum length of an inline request or a length line in bytes. Default 64
+	// KiB.
 	MaxInline int
-	// MaxRequest is the longest request in all, bytes. Default and greatest value: 1 GiB.
+	// MaxRequest is the maximum total size of a request in bytes. Default and upper bound: 1 GiB.
 	MaxRequest int
-	// AuthArgs is the most arguments before the client gave its password. Default 10.
+	// AuthArgs is the maximum number of arguments before authentication. Default 10.
 	AuthArgs int
-	// AuthBulk is the longest argument before the client gave its password, bytes. Default 16 KiB.
+	// AuthBulk is the maximum length of an argument before authentication, in bytes. Default 16
+	// KiB.
 	AuthBulk int
-	// AuthRequest is the longest request in all before the client gave its password, bytes. Default 4 KiB more than AuthBulk.
+	// AuthRequest is the maximum total size of a request before authentication, in bytes. Default 4
+	// KiB more than AuthBulk.
 	AuthRequest int
 }
 

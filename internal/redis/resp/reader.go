@@ -7,21 +7,22 @@ import (
 	"repld/internal/base/bulk"
 )
 
-// ProtocolError is a request that cannot be read on from. Its text is what the client is answered, after "-ERR ", before
-// the connection is closed.
+// ProtocolError reports a malformed request after which parsing cannot continue. Its text is sent
+// to the client, prefixed with "-ERR ", before the connection is closed.
 type ProtocolError struct {
 	Text string
 }
 
-// Error returns the text as Redis answers it.
+// Error returns the same text as Redis.
 func (e *ProtocolError) Error() string { return "Protocol error: " + e.Text }
 
 const (
-	firstBuffer = 4 << 10  // what an idle connection costs
-	readBuffer  = 64 << 10 // grown to when reads fill the buffer; larger ones are given back
+	firstBuffer = 4 << 10  // buffer size of an idle connection
+	readBuffer  = 64 << 10 // size reached when reads keep filling the buffer; much larger buffers are freed
 )
 
-// span is an argument of the request in progress: offsets from the request's start, so that the buffer may move.
+// span locates an argument of the request in progress. The offsets are relative to the start of the
+// request, so the buffer may move.
 type span struct{ from, to uint32 }
 
 // Reader turns bytes into commands. It is used by one goroutine at a time.
@@ -33,7 +34,7 @@ type Reader struct {
 	buf   []byte
 	start int // of the request in progress
 	pos   int // first byte that is not parsed
-	scan  int // no line end before this: searched already
+	scan  int // where the search for a line ending resumes
 	want  int // free space to offer to the next read
 
 	need  int // arguments still to come in the request in progress; 0: none in progress
@@ -42,23 +43,25 @@ type Reader struct {
 	args  [][]byte // arguments of the batch
 }
 
-// NewReader makes a Reader whose client has not authenticated: the limits for that hold until SetAuthenticated.
+// NewReader returns a Reader. The limits for unauthenticated clients apply until SetAuthenticated
+// is called.
 func NewReader(l Limits) *Reader {
 	l.EnsureDefaults()
 	return &Reader{limits: l, bulk: -1, want: firstBuffer}
 }
 
-// SetAuthenticated chooses whether the full limits hold, for requests that are not yet parsed.
+// SetAuthenticated sets whether the limits for authenticated clients apply to requests that are not
+// yet parsed.
 func (r *Reader) SetAuthenticated(ok bool) { r.authed = ok }
 
 // Buffered is the number of bytes held that Next has not yet returned as commands.
 func (r *Reader) Buffered() int { return len(r.buf) - r.start }
 
-// Partial reports whether a request has begun and is not complete. It is meant for the time after Next returned nothing.
+// Partial reports whether an incomplete request is buffered. Call it after Next has returned nil.
 func (r *Reader) Partial() bool { return len(r.buf) > r.start }
 
-// Space returns free memory to read into; Advance tells how much was. It may only be called when the commands that Next
-// returned are done with (it releases them).
+// Space returns free buffer space to read into; call Advance after the read. It releases the
+// commands returned by Next, so the caller must be finished with them.
 func (r *Reader) Space() []byte {
 	r.Release()
 	free := cap(r.buf) - len(r.buf)
@@ -68,8 +71,8 @@ func (r *Reader) Space() []byte {
 	return r.buf[len(r.buf):cap(r.buf)]
 }
 
-// missing is how many bytes the argument in progress still needs: no reason to offer more than that, except that a small
-// read is no cheaper than one of firstBuffer.
+// missing returns how many bytes the argument in progress still needs, which bounds the space worth
+// offering. The result is at least initialBufferSize, because a smaller read is no cheaper.
 func (r *Reader) missing() int {
 	if r.need == 0 || r.bulk < 0 {
 		return r.want
@@ -77,8 +80,10 @@ func (r *Reader) missing() int {
 	return max(r.bulk+2-(len(r.buf)-r.pos), firstBuffer)
 }
 
-// grow makes room for at least one more byte, and for no more than as much again as was received, because what a request
-// declares may never come. Nor for much less, or a large request would be copied again and again; only the end of its last argument is known.
+// grow enlarges the buffer by about as much as has been received. It allocates no more, because the
+// bytes that a request declares may never arrive. It allocates no less, because a large request
+// would then be copied repeatedly. The exception is the last argument, where the end of the request
+// is known.
 func (r *Reader) grow() {
 	room := len(r.buf)
 	if r.need == 1 {
@@ -88,7 +93,7 @@ func (r *Reader) grow() {
 	r.buf = bulk.Append(make([]byte, 0, len(r.buf)+room), r.buf)
 }
 
-// Advance tells that n bytes were read into the memory that Space returned.
+// Advance records that n bytes were read into the memory that Space returned.
 func (r *Reader) Advance(n int) {
 	if n == cap(r.buf)-len(r.buf) {
 		r.want = min(r.want*2, readBuffer)
@@ -105,7 +110,7 @@ func (r *Reader) Feed(p []byte) {
 	}
 }
 
-// Release gives up the commands returned so far: their memory will be used again.
+// Release invalidates the commands returned so far, so that their memory can be reused.
 func (r *Reader) Release() {
 	if cap(r.args) > 4096 {
 		r.args = nil
@@ -120,13 +125,13 @@ func (r *Reader) Release() {
 	r.scan -= r.start
 	r.start = 0
 	if n == 0 && cap(r.buf) > 2*readBuffer {
-		r.buf, r.args, r.want = nil, nil, firstBuffer // arguments are memory of buf
+		r.buf, r.args, r.want = nil, nil, firstBuffer // args points into buf
 	}
 }
 
-// Next returns the next complete command, its name first: at least one argument. It returns nil when more bytes are
-// needed, and a *ProtocolError when the stream cannot be read on. The arguments are valid until Release, Space or Feed
-// and may be changed, but not extended, in place.
+// Next returns the next complete command, which has at least one element, its name. It returns nil
+// if more bytes are needed, and a *ProtocolError if the stream is malformed. The arguments are
+// valid until Release, Space or Feed. They may be modified in place but not extended.
 func (r *Reader) Next() ([][]byte, error) {
 	for r.err == nil && r.pos < len(r.buf) {
 		if r.need > 0 {
@@ -155,8 +160,8 @@ func (r *Reader) fail(format string, args ...any) {
 	r.err = &ProtocolError{Text: fmt.Sprintf(format, args...)}
 }
 
-// line finds the end of a length line: the index of its '\r', of which one more byte must be there. As in Redis, that byte
-// is taken for the '\n' without a look.
+// line returns the index of the '\r' that ends a length line. One more byte must have arrived. As
+// in Redis, that byte is assumed to be '\n' and is not checked.
 func (r *Reader) line(what string) (end int, ok bool) {
 	from := max(r.scan, r.pos)
 	i := bytes.IndexByte(r.buf[from:], '\r')
@@ -175,7 +180,8 @@ func (r *Reader) line(what string) (end int, ok bool) {
 	return r.scan, r.scan+1 < len(r.buf)
 }
 
-// header reads "*<n>\r\n"; false when it is not complete or wrong. Counts below 1 are no request at all.
+// header parses "*<n>\r\n". It returns false if the line is incomplete or invalid. A header with a
+// count below 1 is skipped.
 func (r *Reader) header() bool {
 	end, ok := r.line("mbulk")
 	if !ok {
@@ -199,7 +205,7 @@ func (r *Reader) header() bool {
 	return true
 }
 
-// multibulk reads the arguments of the request in progress as far as they are there.
+// multibulk parses the arguments of the request in progress that have arrived so far.
 func (r *Reader) multibulk() ([][]byte, error) {
 	for r.need > 0 {
 		if r.bulk < 0 && !r.bulkHeader() {
@@ -225,7 +231,7 @@ func (r *Reader) multibulk() ([][]byte, error) {
 	return r.args[first:len(r.args):len(r.args)], nil
 }
 
-// bulkHeader reads "$<length>\r\n"; false when it is not complete or wrong.
+// bulkHeader parses "$<length>\r\n". It returns false if the line is incomplete or invalid.
 func (r *Reader) bulkHeader() bool {
 	if r.pos == len(r.buf) {
 		return false
@@ -265,7 +271,7 @@ func printable(c byte) byte {
 	return c
 }
 
-// maxLine is how long an inline request or a length line may be.
+// maxLine returns the maximum length of an inline request or a length line.
 func (r *Reader) maxLine() int {
 	if r.authed {
 		return r.limits.MaxInline

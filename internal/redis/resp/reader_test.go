@@ -47,7 +47,7 @@ func TestReaderCommands(t *testing.T) {
 		{`SET k "a \"b\" \x41\n\r\t\b\a\z\xg1"` + "\r\n", `["SET" "k" "a \"b\" A\n\r\t\b\azxg1"]`},
 		{`SET 'it\'s \n' "" ''` + "\r\n", `["SET" "it's \\n" "" ""]`},
 		{`SET foo"bar" x` + "\r\n", `["SET" "foobar" "x"]`},
-		{"*1\r\n$2\r\nabXX*1\r\n$1\r\nc\r\n", `["ab"];["c"]`}, // as in Redis, the end of an argument is not looked at
+		{"*1\r\n$2\r\nabXX*1\r\n$1\r\nc\r\n", `["ab"];["c"]`}, // as in Redis, the terminator of an argument is not checked
 	} {
 		got, err := read(authenticated(), c.in)
 		if err != nil || strings.Join(got, ";") != c.want {
@@ -127,7 +127,7 @@ func TestReaderRequestLimit(t *testing.T) {
 }
 
 // Faults: R2 (giant lengths before few bytes)
-func TestReaderHoldsNoMoreThanWasReceived(t *testing.T) { // FAULTS R2
+func TestReaderHoldsNoMoreThanWasReceived(t *testing.T) { // docs/faults.md R2
 	r := authenticated()
 	if _, err := read(r, "*1048576\r\n$536870912\r\n"); err != nil {
 		t.Fatal(err)
@@ -146,13 +146,14 @@ func TestReaderHoldsNoMoreThanWasReceived(t *testing.T) { // FAULTS R2
 	}
 }
 
-// The buffer doubles, however a request is cut: else a large one would be copied as often as it is read from.
+// The buffer doubles however a request is split. Otherwise a large request would be copied on every
+// read.
 func TestReaderGrowsByDoubling(t *testing.T) {
 	const size = 16 << 20
 	small := strings.Repeat("$100\r\n"+strings.Repeat("x", 100)+"\r\n", 1000)
 	for _, c := range []struct {
 		name, head, body string
-		parsed           bool // while it comes
+		parsed           bool // parse while the request arrives
 	}{
 		{"not parsed", "*2\r\n$100000000\r\n", small, false},
 		{"small arguments", "*1000000\r\n", small, true},
@@ -168,7 +169,7 @@ func TestReaderGrowsByDoubling(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			n := copy(r.Space(), body[received%len(body):]) // often less than there is room for
+			n := copy(r.Space(), body[received%len(body):]) // often less than the free space
 			r.Advance(n)
 			received += n
 			if cap(r.buf) != before {
@@ -212,7 +213,8 @@ func TestReaderAllocates(t *testing.T) {
 	}
 }
 
-// FuzzReader: never panics; where the stream is split does not matter; memory is bounded by what was received.
+// FuzzReader checks that the Reader never panics, that its result does not depend on how the stream
+// is split, and that its memory is bounded by the bytes received.
 func FuzzReader(f *testing.F) {
 	for _, s := range []string{
 		"*1\r\n$4\r\nPING\r\n", "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$2\r\n\r\n\r\n", "PING\r\nSET a \"b\\x00\"\r\n", "*0\r\n*-3\r\n\r\n",
@@ -251,7 +253,7 @@ func FuzzReader(f *testing.F) {
 
 func len2(b []byte) int { return max(len(b), 1) }
 
-// FuzzInline: a word quoted as Redis' own tools do comes back as it was.
+// FuzzInline checks that a word round-trips when it is quoted as the Redis tools quote it.
 func FuzzInline(f *testing.F) {
 	chance.Add(f, []byte("a\x00\"'\\ \n"))
 	f.Fuzz(func(t *testing.T, word []byte) {

@@ -1,6 +1,6 @@
 package resp
 
-// Words splits a line as an inline request is split; false when its quotes do not match.
+// Words splits a line like an inline request. It returns false if the quotes are unbalanced.
 func Words(line string) ([]string, bool) {
 	var r Reader
 	if !r.split([]byte(line)) {

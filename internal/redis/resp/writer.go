@@ -11,28 +11,29 @@ import (
 
 // Writer encodes replies into a growing buffer. It is used by one goroutine at a time.
 //
-// A reply that grows over the limit is dropped from there on, and Overflow tells: it has to be taken back with Truncate.
+// If a reply exceeds the limit, the rest of it is dropped and Overflow returns true. The caller
+// must then remove the partial reply with Truncate.
 type Writer struct {
 	buf      []byte
-	begin    int // of the newest reply
-	limit    int // of one reply
+	begin    int // offset of the current reply
+	limit    int // maximum length of one reply
 	proto    int
 	overflow bool
 }
 
-// NewWriter makes a Writer of RESP2 for replies of at most limit bytes.
+// NewWriter returns a RESP2 Writer for replies of at most limit bytes.
 func NewWriter(limit int) *Writer { return &Writer{limit: limit, proto: 2} }
 
 // SetProto chooses the protocol version, 2 or 3, for the replies that follow.
 func (w *Writer) SetProto(v int) { w.proto = v }
 
-// Proto is the protocol version, 2 or 3.
+// Proto returns the protocol version, 2 or 3.
 func (w *Writer) Proto() int { return w.proto }
 
-// Len is the number of bytes held.
+// Len returns the number of buffered bytes.
 func (w *Writer) Len() int { return len(w.buf) }
 
-// Bytes are the bytes held, valid until the next call.
+// Bytes returns the buffered bytes, which are valid until the next call.
 func (w *Writer) Bytes() []byte { return w.buf }
 
 // Truncate drops all but the first n bytes.
@@ -41,22 +42,22 @@ func (w *Writer) Truncate(n int) {
 	w.begin, w.overflow = min(w.begin, n), false
 }
 
-// Begin tells that another reply begins, and returns where.
+// Begin marks the start of a new reply and returns its offset.
 func (w *Writer) Begin() int {
 	w.begin = len(w.buf)
 	return w.begin
 }
 
-// Limit is the length of the longest reply.
+// Limit returns the maximum length of a reply.
 func (w *Writer) Limit() int { return w.limit }
 
-// Grow makes room for n more bytes at once.
+// Grow reserves capacity for n more bytes.
 func (w *Writer) Grow(n int) { w.buf = slices.Grow(w.buf, n) }
 
 // Overflow reports whether something was dropped because the limit was reached.
 func (w *Writer) Overflow() bool { return w.overflow }
 
-// Reset drops all bytes; a buffer of more than keep bytes is given back to the heap.
+// Reset empties the buffer, and frees it if its capacity exceeds keep.
 func (w *Writer) Reset(keep int) {
 	if cap(w.buf) > keep {
 		w.buf = nil
@@ -64,14 +65,14 @@ func (w *Writer) Reset(keep int) {
 	w.buf, w.begin = w.buf[:0], 0
 }
 
-// Take returns the bytes held, whose memory is the caller's from now on.
+// Take returns the buffered bytes and transfers their ownership to the caller.
 func (w *Writer) Take() []byte {
 	b := w.buf
 	w.buf, w.begin = nil, 0
 	return b
 }
 
-// room reports whether n more bytes fit.
+// fits reports whether n more bytes fit in the current reply, and records an overflow if not.
 func (w *Writer) room(n int) bool {
 	if w.overflow || len(w.buf)-w.begin+n > w.limit {
 		w.overflow = true
@@ -135,7 +136,7 @@ func (w *Writer) Error(s string) {
 // Int writes an integer.
 func (w *Writer) Int(n int64) { w.number(':', n) }
 
-// Bulk writes a string of any bytes.
+// Bulk writes a bulk string.
 func (w *Writer) Bulk(b []byte) {
 	if !w.room(len(b) + lineRoom) {
 		return
@@ -145,10 +146,11 @@ func (w *Writer) Bulk(b []byte) {
 	w.buf = append(w.buf, '\r', '\n')
 }
 
-// BulkHead begins a string of n bytes, which follow with Raw, and a line end.
+// BulkHead writes the header of a bulk string of n bytes. The caller writes the bytes and the line
+// ending with Raw.
 func (w *Writer) BulkHead(n int) { w.number('$', int64(n)) }
 
-// BulkString writes a string of any bytes.
+// BulkString writes s as a bulk string.
 func (w *Writer) BulkString(s string) {
 	if !w.room(len(s) + lineRoom) {
 		return
@@ -164,7 +166,7 @@ func (w *Writer) BulkInt(n int64) {
 	w.Bulk(strconv.AppendInt(b[:0], n, 10))
 }
 
-// Null writes the absence of a string.
+// Null writes a null bulk string.
 func (w *Writer) Null() {
 	if w.proto == 3 {
 		w.line('_', "")
@@ -173,7 +175,7 @@ func (w *Writer) Null() {
 	w.number('$', -1)
 }
 
-// NullArray writes the absence of an array.
+// NullArray writes a null array.
 func (w *Writer) NullArray() {
 	if w.proto == 3 {
 		w.line('_', "")
@@ -202,7 +204,7 @@ func (w *Writer) aggregate(kind byte, n, flat int) {
 	w.number('*', int64(flat))
 }
 
-// Bool writes a truth value. In RESP2 it is 1 or 0.
+// Bool writes a boolean. In RESP2 it is 1 or 0.
 func (w *Writer) Bool(v bool) {
 	switch {
 	case w.proto == 3 && v:
@@ -216,7 +218,8 @@ func (w *Writer) Bool(v bool) {
 	}
 }
 
-// Double writes a floating-point number with the 17 digits that tell every value apart. In RESP2 it is a string.
+// Double writes a floating-point number with 17 significant digits, enough to round-trip any value.
+// In RESP2 it is a string.
 func (w *Writer) Double(v float64) {
 	var a [40]byte
 	b := a[:0]
@@ -246,10 +249,11 @@ func (w *Writer) BigNumber(digits string) {
 	w.line('(', digits)
 }
 
-// Attributes announces n names with values about the reply that follows; only in RESP3.
+// Attributes begins a map of n attributes that describe the next reply. It is valid only in RESP3.
 func (w *Writer) Attributes(n int) { w.number('|', int64(n)) }
 
-// Verbatim writes text of a format of three letters, "txt" or "mkd". In RESP2 it is a string.
+// Verbatim writes a verbatim string with a three-letter format, "txt" or "mkd". In RESP2 it is a
+// bulk string.
 func (w *Writer) Verbatim(format, s string) {
 	if w.proto != 3 {
 		w.BulkString(s)
@@ -265,14 +269,14 @@ func (w *Writer) Verbatim(format, s string) {
 	w.buf = append(w.buf, '\r', '\n')
 }
 
-// InsertArray puts the header of an array of n replies before what was written since the length was at: for replies whose
-// number is known only afterwards.
+// InsertArray inserts the header of an array of n elements at offset at. Use it when the count is
+// known only after the elements have been written.
 func (w *Writer) InsertArray(at, n int) {
 	var head [lineRoom]byte
 	w.insert(at, arrayHeader(head[:0], n))
 }
 
-// InsertScan makes what was written since at, n strings, the answer of a SCAN.
+// InsertScan turns the n strings written from offset at into a SCAN reply.
 func (w *Writer) InsertScan(at int, cursor uint64, n int) {
 	var digits [20]byte
 	d := strconv.AppendUint(digits[:0], cursor, 10)
@@ -294,7 +298,8 @@ func (w *Writer) insert(at int, head []byte) {
 	}
 }
 
-// InsertMap is InsertArray for a map of n pairs; RESP2 has an array of as many arrays instead, which the caller writes.
+// InsertMap is like InsertArray for a map of n pairs. In RESP2 it inserts an array header, and the
+// caller writes each pair as an array.
 func (w *Writer) InsertMap(at, n int) {
 	var a [lineRoom]byte
 	head := arrayHeader(a[:0], n)

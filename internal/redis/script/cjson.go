@@ -11,15 +11,15 @@ import (
 // cjson holds the settings of the library of that name. They are reset for each script.
 type cjson struct {
 	encodeDepth, decodeDepth int
-	digits                   int // of numbers
+	digits                   int // precision of encoded numbers
 
 	// An array is too sparse if it is longer than safe, and longer than ratio times the number of its
 	// elements. It is then written as an object if convert is "on", and refused otherwise.
 	safe, ratio int
 	convert     string
 
-	// How numbers that JSON lacks are treated: "on" allows them, "off" refuses them, and "null"
-	// writes null.
+	// How NaN and infinities are treated: "on" allows them, "off" rejects them, and "null" writes
+	// null.
 	encodeInvalid, decodeInvalid string
 
 	keepBuffer string // has no effect
@@ -30,7 +30,7 @@ var jsonDefaults = cjson{
 	encodeInvalid: "off", decodeInvalid: "on", keepBuffer: "on",
 }
 
-// open makes the table that scripts see.
+// open builds the cjson table that scripts use.
 func (c *cjson) open(l *lua.Thread) *lua.Table {
 	number := func(setting *int, hi int) lua.Native {
 		return func(l *lua.Thread) int { return l.Return(setNumber(l, 1, setting, 1, hi)) }
@@ -60,7 +60,7 @@ func (c *cjson) open(l *lua.Thread) *lua.Table {
 	return t
 }
 
-// setNumber takes argument i as a setting, if it is given, and returns the setting.
+// setNumber stores argument i in *setting, if it is given, and returns the current value.
 func setNumber(l *lua.Thread, i int, setting *int, lo, hi int) lua.Value {
 	v := l.OptInt(i, *setting)
 	if v < lo || v > hi {
@@ -70,7 +70,8 @@ func setNumber(l *lua.Thread, i int, setting *int, lo, hi int) lua.Value {
 	return lua.Int(v)
 }
 
-// setWord is setNumber for "on" and "off", which may be given as booleans, and others.
+// setEnum is like setNumber for a setting that is "on", "off" or one of others. Booleans are
+// accepted for "on" and "off".
 func setWord(l *lua.Thread, i int, setting *string, others ...string) lua.Value {
 	switch v := l.Arg(i); v.Type() {
 	case lua.TypeNil:
@@ -97,7 +98,7 @@ func checkOneArgument(l *lua.Thread) {
 	}
 }
 
-// In a JSON string, a backslash and a byte of jsonEscapes stand for that byte of jsonEscaped.
+// In a JSON string, a backslash followed by jsonEscapes[i] represents jsonEscaped[i].
 const (
 	jsonEscapes = `"\/bfnrt`
 	jsonEscaped = "\"\\/\b\f\n\r\t"

@@ -61,7 +61,7 @@ type jsonDecoder struct {
 	pos   int
 
 	token   jsonToken
-	start   int       // of the token, or of the error in it
+	start   int       // offset of the token, or of the error in it
 	literal lua.Value // the value of the token
 }
 

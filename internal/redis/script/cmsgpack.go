@@ -7,13 +7,13 @@ import (
 	"repld/internal/lua"
 )
 
-// packDepth is how deep tables are packed; below it nil stands for them.
+// packDepth is the maximum nesting of packed tables. Deeper tables are packed as nil.
 const packDepth = 16
 
-// maxDataNesting is the deepest MessagePack or JSON that is processed, whatever a script has set.
+// maxDataNesting limits the nesting of MessagePack and JSON, regardless of a script's settings.
 const maxDataNesting = 4000
 
-// msgpackLibrary is cmsgpack.
+// msgpackLibrary builds the cmsgpack library.
 func msgpackLibrary(l *lua.Thread) *lua.Table {
 	return l.NewLibrary(map[string]lua.Native{
 		"pack":         msgpackPack,
@@ -97,7 +97,9 @@ func (p *packer) table(t *lua.Table, depth int) {
 	}
 }
 
-// packHead writes a length: in the first byte below a limit, else behind a code, of which there is one each for 1, 2 and 4 bytes. Arrays and maps have none for 1.
+// packHeader appends a type and the length n. A length below limit is stored in the type byte
+// small. Larger lengths take 1, 2 or 4 bytes after code, code+1 or code+2. Arrays and maps have no
+// 1-byte form.
 func packHead(b []byte, n int, small byte, limit int, code byte) []byte {
 	switch {
 	case n < limit:
@@ -139,7 +141,7 @@ func packNumber(b []byte, v float64) []byte {
 	}
 }
 
-// unpacker reads values one after the other. Damage raises an error.
+// unpacker reads consecutive values. Malformed input raises a Lua error.
 type unpacker struct {
 	l  *lua.Thread
 	b  string
@@ -210,7 +212,7 @@ func (r *unpacker) next(depth int) lua.Value {
 func (r *unpacker) table(n int, keys bool, depth int) lua.Value {
 	fields := 0 // an array grows as in Redis, which determines its length if it contains nil
 	if keys {
-		fields = min(n, 32) // n is only what the input says
+		fields = min(n, 32) // n comes from the input and is not trusted
 	}
 	t := r.l.NewTable(0, fields)
 	for i := range n {

@@ -12,15 +12,18 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Host executes what a script asks for.
+// Host executes the commands that a script calls.
 type Host interface {
-	// Call executes a command and returns its reply. Both are valid until the next call.
+	// Call executes a command and returns its reply. args and the reply are valid until the next
+	// call.
 	Call(args [][]byte) []byte
-	// Speak has replies written in a version of the protocol; it is 2 when a script begins.
+	// SetProtocol sets the RESP version of the replies from Call. Each script starts with version
+	// 2.
 	Speak(version int)
-	// Allows reports whether the script's user may execute a command; known is false if there is none like that.
+	// Allows reports whether the script's user may execute a command. known is false if the command
+	// does not exist.
 	Allows(args [][]byte) (yes, known bool)
-	// Log takes a line of redis.log; level is 0 for debug to 3 for warnings.
+	// Log receives a message from redis.log. level ranges from 0 (debug) to 3 (warning).
 	Log(level int, line string)
 }
 
@@ -31,21 +34,21 @@ type Engine struct {
 
 	scriptGlobals   *lua.Table
 	functionGlobals *lua.Table
-	loadGlobals     *lua.Table // of a library while it registers its functions
+	loadGlobals     *lua.Table // used while a library registers its functions
 
 	loaded map[*Library][]Function
-	args   [][]byte // scratch of words, in text
+	args   [][]byte // reused by commandArgs; the slices point into text
 	text   []byte
 
-	// Of the run in progress.
+	// State of the current run.
 	host       Host
-	version    int         // of the protocol
-	registered *[]Function // by the library that is being run
-	chance     *rand.Rand  // nil: not asked yet
+	version    int         // RESP version
+	registered *[]Function // functions of the library being loaded
+	chance     *rand.Rand  // nil until first used
 	json       cjson
 }
 
-// keptText is the longest command whose memory is used again.
+// maxRetainedArgBytes is the size of the largest argument buffer that is kept for reuse.
 const keptText = 64 << 10
 
 // NewEngine makes an interpreter with its libraries.
@@ -80,12 +83,12 @@ func (e *Engine) run(ctx context.Context, host Host, allowance int64, f func()) 
 	return e.l.Run(ctx, allowance, f)
 }
 
-// reply runs f and writes its result, or why it has failed.
+// reply runs f and writes its result or error to w.
 func (e *Engine) reply(
 	ctx context.Context, name, chunk string, host Host, w *resp.Writer, f func() lua.Value,
 ) {
 	start, overflowed := w.Len(), w.Overflow()
-	// Garbage is not limited. The owner of ctx watches the live memory; see ErrMemory.
+	// Total allocation is not limited. The owner of ctx monitors the live heap; see ErrMemory.
 	err := e.run(ctx, host, lua.Unlimited, func() {
 		e.answer(w, f(), 0)
 		e.l.Poll()
@@ -102,7 +105,7 @@ func (e *Engine) reply(
 	w.Error(fmt.Sprintf("%s script: %s, on @%s:%d.", text, name, chunk, line))
 }
 
-// Causes of a context that has ended before its time was over.
+// Causes for canceling a script's context before its timeout.
 var (
 	ErrKilled = errors.New("killed")
 	ErrMemory = errors.New("too much memory")
@@ -118,7 +121,7 @@ func ended(ctx context.Context) string {
 	return "ERR the script ran for too long and was ended: nothing of it was written"
 }
 
-// describe is the error that a run has ended with, and its line.
+// describeError returns the reply text and source line for the error that ended a run.
 func describe(err error) (text string, line int) {
 	var raised *lua.Error
 	if !errors.As(err, &raised) {

@@ -1,23 +1,26 @@
 package script
 
-// Flags are what a script says of itself in its first line, or a library of a function.
+// Flags are the flags that a script declares in its shebang line, or that a library declares for a
+// function.
 type Flags uint8
 
 const (
-	// NoWrites has writes refused, and lets commands that only read run it.
+	// NoWrites forbids writes and allows the read-only commands (*_RO) to run the script.
 	NoWrites Flags = 1 << iota
-	// AllowOOM and the next three say what a script may do where Redis is short of memory, has lost its master, or is a cluster: here they are only shown.
+	// AllowOOM and the next three flags apply when Redis is out of memory, has lost its master, or
+	// runs as a cluster. repld reports them but otherwise ignores them.
 	AllowOOM
 	AllowStale
 	NoCluster
 	AllowCrossSlotKeys
-	// Plain is a script without a first line that says anything: each command that runs it decides what it may do.
+	// NoShebang marks a script without a shebang line. The command that runs it determines whether
+	// it may write.
 	Plain
 )
 
 var flagNames = [...]string{"no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"}
 
-// Names are the names of the flags that are set.
+// Names returns the names of the flags that are set.
 func (f Flags) Names() []string {
 	var names []string
 	for i, name := range flagNames {

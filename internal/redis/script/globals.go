@@ -6,7 +6,7 @@ import (
 	"repld/internal/lua"
 )
 
-// open makes the three sets of globals.
+// initGlobals builds the global tables for scripts, for functions and for loading libraries.
 func (e *Engine) open() {
 	l, common := e.l, e.l.Globals()
 	numbers, _ := common.Field("math").AsTable()
@@ -55,7 +55,8 @@ func missingGlobal(l *lua.Thread) int {
 	panic(l.Errorf("Script attempted to access nonexistent global variable '%.200s'", l.CheckString(2)))
 }
 
-// pcall is Redis' variant, which returns the text of an error table such as redis.call raises.
+// pcall is the Redis variant of pcall. For an error table, such as redis.call raises, it returns
+// the error text.
 func pcall(l *lua.Thread) int {
 	n := lua.PCall(l)
 	t, ok := l.Arg(2).AsTable()
@@ -69,7 +70,7 @@ func pcall(l *lua.Thread) int {
 	return n + l.Return(text) // Redis returns the field as a third result
 }
 
-// clock is os.clock. It measures elapsed time, because the processor time of the process includes
+// clock implements os.clock. It measures elapsed time, because the CPU time of the process includes
 // the work of other threads.
 func (e *Engine) clock(l *lua.Thread) int {
 	return l.Return(lua.Number(time.Since(e.created).Seconds()))

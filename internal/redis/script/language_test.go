@@ -53,7 +53,7 @@ func TestRecordedReplies(t *testing.T) {
 	}
 }
 
-// TestBeyondRedis70 covers what later servers or earlier releases accept.
+// TestBeyondRedis70 covers scripts that later servers or earlier releases accept.
 func TestBeyondRedis70(t *testing.T) {
 	e := NewEngine()
 	for _, c := range []struct{ text, want string }{

@@ -9,7 +9,7 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Library is source that registers functions when it is run.
+// Library is a compiled function library: Lua code that registers functions when it runs.
 type Library struct {
 	Name      string
 	SHA       [sha1.Size]byte
@@ -17,15 +17,15 @@ type Library struct {
 	chunk     *lua.Chunk
 }
 
-// Function is one of a library.
+// Function is a function that a library has registered.
 type Function struct {
 	Name        string
 	Description string // "" if there is none
 	Flags       Flags
-	callback    *lua.Function // of the engine that has registered it
+	callback    *lua.Function // belongs to the engine that registered it
 }
 
-// Function finds a function, whose name may be written in either case; nil if the library has none like that.
+// Function returns the function with the given name, ignoring case, or nil if there is none.
 func (b *Library) Function(name string) *Function { return named(b.Functions, name) }
 
 func named(list []Function, name string) *Function {
@@ -48,7 +48,7 @@ func nameOK(name string) bool {
 	return name != ""
 }
 
-// LibraryName is what the first line of a library calls it: #!lua name=…
+// LibraryName returns the name from a library's shebang line, "#!lua name=…".
 func LibraryName(source []byte) (string, error) {
 	if len(source) < 2 || source[0] != '#' || source[1] != '!' {
 		return "", problem("Missing library metadata")
@@ -82,7 +82,7 @@ func LibraryName(source []byte) (string, error) {
 // loadAllowance is how many bytes a library may allocate while it registers its functions.
 const loadAllowance = 256 << 20
 
-// Load reads a library and runs it once, to learn which functions it has.
+// Load compiles a library and runs it once to discover its functions.
 func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, error) {
 	name, err := LibraryName(source)
 	if err != nil {
@@ -120,7 +120,8 @@ func (e *Engine) Call(ctx context.Context, b *Library, name string, keys, args [
 	})
 }
 
-// register runs a library. It sees nothing but what registers its functions, which see all that scripts do.
+// register runs a library and returns the functions that it registers. The library body can use
+// only the registration API; its functions later get the full script API.
 func (e *Engine) register(b *Library) (list []Function) {
 	e.registered = &list
 	defer func() { e.registered = nil }()
@@ -129,7 +130,7 @@ func (e *Engine) register(b *Library) (list []Function) {
 	return list
 }
 
-// registerFunction is redis.register_function.
+// registerFunction implements redis.register_function.
 func (e *Engine) registerFunction(l *lua.Thread) int {
 	if e.registered == nil {
 		raise(l, "redis.register_function can only be called on FUNCTION LOAD command")
@@ -149,7 +150,7 @@ func (e *Engine) registerFunction(l *lua.Thread) int {
 	case err != nil:
 	case !nameOK(f.Name):
 		err = badName
-	case named(*e.registered, f.Name) != nil: // calls do not tell upper from lower case
+	case named(*e.registered, f.Name) != nil: // function names are case-insensitive
 		err = problem("Function already exists in the library")
 	}
 	if err != nil {
@@ -170,7 +171,7 @@ func positional(name, callback lua.Value) (f Function, err error) {
 	return f, nil
 }
 
-// byName reads {function_name=…, callback=…, description=…, flags={…}}.
+// parseNamedArgs parses {function_name=…, callback=…, description=…, flags={…}}.
 func byName(l *lua.Thread, v lua.Value) (f Function, err error) {
 	t, ok := v.AsTable()
 	if !ok {

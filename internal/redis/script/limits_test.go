@@ -28,8 +28,8 @@ type countdownHost struct {
 
 func (h *countdownHost) Log(int, string) { h.ctx.left = 10 }
 
-// TestEverythingIsInterrupted runs operations that are long or endless. One that does not poll
-// regularly completes, or hangs.
+// TestEverythingIsInterrupted checks that long or endless operations can be canceled. An operation
+// that does not poll regularly would complete or hang instead.
 func TestEverythingIsInterrupted(t *testing.T) {
 	const setup = `local s, list, cycle, tree = ('1'):rep(2e6), {}, {}, {}
 		local json, spaces, code = '"' .. s .. '"', (' '):rep(2e5), ('f() '):rep(2e4)

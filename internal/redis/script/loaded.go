@@ -5,7 +5,8 @@ import "repld/internal/lua"
 // keptLibraries is how many libraries an engine keeps loaded.
 const keptLibraries = 64
 
-// functions are those of a library, ready to be called. It is run for them anew, so that what one call leaves in its variables is not there for the next, unless no call can leave anything.
+// functions returns the callable functions of a library. It reruns the library for every call, so
+// that no call sees variables changed by an earlier one. Stateless libraries are cached instead.
 func (e *Engine) functions(b *Library) []Function {
 	if list := e.loaded[b]; list != nil {
 		return list

@@ -10,26 +10,26 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Program is a script that can be run.
+// Program is a compiled script.
 type Program struct {
 	SHA   string // 40 hex digits
 	Flags Flags
 	main  lua.Value // a function without upvalues, so engines can share it
 }
 
-// SHA names a script as EVALSHA does.
+// SHA returns the hexadecimal SHA-1 by which EVALSHA identifies a script.
 func SHA(source []byte) string {
 	sum := sha1.Sum(source)
 	return hex.EncodeToString(sum[:])
 }
 
-// What scripts and libraries call themselves in their errors.
+// The chunk names of scripts and libraries in error messages.
 const (
 	scriptChunk  = "user_script"
 	libraryChunk = "user_function"
 )
 
-// problem is an error that clients get as it stands.
+// clientError is an error whose text is sent to the client unchanged.
 type problem string
 
 func (p problem) Error() string { return string(p) }
@@ -38,7 +38,7 @@ func problemf(format string, args ...any) error {
 	return problem(oneLine(fmt.Sprintf(format, args...)))
 }
 
-// Compile reads a script. Its first line may be #!lua flags=…
+// Compile compiles a script, which may start with a shebang line, "#!lua flags=…".
 func Compile(source []byte) (*Program, error) {
 	p := &Program{SHA: SHA(source), Flags: Plain}
 	text := string(source)
@@ -51,7 +51,7 @@ func Compile(source []byte) (*Program, error) {
 		if p.Flags, err = headFlags(line); err != nil {
 			return nil, err
 		}
-		text = text[len(line):] // with its end, so that lines keep their numbers
+		text = text[len(line):] // keep the newline so that line numbers do not change
 	}
 	chunk, err := lua.Compile(text, scriptChunk)
 	if err != nil {
@@ -61,7 +61,7 @@ func Compile(source []byte) (*Program, error) {
 	return p, nil
 }
 
-// headFlags are those that the first line of a script names.
+// parseShebang returns the flags in a script's shebang line.
 func headFlags(line string) (flags Flags, err error) {
 	words, ok := resp.Words(line)
 	if !ok {

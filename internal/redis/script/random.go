@@ -7,7 +7,7 @@ import (
 	"repld/internal/lua"
 )
 
-// random is math.random. A script that gives no seed finds a new one.
+// random implements math.random. Each run gets a new random seed unless the script sets one.
 func (e *Engine) random(l *lua.Thread) int {
 	if e.chance == nil {
 		e.chance = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
@@ -29,7 +29,7 @@ func (e *Engine) random(l *lua.Thread) int {
 	return l.Return(lua.Number(math.Floor(e.chance.Float64()*(hi-lo+1)) + lo))
 }
 
-// seed is math.randomseed: the same seed gives the same numbers, until the script ends.
+// seed implements math.randomseed. The seed applies until the script ends.
 func (e *Engine) seed(l *lua.Thread) int {
 	e.chance = rand.New(rand.NewPCG(uint64(lua.ToInt64(l.CheckNumber(1))), 0))
 	return 0

@@ -10,7 +10,7 @@ import (
 	"repld/internal/lua"
 )
 
-// redis is the library of that name, as scripts and functions see it.
+// redisAPI builds the "redis" table for scripts and functions.
 func (e *Engine) redis() *lua.Table {
 	t := e.l.NewLibrary(map[string]lua.Native{
 		"call":         func(l *lua.Thread) int { return e.call(l, true) },
@@ -19,7 +19,7 @@ func (e *Engine) redis() *lua.Table {
 		"status_reply": statusReply,
 		"error_reply":  errorReply,
 		"log":          e.log,
-		// What a script writes is in the log as effects, always.
+		// Scripts are always replicated by their effects.
 		"replicate_commands": func(l *lua.Thread) int { return l.Return(lua.Bool(true)) },
 		"set_repl":           setRepl,
 		"setresp":            e.setResp,
@@ -34,7 +34,8 @@ func (e *Engine) redis() *lua.Table {
 	return t
 }
 
-// registers is what a library sees of it while it registers its functions.
+// registrationAPI builds the restricted "redis" table that a library uses while it registers its
+// functions.
 func (e *Engine) registers() *lua.Table {
 	t := e.l.NewLibrary(map[string]lua.Native{"register_function": e.registerFunction, "log": e.log})
 	e.setConstants(t)
@@ -53,7 +54,7 @@ func (e *Engine) setInts(t *lua.Table, fields map[string]int) {
 	}
 }
 
-// raise ends the script with an error as those of commands are.
+// raise raises a Lua error in the same form as a command error.
 func raise(l *lua.Thread, text string) { panic(l.NewError(field(l, "err", "ERR "+text))) }
 
 func sha1Hex(l *lua.Thread) int {
@@ -80,7 +81,8 @@ func errorReply(l *lua.Thread) int {
 	})
 }
 
-// single returns a table with one field, made of the one argument. Another argument is an error that is returned, not raised.
+// replyTable returns a table whose only field is derived from the single string argument. For
+// invalid arguments, it returns an error table instead of raising an error.
 func single(l *lua.Thread, name string, of func(string) string) int {
 	text, ok := l.Arg(1).AsString()
 	if l.NumArgs() != 1 || !ok {
@@ -137,7 +139,7 @@ func (e *Engine) setResp(l *lua.Thread) int {
 	return 0
 }
 
-// checkCommand is redis.acl_check_cmd.
+// checkCommand implements redis.acl_check_cmd.
 func (e *Engine) checkCommand(l *lua.Thread) int {
 	args, problem := e.words(l)
 	if problem != "" {
@@ -153,7 +155,7 @@ func (e *Engine) checkCommand(l *lua.Thread) int {
 // maxCommandBytes bounds the arguments of one command: a value of 512 MiB and a few others.
 const maxCommandBytes = 513 << 20
 
-// words are those of a command that a script calls. They are valid until the next one.
+// commandArgs converts the Lua arguments to command arguments, which are valid until the next call.
 func (e *Engine) words(l *lua.Thread) (args [][]byte, problem string) {
 	if l.NumArgs() == 0 {
 		return nil, "Please specify at least one argument for this redis lib call"
@@ -174,7 +176,7 @@ func (e *Engine) words(l *lua.Thread) (args [][]byte, problem string) {
 		return nil, "Lua redis lib command arguments are too long"
 	}
 	args, text := e.args[:0], e.text[:0]
-	if size >= cap(text) { // also for 0, because an empty word must not be nil
+	if size >= cap(text) { // also if size is 0, because an empty argument must not be nil
 		l.Alloc(size)
 		args, text = nil, make([]byte, 0, size+1)
 	}
@@ -189,7 +191,7 @@ func (e *Engine) words(l *lua.Thread) (args [][]byte, problem string) {
 	return args, ""
 }
 
-// appendWord appends a string, or a number with all its digits.
+// appendArg appends a string, or a number with full precision.
 func appendWord(l *lua.Thread, b []byte, v lua.Value) []byte {
 	if n, ok := v.AsNumber(); ok {
 		l.Charge(1)
@@ -202,7 +204,7 @@ func appendWord(l *lua.Thread, b []byte, v lua.Value) []byte {
 	return b
 }
 
-// call is redis.call, which raises errors, and redis.pcall, which returns them.
+// call implements redis.call, which raises errors, and redis.pcall, which returns them.
 func (e *Engine) call(l *lua.Thread, raises bool) int {
 	args, problem := e.words(l)
 	if problem != "" {

@@ -33,7 +33,8 @@ func must[T any](v T, err error) func(t *testing.T) T {
 	}
 }
 
-// TestLibrary: functions are called in either case, see what scripts see, and nothing of an earlier call.
+// TestLibrary checks that function names are case-insensitive, that functions have the same API as
+// scripts, and that no state survives between calls.
 func TestLibrary(t *testing.T) {
 	e := NewEngine()
 	b := loaded(t, e, source("#!lua name=lib", "local n = 0", "redis.register_function('Count', function(keys, args) n = n + 1; return {n, #keys, args[1], redis.call('ping').ok} end)",
@@ -55,7 +56,8 @@ func TestLibrary(t *testing.T) {
 	}
 }
 
-// TestWhatIsKept: a library stays loaded only if no call could tell.
+// TestOnlyStatelessLibrariesAreCached checks that a library stays loaded only if no call can
+// observe the difference.
 func TestWhatIsKept(t *testing.T) {
 	for body, kept := range map[string]bool{
 		"local a, b = 1, 'x' local function g() return a end redis.register_function('f', function() return g() .. b end)":             true,
@@ -84,7 +86,8 @@ func TestWhatIsKept(t *testing.T) {
 	}
 }
 
-// TestRegistering: a library that registers functions sees nothing else, and has to come to an end.
+// TestLibraryLoadIsRestricted checks that a library body can use only the registration API and must
+// terminate.
 func TestRegistering(t *testing.T) {
 	e, h := NewEngine(), &pingHost{}
 	for line, want := range map[string]string{
@@ -110,7 +113,7 @@ func TestRegistering(t *testing.T) {
 	}
 }
 
-// TestNothingStays: whatever a script tries, the next one finds what the first one found.
+// TestScriptsAreIsolated checks that a script cannot change the environment of the next script.
 func TestNothingStays(t *testing.T) {
 	e := NewEngine()
 	run := func(text string) string {
@@ -132,7 +135,7 @@ func TestNothingStays(t *testing.T) {
 	}
 }
 
-// TestBounds: what the interpreter does in one step does not take long, whatever it is asked for.
+// TestSingleStepsAreBounded checks that a single interpreter step is fast, whatever its arguments.
 func TestBounds(t *testing.T) {
 	e := NewEngine()
 	for text, want := range map[string]string{

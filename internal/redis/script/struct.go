@@ -7,7 +7,7 @@ import (
 	"repld/internal/lua"
 )
 
-// layout reads a format of the struct library, a letter at a time.
+// formatParser parses a format string of the struct library, one option at a time.
 type layout struct {
 	l     *lua.Thread
 	rest  string
@@ -15,7 +15,8 @@ type layout struct {
 	align int
 }
 
-// item is a letter with what belongs to it. Letters that only set something are taken on the way.
+// item returns the next data option and its size. It applies any byte order and alignment options
+// that precede it.
 func (f *layout) item() (kind byte, size int, ok bool) {
 	for len(f.rest) > 0 {
 		f.l.Charge(1)
@@ -54,7 +55,7 @@ func (f *layout) item() (kind byte, size int, ok bool) {
 	return 0, 0, false
 }
 
-// number is the one that follows, or another.
+// number parses the decimal number that follows, or returns fallback if there is none.
 func (f *layout) number(other int) int {
 	n, digits := 0, 0
 	for len(f.rest) > 0 && f.rest[0] >= '0' && f.rest[0] <= '9' {
@@ -71,12 +72,12 @@ func (f *layout) number(other int) int {
 	return n
 }
 
-// padding is how many bytes an item needs before it at offset at.
+// padding returns the number of alignment bytes that an item at offset at needs.
 func (f *layout) padding(kind byte, size, at int) int {
 	if size == 0 || kind == 'c' || kind == 'x' {
 		return 0
 	}
-	mask := min(size, f.align) - 1 // as in Redis, even if the size is no power of two
+	mask := min(size, f.align) - 1 // as in Redis, even if size is not a power of two
 	return (mask + 1 - at&mask) & mask
 }
 
@@ -102,7 +103,7 @@ func takeInt(b string, big bool) (v uint64) {
 	return v
 }
 
-// structLibrary packs and unpacks binary records.
+// structLibrary builds the struct library, which packs and unpacks binary records.
 func structLibrary(l *lua.Thread) *lua.Table {
 	return l.NewLibrary(map[string]lua.Native{"pack": structPack, "unpack": structUnpack, "size": func(l *lua.Thread) int {
 		f := layout{l: l, rest: l.CheckString(1), align: 1}

@@ -13,9 +13,10 @@ import (
 // maxNesting bounds how deep a reply may be.
 const maxNesting = 100
 
-// answer writes a value as Redis' conversion table has it: numbers lose their fraction, a table ends with its first nil.
+// writeValue converts a Lua value to a reply by the Redis rules: numbers are truncated to integers,
+// and an array ends at its first nil.
 func (e *Engine) answer(w *resp.Writer, v lua.Value, depth int) {
-	if w.Overflow() { // the reply is dropped, and a table that contains itself may have no end
+	if w.Overflow() { // the reply will be dropped, and a cyclic table could take forever
 		return
 	}
 	e.l.Charge(1)
@@ -92,7 +93,8 @@ func (e *Engine) answerTable(w *resp.Writer, t *lua.Table, depth int) {
 	}
 }
 
-// answerTyped writes a table whose one field tells the type of a reply without parts.
+// writeTypedScalar writes a table that represents a scalar reply, such as {ok=…} or {double=…}. It
+// returns false for other tables.
 func answerTyped(w *resp.Writer, t *lua.Table) bool {
 	if text, ok := t.Field("err").AsString(); ok {
 		w.Error(oneLine(strings.TrimPrefix(text, "-")))
@@ -140,7 +142,9 @@ func stringList(l *lua.Thread, list [][]byte) lua.Value {
 	return t.Value()
 }
 
-// value turns a reply into what scripts see: in RESP2 nil is false, a status or an error a table with one field. What only RESP3 has is a table that names the type.
+// replyToLua converts the first RESP value in reply to a Lua value. A RESP2 null becomes false, and
+// a status or error becomes a table with one field. Most RESP3 types become a table whose field
+// names the type.
 func value(l *lua.Thread, reply []byte) (v lua.Value, rest []byte) {
 	line, rest, _ := bytes.Cut(reply, []byte("\r\n"))
 	if len(line) == 0 {
@@ -159,7 +163,7 @@ func value(l *lua.Thread, reply []byte) (v lua.Value, rest []byte) {
 	case '#':
 		return lua.Bool(string(body) == "t"), rest
 	case ',':
-		n, _ := strconv.ParseFloat(string(body), 64) // written by us, as are the others
+		n, _ := strconv.ParseFloat(string(body), 64) // the reply comes from this server, so it is well-formed
 		return table(l, "double", lua.Number(n)), rest
 	case ':':
 		n, _ := resp.ParseInt(body)
@@ -210,7 +214,7 @@ func elements(l *lua.Thread, n int, rest []byte, set bool) (v lua.Value, _ []byt
 
 func field(l *lua.Thread, name, text string) lua.Value { return table(l, name, lua.String(text)) }
 
-// table makes one with a single field.
+// singleFieldTable returns the table {[name] = v}.
 func table(l *lua.Thread, name string, v lua.Value) lua.Value {
 	t := l.NewTable(0, 1)
 	l.SetField(t, name, v)

@@ -9,15 +9,15 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// execute answers one command. It is read-only but for the connection's own state.
+// execute runs one command and queues its reply.
 func (c *conn) execute(args [][]byte) {
 	name := strings.ToLower(string(args[0]))
 	if resp.FromHTTP(args[0]) {
-		c.last = true // without an answer
+		c.last = true // close without a reply
 		return
 	}
-	c.introduced()       // before it is answered: a client that has an answer makes no room for a stranger
-	defer c.introduced() // if it logs in
+	c.introduced()       // before replying, so that a client with a reply is never evicted
+	defer c.introduced() // the command may authenticate the client
 	if !c.authed && name != "auth" && name != "hello" && name != "quit" && name != "reset" {
 		c.fail("NOAUTH Authentication required.")
 		return
@@ -37,7 +37,8 @@ func (c *conn) execute(args [][]byte) {
 	}
 }
 
-// introduced tells the gate that c is no stranger any more: it speaks the protocol, and has logged in if it has to.
+// markAuthenticated exempts c from eviction by the connection limiter once it has sent a command
+// and, if required, a password.
 func (c *conn) introduced() {
 	if c.authed && !c.known {
 		c.known = true
@@ -45,7 +46,8 @@ func (c *conn) introduced() {
 	}
 }
 
-// subscriberOnly: with RESP2 a subscriber may do nothing else, because answers and messages look alike.
+// forbiddenWhileSubscribed reports whether the command must be rejected because c is a RESP2
+// subscriber. In RESP2, replies and messages cannot be told apart.
 func (c *conn) subscriberOnly(name string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,7 +62,7 @@ func (c *conn) subscriberOnly(name string) bool {
 }
 
 type handler struct {
-	least int // arguments, the name included
+	least int // including the command name
 	run   func(c *conn, args [][]byte)
 }
 
@@ -142,7 +144,7 @@ func cmdAuth(c *conn, args [][]byte) {
 	c.ok()
 }
 
-// cmdHello is HELLO [version [AUTH user password] [SETNAME name]].
+// cmdHello implements HELLO [version [AUTH user password] [SETNAME name]].
 func cmdHello(c *conn, args [][]byte) {
 	proto := 0
 	if len(args) > 1 {
@@ -220,13 +222,13 @@ func cmdClient(c *conn, args [][]byte) {
 	case sub == "setinfo" && len(args) == 4, sub == "no-evict" && len(args) == 3, sub == "no-touch" && len(args) == 3:
 		c.ok()
 	case sub == "tracking" && len(args) >= 3, sub == "caching" && len(args) == 3:
-		c.ok() // a client that keeps copies asks for this on each connection; here is nothing to keep
+		c.ok() // caching clients send this on every connection; there is nothing to cache here
 	case sub == "getname" && len(args) == 2:
 		c.reply(func(w *resp.Writer) { w.BulkString(c.name) })
 	case sub == "id" && len(args) == 2:
 		c.reply(func(w *resp.Writer) { w.Int(c.id) })
 	case sub == "info" && len(args) == 2:
-		line := c.line() // which takes the lock that reply holds
+		line := c.line() // takes c.mu, so it cannot run inside reply
 		c.reply(func(w *resp.Writer) { w.Verbatim("txt", line) })
 	case sub == "list":
 		var b strings.Builder
@@ -239,7 +241,7 @@ func cmdClient(c *conn, args [][]byte) {
 	}
 }
 
-// line describes the connection; the name, which belongs to its own goroutine, is not shown.
+// line describes the connection for CLIENT LIST. It omits the name, which only readLoop may access.
 func (c *conn) line() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -247,7 +249,7 @@ func (c *conn) line() string {
 		int64(time.Since(c.born)/time.Second), len(c.mu.channels), len(c.mu.patterns), c.mu.proto)
 }
 
-// subscribe is SUBSCRIBE and PSUBSCRIBE: one confirmation for each.
+// subscribe implements SUBSCRIBE and PSUBSCRIBE. It sends one confirmation per name.
 func (c *conn) subscribe(kind string, names [][]byte) {
 	c.reply(func(w *resp.Writer) {
 		for _, n := range names {
@@ -262,13 +264,14 @@ func (c *conn) subscribe(kind string, names [][]byte) {
 	})
 }
 
-// These bound what one connection may make this node remember: of each kind, and of both.
+// Subscription limits per connection. The count applies to channels and patterns separately, the
+// size to both together.
 const (
 	maxSubscriptions     = 256
 	maxSubscriptionBytes = 32 << 10
 )
 
-// subscribed is how many bytes the names of the subscriptions have, under mu.
+// subscriptionBytes returns the total length of the subscribed names. The caller must hold c.mu.
 func (c *conn) subscribed() (n int) {
 	for _, set := range []map[string]bool{c.mu.channels, c.mu.patterns} {
 		for name := range set {
@@ -278,7 +281,8 @@ func (c *conn) subscribed() (n int) {
 	return n
 }
 
-// unsubscribe is UNSUBSCRIBE and PUNSUBSCRIBE; without names, of all.
+// unsubscribe implements UNSUBSCRIBE and PUNSUBSCRIBE. Without names it removes all subscriptions
+// of that kind.
 func (c *conn) unsubscribe(kind string, names [][]byte) {
 	c.reply(func(w *resp.Writer) {
 		set := c.set(kind)
@@ -297,7 +301,7 @@ func (c *conn) unsubscribe(kind string, names [][]byte) {
 	})
 }
 
-// set is the subscriptions of a kind, under mu.
+// subscriptionSet returns the subscribed channels or patterns. The caller must hold c.mu.
 func (c *conn) set(kind string) map[string]bool {
 	if strings.HasPrefix(kind, "p") {
 		return c.mu.patterns

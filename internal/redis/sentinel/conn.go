@@ -9,7 +9,8 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// conn is one client. readLoop owns in and the handshake; output and subscriptions are shared with publishing.
+// conn is a client connection. readLoop owns the input and the handshake state. The output and the
+// subscriptions are shared with publishers.
 type conn struct {
 	s    *Server
 	nc   net.Conn
@@ -19,8 +20,8 @@ type conn struct {
 
 	// Owned by readLoop.
 	authed bool
-	known  bool // the gate was told
-	last   bool // close after the answer
+	known  bool // see markAuthenticated
+	last   bool // close after the reply
 	name   string
 
 	mu struct {
@@ -31,7 +32,7 @@ type conn struct {
 		out      []byte
 		ended    bool
 	}
-	wake chan struct{} // capacity 1: there is output, or the end
+	wake chan struct{} // capacity 1; signals new output or the end of the connection
 }
 
 func newConn(s *Server, nc net.Conn, id int64) *conn {
@@ -57,7 +58,7 @@ func (c *conn) readLoop() {
 			}
 			continue
 		}
-		deadline := time.Time{} // subscribers are silent for years; a dead one is found by TCP's own keep-alive
+		deadline := time.Time{} // subscribers can be silent indefinitely; TCP keep-alive detects dead ones
 		if c.in.Partial() {
 			deadline = time.Now().Add(c.s.opts.PartialTimeout)
 		}
@@ -85,7 +86,7 @@ func (c *conn) reply(encode func(*resp.Writer)) {
 	c.queueLocked(w.Bytes())
 }
 
-// deliver queues a publication for a subscriber.
+// deliver queues m for each subscription that matches it.
 func (c *conn) deliver(m message) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -115,7 +116,7 @@ func (c *conn) queueLocked(b []byte) {
 	}
 	if len(c.mu.out)+len(b) > c.s.opts.MaxOutputBytes {
 		c.s.opts.Logger.Warn("sentinel client disconnected: it is not reading its replies", "client", c.id)
-		_ = c.nc.Close() // readLoop ends by the error
+		_ = c.nc.Close() // makes readLoop exit
 		return
 	}
 	c.mu.out = append(c.mu.out, b...)
@@ -158,5 +159,5 @@ func (c *conn) writeLoop() {
 	}
 }
 
-// subscriptions is how many there are, under mu.
+// subscriptions returns the number of subscriptions. The caller must hold c.mu.
 func (c *conn) subscriptions() int { return len(c.mu.channels) + len(c.mu.patterns) }

@@ -1,19 +1,27 @@
-// Package sentinel answers what clients of Redis Sentinel ask: who is the active of the group, and tell me when that changes. Every node serves it, on a
-// TCP listener of its own, so that any Sentinel client finds the active with no change to it.
+// Package sentinel implements the client-facing part of Redis Sentinel: it reports the active of a
+// group and publishes changes. Every node serves it on a separate TCP listener, so that unmodified
+// Sentinel clients can find the active.
 //
-//	View.Picture ──► Server ──► get-master-addr-by-name, masters, master, replicas, sentinels, ckquorum, INFO, ROLE
-//	View.Changed ──► watch: compare with what was published last ──► +switch-master and the like, to subscribers
+//	View.Topology ──► Server ──► get-master-addr-by-name, masters, master, replicas,
+//	                             sentinels, ckquorum, INFO, ROLE
+//	View.Changed ──► compare with the last published state ──► +switch-master etc.
 //
 // # Guarantees
 //
-//   - Nobody is named as the active unless Picture says that a majority of the voters was heard just now and that the node itself accepts writes. So a node
-//     that is cut off, or that stood still, names nobody; clients then ask another one.
-//   - +switch-master is published by every endpoint after the new active accepts writes, and once for a change as each endpoint sees it.
-//   - A standby that is lagged, does not serve reads or is not connected is never listed under replicas: clients read from what is listed there.
-//   - Nothing can be changed through it: SENTINEL SET, REMOVE, FAILOVER and the like are refused.
-//   - Memory is bounded for each of MaxClients connections: requests by their limits, unread output by MaxOutputBytes.
+//   - A node is reported as the active only if the Topology shows recent contact with a majority of
+//     the voters, and that the node accepts writes. An endpoint that is partitioned or has stalled
+//     therefore reports no active, and clients ask another one.
+//   - Every endpoint publishes +switch-master once for each change that it sees, after the new
+//     active accepts writes.
+//   - A standby that is lagged, does not serve reads or is not connected is never listed as a
+//     replica, because clients read from the listed replicas.
+//   - SENTINEL SET, REMOVE and similar commands are refused. So is FAILOVER, unless Group.Failover
+//     is set.
+//   - Memory is bounded for each of the MaxClients connections: requests by their limits, and
+//     unread output by MaxOutputBytes.
 //
 // # Assumptions
 //
-// View is cheap to ask. What it says may be old by its own window; who may write is decided by the fence, never by what is said here (R4).
+// Calls to View are cheap. Its data may be stale within its own time window. Fencing decides which
+// node may write; the replies of this package never do (R4).
 package sentinel

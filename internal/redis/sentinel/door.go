@@ -11,7 +11,8 @@ import (
 	"repld/internal/redis/server"
 )
 
-// openDoor makes the gate. Where no password is asked for, a stranger is who has not sent a command yet; it may stay as long as there is room.
+// initLimiter creates the connection limiter. If no password is required, a connection counts as
+// unauthenticated until its first command, and may stay until its slot is needed.
 func (s *Server) openDoor() {
 	o := admit.Options{Max: s.opts.MaxClients, Files: s.opts.Files, Keep: 2, TurnedOut: func(c net.Conn, why error) {
 		s.opts.Notes.Say(admit.Host(c), "sentinel client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
@@ -22,10 +23,11 @@ func (s *Server) openDoor() {
 	s.door = admit.New(o)
 }
 
-// password is the one that was read last.
+// password returns the current password.
 func (s *Server) password() server.Secret { return *s.secret.Load() }
 
-// SetPassword puts a password that was read again in force. Connections stay: nothing but who is the active can be learned by them.
+// SetPassword applies a reloaded password. Existing connections stay open, because they can only
+// learn which node is the active.
 func (s *Server) SetPassword(next server.Secret) { s.secret.Store(&next) }
 
 func (c *conn) login(user, password []byte) bool {
@@ -40,7 +42,8 @@ func (c *conn) login(user, password []byte) bool {
 	return true
 }
 
-// failLogin answers a wrong password, ever later to who guesses, and says so.
+// failLogin logs a wrong password and replies with an error. The delay of the reply grows with
+// repeated failures.
 func (c *conn) failLogin() {
 	host := admit.Host(c.nc)
 	c.s.opts.Notes.Say(host, "wrong password for the sentinel api", slog.String("from", host))

@@ -6,13 +6,14 @@ import (
 	"slices"
 )
 
-// message is one publication.
+// message is a published Sentinel event.
 type message struct{ channel, payload string }
 
-// publisher turns a sequence of pictures into what subscribers are told. It is pure: one goroutine owns it.
+// publisher turns a sequence of topologies into Sentinel events. It does no I/O and is owned by one
+// goroutine.
 type publisher struct {
 	name   string
-	master Instance // the last one that was told, or would have been at the beginning
+	master Instance // the last announced master, or the first one seen
 	down   map[string]bool
 	known  map[string]Instance // standbys and Sentinels by kind and node
 	first  bool
@@ -22,20 +23,21 @@ func newPublisher(name string) *publisher {
 	return &publisher{name: name, down: map[string]bool{}, known: map[string]Instance{}, first: true}
 }
 
-// begin has the publisher know the master that a client was told, if it has seen none itself: whoever was told an address hears when it changes.
+// seedMaster sets the initial master to the one reported to a client, if the publisher has not seen
+// one yet. A client that was given an address is thus notified when it changes.
 func (p *publisher) begin(named *Instance) {
 	if named != nil && !p.master.known() {
 		p.master = *named
 	}
 }
 
-// next compares a picture with those before it.
+// next compares a topology with the earlier ones and returns the resulting events.
 func (p *publisher) next(now Picture) (out []message) {
 	say := func(channel, format string, args ...any) {
 		out = append(out, message{channel, fmt.Sprintf(format, args...)})
 	}
 	if !now.Live {
-		return nil // a node that is cut off has no news
+		return nil // a partitioned node publishes nothing
 	}
 	if m, ok := now.master(); ok && m.Addr != p.master.Addr {
 		if p.master.known() {
@@ -46,7 +48,7 @@ func (p *publisher) next(now Picture) (out []message) {
 		p.master = m
 	}
 	if !p.master.known() {
-		p.master = now.Active // not open: told when another one is
+		p.master = now.Active // not writable yet; remembered so that a switch away from it is announced
 	}
 	p.reachable("master", p.master.Node, p.describe("master", p.master), !now.Open, say)
 	seen := map[string]bool{}
@@ -64,7 +66,7 @@ func (p *publisher) next(now Picture) (out []message) {
 		}
 	}
 	p.first = false
-	slices.SortStableFunc(out, func(a, b message) int { // the order of maps is none; what moves clients goes first
+	slices.SortStableFunc(out, func(a, b message) int { // map order is random; events that redirect clients go first
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.channel, b.channel), cmp.Compare(a.payload, b.payload))
 	})
 	return out
@@ -77,7 +79,8 @@ func rank(m message) int {
 	return 1
 }
 
-// appeared tells a standby or Sentinel that is new, has moved or began anew.
+// announceInstance emits events for a standby or Sentinel that is new, has a new address or has a
+// new run ID.
 func (p *publisher) appeared(kind, key string, i Instance, say func(string, string, ...any)) {
 	old, was := p.known[key]
 	p.known[key] = i
@@ -93,7 +96,8 @@ func (p *publisher) appeared(kind, key string, i Instance, say func(string, stri
 	}
 }
 
-// reachable tells who went silent or came back. A master that is silent for this node under a live view is so for the majority.
+// announceReachability emits events for an instance that went down or came back. This node is in
+// contact with a majority, so a master that is down for it is also objectively down (odown).
 func (p *publisher) reachable(kind, node, text string, down bool, say func(string, string, ...any)) {
 	key := kind + " " + node
 	if node == "" || p.down[key] == down {
@@ -110,7 +114,7 @@ func (p *publisher) reachable(kind, node, text string, down bool, say func(strin
 	}
 }
 
-// describe is how Sentinel names an instance in its events.
+// describe formats an instance as in Redis Sentinel events.
 func (p *publisher) describe(kind string, i Instance) string {
 	host, port := i.split()
 	if kind == "master" {

@@ -9,23 +9,26 @@ import (
 	"repld/internal/base/doze"
 )
 
-// Group is one of which a Server tells.
+// Group is a group that a Server reports on.
 type Group struct {
-	// Name is what clients call it ("mymaster" in many examples).
+	// Name is the master name that clients use ("mymaster" in many examples).
 	Name string
-	// View tells who is who.
+	// View provides the group's topology.
 	View View
-	// Failover hands the group over to a standby and returns when that is done, for SENTINEL FAILOVER. nil: nobody may ask for it here.
+	// Failover performs a switchover for SENTINEL FAILOVER and returns when it is complete. If it
+	// is nil, the command is refused.
 	Failover func(context.Context) error
-	// Bell says when nothing changes unannounced. nil: never.
+	// Activity signals when the group is quiesced, so that View can be polled less often. If it is
+	// nil, the group never quiesces.
 	Bell *doze.Bell
-	// Renew is called before a client is told of the group, and may wait for a moment. nil: View needs no warning.
+	// Refresh, if not nil, is called before View is read for a client. It may block briefly.
 	Renew func()
 
-	named atomic.Pointer[Instance] // the master that a client was told last
+	named atomic.Pointer[Instance] // the master last reported to a client
 }
 
-// Watch has the server tell of g from now on. The caller runs publish, which publishes what changes; when its ctx ends, g is forgotten.
+// Watch registers g with the server. The caller must run publish, which publishes the group's
+// changes until its context is done and then unregisters g.
 func (s *Server) Watch(g *Group) (publish func(context.Context) error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -37,7 +40,7 @@ func (s *Server) Watch(g *Group) (publish func(context.Context) error) {
 		s.mu.groups = s.withoutLocked(g)
 		s.mu.Unlock()
 		for _, c := range s.all() {
-			c.end() // a subscriber would wait in vain for news of g: it asks anew, and goes to another node
+			c.end() // subscribers would get no more events for g; make them ask again and find another node
 		}
 		return nil
 	}
@@ -79,7 +82,8 @@ func (s *Server) groups() []*Group {
 	return s.mu.groups
 }
 
-// picture is a group as it is now; without a group if there is none of that name.
+// topology returns the current topology of the named group. Its group field is nil if there is no
+// such group.
 func (s *Server) picture(name string) (p Picture) {
 	for _, g := range s.groups() {
 		if g.Name == name {
@@ -93,7 +97,8 @@ func (s *Server) picture(name string) (p Picture) {
 	return p
 }
 
-// listed are the groups of which something can be said, and this node's own endpoint.
+// listTopologies returns the groups that have a quorum and a known active, and this node's own
+// endpoint.
 func (s *Server) listed() (all []Picture, self Instance) {
 	for _, g := range s.groups() {
 		p := s.picture(g.Name)

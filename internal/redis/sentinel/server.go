@@ -17,29 +17,33 @@ import (
 
 // Options configure a Server. The zero value of a field means its default.
 type Options struct {
-	// Password is asked for by AUTH or HELLO before anything else; "" asks nobody.
+	// Password must be given with AUTH or HELLO before any other command. "" disables
+	// authentication.
 	Password server.Secret
-	// RedisVersion is what HELLO and INFO say. Default "7.0.15".
+	// RedisVersion is the version that HELLO and INFO report. Default "7.0.15".
 	RedisVersion string
-	// DownAfter is how long a node may be silent, as told to clients; for display.
+	// DownAfter is reported to clients as down-after-milliseconds. It is only informational.
 	DownAfter time.Duration
-	// Tick is how often the picture is looked at without a change. Default 100 ms.
+	// Tick is how often the topology is polled when no change is signaled. Default 100 ms.
 	Tick time.Duration
-	// MaxClients is how many connections there may be at once. Default 4096.
+	// MaxClients is the maximum number of concurrent connections. Default 4096.
 	MaxClients int
-	// LoginTimeout closes a connection that has to log in and does not. Default 30 s.
+	// LoginTimeout is how long a connection has to authenticate, if it must. Default 30 s.
 	LoginTimeout time.Duration
-	// Files bound the connections of all listeners of the process. Default nil: MaxClients alone does.
+	// Files is the file descriptor budget shared by all listeners of the process. If it is nil,
+	// only MaxClients applies.
 	Files *admit.Files
-	// Notes are told of clients that do what they should not. Default: Logger is.
+	// LogLimiter rate-limits log lines about misbehaving clients. By default it writes to Logger.
 	Notes *admit.Notes
-	// MaxOutputBytes closes a connection with more unread output. Default 1 MiB.
+	// MaxOutputBytes is the amount of unread output above which a connection is closed. Default 1
+	// MiB.
 	MaxOutputBytes int
-	// WriteTimeout closes a connection that takes nothing for so long. Default 30 s.
+	// WriteTimeout is how long a write may block before the connection is closed. Default 30 s.
 	WriteTimeout time.Duration
-	// PartialTimeout closes a connection whose request is not complete after so long. Default 30 s.
+	// PartialTimeout is how long an incomplete request may stall before the connection is closed.
+	// Default 30 s.
 	PartialTimeout time.Duration
-	// Logger. Default: discards.
+	// Logger receives log output. By default it is discarded.
 	Logger *slog.Logger
 }
 
@@ -73,7 +77,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports what cannot be worked with.
+// Validate returns an error if an option is invalid.
 func (o *Options) Validate() error {
 	if o.MaxClients < 0 || o.MaxOutputBytes < 0 {
 		return fmt.Errorf("sentinel options: max clients %d, max output bytes %d: must be positive", o.MaxClients, o.MaxOutputBytes)
@@ -84,7 +88,7 @@ func (o *Options) Validate() error {
 // ErrClosed is returned by Serve after Close.
 var ErrClosed = errors.New("sentinel server closed")
 
-// Server serves the Sentinel API. Watch tells of a group; Serve accepts connections.
+// Server serves the Sentinel API. Call Watch to register a group, and Serve to accept connections.
 type Server struct {
 	opts    Options
 	limits  resp.Limits
@@ -93,14 +97,14 @@ type Server struct {
 	door    *admit.Gate
 	guesses admit.Guesses
 	secret  atomic.Pointer[server.Secret]
-	ctx     context.Context // ends with Close
+	ctx     context.Context // canceled by Close
 	stop    context.CancelFunc
-	serving chan struct{} // closed by the first Serve: until then nobody can be told anything
+	serving chan struct{} // closed by the first Serve; nothing is published before that
 
 	mu struct {
 		sync.Mutex
 		closed    bool
-		groups    []*Group // by name; replaced, never changed in place
+		groups    []*Group // sorted by name; copied on write
 		lastID    int64
 		conns     map[*conn]struct{}
 		listeners map[net.Listener]struct{}
@@ -157,7 +161,7 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 }
 
-// acceptRetry is the pause after running out of file descriptors, say.
+// acceptRetry is the delay after a temporary accept error, such as running out of file descriptors.
 const acceptRetry = 50 * time.Millisecond
 
 func (s *Server) start(nc net.Conn) {

@@ -16,12 +16,12 @@ import (
 	"time"
 )
 
-// fakeView is a picture that tests change.
+// fakeView is a View whose topology the test sets.
 type fakeView struct {
 	mu      sync.Mutex
 	p       Picture
 	changed chan struct{}
-	looked  chan struct{} // takes a value for a look, if it has room
+	looked  chan struct{} // signaled, without blocking, on each call to Topology
 }
 
 func (v *fakeView) Picture() Picture {
@@ -85,11 +85,11 @@ func serveWith(t *testing.T, o Options, failover func(context.Context) error) (*
 			}
 		}
 	})
-	<-v.looked // what is published are changes from the first picture
+	<-v.looked // events are changes relative to the first topology
 	return v, l.Addr().String()
 }
 
-// talker is one connection that prints replies on one line.
+// testClient is a connection that formats each reply as one line.
 type talker struct {
 	t    *testing.T
 	conn net.Conn
@@ -152,7 +152,7 @@ func (k *talker) items(kind string, n int) string {
 	return kind + "[" + strings.Join(parts, " ") + "]"
 }
 
-// TestFailover holds ECOSYSTEM section 2b: who may ask for a fail-over, and what is said when there is nobody to take over.
+// TestFailover checks when SENTINEL FAILOVER is allowed, and its reply if no standby can take over.
 func TestFailover(t *testing.T) {
 	refused := errors.New("no standby follows the log and counts: see replctl status")
 	asked, why := 0, refused
@@ -186,7 +186,7 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// TestContract goes through the wire contract of ECOSYSTEM section 2b.
+// TestContract checks the replies that Sentinel clients depend on.
 func TestContract(t *testing.T) {
 	v, addr := serve(t, Options{})
 	k := dial(t, addr)
@@ -240,7 +240,7 @@ func TestContract(t *testing.T) {
 		t.Errorf("RESP3 null: %s", got)
 	}
 
-	// A node that is cut off names nobody, whatever it believes.
+	// A partitioned node reports no active, even if it believes that there is one.
 	p := healthy()
 	p.Live, p.Heard = false, 1
 	v.set(p)
@@ -255,12 +255,12 @@ func TestContract(t *testing.T) {
 			t.Errorf("cut off: %s\n got %s\nwant %s", x.send, got, x.want)
 		}
 	}
-	// A majority is not enough where nobody would take over (R18).
+	// A majority is not enough if no standby would take over (R18).
 	p = healthy()
 	p.Stuck = "b lags"
 	v.set(p)
 	has("SENTINEL ckquorum shop", "-NOQUORUM 3 usable Sentinels", "Not enough for a failover: b lags")
-	// A majority that has no active shows a master that clients pass over.
+	// With a majority but no active, the master is flagged so that clients skip it.
 	p = healthy()
 	p.Open = false
 	v.set(p)
@@ -314,7 +314,8 @@ func TestPublications(t *testing.T) {
 	}
 }
 
-// TestPublisher: nothing is published while the new active does not accept writes or the node is cut off, and once when it does.
+// A switch is published once, and only when the new active accepts writes and this node is not
+// partitioned.
 func TestPublisher(t *testing.T) {
 	p := newPublisher("shop")
 	said := func(now Picture) string {
@@ -342,20 +343,20 @@ func TestPublisher(t *testing.T) {
 			t.Errorf("step %d: said %q, want %q", i, got, x.want)
 		}
 	}
-	p = newPublisher("shop") // it sees the second active first, but a client was told the first one
+	p = newPublisher("shop") // the publisher never sees the first active, but a client was given its address
 	p.begin(&before.Active)
 	if got := said(after); got != "+switch-master" {
 		t.Errorf("a client that knows the former active hears %q", got)
 	}
 }
 
-// TestBounds: a subscriber that does not read is closed, and so is a client over the limit.
+// A subscriber that does not read is disconnected, and so is a client over the connection limit.
 //
 // Faults: R4 (subscriber that reads nothing), R5 (more connections than allowed)
 func TestBounds(t *testing.T) {
 	_, addr := serve(t, Options{MaxClients: 2, MaxOutputBytes: 4 << 10})
 	flood, other := dial(t, addr), dial(t, addr)
-	flood.do("PING") // who never spoke would make room
+	flood.do("PING") // a connection that has sent nothing would be evicted
 	other.do("PING")
 	third := dial(t, addr)
 	if got := third.reply(); got != "-ERR max number of clients reached" {
@@ -387,7 +388,7 @@ func TestPassword(t *testing.T) {
 	}
 }
 
-// One connection cannot have the node remember much, and an HTTP request is not answered.
+// The subscriptions of a connection are limited, and an HTTP request gets no reply.
 func TestSubscriptionsAreSmall(t *testing.T) {
 	_, addr := serve(t, Options{})
 	k := dial(t, addr)

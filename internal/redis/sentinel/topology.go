@@ -16,7 +16,8 @@ const (
 	errCutOff       = "ERR No such master with that name is known at this node: it cannot reach enough nodes to confirm the active. Try another node."
 )
 
-// field is one name and value of a description. All values are strings, because clients parse them as such.
+// field is a name-value pair that describes an instance. All values are strings, because clients
+// parse them as such.
 type field struct{ name, value string }
 
 func writeFields(w *resp.Writer, fields []field) {
@@ -27,7 +28,7 @@ func writeFields(w *resp.Writer, fields []field) {
 	}
 }
 
-// cmdSentinel is SENTINEL subcommand …
+// cmdSentinel dispatches the subcommands of SENTINEL.
 func cmdSentinel(c *conn, args [][]byte) {
 	sub := strings.ToLower(string(args[1]))
 	want := map[string]int{
@@ -94,8 +95,8 @@ func (c *conn) addr(p *Picture) {
 	})
 }
 
-// masters lists the groups. Without an active that may be named one is flagged as down, which clients pass over and monitoring shows; a node that is cut off
-// lists nothing.
+// masters implements SENTINEL MASTERS. A group without a writable active is flagged as down, so
+// clients skip it and monitoring shows it. A partitioned node lists nothing.
 func (c *conn) masters() {
 	all, _ := c.s.listed()
 	c.reply(func(w *resp.Writer) {
@@ -130,10 +131,12 @@ func (c *conn) checkQuorum(p *Picture) {
 	})
 }
 
-// failoverTime bounds one hand-over. It waits for writes in flight, and is rolled back by the active long before.
+// failoverTimeout bounds a switchover. A switchover waits for writes in flight, and the active
+// rolls it back long before this timeout.
 const failoverTime = time.Minute
 
-// failover hands the group over and answers when that is done, unlike Redis, which answers when it has begun.
+// failover implements SENTINEL FAILOVER as a switchover. It replies when the switchover is
+// complete, whereas Redis replies when it has started.
 func (c *conn) failover(p *Picture) {
 	_, open := p.master()
 	switch do := p.group.Failover; {
@@ -154,10 +157,10 @@ func (c *conn) failover(p *Picture) {
 	}
 }
 
-// runID has Sentinel's 40 characters.
+// runID returns the instance's run ID, padded or truncated to the 40 characters that Sentinel uses.
 func runID(i Instance) string { return (i.RunID + strings.Repeat("0", 40))[:40] }
 
-// base are the fields that every description begins with.
+// commonFields returns the fields with which every instance description begins.
 func base(name string, i Instance, flags string) []field {
 	host, port := i.split()
 	ms := func(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }

@@ -6,23 +6,25 @@ import (
 	"time"
 )
 
-// View is what a node knows of the group. internal/node implements it from what the nodes tell each other; a lease may make it stricter.
+// View provides a node's knowledge of a group. internal/node implements it from the state that
+// nodes exchange; a lease may make it stricter.
 type View interface {
-	// Picture is the group as this node sees it now.
+	// Topology returns the group as this node currently sees it.
 	Picture() Picture
-	// Changed is closed when Picture may have changed after the call. Silence changes a picture without it.
+	// Changed returns a channel that is closed when the topology may have changed after the call.
+	// It is not closed when a node merely stops responding.
 	Changed() <-chan struct{}
 }
 
 // Picture is the group as one node sees it.
 type Picture struct {
-	Live   bool   // a majority of the voters, this node included, was heard just now
-	Voters int    // nodes of which a majority is needed
-	Heard  int    // of them, this node included
-	Epoch  uint64 // the highest that was heard of
+	Live   bool   // a majority of the voters, including this node, was seen recently
+	Voters int    // total number of voters
+	Heard  int    // voters seen recently, including this node
+	Epoch  uint64 // highest known epoch
 	Active Instance
-	Open   bool       // Active was heard just now and accepts writes in Epoch
-	Stuck  string     // why nobody would take over from Active by itself, "" if somebody would or a person is to
+	Open   bool       // Active was seen recently and accepts writes in Epoch
+	Stuck  string     // why automatic failover would not happen; "" if it would, or if failover is manual
 	Reads  []Instance // standbys that clients may read from
 	Peers  []Instance // Sentinel endpoints of the other nodes
 	Self   Instance   // this node's own endpoint
@@ -30,12 +32,12 @@ type Picture struct {
 	group *Group
 }
 
-// Instance is a node as clients reach it.
+// Instance describes a node's client-facing endpoint.
 type Instance struct {
 	Node   string
 	Addr   string // host:port, "" if clients cannot reach it
-	RunID  string // another one after its data directory was emptied
-	Down   bool   // not heard just now
+	RunID  string // changes when the node's data directory is wiped
+	Down   bool   // not seen recently
 	Silent time.Duration
 	LSN    uint64 // durable
 }
@@ -43,7 +45,7 @@ type Instance struct {
 // known reports whether clients can be sent to i.
 func (i Instance) known() bool { return i.Addr != "" }
 
-// split is host and port, as the protocol wants them apart.
+// hostPort returns the host and port separately, as the protocol requires.
 func (i Instance) split() (host, port string) {
 	host, port, err := net.SplitHostPort(i.Addr)
 	if err != nil {
@@ -55,7 +57,8 @@ func (i Instance) split() (host, port string) {
 	return host, port
 }
 
-// master is whom clients may be told to write to, ok only under a live view.
+// master returns the active and reports whether clients may be directed to it, which requires a
+// quorum.
 func (p *Picture) master() (Instance, bool) {
 	return p.Active, p.Live && p.Open && p.Active.known()
 }

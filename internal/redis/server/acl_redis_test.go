@@ -13,17 +13,19 @@ import (
 	"repld/test/chance"
 )
 
-// aclRedis asks a redis-server what a user of its own may do.
+// aclRedis queries the permissions of a user on a real redis-server.
 type aclRedis struct{ *peer }
 
-// may is whether Redis lets user execute a command, ok whether it knows it at all.
+// may reports whether Redis lets user execute a command. ok is false if Redis does not know the
+// command.
 func (r aclRedis) may(user string, args []string) (yes, ok bool) {
 	got := r.args(append([]string{"ACL", "DRYRUN", user}, args...)...)
 	refused := strings.Contains(got, "no permissions")
 	return got == "+OK", got == "+OK" || refused
 }
 
-// TestACLLikeRedis has random rules judged here and by a real redis-server: all list that both have, on keys that match and do not, and channels.
+// TestACLLikeRedis compares the effect of random rules with a real redis-server. It covers all
+// commands that both have, matching and non-matching keys, and channels.
 func TestACLLikeRedis(t *testing.T) {
 	conn, err := difftest.Redis(t)()
 	if err != nil {
@@ -40,7 +42,7 @@ func TestACLLikeRedis(t *testing.T) {
 			return
 		}
 		if redis.args("ACL", "SETUSER", "known", "+"+c.Full) != "+OK" {
-			return // of a later version
+			return // added in a later Redis version
 		}
 		names = append(names, c.Full)
 		words := strings.Split(c.Full, "|")

@@ -14,7 +14,7 @@ import (
 	"repld/internal/redis/acl"
 )
 
-// What Redis answers, word for word.
+// The exact replies of Redis.
 const (
 	noPermCommand = "NOPERM this user has no permissions to run the '%s' command"
 	noPermKeys    = "NOPERM this user has no permissions to access one of the keys used as arguments"
@@ -29,7 +29,8 @@ func readACL(t *testing.T, text string) *acl.List {
 	return a
 }
 
-// TestACL is the matrix of users, commands and keys (FAULTS section 4): what one may do, and what is refused before anything is executed or queued.
+// TestACL checks a matrix of users, commands and keys. A denied command is refused before anything
+// is executed or queued.
 func TestACL(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), ACL: readACL(t, aclText)})
 	const noKey = "-" + noPermKeys
@@ -37,14 +38,14 @@ func TestACL(t *testing.T) {
 	p := dial(t, path)
 	for _, x := range []struct{ send, want string }{
 		{"GET cart:1", "-NOAUTH Authentication required."}, {"ACL WHOAMI", "-NOAUTH Authentication required."},
-		// Nobody is "default" here: no password was set for it.
+		// No client can log in as "default", because it has no password.
 		{"AUTH x", "-" + errWrongPass}, {"AUTH default x", "-" + errWrongPass}, {"AUTH gone g", "-" + errWrongPass}, {"AUTH nobody x", "-" + errWrongPass},
 		{"AUTH shop s", "-" + errWrongPass}, {"AUTH report s1", "-" + errWrongPass}, {"AUTH shop s2", "+OK"}, {"ACL WHOAMI", `"shop"`},
 		{"SET cart:1 a", "+OK"}, {"GET cart:1", `"a"`}, {"SET other 1", noKey}, {"DEL cart:1 other", noKey}, {"GET cart:1", `"a"`},
 		{"GET price:1", "nil"}, {"SET price:1 2", noKey}, {"INCR price:1", noKey}, {"SET log:1 x", "+OK"}, {"SET log:1 x GET", noKey}, {"GET log:1", noKey}, {"APPEND log:1 y", ":2"}, {"INCR log:1", noKey},
 		{"EXISTS price:1 log:1", ":1"}, {"EXISTS other", noKey}, {"RENAME price:1 cart:9", noKey}, {"COPY price:1 cart:9", ":0"}, {"COPY cart:1 price:1", noKey},
 		{"FLUSHALL", no("flushall")}, {"CONFIG GET maxmemory", no("config|get")}, {"CLIENT KILL ID 1", no("client|kill")}, {"ACL LIST", no("acl|list")}, {"KV.RANGE - +", noKey},
-		// The commands inside are looked at, too.
+		// Wrapped commands are checked too.
 		{"REPLD.ONCE i 1000 SET cart:2 b", "+OK"}, {"REPLD.ONCE j 1000 SET other b", noKey}, {"REPLD.ONCE k 1000 FLUSHALL", no("flushall")}, {"REPLD.RECEIPT SET other b", noKey},
 		{"REPLD.RECEIPT REPLD.ONCE l 1000 FLUSHALL", no("flushall")}, {"REPLD.ONCE m 1000 NOSUCH", "-ERR unknown command 'NOSUCH', with args beginning with:"},
 		{"REPLD.ONCE n 1000 REPLD.ONCE o 1000 SET other b", noKey},
@@ -65,12 +66,13 @@ func TestACL(t *testing.T) {
 	if got := q.do("CLIENT INFO"); !strings.Contains(got, "user=shop ") {
 		t.Error(got)
 	}
-	// One pipeline: the user that AUTH chose counts for what follows it.
+	// Within a pipeline, AUTH applies to the commands after it.
 	r := dial(t, path)
 	expect(t, r.pipeline("AUTH shop s1", "SET cart:3 x", "AUTH report r", "SET cart:3 y", "GET cart:3"), "+OK", "+OK", "+OK", no("set"), `"x"`)
 }
 
-// A MULTI that is refused begins nothing: what follows it in the same packet is executed at once. Who the user is counts from AUTH on, inside EXEC too.
+// A refused MULTI starts no transaction, so later commands in the same packet run immediately. A
+// change of user takes effect at AUTH, also inside EXEC.
 func TestMultiRefusedInPipeline(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), ACL: readACL(t, "user shop on >s ~cart:* +@read +@write +@connection\nuser root on >r ~* +@all")})
 	p := dial(t, path)
@@ -82,7 +84,8 @@ func TestMultiRefusedInPipeline(t *testing.T) {
 	expect(t, p.pipeline("AUTH root r", "MULTI", "AUTH shop s", "GET cart:2", "EXEC", "MULTI", "DEL cart:2"), "+OK", "+OK", "+QUEUED", "+QUEUED", `[+OK "x"]`, no, ":1")
 }
 
-// With a password "default" may do everything, shows the rules without passwords, and finds connections by their user. Nobody changes users.
+// With its password, "default" is unrestricted. It can list rules without passwords and find
+// connections by user, but cannot change users.
 func TestACLBesideDefault(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), Password: "d", ACL: readACL(t, aclText)})
 	p, shop := dial(t, path), dial(t, path)
@@ -104,7 +107,8 @@ func TestACLBesideDefault(t *testing.T) {
 	}
 }
 
-// A file that is read again is in force at once: users who are gone or changed are disconnected, the others stay, new ones are let in.
+// A reloaded file applies immediately. Removed or changed users are disconnected, unchanged users
+// stay, and new users can log in.
 func TestACLReadAgain(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t), Password: "d", ACL: readACL(t, "user keeps on >k ~* +@all\nuser goes on >g ~* +@all\nuser less on >l ~* +@all")})
 	login := func(name, password string) *peer {
@@ -134,7 +138,7 @@ func TestACLReadAgain(t *testing.T) {
 	}
 }
 
-// A rule that is not understood is refused, never passed over; so is a user whom anybody could be.
+// An unknown rule is an error and is never ignored. So is an enabled user without a password.
 func TestParseACL(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                          "no user",
@@ -175,7 +179,7 @@ func TestParseACL(t *testing.T) {
 
 var longName = strings.Repeat("n", 65)
 
-// What a standby has the active execute is held to the same rules: they are the rules of the node to which the client is connected.
+// Forwarded commands are subject to the ACL rules of the node to which the client is connected.
 func TestForwardObeysACL(t *testing.T) {
 	f := &fakeForwarder{changed: make(chan struct{}), open: nobody}
 	b := newFake(t)

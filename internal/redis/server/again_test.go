@@ -14,7 +14,7 @@ import (
 	"repld/wal"
 )
 
-// copyOf is a node whose state is that of the active's, as a standby's is, and which may become the active.
+// standbyBackend is a node that has the same state as the active and can be promoted.
 type copyOf struct {
 	*fakeBackend
 	active atomic.Bool
@@ -35,7 +35,7 @@ func (c *copyOf) View(now time.Time) (backend.View, error) {
 	return c.fakeBackend.View(now)
 }
 
-// mute is a link to an active that does what it is asked for and dies before it answers.
+// dieBeforeReply returns a link to an active that executes a request and dies before it answers.
 func mute(conn net.Conn, died func()) net.Conn {
 	return faultyLink{conn, func(active net.Conn, request []byte) {
 		deliver(active, request)
@@ -44,8 +44,8 @@ func mute(conn net.Conn, died func()) net.Conn {
 	}}
 }
 
-// TestDoneOnceOverFailover: what job queues are made of, commands that pop, scripts and transactions, is done once although the active has died after it did it, whether another node takes over or the one
-// that forwards.
+// Blocking pops, scripts and transactions, on which job queues rely, run once even if the active
+// dies after executing them. This holds whether the forwarding node or another one takes over.
 //
 // Faults: P1 (the active dies between a forwarded write and its answer)
 func TestDoneOnceOverFailover(t *testing.T) {

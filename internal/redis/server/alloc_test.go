@@ -60,7 +60,7 @@ func (b *hotBackend) Submit(_ context.Context, fn func(backend.Sequence) error, 
 	done(1, fn(&b.seq))
 }
 
-// perBatch is how many allocations a batch of commands makes, from bytes to replies.
+// allocsPerBatch returns the number of allocations for one batch, from parsing to encoded replies.
 func perBatch(tb testing.TB, request string) float64 {
 	fake := newFake(tb)
 	backend := &hotBackend{fakeBackend: fake, view: hotView{value: make([]byte, 100)}, seq: hotSequence{fake}}
@@ -79,7 +79,8 @@ func perBatch(tb testing.TB, request string) float64 {
 	})
 }
 
-// BenchmarkSession is the session's own cost of a command, from bytes to replies, without socket and log.
+// BenchmarkSession measures the cost of a command from parsing to the encoded reply, without socket
+// and log.
 func BenchmarkSession(b *testing.B) {
 	value := string(make([]byte, 100))
 	for _, c := range []struct{ name, request string }{

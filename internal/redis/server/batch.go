@@ -10,15 +10,15 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// collect takes the next batch from the reader: commands as long as there are complete ones, the limits allow and none
-// must stand alone; and decides how the batch is executed.
+// collectBatch builds the next batch and decides how it is executed. It takes complete commands
+// from the reader until it reaches a limit or a command that must run alone.
 func (s *Session) collect() {
 	s.trim()
 	limit, size := s.srv.opts.MaxBatch, 0
 	if !s.authed {
-		limit = 1 // the answer to AUTH decides how the next request is read
+		limit = 1 // the result of AUTH decides which limits apply to the next request
 	}
-	// What MULTI and EXEC will do is followed here, so that the decision is made before anything is executed.
+	// Simulate MULTI and EXEC, so that the mode is decided before anything is executed.
 	open, writes := s.tx.open, s.tx.writes
 	for len(s.batch) < limit && size < batchBytes {
 		e, ok := s.nextEntry()
@@ -39,7 +39,7 @@ func (s *Session) collect() {
 		size += e.size
 		if e.cmd == nil || !e.cmd.ArityOK(len(e.args)) {
 			if e.cmd != nil && e.cmd.Name == "exec" {
-				open, writes = false, false // a wrong EXEC gives the transaction up
+				open, writes = false, false // a malformed EXEC discards the transaction
 			}
 			continue
 		}
@@ -64,7 +64,8 @@ func (s *Session) collect() {
 	}
 }
 
-// endBatch leaves the commands that were not begun to the next batch, so that how they are executed is decided anew.
+// endBatch moves the commands that have not started to the next batch, which decides again how to
+// execute them.
 func (s *Session) endBatch() {
 	if s.next < len(s.batch) {
 		s.held = append(slices.Clone(s.batch[s.next:]), s.held...)
@@ -72,7 +73,8 @@ func (s *Session) endBatch() {
 	}
 }
 
-// nextEntry is the next command held back from a previous batch, or of the reader.
+// nextEntry returns the next command left over from a previous batch, or else the next one from the
+// reader.
 func (s *Session) nextEntry() (entry, bool) {
 	if len(s.held) > 0 {
 		e := s.held[0]
@@ -114,7 +116,7 @@ func (s *Session) nextEntry() (entry, bool) {
 	return e, true
 }
 
-// lookup is Table.Lookup. Most clients send the same command again.
+// lookup is Table.Lookup with a one-entry cache, because most clients repeat the same command.
 func (s *Session) lookup(args [][]byte) (cmd, container *commands.Command) {
 	if s.usual != nil && commands.EqualFold(args[0], s.usual.Name) {
 		return s.usual, nil
@@ -126,7 +128,7 @@ func (s *Session) lookup(args [][]byte) (cmd, container *commands.Command) {
 	return cmd, container
 }
 
-// mayWait reports whether a command may wait for a key to have something, by itself or inside REPLD.ONCE.
+// mayWait reports whether a command may block on a key, directly or inside REPLD.ONCE.
 func (s *Session) mayWait(cmd *commands.Command, args [][]byte) bool {
 	if cmd == nil || !cmd.ArityOK(len(args)) {
 		return false
@@ -138,10 +140,10 @@ func (s *Session) mayWait(cmd *commands.Command, args [][]byte) bool {
 	return cmd.TimeoutAt(args) > 0
 }
 
-// errHTTP ends a connection without an answer.
+// errHTTP closes a connection without a reply.
 var errHTTP = errors.New("an HTTP request")
 
-// spoilt ends a connection whose requests cannot be read on.
+// protocolError reports s.protoErr and marks the connection for closing.
 func (s *Session) spoilt() State {
 	s.srv.stats.ProtocolErrors.Add(1)
 	if s.protoErr == errHTTP {
@@ -153,7 +155,7 @@ func (s *Session) spoilt() State {
 	return Closing
 }
 
-// trim forgets the previous batch.
+// resetBatch clears the previous batch and frees oversized buffers.
 func (s *Session) trim() {
 	if cap(s.batch) > keepBatchLen {
 		s.batch = nil
@@ -165,7 +167,7 @@ func (s *Session) trim() {
 		s.held = nil
 	}
 	if s.heavy && len(s.held) == 0 {
-		clear(s.batch[:cap(s.batch)]) // the memory of large arguments is free at once, not with the next commands
+		clear(s.batch[:cap(s.batch)]) // free large arguments now rather than at the next command
 		s.call.Args, s.current, s.heavy = nil, nil, false
 		s.in.Release()
 	}
@@ -174,12 +176,13 @@ func (s *Session) trim() {
 	s.sequencer, s.blocking = false, false
 }
 
-// rewriteRefused replaces the replies of a batch of which nothing reached the log: writes are answered with the refusal,
-// reads from committed state, and what was said about the connection alone stays.
+// rewriteRefused replaces the replies of a batch that wrote nothing to the log. Writes get the
+// refusal, and reads run again on committed state. Replies that concern only the connection are
+// kept.
 func (s *Session) rewriteRefused(refusal *resp.Error) {
 	s.mode, s.refusal = modeRefused, refusal
 	s.rewrite(func(e *entry) {
-		if e.cmd.Has(commands.Read) && !e.waits || s.reading(e) != nil { // not by process, which would queue it if the batch went on to begin a transaction
+		if e.cmd.Has(commands.Read) && !e.waits || s.reading(e) != nil { // bypass process, which would queue the command if the batch later began a transaction
 			s.call.Cmd, s.call.Args = e.cmd, e.args
 			s.execute(e)
 			return
@@ -189,7 +192,8 @@ func (s *Session) rewriteRefused(refusal *resp.Error) {
 	s.refusal = nil
 }
 
-// reading returns the command by which a script can be run here that says that it only reads, nil if e is none.
+// readOnlyVariant returns the read-only command that can run e, if e is a script that declares that
+// it does not write. Otherwise it returns nil.
 func (s *Session) reading(e *entry) *commands.Command {
 	if e.cmd.Group != "scripting" || !e.cmd.Has(commands.Write) || s.OpenView(false) != nil {
 		return nil
@@ -199,14 +203,15 @@ func (s *Session) reading(e *entry) *commands.Command {
 	return s.call.Reading()
 }
 
-// Answers for R13. None begins with a code that clients retry by themselves, the first reply least of all: some clients
-// repeat a whole pipeline when its first reply allows it.
+// Replies for an unknown outcome (R13). They must not begin with a code that clients retry
+// automatically. This matters most for the first reply, because some clients retry a whole pipeline
+// if its first reply is retryable.
 const (
 	unknownWrite = "UNKNOWN the outcome of this write is unknown: it may or may not have been applied"
 	unknownRead  = "UNKNOWN this command was evaluated together with a write whose outcome is unknown"
 )
 
-// rewriteUnknown replaces the replies of a batch that may or may not survive (R13).
+// rewriteUnknown replaces the replies of a batch whose outcome is unknown (R13).
 func (s *Session) rewriteUnknown() {
 	if s.served != nil {
 		s.served.written = 0 // the next active may give this LSN to another record
@@ -223,10 +228,10 @@ func (s *Session) rewriteUnknown() {
 	})
 }
 
-// rewrite writes the replies of the batch anew: again answers an evaluated command whose reply does not stand; commands
-// that were not evaluated are executed now.
+// rewriteReplies regenerates the replies of the batch. It calls again for each executed command
+// whose reply is no longer valid, and then executes the commands that have not run.
 func (s *Session) rewrite(again func(*entry)) {
-	s.published = nil // they spoke of what has not happened
+	s.published = nil // do not announce uncommitted writes
 	replies := append([]byte(nil), s.out.Bytes()[s.base:]...)
 	s.out.Truncate(s.base)
 	evaluated, db := s.next, s.db
@@ -238,7 +243,7 @@ func (s *Session) rewrite(again func(*entry)) {
 		e := &s.batch[i]
 		from := s.out.Len()
 		s.call.DB = db
-		if e.local { // a transaction whose outcome does not stand has chosen nothing
+		if e.local { // a SELECT inside an unsuccessful transaction has no effect
 			db = e.db
 		}
 		switch {

@@ -14,7 +14,7 @@ import (
 	"repld/wal"
 )
 
-// recordCounter knows the most records that one submission made.
+// recordCounter tracks the maximum number of records per submission.
 type recordCounter struct {
 	*fakeBackend
 	most atomic.Uint64
@@ -28,7 +28,8 @@ func (b *recordCounter) Submit(ctx context.Context, fn func(backend.Sequence) er
 	}, done)
 }
 
-// A small pipeline can make large records. It is evaluated in pieces then, because between two submissions the Backend asks for room; nobody sees that in the replies.
+// A small pipeline can produce large records. It is then split into several submissions, because
+// the Backend checks capacity only between them. The replies are unaffected.
 func TestBatchEndsWithLargeRecords(t *testing.T) {
 	direct, remote := &recordCounter{fakeBackend: newFake(t)}, &recordCounter{fakeBackend: newFake(t)}
 	_, directPath := startServer(t, Options{Backend: direct})

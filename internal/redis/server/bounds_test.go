@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// A command that names one value many times takes little memory or fails, and no reply is cut.
+// A command that refers to one value many times either uses little memory or fails. No reply is
+// truncated.
 func TestRepeatedValuesAreBounded(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), MaxOutputBytes: 4 << 20})
 	p := dial(t, path)

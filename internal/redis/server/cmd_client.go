@@ -143,7 +143,7 @@ func cmdClientKill(c *call) error {
 	return nil
 }
 
-// sessions are all sessions by age.
+// sessions returns all sessions, oldest first.
 func (s *Server) sessions() []*Session {
 	s.mu.Lock()
 	list := make([]*Session, 0, len(s.mu.sessions))

@@ -10,7 +10,7 @@ import (
 	"repld/internal/redis/tracking"
 )
 
-// ownParams are those of CONFIG that act on this server, or tell of it.
+// serverParams returns the CONFIG parameters that affect or describe this server.
 func (s *Server) ownParams() map[string]params.Param {
 	o, busy := &s.opts, params.Number(busyAfter, 0, math.MaxInt64/1000000, s.setBusyAfter)
 	return map[string]params.Param{
@@ -28,10 +28,11 @@ func (s *Server) ownParams() map[string]params.Param {
 	}
 }
 
-// Configure gives numeric parameters of CONFIG the values that the settings of the node have now: all, or none.
+// Configure updates numeric CONFIG parameters to match the node's current settings. It sets all of
+// them or none.
 func (s *Server) Configure(values map[string]int64) error { return s.config.Configure(values) }
 
-// SetScriptLimit puts another Options.ScriptLimit in force.
+// SetScriptLimit changes Options.ScriptLimit at run time.
 func (s *Server) SetScriptLimit(d time.Duration) { s.home.Scripts.SetLimit(d) }
 
 func cmdConfigGet(c *call) error { return c.s.srv.config.Get(&c.Call) }

@@ -8,7 +8,7 @@ import (
 )
 
 func cmdPing(c *call) error {
-	if c.s.subscribed() && c.W.Proto() == 2 && len(c.Args) < 3 { // as a message looks
+	if c.s.subscribed() && c.W.Proto() == 2 && len(c.Args) < 3 { // formatted like a message
 		c.W.Array(2)
 		c.W.BulkString("pong")
 		c.W.Bulk(slices.Concat(c.Args[1:]...))
@@ -72,7 +72,7 @@ func cmdAuth(c *call) error {
 	return nil
 }
 
-// cmdHello is HELLO [version [AUTH user password] [SETNAME name]].
+// cmdHello implements HELLO [version [AUTH user password] [SETNAME name]].
 func cmdHello(c *call) error {
 	proto := int64(c.W.Proto())
 	if len(c.Args) > 1 {

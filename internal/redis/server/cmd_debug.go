@@ -9,17 +9,19 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// maxSleep bounds DEBUG SLEEP: it must not keep a connection for longer than a person would (R12).
+// maxSleep bounds DEBUG SLEEP, so that it cannot occupy a connection indefinitely (R12).
 const maxSleep = time.Minute
 
-// debugging is a subcommand of DEBUG: what it takes, and with how many arguments.
+// debugSubcommand describes a subcommand of DEBUG: its usage, argument counts and handler.
 type debugging struct {
 	usage    string
 	min, max int
 	do       func(*commands.Call) error
 }
 
-// debugCommands are harmless to others. Those that answer OK ask Redis for what a node does anyway, or has not: test suites of clients send them.
+// debugCommands returns the supported DEBUG subcommands, none of which affects other clients. Some
+// only reply OK, because client test suites send them. They ask for something that a node does
+// anyway, or for a feature that it does not have.
 func debugCommands() map[string]debugging {
 	return map[string]debugging{
 		"sleep":                      {"SLEEP <seconds>", 1, 1, own(debugSleep)},
@@ -73,8 +75,9 @@ func debugLog(c *call) error {
 	return nil
 }
 
-// debugLastLSN answers the LSN of the last record that the connection's last batch with a write, or WATCH, wrote or saw, and 1 if that record is the batch's own. A checker of histories
-// replays the log up to there and compares the replies.
+// debugLastLSN replies with the last LSN that the connection's latest batch with a write or WATCH
+// wrote or saw, followed by 1 if the batch wrote that record. A history checker replays the log up
+// to that LSN and compares the replies.
 func debugLastLSN(c *call) error {
 	own := int64(0)
 	if c.s.lastBatch.wrote {

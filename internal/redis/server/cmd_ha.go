@@ -12,8 +12,8 @@ import (
 
 const errWaitOnStandby = "cannot be used with replica instances. Please also note that since Redis 4.0 if a replica is configured to be writable (which is not the default) writes to replicas are just local and are not propagated."
 
-// cmdWait is WAIT standbys timeout: how many standbys hold this connection's writes durably, once there are so many or
-// the time is over.
+// cmdWait implements WAIT standbys timeout. It waits until enough standbys hold this connection's
+// writes durably or the timeout expires, and replies with their number.
 func cmdWait(c *call) error {
 	if c.status().Role != backend.RoleActive {
 		return c.Fail("ERR WAIT " + errWaitOnStandby)
@@ -30,7 +30,8 @@ func cmdWait(c *call) error {
 	return nil
 }
 
-// cmdWaitAOF is WAITAOF local standbys timeout. A write is only ever answered after it is durable here.
+// cmdWaitAOF implements WAITAOF local standbys timeout. The local count is always 1, because a
+// write is acknowledged only after it is durable here.
 func cmdWaitAOF(c *call) error {
 	if c.status().Role != backend.RoleActive {
 		return c.Fail("ERR WAITAOF " + errWaitOnStandby)
@@ -53,12 +54,13 @@ func cmdWaitAOF(c *call) error {
 	return nil
 }
 
-// unknownPlace is the LSN of a write that another node was sent and did not answer. Nobody holds it.
+// unknownLSN stands for the LSN of a forwarded write that got no reply. No standby is counted as
+// holding it.
 const unknownPlace = wal.LSN(math.MaxUint64)
 
-// waitAcked counts standbys at this connection's last write. In a transaction, which holds the lock that writes need, it
-// does not wait. A wait without a timeout ends after maxWait with the count of then (R12): whether the client is still
-// there is not looked at meanwhile.
+// waitAcked returns the number of standbys that hold this connection's last write. It does not wait
+// inside a transaction, which holds the lock that writes need. A wait without a timeout returns the
+// current count after maxWait (R12), because a client disconnect is not detected meanwhile.
 func (c *call) waitAcked(want int, timeout time.Duration) int {
 	last, n := c.s.last, 0
 	if st := c.status(); last.Epoch == 0 || last.Epoch == st.Epoch {

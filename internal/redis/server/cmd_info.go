@@ -22,7 +22,7 @@ func cmdSlowlogGet(c *call) error   { return c.s.srv.slowlog.Get(&c.Call, c.s.us
 func cmdSlowlogLen(c *call) error   { return c.s.srv.slowlog.Len(&c.Call) }
 func cmdSlowlogReset(c *call) error { return c.s.srv.slowlog.Reset(&c.Call) }
 
-// port is where clients connect over TCP, 0 if they do not.
+// port returns the TCP port for clients, or 0 if there is no TCP listener.
 func (s *Server) port() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,7 +34,8 @@ func (s *Server) port() int {
 	return 0
 }
 
-// countExpiring is keyspace.Census.Count. It gives up when the server ends or the state is to be replaced.
+// countExpiring counts the keys with a TTL for keyspace.TTLStats. It stops when the server closes
+// or the state is about to be replaced.
 func (s *Server) countExpiring() (all [kv.Databases]kv.Expiring, err error) {
 	source := s.replicas.Source
 	if source == nil {

@@ -2,7 +2,8 @@ package server
 
 import "repld/internal/redis/commands"
 
-// cmdShutdown takes Redis' options, none of which matters here: a clean stop always keeps everything.
+// cmdShutdown implements SHUTDOWN. It accepts the Redis options but ignores them, because a clean
+// stop never loses data.
 func cmdShutdown(c *call) error {
 	var save, nosave, abort bool
 	for i := 1; i < len(c.Args); i++ {

@@ -12,7 +12,7 @@ import (
 	"repld/internal/redis/pubsub"
 )
 
-// messageCommands are those of publishers and listeners.
+// pubSubCommands returns the pub/sub commands.
 func messageCommands() []*commands.Command {
 	const quiet = commands.PubSub | commands.Loading | commands.Stale
 	const listen = quiet | commands.NoScript | commands.Alone
@@ -49,7 +49,8 @@ func messageCommands() []*commands.Command {
 	})
 }
 
-// kindOf is what a command names: pSUBSCRIBE, sSUBSCRIBE, or SUBSCRIBE.
+// subscriptionKind derives the kind from a command's prefix, as in PSUBSCRIBE, SSUBSCRIBE or
+// SUBSCRIBE.
 func kindOf(name string) pubsub.Kind {
 	switch {
 	case name[0] == 'p' && name != "publish":
@@ -60,7 +61,8 @@ func kindOf(name string) pubsub.Kind {
 	return pubsub.Channel
 }
 
-// answerListening confirms that a name was added or removed, with how many are left.
+// confirmSubscription writes the confirmation of a subscribe or unsubscribe, with the new number of
+// subscriptions.
 func (c *call) answerListening(kind pubsub.Kind, name []byte) {
 	l := &c.s.listening
 	c.W.Push(3)
@@ -77,7 +79,8 @@ func (c *call) answerListening(kind pubsub.Kind, name []byte) {
 	}
 }
 
-// listenWait is how long a standby's client waits until messages of the active come in: without one it listens all the same.
+// subscribeTimeout is how long SUBSCRIBE on a standby waits for the relay from the active. After
+// that it subscribes anyway.
 const listenWait = time.Second
 
 func cmdSubscribe(c *call) error {

@@ -6,16 +6,21 @@ import (
 	"repld/wal"
 )
 
-// A durability receipt is the position behind a write, EPOCH/LSN/HASH, as text: the epoch and the chain hash of the frame that holds record LSN. The hash covers every
-// byte of the log up to there, so whoever keeps receipts can ask any node, any time later, whether that history, with the write in it, is still the one that the cluster has.
+// A durability receipt is the log position after a write, formatted as EPOCH/LSN/HASH. It has the
+// epoch and chain hash of the frame that holds record LSN. The hash covers every byte of the log up
+// to that point, so a client can later ask any node whether the cluster's history still contains
+// the write.
 //
-//	REPLD.RECEIPT command [argument …]   executes a write and answers [reply, receipt]; an error is answered as it is, without
-//	REPLD.RECEIPTS ON | OFF              the same for all writes of this connection, EXEC included
-//	REPLD.HISTORY receipt                [verdict, reason]: in, not-in or unknown, of the node that is asked, which may be a standby
+//   - REPLD.RECEIPT command [argument ...] executes a write and returns [reply, receipt]. An error
+//     is returned unchanged, without a receipt.
+//   - REPLD.RECEIPTS ON | OFF does the same for all writes on the connection, including EXEC.
+//   - REPLD.HISTORY receipt returns [verdict, reason], where the verdict is in, not-in or unknown.
+//     It describes the node that is asked, which may be a standby.
 //
-// A receipt is of the last record that the command's batch wrote or saw, which is at or behind the write. A write that changed nothing has one too: what it saw is in the history up to there.
+// A receipt refers to the last record that the command's batch wrote or saw, which is at or after
+// the write. A write that changed nothing also gets a receipt, which covers the state that it saw.
 
-// cmdReceipt is REPLD.RECEIPT as a prefix.
+// cmdReceipt implements REPLD.RECEIPT command [argument ...].
 func cmdReceipt(c *call) error {
 	args := c.Args[1:]
 	cmd, _ := c.s.srv.home.Table.Lookup(args)
@@ -38,7 +43,7 @@ func cmdReceipt(c *call) error {
 	return err
 }
 
-// cmdReceipts is REPLD.RECEIPTS ON | OFF.
+// cmdReceipts implements REPLD.RECEIPTS ON | OFF.
 func cmdReceipts(c *call) error {
 	_, can := c.s.srv.opts.Backend.(backend.Historian)
 	on := c.Is(1, "on")
@@ -55,7 +60,7 @@ func cmdReceipts(c *call) error {
 	return nil
 }
 
-// cmdHistory is REPLD.HISTORY receipt.
+// cmdHistory implements REPLD.HISTORY receipt.
 func cmdHistory(c *call) error {
 	h, can := c.s.srv.opts.Backend.(backend.Historian)
 	if !can {
@@ -72,7 +77,7 @@ func cmdHistory(c *call) error {
 	return nil
 }
 
-// addReceipts puts receipts beside the replies of a batch that is committed.
+// addReceipts adds the requested receipts to the replies of a committed batch.
 func (s *Session) addReceipts() {
 	any := false
 	for i := range s.batch[:s.next] {

@@ -10,8 +10,9 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// cmdEpoch is REPLD.EPOCH [seen]. A client carries the highest epoch that it has seen; a node that does not know of it yet is a stale active, or behind, and
-// must serve that client nothing (R3 as far as clients can help).
+// cmdEpoch implements REPLD.EPOCH [seen]. The client passes the highest epoch that it has seen. A
+// node with a lower epoch is a stale active or is lagging, and must not serve that client. This
+// extends R3 to clients.
 func cmdEpoch(c *call) error {
 	if len(c.Args) > 2 {
 		return c.FailArity()
@@ -28,7 +29,7 @@ func cmdEpoch(c *call) error {
 		}
 	}
 	c.W.Map(5)
-	c.W.BulkString("forwards") // what this connection sends is executed by the active
+	c.W.BulkString("forwards") // whether this connection's commands go to the active
 	c.W.Bool(c.s.forwards())
 	c.W.BulkString("epoch")
 	c.W.Int(int64(st.Epoch))
@@ -41,10 +42,11 @@ func cmdEpoch(c *call) error {
 	return nil
 }
 
-// longestOnce is how long a result may be kept, ms: results are part of the state.
+// maxOnceTTLMillis limits how long a REPLD.ONCE result is kept, because results are stored in the
+// state.
 const longestOnce = 7 * 24 * 3600 * 1000
 
-// cmdOnce is REPLD.ONCE id ttl-ms command …
+// cmdOnce implements REPLD.ONCE id ttl-ms command [argument ...].
 func cmdOnce(c *call) error {
 	id := c.Args[1]
 	if len(id) == 0 || len(id) > kv.MaxIDBytes {
@@ -69,7 +71,7 @@ func cmdOnce(c *call) error {
 	})
 }
 
-// onceCommand is the command inside, if it may be executed by id.
+// onceCommand returns the command wrapped in REPLD.ONCE, or an error if it is not allowed there.
 func (c *call) onceCommand() (*commands.Command, [][]byte, error) {
 	args := c.Args[3:]
 	cmd, _ := c.s.srv.home.Table.Lookup(args)
@@ -84,7 +86,9 @@ func (c *call) onceCommand() (*commands.Command, [][]byte, error) {
 	return cmd, args, nil
 }
 
-// onceHash tells commands apart; an argument's length is hashed too, so that no two commands run into each other. How long a command waits does not matter: who asks again has waited already.
+// onceHash returns a fingerprint of a command. Argument lengths are hashed too, so that argument
+// boundaries are unambiguous. The timeout of a blocking command is excluded, because a client that
+// retries has already used part of it.
 func onceHash(cmd *commands.Command, args [][]byte) uint64 {
 	d, timeout := xxhash.New(), cmd.TimeoutAt(args)
 	var n [8]byte

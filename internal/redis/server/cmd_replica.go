@@ -9,7 +9,8 @@ import (
 	"repld/internal/redis/transfer"
 )
 
-// replicaCommands are those by which a Redis follows this node, or its Sentinel has this node take over.
+// replicaCommands returns the commands with which a Redis server replicates from this node, or its
+// Sentinel makes this node take over.
 func replicaCommands() []*commands.Command {
 	const admin = commands.Admin | commands.NoScript
 	const sync = admin | commands.NoAsync | commands.NoMulti | commands.Blocking | commands.Alone
@@ -23,10 +24,10 @@ func replicaCommands() []*commands.Command {
 	})
 }
 
-// Loader writes with the commands of this server what comes from another one.
+// Loader returns a loader that writes imported data by using this server's commands.
 func (s *Server) Loader() *transfer.Loader { return transfer.NewLoader(&s.home) }
 
-// Replicas are the Redis servers that follow this one.
+// Replicas returns the hub of the Redis servers that replicate from this node.
 func (s *Server) Replicas() *replica.Hub { return &s.replicas }
 
 func cmdReplconf(c *call) error { return c.s.wish.Configure(&c.Call) }
@@ -49,7 +50,7 @@ func cmdSync(c *call) error {
 	return err
 }
 
-// watched is backend.Importer.Watched.
+// sentinelUpstream calls SentinelUpstream if the Backend is a backend.Importer.
 func (s *Server) watched() (up backend.Upstream, ok bool) {
 	if i, ok := s.opts.Backend.(backend.Importer); ok {
 		return i.Watched()
@@ -57,7 +58,8 @@ func (s *Server) watched() (up backend.Upstream, ok bool) {
 	return up, false
 }
 
-// cmdReplicaOf never makes the node connect anywhere, nor changes who is the active: both are the operator's.
+// cmdReplicaOf implements REPLICAOF. It never makes the node connect anywhere and never changes the
+// active; only the operator may do that.
 func cmdReplicaOf(c *call) error {
 	up, watched := c.s.srv.watched()
 	switch nobody := c.Is(1, "no") && c.Is(2, "one"); {

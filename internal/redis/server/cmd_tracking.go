@@ -8,7 +8,7 @@ import (
 	"repld/internal/redis/tracking"
 )
 
-// wanted is what CLIENT TRACKING was given.
+// trackingOptions holds the arguments of CLIENT TRACKING.
 type wanted struct {
 	mode          tracking.Mode
 	optIn, optOut bool
@@ -50,7 +50,8 @@ func (c *call) parseTracking() (w wanted, err error) {
 
 const errOtherMode = "before disabling tracking for this client, and then re-enabling it with a different mode."
 
-// check refuses what contradicts itself, or how the session tracks now.
+// check returns an error text if the options conflict with each other or with the session's current
+// tracking mode, and "" otherwise.
 func (w *wanted) check(t *tracks) string {
 	on, m := t.keeper != nil, &w.mode
 	switch {
@@ -81,7 +82,7 @@ func (w *wanted) check(t *tracks) string {
 	return ""
 }
 
-// cmdClientTracking is CLIENT TRACKING ON | OFF, with how.
+// cmdClientTracking implements CLIENT TRACKING ON | OFF [option ...].
 func cmdClientTracking(c *call) error {
 	w, err := c.parseTracking()
 	if err != nil {
@@ -112,7 +113,7 @@ func cmdClientTracking(c *call) error {
 	return nil
 }
 
-// cmdClientCaching is CLIENT CACHING YES | NO.
+// cmdClientCaching implements CLIENT CACHING YES | NO.
 func cmdClientCaching(c *call) error {
 	t, yes := &c.s.listening.tracks, c.Is(2, "yes")
 	switch {
@@ -130,7 +131,8 @@ func cmdClientCaching(c *call) error {
 	return nil
 }
 
-// redirection is the connection that is told, as Redis says it.
+// redirection returns the ID of the client that receives the invalidations. As in Redis, 0 means
+// this client and -1 means that tracking is off.
 func (t *tracks) redirection() int64 {
 	if t.keeper == nil {
 		return -1

@@ -14,7 +14,8 @@ import (
 	"repld/internal/redis/server/difftest"
 )
 
-// words are the flags, categories or tips of a description, sorted; containers compare as sets.
+// words returns the sorted flags, categories or tips of a description, so that they compare as
+// sets.
 func words(s string) []string {
 	list := strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune("[]{} ", r) })
 	slices.Sort(list)
@@ -36,10 +37,10 @@ func TestCommandTableEqualsRedis(t *testing.T) {
 
 	ownOnly := map[string]bool{"repld.epoch": true, "repld.receipt": true, "repld.receipts": true, "repld.messages": true, "repld.listeners": true, "repld.history": true, "repld.position": true, "repld.once": true, "kv.range": true}
 	mustNotWait := map[string]bool{"failover": true, "debug": true} // refused inside MULTI, where Redis queues them
-	notes := regexp.MustCompile(`"notes" "[^"]*" `)                 // in words, of some key specifications
+	notes := regexp.MustCompile(`"notes" "[^"]*" `)                 // free text in some key specifications
 	table := allCommands()
 	table.Each(func(c *commands.Command) {
-		if ownOnly[c.Full] || c.Since > "7.1" { // the Redis that is asked is 7.0
+		if ownOnly[c.Full] || c.Since > "7.1" { // the reference server is Redis 7.0
 			return
 		}
 		if _, err := io.WriteString(conn, encode("COMMAND", "INFO", c.Full)); err != nil {
@@ -54,7 +55,7 @@ func TestCommandTableEqualsRedis(t *testing.T) {
 			return
 		}
 		got := p.args("COMMAND", "INFO", c.Full)
-		if len(c.Subs) > 0 { // subcommands follow, not all of Redis'
+		if len(c.Subs) > 0 { // skip the subcommands, of which Redis has more
 			got, _, _ = strings.Cut(got, `[["`+c.Name+"|")
 			want, _, _ = strings.Cut(want, `[["`+c.Name+"|")
 		}

@@ -19,7 +19,7 @@ const (
 	tableEnd    = "<!-- end of table -->\n"
 )
 
-// TestCommandsDocument: docs/commands.md lists the commands of the table, all of them and no others.
+// TestCommandsDocument checks that docs/commands.md lists exactly the commands in the table.
 func TestCommandsDocument(t *testing.T) {
 	have, err := os.ReadFile(commandsDoc)
 	if err != nil {
@@ -42,14 +42,14 @@ func TestCommandsDocument(t *testing.T) {
 	}
 }
 
-// documentTable writes one table a group, in the order of the command table.
+// documentTable writes one table per command group, in the order of the command table.
 func documentTable(t *commands.Table) []byte {
 	var out bytes.Buffer
 	var groups []string
 	rows := map[string][]string{}
 	t.Each(func(c *commands.Command) {
 		if c.Do == nil && c.Name != "exec" || c.Name == "help" || len(c.Subs) > 0 && c.Has(commands.NoCats) {
-			return // containers are seen in their subcommands
+			return // a container is documented through its subcommands
 		}
 		if rows[c.Group] == nil {
 			groups = append(groups, c.Group)

@@ -9,7 +9,8 @@ import (
 	"repld/internal/redis/server/difftest"
 )
 
-// elsewhere are the commands that neither random commands nor written lines compare with Redis, by the test that does, or the reason why none can.
+// comparisonExemptions lists the commands that neither the random nor the fixed differential tests
+// cover. The key is the test that compares them with Redis, or the reason why none can.
 var elsewhere = map[string]string{
 	"TestFunctionsEqualRedis, TestLibrariesMove":                             "fcall fcall_ro function|load function|delete function|dump function|restore function|stats function|kill",
 	"TestTrackingAsRedis":                                                    "client|tracking",
@@ -22,7 +23,7 @@ var elsewhere = map[string]string{
 	"Redis does not have it":                                                 "kv.range",
 }
 
-// TestAllAreCompared: each command of the table is compared with Redis, or it is said why not.
+// Every command is compared with Redis or has a documented exemption.
 func TestAllAreCompared(t *testing.T) {
 	table, compared := allCommands(), map[string]bool{}
 	note := func(args [][]byte) {
@@ -57,7 +58,7 @@ func TestAllAreCompared(t *testing.T) {
 	}
 	table.Each(func(c *commands.Command) {
 		switch {
-		case len(c.Subs) > 0 || c.Name == "help" || c.Group == "repld": // seen in its subcommands; in words of our own; ours
+		case len(c.Subs) > 0 || c.Name == "help" || c.Group == "repld": // containers are covered by their subcommands, help texts differ, and Redis has no REPLD.* commands
 		case compared[c.Full] && excused[c.Full]:
 			t.Errorf("%s is compared: take it off the list", c.Full)
 		case !compared[c.Full] && !excused[c.Full]:

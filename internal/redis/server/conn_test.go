@@ -20,9 +20,9 @@ import (
 	"repld/wal"
 )
 
-// addCommand puts a command of the test into the table of a server that nobody has connected to yet.
+// addCommand adds a test command to a server that has no connections yet.
 func addCommand(s *Server, c *commands.Command) {
-	s.mu.Lock() // so that sessions, which are made under it, see the command
+	s.mu.Lock() // sessions are registered under this lock, so they will see the command
 	defer s.mu.Unlock()
 	s.home.Table.Add(c)
 }
@@ -68,7 +68,7 @@ func TestPanicClosesOneSession(t *testing.T) {
 }
 
 // Faults: R5 (more connections than may be)
-func TestMaxClients(t *testing.T) { // FAULTS R5
+func TestMaxClients(t *testing.T) { // docs/faults.md R5
 	s, path := startServer(t, Options{Backend: newFake(t), MaxClients: 2})
 	a, b := dial(t, path), dial(t, path)
 	a.do("PING")
@@ -99,7 +99,7 @@ func TestIdleTimeout(t *testing.T) {
 }
 
 // Faults: R3 (half a request)
-func TestPartialRequestTimeout(t *testing.T) { // FAULTS R3
+func TestPartialRequestTimeout(t *testing.T) { // docs/faults.md R3
 	s, path := startServer(t, Options{Backend: newFake(t), PartialTimeout: time.Second})
 	p := dial(t, path)
 	p.send(encode("PING") + "*1\r\n$4\r\nPI")
@@ -110,7 +110,7 @@ func TestPartialRequestTimeout(t *testing.T) { // FAULTS R3
 	if n := s.Stats().PartialTimeouts; n != 1 {
 		t.Errorf("%d partial timeouts counted, want 1", n)
 	}
-	q := dial(t, path) // a complete request in two pieces does not keep the deadline
+	q := dial(t, path) // completing a split request clears the deadline
 	q.send("*1\r\n$4\r\nPI")
 	q.send("NG\r\n")
 	if got := q.reply(); got != "+PONG" {
@@ -126,16 +126,16 @@ func TestPartialRequestTimeout(t *testing.T) { // FAULTS R3
 }
 
 // Faults: R4 (a client that does not read)
-func TestClientThatDoesNotRead(t *testing.T) { // FAULTS R4
+func TestClientThatDoesNotRead(t *testing.T) { // docs/faults.md R4
 	s, path := startServer(t, Options{Backend: newFake(t), WriteTimeout: 50 * time.Millisecond})
 	p := dial(t, path)
 	p.args("SET", "big", strings.Repeat("x", 1<<20))
-	p.send(strings.Repeat(encode("GET", "big"), 8)) // at once: a later one might find the connection closed
+	p.send(strings.Repeat(encode("GET", "big"), 8)) // one write, because a second might find the connection closed
 	eventually(t, "the connection is closed", func() bool { return s.Stats().WriteTimeouts == 1 && s.Stats().Clients == 0 })
 }
 
 // Faults: R1 (malformed requests)
-func TestProtocolErrorEndsConnection(t *testing.T) { // FAULTS R1
+func TestProtocolErrorEndsConnection(t *testing.T) { // docs/faults.md R1
 	s, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
 	p.send(encode("SET", "a", "1") + encode("GET", "a") + "*x\r\n" + encode("PING"))
@@ -168,7 +168,7 @@ func TestAuth(t *testing.T) {
 	r.ended()
 	u := dial(t, path)
 	u.send(encode("AUTH", "secret") + encode("SET", "a", strings.Repeat("x", 20000)))
-	expect(t, []string{u.reply(), u.reply()}, "+OK", "+OK") // the limits of the unauthenticated end with AUTH, in one pipeline too
+	expect(t, []string{u.reply(), u.reply()}, "+OK", "+OK") // AUTH lifts the limits for unauthenticated clients, even within a pipeline
 }
 
 func TestClientKillAndList(t *testing.T) {
@@ -192,12 +192,12 @@ func TestClientKillAndList(t *testing.T) {
 	eventually(t, "all are gone", func() bool { return s.Stats().Clients == 0 })
 }
 
-// TestDisconnectClients: after a demotion every connection that was there ends, after its running batch.
+// After a demotion, every existing connection is closed after its current batch.
 func TestDisconnectClients(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t)})
 	a, b := dial(t, path), dial(t, path)
 	a.do("PING")
-	b.send(encode("DEBUG", "SLEEP", "60")) // cut short
+	b.send(encode("DEBUG", "SLEEP", "60")) // will be interrupted
 	eventually(t, "b is busy", func() bool { return strings.Contains(a.do("CLIENT LIST"), "cmd=debug") })
 	if n := s.DisconnectClients("test"); n != 2 {
 		t.Errorf("%d disconnected, want 2", n)
@@ -212,7 +212,7 @@ func TestDisconnectClients(t *testing.T) {
 	}
 }
 
-// heldBackend keeps results back until it is released.
+// heldBackend delays results until the test releases them.
 type heldBackend struct {
 	*fakeBackend
 	release chan struct{}
@@ -229,7 +229,7 @@ func (h *heldBackend) Submit(ctx context.Context, fn func(backend.Sequence) erro
 	})
 }
 
-// TestShutdownDrains: a write that runs is answered before its connection is closed; new connections are refused.
+// A write in progress is answered before its connection is closed, and new connections are refused.
 func TestShutdownDrains(t *testing.T) {
 	held := &heldBackend{newFake(t), make(chan struct{}), make(chan struct{}, 1)}
 	s, err := New(Options{Backend: held})
@@ -269,8 +269,8 @@ func TestShutdownDrains(t *testing.T) {
 	}
 }
 
-// TestCloseDoesNotWaitForResults: a result that never comes holds nothing up (R12), and the client is told that it is
-// unknown (R13).
+// A result that never arrives does not block Close (R12), and the client is told that the outcome
+// is unknown (R13).
 func TestCloseDoesNotWaitForResults(t *testing.T) {
 	held := &heldBackend{newFake(t), make(chan struct{}), make(chan struct{}, 1)}
 	defer close(held.release)

@@ -13,14 +13,15 @@ import (
 // contactInterval is how often the Backend is asked for its backend.Contact.
 const contactInterval = 100 * time.Millisecond
 
-// contactWatch tells clients who wait for news when the node is cut off, because they would take
-// silence to mean that nothing has happened. Cached values are invalidated at once. Subscribers
-// and feed readers are given Options.ForwardWait, so that they stay through a failover.
+// contactWatch notifies clients that wait for updates when the node is cut off from its group,
+// because they would take silence to mean that nothing has changed. Cached values are invalidated
+// immediately. Subscribers and feed readers get a grace period of Options.ForwardWait, so that they
+// stay connected through a failover.
 type contactWatch struct {
 	start     sync.Once
 	done      sync.WaitGroup
 	logLost   atomic.Bool // clients must not cache what they read
-	feedStale atomic.Bool // logLost for Options.ForwardWait
+	feedStale atomic.Bool // logLost has been set for Options.ForwardWait
 
 	lastActive, lastLog time.Time // owned by checkContact
 }
@@ -28,7 +29,7 @@ type contactWatch struct {
 var errCutOff = resp.Errorf("MASTERDOWN",
 	"this node is cut off from its group and sees no new changes. Continue from the last id on another node")
 
-// watchContact starts the watch with the first client who needs it.
+// watchContact starts the contactWatch when the first client needs it.
 func (s *Server) watchContact() {
 	if node, ok := s.opts.Backend.(backend.Member); ok {
 		s.contact.start.Do(func() {
@@ -67,7 +68,7 @@ func (s *Server) checkContact(c backend.Contact, now time.Time) {
 		s.endFeedReads()
 	}
 	if now.Sub(w.lastActive) > s.opts.ForwardWait {
-		w.lastActive = now // a client that subscribes again gets the same time
+		w.lastActive = now // a client that resubscribes gets a full grace period
 		s.closeSubscribers()
 	}
 }

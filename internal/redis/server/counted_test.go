@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestCounted: a command counts when it is executed, an error by its code.
+// Commands are counted when they are executed, and errors are counted by code.
 func TestCounted(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)

@@ -6,7 +6,9 @@ import (
 	"repld/internal/base/sockio"
 )
 
-// crowd are connections of a loop whose requests are read, or whose replies are sent, with one system call (sockio.Batch says what that saves). They are in nobody else's hands meanwhile: their phase is crowded.
+// ioBatch is a set of connections of one event loop that are read or written with a single system
+// call (see sockio.Batch for the benefit). The batch has exclusive use of them until then, and
+// their phase is phaseBatched.
 type crowd struct {
 	calls   *sockio.Batch
 	drivers []*driver
@@ -16,7 +18,8 @@ type crowd struct {
 
 const (
 	crowdBytes = 64 << 10
-	// crowdWait is how long a reply waits for those that are evaluated after it, and for the last of them.
+	// maxIOBatchDelay is how long a reply waits for later replies to join its batch. The execution
+	// time of the last of them adds to this.
 	crowdWait = 200 * time.Microsecond
 )
 
@@ -24,7 +27,7 @@ func newCrowd(calls *sockio.Batch) *crowd {
 	return &crowd{calls: calls, drivers: make([]*driver, 0, sockio.MaxBatch)}
 }
 
-// receive adds d, whose turn is held.
+// addRead adds a read for d. The caller must hold d.mu.
 func (c *crowd) receive(d *driver) {
 	d.phase = crowded
 	c.drivers = append(c.drivers, d)
@@ -32,9 +35,10 @@ func (c *crowd) receive(d *driver) {
 	c.calls.Recv(d.fd, d.buf)
 }
 
-// send adds d, whose turn is held; false if there is nothing to send, or it has to be sent without others.
+// addWrite adds a write of d's output. It returns false if there is no output or it must be sent
+// separately. The caller must hold d.mu.
 func (c *crowd) send(d *driver) bool {
-	if c == nil || d.isCut { // its descriptor may be another file's by now
+	if c == nil || d.isCut { // a closed descriptor may have been reused
 		return false
 	}
 	out := d.session.Output()[d.sent:]
@@ -53,12 +57,12 @@ func (c *crowd) send(d *driver) bool {
 
 func (c *crowd) full() bool { return len(c.drivers) == sockio.MaxBatch || c.bytes > crowdBytes }
 
-// due reports whether it is time to send: there are many replies, or they have waited for long.
+// due reports whether the batch should be sent, because it is full or has waited long enough.
 func (c *crowd) due() bool {
 	return c.full() || len(c.drivers) > 0 && time.Since(c.since) > crowdWait
 }
 
-// move reads or sends, and goes on with each connection.
+// run performs the reads or writes, and then calls next for each connection.
 func (c *crowd) move(next func(d *driver)) {
 	c.calls.Do(func(i, n int, err error) { c.drivers[i].n, c.drivers[i].err = n, err })
 	for i, d := range c.drivers {
@@ -68,7 +72,7 @@ func (c *crowd) move(next func(d *driver)) {
 	c.drivers, c.bytes = c.drivers[:0], 0
 }
 
-// arrived goes on with a connection that was read. Replies are sent with out.
+// afterRead resumes a connection after a batched read. Its replies are added to out.
 func (d *driver) arrived(out *crowd) {
 	d.turn.Lock()
 	defer d.turn.Unlock()
@@ -79,7 +83,7 @@ func (d *driver) arrived(out *crowd) {
 	d.missed()
 }
 
-// answered goes on with a connection to which replies were sent; what is left is sent by itself.
+// afterWrite resumes a connection after a batched write. Any remaining output is sent separately.
 func (d *driver) answered() {
 	d.turn.Lock()
 	defer d.turn.Unlock()
@@ -93,7 +97,7 @@ func (d *driver) answered() {
 	d.missed()
 }
 
-// missed does what abandon and cut could not do while the phase was crowded.
+// finishDeferredClose does the work that abandon and forceClose had to skip during phaseBatched.
 func (d *driver) missed() {
 	if d.srv.ctx.Err() != nil {
 		d.stop()

@@ -22,8 +22,9 @@ import (
 	"repld/wal"
 )
 
-// TestCrowd: while many connections are read and answered together, each gets its own replies, whole and in order, however large they are and however slowly they are taken; some are killed, and in the end the server closes
-// under all of them. Whoever is neither killed nor closed is answered: nobody is forgotten.
+// With batched I/O, each connection gets its own replies, complete and in order, however large they
+// are and however slowly it reads. Some connections are killed, and finally the server closes while
+// all are busy. Until then, every other connection is answered.
 func TestCrowd(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t)})
 	const clients = 200 // more than sockio.MaxBatch
@@ -61,7 +62,8 @@ func TestCrowd(t *testing.T) {
 	all.Wait()
 }
 
-// crowdClient reads what it wrote until stop, and returns why it ended before.
+// ioBatchClient writes values and reads them back until stop is closed. It returns an error if it
+// ends earlier.
 func crowdClient(conn net.Conn, i int, stop <-chan struct{}, began chan<- struct{}) error {
 	rng := rand.New(rand.NewPCG(uint64(i), 1))
 	r := bufio.NewReader(conn)
@@ -99,7 +101,7 @@ func crowdClient(conn net.Conn, i int, stop <-chan struct{}, began chan<- struct
 	}
 }
 
-// gatedBackend has each submission wait at a gate, and keeps all results back.
+// gatedBackend blocks each submission until the test releases it, and never delivers a result.
 type gatedBackend struct {
 	*fakeBackend
 	came, gate chan struct{}
@@ -110,13 +112,14 @@ func (g *gatedBackend) Submit(context.Context, func(backend.Sequence) error, fun
 	<-g.gate
 }
 
-// TestCloseMeetsCrowd: the server closes while one of several connections that were read together is executed. The others come after it, and are abandoned too, though the Backend never answers.
+// The server closes while it executes one connection of a read batch. The remaining connections are
+// abandoned too, although the Backend never answers.
 func TestCloseMeetsCrowd(t *testing.T) {
 	g := &gatedBackend{newFake(t), make(chan struct{}, 100), make(chan struct{})}
 	s, path := startServer(t, Options{Backend: g})
 	first := dial(t, path)
 	first.send(encode("SET", "a", "1"))
-	<-g.came // the loop is held up: what comes now is read together
+	<-g.came // the loop is blocked, so the next requests are read in one batch
 	var others []*peer
 	for range 20 {
 		p := dial(t, path)

@@ -34,7 +34,7 @@ func TestDatabases(t *testing.T) {
 	}
 }
 
-// Who waits for a key of a database is served when another database with that key takes its place.
+// A blocked client is served when SWAPDB brings its key into its database.
 func TestWaitingIsForADatabase(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p, other := dial(t, path), dial(t, path)
@@ -44,7 +44,7 @@ func TestWaitingIsForADatabase(t *testing.T) {
 	expect(t, []string{p.reply(), p.do("LLEN jobs"), other.do("LLEN jobs")}, `["jobs" "4"]`, ":0", ":0")
 }
 
-// CLIENT and INFO tell of databases, and RESET goes back to the first.
+// CLIENT and INFO report databases, and RESET selects database 0.
 func TestDatabasesAreTold(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
@@ -58,7 +58,7 @@ func TestDatabasesAreTold(t *testing.T) {
 	expect(t, p.pipeline("CONFIG GET databases", "RESET", "GET k"), `["databases" "16"]`, "+RESET", `"0"`)
 }
 
-// An active that knows one database is sent nothing about another.
+// An active that supports only database 0 gets no commands for other databases.
 func TestOldActiveKnowsOneDatabase(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
 	f.set(false, activeOfVersion(t, newFake(t), link.Plain))
@@ -68,7 +68,7 @@ func TestOldActiveKnowsOneDatabase(t *testing.T) {
 	expect(t, p.pipeline("MULTI", "SELECT 1", "DEL k", "EXEC", "GET k"), "+OK", "+QUEUED", "+QUEUED", no, `"0"`)
 }
 
-// What a refused batch has read is read again where it was read first.
+// The reads of a refused batch are repeated in their original databases.
 func TestRefusedBatchReadsWhereItDid(t *testing.T) {
 	b := newFake(t)
 	_, path := startServer(t, Options{Backend: b})

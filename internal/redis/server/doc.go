@@ -1,47 +1,61 @@
-// Package server speaks the Redis protocol with clients: listeners, sessions, the table of commands.
+// Package server implements the Redis protocol server: listeners, sessions and the command table.
 //
-//	socket ──► driver ──► resp.Reader ──► Session ──reads only──► Backend.View ──► handlers ─┐
-//	  ▲        (bytes,                     (batch)                                           │ replies into
-//	  │       deadlines)                      │                                              ▼ resp.Writer
-//	  │                                       └──any write──► Backend.Submit ──► handlers ───┤
-//	  │                                                       (sequencer lock)               │
-//	  └──────────────────────── when the batch is committed and applied: done ◄──────────────┘
+//	socket ──► driver ──► resp.Reader ──► Session ──reads only──► Backend.View ───┐
+//	  ▲        (I/O,                      (batch)                                 ▼
+//	  │       deadlines)                     └──any write──► Backend.Submit ──► handlers
+//	  │                                                     (sequencer lock)      │
+//	  └────────── once the batch is committed and applied ◄───── resp.Writer ◄────┘
 //
-// All complete commands that were received form one batch. A batch that only reads is served from committed and applied
-// state. A batch with a write is evaluated whole under the group's sequencer lock, over the effects in flight, so that a
-// pipeline reads its own writes; each command that has effects becomes one record, and so does a whole EXEC. Replies are
-// encoded while evaluating and sent when done tells that all is committed and applied. Commands that may wait, that ask the
-// Backend something or that walk many keys are batches of their own and never run under the lock, unless EXEC holds them.
-// A batch ends early when its records get large, because the Backend asks for room between two, and where the user changes.
+// All complete commands received so far form one batch. A read-only batch is served from committed
+// and applied state. A batch with a write runs entirely under the group's sequencer lock and sees
+// the effects in flight, so a pipeline reads its own writes. Each command with effects becomes one
+// record, and so does a whole EXEC. Replies are encoded during execution and sent when the Backend
+// reports that everything is committed and applied.
 //
-// A Session is a state machine apart from its socket: Step tells its driver what to do next. Now one goroutine drives one.
+// Commands that may wait, query the Backend or iterate over many keys form their own batch, and do
+// not run under the lock unless they are inside EXEC. A batch ends early when the ACL user changes,
+// and when its records get large, because the Backend checks capacity only between batches.
+//
+// A [Session] is a state machine that is independent of its socket: Step returns what its driver
+// must do next. One goroutine at a time drives a session.
 //
 // # Guarantees
 //
-//   - A write is acknowledged only when Backend's done said nil. Refused, it is answered with the reason, the reads of its
-//     batch from committed state. With an unknown outcome (R13) each command of the batch that had effects is answered
-//     -UNKNOWN, and so are those that may have seen them; clients do not repeat that code by themselves.
-//   - Replies and error texts are those of Redis 7.0, byte for byte: package difftest compares them.
-//   - MGET, EXISTS, an EXEC of reads and the like see one state.
-//   - Whatever a client sends or does not read: memory is bounded by Limits, MaxOutputBytes and MaxTransactionBytes for each
-//     of MaxClients connections; an incomplete request, an idle connection and one that does not read end by a deadline.
-//   - A command that waits for a key (BLPOP, XREAD BLOCK) costs no goroutine, is served in the order in which it came, and pops nothing
-//     for a client that has gone (Waits). A message is sent when all is committed that was executed before it.
-//   - A panic in a command ends its connection only; its record is aborted.
+//   - A write is acknowledged only after the Backend reports success. A refused write gets the
+//     reason as its reply, and the reads in its batch are served from committed state. If the
+//     outcome is unknown (R13), each command in the batch that had effects or may have seen them
+//     gets -UNKNOWN, a code that clients do not retry automatically.
+//   - Replies and error texts match Redis 7.0 byte for byte. Package difftest compares them.
+//   - Multi-key reads, such as MGET, EXISTS or a read-only EXEC, see a single consistent state.
+//   - Whatever a client does, the memory of each of the MaxClients connections is bounded by
+//     Limits, MaxOutputBytes and MaxTransactionBytes. Timeouts close connections that are idle,
+//     leave a request incomplete or do not read.
+//   - A command that blocks on a key (BLPOP, XREAD BLOCK) needs no goroutine, is served in arrival
+//     order, and pops nothing for a client that has disconnected (see backend.WaitTable).
+//   - A published message is sent once everything executed before it is committed.
+//   - A panic in a command aborts its record and closes only its connection.
 //
 // # Differences from Redis
 //
-//   - A time in the past deletes at once (SET … EXAT); expired keys count in DBSIZE until the active's expirer deletes them.
-//   - KEYS, SCAN and KV.RANGE answer in byte order; RANDOMKEY is not uniform. See cursors for what a SCAN cursor is.
-//   - OBJECT ENCODING tells what Redis chooses for a value set whole.
-//   - FAILOVER answers when the group is handed over, and is refused inside MULTI; FORCE is refused. WAIT without a timeout
-//     ends after an hour. WAITAOF always counts this node, because nothing is acknowledged before it is durable here.
-//   - Where commands may be forwarded, those that change the connection are refused inside MULTI.
-//   - WATCH is refused where writes are. CONFIG SET acts for maxclients, timeout and slowlog-*, refuses what would be an empty promise, and keeps the rest.
-//   - ROLE and INFO tell LSNs where Redis tells offsets.
+//   - An expiry time in the past deletes the key immediately (SET ... EXAT). Expired keys count in
+//     DBSIZE until the active deletes them.
+//   - KEYS, SCAN and KV.RANGE return keys in byte order, and RANDOMKEY is not uniform. Package
+//     commands describes SCAN cursors.
+//   - OBJECT ENCODING reports the encoding that Redis would choose if the value were written at
+//     once.
+//   - FAILOVER replies when the switchover is complete. It is refused inside MULTI, and so is its
+//     FORCE option anywhere.
+//   - WAIT without a timeout ends after an hour. WAITAOF always counts this node, because no write
+//     is acknowledged before it is durable here.
+//   - On connections whose commands may be forwarded, commands that change connection state are
+//     refused inside MULTI.
+//   - WATCH is refused wherever writes are.
+//   - CONFIG SET applies a few parameters, such as maxclients, timeout and slowlog-*. It rejects
+//     values that promise unsupported behavior, and stores the rest.
+//   - ROLE and INFO report LSNs instead of replication offsets.
 //
 // # Assumptions
 //
-// Backend keeps its contract: done exactly once and within a bound (R12), results in LSN order. The wall clock is only used
-// to decide expiry; each batch takes it once, under the lock if it writes.
+// The Backend calls done exactly once, within a bounded time (R12) and in LSN order. The wall clock
+// is used only for expiry. Each batch reads it once, under the lock if the batch writes.
 package server

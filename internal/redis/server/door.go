@@ -10,10 +10,12 @@ import (
 	"repld/internal/base/admit"
 )
 
-// doors are the gates of a server. The service on this host has places of its own, whatever is at the TCP port.
+// connLimiters holds a server's connection limiters. The unix socket has its own, so that TCP
+// clients cannot lock out local services.
 type doors struct{ socket, tcp *admit.Gate }
 
-// Percent of the descriptors for connections that are for clients of the unix socket alone.
+// socketReservedPercent is the share of connection file descriptors that is reserved for unix
+// socket clients.
 const socketKeeps = 20
 
 func (s *Server) openDoors() {
@@ -36,13 +38,14 @@ func (d *doors) of(c net.Conn) *admit.Gate {
 	return d.tcp
 }
 
-// turnedOut says who was not let in, or had to leave without a login.
+// onConnRejected counts and logs a connection that was refused, or closed before it authenticated.
 func (s *Server) turnedOut(c net.Conn, why error) {
 	s.stats.Rejected.Add(1)
 	s.opts.Notes.Say(admit.Host(c), "client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 }
 
-// refuse tells a client that there are too many. The socket's buffer is empty, so that the write does not wait.
+// refuse closes a rejected connection, with an error reply if the limit was reached. The socket
+// buffer is empty, so the write does not block.
 func (s *Server) refuse(conn net.Conn, why error) {
 	if errors.Is(why, admit.ErrFull) {
 		_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
@@ -51,12 +54,13 @@ func (s *Server) refuse(conn net.Conn, why error) {
 	_ = conn.Close()
 }
 
-// enter finds a place for a connection. One that does not have to log in is no stranger.
+// admitConn registers a connection with its limiter. If no login is required, the connection counts
+// as authenticated immediately.
 func (s *Server) enter(ctx context.Context, d *driver) error {
 	door, session := s.doors.of(d.conn), d.session
 	err := door.Enter(ctx, d.conn, func() {
 		session.info.Close()
-		go d.cut() // it may be held up by a client that does not take its replies
+		go d.cut() // may block on a client that does not read its replies
 	})
 	if err != nil {
 		return err

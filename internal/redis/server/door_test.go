@@ -18,7 +18,7 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// serveTCP has s serve a TCP port, too, and returns how to connect to it.
+// serveTCP adds a TCP listener to s and returns a function that connects to it.
 func serveTCP(t *testing.T, s *Server, auth bool) func() *peer {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -64,8 +64,9 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-// Strangers who say nothing fill the TCP port. The service on this host gets in, and so does a client over TCP that knows the password; who logged in stays, and the log has a line, not
-// one for each.
+// Silent unauthenticated connections fill the TCP limit. A local service can still connect, and so
+// can a TCP client with the password. Authenticated clients stay connected, and logging is
+// rate-limited.
 //
 // Faults: R5 (strangers take all places)
 func TestStrangersShutNobodyOut(t *testing.T) {
@@ -94,7 +95,8 @@ func TestStrangersShutNobodyOut(t *testing.T) {
 	}
 }
 
-// Who has to log in and does not is let go, whether it says nothing or half of something; where nobody has to log in silence is fine.
+// A client that must authenticate is disconnected if it stays silent or sends a partial request. If
+// no login is required, a silent client may stay.
 func TestLoginTimeout(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t), Password: "p", LoginTimeout: 2 * time.Second})
 	silent, slow, free := dial(t, path), dial(t, path), serveTCP(t, s, false)()
@@ -106,7 +108,8 @@ func TestLoginTimeout(t *testing.T) {
 	}
 }
 
-// An HTTP request executes nothing, whatever is in its body: a web page can have a browser send one to this host. What Redis answers to the line before, it is answered here, too.
+// Commands in the body of an HTTP request are not executed, because a web page can make a browser
+// send one to this host. The preceding line gets the same reply as in Redis.
 func TestHTTPRequestExecutesNothing(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
@@ -128,7 +131,7 @@ func TestHTTPRequestExecutesNothing(t *testing.T) {
 	}
 }
 
-// Before a login a connection can have the node keep no more than one small request.
+// Before authentication, a connection can make the node buffer only one small request.
 func TestLittleMemoryBeforeLogin(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), Password: "p"})
 	long := strings.Repeat("x", 16<<10)
@@ -145,7 +148,8 @@ func TestLittleMemoryBeforeLogin(t *testing.T) {
 	}
 }
 
-// Who tries one password after the other is answered ever later, said once, and never holds up others, nor itself once it knows the password.
+// Repeated wrong passwords are answered with a growing delay and logged once. Other clients are not
+// delayed, nor is the same client with the right password.
 func TestGuessingIsSlow(t *testing.T) {
 	var log lockedBuffer
 	notes := admit.NewNotes(slog.New(slog.NewTextHandler(&log, nil)), nil)
@@ -166,7 +170,7 @@ func TestGuessingIsSlow(t *testing.T) {
 	if got := log.String(); strings.Count(got, "wrong password") != 1 || strings.Contains(got, "guess-7f") {
 		t.Error(got)
 	}
-	quiet := dial(t, path) // replies that a client does not want do not come late either
+	quiet := dial(t, path) // suppressed replies are not sent after the delay either
 	quiet.do("AUTH p")
 	quiet.send(encode("CLIENT", "REPLY", "SKIP") + encode("AUTH", "x") + encode("PING"))
 	if got := quiet.reply(); got != "+PONG" {
@@ -174,7 +178,7 @@ func TestGuessingIsSlow(t *testing.T) {
 	}
 }
 
-// A password that was read again counts from then on, and who came in by the old one has to come again.
+// A reloaded password applies immediately, and clients that used the old one must reconnect.
 func TestPasswordReadAgain(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t), Password: "old"})
 	p := dial(t, path)
@@ -190,7 +194,7 @@ func TestPasswordReadAgain(t *testing.T) {
 	expect(t, []string{q.do("AUTH old"), q.do("AUTH new")}, "-"+errWrongPass, "+OK")
 }
 
-// "default" is who the ACL file says, at listeners that ask for no login, too.
+// A "default" user in the ACL file also applies to listeners that require no login.
 func TestDefaultUserOfFile(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t), ACL: readACL(t, "user default on >d ~a* +@read +@connection\nuser shop on >s ~* +@all")})
 	p := serveTCP(t, s, false)()
@@ -203,7 +207,8 @@ func TestDefaultUserOfFile(t *testing.T) {
 	p.ended()
 }
 
-// Channels are held to a user's patterns as in Redis 7: none at the beginning, a pattern only if it is the user's own.
+// Channel permissions work as in Redis 7. A user starts with none, and may subscribe to a pattern
+// only if it is one of the user's own.
 func TestChannels(t *testing.T) {
 	a := readACL(t, "user none on >x +@all\nuser some on >x &news.* &log\nuser all on >x allchannels\nuser gone on >x &a resetchannels")
 	for _, x := range []struct {

@@ -11,7 +11,8 @@ import (
 	"repld/internal/redis/link"
 )
 
-// firstDeaf opens one link that breaks a while after the answer to its first request comes, and the further ones by then.
+// loseFirstAnswer returns a dialer whose first link breaks some time after its first answer
+// arrives. Later links are opened by calling then.
 func firstDeaf(open, then func() (net.Conn, error), after time.Duration) func() (net.Conn, error) {
 	first := true
 	return func() (net.Conn, error) {
@@ -24,7 +25,8 @@ func firstDeaf(open, then func() (net.Conn, error), after time.Duration) func() 
 	}
 }
 
-// R1: a job that was popped is asked for again, although the command's time is over when the link breaks.
+// R1: the reply with a popped job is recovered, even if the command's timeout has expired when the
+// link breaks.
 func TestLostPopIsAskedFor(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
 	b := newFake(t)
@@ -37,7 +39,8 @@ func TestLostPopIsAskedFor(t *testing.T) {
 	}
 }
 
-// R13: what may have been executed is never refused, whoever could not be asked again: another node, or this one as the next active.
+// R13: a command that may have been executed is never reported as refused when its outcome cannot
+// be queried, whether the next active is this node or another.
 func TestLostAnswerIsNoRefusal(t *testing.T) {
 	for _, here := range []bool{false, true} {
 		f, _, path := standby(t, 300*time.Millisecond)
@@ -54,7 +57,8 @@ func TestLostAnswerIsNoRefusal(t *testing.T) {
 	}
 }
 
-// R13: a transaction that may have been executed is not sent to an active of the last release, which knows no id for it.
+// R13: a transaction that may have been executed is not sent again to an active of the previous
+// release, which has no ID for it.
 func TestLostAnswerAndAnOldActive(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
 	b, open := activeNode(t)

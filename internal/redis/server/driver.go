@@ -17,23 +17,26 @@ import (
 	"repld/internal/redis/outbox"
 )
 
-// driver moves bytes between one connection and its session. It is the only part that knows sockets and deadlines. A plain connection is
-// driven by a loop, and by a goroutine of its own only while it has to wait (turn.go); any other one by a goroutine all its life.
+// driver moves bytes between a connection and its session. It is the only part that handles sockets
+// and deadlines. A plain TCP or unix connection runs on an event loop and gets its own goroutine
+// only while it must block (see driver_state.go). Other connections always have their own
+// goroutine.
 //
-// Deadlines are set seldom, because each costs about as much as a small command: the idle deadline is renewed when an eighth of it has passed, the
-// partial-request deadline only while a request is incomplete.
+// Setting a deadline costs about as much as a small command, so it is done rarely. The idle
+// deadline is renewed after an eighth of it has passed, and the partial-request deadline is set
+// only while a request is incomplete.
 type driver struct {
 	srv     *Server
 	session *Session
 	conn    net.Conn
 	left    func() // called once, when the connection has ended
-	shared         // with the other connections of a loop
+	shared         // used if the connection is on an event loop
 
 	sent     int           // bytes of the session's output that were sent
-	kept     *outbox.Queue // what its client has not taken; nil until there is some
-	readSet  time.Time     // when the idle deadline was set; zero: no read deadline is set
-	begun    time.Time     // of the incomplete request; zero: none
-	received int           // bytes since begun
+	kept     *outbox.Queue // output that the client has not read; nil until needed
+	readSet  time.Time     // zero if no idle deadline is set
+	begun    time.Time     // start of the incomplete request; zero if none
+	received int           // bytes received since partialSince
 }
 
 func newDriver(srv *Server, session *Session, conn net.Conn) *driver {
@@ -45,12 +48,12 @@ func newDriver(srv *Server, session *Session, conn net.Conn) *driver {
 // run serves the connection until it ends.
 func (d *driver) run(ctx context.Context) {
 	d.serve(ctx, false)
-	d.session.unlistenAll() // nothing more is sent
+	d.session.unlistenAll() // stop push messages
 	d.kept.Drain()
 	d.end()
 }
 
-// end closes the connection. In a loop the caller holds turn.
+// end closes the connection and its session. On an event loop, the caller must hold d.mu.
 func (d *driver) end() {
 	if d.phase == ended {
 		return
@@ -64,7 +67,8 @@ func (d *driver) end() {
 	d.left()
 }
 
-// cut closes the connection under whoever uses it, which is an error to him; under a crowd as soon as that is done.
+// forceClose closes the connection even if it is in use, so that pending I/O fails. If the
+// connection is in an ioBatch, it is closed when the batch is done.
 func (d *driver) cut() {
 	if d.loop == nil {
 		_ = d.conn.Close()
@@ -77,8 +81,9 @@ func (d *driver) cut() {
 	}
 }
 
-// serve drives the connection until it ends; one of a loop until it has nothing to wait for but a new request, then it returns false. With settle the
-// Backend has answered. A panic ends this connection only.
+// serve drives the connection and returns true when it ends. For a connection of an event loop, it
+// returns false as soon as it would only wait for a new request. If settle is true, a result from
+// the Backend is ready. A panic closes only this connection.
 func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -96,7 +101,7 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 		}
 		switch st {
 		case Waiting:
-			if !d.await(ctx) { // the server closes at once
+			if !d.await(ctx) { // the server is closing without draining
 				d.session.Abandon()
 				d.flush()
 				return true
@@ -134,7 +139,8 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 	}
 }
 
-// block has a command executed that may wait. One that follows the log may do so for ever, so it ends with its client.
+// block executes a command that may block. A change feed read can block forever, so it is canceled
+// if the client disconnects.
 func (d *driver) block(ctx context.Context) {
 	if d.session.follows() {
 		defer outbox.WatchHangup(d.conn, func() { d.session.info.Close() })()
@@ -142,12 +148,13 @@ func (d *driver) block(ctx context.Context) {
 	d.session.Block(ctx)
 }
 
-// await waits for the Backend's answer and takes it; false if ctx ends before.
+// await waits for the Backend's result and passes it to the session. It returns false if ctx is
+// done first.
 func (d *driver) await(ctx context.Context) bool {
 	kicked := d.session.info.Kicked.Done()
 	if !d.session.parked.waits.Load() {
 		kicked = nil
-	} else if d.loop == nil { // a loop hears of hang-ups by itself
+	} else if d.loop == nil { // an event loop detects hangups itself
 		defer outbox.WatchHangup(d.conn, d.session.leave)()
 	}
 	for {
@@ -172,7 +179,8 @@ func (d *driver) panicked(v any) {
 	}
 }
 
-// flush sends the session's output, as much as the client takes at once, and keeps the rest. It waits only if too much is kept; false if the connection is broken.
+// flush sends as much of the session's output as the socket accepts, and queues the rest. It blocks
+// only if too much is queued. It returns false if the connection is broken.
 func (d *driver) flush() bool {
 	if d.loop != nil && d.kept.None() && !d.session.listens() {
 		if err := d.offer(); err != nil && err != unix.EAGAIN {
@@ -183,19 +191,20 @@ func (d *driver) flush() bool {
 		d.keep()
 	}
 	d.clearOutput()
-	if d.session.listing == nil { // else a message would land inside the reply
+	if d.session.listing == nil { // otherwise a push message would land inside the reply
 		d.session.listening.release()
 	}
 	return d.kept == nil || d.kept.Pace(d.session.patience())
 }
 
-// pusher returns how messages are sent that the client listens to, by whoever publishes them. They go the way of replies from now on.
+// pusher returns the function with which other goroutines send push messages to the client. From
+// now on, these share the output queue with replies.
 func (d *driver) pusher() func(b []byte) {
 	d.makeKept()
 	return d.kept.Push
 }
 
-// surrender returns the connection when all replies are sent.
+// hijack waits until all replies are sent and returns the connection for direct use.
 func (d *driver) surrender() net.Conn {
 	d.kept.Drain()
 	return d.conn
@@ -210,7 +219,7 @@ func (d *driver) makeKept() {
 	}
 }
 
-// keep has the rest of the output sent in the background.
+// queueOutput queues the unsent output for sending in the background.
 func (d *driver) keep() {
 	d.makeKept()
 	if out := d.session.Output()[d.sent:]; len(out) < outbox.OwnPiece {
@@ -218,7 +227,7 @@ func (d *driver) keep() {
 	} else {
 		d.kept.Add(d.session.takeOutput()[d.sent:], true)
 	}
-	d.sent = 1 // so that clearOutput tells the session
+	d.sent = 1 // makes clearOutput reset the session's output
 }
 
 // clearOutput forgets output that was sent.
@@ -229,14 +238,15 @@ func (d *driver) clearOutput() {
 	}
 }
 
-// read waits for more bytes; false when the connection is to end.
+// read waits for more bytes. It returns false if the connection must be closed.
 func (d *driver) read() bool {
 	in := d.session.Input()
 	space := in.Space()
 	if !d.setReadDeadline() {
 		return false
 	}
-	// Asked after the deadline was set: whoever sets kick wakes us by a deadline of its own.
+	// Check after setting the deadline, which may have overwritten the one that Close set to wake
+	// us.
 	if d.session.info.Kick.Load() {
 		return false
 	}
@@ -260,20 +270,21 @@ func (d *driver) read() bool {
 			return d.undisturbed()
 		}
 		if d.begun.IsZero() && !d.kept.None() {
-			return true // not idle: it takes its replies
+			return true // not idle: the client is still reading replies
 		}
 		d.timedOut()
 	}
 	return false
 }
 
-// undisturbed takes back the deadline that woke the driver.
+// clearWakeDeadline clears the deadline that was set to wake the driver.
 func (d *driver) undisturbed() bool {
 	d.readSet = time.Time{}
 	return d.conn.SetReadDeadline(time.Time{}) == nil
 }
 
-// completed is called when a request is complete: what is received of the next one has its own time.
+// restartPartialTimer is called when a request is complete, so that a partly received next request
+// gets its own timeout.
 func (d *driver) completed() {
 	if !d.begun.IsZero() {
 		d.begun, d.received = time.Now(), 0
@@ -284,7 +295,7 @@ func (d *driver) completed() {
 func (d *driver) setReadDeadline() bool {
 	idle := time.Duration(d.srv.idleTimeout.Load())
 	if d.session.listens() {
-		idle = 0 // it has nothing to say
+		idle = 0 // a client that waits for push messages need not send anything
 	}
 	if !d.session.Input().Partial() {
 		wasPartial := !d.begun.IsZero()
@@ -309,7 +320,8 @@ func (d *driver) setReadDeadline() bool {
 	return d.conn.SetReadDeadline(d.partialDue()) == nil
 }
 
-// partialDue is when the incomplete request has to be complete: it may take PartialTimeout, and longer only as it keeps coming at the least speed.
+// partialDeadline returns when the incomplete request must be complete. It is allowed
+// PartialTimeout, plus the time that the bytes received so far take at MinBytesPerSecond.
 func (d *driver) partialDue() time.Time {
 	honest := time.Duration(float64(d.received) / float64(d.srv.opts.MinBytesPerSecond) * float64(time.Second))
 	return d.begun.Add(d.srv.opts.PartialTimeout + honest)

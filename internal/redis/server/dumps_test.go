@@ -14,7 +14,8 @@ import (
 	"repld/internal/redis/server/difftest"
 )
 
-// dumped are keys in all the forms in which Redis keeps them, each with what shows all that it holds.
+// dumpFixtures returns commands that create keys in all Redis encodings, and for each key the
+// commands that read its full contents.
 func dumped() (makes [][]string, shows map[string][]string) {
 	long := strings.Repeat("long text ", 200)
 	add := func(args ...string) { makes = append(makes, args) }
@@ -50,7 +51,7 @@ func dumped() (makes [][]string, shows map[string][]string) {
 	return makes, shows
 }
 
-// show is what a key holds, in an order that does not depend on the server.
+// keyContents returns the contents of a key in an order that does not depend on the server.
 func show(p *peer, key string, commands []string) string {
 	var all []string
 	for _, command := range commands {
@@ -68,7 +69,7 @@ func show(p *peer, key string, commands []string) string {
 			parts := strings.Fields(strings.Trim(got, "[]"))
 			slices.Sort(parts)
 			got = strings.Join(parts, " ")
-		case "XPENDING": // how long ago
+		case "XPENDING": // idle times differ
 			if len(words) > 3 {
 				got = fmt.Sprint(strings.Count(got, `"ann"`))
 			}
@@ -111,7 +112,7 @@ func TestDumpsLikeRedis(t *testing.T) {
 			if got := show(x.to, "copy", commands); got != want {
 				t.Errorf("%s %s:\n got  %.400s\n want %.400s", key, x.what, got, want)
 			}
-			if x.to == here { // damage is refused
+			if x.to == here { // a corrupt payload is rejected
 				spoilt := payload[:len(payload)/2] + "\xee" + payload[len(payload)/2+1:]
 				if got := here.args("RESTORE", "spoilt", "0", spoilt); got != "-ERR DUMP payload version or checksum are wrong" && spoilt != payload {
 					t.Errorf("%s, damaged: %s", key, got)
@@ -124,7 +125,8 @@ func TestDumpsLikeRedis(t *testing.T) {
 	}
 }
 
-// TestRestoreOldStream: what a Redis before version 7 has dumped does not say how many entries a group has read; it is told from its place, as newer ones do.
+// A dump from before Redis 7 does not record how many entries a consumer group has read. The count
+// is derived from the group's position, as in newer Redis versions.
 func TestRestoreOldStream(t *testing.T) {
 	payload, err := hex.DecodeString("0f011000000000000000010000000000000000c32a3311330000001400030100010101816602000102200a05000181760204200a0001e0010a401740150101ff030300010167010000000900e92cc30d2fd7cd08")
 	if err != nil {

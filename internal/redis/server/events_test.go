@@ -12,7 +12,8 @@ import (
 	"repld/internal/redis/server/difftest"
 )
 
-// watchedServer is startServer with a Backend that tells the server what it applies.
+// startNotifiedServer is like startServer, with a Backend that notifies the server of applied
+// frames.
 func watchedServer(t testing.TB, o Options) (f *fakeBackend, path string) {
 	f = newFake(t)
 	o.Backend = f
@@ -30,7 +31,7 @@ func TestEventsAsRedis(t *testing.T) {
 	difftest.RunEvents(t, dialer(path), redis, difftest.Options{Seed: 1, Commands: 10_000, Time: 20 * time.Second})
 }
 
-// hears returns what a listener with RESP2 has been sent so far.
+// receivedMessages returns the messages that a RESP2 subscriber has received so far.
 func (p *peer) hears() (list []string) {
 	p.t.Helper()
 	for p.send(encode("PING")); ; {
@@ -42,7 +43,8 @@ func (p *peer) hears() (list []string) {
 	}
 }
 
-// TestEvents: what a transaction, a script and a command that was woken do is told in the order of the log, and before its client is answered.
+// The events of a transaction, a script and an unblocked command are published in log order, and
+// before the client gets its reply.
 func TestEvents(t *testing.T) {
 	f, path := watchedServer(t, Options{})
 	listener, writer, waiter := dial(t, path), dial(t, path), dial(t, path)

@@ -38,14 +38,16 @@ func (s *Session) run(e *entry) {
 	s.account(e, executed, failed)
 }
 
-// wantsReply: CLIENT REPLY ON is answered although replies were off, and what SUBSCRIBE and its like answer are messages.
+// wantsReply reports whether e is answered even though replies were off. This applies to CLIENT
+// REPLY ON, and to the subscription commands, whose confirmations are push messages.
 func (s *Session) wantsReply(e *entry) bool {
 	return e.cmd != nil && (e.cmd.Full == "client|reply" && !s.replyOff && !s.skipOne || e.cmd.Has(commands.PubSub) && e.cmd.Has(commands.Alone))
 }
 
-// account counts a command. One that was refused, or queued, was not executed; one that waits counts when it is answered.
+// account updates the statistics for a command. A rejected or queued command does not count as
+// executed, and a blocked command counts when it is answered.
 func (s *Session) account(e *entry, executed, failed bool) {
-	end := time.Since(s.srv.started) // the monotonic clock alone, which is the cheaper one
+	end := time.Since(s.srv.started) // reads only the monotonic clock, which is cheaper
 	took := end - s.clock
 	s.clock = end
 	s.tracked(e)
@@ -72,7 +74,8 @@ func (s *Session) account(e *entry, executed, failed bool) {
 	}
 }
 
-// process does with a command what Redis' processCommand does, in its order: refuse, queue, or execute.
+// process rejects, queues or executes a command, with the checks in the same order as
+// processCommand in Redis.
 func (s *Session) process(e *entry) (executed bool) {
 	c := &s.call
 	c.Cmd, c.Args = e.cmd, e.args
@@ -94,13 +97,14 @@ func (s *Session) process(e *entry) (executed bool) {
 		return false
 	}
 	if e.cmd.Has(commands.Alone) && len(s.batch) > 1 {
-		panic("command " + e.cmd.Full + " in a batch with others") // collect must prevent it: it could wait under the lock
+		panic("command " + e.cmd.Full + " in a batch with others") // collectBatch must prevent this: the command could block under the lock
 	}
 	s.execute(e)
 	return true
 }
 
-// reject is the error that keeps a command from being executed or queued, "" if none does.
+// rejectReason returns the error reply that prevents a command from being executed or queued, or ""
+// if there is none.
 func (s *Session) reject(e *entry) string {
 	switch {
 	case e.cmd == nil && e.container != nil:
@@ -123,7 +127,8 @@ func (s *Session) reject(e *entry) string {
 	return ""
 }
 
-// unknownCommand names the command and the beginning of its arguments, up to about 128 bytes.
+// unknownCommand returns the error reply for an unknown command. It quotes about the first 128
+// bytes of the arguments.
 func unknownCommand(args [][]byte) string {
 	var b strings.Builder
 	for _, a := range args[1:] {
@@ -136,7 +141,7 @@ func unknownCommand(args [][]byte) string {
 	return commands.SingleLine("ERR unknown command '" + commands.Short(args[0]) + "', with args beginning with: " + b.String())
 }
 
-// execute calls the command's handler with what it needs of the state.
+// execute calls the command's handler with the view or transaction that it needs.
 func (s *Session) execute(e *entry) {
 	c := &s.call
 	from := s.out.Len()
@@ -170,7 +175,8 @@ func (s *Session) execute(e *entry) {
 	s.reply(from, err)
 }
 
-// reply turns an error of the state or of the Backend into the answer.
+// replyIfError replaces the output from offset from with an error reply if the state or the Backend
+// returned an error.
 func (s *Session) reply(from int, err error) {
 	if s.out.Overflow() {
 		err = s.call.TooLong()
@@ -192,8 +198,9 @@ func (s *Session) reply(from int, err error) {
 	s.out.Error("ERR " + err.Error())
 }
 
-// read executes a command on committed state. One that reads several keys, or a collection with rows of its own, must see one state: if something was committed meanwhile, which is rare, it is
-// done again with a pinned view.
+// read executes a command on committed state. A command that reads several keys, or a collection
+// stored in several rows, must see a consistent state. In the rare case that a write is applied
+// meanwhile, the command runs again on a pinned view.
 func (s *Session) read(e *entry) error {
 	c, several := &s.call.Call, e.cmd.Has(commands.Pin) && len(e.args) != 2
 	if err := s.OpenView(false); err != nil {
@@ -212,7 +219,8 @@ func (s *Session) read(e *entry) error {
 	}
 }
 
-// OpenView makes c.view committed state; with pin all reads from now on see one state.
+// OpenView sets the call's view to the committed state. If pin is true, all following reads see the
+// same state.
 func (s *Session) OpenView(pin bool) error {
 	if s.view == nil && s.viewErr == nil {
 		if s.view, s.viewErr = s.srv.opts.Backend.View(s.wall); s.viewErr == nil {
@@ -251,7 +259,8 @@ func (s *Session) perform() error {
 	return s.current.cmd.Do(&s.call.Call)
 }
 
-// record is the evaluation of s.current. It keeps panics away from the sequencer: the record is aborted.
+// record executes s.current in t. It recovers from a panic and aborts the record, so that the panic
+// does not reach the sequencer.
 func (s *Session) record(t *kv.Txn) (err error) {
 	c, published, from := &s.call, len(s.published), s.out.Len()
 	c.Txn, c.View = t, t
@@ -276,7 +285,7 @@ func (s *Session) record(t *kv.Txn) (err error) {
 		err = s.performOnce(e)
 	}
 	if c.W.Overflow() {
-		return c.TooLong() // its client would not learn what it did: nothing is done
+		return c.TooLong() // abort, because the client could not learn the result
 	}
 	if err != nil && !errors.Is(err, commands.ErrReplied) {
 		return err

@@ -22,9 +22,9 @@ type fakeBackend struct {
 	store   *kv.Store
 	watches backend.Watches
 	done    chan func()
-	stale   atomic.Bool // Release says no
+	stale   atomic.Bool // makes ConfirmActive return false
 	refused atomic.Int64
-	applied func([]*wal.Frame) // is told of what is visible; may be nil
+	applied func([]*wal.Frame) // called with applied frames; may be nil
 
 	mu struct { // the sequencer lock
 		sync.Mutex
@@ -32,7 +32,7 @@ type fakeBackend struct {
 		end     wal.Position
 		records []wal.Record
 		waits   backend.Waits
-		waited  bool // the submission is answered when its waiter is
+		waited  bool // the submission blocked, and completes through its waiter
 		serving bool
 		served  []*backend.Waiter
 	}
@@ -40,11 +40,11 @@ type fakeBackend struct {
 	knobs struct {
 		sync.Mutex
 		status  backend.Status
-		refuse  error // Submit, before fn runs
-		result  error // Submit, after fn ran; nothing is applied
+		refuse  error // fails Submit before fn runs
+		result  error // fails Submit after fn ran; nothing is applied
 		viewErr error
 		acked   func(ctx context.Context, lsn wal.LSN, n int) int
-		handed  []string // Switchover
+		handed  []string // targets passed to Switchover
 	}
 }
 
@@ -91,7 +91,7 @@ func (f *fakeBackend) View(now time.Time) (backend.View, error) {
 	return &countedView{ReadView: f.store.View(now)}, nil
 }
 
-// countedView panics when it is closed while it is read.
+// countedView panics if it is closed while an iterator is open.
 type countedView struct {
 	*kv.ReadView
 	open int
@@ -222,7 +222,7 @@ func (f *fakeBackend) EndWait(w *backend.Waiter, why error) bool {
 
 type fakeSequence struct {
 	f       *fakeBackend
-	discard bool // lose the effects, as a refused log would
+	discard bool // drop the effects, as if the log had refused them
 }
 
 func (q fakeSequence) Record(now time.Time, fn func(t *kv.Txn) error) error {

@@ -10,9 +10,11 @@ import (
 	"repld/wal"
 )
 
-// XREAD of repld:log reads the log, on this node, whatever its role: docs/operating/change-feed.md.
+// XREAD on repld:log reads the change feed from this node's log, whatever the node's role. See
+// docs/operating/change-feed.md.
 
-// tellChanges prepares that, if the Backend has a log. The command has its own row, because it neither reads the state nor waits for a key.
+// initFeed sets up the change feed if the Backend has a log. Feed reads use their own Command,
+// because they neither read the state nor block on a key.
 func (s *Server) tellChanges() {
 	source, ok := s.opts.Backend.(feed.Source)
 	if !ok {
@@ -26,13 +28,13 @@ func (s *Server) tellChanges() {
 	}
 }
 
-// Feed tells the changes of the group; nil if there is no log.
+// Feed returns the group's change feed, or nil if there is no log.
 func (s *Server) Feed() *feed.Feed { return s.feed }
 
-// follows reports whether the session's command follows the log.
+// isFeedRead reports whether the current batch is a read of the change feed.
 func (s *Session) follows() bool { return len(s.batch) == 1 && s.batch[0].cmd == &s.srv.follow }
 
-// cmdFollow is XREAD of the stream of changes.
+// cmdReadFeed implements XREAD on the change feed.
 func cmdFollow(c *call) error {
 	q := feed.Query{Database: c.DB}
 	if u := c.s.user; u != nil {
@@ -46,7 +48,7 @@ func cmdFollow(c *call) error {
 	ctx, cancel := context.WithCancelCause(c.s.info.Kicked)
 	defer cancel(nil)
 	if q.Block {
-		q.Begun = func() { c.s.parked.follows.Store(&cancel) } // not before: who sees it blocked and then writes is to be heard
+		q.Begun = func() { c.s.parked.follows.Store(&cancel) } // not earlier: a write made after the reader shows as blocked must reach it
 		defer c.s.parked.follows.Store(nil)
 	}
 	changes, err := c.s.srv.feed.Read(ctx, q)
@@ -68,7 +70,7 @@ func (c *call) answerChanges(name []byte, changes []feed.Change, err error) erro
 		return c.Fail(lost.Error())
 	case errors.Is(err, feed.ErrLoading):
 		return backend.Loading()
-	case errors.Is(err, context.Canceled): // the client has gone, or is to go
+	case errors.Is(err, context.Canceled): // the client disconnected or is being disconnected
 		c.s.closing = true
 		return c.Fail("ERR this connection is closed. Continue from the last id, here or on another node")
 	case err != nil:
@@ -83,7 +85,7 @@ func (c *call) answerChanges(name []byte, changes []feed.Change, err error) erro
 	return nil
 }
 
-// cmdPosition is REPLD.POSITION.
+// cmdPosition implements REPLD.POSITION.
 func cmdPosition(c *call) error {
 	view, ok := c.View.(interface{ Position() (wal.Position, error) })
 	if !ok {

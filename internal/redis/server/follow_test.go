@@ -56,7 +56,7 @@ func startLogged(t testing.TB, o Options) (*Server, *logged, string) {
 	return s, b, path
 }
 
-// told are the entries behind an id, one a line, without their times, and the last id.
+// feedEntries returns the entries after id, one per line and without timestamps, and the last ID.
 func told(t *testing.T, c *redis.Client, stream, id string) (text, last string) {
 	t.Helper()
 	answer, err := c.Do(t.Context(), "XREAD", "STREAMS", stream, id).Result()
@@ -89,7 +89,8 @@ func told(t *testing.T, c *redis.Client, stream, id string) (text, last string) 
 	return strings.ReplaceAll(b.String(), " \n", "\n"), last
 }
 
-// What each command looks like in the feed. It is a promise: a line that changes here breaks somebody's program.
+// This test fixes the feed format of each command. It is a public interface: changing a line here
+// breaks users' programs.
 func TestFeedEntries(t *testing.T) {
 	_, _, path := startLogged(t, Options{})
 	c := redis.NewClient(&redis.Options{Network: "unix", Addr: path, PoolSize: 1})
@@ -176,7 +177,8 @@ func TestFeedEntries(t *testing.T) {
 	}
 }
 
-// Whoever asks again and again has each change once, in order, whatever COUNT, and transactions whole.
+// A reader that polls repeatedly gets each change once and in order, with any COUNT, and
+// transactions are not split.
 func TestFeedResumes(t *testing.T) {
 	_, b, path := startLogged(t, Options{})
 	c := redis.NewClient(&redis.Options{Network: "unix", Addr: path})
@@ -243,7 +245,7 @@ func TestFeedWaits(t *testing.T) {
 	if got := reader.reply(); !strings.Contains(got, "cart:1") || strings.Contains(got, "other") {
 		t.Errorf("told %s", got)
 	}
-	// The time is over: others have written, so the id moves on.
+	// The read times out, but the ID advances because other keys were written.
 	reader.send(encode("XREAD", "BLOCK", "1", "STREAMS", "repld:log:none", "1"))
 	if got := reader.reply(); !strings.Contains(got, "mark") {
 		t.Errorf("told %s", got)
@@ -251,7 +253,7 @@ func TestFeedWaits(t *testing.T) {
 	if got := reader.do("XREAD BLOCK 1 STREAMS repld:log $"); strings.Contains(got, "mark") {
 		t.Errorf("nothing was written, told %s", got)
 	}
-	// A client that has gone is not kept.
+	// The session of a disconnected client is closed.
 	reader.send(encode("XREAD", "BLOCK", "0", "STREAMS", "repld:log:none", "$"))
 	eventually(t, "the reader is blocked", func() bool { return s.Stats().Blocked == 1 })
 	_ = reader.conn.Close()
@@ -278,7 +280,8 @@ func TestFeedRefuses(t *testing.T) {
 		t.Errorf("another key: %s", got)
 	}
 
-	// Behind the end of the log an id of a later epoch is waited for; one of an epoch that the history has left is not.
+	// Past the end of the log, a read waits for an ID of a later epoch, but fails for an ID of an
+	// epoch that has ended.
 	p.do("SET k 1")
 	if got := p.do("XREAD STREAMS repld:log 100-" + strconv.Itoa(7<<32)); strings.HasPrefix(got, "-") {
 		t.Errorf("ahead: %s", got)
@@ -301,7 +304,8 @@ func TestFeedRefuses(t *testing.T) {
 	}
 }
 
-// The position in a transaction is that of the state that it reads: what is told behind it is what the copy lacks.
+// Inside a transaction, the position matches the state that is read. The feed after it has exactly
+// the changes that the copy lacks.
 func TestCopyThenFollow(t *testing.T) {
 	_, _, path := startLogged(t, Options{})
 	c := redis.NewClient(&redis.Options{Network: "unix", Addr: path})
@@ -327,7 +331,7 @@ func TestCopyThenFollow(t *testing.T) {
 		fill := func(p redis.Pipeliner) error {
 			position, n = p.Do(t.Context(), "REPLD.POSITION"), p.Get(t.Context(), "n")
 			if round%2 == 1 {
-				p.Set(t.Context(), "own", round, 0) // then it is evaluated with the writes
+				p.Set(t.Context(), "own", round, 0) // makes the transaction run under the sequencer lock
 			}
 			return nil
 		}
@@ -351,7 +355,7 @@ func TestCopyThenFollow(t *testing.T) {
 	}
 }
 
-// A user is told of the keys that it may read, and of nothing else.
+// A user sees only changes to keys that it may read.
 func TestFeedACL(t *testing.T) {
 	_, _, path := startLogged(t, Options{ACL: readACL(t, "user shop on >s ~cart:* %W~drop:* +xread\nuser mute on >m ~* +get\nuser root on >r ~* +@all")})
 	root, shop, mute := dial(t, path), dial(t, path), dial(t, path)
@@ -369,7 +373,8 @@ func TestFeedACL(t *testing.T) {
 	}
 }
 
-// Many readers that wait cost a writer little: it tells them once in a while, not each of each record.
+// Many blocked readers cost a writer little, because they are woken periodically rather than for
+// every record.
 func TestFeedManyReaders(t *testing.T) {
 	s, _, path := startLogged(t, Options{})
 	writer := dial(t, path)

@@ -14,27 +14,31 @@ import (
 	"repld/wal"
 )
 
-// ErrNotSent is returned by the Write of a link for a request that the active will never have whole, and so does not execute. It is an error of its own because
-// others, net.ErrClosed too, may come from below, for bytes that arrive.
+// ErrNotSent is returned by a link's Write if the active will never receive the whole request, and
+// so will not execute it. It is a distinct error because lower layers can return others, even
+// net.ErrClosed, for bytes that do arrive.
 var ErrNotSent = errors.New("the link closed before the whole request was sent")
 
-// forwarding is the part of a session that belongs to commands which the active executes, while this node is a standby. Connection state (protocol, name, the
-// queue of MULTI) stays here; the active only ever sees whole commands and whole transactions, and the keys of WATCH.
+// forwardState is the session state for commands that are forwarded to the active while this node
+// is a standby. Connection state (protocol, name, MULTI queue) stays on this node. The active sees
+// only whole commands, whole transactions and the keys of WATCH.
 //
 // A command is sent again only if it is known to have had no effect: see recoverAnswer.
 type forwarding struct {
 	link    *link.Link // held over several batches while keys are watched there
 	watches bool       // keys are watched on link
-	lost    bool       // they were, on a link that is gone: the next EXEC answers that a key may have changed
+	lost    bool       // a link with watched keys was lost, so the next EXEC aborts
 
-	unfenced *link.Identity // of a link whose lost request may still be executed
-	written  wal.LSN        // link.Answer.Written of the last answer
+	unfenced *link.Identity // a link whose lost request may still be executed
+	written  wal.LSN        // Answer.Written of the last answer
 }
 
-// parkRetry is how often an active is looked for, besides when roles change.
+// forwardRetryInterval is how often a session retries to reach an active. It also retries when
+// roles change.
 const parkRetry = 5 * time.Millisecond
 
-// forwards reports whether the session's commands go to the active while this node is a standby, so that the connection may stay.
+// mayForward reports whether the session forwards its commands while this node is a standby. Such a
+// connection can stay open when roles change.
 func (s *Session) forwards() bool { return s.srv.opts.Forward != nil && s.info.Unix }
 
 // mustForward reports whether the batch in progress has to be executed by another node.
@@ -61,7 +65,8 @@ func (s *Session) remote(e *entry) bool {
 	return !s.tx.open && (e.cmd.Has(commands.Read|commands.Write|commands.Sequence|commands.ByActive) || e.cmd.IsWait())
 }
 
-// readable opens a view for a batch that only reads, if its commands could be forwarded: an error then means that this node has just ceased to be the active.
+// canReadLocally opens the view for a read-only batch that could be forwarded. It returns false if
+// that fails because this node has just stopped being the active.
 func (s *Session) readable() bool {
 	if !s.forwards() || s.next > 0 {
 		return true
@@ -78,7 +83,8 @@ func (s *Session) readable() bool {
 	return true
 }
 
-// park keeps a batch of which nothing was executed here, so that it is forwarded next.
+// retainForForwarding reports whether a refused batch should be forwarded instead. None of its
+// commands may have been executed here.
 func (s *Session) park(refusal *resp.Error) bool {
 	if !s.forwards() || s.evaluated || refusal.Code != "READONLY" || s.srv.opts.Forward.Active() {
 		return false
@@ -87,7 +93,8 @@ func (s *Session) park(refusal *resp.Error) bool {
 	return true
 }
 
-// runRemote executes the batch with the active's help. It returns before the end of the batch if this node has become the active meanwhile.
+// runRemote executes the batch, forwarding commands to the active as needed. It returns early if
+// this node becomes the active.
 func (s *Session) runRemote(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -106,13 +113,14 @@ func (s *Session) runRemote(ctx context.Context) {
 			return
 		}
 		if s.out.Len() > commands.PieceBytes {
-			s.endBatch() // the client takes these first
+			s.endBatch() // send these replies first
 		}
 	}
 	s.finish()
 }
 
-// runEnd returns the end of the commands, from the next one on, that go into one request.
+// requestEnd returns the end index of the commands, starting at s.next, that are forwarded in one
+// request.
 func (s *Session) runEnd() int {
 	first := &s.batch[s.next]
 	if first.cmd.Name == "exec" {
@@ -124,7 +132,7 @@ func (s *Session) runEnd() int {
 			return true
 		}
 		if s.barred != nil && e.cmd.Has(commands.Write) != first.cmd.Has(commands.Write) {
-			return true // reads go on
+			return true // reads are still allowed
 		}
 		// PUBLISH leaves no record, so no query could tell whether it was executed.
 		saves, publishes = saves || s.wantsSavedReply(e), publishes || e.cmd.Has(commands.NotTwice)
@@ -142,10 +150,12 @@ func (s *Session) find(end int, match func(*entry) bool) int {
 	return end
 }
 
-// runLocal executes a command of which the active need not know: it concerns the connection, queues for EXEC, or ends a transaction.
+// runLocal executes a command that is not forwarded, because it only concerns the connection, is
+// queued for EXEC, or ends a transaction.
 func (s *Session) runLocal(e *entry) {
 	if e.cmd != nil && e.cmd.Name == "exec" && s.tx.open && !s.tx.dirty && s.reject(e) == "" {
-		// Keys are watched on a node that is not the active any more, this one or another: EXEC answers as if one had changed.
+		// Keys were watched on a node that is no longer the active, so EXEC aborts as if one had
+		// changed.
 		s.answer(e, nil, func() { s.out.NullArray() })
 		s.tx.discard(s)
 		return
@@ -153,16 +163,15 @@ func (s *Session) runLocal(e *entry) {
 	s.run(e)
 }
 
-// handBack leaves the rest of the batch to be executed here.
+// resumeLocally leaves the rest of the batch to be executed on this node.
 func (s *Session) handBack() {
 	s.endBatch()
 	s.dropLink()
 }
 
-// forwardRun has the active execute the commands up to end, which are all remote, and answers
-// each. It reports true, with next at the first that is not answered, if this node has become the
-// active. It returns early when there is much to send to the client, and when a blocking command
-// has to be sent again.
+// forwardRun forwards the commands up to end, all of which must run on the active, and writes their
+// replies. It returns true if this node has become the active; s.next is then the first unanswered
+// command. It returns early if much output is pending, or if a blocking command must be sent again.
 func (s *Session) forwardRun(ctx context.Context, end int) (here bool) {
 	wait, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
 	defer cancel()
@@ -205,8 +214,8 @@ func (s *Session) linkFor(ctx context.Context, end int) (*link.Link, error) {
 	return s.getLink(ctx)
 }
 
-// attempt sends one request with some of the commands up to end, and gives up l. The commands
-// that it leaves unanswered had no effect. ok is false if the active refused or did not answer.
+// tryForward sends one request with some of the commands up to end, and releases l. Commands that
+// it leaves unanswered had no effect. ok is false if the active refused or did not answer.
 func (s *Session) attempt(ctx context.Context, l *link.Link, end int) (refusal *resp.Error, ok bool) {
 	if s.barred != nil && !s.onlyReads(end) {
 		s.keepOrReturn(l)
@@ -260,7 +269,8 @@ func (s *Session) popAgain(ctx context.Context, began time.Time, changed <-chan 
 	awaitRetry(ctx, changed)
 }
 
-// lostWatch answers an EXEC whose watched keys were on a link that is gone: nothing of it was executed.
+// abortIfWatchLost aborts the next command if it is an EXEC whose keys were watched on a lost link,
+// and reports whether it did. No part of the transaction was executed.
 func (s *Session) lostWatch() bool {
 	if !s.fwd.lost || s.batch[s.next].cmd.Name != "exec" {
 		return false
@@ -281,7 +291,7 @@ func (s *Session) onlyReads(end int) bool {
 	return true
 }
 
-// giveUp refuses what was not executed: no active was found in time.
+// refuseRest refuses the unexecuted commands up to end, because no active was found in time.
 func (s *Session) giveUp(end int, last *resp.Error) {
 	if last == nil {
 		st := s.call.status()
@@ -294,7 +304,8 @@ func (s *Session) giveUp(end int, last *resp.Error) {
 	s.answerRest(end, last.Error(), backend.MasterDown().Error())
 }
 
-// unknownRest answers the commands up to end, whose outcome nobody can tell (R13). A command that pops loses its connection instead: see unpark.
+// answerRestUnknown answers the commands up to end, whose outcome cannot be determined (R13). For a
+// blocking command it closes the connection instead; see finishBlocked.
 func (s *Session) unknownRest(end int, why error) {
 	s.last = link.Place{LSN: unknownPlace}
 	s.srv.stats.Unknown.Add(1)
@@ -304,7 +315,7 @@ func (s *Session) unknownRest(end int, why error) {
 		return
 	}
 	if _, selects := s.tx.chosen(); selects {
-		s.closing = true // nobody knows which database the next commands are meant for
+		s.closing = true // the selected database is now unknown
 	}
 	s.answerRest(end, unknownWrite, unknownRead)
 }
@@ -319,7 +330,7 @@ func (s *Session) answerRest(end int, write, read string) {
 		}
 		s.answer(e, nil, func() {
 			if text == unknownWrite && e.cmd.Has(commands.NotTwice) {
-				s.out.Int(0) // a message that nobody is known to have got: publishers expect no more, and some end at an error
+				s.out.Int(0) // report no receivers: publishers expect no delivery guarantee, and some exit on an error
 				return
 			}
 			s.out.Error(text)
@@ -333,7 +344,8 @@ func (s *Session) answerRest(end int, write, read string) {
 	}
 }
 
-// answer writes the reply of e, given or made by write, and accounts for it as run does.
+// answer writes the reply to e, by calling write if it is not nil, and updates the statistics as
+// run does.
 func (s *Session) answer(e *entry, reply []byte, write func()) {
 	from := s.out.Begin()
 	e.quiet = s.replyOff || s.skipOne
@@ -352,7 +364,8 @@ func (s *Session) answer(e *entry, reply []byte, write func()) {
 	s.account(e, e.cmd != nil, failed)
 }
 
-// exchange sends the commands from next to end and takes the answers of those that were executed. refusal says why the others were not.
+// exchange sends the commands from s.next to end and receives the replies of those that were
+// executed. refusal gives the reason why the others were not.
 func (s *Session) exchange(ctx context.Context, l *link.Link, end int) (refusal *resp.Error, err error) {
 	defer context.AfterFunc(ctx, l.Cut)()
 	s.rememberRemote(end)
@@ -385,7 +398,7 @@ func (s *Session) exchange(ctx context.Context, l *link.Link, end int) (refusal 
 		}
 		return nil, nil
 	}
-	// What was begun and not finished, the first commands of a transaction, had no effects.
+	// Discard the replies to the first commands of an unfinished transaction, which had no effects.
 	if _, err := l.ReceiveReplies(head.Lengths[at:], s.srv.opts.MaxOutputBytes); err != nil {
 		return nil, err
 	}
@@ -402,7 +415,7 @@ func (s *Session) takeReply(reply []byte) {
 		if db, ok := s.tx.chosen(); ok && reply[0] == '*' && string(reply[:2]) != "*-" {
 			s.call.DB = db
 		}
-		s.fwd.link, s.fwd.watches = nil, false // the active has forgotten the keys
+		s.fwd.link, s.fwd.watches = nil, false // EXEC has unwatched the keys on the active
 		s.tx.discard(s)
 	case e.cmd.Has(commands.Sequence) && len(reply) > 0 && reply[0] == '+':
 		s.fwd.watches = true
@@ -410,7 +423,7 @@ func (s *Session) takeReply(reply []byte) {
 	s.next++
 }
 
-// wireCommands is how many commands go over the link for e.
+// wireCommands returns the number of commands that are sent over the link for e.
 func (s *Session) wireCommands(e *entry) int {
 	if e.cmd.Name == "exec" {
 		return len(s.tx.queued) + 2

@@ -19,7 +19,7 @@ import (
 	"repld/wal"
 )
 
-// fakeForwarder is how a standby of these tests reaches the active.
+// fakeForwarder connects a test standby to its active.
 type fakeForwarder struct {
 	mu      sync.Mutex
 	active  bool
@@ -68,7 +68,7 @@ func (f *fakeForwarder) set(active bool, open func() (net.Conn, error)) {
 
 func nobody() (net.Conn, error) { return nil, errors.New("no active") }
 
-// standby starts a server that forwards, and the node that it belongs to refuses writes.
+// standby starts a forwarding server whose Backend refuses writes.
 func standby(t *testing.T, wait time.Duration) (*fakeForwarder, *fakeBackend, string) {
 	t.Helper()
 	f := &fakeForwarder{changed: make(chan struct{}), open: nobody}
@@ -78,7 +78,7 @@ func standby(t *testing.T, wait time.Duration) (*fakeForwarder, *fakeBackend, st
 	return f, b, path
 }
 
-// away makes a node a standby; back makes it the active.
+// makeStandby turns a node into a standby; makeActive reverses that.
 func away(b *fakeBackend) {
 	b.knobs.Lock()
 	defer b.knobs.Unlock()
@@ -93,7 +93,7 @@ func back(b *fakeBackend) {
 	b.knobs.status.Role, b.knobs.status.Epoch = backend.RoleActive, 7
 }
 
-// activeNode is a server that executes forwarded commands.
+// activeNode starts a server that executes forwarded commands.
 func activeNode(t *testing.T) (*fakeBackend, func() (net.Conn, error)) {
 	t.Helper()
 	b := newFake(t)
@@ -106,7 +106,7 @@ func activeNodeOf(t *testing.T, o Options) (open func() (net.Conn, error)) {
 	return linksTo(t, s, link.Outcomes)
 }
 
-// activeOfVersion is an active that speaks one version of links.
+// activeOfVersion starts an active that speaks the given link version.
 func activeOfVersion(t *testing.T, b *fakeBackend, v link.Version) (open func() (net.Conn, error)) {
 	t.Helper()
 	s, _ := startServer(t, Options{Backend: b})
@@ -131,7 +131,7 @@ func linksTo(t *testing.T, s *Server, v link.Version) (open func() (net.Conn, er
 	}
 }
 
-// broken is an active that takes a request and dies.
+// dialDyingActive connects to an active that reads a request and dies.
 func broken() (net.Conn, error) {
 	near, far := net.Pipe()
 	go func() {
@@ -142,7 +142,7 @@ func broken() (net.Conn, error) {
 	return near, nil
 }
 
-// TestForward goes through what a client on a standby's socket may send.
+// TestForward covers the kinds of commands that a client may send to a standby's socket.
 func TestForward(t *testing.T) {
 	f, own, path := standby(t, 30*time.Second)
 	_, open := activeNode(t)
@@ -169,7 +169,8 @@ func TestForward(t *testing.T) {
 	if s := strings.Join(got, " "); s != `+OK +PONG "2" +OK +QUEUED [:3]` {
 		t.Errorf("pipeline: %s", s)
 	}
-	// This node becomes the active: the connection goes on, and a watch on the other node counts as broken.
+	// This node becomes the active. The connection stays open, and keys watched on the other node
+	// count as changed.
 	p.do("WATCH k")
 	back(own)
 	f.set(true, nobody)
@@ -184,8 +185,8 @@ func TestForward(t *testing.T) {
 	}
 }
 
-// TestForwardOutcomes: commands wait for an active; what was sent and not answered is unknown if it writes and asked again if it reads; what was refused is sent
-// again; and at the end of forward_wait nothing was executed.
+// Commands wait for an active. An unanswered write has an unknown outcome, while an unanswered read
+// or a refused command is sent again. If forward_wait expires, nothing was executed.
 //
 // Faults: P1 (the active dies after it took a forwarded request)
 func TestForwardOutcomes(t *testing.T) {
@@ -201,7 +202,7 @@ func TestForwardOutcomes(t *testing.T) {
 	f, own, path := standby(t, 30*time.Second)
 	theirs, open := activeNode(t)
 	p = dial(t, path)
-	p.send(encode("SET", "k", "1")) // parked
+	p.send(encode("SET", "k", "1")) // waits for an active
 	f.set(false, open)
 	if got := p.reply(); got != "+OK" {
 		t.Errorf("parked: %s", got)
@@ -236,7 +237,8 @@ func TestForwardOutcomes(t *testing.T) {
 	if !unknown && !(a == "+OK" && b == `"2"`) {
 		t.Errorf("got %s %s", a, b)
 	}
-	// A request whose link breaks after it was sent: unknown, and the connection goes on.
+	// If the link breaks after a request was sent, the outcome is unknown and the connection stays
+	// open.
 	f2, _, path2 := standby(t, 30*time.Second)
 	f2.set(false, broken)
 	r := dial(t, path2)
@@ -259,7 +261,7 @@ func TestForwardOutcomes(t *testing.T) {
 	back(theirs)
 }
 
-// brittleLink is a link whose writes fail with err once there is one.
+// failingLink is a link whose writes fail once err is set.
 type brittleLink struct {
 	net.Conn
 	err atomic.Pointer[error]
@@ -272,7 +274,8 @@ func (l *brittleLink) Write(b []byte) (int, error) {
 	return l.Conn.Write(b)
 }
 
-// What a link did not take whole is sent over another one, and a watch on it counts as broken; after any other failure the active may have it (R13).
+// A request that was not sent completely is retried on another link, and keys watched on the first
+// link count as changed. After any other failure, the active may have received the request (R13).
 func TestForwardNotSent(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
 	_, open := activeNode(t)
@@ -294,7 +297,8 @@ func TestForwardNotSent(t *testing.T) {
 	expect(t, p.pipeline("INCR k", "GET k"), "-"+unknownWrite, "-"+unknownRead)
 }
 
-// Others use the link of a transaction next: what would change the connection that it comes over is refused.
+// Other clients reuse a transaction's link, so commands that would change the link's connection
+// state are refused.
 func TestForwardedTransactionLeavesNoTrace(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
 	_, open := activeNode(t)
@@ -307,7 +311,7 @@ func TestForwardedTransactionLeavesNoTrace(t *testing.T) {
 	}
 }
 
-// TestForwardedRequestLimits: what comes over a link is checked before anything is executed.
+// A forwarded request is validated before anything is executed.
 func TestForwardedRequestLimits(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t)})
 	for name, head := range map[string][]byte{
@@ -329,7 +333,8 @@ func TestForwardedRequestLimits(t *testing.T) {
 	}
 }
 
-// A link that is closed while a request is executed does not say that nothing was: its other end would send the write again.
+// A link that closes during a request must not report that nothing was executed, because the
+// standby would send the write again.
 func TestForwardedFarewellIsTrue(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t)})
 	near, far := net.Pipe()
@@ -356,7 +361,8 @@ func TestForwardedFarewellIsTrue(t *testing.T) {
 	_ = near.Close()
 }
 
-// A link that ends before its first request, or comes to a server that is closed, is told that nothing was executed, in the form that the standby reads.
+// If a link ends before its first request, or reaches a closed server, the standby gets a
+// well-formed refusal that says that nothing was executed.
 func TestFarewellBeforeAnyRequest(t *testing.T) {
 	for _, version := range []link.Version{link.Plain, link.Epochs, link.Outcomes} {
 		s, _ := startServer(t, Options{Backend: newFake(t)})
@@ -365,7 +371,7 @@ func TestFarewellBeforeAnyRequest(t *testing.T) {
 			t.Cleanup(func() { _ = near.Close() })
 			go func() {
 				defer far.Close()
-				_ = s.ServeForwarded(far, "a", version) // what the standby reads counts
+				_ = s.ServeForwarded(far, "a", version) // only what the standby reads matters
 			}()
 			l, err := link.New(t.Context(), near, version)
 			if err != nil {
@@ -386,7 +392,8 @@ func TestFarewellBeforeAnyRequest(t *testing.T) {
 	}
 }
 
-// An active of the last release is sent requests without epochs, and WAIT is told what can be told to it.
+// An active of the previous release gets requests without epochs, and WAIT works with the
+// information that remains.
 func TestForwardToAnOldActive(t *testing.T) {
 	for _, version := range []link.Version{link.Plain, link.Epochs, link.Outcomes} {
 		f, _, path := standby(t, 30*time.Second)

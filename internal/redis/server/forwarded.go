@@ -18,11 +18,12 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// ServeForwarded executes what sessions of a standby send over conn (see link), until it ends, the server closes, or this node is not the active any more.
+// ServeForwarded executes the commands that a standby forwards over conn (see package forward). It
+// returns when conn or the server closes, or when this node is no longer the active.
 func (s *Server) ServeForwarded(conn net.Conn, peer string, version link.Version) error {
 	session := newSession(s, s.lastID.Add(1), "forwarded:"+peer, "forwarded", false)
 	session.relayed = true
-	session.setAuthed(true) // the standby has asked for the password
+	session.setAuthed(true) // the standby has authenticated the client
 	kicked, kick := context.WithCancel(s.ctx)
 	defer kick()
 	session.info.Kicked = kicked
@@ -37,7 +38,7 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, version link.Version
 	s.mu.Lock()
 	if s.mu.closed {
 		s.mu.Unlock()
-		_ = conn.SetWriteDeadline(time.Now().Add(s.grace)) // nobody would cut this link; an error means that it is closed
+		_ = conn.SetWriteDeadline(time.Now().Add(s.grace)) // nothing else would close this link; fails only if already closed
 		if f.greet() == nil {
 			f.farewell()
 		}
@@ -58,7 +59,7 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, version link.Version
 			(&driver{srv: s, session: session}).panicked(v)
 		}
 	}()
-	if err := f.greet(); err != nil { // only now: a query must find the link
+	if err := f.greet(); err != nil { // after registering, so that a query finds the link
 		return err
 	}
 	for {
@@ -75,10 +76,10 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, version link.Version
 	}
 }
 
-// answerBytes is how long an answer gets, but for its last reply.
+// maxAnswerBytes limits the size of an answer, not counting its last reply.
 const answerBytes = 4 << 20
 
-// forwarded serves one link.
+// linkHandler serves one forwarding link on the active.
 type forwarded struct {
 	s    *Session
 	conn net.Conn
@@ -99,23 +100,24 @@ func (f *forwarded) greet() error {
 	return err
 }
 
-// wake ends the waiting for a request; one that is being executed is answered first.
+// wake interrupts the wait for a request. A request that is being executed is answered first.
 func (f *forwarded) wake() {
 	if c, ok := f.conn.(interface{ CloseRead() error }); ok {
-		_ = c.CloseRead() // an error means that it is closed: awake too
+		_ = c.CloseRead() // fails only if already closed, which also wakes the reader
 		return
 	}
 	_ = f.conn.SetReadDeadline(longAgo)
 }
 
-// farewell answers the request that may be on its way: nothing of it was or will be executed, because only whole requests are.
+// sendFinalRefusal refuses any request that is still in transit. No part of it was or will be
+// executed, because only complete requests are.
 func (f *forwarded) farewell() {
 	f.lengths, f.refusal = f.lengths[:0], "READONLY this link is closed"
 	if refusal := f.away(); refusal != nil {
 		f.refusal = refusal.Error()
 	}
 	f.s.Sent()
-	_ = f.answer() // the other end learns it from the end of the link otherwise
+	_ = f.answer() // if this fails, the standby sees the link close
 }
 
 // request reads, executes and answers one request or query.
@@ -135,7 +137,7 @@ func (f *forwarded) request(ctx context.Context) error {
 	if r.DB >= kv.Databases {
 		return fmt.Errorf("forwarded request: database %d", r.DB)
 	}
-	for size > 0 { // whole, before anything is executed: a transaction must not be cut in two by the network
+	for size > 0 { // read the whole request first, so that a network failure cannot split a transaction
 		space := f.s.in.Space()
 		n, err := f.r.Read(space[:min(uint64(len(space)), size)])
 		f.s.in.Advance(n)
@@ -153,8 +155,8 @@ func (f *forwarded) request(ctx context.Context) error {
 	return f.answer()
 }
 
-// adopt gives the session the state of the client that a request comes from. The request before
-// may have been another client's.
+// loadClientState gives the session the state of the client that sent a request. The previous
+// request may have come from another client.
 func (f *forwarded) adopt(r link.Request) (err error) {
 	s := f.s
 	s.setProto(r.Proto)
@@ -166,7 +168,7 @@ func (f *forwarded) adopt(r link.Request) (err error) {
 	return err
 }
 
-// query reads and answers a link.Query.
+// serveQuery reads and answers a forward.Query.
 func (f *forwarded) query() error {
 	q, err := link.ReadQuery(f.r)
 	if err != nil {
@@ -194,7 +196,7 @@ func (f *forwarded) execute(ctx context.Context, count int) error {
 			return nil
 		}
 		if s.served != nil && s.served.fenced.Load() {
-			return io.EOF // nobody waits for the answer
+			return io.EOF // the standby no longer waits for the answer
 		}
 		if from > answerBytes && !s.busy() {
 			f.refusal = "TRYAGAIN the replies so far are enough for one answer" // the standby sends the rest again
@@ -214,7 +216,7 @@ func (f *forwarded) execute(ctx context.Context, count int) error {
 			return io.EOF // without an answer
 		}
 		if s.busy() {
-			continue // a piece of a batch of reads, or of a long reply
+			continue // a read batch or a streamed reply has more chunks
 		}
 		refusal := s.refused
 		if refusal == nil && s.mode == modeView && f.readsFailed() {
@@ -225,7 +227,7 @@ func (f *forwarded) execute(ctx context.Context, count int) error {
 			f.refusal = refusal.Error()
 			return nil
 		}
-		s.sendPublished() // not before: the standby sends a refused batch again
+		s.sendPublished() // not earlier, because the standby resends a refused batch
 		for i := range s.batch {
 			f.lengths = append(f.lengths, uint32(s.batch[i].to-s.batch[i].from))
 		}
@@ -236,11 +238,13 @@ func (f *forwarded) execute(ctx context.Context, count int) error {
 	return nil
 }
 
-// progressEvery is how often a blocked request gets a new stamp. With its first one, the expiry of
-// other requests' replies would make its outcome unknown once it has blocked for replyMargin.
+// progressInterval is how often a blocked request gets a new stamp. If it kept its first stamp, the
+// expiry of other requests' replies would make its outcome unknown once it had blocked for
+// replyMargin.
 const progressEvery = replyMargin / 6
 
-// await waits for the Backend's answer and takes it. The standby closes the link when the client of a command that waits has gone.
+// await waits for the Backend's result and passes it to the session. It also watches the link,
+// which the standby closes if the client of a blocked command disconnects.
 func (f *forwarded) await(ctx context.Context) {
 	var progress <-chan time.Time
 	if f.s.parked.waits.Load() {
@@ -255,7 +259,7 @@ func (f *forwarded) await(ctx context.Context) {
 			}
 		}()
 		defer func() {
-			_ = f.conn.SetReadDeadline(longAgo) // an error means that it is closed: awake too
+			_ = f.conn.SetReadDeadline(longAgo) // fails only if already closed, which also wakes the reader
 			<-ended
 			_ = f.conn.SetReadDeadline(time.Time{})
 			if f.s.info.Kick.Load() {
@@ -274,7 +278,7 @@ func (f *forwarded) await(ctx context.Context) {
 		case <-progress:
 			if stamp := f.s.srv.opts.Backend.Status().Committed; f.s.served.raiseStamp(stamp) {
 				if _, err := f.conn.Write(link.Progress(stamp)); err != nil {
-					_ = f.conn.Close() // no answer may follow a part of a message
+					_ = f.conn.Close() // no answer may follow a partly written message
 					f.s.leave()
 				}
 			}
@@ -287,7 +291,7 @@ func isTimeout(err error) bool {
 	return errors.As(err, &n) && n.Timeout()
 }
 
-// away is the refusal of a node that is not the active, nil on the active.
+// refusalIfNotActive returns a READONLY error, or nil if this node is the active.
 func (f *forwarded) away() *resp.Error {
 	st := f.s.srv.opts.Backend.Status()
 	if st.Role == backend.RoleActive {
@@ -296,7 +300,8 @@ func (f *forwarded) away() *resp.Error {
 	return backend.ReadOnly(st.Epoch, st.Active)
 }
 
-// readsFailed reports whether a read of the batch was answered with an error that has to do with the node.
+// readsFailed reports whether a read in the batch failed because of the node's state (MASTERDOWN or
+// LOADING).
 func (f *forwarded) readsFailed() bool {
 	out := f.s.out.Bytes()
 	for i := range f.s.batch {
@@ -317,7 +322,7 @@ func (f *forwarded) answer() error {
 	err := f.write(head, s.out.Bytes())
 	s.Sent()
 	if err == nil && f.refusal != "" {
-		return io.EOF // what is left of the request is not executed: the link ends
+		return io.EOF // close the link, so that the rest of the request is not executed
 	}
 	return err
 }

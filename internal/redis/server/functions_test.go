@@ -17,12 +17,12 @@ import (
 	"repld/wal"
 )
 
-// library is the source of a library, one line each.
+// library builds the source of a function library from lines.
 func library(name string, lines ...string) string {
 	return "#!lua name=" + name + "\n" + strings.Join(lines, "\n")
 }
 
-// functionCalls are executed here and by Redis, one after the other.
+// functionCalls returns the commands that both servers execute in order.
 func functionCalls() [][]string {
 	load := func(options ...string) []string { return append([]string{"FUNCTION", "LOAD"}, options...) }
 	one := func(body string) string { return library("one", "redis.register_function('f', "+body+")") }
@@ -70,7 +70,7 @@ func TestFunctionsEqualRedis(t *testing.T) {
 	}
 }
 
-// TestLibrariesMove: what FUNCTION DUMP returns here is restored by Redis, and the other way round, whole or not at all.
+// Redis can restore this server's FUNCTION DUMP and vice versa. A restore is atomic.
 func TestLibrariesMove(t *testing.T) {
 	conn, err := difftest.Redis(t)()
 	if err != nil {
@@ -117,7 +117,8 @@ func TestLibrariesMove(t *testing.T) {
 	}
 }
 
-// TestLibrariesAreKept: another server with the same state has them, as after a restart and after a failover. One that only serves reads calls those that only read.
+// Another server with the same state has the libraries, as after a restart or failover. A read-only
+// server can call read-only functions.
 func TestLibrariesAreKept(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -138,7 +139,7 @@ func TestLibrariesAreKept(t *testing.T) {
 	}
 }
 
-// TestDamagedLibrary: a library that cannot be used is named, and can be replaced.
+// The error for an unusable library names it, and the library can be replaced.
 func TestDamagedLibrary(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})

@@ -15,7 +15,7 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// TestGoRedis uses the server as a service would, through a client of the wild.
+// TestGoRedis uses the server as a service would, through a third-party client library.
 func TestGoRedis(t *testing.T) {
 	fake := newFake(t)
 	_, path := startServer(t, Options{Backend: fake, Password: "pw"})

@@ -65,7 +65,7 @@ func TestClientPause(t *testing.T) {
 			t.Errorf("afterwards: %s", got)
 		}
 	}
-	// It ends by itself, too.
+	// A pause also ends when its timeout expires.
 	began := time.Now()
 	p.do("CLIENT PAUSE 50")
 	if q.do("GET k") != `"ALL"` || time.Since(began) < 45*time.Millisecond {
@@ -99,7 +99,7 @@ func TestACLQuestions(t *testing.T) {
 	}
 }
 
-// On a standby a script runs that says that it does not write.
+// A script that declares that it does not write can run on a standby.
 func TestReadingScriptsOnStandby(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -124,7 +124,7 @@ func TestReadingScriptsOnStandby(t *testing.T) {
 	}
 }
 
-// A script that sorts a set by nothing gets it in the same order everywhere.
+// A script that calls SORT on a set with sorting disabled gets a deterministic order.
 func TestSortInScripts(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
@@ -137,7 +137,7 @@ func TestSortInScripts(t *testing.T) {
 	}
 }
 
-// A connection that neither subscribes nor tracks is told for another one, if it speaks RESP3.
+// A RESP3 connection receives redirected invalidations even if it neither subscribes nor tracks.
 func TestTrackingToAnybody(t *testing.T) {
 	f := newFake(t)
 	s, path := startServer(t, Options{Backend: f})

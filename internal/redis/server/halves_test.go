@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestNothingByHalves: a command that fails in its middle, at a name that is too long, leaves nothing of what it did before.
+// A command that fails midway, on a name that is too long, leaves no partial effects.
 func TestNothingByHalves(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	c := dial(t, path)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Commands on when fields of hashes expire tell what became of the hash.
+// Commands that change the TTL of hash fields emit keyspace events for the hash.
 func TestFieldEvents(t *testing.T) {
 	_, path := watchedServer(t, Options{})
 	listener, writer := dial(t, path), dial(t, path)

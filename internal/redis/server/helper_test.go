@@ -50,7 +50,7 @@ func dialer(path string) func() (net.Conn, error) {
 	return func() (net.Conn, error) { return net.Dial("unix", path) }
 }
 
-// peer is a connection that a test speaks on by hand.
+// peer is a raw client connection for tests.
 type peer struct {
 	t    testing.TB
 	conn net.Conn
@@ -74,7 +74,7 @@ func peerOf(t testing.TB, conn net.Conn) *peer {
 	return p
 }
 
-// patience is how long the next reply may take.
+// resetDeadline sets the timeout for the next reply.
 func (p *peer) patience() {
 	p.t.Helper()
 	if err := p.conn.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
@@ -112,7 +112,7 @@ func (p *peer) reply() string {
 	return s
 }
 
-// ended reports whether the server closes the connection, having sent nothing more.
+// expectClosed checks that the server closes the connection without sending anything more.
 func (p *peer) ended() {
 	p.t.Helper()
 	if b, err := p.r.ReadByte(); !errors.Is(err, io.EOF) {

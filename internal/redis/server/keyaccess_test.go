@@ -58,7 +58,7 @@ func randomLine(r *rand.Rand, cmd *commands.Command, keys []string) (args [][]by
 	return args
 }
 
-// dryRun executes a command as if some keys did not exist, and keeps nothing of it.
+// dryRun executes a command as if some keys did not exist, and discards its effects.
 func dryRun(t *testing.T, s *Session, now time.Time, args [][]byte, without []string) (reply string, written []string) {
 	t.Helper()
 	txn := s.srv.opts.Backend.(*fakeBackend).mu.seq.Begin(now)
@@ -99,7 +99,8 @@ func TestACLSeesEveryTouchedKey(t *testing.T) {
 		keys = append(keys, strings.Fields(line)[1])
 	}
 	expect(t, p.pipeline("XGROUP CREATE stream streams 0", "XGROUP CREATE streams streams 0"), "+OK", "+OK")
-	// These are about a whole database. Scripts and REPLD.* have the commands inside them checked.
+	// These commands act on a whole database. For scripts and REPLD.*, the inner commands are
+	// checked.
 	whole := strings.Fields("keys scan randomkey dbsize kv.range flushall flushdb swapdb debug")
 	s, now, valid := newSession(srv, 0, "", "", false), time.Now(), 0
 	srv.home.Table.Each(func(cmd *commands.Command) {

@@ -8,19 +8,23 @@ import (
 	"repld/wal"
 )
 
-// Whatever copies many megabytes must not be done in a loop, where all other connections would wait for it: a large request is received by a goroutine, and so is a
-// command served whose key is known to have a large value. That is learned from what is written and read, so only the first read after a start may hold others up.
+// Copying many megabytes on an event loop would block all its other connections. A dedicated
+// goroutine therefore receives large requests, and serves commands whose key is known to hold a
+// large value. Such keys are learned from reads and writes, so only the first read after a start
+// may delay other clients.
 
 const (
 	largeRequest = 1 << 20
 	largeValue   = 512 << 10
-	// largeRecord is what the log takes as one record: what is longer is refused before anything is copied.
+	// maxRecordBytes is the largest record that the log accepts. A larger write is refused before
+	// anything is copied.
 	largeRecord = wal.DefaultMaxFrameBytes
 )
 
 const errLargeRecord = "ERR this write exceeds the maximum record size of 513 MiB. Nothing was done: split it into smaller writes"
 
-// largeKeys remembers hashes of keys, the newest in each place.
+// largeKeys is a direct-mapped cache of the hashes of keys with large values. Each slot keeps the
+// newest hash.
 type largeKeys struct {
 	seed  maphash.Seed
 	any   atomic.Bool
@@ -48,7 +52,7 @@ func (l *largeKeys) learn(e *entry, reply int) {
 	l.any.Store(true)
 }
 
-// has reports whether a command of the batch is about a large value.
+// has reports whether a command in the batch names a key with a large value.
 func (l *largeKeys) has(batch []entry) bool {
 	if !l.any.Load() {
 		return false

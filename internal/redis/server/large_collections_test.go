@@ -13,7 +13,7 @@ import (
 	"repld/wal"
 )
 
-// each sends a command with the elements from 0 to n, so many at a time.
+// sendElements sends a command with the elements from 0 to n, in batches of size lot.
 func (p *peer) each(n, lot int, command ...string) {
 	p.t.Helper()
 	for from := 0; from < n; from += lot {
@@ -27,7 +27,7 @@ func (p *peer) each(n, lot int, command ...string) {
 	}
 }
 
-// A push to a list of a million is less than 200 B of log, with the frame around it.
+// A push to a list of a million elements writes less than 200 B of log, including the frame.
 func TestPushToLargeListIsShort(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -50,8 +50,10 @@ func TestPushToLargeListIsShort(t *testing.T) {
 	}
 }
 
-// BenchmarkUsed measures the next operations on a collection that a million elements have gone through (ELEMENTS says how many), beside those on a fresh one. Both hold a thousand, and keep that size.
-// The first thousand operations come before the state gives back room, which a node has it do every few seconds.
+// BenchmarkAfterChurn compares operations on a fresh collection with those on one through which a
+// million elements have passed (set ELEMENTS to change that). Both stay at a thousand elements. The
+// first thousand operations run before the state reclaims space, which a node triggers every few
+// seconds.
 func BenchmarkUsed(b *testing.B) {
 	const left, lot = 1000, 1000
 	gone, err := strconv.Atoi(cmp.Or(os.Getenv("ELEMENTS"), "1000000"))

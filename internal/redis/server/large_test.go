@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// Whoever sends or asks for a large value is served apart from the loop, and comes back to it.
+// A connection that writes or reads a large value leaves the event loop and returns to it
+// afterwards.
 // Faults: R7 (a large value is sent and asked for)
 func TestLargeValuesLeaveTheLoop(t *testing.T) {
 	b := newFake(t)
@@ -25,7 +26,7 @@ func TestLargeValuesLeaveTheLoop(t *testing.T) {
 	}
 	p := dial(t, path)
 	expect(t, []string{p.do("PING")}, "+PONG")
-	s.loopsBegin.Do(func() {}) // the loops are there, and seen from here
+	s.loopsBegin.Do(func() {}) // synchronize with the start of the loops
 	value := strings.Repeat("v", 4<<20)
 	request := encode("SET", "large", value)
 	p.send(request[:3<<20])

@@ -15,7 +15,8 @@ func (s *Session) getLink(ctx context.Context) (*link.Link, error) {
 	return s.srv.links.Get(ctx)
 }
 
-// keepOrReturn keeps the link while keys are watched on it.
+// releaseLink returns the link to the pool, unless keys are watched on it. In that case the session
+// keeps it.
 func (s *Session) keepOrReturn(l *link.Link) {
 	if s.fwd.watches {
 		s.fwd.link = l
@@ -32,8 +33,8 @@ func (s *Session) closeLink(l *link.Link) {
 	s.fwd.link, s.fwd.watches = nil, false
 }
 
-// breakLink closes a link whose answer did not come or was a refusal. Idle links lead to the same
-// node, and are closed too, unless the cause is that this session's client has gone.
+// closeFailedLink closes a link that returned a refusal or no answer. It also closes the idle
+// links, which lead to the same node, unless the cause was that this session's client disconnected.
 func (s *Session) breakLink(l *link.Link) {
 	s.closeLink(l)
 	if !s.info.Kick.Load() {
@@ -41,14 +42,15 @@ func (s *Session) breakLink(l *link.Link) {
 	}
 }
 
-// dropLink gives up the link that the session holds because keys are watched on it.
+// dropLink closes the link that the session holds for its watched keys, if any.
 func (s *Session) dropLink() {
 	if s.fwd.link != nil {
 		s.closeLink(s.fwd.link)
 	}
 }
 
-// dropWatch forgets what is watched on the active, or was when it ended: UNWATCH, DISCARD, the end of EXEC.
+// dropWatch clears the watches on the active, including lost ones. It is called for UNWATCH and
+// DISCARD, and after EXEC.
 func (s *Session) dropWatch() {
 	s.dropLink()
 	s.fwd.lost = false
@@ -78,8 +80,10 @@ func (s *Session) send(l *link.Link, end int) error {
 	})
 }
 
-// lastFor is the place of the connection's last write as the commands up to end need it. If that is not known, a WAIT must find nobody there; but a write comes to a
-// place of its own, which an older active only tells if it is behind the one that it was given.
+// writePosFor returns the last-write position to send with the commands up to end. If the position
+// is unknown, a WAIT must count no standbys, so unknownLSN is sent. If a write comes first, zero is
+// sent instead, because an older active reports a write's position only if it is after the one that
+// it was given.
 func (s *Session) lastFor(end int) link.Place {
 	if s.last.LSN != unknownPlace {
 		return s.last
@@ -95,7 +99,8 @@ func (s *Session) lastFor(end int) link.Place {
 	return link.Place{}
 }
 
-// tookPlace takes the place of the connection's last write from an answer, unless it is the one that was sent.
+// updateWritePos stores the last-write position from an answer, unless the answer only echoes the
+// one that was sent.
 func (s *Session) tookPlace(at link.Place) {
 	if at.LSN != 0 && (at.LSN != s.last.LSN || at.Epoch != 0) {
 		s.last = at

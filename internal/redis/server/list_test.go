@@ -10,9 +10,10 @@ import (
 	"time"
 )
 
-// A reply over the output limit is an error, and the connection goes on. Nothing is done whose reply cannot be given.
+// A reply over the output limit becomes an error, and the connection stays open. A command whose
+// reply cannot be sent has no effect.
 // Faults: R4 (replies that are not read)
-func TestReplyOverTheLimit(t *testing.T) { // FAULTS R4
+func TestReplyOverTheLimit(t *testing.T) { // docs/faults.md R4
 	o := Options{Backend: newFake(t), MaxOutputBytes: 600 << 10}
 	_, direct := startServer(t, o)
 	f, _, remote := standby(t, 30*time.Second)
@@ -34,7 +35,7 @@ func TestReplyOverTheLimit(t *testing.T) { // FAULTS R4
 				t.Errorf("EXEC is answered %.100s", got)
 			}
 			expect(t, p.pipeline("EXISTS new", "DBSIZE"), ":0", ":20")
-			for _, got := range p.pipeline(slices.Repeat([]string{"GET k00", "SETNX k00 0"}, 40)...) { // as many as you like that are shorter
+			for _, got := range p.pipeline(slices.Repeat([]string{"GET k00", "SETNX k00 0"}, 40)...) { // any number of shorter replies is allowed
 				if len(got) != 40<<10+2 && got != ":0" {
 					t.Errorf("in a pipeline: %.100s", got)
 				}
@@ -43,7 +44,8 @@ func TestReplyOverTheLimit(t *testing.T) { // FAULTS R4
 	}
 }
 
-// A long listing is sent in pieces and is as a short one: on any kind of connection, forwarded, in a transaction, to a client that does not want it.
+// A long array is streamed in chunks and behaves like a short one: on any kind of connection, when
+// forwarded, in a transaction, and with replies turned off.
 func TestLongListing(t *testing.T) {
 	b := newFake(t)
 	_, kinds := dialers(t, Options{Backend: b})

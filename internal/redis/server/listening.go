@@ -9,32 +9,36 @@ import (
 	"repld/internal/redis/pubsub"
 )
 
-// listening is the part of a session that is sent what it has not asked for just now: messages to channels, and which of the values that it keeps are old. They come from others, at any time; from the
-// first reason on a goroutine has the connection, and all that it sends goes through its queue.
+// pushState is the session state for unsolicited messages, such as pub/sub messages and cache
+// invalidations. Other goroutines send these at any time. While the session has a push source, a
+// dedicated goroutine serves the connection and all output goes through its queue.
 type listening struct {
 	names [3]map[string]struct{} // by pubsub.Kind
-	count atomic.Int64           // of reasons: all names, and tracking
-	send  func(b []byte)         // set with the first
-	// Another connection has what it keeps told to this one, which has no reason of its own: see summon.
+	count atomic.Int64           // number of push sources, such as subscriptions and tracking
+	send  func(b []byte)         // set when the first source is added
+	// pushRequested is set if another connection redirects its invalidations to this one, which has
+	// no push source of its own. See requestPush.
 	summoned atomic.Bool
-	joined   bool // the session has heard of that
+	joined   bool // the session has acted on pushRequested
 	tracks
 
-	// Between a SUBSCRIBE, or a read of a value that may be kept, and the sending of the answer the others are held: they come behind it.
+	// After a SUBSCRIBE or a read of a cacheable value, messages are held in pending until the
+	// reply has been sent, so that they arrive after it.
 	mu    sync.Mutex
 	held  bool
 	late  []byte
-	whole bool // all that was sent went through the queue, and ends with a whole reply
+	whole bool // all output so far went through the queue and ends with a complete reply
 }
 
 var _ pubsub.Listener = (*Session)(nil)
 
-// Message implements pubsub.Listener.
+// Message implements pubsub.Subscriber.
 func (s *Session) Message(m *pubsub.Message, pattern *string) {
 	s.listening.push(m.Encode(int(s.info.Proto.Load()), pattern))
 }
 
-// push sends b, or has it sent behind the answer that is in the making. It does nothing to a session that has no reason to listen any more.
+// push sends b, or holds it until the reply in progress has been sent. It drops b if the session no
+// longer accepts push messages.
 func (l *listening) push(b []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -56,20 +60,21 @@ func (l *listening) pushAhead(b []byte) {
 	}
 }
 
-// holdAll is hold, and stops pushAhead too.
+// holdAll is like hold, but also disables pushAhead.
 func (l *listening) holdAll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.held, l.whole = true, false
 }
 
-// listens reports whether others may send to the connection.
+// acceptsPush reports whether other goroutines may send messages to the connection.
 func (s *Session) listens() bool { return s.listening.count.Load() > 0 }
 
-// subscribed reports whether it listens to channels.
+// subscribed reports whether the session has any subscription.
 func (s *Session) subscribed() bool { return s.info.Subscribed() }
 
-// begin is called with a reason to listen, before others know of it; end when it is over.
+// addPushSource must be called before a source of push messages can see the session. Call
+// removeSource when that source ends.
 func (s *Session) beginListening() {
 	l := &s.listening
 	if l.send == nil {
@@ -79,14 +84,16 @@ func (s *Session) beginListening() {
 	l.count.Add(1)
 }
 
-// summon has a session listen that is told something for the first time. It may be anybody who calls.
+// requestPush asks the session to start accepting push messages, if it does not already. It is safe
+// to call from any goroutine.
 func (s *Session) summon() {
 	if !s.listens() && !s.listening.summoned.Swap(true) {
 		s.info.Nudge()
 	}
 }
 
-// join begins to listen, if that was asked for. What was to be told meanwhile goes out with the next answer, or at once.
+// acceptPushRequest starts accepting push messages if requestPush was called. Messages held
+// meanwhile are sent with the next reply, or immediately if none is due.
 func (s *Session) join() {
 	if s.summonedNow() {
 		s.listening.joined = true
@@ -94,10 +101,10 @@ func (s *Session) join() {
 	}
 }
 
-// summonedNow reports whether join has something to do.
+// hasPushRequest reports whether a requestPush has not been accepted yet.
 func (s *Session) summonedNow() bool { return s.listening.summoned.Load() && !s.listening.joined }
 
-// behind is how many bytes wait for the session to listen.
+// pendingBytes returns the size of the held messages.
 func (l *listening) behind() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,7 +117,7 @@ func (l *listening) end() {
 	l.count.Add(-1)
 }
 
-// hold is called before a name is added, release when the answer is on its way.
+// hold delays push messages until release is called, which happens once the reply has been queued.
 func (l *listening) hold() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -129,7 +136,7 @@ func (l *listening) release() {
 	}
 }
 
-// listen adds a name.
+// subscribe adds a subscription to a channel or pattern.
 func (s *Session) listen(kind pubsub.Kind, name []byte) {
 	l := &s.listening
 	if _, ok := l.names[kind][string(name)]; ok {
@@ -165,7 +172,8 @@ func (s *Session) unlistenAll() {
 	}
 }
 
-// mayWhileListening: with RESP2 replies and messages look alike, so a listener is answered little else.
+// allowedWhileSubscribed reports whether a RESP2 subscriber may run cmd. Few commands are allowed,
+// because RESP2 replies and messages cannot be told apart.
 func mayWhileListening(cmd *commands.Command) bool {
 	switch cmd.Name {
 	case "subscribe", "unsubscribe", "psubscribe", "punsubscribe", "ssubscribe", "sunsubscribe", "ping", "quit", "reset":
@@ -174,7 +182,8 @@ func mayWhileListening(cmd *commands.Command) bool {
 	return false
 }
 
-// publish has a message sent when all is committed that was executed before it, and returns how many will get it.
+// publish queues a message to be sent once everything executed before it is committed. It returns
+// the number of receivers.
 func (s *Session) publish(kind pubsub.Kind, channel, payload []byte) int {
 	b := append(append(make([]byte, 0, len(channel)+len(payload)), channel...), payload...)
 	m := &pubsub.Message{Kind: kind, Channel: b[:len(channel):len(channel)], Payload: b[len(channel):]}
@@ -182,7 +191,7 @@ func (s *Session) publish(kind pubsub.Kind, channel, payload []byte) int {
 	return s.srv.messages.Audience(m)
 }
 
-// sendPublished is called at the end of a batch.
+// sendPublished sends the queued messages. It is called at the end of a batch.
 func (s *Session) sendPublished() {
 	if len(s.published) == 0 {
 		return
@@ -194,7 +203,8 @@ func (s *Session) sendPublished() {
 	s.published = nil
 }
 
-// tenure names the time for which this node is the active: each has a row of messages of its own.
+// tenure identifies this node's current period as the active. Each tenure has its own message
+// sequence.
 func (s *Server) tenure() string {
 	return strconv.FormatUint(uint64(s.opts.Backend.Status().Epoch), 10)
 }

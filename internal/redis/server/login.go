@@ -14,13 +14,15 @@ import (
 
 const errWrongPass = "WRONGPASS invalid username-password pair or user is disabled."
 
-// mustLogin reports whether nothing is executed before a login. On a listener that asks for none whoever connects is "default", who may do everything, unless the ACL file says who that is.
+// mustLogin reports whether the client must authenticate before it runs commands. On a listener
+// without authentication, every client is the unrestricted "default" user, unless the ACL file
+// defines that user.
 func (s *Session) mustLogin() bool {
 	list := s.srv.acl.Load()
 	return s.auth && (s.srv.password() != "" || list != nil) || list != nil && list.Users["default"] != nil
 }
 
-// login makes the session that of the user that a name and a password are of, false if they are of none.
+// login switches the session to the named user. It returns false if the credentials are wrong.
 func (s *Session) login(name, password []byte) bool {
 	list, secret := s.srv.acl.Load(), s.srv.password()
 	u, ok := s.authenticate(list, secret, name, password)
@@ -30,14 +32,16 @@ func (s *Session) login(name, password []byte) bool {
 	s.setUser(u)
 	s.setAuthed(true)
 	if s.srv.acl.Load() != list || s.srv.password() != secret {
-		s.closing = true // they were read again meanwhile, and this session was not seen: it has to come again
+		s.closing = true // a concurrent reload may have missed this session, so force a reconnect
 	}
 	return true
 }
 
-// authenticate finds the user. Comparisons take the same time whoever is asked for: of hashes, so that the length is not told either.
+// authenticate checks the credentials and returns the user. It compares hashes in constant time,
+// for unknown users too, so timing reveals neither the password nor its length.
 //
-// Without an entry of its own "default" may do everything: with the password, or, where nobody is asked for it, with any, as in Redis.
+// If the ACL file does not define "default", that user is unrestricted. It authenticates with the
+// configured password or, as in Redis, with any password if none is required.
 func (s *Session) authenticate(list *acl.List, secret Secret, name, password []byte) (u *acl.User, ok bool) {
 	got := sha256.Sum256(password)
 	if list != nil {
@@ -54,17 +58,18 @@ func (s *Session) authenticate(list *acl.List, secret Secret, name, password []b
 	return nil, string(name) == "default" && (ok || secret == "" && !s.mustLogin())
 }
 
-// late is the answer to a wrong password that waits, because its sender guesses.
+// delayedAuthReply is a reply to a wrong password that is delayed to slow down guessing.
 type late struct {
-	wait  time.Duration // 0: there is none
+	wait  time.Duration // 0 if no reply is pending
 	quiet bool          // the client wants no reply
 }
 
-// failLogin answers a wrong password, and says so. Whoever guesses is answered ever later; what it sent behind that waits, too.
+// failLogin logs a wrong password and replies with an error. The delay of the reply grows with
+// repeated failures, and commands pipelined after it wait too.
 func (c *call) failLogin(user []byte) error {
 	s := c.s
 	host := s.host()
-	name := "unknown" // it may be a password in the wrong place
+	name := "unknown" // an unknown user name may be a misplaced password
 	if list := s.srv.acl.Load(); string(user) == "default" || list != nil && list.Users[string(user)] != nil {
 		name = string(user)
 	}
@@ -79,7 +84,7 @@ func (c *call) failLogin(user []byte) error {
 	return commands.ErrReplied
 }
 
-// host is where the client is.
+// host returns the client's host, or "unix socket".
 func (s *Session) host() string {
 	host, _, err := net.SplitHostPort(s.info.Addr)
 	if err != nil || s.info.Unix {
@@ -88,7 +93,7 @@ func (s *Session) host() string {
 	return host
 }
 
-// answerLate waits and answers.
+// sendDelayedAuthReply waits for the delay and then writes the WRONGPASS reply.
 func (s *Session) answerLate(ctx context.Context) {
 	t := time.NewTimer(s.late.wait)
 	defer t.Stop()
@@ -103,10 +108,11 @@ func (s *Session) answerLate(ctx context.Context) {
 	s.late = late{}
 }
 
-// password is that of client.password_file as it was last read.
+// password returns the password most recently read from client.password_file.
 func (s *Server) password() Secret { return *s.secret.Load() }
 
-// SetPassword puts a password that was read again in force. Connections of "default" that had to log in are closed after their running batch if it is another one; how many, is returned.
+// SetPassword applies a reloaded password. If it has changed, connections of "default" that had to
+// authenticate are closed after their current batch. It returns their number.
 func (s *Server) SetPassword(next Secret) (closed int) {
 	if old := s.secret.Swap(&next); *old == next {
 		return 0
@@ -119,7 +125,8 @@ func (s *Server) SetPassword(next Secret) (closed int) {
 	return closed
 }
 
-// SetACL puts an ACL file that was read again in force, on a server that has one. Connections of users who are gone or changed are closed after their running batch; how many, is returned.
+// SetACL applies a reloaded ACL file; the server must already have one. Connections of removed or
+// changed users are closed after their current batch. It returns their number.
 func (s *Server) SetACL(next *acl.List) (closed int) {
 	old := s.acl.Swap(next)
 	for _, session := range s.sessions() {

@@ -11,9 +11,11 @@ import (
 	"repld/internal/base/sockio"
 )
 
-// loop serves many plain connections with two goroutines: one reads what has arrived and executes it, the other sends what the Backend has
-// answered. A connection costs no goroutine, no wake-up and no read that finds nothing, as long as its commands do not wait. One that must wait, or
-// whose client does not take its replies, gets a goroutine for that time (driver.visit).
+// eventLoop serves many plain connections with two goroutines. One reads and executes requests, and
+// the other sends replies when the Backend has a result. As long as its commands do not block, a
+// connection costs no goroutine, no wake-up and no empty read. A connection that must block, or
+// whose client does not read its replies, temporarily gets its own goroutine (see
+// driver.serveDedicated).
 type loop struct {
 	srv  *Server
 	poll *sockio.Poller
@@ -26,8 +28,8 @@ type loop struct {
 	}
 }
 
-// startLoops makes as many loops as there may be running goroutines, halved: the other half are the log's, the state's and the standbys'. Without
-// one, each connection gets a goroutine.
+// startLoops starts GOMAXPROCS/2 event loops, leaving the other processors to the log, the state
+// and replication. If no loop can be started, each connection gets a goroutine.
 func (s *Server) startLoops() {
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
 		p, err := sockio.NewPoller()
@@ -43,9 +45,10 @@ func (s *Server) startLoops() {
 	}
 }
 
-// stopLoops ends the loops when no session is left and none can come. It may be called more than once.
+// stopLoops stops the event loops. Call it only when no session is left and none can start. It may
+// be called more than once.
 func (s *Server) stopLoops() {
-	s.loopsBegin.Do(func() {}) // none from now on
+	s.loopsBegin.Do(func() {}) // prevent a later start
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
@@ -62,7 +65,8 @@ func (s *Server) stopLoops() {
 	s.loopsDone.Wait()
 }
 
-// intoLoop chooses a loop for d's connection, false if it cannot be in one: then it needs a goroutine.
+// assignLoop assigns d to an event loop. It returns false if the connection needs its own goroutine
+// instead.
 func (s *Server) intoLoop(d *driver) bool {
 	var raw syscall.RawConn
 	var err error
@@ -84,7 +88,7 @@ func (s *Server) intoLoop(d *driver) bool {
 	return d.join(s.loops[d.session.info.ID%int64(len(s.loops))], raw) == nil
 }
 
-// add begins to serve d. It may have ended before.
+// add starts serving d, unless it has already been closed.
 func (l *loop) add(d *driver) {
 	d.turn.Lock()
 	defer d.turn.Unlock()
@@ -101,7 +105,8 @@ func (l *loop) add(d *driver) {
 	}
 }
 
-// tickEvery is how often connections are looked through for those whose input is overdue.
+// timeoutCheckInterval returns how often connections are checked for idle and partial-request
+// timeouts.
 func (s *Server) tickEvery() time.Duration {
 	least := s.opts.PartialTimeout
 	if s.opts.IdleTimeout > 0 {
@@ -110,11 +115,11 @@ func (s *Server) tickEvery() time.Duration {
 	return max(min(least/8, time.Second), 10*time.Millisecond)
 }
 
-// read is the goroutine that hears of the poller.
+// readLoop is the goroutine that handles poller events.
 func (l *loop) read() {
 	calls := sockio.NewBatch()
 	defer calls.Close()
-	in, out := newCrowd(calls), newCrowd(calls) // one gathers when the other has moved
+	in, out := newCrowd(calls), newCrowd(calls) // they share calls: one fills only after the other has run
 	hear := func(id int64, hangup bool) {
 		l.mu.Lock()
 		d := l.mu.drivers[id]
@@ -143,7 +148,7 @@ func (l *loop) read() {
 	}
 }
 
-// answer is the goroutine that hears of the Backend, of who closes connections, and of time.
+// replyLoop is the goroutine that handles Backend results, close requests and timeouts.
 func (l *loop) answer() {
 	closing := l.srv.ctx.Done()
 	tick := grid.NewTicker(l.srv.tickEvery())
@@ -180,7 +185,7 @@ func (l *loop) answer() {
 	}
 }
 
-// post has the answering goroutine look at d.
+// post schedules d to be handled by replyLoop.
 func (l *loop) post(d *driver) {
 	l.mu.Lock()
 	l.mu.posted = append(l.mu.posted, d)

@@ -9,16 +9,16 @@ import (
 	"repld/internal/redis/link"
 )
 
-// This file is what a standby does when the answer to a forwarded request is lost (R13, R21).
+// This file implements a standby's recovery from a lost answer to a forwarded request (R13, R21).
 
 var (
 	errNoSavedReply = errors.New("the active has no saved reply")
 	errNoQueries    = errors.New("the active runs an older version that does not support outcome queries")
 )
 
-// wantsSavedReply reports whether the active saves the replies of a request that contains e. Job
-// queues are made of blocking pops, scripts and transactions, and take an unknown outcome for a
-// failed job. Requests with only other writes are spared the cost.
+// wantsSavedReply reports whether the active should save the replies of a request that contains e.
+// Job queues are built from blocking pops, scripts and transactions, and treat an unknown outcome
+// as a failed job. Requests with only other writes avoid the cost.
 func (s *Session) wantsSavedReply(e *entry) bool {
 	if e.cmd.Name == "exec" {
 		return s.tx.writes
@@ -35,9 +35,9 @@ func (s *Session) hasEffects(e *entry) bool {
 	return e.cmd.Has(effects)
 }
 
-// recoverAnswer is called when the request of the commands from first to end was sent on l, and
-// those from s.next on have no reply. It answers all that must not run again. The rest, if any,
-// had no effect.
+// recoverAnswer is called when the commands from first to end were sent on l, and those from s.next
+// on got no reply. It answers all commands that must not run again. Any remaining commands had no
+// effect.
 func (s *Session) recoverAnswer(ctx context.Context, l *link.Link, first, end int, cause error) {
 	if s.find(end, s.hasEffects) == end {
 		return
@@ -112,7 +112,7 @@ func (s *Session) answerSaved(o link.Outcome) {
 	}
 }
 
-// fenceLost keeps a request that was answered -UNKNOWN, and may still be on its way, from being
+// fenceLost prevents a request that was answered -UNKNOWN, and may still be in transit, from being
 // executed after the commands that are about to be sent.
 func (s *Session) fenceLost(ctx context.Context, end int) error {
 	if s.fwd.unfenced == nil || s.find(end, s.hasEffects) == end {

@@ -16,8 +16,8 @@ import (
 	"repld/wal"
 )
 
-// faultyLink passes the active's greeting. In the place of the first request it calls fault, and
-// then fails. The active does not notice: its end stays open.
+// faultyLink passes the active's greeting through. Instead of sending the first request, it calls
+// fault and then fails. The active does not notice, because its end stays open.
 type faultyLink struct {
 	net.Conn
 	fault func(active net.Conn, request []byte)
@@ -42,7 +42,7 @@ type forwardingPair struct {
 	active         *Server
 	forwarder      *fakeForwarder
 	open           func() (net.Conn, error)
-	client, direct *peer // of the standby, and of the active
+	client, direct *peer // connected to the standby and to the active
 }
 
 // newForwardingPair starts both; o are the standby's options.
@@ -96,7 +96,7 @@ func (p *forwardingPair) expireReplies(t *testing.T) {
 	})
 }
 
-// viaScript is a command line that has a script execute line.
+// viaScript returns a command line that executes line inside a script.
 func viaScript(line string) string { return "EVAL return(redis.call(unpack(ARGV))) 0 " + line }
 
 // R21: a pipeline whose answer is lost has the effect of one execution in its order.
@@ -232,7 +232,7 @@ func TestLinkIsBoundToItsEpoch(t *testing.T) {
 	if head, err := l.ReceiveHead(); err != nil || head.Refusal != errFenced.Error() {
 		t.Errorf("answer %+v, %v", head, err)
 	}
-	// Nothing of a refused batch is published, for the standby sends it again.
+	// A refused batch publishes nothing, because the standby sends it again.
 	expect(t, p.client.pipeline("GET k", "PUBLISH c next"), "nil", ":1")
 	expect(t, []string{p.direct.reply()}, `["message" "c" "next"]`)
 }

@@ -7,9 +7,10 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// monitors are the connections that see what all others have executed (MONITOR). What they do not take is bounded like the messages of a subscriber: who is too far behind is closed.
+// monitors is the set of connections that have run MONITOR. As with subscribers, their unread
+// output is bounded, and one that falls too far behind is disconnected.
 type monitors struct {
-	count atomic.Int64 // while there are none, all this costs one look at a number
+	count atomic.Int64 // with no monitors, a command costs only one load of this counter
 	mu    sync.Mutex
 	all   map[*Session]struct{}
 }
@@ -52,7 +53,8 @@ func (s *Session) unmonitor() {
 	s.listening.end()
 }
 
-// show tells monitors of a command that s has executed, if their users may see it. What operators do is not shown, as in Redis, nor are passwords.
+// feedMonitors sends a command that s has executed to the monitors whose users may see it. As in
+// Redis, administrative commands and passwords are not shown.
 func (s *Session) show(cmd *commands.Command, args [][]byte, db int) {
 	m := &s.srv.monitors
 	if m.count.Load() == 0 || cmd.Has(commands.Admin|commands.SkipMonitor) && cmd.Group != "scripting" {

@@ -1,6 +1,7 @@
 package server
 
-// newer are examples of what Redis 7.0 does not have, by the version that does: a command line and its reply.
+// newerExamples holds command lines and replies for features added after Redis 7.0, grouped by
+// version.
 var newer = []struct{ name, rows string }{
 	{"7.4/ranks with scores", `
 ZADD z 1.5 a 2 b inf c                   => :3

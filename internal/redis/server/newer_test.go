@@ -10,7 +10,8 @@ import (
 	"repld/internal/redis/server/difftest"
 )
 
-// TestNewer holds the examples. If NEWER names a redis-server, as in make test-others, that is held to them as well, and the two are compared byte for byte in both protocols.
+// TestNewer checks newerExamples. If NEWER names a redis-server, as in make test-others, the
+// examples also run against it, and both servers are compared byte for byte in both protocols.
 func TestNewer(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	servers := map[string]difftest.Dial{"repld": dialer(path)}
@@ -44,7 +45,8 @@ func TestNewer(t *testing.T) {
 	}
 }
 
-// Who waits for the last entry of an empty stream gets the last of those that come at once.
+// A client that blocks for the last entry of an empty stream gets the last of several entries added
+// together.
 func TestWaitForLastEntry(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})

@@ -7,7 +7,7 @@ import (
 	"repld/internal/redis/link"
 )
 
-// This file is what cannot be forwarded between versions during a rolling upgrade.
+// This file handles commands that cannot be forwarded between versions during a rolling upgrade.
 
 const (
 	errOldActive       = "ERR the active runs an older version that supports only database 0. Nothing was done"

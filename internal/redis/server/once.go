@@ -10,16 +10,20 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// What is executed once has an id, and its reply is kept under the id in the same record as its effects: after any crash or change of the active both are there or neither, and a repetition either finds the
-// reply or is the first to be executed. Clients give ids with REPLD.ONCE, and so do standbys of older versions.
+// An idempotent write has an ID, and its reply is stored under that ID in the same record as its
+// effects. After a crash or failover both exist or neither does, so a retry either finds the reply
+// or is the first execution. Clients supply IDs with REPLD.ONCE, and so do standbys of older
+// versions.
 
-// forwardedID begins the ids that those standbys give, forwardedKept is for how many milliseconds their replies are kept.
+// forwardedIDPrefix is the prefix of the IDs that older standbys supply, and forwardedTTLMillis is
+// how long their replies are kept.
 const (
 	forwardedID   = "forwarded-"
 	forwardedKept = 60000
 )
 
-// cutID takes off the id that an older standby has put before a command.
+// cutID strips the REPLD.ONCE wrapper that an older standby has added to a command, and returns its
+// ID.
 func cutID(args [][]byte) (command [][]byte, id []byte) {
 	if len(args) < 4 || !bytes.HasPrefix(args[1], []byte(forwardedID)) || !strings.EqualFold(string(args[0]), "repld.once") {
 		return args, nil
@@ -31,14 +35,15 @@ func cutID(args [][]byte) (command [][]byte, id []byte) {
 func (s *Session) performOnce(e *entry) error {
 	err := s.call.once(e.id, forwardedKept, e.cmd, e.args, s.perform)
 	if db, ok := s.tx.chosen(); ok && err == nil {
-		s.call.DB = db // by a transaction, which may only have been answered again
+		s.call.DB = db // apply the transaction's SELECT even if only its reply was replayed
 	}
 	return err
 }
 
-// once executes what do does, unless that was done by this id before: then it answers the same again.
+// executeOnce calls do and stores its reply under id. If id already has a stored reply, it repeats
+// that reply instead.
 func (c *call) once(id []byte, ttl int64, cmd *commands.Command, args [][]byte, do func() error) error {
-	hash := onceHash(cmd, args) + uint64(c.DB) // in another database it is another command
+	hash := onceHash(cmd, args) + uint64(c.DB) // the same arguments in another database are a different command
 	kept, ok, err := c.Txn.Result(id)
 	if err != nil {
 		return err
@@ -55,19 +60,19 @@ func (c *call) once(id []byte, ttl int64, cmd *commands.Command, args [][]byte, 
 	case c.W.Overflow():
 		return c.TooLong()
 	case len(reply) == 0:
-		return err // it waits
+		return err // the command is blocked
 	case (reply[0] == '-' || forwarded) && !c.Txn.Changed() && len(c.s.published) == published:
-		return err // nothing happened: a repetition may try again
+		return err // no effect, so a retry may execute it again
 	case len(reply)+1 <= kv.MaxReplyBytes:
-	case forwarded, cmd.Has(commands.Waits): // refused, a large job would stay in its queue forever
-		reply = nil // a repetition is told that the outcome is unknown
+	case forwarded, cmd.Has(commands.Waits): // if this were refused, a large job would stay in its queue forever
+		reply = nil // a retry gets -UNKNOWN
 	default:
 		return resp.Errorf("ERR", "a reply of %d bytes is too large to store for an id: the limit is %d. Nothing was written", len(reply), kv.MaxReplyBytes-1)
 	}
 	return c.Txn.PutResult(id, kv.Result{ExpireAt: c.NowMs + ttl, Hash: hash, Reply: append([]byte{byte(c.W.Proto())}, reply...)})
 }
 
-// replay answers what the first execution was answered.
+// replay writes the stored reply of the first execution.
 func (c *call) replay(kept kv.Result, hash uint64) error {
 	switch {
 	case kept.Hash != hash:

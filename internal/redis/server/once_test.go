@@ -9,7 +9,8 @@ import (
 	"repld/internal/kv"
 )
 
-// TestOnce: a command by id is executed once, and its repetitions are answered the first result, whatever happened in between.
+// A command with an ID is executed once. Retries get the first result, whatever happened in
+// between.
 //
 // Faults: R6 (repetition by id, pipelined, over FLUSHALL, after -UNKNOWN)
 func TestOnce(t *testing.T) {
@@ -26,7 +27,7 @@ func TestOnce(t *testing.T) {
 		{"EXISTS n", ":0"},
 		{"REPLD.ONCE s 60000 SETNX k v", ":1"},
 		{"SETNX k w", ":0"},
-		{"REPLD.ONCE t 60000 SETNX k w", ":0"}, // no effects of its own: the answer is kept all the same
+		{"REPLD.ONCE t 60000 SETNX k w", ":0"}, // the reply is stored even without effects
 		{"DEL k", ":1"},
 		{"REPLD.ONCE t 60000 SETNX k w", ":0"},
 		{"SET word x", "+OK"},

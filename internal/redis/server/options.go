@@ -32,45 +32,58 @@ func (Secret) MarshalText() ([]byte, error) { return []byte("***"), nil }
 type Options struct {
 	// Backend is the group that is served. Required.
 	Backend backend.Backend
-	// Password must be given by AUTH or HELLO before anything else on listeners that ask for it; "" asks nobody.
+	// Password must be given with AUTH or HELLO before any other command, on listeners that require
+	// authentication. "" means no password.
 	Password Secret
-	// ACL are further users, each with what it may do. On listeners that ask for a password, one of them, or "default" with Password, has to be given. nil: there are none.
+	// ACL holds additional users and their permissions, or is nil. On listeners that require
+	// authentication, a client must log in as one of them, or as "default" with Password.
 	ACL *acl.List
 	// SocketMode is the mode of unix sockets. Default 0660.
 	SocketMode fs.FileMode
-	// MaxClients is how many connections there may be at once, over TCP and at the unix sockets each. Default 10000.
+	// MaxClients is the maximum number of concurrent connections, counted separately for TCP and
+	// unix sockets. Default 10000.
 	MaxClients int
-	// LoginTimeout closes a connection that has to log in and does not. Default 30 s.
+	// LoginTimeout is how long a connection has to authenticate, if it must. Default 30 s.
 	LoginTimeout time.Duration
-	// Files bound the connections of all listeners of the process. Default nil: MaxClients alone does.
+	// Files is the file descriptor budget shared by all listeners of the process. If it is nil,
+	// only MaxClients applies.
 	Files *admit.Files
-	// Notes are told of clients that do what they should not. Default: Logger is.
+	// LogLimiter rate-limits log lines about misbehaving clients. By default it writes to Logger.
 	Notes *admit.Notes
-	// IdleTimeout closes a connection that sends nothing for so long. Default 0: never.
+	// IdleTimeout is how long a client may send nothing before it is disconnected. The default, 0,
+	// means no limit.
 	IdleTimeout time.Duration
-	// PartialTimeout closes a connection whose request, once begun, is not complete after so long plus the time that its
-	// bytes take at MinBytesPerSecond. Default 30 s.
+	// PartialTimeout is how long a request may stay incomplete before the client is disconnected,
+	// in addition to the time that its bytes take at MinBytesPerSecond. Default 30 s.
 	PartialTimeout time.Duration
-	// MinBytesPerSecond is the slowest honest sender of a big request. Default 64 KiB/s.
+	// MinBytesPerSecond is the minimum rate at which a large request must arrive. Default 64 KiB/s.
 	MinBytesPerSecond int
-	// WriteTimeout closes a connection that neither takes replies that wait for it nor sends anything for so long. Default 60 s.
+	// WriteTimeout is how long a client with pending replies may neither read nor send before it is
+	// disconnected. Default 60 s.
 	WriteTimeout time.Duration
-	// MaxOutputBytes is how many bytes of replies are kept for a client that sends on and does not take them. Beyond it no more is read, and WriteTimeout ends the
-	// connection. No single reply is longer. Default 64 MiB more than Limits.MaxBulk.
+	// MaxOutputBytes limits the replies buffered for a client that keeps sending without reading.
+	// At the limit the server stops reading requests, and WriteTimeout closes the connection. It is
+	// also the maximum size of one reply. Default 64 MiB more than Limits.MaxBulk.
 	MaxOutputBytes int
 	// MaxBatch is how many pipelined commands are evaluated as one batch. Default 1024.
 	MaxBatch int
-	// MaxTransactionBytes bounds what MULTI queues, arguments counted, and the keys that WATCH keeps. Default 64 MiB more than Limits.MaxBulk.
+	// MaxTransactionBytes limits the size of the commands that MULTI queues, including their
+	// arguments, and of the keys that WATCH keeps. Default 64 MiB more than Limits.MaxBulk.
 	MaxTransactionBytes int
-	// Correct is what has to be added to this host's wall clock, by which keys expire: the others may know that it is wrong. Default 0.
+	// ClockCorrection returns the offset to add to this host's wall clock for key expiry, because
+	// the other nodes may show that the clock is wrong. Default 0.
 	Correct func() time.Duration
-	// Forward reaches the active: then sessions on unix sockets have it execute their commands while this node is a standby. nil: they are refused.
+	// Forward connects to the active. While this node is a standby, sessions on unix sockets
+	// forward their commands through it. If it is nil, commands that need the active are refused.
 	Forward link.Forwarder
-	// Messages reaches the active for what is published there: clients of a standby hear it too. nil: they hear what is published on this node.
+	// Messages connects to the active to relay its pub/sub messages to the clients of a standby. If
+	// it is nil, clients receive only messages published on this node.
 	Messages link.Forwarder
-	// Setting returns what clients have set for the whole group by CONFIG SET, as far as this node has applied it. nil: settings are this node's.
+	// Setting returns a group-wide parameter set with CONFIG SET, as applied on this node. If it is
+	// nil, all parameters are local to this node.
 	Setting func(name string) (value string, ok bool)
-	// Events are the keyspace events that are published while nobody has set others, as notify-keyspace-events names them. Default "": none.
+	// Events is the value of notify-keyspace-events until a client sets another. The default, "",
+	// publishes no events.
 	Events string
 	// ForwardWait is how long a forwarded command waits for an active. Default 10 s.
 	ForwardWait time.Duration
@@ -78,19 +91,22 @@ type Options struct {
 	Limits resp.Limits
 	// RedisVersion is what HELLO and INFO call redis_version; clients choose features by it. Default "7.0.15".
 	RedisVersion string
-	// ScriptLimit ends a script that runs for longer: nothing that it wrote is kept. All writes wait for it. Default 10 s.
+	// ScriptLimit is the maximum run time of a script, during which all writes wait. A script that
+	// exceeds it is aborted and its writes are discarded. Default 10 s.
 	ScriptLimit time.Duration
-	// SlowlogThreshold is the least duration that SLOWLOG keeps; negative: none. Default 10 ms.
+	// SlowlogThreshold is the minimum duration of the commands that SLOWLOG records. A negative
+	// value disables it. Default 10 ms.
 	SlowlogThreshold time.Duration
 	// SlowlogEntries is how many entries SLOWLOG keeps. Default 128.
 	SlowlogEntries int
 	// OnShutdown is called, on its own goroutine, for the command SHUTDOWN. nil refuses the command.
 	OnShutdown func()
-	// OnReply is called with the time from the Backend's answer to a batch to its replies being given to the kernel. It must not block. May be nil.
+	// OnReply is called with the time between the Backend's result for a batch and the handoff of
+	// its replies to the kernel. It must not block, and may be nil.
 	OnReply func(time.Duration)
 	// OnPanic is called after a panic closed one session; for tests and metrics. May be nil.
 	OnPanic func(value any)
-	// Logger. Default: discards.
+	// Logger receives log output. By default it is discarded.
 	Logger *slog.Logger
 }
 
@@ -143,7 +159,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports the first field that cannot be worked with.
+// Validate returns an error for the first invalid field.
 func (o *Options) Validate() error {
 	if o.Backend == nil {
 		return fmt.Errorf("server options: no backend")

@@ -63,7 +63,8 @@ func TestUnknownOutcome(t *testing.T) {
 	}
 }
 
-// TestRefusedWrites: on a standby each write names epoch and active, and the reads of its batch are served.
+// On a standby, the error for each write names the epoch and the active, and the reads in its batch
+// are served.
 func TestRefusedWrites(t *testing.T) {
 	const readOnly = "-READONLY You can't write against a read only replica. (epoch 7, active b)"
 	for name, refuse := range map[string]func(f *fakeBackend, err error){
@@ -82,7 +83,8 @@ func TestRefusedWrites(t *testing.T) {
 	}
 }
 
-// TestRefusedBatchThatBeginsATransaction: a read that is answered anew is not taken into the transaction.
+// A read that is repeated after a refusal is not queued in a transaction that the batch began
+// later.
 func TestRefusedBatchThatBeginsATransaction(t *testing.T) {
 	fake := newFake(t)
 	_, path := startServer(t, Options{Backend: fake})
@@ -121,7 +123,7 @@ func TestClientReply(t *testing.T) {
 	expect(t, []string{p.reply(), p.reply(), p.reply()}, `"a"`, "+OK", `"1"`)
 }
 
-// What a connection watches is memory of the server: it is bounded, and a key that is watched again takes none.
+// The memory for a connection's watched keys is bounded, and watching a key again uses no more.
 func TestWatchedBytesAreBounded(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), MaxTransactionBytes: 64 << 10})
 	p := dial(t, path)
@@ -166,13 +168,13 @@ func TestWatch(t *testing.T) {
 	a.do("DEL nokey")
 	a.do("WATCH nokey")
 	b.do("FLUSHALL")
-	expect(t, a.pipeline("MULTI", "PING", "EXEC")[2:], "[+PONG]") // a key that was not there is not touched by deleting all
+	expect(t, a.pipeline("MULTI", "PING", "EXEC")[2:], "[+PONG]") // a flush does not touch a key that did not exist
 	a.do("WATCH k")
 	b.do("SET k 1")
 	expect(t, a.pipeline("UNWATCH", "MULTI", "GET k", "EXEC"), "+OK", "+OK", "+QUEUED", `["1"]`)
 	a.do("WATCH k")
 	b.do("SET k 2")
-	expect(t, a.pipeline("MULTI", "GET k", "EXEC")[2:], "nil") // reads alone are aborted too
+	expect(t, a.pipeline("MULTI", "GET k", "EXEC")[2:], "nil") // read-only transactions are aborted too
 }
 
 // TestExecIsOneRecord: one EXEC is one record, and a command that answers an error does not undo the others.

@@ -6,20 +6,23 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// Nobody knows beforehand how long a script runs. In a loop, where all other connections would wait for it, it gets patience. After that it is given up, which leaves nothing of it, and
-// begun anew on a goroutine, where it has the time that scripts have. So a script that is over soon costs nothing more, and one that never ends can be killed.
+// The run time of a script is not known in advance. A script first runs on the event loop with a
+// short time budget, because it blocks every other connection there. If it exceeds the budget, its
+// effects are discarded and it is restarted on its own goroutine with the full script timeout.
+// Short scripts thus cost nothing extra, and an endless script can be killed.
 
 const patience = 10 * time.Millisecond
 
 // Patience implements commands.Host.
 func (s *Session) Patience() time.Duration {
-	if s.inLoop && s.mode != modeRefused { // then commands are executed out of their order
+	if s.inLoop && s.mode != modeRefused { // modeRefused executes commands out of order
 		return patience
 	}
 	return 0
 }
 
-// again has the command that is being executed executed once more, as the first of a batch that may take long.
+// restartOffLoop schedules the current command to run again, as the first command of a batch that
+// leaves the event loop.
 func (s *Session) again() {
 	e := &s.batch[s.next-1]
 	e.long = true
@@ -31,7 +34,8 @@ func (s *Session) again() {
 	s.endBatch()
 }
 
-// endTransaction is how EXEC ends, which began in a database: the transaction is over, unless it is to be executed again.
+// endTransaction discards the transaction after EXEC. If EXEC is to be restarted, it instead
+// restores db, the database in which EXEC began.
 func (s *Session) endTransaction(err error, db int) {
 	if err == commands.ErrOverrun {
 		s.call.DB = db
@@ -40,7 +44,8 @@ func (s *Session) endTransaction(err error, db int) {
 	s.tx.discard(s)
 }
 
-// busyAfter is how many milliseconds a script holds up writes before further ones are refused, unless CONFIG SET says otherwise.
+// defaultBusyAfterMillis is how long a script may block writes before further writes are refused.
+// CONFIG SET can change it.
 const busyAfter = 5000
 
 func (s *Server) setBusyAfter(ms int64) {

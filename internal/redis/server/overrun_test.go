@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestLongScript: while a script does not end, others are answered, further writes are refused after a while, and it can be killed, whatever it catches. What is sent behind it is executed.
+// During an endless script, other clients are served and further writes are eventually refused. The
+// script can be killed even if it catches errors, and commands pipelined after it then run.
 func TestLongScript(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p, other := dial(t, path), dial(t, path)
@@ -41,10 +42,11 @@ func TestLongScript(t *testing.T) {
 	}
 }
 
-// spin is Lua that takes ten times a loop's patience, however fast the machine is.
+// spin is Lua code that runs for ten times loopScriptBudget on any machine.
 const spin = "local function now() local t = redis.call('time') return t[1] + t[2] / 1e6 end local over = now() + 0.1 while now() < over do end "
 
-// TestBegunAnew: a script that a loop has no patience for is executed once, and so is a transaction with one.
+// A script that exceeds its budget on the event loop takes effect once, and so does a transaction
+// that contains one.
 func TestBegunAnew(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
@@ -60,7 +62,7 @@ func TestBegunAnew(t *testing.T) {
 	}
 }
 
-// TestBegunAnewWhereItWas: a transaction that only reads and is begun anew starts in the database in which it started at first.
+// A restarted read-only transaction starts in its original database.
 func TestBegunAnewWhereItWas(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)

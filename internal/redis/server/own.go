@@ -7,28 +7,28 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// call is the execution of one of the commands that are about the session, the server or the group.
+// call is the execution context of a command that concerns the session, the server or the group.
 type call struct {
 	commands.Call
 	s   *Session
-	ctx context.Context // for fBlocking commands outside EXEC
+	ctx context.Context // set for commands.Blocking commands outside EXEC
 
 	statusValid bool
 	statusCache backend.Status
 }
 
-// own makes a row of the table of a command that needs the session.
+// withSession adapts a handler that needs the session for use in the command table.
 func own(do func(*call) error) func(*commands.Call) error {
 	return func(c *commands.Call) error {
 		s := c.Host.(*Session)
 		if c == &s.call.Call {
 			return do(&s.call)
 		}
-		return do(&call{Call: *c, s: s}) // a script asks
+		return do(&call{Call: *c, s: s}) // called from a script
 	}
 }
 
-// status is the group's picture, asked for once a batch.
+// status returns the group's status, which is fetched once per batch.
 func (c *call) status() *backend.Status {
 	if !c.statusValid {
 		c.statusCache = c.s.srv.opts.Backend.Status()
@@ -37,7 +37,7 @@ func (c *call) status() *backend.Status {
 	return &c.statusCache
 }
 
-// StatusOver forgets the group's picture: it may be another one by now.
+// invalidateStatus drops the cached status, because it may have changed.
 func (c *call) StatusOver() { c.statusValid = false }
 
 // Refuses implements commands.Host.

@@ -6,16 +6,19 @@ import (
 	"repld/internal/base/sockio"
 )
 
-// A client of a unix socket that has read a refusal before it sends more is not barred any longer (see refusal.go). The kernel knows: what it has not read yet is
-// still counted as ours. Clients read only after they have sent their whole pipeline, so if first all replies are read, and then nothing of theirs is left to be read,
-// whatever comes later was sent by somebody who knows. Over TCP nobody can tell.
+// Writes are unblocked (see write_block.go) for a unix socket client that reads the refusal before
+// it sends more. The kernel can tell, because it counts unread bytes against the sender. Clients
+// read only after they have sent their whole pipeline. So if all replies have been read and no
+// input is pending after that, any later command comes from a client that has seen the refusal.
+// This cannot be determined over TCP.
 
 const (
 	firstPardon = time.Millisecond
 	lastPardon  = 256 * time.Millisecond
 )
 
-// pardonIn looks in a while whether the client, which is idle now, has read its refusal. The caller holds turn.
+// scheduleUnblock schedules a check of whether the idle client has read its refusal. The caller
+// must hold d.mu.
 func (d *driver) pardonIn(wait time.Duration) {
 	if d.session.info.Unix && d.pardoning == 0 {
 		d.pardoning = wait
@@ -23,7 +26,8 @@ func (d *driver) pardonIn(wait time.Duration) {
 	}
 }
 
-// pardon lifts the bar if the client has read its refusal. The caller holds turn, and the phase is idle.
+// unblockWrites allows writes again if the client has read the retryable error that blocked them.
+// The caller must hold d.mu, and the connection must be idle.
 func (d *driver) pardon() {
 	waited := d.pardoning
 	if d.pardoning = 0; waited == 0 || d.session.barred == nil {

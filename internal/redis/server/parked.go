@@ -11,22 +11,25 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// parked is the part of a session that belongs to a command which waits for a key to have something. It is a batch of its own. From the moment at which it begins to wait until the session's done is
-// called, the sequencer has the session: whoever writes to the key executes the command again. A session in a loop costs no goroutine meanwhile.
+// blockedState is the session state of a command that is blocked until a key has data. Such a
+// command is alone in its batch. From the moment it blocks until the session's done is called, the
+// sequencer owns the session, and the goroutine that writes to the key retries the command. A
+// session on an event loop needs no goroutine meanwhile.
 //
-// What ends the waiting (its time, CLIENT UNBLOCK, a client that has gone) takes the sequencer lock to do so: nothing is popped for somebody who waits no more.
+// A timeout, CLIENT UNBLOCK or a disconnect takes the sequencer lock to unblock the command, so
+// nothing is popped for a client that no longer waits.
 type parked struct {
-	waits   atomic.Bool // set while the sequencer may have the session
+	waits   atomic.Bool // set while the sequencer may own the session
 	waiter  backend.Waiter
-	again   bool // the command has found nothing once more
+	again   bool // the latest attempt found no data
 	null    func()
 	timer   *time.Timer
 	since   time.Time
-	remote  atomic.Bool                             // it waits on the active
-	follows atomic.Pointer[context.CancelCauseFunc] // ends the waiting for the log; nil: there is none
+	remote  atomic.Bool                             // the command was forwarded and blocks on the active
+	follows atomic.Pointer[context.CancelCauseFunc] // nil unless a change feed read is blocked
 }
 
-// Reasons that end a Waiter's waiting.
+// Reasons why a Waiter is unblocked.
 var (
 	errTimeOver  = errors.New("blocking command timed out")
 	errUnblocked = errors.New("unblocked by another client")
@@ -42,7 +45,7 @@ func (s *Session) Wait(w commands.Waiting) bool {
 	p := &s.parked
 	p.again = true
 	if p.waits.Load() {
-		return true // it keeps its place, and its time
+		return true // the command keeps its queue position and its timer
 	}
 	p.null, p.since = w.Null, s.now
 	p.waiter = backend.Waiter{Try: s.tryFn, Done: s.doneFn, Kind: w.Kind}
@@ -54,7 +57,8 @@ func (s *Session) Wait(w commands.Waiting) bool {
 	return true
 }
 
-// try executes the command again. The sequencer calls it when a key may have something.
+// retryBlocked executes the blocked command again. The sequencer calls it when one of its keys may
+// have data.
 func (s *Session) try(seq backend.Sequence) (served bool) {
 	s.seq, s.epoch, s.call.Again, s.call.Woken = seq, seq.Epoch(), true, s.parked.waiter.Woken
 	defer func() {
@@ -70,12 +74,12 @@ func (s *Session) try(seq backend.Sequence) (served bool) {
 	return !s.parked.again || s.panicked != nil
 }
 
-// blocked reports whether the session's command waits for a key, here or on the active.
+// blocked reports whether the session's command is blocked, on this node or on the active.
 func (s *Session) blocked() bool {
 	return s.parked.waits.Load() || s.parked.remote.Load() || s.parked.follows.Load() != nil
 }
 
-// unblock ends the waiting of a command here, and reports whether there was one.
+// unblock unblocks a command that is blocked on this node, and reports whether there was one.
 func (s *Session) unblock(why error) bool {
 	if end := s.parked.follows.Swap(nil); end != nil {
 		(*end)(why)
@@ -84,10 +88,11 @@ func (s *Session) unblock(why error) bool {
 	return s.parked.waits.Load() && s.srv.opts.Backend.EndWait(&s.parked.waiter, why)
 }
 
-// goesOn reports whether the command that was executed just now has found nothing, and waits.
+// stillBlocked reports whether the command that has just run found no data and is blocked.
 func (p *parked) goesOn() bool { return p.waits.Load() && p.again }
 
-// leave ends the waiting of a session whose client has gone. It does not wait for the sequencer.
+// cancelBlocked cancels the blocked command of a client that has disconnected. It does not wait for
+// the sequencer.
 func (s *Session) leave() {
 	if s.parked.waits.Load() {
 		go s.srv.opts.Backend.EndWait(&s.parked.waiter, backend.ErrLeft)
@@ -97,7 +102,8 @@ func (s *Session) leave() {
 	}
 }
 
-// unpark ends the state of a command that waited, and answers what ended it. It returns false if the batch goes on as any other.
+// finishBlocked clears the blocked state and handles err, the reason why the command was unblocked.
+// It returns false if the caller should complete the batch normally.
 func (s *Session) unpark(err error) (over bool) {
 	p := &s.parked
 	if !p.waits.Load() {
@@ -118,7 +124,7 @@ func (s *Session) unpark(err error) (over bool) {
 		if shorter, over := s.shorten(e, time.Since(p.since)); over {
 			s.answerParked(e, p.null)
 		} else {
-			e.args, s.next, s.evaluated = shorter, 0, false // the next Step has the next active execute it
+			e.args, s.next, s.evaluated = shorter, 0, false // the next Step forwards it to the new active
 			s.call.StatusOver()
 			return true
 		}
@@ -126,7 +132,8 @@ func (s *Session) unpark(err error) (over bool) {
 		st := s.srv.opts.Backend.Status()
 		s.refused = backend.ReadOnly(st.Epoch, st.Active)
 	case errors.Is(err, backend.ErrLeft), errors.Is(err, backend.ErrMoved):
-		// Without a word: an error reply would end the workers of some queues for good, a closed connection none.
+		// Close without a reply. The workers of some job queues exit on an error reply, but none
+		// exit on a closed connection.
 		s.closing = true
 	default:
 		return false
@@ -135,12 +142,13 @@ func (s *Session) unpark(err error) (over bool) {
 	return true
 }
 
-// shorten is commands.Command.Shorten for a blocking command, also inside REPLD.ONCE.
+// reduceTimeout subtracts waited from the timeout of a blocking command, also inside REPLD.ONCE.
+// over reports whether the timeout has expired.
 func (s *Session) shorten(e *entry, waited time.Duration) (args [][]byte, over bool) {
 	if e.cmd.Name != "repld.once" {
 		return e.cmd.Shorten(e.args, waited)
 	}
-	// It is never over: only the active can tell whether the id has a result already.
+	// Never report a timeout, because only the active knows whether the ID already has a result.
 	inner, _ := s.srv.home.Table.Lookup(e.args[3:])
 	args, _ = inner.Shorten(e.args[3:], waited)
 	return slices.Concat(e.args[:3], args), false
@@ -160,12 +168,13 @@ func (s *Session) answerParked(e *entry, write func()) {
 	e.to = s.out.Len()
 }
 
-// pops reports whether the batch is a command that may wait. If its outcome is unknown its connection is closed without a word: see unpark.
+// mayBlockOnKey reports whether the batch is a single command that may block on a key. If its
+// outcome is unknown, the connection is closed without a reply; see finishBlocked.
 func (s *Session) pops() bool {
 	return len(s.batch) == 1 && s.batch[0].waits
 }
 
-// cmdClientUnblock is CLIENT UNBLOCK id [TIMEOUT | ERROR].
+// cmdClientUnblock implements CLIENT UNBLOCK id [TIMEOUT | ERROR].
 func cmdClientUnblock(c *call) error {
 	why := errTimeOver
 	if len(c.Args) == 4 {

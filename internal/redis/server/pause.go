@@ -15,7 +15,8 @@ func cmdClientUnpause(c *call) error {
 	return nil
 }
 
-// heldUp reports whether the session's batch has to wait for the end of a pause. Whoever ends it is not held up.
+// isPaused reports whether the batch must wait for a CLIENT PAUSE to end. A batch that ends or
+// changes the pause does not wait.
 func (s *Session) heldUp() bool {
 	on, all := s.srv.paused.On()
 	if !on {

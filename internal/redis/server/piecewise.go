@@ -6,7 +6,7 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// GoOn implements host. What stands behind the command waits for the end of its reply.
+// StreamReply implements commands.Host. Later commands wait until the streamed reply is complete.
 func (s *Session) GoOn(l *commands.Listing) bool {
 	if s.mode != modeView {
 		return false // replies are being rewritten
@@ -17,11 +17,11 @@ func (s *Session) GoOn(l *commands.Listing) bool {
 	return true
 }
 
-// list writes the next piece of a listing.
+// writeNextChunk writes the next chunk of a streamed reply.
 func (s *Session) list() State {
 	l, from := s.listing, s.out.Len()
 	for l.Left > 0 && s.out.Len()-from <= commands.PieceBytes {
-		s.out.Begin() // it was found to be short enough
+		s.out.Begin() // the total size has already been checked
 		if !l.Next() {
 			break
 		}
@@ -39,15 +39,16 @@ func (s *Session) list() State {
 	return s.after(Flush)
 }
 
-// endListing gives up the reply in progress.
+// abortStreamedReply discards the streamed reply in progress, if any.
 func (s *Session) endListing() {
 	if s.listing != nil {
-		_ = s.listing.End() // nobody to tell
+		_ = s.listing.End() // no client is waiting for the error
 		s.listing = nil
 	}
 }
 
-// patience is until when the client may be waited for, if it takes its replies slowly; zero: as long as it takes any.
+// streamDeadline returns until when the driver may wait for a client that reads slowly. Zero means
+// as long as the client makes progress.
 func (s *Session) patience() time.Time {
 	if s.listing != nil {
 		return s.listing.Until

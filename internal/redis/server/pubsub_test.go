@@ -17,7 +17,7 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// TestMessages follows who hears what, with both protocols.
+// TestMessages checks which subscribers receive which messages, in both protocols.
 func TestMessages(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -68,7 +68,8 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// TestMessagesFollowWrites: a message behind a write is sent when that is committed, and not at all if it is refused.
+// A message published after a write is sent when the write commits, and is dropped if the write is
+// refused.
 func TestMessagesFollowWrites(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -104,7 +105,7 @@ func TestMessagesFollowWrites(t *testing.T) {
 	}
 }
 
-// TestSlowListener: one that does not read is closed, and holds up nobody.
+// A subscriber that does not read is disconnected and does not block other clients.
 func TestSlowListener(t *testing.T) {
 	f := newFake(t)
 	s, path := startServer(t, Options{Backend: f})
@@ -123,7 +124,7 @@ func TestSlowListener(t *testing.T) {
 	eventually(t, "it is counted", func() bool { return s.Stats().WriteTimeouts == 1 })
 }
 
-// TestManyMessages: nothing is lost or out of order while listeners come and go.
+// No message is lost or reordered while subscribers come and go.
 func TestManyMessages(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})

@@ -55,8 +55,8 @@ func (s *Server) fence(id link.ID) {
 	session.info.Close()
 }
 
-// noteEpochStart remembers how the newest epoch among the applied frames began. If that cannot be
-// read, continues is false for it.
+// recordEpochStart stores the epoch-start record of the newest epoch in the applied frames. If the
+// record cannot be read, isContinuous does not link that epoch to an earlier one.
 func (s *Server) noteEpochStart(frames []*wal.Frame) {
 	for _, f := range frames {
 		if known := s.epochStart.Load(); known != nil && known.Epoch == f.Epoch {
@@ -76,9 +76,9 @@ func (s *Server) noteEpochStart(frames []*wal.Frame) {
 	}
 }
 
-// continues reports whether the current epoch is the earlier one, or follows it directly and
-// without loss. An epoch between them may have been that of an older program, which lets saved
-// replies expire without a trace.
+// isContinuous reports whether the current epoch is the earlier one, or follows it directly and
+// without data loss. An epoch in between may have had an active of an older version, which lets
+// saved replies expire without a trace.
 func (s *Server) continues(current, earlier wal.Epoch) bool {
 	if current == earlier {
 		return true
@@ -88,7 +88,7 @@ func (s *Server) continues(current, earlier wal.Epoch) bool {
 		start.LostFrom == 0 && start.CutAt == 0
 }
 
-// savedReplies returns link.Outcome.Replies. continuous is the result of Server.continues.
+// savedReplies computes forward.Outcome.Replies. continuous is the result of Server.isContinuous.
 func savedReplies(t *kv.Txn, q link.Query, continuous bool) ([][]byte, error) {
 	replies, executed := make([][]byte, q.Count), 0
 	for i := range replies {

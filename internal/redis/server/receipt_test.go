@@ -11,7 +11,7 @@ import (
 	"repld/wal"
 )
 
-// historian is a fake that gives receipts.
+// receiptBackend is a fake Backend that issues receipts.
 type historian struct {
 	*fakeBackend
 	err error
@@ -28,7 +28,8 @@ func (h historian) InHistory(p wal.Position) (backend.Verdict, string) {
 	return backend.VerdictNotIn, "another one"
 }
 
-// A write that asks for a receipt is answered [reply, receipt]; errors, reads, and connections that did not ask are answered as ever, in pipelines, transactions and with REPLD.ONCE too.
+// A write that requests a receipt returns [reply, receipt], also in pipelines, in transactions and
+// with REPLD.ONCE. Errors, reads and other connections get normal replies.
 func TestReceipt(t *testing.T) {
 	_, path := startServer(t, Options{Backend: historian{fakeBackend: newFake(t)}})
 	p := dial(t, path)
@@ -67,13 +68,13 @@ func TestReceipt(t *testing.T) {
 	if !strings.HasPrefix(a, `[+OK "7/`) || b != "+OK" || !strings.HasPrefix(c, `[:2 "7/`) || d != `"2"` {
 		t.Errorf("pipelined: %s %s %s %s", a, b, c, d)
 	}
-	// What has a receipt does not depend on what is sent with it.
+	// Whether a command gets a receipt does not depend on the rest of its batch.
 	expect(t, p.pipeline("SET a 1", "REPLD.RECEIPTS ON", "MULTI", "GET a", "EXEC", "SET b 1"),
 		"+OK", "+OK", "+OK", "+QUEUED", `["1"]`, `[+OK "7/12/0000000000000abc"]`)
 	expect(t, p.pipeline("RESET", "SET a 2"), "+RESET", "+OK")
 }
 
-// A log that cannot be asked makes the receipt null, never the write an error.
+// If the log cannot be read, the receipt is null and the write still succeeds.
 func TestReceiptFails(t *testing.T) {
 	_, path := startServer(t, Options{Backend: historian{newFake(t), errors.New("no log")}})
 	p := dial(t, path)
@@ -85,7 +86,7 @@ func TestReceiptFails(t *testing.T) {
 	}
 }
 
-// Without a backend that knows receipts nothing is written and nothing pretended.
+// If the Backend does not support receipts, the commands fail and write nothing.
 func TestNoReceipts(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)

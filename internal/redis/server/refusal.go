@@ -6,12 +6,17 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Clients take some errors to say that nothing was done and that the command may be sent again: go-redis repeats a whole pipeline whose first reply is one,
-// ioredis everything that it has no reply to when it sees one. That has to be true for all that was sent behind the command, too (R17), and the rest of a long
-// pipeline may arrive much later, when what refused its beginning is over. So a connection on which a command was refused like that writes nothing any more:
-// the first write that would be executed is refused as well, and ends it. Reads go on, they do no harm when they are repeated. See pardonIn for who is let off.
+// Clients take some errors to mean that nothing was done and that they may retry. go-redis retries
+// a whole pipeline if its first reply is such an error, and ioredis retries all unanswered commands
+// when it sees one. The error must therefore also hold for everything sent after the command (R17).
+// However, the rest of a long pipeline may arrive much later, when the cause of the error has gone.
+//
+// After a retryable error, writes are therefore blocked on the connection: the first write that
+// would be executed is refused too, and the connection is closed. Reads continue, because repeating
+// them is harmless. See unblockWrites for the exception.
 
-// repeatable reports whether clients repeat a command, and what they sent behind it, after an error reply.
+// retryableCode returns the code of an error reply after which clients retry the command and those
+// sent after it. ok is false for any other reply.
 func repeatable(reply []byte) (code string, ok bool) {
 	if len(reply) == 0 || reply[0] != '-' {
 		return "", false
@@ -24,7 +29,8 @@ func repeatable(reply []byte) (code string, ok bool) {
 	return "", false
 }
 
-// bar remembers that e was refused so that its client may repeat what it sent behind it.
+// blockWrites blocks further writes if e got a retryable error, because the client may resend the
+// commands after it.
 func (s *Session) bar(e *entry) {
 	if s.barred != nil {
 		return

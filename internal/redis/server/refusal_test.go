@@ -16,7 +16,8 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// What was sent behind a refusal after which clients repeat it is refused too, however late it arrives (R17): the first write that would be executed ends the connection.
+// Writes sent after a retryable refusal are refused too, however late they arrive (R17). The first
+// write that would be executed closes the connection.
 // Faults: R8 (the refusal ends in the middle of a pipeline)
 func TestNothingIsWrittenBehindARefusal(t *testing.T) {
 	lease := func(b *fakeBackend, refusal *resp.Error) {
@@ -41,14 +42,14 @@ func TestNothingIsWrittenBehindARefusal(t *testing.T) {
 		for _, refusal := range []*resp.Error{backend.MasterDown(), backend.Loading(), backend.ReadOnly(7, "b"), backend.NoReplicas(), resp.Errorf("TRYAGAIN", "later"), resp.Errorf("CLUSTERDOWN", "later")} {
 			for _, first := range []string{"GET k", "SET k 0"} {
 				if name == "forwarded" && first != "GET k" {
-					continue // it is sent again until it is done
+					continue // the command is resent until it succeeds
 				}
 				p, other := dial(), dial()
 				other.do("SET k 1")
 				lease(b, refusal)
 				before := b.refused.Load()
 				p.send(encode(strings.Fields(first)...))
-				eventually(t, first+" is refused", func() bool { return b.refused.Load() > before }) // and its answer is not read
+				eventually(t, first+" is refused", func() bool { return b.refused.Load() > before }) // the client does not read the reply
 				lease(b, nil)
 				p.send(encode("GET", "k") + encode("INCR", "k") + encode("INCR", "k"))
 				if got := p.reply(); got != "-"+refusal.Error() {
@@ -71,7 +72,7 @@ func TestNothingIsWrittenBehindARefusal(t *testing.T) {
 	}
 }
 
-// Who has read the refusal before it sends more goes on, on a unix socket.
+// On a unix socket, a client that reads the refusal before it sends more can write again.
 func TestWritesAfterARefusalWasRead(t *testing.T) {
 	b := newFake(t)
 	_, path := startServer(t, Options{Backend: b})
@@ -87,7 +88,7 @@ func TestWritesAfterARefusalWasRead(t *testing.T) {
 	})
 }
 
-// inPieces holds the second half of a client's first pipeline back.
+// splitPipelineConn delays the second half of a client's first pipeline.
 type inPieces struct {
 	net.Conn
 	once *sync.Once
@@ -108,7 +109,8 @@ func (c inPieces) Write(b []byte) (int, error) {
 	return n + m, err
 }
 
-// go-redis repeats a whole pipeline whose first reply tells it to. Its writes are executed once all the same.
+// go-redis retries a whole pipeline if its first reply is retryable. The writes are still executed
+// only once.
 func TestGoRedisRepeatsARefusedPipeline(t *testing.T) {
 	b := newFake(t)
 	s, path := startServer(t, Options{Backend: b})

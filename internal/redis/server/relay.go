@@ -11,7 +11,8 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// relayCommands are what a standby asks. Clients are refused.
+// relayCommands returns the internal commands of a standby's pub/sub relay. Clients may not use
+// them.
 func relayCommands() []*commands.Command {
 	const flags = commands.Admin | commands.NoScript | commands.NoMulti | commands.Alone
 	return commands.InGroup("repld", []*commands.Command{
@@ -20,7 +21,7 @@ func relayCommands() []*commands.Command {
 	})
 }
 
-// relayPoll is how long until the active answers that there is nothing.
+// relayPollTimeout is how long the active waits for messages before it returns an empty result.
 const relayPoll = 10 * time.Second
 
 const errForStandbys = "ERR only standbys of the group may use this command"
@@ -70,5 +71,5 @@ func cmdListeners(c *call) error {
 	return nil
 }
 
-// source names the link over which a standby tells who listens there.
+// relaySourceID identifies the link over which a standby reports its subscriptions.
 func (s *Session) source() string { return strconv.FormatInt(s.info.ID, 10) }

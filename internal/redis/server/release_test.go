@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// R2, R13: when the node stood still and was replaced between the commit and the reply, the client is told that the outcome is unknown.
+// R2, R13: if the node stalls and is replaced between the commit and the reply, the client is told
+// that the outcome is unknown.
 func TestReleaseRefused(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})

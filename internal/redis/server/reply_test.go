@@ -15,8 +15,9 @@ import (
 	"repld/wal"
 )
 
-// TestReplies holds answers that the comparison with Redis cannot: commands that Redis lacks, and answers that differ by
-// design. Each row is a command line and its reply; rows of a block share one connection.
+// TestReplies checks replies that cannot be compared with Redis, because Redis lacks the command or
+// the reply differs by design. Each row has a command line and its reply. The rows of a block share
+// one connection.
 func TestReplies(t *testing.T) {
 	fake := newFake(t)
 	fake.set(func(f *fakeBackend) {
@@ -206,7 +207,8 @@ func TestInfo(t *testing.T) {
 	}
 }
 
-// TestScanSeesEveryKeyThatStays walks with small steps while other keys come and go, over cursors that were forgotten.
+// TestScanSeesEveryKeyThatStays scans in small steps while other keys are added and deleted, and
+// the server loses its cursors.
 func TestScanSeesEveryKeyThatStays(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)

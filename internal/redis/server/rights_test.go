@@ -31,7 +31,7 @@ func TestForwardedScriptObeysACL(t *testing.T) {
 		":1", "+OK", `"9000"`)
 }
 
-// R21: an active that cannot check a script gets none of a restricted user.
+// R21: a restricted user's scripts are not forwarded to an active that cannot check them.
 func TestRestrictedScriptAndOldActive(t *testing.T) {
 	p := newForwardingPair(t, Options{ACL: readACL(t, shopAndRoot)})
 	p.forwarder.set(false, linksTo(t, p.active, link.Epochs))

@@ -1,6 +1,6 @@
 package server
 
-// seldom is what random commands hardly ever meet.
+// rareCases holds cases that random commands hardly ever reach.
 var seldom = []struct{ name, lines string }{
 	{"ranges of names among several scores", `
 			ZADD z 1 c 2 a 3 d 4 b 5 e

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestSave: a script that has a Redis save, and waits until that is over, goes on.
+// A script that asks Redis to save and waits for completion also finishes against this server.
 func TestSave(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)

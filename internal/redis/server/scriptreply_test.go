@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Scripts use the same buffers one after the other: a reply that was too long for one is nothing to the next.
+// Scripts reuse buffers. A reply overflow in one script must not affect the next.
 func TestScriptAfterATooLongReply(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), MaxOutputBytes: 1 << 20})
 	p := dial(t, path)

@@ -58,7 +58,7 @@ func TestScriptsEqualRedis(t *testing.T) {
 	}
 }
 
-// TestScriptEnds: one that does not end is ended, and what it wrote is gone; others go on.
+// An endless script is aborted and its writes are discarded. Other clients continue.
 func TestScriptEnds(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), ScriptLimit: 100 * time.Millisecond})
 	p := dial(t, path)
@@ -85,7 +85,7 @@ func TestScriptEnds(t *testing.T) {
 	}
 }
 
-// TestScriptsAreKept: a script is known by its name on another server with the same state, as after a failover.
+// Another server with the same state finds a script by its SHA-1, as after a failover.
 func TestScriptsAreKept(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})

@@ -15,20 +15,20 @@ import (
 	"repld/wal"
 )
 
-// servedLink is the active's state for a link of version link.Outcomes. It leaves behind what
+// servedLink is the active's state for a link of forward.VersionOutcomes. It saves what
 // Server.outcome needs if an answer is lost.
 type servedLink struct {
 	link.Identity
 	fenced atomic.Bool
 
-	// The request in progress, owned by whoever has the session.
+	// The request in progress. These fields belong to the goroutine that owns the session.
 	number    uint64         // 0: no replies are saved
 	parsed    int            // commands so far
-	unsaved   []indexedReply // of writes without effect since the last one with effect
-	written   wal.LSN        // its last record
+	unsaved   []indexedReply // replies to no-op writes since the last write with an effect
+	written   wal.LSN        // last record that the request wrote
 	writtenFn func(wal.LSN)
 
-	// A blocked command is executed on the goroutine of whoever serves it.
+	// These fields need a lock, because a blocked command runs on the goroutine that unblocks it.
 	mu struct {
 		sync.Mutex
 		stamp wal.LSN
@@ -68,7 +68,8 @@ func (l *servedLink) saves() bool { return l != nil && l.number != 0 }
 // mayWrite reports whether the link may write in epoch. The caller holds the sequencer lock.
 func (l *servedLink) mayWrite(epoch wal.Epoch) bool { return epoch == l.Epoch && !l.fenced.Load() }
 
-// raiseStamp gives the request a higher stamp, unless it has used the one that it has.
+// raiseStamp raises the request's stamp unless it has already been used, and reports whether it
+// did.
 func (l *servedLink) raiseStamp(to wal.LSN) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -34,9 +34,9 @@ type Server struct {
 	home    commands.Home
 	config  *params.Table
 	started time.Time
-	grace   time.Duration // of Close
+	grace   time.Duration // how long Close waits for final replies
 
-	// Owned by their own locks or atomics.
+	// These fields have their own locks or are atomic.
 	stats       info.Counters
 	slowlog     info.Slowlog
 	large       largeKeys
@@ -52,7 +52,7 @@ type Server struct {
 	idleTimeout atomic.Int64 // ns
 	lastID      atomic.Int64
 
-	stop context.CancelFunc // ends what sessions wait for
+	stop context.CancelFunc // cancels ctx, which ends all waits of sessions
 	ctx  context.Context
 	wg   sync.WaitGroup // sessions
 
@@ -64,22 +64,22 @@ type Server struct {
 	replicas replica.Hub
 	census   keyspace.Census
 	paused   control.Pause
-	feed     *feed.Feed        // nil: the Backend has no log to tell
-	xread    *commands.Command // by which clients read it, too
-	follow   commands.Command  // takes its place then
+	feed     *feed.Feed        // nil if the Backend has no log
+	xread    *commands.Command // XREAD, which clients also use to read the feed
+	follow   commands.Command  // replaces xread for feed reads
 
-	loops      []*loop // made for the first connection that can be in one
+	loops      []*loop // started for the first connection that can use one
 	loopsBegin sync.Once
 	loopsEnd   chan struct{}
-	loopsDone  sync.WaitGroup // their goroutines
+	loopsDone  sync.WaitGroup // the goroutines of the loops
 
 	mu struct {
 		sync.Mutex
 		closed    bool
 		listeners map[net.Listener]struct{}
 		sessions  map[int64]*Session
-		served    map[link.ID]*Session // those that have a servedLink
-		cuts      map[int64]func()     // each closes a connection under whoever uses it
+		served    map[link.ID]*Session // sessions that have a servedLink
+		cuts      map[int64]func()     // force-closes each connection, by session ID
 	}
 }
 
@@ -122,14 +122,15 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// scriptLog takes what scripts say with redis.log.
+// scriptLog logs a message that a script passed to redis.log.
 func (s *Server) scriptLog(level int, line string) {
 	levels := [...]slog.Level{slog.LevelDebug, slog.LevelDebug, slog.LevelInfo, slog.LevelWarn}
 	s.opts.Logger.Log(s.ctx, levels[min(max(level, 0), len(levels)-1)], "script log message", "text", commands.Short([]byte(line)))
 }
 
-// Serve accepts connections from l until Shutdown or Close, then returns ErrClosed; another error is l's. It closes l in
-// any case. With auth, clients of l must give the password first, if one is set.
+// Serve accepts connections from l until Shutdown or Close, and then returns ErrClosed. Any other
+// error comes from l. Serve always closes l. If auth is true and a password is set, clients must
+// authenticate first.
 func (s *Server) Serve(l net.Listener, auth bool) error {
 	defer l.Close()
 	s.mu.Lock()
@@ -167,7 +168,7 @@ func (s *Server) Serve(l net.Listener, auth bool) error {
 	}
 }
 
-// acceptRetry is the pause after running out of file descriptors, say.
+// acceptRetry is the delay after a temporary accept error, such as running out of file descriptors.
 const acceptRetry = 50 * time.Millisecond
 
 func temporary(err error) bool {
@@ -175,7 +176,8 @@ func temporary(err error) bool {
 	return errors.As(err, &t) && t.Temporary()
 }
 
-// start gives conn a session and a loop or a goroutine, or refuses it.
+// start creates a session for conn and serves it on an event loop or a goroutine, or refuses the
+// connection.
 func (s *Server) start(conn net.Conn, auth bool) {
 	s.stats.Connections.Add(1)
 	session := newSession(s, s.lastID.Add(1), address(conn.RemoteAddr(), conn.LocalAddr()), address(conn.LocalAddr(), nil), auth)
@@ -186,7 +188,7 @@ func (s *Server) start(conn net.Conn, auth bool) {
 	looped := s.intoLoop(d)
 	session.info.Wake = func() {
 		kick()
-		_ = conn.SetReadDeadline(longAgo) // an error means that it is closed: awake too
+		_ = conn.SetReadDeadline(longAgo) // fails only if already closed, which also wakes the reader
 		if looped {
 			d.loop.post(d)
 		}
@@ -195,7 +197,7 @@ func (s *Server) start(conn net.Conn, auth bool) {
 		if looped {
 			d.loop.post(d)
 		} else {
-			_ = conn.SetReadDeadline(longAgo) // an error means that it is closed
+			_ = conn.SetReadDeadline(longAgo) // fails only if already closed
 		}
 	}
 	d.left = func() {
@@ -228,10 +230,11 @@ func (s *Server) start(conn net.Conn, auth bool) {
 	go d.run(s.ctx)
 }
 
-// longAgo is a deadline that wakes whoever reads.
+// expiredDeadline is a deadline in the past. Setting it interrupts a blocked read.
 var longAgo = time.Unix(1, 0)
 
-// address names one end of a connection; the client's end of a unix socket, which has no name, by the server's.
+// address formats one end of a connection. The client end of a unix socket has no name, so the
+// server's address is used for it.
 func address(a, or net.Addr) string {
 	if or != nil && a.Network() == "unix" {
 		a = or
@@ -252,9 +255,9 @@ func (s *Server) forget(session *Session) {
 	}
 }
 
-// DisconnectClients closes the connections that are there now, after their running batch, and returns how many. A node does
-// that when it is no longer the active, because many clients ask who is only after their connection broke. Connections whose
-// commands are forwarded to the active stay.
+// DisconnectClients closes the existing connections after their current batch and returns their
+// number. A node calls it when it stops being the active, because many clients look for the new
+// active only after their connection breaks. Connections that forward their commands stay open.
 func (s *Server) DisconnectClients(reason string) int {
 	n := 0
 	for _, session := range s.sessions() {
@@ -266,7 +269,7 @@ func (s *Server) DisconnectClients(reason string) int {
 	return n
 }
 
-// closeListeners makes the server accept nothing more.
+// closeListeners stops accepting connections.
 func (s *Server) closeListeners() {
 	s.links.Close()
 	s.mu.Lock()
@@ -277,8 +280,8 @@ func (s *Server) closeListeners() {
 	}
 }
 
-// Shutdown accepts nothing more, lets each session end its running batch and send the replies, and waits for them until
-// ctx ends; then it closes what is left.
+// Shutdown stops accepting connections and lets each session finish its current batch and send the
+// replies. If ctx is done first, it closes the remaining connections.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.closeListeners()
 	for _, session := range s.sessions() {
@@ -303,8 +306,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 }
 
-// Close closes listeners and connections and waits for the sessions. It does not wait for results of the Backend: writes
-// without one are answered as unknown (R13), for which each connection has closeGrace.
+// Close closes all listeners and connections and waits for the sessions. It does not wait for the
+// Backend: pending writes are answered as unknown (R13), and each connection has closeGrace to send
+// that reply.
 func (s *Server) Close() error {
 	s.closeListeners()
 	for _, session := range s.sessions() {
@@ -326,7 +330,7 @@ func (s *Server) Close() error {
 	cuts := slices.Collect(maps.Values(s.mu.cuts))
 	s.mu.Unlock()
 	for _, cut := range cuts {
-		go cut() // sessions end by the error; one may be held up
+		go cut() // may block; the resulting I/O error ends the session
 	}
 	<-done
 	s.relay.Ended()

@@ -18,7 +18,7 @@ import (
 	"repld/wal"
 )
 
-// State is what the driver of a Session does next.
+// State tells the driver of a Session what to do next.
 type State uint8
 
 const (
@@ -26,11 +26,13 @@ const (
 	NeedInput State = iota
 	// Flush: send Output, now or with what comes next, call Step.
 	Flush
-	// Deliver: send Output now, because what comes next may take for ever, call Step.
+	// Deliver: send Output now, because the next command may block indefinitely, then call Step.
 	Deliver
-	// Waiting: a batch is with the Backend. Receive from Done, call Settle, then Step.
+	// Waiting: a batch has been submitted to the Backend. Receive from Done, call Settle, then
+	// Step.
 	Waiting
-	// Blocking: call Block, which may wait, then Step. In a loop (share) it means: call alone, then Step, on a goroutine that may wait.
+	// Blocking: call Block, which may wait, then Step. On an event loop, instead move to a
+	// dedicated goroutine and call setDedicated, then Step.
 	Blocking
 	// Closing: send Output, close the connection, call Close.
 	Closing
@@ -48,24 +50,24 @@ const (
 // entry is one command of a batch.
 type entry struct {
 	cmd       *commands.Command // nil: unknown
-	container *commands.Command // of an unknown subcommand
+	container *commands.Command // parent of an unknown subcommand
 	args      [][]byte
-	size      int    // of the arguments
-	from, to  int    // its reply, in the output
-	db        int    // that was chosen behind it
+	size      int    // total bytes of the arguments
+	from, to  int    // offsets of the reply in the output
+	db        int    // database selected after the command
 	quiet     bool   // the client wants no reply
-	local     bool   // executed without looking at state
+	local     bool   // executed without accessing the state
 	effects   bool   // put effects into the log
 	receipt   bool   // is answered with a receipt
-	waits     bool   // for a key to have something
-	long      bool   // has a script that is known to run for long
+	waits     bool   // may block on a key
+	long      bool   // runs a script that is known to be slow
 	overdue   bool   // is forwarded once more after its timeout: see popAgain
-	index     int    // in the forwarded request that it came with
-	id        []byte // that an older standby gave to it: see once
+	index     int    // position in its forwarded request
+	id        []byte // ID from an older standby; see executeOnce
 }
 
-// Session is the protocol state of one connection, apart from its socket: bytes in, replies out. One goroutine at a time
-// drives it.
+// Session is the protocol state of one connection, independent of its socket. It turns received
+// bytes into replies. One goroutine at a time drives it.
 type Session struct {
 	srv  *Server
 	in   *resp.Reader
@@ -73,60 +75,61 @@ type Session struct {
 	info info.Client // read by other sessions
 
 	// Connection state.
-	auth, authed      bool   // the listener asks for the password; it was given, or need not be
-	known             func() // tells the gate that it is no stranger any more
+	auth, authed      bool   // the listener requires authentication; the client has authenticated or need not
+	known             func() // notifies the connection limiter
 	late              late
-	user              *acl.User // nil: default, who may do everything
+	user              *acl.User // nil for the unrestricted default user
 	replyOff, skipOne bool      // CLIENT REPLY
-	muted             bool      // the command in progress answers nothing
+	muted             bool      // the current command sends no reply
 	receipts          bool      // writes are answered with a receipt
 	closing           bool
 	tx                transaction
 	fwd               forwarding
 	uploading         uploading
-	relayed           bool        // a standby sends what its own clients want
-	served            *servedLink // if relayed, unless the standby is of an older version
+	relayed           bool        // the session serves commands forwarded by a standby
+	served            *servedLink // set if relayed, unless the standby runs an older version
 	parked            parked
 	listening         listening
-	pusher            func() func(b []byte) // of the driver: how messages are sent; nil on a link
-	surrender         func() net.Conn       // of the driver: the connection, for a command that speaks on it by itself; nil on a link
+	pusher            func() func(b []byte) // see driver.pusher; nil on a forwarding link
+	surrender         func() net.Conn       // returns the connection to a command that uses it directly; nil on a forwarding link
 	wish              replica.Wish
 	published         []*pubsub.Message
-	tells             bool        // a standby tells over this link who listens there
+	tells             bool        // a standby reports its subscriptions over this link
 	refused           *resp.Error // why the newest submission was refused, for ServeForwarded
-	barred            *resp.Error // answers writes behind a refusal after which clients repeat them
+	barred            *resp.Error // if set, the reply to all writes; see blockWrites
 	last              link.Place  // for WAIT
 	lastBatch         struct {    // for DEBUG LASTLSN
 		LSN   wal.LSN // the last record that the last submission wrote or saw
 		wrote bool
 	}
 
-	// The batch in progress. Its arguments are memory of in.
+	// The batch in progress. Its arguments point into the buffer of s.in.
 	batch     []entry
 	next      int               // first entry that is not executed
-	held      []entry           // taken from in, for later batches
-	usual     *commands.Command // the last one that is known by its name alone
+	held      []entry           // parsed commands left for later batches
+	usual     *commands.Command // last looked-up command without subcommands
 	protoErr  error
-	sequencer bool // the batch needs it
+	sequencer bool // the batch must run under the sequencer lock
 	heavy     bool // the batch has large arguments or replies
 	blocking  bool // the batch is one command that may wait
 	mode      mode
 	refusal   *resp.Error
 	view      backend.View
 	viewErr   error
-	listing   *commands.Listing // the reply in progress
+	listing   *commands.Listing // the streamed reply in progress
 	now       time.Time
-	wall      time.Time     // now, by the clock that keys expire by
+	wall      time.Time     // now on the corrected clock used for expiry
 	clock     time.Duration // end of the previous command, since the server's start
 	call      call
 
-	// A submission. The callbacks are made once, so that a batch allocates nothing.
-	base      int // output before the batch
-	db        int // that was chosen before it
+	// The submission in progress. The callbacks are created once, so that a batch does not
+	// allocate.
+	base      int // output length before the batch
+	db        int // database selected before the batch
 	waiting   bool
 	evaluated bool // the callback ran
 	epoch     wal.Epoch
-	recorded  int // bytes of its records
+	recorded  int // total size of the submission's records
 	seq       backend.Sequence
 	current   *entry
 	panicked  any
@@ -136,9 +139,9 @@ type Session struct {
 		err error
 		at  time.Duration // since the server's start
 	}
-	settled    time.Duration // when the Backend answered what is not sent yet; zero if nothing waits or nobody asks
-	answered   func()        // in a loop: a submission has its result
-	inLoop     bool          // whoever calls Step must not wait
+	settled    time.Duration // when the result for the unsent output arrived; zero if there is none or OnReply is nil
+	answered   func()        // notifies the event loop that a submission has a result
+	inLoop     bool          // Step runs on an event loop and must not block
 	evaluateFn func(backend.Sequence) error
 	doneFn     func(wal.LSN, error)
 	recordFn   func(*kv.Txn) error
@@ -146,15 +149,16 @@ type Session struct {
 }
 
 const (
-	batchBytes   = 1 << 20 // arguments of one batch, unless a single command has more
-	replyBytes   = 4 << 20 // or with the reply
-	recordBytes  = 4 << 20 // a submission ends with the record that exceeds this: 20 bytes of APPEND make one as large as the value
+	batchBytes   = 1 << 20 // argument bytes after which a batch ends
+	replyBytes   = 4 << 20 // reply bytes after which a submission ends
+	recordBytes  = 4 << 20 // record bytes after which a submission ends; a 20-byte APPEND can write a record as large as the value
 	keepOutput   = 64 << 10
 	keepBatchLen = 4096
 	keepScratch  = 64 << 10
 )
 
-// newSession makes the session of one connection; auth asks for the password if there is one.
+// newSession returns the session for one connection. If auth is true and a password is set, the
+// client must authenticate.
 func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s := &Session{
 		srv:    srv,
@@ -172,11 +176,11 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 }
 
 func (s *Session) setUser(u *acl.User) {
-	s.endBatch() // it was put together for what the former user may do
+	s.endBatch() // the batch was built with the previous user's permissions
 	s.user = u
 	s.info.SetUser(s.UserName())
 	if s.listening.keeper != nil {
-		s.track(s.listening.mode) // with the keys that this user may read
+		s.track(s.listening.mode) // restrict tracking to the keys that this user may read
 	}
 }
 
@@ -188,26 +192,27 @@ func (s *Session) setAuthed(ok bool) {
 	}
 }
 
-// share makes the session one whose driver must not wait: answered is called when a submission has its result, and what may wait is Blocking.
+// attachToLoop prepares the session for a driver that must not block. answered is called when a
+// submission has a result, and Step returns Blocking for work that may wait.
 func (s *Session) share(answered func()) {
 	s.answered, s.inLoop = answered, true
 }
 
-// alone says whether the driver may wait for a while.
+// setDedicated sets whether the session currently has its own goroutine and may therefore block.
 func (s *Session) alone(yes bool) { s.inLoop = !yes }
 
-// slow reports whether the batch may wait for something or take long, so that it would hold others up.
+// mayStallLoop reports whether the batch may block or run long enough to delay other connections.
 func (s *Session) slow() bool {
 	return len(s.batch) == 1 && s.batch[0].cmd != nil && s.batch[0].cmd.Has(commands.Alone) || s.batch[0].long || s.srv.large.has(s.batch) || !s.srv.opts.Backend.Ready()
 }
 
-// Input is the reader to put received bytes into, when the state is NeedInput.
+// Input returns the reader that takes received bytes when the state is NeedInput.
 func (s *Session) Input() *resp.Reader { return s.in }
 
-// Output are replies to send; Sent tells that they were.
+// Output returns the replies to send. Call Sent after sending them.
 func (s *Session) Output() []byte { return s.out.Bytes() }
 
-// takeOutput gives the output's memory away, before Sent.
+// takeOutput transfers ownership of the output buffer to the caller, which must then call Sent.
 func (s *Session) takeOutput() []byte { return s.out.Take() }
 
 // Sent drops the output.
@@ -219,7 +224,7 @@ func (s *Session) Sent() {
 	}
 }
 
-// Done is signalled once for each Waiting.
+// Done returns a channel that is signaled once each time Step returns Waiting.
 func (s *Session) Done() <-chan struct{} { return s.doneCh }
 
 // Step executes the next batch: all complete commands that were received, within limits.
@@ -235,7 +240,7 @@ func (s *Session) Step(ctx context.Context) State {
 		s.collect()
 	}
 	if s.fwd.link != nil && s.srv.opts.Forward.Active() {
-		s.dropLink() // what is watched there counts as changed
+		s.dropLink() // keys watched on the link count as changed
 	}
 	switch {
 	case s.closing:
@@ -260,7 +265,7 @@ func (s *Session) Step(ctx context.Context) State {
 	return s.runView()
 }
 
-// Block executes a batch of one command that may wait, or has the active execute a batch.
+// Block executes a batch of one command that may wait, or forwards a batch to the active.
 func (s *Session) Block(ctx context.Context) {
 	if s.late.wait > 0 {
 		s.answerLate(ctx)
@@ -285,7 +290,7 @@ func (s *Session) Block(ctx context.Context) {
 	}
 }
 
-// runView executes a batch without writes, in pieces if its replies are long.
+// runView executes a read-only batch, in several steps if its replies are large.
 func (s *Session) runView() State {
 	s.mode = modeView
 	s.begin()
@@ -297,11 +302,12 @@ func (s *Session) runView() State {
 		s.next++
 		s.run(e)
 		if s.out.Len() > commands.PieceBytes && s.next < len(s.batch) {
-			s.closeView() // the client may take its time, and a state that is to be replaced waits for views
+			// Do not hold the view while sending, because replacing the state waits for open views.
+			s.closeView() // the client may take its time
 			return s.after(Flush)
 		}
 	}
-	if s.listing == nil { // else the view is still read
+	if s.listing == nil { // a streamed reply still needs the view
 		s.finish()
 	}
 	return s.after(Flush)
@@ -313,7 +319,7 @@ func (s *Session) submit(ctx context.Context) State {
 	s.base, s.db = s.out.Len(), s.call.DB
 	s.waiting, s.evaluated, s.recorded = true, false, 0
 	if s.tx.needStatus {
-		s.call.status() // must not be asked for under the lock
+		s.call.status() // must not be fetched under the sequencer lock
 	}
 	if busy := s.srv.home.Scripts.Busy(); busy != nil {
 		s.doneFn(0, busy)
@@ -329,7 +335,8 @@ func (s *Session) submit(ctx context.Context) State {
 	}
 }
 
-// evaluate runs under the sequencer lock. A panic must not reach the lock's owner: it is kept and raised by Settle.
+// evaluate executes the batch under the sequencer lock. A panic must not reach the lock's owner, so
+// it is saved and raised again by Settle.
 func (s *Session) evaluate(seq backend.Sequence) error {
 	s.evaluated = true
 	if s.barred != nil {
@@ -351,7 +358,7 @@ func (s *Session) evaluate(seq backend.Sequence) error {
 		s.next++
 		s.run(e)
 		if s.recorded > recordBytes || s.out.Len()-s.base > replyBytes {
-			s.endBatch() // the Backend asks for room before the next one, and replies are held until all of the batch is committed
+			s.endBatch() // the Backend checks capacity between batches, and replies are held until the whole batch is committed
 		}
 	}
 	return nil
@@ -369,10 +376,11 @@ func (s *Session) done(lsn wal.LSN, err error) {
 	}
 }
 
-// Settle takes the result of a submission: the replies stand, or are rewritten.
+// Settle processes the result of a submission. It keeps the replies on success and rewrites them
+// otherwise.
 func (s *Session) Settle() { s.settle(false) }
 
-// settleNow is Settle, unless that might wait.
+// trySettle is like Settle, but does nothing and returns false if it might block.
 func (s *Session) settleNow() bool {
 	released := s.result.err == nil && len(s.uploading.list) == 0 && !s.uploading.part && s.srv.opts.Backend.Released()
 	if !released && !s.srv.opts.Backend.Ready() {
@@ -412,9 +420,10 @@ func (s *Session) settle(released bool) {
 	s.finish()
 }
 
-// failed rewrites the replies of a submission that did not succeed, false if it is to be forwarded instead.
+// handleFailure rewrites the replies of an unsuccessful submission. It returns false if the batch
+// should be forwarded instead.
 func (s *Session) failed(err error) bool {
-	var refusal *resp.Error // apart from Settle because it is on the heap
+	var refusal *resp.Error // escapes to the heap, so it is kept out of settle
 	switch {
 	case errors.As(err, &refusal) && s.park(refusal):
 		return false
@@ -444,10 +453,10 @@ func (s *Session) closesIfUnknown() bool {
 	return s.pops() || s.served.saves() && len(s.published) == 0
 }
 
-// busy reports whether the batch is not at its end.
+// busy reports whether the batch is unfinished.
 func (s *Session) busy() bool { return s.next < len(s.batch) || s.listing != nil }
 
-// wrote reports whether the batch has a record of its own.
+// wrote reports whether the batch wrote a record.
 func (s *Session) wrote() bool {
 	for i := range s.batch {
 		if s.batch[i].effects {
@@ -457,10 +466,11 @@ func (s *Session) wrote() bool {
 	return false
 }
 
-// Abandon ends a submission whose result will not be waited for: its outcome is unknown (R13). That is better said than left
-// to a closed connection, after which many clients repeat the write. done may still come, and is not listened to.
+// Abandon stops waiting for a submission and reports its outcome as unknown (R13). That is better
+// than just closing the connection, after which many clients retry the write. A later call to done
+// is ignored.
 func (s *Session) Abandon() {
-	if s.parked.waits.Load() { // first nobody else may have the session
+	if s.parked.waits.Load() { // first take the session back from the sequencer
 		s.srv.opts.Backend.EndWait(&s.parked.waiter, backend.ErrLeft)
 	}
 	s.waiting, s.closing = false, true
@@ -474,7 +484,7 @@ func (s *Session) Abandon() {
 	s.finish()
 }
 
-// begin fixes the time of the batch.
+// begin reads the clocks once for the batch.
 func (s *Session) begin() {
 	s.now = time.Now()
 	s.clock = s.now.Sub(s.srv.started)
@@ -486,7 +496,7 @@ func (s *Session) begin() {
 func (s *Session) finish() {
 	s.closeView()
 	s.endUploads()
-	if !s.relayed { // else the batch may yet be refused: see forwarded.execute
+	if !s.relayed { // a forwarded batch may yet be refused: see linkHandler.execute
 		s.sendPublished()
 	}
 	s.call.statusValid = false
@@ -500,7 +510,7 @@ func (s *Session) finish() {
 	s.info.Active(s.now, s.in.Buffered(), queued)
 }
 
-// closeView has the next command that reads open a view of its own.
+// closeView closes the current view. The next read opens a new one.
 func (s *Session) closeView() {
 	if s.view != nil {
 		if err := s.view.Close(); err != nil {
@@ -510,7 +520,7 @@ func (s *Session) closeView() {
 	s.view, s.viewErr = nil, nil
 }
 
-// after is the state after a batch.
+// stateOrClosing returns Closing if the session is closing, and st otherwise.
 func (s *Session) after(st State) State {
 	if s.closing {
 		return Closing
@@ -518,7 +528,8 @@ func (s *Session) after(st State) State {
 	return st
 }
 
-// Close gives up what the session holds in the Backend. A submission that is under way may still call done.
+// Close releases the session's resources in the Backend. A submission in flight may still call
+// done.
 func (s *Session) Close() {
 	s.endListing()
 	s.unlistenAll()
@@ -526,7 +537,7 @@ func (s *Session) Close() {
 		s.srv.messages.Elsewhere(s.source(), pubsub.Table{})
 	}
 	if s.view != nil {
-		_ = s.view.Close() // the session is gone: nobody to tell
+		_ = s.view.Close() // no client is left to report the error to
 		s.view = nil
 	}
 	s.tx.discard(s)

@@ -9,7 +9,7 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// movingView has something committed after each read, until it is pinned.
+// changingView simulates a commit after each read, until it is pinned.
 type movingView struct {
 	hotView
 	moved  int
@@ -43,7 +43,8 @@ type movingBackend struct {
 
 func (b *movingBackend) View(time.Time) (backend.View, error) { return &b.view, nil }
 
-// What reads several keys answers them as of one moment, though something is committed between any two reads; what reads one costs no pinned view.
+// A multi-key read sees a consistent state even if a commit occurs between any two reads. A
+// single-key read does not pin the view.
 func TestSeveralKeys(t *testing.T) {
 	backend := &movingBackend{fakeBackend: newFake(t)}
 	s, err := New(Options{Backend: backend})

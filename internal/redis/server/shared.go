@@ -11,9 +11,10 @@ import (
 	"repld/wal"
 )
 
-// A few parameters of CONFIG are the group's: whichever node is told, the active makes them part of the state, so that the next active has them as well.
+// A few CONFIG parameters apply to the whole group. Whichever node receives CONFIG SET, the active
+// stores them in the replicated state, so that they survive a failover.
 
-// setting is the value of such a parameter, as far as this node knows.
+// setting returns the value of a replicated parameter, as far as this node knows it.
 func (s *Server) setting(name string) (value string, ok bool) {
 	if s.opts.Setting == nil {
 		return "", false
@@ -21,14 +22,14 @@ func (s *Server) setting(name string) (value string, ok bool) {
 	return s.opts.Setting(name)
 }
 
-// Opened is told that this node is about to become the active.
+// Opened is called when this node is about to become the active.
 func (s *Server) Opened() { s.config.Adopt() }
 
-// share has the active keep a parameter.
+// replicateSetting stores a parameter in the replicated state through the active.
 func (c *call) share(name, value string) error {
 	s := c.s.srv
 	switch {
-	case c.Txn != nil: // a part of EXEC
+	case c.Txn != nil: // inside EXEC
 		return c.Txn.KeepSetting(name, value)
 	case c.ctx == nil:
 		return nil
@@ -42,12 +43,12 @@ func (c *call) share(name, value string) error {
 		})
 	}
 	if c.status().Role != backend.RoleActive {
-		return nil // there is nobody to ask
+		return nil // there is no active to forward to
 	}
 	done := make(chan error, 1)
 	s.opts.Backend.Submit(ctx, func(seq backend.Sequence) error {
 		return seq.Record(time.Now(), func(t *kv.Txn) error {
-			if !t.MayKeepScripts() { // a node could not read it: then it is this one's until its next start
+			if !t.MayKeepScripts() { // some node could not read the record, so the value stays local until the next restart
 				return nil
 			}
 			return t.KeepSetting(name, value)

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// TestWatchStale: a key whose time was over when it was watched is no key; that it is removed later changes nothing for EXEC. One that lived is missed.
+// A key that had already expired at WATCH counts as missing, so its later deletion does not abort
+// EXEC. The loss of a key that was live does.
 func TestWatchStale(t *testing.T) {
 	var ahead atomic.Int64
 	_, path := startServer(t, Options{Backend: newFake(t), Correct: func() time.Duration { return time.Duration(ahead.Load()) }})

@@ -25,7 +25,7 @@ func (s *Server) rejected(c *commands.Command) {
 	}
 }
 
-// countError counts the reply that stands at from if it is an error, and reports whether it is.
+// countError reports whether the reply at offset from is an error, and counts it if so.
 func (s *Session) countError(from int) bool {
 	if s.out.Len() == from || s.out.Bytes()[from] != '-' {
 		return false

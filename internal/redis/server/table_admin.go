@@ -11,9 +11,10 @@ import (
 	"repld/internal/redis/zsets"
 )
 
-// Commands on the connection, the server and its place in the group.
+// This file declares the commands that concern the connection, the server and its role in the
+// group.
 
-// allCommands is the table of a server.
+// allCommands builds a server's command table.
 func allCommands() *commands.Table {
 	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(), commands.Strings(), commands.Keys(), commands.Expiry(),
 		commands.Hashes(), commands.Lists(), commands.Sets(), zsets.Commands(), streams.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.Sorting(), transfer.Commands(), replicaCommands(), commands.Blockers(), zsets.Blockers(), commands.Scripting(), commands.Functions(),
@@ -136,7 +137,7 @@ func transactionCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
 	return commands.InGroup("transactions", []*commands.Command{
 		{Name: "multi", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "1.2.0", Doc: "Begins a transaction.", Do: own(cmdMulti)},
-		{Name: "exec", Arity: 1, Flags: base | commands.SkipSlowlog | commands.Control, Since: "1.2.0", Doc: "Executes the transaction as one record.", Do: nil}, // by Session.exec
+		{Name: "exec", Arity: 1, Flags: base | commands.SkipSlowlog | commands.Control, Since: "1.2.0", Doc: "Executes the transaction as one record.", Do: nil}, // EXEC is handled by Session.exec
 		{Name: "discard", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "2.0.0", Doc: "Discards the transaction.", Do: own(cmdDiscard)},
 		{Name: "watch", Arity: -2, Flags: base | commands.Fast | commands.AllowBusy | commands.Control | commands.Sequence, Keys: commands.KeysAll, Specs: "RO", Since: "2.2.0", Doc: "Makes EXEC fail if a key changes before it.", Do: own(cmdWatch)},
 		{Name: "unwatch", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy, Since: "2.2.0", Doc: "Forgets the watched keys.", Do: own(cmdUnwatch)},

@@ -4,7 +4,7 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// repldCommands are those that Redis does not have, for clients that know more than Redis': see package client.
+// repldCommands returns the commands that are specific to repld. Package client uses them.
 func repldCommands() []*commands.Command {
 	return commands.InGroup("repld", []*commands.Command{
 		{Name: "repld.epoch", Cats: "@connection", Arity: -1, Flags: commands.NoScript | commands.Loading | commands.Stale | commands.Fast | commands.NoMulti, Since: "1.0.0", Do: own(cmdEpoch),

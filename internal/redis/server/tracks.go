@@ -10,19 +10,20 @@ import (
 	"repld/wal"
 )
 
-// tracks is the part of a session whose client keeps values and wants to be told when they are old.
+// trackingState is the session state for client-side caching (CLIENT TRACKING).
 type tracks struct {
-	keeper        *tracking.Keeper // nil: it does not
+	keeper        *tracking.Keeper // nil if tracking is off
 	mode          tracking.Mode
 	optIn, optOut bool
-	excepted      bool         // CLIENT CACHING has said that the next command, or transaction, is an exception from that
-	to            atomic.Int64 // the connection that is told, 0: this one
-	broken        atomic.Bool  // there is none any more
-	shown         atomic.Int32 // for others: 0, trackRead or trackBroadcast
-	seen          uint64       // tracking.Table.Next, when the session had no view
+	excepted      bool         // CLIENT CACHING overrides optIn or optOut for the next command or transaction
+	to            atomic.Int64 // client that receives the invalidations; 0 for this one
+	broken        atomic.Bool  // that client has disconnected
+	shown         atomic.Int32 // for other sessions: 0, trackRead or trackBroadcast
+	seen          uint64       // tracking.Table.Next when the session last had no view
 }
 
-// describe are the flags and the redirection that CLIENT LIST shows. Others may ask.
+// describe returns the flags and the redirect ID for CLIENT LIST. It is safe to call from any
+// goroutine.
 func (t *tracks) describe() (flags string, redirect int64) {
 	state := t.shown.Load()
 	if state == 0 {
@@ -38,13 +39,14 @@ func (t *tracks) describe() (flags string, redirect int64) {
 	return flags, t.to.Load()
 }
 
-// States of tracks.shown.
+// Values of trackingState.visibleMode.
 const (
 	trackRead = iota + 1
 	trackBroadcast
 )
 
-// trackKeys has the commands of the server say which keys they read, and which records they write.
+// initTracking wraps the command handlers, so that they report the keys that they read and the
+// records that they write.
 func (s *Server) trackKeys() {
 	s.tracking.Limit(tracking.DefaultLimit)
 	s.home.Table.Each(func(cmd *commands.Command) {
@@ -66,16 +68,19 @@ func (s *Server) trackKeys() {
 	})
 }
 
-// readsKeys reports whether clients may keep what a command answers. Of a script these are the answers to its commands.
+// readsKeys reports whether clients may cache the reply to cmd. For a script, the commands that it
+// calls are tracked instead.
 func readsKeys(cmd *commands.Command) bool { return cmd.Has(commands.Read) && cmd.Group != "scripting" }
 
-// remember is called before a command reads. From now on what tells that a value is old is held until the answer is on its way. Where changes are seen late the client is to keep nothing: it is told at once.
+// trackReads registers the keys of a command before it reads them. Invalidations are held from now
+// until the reply is queued. If this node sees changes late, the client must not cache the values,
+// so they are invalidated immediately.
 func (s *Session) remember(cmd *commands.Command, args [][]byte, late bool) {
 	t := &s.listening.tracks
 	if t.keeper == nil || !late && !t.mode.Broadcast && t.excepted != t.optIn {
 		return
 	}
-	s.listening.hold() // also where all changes are told: a notice ahead of the answer would leave the old value with the client
+	s.listening.hold() // in broadcast mode too: an invalidation before the reply would leave a stale value cached
 	cmd.EachKey(args, func(i int, _ commands.Access) bool {
 		if !t.mode.Broadcast {
 			s.srv.tracking.Remember(t.keeper, args[i])
@@ -87,12 +92,14 @@ func (s *Session) remember(cmd *commands.Command, args [][]byte, late bool) {
 	})
 }
 
-// readsOld reports whether the view is a pinned one, as that of a transaction, and something has become visible since: who was told of that did not know of the key yet.
+// viewIsStale reports whether the view is pinned, as in a transaction, and writes have been applied
+// since. The key was not yet tracked when the invalidations for those writes were sent.
 func (s *Session) readsOld() bool {
 	return s.view != nil && s.view.Changes() == 0 && s.srv.tracking.Next() != s.listening.tracks.seen
 }
 
-// rememberRemote is called before the commands up to end are sent to the active. This node tells of changes when it applies them.
+// trackForwardedReads is called before the commands up to end are forwarded. This node sends the
+// invalidations when it applies the changes.
 func (s *Session) rememberRemote(end int) {
 	t := &s.listening.tracks
 	if t.keeper == nil {
@@ -101,7 +108,7 @@ func (s *Session) rememberRemote(end int) {
 	late := s.call.status().Mode == "lagged"
 	for i := s.next; i < end; i++ {
 		e := &s.batch[i]
-		if readsKeys(e.cmd) || e.cmd.RunsScript() { // of a script, only the declared keys are known here
+		if readsKeys(e.cmd) || e.cmd.RunsScript() { // only a script's declared keys are known here
 			s.remember(e.cmd, e.args, late)
 		}
 		if e.cmd.Name == "exec" {
@@ -111,11 +118,12 @@ func (s *Session) rememberRemote(end int) {
 				}
 			}
 		}
-		t.excepted = false // it was for the first one
+		t.excepted = false // the override applies only to the first command
 	}
 }
 
-// tracked is called after each command: an exception was for one, or for a transaction.
+// updateTracking is called after each command. It ends a CLIENT CACHING override, which lasts for
+// one command or one transaction.
 func (s *Session) tracked(e *entry) {
 	t := &s.listening.tracks
 	if t.keeper == nil || e.cmd == nil {
@@ -126,12 +134,13 @@ func (s *Session) tracked(e *entry) {
 		t.seen = s.srv.tracking.Next()
 	}
 	t.excepted = t.excepted && (e.cmd.Full == "client|caching" || s.tx.open && e.cmd.Name != "exec")
-	if t.mode.NoLoop && e.cmd.Has(commands.Write) && s.mode == modeView { // the active has executed it
+	if t.mode.NoLoop && e.cmd.Has(commands.Write) && s.mode == modeView { // the write was forwarded to the active
 		s.srv.tracking.Wrote(t.keeper, s.fwd.written, true)
 	}
 }
 
-// author is called before a command writes: what it changes is told behind its answer, or not at all.
+// trackWrite is called before a command writes. The resulting invalidations are sent to this client
+// after the reply or, with NOLOOP, not at all.
 func (s *Session) author(c *commands.Call) {
 	t := &s.listening.tracks
 	if t.keeper == nil || c.Txn == nil {
@@ -160,18 +169,19 @@ func (s *Session) Invalidate(n *tracking.Notice) {
 			return
 		}
 	}
-	// With RESP2 nothing can come between replies, so only who listens to channels can be told, for another connection.
+	// RESP2 has no push messages, so only a subscribed redirect target can receive invalidations.
 	if proto := int(told.info.Proto.Load()); proto > 2 || id != 0 && told.subscribed() {
 		if id != 0 {
 			told.summon()
 		}
 		if told.listening.push(n.Encode(proto)); told.listening.behind() > longestLate {
-			told.info.Close() // it is busy with something else for too long
+			told.info.Close() // the target has been busy for too long
 		}
 	}
 }
 
-// longestLate is how many bytes are held for a connection until its answer is out.
+// maxPendingPushBytes limits the invalidations that are held for a connection until its reply is
+// sent.
 const longestLate = 8 << 20
 
 func (s *Session) redirectBroke(id int64) {
@@ -185,14 +195,14 @@ func (s *Session) redirectBroke(id int64) {
 	}
 }
 
-// session is the one with an id, nil if there is none.
+// session returns the session with the given ID, or nil if there is none.
 func (s *Server) session(id int64) *Session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.sessions[id]
 }
 
-// track begins to track, or does it in another way from now on.
+// track enables tracking or changes its mode.
 func (s *Session) track(m tracking.Mode) {
 	t := &s.listening.tracks
 	s.srv.watchContact()

@@ -13,7 +13,8 @@ import (
 	"repld/internal/redis/server/difftest"
 )
 
-// trackingSteps are sent to a real redis-server too: the connection, and the command. ID is that of connection d. After each all that connections a and d are sent of their own is read.
+// trackingSteps run against both servers. Each line has a connection and a command; ID stands for
+// the ID of connection d. After each step, the push messages of connections a and d are read.
 const trackingSteps = `
 a HELLO 3
 d SUBSCRIBE other
@@ -136,7 +137,7 @@ a CLIENT TRACKING ON
 a CLIENT TRACKINGINFO
 `
 
-// TestTrackingAsRedis compares what clients are told, and when, with a real redis-server.
+// TestTrackingAsRedis compares the content and timing of invalidations with a real redis-server.
 func TestTrackingAsRedis(t *testing.T) {
 	redis := difftest.Redis(t)
 	_, path := watchedServer(t, Options{})
@@ -151,7 +152,7 @@ func TestTrackingAsRedis(t *testing.T) {
 // speakers are connections to one server.
 type speakers struct {
 	by map[string]*peer
-	id string // of d
+	id string // ID of connection d
 }
 
 func speakersTo(t *testing.T, dial difftest.Dial) speakers {
@@ -168,7 +169,7 @@ func speakersTo(t *testing.T, dial difftest.Dial) speakers {
 	return all
 }
 
-// step returns the reply to a command, and what others are sent for it.
+// step returns the reply to a command and the push messages that it causes.
 func (all speakers) step(line string) string {
 	name, command, _ := strings.Cut(line, " ")
 	said := all.by[name].do(strings.ReplaceAll(command, "ID", all.id))
@@ -190,7 +191,7 @@ func (all speakers) step(line string) string {
 	return strings.ReplaceAll(said, ":"+all.id, ":ID")
 }
 
-// unasked returns what p has been sent without a request.
+// pushedMessages returns the push messages that p has received.
 func (p *peer) unasked() (list []string) {
 	p.t.Helper()
 	for p.send(encode("PING")); ; {
@@ -202,7 +203,8 @@ func (p *peer) unasked() (list []string) {
 	}
 }
 
-// TestNoStaleValue: whoever reads a value while it changes is told behind the answer, or has read the new one.
+// A client that reads a value while it changes either gets an invalidation after the reply or reads
+// the new value.
 func TestNoStaleValue(t *testing.T) {
 	_, path := watchedServer(t, Options{})
 	reader, writer := dial(t, path), dial(t, path)
@@ -220,7 +222,7 @@ func TestNoStaleValue(t *testing.T) {
 			}
 			writer.reply()
 			kept := ""
-			for _, m := range append(reader.unasked(), reader.unasked()...) { // the first PING may be of one batch with the read, and is answered with it
+			for _, m := range append(reader.unasked(), reader.unasked()...) { // the first PING may share a batch with the read and be answered with it
 				switch {
 				case strings.HasPrefix(m, `["invalidate"`):
 					kept = ""
@@ -236,14 +238,15 @@ func TestNoStaleValue(t *testing.T) {
 	}
 }
 
-// TestTrackingWhereCommandsAreForwarded: a standby tells its clients of what it applies, behind their answers, wherever that was read.
+// A standby sends invalidations for the changes that it applies, after the replies, whichever node
+// executed the read.
 func TestTrackingWhereCommandsAreForwarded(t *testing.T) {
 	b := newFake(t)
 	away(b)
 	active, open := activeNode(t)
 	s, path := startServer(t, Options{Backend: b, Forward: &fakeForwarder{changed: make(chan struct{}), open: open}})
 	active.mu.Lock()
-	active.applied = s.Applied // as if it had applied the same
+	active.applied = s.Applied // as if the standby had applied the same frames
 	active.mu.Unlock()
 	reader, writer := dial(t, path), dial(t, path)
 	reader.do("HELLO 3")

@@ -9,9 +9,9 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// What follows held others up, or lost jobs of theirs, in servers that speak this protocol.
+// These tests cover bugs that stalled clients or lost jobs in other Redis-compatible servers.
 
-// A push by a script wakes who waits, and a script may touch keys that it has not named.
+// A push by a script wakes blocked clients, and a script may access keys that it has not declared.
 func TestScriptServesWaiters(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -27,7 +27,8 @@ func TestScriptServesWaiters(t *testing.T) {
 	}
 }
 
-// The error of a command reaches a script as a table, and what a nested one returns as the client would get it.
+// A command's error reaches a script as a table. If the script returns it, the client gets the
+// original error.
 func TestErrorsReachScripts(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	c := dial(t, path)
@@ -42,7 +43,7 @@ func TestErrorsReachScripts(t *testing.T) {
 	}
 }
 
-// A consumer that has waited gets as many entries as it asked for, not all that came at once.
+// An unblocked consumer gets at most COUNT entries, even if more were added together.
 func TestCountOfWhoWaited(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -56,7 +57,7 @@ func TestCountOfWhoWaited(t *testing.T) {
 	}
 }
 
-// A consumer that reads several streams, of which one lacks the group, is given nothing of the others.
+// If one of several streams lacks the consumer group, no entries are delivered from the others.
 func TestSeveralStreamsOrNone(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -75,7 +76,8 @@ func TestSeveralStreamsOrNone(t *testing.T) {
 	}
 }
 
-// Who waits when the active loses its role is left without a word: an error ends the workers of some queues for good.
+// When the active is demoted, blocked clients are disconnected without a reply, because the workers
+// of some job queues exit on an error.
 func TestMovedWithoutAWord(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -91,7 +93,7 @@ func TestMovedWithoutAWord(t *testing.T) {
 	worker.ended()
 }
 
-// A key that is given a time in the past is gone, and who listens is told.
+// An expiry time in the past deletes the key and notifies subscribers.
 func TestExpiryInThePastIsTold(t *testing.T) {
 	_, path := watchedServer(t, Options{})
 	listener, writer := dial(t, path), dial(t, path)

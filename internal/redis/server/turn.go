@@ -11,38 +11,38 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// phase says who has a connection of a loop. It is read and changed only with driver.turn held.
+// phase identifies the current owner of a connection on an event loop. It is guarded by driver.mu.
 type phase uint8
 
 const (
-	idle    phase = iota // nobody: it waits for input
-	waiting              // the Backend: a batch is on its way
-	visited              // a goroutine of its own, see visit
-	crowded              // a crowd
+	idle    phase = iota // no owner; waiting for input
+	waiting              // the Backend, which is processing a batch
+	visited              // a dedicated goroutine; see serveDedicated
+	crowded              // an ioBatch
 	ended
 )
 
-// shared is what a driver needs in a loop.
+// loopState is the part of a driver that is used on an event loop.
 type shared struct {
 	loop *loop
 	raw  syscall.RawConn
-	fd   uintptr // for a crowd: nobody closes it while phase is crowded
+	fd   uintptr // for an ioBatch; never closed during phaseBatched
 
-	turn      sync.Mutex // held by who moves the connection on
+	turn      sync.Mutex // held while the loop advances the connection
 	phase     phase
 	ready     bool          // there may be something to read
-	hangup    bool          // and its end after it
-	pardoning time.Duration // see pardonIn; 0: nobody looks
-	isCut     bool          // closed, or to be closed by the crowd that has it: see cut
+	hangup    bool          // EOF follows the readable data
+	pardoning time.Duration // see scheduleUnblock; 0 if no check is scheduled
+	isCut     bool          // closed, or to be closed by its ioBatch; see forceClose
 
-	// The read or write in progress; the functions are made once, so that none allocates.
+	// The read or write in progress. The functions are created once, so that I/O does not allocate.
 	buf           []byte
 	n             int
 	err           error
 	input, output func(fd uintptr) bool
 }
 
-// maxReads is after how many reads in a row a connection makes way for the others.
+// maxReads is the number of consecutive reads after which a connection yields the event loop.
 const maxReads = 32
 
 // join prepares d for l. It fails only if the connection is closed.
@@ -53,7 +53,7 @@ func (d *driver) join(l *loop, raw syscall.RawConn) error {
 	d.loop, d.raw = l, raw
 	d.input = func(fd uintptr) bool {
 		d.n, d.err = sockio.Recv(fd, d.buf)
-		return true // whatever came of it: the poller tells when to try again
+		return true // never wait here; the poller reports when to try again
 	}
 	d.output = func(fd uintptr) bool {
 		d.n, d.err = sockio.Send(fd, d.buf)
@@ -63,7 +63,8 @@ func (d *driver) join(l *loop, raw syscall.RawConn) error {
 	return nil
 }
 
-// readable is told by the poller. What has arrived is read with in.
+// onReadable is called for a poller event. If the connection is idle, it adds a read to the batch
+// in.
 func (d *driver) readable(hangup bool, in *crowd) {
 	d.turn.Lock()
 	defer d.turn.Unlock()
@@ -77,7 +78,8 @@ func (d *driver) readable(hangup bool, in *crowd) {
 	}
 }
 
-// posted is called after the Backend has answered, and after somebody wants the connection closed. Replies are sent with out.
+// onPosted handles a connection that was posted to the loop, for example for a Backend result or a
+// close request. Its replies are added to out.
 func (d *driver) posted(out *crowd) {
 	d.turn.Lock()
 	defer d.turn.Unlock()
@@ -104,7 +106,7 @@ func (d *driver) posted(out *crowd) {
 	}
 }
 
-// overdue ends the connection if its input is due since before now.
+// checkTimeouts closes the connection if its idle or partial-request deadline has passed.
 func (d *driver) overdue(now time.Time) {
 	if !d.turn.TryLock() {
 		return // busy
@@ -148,8 +150,9 @@ func (d *driver) stop() {
 	}
 }
 
-// proceed moves the connection on until it has to wait for something. The caller holds turn, and the connection is in nobody else's hands. With settle
-// the Backend has answered. Replies are sent with out, or at once if that is nil. A panic ends this connection only.
+// proceed advances the connection until it must wait. The caller must hold d.mu and own the
+// connection. If settle is true, a result from the Backend is ready. Replies are added to out, or
+// sent immediately if out is nil. A panic closes only this connection.
 func (d *driver) proceed(settle bool, out *crowd) {
 	defer d.contain()
 	if settle && !d.session.settleNow() {
@@ -185,18 +188,18 @@ func (d *driver) proceed(settle bool, out *crowd) {
 			return
 		case NeedInput:
 			if d.session.listens() {
-				d.leave(false) // others may send to it from now on
+				d.leave(false) // other goroutines may now push messages
 				return
 			}
 			if out.send(d) || !d.send() {
 				return
 			}
 			if d.session.Input().Buffered() > largeRequest {
-				d.leave(false) // it is copied as it grows
+				d.leave(false) // a large buffer is copied as it grows
 				return
 			}
 			if reads++; reads > maxReads {
-				d.leave(false) // Go's scheduler is fair
+				d.leave(false) // leave fairness to the Go scheduler
 				return
 			}
 			if !d.receive() {
@@ -206,7 +209,8 @@ func (d *driver) proceed(settle bool, out *crowd) {
 	}
 }
 
-// contain is deferred where a connection of a loop is moved on.
+// recoverPanic closes the connection after a panic. Functions that advance a connection on an event
+// loop defer it.
 func (d *driver) contain() {
 	if v := recover(); v != nil {
 		d.panicked(v)
@@ -214,21 +218,22 @@ func (d *driver) contain() {
 	}
 }
 
-// send writes the session's output; false when the connection is not in our hands any more.
+// send writes the session's output. It returns false if the connection was detached or closed.
 func (d *driver) send() bool {
 	switch d.offer() {
 	case nil:
 		d.clearOutput()
 		return true
 	case unix.EAGAIN:
-		d.leave(false) // the rest is kept, and its requests are read on, by a goroutine
+		d.leave(false) // a goroutine queues the rest and keeps reading requests
 	default:
 		d.end()
 	}
 	return false
 }
 
-// offer writes as much of the session's output as the socket takes now. unix.EAGAIN tells that something is left.
+// tryWrite writes as much of the session's output as the socket accepts without blocking. It
+// returns unix.EAGAIN if output remains.
 func (d *driver) offer() error {
 	for d.sent < len(d.session.Output()) {
 		d.buf = d.session.Output()[d.sent:]
@@ -248,7 +253,7 @@ func (d *driver) wrote() {
 	d.srv.stats.NetOutput.Add(uint64(d.n))
 }
 
-// expects reports whether there may be something to read; if not, the connection waits for it, or has ended.
+// prepareRead reports whether input may be available. If not, the connection is now idle or closed.
 func (d *driver) expects() bool {
 	if d.session.info.Kick.Load() {
 		d.end()
@@ -270,7 +275,8 @@ func (d *driver) expects() bool {
 	return d.ready
 }
 
-// receive reads what is there; false when that is nothing, or the connection has ended.
+// receive reads the available input. It returns false if there is none or the connection has
+// closed.
 func (d *driver) receive() bool {
 	if !d.expects() {
 		return false
@@ -282,7 +288,7 @@ func (d *driver) receive() bool {
 	return d.took()
 }
 
-// took takes what a read brought; false as receive.
+// finishRead processes the result of a read. Its result has the same meaning as that of receive.
 func (d *driver) took() bool {
 	switch {
 	case d.err == unix.EAGAIN:
@@ -292,7 +298,8 @@ func (d *driver) took() bool {
 		d.end()
 		return false
 	}
-	// A read that did not fill the buffer took all there was; what comes after it is told anew. The end may have been told with the data.
+	// A short read has drained the socket, and later data triggers a new event. A hangup may have
+	// been reported together with the data.
 	d.ready = d.n == len(d.buf) || d.hangup
 	d.session.Input().Advance(d.n)
 	d.received += d.n
@@ -300,17 +307,19 @@ func (d *driver) took() bool {
 	return true
 }
 
-// leave gives the connection a goroutine, which brings it back as soon as it does not have to wait.
+// detach moves the connection to a dedicated goroutine, which returns it to the event loop once it
+// no longer needs to block.
 func (d *driver) leave(settle bool) {
 	d.phase = visited
 	go d.visit(settle)
 }
 
+// serveDedicated serves a detached connection until it closes or can return to the event loop.
 func (d *driver) visit(settle bool) {
 	d.session.alone(true)
 	over := d.serve(d.srv.ctx, settle)
 	if over {
-		d.session.unlistenAll() // nothing more is sent
+		d.session.unlistenAll() // stop push messages
 	}
 	d.kept.Drain()
 	d.turn.Lock()
@@ -324,7 +333,8 @@ func (d *driver) visit(settle bool) {
 	d.proceed(false, nil)
 }
 
-// clearDeadlines: in a loop time is looked after by overdue.
+// clearDeadlines clears the read deadline, because checkTimeouts enforces timeouts on an event
+// loop.
 func (d *driver) clearDeadlines() bool {
 	if d.readSet.IsZero() && d.begun.IsZero() {
 		return true

@@ -6,7 +6,7 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// transaction is what MULTI and WATCH began on a connection.
+// transaction is the MULTI and WATCH state of a connection.
 type transaction struct {
 	open       bool
 	dirty      bool // a command was refused while queueing: EXEC aborts
@@ -25,7 +25,8 @@ type queuedCommand struct {
 	args [][]byte
 }
 
-// queue keeps a command for EXEC. Its arguments are copied, because they are memory of the reader.
+// queue saves a command for EXEC. It copies the arguments, because they point into the reader's
+// buffer.
 func (s *Session) queue(e *entry) {
 	tx := &s.tx
 	size := 0
@@ -52,7 +53,7 @@ func (s *Session) queue(e *entry) {
 	s.out.Simple("QUEUED")
 }
 
-// chosen is the database that the queued commands leave the connection in, if they choose one.
+// selectedDB returns the database chosen by the last queued SELECT, if there is one.
 func (tx *transaction) chosen() (db int, ok bool) {
 	for _, q := range tx.queued {
 		if n, is := commands.Database(q.args[len(q.args)-1]); is && q.cmd.Name == "select" {
@@ -77,7 +78,8 @@ func (s *Session) unwatch() {
 	s.dropWatch()
 }
 
-// watchFailed reports whether a watched key changed or expired. It is only right under the sequencer lock.
+// watchFailed reports whether a watched key has changed or expired. The result is valid only under
+// the sequencer lock.
 func (s *Session) watchFailed() bool {
 	return s.tx.watching && (s.tx.watcher.Dirty() || s.tx.expires != 0 && s.tx.expires <= s.call.NowMs)
 }
@@ -100,8 +102,9 @@ func cmdDiscard(c *call) error {
 	return nil
 }
 
-// cmdWatch is WATCH: outside of MULTI it runs under the sequencer lock, so that it is ordered with writes, and is
-// answered when all that it saw is applied: reads that follow see at least that.
+// cmdWatch implements WATCH. Outside MULTI it runs under the sequencer lock, which orders it with
+// writes. Its reply is sent once everything that it saw is applied, so later reads see at least
+// that state.
 func cmdWatch(c *call) error {
 	if c.s.tx.open {
 		return c.Fail("ERR WATCH inside MULTI is not allowed")
@@ -142,8 +145,8 @@ func cmdUnwatch(c *call) error {
 	return nil
 }
 
-// exec executes the transaction: as one record when the batch is with the sequencer, else, if it only reads, on one
-// pinned state.
+// exec executes the transaction. Under the sequencer lock it becomes one record. Otherwise it is
+// read-only and runs on a pinned view.
 func (s *Session) exec(e *entry) (err error) {
 	tx := &s.tx
 	if !tx.open {
@@ -178,8 +181,8 @@ func (s *Session) exec(e *entry) (err error) {
 	return s.runTransaction()
 }
 
-// runTransaction executes the queued commands. As in Redis, one that answers an error does not undo the others; an error
-// of the state does undo all.
+// runTransaction executes the queued commands. As in Redis, an error reply from one command does
+// not undo the others. A storage error undoes them all.
 func (s *Session) runTransaction() error {
 	c := &s.call
 	cmd, args := c.Cmd, c.Args

@@ -14,7 +14,8 @@ import (
 	"time"
 )
 
-// apart hides what a connection is, as TLS does: then it is served by a goroutine of its own.
+// opaqueListener hides the concrete type of its connections, as TLS does, so that each gets its own
+// goroutine.
 type apart struct{ net.Listener }
 
 func (l apart) Accept() (net.Conn, error) {
@@ -22,7 +23,7 @@ func (l apart) Accept() (net.Conn, error) {
 	return struct{ net.Conn }{c}, err
 }
 
-// dialers reach a new server of o over each kind of connection.
+// dialers starts a server and returns a dial function for each kind of connection.
 func dialers(t *testing.T, o Options) (*Server, map[string]func() *peer) {
 	s, path := startServer(t, o)
 	kinds := map[string]func() *peer{"unix": func() *peer { return dial(t, path) }}
@@ -55,7 +56,8 @@ func dialers(t *testing.T, o Options) (*Server, map[string]func() *peer) {
 	return s, kinds
 }
 
-// A client that sends its whole pipeline before it reads is answered, on any kind of connection: neither its requests nor their replies fit into the sockets.
+// A client that sends its whole pipeline before it reads is served on any kind of connection, even
+// if neither the requests nor the replies fit in the socket buffers.
 // Faults: R4 (a client that does not read)
 func TestPipelineIsSentBeforeItIsRead(t *testing.T) {
 	_, kinds := dialers(t, Options{Backend: newFake(t)})
@@ -83,7 +85,8 @@ func TestPipelineIsSentBeforeItIsRead(t *testing.T) {
 	}
 }
 
-// Who sends without an end and never reads is closed at the output limit, and the server holds no more than that.
+// A client that keeps sending and never reads is disconnected at the output limit, and the server
+// buffers no more than that.
 // Faults: R4 (replies that are not read)
 func TestUnreadRepliesEndAtTheLimit(t *testing.T) {
 	s, kinds := dialers(t, Options{Backend: newFake(t), MaxOutputBytes: 1 << 20, WriteTimeout: 200 * time.Millisecond})
@@ -102,7 +105,8 @@ func TestUnreadRepliesEndAtTheLimit(t *testing.T) {
 	}
 }
 
-// A client that takes its replies slowly is not closed, however many they are: it is made to wait.
+// A client that reads slowly gets backpressure and is not disconnected, however many replies it
+// requests.
 func TestSlowReaderIsServed(t *testing.T) {
 	_, kinds := dialers(t, Options{Backend: newFake(t), MaxOutputBytes: 1 << 20})
 	value := strings.Repeat("v", 200<<10)
@@ -110,7 +114,7 @@ func TestSlowReaderIsServed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := dial()
 			p.args("SET", "k", value)
-			go func() { _, _ = io.WriteString(p.conn, strings.Repeat(encode("GET", "k"), 40)) }() // what is missing is seen below
+			go func() { _, _ = io.WriteString(p.conn, strings.Repeat(encode("GET", "k"), 40)) }() // a failure shows up as missing replies below
 			for range 40 {
 				if got := p.reply(); len(got) != len(value)+2 {
 					t.Fatalf("got %.100s", got)
@@ -120,7 +124,7 @@ func TestSlowReaderIsServed(t *testing.T) {
 	}
 }
 
-// Replies that are on their way when a client stops sending still reach it.
+// Pending replies still reach a client that has stopped sending.
 func TestRepliesAfterTheLastRequest(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)

@@ -8,20 +8,23 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// uploading brings the long strings of a batch into the state, a part at a time, before its commands are evaluated: other clients' writes pass in between, and the record of a SET stays short, whatever it stores. If it
-// fails the commands write all by themselves, or are refused as they would be anyway.
+// uploadState writes the large strings of a batch to the state in chunks before its commands run.
+// Other clients' writes can proceed between chunks, and the record of a SET stays small whatever it
+// stores. If an upload fails, the commands write their values themselves, or are refused as they
+// would have been anyway.
 type uploading struct {
-	looked bool // for the batch in progress
+	looked bool // findUploads has run for the current batch
 	list   []*kv.Upload
-	part   bool // one is with the Backend
+	part   bool // a chunk has been submitted to the Backend
 }
 
-// storedWhole says which arguments of a command become strings as they are: the first, and how many behind it the next one is.
+// valueArgs locates the arguments that each command stores unchanged as string values: the index of
+// the first, and the distance to the next.
 var storedWhole = map[string]struct{ first, step int }{
 	"set": {2, 1 << 30}, "setnx": {2, 1 << 30}, "getset": {2, 1 << 30}, "setex": {3, 1 << 30}, "psetex": {3, 1 << 30}, "mset": {2, 2}, "msetnx": {2, 2},
 }
 
-// mustUpload reports whether a part of a long string is to be written next.
+// mustUpload reports whether a chunk of a large string must be written next.
 func (s *Session) mustUpload() bool {
 	up := &s.uploading
 	if !up.looked && s.next == 0 {
@@ -36,7 +39,8 @@ func (s *Session) mustUpload() bool {
 	return false
 }
 
-// findUploads looks for long strings. There are none in a transaction: it keeps copies, and is one record.
+// findUploads collects the large strings of the batch. It skips transactions, which copy their
+// arguments and form a single record.
 func (s *Session) findUploads() {
 	if s.tx.open {
 		return
@@ -62,7 +66,7 @@ func (s *Session) findUploads() {
 	}
 }
 
-// upload gives the next part to the Backend.
+// upload submits the next chunk to the Backend.
 func (s *Session) upload(ctx context.Context) State {
 	s.begin()
 	s.base = s.out.Len()
@@ -77,7 +81,7 @@ func (s *Session) upload(ctx context.Context) State {
 	}
 }
 
-// uploadPart runs under the sequencer lock.
+// uploadPart writes one chunk. It runs under the sequencer lock.
 func (s *Session) uploadPart(seq backend.Sequence) error {
 	for _, u := range s.uploading.list {
 		if u.Left() > 0 {
@@ -87,16 +91,16 @@ func (s *Session) uploadPart(seq backend.Sequence) error {
 	return nil
 }
 
-// uploaded takes the result of upload.
+// finishUploadPart processes the result of upload.
 func (s *Session) uploaded(err error) {
 	s.uploading.part = false
 	if err != nil {
 		s.endUploads()
-		s.uploading.looked = true // not again for this batch
+		s.uploading.looked = true // do not retry for this batch
 	}
 }
 
-// endUploads is called when the batch has taken what it wanted.
+// endUploads releases the uploads when the batch no longer needs them.
 func (s *Session) endUploads() {
 	for _, u := range s.uploading.list {
 		u.End()

@@ -11,7 +11,8 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// A long string comes in records of its own, and is one for all who read it. Where it cannot, it is written as any other.
+// A large string is uploaded in separate records, but readers see a single value. If it cannot be
+// uploaded, it is written like any other string.
 func TestLongStrings(t *testing.T) {
 	b := newFake(t)
 	_, path := startServer(t, Options{Backend: b})
@@ -50,7 +51,7 @@ func TestLongStrings(t *testing.T) {
 			t.Errorf("%.60q: %d records, want %d", tc.request, n, tc.records)
 		}
 	}
-	// A refused write behind a long reply: the replies are written anew, at once.
+	// A write is refused after a large reply, so the replies are rewritten without streaming.
 	p.do("SET a " + long("r"))
 	b.knobs.Lock()
 	b.knobs.refuse = backend.ReadOnly(7, "b")

@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// TestWaitingIsCheap: 10,000 that wait take less than 5 MB above what their connections take when idle. It measures 2,000 unless WAITERS says otherwise; each takes two open files.
+// 10,000 blocked clients use less than 5 MB more than idle connections do. The test measures 2,000
+// unless WAITERS is set; each needs two file descriptors.
 func TestWaitingIsCheap(t *testing.T) {
 	const most = 5_000_000 / 10_000
 	n, err := strconv.Atoi(cmp.Or(os.Getenv("WAITERS"), "2000"))

@@ -12,7 +12,7 @@ import (
 	"repld/internal/redis/outbox"
 )
 
-// waiting waits until so many connections wait for keys.
+// awaitBlocked waits until n connections are blocked on keys.
 func (f *fakeBackend) waiting(n int) {
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		f.mu.Lock()
@@ -25,7 +25,8 @@ func (f *fakeBackend) waiting(n int) {
 	panic(fmt.Sprintf("not %d commands wait", n))
 }
 
-// TestWaits: whoever waits for a list is served in the order in which they came, each with one element, and those who go are not.
+// Clients blocked on a list are served in arrival order, with one element each. Clients that
+// disconnect are skipped.
 func TestWaits(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -48,7 +49,7 @@ func TestWaits(t *testing.T) {
 		}
 	}
 	f.waiting(1)
-	// All of a transaction is done before anybody is served.
+	// A transaction completes before any blocked client is served.
 	other.send(encode("MULTI") + encode("RPUSH", "jobs", "a") + encode("LPOP", "jobs") + encode("RPUSH", "jobs", "b") + encode("EXEC"))
 	for range 4 {
 		other.reply()
@@ -92,7 +93,7 @@ func TestWaitEnds(t *testing.T) {
 	if got := b.do("CLIENT UNBLOCK " + id); got != ":0" {
 		t.Errorf("unblocked who does not wait: %s", got)
 	}
-	// In a transaction nobody waits.
+	// Commands do not block inside a transaction.
 	if got := a.do("MULTI") + a.do("BLPOP q 0") + a.do("EXEC"); got != "+OK+QUEUED[nil]" {
 		t.Errorf("in a transaction: %s", got)
 	}
@@ -107,7 +108,7 @@ func TestWaitEnds(t *testing.T) {
 	f.waiting(0)
 }
 
-// TestWaitOfChain: what is moved to a list serves who waits for that.
+// An element that is moved to a list serves the clients blocked on that list.
 func TestWaitOfChain(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -122,7 +123,7 @@ func TestWaitOfChain(t *testing.T) {
 	}
 }
 
-// TestHangupIsSeen: a client whose connection is served by a goroutine is not served once it has gone, either.
+// A disconnect is also detected for a blocked client that has its own goroutine.
 func TestHangupIsSeen(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -140,7 +141,7 @@ func TestHangupIsSeen(t *testing.T) {
 	defer conn.Close()
 	gone := make(chan struct{})
 	stop := outbox.WatchHangup(conn, func() { close(gone) })
-	stop() // nobody has gone: it can be read on
+	stop() // no hangup, so the connection is still readable
 	if _, err := client.Write([]byte("x")); err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +157,8 @@ func TestHangupIsSeen(t *testing.T) {
 	}
 }
 
-// TestStreamWaits: readers of a stream get what is added while they wait, each consumer group each entry once, and learn that their group is gone.
+// Blocked stream readers get new entries, each consumer group gets each entry once, and readers are
+// notified when their group is deleted.
 func TestStreamWaits(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -187,7 +189,7 @@ func TestStreamWaits(t *testing.T) {
 	}
 }
 
-// TestWaitsInARow: the answer of a command that waited is sent although another one, which was sent with it, waits next.
+// The reply to an unblocked command is sent even if the next pipelined command blocks.
 func TestWaitsInARow(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -208,7 +210,8 @@ func TestWaitsInARow(t *testing.T) {
 	}
 }
 
-// TestWaitForType: what becomes of a key another type does not end the waiting for it, but for a group: that is gone.
+// A change of a key's type does not unblock its waiters, except for consumer group readers, whose
+// group is gone.
 func TestWaitForType(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
@@ -239,7 +242,8 @@ func TestWaitForType(t *testing.T) {
 	}
 }
 
-// Who waits for two keys has its place in the row of each: being woken by one does not put it before those who have waited longer for the other.
+// A client blocked on two keys has a position in both queues. Being woken for one key does not move
+// it ahead of earlier waiters on the other.
 func TestWaitForTwoKeys(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// R19: keys expire by the clock as the other nodes correct it, in what is written, read and told alike.
+// R19: key expiry uses the clock as corrected by the other nodes, for writes, reads and reported
+// times alike.
 func TestCorrectedClock(t *testing.T) {
 	var correct atomic.Int64
 	_, path := startServer(t, Options{Backend: newFake(t), Correct: func() time.Duration { return time.Duration(correct.Load()) }})

@@ -10,9 +10,9 @@ import (
 	"repld/wal"
 )
 
-// What happens to keys is told to clients by events, which the active publishes.
+// This file connects the server to keyspace notifications, which the active publishes.
 
-// watchKeys has the commands of the server tell what they do.
+// initKeyspaceEvents makes the server's commands emit keyspace events.
 func (s *Server) watchKeys() {
 	s.events.Publish = func(list []keyspace.Event) {
 		tenure := s.tenure()
@@ -41,7 +41,8 @@ func (s *Server) eventMessages(events []keyspace.Event) (list []*pubsub.Message)
 	return list
 }
 
-// Applied is told, in their order, of the frames that have become visible, before any client is answered that waits for them.
+// Applied is called in log order with the frames that have become visible, before any client that
+// waits for them gets its reply.
 func (s *Server) Applied(frames []*wal.Frame) {
 	s.noteEpochStart(frames)
 	s.tracking.Applied(frames)
@@ -51,7 +52,7 @@ func (s *Server) Applied(frames []*wal.Frame) {
 	}
 }
 
-// Replaced is told that another state took the place of the one that clients have read.
+// Replaced is called when the state that clients have read from has been replaced.
 func (s *Server) Replaced() {
 	s.tracking.Forget()
 	if s.feed != nil {
@@ -59,11 +60,12 @@ func (s *Server) Replaced() {
 	}
 }
 
-// Resigned is told that this node is not the active any more: what it has not made visible may never be.
+// Resigned is called when this node stops being the active. It drops pending events, because writes
+// that are not yet visible may never be.
 func (s *Server) Resigned() { s.events.Forget() }
 
-// FieldsExpired is told that a record removes fields of a hash because their time is over.
+// FieldsExpired is called when a record deletes expired fields of a hash.
 func (s *Server) FieldsExpired(t *kv.Txn, hash kv.DueHash) { s.events.FieldsExpired(t, hash) }
 
-// Expired is told that a record removes the key of a meta row because its time is over.
+// Expired is called when a record deletes an expired key, given by its meta row.
 func (s *Server) Expired(t *kv.Txn, row []byte) { s.events.Expired(t, row) }

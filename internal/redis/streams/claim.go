@@ -10,17 +10,17 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// claim is how XCLAIM and XAUTOCLAIM give entries to another consumer.
+// claimArgs holds the options of XCLAIM and XAUTOCLAIM.
 type claim struct {
-	idle   int64 // entries given within so many milliseconds stay where they are
-	at     int64 // what is noted as the time at which they were given
-	times  int64 // and how often; -1: once more than before
-	force  bool  // entries that are not pending too
+	idle   int64 // entries delivered within this many milliseconds are not claimed
+	at     int64 // the delivery time to record
+	times  int64 // the delivery count to record; -1 increments it
+	force  bool  // also claim entries that are not pending
 	justID bool
 	last   collection.StreamID
 }
 
-// idleArg is argument 4, the least time that an entry must not have been given to anybody.
+// idleArg parses argument 4, min-idle-time.
 func idleArg(c *commands.Call) (int64, error) {
 	v, ok := resp.ParseInt(c.Args[4])
 	if !ok {
@@ -33,7 +33,7 @@ func idleArg(c *commands.Call) (int64, error) {
 	return max(v, 0), nil
 }
 
-// claimOptions reads what stands behind the ids of XCLAIM.
+// claimOptions parses the options after the IDs of XCLAIM.
 func claimOptions(c *commands.Call, from int) (o claim, err error) {
 	o.at, o.times = c.NowMs, -1
 	for i := from; i < len(c.Args); i++ {
@@ -119,13 +119,14 @@ func cmdXClaim(c *commands.Call) error {
 	return g.Save()
 }
 
-// claim gives one entry to the consumer, argument 3, and answers it. One that was deleted is pending no more.
+// claimOne assigns one entry to the consumer named by argument 3 and writes it to the reply. If the
+// entry was deleted from the stream, it is removed from the pending list instead.
 func claimOne(c *commands.Call, s *collection.Stream, g *collection.Group, id collection.StreamID, p collection.Pending, pending bool, o *claim) (claimed, gone bool, err error) {
 	entry, ok, err := s.Entry(id)
 	if err != nil {
 		return false, false, err
 	}
-	entry = slices.Clone(entry) // more is read before it is answered
+	entry = slices.Clone(entry) // the reads below would invalidate it
 	if !ok {
 		gone, err = g.Confirm(id)
 		return false, gone, err
@@ -154,7 +155,7 @@ func claimOne(c *commands.Call, s *collection.Stream, g *collection.Group, id co
 	return true, false, g.Give(consumer, p)
 }
 
-// claimAttempts is how many entries XAUTOCLAIM looks at for each that it may return.
+// claimAttempts is how many entries XAUTOCLAIM examines for each entry that it may return.
 const claimAttempts = 10
 
 func cmdXAutoClaim(c *commands.Call) error {

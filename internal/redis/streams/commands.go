@@ -10,7 +10,7 @@ import (
 	"repld/internal/collection"
 )
 
-// Commands are those on streams. Those on consumer groups are in StreamGroups.
+// Commands returns the stream commands, including those for consumer groups.
 func Commands() []*commands.Command {
 	const add = commands.Write | commands.DenyOOM | commands.Fast
 	return commands.InGroup("stream", append([]*commands.Command{
@@ -27,7 +27,8 @@ func Commands() []*commands.Command {
 
 const errStreamID = "ERR Invalid stream ID specified as stream command argument"
 
-// parseStreamID reads an id; missing is the number of one without. seq is false for ms-*.
+// parseStreamID parses a stream ID. An ID without a sequence number gets defaultSeq. seq is false
+// for the form "ms-*".
 func parseStreamID(b []byte, missing uint64) (id collection.StreamID, seq, ok bool) {
 	if len(b) > 127 {
 		return id, true, false
@@ -48,14 +49,14 @@ func parseStreamID(b []byte, missing uint64) (id collection.StreamID, seq, ok bo
 	return id, true, ok
 }
 
-// parseUnsigned reads a number as strtoull does, but none that is negative.
+// parseUnsigned parses a number as strtoull does, but rejects negative numbers.
 func parseUnsigned(b []byte) (uint64, bool) {
 	b = bytes.TrimPrefix(bytes.TrimLeft(b, " \t\n\v\f\r"), []byte{'+'})
 	v, err := strconv.ParseUint(string(b), 10, 64)
 	return v, err == nil && b[0] != '_'
 }
 
-// streamID is argument i as an id.
+// streamID parses argument i as a stream ID.
 func streamID(c *commands.Call, i int, missing uint64) (collection.StreamID, error) {
 	id, seq, ok := parseStreamID(c.Args[i], missing)
 	if !ok || !seq {
@@ -64,7 +65,7 @@ func streamID(c *commands.Call, i int, missing uint64) (collection.StreamID, err
 	return id, nil
 }
 
-// streamIDs are the arguments from one on, as ids.
+// streamIDs parses c.Args[from:] as stream IDs.
 func streamIDs(c *commands.Call, from int) ([]collection.StreamID, error) {
 	var ids []collection.StreamID
 	for i := from; i < len(c.Args); i++ {
@@ -77,7 +78,8 @@ func streamIDs(c *commands.Call, from int) ([]collection.StreamID, error) {
 	return ids, nil
 }
 
-// rangeStart and rangeEnd are argument i as an end of a range: an id, ( before one that is not in it, - and +.
+// rangeStart and rangeEnd parse argument i as a range bound: an ID, an exclusive ID prefixed with
+// "(", "-" or "+".
 func rangeStart(c *commands.Call, i int) (collection.StreamID, error) {
 	return rangeEdge(c, i, 0, "ERR invalid start ID for the interval", collection.StreamID.Next)
 }
@@ -106,31 +108,32 @@ func rangeEdge(c *commands.Call, i int, missing uint64, wrong string, beside fun
 	return id, nil
 }
 
-// trimming is how XADD and XTRIM shorten a stream.
+// trimOptions holds the trimming options of XADD and XTRIM.
 type trimming struct {
-	by     byte // 0: not, 'l'ength, 'i'd
+	by     byte // 0 for no trimming, 'l' for MAXLEN, 'i' for MINID
 	about  bool
 	length int64
 	before collection.StreamID
-	limit  int64 // of entries that go; 0: none
+	limit  int64 // maximum number of entries to remove; 0 means no limit
 }
 
-// trimAbout is how many entries go at most where about so many may stay, and the caller sets no limit.
+// defaultTrimLimit is the most entries that approximate trimming (~) removes if LIMIT is not given.
 const trimAbout = 10000
 
-// Where about so many entries may stay, a tenth more do, a hundred at most, as in Redis: finding the first entry costs more than adding one, and is done once for all of them.
+// As in Redis, approximate trimming lets a stream exceed MAXLEN, here by a tenth and by at most 100
+// entries. Finding the first entry costs more than adding one, so it is done once per batch.
 const slackShare, slackMost = 10, 100
 
-// addition is what XADD is told.
+// xaddArgs holds the parsed arguments of XADD.
 type addition struct {
 	trimming
-	keep     bool // make no stream
+	keep     bool // do not create the stream
 	id       collection.StreamID
-	given    bool // the id
-	givenSeq bool // and its number
+	given    bool // the client supplied the ID
+	givenSeq bool // the ID includes a sequence number
 }
 
-// trimArgs reads the options of XADD and XTRIM, and returns where the id of XADD stands.
+// trimArgs parses the options of XADD and XTRIM. For XADD, i is the index of the ID.
 func trimArgs(c *commands.Call) (a addition, i int, err error) {
 	add, limited := c.Cmd.Name == "xadd", false
 	for i = 2; i < len(c.Args); i++ {
@@ -318,14 +321,14 @@ func cmdXDel(c *commands.Call) error {
 	return s.Save()
 }
 
-// answerEntry answers an entry: its id, and its texts.
+// replyEntry writes the ID, fields and values of an entry.
 func answerEntry(c *commands.Call, id collection.StreamID, entry []byte) {
 	c.W.Array(2)
 	answerID(c, id)
 	collection.Texts(entry, c.W.Array, c.W.Bulk)
 }
 
-// answerEntries answers the entries of a range, count of them if that is not 0.
+// replyEntries writes up to count entries of a range. A count of 0 means no limit.
 func answerEntries(c *commands.Call, s *collection.Stream, from, to collection.StreamID, reverse bool, count int64) (n int, err error) {
 	at := c.W.Len()
 	err = s.Range(from, to, reverse, func(id collection.StreamID, entry []byte) bool {
@@ -337,7 +340,7 @@ func answerEntries(c *commands.Call, s *collection.Stream, from, to collection.S
 	return n, err
 }
 
-// cmdXRange is XRANGE and XREVRANGE.
+// cmdXRange implements XRANGE and XREVRANGE.
 func cmdXRange(c *commands.Call) error {
 	low, high, reverse := 2, 3, c.Cmd.Name == "xrevrange"
 	if reverse {

@@ -1,2 +1,2 @@
-// Package streams has the commands on streams and their consumer groups.
+// Package streams implements the Redis commands for streams and consumer groups.
 package streams

@@ -5,7 +5,7 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// streamGroups are the commands on consumer groups of streams.
+// groupCommands returns the consumer group commands.
 func streamGroups() []*commands.Command {
 	sub := func(name string, arity int, flags commands.Flag, specs, doc string, do func(*commands.Call) error) *commands.Command {
 		return &commands.Command{Name: name, Arity: arity, Flags: flags, Keys: commands.Key2, Specs: specs, Doc: doc, Do: do}
@@ -36,7 +36,8 @@ func streamGroups() []*commands.Command {
 	}
 }
 
-// streamGroup opens the stream that key holds and one of its groups, nil if there is no such group.
+// openGroup opens the stream at key and its named consumer group. The group is nil if it does not
+// exist.
 func streamGroup(c *commands.Call, key, name []byte) (*collection.Stream, *collection.Group, error) {
 	s, err := c.OpenStream(key)
 	if err != nil {
@@ -56,7 +57,8 @@ func failNoGroupOf(c *commands.Call, key, name []byte) error {
 
 const noStream = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically."
 
-// xgroup opens the group that a subcommand of XGROUP is about: argument 2 is the key, argument 3 the group.
+// openXGroupTarget opens the group that an XGROUP subcommand names. Argument 2 is the key and
+// argument 3 is the group.
 func xgroup(c *commands.Call) (*collection.Stream, *collection.Group, error) {
 	s, g, err := streamGroup(c, c.Args[2], c.Args[3])
 	switch {
@@ -69,7 +71,7 @@ func xgroup(c *commands.Call) (*collection.Stream, *collection.Group, error) {
 	return s, g, err
 }
 
-// groupOptions reads what stands behind the id at which a group begins.
+// groupOptions parses the options after the start ID of XGROUP CREATE and XGROUP SETID.
 func groupOptions(c *commands.Call, create bool) (makeStream bool, read int64, err error) {
 	read = -1
 	for i := 5; i < len(c.Args); i++ {
@@ -91,7 +93,7 @@ func groupOptions(c *commands.Call, create bool) (makeStream bool, read int64, e
 	return makeStream, read, nil
 }
 
-// groupStart is argument 4, the id at which a group begins.
+// groupStart parses argument 4, the start ID of the group.
 func groupStart(c *commands.Call, s *collection.Stream) (collection.StreamID, error) {
 	if string(c.Args[4]) == "$" {
 		return s.Last, nil
@@ -111,7 +113,7 @@ func cmdXGroupCreate(c *commands.Call) error {
 	if !s.Exists() && !makeStream {
 		return c.Fail(noStream)
 	}
-	if len(c.Args) > 8 { // options may be given twice, as long as there are not more
+	if len(c.Args) > 8 { // options may repeat, but the argument count is limited
 		return c.FailSubArity()
 	}
 	last, err := groupStart(c, s)
@@ -183,7 +185,7 @@ func cmdXGroupDestroy(c *commands.Call) error {
 		return err
 	}
 	c.W.Int(1)
-	s.Touch() // consumers that wait learn that their group is gone
+	s.Touch() // wake blocked consumers so that they see the group is gone
 	return s.Save()
 }
 
@@ -321,7 +323,7 @@ func cmdXPending(c *commands.Call) error {
 	return nil
 }
 
-// pendingSummary answers XPENDING without a range.
+// pendingSummary implements XPENDING without a range.
 func pendingSummary(c *commands.Call) error {
 	_, g, err := streamGroup(c, c.Args[1], c.Args[2])
 	if err != nil {

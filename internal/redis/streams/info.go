@@ -18,7 +18,7 @@ func xinfo(c *commands.Call) (*collection.Stream, error) {
 	return s, nil
 }
 
-// streamNode is how many entries Redis puts into one node of its tree.
+// entriesPerNode is how many entries Redis stores in one node of its radix tree.
 const streamNode = 100
 
 func cmdXInfoStream(c *commands.Call) error {
@@ -88,7 +88,7 @@ func idField(c *commands.Call, name string, id collection.StreamID) {
 	answerID(c, id)
 }
 
-// progress answers up to where a group has read, and how many entries it has not read yet.
+// writeGroupLag writes the entries-read and lag fields of a consumer group.
 func progress(c *commands.Call, s *collection.Stream, g *collection.Group) {
 	c.W.BulkString("entries-read")
 	orNull(c, g.Read)
@@ -166,7 +166,8 @@ func cmdXInfoConsumers(c *commands.Call) error {
 	return err
 }
 
-// streamInFull answers the rest of XINFO STREAM FULL, with count entries of each list; 0 is all.
+// writeFullInfo writes the rest of the XINFO STREAM FULL reply, with at most count entries in each
+// list. A count of 0 means no limit.
 func streamInFull(c *commands.Call, s *collection.Stream, count int64) error {
 	c.W.BulkString("entries")
 	if _, err := answerEntries(c, s, collection.StreamID{}, collection.LastStreamID, false, count); err != nil {
@@ -203,7 +204,8 @@ func streamInFull(c *commands.Call, s *collection.Stream, count int64) error {
 	return err
 }
 
-// pendingList answers what is pending for a consumer, or for all, each with its consumer.
+// writePendingList writes the pending entries of a consumer. If consumer is nil, it writes those of
+// the whole group, each with its owner.
 func pendingList(c *commands.Call, g *collection.Group, consumer *collection.Consumer, count int64) error {
 	var list []collection.Pending
 	if err := g.Each(consumer, collection.StreamID{}, collection.LastStreamID, func(p collection.Pending) bool {

@@ -9,14 +9,14 @@ import (
 	"repld/internal/collection"
 )
 
-// reading is what XREAD and XREADGROUP are told.
+// readArgs holds the parsed arguments of XREAD and XREADGROUP.
 type reading struct {
 	group, consumer []byte
-	count           int64 // 0: all
+	count           int64 // 0 means no limit
 	block           bool
 	timeout         time.Duration
 	noAck           bool
-	keys            int // where the first key stands; behind the keys stand as many ids
+	keys            int // index of the first key; the keys are followed by one ID each
 	streams         int
 }
 
@@ -66,7 +66,8 @@ func readingArgs(c *commands.Call) (r reading, err error) {
 	return r, nil
 }
 
-// answerStreams answers what read finds in the streams, each behind its key. If no stream has anything it waits.
+// replyStreams writes the key of each stream, followed by the entries that read finds in it. If
+// there are none at all and BLOCK was given, the command blocks.
 func answerStreams(c *commands.Call, r *reading, read func(i int) (bool, error)) error {
 	at, n := c.W.Len(), 0
 	for i := range r.streams {
@@ -114,8 +115,8 @@ func cmdXRead(c *commands.Call) error {
 		switch string(c.Args[arg]) {
 		case "$":
 			after[i] = s.Last
-			c.Args[arg] = s.Last.AppendText(nil) // it stays this one while the command waits
-		case "+": // it stays + while the command waits: the last entry of then is meant
+			c.Args[arg] = s.Last.AppendText(nil) // resolve $ once, so that retries while blocked use the same ID
+		case "+": // resolved again on each retry while blocked
 			if after[i], err = beforeLast(s); err != nil {
 				return err
 			}
@@ -141,7 +142,7 @@ func cmdXRead(c *commands.Call) error {
 	})
 }
 
-// beforeLast is the id behind which a stream has only its last entry, if it has any.
+// beforeLast returns the ID just before the last entry of s, or 0-0 if s is empty.
 func beforeLast(s *collection.Stream) (before collection.StreamID, err error) {
 	err = s.Range(collection.StreamID{}, collection.LastStreamID, true, func(id collection.StreamID, _ []byte) bool {
 		before, _ = id.Previous() // no entry has the id 0-0
@@ -150,7 +151,8 @@ func beforeLast(s *collection.Stream) (before collection.StreamID, err error) {
 	return before, err
 }
 
-// groupReading is what an id asks for: > for new entries, another one for those behind it that were given to the consumer and are pending.
+// groupReadStart is a parsed ID argument of XREADGROUP. ">" requests new entries. Any other ID
+// requests the consumer's pending entries after that ID.
 type groupReading struct {
 	after   collection.StreamID
 	history bool
@@ -162,7 +164,7 @@ func cmdXReadGroup(c *commands.Call) error {
 		return err
 	}
 	reads := make([]groupReading, r.streams)
-	for i := range reads { // nothing is changed before all is known to be right
+	for i := range reads { // validate all arguments before changing anything
 		arg := r.keys + r.streams + i
 		key := c.Args[arg-r.streams]
 		if !c.MayTake(key) {
@@ -212,7 +214,8 @@ func cmdXReadGroup(c *commands.Call) error {
 	})
 }
 
-// noGroup says that there is no such group, or no more while the command waited for it.
+// noGroupError returns the error text for a group that does not exist or was deleted while the
+// command was blocked.
 func noGroup(c *commands.Call, s *collection.Stream, key, group []byte) string {
 	switch {
 	case !c.Again:
@@ -223,7 +226,8 @@ func noGroup(c *commands.Call, s *collection.Stream, key, group []byte) string {
 	return "UNBLOCKED the stream key no longer exists"
 }
 
-// consumer returns the consumer of a group, a new one if there is none of that name, and notes that it was heard of.
+// touchConsumer returns the named consumer, creating it if necessary, and updates its last-seen
+// time.
 func consumer(c *commands.Call, g *collection.Group, name []byte) (*collection.Consumer, error) {
 	consumer, err := g.Consumer(name)
 	if err != nil {
@@ -237,7 +241,8 @@ func consumer(c *commands.Call, g *collection.Group, name []byte) (*collection.C
 	return consumer, nil
 }
 
-// answerHistory answers what is pending for a consumer, and gives it to it once more. Entries that were deleted meanwhile have null instead of their texts.
+// redeliverPending replies with the consumer's pending entries and counts another delivery of each.
+// A deleted entry has null in place of its fields.
 func answerHistory(c *commands.Call, s *collection.Stream, g *collection.Group, r *reading, after collection.StreamID) error {
 	consumer, err := consumer(c, g, r.consumer)
 	if err != nil {
@@ -277,7 +282,8 @@ func answerHistory(c *commands.Call, s *collection.Stream, g *collection.Group, 
 	return nil
 }
 
-// answerNew answers entries that nobody in the group was given yet, and gives them to the consumer. If there are none, nothing is written: many ask again and again.
+// deliverNew assigns the group's undelivered entries to the consumer and replies with them. If
+// there are none, it changes no state, because many clients poll.
 func answerNew(c *commands.Call, s *collection.Stream, g *collection.Group, r *reading) (bool, error) {
 	from, ok := g.Last.Next()
 	if !ok {
@@ -315,7 +321,7 @@ func answerNew(c *commands.Call, s *collection.Stream, g *collection.Group, r *r
 	return true, nil
 }
 
-// millisArg is argument i, milliseconds to wait for.
+// millisArg parses argument i as a timeout in milliseconds.
 func millisArg(c *commands.Call, i int) (time.Duration, error) {
 	v, err := c.IntOr(i, "ERR timeout is not an integer or out of range")
 	switch {

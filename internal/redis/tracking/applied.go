@@ -8,7 +8,8 @@ import (
 	"repld/wal"
 )
 
-// Applied is told, in their order, of the frames that have become visible. If some are missing, because the state was replaced, nobody knows what has changed.
+// Applied is called in log order with the frames that have become visible. If frames are missing
+// because the state was replaced, the changes are unknown and all keys are invalidated.
 func (t *Table) Applied(frames []*wal.Frame) {
 	next := t.next.Swap(uint64(frames[len(frames)-1].Last() + 1))
 	if !t.Used() {
@@ -19,7 +20,7 @@ func (t *Table) Applied(frames []*wal.Frame) {
 	if next != 0 && next != uint64(frames[0].First) {
 		t.forget()
 	}
-	changed := map[string]*Keeper{} // by whom, for broadcasts; nil: by several, or somebody who does not mind
+	changed := map[string]*Keeper{} // writer of each key, for broadcasts; nil if there are several or it does not use NOLOOP
 	for _, f := range frames {
 		err := f.EachIn(&t.mu.buf, func(r wal.Record) error {
 			author := t.mu.authors[r.LSN]
@@ -30,7 +31,7 @@ func (t *Table) Applied(frames []*wal.Frame) {
 			})
 		})
 		if err != nil {
-			t.forget() // the state has taken it, so this cannot be
+			t.forget() // should not happen, because the state has applied the frame
 		}
 	}
 	if cap(t.mu.buf) > keepBuffer {
@@ -56,7 +57,7 @@ func (t *Table) changed(e layout.Effect, author *Keeper, changed map[string]*Kee
 	}
 }
 
-// broadcast tells those who want to know of all keys with some prefixes.
+// broadcast sends invalidations to the subscribers in broadcast mode.
 func (t *Table) broadcast(changed map[string]*Keeper) {
 	notices := map[string]*Notice{} // by prefix
 	for k := range t.mu.keepers {
@@ -76,7 +77,8 @@ func (t *Table) broadcast(changed map[string]*Keeper) {
 	}
 }
 
-// noticeOf names the keys with a prefix that another than k has changed.
+// invalidationFor returns an invalidation of the keys with the prefix that k may read and did not
+// change itself.
 func noticeOf(changed map[string]*Keeper, prefix string, k *Keeper) *Notice {
 	var keys [][]byte
 	for key, author := range changed {

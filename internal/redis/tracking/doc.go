@@ -1,9 +1,12 @@
-// Package tracking knows which clients keep which values, so that they can be told when these are old (CLIENT TRACKING).
+// Package tracking implements server-assisted client-side caching (CLIENT TRACKING). It records
+// which clients cache which keys, and sends invalidations when those keys change.
 //
-//	client reads ─► Remember the key ─► the value is read ─► reply ──┐
-//	                                                                  ├─► client: the invalidation is always behind the reply
-//	what was committed becomes visible ─► Changed ─► invalidation ───┘
+//	client reads ─► Track the key ─► read the value ─► reply ───┐
+//	                                                            ├─► client (reply first)
+//	a commit becomes visible ─► Applied ─► invalidation ────────┘
 //
-// A key is remembered before it is read, and a change is told after it has become visible: whoever has read the old value is told. Who has read the new one may be told for nothing, once. Each node does this for its
-// own clients, from the log that it applies, so it does not matter where a write came from, or where a read is executed.
+// A key is tracked before it is read, and a change is reported after it has become visible, so
+// every client that read the old value is notified. A client that read the new value may get one
+// unnecessary invalidation. Each node notifies its own clients from the log that it applies, so it
+// does not matter where a write came from or where a read is executed.
 package tracking

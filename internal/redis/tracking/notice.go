@@ -6,21 +6,21 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Notice says whose values are old. It does not change.
+// Invalidation lists keys whose cached values are stale. It is immutable.
 type Notice struct {
-	Keys [][]byte // none: those of all keys
+	Keys [][]byte // empty means all keys
 
 	once    [2]sync.Once // by protocol: most clients get the same bytes
 	encoded [2][]byte
 }
 
-// NewNotice makes a notice of some keys, or of all.
+// NewInvalidation returns an invalidation of keys, or of all keys if none are given.
 func NewNotice(keys ...[]byte) *Notice { return &Notice{Keys: keys} }
 
-// Channel is where clients with RESP2 listen for notices.
+// Channel is the channel on which RESP2 clients receive invalidations.
 const Channel = "__redis__:invalidate"
 
-// Encode is the notice as a client gets it: as a push of its own, or, with RESP2, as a message to Channel.
+// Encode returns the invalidation as a push message in RESP3, or as a message on Channel in RESP2.
 func (n *Notice) Encode(proto int) []byte {
 	i := proto - 2
 	n.once[i].Do(func() {

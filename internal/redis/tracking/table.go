@@ -10,59 +10,59 @@ import (
 	"repld/wal"
 )
 
-// Client is told of changes. Its method must not wait, and must not call the Table.
+// Client receives invalidations. Invalidate must not block or call the Table.
 type Client interface {
 	Invalidate(n *Notice)
 }
 
-// Mode is what a client wants to be told.
+// Mode selects the invalidations that a client receives.
 type Mode struct {
-	Broadcast bool     // of all keys that begin with one of the prefixes, whether it has read them or not
+	Broadcast bool     // report all keys with one of the prefixes, whether or not the client read them
 	Prefixes  []string // "": all keys
-	NoLoop    bool     // nothing of what it has changed itself
+	NoLoop    bool     // omit the client's own changes
 
 	// MayRead limits the keys that a broadcast names. nil: all keys.
 	MayRead func(key []byte) bool
 }
 
-// Wants reports whether a client is told of changes of a key that it has read.
+// Wants reports whether a client that has read key is notified when it changes.
 func (m *Mode) Wants(key []byte) bool {
 	return !m.Broadcast || slices.ContainsFunc(m.Prefixes, func(prefix string) bool { return strings.HasPrefix(string(key), prefix) })
 }
 
-// Keeper is a client that keeps values, to the Table.
+// Subscriber is a caching client's registration in the Table.
 type Keeper struct {
-	client Client // nil: it has ended
+	client Client // nil after Unsubscribe
 	mode   Mode
 
 	readsAhead bool // see Wrote
 }
 
-// Table knows the keepers of one server.
+// Table holds the subscribers and tracked keys of one server.
 type Table struct {
-	count atomic.Int64  // of keepers: while there are none all this costs nothing
+	count atomic.Int64  // number of subscribers; tracking is skipped if there are none
 	next  atomic.Uint64 // LSN of the next frame
 
 	mu struct {
 		sync.Mutex
 		keepers map[*Keeper]struct{}
-		keys    map[string][]*Keeper // that have read them, until they are told
+		keys    map[string][]*Keeper // readers of each key, until it is invalidated
 		limit   int
-		authors map[wal.LSN]*Keeper // of records in flight, where they want to know nothing of these
+		authors map[wal.LSN]*Keeper // NOLOOP writers of records in flight
 		buf     []byte
 	}
 }
 
-// DefaultLimit is how many keys are remembered.
+// DefaultLimit is the default maximum number of tracked keys.
 const DefaultLimit = 1_000_000
 
-// Used reports whether any client keeps values.
+// InUse reports whether any client has tracking enabled.
 func (t *Table) Used() bool { return t.count.Load() > 0 }
 
-// Next is another number after anything has become visible.
+// Next returns the LSN of the next frame. It changes whenever writes become visible.
 func (t *Table) Next() uint64 { return t.next.Load() }
 
-// Begin has c told from now on.
+// Subscribe registers c for invalidations.
 func (t *Table) Begin(c Client, m Mode) *Keeper {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -75,14 +75,15 @@ func (t *Table) Begin(c Client, m Mode) *Keeper {
 	return k
 }
 
-// Change has k told in another way.
+// SetMode changes the mode of k.
 func (t *Table) Change(k *Keeper, m Mode) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	k.mode = m
 }
 
-// End forgets k. The keys that it has read go with their next change, or with the last keeper.
+// Unsubscribe removes k. Its tracked keys are dropped when they next change, or when the last
+// subscriber leaves.
 func (t *Table) End(k *Keeper) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -94,14 +95,15 @@ func (t *Table) End(k *Keeper) {
 	}
 }
 
-// Limit sets how many keys are remembered, 0 for any number: beyond it, who has read one is told to forget it.
+// SetLimit sets the maximum number of tracked keys; 0 means no limit. At the limit, tracking a new
+// key invalidates another.
 func (t *Table) Limit(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.limit = n
 }
 
-// Remember notes that k is about to read a key.
+// Track records that k is about to read key.
 func (t *Table) Remember(k *Keeper, key []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -140,7 +142,7 @@ func (t *Table) Disown(k *Keeper) {
 	maps.DeleteFunc(t.mu.authors, func(_ wal.LSN, author *Keeper) bool { return author == k })
 }
 
-// old tells who has read a key that author has changed.
+// invalidateKey notifies the readers of key, except for author, who changed it.
 func (t *Table) old(key []byte, author *Keeper) {
 	readers := t.mu.keys[string(key)]
 	if readers == nil {
@@ -158,7 +160,7 @@ func (t *Table) old(key []byte, author *Keeper) {
 	}
 }
 
-// Forget tells all clients to forget everything: what has changed is not known.
+// InvalidateAll makes all clients drop their caches. It is used when the changed keys are unknown.
 func (t *Table) Forget() {
 	if !t.Used() {
 		return
@@ -176,7 +178,7 @@ func (t *Table) forget() {
 	}
 }
 
-// Stats are how many keys are remembered, for how many readers, and how many prefixes and clients there are.
+// Stats returns the numbers of tracked keys, key-reader pairs, prefixes and clients.
 func (t *Table) Stats() (keys, readers, prefixes, clients int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,2 +1,3 @@
-// Package transfer turns whole values of the state into the format of Redis (package rdb), and back: for DUMP and RESTORE, imports, exports and replicas.
+// Package rdbconv converts stored values to and from the RDB format (package rdb). It is used by
+// DUMP, RESTORE, import, export and replication to Redis replicas.
 package transfer

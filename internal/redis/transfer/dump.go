@@ -12,7 +12,7 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Commands are DUMP and RESTORE.
+// Commands returns DUMP and RESTORE.
 func Commands() []*commands.Command {
 	return commands.InGroup("generic", []*commands.Command{
 		{Name: "dump", Arity: 2, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns the value of a key in the RDB format.", Do: with(cmdDump)},
@@ -20,7 +20,7 @@ func Commands() []*commands.Command {
 	})
 }
 
-// call is a command with a collection of each type to open keys in.
+// call extends commands.Call with a reusable collection of each type.
 type call struct {
 	*commands.Call
 	hash   collection.Hash
@@ -58,7 +58,7 @@ func cmdDump(c *call) error {
 	return nil
 }
 
-// dumped is all that a key holds.
+// dumpValue reads the whole value of a key into an rdb.Object.
 func (c *call) dumped(key []byte, e kv.Entry) (*rdb.Object, error) {
 	o := &rdb.Object{}
 	add := func(items ...[]byte) bool {
@@ -126,7 +126,7 @@ func dumpedStream(s *collection.Stream) (*rdb.Stream, error) {
 	return out, err
 }
 
-// dumpedGroups is a stream without its entries.
+// dumpGroups returns the metadata and consumer groups of a stream, without its entries.
 func dumpedGroups(s *collection.Stream) (*rdb.Stream, error) {
 	out := &rdb.Stream{Last: s.Last, First: s.First, Deleted: s.Deleted, Added: s.Added}
 	return out, s.Groups(func(g *collection.Group) error {
@@ -157,10 +157,10 @@ func dumpedGroups(s *collection.Stream) (*rdb.Stream, error) {
 	})
 }
 
-// errBadData ends a RESTORE, and leaves nothing of it.
+// errBadData aborts a RESTORE and discards its writes.
 var errBadData = resp.Errorf("ERR", "Bad data format")
 
-// restoring is what RESTORE is told.
+// restoreArgs holds the options of RESTORE.
 type restoring struct{ replace, absolute bool }
 
 func (c *call) restoreOptions() (o restoring, err error) {
@@ -172,7 +172,7 @@ func (c *call) restoreOptions() (o restoring, err error) {
 			o.replace = true
 		case c.Is(i, "absttl"):
 			o.absolute = true
-		case c.Is(i, "idletime") && more && !frequency: // nothing is evicted: these are taken, and forgotten
+		case c.Is(i, "idletime") && more && !frequency: // IDLETIME and FREQ are validated but ignored, because repld does not evict
 			i++
 			idle = true
 			if v, err := c.IntArg(i); err != nil {
@@ -237,7 +237,8 @@ func cmdRestore(c *call) error {
 	return c.restore(&rdb.Part{Key: key, Object: value, ExpireAt: ttl, First: true, Last: true})
 }
 
-// restore makes a key hold a value, or a further part of one. What is wrong with it is an error that leaves nothing of the record.
+// restore stores a value, or the next part of one, at its key. Invalid data returns an error, which
+// discards the whole record.
 func (c *call) restore(p *rdb.Part) error {
 	key, o := p.Key, p.Object
 	var had kv.Entry

@@ -13,20 +13,20 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Loader writes into the state what a file of Redis holds. It is for one goroutine at a time.
+// Loader writes the contents of an RDB file to the state. It is not safe for concurrent use.
 type Loader struct{ call call }
 
-// keepReply is as much of a reply as is kept: only errors are read.
+// maxReplyBytes limits the replies that a Loader buffers. It reads only error replies.
 const keepReply = 64 << 10
 
-// NewLoader makes a Loader that has the commands of a server.
+// NewLoader returns a Loader that uses the command table of a server.
 func NewLoader(home *commands.Home) *Loader {
 	// Replies are unlimited, because a command such as LPOP stops writing when its reply overflows.
 	w := resp.NewWriter(math.MaxInt)
 	return &Loader{call{Call: &commands.Call{W: w, Home: home, Host: operator{}}}}
 }
 
-// operator is who sends the commands of a Loader: they are nobody's in particular, and wait for nothing.
+// loaderHost is the commands.Host of a Loader. It allows every command and never blocks.
 type operator struct{}
 
 func (operator) OpenView(bool) error                        { return nil }
@@ -35,7 +35,7 @@ func (operator) Refuses(*commands.Command, [][]byte) string { return "" }
 func (operator) Patience() time.Duration                    { return 0 }
 func (operator) Wait(commands.Waiting) bool                 { return false }
 
-// Timeless is the time at which a Loader writes: nothing has expired then.
+// LoadTime is the clock value that a Loader uses. It is so early that no key has expired.
 var Timeless = time.UnixMilli(1)
 
 func (l *Loader) begin(t *kv.Txn, db int) *call {
@@ -46,7 +46,8 @@ func (l *Loader) begin(t *kv.Txn, db int) *call {
 	return c
 }
 
-// Load writes a part, of which Misfit says nothing. The first one of a key takes the place of what the key holds.
+// Load writes a part, for which RejectReason must have returned "". The first part of a key
+// replaces any existing value.
 func (l *Loader) Load(t *kv.Txn, p *rdb.Part) error {
 	c := l.begin(t, p.DB)
 	if p.Library != nil {
@@ -63,7 +64,7 @@ func (l *Loader) Load(t *kv.Txn, p *rdb.Part) error {
 	return nil
 }
 
-// Do executes a command. An error reply is an error.
+// Do executes a write command. An error reply is returned as an error.
 func (l *Loader) Do(t *kv.Txn, db int, args [][]byte) error {
 	c := l.begin(t, db)
 	cmd, _ := c.Home.Table.Lookup(args)
@@ -80,7 +81,7 @@ func (l *Loader) Do(t *kv.Txn, db int, args [][]byte) error {
 	return nil
 }
 
-// Misfit says why a part cannot be kept here, "" if it can.
+// RejectReason returns why repld cannot store a part, or "" if it can.
 func Misfit(p *rdb.Part) string {
 	switch {
 	case p.Library != nil:

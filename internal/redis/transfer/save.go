@@ -10,9 +10,12 @@ import (
 	"repld/internal/redis/rdb"
 )
 
-// Save writes all that a view shows into a file, and returns the number of keys. The view shows one state.
+// Save writes the contents of v to an RDB file and returns the number of keys. v must be a
+// consistent snapshot.
 //
-// With later, the file is one that every server from Redis 7.0 on reads: it lacks the times of fields, and the streams that later is told of (rdb.Disputed).
+// If deferKey is not nil, every server from Redis 7.0 on can read the file. It then omits the
+// expiry of hash fields and the streams without a portable encoding (see rdb.NonPortable). Save
+// calls deferKey for each omitted stream.
 func Save(v kv.View, f *rdb.Writer, later func(db int, key []byte)) (keys int64, err error) {
 	if err := v.EachLibrary(func(_, source []byte) error { f.Library(source); return nil }); err != nil {
 		return 0, err
@@ -105,7 +108,8 @@ func (c *call) saveHash(f *rdb.Writer, key []byte, e kv.Entry) error {
 	return c.hash.EachUntil(func(field, value []byte, at int64) bool { f.Timed(field, value, at, first); return true })
 }
 
-// ErrTimes is returned for a hash of which fields expire, where the file is for a Redis that does not know that.
+// ErrFieldTTL is returned for a hash with field expiry if the file's RDB version does not support
+// it.
 var ErrTimes = fmt.Errorf("this hash has expiring fields, which require Redis 7.4 or later")
 
 func (c *call) saveStream(f *rdb.Writer, key []byte, e kv.Entry) error {

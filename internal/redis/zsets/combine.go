@@ -10,7 +10,7 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// storeScored makes argument 1 a sorted set of a list, and answers its length.
+// storeScored stores list as a sorted set at the key named by argument 1 and replies with its size.
 func storeScored(c *commands.Call, list []collection.Scored) error {
 	return StoreScoredAt(c, c.Args[1], list)
 }
@@ -32,7 +32,8 @@ func StoreScoredAt(c *commands.Call, key []byte, list []collection.Scored) error
 	return target.Save()
 }
 
-// source is a set or a sorted set to be combined with others; members of a set have the score 1.
+// source is a set or sorted set that is an operand of a union, intersection or difference. Members
+// of a plain set have score 1.
 type source struct {
 	set    *collection.Set
 	zset   *collection.ZSet
@@ -55,7 +56,7 @@ func (s *source) score(member []byte) (score float64, ok bool, err error) {
 	return s.weighted(score), ok, err
 }
 
-// weighted is a score as it counts. An infinite one with the weight 0 is 0.
+// weighted multiplies score by the weight of the source. Infinity times 0 is 0.
 func (s *source) weighted(score float64) float64 {
 	if v := score * s.weight; !math.IsNaN(v) {
 		return v
@@ -73,7 +74,7 @@ func (s *source) each(fn func(collection.Scored) bool) error {
 	})
 }
 
-// sources opens what keys hold.
+// openSources opens the sets and sorted sets stored at keys.
 func sources(c *commands.Call, keys [][]byte) ([]*source, error) {
 	list, budget := make([]*source, len(keys)), c.NewBudget()
 	for i, key := range keys {
@@ -106,17 +107,18 @@ func sources(c *commands.Call, keys [][]byte) ([]*source, error) {
 	return list, nil
 }
 
-// aggregate is how the scores of one member are put together.
+// aggregate combines two scores of the same member.
 type aggregate func(a, b float64) float64
 
 func sumScores(a, b float64) float64 {
-	if v := a + b; !math.IsNaN(v) { // inf and -inf
+	if v := a + b; !math.IsNaN(v) { // inf + -inf is NaN
 		return v
 	}
 	return 0
 }
 
-// zcombineArgs are the arguments of ZUNION and its like, from the number of keys on.
+// parseSetOperation parses the arguments of ZUNION, ZINTER, ZDIFF and their STORE variants. from is
+// the index of numkeys.
 func zcombineArgs(c *commands.Call, from int) (list []*source, scores bool, how aggregate, err error) {
 	store, diff := c.Cmd.Has(commands.Write), c.Cmd.Name[:5] == "zdiff"
 	keys, err := c.NumKeys(from, 0, "ERR at least 1 input key is needed for '"+c.Cmd.Full+"' command", commands.SyntaxError)
@@ -159,7 +161,8 @@ func zcombineArgs(c *commands.Call, from int) (list []*source, scores bool, how 
 	return list, scores, how, nil
 }
 
-// zcombined answers a combination, or stores it in the sorted set that argument 1 names.
+// runSetOperation replies with the result of combine. A write command stores it in the key named by
+// argument 1 instead.
 func zcombined(c *commands.Call, combine func(list []*source, how aggregate) (map[string]float64, error)) error {
 	from := 1
 	if c.Cmd.Has(commands.Write) {
@@ -225,7 +228,7 @@ func cmdZInter(c *commands.Call) error {
 	})
 }
 
-// zintersect walks the smallest source and asks the others.
+// zintersect iterates over the smallest source and looks up each member in the others.
 func zintersect(list []*source, how aggregate, add func(collection.Scored) bool) error {
 	slices.SortStableFunc(list, func(a, b *source) int { return a.len() - b.len() })
 	if list[0].len() == 0 {

@@ -10,7 +10,7 @@ import (
 	"repld/internal/redis/glob"
 )
 
-// Commands are the commands on sorted sets.
+// Commands returns the non-blocking sorted set commands.
 func Commands() []*commands.Command {
 	const add = commands.Write | commands.DenyOOM | commands.Fast
 	read := func(name string, arity int, since, doc string, do func(*commands.Call) error) *commands.Command {
@@ -74,7 +74,7 @@ func Commands() []*commands.Command {
 	})
 }
 
-// ScoreArg is argument i as a score.
+// ScoreArg parses argument i as a score.
 func ScoreArg(c *commands.Call, i int) (float64, error) {
 	v, ok := ParseScore(c.Args[i])
 	if !ok {
@@ -83,13 +83,13 @@ func ScoreArg(c *commands.Call, i int) (float64, error) {
 	return v, nil
 }
 
-// ParseScore reads a score: one too large, or too small to be other than 0, is none.
+// ParseScore parses a score. It rejects values that overflow or that underflow to 0.
 func ParseScore(b []byte) (float64, bool) {
 	v, inRange, ok := commands.ParseDouble(b)
 	return v, ok && inRange
 }
 
-// zaddOptions are the words before the scores of ZADD.
+// zaddOptions holds the options that precede the scores in ZADD.
 type zaddOptions struct{ nx, xx, gt, lt, ch, incr bool }
 
 func parseAdd(c *commands.Call) (o zaddOptions, at int, err error) {
@@ -131,7 +131,7 @@ func checkZAdd(c *commands.Call, o zaddOptions, at int) error {
 	return nil
 }
 
-// Add is ZADD and ZINCRBY.
+// Add implements ZADD and ZINCRBY.
 func Add(c *commands.Call) error {
 	o, at, err := parseAdd(c)
 	if err != nil {
@@ -260,7 +260,7 @@ func cmdZMScore(c *commands.Call) error {
 	return nil
 }
 
-// cmdZRank is ZRANK and ZREVRANK.
+// cmdZRank implements ZRANK and ZREVRANK.
 func cmdZRank(c *commands.Call) error {
 	withScore := len(c.Args) == 4
 	switch {
@@ -297,7 +297,7 @@ func cmdZRank(c *commands.Call) error {
 	return err
 }
 
-// popScored removes elements from one end, and calls each with what it removed.
+// popScored removes up to count elements from one end of z and calls each for every one.
 func popScored(z *collection.ZSet, count int, highest bool, each func(collection.Scored)) error {
 	var cut []collection.Scored
 	if count > 0 {
@@ -322,7 +322,7 @@ func popScored(z *collection.ZSet, count int, highest bool, each func(collection
 	return z.Save()
 }
 
-// cmdZPop is ZPOPMIN and ZPOPMAX.
+// cmdZPop implements ZPOPMIN and ZPOPMAX.
 func cmdZPop(c *commands.Call) error {
 	if len(c.Args) > 3 {
 		return c.Fail(commands.SyntaxError)
@@ -354,7 +354,7 @@ func cmdZPop(c *commands.Call) error {
 	})
 }
 
-// lowest is argument i, MIN or MAX.
+// minMaxArg parses argument i as MIN or MAX and returns true for MIN.
 func lowest(c *commands.Call, i int) (bool, error) {
 	if i < len(c.Args) && (c.Is(i, "min") || c.Is(i, "max")) {
 		return c.Is(i, "min"), nil
@@ -380,7 +380,7 @@ func cmdZMPop(c *commands.Call) error {
 	return nil
 }
 
-// zpopFrom answers the key, and what was popped.
+// zpopFrom pops up to count elements and replies with the key and the elements.
 func zpopFrom(c *commands.Call, z *collection.ZSet, key []byte, count int64, highest bool) error {
 	n := int(min(count, int64(z.Len())))
 	c.W.Array(2)
@@ -447,7 +447,8 @@ func cmdZScan(c *commands.Call) error {
 	})
 }
 
-// scoreText is a score where Redis answers a string in RESP3, too. It keeps those of small sets as integers, if they are some.
+// formatScore formats a score for replies in which Redis uses a string even in RESP3. In small
+// sets, Redis stores integral scores as integers.
 func scoreText(v float64, small bool) string {
 	switch {
 	case math.IsInf(v, 1):

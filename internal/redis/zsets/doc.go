@@ -1,2 +1,2 @@
-// Package zsets executes the commands on sorted sets.
+// Package zsets implements the Redis sorted set commands.
 package zsets

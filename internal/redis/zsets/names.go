@@ -8,7 +8,8 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// names is a range of members by their names. Its kinds are how the ends were given: - and + for none, [ with the name itself, ( without.
+// lexBounds is a lexicographical range of members. The kind of a bound is '-' or '+' (unbounded),
+// '[' (inclusive) or '(' (exclusive).
 type names struct {
 	low, high         []byte
 	lowKind, highKind byte
@@ -42,7 +43,8 @@ func (n *names) above(member []byte) bool {
 	return n.highKind != '+' && (order > 0 || order == 0 && n.highKind == '(')
 }
 
-// lexRange is the range of names between arguments i and j, which a command that goes backwards has the other way round. All members are taken to have the score of the first one.
+// lexRange returns the lexicographical range from argument i to argument j; reverse commands pass i
+// > j. Except in small sets, it assumes that all members have the score of the first.
 func lexRange(c *commands.Call, z *collection.ZSet, i, j int) (r zrange, err error) {
 	n, err := namesArg(c, i, j)
 	if err != nil || z == nil || z.Len() == 0 {
@@ -79,7 +81,7 @@ func lexRange(c *commands.Call, z *collection.ZSet, i, j int) (r zrange, err err
 	return r, nil
 }
 
-// fewMembers is the size up to which Redis keeps a sorted set as a list.
+// maxListpackMembers is the largest sorted set that Redis stores as a listpack.
 const fewMembers = 128
 
 func scoreAtEnd(z *collection.ZSet, high bool) (score float64, err error) {
@@ -95,8 +97,9 @@ func members(z *collection.ZSet) (list []collection.Scored, err error) {
 	return list, err
 }
 
-// walk finds the range among members of several scores, of which Redis promises nothing. What it does with a few is relied upon all the same: it goes from one end to the first member that
-// is not before the range, and on until one is behind it.
+// linearSearch finds the range among members with different scores. Redis leaves this case
+// unspecified, but clients rely on its behavior for small sets: it skips from one end to the first
+// member that is not before the range, and stops at the first member after the range.
 func (n *names) walk(list []collection.Scored, reverse bool) (r zrange) {
 	if len(list) == 0 || n.below(list[len(list)-1].Member) || n.above(list[0].Member) {
 		return zrange{empty: true}

@@ -8,13 +8,13 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// zrange is a range of a sorted set: between two places in its order, or between two ranks.
+// zrange is a range of a sorted set, given by two bounds in sort order or by two ranks.
 type zrange struct {
 	from, to collection.Edge
 	empty    bool
 	ranks    bool
-	a, b     int64 // ranks as they were given
-	// All elements are in it that stand at the low, or the high, end.
+	a, b     int64 // the ranks as given; they may be negative
+	// atStart and atEnd are set if the range extends to the low or high end of the set.
 	atStart, atEnd bool
 }
 
@@ -23,13 +23,13 @@ const (
 	errLexRange   = "ERR min or max not valid string range item"
 )
 
-// scoreBound is argument i as an end of a range of scores.
+// scoreBound parses argument i as a bound of a score range. open means exclusive.
 func scoreBound(c *commands.Call, i int) (score float64, open bool, err error) {
 	b := c.Args[i]
 	if open = len(b) > 0 && b[0] == '('; open {
 		b = b[1:]
 	}
-	b, _, _ = bytes.Cut(b, []byte{0}) // as strtod has it
+	b, _, _ = bytes.Cut(b, []byte{0}) // strtod stops at a zero byte
 	if len(b) == 0 {
 		return 0, open, nil
 	}
@@ -40,7 +40,7 @@ func scoreBound(c *commands.Call, i int) (score float64, open bool, err error) {
 	return score, open, nil
 }
 
-// scoreRange is the range of scores between arguments i and j.
+// scoreRange parses arguments i and j as a score range.
 func scoreRange(c *commands.Call, i, j int) (r zrange, err error) {
 	low, lowOpen, err := scoreBound(c, i)
 	if err != nil {
@@ -62,7 +62,8 @@ func scoreRange(c *commands.Call, i, j int) (r zrange, err error) {
 	return r, nil
 }
 
-// each calls fn for the elements of a range, from offset on, count of them if that is not negative.
+// each calls fn for up to count elements of the range after skipping offset elements. A negative
+// count means no limit.
 func (r *zrange) each(z *collection.ZSet, reverse bool, offset, count int64, fn func(collection.Scored) bool) error {
 	if r.ranks {
 		from, to := commands.ClampIndexes(r.a, r.b, z.Len())
@@ -85,7 +86,7 @@ func (r *zrange) each(z *collection.ZSet, reverse bool, offset, count int64, fn 
 	})
 }
 
-// cmdZRemRange is ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX.
+// cmdZRemRange implements ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX.
 func cmdZRemRange(c *commands.Call) error {
 	r, err := zrangeArgs(c, 2, 3)
 	if err != nil {
@@ -122,7 +123,8 @@ func cmdZRemRange(c *commands.Call) error {
 	return z.Save()
 }
 
-// zrangeArgs are arguments i and j as the command's own kind of range. Names are only checked: their range depends on what is there.
+// zrangeArgs parses arguments i and j as the kind of range that the command takes. A
+// lexicographical range is only validated, because its bounds depend on the contents of the set.
 func zrangeArgs(c *commands.Call, i, j int) (r zrange, err error) {
 	switch c.Cmd.Name {
 	case "zremrangebyscore", "zcount":
@@ -137,7 +139,7 @@ func zrangeArgs(c *commands.Call, i, j int) (r zrange, err error) {
 	return r, err
 }
 
-// cmdZCount is ZCOUNT and ZLEXCOUNT.
+// cmdZCount implements ZCOUNT and ZLEXCOUNT.
 func cmdZCount(c *commands.Call) error {
 	r, err := zrangeArgs(c, 2, 3)
 	if err != nil {
@@ -161,7 +163,7 @@ func cmdZCount(c *commands.Call) error {
 	return err
 }
 
-// zrangeOptions are what stands behind the range of ZRANGE and its older forms.
+// zrangeOptions holds the options of ZRANGE and its older variants.
 type zrangeOptions struct {
 	by            byte // 'r'ank, 's'core, 'l'ex
 	reverse       bool
@@ -210,7 +212,7 @@ func parseRange(c *commands.Call, from int) (o zrangeOptions, err error) {
 	return o, nil
 }
 
-// cmdZRange is ZRANGE, ZRANGESTORE, and the older commands for each of what ZRANGE does.
+// cmdZRange implements ZRANGE, ZRANGESTORE and the older commands that ZRANGE replaces.
 func cmdZRange(c *commands.Call) error {
 	key := 1
 	if c.Cmd.Name == "zrangestore" {
@@ -263,7 +265,8 @@ func cmdZRange(c *commands.Call) error {
 	return err
 }
 
-// answerScored answers an element, with its score if that is wanted: in RESP3 as a pair. It returns how many parts of the array that is.
+// replyScored writes a member and, if scores is set, its score (as a pair in RESP3). It returns the
+// number of array items written.
 func answerScored(c *commands.Call, e collection.Scored, scores bool) int {
 	if !scores {
 		c.W.Bulk(e.Member)

@@ -5,7 +5,7 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// Blockers are the commands that wait until a sorted set has something.
+// BlockingCommands returns the blocking sorted set commands.
 func Blockers() []*commands.Command {
 	const flags = commands.Write | commands.NoScript | commands.Waits | commands.Fast
 	many := commands.KeyRange{First: 1, Last: -2, Step: 1}
@@ -16,10 +16,10 @@ func Blockers() []*commands.Command {
 	})
 }
 
-// forZSet is a Waiting.Kind.
+// waitKindZSet is the BlockRequest.Kind for sorted sets.
 const forZSet = 'z'
 
-// cmdBZPop is BZPOPMIN and BZPOPMAX.
+// cmdBZPop implements BZPOPMIN and BZPOPMAX.
 func cmdBZPop(c *commands.Call) error {
 	timeout, err := c.SecondsArg(len(c.Args) - 1)
 	if err != nil {

@@ -30,19 +30,21 @@ func (d *Disk) Unsynced(n int) []Op {
 	return ops
 }
 
-// unsynced reports whether the fate of the effect is open when operation n was about to happen.
+// unsynced reports whether a crash just before operation n may either keep or lose the effect.
 func (e *effect) unsynced(n int) bool {
 	return e.Kind != OpSync && e.Kind != OpDrop && !e.void(n) && !e.durable(n)
 }
 
-// void: before operation n a failed sync forgot this write.
+// dropped reports whether a failed sync discarded this write before operation n.
 func (e *effect) void(n int) bool { return e.gone > 0 && e.gone < n }
 
-// Crash returns what is on the disk when the power fails just before operation n, and the policy says what became of what was not synced. The new disk
-// has a clock and a trace of its own; all it holds is durable. The life recorded here may go on.
+// Crash returns the disk as a power loss just before operation n would leave it. The policy decides
+// which unsynced changes survive. The new disk has its own clock and trace, and all its content is
+// durable. d remains usable.
 func (d *Disk) Crash(n int, p Policy) *Disk { return d.CrashOn(&Clock{}, n, p) }
 
-// CrashOn is Crash for one of several disks of a clock that lose their power at one moment: the new disks have one clock, too.
+// CrashOn is like Crash, but the new disk uses the given clock. Use it for several disks that lose
+// power together.
 func (d *Disk) CrashOn(clock *Clock, n int, p Policy) *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -85,7 +87,7 @@ func (d *Disk) CrashOn(clock *Clock, n int, p Policy) *Disk {
 	return disk
 }
 
-// Copy returns a disk with the same history, on which another life can go on.
+// Copy returns an independent disk with the same history.
 func (d *Disk) Copy() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -136,7 +138,8 @@ func (c *copier) of(n *inode) *inode {
 	return m
 }
 
-// rename does to the names what an effect did. An effect whose forerunner was lost does what it still can.
+// applyDirChange applies an effect to the directory entries, as far as possible if an earlier
+// effect was lost.
 func (c *copier) rename(e *effect) {
 	switch e.Kind {
 	case OpCreate, OpMkdir, OpLink:
@@ -155,7 +158,7 @@ func (c *copier) drop(e *effect) {
 	}
 }
 
-// reach counts names: what has none is not written.
+// countLinks counts the links to each reachable inode. Writes to unlinked inodes are not replayed.
 func (c *copier) reach(n *inode) {
 	n.links++
 	if n.links > 1 {

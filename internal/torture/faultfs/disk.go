@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Disk is a file system in memory that remembers every change. All methods may be called at the same time. Names are separated by slashes; they need not
-// begin with one.
+// Disk is an in-memory file system that records every change. It is safe for concurrent use. Paths
+// are slash-separated, and the leading slash is optional.
 type Disk struct {
 	clock *Clock
 
@@ -23,7 +23,7 @@ type Disk struct {
 		root     *inode
 		effects  []effect
 		locks    map[string]bool
-		used     int64 // bytes in files that have a name
+		used     int64 // bytes in linked files
 		capacity int64 // 0 = no limit
 	}
 }
@@ -43,8 +43,8 @@ func NewDiskOn(c *Clock) *Disk {
 // Clock returns the clock that numbers the operations.
 func (d *Disk) Clock() *Clock { return d.clock }
 
-// SetCapacity limits the bytes in files, 0 = no limit. A write beyond it is done as far as there is room and reports ENOSPC; removing a file gives its
-// room back.
+// SetCapacity limits the total file size; 0 means no limit. A write that exceeds it is cut short
+// and returns ENOSPC. Removing a file frees its space.
 func (d *Disk) SetCapacity(bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -65,7 +65,8 @@ func (d *Disk) record(e effect) int {
 	return len(d.mu.effects) - 1
 }
 
-// find returns the directory that holds the last part of name, and that part. The root is ("", itself).
+// find returns the parent directory and the last element of name. For the root it returns the root
+// and "".
 func (d *Disk) find(op, name string) (dir *inode, last string, err error) {
 	dir = d.mu.root
 	parts := split(name)
@@ -85,7 +86,7 @@ func (d *Disk) find(op, name string) (dir *inode, last string, err error) {
 	return dir, parts[len(parts)-1], nil
 }
 
-// lookup returns what has the name.
+// lookup returns the inode at name.
 func (d *Disk) lookup(op, name string) (*inode, error) {
 	dir, last, err := d.find(op, name)
 	if err != nil || last == "" {

@@ -15,7 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// script does one thing a line to a disk: mkdir D, create F TEXT (written, not synced), append F TEXT, sync F or D, mv F F, rm F, ln F F.
+// script runs one command per line on a disk: mkdir D, create F TEXT (not synced), append F TEXT,
+// sync F or D, mv F F, rm F, ln F F.
 func script(t *testing.T, d vfs.FS, lines ...string) {
 	t.Helper()
 	for _, line := range lines {
@@ -81,13 +82,13 @@ func read(t *testing.T, d vfs.FS, name string) string {
 	return string(b)
 }
 
-// TestCrash: what each policy leaves of a few lives (FAULTS D2, D21, D22).
+// TestCrash checks the result of each policy for a few workloads (D2, D21, D22).
 func TestCrash(t *testing.T) {
 	synced := []string{"mkdir d", "sync /", "create d/a one", "sync d/a", "sync d"}
 	for _, c := range []struct {
 		name string
 		life []string
-		want map[string]Policy // the policies by what they leave
+		want map[string]Policy // keyed by the expected disk content
 	}{
 		{"content without name", []string{"mkdir d", "sync /", "create d/a one", "sync d/a"}, map[string]Policy{"": Nothing(), "d/a=one": Everything()}},
 		{"name without content", []string{"mkdir d", "sync /", "create d/a one", "sync d"}, map[string]Policy{"d/a=": Nothing(), "d/a=one": Everything(), "d/a=o": Torn(0, 1)}},
@@ -126,7 +127,7 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-// TestCrashPoints: a crash before an operation knows nothing of it and of what came later.
+// TestCrashPoints checks that a crash before an operation excludes it and all later ones.
 func TestCrashPoints(t *testing.T) {
 	d := NewDisk()
 	script(t, d, "create a 1", "sync a", "sync /", "append a 2", "sync a", "append a 3")
@@ -142,7 +143,7 @@ func TestCrashPoints(t *testing.T) {
 	}
 }
 
-// TestRandom: whatever the seed keeps, what was synced is there, and one seed gives one disk.
+// TestRandom checks that synced data always survives and that a seed is reproducible.
 func TestRandom(t *testing.T) {
 	d := NewDisk()
 	script(t, d, "create a "+strings.Repeat("x", 2000), "sync a", "sync /", "append a "+strings.Repeat("y", 2000), "create b "+strings.Repeat("z", 1500), "append b end")
@@ -162,7 +163,8 @@ func TestRandom(t *testing.T) {
 	}
 }
 
-// TestInOrder: in a directory with a journal a lost name takes the later ones along, elsewhere it does not.
+// TestInOrder checks that losing a directory change also loses later ones, but only in ordered
+// directories.
 func TestInOrder(t *testing.T) {
 	d := NewDisk()
 	script(t, d, "mkdir j", "mkdir n", "sync /", "create j/a 1", "create n/a 1", "create j/b 2", "create n/b 2")
@@ -175,7 +177,7 @@ func TestInOrder(t *testing.T) {
 	}
 }
 
-// TestErrors: the errors of a file system are those of the real ones.
+// TestErrors checks that Disk returns the same errors as a real file system.
 func TestErrors(t *testing.T) {
 	d := NewDisk()
 	script(t, d, "mkdir d", "create d/a 1")
@@ -205,7 +207,7 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// TestCapacity: a full disk takes what fits, and what is removed makes room (FAULTS D5).
+// TestCapacity checks that a full disk writes what fits and that removals free space (D5).
 func TestCapacity(t *testing.T) {
 	d := NewDisk()
 	script(t, d, "create reserve 12345", "create a 123")
@@ -230,7 +232,7 @@ func TestCapacity(t *testing.T) {
 	}
 }
 
-// TestFlip: a flipped bit is there for readers and after crashes, and nothing else is.
+// TestFlip checks that a flipped bit is visible, survives crashes and changes nothing else.
 func TestFlip(t *testing.T) {
 	d := NewDisk()
 	script(t, d, "create a abc", "sync a", "sync /", "append a d")
@@ -242,7 +244,7 @@ func TestFlip(t *testing.T) {
 	}
 }
 
-// TestOneClock: disks of one clock lose their power at one moment.
+// TestOneClock checks that disks with a shared clock lose power at the same instant.
 func TestOneClock(t *testing.T) {
 	clock := &Clock{}
 	a, b := NewDiskOn(clock), NewDiskOn(clock)
@@ -257,7 +259,7 @@ func TestOneClock(t *testing.T) {
 	}
 }
 
-// TestCopy: a copy has the history, and a life of its own.
+// TestCopy checks that a copy has the same history and is independent afterwards.
 func TestCopy(t *testing.T) {
 	d := NewDisk()
 	script(t, d, "create a 1", "sync a", "sync /", "append a 2")
@@ -268,7 +270,8 @@ func TestCopy(t *testing.T) {
 	}
 }
 
-// TestLikeMemFS: what is read back is the same as from Pebble's own file system in memory, and Pebble runs on it, also through an FS.
+// TestLikeMemFS checks that Disk behaves like Pebble's MemFS and that Pebble runs on it, directly
+// and through an FS.
 func TestLikeMemFS(t *testing.T) {
 	life := []string{"mkdir d/e", "create d/e/f one", "append d/e/f two", "mv d/e/f d/g", "ln d/g d/h", "create d/g new", "rm d/e", "create d/h again"}
 	d, mem := NewDisk(), vfs.NewMem()

@@ -99,7 +99,7 @@ func (f *diskFile) WriteAt(p []byte, off int64) (n int, err error) {
 	return len(p), err
 }
 
-// Sync implements vfs.File: all that was written, or for a directory all its names, is durable on return.
+// Sync implements vfs.File. It makes a file's writes or a directory's entries durable.
 func (f *diskFile) Sync() error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
@@ -117,8 +117,8 @@ func (f *diskFile) SyncData() error { return f.Sync() }
 // SyncTo implements vfs.File. It promises nothing, and does nothing.
 func (f *diskFile) SyncTo(int64) (bool, error) { return false, nil }
 
-// DropUnsynced is what a kernel does when a sync fails: what was written since the last one is forgotten, what is read from now on is the older content,
-// and the next sync succeeds.
+// DropUnsynced imitates the kernel after a failed sync: unsynced writes are discarded, reads return
+// the older content, and the next sync succeeds.
 func (f *diskFile) DropUnsynced() {
 	d := f.disk
 	d.mu.Lock()
@@ -140,7 +140,8 @@ func (f *diskFile) DropUnsynced() {
 	}
 }
 
-// ReadStale reads what was there before the last write to any of these bytes: the disk answers with an old block.
+// ReadStale returns the content from before the last write to the range, like a disk that returns
+// an old block.
 func (f *diskFile) ReadStale(p []byte, off int64) (int, error) {
 	d := f.disk
 	d.mu.Lock()
@@ -190,7 +191,8 @@ func (f *diskFile) Close() error {
 	return nil
 }
 
-// Preallocate implements vfs.File: room is not content.
+// Preallocate implements vfs.File. It does nothing, because preallocation does not change the
+// content.
 func (f *diskFile) Preallocate(int64, int64) error { return nil }
 
 // Prefetch implements vfs.File.

@@ -1,26 +1,32 @@
-// Package faultfs is storage that fails on purpose, for tests. It has two halves that are used alone or one on the other.
+// Package faultfs provides fault-injecting storage for tests. Its two parts, [Disk] and [FS], can
+// be used separately or stacked.
 //
-// Disk is a file system in memory that remembers every operation which changed it. One recorded life is enough to ask what any power cut of
-// it would have left: Crash(n, policy) builds the disk as it may be found when operation n was the first that did not happen.
+// Disk is an in-memory file system that records every change. One recorded workload is enough to
+// simulate a power loss at any point: Crash(n, policy) builds the disk as it could be found if
+// operation n was the first that did not happen. All Disks of one Clock share the numbering.
 //
-//	life ──▶ [0 create][1 write][2 write][3 sync][4 rename][5 write] …        one index a change, shared by all Disks of one Clock
-//	              │        │        └────┴── durable before 4         │
-//	              │        └───────────────  durable before 4         └── Crash(6, p): unsynced are 0, 4 and 5; p says which of them happened
-//	              └── the name, not the content: durable once the directory is synced
+//	[0 create][1 write][2 write][3 sync][4 rename][5 write]
 //
-// FS wraps any vfs.FS and makes operations fail by rules: short, lost, misdirected and stale writes and reads, flipped bits, errors, a failed
-// sync that drops what was written, slow and stuck calls. Rules choose by kind of operation, path, occurrence, and by chance from a seed.
+// In this trace, the sync makes writes 1 and 2 durable, but not the directory entry created by 0.
+// For Crash(6, p), operations 0, 4 and 5 are unsynced, and p decides which of them survive.
 //
-// What Disk assumes of a disk is the least that POSIX promises:
+// FS wraps any vfs.FS and injects faults by rule: short, lost, misdirected and stale I/O, bit
+// flips, errors, failed syncs that drop data, and slow or stuck calls. Rules select operations by
+// kind, path, occurrence and seeded probability.
 //
-//   - A write is durable once its file was synced after it, a name once its directory was; a rename once both of its directories were.
-//   - Until then each may be lost or kept by itself, in any order; a write may also be kept in part (any of its 512-byte sectors; any prefix, if the
-//     policy is Torn), or leave zeros. A rename happens or does not: never half.
-//   - RemoveAll is many removals, each of which may be lost.
+// Disk assumes only the minimum that POSIX guarantees:
 //
-// Why not vfs.MemFS and its CrashClone, which the tests of the log use: it cannot keep an unsynced removal or rename (the old name always comes
-// back), never tears a write within 4 KiB, cannot lose just one write, has no notion of dropped pages, and can only be asked while the life goes on.
-// It is good for a quick look between two operations; Disk is for all of them, afterwards.
+//   - A write is durable once its file is synced, a directory entry once its directory is synced,
+//     and a rename once both directories are synced.
+//   - Until then, each change may be lost independently and in any order. A write may also leave
+//     zeros or survive in part: any of its 512-byte sectors or, with Torn, any prefix. A rename is
+//     atomic.
+//   - RemoveAll is a series of removals, each of which may be lost.
 //
-// Memory: a Disk keeps a copy of all that was ever written to it.
+// The log's tests use vfs.MemFS and CrashClone, which suit a quick check between two operations.
+// But MemFS never keeps an unsynced removal or rename, never tears a write within 4 KiB, cannot
+// lose just one write, does not model dropped pages, and can be cloned only while the workload
+// runs. Disk can examine every crash point afterwards.
+//
+// A Disk keeps a copy of everything ever written to it in memory.
 package faultfs

@@ -9,30 +9,30 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Call is an operation that met a rule, on its way to the file system below.
+// Call is an operation that a rule has intercepted before it reaches the underlying file system.
 type Call struct {
 	Op   Op
 	Data []byte // to be written or read into; nil for other operations
 
 	fs   *FS
-	file vfs.File // of an operation on an open file
+	file vfs.File // set for operations on an open file
 	do   func([]byte) (int, error)
 }
 
-// Do does the operation as it was asked for.
+// Do performs the original operation.
 func (c *Call) Do() (int, error) { return c.do(c.Data) }
 
-// Fault is what happens instead of an operation. It returns what the caller is told.
+// Fault runs in place of an operation. Its results are returned to the caller.
 type Fault func(c *Call) (int, error)
 
-// errUnable: the file system below cannot do what the fault needs of it.
+// errUnsupported means that the underlying file system cannot simulate the fault.
 var errUnable = errors.New("faultfs: the file system below cannot do this fault")
 
-// Fail does nothing and reports err (FAULTS D6, D7, D18).
+// Fail skips the operation and returns err (D6, D7, D18).
 func Fail(err error) Fault { return func(*Call) (int, error) { return 0, err } }
 
-// Short does only the first n bytes of a write or read and reports so, with err (FAULTS D3). With a nil err a write that is short says so by its
-// length alone, as a careless system would.
+// Short reads or writes only the first n bytes and returns that count with err (D3). If err is nil,
+// only the count reveals the short write.
 func Short(n int, err error) Fault {
 	return func(c *Call) (int, error) {
 		done, failed := c.do(c.Data[:min(n, len(c.Data))])
@@ -40,7 +40,7 @@ func Short(n int, err error) Fault {
 	}
 }
 
-// Cut does only the first n bytes of a write and reports all of it as done (FAULTS D1, D14).
+// Cut writes only the first n bytes but reports a complete write (D1, D14).
 func Cut(n int) Fault {
 	return func(c *Call) (int, error) {
 		if _, err := c.do(c.Data[:min(n, len(c.Data))]); err != nil {
@@ -50,15 +50,15 @@ func Cut(n int) Fault {
 	}
 }
 
-// Lost does nothing and reports the operation as done (FAULTS D14).
+// Lost skips the operation but reports success (D14).
 func Lost() Fault { return func(c *Call) (int, error) { return len(c.Data), nil } }
 
-// Misdirect writes at another place of the same file, by bytes further on, and reports the write as done (FAULTS D13).
+// Misdirect shifts a write's offset by the given number of bytes and reports success (D13).
 func Misdirect(by int64) Fault {
 	return func(c *Call) (int, error) { return c.file.WriteAt(c.Data, max(0, c.Op.Offset+by)) }
 }
 
-// MisdirectTo writes at the same place of another file, and reports the write as done (FAULTS D13).
+// MisdirectTo writes to the same offset of another file and reports success (D13).
 func MisdirectTo(name string) Fault {
 	return func(c *Call) (int, error) {
 		f, err := c.fs.base.OpenReadWrite(name, vfs.WriteCategoryUnspecified)
@@ -70,7 +70,7 @@ func MisdirectTo(name string) Fault {
 	}
 }
 
-// FlipBit inverts one bit of what is written or read; a bit beyond it is taken modulo its length (FAULTS D8 to D12).
+// FlipBit inverts one bit of the data read or written. The bit index wraps around (D8 to D12).
 func FlipBit(bit int64) Fault {
 	return func(c *Call) (int, error) {
 		if c.Op.Kind == OpWrite {
@@ -91,7 +91,7 @@ func flip(b []byte, bit int64) {
 	}
 }
 
-// Stale reads what was there before the last write (FAULTS D15). It needs a Disk below.
+// Stale returns the content from before the last write (D15). It requires an underlying Disk.
 func Stale() Fault {
 	return func(c *Call) (int, error) {
 		f, ok := c.file.(interface {
@@ -104,8 +104,8 @@ func Stale() Fault {
 	}
 }
 
-// DropPages fails a sync with err and forgets what it should have made durable: what is read afterwards is the older content, and the next sync succeeds
-// (FAULTS D4). It needs a Disk below.
+// DropPages fails a sync with err and discards the unsynced writes. Later reads return the older
+// content, and the next sync succeeds (D4). It requires an underlying Disk.
 func DropPages(err error) Fault {
 	return func(c *Call) (int, error) {
 		f, ok := c.file.(interface{ DropUnsynced() })
@@ -117,7 +117,7 @@ func DropPages(err error) Fault {
 	}
 }
 
-// Slow waits for so long, then does the operation (FAULTS D16).
+// Slow delays the operation by d (D16).
 func Slow(d time.Duration) Fault {
 	return func(c *Call) (int, error) {
 		<-time.After(d)
@@ -125,7 +125,8 @@ func Slow(d time.Duration) Fault {
 	}
 }
 
-// Stuck holds operations until release is closed, then does them (FAULTS D17). Each sends to entered first if that has room; entered may be nil.
+// Stuck blocks operations until release is closed (D17). Each first makes a non-blocking send on
+// entered, which may be nil.
 func Stuck(entered chan<- Op, release <-chan struct{}) Fault {
 	return func(c *Call) (int, error) {
 		select {

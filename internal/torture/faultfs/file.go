@@ -6,7 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// file is an open file of an FS. It keeps its own position, so that a write which a fault swallowed or sent elsewhere moves it as a real one does.
+// file is an open file of an FS. It tracks its own offset, so that a lost or misdirected write
+// still advances it.
 type file struct {
 	vfs.File
 	fs   *FS
@@ -43,7 +44,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 		do: func(p []byte) (int, error) { return f.File.WriteAt(p, off) }})
 }
 
-// simple is an operation on the file that moves no bytes.
+// simple runs a file operation that transfers no data.
 func (f *file) simple(o Op, do func() error) error {
 	_, err := f.fs.call(o, &Call{fs: f.fs, file: f.File, do: func([]byte) (int, error) { return 0, do() }})
 	return err

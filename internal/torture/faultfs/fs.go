@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FS passes operations on to another file system, except those that a rule gives a fault.
+// FS wraps another file system and injects faults into the operations that match its rules.
 type FS struct {
 	base vfs.FS
 
@@ -20,20 +20,20 @@ type FS struct {
 		next  int  // index of the next operation
 		trace []Op // while tracing, all operations
 		keep  bool
-		hits  []Op // those that met a fault
+		hits  []Op // operations that triggered a fault
 	}
 }
 
 var _ vfs.FS = (*FS)(nil)
 
-// New wraps base. The seed decides rules that go by chance.
+// New wraps base. The seed drives the probabilistic rules.
 func New(base vfs.FS, seed uint64) *FS {
 	f := &FS{base: base}
 	f.mu.rng = rand.New(rand.NewPCG(seed, 0xfa17f5))
 	return f
 }
 
-// Add puts a rule to work. The first rule that an operation meets decides.
+// Add installs a rule. The first rule that fires for an operation applies.
 func (f *FS) Add(r Rule) *Active {
 	if r.Fault == nil {
 		panic("faultfs: a rule without a fault")
@@ -59,14 +59,14 @@ func (f *FS) Trace() []Op {
 	return append([]Op(nil), f.mu.trace...)
 }
 
-// Hits returns the operations that met a fault.
+// Hits returns the operations that triggered a fault.
 func (f *FS) Hits() []Op {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return append([]Op(nil), f.mu.hits...)
 }
 
-// call does one operation, or what a fault makes of it.
+// call runs an operation, or the fault that replaces it.
 func (f *FS) call(o Op, c *Call) (int, error) {
 	fault := f.meet(&o)
 	c.Op = o
@@ -93,13 +93,13 @@ func (f *FS) meet(o *Op) Fault {
 	return nil
 }
 
-// simple is an operation that moves no bytes.
+// simple runs an operation that transfers no data.
 func (f *FS) simple(o Op, do func() error) error {
 	_, err := f.call(o, &Call{fs: f, do: func([]byte) (int, error) { return 0, do() }})
 	return err
 }
 
-// open is an operation that yields a file.
+// open runs an operation that returns a file.
 func (f *FS) open(o Op, do func() (vfs.File, error)) (vfs.File, error) {
 	var inner vfs.File
 	err := f.simple(o, func() (err error) {

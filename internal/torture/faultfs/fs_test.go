@@ -27,7 +27,8 @@ func faulty(t *testing.T, r Rule) (*Disk, *FS, vfs.File, *Active) {
 	return d, fsys, f, a
 }
 
-// TestFaults: what each fault does to a write of "abcd" at 2, and what it says (FAULTS D1, D3, D8, D13, D14).
+// TestFaults checks each fault's effect and result for a write of "abcd" at offset 2 (D1, D3, D8,
+// D13, D14).
 func TestFaults(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -61,7 +62,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestReads: a reader gets a flipped bit, or less, or what was there before (FAULTS D10, D15).
+// TestReads checks bit flips, short reads and stale reads (D10, D15).
 func TestReads(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault Fault
@@ -79,8 +80,8 @@ func TestReads(t *testing.T) {
 	}
 }
 
-// TestDropPages: the sync fails, the content is the old one, the next sync succeeds and saves nothing of what was dropped; before the failure it may have
-// reached the disk (FAULTS D4).
+// TestDropPages checks that a failed sync restores the old content and that the next sync succeeds
+// without saving the dropped data. A crash before the failure may still keep that data (D4).
 func TestDropPages(t *testing.T) {
 	d, _, f, _ := faulty(t, Rule{Ops: []Kind{OpSync}, Path: "f", Times: 1, Fault: DropPages(syscall.EIO)})
 	if _, err := f.WriteAt([]byte("new and longer"), 0); err != nil {
@@ -112,7 +113,7 @@ func TestDropPages(t *testing.T) {
 	}
 }
 
-// TestRules: by path, occurrence and chance.
+// TestRules checks matching by path, occurrence and probability.
 func TestRules(t *testing.T) {
 	for _, c := range []struct {
 		pattern, path string
@@ -151,7 +152,7 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// TestStuck: an operation waits until it is released, and the others do not (FAULTS D16, D17).
+// TestStuck checks that a stuck operation waits for its release without blocking others (D16, D17).
 func TestStuck(t *testing.T) {
 	entered, release := make(chan Op, 1), make(chan struct{})
 	_, _, f, _ := faulty(t, Rule{Ops: []Kind{OpSync}, Path: "f", Times: 1, Fault: Stuck(entered, release)})
@@ -178,7 +179,7 @@ func TestStuck(t *testing.T) {
 	}
 }
 
-// TestReal: an FS stands on real files too; what needs a Disk says so.
+// TestReal checks that FS works on real files, and that faults that need a Disk return an error.
 func TestReal(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f")
 	fsys := New(vfs.Default, 1)

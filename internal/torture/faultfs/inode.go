@@ -6,17 +6,17 @@ import (
 	"sort"
 )
 
-// inode is a file or a directory, under whatever names.
+// inode is a file or directory, independent of its names.
 type inode struct {
 	dir    bool
 	base   []byte            // content before the trace began; never changed
-	data   []byte            // content as the living see it
-	shared bool              // data is base, to be copied before it is changed
-	names  map[string]*inode // of a directory, as the living see them
-	begin  map[string]*inode // of a directory, before the trace began
-	links  int               // names it has now
+	data   []byte            // current content
+	shared bool              // data aliases base and is copied on write
+	names  map[string]*inode // current directory entries
+	begin  map[string]*inode // directory entries before the trace began
+	links  int               // current link count
 	writes []int             // indexes into Disk.effects
-	synced []int             // operations that made durable what came before
+	synced []int             // indexes of its sync operations, ascending
 }
 
 func newInode(dir bool) *inode {
@@ -33,7 +33,7 @@ func (n *inode) syncedWithin(op, limit int) bool {
 	return i < len(n.synced) && n.synced[i] < limit
 }
 
-// write changes the living content.
+// write changes the current content.
 func (n *inode) write(off int64, b []byte) {
 	if n.shared {
 		n.data, n.shared = bytes.Clone(n.data), false
@@ -44,7 +44,7 @@ func (n *inode) write(off int64, b []byte) {
 	copy(n.data[off:], b)
 }
 
-// settle makes the present content what the trace begins with.
+// setBaseline makes the current content the starting point of the trace.
 func (n *inode) settle() {
 	if n.dir {
 		n.begin = maps.Clone(n.names)
@@ -56,11 +56,11 @@ func (n *inode) settle() {
 // effect is a change of the disk, as it was recorded.
 type effect struct {
 	Op
-	node     *inode // written to, or named
-	from, to *inode // directories of OpRename's two names, or of the one name (from)
-	old, new string // names in them
-	data     []byte // of OpWrite
-	gone     int    // the operation, a failed sync, that forgot this write; 0 = none
+	node     *inode // the inode written, linked or unlinked
+	from, to *inode // parent directories; to is set only for OpRename
+	old, new string // entry names in from and to
+	data     []byte // data of an OpWrite
+	gone     int    // index of the failed sync that dropped this write; 0 = none
 	forced   bool   // durable at once: bit rot
 }
 

@@ -78,7 +78,7 @@ func (d *Disk) unlink(dir *inode, last, name string) {
 	d.record(effect{Op: Op{Kind: OpRemove, Path: name}, node: n, from: dir, old: last})
 }
 
-// forget gives room back when the last name is gone.
+// dropLink decrements the link count and frees the space when it reaches zero.
 func (d *Disk) forget(n *inode) {
 	if n.links--; n.links == 0 && !n.dir {
 		d.mu.used -= int64(len(n.data))

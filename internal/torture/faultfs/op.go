@@ -10,14 +10,14 @@ type Kind uint8
 
 // Kinds of operations. Those up to OpDrop change a Disk and are crash points; the others only pass through an FS.
 const (
-	OpCreate    Kind = iota + 1 // a new name for a new file
+	OpCreate    Kind = iota + 1 // creates a file and its directory entry
 	OpMkdir                     // one directory
 	OpLink                      // Path is the old name, To the new one
 	OpRename                    // Path is the old name, To the new one
 	OpRemove                    // one name
 	OpWrite                     // Length bytes at Offset
-	OpSync                      // a file's data or a directory's names
-	OpDrop                      // a failed sync forgot what it should have written
+	OpSync                      // a file's data or a directory's entries
+	OpDrop                      // a failed sync discarded unsynced writes
 	OpOpen                      // for reading
 	OpOpenWrite                 // for reading and writing
 	OpOpenDir                   // for syncing
@@ -46,7 +46,7 @@ func (k Kind) String() string {
 
 // Op is one operation.
 type Op struct {
-	Index  int    // in the trace; on a Disk that of its Clock
+	Index  int    // position in the trace; on a Disk, assigned by its Clock
 	Kind   Kind   // what it does
 	Path   string // the file's name when it was opened, or the name operated on
 	To     string // second name of OpLink, OpRename, OpReuse
@@ -66,7 +66,8 @@ func (o Op) String() string {
 	return s
 }
 
-// Clock numbers the operations of one or more Disks, so that one number names one moment of all of them.
+// Clock numbers the operations of one or more Disks, so that an index identifies the same instant
+// on all of them.
 type Clock struct{ n atomic.Int64 }
 
 // Now returns the index of the next operation: all with a lower one have happened.

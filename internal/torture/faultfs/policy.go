@@ -6,27 +6,28 @@ import (
 	"path"
 )
 
-// sector is what a disk writes whole or not at all, bytes.
+// sector is the size in bytes of a disk's atomic write unit.
 const sector = 512
 
-// Policy says what becomes of what was not synced when the power fails.
+// Policy decides which unsynced changes survive a power loss.
 type Policy struct {
 	name    string
-	decide  func() func(i int, e *effect) fate // a fresh decider a crash; i counts the unsynced
-	ordered func(dir string) bool              // directories whose names are lost in order; nil = none
+	decide  func() func(i int, e *effect) fate // returns a new decider for each crash; i indexes the unsynced changes
+	ordered func(dir string) bool              // selects directories whose changes persist in order; nil = none
 }
 
-// String names the policy so that it can be found again: its seed and numbers are in it.
+// String describes the policy, with the seed and parameters needed to reproduce it.
 func (p Policy) String() string { return p.name }
 
-// InOrder returns the policy with this change: in the directories that match says, a name change is lost together with all later ones there, as file
-// systems with a journal do. Pebble relies on that: it gives the manifest and the marker that names it their names under one sync.
+// InOrder returns a variant of p that behaves like a journaling file system in the matching
+// directories: losing one directory change also loses all later ones. Pebble relies on this,
+// because it creates the manifest and its marker file under one directory sync.
 func (p Policy) InOrder(match func(dir string) bool) Policy {
 	p.ordered = match
 	return p
 }
 
-// inOrder makes fates of name changes follow from those of earlier ones.
+// inOrder drops a directory change if an earlier change in the same ordered directory was lost.
 func (p Policy) inOrder(e *effect, f fate, broken map[*inode]bool) fate {
 	if p.ordered == nil || e.Kind == OpWrite {
 		return f
@@ -48,12 +49,12 @@ func (p Policy) inOrder(e *effect, f fate, broken map[*inode]bool) fate {
 	return f
 }
 
-// fate is what happens to one unsynced change.
+// outcome describes what a crash does to one unsynced change.
 type fate struct {
 	keep    bool
-	sectors *rand.Rand // a write: each of its sectors is kept or not
-	prefix  int        // a write: only so many bytes are kept; -1 = all
-	zeros   bool       // a lost write: the file has grown nevertheless
+	sectors *rand.Rand // if set, keeps each sector of a write at random
+	prefix  int        // number of leading bytes kept; -1 = all
+	zeros   bool       // a lost write still extends the file with zeros
 }
 
 var (
@@ -65,10 +66,10 @@ func simple(name string, f func(i int) fate) Policy {
 	return Policy{name: name, decide: func() func(int, *effect) fate { return func(i int, _ *effect) fate { return f(i) } }}
 }
 
-// Nothing keeps nothing that was not synced.
+// Nothing loses all unsynced changes.
 func Nothing() Policy { return simple("nothing unsynced", func(int) fate { return lost }) }
 
-// Everything keeps all, as after the end of the process alone.
+// Everything keeps all changes, as after a process crash.
 func Everything() Policy { return simple("everything", func(int) fate { return kept }) }
 
 // Lose loses the i-th of the unsynced changes (see Disk.Unsynced) and keeps the others, later ones too.
@@ -91,7 +92,8 @@ func Keep(i int) Policy {
 	})
 }
 
-// Torn keeps everything, but of the i-th unsynced change, if that is a write, only the first bytes.
+// Torn keeps all changes, but truncates the i-th unsynced change to the given length if it is a
+// write.
 func Torn(i, bytes int) Policy {
 	return simple(fmt.Sprintf("unsynced %d torn after %d bytes", i, bytes), func(j int) fate {
 		if i == j {
@@ -101,12 +103,13 @@ func Torn(i, bytes int) Policy {
 	})
 }
 
-// Random keeps each unsynced change by chance; of the writes, some only in part: the first or some of
-// their sectors, or the file's new length with zeros. A sector is kept whole or not at all, as disks do; Torn knows no sectors.
+// Random keeps or loses each unsynced change at random. Some writes survive in part: as leading
+// sectors, as random sectors, or as zeros that extend the file. Unlike Torn, it treats sectors as
+// atomic.
 func Random(seed uint64) Policy {
 	return Policy{name: fmt.Sprintf("random %d", seed), decide: func() func(int, *effect) fate {
 		rng := rand.New(rand.NewPCG(seed, 0xfa17))
-		share := []int{20, 50, 80, 95}[rng.IntN(4)] // in hundred
+		share := []int{20, 50, 80, 95}[rng.IntN(4)] // percent
 		return func(_ int, e *effect) fate {
 			keep := rng.IntN(100) < share
 			if e.Kind != OpWrite {
@@ -126,7 +129,7 @@ func Random(seed uint64) Policy {
 	}}
 }
 
-// apply writes to a file what is left of a write.
+// apply writes the surviving part of a write to a file.
 func (f fate) apply(n *inode, e *effect) {
 	switch {
 	case !f.keep && f.zeros:

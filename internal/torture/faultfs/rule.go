@@ -8,17 +8,17 @@ import (
 	"sync"
 )
 
-// Rule says which operations meet a fault. Conditions that are zero hold always.
+// Rule selects the operations that get a fault. A condition with a zero value matches everything.
 type Rule struct {
 	Ops    []Kind  // kinds of operations; default: all
-	Path   string  // pattern of path.Match for the last elements of the path (or of the second name), as many as it has itself; default: any
-	After  int     // so many matching operations pass first
-	Times  int     // then so many meet the fault; 0 = all
-	Chance float64 // of a matching operation to meet the fault, drawn from the seed of the FS; 0 = always
+	Path   string  // path.Match pattern for the trailing elements of Op.Path or Op.To; default: any
+	After  int     // number of matching operations to let through first
+	Times  int     // maximum number of faults; 0 = unlimited
+	Chance float64 // probability of a fault, drawn from the FS's seed; 0 = always
 	Fault  Fault   // what happens; required
 }
 
-// matches reports whether kind and path fit.
+// matches reports whether the operation's kind and path match the rule.
 func (r *Rule) matches(o Op) bool {
 	return (len(r.Ops) == 0 || slices.Contains(r.Ops, o.Kind)) && (r.Path == "" || fits(r.Path, o.Path) || o.To != "" && fits(r.Path, o.To))
 }
@@ -32,7 +32,7 @@ func fits(pattern, name string) bool {
 	return ok && err == nil
 }
 
-// Active is a rule at work.
+// ActiveRule is a rule that is installed in an FS.
 type Active struct {
 	rule Rule
 	fs   *FS
@@ -40,26 +40,26 @@ type Active struct {
 	mu struct {
 		sync.Mutex
 		seen int // operations that matched
-		hits int // that met the fault
+		hits int // operations that triggered the fault
 		off  bool
 	}
 }
 
-// Stop ends the rule. What waits in a Gate goes on waiting.
+// Stop disables the rule. Operations that are already blocked stay blocked.
 func (a *Active) Stop() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.off = true
 }
 
-// Hits returns how many operations met the fault.
+// Hits returns how many operations triggered the fault.
 func (a *Active) Hits() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.mu.hits
 }
 
-// meets counts an operation and says whether it meets the fault.
+// fires counts an operation and reports whether it triggers the fault.
 func (a *Active) meets(o Op, rng *rand.Rand) bool {
 	if !a.rule.matches(o) {
 		return false

@@ -1,3 +1,4 @@
-// Package faultproxy is a TCP proxy that does to connections what networks do to them: delay, a trickle, flipped bits, silence in one direction or both, resets, refusal. A test
-// puts one between each pair of nodes and changes what it does while they work.
+// Package faultproxy is a TCP proxy that injects network faults: latency, throttling, bit flips,
+// stalls in one or both directions, resets and refused connections. A test puts a proxy between
+// each pair of nodes and changes its rules at run time.
 package faultproxy

@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// Rule is what happens to bytes in one direction. The zero Rule passes them on.
+// Rule describes the faults for one direction. The zero Rule forwards data unchanged.
 type Rule struct {
-	Delay       time.Duration // of each piece
-	BytesPerSec int           // at most; 0: no limit
-	FlipEvery   int           // one bit in about so many bytes is flipped; 0: none
-	Hold        bool          // nothing passes; the connection stays open. What was sent meanwhile passes when the hold ends
+	Delay       time.Duration // added to each chunk
+	BytesPerSec int           // rate limit; 0 = none
+	FlipEvery   int           // mean number of bytes between bit flips; 0 = none
+	Hold        bool          // holds data back, without closing the connection, until the rule changes
 }
 
-// Proxy passes connections on to one address.
+// Proxy forwards connections to one address.
 type Proxy struct {
 	target string
 	l      net.Listener
@@ -37,10 +37,10 @@ type Proxy struct {
 	}
 }
 
-// pair is one connection and its other half.
+// pair is an accepted connection and its connection to the target.
 type pair struct{ in, out net.Conn }
 
-// New listens on addr and passes what connects there on to target.
+// New returns a proxy that listens on addr and forwards to target.
 func New(addr, target string, seed uint64) (*Proxy, error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -53,10 +53,11 @@ func New(addr, target string, seed uint64) (*Proxy, error) {
 	return p, nil
 }
 
-// Addr is where it listens.
+// Addr returns the listen address.
 func (p *Proxy) Addr() string { return p.l.Addr().String() }
 
-// Set changes the rules, up from those who connect to the target, down the other way, also for connections that are open.
+// Set changes the rules for new and open connections. up applies to traffic toward the target, and
+// down to traffic from it.
 func (p *Proxy) Set(up, down Rule) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,7 +75,7 @@ func (p *Proxy) Refuse(on bool) {
 	}
 }
 
-// Heal passes everything on again. Connections that were held stay.
+// Heal removes all faults. Held connections stay open.
 func (p *Proxy) Heal() {
 	p.Refuse(false)
 	p.Set(Rule{}, Rule{})
@@ -153,7 +154,7 @@ func (p *Proxy) serve(in net.Conn) {
 	p.mu.Unlock()
 }
 
-// rule is what applies to a direction now, and what is closed when that changes.
+// rule returns a direction's current rule and a channel that is closed when it changes.
 func (p *Proxy) rule(up bool) (r Rule, changed <-chan struct{}, closed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -163,7 +164,7 @@ func (p *Proxy) rule(up bool) (r Rule, changed <-chan struct{}, closed bool) {
 	return r, p.mu.changed, p.mu.closed
 }
 
-// pump copies one direction. It ends the whole connection at its end, because half-closed ones do not occur between nodes.
+// pump copies one direction and then closes both, because nodes never half-close a connection.
 func (p *Proxy) pump(from, to net.Conn, up bool, rnd *rand.Rand) {
 	defer from.Close()
 	defer to.Close()
@@ -179,7 +180,7 @@ func (p *Proxy) pump(from, to net.Conn, up bool, rnd *rand.Rand) {
 	}
 }
 
-// pass sends a piece on by the rules of the moment.
+// forward sends a chunk according to the current rule.
 func (p *Proxy) pass(b []byte, to io.Writer, up bool, rnd *rand.Rand) bool {
 	for {
 		r, changed, closed := p.rule(up)
@@ -191,7 +192,7 @@ func (p *Proxy) pass(b []byte, to io.Writer, up bool, rnd *rand.Rand) bool {
 			continue
 		}
 		if r.Delay > 0 && !wait(r.Delay, changed) {
-			continue // another rule: begin again with it
+			continue // the rule changed; start over
 		}
 		n := len(b)
 		if r.BytesPerSec > 0 {

@@ -8,20 +8,23 @@ import (
 	"sync"
 )
 
-// Ports from lowest on, so many: below those that Linux gives to outgoing connections (32768 and above), one of which might take a port before the process does that it was found for.
+// The port range is below Linux's ephemeral range (32768 and above), so that an outgoing connection
+// cannot take a port before the intended process binds it.
 const (
 	lowest = 10_000
 	ports  = 22_000
 	tries  = 100
 )
 
-// marks are abstract unix sockets, one for each port that was found here. They last as long as this process, so that no other one finds the port while it is between two owners.
+// reservations holds an abstract Unix socket for each allocated port until this process exits. They
+// stop other processes from allocating a port while it is briefly unbound.
 var marks struct {
 	sync.Mutex
 	kept []net.Listener
 }
 
-// Listen listens at a port that nobody uses, and that was found for nobody else. Whoever wants the port for a process closes the listener just before.
+// Listen listens on an unused, unreserved port. To give the port to another process, close the
+// listener just before starting it.
 func Listen() (net.Listener, error) {
 	for try := 1; ; try++ {
 		l, err := listen(lowest + rand.IntN(ports))

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestFoundOnce: a port that was found is not found again, though nobody listens there yet.
+// TestPortIsReserved checks that a port is not allocated twice, even while it is unbound.
 func TestFoundOnce(t *testing.T) {
 	l, err := Listen()
 	if err != nil {
@@ -21,7 +21,7 @@ func TestFoundOnce(t *testing.T) {
 		_ = again.Close()
 		t.Fatalf("port %d was found twice", port)
 	}
-	l, err = net.Listen("tcp", l.Addr().String()) // as the process does that it was found for
+	l, err = net.Listen("tcp", l.Addr().String()) // as the intended process would
 	if err != nil {
 		t.Fatal(err)
 	}

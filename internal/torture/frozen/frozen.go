@@ -1,4 +1,5 @@
-// Package frozen waits for processes that were sent SIGSTOP: the signal returns before the process stands still.
+// Package frozen waits for SIGSTOP to take effect. Sending the signal returns before the process
+// has stopped.
 package frozen
 
 import (
@@ -11,7 +12,8 @@ import (
 	"time"
 )
 
-// Wait returns when each thread of a process stands still, with an error if that takes longer than limit or the process has ended.
+// Wait waits until all threads of a process have stopped. It returns an error if that takes longer
+// than limit or the process exits.
 func Wait(pid int, limit time.Duration) error {
 	for deadline := time.Now().Add(limit); ; time.Sleep(time.Millisecond) {
 		ok, err := stopped(pid)

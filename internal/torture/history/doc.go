@@ -1,22 +1,30 @@
-// Package history records what concurrent clients saw of a cluster, and judges it afterwards. Whoever drives the clients (the torture tool, tests with real nodes)
-// uses the same checks, and may draw the commands from Shapes (types of collections) and Queues:
+// Package history records what concurrent clients observe and checks it for consistency afterwards.
+// The torture tests and the tests with real nodes share these checks, and can take their commands
+// from [Shapes] (collection types) and [Queues].
 //
-//	Ledger     every key is written once. What was acked is there (R1), what was refused is not (R13), what is unknown may be either.
-//	Elements   the same for elements of collections: acked ones are there, none is there twice, and lists and streams keep their order. Jobs are elements, too: each that was acked is done, once.
-//	Registers  a few keys, many clients: is there an order of all operations on a key that explains every answer? (porcupine, key by key)
-//	Order      transactions and commands on several keys: each is replayed at its LSN on the state that the log gives there, and every reply and every
-//	           effect is compared (R7); the order of LSNs agrees with real time.
-//	Tenures    every acked write is in an epoch of the node that acked it, and no write was begun and acked in an older epoch after one of a newer epoch was
-//	           acked: no two actives committed in overlapping time (R2).
-//	Stitch     the logs of all nodes are one history: one hash for each LSN, epochs that only rise (R2).
+//   - [Ledger] tracks keys that are written once. Acked writes must be present (R1) and refused
+//     writes absent (R13).
+//   - [Elements] does the same for collection elements. None may be duplicated, and lists and
+//     streams must keep their order. Jobs are elements too: each acked job must run once.
+//   - [Registers] uses porcupine to check that the operations of many clients on each of a few keys
+//     are linearizable.
+//   - [Order] replays each transaction and multi-key command at its LSN and compares all replies
+//     and effects with the log (R7). LSN order must agree with real time.
+//   - [Tenures] checks that no two actives committed at the same time (R2). Each acked write must
+//     be in an epoch of the node that acked it, and must not have started after a newer epoch acked
+//     a write.
+//   - [MergeLogs] checks that all logs form one history, with one hash per LSN and epochs that
+//     never decrease (R2).
 //
 // # Outcomes
 //
-// A command that was answered is OK. One that was answered with a code that promises that nothing was written is Refused. Everything else (-UNKNOWN, a broken connection, a
-// timeout) is Unknown: it may take effect at any time from its call on, also long after, or never.
+// A successful command is OK. A command is Refused if its error code guarantees that nothing was
+// written. Anything else (-UNKNOWN, a broken connection, a timeout) is Unknown: the command may
+// take effect at any time after it was sent, or never.
 //
 // # Limits
 //
-// The time that porcupine takes grows with the number of operations that overlap on one key: at most 8 clients a key, and a new key after some hundred
-// operations. A key that it cannot decide in time is reported as undecided, never as good.
+// Porcupine's run time grows with the number of overlapping operations on a key. Use at most 8
+// clients per key, and switch keys after a few hundred operations. A key that times out is reported
+// as undecided, never as correct.
 package history

@@ -7,23 +7,23 @@ import (
 	"sync"
 )
 
-// Elements remembers what was put into collections that many clients use, each element once, and what was taken out again. Jobs are such elements: a queue is a collection out of which whoever comes
-// first takes one. It is safe for concurrent use.
+// Elements records the unique elements added to and removed from shared collections. A job queue is
+// such a collection, from which any worker may remove elements. It is safe for concurrent use.
 type Elements struct {
 	mu  sync.Mutex
 	all map[string]*shelf
 	put int
 }
 
-// shelf is one collection.
+// collectionState tracks one collection.
 type shelf struct {
 	elements map[string]*element
-	pops     int // that were not answered: each may have taken one element, nobody knows which
+	pops     int // unanswered pops; each may have removed any one element
 }
 
 type element struct {
 	put          Outcome
-	taken, maybe int // how often it was, and may have been
+	taken, maybe int // number of certain and possible removals
 	where        string
 	call, answer int64
 }
@@ -38,7 +38,8 @@ func (x *Elements) of(in string) *shelf {
 	return x.all[in]
 }
 
-// Put notes that it was put into a collection through node where, between call and answer of one clock.
+// Put records an attempt to add an element to a collection through node where. call and answer are
+// its start and end times on a common clock.
 func (x *Elements) Put(in, it, where string, o Outcome, call, answer int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -47,7 +48,8 @@ func (x *Elements) Put(in, it, where string, o Outcome, call, answer int64) {
 	x.put++
 }
 
-// named is an element; a worker may have it before who put it in has been answered.
+// get returns an element's record, creating it if necessary. A worker may pop an element before its
+// producer gets a reply.
 func (s *shelf) named(it string) *element {
 	if s.elements[it] == nil {
 		s.elements[it] = &element{put: Unknown}
@@ -55,7 +57,7 @@ func (s *shelf) named(it string) *element {
 	return s.elements[it]
 }
 
-// Take notes that it was taken out, or that a command that would do so has an unknown outcome. Who pops and gets no answer cannot name it: "".
+// Take records an attempt to remove an element. For an unanswered pop, pass "" as the element.
 func (x *Elements) Take(in, it string, o Outcome) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -72,7 +74,9 @@ func (x *Elements) Take(in, it string, o Outcome) {
 	}
 }
 
-// Clear notes that a collection was removed as a whole. What has no outcome yet may come after that. A removal whose own outcome is unknown may come at any time: nothing is to be put in after it.
+// Clear records the deletion of a whole collection. Additions with an unknown outcome may still
+// execute afterwards. If the deletion's own outcome is unknown, it may execute at any time, so the
+// caller must not add to the collection again.
 func (x *Elements) Clear(in string, o Outcome) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -93,7 +97,8 @@ func (x *Elements) Len() int {
 	return x.put
 }
 
-// Check reads every collection, by read, which returns its elements, and says whether they are in the order in which they were put in.
+// Check verifies every collection. read returns a collection's elements and whether they must be in
+// insertion order.
 func (x *Elements) Check(read func(in string) (found []string, ordered bool, err error)) (Loss, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -111,7 +116,7 @@ func (x *Elements) Check(read func(in string) (found []string, ordered bool, err
 	return loss, nil
 }
 
-// Judge is Check for one collection that is read while nobody changes it.
+// CheckOne is like Check for a single collection that is not being modified.
 func (x *Elements) Judge(in string, found []string) (loss Loss) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -149,9 +154,9 @@ func (s *shelf) judge(loss *Loss, in string, found []string) {
 	}
 }
 
-// order holds that what was put in after another one had been acked stands behind it.
+// checkOrder checks that an element added after another was acked also comes after it.
 func (s *shelf) order(loss *Loss, in string, found []string) {
-	var first *element // of those behind: acked before all others
+	var first *element // the earliest-acked of the later elements
 	var name string
 	for _, it := range slices.Backward(found) {
 		e := s.elements[it]

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestElements holds R1 and R13 for what is put into collections and taken out of queues: each wrong is found, and nothing else is suspected.
+// TestElements checks that each violation of R1 and R13 in collections and queues is detected,
+// without false positives.
 func TestElements(t *testing.T) {
 	put := func(o Outcome, names ...string) func(*Elements) {
 		return func(x *Elements) {
@@ -59,7 +60,7 @@ func TestElements(t *testing.T) {
 	}
 }
 
-// TestElementsOrder: what is put behind another one after that was acked stays behind it.
+// TestElementsOrder checks that an element added after another was acked must come after it.
 func TestElementsOrder(t *testing.T) {
 	for found, ok := range map[string]bool{"x y z": true, "x z y": true, "y x z": false, "z x y": false, "y z": true} {
 		var x Elements

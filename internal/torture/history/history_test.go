@@ -31,7 +31,8 @@ func TestOutcomeOf(t *testing.T) {
 	}
 }
 
-// TestLedger holds R1 and R13: acked and gone is lost, acked and another value is lost, refused and there is a ghost, unknown may be either.
+// TestLedger checks R1 and R13. An acked write that is missing or has another value is lost, a
+// refused write must be absent, and an unknown write may be either.
 func TestLedger(t *testing.T) {
 	var l Ledger
 	for _, e := range []struct {
@@ -56,7 +57,8 @@ func TestLedger(t *testing.T) {
 	}
 }
 
-// TestRegisters: a read that was overtaken, a write that was lost, and a refused value that is read have no order; unknown writes may be anywhere.
+// TestRegisters checks that stale reads, lost writes and reads of refused values are not
+// linearizable, and that unknown writes may take effect at any time.
 func TestRegisters(t *testing.T) {
 	at := func(client int, call, ret int64, o Op) Op {
 		o.Client, o.Call, o.Return, o.Key = client, call, ret, "k"
@@ -107,7 +109,8 @@ func logOf(records ...string) *Log {
 	return l
 }
 
-// TestOrder holds R1, R2, R7 and R13 for transactions: each violation is found, and an honest history is not suspected.
+// TestOrder checks that each violation of R1, R2, R7 and R13 by a transaction is detected, and that
+// a valid history passes.
 func TestOrder(t *testing.T) {
 	mset := func(token string, lsn wal.LSN, call, ret int64) *Tx {
 		return &Tx{Token: token, Where: "a", Cmds: [][]string{{"mset", "x", token + "|1", "y", token + "|2"}}, Replies: []string{"OK"}, LSN: lsn, Own: true, Call: call, Return: ret}

@@ -7,7 +7,8 @@ import (
 	"sync"
 )
 
-// Ledger remembers keys that were each written once, and how that came out. It is safe for concurrent use.
+// Ledger records keys that are each written once, and the outcome of each write. It is safe for
+// concurrent use.
 type Ledger struct {
 	mu      sync.Mutex
 	entries []entry
@@ -20,7 +21,7 @@ type entry struct {
 	where   string // the node that answered
 }
 
-// Add notes that key was written with the value key, through node where.
+// Add records a write through node where that set key to its own name.
 func (l *Ledger) Add(key, where string, o Outcome) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -28,25 +29,26 @@ func (l *Ledger) Add(key, where string, o Outcome) {
 	l.counts[o]++
 }
 
-// Count returns how many writes came out so.
+// Count returns the number of writes with outcome o.
 func (l *Ledger) Count(o Outcome) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.counts[o]
 }
 
-// Loss is what a check found. Lost, Ghosts and Twice name the keys or elements.
+// Loss is the result of a check. Lost, Unexpected and Duplicates name the affected keys or
+// elements.
 type Loss struct {
 	Acked, Unknown, Refused int
-	Lost, Ghosts            []string // acked and not there; refused and there
-	Twice                   []string // there more than once, or after it was taken out
-	Survived                int      // of unknown outcome and there
-	Unseen                  int      // acked elements that pops took whose answers were lost
+	Lost, Ghosts            []string // acked but missing; refused but present
+	Twice                   []string // present more than once, or after removal
+	Survived                int      // present after an unknown outcome
+	Unseen                  int      // acked elements removed by pops whose replies were lost
 }
 
 func (x *Loss) count(o Outcome) { *[...]*int{&x.Acked, &x.Refused, &x.Unknown}[o]++ }
 
-// Err is what must not be, nil if nothing was found.
+// Err returns the violations as an error, or nil if there are none.
 func (x *Loss) Err() error {
 	var errs []error
 	for _, bad := range []struct {
@@ -65,7 +67,7 @@ func (x *Loss) Err() error {
 // checkBatch is how many keys are read at once.
 const checkBatch = 500
 
-// Check reads every key, by read, which returns for each key its value or nil.
+// Check verifies every key. read returns each key's value, or nil if the key is missing.
 func (l *Ledger) Check(read func(keys []string) ([]any, error)) (Loss, error) {
 	l.mu.Lock()
 	all := l.entries

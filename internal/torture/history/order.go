@@ -12,18 +12,18 @@ import (
 
 // Tx is one atomic submission (a MULTI, or one command on several keys) as its client saw it.
 type Tx struct {
-	Token   string     // unique, and part of a value that the transaction sets if it sets anything
+	Token   string     // unique ID, embedded in any value that the transaction sets
 	Where   string     // the node that answered
 	Cmds    [][]string // names in lower case
-	Replies []string   // in the form of Reply
+	Replies []string   // formatted by Reply
 	Outcome Outcome
-	LSN     wal.LSN // from DEBUG LASTLSN; 0 if it could not be asked
+	LSN     wal.LSN // from DEBUG LASTLSN; 0 if unavailable
 	Own     bool    // the record at LSN is the transaction's own
 	Call    int64
 	Return  int64
 }
 
-// writes reports whether t has a record whatever the state is.
+// writes reports whether t produces a record regardless of the state.
 func (t *Tx) writes() bool {
 	for _, c := range t.Cmds {
 		if c[0] == "set" || c[0] == "mset" || c[0] == "incr" {
@@ -33,7 +33,7 @@ func (t *Tx) writes() bool {
 	return false
 }
 
-// Reply is a reply in one form, whatever the client library makes of it.
+// Reply formats a client library's reply value as canonical text.
 func Reply(v any) string {
 	switch v := v.(type) {
 	case nil:
@@ -56,7 +56,7 @@ type Order struct {
 	all []*Tx
 }
 
-// Add takes a transaction.
+// Add records a transaction.
 func (o *Order) Add(t *Tx) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -78,7 +78,7 @@ type OrderResult struct {
 	Bad      []string // violations
 }
 
-// maxBad bounds what is said.
+// maxBad limits the number of reported violations.
 const maxBad = 20
 
 func (r *OrderResult) bad(format string, args ...any) {
@@ -95,7 +95,7 @@ func (o *Order) Check(l *Log) OrderResult {
 		c.index(t)
 	}
 	if len(l.Records) > 0 && l.Records[0].LSN > 1 {
-		// The state before the first record is not known: only whether what was acked is there can be told.
+		// The initial state is unknown, so only the presence of acked writes can be checked.
 		c.partial = true
 	}
 	c.replay(l)
@@ -110,7 +110,7 @@ type orderCheck struct {
 	r       OrderResult
 	state   map[string]string
 	own     map[wal.LSN]*Tx
-	seeing  map[wal.LSN][]*Tx // transactions without a record that saw the state at an LSN
+	seeing  map[wal.LSN][]*Tx // read-only transactions by the LSN that they observed
 	byToken map[string]*Tx
 	found   map[*Tx]bool // its record is in the log
 	partial bool
@@ -155,7 +155,7 @@ func (c *orderCheck) replay(l *Log) {
 	}
 }
 
-// txOf finds the transaction that a record is of by the token in its values.
+// txOf identifies a record's transaction by the token in its values.
 func (c *orderCheck) txOf(rec Record) *Tx {
 	for _, e := range rec.Effects {
 		token, _, ok := strings.Cut(e.Value, "|")
@@ -166,7 +166,7 @@ func (c *orderCheck) txOf(rec Record) *Tx {
 	return nil
 }
 
-// record is a transaction met in the log, acked or not.
+// record checks a transaction that was found in the log, whether or not it was acked.
 func (c *orderCheck) record(t *Tx, rec Record) {
 	if c.found[t] {
 		c.r.bad("%s is in the log twice, the second time at LSN %d", t.Token, rec.LSN)
@@ -227,7 +227,8 @@ func effectsText(m map[string]*string) string {
 	return strings.Join(parts, " ")
 }
 
-// evaluate is Redis for the commands that histories use. changes holds what the transaction has changed so far.
+// evaluate models the Redis commands that histories use. changes holds the transaction's writes so
+// far.
 func evaluate(state map[string]string, changes map[string]*string, cmd []string) string {
 	get := func(k string) (string, bool) {
 		if v, ok := changes[k]; ok {
@@ -291,7 +292,7 @@ func evaluate(state map[string]string, changes map[string]*string, cmd []string)
 	panic("history: no model of " + cmd[0])
 }
 
-// settle looks for what was acked and is nowhere.
+// checkPresent reports an acked transaction that is missing from the log.
 func (c *orderCheck) settle(t *Tx, l *Log) {
 	if t.Outcome != OK {
 		return
@@ -316,7 +317,8 @@ func (c *orderCheck) settle(t *Tx, l *Log) {
 	}
 }
 
-// realTime holds that a transaction that began after another one had ended comes after it in the log.
+// checkRealTimeOrder checks that a transaction that started after another one finished also follows
+// it in the log.
 func (c *orderCheck) realTime(all []*Tx) {
 	var acked []*Tx
 	for _, t := range all {

@@ -17,13 +17,14 @@ const (
 	Unknown
 )
 
-// String names it.
+// String returns the outcome's name.
 func (o Outcome) String() string { return [...]string{"ok", "refused", "unknown"}[o] }
 
-// refusals are the error codes that promise that nothing was written. Any other error, and none from the server at all, is Unknown.
+// refusals are the error codes that guarantee that nothing was written. Any other error, or no
+// reply at all, is Unknown.
 var refusals = []string{"READONLY", "LOADING", "TRYAGAIN", "NOREPLICAS", "MASTERDOWN", "OOM", "MISCONF", "EXECABORT"}
 
-// OutcomeOf classifies the error of a command. A nil reply is an answer.
+// OutcomeOf classifies a command's error. A nil reply (redis.Nil) is OK.
 func OutcomeOf(err error) Outcome {
 	if err == nil || errors.Is(err, redis.Nil) {
 		return OK

@@ -8,16 +8,19 @@ import (
 	"time"
 )
 
-// Queue is how jobs wait for workers, as words of commands: see Shape. Workers of the first two kinds lose none, whatever becomes of an answer: what one has taken is kept for it, apart, until one
-// script removes it there and notes that it is done. So each job whose enqueueing was acked is done, once. From the others jobs are popped for good: an answer that is lost has one with it, as with Redis.
+// Queue describes a kind of job queue with command templates (see Shape).
+//
+// The first two kinds in Queues are reliable. A taken job stays pending until a script atomically
+// removes it and marks it done, so each acked job runs once even if replies are lost. The other
+// kinds pop destructively, so a lost reply loses the job, as with Redis.
 type Queue struct {
 	Name, Put string
-	take      string // waits for a job; IT is where it is kept, FOR how long to wait
-	kept      string // shows what was taken and is not done
-	finish    string // a script. KEYS: where it is kept, and where what is done stands; ARGV: the job, and its id
+	take      string // blocks for a job; IT is the pending list or consumer, FOR the timeout
+	kept      string // lists the jobs that are taken but not done
+	finish    string // script; KEYS: pending jobs, done list; ARGV: job, ID
 }
 
-// Queues are all kinds.
+// Queues lists all kinds of queues.
 var Queues = []Queue{
 	{
 		Name: "list", Put: "RPUSH KEY IT", take: "BLMOVE KEY IT LEFT RIGHT FOR", kept: "LRANGE IT 0 -1",
@@ -31,13 +34,14 @@ var Queues = []Queue{
 	{Name: "zset", Put: "ZADD KEY 1 IT", take: "BZPOPMIN KEY FOR"},
 }
 
-// Ends of the names of collections that have what is done, and what a worker has taken.
+// Key suffixes for finished and pending jobs.
 const (
 	done  = ":done"
 	taken = ":taken"
 )
 
-// Key is where the jobs wait. Those that are popped are elements of a collection that is read in the end.
+// Key returns the queue's key. A destructive queue is named like a collection, because it is read
+// back at the end.
 func (q Queue) Key(tag string) string {
 	if q.kept == "" {
 		return "e:" + q.Name + ":" + tag + ":jobs"
@@ -45,7 +49,7 @@ func (q Queue) Key(tag string) string {
 	return "q:" + q.Name + ":" + tag
 }
 
-// Into is the collection in which the jobs are in the end.
+// Into returns the collection in which the final check looks for the jobs.
 func (q Queue) Into(tag string) string {
 	if q.kept == "" {
 		return q.Key(tag)
@@ -53,26 +57,26 @@ func (q Queue) Into(tag string) string {
 	return "e:list:" + tag + ":" + q.Name + done
 }
 
-// Done reports whether a collection is where done jobs are. They are not in the order in which they were wanted.
+// IsDoneList reports whether a collection holds finished jobs, which need not be in enqueue order.
 func Done(in string) bool { return strings.HasSuffix(in, done) }
 
-// ShapeIn is the shape of a collection of elements: the second part of its key.
+// ShapeOfKey returns a collection's shape, which is named by the second part of its key.
 func ShapeIn(in string) Shape { return ShapeOf(strings.Split(in, ":")[1]) }
 
-// Do executes a command. texts are all strings of its reply, one after the other.
+// Do executes a command and returns all strings in its reply, in order.
 type Do func(args ...string) (texts []string, out Outcome)
 
-// Worker does the jobs of a queue. One goroutine at a time uses it.
+// Worker processes the jobs of a queue. It is not safe for concurrent use.
 type Worker struct {
 	Queue
 	Tag      string
-	Wait     time.Duration // for a job
-	Elements *Elements     // is told what is popped
+	Wait     time.Duration // how long to block for a job
+	Elements *Elements     // records popped jobs
 
-	sure bool // nothing that it has taken is left undone
+	sure bool // all jobs that it took are known to be done
 }
 
-// Work does what there is to do, or waits for it, and reports how many jobs that was.
+// Work processes pending jobs or blocks for new ones, and returns their number.
 func (w *Worker) Work(do Do) (n int, out Outcome) {
 	if w.kept == "" {
 		return w.pop(do)
@@ -80,7 +84,7 @@ func (w *Worker) Work(do Do) (n int, out Outcome) {
 	words := w.take
 	if !w.sure {
 		if w.Name == "stream" {
-			do("XGROUP", "CREATE", w.Key(w.Tag), "workers", "0", "MKSTREAM") // mostly it is there; if not, the next command says so
+			do("XGROUP", "CREATE", w.Key(w.Tag), "workers", "0", "MKSTREAM") // usually exists already; a real failure shows in the next command
 		}
 		words = w.kept
 	}
@@ -93,10 +97,10 @@ func (w *Worker) Work(do Do) (n int, out Outcome) {
 	return len(jobs), out
 }
 
-// Rest does all that is left, once nobody adds to it.
+// Drain processes all remaining jobs. Producers must have stopped.
 func (w *Worker) Rest(do Do) error {
 	if w.kept == "" {
-		return nil // what is not popped stays
+		return nil // unpopped jobs stay in the queue
 	}
 	w.sure = false
 	for {
@@ -123,7 +127,7 @@ func (w *Worker) command(words string) []string {
 	return args
 }
 
-// own is the worker's name, and that of its list.
+// consumerName returns the worker's name, which is also the key of its pending list.
 func (w *Worker) own() string { return w.Key(w.Tag) + taken }
 
 // holds is the key that holds what the worker has taken.
@@ -134,7 +138,7 @@ func (w *Worker) holds() string {
 	return w.own()
 }
 
-// job is one that a worker has; those of a stream have an id.
+// job is a job that a worker has taken. Only stream jobs have an ID.
 type job struct{ name, id string }
 
 func (w *Worker) jobs(texts []string) (list []job) {
@@ -150,7 +154,7 @@ func (w *Worker) jobs(texts []string) (list []job) {
 	return list
 }
 
-// pop takes a job for good.
+// pop removes a job destructively.
 func (w *Worker) pop(do Do) (n int, out Outcome) {
 	texts, out := do(w.command(w.take)...)
 	name := ""

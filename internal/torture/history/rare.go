@@ -8,17 +8,18 @@ import (
 	"repld/wal"
 )
 
-// Rare is what a record does that a test wants to know to have happened: at the end of a log that is cut, or before a crash.
+// Rare describes uncommon effects of a record. Tests use it to confirm that such records occurred
+// in a truncated log suffix or before a crash.
 type Rare struct {
 	Spread bool    // a packed collection becomes rows
 	Served bool    // a Worker is given a job
-	Left   []kv.ID // collections that no key holds any more, whose rows are still there
-	Swept  []kv.ID // those whose rows are removed
+	Left   []kv.ID // deleted collections whose rows still exist
+	Swept  []kv.ID // collections whose rows are removed
 }
 
-// RareIn looks into a record. Streams are never packed.
+// RareIn returns the uncommon effects of a record. Streams are never packed.
 func RareIn(r wal.Record) (x Rare) {
-	_ = layout.WalkEffects(r, func(e layout.Effect) error { // a record of a sound frame
+	_ = layout.WalkEffects(r, func(e layout.Effect) error { // the frame is already validated
 		set := e.Op == layout.OpSet
 		switch {
 		case e.Row == layout.RowCollection && set && e.Name[0] == layout.NameOwner:

@@ -31,7 +31,7 @@ type Op struct {
 	Kind    Kind
 	Arg     string
 	Found   bool   // Get, GetSet: there was a value
-	Reply   string // Get, GetSet: it; SetNX, Del, Incr: the number
+	Reply   string // Get, GetSet: the value; SetNX, Del, Incr: the number
 	Outcome Outcome
 	Call    int64 // nanoseconds on one clock
 	Return  int64
@@ -57,8 +57,8 @@ type Registers struct {
 	n   int
 }
 
-// Add takes an operation. Refused ones did not happen, and reads of unknown outcome say nothing: they are left out. A refused value that is read nevertheless has no
-// operation that explains it, so that is found.
+// Add records an operation. It ignores refused operations, which did not happen, and reads with an
+// unknown outcome. If a refused value is read anyway, no operation explains it and the check fails.
 func (r *Registers) Add(o Op) {
 	if o.Outcome == Refused || o.Outcome == Unknown && o.Kind == Get {
 		return
@@ -82,11 +82,11 @@ func (r *Registers) Len() int {
 // Verdict is what Check found.
 type Verdict struct {
 	Keys, Ops int
-	Bad       []string // keys without an order that explains their answers, with their operations
-	Undecided []string // keys that took too long
+	Bad       []string // keys that are not linearizable, with their operations
+	Undecided []string // keys whose check timed out
 }
 
-// Check judges every key, each within limit.
+// Check checks each key for linearizability, spending at most limit per key.
 func (r *Registers) Check(limit time.Duration) Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,7 +109,7 @@ func (r *Registers) Check(limit time.Duration) Verdict {
 	return v
 }
 
-// shownOps bounds the text about one bad key.
+// shownOps limits the operations printed for a failed key.
 const shownOps = 40
 
 func describe(key string, ops []Op) string {
@@ -123,7 +123,8 @@ func describe(key string, ops []Op) string {
 	return text
 }
 
-// operations gives unknown ones an end that never comes: they may take effect at any time from their call on.
+// operations converts ops for porcupine. Those with an unknown outcome never return, so they may
+// take effect at any time after their call.
 func operations(ops []Op) []porcupine.Operation {
 	out := make([]porcupine.Operation, len(ops))
 	for i, o := range ops {
@@ -142,7 +143,7 @@ type value struct {
 	text string
 }
 
-// register is a key as Redis has it.
+// register models a single Redis key.
 var register = porcupine.Model{
 	Init: func() any { return value{} },
 	Step: func(state, input, _ any) (bool, any) {
@@ -153,7 +154,7 @@ var register = porcupine.Model{
 	Equal: func(a, b any) bool { return a == b },
 }
 
-// step returns what o answers on s, and what the key holds then.
+// step applies o to s and returns the reply and the new value.
 func (s value) step(o Op) (reply string, found bool, next value) {
 	switch o.Kind {
 	case Set:

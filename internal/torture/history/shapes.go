@@ -5,16 +5,17 @@ import (
 	"strings"
 )
 
-// Shape is a type of collection, as far as tests that draw all types have to know it: the words of the commands that put an element in, take it out and show all there are. KEY and IT stand for
-// the key and the element.
+// Shape describes a collection type with command templates that add, remove and list elements. KEY
+// and IT are placeholders for the key and the element.
 type Shape struct {
 	Name           string
 	Put, Take, All string
-	Ordered        bool // All shows them in the order in which they were put in
+	Ordered        bool // All returns elements in insertion order
 }
 
-// Shapes are all of them. An entry of a stream has its element as the name of its one field; what takes it out has to know its id. Bitmaps and HyperLogLogs are strings, and
-// cannot show their elements.
+// Shapes lists the collection types. A stream entry stores its element as the name of its only
+// field, and has no Take because removal needs the entry's ID. Bitmaps and HyperLogLogs are
+// omitted: they are strings and cannot list their elements.
 var Shapes = [...]Shape{
 	{Name: "hash", Put: "HSET KEY IT 1", Take: "HDEL KEY IT", All: "HKEYS KEY"},
 	{Name: "set", Put: "SADD KEY IT", Take: "SREM KEY IT", All: "SMEMBERS KEY"},
@@ -24,7 +25,7 @@ var Shapes = [...]Shape{
 	{Name: "geo", Put: "GEOADD KEY 13.4 52.5 IT", Take: "ZREM KEY IT", All: "GEOSEARCH KEY FROMLONLAT 13.4 52.5 BYRADIUS 1 km"},
 }
 
-// ShapeOf is the one with that name.
+// ShapeOf returns the shape with the given name.
 func ShapeOf(name string) Shape {
 	for _, s := range Shapes {
 		if s.Name == name {
@@ -34,7 +35,7 @@ func ShapeOf(name string) Shape {
 	panic("history: no shape " + name)
 }
 
-// Command is a command in words with its key and its element.
+// Command expands a command template with a key and an element.
 func Command(words, key, it string) []string {
 	args := strings.Fields(words)
 	for i, w := range args {
@@ -48,7 +49,7 @@ func Command(words, key, it string) []string {
 	return args
 }
 
-// Elements are those that the reply to All shows, given as all of its texts one after the other.
+// Elements extracts the elements from the flattened reply to All.
 func (s Shape) Elements(texts []string) []string {
 	if s.Name != "stream" {
 		return texts
@@ -60,7 +61,7 @@ func (s Shape) Elements(texts []string) []string {
 	return list
 }
 
-// lua is a command in words as a script calls it, with an element by name.
+// lua converts a command template to a redis.call, with a Lua expression for the element.
 func lua(words, it string) string {
 	args := strings.Fields(words)
 	for i, w := range args {
@@ -76,7 +77,8 @@ func lua(words, it string) string {
 	return "redis.call(" + strings.Join(args, ", ") + ")"
 }
 
-// Replace is a script that makes a key hold just the elements ARGV[2] and on, and returns what it held. With nx as ARGV[1] it leaves a key that holds anything, and returns 0 or 1.
+// Replace returns a script that replaces a key's elements with ARGV[2] onward and returns the old
+// ones. If ARGV[1] is "nx", it leaves a non-empty key unchanged and returns 0 or 1.
 func (s Shape) Replace() string {
 	return fmt.Sprintf(`local had = %s
 if ARGV[1] == 'nx' and #had > 0 then return 0 end
@@ -86,7 +88,8 @@ if ARGV[1] == 'nx' then return 1 end
 return had`, lua(s.All, ""), lua(s.Put, "ARGV[i]"))
 }
 
-// Grow is a script that makes a key hold just as many of its arguments as ARGV[1] says, the first ones, and adds what is missing one by one. It begins anew if there are more.
+// Grow returns a script that makes a key hold the first ARGV[1] of the remaining arguments. It adds
+// missing elements one by one, and starts over if the key has too many.
 func (s Shape) Grow() string {
 	return fmt.Sprintf(`local n, all = #%s, tonumber(ARGV[1])
 if n > all then redis.call('DEL', KEYS[1]) n = 0 end
@@ -94,7 +97,7 @@ for i = n + 1, all do %s end
 return all`, lua(s.All, ""), lua(s.Put, "ARGV[i + 1]"))
 }
 
-// Parts are the n elements that stand for a value, as the content of a whole collection.
+// EncodeValue encodes a value as the n elements of a collection.
 func Parts(value string, n int) []string {
 	list := make([]string, n)
 	for i := range list {
@@ -103,7 +106,8 @@ func Parts(value string, n int) []string {
 	return list
 }
 
-// Whole is the value that these elements stand for; found is false if there are none. A collection of which a part is missing, or that holds parts of two values, has none that anybody wrote.
+// DecodeValue is the inverse of EncodeValue; found is false if there are no elements. An incomplete
+// or mixed collection decodes to a value that no client wrote.
 func Whole(elements []string) (value string, found bool) {
 	seen := map[string]bool{}
 	for _, e := range elements {

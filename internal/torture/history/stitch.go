@@ -19,13 +19,13 @@ import (
 type Record struct {
 	LSN     wal.LSN
 	Epoch   wal.Epoch
-	Effects []Effect // on user keys
+	Effects []Effect // effects on user keys
 }
 
 // Effect is what a record does to one key.
 type Effect struct {
 	Key   string
-	Set   bool // else it is deleted; an empty Key and false: every key is
+	Set   bool // false deletes Key, or all keys if Key is empty
 	Value string
 }
 
@@ -36,15 +36,15 @@ type Frame struct {
 	End   wal.Position
 }
 
-// Log is the log of one node, or of all together.
+// Log is one node's log or the merged log of all nodes.
 type Log struct {
 	Start   wal.Position
 	Frames  []Frame
 	Records []Record
-	Holders map[wal.Epoch]string // who began each epoch, by its epoch-start record
+	Holders map[wal.Epoch]string // holder of each epoch, from its epoch-start record
 }
 
-// End is its end.
+// End returns the log's end position.
 func (l *Log) End() wal.Position {
 	if n := len(l.Frames); n > 0 {
 		return l.Frames[n-1].End
@@ -52,7 +52,8 @@ func (l *Log) End() wal.Position {
 	return l.Start
 }
 
-// ReadLog reads the log below a node's directory of a group. The node may run; then the end is that of some moment.
+// ReadLog reads the log in a node's group directory. If the node is running, the result ends at
+// some point during the call.
 func ReadLog(dir string) (*Log, error) {
 	l := &Log{}
 	var shape []Frame
@@ -96,9 +97,9 @@ func (l *Log) add(f *wal.Frame) error {
 	})
 }
 
-// Stitch reads the logs of all nodes, from their directories of one group, and holds that they are one history (R2): wherever two of them know the end of a frame at the same LSN it has the same hash. Logs
-// that begin later (their node was seeded, or the log was trimmed) are used as far as they go. The result is the longest history that they give together, from
-// the first LSN on that is known without a gap.
+// MergeLogs reads one group's log from each node and checks that they form one history (R2): frames
+// that end at the same LSN must have the same hash. Logs that start later, after seeding or
+// trimming, contribute what they have. The result is the combined history after the last gap.
 func Stitch(dirs map[string]string) (*Log, error) {
 	names := make([]string, 0, len(dirs))
 	for n := range dirs {
@@ -127,7 +128,7 @@ func Stitch(dirs map[string]string) (*Log, error) {
 	return join(logs)
 }
 
-// join appends to the log that begins first what the others know beyond its end.
+// join extends the log that starts first with the later frames of the others.
 func join(logs []*Log) (*Log, error) {
 	if len(logs) == 0 {
 		return nil, errors.New("no log could be read")
@@ -139,7 +140,7 @@ func join(logs []*Log) (*Log, error) {
 	}
 	whole := *logs[0]
 	for _, l := range logs[1:] {
-		if l.Start.LSN > whole.End().LSN { // a gap: the older part cannot be joined to anything
+		if l.Start.LSN > whole.End().LSN { // a gap: discard the older part
 			whole = *l
 			continue
 		}

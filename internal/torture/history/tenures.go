@@ -8,20 +8,23 @@ import (
 	"repld/wal"
 )
 
-// Tenures holds that no two actives committed in overlapping time (R2), from the outside: every write that was acked lies, in the log, in an epoch of the node that acked it, and
-// there are moments, one for each acked write between its call and its answer, at which all of an older epoch come before all of a newer one. It is safe for concurrent use.
+// Tenures uses client observations to check that no two actives committed at the same time (R2).
+// Every acked write must be in an epoch of the node that acked it. It must also be possible to
+// assign each write an instant between its call and its reply such that older epochs precede newer
+// ones. It is safe for concurrent use.
 type Tenures struct {
 	mu  sync.Mutex
 	all []acked
 }
 
-// acked is a write of a key that nobody else writes, as its client saw it.
+// ackedWrite is a client's view of an acked write to a key that no other client writes.
 type acked struct {
 	key, where   string
 	call, answer int64
 }
 
-// Add notes that where acked a write of key, between call and answer of one clock.
+// Add records that node where acked a write of key. call and answer are its start and end times on
+// a common clock.
 func (t *Tenures) Add(key, where string, call, answer int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -31,18 +34,18 @@ func (t *Tenures) Add(key, where string, call, answer int64) {
 // TenuresResult is what Check found.
 type TenuresResult struct {
 	Placed int // acked writes that were found in the log
-	Before int // written before the beginning of the log: not judged
-	Epochs int // in which they lie
+	Before int // writes before the start of the log; not checked
+	Epochs int // number of epochs that contain the writes
 	Bad    []string
 }
 
-// tenure is what clients saw of one epoch: the last call and the first answer of writes that it acked.
+// tenure holds the writes of one epoch with the latest call and the earliest reply.
 type tenure struct {
 	epoch                 wal.Epoch
 	lastCall, firstAnswer acked
 }
 
-// Check places all writes, and the transactions that have a record, in the log.
+// Check locates all writes and writing transactions in the log and checks their epochs.
 func (t *Tenures) Check(l *Log, txs []*Tx) TenuresResult {
 	t.mu.Lock()
 	all := slices.Clone(t.all)
@@ -70,7 +73,8 @@ func (t *Tenures) Check(l *Log, txs []*Tx) TenuresResult {
 	return res
 }
 
-// place notes a write in the tenure of its epoch. One that is nowhere is lost, or older than the log: other checks tell which.
+// assign adds a write to the tenure of its epoch. A write that is not in the log is either lost or
+// older than the log, which other checks distinguish.
 func (r *TenuresResult) place(l *Log, by map[wal.Epoch]*tenure, w acked, lsn wal.LSN) {
 	e := l.EpochOf(lsn)
 	if e == 0 {
@@ -94,14 +98,15 @@ func (r *TenuresResult) place(l *Log, by map[wal.Epoch]*tenure, w acked, lsn wal
 	}
 }
 
-// overlaps looks for a write that was begun after one of a newer epoch had been acked, and was acked in an older one.
+// checkOverlaps finds writes that were acked in an older epoch although they started after a newer
+// epoch had acked a write.
 func (r *TenuresResult) overlaps(by map[wal.Epoch]*tenure) {
 	var all []*tenure
 	for _, x := range by {
 		all = append(all, x)
 	}
 	slices.SortFunc(all, func(a, b *tenure) int { return int(a.epoch) - int(b.epoch) })
-	var last *tenure // the one of the older epochs whose last call is the latest
+	var last *tenure // the older epoch with the latest call
 	for _, x := range all {
 		if last != nil && last.lastCall.call > x.firstAnswer.answer {
 			r.bad("%s was begun and acked by %s in epoch %d after %s had acked %s in epoch %d: two actives at a time (R2)",

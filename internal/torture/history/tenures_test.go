@@ -7,7 +7,9 @@ import (
 	"repld/wal"
 )
 
-// The check finds a write that is acked by another node than the holder of its epoch, and one that an old active took when a new one had acked already; a late answer alone proves nothing.
+// TestTenures checks the detection of a write acked by a node that does not hold its epoch, and of
+// a write that an old active accepted after a new one had acked. A late reply alone is not a
+// violation.
 func TestTenures(t *testing.T) {
 	set := func(lsn wal.LSN, e wal.Epoch, key string) Record {
 		return Record{LSN: lsn, Epoch: e, Effects: []Effect{{Key: key, Set: true, Value: key}}}

@@ -9,9 +9,9 @@ import (
 // Frame is one frame of a log as the checker needs it.
 type Frame struct {
 	Prev    wal.Hash     // chain hash before it
-	First   wal.LSN      // of its first record
-	End     wal.Position // its end
-	Records []uint64     // a number for each record's content
+	First   wal.LSN      // LSN of the first record
+	End     wal.Position // end position
+	Records []uint64     // a value that identifies each record's content
 }
 
 // History is the log of a node.
@@ -30,12 +30,12 @@ type Violation struct {
 	Text string
 }
 
-// Error names the rule first.
+// Error returns the rule and the description.
 func (v *Violation) Error() string { return v.Rule + ": " + v.Text }
 
-// entry is one committed LSN. end is zero where only a trimmed log knew the record.
+// entry is one committed LSN. end is zero if the record was trimmed before the checker saw it.
 type entry struct {
-	end    wal.Position // of its frame
+	end    wal.Position // end of the record's frame
 	record uint64
 }
 
@@ -46,24 +46,24 @@ type promise struct {
 	holder      string
 }
 
-// Checker follows one group. Make it with New.
+// Checker checks one group. Create it with New.
 type Checker struct {
 	err *Violation
 
 	committed []entry // by LSN, from 1
 	committer map[wal.Epoch]string
 	newest    wal.Epoch // highest epoch that committed anything
-	rebased   wal.Epoch // highest epoch that was begun with consent and committed anything
+	rebased   wal.Epoch // highest epoch that allowed data loss and has committed
 	consents  map[wal.Epoch]bool
-	givenUp   map[wal.Hash]bool // frames that consent gave up
+	givenUp   map[wal.Hash]bool // frames discarded by a promotion with data loss
 	unsaved   []unsaved
 
 	acked    uint64
-	ackedTo  wal.LSN // highest
+	ackedTo  wal.LSN // highest acked LSN
 	forgiven uint64
 
 	promises map[string]promise
-	debts    map[string]wal.Position // wiped nodes: what they must hold before they count
+	debts    map[string]wal.Position // position that each wiped node must reach before it counts
 }
 
 // New returns a checker of a new group.
@@ -82,7 +82,7 @@ func (c *Checker) Err() error {
 	return c.err
 }
 
-// Fail notes a violation that the driver found by itself.
+// Fail records a violation that the caller detected.
 func (c *Checker) Fail(rule, format string, args ...any) {
 	if c.err == nil {
 		c.err = &Violation{Rule: rule, Text: fmt.Sprintf(format, args...)}
@@ -97,7 +97,8 @@ func (c *Checker) End() wal.Position {
 	return wal.Position{}
 }
 
-// Acks returns how many writes were acked, and how many of them consent gave up.
+// Acks returns how many writes were acked, and how many of them were excused because data loss was
+// allowed.
 func (c *Checker) Acks() (acked, forgiven uint64) { return c.acked, c.forgiven }
 
 // has reports whether the committed history has a frame that ends at p; known is false where it cannot tell.
@@ -112,8 +113,9 @@ func (c *Checker) has(p wal.Position) (yes, known bool) {
 	return e.end == p, true
 }
 
-// continues reports whether log holds all that is committed in epochs up to epoch, as far as it is retained. A node that waits for older leases to end before it opens may
-// have lost its epoch meanwhile without knowing: nothing of the newer one can be in its log, and nothing that it writes is committed.
+// continues returns an error unless log contains everything committed up to epoch, as far as it is
+// retained. Later epochs are ignored, because a node may be deposed unknowingly while it waits for
+// older leases. Its log then lacks the newer epoch, and nothing that it writes is committed.
 func (c *Checker) continues(log History, epoch wal.Epoch) error {
 	n := len(c.committed)
 	for n > 0 && c.committed[n-1].end.Epoch > epoch {

@@ -2,13 +2,14 @@ package invariant
 
 import "repld/wal"
 
-// Consented says that epoch was begun with consent to data loss.
+// Consented records that epoch started with data loss allowed.
 func (c *Checker) Consented(epoch wal.Epoch) { c.consents[epoch] = true }
 
-// Over reports whether consent has ended the history that was written in epoch: what is still committed in it is given up.
+// Superseded reports whether a promotion with data loss has replaced epoch's history. Further
+// commits in it count as discarded.
 func (c *Checker) Over(epoch wal.Epoch) bool { return epoch < c.rebased }
 
-// Committed says that node, as the holder of epoch, now counts everything up to lsn of its log as committed (R1, R2, R5).
+// Committed records that node, the holder of epoch, has committed its log up to lsn (R1, R2, R5).
 func (c *Checker) Committed(node string, epoch wal.Epoch, log History, from, lsn wal.LSN) {
 	if epoch < c.rebased {
 		for _, f := range log.Frames(from, lsn) {
@@ -25,7 +26,7 @@ func (c *Checker) Committed(node string, epoch wal.Epoch, log History, from, lsn
 		c.Fail("R2", "%s committed LSN %d in epoch %d, in which %s committed before", node, lsn, epoch, who)
 	}
 	c.committer[epoch] = node
-	if epoch < c.newest && int(lsn) > len(c.committed) { // what the new history holds may still be learned to be committed
+	if epoch < c.newest && int(lsn) > len(c.committed) { // an old epoch may still commit records that the new history contains
 		c.Fail("R2", "%s committed LSN %d in epoch %d after a commit in epoch %d of %s", node, lsn, epoch, c.newest, c.committer[c.newest])
 	}
 	c.newest = max(c.newest, epoch)
@@ -35,7 +36,8 @@ func (c *Checker) Committed(node string, epoch wal.Epoch, log History, from, lsn
 	c.settle()
 }
 
-// consentedIn returns the newest epoch, epoch itself or one that log went through, that was begun with consent and has not been taken in yet; 0 if there is none.
+// consentedIn returns the newest epoch, either epoch or one in log, that allowed data loss and for
+// which rebase has not run. It returns 0 if there is none.
 func (c *Checker) consentedIn(epoch wal.Epoch, log History) (newest wal.Epoch) {
 	if !c.consenting() {
 		return 0
@@ -70,7 +72,8 @@ func (c *Checker) commit(node string, epoch wal.Epoch, f Frame) {
 	}
 }
 
-// rebase sets the committed history back to what log, adopted with consent, shares with it.
+// rebase rewinds the committed history to its common prefix with log, which was adopted with data
+// loss allowed.
 func (c *Checker) rebase(epoch wal.Epoch, log History, lsn wal.LSN) {
 	c.rebased = epoch
 	start := log.Start().LSN
@@ -86,7 +89,7 @@ func (c *Checker) rebase(epoch wal.Epoch, log History, lsn wal.LSN) {
 	}
 	c.committed = c.committed[:keep:keep]
 	for wal.LSN(len(c.committed)) < start {
-		c.committed = append(c.committed, entry{}) // known only to logs that were trimmed
+		c.committed = append(c.committed, entry{}) // trimmed before the checker saw it
 	}
 	if start > 0 && keep <= start {
 		c.committed[start-1] = entry{end: log.Start()}
@@ -104,7 +107,7 @@ func (c *Checker) rebase(epoch wal.Epoch, log History, lsn wal.LSN) {
 	}
 }
 
-// Acked says that a client was told by node, in epoch, that its record is LSN lsn (R1).
+// Acked checks a write that node acked to a client in epoch as lsn (R1).
 func (c *Checker) Acked(node string, epoch wal.Epoch, lsn wal.LSN, record uint64) {
 	c.acked++
 	if epoch < c.rebased {
@@ -121,15 +124,16 @@ func (c *Checker) Acked(node string, epoch wal.Epoch, lsn wal.LSN, record uint64
 	}
 }
 
-// Read says that node answers a linearizable read in epoch from its state at lsn: everything that was acked before is in it (R14). Once somebody has consented to loss
-// nothing is held: whoever was given up may not know it.
+// Read checks that a linearizable read from node's state at lsn includes all previously acked
+// writes (R14). It checks nothing once data loss has been allowed, because a deposed active may not
+// know of that.
 func (c *Checker) Read(node string, epoch wal.Epoch, lsn wal.LSN) {
 	if lsn < c.ackedTo && len(c.consents) == 0 {
 		c.Fail("R14", "%s answers a read in epoch %d from its state at LSN %d, LSN %d was acked before", node, epoch, lsn, c.ackedTo)
 	}
 }
 
-// Active says that node lets clients write in epoch, on log (R1, R5).
+// Active checks node's log when it starts accepting writes in epoch (R1, R5).
 func (c *Checker) Active(node string, epoch wal.Epoch, log History) {
 	if epoch < c.rebased {
 		return
@@ -139,7 +143,8 @@ func (c *Checker) Active(node string, epoch wal.Epoch, log History) {
 	}
 }
 
-// Copies says that node counted lsn as committed under a rule that asks for so many acks, and on how many other disks its log up to there is (R1).
+// Copies checks that a commit that required asked acks is really on that many other disks; found is
+// the actual number (R1).
 func (c *Checker) Copies(node string, epoch wal.Epoch, lsn wal.LSN, asked, found int) {
 	if found < asked && epoch >= c.rebased {
 		c.Fail("R1", "%s committed LSN %d in epoch %d with %d copies besides its own, %d were asked for", node, lsn, epoch, found, asked)

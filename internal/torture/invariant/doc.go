@@ -1,23 +1,29 @@
-// Package invariant holds what must be true of a whole cluster at all times, whoever drives it: the deterministic simulation, tests
-// with real nodes, the torture tool. A driver tells a Checker what it sees happen; the Checker keeps the first violation.
+// Package invariant checks the safety rules of a whole cluster. The deterministic simulation, the
+// tests with real nodes and the torture tests report events to a [Checker], which keeps the first
+// violation.
 //
-// # What it holds
+// # Rules
 //
-//	R1   acked ⊆ committed, and every node that becomes active holds all that is committed
-//	R2   one committer an epoch; no commit of a lower epoch after one of a higher; one record for each (epoch, LSN)
-//	R3   no epoch that was answered under is forgotten by a restart
-//	R5   a new epoch's log continues the committed history
-//	R7   applied ⊆ committed, in LSN order without gaps
-//	R9   what is removed from a log is committed elsewhere or saved aside, also after consent; what is committed is never cut
-//	R11  a wiped node is not counted before it holds again what was committed when it was wiped
+//   - R1: every acked write is committed, and every new active has all committed records.
+//   - R2: each epoch has one committer, no lower epoch commits after a higher one, and each (epoch,
+//     LSN) has one record.
+//   - R3: a restart never forgets an epoch under which the node has responded.
+//   - R5: a new epoch's log continues the committed history.
+//   - R7: only committed records are applied, in LSN order and without gaps.
+//   - R9: a record removed from a log is committed elsewhere or quarantined, even if data loss was
+//     allowed. Committed records are never truncated.
+//   - R11: a wiped node does not count until it has everything that was committed when it was
+//     wiped.
 //
-// # Consent
+// # Consent to data loss
 //
-// When a person consents to data loss, epoch e begins from a log that may lack committed records. Then the committed history is
-// set back to that log, acks above it are forgiven, and what nodes of lower epochs still commit afterwards, not knowing of e, counts as given up
-// as well. Everything else stays as strict as before.
+// If an operator allows data loss, epoch e may start from a log that lacks committed records. The
+// checker then rewinds the committed history to that log and excuses the acks beyond it. Anything
+// that nodes in lower epochs still commit, unaware of e, also counts as discarded. All other checks
+// stay in effect.
 //
 // # Assumptions
 //
-// The driver reports each fact when it happens, in one order, before anything can follow from it. A Checker is not safe for concurrent use.
+// The caller reports each event when it happens, in a single order, before the event has any
+// effect. A Checker is not safe for concurrent use.
 package invariant

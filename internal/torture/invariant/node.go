@@ -2,7 +2,7 @@ package invariant
 
 import "repld/wal"
 
-// Applied says that node's state, which was at from, took in frames (R7).
+// Applied checks frames that node applied to its state at from (R7).
 func (c *Checker) Applied(node string, from wal.Position, frames []Frame) {
 	for _, f := range frames {
 		if f.Prev != from.Hash || f.First != from.LSN+1 {
@@ -15,7 +15,7 @@ func (c *Checker) Applied(node string, from wal.Position, frames []Frame) {
 	}
 }
 
-// Answered says that node, in its incarnation, answered somebody under epoch, held by holder (R3).
+// Answered records that an incarnation of node responded under epoch, held by holder (R3).
 func (c *Checker) Answered(node string, incarnation uint64, epoch wal.Epoch, holder string) {
 	if p := c.promises[node]; p.incarnation == incarnation && p.epoch > epoch {
 		c.Fail("R3", "%s answered under epoch %d of %s after epoch %d of %s", node, epoch, holder, p.epoch, p.holder)
@@ -23,13 +23,14 @@ func (c *Checker) Answered(node string, incarnation uint64, epoch wal.Epoch, hol
 	c.promises[node] = promise{incarnation, epoch, holder}
 }
 
-// Restarted says which epoch node obeys after a restart (R3).
+// Restarted checks the epoch that node recovered after a restart (R3).
 func (c *Checker) Restarted(node string, incarnation uint64, epoch wal.Epoch, holder string) {
 	p := c.promises[node]
 	if p.incarnation != incarnation {
 		return
 	}
-	// The rival that the epoch was promised to lost and gave up: the node itself, or one that obeys the winner by now; the winner may have committed by then.
+	// The holder may change if the promised candidate lost: it was this node itself, it now follows
+	// the winner, or the winner has committed.
 	rival := c.promises[p.holder]
 	lost := p.holder == node || c.committer[epoch] == holder || rival.epoch == epoch && rival.holder == holder
 	if epoch < p.epoch || epoch == p.epoch && holder != p.holder && !lost {
@@ -37,17 +38,20 @@ func (c *Checker) Restarted(node string, incarnation uint64, epoch wal.Epoch, ho
 	}
 }
 
-// Replaced says that node's disk was set back to an older copy of itself: what it promised since is not held against it.
+// RolledBack records that node's disk was restored from an older copy. Its earlier promises are no
+// longer checked.
 func (c *Checker) Replaced(node string) { delete(c.promises, node) }
 
-// Wiped says that node's disk was lost (R11). It owes all that was committed by then.
+// Wiped records that node lost its disk. It must recover everything committed so far before it
+// counts (R11).
 func (c *Checker) Wiped(node string) { c.debts[node] = c.End() }
 
-// Counted says that node's durable log was counted, by a promotion without consent or for a commit (R11).
+// Counted checks a node whose durable log counted toward a commit or a promotion without data loss
+// (R11).
 func (c *Checker) Counted(node, why string, log History) {
 	owed, ok := c.debts[node]
 	if !ok || c.consenting() {
-		return // what is owed is not known before the epoch that consent began has committed
+		return // the target is unknown until the epoch with data loss has committed
 	}
 	at, err := log.PositionAt(owed.LSN)
 	if err == nil && at != owed && !c.givenUp[owed.Hash] {
@@ -56,8 +60,10 @@ func (c *Checker) Counted(node, why string, log History) {
 	delete(c.debts, node)
 }
 
-// Removed says that node removed frames from its log, how many of them, the last ones, it saved aside, and at which position a snapshot replaced them, the zero one if they were only cut (R9). Only then may
-// committed ones be among them. What consent gives up is saved like all else that the new history does not hold; of what that holds is known only once it has committed.
+// Removed checks frames that node removed from its log (R9). saved is how many of the last ones it
+// quarantined. by is the position of the snapshot that replaced them, or zero for a truncation;
+// only a snapshot may replace committed frames. Frames discarded with consent must be quarantined
+// too, but which those are is known only once the new epoch has committed.
 func (c *Checker) Removed(node string, cut []Frame, saved int, by wal.Position) {
 	for i, f := range cut {
 		yes, _ := c.has(f.End)
@@ -76,13 +82,13 @@ func (c *Checker) Removed(node string, cut []Frame, saved int, by wal.Position) 
 	}
 }
 
-// unsaved is a frame that a node removed without a copy when it was not known yet what the history will hold.
+// unsavedFrame is a frame that a node removed without a copy before the new history was known.
 type unsaved struct {
 	node string
 	end  wal.Position
 }
 
-// settle holds that what was removed without a copy is in the history (R9).
+// checkUnsaved checks that frames removed without a copy are in the committed history (R9).
 func (c *Checker) settle() {
 	if len(c.unsaved) == 0 || c.consenting() {
 		return
@@ -95,7 +101,8 @@ func (c *Checker) settle() {
 	c.unsaved = nil
 }
 
-// consenting reports whether an epoch that a person consented to has begun and not committed yet: what it will not hold may be cut already.
+// rebasePending reports whether an epoch that allows data loss has started but not yet committed.
+// Nodes may already truncate the records that it discards.
 func (c *Checker) consenting() bool {
 	for e := range c.consents {
 		if e > c.rebased {
@@ -105,14 +112,14 @@ func (c *Checker) consenting() bool {
 	return false
 }
 
-// Vouched says that node acked LSN acked when its log was really durable up to durable (R1, R10).
+// StandbyAcked checks that node acked no more than was really durable in its log (R1, R10).
 func (c *Checker) Vouched(node string, epoch wal.Epoch, acked, durable wal.LSN) {
 	if acked > durable {
 		c.Fail("R1", "%s acked LSN %d in epoch %d with its log durable up to %d", node, acked, epoch, durable)
 	}
 }
 
-// Owes reports whether node was wiped and did not count again since.
+// NeedsCatchUp reports whether node was wiped and has not been counted since.
 func (c *Checker) Owes(node string) bool {
 	_, ok := c.debts[node]
 	return ok

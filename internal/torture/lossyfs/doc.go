@@ -1,12 +1,14 @@
-// Package lossyfs is a FUSE file system for tests that forgets what was not synced. Files lie in a directory below it; what is written stays in this process until the
-// file is synced, and is then written there. So the directory below always is the disk, and
+// Package lossyfs is a FUSE file system for tests that loses unsynced data. Writes stay in this
+// process's memory until the file is synced, and only then reach a backing directory, which
+// represents the disk.
 //
-//	Cut        loses the writes that were not synced: all of them, or any of them in any order, or a part of one (a power cut)
-//	FailSync   has the next sync of some file fail with EIO, and drops what it should have made durable, as Linux drops the pages
-//	SlowSync   makes each sync last
+//   - [FS.Cut] simulates a power loss. Unsynced writes are lost, reordered or torn.
+//   - [FS.FailSync] fails a file's next sync with EIO and drops its unsynced writes, as Linux does.
+//   - [FS.SlowSync] delays every sync.
 //
-// Names are durable at once: a lost directory entry or rename is what the ext4 of the power scenarios is for (FAULTS D21, D22). Whoever cuts stops the threads of the
-// processes that use it first: a system call that is under way has not returned yet.
+// Directory changes are durable immediately; the power scenarios use ext4 to cover lost entries and
+// renames (D21, D22). Before calling Cut, stop all threads that use the file system, so that no
+// system call in progress returns.
 //
-// It takes root and /dev/fuse (Available says why not).
+// The package requires root and /dev/fuse; see [SkipReason].
 package lossyfs

@@ -15,24 +15,25 @@ import (
 
 // FS is one mounted file system.
 type FS struct {
-	Below string // the directory that is the disk
+	Below string // the directory that represents the disk
 	Mount string
 
 	server *fuse.Server
 
 	mu    sync.Mutex
-	files map[uint64]*file // by inode below; those that were ever open
-	fail  string           // the next sync of a path with this in it fails; "" for none
+	files map[uint64]*file // files opened so far, by backing inode
+	fail  string           // the next sync of a path containing this fails; "" for none
 	slow  time.Duration    // how long a sync lasts
 	stats Stats
 }
 
-// Stats count what happened.
+// Stats counts syncs, failed syncs, and unsynced writes that were lost or kept.
 type Stats struct{ Syncs, Failed, Lost, Kept int }
 
-// file is what is known of one inode below. FS.mu guards it: one lock is enough for a test, and a cut is one moment.
+// file is the state of one backing inode. FS.mu guards it; a single lock suffices for tests and
+// makes Cut atomic.
 type file struct {
-	fd      int // of the file below, for reading and writing; stays open as long as the FS is mounted, as pages of a closed file stay in the cache
+	fd      int // the backing file; stays open after close, as cached pages would
 	size    int64
 	pending []write // not synced, in order
 }
@@ -84,7 +85,7 @@ func (f *FS) Close() (err error) {
 	return err
 }
 
-// Available says why no such file system can be mounted here, "" if it can: tried once.
+// SkipReason returns why this machine cannot mount the file system, or "". It probes only once.
 var Available = sync.OnceValue(func() string {
 	if os.Geteuid() != 0 {
 		return "requires root"
@@ -104,7 +105,8 @@ var Available = sync.OnceValue(func() string {
 	return ""
 })
 
-// Cut is a power cut: of the writes that were not synced, none or some are on the disk, in any order, the last one in any of its sectors.
+// Cut simulates a power loss. None or a random subset of the unsynced writes reach the disk, in any
+// order, and some are torn at a sector boundary.
 func (f *FS) Cut(rnd *rand.Rand) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -127,21 +129,21 @@ func (f *FS) Cut(rnd *rand.Rand) error {
 		if err := syscall.Close(x.fd); err != nil {
 			return err
 		}
-		x.fd, x.pending = -1, nil // handles of before the cut reach nothing
-		delete(f.files, ino)      // the machine starts anew: nothing is in its memory
+		x.fd, x.pending = -1, nil // invalidate handles from before the cut
+		delete(f.files, ino)      // a reboot clears the cache
 	}
 	f.fail, f.slow = "", 0
 	return nil
 }
 
-// FailSync has the next sync of a file fail whose path has part in it.
+// FailSync fails the next sync of a file whose path contains part.
 func (f *FS) FailSync(part string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.fail = part
 }
 
-// SlowSync makes each sync last so long, until it is called with 0.
+// SlowSync delays each sync by d. Pass 0 to turn the delay off.
 func (f *FS) SlowSync(d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -155,7 +157,8 @@ func (f *FS) Stats() Stats {
 	return f.stats
 }
 
-// of returns the file of an inode, opened at path below if it was not yet. fresh says that the inode was made just now: what is known of one with its number is of a file that is gone.
+// openFile returns the state of the backing file at path, opening it if necessary. fresh means that
+// the file was just created, so any state for its inode number belongs to a deleted file.
 func (f *FS) of(path string, fresh bool) (*file, error) {
 	fd, err := syscall.Open(path, syscall.O_RDWR|syscall.O_CLOEXEC, 0)
 	if err != nil {
@@ -179,7 +182,7 @@ func (f *FS) of(path string, fresh bool) (*file, error) {
 	return x, nil
 }
 
-// size is how long a file is for who uses it.
+// size returns a file's size including unsynced writes.
 func (f *FS) size(ino uint64, below uint64) uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()

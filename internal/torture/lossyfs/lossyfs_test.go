@@ -33,7 +33,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// What was synced is on the disk, what was not is read back and is not on the disk, and a cut takes it away.
+// TestCut checks that synced data is on disk, and that unsynced data is readable but lost in a cut.
 func TestCut(t *testing.T) {
 	f := mounted(t)
 	synced, lost, kept := bytes.Repeat([]byte("s"), 5000), bytes.Repeat([]byte("l"), 700), 0
@@ -71,7 +71,8 @@ func TestCut(t *testing.T) {
 	}
 }
 
-// A sync that fails has dropped what it was to make durable; the next one succeeds and does not bring it back (D4).
+// TestFailSync checks that a failed sync drops its data and that the next sync succeeds without
+// restoring it (D4).
 func TestFailSync(t *testing.T) {
 	f := mounted(t)
 	x, err := os.Create(filepath.Join(f.Mount, "file"))
@@ -95,7 +96,7 @@ func TestFailSync(t *testing.T) {
 	}
 }
 
-// Renamed, truncated and removed files are what they would be on any file system.
+// TestNames checks that rename, truncate and remove behave as on a normal file system.
 func TestNames(t *testing.T) {
 	f := mounted(t)
 	a, b := filepath.Join(f.Mount, "a"), filepath.Join(f.Mount, "b")

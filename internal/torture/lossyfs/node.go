@@ -8,7 +8,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// node is a name: everything about names goes to the directory below at once.
+// node is a FUSE inode. Directory operations go straight to the backing directory.
 type node struct {
 	*fs.LoopbackNode
 	f *FS

@@ -9,7 +9,8 @@ import (
 	"github.com/hibiken/asynq"
 )
 
-// jobs adds jobs, numbers that it reads from standard input, and works on them, over the socket of one node.
+// jobs enqueues a job for each number on standard input and processes the jobs, through the socket
+// of one node.
 func jobs(socket string) {
 	redis := asynq.RedisClientOpt{Network: "unix", Addr: socket}
 	server := asynq.NewServer(redis, asynq.Config{})

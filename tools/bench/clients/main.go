@@ -1,4 +1,6 @@
-// Command clients uses a Go library as its users do, for test/clients: clients LIBRARY ADDRESS…. It counts until standard input ends, and prints "ok N", ever higher, or "err REASON".
+// Command clients exercises a Go client library as an application would, for test/clients. Run it
+// as "clients LIBRARY ADDRESS...". It increments a counter until standard input is closed, and
+// prints "ok N" with increasing N, or "err REASON".
 package main
 
 import (
@@ -10,7 +12,8 @@ import (
 	"time"
 )
 
-// counting makes a function that counts on by one, and tells the new number as soon as it is sure.
+// counters maps each library to a constructor. The resulting function increments the counter and
+// reports the new value once it is confirmed.
 var counting = map[string]func(addrs []string) (func(tell func(int64)) error, error){
 	"redis_rate": allowances,
 	"redsync":    locked,
@@ -39,7 +42,7 @@ func main() {
 	}
 	workers := 1
 	if library == "redsync" {
-		workers = 2 // of whom one has the lock
+		workers = 2 // they compete for the lock
 	}
 	for range workers {
 		go func() {

@@ -9,7 +9,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// allowances counts what redis_rate has allowed, over the socket of one node, under a limit that nothing is given back to meanwhile.
+// rateLimitCounter counts the requests that redis_rate allows, through the socket of one node. The
+// limit does not refill during the test.
 func allowances(addrs []string) (func(tell func(int64)) error, error) {
 	const most = 1_000_000
 	limiter := redis_rate.NewLimiter(redis.NewClient(&redis.Options{Network: "unix", Addr: addrs[0]}))

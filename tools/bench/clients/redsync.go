@@ -9,7 +9,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// locked counts in two steps, reading and writing, under a lock of redsync's, over the socket of one node: without the lock two would tell the same number.
+// lockedCounter increments with a GET and a SET under a redsync lock, through the socket of one
+// node. Without the lock, two workers would report the same number.
 func locked(addrs []string) (func(tell func(int64)) error, error) {
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: addrs[0]})
 	locks := redsync.New(goredis.NewPool(client))

@@ -13,7 +13,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// asynqSpeed adds jobs, 64 at a time, then does them, 64 at a time, and prints the seconds that each took.
+// asynqSpeed enqueues jobs and then processes them, 64 at a time, and prints the seconds that each
+// phase took.
 func asynqSpeed(socket string, jobs int, wait bool) error {
 	const workers = 64
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: socket, PoolSize: 2 * workers})
@@ -59,7 +60,7 @@ func asynqSpeed(socket string, jobs int, wait bool) error {
 	return nil
 }
 
-// confirmed has a replica confirm what a script wrote before it is answered.
+// waitHook sends WAIT after each script, so that a replica acknowledges its writes.
 type confirmed struct{ client *redis.Client }
 
 func (confirmed) DialHook(next redis.DialHook) redis.DialHook { return next }
@@ -77,7 +78,7 @@ func (c confirmed) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 			err := p.Process(ctx, cmd)
 			p.Do(ctx, "WAIT", 1, 0)
 			return err
-		}) // its errors are those of the commands
+		}) // errors are reported by the individual commands
 		return cmd.Err()
 	}
 }

@@ -1,4 +1,5 @@
-// Package predicate selects effects of the log by what a person says of them.
+// Package predicate matches effects in the log against an operator's expression, such as 'DEL
+// user:*'.
 package predicate
 
 import (
@@ -17,7 +18,8 @@ type Effects struct {
 	pattern []byte
 }
 
-// Parse reads "KIND [PATTERN]": DEL (which a clear of everything is, too), SET, CLEAR, ANY.
+// Parse parses "KIND [PATTERN]", where KIND is DEL, SET, CLEAR or ANY. DEL also matches a clear of
+// all keys.
 func Parse(text string) (Effects, error) {
 	kind, pattern, _ := strings.Cut(strings.TrimSpace(text), " ")
 	p := Effects{pattern: []byte(strings.TrimSpace(pattern))}
@@ -42,10 +44,10 @@ func Parse(text string) (Effects, error) {
 	return p, nil
 }
 
-// Has reports whether e is one of those that are meant.
+// Matches reports whether the predicate matches e.
 func (p Effects) Has(e layout.Effect) bool {
 	switch {
-	case e.Row == layout.RowCollection: // an element that is removed deletes no key
+	case e.Row == layout.RowCollection: // removing an element does not delete a key
 		return (p.op == 0 || p.op == layout.OpSet && e.Op == layout.OpSet) && e.Key != nil && glob.Match(p.pattern, e.Key, false)
 	case e.Row != layout.RowKey || e.Op == layout.OpSwap:
 		return false
@@ -57,8 +59,8 @@ func (p Effects) Has(e layout.Effect) bool {
 	return glob.Match(p.pattern, e.Key, false)
 }
 
-// HasKey reports whether the change of a key is meant, with all of its rows. Every change that
-// leaves the key in existence counts as SET.
+// MatchesKey reports whether the predicate matches the change of a key, with all of its rows. Every
+// change that leaves the key in existence counts as SET.
 func (p Effects) HasKey(k *keychange.Key) bool {
 	e := layout.Effect{Op: layout.OpSet, Row: layout.RowKey, Key: []byte(k.Key)}
 	if k.Deleted {
@@ -67,7 +69,7 @@ func (p Effects) HasKey(k *keychange.Key) bool {
 	return p.Has(e)
 }
 
-// Count counts the effects of a record that are meant.
+// Count returns the number of matching effects in a record.
 func (p Effects) Count(r wal.Record) (n uint64, err error) {
 	if !r.Kind.Effects() {
 		return 0, nil

@@ -1,4 +1,5 @@
-// Package host looks for what on this machine is in a node's way: its disk, its limits, the programs and the archive that it will need one day, certificates that end.
+// Package host checks a node's machine for problems: the file system, resource limits, hook
+// programs, archive access and expiring certificates.
 package host
 
 import (
@@ -19,14 +20,14 @@ import (
 	"repld/internal/operate/certs"
 )
 
-// soon is how long before its end a certificate is to be renewed.
+// expiryWarning is how long before expiry a certificate should be renewed.
 const soon = 30 * 24 * time.Hour
 
-// Options say what a node relies on.
+// Options lists the resources that a node depends on.
 type Options struct {
 	Cluster, Node string
 	Data          string
-	Clients       int // connections that are to be served at a time, 0 = none
+	Clients       int // maximum number of client connections; 0 if it serves none
 	Reserved      int // descriptors that the node itself needs
 	Programs      []File
 	Certificates  []File
@@ -34,16 +35,16 @@ type Options struct {
 	Now           func() time.Time // default time.Now
 }
 
-// File is one that a setting names.
+// File is a file named by a setting.
 type File struct{ Key, Path string }
 
-// Archive is one that the node writes to when it is the active.
+// Archive is an archive that the node writes to when it is the active.
 type Archive struct {
 	Key, URL string
-	Try      func(ctx context.Context) error // writes something small
+	Try      func(ctx context.Context) error // writes a small test object
 }
 
-// Look fills in what is found, and the figures that go with it.
+// Check returns the findings and measurements for this host.
 func Look(ctx context.Context, o Options) (c admin.Checkup) {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -92,7 +93,7 @@ func (l *looker) disk(c *admin.Checkup) {
 	}
 }
 
-// files compares what the process may have open with what it is to serve.
+// files compares the open file limit with the configured number of clients.
 func (l *looker) files(c *admin.Checkup) {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
@@ -132,7 +133,7 @@ func (l *looker) certificates() {
 			continue
 		}
 		end := all[0].NotAfter
-		for _, c := range all[1:] { // of several authorities the last one counts
+		for _, c := range all[1:] { // in a CA bundle, the latest expiry counts
 			if c.IsCA && all[0].IsCA && c.NotAfter.After(end) {
 				end = c.NotAfter
 			}

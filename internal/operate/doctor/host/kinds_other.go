@@ -2,5 +2,5 @@
 
 package host
 
-// kinds of file systems are known on Linux only.
+// kinds is empty, because file system types are recognized only on Linux.
 var kinds map[int64]struct{ name, harm string }

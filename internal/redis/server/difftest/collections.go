@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// typedKey is a key that holds a type mostly.
+// typedKey returns a key that usually holds the given type.
 func (g generator) typedKey(kind string) string {
 	if g.IntN(25) == 0 {
 		return pick(g, "k0", "h0", "l0", "s0", "z0", "x0", "none")
@@ -14,7 +14,8 @@ func (g generator) typedKey(kind string) string {
 	return kind + strconv.Itoa(g.IntN(3))
 }
 
-// element is one of few, so that commands meet what others left; some are long enough to change how a collection is kept.
+// element returns one of a few elements, so that commands interact. Some are long enough to change
+// a collection's encoding.
 func (g generator) element() string {
 	switch g.IntN(30) {
 	case 0:
@@ -27,7 +28,7 @@ func (g generator) element() string {
 	return pick(g, "a", "b", "c", "d", "e", "f") + strconv.Itoa(g.IntN(g.many()))
 }
 
-// many is a number of different elements: few mostly.
+// cardinality returns how many distinct elements to choose from, usually few.
 func (g generator) many() int { return pick(g, 2, 2, 5, 60) }
 
 func (g generator) elements(most int) []string {
@@ -38,7 +39,8 @@ func (g generator) elements(most int) []string {
 	return list
 }
 
-// lot is how many elements an addition has: a hundred now and then, so that collections grow.
+// maxElements returns the maximum number of elements for one command. It is occasionally large, so
+// that collections grow.
 func (g generator) lot() int {
 	if g.IntN(15) == 0 {
 		return 150
@@ -179,7 +181,7 @@ func (g generator) memberCommand() []string {
 func (g generator) score() string {
 	switch g.IntN(12) {
 	case 0:
-		if f := g.float(); strings.Trim(f, "-0.") != "" { // whether -0 is 0 depends on how Redis keeps the set
+		if f := g.float(); strings.Trim(f, "-0.") != "" { // whether -0 becomes 0 depends on the set's encoding in Redis
 			return f
 		}
 	case 1:
@@ -188,7 +190,7 @@ func (g generator) score() string {
 	return pick(g, "0", "1", "2", "3", "1.5", "-2", fmt.Sprint(g.IntN(100)))
 }
 
-// typedCommand is one on a collection, or moves one as a whole.
+// collectionCommand returns a command on a collection's elements or on its key as a whole.
 func (g generator) typedCommand() []string {
 	switch g.IntN(23) {
 	case 18, 19, 20, 21, 22:
@@ -229,7 +231,7 @@ func (g generator) scoredCommand() []string {
 		args := []string{pick(g, "1", "2", "2", "2", "0", "x", "9"), g.typedKey("z"), pick(g, g.typedKey("z"), g.typedKey("s"))}
 		return join(args, g.options([]string{"weights", g.score(), g.score()}, []string{"aggregate", pick(g, "sum", "min", "max", "foo")}, []string{"withscores"}, []string{"foo"}))
 	}
-	equal := "y" + strconv.Itoa(g.IntN(2)) // all have one score: else ranges of names are not defined
+	equal := "y" + strconv.Itoa(g.IntN(2)) // all members have the same score; otherwise lexical ranges are undefined
 	switch g.IntN(25) {
 	case 24:
 		args := []string{"zadd", equal}

@@ -1,16 +1,18 @@
-// Package difftest compares a server with Redis 7.0, reply by reply: it sends the same commands to both and wants the same
-// bytes back, in RESP2 and RESP3.
+// Package difftest runs differential tests against Redis 7.0. It sends the same commands to Redis
+// and to the server under test, and expects identical replies in RESP2 and RESP3.
 //
-//	Run          random commands on all types, expiry, databases and transactions, over few keys, with odd options, odd
-//	             values and wrong numbers of arguments, alone and in pipelines, over two connections
-//	RunEvents    the same commands, and the keyspace events that they make
-//	RunWaits     connections that wait for lists, sorted sets and streams while another one writes: who gets what, and when
-//	RunMessages  connections that listen to channels and patterns while another one publishes
-//	Same         lines that are written down, for what random ones hardly ever meet
+//   - [Run] sends random commands that cover all types, expiry, databases and transactions. They
+//     use few keys, unusual options and values, and wrong argument counts, and are sent singly and
+//     in pipelines over two connections.
+//   - [RunEvents] sends the same commands and compares the keyspace events.
+//   - [RunBlocking] blocks connections on lists, sorted sets and streams while another one writes,
+//     and compares what each receives and when.
+//   - [RunPubSub] subscribes connections to channels and patterns while another one publishes.
+//   - [RunLines] sends fixed command lines, for cases that random commands rarely reach.
 //
-// What cannot be equal is compared as far as it can be: times to live with a tolerance, KEYS and SCAN without their order,
-// RANDOMKEY and HELLO by their kind. Keys expire far from now, or at once, and nobody waits for a limited time, so that the
-// two clocks do not matter.
+// Replies that cannot be identical are compared loosely: TTLs with a tolerance, KEYS and SCAN
+// ignoring order, and RANDOMKEY and HELLO by reply type. Keys expire immediately or far in the
+// future, and no blocking command times out, so the two clocks do not matter.
 //
-// A failure names the seed, and the commands left after dropping all that the difference does not need.
+// A failure reports the seed and a minimized list of commands that reproduces the difference.
 package difftest

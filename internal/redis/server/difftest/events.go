@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// RunEvents sends random commands to both servers, as Run does, and compares the keyspace events that they make. When keys expire is not compared.
+// RunEvents sends random commands to both servers, as Run does, and compares the resulting keyspace
+// events. Expiration events are ignored.
 func RunEvents(t testing.TB, subject, redis Dial, o Options) {
 	t.Helper()
 	o.fromEnvironment(t)
@@ -33,7 +34,7 @@ func RunEvents(t testing.TB, subject, redis Dial, o Options) {
 			continue
 		}
 		steps = steps[:at+1]
-		for i := at - 1; i >= 0; i-- { // those that it does not take
+		for i := at - 1; i >= 0; i-- { // drop the steps that the difference does not need
 			fewer := slices.Delete(slices.Clone(steps), i, i+1)
 			if at, again, err := compareEvents(subject, redis, fewer); err == nil && again != "" {
 				steps, what = fewer[:at+1], again
@@ -45,10 +46,12 @@ func RunEvents(t testing.TB, subject, redis Dial, o Options) {
 	t.Logf("events of %d commands compared, seed %d", sent, o.Seed)
 }
 
-// changesBack reports whether a command may change something twice: Redis tells of it even if all is as before then.
+// mayRevertItself reports whether a command may change a value twice. Redis emits an event even if
+// the value ends up unchanged.
 func changesBack(args []string) bool { return strings.EqualFold(args[0], "bitfield") && len(args) > 6 }
 
-// ear is a server with a connection that hears of its events.
+// eventObserver holds connections that send commands to a server, and one that is subscribed to its
+// events.
 type ear struct {
 	speaks [connections]*client
 	hears  *client
@@ -78,7 +81,7 @@ func (e ear) close() {
 	}
 }
 
-// step returns the events that a step makes: all are sent before the answer to it.
+// step runs a step and returns its events, all of which are sent before its replies.
 func (e ear) step(s step) (events []string, err error) {
 	if _, err := e.speaks[s.conn].send(s); err != nil {
 		return nil, err

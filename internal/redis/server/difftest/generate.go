@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// step is what one connection sends at once.
+// step is a group of commands that one connection sends together.
 type step struct {
 	conn     int
-	inline   bool // as a line instead of an array
+	inline   bool // use the inline format instead of arrays
 	commands [][]string
 }
 
@@ -19,7 +19,7 @@ type generator struct{ *rand.Rand }
 
 func pick[T any](g generator, list ...T) T { return list[g.IntN(len(list))] }
 
-// step is a single command mostly, else a pipeline.
+// step returns a single command or, occasionally, a pipeline.
 func (g generator) step() step {
 	s := step{conn: g.IntN(connections)}
 	n := 1
@@ -33,7 +33,8 @@ func (g generator) step() step {
 	return s
 }
 
-// longestLine is well below what a server takes as a line: each byte is written as four.
+// maxInlineLen is well below the servers' limit for inline requests, because each byte is escaped
+// as four.
 const longestLine = 8 << 10
 
 func (g generator) key() string {
@@ -86,7 +87,8 @@ func (g generator) float() string {
 	return strconv.Itoa(g.IntN(100))
 }
 
-// seconds from now: far enough that both servers agree whether the key is there, and hardly ever twice the same.
+// seconds returns a TTL that is long enough for both servers to agree that the key exists, and that
+// rarely repeats.
 func (g generator) seconds() string {
 	if g.IntN(6) == 0 {
 		return pick(g, "0", "-1", "-100", "abc", "", "9223372036854775807", "9223372036854775", "-9223372036854775808", "1.5", "9223372036854776")
@@ -101,7 +103,7 @@ func (g generator) millis() string {
 	return strconv.Itoa(1_000_000 + g.IntN(1_000_000_000_000))
 }
 
-// instant is a unix time, past or far from now.
+// instant returns a unix time in the past or the far future.
 func (g generator) instant(unit int64) string {
 	if g.IntN(5) == 0 {
 		return pick(g, "1", "0", "-1", "1000000000", "abc", "9223372036854775807", "-9223372036854775808", "9223372036854775")
@@ -109,18 +111,19 @@ func (g generator) instant(unit int64) string {
 	return strconv.FormatInt((4_000_000_000+g.Int64N(1000))*unit, 10)
 }
 
-// mangle spoils a command now and then: the case of its name, one argument more or fewer.
+// mangle randomly alters a command: it changes the case of the name, or adds, drops or replaces an
+// argument.
 func (g generator) mangle(args []string) []string {
 	name := args[0]
 	if g.IntN(2) == 0 {
 		args[0] = strings.ToUpper(name)
 	}
 	switch name {
-	case "scan", "hscan", "sscan", "zscan", "setrange", "shutdown", "wait", "slowlog", "spop", "srandmember", "hrandfield", "zrandmember", "sort", "sort_ro": // could make cursors, giants, an end, an endless wait, a choice
+	case "scan", "hscan", "sscan", "zscan", "setrange", "shutdown", "wait", "slowlog", "spop", "srandmember", "hrandfield", "zrandmember", "sort", "sort_ro": // mangling could produce cursors, huge values, a shutdown, an endless wait or a random result
 		return args
 	}
 	if name == "zadd" && strings.HasPrefix(args[1], "y") {
-		return args // all have one score
+		return args // all members must keep the same score
 	}
 	switch g.IntN(40) {
 	case 0:
@@ -129,22 +132,22 @@ func (g generator) mangle(args []string) []string {
 		switch name {
 		case "set", "getex", "setex", "psetex", "expire", "pexpire": // could make keys expire during the comparison
 			return args
-		case "zrank", "zrevrank": // they take one more since 7.2
+		case "zrank", "zrevrank": // these accept an extra argument since 7.2
 			return args
 		}
 		if g.IntN(2) == 0 {
 			return append(args, g.value())
 		}
-		if len(args) > 2 { // but not the key, which DBSIZE would not know
+		if len(args) > 2 { // keep the key, because the DBSIZE check covers only known keys
 			args[2+g.IntN(len(args)-2)] = g.value()
 		}
 	}
 	return args
 }
 
-// command is one command, rarely several that belong together.
+// command returns one command or, rarely, several that belong together.
 func (g generator) command() [][]string {
-	if g.IntN(100) == 0 { // which keys Redis counts although they have expired depends on who looked at them
+	if g.IntN(100) == 0 { // access all keys first, because Redis may count expired keys until they are accessed
 		return [][]string{{"exists", "k0", "k1", "k2", "k3", "k4", "k5", "", "bin\x00\r\n\xff", "*", "k[1]", strings.Repeat("long", 40),
 			"h0", "h1", "h2", "l0", "l1", "l2", "s0", "s1", "s2", "z0", "z1", "z2", "y0", "y1", "x0", "x1", "x2", "b0", "b1", "b2", "g0", "g1", "g2", "p0", "p1", "p2", "n0", "n1", "n2", "w0", "none"}, {"dbsize"}}
 	}
@@ -243,7 +246,8 @@ func (g generator) stringCommand() []string {
 	return []string{"get", g.key()}
 }
 
-// short is never one byte, so that SETRANGE at the last possible offset stays an error and makes no giant.
+// setRangeValue never returns a single byte, so that SETRANGE at the last valid offset fails
+// instead of creating a huge value.
 func (g generator) short() string { return pick(g, "", "ab", "xyz", "\x00\x01") }
 
 func (g generator) keyCommand() []string {
@@ -291,7 +295,7 @@ func (g generator) expiryCommand() []string {
 	return []string{pick(g, "ttl", "pttl", "expiretime", "pexpiretime"), g.key()}
 }
 
-// database is mostly one of two, so that connections meet.
+// database usually returns one of two databases, so that connections interact.
 func (g generator) database() string {
 	return pick(g, "0", "0", "0", "1", "1", "2", "15", "16", "-1", "x", "")
 }

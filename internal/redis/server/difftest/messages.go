@@ -12,7 +12,8 @@ import (
 // listeners is how many connections subscribe. Connection 0 publishes.
 const listeners = 2
 
-// RunMessages has some connections subscribe and unsubscribe while another one publishes, and compares all that each of them is sent.
+// RunPubSub subscribes and unsubscribes some connections while another one publishes, and compares
+// everything that each receives.
 func RunMessages(t testing.TB, subject, redis Dial, o Options) {
 	t.Helper()
 	rounds(t, o, generator.messageStep, func(protos [connections]int, steps []step) (*difference, error) {
@@ -26,16 +27,18 @@ func RunMessages(t testing.TB, subject, redis Dial, o Options) {
 	})
 }
 
-// reset ends all listening now: a server learns only later that a connection is closed.
+// reset removes all subscriptions immediately, because a server notices a closed connection only
+// later.
 func (all party) reset() {
 	for _, p := range all {
 		for _, c := range []*client{p.subject, p.redis} {
-			_, _ = c.heard([]string{"reset"}) // one that fails is closed next
+			_, _ = c.heard([]string{"reset"}) // the connection is closed next anyway
 		}
 	}
 }
 
-// hear compares what each connection is sent for a step: first the one that takes it, so that the others have theirs by then.
+// compareReceived runs a step and compares what each connection receives. It starts with the
+// sender, so that messages to the others have been sent when they are checked.
 func (all party) hear(s step) (*difference, error) {
 	for i := range all {
 		p, commands := all[(s.conn+i)%len(all)], s.commands
@@ -54,7 +57,8 @@ func (all party) hear(s step) (*difference, error) {
 	return nil, nil
 }
 
-// heard sends commands, and returns all that comes until a PING behind them is answered.
+// sendAndDrain sends commands followed by a PING, and returns everything received up to the reply
+// to the PING.
 func (c *client) heard(commands ...[]string) (list []reply, err error) {
 	const mark = "that is all"
 	if err := c.write(step{commands: append(slices.Clip(commands), []string{"ping", mark})}); err != nil {
@@ -71,7 +75,9 @@ func (c *client) heard(commands ...[]string) (list []reply, err error) {
 	}
 }
 
-// heardText is what was heard for a command, sorted where Redis has the order of a hash table: the patterns that match, the channels that are listed, and those that are all left at once.
+// normalizeReceived formats what was received for a command. It sorts the parts that Redis returns
+// in hash table order: matching patterns, listed channels, and channels that are unsubscribed all
+// at once.
 func heardText(command []string, list []reply) string {
 	var lines, loose []string
 	for _, r := range list {
@@ -107,7 +113,7 @@ func (g generator) messageStep() step {
 		args = join([]string{pick(g, "subscribe", "subscribe", "unsubscribe", "ssubscribe", "sunsubscribe")}, some(channel))
 	case 3, 4:
 		args = join([]string{pick(g, "psubscribe", "punsubscribe")}, some(pattern))
-	case 5: // what a listener may send depends on its protocol
+	case 5: // what a subscriber may send depends on its protocol
 		args = pick(g, []string{"ping"}, []string{"get", "k0"}, []string{"reset"}, []string{"publish", channel(), "own"})
 	case 6, 7:
 		return only(pick(g, join([]string{"pubsub", pick(g, "numsub", "shardnumsub")}, some(channel)), []string{"pubsub", "numpat"},

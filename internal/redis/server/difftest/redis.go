@@ -15,8 +15,8 @@ import (
 // Dial opens a connection to a server.
 type Dial func() (net.Conn, error)
 
-// Redis starts a redis-server without persistence, on a unix socket, for the time of the test. Without the program it
-// fails the test where CI is set, and skips it elsewhere.
+// Redis starts a redis-server without persistence on a unix socket for the duration of the test. If
+// the program is missing, the test fails when CI is set and is skipped otherwise.
 func Redis(t testing.TB) Dial {
 	t.Helper()
 	program, err := exec.LookPath("redis-server")
@@ -26,7 +26,7 @@ func Redis(t testing.TB) Dial {
 	return Start(t, program)
 }
 
-// Start is Redis with the program of any version.
+// Start is like Redis, but runs the given redis-server binary, which may be of any version.
 func Start(t testing.TB, program string) Dial {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "difftest") // t.TempDir may be too long for a socket's path

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// reply is one reply as it came, taken apart.
+// reply holds a reply in raw and parsed form.
 type reply struct {
 	raw   []byte
 	kind  byte
@@ -18,7 +18,8 @@ type reply struct {
 	items []reply
 }
 
-// readReply reads one reply. It believes what it reads: both servers are local and known.
+// readReply reads one reply. It does not validate lengths, because both servers are local and
+// trusted.
 func readReply(r *bufio.Reader) (reply, error) {
 	line, err := r.ReadBytes('\n')
 	if err != nil {
@@ -55,7 +56,7 @@ func readReply(r *bufio.Reader) (reply, error) {
 	return rep, nil
 }
 
-// same compares two replies to a command as far as they can be equal.
+// equivalent reports whether two replies to a command match, ignoring expected differences.
 func same(command string, a, b reply) bool {
 	switch command {
 	case "ttl", "expiretime":
@@ -65,7 +66,7 @@ func same(command string, a, b reply) bool {
 	case "randomkey", "hello":
 		return a.kind == b.kind && (a.line == "-1") == (b.line == "-1")
 	case "object":
-		if isString(text(a)) && isString(text(b)) || isSorted(text(a)) && isSorted(text(b)) { // ENCODING depends on how the value came to be, and on SORT
+		if isString(text(a)) && isString(text(b)) || isSorted(text(a)) && isSorted(text(b)) { // ENCODING depends on how the value was built, and on SORT
 			return true
 		}
 		return near(a, b, 100) // IDLETIME
@@ -73,11 +74,11 @@ func same(command string, a, b reply) bool {
 		if strings.HasPrefix(text(a), "id=") && strings.HasPrefix(text(b), "id=") {
 			return a.kind == b.kind
 		}
-	case "command": // each server describes its own
+	case "command": // each server lists its own commands
 		if len(a.items) > 50 && len(b.items) > 50 {
 			return a.kind == b.kind
 		}
-	case "sort", "sort_ro": // Redis may refuse numbers because another command met one out of range
+	case "sort", "sort_ro": // Redis may reject valid numbers after another command saw one that was out of range
 		const refused = "ERR One or more scores can't be converted into double"
 		return bytes.Equal(a.raw, b.raw) || (a.kind == '*' || a.kind == ':') && b.line == refused
 	case "xinfo":
@@ -111,7 +112,7 @@ func same(command string, a, b reply) bool {
 	return bytes.Equal(a.raw, b.raw)
 }
 
-// text is the body of a string.
+// text returns the content of a string reply.
 func text(r reply) string {
 	_, body, _ := bytes.Cut(r.raw, []byte("\r\n"))
 	return strings.TrimPrefix(string(body), "txt:")
@@ -127,7 +128,8 @@ func isSorted(encoding string) bool {
 	return encoding == "listpack" || encoding == "skiplist"
 }
 
-// near allows integers to differ by the tolerance; not those that are answers of their own.
+// near reports whether two integer replies are within the tolerance. Negative values have special
+// meanings and must match exactly.
 func near(a, b reply, tolerance int64) bool {
 	x, err1 := strconv.ParseInt(a.line, 10, 64)
 	y, err2 := strconv.ParseInt(b.line, 10, 64)
@@ -137,7 +139,7 @@ func near(a, b reply, tolerance int64) bool {
 	return x-y <= tolerance && y-x <= tolerance
 }
 
-// pairs joins each two items.
+// pairs merges consecutive items into pairs.
 func pairs(items []reply) []reply {
 	var list []reply
 	for i := 0; i+1 < len(items); i += 2 {
@@ -158,7 +160,7 @@ func sameItems(a, b []reply) bool {
 	return slices.Equal(sorted(a), sorted(b))
 }
 
-// sameExec compares what EXEC answers, given what was queued.
+// sameExec compares two EXEC replies element by element, given the queued command names.
 func sameExec(queued []string, a, b reply) bool {
 	if a.kind != '*' || b.kind != '*' || len(a.items) != len(b.items) || len(a.items) != len(queued) {
 		return bytes.Equal(a.raw, b.raw)

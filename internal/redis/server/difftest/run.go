@@ -23,11 +23,11 @@ const (
 
 // Options bound a run. The environment overrides them: REPLD_DIFF_SEED, REPLD_DIFF_COMMANDS, REPLD_DIFF_TIME.
 type Options struct {
-	// Seed makes the commands; 0 draws one.
+	// Seed seeds the command generator; 0 picks a random seed.
 	Seed uint64
-	// Commands ends the run; default 100,000.
+	// Commands is the number of commands after which the run ends. Default 100,000.
 	Commands int
-	// Time ends the run too; default 4 s.
+	// Time is the time limit of the run. Default 4 s.
 	Time time.Duration
 }
 
@@ -53,8 +53,8 @@ func (o *Options) fromEnvironment(t testing.TB) {
 	}
 }
 
-// Run sends random commands to both servers until the options end it, and fails t at the first difference. Both lose all
-// their keys.
+// Run sends random commands to both servers until a limit in o is reached, and fails t at the first
+// difference. It flushes both servers.
 func Run(t testing.TB, subject, redis Dial, o Options) {
 	t.Helper()
 	rounds(t, o, generator.step, func(protos [connections]int, steps []step) (*difference, error) {
@@ -65,7 +65,7 @@ func Run(t testing.TB, subject, redis Dial, o Options) {
 // trial runs steps on both servers, which begin empty, and returns the first difference.
 type trial func(protos [connections]int, steps []step) (*difference, error)
 
-// rounds draws steps and tries them until the options end it.
+// runRounds generates and runs rounds of steps until a limit in o is reached.
 func rounds(t testing.TB, o Options, draw func(generator) step, try trial) {
 	t.Helper()
 	o.fromEnvironment(t)
@@ -93,7 +93,7 @@ func rounds(t testing.TB, o Options, draw func(generator) step, try trial) {
 	t.Logf("%d commands compared, seed %d", sent, o.Seed)
 }
 
-// difference is the first reply that was not the same.
+// difference describes the first reply that differed.
 type difference struct {
 	step           int
 	command        []string
@@ -118,7 +118,8 @@ func transcript(steps []step) string {
 	return b.String()
 }
 
-// shrink drops steps that the difference does not need, in ever smaller pieces, for a limited time.
+// shrink minimizes a failing sequence by dropping ever smaller runs of steps, for at most
+// shrinkTimeout.
 func shrink(try trial, protos [connections]int, steps []step, d *difference) ([]step, *difference) {
 	end := time.Now().Add(shrinkLimit)
 	for size := len(steps) / 2; size > 0; size /= 2 {
@@ -172,7 +173,7 @@ func (c *client) ask(args ...string) (reply, error) {
 	return c.read()
 }
 
-// only is a step of one command.
+// singleStep returns a step with one command.
 func only(args ...string) step { return step{commands: [][]string{args}} }
 
 func (c *client) read() (reply, error) {
@@ -214,16 +215,17 @@ func inline(args []string) string {
 	return strings.Join(words, " ") + "\r\n"
 }
 
-// pair is the same connection to both servers.
+// pair holds corresponding connections to the two servers.
 type pair struct {
 	subject, redis *client
 	queued         []string // between MULTI and EXEC
 }
 
-// party are all connections of a trial.
+// connPairs holds all connections of a trial.
 type party []pair
 
-// connect opens n connections to both servers and empties these. The protocols take turns. What it returns has to be closed, with an error too.
+// connect opens n connections to each server, alternating between the protocols, and flushes both
+// servers. The caller must close the result even if there is an error.
 func connect(subject, redis Dial, protos [connections]int, n int) (all party, err error) {
 	for i := range n {
 		var p pair
@@ -293,7 +295,7 @@ func (p *pair) run(s step) (*difference, error) {
 	return nil, nil
 }
 
-// same compares, following what is queued.
+// same compares two replies, and tracks the queued commands for comparing EXEC.
 func (p *pair) same(name string, got, want reply) bool {
 	switch {
 	case name == "multi" && want.line == "OK", name == "discard", name == "reset":
@@ -308,10 +310,11 @@ func (p *pair) same(name string, got, want reply) bool {
 	return same(name, got, want)
 }
 
-// Commands are random commands of all kinds for one connection, wrong ones among them.
+// Commands returns random commands of all kinds for one connection, including invalid ones.
 func Commands(r *rand.Rand) [][]string { return generator{r}.step().commands }
 
-// Drawn returns the commands that Run, RunWaits and RunMessages send in so many steps each.
+// SampleCommands returns the commands that Run, RunBlocking and RunPubSub generate in the given
+// number of steps each.
 func Drawn(steps int) (all [][]string) {
 	g := generator{rand.New(rand.NewPCG(1, 0))}
 	for range steps {

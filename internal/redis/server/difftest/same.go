@@ -5,7 +5,9 @@ import (
 	"testing"
 )
 
-// Same sends command lines to both servers, one after another, in both protocols, and fails t at the first difference. Words are separated by spaces; "" is an empty one. Both servers lose all their keys.
+// RunLines sends command lines in order to both servers, in both protocols, and fails t at the
+// first difference. Arguments are separated by spaces, and "" is an empty argument. It flushes both
+// servers.
 func Same(t testing.TB, subject, redis Dial, lines string) {
 	t.Helper()
 	var steps []step

@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// id is that of an entry of a stream, mostly one that grows.
+// id returns a stream entry ID, usually a valid one.
 func (g generator) id() string {
 	switch g.IntN(24) {
 	case 0:
@@ -24,7 +24,7 @@ func (g generator) ids() []string {
 	return list
 }
 
-// edge is an end of a range of entries.
+// rangeBound returns the start or end of a range of entries.
 func (g generator) edge() string {
 	return pick(g, "-", "+", "-", "+", "", "(") + pick(g, "", "", g.id())
 }
@@ -33,7 +33,8 @@ func (g generator) trim() []string {
 	return g.options([]string{"maxlen", pick(g, "5", "0", "1", "=", "-1", "x")}, []string{"minid", g.id()}, []string{"maxlen", "=", "3"}, []string{"limit", "0"}, []string{"nomkstream"})
 }
 
-// streamCommand keeps away from ids that are made of the time, and from trimming about so many: there Redis counts nodes.
+// streamCommand returns a stream command. It avoids time-based IDs, and approximate trimming, which
+// depends on the internal nodes of Redis.
 func (g generator) streamCommand() []string {
 	key, group, consumer := g.typedKey("x"), pick(g, "g", "g", "h", "none"), pick(g, "ann", "bob", "eve")
 	count := []string{"count", pick(g, "0", "1", "2", "3", "-1", "x")}
@@ -81,7 +82,7 @@ func (g generator) streamCommand() []string {
 	return []string{"xlen", key}
 }
 
-// sameButTimes compares what tells of streams and their consumers: times differ, and so does how a server keeps them.
+// sameIgnoringTimes compares XINFO replies, ignoring times and storage details.
 func sameButTimes(a, b reply) bool {
 	if a.kind != b.kind || len(a.items) != len(b.items) {
 		return false
@@ -105,7 +106,7 @@ func sameButTimes(a, b reply) bool {
 	return true
 }
 
-// samePending compares what XPENDING answers but for how long ago entries were given.
+// samePending compares XPENDING replies, ignoring idle times.
 func samePending(a, b reply) bool {
 	if a.kind != b.kind || len(a.items) != len(b.items) || len(a.items) == 0 || a.items[0].kind != '*' {
 		return bytes.Equal(a.raw, b.raw)

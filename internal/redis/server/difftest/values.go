@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// bitCommand is one on the bits of strings, few enough that replies stay short.
+// bitCommand returns a bitmap command with small offsets, so that replies stay short.
 func (g generator) bitCommand() []string {
 	bit := func() string {
 		return pick(g, strconv.Itoa(g.IntN(300)), strconv.Itoa(g.IntN(40)), "-1", "x", "4294967296")
@@ -92,7 +92,7 @@ func (g generator) sortCommand() []string {
 	key := pick(g, "l0", "l1", "w0", "s0", "s1", "n0", "n1")
 	switch g.IntN(6) {
 	case 0:
-		return []string{"zadd", "w0", g.score(), g.integer()} // Redis keeps it in another way once it was sorted
+		return []string{"zadd", "w0", g.score(), g.integer()} // SORT changes the encoding of this key in Redis
 	case 1, 2:
 		return []string{pick(g, "rpush", "sadd"), "n" + strconv.Itoa(g.IntN(2)), g.integer(), strconv.Itoa(g.IntN(6)), g.float()}
 	}
@@ -104,7 +104,8 @@ func (g generator) sortCommand() []string {
 	return args
 }
 
-// operand keeps away from the ends of 64 bits, where Redis itself overflows: BITFIELD SET i63 saturates the lowest number to the highest.
+// operand avoids values near the 64-bit limits, where Redis itself overflows: BITFIELD SET i63
+// saturates the lowest number to the highest.
 func (g generator) operand() string {
 	return pick(g, strconv.Itoa(g.IntN(41)-20), strconv.Itoa(g.IntN(100_000)-50_000), "4611686018427387", "-4611686018427387", "x")
 }

@@ -10,11 +10,13 @@ import (
 	"time"
 )
 
-// waiters is how many connections may wait. Connection 0 writes.
+// waiters is the number of connections that may block. Connection 0 writes.
 const waiters = 4
 
-// RunWaits has some connections send commands that wait while another one writes, and compares all replies. Redis says who waits after each step: the others must have been answered the same here. Who
-// still waits at its next turn, or in the end, is unblocked, which shows that it got nothing here either.
+// RunBlocking sends blocking commands on some connections while another one writes, and compares
+// all replies. After each step, every connection that is no longer blocked in Redis must have the
+// same reply from the subject. A connection that is still blocked at its next step, or at the end,
+// is unblocked, which shows that the subject did not serve it either.
 func RunWaits(t testing.TB, subject, redis Dial, o Options) {
 	t.Helper()
 	rounds(t, o, generator.waitStep, func(protos [connections]int, steps []step) (*difference, error) {
@@ -44,7 +46,7 @@ func RunWaits(t testing.TB, subject, redis Dial, o Options) {
 	})
 }
 
-// waitingRoom is who writes, and who may wait.
+// blockingTrial holds the writing connection and the connections that may block.
 type waitingRoom struct {
 	writer  *pair
 	waiters []waiter
@@ -53,7 +55,7 @@ type waitingRoom struct {
 type waiter struct {
 	*pair
 	subjectID, redisID string
-	command            []string // that is not answered; nil: none
+	command            []string // the unanswered command, or nil
 }
 
 func newWaitingRoom(all party) (*waitingRoom, error) {
@@ -81,7 +83,8 @@ func (r *waitingRoom) step(s step) (d *difference, err error) {
 	return d, err
 }
 
-// begin sends a command that may wait. When it returns, Redis has executed it, and so has the subject if it waits in Redis.
+// begin sends a blocking command. When it returns, Redis has executed the command. If it blocked in
+// Redis, the subject has executed it too.
 func (r *waitingRoom) begin(w *waiter, command []string) (*difference, error) {
 	if d, err := r.unblock(w); d != nil || err != nil {
 		return d, err
@@ -105,7 +108,8 @@ func (r *waitingRoom) begin(w *waiter, command []string) (*difference, error) {
 	return &difference{command: command, subject: string(got.raw), redis: "it waits"}, err
 }
 
-// settle compares the answer of a command that waits no more in Redis.
+// compareIfUnblocked compares the replies to the waiter's command if it is no longer blocked in
+// Redis.
 func (r *waitingRoom) settle(w *waiter) (*difference, error) {
 	if w.command == nil {
 		return nil, nil
@@ -116,7 +120,7 @@ func (r *waitingRoom) settle(w *waiter) (*difference, error) {
 	return w.answered()
 }
 
-// unblock ends the waiting as its timeout would, and compares the answer.
+// unblock unblocks the waiter as a timeout would, and compares the replies.
 func (r *waitingRoom) unblock(w *waiter) (*difference, error) {
 	if w.command == nil {
 		return nil, nil
@@ -149,13 +153,14 @@ func (w *waiter) answered() (*difference, error) {
 
 var blockedFlag = regexp.MustCompile(` flags=\w*b`)
 
-// blocked asks a server whether one of its connections waits.
+// blocked asks a server whether the client with the given ID is blocked.
 func blocked(c *client, id string) (bool, error) {
 	line, err := c.ask("client", "list", "id", id)
 	return blockedFlag.Match(line.raw), err
 }
 
-// waitStep is a command that may wait, or what may end that, over so few keys that they meet.
+// waitStep returns a blocking command, or commands that may unblock one. It uses few keys, so that
+// they interact.
 func (g generator) waitStep() step {
 	if g.IntN(5) < 2 {
 		return step{conn: 1 + g.IntN(waiters), commands: [][]string{g.waitCommand()}}
@@ -163,14 +168,14 @@ func (g generator) waitStep() step {
 	if g.IntN(6) == 0 {
 		return step{commands: [][]string{{"multi"}, g.wakeCommand(), pick(g, g.wakeCommand(), g.wakeCommand(), g.waitCommand()), {"exec"}}}
 	}
-	if g.IntN(20) == 0 { // Redis wakes nobody if a result takes the place of another type
+	if g.IntN(20) == 0 { // Redis wakes no clients if a stored result replaces a key of another type
 		z, l := g.waitKey("z"), g.waitKey("l")
 		return step{commands: [][]string{{"del", z, l}, pick(g, []string{"zunionstore", z, "1", g.waitKey("z")}, []string{"sort", g.waitKey("l"), "alpha", "store", l})}}
 	}
 	return only(g.wakeCommand()...)
 }
 
-// waitKey is one of two for a type, rarely one of another.
+// waitKey returns one of two keys of the given type or, rarely, a key of another type.
 func (g generator) waitKey(kind string) string {
 	if g.IntN(20) == 0 {
 		kind = pick(g, "l", "z", "x")
@@ -205,7 +210,8 @@ func (g generator) waitCommand() []string {
 		pick(g, []string{"streams", g.waitKey("x"), pick(g, ">", ">", ">", "0")}, []string{"streams", "x0", "x1", ">", ">"}))
 }
 
-// wakeCommand gives a key something, takes it away, or shows what was left. Not SWAPDB: Redis serves its keys in the order of a hash table.
+// wakeCommand returns a command that adds to a key, removes from it, or reads what is left. SWAPDB
+// is excluded, because Redis serves its keys in hash table order.
 func (g generator) wakeCommand() []string {
 	it := func() string { return "e" + strconv.Itoa(g.IntN(100)) }
 	kind, group := pick(g, "l", "z", "x"), pick(g, "g", "g", "h")

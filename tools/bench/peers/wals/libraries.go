@@ -55,7 +55,7 @@ func openRepld(dir string) (func([]byte) error, func() error, error) {
 	return write, func() error { w.Close(); return log.Close() }, nil
 }
 
-// gatherer makes one writer of many callers.
+// batcher lets many callers share a single writer.
 type gatherer struct {
 	mu    sync.Mutex
 	more  *sync.Cond
@@ -69,7 +69,8 @@ type batch struct {
 	err      error
 }
 
-// gather calls write, on one goroutine, with all payloads that have come meanwhile.
+// withGroupCommit calls write from one goroutine, with all payloads that arrived during the
+// previous call.
 func gather(write func([][]byte) error, end func() error) (func([]byte) error, func() error, error) {
 	g := &gatherer{batch: &batch{done: make(chan struct{})}}
 	g.more = sync.NewCond(&g.mu)
@@ -174,7 +175,8 @@ func openPebble(dir string) (func([]byte) error, func() error, error) {
 	}, db.Close, nil
 }
 
-// openDisk is what the disk allows one caller: the 4 KiB block that a record ends in, written past the kernel's cache over blocks that were written before, and synced.
+// openDisk measures the disk's limit for a single caller. Each append overwrites one prewritten 4
+// KiB block with direct I/O and syncs it.
 func openDisk(dir string) (func([]byte) error, func() error, error) {
 	const block, size = 4096, 64 << 20
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -184,7 +186,7 @@ func openDisk(dir string) (func([]byte) error, func() error, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	b, err := unix.Mmap(-1, 0, 1<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // aligned, as O_DIRECT wants it
+	b, err := unix.Mmap(-1, 0, 1<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // page-aligned, as O_DIRECT requires
 	if err != nil {
 		return nil, nil, errors.Join(err, f.Close())
 	}
@@ -203,7 +205,7 @@ func openDisk(dir string) (func([]byte) error, func() error, error) {
 	return write, func() error { return errors.Join(unix.Munmap(b), f.Close()) }, nil
 }
 
-// quiet keeps Pebble's messages to itself.
+// nopLogger discards Pebble's log messages.
 type quiet struct{}
 
 func (quiet) Infof(string, ...any)  {}

@@ -1,8 +1,13 @@
-// Command wals measures log libraries beside each other in one run: 128-byte records, each durable before its caller goes on. `make bench-wals` runs it.
+// Command wals compares write-ahead log libraries in one run. Each caller appends a 128-byte record
+// and waits until it is durable. `make bench-wals` runs it.
 //
-// repld's wal and Pebble's own commit take many callers. The others take one: there a goroutine gathers what callers bring while the last batch is written, and writes it as one, which is the best that
-// can be done with them. Each library has its defaults; each sync is a real one. Each is measured with all processors and with half of them, which is what repld uses (internal/base/procs), and the better rate counts:
-// with few callers Go wakes idle processors in vain.
+// repld's wal and Pebble support concurrent callers. The other libraries do not, so a goroutine
+// adds group commit for them, which is their best case. All libraries use their defaults and real
+// syncs.
+//
+// Each library is measured with all CPUs and with half of them, as repld uses
+// (internal/base/maxprocs), and the better rate counts. With few callers, the Go runtime wastes
+// time waking idle CPUs.
 package main
 
 import (
@@ -19,7 +24,8 @@ import (
 	"time"
 )
 
-// library is one log. append returns when the record is durable, and is called by many goroutines.
+// library is a log implementation. append is called concurrently and returns once the record is
+// durable.
 type library struct {
 	name string
 	open func(dir string) (append func(payload []byte) error, close func() error, err error)
@@ -33,10 +39,10 @@ var libraries = []library{
 	{"Pebble commit, Sync", openPebble},
 }
 
-// disk is measured with them when there is one caller.
+// disk is the baseline for a single caller.
 var disk = library{"the disk itself, block by block", openDisk}
 
-// part is one figure, as in the JSON of bench.
+// part is one measurement, in the JSON format of bench.
 type part struct {
 	Name  string  `json:"name"`
 	Value float64 `json:"value"`
@@ -74,7 +80,7 @@ func run(callers []int, dir string, length time.Duration, rounds int, file strin
 	for round := range rounds {
 		all := append(slices.Clone(libraries), disk)
 		for i := range all {
-			l := all[(round+i)%len(all)] // who begins changes
+			l := all[(round+i)%len(all)] // rotate the order
 			for _, n := range callers {
 				if l.name == disk.name && n > 1 {
 					continue
@@ -131,7 +137,7 @@ func median(v []float64) float64 {
 	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
 }
 
-// measure returns records a second.
+// measure returns the records per second.
 func measure(l library, dir string, callers int, length time.Duration) (float64, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return 0, err
@@ -142,7 +148,7 @@ func measure(l library, dir string, callers int, length time.Duration) (float64,
 		return 0, err
 	}
 	defer end()
-	// The first file is made, and the callers' goroutines, before the clock runs.
+	// Create the first file before timing starts.
 	if err := write(make([]byte, 128)); err != nil {
 		return 0, err
 	}
